@@ -64,16 +64,16 @@ tl::expected<DomId, Error> parse_domid(std::string_view text, EmptyDomId empty) 
 
 std::int64_t parse_lenient(std::string_view text) noexcept {
   constexpr std::int64_t kMax = std::numeric_limits<std::int64_t>::max();
-  std::size_t at = 0;
-  while (at < text.size() && is_space(text[at])) ++at;
+  std::size_t pos = 0;
+  while (pos < text.size() && is_space(text[pos])) ++pos;
   bool negative = false;
-  if (at < text.size() && (text[at] == '-' || text[at] == '+')) {
-    negative = text[at] == '-';
-    ++at;
+  if (pos < text.size() && (text[pos] == '-' || text[pos] == '+')) {
+    negative = text[pos] == '-';
+    ++pos;
   }
   std::int64_t magnitude = 0;
-  for (; at < text.size() && is_digit(text[at]); ++at) {
-    const std::int64_t digit = text[at] - '0';
+  for (; pos < text.size() && is_digit(text[pos]); ++pos) {
+    const std::int64_t digit = text[pos] - '0';
     if (magnitude > (kMax - digit) / 10) {
       return negative ? std::numeric_limits<std::int64_t>::min() : kMax;
     }

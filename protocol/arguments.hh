@@ -43,13 +43,13 @@ std::size_t split_strings(std::string_view payload, std::span<std::string_view> 
 /// (INTRODUCE, L17). Bytes after the last NUL are ignored.
 template <std::size_t N>
 struct Strings {
-  std::array<std::string_view, N> at;
+  std::array<std::string_view, N> items;
   std::size_t count = 0;
 };
 template <std::size_t N>
 [[nodiscard]] Strings<N> split_strings(std::string_view payload) noexcept {
   Strings<N> result;
-  result.count = split_strings(payload, result.at);
+  result.count = split_strings(payload, result.items);
   return result;
 }
 

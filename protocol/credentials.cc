@@ -42,8 +42,8 @@ constexpr bool is_name_char(char c) noexcept {
 }
 constexpr bool is_one_of(char c, std::string_view set) noexcept { return set.find(c) != kNone; }
 
-bool is_credential_name(std::string_view written) {
-  std::string name(written);
+bool is_credential_name(std::string_view original_name) {
+  std::string name(original_name);
   std::ranges::transform(name, name.begin(), lower);
   if (name.ends_with("file")) return false;  // "secretfile" is a path
   const std::string_view last = std::string_view(name).substr(name.find_last_of("_-.") + 1);
@@ -320,13 +320,13 @@ void append_masked(std::string& out, std::string_view text, const std::vector<Sp
 }  // namespace
 }  // namespace credentials
 
-bool may_hold_credentials(std::string_view value) noexcept {
+bool may_contain_credentials(std::string_view value) noexcept {
   const auto has = [value](char c) { return value.find(c) != std::string_view::npos; };
   return has('=') || has('@') || (has(':') && (has('"') || has('\'')));
 }
 
 std::optional<std::string> mask_credentials(std::string_view value) {
-  if (!may_hold_credentials(value)) return std::nullopt;
+  if (!may_contain_credentials(value)) return std::nullopt;
   const auto spans = credentials::Scanner(value, false).scan();
   if (spans.empty()) return std::nullopt;
   std::string masked;
@@ -337,12 +337,12 @@ std::optional<std::string> mask_credentials(std::string_view value) {
 
 std::string mask_displayed_credentials(std::string_view line) {
   constexpr std::string_view kTruncated = "…";
-  constexpr std::string_view kBecomes = "→";
+  constexpr std::string_view kArrow = "→";
   std::string out;
   while (!line.empty()) {
     std::size_t end = 0;
     while (end < line.size() && !line.substr(end).starts_with(kTruncated) &&
-           !line.substr(end).starts_with(kBecomes)) {
+           !line.substr(end).starts_with(kArrow)) {
       ++end;
     }
     const std::string_view mark = line.substr(end, kTruncated.size());

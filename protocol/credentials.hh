@@ -15,7 +15,7 @@ inline constexpr std::string_view kMask = "<redacted>";
 inline constexpr std::string_view kCredentialsRule = "credentials";
 
 /// A fast preliminary check: if it returns false, mask_credentials() finds nothing.
-[[nodiscard]] bool may_hold_credentials(std::string_view value) noexcept;
+[[nodiscard]] bool may_contain_credentials(std::string_view value) noexcept;
 
 /// Returns `value` with each credential replaced by kMask, or nullopt if nothing was masked.
 /// Recognises three forms:

@@ -34,13 +34,13 @@ constexpr std::array<Row, 16> kRows{{
     {Error::kPerm, "EPERM", EPERM},
 }};
 
-constexpr bool rows_follow_the_enumerators() {
+constexpr bool rows_are_in_enum_order() {
   for (std::size_t i = 0; i < kRows.size(); ++i) {
     if (static_cast<std::size_t>(kRows[i].error) != i) return false;
   }
   return true;
 }
-static_assert(rows_follow_the_enumerators());
+static_assert(rows_are_in_enum_order());
 
 }  // namespace
 

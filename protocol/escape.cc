@@ -8,7 +8,7 @@ namespace {
 
 constexpr bool is_printable(unsigned char c) noexcept { return c >= 0x20 && c <= 0x7e; }
 
-void append_escape_of(std::string& out, unsigned char c) {
+void append_escape_sequence(std::string& out, unsigned char c) {
   constexpr std::string_view kDigits = "0123456789abcdef";
   out += '\\';
   switch (c) {
@@ -75,15 +75,15 @@ std::optional<char> take_escape(std::string_view& rest) noexcept {
 }  // namespace
 
 void append_escaped(std::string& out, std::string_view bytes) {
-  std::size_t plain = 0;  // start of the current run of bytes that need no escaping
+  std::size_t run_start = 0;  // start of the current run of bytes that need no escaping
   for (std::size_t i = 0; i < bytes.size(); ++i) {
     const auto c = static_cast<unsigned char>(bytes[i]);
     if (is_printable(c) && c != '\\') continue;
-    out.append(bytes.substr(plain, i - plain));
-    append_escape_of(out, c);
-    plain = i + 1;
+    out.append(bytes.substr(run_start, i - run_start));
+    append_escape_sequence(out, c);
+    run_start = i + 1;
   }
-  out.append(bytes.substr(plain));
+  out.append(bytes.substr(run_start));
 }
 
 std::string escaped(std::string_view bytes) {

@@ -52,14 +52,14 @@ bool is_within_limit(std::string_view canonical, const PathContext& context) noe
 std::size_t guest_path_length(std::string_view canonical) noexcept {
   if (!canonical.starts_with(kDomainPrefix)) return canonical.size();
   std::size_t digits = 0;
-  std::size_t at = kDomainPrefix.size();
-  while (at < canonical.size() && canonical[at] >= '0' && canonical[at] <= '9') {
-    ++at;
+  std::size_t pos = kDomainPrefix.size();
+  while (pos < canonical.size() && canonical[pos] >= '0' && canonical[pos] <= '9') {
+    ++pos;
     ++digits;
   }
   const bool is_domain =
-      digits >= 1 && digits <= kMaxDomIdDigits && at < canonical.size() && canonical[at] == '/';
-  return is_domain ? canonical.size() - (at + 1) : canonical.size();
+      digits >= 1 && digits <= kMaxDomIdDigits && pos < canonical.size() && canonical[pos] == '/';
+  return is_domain ? canonical.size() - (pos + 1) : canonical.size();
 }
 
 void append_domain_path(DomId domid, std::string& out) {

@@ -101,9 +101,9 @@ class PathComponents {
       return *this;
     }
     constexpr Iterator operator++(int) noexcept {
-      Iterator before = *this;
+      Iterator previous = *this;
       advance();
-      return before;
+      return previous;
     }
     /// Two iterators over the same path are equal if they have the same number of bytes left.
     friend constexpr bool operator==(const Iterator& a, const Iterator& b) noexcept {

@@ -21,8 +21,8 @@ tl::expected<DomId, Error> parse_perm_domid(std::string_view text) noexcept {
   text.remove_prefix(2);
   DomId value = 0;
   const char* const end = text.data() + text.size();
-  const auto [stopped, problem] = std::from_chars(text.data(), end, value, 16);
-  if (problem != std::errc{} || stopped != end) return tl::unexpected(Error::kInval);
+  const auto [parsed_end, error] = std::from_chars(text.data(), end, value, 16);
+  if (error != std::errc{} || parsed_end != end) return tl::unexpected(Error::kInval);
   return value;
 }
 
@@ -60,8 +60,8 @@ std::optional<Access> access_from_letter(char letter) noexcept {
 tl::expected<std::vector<PermEntry>, Error> parse_perm_entries(std::string_view text) {
   std::vector<PermEntry> entries;
   entries.reserve(count_strings(text));
-  for (auto cut = split_first(text); cut; cut = split_first(cut->rest)) {
-    const auto entry = parse_entry(cut->first);
+  for (auto split = split_first(text); split; split = split_first(split->rest)) {
+    const auto entry = parse_entry(split->first);
     if (!entry) return tl::unexpected(entry.error());
     entries.push_back(*entry);
   }

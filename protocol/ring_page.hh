@@ -79,7 +79,7 @@ class RingPageView {
 class RingReader {
  public:
   /// Loads both indices once. Returns nullopt if they are more than kRingSize apart (A16).
-  [[nodiscard]] static std::optional<RingReader> look(RingPageView page,
+  [[nodiscard]] static std::optional<RingReader> load(RingPageView page,
                                                       RingDirection direction) noexcept;
 
   /// The number of bytes that can be read.
@@ -109,11 +109,11 @@ class RingReader {
 class RingWriter {
  public:
   /// Loads both indices once. Returns nullopt if they are more than kRingSize apart (A16).
-  [[nodiscard]] static std::optional<RingWriter> look(RingPageView page,
+  [[nodiscard]] static std::optional<RingWriter> load(RingPageView page,
                                                       RingDirection direction) noexcept;
 
   /// The number of bytes that can be written.
-  [[nodiscard]] std::uint32_t room() const noexcept { return room_; }
+  [[nodiscard]] std::uint32_t free_space() const noexcept { return free_space_; }
   /// The producer index, including the bytes written since load().
   [[nodiscard]] std::uint32_t prod() const noexcept { return prod_; }
   /// Copies up to free_space() bytes into the ring. The consumer sees them only after publish().
@@ -123,13 +123,13 @@ class RingWriter {
 
  private:
   RingWriter(RingPageView page, RingDirection direction, std::uint32_t prod,
-             std::uint32_t room) noexcept
-      : page_(page), direction_(direction), prod_(prod), room_(room) {}
+             std::uint32_t free_space) noexcept
+      : page_(page), direction_(direction), prod_(prod), free_space_(free_space) {}
 
   RingPageView page_;
   RingDirection direction_;
   std::uint32_t prod_;
-  std::uint32_t room_;
+  std::uint32_t free_space_;
 };
 
 }  // namespace vxs::protocol

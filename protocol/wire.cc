@@ -75,7 +75,7 @@ bool append_frame(std::string& out, MessageType type, std::uint32_t req_id, std:
 
 namespace {
 
-template <std::size_t kLongest>
+template <std::size_t kPayloadLimit>
 DecodeResult decode(std::string_view buffered) noexcept {
   DecodeResult result;
   if (buffered.size() < kHeaderSize) {
@@ -83,18 +83,18 @@ DecodeResult decode(std::string_view buffered) noexcept {
     return result;
   }
   std::memcpy(&result.header, buffered.data(), kHeaderSize);
-  if (result.header.len > kLongest) {
+  if (result.header.len > kPayloadLimit) {
     result.status = DecodeStatus::kTooLong;
     return result;
   }
-  const std::size_t whole = kHeaderSize + result.header.len;
-  if (buffered.size() < whole) {
-    result.missing = whole - buffered.size();
+  const std::size_t frame_size = kHeaderSize + result.header.len;
+  if (buffered.size() < frame_size) {
+    result.missing = frame_size - buffered.size();
     return result;
   }
   result.status = DecodeStatus::kFrame;
   result.payload = buffered.substr(kHeaderSize, result.header.len);
-  result.consumed = whole;
+  result.consumed = frame_size;
   return result;
 }
 
@@ -104,8 +104,8 @@ DecodeResult decode_frame(std::string_view buffered) noexcept {
   return decode<kMaxPayload>(buffered);
 }
 
-DecodeResult decode_own_frame(std::string_view buffered) noexcept {
-  return decode<kMaxLongDirectory>(buffered);
+DecodeResult decode_outgoing_frame(std::string_view buffered) noexcept {
+  return decode<kMaxLargeDirectoryReply>(buffered);
 }
 
 }  // namespace vxs::protocol

@@ -49,7 +49,7 @@ inline constexpr std::uint32_t kMessageTypeEnd = 27;
 inline constexpr std::size_t kMaxPayload = 4096;
 /// The maximum payload size of a DIRECTORY reply on a socket if --large-directory-replies is
 /// enabled. This is enough for the UUIDs of 28,000 domains.
-inline constexpr std::size_t kMaxLongDirectory = 1024 * 1024;
+inline constexpr std::size_t kMaxLargeDirectoryReply = 1024 * 1024;
 /// The size of an encoded header in bytes.
 inline constexpr std::size_t kHeaderSize = 16;
 
@@ -113,6 +113,6 @@ struct DecodeResult {
 [[nodiscard]] DecodeResult decode_frame(std::string_view buffered) noexcept;
 /// Like decode_frame(), but for frames that the daemon generated, whose payload may be as large as
 /// kMaxLargeDirectoryReply.
-[[nodiscard]] DecodeResult decode_own_frame(std::string_view buffered) noexcept;
+[[nodiscard]] DecodeResult decode_outgoing_frame(std::string_view buffered) noexcept;
 
 }  // namespace vxs::protocol

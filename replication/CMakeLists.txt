@@ -1,9 +1,9 @@
 # Replication to etcd (see README.md). The replication logic is always built. The etcd client and
 # the executable are built only if gRPC is available.
 vxs_library(vxs_replication
-  SOURCES copy/copier.cc copy/journal_copy.cc copy/restore.cc
-    vms/fleet_vms.cc vms/host_domains.cc vms/vm_entry.cc vms/vm_list.cc
-    writer/writer.cc writer/writer_key.cc
+  SOURCES copy/journal_mirror.cc copy/journal_chunks.cc copy/journal_restorer.cc
+    vms/fleet_vms.cc vms/domain_monitor.cc vms/vm_entry.cc vms/vm_list.cc
+    writer/leader.cc writer/leader_key.cc
   LINK vxs_journal nlohmann_json::nlohmann_json PkgConfig::xenstore fmt::fmt Threads::Threads)
 
 find_package(gRPC CONFIG QUIET)
@@ -27,9 +27,9 @@ target_link_libraries(vxs_etcd PUBLIC vxs_flags PRIVATE gRPC::grpc++ protobuf::l
 
 vxs_executable(vxenstored-replicate
   SOURCES app/pools.cc
-    app/config_file.cc app/copy_command.cc app/driver.cc app/fleet_list.cc app/fleet_open.cc
-    app/fleet_put.cc app/fleet_vms.cc app/grant_socket.cc app/main.cc app/options.cc app/program.cc
-    app/serve_command.cc app/shared_store.cc app/status_file.cc app/stores.cc app/vm_report.cc app/writer_note.cc
+    app/config_file.cc app/mirror_command.cc app/driver.cc app/fleet_list.cc app/fleet_open.cc
+    app/fleet_bootstrap.cc app/fleet_vms.cc app/lease_socket.cc app/main.cc app/options.cc app/os.cc
+    app/serve_command.cc app/ha_directories.cc app/status_file.cc app/stores.cc app/vm_publisher.cc app/leader_marker.cc
     ../tools/vxs/daemon_status.cc
     ../tools/vxs/json.cc
     ../tools/vxs/open_store.cc

@@ -27,9 +27,9 @@ class BlockPool {
 
   /// Returns a cached block whose chunk size is exactly `chunk` (a multiple of 16), or nullptr.
   [[nodiscard]] void* take(std::size_t chunk) noexcept {
-    if (chunk > kLargest) return nullptr;
-    Free*& head = heads_[chunk / 16];
-    Free* block = head;
+    if (chunk > kMaxChunkSize) return nullptr;
+    FreeBlock*& head = heads_[chunk / 16];
+    FreeBlock* block = head;
     if (block == nullptr) return nullptr;
     head = block->next;
     bytes_ -= chunk;
@@ -37,22 +37,22 @@ class BlockPool {
   }
   /// Takes ownership of `block`, which must come from operator new. Returns false, leaving
   /// ownership with the caller, if the block is too large or the pool is full.
-  [[nodiscard]] bool give(void* block, std::size_t chunk) noexcept {
-    if (chunk > kLargest || bytes_ + chunk > limit_) return false;
-    Free*& head = heads_[chunk / 16];
-    head = new (block) Free{head};
+  [[nodiscard]] bool put(void* block, std::size_t chunk) noexcept {
+    if (chunk > kMaxChunkSize || bytes_ + chunk > limit_) return false;
+    FreeBlock*& head = heads_[chunk / 16];
+    head = new (block) FreeBlock{head};
     bytes_ += chunk;
     return true;
   }
 
  private:
-  struct Free {
-    Free* next;
+  struct FreeBlock {
+    FreeBlock* next;
   };
   void clear() noexcept {
-    for (Free*& head : heads_) {
+    for (FreeBlock*& head : heads_) {
       while (head != nullptr) {
-        Free* block = head;
+        FreeBlock* block = head;
         head = block->next;
         ::operator delete(block);
       }
@@ -60,14 +60,14 @@ class BlockPool {
     bytes_ = 0;
   }
 
-  static constexpr std::size_t kLargest = 512;
+  static constexpr std::size_t kMaxChunkSize = 512;
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
   std::size_t limit_ = 0;
 #else
   std::size_t limit_ = std::size_t{64} << 10;
 #endif
   std::size_t bytes_ = 0;
-  std::array<Free*, kLargest / 16 + 1> heads_{};
+  std::array<FreeBlock*, kMaxChunkSize / 16 + 1> heads_{};
 };
 
 }  // namespace vxs::store

@@ -28,7 +28,7 @@ inline constexpr unsigned kIndexLevels = (32 + kIndexBits - 1) / kIndexBits;
 struct IndexBlock {
   std::uint32_t references = 1;
   std::uint32_t entries = 0;  ///< bitmap of the digits that have an entry
-  std::uint32_t deeper = 0;   ///< bitmap of the digits that have a sub-block
+  std::uint32_t sub_blocks = 0;   ///< bitmap of the digits that have a sub-block
   std::uint32_t units = 0;
 
   [[nodiscard]] IndexEntry* entry(std::size_t i) noexcept {
@@ -61,7 +61,7 @@ struct IndexBlock {
                                             bool& unique) noexcept;
 /// Like index_find(), but unshares the path to the entry. REQUIRES: the entry exists, and the block
 /// that contains `root` is not shared.
-[[nodiscard]] IndexEntry* index_own(IndexBlock*& root, const ChildName& name, Allocator& allocator);
+[[nodiscard]] IndexEntry* index_unshare(IndexBlock*& root, const ChildName& name, Allocator& allocator);
 /// Adds an entry. REQUIRES: no entry has the same name. If this throws std::bad_alloc, the contents
 /// are unchanged.
 void index_insert(IndexBlock*& root, IndexEntry entry, Allocator& allocator);
@@ -77,8 +77,8 @@ void index_for_each(IndexBlock* block, const Visit& visit, unsigned level = 0) {
   if (block == nullptr) return;
   const std::size_t entries = level == kIndexLevels ? block->entries : count_bits(block->entries);
   for (std::size_t i = 0; i < entries; ++i) visit(*block->entry(i)->node);
-  const std::size_t deeper = count_bits(block->deeper);
-  for (std::size_t i = 0; i < deeper; ++i) index_for_each(*block->link(i), visit, level + 1);
+  const std::size_t sub_blocks = count_bits(block->sub_blocks);
+  for (std::size_t i = 0; i < sub_blocks; ++i) index_for_each(*block->link(i), visit, level + 1);
 }
 
 }  // namespace vxs::store

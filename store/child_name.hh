@@ -29,7 +29,7 @@ struct ChildName {
                                                           std::size_t from) noexcept;
   /// Parses a single name. If `name` contains a '/', it is not a valid child name and the result's
   /// size differs from name.size().
-  [[nodiscard]] static ChildName whole(std::string_view name) noexcept { return scan(name, 0); }
+  [[nodiscard]] static ChildName from_name(std::string_view name) noexcept { return scan(name, 0); }
 };
 
 namespace detail {
@@ -70,26 +70,26 @@ inline ChildName ChildName::scan(std::string_view text, std::size_t from) noexce
   constexpr std::uint64_t kSlashes = kLow * static_cast<unsigned char>('/');
   ChildName name;
   name.data = text.data() + from;
-  const std::size_t left = text.size() - from;
+  const std::size_t available = text.size() - from;
   std::uint64_t h = 0xA0761D6478BD642FU;
-  std::size_t at = 0;
+  std::size_t pos = 0;
   for (;;) {
-    const std::size_t rest = left - at;
-    const std::uint64_t word = rest >= 8 ? detail::load_word(name.data + at)
-                                         : detail::load_tail(name.data + at, rest, from + at);
+    const std::size_t rest = available - pos;
+    const std::uint64_t word = rest >= 8 ? detail::load_word(name.data + pos)
+                                         : detail::load_tail(name.data + pos, rest, from + pos);
     // The lowest set bit marks the first '/'. Higher bits may be false positives.
     const std::uint64_t x = word ^ kSlashes;
     const std::uint64_t found = (x - kLow) & ~x & kHigh;
-    std::size_t taken = rest < 8 ? rest : 8;
-    if (found != 0) taken = static_cast<std::size_t>(std::countr_zero(found)) / 8;
-    const std::uint64_t kept = taken == 8 ? word : word & ((std::uint64_t{1} << (8 * taken)) - 1);
-    if (at == 0) name.first_word = kept;
-    h = detail::hash_word(h, kept);
-    at += taken;
-    if (taken < 8) break;
+    std::size_t length = rest < 8 ? rest : 8;
+    if (found != 0) length = static_cast<std::size_t>(std::countr_zero(found)) / 8;
+    const std::uint64_t masked = length == 8 ? word : word & ((std::uint64_t{1} << (8 * length)) - 1);
+    if (pos == 0) name.first_word = masked;
+    h = detail::hash_word(h, masked);
+    pos += length;
+    if (length < 8) break;
   }
-  name.size = static_cast<std::uint32_t>(at);
-  h = detail::hash_word(h, at);
+  name.size = static_cast<std::uint32_t>(pos);
+  h = detail::hash_word(h, pos);
   name.hash = static_cast<std::uint32_t>((h * 0xE7037ED1A0B428DBU) >> 32);
   if constexpr (VXS_TREE_HASH_BITS < 32) name.hash &= (1U << (VXS_TREE_HASH_BITS % 32)) - 1;
   return name;

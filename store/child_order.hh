@@ -43,7 +43,7 @@ struct OrderLeaf : OrderBlock {
 struct OrderInner : OrderBlock {
   /// Separator keys: all numbers in subtree i are >= keys[i], and all numbers in subtree i - 1 are
   /// smaller.
-  std::uint64_t firsts[kOrderFanout];
+  std::uint64_t keys[kOrderFanout];
   std::uint64_t bytes[kOrderFanout];  ///< total size of the names in each subtree
   OrderBlock* children[kOrderFanout];
 };
@@ -58,12 +58,12 @@ void order_remove(OrderBlock*& root, std::uint64_t number, Allocator& allocator)
 /// See Node::append_child_names().
 bool order_names(const OrderBlock* root, std::string& out, std::size_t offset, std::size_t limit);
 
-struct OrderPlace {
+struct OrderPosition {
   const OrderLeaf* leaf = nullptr;  ///< nullptr if there is no such name
   std::uint32_t index = 0;
 };
 /// Returns the position of the first name whose number is at least `number`.
-[[nodiscard]] OrderPlace order_find(const OrderBlock* root, std::uint64_t number) noexcept;
+[[nodiscard]] OrderPosition order_find(const OrderBlock* root, std::uint64_t number) noexcept;
 
 /// Releases one reference to `root`, which may be nullptr.
 void order_drop(OrderBlock* root, Reaper& reaper) noexcept;

@@ -24,7 +24,7 @@ SmallSet& small(ChildSet& set) noexcept { return static_cast<SmallSet&>(set); }
 LargeSet& large(ChildSet& set) noexcept { return static_cast<LargeSet&>(set); }
 
 std::size_t chunk_of(const ChildSet& set) noexcept {
-  return set.form == ChildForm::kSmall ? small_chunk(set.capacity) : kLargeChunk;
+  return set.kind == ChildSetKind::kSmall ? small_chunk(set.capacity) : kLargeChunk;
 }
 
 SmallSet* construct_small(void* memory, std::size_t capacity) noexcept {
@@ -42,7 +42,7 @@ void copy_content(SmallSet& from, SmallSet& to) noexcept {
 }
 
 /// Ensures that the small set at `link` is unshared and has capacity for `count` children.
-void own_small(ChildSet*& link, std::size_t count, Allocator& allocator) {
+void unshare_small(ChildSet*& link, std::size_t count, Allocator& allocator) {
   SmallSet& old = small(*link);
   const bool shared = old.references != 1;
   if (!shared && count <= old.capacity) return;
@@ -50,16 +50,16 @@ void own_small(ChildSet*& link, std::size_t count, Allocator& allocator) {
   SmallSet* set = construct_small(allocator.allocate(small_chunk(capacity)), capacity);
   copy_content(old, *set);
   if (shared) {
-    for (std::size_t i = 0; i < set->count; ++i) TreeImpl::reference(set->children()[i]);
+    for (std::size_t i = 0; i < set->count; ++i) TreeImpl::add_ref(set->children()[i]);
     --old.references;
-    allocator.leave(chunk_of(old));
+    allocator.remove_reachable(chunk_of(old));
   } else {
     allocator.free(&old, chunk_of(old));
   }
   link = set;
 }
 
-void own_large(ChildSet*& link, Allocator& allocator) {
+void unshare_large(ChildSet*& link, Allocator& allocator) {
   LargeSet& old = large(*link);
   if (old.references == 1) return;
   auto* set = new (allocator.allocate(kLargeChunk)) LargeSet(old);
@@ -67,7 +67,7 @@ void own_large(ChildSet*& link, Allocator& allocator) {
   ++set->index->references;
   ++set->order->references;
   --old.references;
-  allocator.leave(kLargeChunk);
+  allocator.remove_reachable(kLargeChunk);
   link = set;
 }
 
@@ -101,7 +101,7 @@ void insert_large(LargeSet& set, Node* child, Allocator& allocator) {
   try {
     order_append(set.order, number, child->name(), allocator);
   } catch (...) {
-    index_remove(set.index, ChildName::whole(child->name()), allocator);
+    index_remove(set.index, ChildName::from_name(child->name()), allocator);
     throw;
   }
   ++set.next_number;
@@ -113,21 +113,21 @@ void insert_large(LargeSet& set, Node* child, Allocator& allocator) {
 void promote(ChildSet*& link, Node* child, Allocator& allocator) {
   SmallSet& old = small(*link);
   auto* set = new (allocator.allocate(kLargeChunk)) LargeSet;
-  set->form = ChildForm::kLarge;
+  set->kind = ChildSetKind::kLarge;
   try {
     for (std::size_t i = 0; i < old.count; ++i) {
       Node* const moved = old.children()[i];
       insert_large(*set, moved, allocator);
-      TreeImpl::reference(moved);
+      TreeImpl::add_ref(moved);
     }
     insert_large(*set, child, allocator);
   } catch (...) {
-    allocator.leave(kLargeChunk + set->structure_bytes);
+    allocator.remove_reachable(kLargeChunk + set->structure_bytes);
     Reaper reaper(allocator.stats());
     child_set_drop(set, reaper);
     throw;
   }
-  allocator.leave(chunk_of(old));
+  allocator.remove_reachable(chunk_of(old));
   Reaper reaper(allocator.stats());
   child_set_drop(&old, reaper);
   link = set;
@@ -140,15 +140,15 @@ void demote(ChildSet*& link, Allocator& allocator) noexcept {
   void* memory = allocator.try_allocate(small_chunk(capacity));
   if (memory == nullptr) return;
   SmallSet* set = construct_small(memory, capacity);
-  OrderPlace place = order_find(old.order, 0);
-  while (place.leaf != nullptr) {
-    const ChildName name = ChildName::whole(place.leaf->name(place.index));
+  OrderPosition position = order_find(old.order, 0);
+  while (position.leaf != nullptr) {
+    const ChildName name = ChildName::from_name(position.leaf->name(position.index));
     Node* child = index_find(old.index, name)->node;
-    TreeImpl::reference(child);
+    TreeImpl::add_ref(child);
     append_small(*set, child);
-    place = order_find(old.order, place.leaf->numbers[place.index] + 1);
+    position = order_find(old.order, position.leaf->numbers[position.index] + 1);
   }
-  allocator.leave(kLargeChunk + old.structure_bytes);
+  allocator.remove_reachable(kLargeChunk + old.structure_bytes);
   Reaper reaper(allocator.stats());
   child_set_drop(&old, reaper);
   link = set;
@@ -156,7 +156,7 @@ void demote(ChildSet*& link, Allocator& allocator) noexcept {
 
 Node* remove_large(LargeSet& set, const ChildName& name, Allocator& allocator) {
   const StructureMeter meter(set, allocator);
-  const IndexEntry entry = *index_own(set.index, name, allocator);
+  const IndexEntry entry = *index_unshare(set.index, name, allocator);
   order_remove(set.order, entry.number, allocator);
   index_remove(set.index, name, allocator);
   --set.large_count;
@@ -165,14 +165,14 @@ Node* remove_large(LargeSet& set, const ChildName& name, Allocator& allocator) {
 }
 
 Node* remove_small(ChildSet*& link, const ChildName& name, Allocator& allocator) {
-  own_small(link, link->count, allocator);
+  unshare_small(link, link->count, allocator);
   SmallSet& set = small(*link);
-  const std::size_t at = small_place(set, name);
-  Node* child = set.children()[at];
-  const std::size_t after = set.count - at - 1U;
-  std::memmove(set.hashes() + at, set.hashes() + at + 1, after * sizeof(std::uint32_t));
-  std::memmove(static_cast<void*>(set.children() + at), set.children() + at + 1,
-               after * sizeof(Node*));
+  const std::size_t pos = small_find(set, name);
+  Node* child = set.children()[pos];
+  const std::size_t tail_count = set.count - pos - 1U;
+  std::memmove(set.hashes() + pos, set.hashes() + pos + 1, tail_count * sizeof(std::uint32_t));
+  std::memmove(static_cast<void*>(set.children() + pos), set.children() + pos + 1,
+               tail_count * sizeof(Node*));
   --set.count;
   set.names_bytes -= name.size + 1;
   if (set.count == 0) {
@@ -183,10 +183,10 @@ Node* remove_small(ChildSet*& link, const ChildName& name, Allocator& allocator)
     const std::size_t capacity = capacity_for(set.count);
     void* memory = allocator.try_allocate(small_chunk(capacity));
     if (memory != nullptr) {
-      SmallSet* tight = construct_small(memory, capacity);
-      copy_content(set, *tight);
+      SmallSet* shrunk = construct_small(memory, capacity);
+      copy_content(set, *shrunk);
       allocator.free(&set, chunk_of(set));
-      link = tight;
+      link = shrunk;
     }
   }
   return child;
@@ -199,62 +199,62 @@ Node* large_find(const LargeSet& set, const ChildName& name) noexcept {
   return entry == nullptr ? nullptr : entry->node;
 }
 
-Node** child_own(ChildSet*& link, const ChildName& name, Allocator& allocator) {
+Node** child_unshare(ChildSet*& link, const ChildName& name, Allocator& allocator) {
   if (link == nullptr) return nullptr;
-  if (link->form == ChildForm::kSmall) {
-    const std::size_t at = small_place(small(*link), name);
-    if (at == link->count) return nullptr;
-    own_small(link, link->count, allocator);
-    return small(*link).children() + at;
+  if (link->kind == ChildSetKind::kSmall) {
+    const std::size_t pos = small_find(small(*link), name);
+    if (pos == link->count) return nullptr;
+    unshare_small(link, link->count, allocator);
+    return small(*link).children() + pos;
   }
   bool unique = link->references == 1;
   IndexEntry* entry = index_find_unique(large(*link).index, name, unique);
   if (entry == nullptr) return nullptr;
   if (!unique) {
-    own_large(link, allocator);
+    unshare_large(link, allocator);
     const StructureMeter meter(large(*link), allocator);
-    entry = index_own(large(*link).index, name, allocator);
+    entry = index_unshare(large(*link).index, name, allocator);
   }
   return &entry->node;
 }
 
 void child_insert(ChildSet*& link, Node* child, Allocator& allocator) {
-  assert(child_find(link, ChildName::whole(child->name())) == nullptr);
+  assert(child_find(link, ChildName::from_name(child->name())) == nullptr);
   if (link == nullptr) {
     constexpr std::size_t kCapacity = capacity_for(1);
     SmallSet* set = construct_small(allocator.allocate(small_chunk(kCapacity)), kCapacity);
     append_small(*set, child);
     link = set;
-  } else if (link->form == ChildForm::kSmall) {
-    if (link->count == kSmallMost) {
+  } else if (link->kind == ChildSetKind::kSmall) {
+    if (link->count == kMaxSmallCount) {
       promote(link, child, allocator);
       return;
     }
-    own_small(link, link->count + std::size_t{1}, allocator);
+    unshare_small(link, link->count + std::size_t{1}, allocator);
     append_small(small(*link), child);
   } else {
-    own_large(link, allocator);
+    unshare_large(link, allocator);
     insert_large(large(*link), child, allocator);
   }
 }
 
 Node* child_remove(ChildSet*& link, const ChildName& name, Allocator& allocator) {
   assert(child_find(link, name) != nullptr);
-  if (link->form == ChildForm::kSmall) return remove_small(link, name, allocator);
-  own_large(link, allocator);
+  if (link->kind == ChildSetKind::kSmall) return remove_small(link, name, allocator);
+  unshare_large(link, allocator);
   Node* child = remove_large(large(*link), name, allocator);
-  if (large(*link).large_count <= kLargeLeast) demote(link, allocator);
+  if (large(*link).large_count <= kDemoteCount) demote(link, allocator);
   return child;
 }
 
 bool child_names(const ChildSet* set, std::string& out, std::size_t offset, std::size_t limit) {
   if (set == nullptr || offset >= set->names_bytes) return true;
-  if (set->form == ChildForm::kLarge) {
+  if (set->kind == ChildSetKind::kLarge) {
     return order_names(static_cast<const LargeSet*>(set)->order, out, offset, limit);
   }
-  SmallSet& names = small(const_cast<ChildSet&>(*set));
+  SmallSet& small_set = small(const_cast<ChildSet&>(*set));
   for (std::size_t i = 0; i < set->count; ++i) {
-    const std::string_view name = names.children()[i]->name();
+    const std::string_view name = small_set.children()[i]->name();
     const std::size_t size = name.size() + 1;
     if (offset >= size) {
       offset -= size;
@@ -271,13 +271,13 @@ bool child_names(const ChildSet* set, std::string& out, std::size_t offset, std:
 
 std::size_t child_set_bytes(const ChildSet& set) noexcept {
   std::size_t bytes = chunk_of(set);
-  if (set.form == ChildForm::kLarge) bytes += static_cast<const LargeSet&>(set).structure_bytes;
+  if (set.kind == ChildSetKind::kLarge) bytes += static_cast<const LargeSet&>(set).structure_bytes;
   return bytes;
 }
 
 void child_set_drop(ChildSet* set, Reaper& reaper) noexcept {
   if (set == nullptr || --set->references != 0) return;
-  if (set->form == ChildForm::kSmall) {
+  if (set->kind == ChildSetKind::kSmall) {
     for (std::size_t i = 0; i < set->count; ++i) reaper.drop(small(*set).children()[i]);
   } else {
     index_drop(large(*set).index, reaper);

@@ -24,14 +24,14 @@ struct OrderBlock;
 
 /// A set becomes large when it grows beyond kMaxSmallCount children, and small again when it
 /// shrinks to kDemoteCount.
-inline constexpr std::size_t kSmallMost = 30;
-inline constexpr std::size_t kLargeLeast = 16;
+inline constexpr std::size_t kMaxSmallCount = 30;
+inline constexpr std::size_t kDemoteCount = 16;
 
-enum class ChildForm : std::uint8_t { kSmall, kLarge };
+enum class ChildSetKind : std::uint8_t { kSmall, kLarge };
 
 struct ChildSet {
   std::uint32_t references = 1;
-  ChildForm form = ChildForm::kSmall;
+  ChildSetKind kind = ChildSetKind::kSmall;
   std::uint8_t capacity = 0;  ///< kSmall only
   std::uint16_t count = 0;    ///< kSmall only
   std::uint64_t names_bytes = 0;
@@ -55,17 +55,17 @@ struct LargeSet : ChildSet {
 
 [[nodiscard]] inline std::size_t child_set_count(const ChildSet* set) noexcept {
   if (set == nullptr) return 0;
-  return set->form == ChildForm::kSmall ? set->count
+  return set->kind == ChildSetKind::kSmall ? set->count
                                         : static_cast<const LargeSet*>(set)->large_count;
 }
 
 /// Returns the index of the child called `name`, or set.count if there is no such child.
-[[nodiscard, gnu::always_inline]] inline std::size_t small_place(SmallSet& set,
+[[nodiscard, gnu::always_inline]] inline std::size_t small_find(SmallSet& set,
                                                                  const ChildName& name) noexcept {
   const std::uint32_t* hashes = set.hashes();
   const std::size_t count = set.count;
   for (std::size_t i = 0; i < count; ++i) {
-    if (hashes[i] == name.hash && TreeImpl::is(*set.children()[i], name)) return i;
+    if (hashes[i] == name.hash && TreeImpl::has_name(*set.children()[i], name)) return i;
   }
   return count;
 }
@@ -76,17 +76,17 @@ struct LargeSet : ChildSet {
 [[nodiscard, gnu::always_inline]] inline Node* child_find(const ChildSet* set,
                                                           const ChildName& name) noexcept {
   if (set == nullptr) return nullptr;
-  if (set->form == ChildForm::kLarge) {
+  if (set->kind == ChildSetKind::kLarge) {
     return large_find(*static_cast<const LargeSet*>(set), name);
   }
-  SmallSet& found_in = static_cast<SmallSet&>(const_cast<ChildSet&>(*set));  // not modified
-  const std::size_t at = small_place(found_in, name);
-  return at == set->count ? nullptr : found_in.children()[at];
+  SmallSet& small_set = static_cast<SmallSet&>(const_cast<ChildSet&>(*set));  // not modified
+  const std::size_t pos = small_find(small_set, name);
+  return pos == set->count ? nullptr : small_set.children()[pos];
 }
 
 /// Unshares the path to the child called `name` and returns the slot that points to it. Returns
 /// nullptr if there is no such child. `link` may be nullptr.
-[[nodiscard]] Node** child_own(ChildSet*& link, const ChildName& name, Allocator& allocator);
+[[nodiscard]] Node** child_unshare(ChildSet*& link, const ChildName& name, Allocator& allocator);
 
 /// Appends `child` and takes over its only reference. REQUIRES: no child has the same name. If this
 /// throws std::bad_alloc, the contents are unchanged and the caller still owns `child`.
@@ -106,7 +106,7 @@ bool child_names(const ChildSet* set, std::string& out, std::size_t offset, std:
 template <typename Visit>
 void child_for_each(ChildSet* set, const Visit& visit) {
   if (set == nullptr) return;
-  if (set->form == ChildForm::kLarge) {
+  if (set->kind == ChildSetKind::kLarge) {
     index_for_each(static_cast<LargeSet*>(set)->index, visit);
     return;
   }

@@ -61,7 +61,7 @@ class EnvMapping {
 };
 
 /// The size of a file system in bytes. The default values mean that the size is unknown.
-struct Space {
+struct DiskSpace {
   std::uint64_t free = ~std::uint64_t{0};  ///< available to unprivileged processes
   std::uint64_t total = 0;
 };
@@ -102,7 +102,7 @@ class Env {
   /// writeback.
   [[nodiscard]] virtual bool is_memory_file_system(const std::string& path) = 0;
   /// Returns the current free and total space of the file system that contains `path`.
-  [[nodiscard]] virtual Space space(const std::string& path) = 0;
+  [[nodiscard]] virtual DiskSpace space(const std::string& path) = 0;
   /// Returns 64 unpredictable bits (getrandom), used for segment nonces. The test implementation
   /// returns a counter.
   [[nodiscard]] virtual std::uint64_t random_bits() = 0;

@@ -6,17 +6,17 @@
 namespace vxs::store {
 namespace {
 
-class File final : public EnvFile {
+class KeepFreeFile final : public EnvFile {
  public:
-  File(KeepFreeEnv& env, std::string path, std::unique_ptr<EnvFile> file)
+  KeepFreeFile(KeepFreeEnv& env, std::string path, std::unique_ptr<EnvFile> file)
       : env_(env), path_(std::move(path)), file_(std::move(file)) {}
 
   IoResult<void> write_at(std::uint64_t offset, std::string_view data) override {
-    if (auto room = env_.check(path_, data.size()); !room) return room;
+    if (auto checked = env_.check(path_, data.size()); !checked) return checked;
     return file_->write_at(offset, data);
   }
   IoResult<void> preallocate(std::uint64_t size) override {
-    if (auto room = env_.check(path_, size); !room) return room;
+    if (auto checked = env_.check(path_, size); !checked) return checked;
     return file_->preallocate(size);
   }
   IoResult<void> read_at(std::uint64_t offset, std::size_t size, std::string& out) override {
@@ -34,34 +34,34 @@ class File final : public EnvFile {
 
 }  // namespace
 
-Space KeepFreeEnv::space(const std::string& path) {
-  Space space = env_.space(path);
-  if (space.total != 0) space.free -= std::min(space.free, kept(space));
+DiskSpace KeepFreeEnv::space(const std::string& path) {
+  DiskSpace space = env_.space(path);
+  if (space.total != 0) space.free -= std::min(space.free, min_free_bytes(space));
   return space;
 }
 
 IoResult<void> KeepFreeEnv::check(const std::string& path, std::uint64_t bytes) {
   if (space(path).free >= bytes) return {};
-  refused_ = bytes;
+  last_rejected_bytes_ = bytes;
   return tl::unexpected(make_io_error(ENOSPC, "reserve free space for", path));
 }
 
 IoResult<std::unique_ptr<EnvFile>> KeepFreeEnv::create_file(const std::string& path) {
   auto file = env_.create_file(path);
   if (!file) return file;
-  return std::make_unique<File>(*this, path, *std::move(file));
+  return std::make_unique<KeepFreeFile>(*this, path, *std::move(file));
 }
 
 IoResult<std::unique_ptr<EnvFile>> KeepFreeEnv::open_file(const std::string& path, bool writable) {
   auto file = env_.open_file(path, writable);
   if (!file || !writable) return file;
-  return std::make_unique<File>(*this, path, *std::move(file));
+  return std::make_unique<KeepFreeFile>(*this, path, *std::move(file));
 }
 
 IoResult<std::unique_ptr<EnvMapping>> KeepFreeEnv::create_mapping(const std::string& path,
                                                                   std::size_t size) {
-  if (const auto room = check(path.substr(0, path.rfind('/')), size); !room) {
-    return tl::unexpected(room.error());
+  if (const auto checked = check(path.substr(0, path.rfind('/')), size); !checked) {
+    return tl::unexpected(checked.error());
   }
   return env_.create_mapping(path, size);
 }

@@ -21,7 +21,7 @@ struct KeepFree {
   std::uint32_t percent = 5;
   std::uint32_t mib = 1024;
 
-  [[nodiscard]] std::uint64_t bytes(const Space& space) const noexcept {
+  [[nodiscard]] std::uint64_t bytes(const DiskSpace& space) const noexcept {
     return std::min(space.total / 100 * percent, std::uint64_t{mib} << 20);
   }
   friend bool operator==(const KeepFree&, const KeepFree&) = default;
@@ -35,21 +35,21 @@ class KeepFreeEnv final : public Env {
   explicit KeepFreeEnv(Env& env) : env_(env) {}
 
   /// Changes the limit, starting with the next write. Thread-safe.
-  void set(KeepFree keep) noexcept { keep_.store(keep, std::memory_order_relaxed); }
-  [[nodiscard]] KeepFree keep() const noexcept { return keep_.load(std::memory_order_relaxed); }
+  void set_limit(KeepFree limit) noexcept { limit_.store(limit, std::memory_order_relaxed); }
+  [[nodiscard]] KeepFree limit() const noexcept { return limit_.load(std::memory_order_relaxed); }
   /// Keeps an additional `bytes()` bytes free. The function is called for every check, because
   /// another part of the daemon may need that space at any time. Call this before the first write.
   void reserve(std::function<std::uint64_t()> bytes) { reserved_ = std::move(bytes); }
   /// Returns the total number of bytes to keep free on a file system of the given size.
-  [[nodiscard]] std::uint64_t kept(const Space& space) const {
-    return keep().bytes(space) + (reserved_ ? reserved_() : 0);
+  [[nodiscard]] std::uint64_t min_free_bytes(const DiskSpace& space) const {
+    return limit().bytes(space) + (reserved_ ? reserved_() : 0);
   }
 
   /// Fails with ENOSPC if writing `bytes` more bytes at `path` would cross the limit.
   [[nodiscard]] IoResult<void> check(const std::string& path, std::uint64_t bytes);
   /// Returns the size of the last write that check() rejected, or 0 if there was none. Writer
   /// thread only.
-  [[nodiscard]] std::uint64_t refused() const noexcept { return refused_; }
+  [[nodiscard]] std::uint64_t last_rejected_bytes() const noexcept { return last_rejected_bytes_; }
 
   IoResult<std::unique_ptr<EnvFile>> create_file(const std::string& path) override;
   IoResult<std::unique_ptr<EnvFile>> open_file(const std::string& path, bool writable) override;
@@ -81,14 +81,14 @@ class KeepFreeEnv final : public Env {
     return env_.is_memory_file_system(path);
   }
   /// The returned `free` value excludes the space that is kept free.
-  Space space(const std::string& path) override;
+  DiskSpace space(const std::string& path) override;
   std::uint64_t random_bits() override { return env_.random_bits(); }
 
  private:
   Env& env_;
-  std::atomic<KeepFree> keep_{KeepFree{}};
+  std::atomic<KeepFree> limit_{KeepFree{}};
   std::function<std::uint64_t()> reserved_;
-  std::uint64_t refused_ = 0;
+  std::uint64_t last_rejected_bytes_ = 0;
 };
 
 }  // namespace vxs::store

@@ -8,12 +8,12 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::size_t kFirstBuckets = 64;
+constexpr std::size_t kInitialBuckets = 64;
 
 }  // namespace
 
 struct PermTable::Impl {
-  std::vector<PermSet*> buckets = std::vector<PermSet*>(kFirstBuckets);
+  std::vector<PermSet*> buckets = std::vector<PermSet*>(kInitialBuckets);
   std::size_t size = 0;
   std::size_t bytes = 0;
   // Guests control the lists, so an unpredictable seed is needed to keep the hash chains short. No
@@ -83,7 +83,7 @@ std::size_t PermTable::bytes() const noexcept {
   return impl_->bytes + impl_->buckets.capacity() * sizeof(PermSet*);
 }
 
-void PermRef::forget(PermSet* set) noexcept {
+void PermRef::destroy(PermSet* set) noexcept {
   const std::unique_ptr<PermSet> owner(set);
   PermTable::Impl& table = *set->table_->impl_;
   PermSet** link = &table.bucket(set->hash_);

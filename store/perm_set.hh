@@ -47,7 +47,7 @@ class PermRef {
     return *this;
   }
   ~PermRef() {
-    if (set_ != nullptr && --set_->references_ == 0) forget(set_);
+    if (set_ != nullptr && --set_->references_ == 0) destroy(set_);
   }
 
   [[nodiscard]] const PermSet* get() const noexcept { return set_; }
@@ -59,7 +59,7 @@ class PermRef {
  private:
   friend class PermTable;
   explicit PermRef(PermSet* set) noexcept : set_(set) { ++set_->references_; }
-  static void forget(PermSet* set) noexcept;
+  static void destroy(PermSet* set) noexcept;
   PermSet* set_ = nullptr;
 };
 

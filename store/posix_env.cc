@@ -19,7 +19,7 @@
 namespace vxs::store {
 namespace {
 
-tl::unexpected<IoError> failed(int code, std::string_view action, std::string_view path) {
+tl::unexpected<IoError> io_failure(int code, std::string_view action, std::string_view path) {
   return tl::unexpected(make_io_error(code, action, path));
 }
 
@@ -65,7 +65,7 @@ IoResult<void> read_some(int fd, const std::string& path, std::uint64_t offset, 
     const ssize_t n =
         ::pread(fd, out.data() + done, size - done, static_cast<off_t>(offset + done));
     if (n < 0 && errno == EINTR) continue;
-    if (n < 0) return failed(errno, "read", path);
+    if (n < 0) return io_failure(errno, "read", path);
     if (n == 0) break;
     done += static_cast<std::size_t>(n);
   }
@@ -81,8 +81,8 @@ class PosixFile final : public EnvFile {
     while (!data.empty()) {
       const ssize_t n = ::pwrite(fd_.get(), data.data(), data.size(), static_cast<off_t>(offset));
       if (n < 0 && errno == EINTR) continue;
-      if (n < 0) return failed(errno, "write", path_);
-      if (n == 0) return failed(EIO, "write", path_);
+      if (n < 0) return io_failure(errno, "write", path_);
+      if (n == 0) return io_failure(EIO, "write", path_);
       data.remove_prefix(static_cast<std::size_t>(n));
       offset += static_cast<std::uint64_t>(n);
     }
@@ -98,13 +98,13 @@ class PosixFile final : public EnvFile {
     do {
       rc = ::fdatasync(fd_.get());
     } while (rc < 0 && errno == EINTR);
-    if (rc < 0) return failed(errno, "fdatasync", path_);
+    if (rc < 0) return io_failure(errno, "fdatasync", path_);
     return {};
   }
 
   IoResult<void> preallocate(std::uint64_t size) override {
     if (const int code = fallocate_retrying(fd_.get(), size); code != 0) {
-      return failed(code, "preallocate", path_);
+      return io_failure(code, "preallocate", path_);
     }
     return {};
   }
@@ -114,13 +114,13 @@ class PosixFile final : public EnvFile {
     do {
       rc = ::ftruncate(fd_.get(), static_cast<off_t>(size));
     } while (rc < 0 && errno == EINTR);
-    if (rc < 0) return failed(errno, "truncate", path_);
+    if (rc < 0) return io_failure(errno, "truncate", path_);
     return {};
   }
 
   IoResult<std::uint64_t> size() override {
     struct stat info {};
-    if (::fstat(fd_.get(), &info) < 0) return failed(errno, "stat", path_);
+    if (::fstat(fd_.get(), &info) < 0) return io_failure(errno, "stat", path_);
     return static_cast<std::uint64_t>(info.st_size);
   }
 
@@ -146,23 +146,23 @@ class PosixEnv final : public Env {
  public:
   IoResult<std::unique_ptr<EnvFile>> create_file(const std::string& path) override {
     Fd fd(open_retrying(path, O_RDWR | O_CREAT | O_EXCL));
-    if (!fd) return failed(errno, "create", path);
+    if (!fd) return io_failure(errno, "create", path);
     return std::make_unique<PosixFile>(std::move(fd), path);
   }
 
   IoResult<std::unique_ptr<EnvFile>> open_file(const std::string& path, bool writable) override {
     Fd fd(open_retrying(path, writable ? O_RDWR : O_RDONLY));
-    if (!fd) return failed(errno, "open", path);
+    if (!fd) return io_failure(errno, "open", path);
     return std::make_unique<PosixFile>(std::move(fd), path);
   }
 
   IoResult<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
                                                        std::size_t size) override {
     const Fd fd(open_retrying(path, O_RDWR | O_CREAT | O_EXCL));
-    if (!fd) return failed(errno, "create", path);
+    if (!fd) return io_failure(errno, "create", path);
     if (const int code = fallocate_retrying(fd.get(), size); code != 0) {
       ::unlink(path.c_str());
-      return failed(code, "preallocate", path);
+      return io_failure(code, "preallocate", path);
     }
     // Prefault the pages, so that later appends do not incur page faults.
     void* base =
@@ -170,7 +170,7 @@ class PosixEnv final : public Env {
     if (base == MAP_FAILED) {
       const int code = errno;
       ::unlink(path.c_str());
-      return failed(code, "map", path);
+      return io_failure(code, "map", path);
     }
     return std::make_unique<PosixMapping>(base, size);
   }
@@ -178,15 +178,15 @@ class PosixEnv final : public Env {
   IoResult<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override {
     void* base = ::mmap(nullptr, size, PROT_READ | PROT_WRITE,
                         MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
-    if (base == MAP_FAILED) return failed(errno, "map", "anonymous memory");
+    if (base == MAP_FAILED) return io_failure(errno, "map", "anonymous memory");
     return std::make_unique<PosixMapping>(base, size);
   }
 
   IoResult<std::string> read_file(const std::string& path) override {
     const Fd fd(open_retrying(path, O_RDONLY));
-    if (!fd) return failed(errno, "open", path);
+    if (!fd) return io_failure(errno, "open", path);
     struct stat info {};
-    if (::fstat(fd.get(), &info) < 0) return failed(errno, "stat", path);
+    if (::fstat(fd.get(), &info) < 0) return io_failure(errno, "stat", path);
     std::string out;
     if (auto read = read_some(fd.get(), path, 0, static_cast<std::size_t>(info.st_size), out);
         !read) {
@@ -196,17 +196,17 @@ class PosixEnv final : public Env {
   }
 
   IoResult<void> rename_file(const std::string& from, const std::string& to) override {
-    if (::rename(from.c_str(), to.c_str()) < 0) return failed(errno, "rename", from);
+    if (::rename(from.c_str(), to.c_str()) < 0) return io_failure(errno, "rename", from);
     return {};
   }
 
   IoResult<void> remove_file(const std::string& path) override {
-    if (::unlink(path.c_str()) < 0) return failed(errno, "remove", path);
+    if (::unlink(path.c_str()) < 0) return io_failure(errno, "remove", path);
     return {};
   }
 
   IoResult<void> link_file(const std::string& target, const std::string& path) override {
-    if (::symlink(target.c_str(), path.c_str()) < 0) return failed(errno, "link", path);
+    if (::symlink(target.c_str(), path.c_str()) < 0) return io_failure(errno, "link", path);
     return {};
   }
 
@@ -219,7 +219,7 @@ class PosixEnv final : public Env {
 
   IoResult<std::vector<std::string>> list_directory(const std::string& path) override {
     const std::unique_ptr<DIR, int (*)(DIR*)> dir(::opendir(path.c_str()), &::closedir);
-    if (!dir) return failed(errno, "list", path);
+    if (!dir) return io_failure(errno, "list", path);
     std::vector<std::string> names;
     for (;;) {
       errno = 0;
@@ -228,7 +228,7 @@ class PosixEnv final : public Env {
       const std::string_view name = entry->d_name;
       if (name != "." && name != "..") names.emplace_back(name);
     }
-    if (errno != 0) return failed(errno, "list", path);
+    if (errno != 0) return io_failure(errno, "list", path);
     return names;
   }
 
@@ -242,7 +242,7 @@ class PosixEnv final : public Env {
         // EROFS or EACCES from mkdir() is harmless if the directory already exists.
         struct stat info {};
         if (::stat(prefix.c_str(), &info) < 0 || !S_ISDIR(info.st_mode)) {
-          return failed(code, "create directory", prefix);
+          return io_failure(code, "create directory", prefix);
         }
       }
       if (end == std::string::npos) return {};
@@ -251,8 +251,8 @@ class PosixEnv final : public Env {
 
   IoResult<void> sync_directory(const std::string& path) override {
     const Fd fd(open_retrying(path, O_RDONLY | O_DIRECTORY));
-    if (!fd) return failed(errno, "open", path);
-    if (::fsync(fd.get()) < 0) return failed(errno, "fsync", path);
+    if (!fd) return io_failure(errno, "open", path);
+    if (::fsync(fd.get()) < 0) return io_failure(errno, "fsync", path);
     return {};
   }
 
@@ -274,7 +274,7 @@ class PosixEnv final : public Env {
     }
   }
 
-  Space space(const std::string& path) override {
+  DiskSpace space(const std::string& path) override {
     struct statvfs info {};
     if (::statvfs(path.c_str(), &info) < 0 || info.f_blocks == 0) return {};
     return {.free = std::uint64_t{info.f_bavail} * info.f_frsize,

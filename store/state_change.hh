@@ -34,7 +34,7 @@ struct WatchRemoved {
 /// repeated INTRODUCE, or disabling the ring.
 struct ConnectionReset {
   ConnectionId connection = 0;
-  bool frozen = false;  ///< ignore the ring (A17) until a reset clears this flag
+  bool ring_disabled = false;  ///< ignore the ring (A17) until a reset clears this flag
   friend bool operator==(const ConnectionReset&, const ConnectionReset&) = default;
 };
 

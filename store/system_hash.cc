@@ -40,7 +40,7 @@ std::uint64_t state_hash(const SystemState& state) noexcept {
   h = hash_combine(h, state.connections.size());
   for (const auto& [id, connection] : state.connections) {
     h = hash_combine(hash_combine(hash_combine(h, id), connection.next_watch),
-                     connection.frozen ? 1 : 0);
+                     connection.ring_disabled ? 1 : 0);
     h = hash_combine(h, connection.watches.size());
     for (const auto& watch : connection.watches) {
       h = hash_text(hash_text(h, watch->path), watch->token);

@@ -7,9 +7,9 @@ namespace {
 
 /// A visitor that applies one change. Each overload either applies the whole change or returns
 /// false without modifying the state.
-class Step {
+class ChangeApplier {
  public:
-  explicit Step(SystemState& state) noexcept : state_(state) {}
+  explicit ChangeApplier(SystemState& state) noexcept : state_(state) {}
 
   bool operator()(const WatchAdded& change) {
     auto& connection = state_.connections[change.connection];
@@ -28,18 +28,18 @@ class Step {
     if (connection == state_.connections.end()) return false;
     auto& session = connection->second;
     if (!session.watches.remove(change.path, change.token)) return false;
-    if (session.watches.empty() && !session.frozen) state_.connections.erase(connection);
+    if (session.watches.empty() && !session.ring_disabled) state_.connections.erase(connection);
     return true;
   }
 
   bool operator()(const ConnectionReset& change) {
-    if (!change.frozen) {
+    if (!change.ring_disabled) {
       state_.connections.erase(change.connection);
       return true;
     }
     auto& connection = state_.connections[change.connection];
     connection = {};
-    connection.frozen = true;
+    connection.ring_disabled = true;
     return true;
   }
 
@@ -124,6 +124,6 @@ class Step {
 
 }  // namespace
 
-bool SystemState::apply(const StateChange& change) { return std::visit(Step(*this), change); }
+bool SystemState::apply(const StateChange& change) { return std::visit(ChangeApplier(*this), change); }
 
 }  // namespace vxs::store

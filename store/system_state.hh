@@ -21,7 +21,7 @@ struct SystemState {
   struct ConnectionState {
     WatchSet watches;
     std::uint64_t next_watch = 0;
-    bool frozen = false;
+    bool ring_disabled = false;
     friend bool operator==(const ConnectionState&, const ConnectionState&) = default;
   };
   struct DomainState {

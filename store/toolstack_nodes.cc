@@ -10,7 +10,7 @@ namespace vxs::store {
 namespace {
 
 template <typename Number>
-Number number_in(std::string_view text) noexcept {
+Number parse_number(std::string_view text) noexcept {
   Number number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   return error == std::errc() && end == text.data() + text.size() ? number : Number{0};
@@ -18,7 +18,7 @@ Number number_in(std::string_view text) noexcept {
 
 /// Parses "/vm/01234567-89ab-cdef-0123-456789abcdef", as written by libxl. Trailing text is
 /// ignored.
-std::optional<std::array<std::uint8_t, 16>> handle_in(std::string_view text) noexcept {
+std::optional<std::array<std::uint8_t, 16>> parse_handle(std::string_view text) noexcept {
   constexpr std::string_view kPrefix = "/vm/";
   if (!text.starts_with(kPrefix)) return std::nullopt;
   text.remove_prefix(kPrefix.size());
@@ -38,7 +38,7 @@ std::optional<std::array<std::uint8_t, 16>> handle_in(std::string_view text) noe
 
 }  // namespace
 
-std::string uuid_text(const std::array<std::uint8_t, 16>& handle) {
+std::string format_uuid(const std::array<std::uint8_t, 16>& handle) {
   constexpr std::string_view kHex = "0123456789abcdef";
   std::string text;
   for (std::size_t i = 0; i < handle.size(); ++i) {
@@ -50,15 +50,15 @@ std::string uuid_text(const std::array<std::uint8_t, 16>& handle) {
 }
 
 ToolstackNodes read_toolstack_nodes(const Tree& tree, DomId domid) {
-  std::string home;
-  protocol::append_domain_path(domid, home);
+  std::string domain_path;
+  protocol::append_domain_path(domid, domain_path);
   const auto value = [&](std::string_view name) -> std::string_view {
-    const Node* const node = tree.find(home + std::string(name));
+    const Node* const node = tree.find(domain_path + std::string(name));
     return node == nullptr ? std::string_view() : node->value();
   };
-  return {.handle = handle_in(value("/vm")),
-          .port = number_in<std::uint32_t>(value("/store/port")),
-          .gfn = number_in<std::uint64_t>(value("/store/ring-ref"))};
+  return {.handle = parse_handle(value("/vm")),
+          .port = parse_number<std::uint32_t>(value("/store/port")),
+          .gfn = parse_number<std::uint64_t>(value("/store/ring-ref"))};
 }
 
 }  // namespace vxs::store

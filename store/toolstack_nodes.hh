@@ -23,6 +23,6 @@ struct ToolstackNodes {
 [[nodiscard]] ToolstackNodes read_toolstack_nodes(const Tree& tree, DomId domid);
 
 /// Formats a domain handle as a UUID, in the same way as Xen's tools.
-[[nodiscard]] std::string uuid_text(const std::array<std::uint8_t, 16>& handle);
+[[nodiscard]] std::string format_uuid(const std::array<std::uint8_t, 16>& handle);
 
 }  // namespace vxs::store

@@ -17,35 +17,35 @@ constexpr std::string_view kRelease = "@releaseDomain";
 bool is_special(std::string_view path) noexcept { return !path.empty() && path.front() == '@'; }
 
 /// The node count and heap usage of a subtree.
-struct Extent {
+struct SubtreeSize {
   std::size_t nodes = 0;
   std::size_t bytes = 0;
 };
 // Measures the subtree at `top`. May throw std::bad_alloc.
-Extent measure(Node& top) {
-  Extent extent;
-  std::vector<Node*> left;
+SubtreeSize measure(Node& top) {
+  SubtreeSize subtree;
+  std::vector<Node*> pending;
   Node* node = &top;
   for (;;) {
-    ++extent.nodes;
-    extent.bytes += TreeImpl::chunk(*node);
+    ++subtree.nodes;
+    subtree.bytes += TreeImpl::chunk(*node);
     ChildSet* children = TreeImpl::children(*node);
     if (children != nullptr) {
-      extent.bytes += child_set_bytes(*children);
-      child_for_each(children, [&left](Node& child) { left.push_back(&child); });
+      subtree.bytes += child_set_bytes(*children);
+      child_for_each(children, [&pending](Node& child) { pending.push_back(&child); });
     }
-    if (left.empty()) return extent;
-    node = left.back();
-    left.pop_back();
+    if (pending.empty()) return subtree;
+    node = pending.back();
+    pending.pop_back();
   }
 }
 
 /// A path split at its last slash: "/a/b/c" becomes "/a/b" and "c". The parent of "/c" is "/".
-struct Split {
+struct SplitPath {
   std::string_view parent;
   std::string_view name;
 };
-Split split(std::string_view path) noexcept {
+SplitPath split(std::string_view path) noexcept {
   const std::size_t slash = path.rfind('/');
   if (slash == std::string_view::npos || slash == 1) return {};  // "//c" is invalid
   return {path.substr(0, slash == 0 ? 1 : slash), path.substr(slash + 1)};
@@ -58,7 +58,7 @@ Tree::Tree(TreeStats& stats, PermRef root_perms, PermRef introduce_perms, PermRe
   Allocator allocator(stats, bytes_);
   const auto make = [&allocator](std::string_view name, PermRef perms) {
     return TreeImpl::make({.name = name,
-                           .name_hash = ChildName::whole(name).hash,
+                           .name_hash = ChildName::from_name(name).hash,
                            .value = {},
                            .perms = std::move(perms),
                            .generation = 0},
@@ -89,11 +89,11 @@ Tree::Tree(const Tree& other) noexcept
       release_(other.release_),
       node_count_(other.node_count_),
       bytes_(other.bytes_) {
-  other.forget_load_cursor();
+  other.reset_load_cursor();
   if (root_ == nullptr) return;
-  TreeImpl::reference(root_);
-  TreeImpl::reference(introduce_);
-  TreeImpl::reference(release_);
+  TreeImpl::add_ref(root_);
+  TreeImpl::add_ref(introduce_);
+  TreeImpl::add_ref(release_);
 }
 
 Tree::Tree(Tree&& other) noexcept
@@ -155,7 +155,7 @@ bool Tree::same_version(const Tree& other) const noexcept {
 }
 
 bool Tree::apply(const Change& change, Seq seq) {
-  forget_load_cursor();
+  reset_load_cursor();
   if (is_special(change.path)) {
     return change.kind == ChangeKind::kSetPerms &&
            TreeImpl::set_special(*this, change.path, change.perms, seq);
@@ -177,76 +177,76 @@ bool Tree::apply(const Change& change, Seq seq) {
 bool Tree::apply_run(std::span<const Change> run, Seq seq, Seq step) {
   assert(!run.empty() && run_length(run) == run.size());
   if (run.size() == 1) return apply(run.front(), seq);
-  forget_load_cursor();
+  reset_load_cursor();
   return TreeImpl::create(*this, run, seq, step);
 }
 
 /// Restores the original root if a change is invalid or allocation fails, so that same_version()
 /// still holds for the handle. An unshared root does not need to be restored, because unsharing
 /// does not change the contents.
-class TreeImpl::Attempt {
+class TreeImpl::RollbackGuard {
  public:
-  explicit Attempt(Tree& tree) noexcept : tree_(tree) {
+  explicit RollbackGuard(Tree& tree) noexcept : tree_(tree) {
     if (tree.root_->references_ == 1) return;
-    before_ = tree.root_;
-    reference(before_);
+    old_root_ = tree.root_;
+    add_ref(old_root_);
     bytes_ = tree.bytes_;
   }
-  Attempt(const Attempt&) = delete;
-  Attempt& operator=(const Attempt&) = delete;
-  ~Attempt() {
-    if (before_ == nullptr) return;
+  RollbackGuard(const RollbackGuard&) = delete;
+  RollbackGuard& operator=(const RollbackGuard&) = delete;
+  ~RollbackGuard() {
+    if (old_root_ == nullptr) return;
     tree_.bytes_ = bytes_;
-    Reaper(*tree_.stats_).drop(std::exchange(tree_.root_, before_));
+    Reaper(*tree_.stats_).drop(std::exchange(tree_.root_, old_root_));
   }
-  void succeed() noexcept {
+  void commit() noexcept {
     // The count cannot reach zero, because another handle still references the old root.
-    if (before_ != nullptr) --before_->references_;
-    before_ = nullptr;
+    if (old_root_ != nullptr) --old_root_->references_;
+    old_root_ = nullptr;
   }
 
  private:
   Tree& tree_;
-  Node* before_ = nullptr;  ///< nullptr if the root was not shared, or after commit()
+  Node* old_root_ = nullptr;  ///< nullptr if the root was not shared, or after commit()
   std::size_t bytes_ = 0;
 };
 
-Node** TreeImpl::own_slot(Tree& tree, std::string_view path, Allocator& allocator) {
+Node** TreeImpl::unshare_path(Tree& tree, std::string_view path, Allocator& allocator) {
   if (path.empty() || path.front() != '/') return nullptr;
   Node** slot = &tree.root_;
   if (path.size() == 1) return slot;
   std::size_t from = 1;
   do {
-    own(*slot, allocator);
+    unshare(*slot, allocator);
     const ChildName name = ChildName::scan(path, from);
-    slot = child_own((*slot)->children_, name, allocator);
+    slot = child_unshare((*slot)->children_, name, allocator);
     from += name.size + std::size_t{1};
   } while (slot != nullptr && from <= path.size());
   return slot;
 }
 
-Node* TreeImpl::own_node(Tree& tree, std::string_view path, Allocator& allocator) {
-  Node** slot = own_slot(tree, path, allocator);
+Node* TreeImpl::unshare_node(Tree& tree, std::string_view path, Allocator& allocator) {
+  Node** slot = unshare_path(tree, path, allocator);
   if (slot == nullptr) return nullptr;
-  own(*slot, allocator);
+  unshare(*slot, allocator);
   return *slot;
 }
 
 Node* TreeImpl::make_run(std::span<const Change> run, Seq seq, Seq step, Allocator& allocator) {
-  const std::size_t before = allocator.reachable();
-  Node* made = nullptr;
+  const std::size_t bytes_before = allocator.reachable();
+  Node* head = nullptr;
   try {
     for (std::size_t i = run.size(); i-- > 0;) {
       const std::string_view name = split(run[i].path).name;
       // A parent takes the generation of the change that creates its child.
-      const Seq change = made == nullptr ? i : i + 1;
+      const Seq change_index = head == nullptr ? i : i + 1;
       Node* node = make({.name = name,
-                         .name_hash = ChildName::whole(name).hash,
+                         .name_hash = ChildName::from_name(name).hash,
                          .value = run[i].value,
                          .perms = run[i].perms,
-                         .generation = seq + change * step},
+                         .generation = seq + change_index * step},
                         allocator);
-      Node* const child = std::exchange(made, node);
+      Node* const child = std::exchange(head, node);
       if (child == nullptr) continue;
       try {
         child_insert(node->children_, child, allocator);
@@ -256,70 +256,70 @@ Node* TreeImpl::make_run(std::span<const Change> run, Seq seq, Seq step, Allocat
       }
     }
   } catch (...) {
-    Reaper(allocator.stats()).drop(made);
-    allocator.leave(allocator.reachable() - before);
+    Reaper(allocator.stats()).drop(head);
+    allocator.remove_reachable(allocator.reachable() - bytes_before);
     throw;
   }
-  return made;
+  return head;
 }
 
 bool TreeImpl::create(Tree& tree, std::span<const Change> run, Seq seq, Seq step) {
   for (const Change& change : run) {
-    const Split path = split(change.path);
+    const SplitPath path = split(change.path);
     if (path.name.empty() || path.name.size() > kMaxNameBytes || !change.perms ||
         change.value.size() > kMaxValueBytes) {
       return false;
     }
   }
-  const Split first = split(run.front().path);
+  const SplitPath first = split(run.front().path);
   Allocator allocator(*tree.stats_, tree.bytes_);
-  Attempt attempt(tree);
-  Node* parent = own_node(tree, first.parent, allocator);
+  RollbackGuard rollback(tree);
+  Node* parent = unshare_node(tree, first.parent, allocator);
   if (parent == nullptr) return false;
-  if (child_find(parent->children_, ChildName::whole(first.name)) != nullptr) return false;
+  if (child_find(parent->children_, ChildName::from_name(first.name)) != nullptr) return false;
 
-  const std::size_t before = allocator.reachable();
-  Node* made = make_run(run, seq, step, allocator);
-  const std::size_t bytes = allocator.reachable() - before;
+  const std::size_t bytes_before = allocator.reachable();
+  Node* head = make_run(run, seq, step, allocator);
+  const std::size_t bytes = allocator.reachable() - bytes_before;
   try {
-    child_insert(parent->children_, made, allocator);
+    child_insert(parent->children_, head, allocator);
   } catch (...) {
-    allocator.leave(bytes);
-    Reaper(allocator.stats()).drop(made);
+    allocator.remove_reachable(bytes);
+    Reaper(allocator.stats()).drop(head);
     throw;
   }
   parent->generation_ = seq;
   tree.node_count_ += run.size();
-  attempt.succeed();
+  rollback.commit();
   return true;
 }
 
 bool TreeImpl::write(Tree& tree, const Change& change, Seq seq) {
   Allocator allocator(*tree.stats_, tree.bytes_);
-  Attempt attempt(tree);
-  Node** slot = own_slot(tree, change.path, allocator);
+  RollbackGuard rollback(tree);
+  Node** slot = unshare_path(tree, change.path, allocator);
   if (slot == nullptr) return false;
   set_value(*slot, change.value, seq, allocator);
-  attempt.succeed();
+  rollback.commit();
   return true;
 }
 
 bool TreeImpl::remove(Tree& tree, const Change& change, Seq seq) {
-  const Split path = split(change.path);
+  const SplitPath path = split(change.path);
   if (path.name.empty()) return false;
   Allocator allocator(*tree.stats_, tree.bytes_);
-  Attempt attempt(tree);
-  Node* parent = own_node(tree, path.parent, allocator);
+  RollbackGuard rollback(tree);
+  Node* parent = unshare_node(tree, path.parent, allocator);
   if (parent == nullptr) return false;
-  const ChildName name = ChildName::whole(path.name);
+  const ChildName name = ChildName::from_name(path.name);
   Node* found = child_find(parent->children_, name);
   if (found == nullptr) return false;
-  const Extent extent = measure(*found);
+  const SubtreeSize subtree = measure(*found);
   Node* node = child_remove(parent->children_, name, allocator);
   parent->generation_ = seq;
-  tree.node_count_ -= extent.nodes;
-  tree.bytes_ -= extent.bytes;
-  attempt.succeed();
+  tree.node_count_ -= subtree.nodes;
+  tree.bytes_ -= subtree.bytes;
+  rollback.commit();
   Reaper(allocator.stats()).drop(node);
   return true;
 }
@@ -327,12 +327,12 @@ bool TreeImpl::remove(Tree& tree, const Change& change, Seq seq) {
 bool TreeImpl::set_perms(Tree& tree, const Change& change, Seq seq) {
   if (!change.perms) return false;
   Allocator allocator(*tree.stats_, tree.bytes_);
-  Attempt attempt(tree);
-  Node* node = own_node(tree, change.path, allocator);
+  RollbackGuard rollback(tree);
+  Node* node = unshare_node(tree, change.path, allocator);
   if (node == nullptr) return false;
   node->perms_ = change.perms;
   node->generation_ = seq;
-  attempt.succeed();
+  rollback.commit();
   return true;
 }
 
@@ -340,7 +340,7 @@ bool TreeImpl::set_special(Tree& tree, std::string_view path, PermRef perms, Seq
   if (!perms || (path != kIntroduce && path != kRelease)) return false;
   Allocator allocator(*tree.stats_, tree.bytes_);
   Node*& link = path == kIntroduce ? tree.introduce_ : tree.release_;
-  own(link, allocator);
+  unshare(link, allocator);
   link->perms_ = std::move(perms);
   link->generation_ = seq;
   return true;

@@ -184,7 +184,7 @@ class Tree {
 
  private:
   friend class TreeImpl;
-  void forget_load_cursor() const noexcept;
+  void reset_load_cursor() const noexcept;
 
   TreeStats* stats_ = nullptr;
   Node* root_ = nullptr;  ///< nullptr in a moved-from handle

@@ -24,7 +24,7 @@ inline constexpr std::size_t kUnit = 16;
 
 /// Frees a block and subtracts it from the statistics.
 inline void free_block(TreeStats& stats, void* block, std::size_t chunk) noexcept {
-  if (!stats.pool.give(block, chunk)) ::operator delete(block);
+  if (!stats.pool.put(block, chunk)) ::operator delete(block);
   stats.total_bytes -= chunk;
 }
 
@@ -40,14 +40,14 @@ class Allocator {
   [[nodiscard]] void* allocate(std::size_t chunk) {
     void* block = stats_.pool.take(chunk);
     if (block == nullptr) block = ::operator new(usable_size(chunk));
-    count(chunk);
+    record_allocation(chunk);
     return block;
   }
   /// Like allocate(), but returns nullptr on failure.
   [[nodiscard]] void* try_allocate(std::size_t chunk) noexcept {
     void* block = stats_.pool.take(chunk);
     if (block == nullptr) block = ::operator new(usable_size(chunk), std::nothrow);
-    if (block != nullptr) count(chunk);
+    if (block != nullptr) record_allocation(chunk);
     return block;
   }
   /// Frees a block that only this version references.
@@ -57,14 +57,14 @@ class Allocator {
   }
   /// Adjusts `reachable` when this version stops or starts referencing a block that another version
   /// keeps alive.
-  void leave(std::size_t chunk) noexcept { reachable_ -= chunk; }
-  void reach(std::size_t chunk) noexcept { reachable_ += chunk; }
+  void remove_reachable(std::size_t chunk) noexcept { reachable_ -= chunk; }
+  void add_reachable(std::size_t chunk) noexcept { reachable_ += chunk; }
 
   [[nodiscard]] TreeStats& stats() noexcept { return stats_; }
   [[nodiscard]] std::size_t reachable() const noexcept { return reachable_; }
 
  private:
-  void count(std::size_t chunk) noexcept {
+  void record_allocation(std::size_t chunk) noexcept {
     stats_.total_bytes += chunk;
     reachable_ += chunk;
   }

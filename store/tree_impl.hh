@@ -46,21 +46,21 @@ class TreeImpl {
   [[nodiscard]] static Node* make(NodeContent content, Allocator& allocator);
   /// Copies `node` with a new value and generation. The copy has one reference and shares the
   /// original's children.
-  [[nodiscard]] static Node* remake(const Node& node, std::string_view value, Seq generation,
+  [[nodiscard]] static Node* clone(const Node& node, std::string_view value, Seq generation,
                                     Allocator& allocator);
   /// Replaces the node at `link` with a private copy if it is shared. The block that contains
   /// `link` must not be shared.
-  static void own(Node*& link, Allocator& allocator);
+  static void unshare(Node*& link, Allocator& allocator);
 
   static void destroy(Node& node) noexcept { node.~Node(); }
-  static void reference(Node* node) noexcept { ++node->references_; }
+  static void add_ref(Node* node) noexcept { ++node->references_; }
   [[nodiscard]] static std::size_t chunk(const Node& node) noexcept { return node.units_ * kUnit; }
   [[nodiscard]] static std::uint32_t hash(const Node& node) noexcept { return node.name_hash_; }
   [[nodiscard]] static ChildSet* children(const Node& node) noexcept { return node.children_; }
 
   /// Returns true if the node's name is `name`. The node's block is always large enough to load a
   /// whole word of the name.
-  [[nodiscard, gnu::always_inline]] static bool is(const Node& node,
+  [[nodiscard, gnu::always_inline]] static bool has_name(const Node& node,
                                                    const ChildName& name) noexcept {
     if (node.name_size_ != name.size) return false;
     const std::uint64_t word = detail::load_word(node.text());
@@ -75,9 +75,9 @@ class TreeImpl {
 
   /// Unshares the ancestors of `path` and returns the slot that points to its node, or nullptr if
   /// the node does not exist. The node itself may still be shared.
-  [[nodiscard]] static Node** own_slot(Tree& tree, std::string_view path, Allocator& allocator);
+  [[nodiscard]] static Node** unshare_path(Tree& tree, std::string_view path, Allocator& allocator);
   /// Unshares and returns the node at `path`, or returns nullptr if it does not exist.
-  [[nodiscard]] static Node* own_node(Tree& tree, std::string_view path, Allocator& allocator);
+  [[nodiscard]] static Node* unshare_node(Tree& tree, std::string_view path, Allocator& allocator);
   /// Creates the nodes of a run, deepest first, and returns the topmost node with one reference.
   /// Provides the strong exception guarantee.
   [[nodiscard]] static Node* make_run(std::span<const Change> run, Seq seq, Seq step,
@@ -91,7 +91,7 @@ class TreeImpl {
   static void set_value(Node*& link, std::string_view value, Seq generation, Allocator& allocator);
   [[nodiscard]] static bool load(Tree& tree, std::string_view path, std::string_view value,
                                  PermRef perms, Seq generation);
-  class Attempt;
+  class RollbackGuard;
   [[nodiscard]] static Node* load_parent(Tree& tree, std::string_view path, Allocator& allocator);
 
  private:

@@ -7,7 +7,7 @@
 
 namespace vxs::store {
 
-void Tree::forget_load_cursor() const noexcept { load_cursor_.reset(); }
+void Tree::reset_load_cursor() const noexcept { load_cursor_.reset(); }
 
 Node* TreeImpl::load_parent(Tree& tree, std::string_view path, Allocator& allocator) {
   if (tree.load_cursor_ == nullptr) tree.load_cursor_ = std::make_unique<LoadCursor>();
@@ -24,16 +24,16 @@ Node* TreeImpl::load_parent(Tree& tree, std::string_view path, Allocator& alloca
   steps.clear();
   const std::string_view parent = path.substr(0, length == 0 ? 1 : length);
   Node** slot = &tree.root_;
-  own(*slot, allocator);
+  unshare(*slot, allocator);
   steps.push_back({*slot, 0});
   for (std::size_t from = 1; from < parent.size();) {
     const ChildName name = ChildName::scan(parent, from);
-    slot = child_own((*slot)->children_, name, allocator);
+    slot = child_unshare((*slot)->children_, name, allocator);
     if (slot == nullptr) {
       steps.clear();
       return nullptr;
     }
-    own(*slot, allocator);
+    unshare(*slot, allocator);
     from += name.size + std::size_t{1};
     if (from == parent.size()) {  // trailing slash, as in "/a/"
       steps.clear();
@@ -60,7 +60,7 @@ bool TreeImpl::load(Tree& tree, std::string_view path, std::string_view value, P
   if (path.size() == 1) {
     set_value(tree.root_, value, generation, allocator);
     tree.root_->perms_ = std::move(perms);
-    tree.forget_load_cursor();  // set_value() may have reallocated the root
+    tree.reset_load_cursor();  // set_value() may have reallocated the root
     return true;
   }
   const std::string_view text = path.substr(path.rfind('/') + 1);
@@ -68,7 +68,7 @@ bool TreeImpl::load(Tree& tree, std::string_view path, std::string_view value, P
   try {
     Node* parent = load_parent(tree, path, allocator);
     if (parent == nullptr) return false;
-    const ChildName name = ChildName::whole(text);
+    const ChildName name = ChildName::from_name(text);
     if (child_find(parent->children_, name) != nullptr) return false;
     LoadCursor& cursor = *tree.load_cursor_;
     cursor.path.append(path, cursor.path.size(), std::string_view::npos);
@@ -83,12 +83,12 @@ bool TreeImpl::load(Tree& tree, std::string_view path, std::string_view value, P
     try {
       child_insert(parent->children_, node, allocator);
     } catch (...) {
-      allocator.leave(chunk(*node));
+      allocator.remove_reachable(chunk(*node));
       Reaper(allocator.stats()).drop(node);
       throw;
     }
   } catch (...) {
-    tree.forget_load_cursor();
+    tree.reset_load_cursor();
     throw;
   }
   ++tree.node_count_;

@@ -18,8 +18,8 @@ std::size_t Node::child_names_bytes() const noexcept {
 
 const Node* Node::find_child(std::string_view name) const noexcept {
   if (children_ == nullptr) return nullptr;
-  const ChildName wanted = ChildName::whole(name);
-  return wanted.size == name.size() ? child_find(children_, wanted) : nullptr;
+  const ChildName key = ChildName::from_name(name);
+  return key.size == name.size() ? child_find(children_, key) : nullptr;
 }
 
 bool Node::append_child_names(std::string& out, std::size_t offset, std::size_t limit) const {
@@ -28,7 +28,7 @@ bool Node::append_child_names(std::string& out, std::size_t offset, std::size_t 
 
 NodeCursor::NodeCursor(const Node& parent) noexcept : set_(parent.children_) {
   if (set_ == nullptr) return;
-  if (set_->form == ChildForm::kLarge) {
+  if (set_->kind == ChildSetKind::kLarge) {
     leaf_ = order_find(static_cast<const LargeSet*>(set_)->order, 0).leaf;
   }
   find_node();
@@ -36,13 +36,13 @@ NodeCursor::NodeCursor(const Node& parent) noexcept : set_(parent.children_) {
 
 void NodeCursor::next() noexcept {
   ++index_;
-  if (set_->form == ChildForm::kLarge) {
+  if (set_->kind == ChildSetKind::kLarge) {
     const auto* leaf = static_cast<const OrderLeaf*>(leaf_);
     if (index_ == leaf->count) {
-      const OrderPlace place = order_find(static_cast<const LargeSet*>(set_)->order,
+      const OrderPosition position = order_find(static_cast<const LargeSet*>(set_)->order,
                                           leaf->numbers[leaf->count - 1U] + 1);
-      leaf_ = place.leaf;
-      index_ = place.index;
+      leaf_ = position.leaf;
+      index_ = position.index;
     }
   }
   find_node();
@@ -50,11 +50,11 @@ void NodeCursor::next() noexcept {
 
 void NodeCursor::find_node() noexcept {
   node_ = nullptr;
-  if (set_->form == ChildForm::kSmall) {
+  if (set_->kind == ChildSetKind::kSmall) {
     if (index_ == set_->count) return;
     node_ = static_cast<SmallSet*>(const_cast<ChildSet*>(set_))->children()[index_];
   } else if (leaf_ != nullptr) {
-    node_ = child_find(set_, ChildName::whole(static_cast<const OrderLeaf*>(leaf_)->name(index_)));
+    node_ = child_find(set_, ChildName::from_name(static_cast<const OrderLeaf*>(leaf_)->name(index_)));
   }
 }
 
@@ -83,46 +83,46 @@ Node* TreeImpl::make(NodeContent content, Allocator& allocator) {
   return node;
 }
 
-Node* TreeImpl::remake(const Node& node, std::string_view value, Seq generation,
+Node* TreeImpl::clone(const Node& node, std::string_view value, Seq generation,
                        Allocator& allocator) {
-  Node* made = construct({.name = node.name(),
+  Node* copy = construct({.name = node.name(),
                           .name_hash = node.name_hash_,
                           .value = value,
                           .perms = {},
                           .generation = generation},
                          allocator);
-  made->perms_ = node.perms_;
-  made->children_ = node.children_;
-  child_set_reference(made->children_);
-  return made;
+  copy->perms_ = node.perms_;
+  copy->children_ = node.children_;
+  child_set_reference(copy->children_);
+  return copy;
 }
 
-void TreeImpl::own(Node*& link, Allocator& allocator) {
+void TreeImpl::unshare(Node*& link, Allocator& allocator) {
   Node* shared = link;
   if (shared->references_ == 1) return;
-  link = remake(*shared, shared->value(), shared->generation_, allocator);
+  link = clone(*shared, shared->value(), shared->generation_, allocator);
   --shared->references_;
-  allocator.leave(chunk(*shared));
+  allocator.remove_reachable(chunk(*shared));
 }
 
 void TreeImpl::set_value(Node*& link, std::string_view value, Seq generation,
                          Allocator& allocator) {
   Node& node = *link;
   if (node.references_ == 1) {
-    const std::size_t need = sizeof(Node) + node.name_size_ + value.size();
-    const std::size_t have = chunk(node);
+    const std::size_t needed = sizeof(Node) + node.name_size_ + value.size();
+    const std::size_t current_chunk = chunk(node);
     // Update in place unless the value does not fit or would leave most of the block unused.
-    if (need <= usable_size(have) && (have < 256 || 2 * chunk_size(need) >= have)) {
-      char* at = reinterpret_cast<char*>(&node) + sizeof(Node) + node.name_size_;
-      if (!value.empty()) std::memmove(at, value.data(), value.size());
+    if (needed <= usable_size(current_chunk) && (current_chunk < 256 || 2 * chunk_size(needed) >= current_chunk)) {
+      char* dest = reinterpret_cast<char*>(&node) + sizeof(Node) + node.name_size_;
+      if (!value.empty()) std::memmove(dest, value.data(), value.size());
       node.value_size_ = static_cast<std::uint32_t>(value.size());
       node.generation_ = generation;
       return;
     }
   }
-  Node* made = remake(node, value, generation, allocator);
-  allocator.leave(chunk(node));
-  link = made;
+  Node* copy = clone(node, value, generation, allocator);
+  allocator.remove_reachable(chunk(node));
+  link = copy;
   Reaper(allocator.stats()).drop(&node);
 }
 

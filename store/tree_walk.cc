@@ -7,8 +7,8 @@
 namespace vxs::store {
 namespace {
 
-std::uint64_t content_hash(std::uint64_t place, const Node& node) noexcept {
-  std::uint64_t h = hash_text(place, node.value());
+std::uint64_t content_hash(std::uint64_t path_hash, const Node& node) noexcept {
+  std::uint64_t h = hash_text(path_hash, node.value());
   h = hash_combine(h, node.generation());
   if (!node.perms()) return hash_combine(h, 1);
   for (const protocol::PermEntry& entry : node.perms()->entries()) {
@@ -20,8 +20,8 @@ std::uint64_t content_hash(std::uint64_t place, const Node& node) noexcept {
 }
 
 /// Hashes a node's contents and the order of its children. `path_hash` is the hash of its path.
-std::uint64_t node_hash(std::uint64_t place, const Node& node) noexcept {
-  std::uint64_t h = content_hash(place, node);
+std::uint64_t node_hash(std::uint64_t path_hash, const Node& node) noexcept {
+  std::uint64_t h = content_hash(path_hash, node);
   for (NodeCursor child(node); child; child.next()) h = hash_text(h, child->name());
   return h;
 }
@@ -41,8 +41,8 @@ void Tree::walk_from(
     NodeCursor children;
     std::size_t length;  // length of the parent's path; 0 for "/"
   };
-  std::string text(path == "/" ? std::string_view() : path);
-  std::vector<Level> levels{{NodeCursor(*top), text.size()}};
+  std::string current_path(path == "/" ? std::string_view() : path);
+  std::vector<Level> levels{{NodeCursor(*top), current_path.size()}};
   while (!levels.empty()) {
     Level& level = levels.back();
     if (!level.children) {
@@ -51,11 +51,11 @@ void Tree::walk_from(
     }
     const Node& node = *level.children;
     level.children.next();
-    text.resize(level.length);
-    text += '/';
-    text += node.name();
-    if (!visit(text, node)) return;
-    if (node.child_count() != 0) levels.push_back({NodeCursor(node), text.size()});
+    current_path.resize(level.length);
+    current_path += '/';
+    current_path += node.name();
+    if (!visit(current_path, node)) return;
+    if (node.child_count() != 0) levels.push_back({NodeCursor(node), current_path.size()});
   }
 }
 
@@ -64,14 +64,14 @@ void Tree::walk_from(
 std::uint64_t Tree::state_hash() const {
   struct Level {
     NodeCursor children;
-    std::uint64_t place;  // hash of the parent's path
+    std::uint64_t path_hash;  // hash of the parent's path
   };
-  constexpr std::uint64_t kRootPlace = 0;
-  std::uint64_t sum = hash_combine(2, node_count_) + node_hash(kRootPlace, *root_);
+  constexpr std::uint64_t kRootPathHash = 0;
+  std::uint64_t sum = hash_combine(2, node_count_) + node_hash(kRootPathHash, *root_);
   for (const Node* special : {introduce_, release_}) {
     sum += node_hash(hash_text(1, special->name()), *special);
   }
-  std::vector<Level> levels{{NodeCursor(*root_), kRootPlace}};
+  std::vector<Level> levels{{NodeCursor(*root_), kRootPathHash}};
   while (!levels.empty()) {
     Level& level = levels.back();
     if (!level.children) {
@@ -80,9 +80,9 @@ std::uint64_t Tree::state_hash() const {
     }
     const Node& node = *level.children;
     level.children.next();
-    const std::uint64_t place = hash_text(level.place, node.name());
-    sum += node_hash(place, node);
-    if (node.child_count() != 0) levels.push_back({NodeCursor(node), place});
+    const std::uint64_t path_hash = hash_text(level.path_hash, node.name());
+    sum += node_hash(path_hash, node);
+    if (node.child_count() != 0) levels.push_back({NodeCursor(node), path_hash});
   }
   return sum;
 }

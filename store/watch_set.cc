@@ -9,20 +9,20 @@ const Watch* WatchSet::find(std::string_view path, std::string_view token) const
   return found == set_->end() ? nullptr : found->get();
 }
 
-WatchSet::Set& WatchSet::own() {
+WatchSet::Set& WatchSet::unshare() {
   if (set_.use_count() > 1) set_ = std::make_shared<Set>(*set_);
   return *set_;
 }
 
 bool WatchSet::add(Watch watch) {
   if (find(watch.path, watch.token) != nullptr) return false;
-  own().insert(std::make_shared<const Watch>(std::move(watch)));
+  unshare().insert(std::make_shared<const Watch>(std::move(watch)));
   return true;
 }
 
 bool WatchSet::remove(std::string_view path, std::string_view token) {
   if (find(path, token) == nullptr) return false;
-  Set& set = own();
+  Set& set = unshare();
   set.erase(set.find(Key(path, token)));
   return true;
 }

@@ -59,7 +59,7 @@ class WatchSet {
   friend bool operator==(const WatchSet& a, const WatchSet& b);
 
  private:
-  [[nodiscard]] Set& own();
+  [[nodiscard]] Set& unshare();
 
   std::shared_ptr<Set> set_ = std::make_shared<Set>();
 };

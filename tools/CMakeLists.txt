@@ -11,23 +11,23 @@ vxs_library(vxs_tool
     vxs/daemon_status.cc
     vxs/diff.cc
     vxs/diff_starts.cc
-    vxs/domain_use.cc
+    vxs/domain_usage.cc
     vxs/entry.cc
-    vxs/entry_words.cc
+    vxs/entry_summary.cc
     vxs/export.cc
     vxs/fleet.cc
     vxs/fsck.cc
     vxs/help.cc
-    vxs/history_order.cc
+    vxs/history_command.cc
     vxs/import.cc
     vxs/json.cc
-    vxs/life_places.cc
-    vxs/life_reader.cc
-    vxs/life_text.cc
+    vxs/instance_finder.cc
+    vxs/instance_reader.cc
+    vxs/instance_format.cc
     vxs/live_store.cc
-    vxs/lives.cc
+    vxs/vms.cc
     vxs/log.cc
-    vxs/log_match.cc
+    vxs/log_matcher.cc
     vxs/metrics.cc
     vxs/metrics_server.cc
     vxs/metrics_text.cc
@@ -44,22 +44,22 @@ vxs_library(vxs_tool
     vxs/restore.cc
     vxs/show.cc
     vxs/since.cc
-    vxs/state_place.cc
+    vxs/daemon_state.cc
     vxs/status.cc
     vxs/status_json.cc
-    vxs/survey.cc
+    vxs/health_snapshot.cc
     vxs/terminal_log.cc
-    vxs/up_to_date.cc
+    vxs/history_sync.cc
     vxs/top.cc
-    vxs/troubles.cc
-    vxs/usual_times.cc
+    vxs/problems.cc
+    vxs/baseline_latency.cc
     vxs/wait.cc
     vxs/why.cc
     vxs/watches.cc
     vxs/web.cc
     vxs/report.cc
     vxs/report_filter.cc
-    web/access.cc web/answer.cc web/listen.cc web/question.cc web/server.cc
+    web/access.cc web/command_response.cc web/listen.cc web/query.cc web/server.cc
   LINK vxs_page vxs_diagnosis vxs_history_reader vxs_journal vxs_migration vxs_config vxs_process CLI11::CLI11 nlohmann_json::nlohmann_json fmt::fmt
     vxs_http PkgConfig::xenstore Threads::Threads)
 

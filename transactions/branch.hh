@@ -22,7 +22,7 @@
 #include "protocol/ids.hh"
 #include "store/record.hh"
 #include "store/tree.hh"
-#include "transactions/answer_hash.hh"
+#include "transactions/reply_hash.hh"
 #include "transactions/branch_log.hh"
 #include "transactions/head.hh"
 #include "transactions/limits.hh"
@@ -44,12 +44,12 @@ struct Conflict {
 /// The outcome of TRANSACTION_END, as computed by Branch::decide().
 struct Decision {
   enum class Kind : std::uint8_t {
-    kNothing,       ///< success without a journal record: the transaction changed nothing
-    kAlreadyThere,  ///< success without a journal record: other commits made the same changes
+    kNoChanges,       ///< success without a journal record: the transaction changed nothing
+    kAlreadyApplied,  ///< success without a journal record: other commits made the same changes
     kCommit,        ///< apply `changes` to the head
     kConflict,      ///< fail with EAGAIN
     kRefused,       ///< fail with `error`: a quota is exceeded
-  } kind = Kind::kNothing;
+  } kind = Kind::kNoChanges;
   /// for kCommit: kTransaction or kMerge
   store::CommitKind commit = store::CommitKind::kTransaction;
   Seq base_seq = 0;
@@ -76,14 +76,14 @@ struct LoggedOperation {
 
 /// Collapses a transaction's repeated writes to the same node into one change. For example, if a
 /// guest writes a path of 900 components 600 times, the commit contains only the last value.
-class LastValues {
+class WriteDeduplicator {
  public:
   /// Call after each request; its changes start at index `first_new`. If the request rewrites a
   /// node, updates the value of the earlier write and removes the new change.
   void add(std::vector<store::Change>& changes, std::size_t first_new);
 
  private:
-  std::map<std::string_view, std::size_t> written_;  ///< path -> index of its write change
+  std::map<std::string_view, std::size_t> write_index_;  ///< path -> index of its write change
 };
 
 class Branch {
@@ -112,7 +112,7 @@ class Branch {
   [[nodiscard]] Seq base_seq() const noexcept { return base_seq_; }
   /// True if a conflict was detected, so that TRANSACTION_END will fail with EAGAIN.
   [[nodiscard]] bool doomed() const noexcept { return doomed_.has_value(); }
-  [[nodiscard]] bool wrote() const noexcept { return !changes_.empty(); }
+  [[nodiscard]] bool has_changes() const noexcept { return !changes_.empty(); }
   /// True if the transaction-nodes quota was exceeded, so that TRANSACTION_END will fail (E10).
   [[nodiscard]] bool poisoned() const noexcept { return poisoned_; }
   /// The number of distinct nodes accessed. Only counted for callers with quotas (E10).
@@ -126,11 +126,11 @@ class Branch {
   /// If `limits` is set, the request can also fail with kNospc (node-size, nodes or
   /// transaction-nodes quota) or kNomem (the owner's memory quota). Exceeding transaction-nodes
   /// also makes TRANSACTION_END fail; see poisoned().
-  [[nodiscard]] Answer execute(store::PermTable& table, const Operation& operation,
+  [[nodiscard]] OperationReply execute(store::PermTable& table, const Operation& operation,
                                std::string& scratch, Limits* limits = nullptr);
 
   /// Makes execute() produce entries for last_entry(). `key` is used to hash replies.
-  void keep_log(const HashKey& key) noexcept { key_ = key; }
+  void enable_log(const HashKey& key) noexcept { key_ = key; }
   /// Returns the persistent log entry for the last execute() call, or nullptr if the call needs no
   /// entry or enable_log() was not called. Valid until the next execute().
   [[nodiscard]] const BranchLogEntry* last_entry() const noexcept {
@@ -145,7 +145,7 @@ class Branch {
 
   /// Returns true if everything that the branch has read is unchanged in `head`, in which case
   /// decide() needs no replay. A positive result is cached for this version of the head.
-  [[nodiscard]] bool holds_on(const Head& head);
+  [[nodiscard]] bool reads_unchanged_in(const Head& head);
 
   /// Releases the base and the working tree. Afterwards, the branch may only be destroyed.
   /// Decision::changes remains valid.
@@ -159,29 +159,29 @@ class Branch {
   /// and the next call continues towards the head that was passed to the first call. The branch
   /// remains usable in the meantime. Returns the number of unused steps.
   std::size_t rebase(const Head& head, std::size_t steps = ~std::size_t{0});
-  [[nodiscard]] bool is_moving() const noexcept { return move_ != nullptr; }
+  [[nodiscard]] bool is_rebasing() const noexcept { return rebase_state_ != nullptr; }
 
  private:
-  struct Move;
-  std::string_view keep(std::string_view bytes);
+  struct RebaseState;
+  std::string_view copy_to_arena(std::string_view bytes);
   /// Reserves `count` consecutive generation numbers and returns the first.
-  Seq take_generations(std::size_t count) noexcept {
-    const Seq first = base_seq_ + generation_steps_ + 1;
-    generation_steps_ += count;
+  Seq reserve_generations(std::size_t count) noexcept {
+    const Seq first = base_seq_ + generations_used_ + 1;
+    generations_used_ += count;
     return first;
   }
   void doom(Conflict conflict);
-  void forget_reads();
+  void drop_reads();
   [[nodiscard]] Owner self() const noexcept { return {caller_.domid, caller_.incarnation}; }
-  LoggedOperation kept(const Operation& operation, std::size_t ancestor_length);
-  void execute_again(store::PermTable& table, std::span<const BranchLogEntry> entries,
+  LoggedOperation make_logged_operation(const Operation& operation, std::size_t ancestor_length);
+  void replay_entries(store::PermTable& table, std::span<const BranchLogEntry> entries,
                      const Limits* limits);
-  bool touch_again(PathHash path, const Limits& limits);
+  bool touch_on_resume(PathHash path, const Limits& limits);
   bool touch(PathHash path, Limits& limits);
-  std::optional<protocol::Error> refused_now(Limits& limits, std::span<const store::Change> made,
+  std::optional<protocol::Error> check_request_quotas(Limits& limits, std::span<const store::Change> new_changes,
                                              std::size_t& cost);
-  std::optional<protocol::Error> refused_at_end(const Head& head, Limits& limits,
-                                                bool merges) const;
+  std::optional<protocol::Error> check_commit_quotas(const Head& head, Limits& limits,
+                                                bool is_merge) const;
 
   TxId id_;
   std::int64_t started_us_;
@@ -190,7 +190,7 @@ class Branch {
   /// The number of generations that reserve_generations() has returned. They need not match the
   /// generations assigned at commit, because a node's generation only has to change on every write
   /// (B6).
-  Seq generation_steps_ = 0;
+  Seq generations_used_ = 0;
   /// The base snapshot and the working tree. Both are set until release_trees().
   std::optional<store::Tree> base_;
   std::optional<store::Tree> work_;
@@ -202,9 +202,9 @@ class Branch {
   /// usage per owner. Paths whose hashes collide count as one. The set is ordered because guests
   /// choose the paths and could flood a hash table with collisions.
   std::set<std::uint64_t> touched_;
-  NodeUsage made_;
-  LastValues last_values_;
-  bool limited_ = false;
+  NodeUsage usage_delta_;
+  WriteDeduplicator deduplicator_;
+  bool has_quotas_ = false;
   bool poisoned_ = false;
   std::optional<HashKey> key_;
   std::optional<BranchLogEntry> entry_;
@@ -212,8 +212,8 @@ class Branch {
   /// The changes and the base at the time the branch was doomed, used to record the conflict.
   std::vector<store::Change> doomed_changes_;
   Seq doomed_base_seq_ = 0;
-  Seq holds_at_ = 0;            ///< the latest head for which reads_unchanged_in() returned true
-  std::unique_ptr<Move> move_;  ///< set while a rebase() is in progress
+  Seq validated_seq_ = 0;            ///< the latest head for which reads_unchanged_in() returned true
+  std::unique_ptr<RebaseState> rebase_state_;  ///< set while a rebase() is in progress
 };
 
 }  // namespace vxs::transactions

@@ -16,9 +16,9 @@ namespace {
 
 using Kind = BranchLogEntry::Kind;
 
-constexpr std::size_t kShortEntry = 12;
-constexpr std::size_t kOperationEntry = 40;
-constexpr std::size_t kPermEntry = 12;
+constexpr std::size_t kEntryHeaderSize = 12;
+constexpr std::size_t kOperationHeaderSize = 40;
+constexpr std::size_t kPermEntrySize = 12;
 constexpr std::uint8_t kPoisoned = 1;
 
 // Upper bounds for a valid request. A relative path gains the prefix "/local/domain/<id>/".
@@ -60,11 +60,11 @@ class Reader {
     return static_cast<Number>(value);
   }
   std::string_view bytes(std::size_t size) noexcept {
-    const std::string_view taken = rest_.substr(0, size);
+    const std::string_view result = rest_.substr(0, size);
     rest_.remove_prefix(size);
-    return taken;
+    return result;
   }
-  [[nodiscard]] std::size_t left() const noexcept { return rest_.size(); }
+  [[nodiscard]] std::size_t remaining() const noexcept { return rest_.size(); }
 
  private:
   std::string_view rest_;
@@ -91,14 +91,14 @@ bool is_canonical(std::string_view path, OperationKind kind) {
 
 /// Decodes the fields after the common header for an operation of the given `kind`. Returns an
 /// error message, or nullptr on success.
-const char* take_operation(Reader& in, std::uint8_t kind, store::PermTable& table,
+const char* decode_operation(Reader& in, std::uint8_t kind, store::PermTable& table,
                            BranchLogEntry& out) {
   Operation& operation = out.operation;
   if (kind > static_cast<std::uint8_t>(OperationKind::kSetPerms)) return "unknown operation";
   operation.kind = static_cast<OperationKind>(kind);
   out.ancestor_length = in.number<std::uint16_t>();
-  operation.names_room = in.number<std::uint16_t>();
-  out.answer = in.number<std::uint64_t>();
+  operation.names_capacity = in.number<std::uint16_t>();
+  out.reply_hash = in.number<std::uint64_t>();
   operation.offset = in.number<std::uint64_t>();
   const std::size_t path_size = in.number<std::uint16_t>();
   const std::size_t value_size = in.number<std::uint16_t>();
@@ -107,21 +107,21 @@ const char* take_operation(Reader& in, std::uint8_t kind, store::PermTable& tabl
   if (path_size > kMaxPath || value_size > kMaxValue || perm_count > kMaxPerms) {
     return "operation exceeds the maximum request size";
   }
-  if (in.left() != path_size + value_size + perm_count * kPermEntry) {
+  if (in.remaining() != path_size + value_size + perm_count * kPermEntrySize) {
     return "field sizes do not match the entry size";
   }
   operation.path = in.bytes(path_size);
   operation.value = in.bytes(value_size);
   if (!is_canonical(operation.path, operation.kind)) return "path is not canonical";
   if (out.ancestor_length > path_size) return "ancestor length exceeds the path length";
-  const bool part = operation.kind == OperationKind::kDirectoryPart;
+  const bool is_directory_part = operation.kind == OperationKind::kDirectoryPart;
   const bool has_perms = operation.kind == OperationKind::kSetPerms;
-  const bool whole =
-      operation.kind == OperationKind::kDirectory && operation.names_room == kWholeDirectory;
-  if (!part && (operation.offset != 0 || (operation.names_room != 0 && !whole))) {
+  const bool is_large_directory =
+      operation.kind == OperationKind::kDirectory && operation.names_capacity == kLargeDirectory;
+  if (!is_directory_part && (operation.offset != 0 || (operation.names_capacity != 0 && !is_large_directory))) {
     return "offset or name capacity is set for an operation other than DIRECTORY_PART";
   }
-  if (operation.names_room > kMaxReply && !whole)
+  if (operation.names_capacity > kMaxReply && !is_large_directory)
     return "name capacity exceeds the maximum reply size";
   if (operation.kind != OperationKind::kWrite && value_size != 0)
     return "value is set for an operation other than WRITE";
@@ -142,7 +142,7 @@ const char* take_operation(Reader& in, std::uint8_t kind, store::PermTable& tabl
   return nullptr;
 }
 
-const char* take_whole(std::string_view bytes, store::PermTable& table, BranchLogEntry& out) {
+const char* decode_fields(std::string_view bytes, store::PermTable& table, BranchLogEntry& out) {
   Reader in(bytes);
   (void)in.number<std::uint32_t>();
   out.tx_id = in.number<std::uint32_t>();
@@ -159,72 +159,72 @@ const char* take_whole(std::string_view bytes, store::PermTable& table, BranchLo
   out.kind = static_cast<Kind>(kind);
   out.poisoned = flags == kPoisoned;
   if (!out.has_operation()) {
-    if (bytes.size() != kShortEntry || operation != 0 || out.poisoned)
+    if (bytes.size() != kEntryHeaderSize || operation != 0 || out.poisoned)
       return "unexpected data in a start or end entry";
     return nullptr;
   }
-  if (bytes.size() < kOperationEntry) return "entry is too short";
+  if (bytes.size() < kOperationHeaderSize) return "entry is too short";
   if (out.kind == Kind::kNotRun && !out.poisoned)
     return "unexecuted operation lacks the poisoned flag";
-  return take_operation(in, operation, table, out);
+  return decode_operation(in, operation, table, out);
 }
 
-tl::unexpected<BranchLogError> failure(std::size_t offset, std::string_view what) {
-  return tl::unexpected(BranchLogError{.offset = offset, .what = what});
+tl::unexpected<BranchLogError> failure(std::size_t offset, std::string_view reason) {
+  return tl::unexpected(BranchLogError{.offset = offset, .reason = reason});
 }
 
 }  // namespace
 
 std::size_t encoded_size(const BranchLogEntry& entry) noexcept {
-  if (!entry.has_operation()) return kShortEntry;
+  if (!entry.has_operation()) return kEntryHeaderSize;
   const Operation& operation = entry.operation;
   const std::size_t value = value_of(operation).size();
   const std::size_t perms = perms_of(operation).size();
   if (operation.path.size() > kMaxPath || value > kMaxValue || perms > kMaxPerms) return 0;
-  return kOperationEntry + operation.path.size() + value + perms * kPermEntry;
+  return kOperationHeaderSize + operation.path.size() + value + perms * kPermEntrySize;
 }
 
 void encode(const BranchLogEntry& entry, char* out) noexcept {
   assert(encoded_size(entry) != 0);
   const Operation& operation = entry.operation;
   const bool has_operation = entry.has_operation();
-  Writer to(out);
-  to.number(static_cast<std::uint32_t>(encoded_size(entry)));
-  to.number(entry.tx_id);
-  to.number(static_cast<std::uint8_t>(entry.kind));
-  to.number(static_cast<std::uint8_t>(has_operation && entry.poisoned ? kPoisoned : 0));
-  to.number(static_cast<std::uint8_t>(has_operation ? operation.kind : OperationKind::kRead));
-  to.number(std::uint8_t{0});
+  Writer writer(out);
+  writer.number(static_cast<std::uint32_t>(encoded_size(entry)));
+  writer.number(entry.tx_id);
+  writer.number(static_cast<std::uint8_t>(entry.kind));
+  writer.number(static_cast<std::uint8_t>(has_operation && entry.poisoned ? kPoisoned : 0));
+  writer.number(static_cast<std::uint8_t>(has_operation ? operation.kind : OperationKind::kRead));
+  writer.number(std::uint8_t{0});
   if (!has_operation) return;
   const auto value = value_of(operation);
   const auto perms = perms_of(operation);
-  const bool part = operation.kind == OperationKind::kDirectoryPart;
-  to.number(static_cast<std::uint16_t>(entry.ancestor_length));
-  to.number(static_cast<std::uint16_t>(operation.names_room));
-  to.number(entry.answer);
-  to.number(part ? operation.offset : 0);
-  to.number(static_cast<std::uint16_t>(operation.path.size()));
-  to.number(static_cast<std::uint16_t>(value.size()));
-  to.number(static_cast<std::uint16_t>(perms.size()));
-  to.number(std::uint16_t{0});
-  to.bytes(operation.path);
-  to.bytes(value);
-  for (const auto& one : perms) {
-    to.number(one.domid);
-    to.number(static_cast<std::uint8_t>(one.access));
-    to.number(std::uint8_t{0});
-    to.number(one.incarnation);
+  const bool is_directory_part = operation.kind == OperationKind::kDirectoryPart;
+  writer.number(static_cast<std::uint16_t>(entry.ancestor_length));
+  writer.number(static_cast<std::uint16_t>(operation.names_capacity));
+  writer.number(entry.reply_hash);
+  writer.number(is_directory_part ? operation.offset : 0);
+  writer.number(static_cast<std::uint16_t>(operation.path.size()));
+  writer.number(static_cast<std::uint16_t>(value.size()));
+  writer.number(static_cast<std::uint16_t>(perms.size()));
+  writer.number(std::uint16_t{0});
+  writer.bytes(operation.path);
+  writer.bytes(value);
+  for (const auto& perm : perms) {
+    writer.number(perm.domid);
+    writer.number(static_cast<std::uint8_t>(perm.access));
+    writer.number(std::uint8_t{0});
+    writer.number(perm.incarnation);
   }
 }
 
-tl::expected<BranchLogEntry, BranchLogError> take_entry(std::string_view& bytes,
+tl::expected<BranchLogEntry, BranchLogError> decode_entry(std::string_view& bytes,
                                                         store::PermTable& table) {
-  if (bytes.size() < kShortEntry) return failure(0, "entry is too short");
+  if (bytes.size() < kEntryHeaderSize) return failure(0, "entry is too short");
   const std::size_t size = Reader(bytes).number<std::uint32_t>();
-  if (size < kShortEntry || size > bytes.size()) return failure(0, "invalid entry size");
+  if (size < kEntryHeaderSize || size > bytes.size()) return failure(0, "invalid entry size");
   BranchLogEntry entry;
-  if (const char* wrong = take_whole(bytes.substr(0, size), table, entry)) {
-    return failure(0, wrong);
+  if (const char* reason = decode_fields(bytes.substr(0, size), table, entry)) {
+    return failure(0, reason);
   }
   bytes.remove_prefix(size);
   return entry;
@@ -232,22 +232,22 @@ tl::expected<BranchLogEntry, BranchLogError> take_entry(std::string_view& bytes,
 
 tl::expected<std::vector<OpenTransaction>, BranchLogError> read_branch_log(
     std::string_view bytes, store::PermTable& table) {
-  std::vector<OpenTransaction> all;  // ended transactions are marked with id 0
+  std::vector<OpenTransaction> transactions;  // ended transactions are marked with id 0
   std::unordered_map<TxId, std::size_t> open;
   const std::size_t total = bytes.size();
   while (!bytes.empty()) {
     const std::size_t offset = total - bytes.size();
-    auto entry = take_entry(bytes, table);
-    if (!entry) return failure(offset, entry.error().what);
+    auto entry = decode_entry(bytes, table);
+    if (!entry) return failure(offset, entry.error().reason);
     const auto found = open.find(entry->tx_id);
     if (entry->kind == Kind::kStarted) {
       if (found != open.end()) return failure(offset, "transaction is already open");
-      open.emplace(entry->tx_id, all.size());
-      all.push_back(OpenTransaction{.id = entry->tx_id, .entries = {}});
+      open.emplace(entry->tx_id, transactions.size());
+      transactions.push_back(OpenTransaction{.id = entry->tx_id, .entries = {}});
       continue;
     }
     if (found == open.end()) return failure(offset, "transaction is not open");
-    OpenTransaction& transaction = all[found->second];
+    OpenTransaction& transaction = transactions[found->second];
     if (entry->kind == Kind::kEnded) {
       transaction = {};
       open.erase(found);
@@ -255,8 +255,8 @@ tl::expected<std::vector<OpenTransaction>, BranchLogError> read_branch_log(
       transaction.entries.push_back(std::move(*entry));
     }
   }
-  std::erase_if(all, [](const OpenTransaction& one) { return one.id == 0; });
-  return all;
+  std::erase_if(transactions, [](const OpenTransaction& candidate) { return candidate.id == 0; });
+  return transactions;
 }
 
 }  // namespace vxs::transactions

@@ -58,7 +58,7 @@ struct BranchLogEntry {
   /// owns.
   Operation operation{};
   std::size_t ancestor_length = 0;  ///< see LoggedOperation
-  std::uint64_t answer = 0;         ///< result of hash_reply(); 0 for kNotRun
+  std::uint64_t reply_hash = 0;         ///< result of hash_reply(); 0 for kNotRun
 
   [[nodiscard]] bool has_operation() const noexcept {
     return kind != Kind::kStarted && kind != Kind::kEnded;
@@ -75,14 +75,14 @@ void encode(const BranchLogEntry& entry, char* out) noexcept;
 /// Describes a corrupt log: the byte offset of the invalid entry and a static message.
 struct BranchLogError {
   std::size_t offset = 0;
-  std::string_view what;
+  std::string_view reason;
 };
 
 /// Decodes the first entry and removes it from `bytes`. The entry's views point into the input, its
 /// permissions are interned in `table`, and its operation is safe to pass to evaluate(). Fails on
 /// any input that encode() would not produce for a valid request; the error's offset is then 0 and
 /// `bytes` is unchanged.
-[[nodiscard]] tl::expected<BranchLogEntry, BranchLogError> take_entry(std::string_view& bytes,
+[[nodiscard]] tl::expected<BranchLogEntry, BranchLogError> decode_entry(std::string_view& bytes,
                                                                       store::PermTable& table);
 
 /// A transaction that is still open at the end of a log.

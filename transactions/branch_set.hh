@@ -16,7 +16,7 @@
 
 namespace vxs::transactions {
 
-struct PinLimits {
+struct SnapshotLimits {
   std::size_t bases = 64;           ///< maximum number of distinct base versions
   std::size_t bytes = 16u << 20;    ///< maximum memory retained by old versions
   std::int64_t age_us = 5'000'000;  ///< maximum age of a base
@@ -27,7 +27,7 @@ struct PinLimits {
 /// destroying it. Not thread-safe.
 class BranchSet {
  public:
-  explicit BranchSet(PinLimits limits) : limits_(limits) {}
+  explicit BranchSet(SnapshotLimits limits) : limits_(limits) {}
 
   void add(Branch& branch, std::int64_t now_us);
   void remove(Branch& branch);
@@ -46,18 +46,18 @@ class BranchSet {
     std::int64_t opened_us = 0;  ///< when the first branch joined this group
     std::unordered_set<Branch*> branches;
   };
-  void take_out(Branch& branch, Seq base);
-  [[nodiscard]] bool pins_too_much(const Head& head) const noexcept;
-  [[nodiscard]] bool wants_move(const Head& head, std::int64_t now_us) const;
+  void remove_from_group(Branch& branch, Seq base);
+  [[nodiscard]] bool exceeds_memory_limit(const Head& head) const noexcept;
+  [[nodiscard]] bool needs_rebase(const Head& head, std::int64_t now_us) const;
 
-  PinLimits limits_;
+  SnapshotLimits limits_;
   std::map<Seq, Group> groups_;
   std::size_t size_ = 0;
-  Branch* moving_ = nullptr;  ///< the branch whose rebase() is in progress
+  Branch* rebasing_ = nullptr;  ///< the branch whose rebase() is in progress
   /// Snapshot memory, including the branches' own changes, measured the last time that all bases
   /// were at the head. Rebasing cannot free it, so SnapshotLimits::bytes applies only to later
   /// growth.
-  std::size_t unmovable_bytes_ = 0;
+  std::size_t baseline_bytes_ = 0;
 };
 
 }  // namespace vxs::transactions

@@ -17,66 +17,66 @@ store::PermRef perms_before(const store::Tree& before, std::string_view path) {
   return node != nullptr ? node->perms() : store::PermRef{};
 }
 
-constexpr std::size_t kUntouched = ~std::size_t{0};
+constexpr std::size_t kNotAccessed = ~std::size_t{0};
 
 /// A path that a transaction changed.
-struct Named {
+struct ChangedPath {
   std::string_view path;
   const store::Node* before = nullptr;  ///< the node before the transaction, if it existed
   bool removed = false;                 ///< the existing node was removed
-  bool made = false;                    ///< the node did not exist before, but does afterwards
-  std::size_t touched = kUntouched;
+  bool created = false;                    ///< the node did not exist before, but does afterwards
+  std::size_t access_order = kNotAccessed;
 };
 
 /// If an operation's path extends more than this many bytes beyond its nearest existing ancestor,
 /// the path is cached so that the walk is not repeated.
-constexpr std::size_t kLongSearch = 16;
+constexpr std::size_t kLongWalkBytes = 16;
 
 /// Sorts `changed` by first access. Each request accesses its own node first, then the ancestors up
 /// to the nearest existing one (E2, E3). The log may contain the same long path thousands of times
 /// without matching any changed path, so repeated walks are skipped.
-void sort_by_touch(std::vector<Named>& named, std::span<const LoggedOperation> log) {
-  if (named.size() < 2 || log.empty()) return;
+void sort_by_first_access(std::vector<ChangedPath>& changed, std::span<const LoggedOperation> log) {
+  if (changed.size() < 2 || log.empty()) return;
   HashCache hashes;
-  std::vector<std::pair<std::uint64_t, Named*>> places;
-  places.reserve(named.size());
-  for (Named& one : named) places.emplace_back(hashes.of(one.path).value(), &one);
-  std::sort(places.begin(), places.end());
-  std::map<std::string_view, std::size_t> looked_up_to;
+  std::vector<std::pair<std::uint64_t, ChangedPath*>> by_hash;
+  by_hash.reserve(changed.size());
+  for (ChangedPath& entry : changed) by_hash.emplace_back(hashes.of(entry.path).value(), &entry);
+  std::sort(by_hash.begin(), by_hash.end());
+  std::map<std::string_view, std::size_t> walked_up_to;
   std::size_t order = 0;
   for (const auto& logged : log) {
-    if (order == named.size()) break;
+    if (order == changed.size()) break;
     const std::string_view path = logged.operation.path;
     if (protocol::is_special(path)) continue;
-    if (path.size() > logged.ancestor_length + kLongSearch) {
-      const auto [seen, fresh] = looked_up_to.try_emplace(path, logged.ancestor_length);
-      if (!fresh && seen->second <= logged.ancestor_length) continue;
+    if (path.size() > logged.ancestor_length + kLongWalkBytes) {
+      const auto [seen, inserted] = walked_up_to.try_emplace(path, logged.ancestor_length);
+      if (!inserted && seen->second <= logged.ancestor_length) continue;
       seen->second = logged.ancestor_length;
     }
     (void)hashes.of(path);
-    hashes.upwards([&](PathHash hash, std::size_t length) {
+    hashes.walk_up([&](PathHash hash, std::size_t length) {
       if (length < logged.ancestor_length) return false;
-      const auto place = std::lower_bound(places.begin(), places.end(),
-                                          std::pair(hash.value(), static_cast<Named*>(nullptr)));
-      if (place != places.end() && place->first == hash.value()) {
-        Named& one = *place->second;
-        if (one.touched == kUntouched) one.touched = order++;
+      const auto match = std::lower_bound(by_hash.begin(), by_hash.end(),
+                                          std::pair(hash.value(), static_cast<ChangedPath*>(nullptr)));
+      if (match != by_hash.end() && match->first == hash.value()) {
+        ChangedPath& entry = *match->second;
+        if (entry.access_order == kNotAccessed) entry.access_order = order++;
       }
       return true;
     });
   }
-  std::stable_sort(named.begin(), named.end(),
-                   [](const Named& a, const Named& b) { return a.touched < b.touched; });
+  std::stable_sort(changed.begin(), changed.end(),
+                   [](const ChangedPath& a, const ChangedPath& b) { return a.access_order < b.access_order; });
 }
 
 }  // namespace
 
 void fired_by_request(const store::Tree& before, std::span<const store::Change> changes,
-                      std::vector<Fired>& out) {
+                      std::vector<FiredPath>& out) {
   for (const auto& change : changes) {
     if (change.implicit) continue;
     const bool removed = change.kind == store::ChangeKind::kRemove;
-    out.push_back(Fired{.path = change.path,
+    out.push_back(FiredPath{.path = change.path,
                         .removed = removed,
                         .children_first = true,
                         .old_perms = perms_before(before, change.path)});
@@ -84,53 +84,53 @@ void fired_by_request(const store::Tree& before, std::span<const store::Change> 
 }
 
 void fired_by_transaction(const store::Tree& before, std::span<const store::Change> changes,
-                          std::span<const LoggedOperation> log, std::vector<Fired>& out) {
-  std::vector<Named> named;
-  std::map<std::string_view, std::size_t> places;  // path -> index in `changed`
+                          std::span<const LoggedOperation> log, std::vector<FiredPath>& out) {
+  std::vector<ChangedPath> changed;
+  std::map<std::string_view, std::size_t> index;  // path -> index in `changed`
   // The created paths, tracked only if there are removals. Ordered, so that a subtree is a range.
-  std::map<std::string_view, std::size_t> made;
-  const bool removes = std::any_of(changes.begin(), changes.end(), [](const auto& change) {
+  std::map<std::string_view, std::size_t> created;
+  const bool has_removals = std::any_of(changes.begin(), changes.end(), [](const auto& change) {
     return change.kind == store::ChangeKind::kRemove;
   });
   store::NodeCache nodes(before);
   for (const auto& change : changes) {
     if (change.implicit || protocol::is_special(change.path)) continue;
-    const auto [place, fresh] = places.try_emplace(change.path, named.size());
-    if (fresh) named.push_back({.path = change.path, .before = nodes.find(change.path)});
-    Named& one = named[place->second];
+    const auto [match, inserted] = index.try_emplace(change.path, changed.size());
+    if (inserted) changed.push_back({.path = change.path, .before = nodes.find(change.path)});
+    ChangedPath& entry = changed[match->second];
     if (change.kind != store::ChangeKind::kRemove) {
-      one.made = one.before == nullptr;
-      if (one.made && removes) made.insert(*place);
+      entry.created = entry.before == nullptr;
+      if (entry.created && has_removals) created.insert(*match);
       continue;
     }
-    one.removed = one.before != nullptr;
-    one.made = false;
-    made.erase(change.path);
-    const std::string below = std::string(change.path) + '/';
-    auto under = made.lower_bound(below);
-    while (under != made.end() && under->first.starts_with(below)) {
-      named[under->second].made = false;
-      under = made.erase(under);
+    entry.removed = entry.before != nullptr;
+    entry.created = false;
+    created.erase(change.path);
+    const std::string prefix = std::string(change.path) + '/';
+    auto descendant = created.lower_bound(prefix);
+    while (descendant != created.end() && descendant->first.starts_with(prefix)) {
+      changed[descendant->second].created = false;
+      descendant = created.erase(descendant);
     }
   }
-  sort_by_touch(named, log);
-  for (const Named& one : named) {
+  sort_by_first_access(changed, log);
+  for (const ChangedPath& entry : changed) {
     // A node that was created and removed again does not fire (D13). A node that was changed and
     // then removed with an ancestor fires like any other change (D4).
-    if (one.before == nullptr && !one.made) continue;
+    if (entry.before == nullptr && !entry.created) continue;
     out.push_back(
-        Fired{.path = one.path,
-              .removed = one.removed,
+        FiredPath{.path = entry.path,
+              .removed = entry.removed,
               .children_first = false,
-              .old_perms = one.before != nullptr ? one.before->perms() : store::PermRef{}});
+              .old_perms = entry.before != nullptr ? entry.before->perms() : store::PermRef{}});
   }
 }
 
 void fired_by_record(const store::Tree& before, const store::CommitRecord& record,
-                     std::vector<Fired>& out) {
-  const bool transaction =
+                     std::vector<FiredPath>& out) {
+  const bool is_transaction =
       record.kind == store::CommitKind::kTransaction || record.kind == store::CommitKind::kMerge;
-  if (transaction) {
+  if (is_transaction) {
     fired_by_transaction(before, record.changes, {}, out);
   } else {
     fired_by_request(before, record.changes, out);

@@ -15,7 +15,7 @@
 namespace vxs::transactions {
 
 /// A path for which watches fire. `path` points into the commit's changes.
-struct Fired {
+struct FiredPath {
   std::string_view path;
   /// True if the node existed and is removed with its subtree. Watches registered on removed
   /// descendants then fire too (D5, D6).
@@ -30,18 +30,18 @@ struct Fired {
 /// Handles a request outside a transaction. Reports the path that the request named, once, but not
 /// implicitly created ancestors. `before` is the tree before the changes.
 void fired_by_request(const store::Tree& before, std::span<const store::Change> changes,
-                      std::vector<Fired>& out);
+                      std::vector<FiredPath>& out);
 
 /// Handles a transaction. Reports each explicitly named path once, in the order in which the
 /// transaction first accessed them (D11). Nodes that it created and removed again are not reported
 /// (D13). `before` is the head before the changes.
 void fired_by_transaction(const store::Tree& before, std::span<const store::Change> changes,
-                          std::span<const LoggedOperation> log, std::vector<Fired>& out);
+                          std::span<const LoggedOperation> log, std::vector<FiredPath>& out);
 
 /// Handles a replayed journal record. Reports the same paths as the original commit. The order may
 /// differ for a transaction: the record does not contain its reads, so paths are ordered by their
 /// first change. `before` is the tree before the record.
 void fired_by_record(const store::Tree& before, const store::CommitRecord& record,
-                     std::vector<Fired>& out);
+                     std::vector<FiredPath>& out);
 
 }  // namespace vxs::transactions

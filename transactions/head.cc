@@ -8,7 +8,7 @@ Head::Head(store::TreeStats& stats, store::PermTable& table, store::Tree tree, S
 bool Head::commit(std::span<const store::Change> changes, Seq seq, DomId author) {
   for (auto rest = changes; !rest.empty();) {
     const auto run = store::take_run(rest);
-    if (ledger_ != nullptr) ledger_->changing_request(tree_, run);
+    if (ledger_ != nullptr) ledger_->record_request(tree_, run);
     if (!tree_.apply_run(run, seq)) return false;
     recent_.add(run, seq, author);
   }
@@ -16,7 +16,7 @@ bool Head::commit(std::span<const store::Change> changes, Seq seq, DomId author)
   return true;
 }
 
-std::size_t Head::pinned_bytes() const noexcept {
+std::size_t Head::snapshot_bytes() const noexcept {
   const std::size_t reachable = tree_.bytes();
   return stats_.total_bytes > reachable ? stats_.total_bytes - reachable : 0;
 }

@@ -35,7 +35,7 @@ class Head {
 
   /// Wraps an earlier version in a separate Head, for use as a rebase target. The result has no
   /// recent changes.
-  [[nodiscard]] Head at(store::Tree tree, Seq seq) const {
+  [[nodiscard]] Head at_version(store::Tree tree, Seq seq) const {
     return {stats_, table_, std::move(tree), seq};
   }
 
@@ -44,7 +44,7 @@ class Head {
 
   /// Returns the size in bytes of the nodes that only snapshots keep alive: the bases and working
   /// trees of branches, and any checkpoint in progress.
-  [[nodiscard]] std::size_t pinned_bytes() const noexcept;
+  [[nodiscard]] std::size_t snapshot_bytes() const noexcept;
 
  private:
   store::TreeStats& stats_;

@@ -9,13 +9,13 @@ using protocol::Error;
 using store::Change;
 using store::ChangeKind;
 
-bool above(std::uint64_t value, std::uint64_t limit) noexcept {
+bool exceeds(std::uint64_t value, std::uint64_t limit) noexcept {
   return limit != 0 && value > limit;
 }
 
 /// Returns the size of the largest node that a request writes, including the parent of a new node
 /// (G3). Returns 0 if the node-size quota does not apply.
-std::size_t largest_node(const store::Tree& tree, std::span<const Change> changes) {
+std::size_t largest_node_size(const store::Tree& tree, std::span<const Change> changes) {
   const Change& first = changes.front();
   const auto found = tree.lookup(first.path);
   if (found.node == nullptr && first.kind != ChangeKind::kCreate) return 0;
@@ -42,24 +42,24 @@ std::size_t largest_node(const store::Tree& tree, std::span<const Change> change
 
 bool node_too_large(Limits& limits, const Owner& self, const store::Tree& tree,
                     std::span<const Change> changes) {
-  const std::size_t size = largest_node(tree, changes);
-  if (above(size, limits.node_size())) {
-    limits.refused(Resource::kNodeSize, self);
+  const std::size_t size = largest_node_size(tree, changes);
+  if (exceeds(size, limits.node_size())) {
+    limits.record_exceeded(Resource::kNodeSize, self);
     return true;
   }
-  limits.saw(Resource::kNodeSize, size);
+  limits.record_peak(Resource::kNodeSize, size);
   return false;
 }
 
 }  // namespace
 
-bool too_many_nodes(const Limits& limits, const Caller& caller, const NodeUsage& made) noexcept {
-  const std::int64_t more = made.of({caller.domid, caller.incarnation}).nodes;
+bool exceeds_node_quota(const Limits& limits, const Caller& caller, const NodeUsage& delta) noexcept {
+  const std::int64_t added = delta.totals_for({caller.domid, caller.incarnation}).nodes;
   // A domain that was given nodes beyond its quota (G4) can still commit if it adds none.
-  return more > 0 && above(limits.nodes_owned() + static_cast<std::uint64_t>(more), limits.nodes());
+  return added > 0 && exceeds(limits.nodes_owned() + static_cast<std::uint64_t>(added), limits.nodes());
 }
 
-std::optional<Error> refused_by_limits(Limits& limits, const Caller& caller,
+std::optional<Error> check_request_limits(Limits& limits, const Caller& caller,
                                        const store::Tree& tree, std::span<const Change> changes,
                                        const NodeUsage* pending) {
   if (changes.empty() || changes.front().path.front() != '/') return std::nullopt;
@@ -67,40 +67,40 @@ std::optional<Error> refused_by_limits(Limits& limits, const Caller& caller,
   if (node_too_large(limits, self, tree, changes)) return Error::kNospc;
   if (changes.front().kind == ChangeKind::kRemove) return std::nullopt;
 
-  NodeUsage more;
-  more.changing_request(tree, changes);
+  NodeUsage added;
+  added.record_request(tree, changes);
   if (changes.front().kind == ChangeKind::kCreate && limits.nodes() != 0) {
-    std::int64_t owned = static_cast<std::int64_t>(limits.nodes_owned()) + more.of(self).nodes;
-    if (pending != nullptr) owned += pending->of(self).nodes;
-    if (owned > 0 && above(static_cast<std::uint64_t>(owned), limits.nodes())) {
-      limits.refused(Resource::kNodes, self);
+    std::int64_t owned = static_cast<std::int64_t>(limits.nodes_owned()) + added.totals_for(self).nodes;
+    if (pending != nullptr) owned += pending->totals_for(self).nodes;
+    if (owned > 0 && exceeds(static_cast<std::uint64_t>(owned), limits.nodes())) {
+      limits.record_exceeded(Resource::kNodes, self);
       return Error::kNospc;
     }
   }
   if (pending != nullptr) return std::nullopt;
-  for (const auto& [owner, share] : more.shares()) {
-    if (share.bytes > 0 && !limits.has_memory(owner, static_cast<std::uint64_t>(share.bytes))) {
-      limits.refused(Resource::kMemory, owner);
+  for (const auto& [owner, usage] : added.by_owner()) {
+    if (usage.bytes > 0 && !limits.has_memory(owner, static_cast<std::uint64_t>(usage.bytes))) {
+      limits.record_exceeded(Resource::kMemory, owner);
       return Error::kNomem;
     }
   }
   return std::nullopt;
 }
 
-std::optional<Error> others_refuse(Limits& limits, const Caller& caller, const NodeUsage& made) {
+std::optional<Error> check_other_owners_memory(Limits& limits, const Caller& caller, const NodeUsage& delta) {
   const Owner self{caller.domid, caller.incarnation};
-  for (const auto& [owner, share] : made.shares()) {
-    if (owner == self || share.bytes <= 0) continue;
-    if (limits.has_memory(owner, static_cast<std::uint64_t>(share.bytes))) continue;
-    limits.refused(Resource::kMemory, owner);
+  for (const auto& [owner, usage] : delta.by_owner()) {
+    if (owner == self || usage.bytes <= 0) continue;
+    if (limits.has_memory(owner, static_cast<std::uint64_t>(usage.bytes))) continue;
+    limits.record_exceeded(Resource::kMemory, owner);
     return Error::kNomem;
   }
   return std::nullopt;
 }
 
-std::optional<Error> merge_refused_by_limits(Limits& limits, const Caller& caller, store::Tree head,
+std::optional<Error> check_merge_limits(Limits& limits, const Caller& caller, store::Tree head,
                                              std::span<const Change> changes) {
-  NodeUsage made;
+  NodeUsage delta;
   Seq generation = 0;
   while (!changes.empty()) {
     const auto run = store::take_run(changes);
@@ -108,13 +108,13 @@ std::optional<Error> merge_refused_by_limits(Limits& limits, const Caller& calle
         node_too_large(limits, {caller.domid, caller.incarnation}, head, run)) {
       return Error::kNospc;
     }
-    made.changing_request(head, run);
+    delta.record_request(head, run);
     // If the change cannot be applied, leave it to the commit to report the failure.
     if (!head.apply_run(run, generation + 1, 1)) return std::nullopt;
     generation += run.size();
   }
-  if (!too_many_nodes(limits, caller, made)) return others_refuse(limits, caller, made);
-  limits.refused(Resource::kNodes, {caller.domid, caller.incarnation});
+  if (!exceeds_node_quota(limits, caller, delta)) return check_other_owners_memory(limits, caller, delta);
+  limits.record_exceeded(Resource::kNodes, {caller.domid, caller.incarnation});
   return Error::kNospc;
 }
 

@@ -29,10 +29,10 @@ class Limits {
   /// Returns true if `bytes` more bytes can be charged to `owner`, which may be another domain.
   [[nodiscard]] virtual bool has_memory(const Owner& owner, std::uint64_t bytes) const noexcept = 0;
   /// Records the usage of a per-request or per-transaction resource, to track its peak.
-  virtual void saw(Resource resource, std::uint64_t value) noexcept = 0;
+  virtual void record_peak(Resource resource, std::uint64_t value) noexcept = 0;
   /// Records that a quota was exceeded. For kMemory, `owner` is the domain that would have been
   /// charged; otherwise it is the caller.
-  virtual void refused(Resource resource, const Owner& owner) = 0;
+  virtual void record_exceeded(Resource resource, const Owner& owner) = 0;
 };
 
 /// Checks the changes of one request, evaluated on `tree`, against the quotas. `pending` is the
@@ -42,24 +42,24 @@ class Limits {
 /// Returns nullopt if the request is allowed, kNospc if it exceeds the node-size or nodes quota,
 /// and kNomem if it exceeds an owner's memory quota. Memory is not checked inside a transaction,
 /// where the branch charges the caller instead.
-[[nodiscard]] std::optional<protocol::Error> refused_by_limits(
+[[nodiscard]] std::optional<protocol::Error> check_request_limits(
     Limits& limits, const Caller& caller, const store::Tree& tree,
     std::span<const store::Change> changes, const NodeUsage* pending);
 
 /// Checks all changes of a transaction against the quotas when they are merged into a `head` that
 /// is newer than the transaction's base (B13). Takes O(changes) time. Returns nullopt if they are
 /// allowed, kNospc for the node-size or nodes quota, or kNomem as in check_other_owners_memory().
-[[nodiscard]] std::optional<protocol::Error> merge_refused_by_limits(
+[[nodiscard]] std::optional<protocol::Error> check_merge_limits(
     Limits& limits, const Caller& caller, store::Tree head, std::span<const store::Change> changes);
 
 /// Returns kNomem if a transaction's usage `delta` would push another domain over its memory quota
 /// (G6). This is checked at commit, because only the caller is charged while the transaction is
 /// open.
-[[nodiscard]] std::optional<protocol::Error> others_refuse(Limits& limits, const Caller& caller,
-                                                           const NodeUsage& made);
+[[nodiscard]] std::optional<protocol::Error> check_other_owners_memory(Limits& limits, const Caller& caller,
+                                                           const NodeUsage& delta);
 
 /// Returns true if a transaction's usage `delta` would push the caller over its nodes quota (B13).
-[[nodiscard]] bool too_many_nodes(const Limits& limits, const Caller& caller,
-                                  const NodeUsage& made) noexcept;
+[[nodiscard]] bool exceeds_node_quota(const Limits& limits, const Caller& caller,
+                                  const NodeUsage& delta) noexcept;
 
 }  // namespace vxs::transactions

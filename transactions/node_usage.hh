@@ -44,10 +44,10 @@ class NodeLedger {
   /// Accounts for one change. `before` is the tree immediately before the change is applied. A
   /// change that cannot be applied is ignored. Takes O(depth) time, or O(nodes removed) for a
   /// removal.
-  void changing(const store::Tree& before, const store::Change& change);
+  void record_change(const store::Tree& before, const store::Change& change);
   /// Accounts for the changes that evaluate() produced for one request on the tree `before`.
   /// Equivalent to calling record_change() for each change, but needs no intermediate trees.
-  void changing_request(const store::Tree& before, std::span<const store::Change> changes);
+  void record_request(const store::Tree& before, std::span<const store::Change> changes);
   /// Accounts for all nodes of `tree`. Takes O(nodes) time.
   void add_tree(const store::Tree& tree);
 
@@ -57,25 +57,25 @@ class NodeLedger {
   virtual void adjust(const Owner& owner, std::int64_t nodes, std::int64_t bytes) = 0;
 
  private:
-  void made(const store::Change& change);
-  void removed(const store::Tree& before, std::string_view path);
+  void record_creation(const store::Change& change);
+  void record_removal(const store::Tree& before, std::string_view path);
 };
 
 /// A ledger that sums the deltas per owner.
 class NodeUsage final : public NodeLedger {
  public:
-  struct Share {
+  struct Totals {
     std::int64_t nodes = 0;
     std::int64_t bytes = 0;
-    friend bool operator==(const Share&, const Share&) = default;
+    friend bool operator==(const Totals&, const Totals&) = default;
   };
   /// Owners whose totals are both zero are omitted.
-  [[nodiscard]] const std::map<Owner, Share>& shares() const noexcept { return shares_; }
-  [[nodiscard]] Share of(const Owner& owner) const;
+  [[nodiscard]] const std::map<Owner, Totals>& by_owner() const noexcept { return by_owner_; }
+  [[nodiscard]] Totals totals_for(const Owner& owner) const;
 
  private:
   void adjust(const Owner& owner, std::int64_t nodes, std::int64_t bytes) override;
-  std::map<Owner, Share> shares_;
+  std::map<Owner, Totals> by_owner_;
 };
 
 }  // namespace vxs::transactions

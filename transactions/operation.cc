@@ -14,49 +14,49 @@ using store::Tree;
 
 constexpr std::string_view kOk{"OK\0", 3};
 
-Answer failure(Error error) { return Answer{.ok = false, .error = error, .data = {}}; }
-Answer success(std::string_view data = kOk) { return Answer{.ok = true, .data = data}; }
+OperationReply failure(Error error) { return OperationReply{.ok = false, .error = error, .data = {}}; }
+OperationReply success(std::string_view data = kOk) { return OperationReply{.ok = true, .data = data}; }
 
 /// Returns the error for a missing node or insufficient rights (C14).
-Answer refuse(const Tree::Lookup& found, const Caller& caller, Rights wanted) {
-  const bool may_know = (rights_of(caller, *found.ancestor->perms()) & wanted) != 0;
-  if (found.node == nullptr && may_know) return failure(Error::kNoent);
+OperationReply access_error(const Tree::Lookup& found, const Caller& caller, Rights required) {
+  const bool has_ancestor_access = (rights_of(caller, *found.ancestor->perms()) & required) != 0;
+  if (found.node == nullptr && has_ancestor_access) return failure(Error::kNoent);
   return failure(Error::kAcces);
 }
 
-bool has_all(const Caller& caller, const store::Node& node, Rights wanted) {
-  return (rights_of(caller, *node.perms()) & wanted) == wanted;
+bool has_rights(const Caller& caller, const store::Node& node, Rights required) {
+  return (rights_of(caller, *node.perms()) & required) == required;
 }
 
-Answer read(const store::Node& node) { return success(node.value()); }
+OperationReply read(const store::Node& node) { return success(node.value()); }
 
-Answer directory(const store::Node& node, const Operation& operation, std::string& scratch) {
-  const std::size_t most =
-      operation.names_room == kWholeDirectory ? protocol::kMaxLongDirectory : kMaxReply;
-  if (node.child_names_bytes() > most) return failure(Error::k2big);
+OperationReply directory(const store::Node& node, const Operation& operation, std::string& scratch) {
+  const std::size_t max_size =
+      operation.names_capacity == kLargeDirectory ? protocol::kMaxLargeDirectoryReply : kMaxReply;
+  if (node.child_names_bytes() > max_size) return failure(Error::k2big);
   scratch.clear();
-  node.append_child_names(scratch, 0, most);
+  node.append_child_names(scratch, 0, max_size);
   return success(scratch);
 }
 
-Answer directory_part(const store::Node& node, const Operation& operation, std::string& scratch) {
+OperationReply directory_part(const store::Node& node, const Operation& operation, std::string& scratch) {
   char digits[20];
   const auto end = std::to_chars(digits, digits + sizeof digits, node.generation()).ptr;
   scratch.assign(digits, static_cast<std::size_t>(end - digits));
   scratch.push_back('\0');
   const std::size_t generation_length = scratch.size();
   // Reserve one byte for the end-of-list marker (B6).
-  const std::size_t room =
-      operation.names_room != 0 ? operation.names_room : kMaxReply - generation_length - 1;
+  const std::size_t capacity =
+      operation.names_capacity != 0 ? operation.names_capacity : kMaxReply - generation_length - 1;
   const bool at_end = operation.offset >= node.child_names_bytes() ||
-                      node.append_child_names(scratch, operation.offset, room);
+                      node.append_child_names(scratch, operation.offset, capacity);
   if (at_end) scratch.push_back('\0');
-  Answer answer = success(scratch);
-  answer.generation_length = generation_length;
-  return answer;
+  OperationReply reply = success(scratch);
+  reply.generation_length = generation_length;
+  return reply;
 }
 
-Answer get_perms(const store::Node& node, std::string& scratch) {
+OperationReply get_perms(const store::Node& node, std::string& scratch) {
   scratch.clear();
   protocol::append_perm_entries(node.perms()->entries(), scratch);
   if (scratch.size() > kMaxReply) return failure(Error::k2big);
@@ -65,7 +65,7 @@ Answer get_perms(const store::Node& node, std::string& scratch) {
 
 /// Returns the permissions for a new node (C10): those of the nearest existing ancestor, except
 /// that an unprivileged creator becomes the owner.
-store::PermRef inherited(const store::Node& ancestor, store::PermTable& table,
+store::PermRef inherited_perms(const store::Node& ancestor, store::PermTable& table,
                          const Caller& caller) {
   if (caller.privileged) return ancestor.perms();
   const auto entries = ancestor.perms()->entries();
@@ -80,7 +80,7 @@ store::PermRef inherited(const store::Node& ancestor, store::PermTable& table,
 
 void create(const Tree::Lookup& found, store::PermTable& table, const Caller& caller,
             std::string_view path, std::string_view value, std::vector<Change>& changes) {
-  const store::PermRef perms = inherited(*found.ancestor, table, caller);
+  const store::PermRef perms = inherited_perms(*found.ancestor, table, caller);
   // If the ancestor is "/", its only character is also the first separator.
   std::size_t end = found.ancestor_length == 1 ? 0 : found.ancestor_length;
   while (end < path.size()) {
@@ -95,9 +95,9 @@ void create(const Tree::Lookup& found, store::PermTable& table, const Caller& ca
   }
 }
 
-Answer write(const Tree::Lookup& found, store::PermTable& table, const Caller& caller,
+OperationReply write(const Tree::Lookup& found, store::PermTable& table, const Caller& caller,
              const Operation& operation, std::vector<Change>& changes) {
-  if (!has_all(caller, *found.ancestor, kRightWrite)) return failure(Error::kAcces);
+  if (!has_rights(caller, *found.ancestor, kRightWrite)) return failure(Error::kAcces);
   if (found.node != nullptr) {
     if (operation.kind == OperationKind::kWrite) {
       changes.push_back(Change{.kind = ChangeKind::kWrite,
@@ -114,9 +114,9 @@ Answer write(const Tree::Lookup& found, store::PermTable& table, const Caller& c
   return success();
 }
 
-Answer remove(const Tree::Lookup& found, const Caller& caller, std::string_view path,
+OperationReply remove(const Tree::Lookup& found, const Caller& caller, std::string_view path,
               std::vector<Change>& changes) {
-  if (!has_all(caller, *found.ancestor, kRightWrite)) return failure(Error::kAcces);
+  if (!has_rights(caller, *found.ancestor, kRightWrite)) return failure(Error::kAcces);
   if (found.node == nullptr) {
     // The parent exists if and only if only the last component is missing (B4).
     const std::size_t parent = path.rfind('/');
@@ -129,10 +129,10 @@ Answer remove(const Tree::Lookup& found, const Caller& caller, std::string_view 
   return success();
 }
 
-Answer set_perms(const Tree::Lookup& found, const Caller& caller, const Operation& operation,
+OperationReply set_perms(const Tree::Lookup& found, const Caller& caller, const Operation& operation,
                  std::vector<Change>& changes) {
-  if (found.node == nullptr || !has_all(caller, *found.node, kRightWrite | kRightOwner)) {
-    return refuse(found, caller, kRightWrite | kRightOwner);
+  if (found.node == nullptr || !has_rights(caller, *found.node, kRightWrite | kRightOwner)) {
+    return access_error(found, caller, kRightWrite | kRightOwner);
   }
   const auto& old_owner = found.node->perms()->entries().front();
   const auto& new_owner = operation.perms->entries().front();
@@ -172,7 +172,7 @@ std::string_view operation_name(OperationKind kind) noexcept {
   return "?";
 }
 
-Answer evaluate(const Tree& tree, store::PermTable& table, const Caller& caller,
+OperationReply evaluate(const Tree& tree, store::PermTable& table, const Caller& caller,
                 const Operation& operation, std::vector<Change>& changes, std::string& scratch) {
   const Tree::Lookup found = tree.lookup(operation.path);
   switch (operation.kind) {
@@ -186,8 +186,8 @@ Answer evaluate(const Tree& tree, store::PermTable& table, const Caller& caller,
     default:
       break;
   }
-  if (found.node == nullptr || !has_all(caller, *found.node, kRightRead)) {
-    return refuse(found, caller, kRightRead);
+  if (found.node == nullptr || !has_rights(caller, *found.node, kRightRead)) {
+    return access_error(found, caller, kRightRead);
   }
   switch (operation.kind) {
     case OperationKind::kRead:

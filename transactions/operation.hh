@@ -44,11 +44,11 @@ struct Operation {
   /// For kDirectoryPart, the number of bytes available for names, or 0 to derive it from the length
   /// of the generation (B6). A replay passes the capacity of the original evaluation, because a
   /// longer generation could otherwise change the reply. For kDirectory, 0 or kLargeDirectory.
-  std::size_t names_room = 0;
+  std::size_t names_capacity = 0;
 };
 
 /// The reply to an operation.
-struct Answer {
+struct OperationReply {
   bool ok = false;
   protocol::Error error = protocol::Error::kInval;  ///< valid if !ok
   /// The reply payload, if ok. Points into the tree, the scratch string or static memory, and is
@@ -63,7 +63,7 @@ inline constexpr std::size_t kMaxReply = 4096;
 
 /// A value of Operation::names_capacity that allows a DIRECTORY reply of up to
 /// protocol::kMaxLargeDirectoryReply bytes. It fits the 16-bit field in the branch log.
-inline constexpr std::size_t kWholeDirectory = 65'535;
+inline constexpr std::size_t kLargeDirectory = 65'535;
 
 /// Evaluates `operation` for `caller` on `tree` and appends the resulting changes to `changes`.
 /// Reads and failed operations append nothing. The changes refer to the operation's strings and to
@@ -72,7 +72,7 @@ inline constexpr std::size_t kWholeDirectory = 65'535;
 ///
 /// Errors: kAcces or kNoent as specified by C14; k2big if the reply is too large (normally over
 /// 4096 bytes); kInval for RM of "/"; kPerm if an unprivileged caller tries to change the owner.
-[[nodiscard]] Answer evaluate(const store::Tree& tree, store::PermTable& table,
+[[nodiscard]] OperationReply evaluate(const store::Tree& tree, store::PermTable& table,
                               const Caller& caller, const Operation& operation,
                               std::vector<store::Change>& changes, std::string& scratch);
 

@@ -20,30 +20,30 @@ class PathHash {
   /// Calls visit(hash, prefix length) for each ancestor of `path`, starting with "/" (length 1),
   /// and finally for `path` itself. A special name is visited once, without "/".
   template <typename Visit>
-  static void along(std::string_view path, const Visit& visit) {
+  static void for_each_prefix(std::string_view path, const Visit& visit) {
     PathHash hash;
     if (!path.starts_with('/')) {
       visit(hash.child(path), path.size());
       return;
     }
     visit(hash, std::size_t{1});
-    for (std::size_t from = 1; from < path.size();) {
-      const std::size_t end = std::min(path.find('/', from), path.size());
-      hash = hash.child(path.substr(from, end - from));
+    for (std::size_t begin = 1; begin < path.size();) {
+      const std::size_t end = std::min(path.find('/', begin), path.size());
+      hash = hash.child(path.substr(begin, end - begin));
       visit(hash, end);
-      from = end + 1;
+      begin = end + 1;
     }
   }
   [[nodiscard]] static PathHash of(std::string_view path) {
     PathHash last;
-    along(path, [&last](PathHash hash, std::size_t) { last = hash; });
+    for_each_prefix(path, [&last](PathHash hash, std::size_t) { last = hash; });
     return last;
   }
   [[nodiscard]] PathHash child(std::string_view name) const noexcept {
-    PathHash below;
+    PathHash result;
     const std::uint64_t mixed = (value_ ^ (value_ >> 29)) * 0xbf58476d1ce4e5b9U;
-    below.value_ = mixed + std::hash<std::string_view>{}(name);
-    return below;
+    result.value_ = mixed + std::hash<std::string_view>{}(name);
+    return result;
   }
   [[nodiscard]] std::uint64_t value() const noexcept { return value_; }
 
@@ -56,14 +56,14 @@ class PathHash {
 class HashCache {
  public:
   PathHash of(std::string_view path) {
-    return cache_.follow(path,
-                         [](PathHash above, std::string_view name) { return above.child(name); });
+    return cache_.resolve(path,
+                         [](PathHash parent, std::string_view name) { return parent.child(name); });
   }
   /// Calls visit(hash, path length) for the path last passed to of() and then for each of its
   /// ancestors, until `visit` returns false. See store::PathCache::upwards().
   template <typename Visit>
-  void upwards(const Visit& visit) const {
-    cache_.upwards(visit);
+  void walk_up(const Visit& visit) const {
+    cache_.visit_upwards(visit);
   }
 
  private:

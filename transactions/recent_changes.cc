@@ -12,15 +12,15 @@ void RecentChanges::add(std::span<const store::Change> run, Seq seq, DomId autho
   const store::Change& change = run.front();
   PathHash parent;
   PathHash path;
-  PathHash::along(change.path, [&](PathHash hash, std::size_t) {
+  PathHash::for_each_prefix(change.path, [&](PathHash hash, std::size_t) {
     parent = path;
     path = hash;
   });
-  const bool moves_child =
+  const bool changes_children =
       change.kind == store::ChangeKind::kCreate || change.kind == store::ChangeKind::kRemove;
   add(Entry{.seq = seq,
             .path = path.value(),
-            .parent = moves_child ? parent.value() : 0,
+            .parent = changes_children ? parent.value() : 0,
             .author = author,
             .kind = change.kind});
 }
@@ -34,22 +34,22 @@ void RecentChanges::add(const Entry& entry) {
   next_ = (next_ + 1) % kSize;
 }
 
-std::optional<RecentChanges::Culprit> RecentChanges::last_that_touched(std::string_view path,
-                                                                       bool value, bool children,
+std::optional<RecentChanges::Culprit> RecentChanges::find_last_change(std::string_view path,
+                                                                       bool match_value, bool match_children,
                                                                        Seq since) const {
-  std::vector<std::uint64_t> on_the_way;
-  PathHash::along(path, [&](PathHash hash, std::size_t) { on_the_way.push_back(hash.value()); });
-  const std::uint64_t named = on_the_way.back();
-  std::sort(on_the_way.begin(), on_the_way.end());
+  std::vector<std::uint64_t> prefix_hashes;
+  PathHash::for_each_prefix(path, [&](PathHash hash, std::size_t) { prefix_hashes.push_back(hash.value()); });
+  const std::uint64_t path_hash = prefix_hashes.back();
+  std::sort(prefix_hashes.begin(), prefix_hashes.end());
   std::optional<Culprit> newest;
   for (const Entry& entry : entries_) {
     if (entry.seq <= since || (newest && entry.seq < newest->seq)) continue;
-    const bool counts =
+    const bool matches =
         entry.kind == store::ChangeKind::kWrite
-            ? value && entry.path == named
-            : std::binary_search(on_the_way.begin(), on_the_way.end(), entry.path) ||
-                  (children && entry.parent == named);
-    if (counts) newest = Culprit{.seq = entry.seq, .author = entry.author};
+            ? match_value && entry.path == path_hash
+            : std::binary_search(prefix_hashes.begin(), prefix_hashes.end(), entry.path) ||
+                  (match_children && entry.parent == path_hash);
+    if (matches) newest = Culprit{.seq = entry.seq, .author = entry.author};
   }
   return newest;
 }

@@ -33,8 +33,8 @@ class RecentChanges {
   /// - created, removed or changed the permissions of `path` or one of its ancestors
   /// - wrote the value of `path`, if `match_value` is set
   /// - added or removed a child of `path`, if `match_children` is set
-  [[nodiscard]] std::optional<Culprit> last_that_touched(std::string_view path, bool value,
-                                                         bool children, Seq since) const;
+  [[nodiscard]] std::optional<Culprit> find_last_change(std::string_view path, bool match_value,
+                                                         bool match_children, Seq since) const;
 
  private:
   static constexpr std::size_t kSize = 16384;

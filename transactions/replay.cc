@@ -11,9 +11,9 @@ using store::Node;
 using store::Tree;
 
 /// Walks the same path in two versions of the tree in lockstep.
-class Pair {
+class PairCursor {
  public:
-  Pair(const Tree& base, const Tree& head, std::string_view path) : rest_(path) {
+  PairCursor(const Tree& base, const Tree& head, std::string_view path) : rest_(path) {
     if (path.starts_with('@')) {
       base_ = base.find(path);
       head_ = head.find(path);
@@ -46,7 +46,7 @@ class Pair {
 
 /// Given a node that exists with equal permissions in both versions, returns true if the data that
 /// this kind of request reads is known to be equal.
-bool same_for(OperationKind kind, const Node& base, const Node& head) {
+bool node_unchanged_for(OperationKind kind, const Node& base, const Node& head) {
   if (base.generation() == head.generation()) return true;
   switch (kind) {
     case OperationKind::kRead:
@@ -59,7 +59,7 @@ bool same_for(OperationKind kind, const Node& base, const Node& head) {
   }
 }
 
-bool same_answer(OperationKind kind, const Answer& a, const Answer& b) {
+bool same_reply(OperationKind kind, const OperationReply& a, const OperationReply& b) {
   if (a.ok != b.ok) return false;
   if (!a.ok) return a.error == b.error;
   if (kind == OperationKind::kDirectoryPart) {
@@ -70,27 +70,27 @@ bool same_answer(OperationKind kind, const Answer& a, const Answer& b) {
 
 }  // namespace
 
-bool facts_equal(const Tree& base, const Tree& head, const Operation& operation) {
-  Pair at(base, head, operation.path);
-  if (at.base() == nullptr || at.head() == nullptr) return at.base() == at.head();
+bool inputs_unchanged(const Tree& base, const Tree& head, const Operation& operation) {
+  PairCursor cursor(base, head, operation.path);
+  if (cursor.base() == nullptr || cursor.head() == nullptr) return cursor.base() == cursor.head();
   while (true) {
-    if (at.base() == at.head()) return true;  // both versions share this subtree
+    if (cursor.base() == cursor.head()) return true;  // both versions share this subtree
     // The branch may itself have removed nodes on this path, so the permissions of any ancestor may
     // have determined a reply (C14) or been inherited by a new node (C10).
-    if (!(at.base()->perms() == at.head()->perms())) return false;
-    if (at.at_end()) return same_for(operation.kind, *at.base(), *at.head());
-    at.descend();
-    if (at.base() == nullptr || at.head() == nullptr) return at.base() == at.head();
+    if (!(cursor.base()->perms() == cursor.head()->perms())) return false;
+    if (cursor.at_end()) return node_unchanged_for(operation.kind, *cursor.base(), *cursor.head());
+    cursor.descend();
+    if (cursor.base() == nullptr || cursor.head() == nullptr) return cursor.base() == cursor.head();
   }
 }
 
 Conflict blame(const Tree& base, Seq base_seq, const Head& head, const Operation& operation) {
   Conflict conflict{.path = std::string(operation.path), .request = operation.kind};
-  const bool value = operation.kind == OperationKind::kRead;
-  const bool children = operation.kind == OperationKind::kDirectory ||
+  const bool match_value = operation.kind == OperationKind::kRead;
+  const bool match_children = operation.kind == OperationKind::kDirectory ||
                         operation.kind == OperationKind::kDirectoryPart;
   if (const auto culprit =
-          head.recent_changes().last_that_touched(operation.path, value, children, base_seq)) {
+          head.recent_changes().find_last_change(operation.path, match_value, match_children, base_seq)) {
     conflict.blocking_seq = culprit->seq;
     conflict.blocking_domid = culprit->author;
     return conflict;
@@ -98,21 +98,21 @@ Conflict blame(const Tree& base, Seq base_seq, const Head& head, const Operation
   // The change is no longer in the ring buffer. Fall back to the generation of the deepest changed
   // node on the path.
   conflict.blocking_seq = head.seq();
-  Pair at(base, head.tree(), operation.path);
-  while (at.base() != nullptr && at.head() != nullptr && at.base() != at.head()) {
-    if (at.base()->generation() != at.head()->generation()) {
-      conflict.blocking_seq = at.head()->generation();
+  PairCursor cursor(base, head.tree(), operation.path);
+  while (cursor.base() != nullptr && cursor.head() != nullptr && cursor.base() != cursor.head()) {
+    if (cursor.base()->generation() != cursor.head()->generation()) {
+      conflict.blocking_seq = cursor.head()->generation();
     }
-    if (at.at_end()) break;
-    at.descend();
+    if (cursor.at_end()) break;
+    cursor.descend();
   }
-  if (at.base() == nullptr && at.head() != nullptr) {
-    conflict.blocking_seq = at.head()->generation();
+  if (cursor.base() == nullptr && cursor.head() != nullptr) {
+    conflict.blocking_seq = cursor.head()->generation();
   }
   return conflict;
 }
 
-Answer Replay::Side::evaluate_on(store::PermTable& table, const Caller& caller,
+OperationReply Replay::Side::evaluate_on(store::PermTable& table, const Caller& caller,
                                  const Operation& operation) {
   first_new_ = outcome_.changes.size();
   return evaluate(outcome_.work, table, caller, operation, outcome_.changes, scratch_);
@@ -123,34 +123,34 @@ void Replay::Side::apply(bool refused) {
   auto rest = std::span<const store::Change>(outcome_.changes).subspan(first_new_);
   while (!rest.empty()) {
     const auto run = store::take_run(rest);
-    if (counts_) outcome_.made.changing_request(outcome_.work, run);
-    (void)outcome_.work.apply_run(run, seq_ + outcome_.generation_steps + 1, 1);
-    outcome_.generation_steps += run.size();
+    if (tracks_usage_) outcome_.usage_delta.record_request(outcome_.work, run);
+    (void)outcome_.work.apply_run(run, seq_ + outcome_.generations_used + 1, 1);
+    outcome_.generations_used += run.size();
   }
-  if (counts_) outcome_.last_values.add(outcome_.changes, first_new_);
+  if (tracks_usage_) outcome_.deduplicator.add(outcome_.changes, first_new_);
 }
 
-bool Replay::go_on(store::PermTable& table, const Caller& caller,
+bool Replay::advance(store::PermTable& table, const Caller& caller,
                    std::span<const LoggedOperation> log, std::size_t& steps) {
   for (; position_ < log.size() && !differs_; ++position_) {
     if (steps == 0) return false;
     const LoggedOperation& logged = log[position_];
-    const Answer after = now_.evaluate_on(table, caller, logged.operation);
-    steps -= std::min(steps, steps_of(logged.operation, after.data.size()));
-    if (told_) {
-      const Answer before = told_->evaluate_on(table, caller, logged.operation);
-      differs_ = !same_answer(logged.operation.kind, before, after);
+    const OperationReply head_reply = head_side_.evaluate_on(table, caller, logged.operation);
+    steps -= std::min(steps, step_cost(logged.operation, head_reply.data.size()));
+    if (base_side_) {
+      const OperationReply base_reply = base_side_->evaluate_on(table, caller, logged.operation);
+      differs_ = !same_reply(logged.operation.kind, base_reply, head_reply);
       if (differs_) break;
-      told_->apply(logged.refused);
+      base_side_->apply(logged.refused);
     }
-    now_.apply(logged.refused);
+    head_side_.apply(logged.refused);
   }
   return true;
 }
 
 Replay::Outcome Replay::finish() noexcept {
   assert(!differs_);
-  return std::move(now_.outcome_);
+  return std::move(head_side_.outcome_);
 }
 
 }  // namespace vxs::transactions

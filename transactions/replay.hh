@@ -20,7 +20,7 @@ namespace vxs::transactions {
 /// A fast check, in O(path components), that avoids a replay. Returns true if all state that can
 /// affect the reply to `operation` is equal in both versions. A false result is inconclusive and
 /// requires a replay. `base` and `head` must be versions of the same store.
-[[nodiscard]] bool facts_equal(const store::Tree& base, const store::Tree& head,
+[[nodiscard]] bool inputs_unchanged(const store::Tree& base, const store::Tree& head,
                                const Operation& operation);
 
 /// Identifies the commit since `base` that changed the reply to `operation` on the head.
@@ -29,9 +29,9 @@ namespace vxs::transactions {
 
 /// Estimates the cost of replaying an operation, in steps of roughly a microsecond. Replaying the
 /// largest transaction that a guest can build takes 20 ms, so the work is split into batches.
-[[nodiscard]] constexpr std::size_t steps_of(const Operation& operation,
-                                             std::size_t answer = 0) noexcept {
-  return 1 + operation.path.size() / 32 + answer / 256;
+[[nodiscard]] constexpr std::size_t step_cost(const Operation& operation,
+                                             std::size_t reply_size = 0) noexcept {
+  return 1 + operation.path.size() / 32 + reply_size / 256;
 }
 
 /// Replays a log on another version of the tree. The replay can run in batches, and the log may
@@ -41,17 +41,17 @@ class Replay {
   /// Replays on both versions in lockstep and compares the replies. The comparison covers the whole
   /// reply, except for the generation in a DIRECTORY_PART reply.
   Replay(store::Tree base, Seq base_seq, store::Tree head, Seq head_seq)
-      : told_(Side(std::move(base), base_seq)), now_(std::move(head), head_seq) {}
+      : base_side_(Side(std::move(base), base_seq)), head_side_(std::move(head), head_seq) {}
   /// Applies the log to `head` without comparing replies. This builds the view of a doomed branch.
-  Replay(store::Tree head, Seq head_seq) : now_(std::move(head), head_seq) {}
+  Replay(store::Tree head, Seq head_seq) : head_side_(std::move(head), head_seq) {}
 
   /// Enables the computation of Outcome::usage_delta. Call before advance().
-  void count_nodes() noexcept { now_.counts_ = true; }
+  void count_nodes() noexcept { head_side_.tracks_usage_ = true; }
 
   /// Continues to replay `log`, deducting the work from `steps`. Entries that were already replayed
   /// must be unchanged. Returns true if the replay is complete or a reply differs, and false if
   /// `steps` ran out.
-  [[nodiscard]] bool go_on(store::PermTable& table, const Caller& caller,
+  [[nodiscard]] bool advance(store::PermTable& table, const Caller& caller,
                            std::span<const LoggedOperation> log, std::size_t& steps);
   /// The number of operations replayed so far.
   [[nodiscard]] std::size_t position() const noexcept { return position_; }
@@ -62,9 +62,9 @@ class Replay {
   struct Outcome {
     store::Tree work;
     std::vector<store::Change> changes{};
-    LastValues last_values{};
-    NodeUsage made{};  ///< change in usage per owner; requires count_nodes()
-    Seq generation_steps = 0;
+    WriteDeduplicator deduplicator{};
+    NodeUsage usage_delta{};  ///< change in usage per owner; requires count_nodes()
+    Seq generations_used = 0;
   };
   /// Moves the outcome out; the object must not be used afterwards. REQUIRES: advance() returned
   /// true and !differs().
@@ -76,12 +76,12 @@ class Replay {
    public:
     Side(store::Tree tree, Seq seq) : outcome_{.work = std::move(tree)}, seq_(seq) {}
     /// The reply's data is valid until apply().
-    [[nodiscard]] Answer evaluate_on(store::PermTable& table, const Caller& caller,
+    [[nodiscard]] OperationReply evaluate_on(store::PermTable& table, const Caller& caller,
                                      const Operation& operation);
     /// Applies the changes of the current request, or discards them if a quota `refused` it.
     void apply(bool refused);
     Outcome outcome_;
-    bool counts_ = false;
+    bool tracks_usage_ = false;
 
    private:
     Seq seq_;
@@ -89,8 +89,8 @@ class Replay {
     std::string scratch_;
   };
 
-  std::optional<Side> told_;  ///< the version that produced the client's replies
-  Side now_;
+  std::optional<Side> base_side_;  ///< the version that produced the client's replies
+  Side head_side_;
   std::size_t position_ = 0;
   bool differs_ = false;
 };

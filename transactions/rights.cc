@@ -3,13 +3,13 @@
 namespace vxs::transactions {
 namespace {
 
-bool names(const protocol::PermEntry& entry, DomId domid, Incarnation incarnation) noexcept {
+bool matches(const protocol::PermEntry& entry, DomId domid, Incarnation incarnation) noexcept {
   return entry.domid == domid && entry.incarnation == incarnation;
 }
 
-bool names_caller(const protocol::PermEntry& entry, const Caller& caller) noexcept {
-  return names(entry, caller.domid, caller.incarnation) ||
-         (caller.target != kDomIdInvalid && names(entry, caller.target, caller.target_incarnation));
+bool matches_caller(const protocol::PermEntry& entry, const Caller& caller) noexcept {
+  return matches(entry, caller.domid, caller.incarnation) ||
+         (caller.target != kDomIdInvalid && matches(entry, caller.target, caller.target_incarnation));
 }
 
 }  // namespace
@@ -17,10 +17,10 @@ bool names_caller(const protocol::PermEntry& entry, const Caller& caller) noexce
 Rights rights_of(const Caller& caller, const store::PermSet& perms) noexcept {
   if (caller.privileged) return kRightAll;
   const auto entries = perms.entries();
-  if (names_caller(entries.front(), caller)) return kRightAll;
+  if (matches_caller(entries.front(), caller)) return kRightAll;
   for (const auto& entry : entries.subspan(1)) {
     // DOMID_ANY is not a real domain, so it has no incarnation to match.
-    if (names_caller(entry, caller) || entry.domid == kDomIdAny) {
+    if (matches_caller(entry, caller) || entry.domid == kDomIdAny) {
       return static_cast<Rights>(entry.access);
     }
   }

@@ -13,13 +13,13 @@
 
 namespace vxs::daemon {
 
-Checkpointer::Checkpointer(store::Env& env, store::CheckpointPlace place, Hooks hooks)
-    : env_(env), place_(std::move(place)), hooks_(std::move(hooks)) {}
+Checkpointer::Checkpointer(store::Env& env, store::CheckpointLocation location, Hooks hooks)
+    : env_(env), location_(std::move(location)), hooks_(std::move(hooks)) {}
 
 Checkpointer::~Checkpointer() { join(); }
 
 void Checkpointer::join() {
-  decide(Verdict::kDrop);
+  decide(Decision::kDiscard);
   if (thread_.joinable()) thread_.join();
 }
 
@@ -30,71 +30,71 @@ void Checkpointer::start(store::CheckpointMeta meta, const store::Tree& tree,
   snapshot_ = tree;
   system_ = system;
   seq_ = meta.seq;
-  verdict_ = Verdict::kOpen;
-  const process::SignalsBlocked blocked;
+  decision_ = Decision::kPending;
+  const process::ScopedSignalBlock blocked;
   try {
     thread_ = std::thread([this, meta = std::move(meta)] {
       (void)pthread_setname_np(pthread_self(), "vxs-checkpoint");
-      outcome_ = try_to_write(meta);
-      hooks_.post([this] { ended(seq_, outcome_); });
+      result_ = try_write(meta);
+      hooks_.post([this] { on_finished(seq_, result_); });
     });
   } catch (const std::system_error& error) {
-    ended(seq_, tl::unexpected(
+    on_finished(seq_, tl::unexpected(
                     store::IoError{EAGAIN, std::string("cannot start a thread: ") + error.what()}));
   }
 }
 
-void Checkpointer::ended(Seq seq, const store::IoResult<void>& result) {
+void Checkpointer::on_finished(Seq seq, const store::IoResult<void>& result) {
   snapshot_.reset();
   system_ = {};
-  rests_until_us_ = 0;
-  if (!result) rest();
+  backoff_until_us_ = 0;
+  if (!result) back_off();
   hooks_.done(seq, result);
 }
 
 /// Like write(), but converts std::bad_alloc to ENOMEM, because an exception that escapes from the
 /// thread would terminate the daemon.
-store::IoResult<void> Checkpointer::try_to_write(const store::CheckpointMeta& meta) {
+store::IoResult<void> Checkpointer::try_write(const store::CheckpointMeta& meta) {
   try {
     return write(meta);
   } catch (const std::bad_alloc&) {
   }
   try {
-    store::drop_checkpoint(env_, place_, meta.seq);
+    store::discard_checkpoint(env_, location_, meta.seq);
   } catch (const std::bad_alloc&) {  // the next start-up removes the partial file
   }
   return tl::unexpected(store::IoError{ENOMEM, "out of memory"});
 }
 
 store::IoResult<void> Checkpointer::write(const store::CheckpointMeta& meta) {
-  auto prepared = store::prepare_checkpoint(env_, place_, meta, *snapshot_, system_);
+  auto prepared = store::prepare_checkpoint(env_, location_, meta, *snapshot_, system_);
   if (!prepared) return prepared;
   std::unique_lock lock(mutex_);
-  decided_.wait(lock, [this] { return verdict_ != Verdict::kOpen; });
-  if (verdict_ == Verdict::kPublish) {
+  decided_.wait(lock, [this] { return decision_ != Decision::kPending; });
+  if (decision_ == Decision::kPublish) {
     lock.unlock();
-    return store::publish_checkpoint(env_, place_, meta.seq);
+    return store::publish_checkpoint(env_, location_, meta.seq);
   }
-  store::drop_checkpoint(env_, place_, meta.seq);
+  store::discard_checkpoint(env_, location_, meta.seq);
   return tl::unexpected(store::IoError{ECANCELED, "superseded by a newer checkpoint"});
 }
 
-void Checkpointer::decide(Verdict verdict) {
+void Checkpointer::decide(Decision decision) {
   const std::lock_guard lock(mutex_);
-  if (verdict_ != Verdict::kOpen) return;
-  verdict_ = verdict;
+  if (decision_ != Decision::kPending) return;
+  decision_ = decision;
   decided_.notify_all();
 }
 
-void Checkpointer::progressed(Seq safe) {
-  if (busy() && safe >= seq_) decide(Verdict::kPublish);
+void Checkpointer::set_durable_seq(Seq durable) {
+  if (busy() && durable >= seq_) decide(Decision::kPublish);
 }
 
 store::IoResult<void> Checkpointer::write_now(const store::CheckpointMeta& meta,
                                               const store::Tree& tree,
                                               const store::SystemState& system) {
   join();
-  return store::write_checkpoint(env_, place_, meta, tree, system);
+  return store::write_checkpoint(env_, location_, meta, tree, system);
 }
 
 }  // namespace vxs::daemon

@@ -33,24 +33,24 @@ class Checkpointer {
   /// log line. It also applies after the previous daemon crashed while writing a checkpoint: if the
   /// checkpoint caused the crash, the delay lets the daemon serve clients and accept a live update
   /// to a fixed binary.
-  static constexpr std::int64_t kRestUs = 10'000'000;
+  static constexpr std::int64_t kBackoffUs = 10'000'000;
 
-  Checkpointer(store::Env& env, store::CheckpointPlace place, Hooks hooks);
+  Checkpointer(store::Env& env, store::CheckpointLocation location, Hooks hooks);
   ~Checkpointer();
   Checkpointer(const Checkpointer&) = delete;
   Checkpointer& operator=(const Checkpointer&) = delete;
 
   [[nodiscard]] bool busy() const noexcept { return snapshot_.has_value(); }
   /// True for kBackoffUs after a failure or a call to back_off(). Do not call start() meanwhile.
-  [[nodiscard]] bool resting() const { return hooks_.now_us() < rests_until_us_; }
-  void rest() { rests_until_us_ = hooks_.now_us() + kRestUs; }
+  [[nodiscard]] bool backing_off() const { return hooks_.now_us() < backoff_until_us_; }
+  void back_off() { backoff_until_us_ = hooks_.now_us() + kBackoffUs; }
   /// Starts writing a checkpoint of `tree` and `system`, which must both reflect the journal's last
   /// record, meta.seq. Hooks::done receives EAGAIN if the thread cannot be created and ENOMEM if it
   /// runs out of memory. REQUIRES: !busy().
   void start(store::CheckpointMeta meta, const store::Tree& tree, const store::SystemState& system);
   /// Reports that all records up to `durable` are durable, so that a checkpoint waiting for them
   /// can be published.
-  void progressed(Seq safe);
+  void set_durable_seq(Seq durable);
   /// Writes a checkpoint synchronously. First waits for any background checkpoint, which is
   /// discarded if its records have not been reported durable yet. REQUIRES: meta.seq is the
   /// journal's last sequence number and is durable.
@@ -59,25 +59,25 @@ class Checkpointer {
                                                 const store::SystemState& system);
 
  private:
-  enum class Verdict : std::uint8_t { kOpen, kPublish, kDrop };
+  enum class Decision : std::uint8_t { kPending, kPublish, kDiscard };
 
   [[nodiscard]] store::IoResult<void> write(const store::CheckpointMeta& meta);
-  [[nodiscard]] store::IoResult<void> try_to_write(const store::CheckpointMeta& meta);
-  void ended(Seq seq, const store::IoResult<void>& result);
-  void decide(Verdict verdict);
+  [[nodiscard]] store::IoResult<void> try_write(const store::CheckpointMeta& meta);
+  void on_finished(Seq seq, const store::IoResult<void>& result);
+  void decide(Decision decision);
   void join();
 
   store::Env& env_;
-  const store::CheckpointPlace place_;
+  const store::CheckpointLocation location_;
   Hooks hooks_;
   std::optional<store::Tree> snapshot_;  ///< the writer thread reads this and system_
   store::SystemState system_;
-  store::IoResult<void> outcome_;  ///< owned by the writer thread until it posts its completion
+  store::IoResult<void> result_;  ///< owned by the writer thread until it posts its completion
   Seq seq_ = 0;
-  std::int64_t rests_until_us_ = 0;
+  std::int64_t backoff_until_us_ = 0;
   std::mutex mutex_;
   std::condition_variable decided_;
-  Verdict verdict_ = Verdict::kOpen;
+  Decision decision_ = Decision::kPending;
   std::thread thread_;
 };
 

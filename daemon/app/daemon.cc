@@ -15,7 +15,7 @@
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/log_commands.hh"
 #include "daemon/app/plural.hh"
-#include "daemon/host/config/words.hh"
+#include "daemon/host/config/values.hh"
 #include "daemon/host/version.hh"
 #include "daemon/server/control_quota.hh"
 #include "daemon/xen/xen_hypervisor.hh"
@@ -25,27 +25,27 @@ namespace vxs::daemon {
 namespace {
 
 /// Maximum segment size if the journal is replicated.
-constexpr std::uint64_t kCopied = 1U << 20;
+constexpr std::uint64_t kReplicatedSegmentBytes = 1U << 20;
 
 /// Returns "dom5 dom7", or "none". Long lists are truncated, because a reply has a size limit.
-std::string named(const std::vector<DomId>& domids) {
-  constexpr std::size_t kNamed = 20;
+std::string format_domain_list(const std::vector<DomId>& domids) {
+  constexpr std::size_t kMaxListed = 20;
   std::string text;
-  for (const DomId domid : domids | std::views::take(kNamed)) text += fmt::format("dom{} ", domid);
-  if (domids.size() > kNamed) text += fmt::format("and {} more ", domids.size() - kNamed);
+  for (const DomId domid : domids | std::views::take(kMaxListed)) text += fmt::format("dom{} ", domid);
+  if (domids.size() > kMaxListed) text += fmt::format("and {} more ", domids.size() - kMaxListed);
   return text.empty() ? "none" : text.substr(0, text.size() - 1);
 }
 
-std::vector<store::DomainLife> lives_of(const store::SystemState& state) {
-  std::vector<store::DomainLife> lives;
+std::vector<store::DomainSnapshot> domain_instances(const store::SystemState& state) {
+  std::vector<store::DomainSnapshot> instances;
   for (const auto& [domid, domain] : state.domains) {
     if (!domain.introduced) continue;
-    lives.push_back({.domid = domid,
+    instances.push_back({.domid = domid,
                      .incarnation = domain.incarnation,
                      .handle = domain.handle,
                      .is_shut_down = domain.shutdown_seen});
   }
-  return lives;
+  return instances;
 }
 
 /// Returns the CONTROL vxs-status lines about rings that are not being served. A guest's disabled
@@ -58,21 +58,21 @@ std::string ring_status(const RingServer& rings, const Lifecycle& lifecycle,
     if (!outage) continue;
     text = fmt::format(
         "host-ring: {}\nhost-ring-domid: {}\nhost-ring-time-us: {}\nhost-ring-cause: {}\n",
-        outage->frozen ? "disabled" : "unattached", domid, outage->since_us, outage->cause);
+        outage->disabled ? "disabled" : "unattached", domid, outage->since_us, outage->cause);
     break;
   }
   std::vector<DomId> guests;
-  std::optional<RingServer::Outage> first;
+  std::optional<RingServer::Outage> first_outage;
   for (const DomId domid : lifecycle.unattached()) {
-    if (domains.served_always(domid)) continue;
+    if (domains.served_from_startup(domid)) continue;
     guests.push_back(domid);
-    if (!first) first = rings.outage(domid);
+    if (!first_outage) first_outage = rings.outage(domid);
   }
   text += fmt::format("unserved-rings: {}\n", guests.size());
-  if (first) {
+  if (first_outage) {
     text += fmt::format(
         "unserved-rings-domains: {}\nunserved-rings-time-us: {}\nunserved-rings-cause: {}\n",
-        named(guests), first->since_us, first->cause);
+        format_domain_list(guests), first_outage->since_us, first_outage->cause);
   }
   return text;
 }
@@ -80,31 +80,31 @@ std::string ring_status(const RingServer& rings, const Lifecycle& lifecycle,
 /// Returns the CONTROL vxs-status lines about the connection slots available to rings. Socket
 /// clients can occupy the same slots.
 std::string ring_slot_status(const SessionArea& area) {
-  const std::uint32_t below_limit =
+  const std::uint32_t free_below_limit =
       area.ring_limit() - std::min(area.ring_count(), area.ring_limit());
   return fmt::format("rings: {}\nring-limit: {}\nfree-ring-slots: {}\n", area.ring_count(),
                      area.ring_limit(),
-                     std::min(below_limit, area.slot_count() - area.open_count()));
+                     std::min(free_below_limit, area.slot_count() - area.open_count()));
 }
 
 /// Implements CONTROL vxs-history: queues a command for the history thread, or reports the progress
 /// of a queued command.
-ControlResult order_history(HistoryThread* history, ControlArgs args) {
+ControlResult handle_history_command(HistoryThread* history, ControlArgs args) {
   if (args.empty()) return tl::unexpected(protocol::Error::kInval);
   if (history == nullptr) return "error history is disabled in this daemon";
   if (args.size() == 2 && args[0] == "status") {
-    std::uint64_t number = 0;
+    std::uint64_t command_id = 0;
     const char* const end = args[1].data() + args[1].size();
-    const auto read = std::from_chars(args[1].data(), end, number);
-    if (read.ec != std::errc{} || read.ptr != end) return tl::unexpected(protocol::Error::kInval);
-    return history->orders().answer(number).substr(0, protocol::kMaxPayload - 1);
+    const auto parsed = std::from_chars(args[1].data(), end, command_id);
+    if (parsed.ec != std::errc{} || parsed.ptr != end) return tl::unexpected(protocol::Error::kInval);
+    return history->commands().status(command_id).substr(0, protocol::kMaxPayload - 1);
   }
-  return std::to_string(history->orders().add({args.begin(), args.end()}));
+  return std::to_string(history->commands().add({args.begin(), args.end()}));
 }
 
 }  // namespace
 
-Daemon::Daemon(const config::Config& config, Listener& listener, JournalLoss::EndProcess end,
+Daemon::Daemon(const config::Config& config, Listener& listener, JournalLossHandler::ExitFunction exit_process,
                supervisor::Client* supervisor)
     : config_(config),
       listener_(listener),
@@ -112,53 +112,53 @@ Daemon::Daemon(const config::Config& config, Listener& listener, JournalLoss::En
       directories_(config, supervisor),
       trace_(config.log_dir),
       observer_(trace_, clock_),
-      poison_(directories_.env(), config.state_dir + "/poison"),
+      poison_reports_(directories_.env(), config.state_dir + "/poison"),
       incidents_(config.socket_path),
       domains_(config.store_domid, config.quotas, config.control_domid),
-      wake_(loop_, [this] { server_->wake(); }),
-      journal_loss_(std::move(end), supervisor),
+      throttle_alarm_(loop_, [this] { server_->wake(); }),
+      journal_loss_(std::move(exit_process), supervisor),
       update_(supervisor) {
-  observer_.on_records_lost([this](const auto& cause) { end_after_loss(cause); });
+  observer_.on_records_lost([this](const auto& cause) { exit_after_journal_loss(cause); });
 }
 
 process::StartResult<std::unique_ptr<Daemon>> Daemon::create(const config::Config& config,
                                                              const process::XenPresence& xen,
                                                              Listener& listener, StartTimes& times,
-                                                             JournalLoss::EndProcess end,
+                                                             JournalLossHandler::ExitFunction exit_process,
                                                              supervisor::Client* supervisor,
-                                                             supervisor::Inheritance inheritance) {
-  std::unique_ptr<Daemon> daemon(new Daemon(config, listener, std::move(end), supervisor));
-  auto done = daemon->update_.take_note(inheritance);
-  if (!done) return tl::unexpected(done.error());
+                                                             supervisor::InheritedState inherited) {
+  std::unique_ptr<Daemon> daemon(new Daemon(config, listener, std::move(exit_process), supervisor));
+  auto result = daemon->update_.load_marker(inherited);
+  if (!result) return tl::unexpected(result.error());
   if (config.durability == store::Durability::kQuorum) {
-    auto grant = Grant::connect(config.run_dir);
-    if (!grant) return tl::unexpected(grant.error());
-    daemon->grant_ = std::move(*grant);
+    auto lease = Lease::connect(config.run_dir);
+    if (!lease) return tl::unexpected(lease.error());
+    daemon->lease_ = std::move(*lease);
   }
-  daemon->journal_loss_.take_former(inheritance);
-  if (xen.present) done = daemon->open_xen(inheritance, xen.required);
-  if (!done) return tl::unexpected(done.error());
+  daemon->journal_loss_.load_previous(inherited);
+  if (xen.present) result = daemon->open_xen(inherited, xen.required);
+  if (!result) return tl::unexpected(result.error());
   times.mark("xen");
-  done = daemon->open_connections(inheritance);
-  if (!done) return tl::unexpected(done.error());
+  result = daemon->open_connections(inherited);
+  if (!result) return tl::unexpected(result.error());
   times.mark("sessions");
-  done = daemon->recover();
-  if (done && daemon->grant_) done = daemon->await_quorum();
-  if (!done) return tl::unexpected(done.error());
+  result = daemon->recover();
+  if (result && daemon->lease_) result = daemon->await_quorum();
+  if (!result) return tl::unexpected(result.error());
   VXS_CRASH_POINT("start-state-recovered");
   times.mark("state");
-  done = daemon->begin(times);
-  if (!done) return tl::unexpected(done.error());
+  result = daemon->start_services(times);
+  if (!result) return tl::unexpected(result.error());
   return daemon;
 }
 
 // --- Xen ---------------------------------------------------------------------
 
-process::StartResult<void> Daemon::open_xen(supervisor::Inheritance& inheritance, bool required) {
+process::StartResult<void> Daemon::open_xen(supervisor::InheritedState& inherited, bool required) {
   XenHypervisor::Paths paths;
   // In a split store, --event is the port of the control domain's ring instead.
-  if (!is_split()) paths.port = config_.own_event;
-  auto opened = XenHypervisor::open(std::move(paths), inheritance.take(kEventsName));
+  if (!is_split_store()) paths.port = config_.event_port;
+  auto opened = XenHypervisor::open(std::move(paths), inherited.take(kEventFdName));
   if (!opened) {
     if (required) {
       return process::start_error(
@@ -170,10 +170,10 @@ process::StartResult<void> Daemon::open_xen(supervisor::Inheritance& inheritance
     return {};
   }
   hypervisor_ = std::move(*opened);
-  if (supervisor_ != nullptr && config_.keep_connections) {
-    supervisor_->keep(kEventsName, hypervisor_->event_fd());
+  if (supervisor_ != nullptr && config_.preserve_connections) {
+    supervisor_->keep(kEventFdName, hypervisor_->event_fd());
   } else if (supervisor_ != nullptr) {
-    supervisor_->release(kEventsName);
+    supervisor_->release(kEventFdName);
   }
   rings_ = std::make_unique<RingServer>(loop_, *hypervisor_);
   return {};
@@ -185,21 +185,21 @@ process::StartResult<void> Daemon::recover_domains() {
     server_->recover(std::move(report.system), {}, {});
     return {};
   }
-  if (!recovered_.is_known_to_clients) sessions_->forget_rings();
+  if (!recovered_.can_resume_connections) sessions_->close_unclaimed_rings();
   rings_->start(
       *server_,
-      {.sessions = *sessions_, .report = report, .beginnings = recovered_.ring_beginnings});
-  const auto now = hypervisor_->domains();
-  if (!now) {
+      {.sessions = *sessions_, .report = report, .resets = recovered_.ring_resets});
+  const auto live_domains = hypervisor_->domains();
+  if (!live_domains) {
     return process::start_error(
-        fmt::format("cannot list the Xen domains: {}", std::strerror(now.error())), now.error());
+        fmt::format("cannot list the Xen domains: {}", std::strerror(live_domains.error())), live_domains.error());
   }
-  server_->recover(std::move(report.system), *now,
-                   [this] { return rings_->attach_own(config_.store_domid); });
+  server_->recover(std::move(report.system), *live_domains,
+                   [this] { return rings_->attach_store_ring(config_.store_domid); });
   const auto watching = rings_->watch_domains([this] {
     // Skip the initial call, which happens immediately. resume_connections() scans the domains once
     // the clients have been restored.
-    if (sockets_) server_->lifecycle().scan_now();
+    if (sockets_) server_->lifecycle().rescan();
   });
   if (!watching) {
     return process::start_error(
@@ -209,43 +209,43 @@ process::StartResult<void> Daemon::recover_domains() {
         watching.error());
   }
   spdlog::info("serving {} for {}", plural(rings_->ring_count(), "ring"),
-               plural(now->size(), "domain"));
+               plural(live_domains->size(), "domain"));
   return {};
 }
 
 // --- Start-up ----------------------------------------------------------------
 
 void Daemon::handle_signals() {
-  const auto on = [this](int number, EventLoop::Callback callback) {
-    signals_.push_back(loop_.signal(number, std::move(callback)));
+  const auto add_handler = [this](int signal_number, EventLoop::Callback callback) {
+    signals_.push_back(loop_.signal(signal_number, std::move(callback)));
     signals_.back().enable();
   };
-  on(SIGTERM, [this] { stopping_ = true; });
-  on(SIGINT, [this] { stopping_ = true; });
-  on(SIGHUP, [this] { hang_up(); });
+  add_handler(SIGTERM, [this] { stopping_ = true; });
+  add_handler(SIGINT, [this] { stopping_ = true; });
+  add_handler(SIGHUP, [this] { handle_sighup(); });
   // Administrators send SIGUSR1 to oxenstored to get a dump. The default action would terminate
   // this process.
-  for (const int number : {SIGUSR1, SIGUSR2}) {
-    on(number,
+  for (const int signal_number : {SIGUSR1, SIGUSR2}) {
+    add_handler(signal_number,
        [] { spdlog::info("ignoring SIGUSR1/SIGUSR2; use `vxs export` to dump the store"); });
   }
 }
 
-void Daemon::hang_up() {
-  const std::string traced = trace_.file();
+void Daemon::handle_sighup() {
+  const std::string previous_file = trace_.file();
   hooks_.reload_configuration();
   // If the reload changed the trace file, the new file is already open.
-  if (trace_.file() == traced && !trace_.reopen()) {
+  if (trace_.file() == previous_file && !trace_.reopen()) {
     spdlog::warn(
         "cannot reopen trace file {}; tracing is disabled. Use `xenstore-control logfile` to "
         "choose another file",
-        traced);
+        previous_file);
   }
   observer_.trace_changed();
-  look_at_files();
+  check_files();
 }
 
-Reconfigured Daemon::configurable() {
+ReloadTargets Daemon::reload_targets() {
   return {.config = config_,
           .server = *server_,
           .journal = journal(),
@@ -268,20 +268,20 @@ void Daemon::open_trace() {
 
 process::StartResult<void> Daemon::recover() {
   store::JournalOptions options;
-  if (const auto& former = journal_loss_.former()) {
-    options.lost = former->lost;
-    options.begin_failing = former->again && former->just_now(clock_.monotonic_us());
+  if (const auto& previous_loss = journal_loss_.previous()) {
+    options.lost = previous_loss->lost;
+    options.start_failing = previous_loss->repeated && previous_loss->is_recent(clock_.monotonic_us());
   }
   options.directory = config_.journal_dir;
   options.durability = config_.durability;
-  options.budget_bytes = config_.journal_budget_bytes;
+  options.budget_bytes = config_.journal_max_bytes;
   // A segment counts at its full size as soon as it is created. Scale segments down with the size
   // limit, or the first segment alone would make the journal appear full.
-  options.segment_bytes = std::min(options.segment_bytes, config_.journal_budget_bytes / 16);
+  options.segment_bytes = std::min(options.segment_bytes, config_.journal_max_bytes / 16);
   // The replicator stores whole segments in etcd for each host, so keep them small.
-  if (config_.journal_is_copied) options.segment_bytes = std::min(options.segment_bytes, kCopied);
+  if (config_.replicate_journal) options.segment_bytes = std::min(options.segment_bytes, kReplicatedSegmentBytes);
   options.boot_id = boot_id();
-  options.keep_after_reboot = config_.keep_after_reboot(hypervisor_ != nullptr);
+  options.restore_on_reboot = config_.restore_on_reboot(hypervisor_ != nullptr);
   Recovery recovery({.config = config_,
                      .env = directories_.env(),
                      .perms = perms_,
@@ -289,7 +289,7 @@ process::StartResult<void> Daemon::recover() {
                      .clock = clock_,
                      .sessions = *sessions_,
                      .update = update_,
-                     .on_safe = [this] { loop_.post([] {}); }},  // wakes the loop to send replies
+                     .on_durable = [this] { loop_.post([] {}); }},  // wakes the loop to send replies
                     std::move(options));
   auto recovered = recovery.run();
   if (!recovered) return tl::unexpected(recovered.error());
@@ -297,49 +297,49 @@ process::StartResult<void> Daemon::recover() {
   return {};
 }
 
-process::StartResult<void> Daemon::begin(StartTimes& times) {
+process::StartResult<void> Daemon::start_services(StartTimes& times) {
   // Install the handlers before the pid is published, so that a signal cannot terminate the process
   // partway through start-up.
   handle_signals();
   ServerOptions options;
   options.first_connection = recovered_.report.last_connection + 1;
-  options.run = start_number();
+  options.start_count = start_number();
   options.lifecycle.keep_orphans = config_.keep_orphans;
-  if (is_split()) options.lifecycle.control_port = config_.own_event;
-  options.watch_event_us =
+  if (is_split_store()) options.lifecycle.control_port = config_.event_port;
+  options.watch_event_timeout_us =
       std::chrono::duration_cast<std::chrono::microseconds>(config_.watch_event_timeout).count();
-  options.journal_budget_bytes = config_.journal_budget_bytes;
+  options.journal_budget_bytes = config_.journal_max_bytes;
   // After repeated journal losses, wait a second before retrying the journal. This limits the
   // restart rate if it fails again, and reads are served in the meantime.
-  if (journal_loss_.former() && journal_loss_.former()->again) options.spare_journal_us = 1'000'000;
+  if (journal_loss_.previous() && journal_loss_.previous()->repeated) options.journal_retry_delay_us = 1'000'000;
   server_ =
       std::make_unique<Server>(options, journal(), clock_, *recovered_.head, domains_, observer_,
                                Xen{.hypervisor = hypervisor_.get(), .rings = rings_.get()});
   server_->delivery().backpressure().restore_losses(incidents_.load());
-  server_->delivery().set_long_directories(config_.long_directories);
-  checkpoints_ = std::make_unique<Checkpoints>(
-      Checkpoints::World{.config = config_,
+  server_->delivery().set_large_directory_replies(config_.large_directory_replies);
+  checkpoints_ = std::make_unique<CheckpointScheduler>(
+      CheckpointScheduler::Dependencies{.config = config_,
                          .env = directories_.env(),
                          .loop = loop_,
                          .server = *server_,
                          .journal = journal(),
-                         .written = [this](Seq seq) { checkpoint_written(seq); },
+                         .on_written = [this](Seq seq) { on_checkpoint_written(seq); },
                          .history_needs =
                              [this](Seq seq) {
-                               return history_ && history_->moves() &&
+                               return history_ && history_->is_progressing() &&
                                       history_->durable_seq() < seq;
                              }},
       store::CheckpointMeta{
-          .boot_id = boot_id(), .starts = start_number(), .history = recovered_.history_mark},
+          .boot_id = boot_id(), .start_count = start_number(), .history = recovered_.history_mark},
       recovered_.report);
   // Open the trace after the server has built its accounts, so that recovered usage is not traced.
   open_trace();
   restore_rings();
   const store::Tree& tree = recovered_.head->tree();
   const bool is_empty = tree.node_count() == 1 && tree.root().generation() == 0;
-  server_->begin_with([this, is_empty] {
+  server_->start([this, is_empty] {
     return server_->record_start(boot_id(), start_number(), kVersion, recovered_.history_mark) &&
-           (!is_empty || make_initial_tree(*server_));
+           (!is_empty || commit_initial_tree(*server_));
   });
   if (journal().failing()) {
     spdlog::error("cannot write to the journal; serving the recovered state read-only{}",
@@ -347,16 +347,16 @@ process::StartResult<void> Daemon::begin(StartTimes& times) {
   }
   VXS_CRASH_POINT("start-recorded");
   times.mark("accounts");
-  if (const auto found = recover_domains(); !found) return found;
+  if (const auto result = recover_domains(); !result) return result;
   VXS_CRASH_POINT("start-domains-recovered");
   times.mark("domains");
 
   sockets_ =
-      std::make_unique<SocketServer>(loop_, *server_, listener_.fd(), *sessions_, grant_.get());
+      std::make_unique<SocketServer>(loop_, *server_, listener_.fd(), *sessions_, lease_.get());
   resume_connections();
   times.mark("clients");
-  prepare_updates();
-  update_.tell_outcome(*server_);
+  set_up_live_update();
+  update_.report_outcome(*server_);
   add_control_commands();
   if (recovered_.writes_history) {
     start_history();
@@ -374,39 +374,39 @@ void Daemon::start_history() {
   options.boot_id = boot_id();
   options.version = std::string(kVersion);
   options.socket = config_.socket_path;
-  options.redact = config_.redacted();
+  options.redact = config_.redaction_rules();
   // The repository may be a separate mount point.
-  const bool is_there = env.exists(options.repository);
-  options.size =
-      config_.history_bytes(env.space(is_there ? options.repository : config_.state_dir));
-  options.guest_at_once = config_.guest_burst_bytes;
-  options.guest_a_day = config_.guest_bytes_per_day;
-  options.without_fold_rate = {config_.control_domid, config_.store_domid};
+  const bool repository_exists = env.exists(options.repository);
+  options.max_size =
+      config_.history_max_bytes(env.space(repository_exists ? options.repository : config_.state_dir));
+  options.guest_burst_bytes = config_.guest_burst_bytes;
+  options.guest_bytes_per_day = config_.guest_bytes_per_day;
+  options.exempt_domains = {config_.control_domid, config_.store_domid};
   HistoryThread::Hooks hooks;
   hooks.post = [this](auto task) { loop_.post(std::move(task)); };
   const auto pinned = std::make_shared<std::optional<store::Tree>>();
   hooks.pin = [this, pinned] {
-    const auto version = server_->log().safe_version();
+    const auto version = server_->log().durable_version();
     *pinned = version.tree;
     return HistorySnapshot{.tree = &**pinned,
                            .seq = version.record_seq,
                            .time_us = clock_.wall_us(),
-                           .domains = lives_of(domains_.state())};
+                           .domains = domain_instances(domains_.state())};
   };
   hooks.unpin = [pinned] { pinned->reset(); };
-  hooks.durable = [this](Seq seq) {
+  hooks.on_durable = [this](Seq seq) {
     journal().history_done(seq);
-    server_->accounts().history_reached(seq);
+    server_->accounts().trim_history_backlog(seq);
   };
-  hooks.say = [](bool error, const std::string& sentence) {
-    error ? spdlog::error("{}", sentence) : spdlog::info("{}", sentence);
+  hooks.log = [](bool is_error, const std::string& message) {
+    is_error ? spdlog::error("{}", message) : spdlog::info("{}", message);
   };
   history_ = std::make_unique<HistoryThread>(env, options, journal(), std::move(hooks),
                                              config_.state_dir + "/history-crash-count");
-  history_->keep_free(config_.keep_free);
+  history_->set_keep_free(config_.keep_free);
   const bool exists = env.exists(options.repository);
-  if (on_one_file_system(config_.journal_dir, exists ? options.repository : config_.state_dir)) {
-    history_->leave_to_journal(config_.journal_budget_bytes);
+  if (on_same_file_system(config_.journal_dir, exists ? options.repository : config_.state_dir)) {
+    history_->reserve_for_journal(config_.journal_max_bytes);
   }
 }
 
@@ -414,34 +414,34 @@ void Daemon::add_control_commands() {
   Control& control = server_->control();
   control.add("vxs-history",
               {.parameters = "status <id>|pin <name> <commit>|unpin <name>|redact <pattern>",
-               .run = [this](ControlArgs args) { return order_history(history_.get(), args); }});
+               .run = [this](ControlArgs args) { return handle_history_command(history_.get(), args); }});
   add_log_commands(
       control, trace_, [this] { observer_.trace_changed(); }, stats_);
   control.add_status([this](std::string& text) {
     text += fmt::format("version: {}\npid: {}\nboot-id: {}\nrestarts: {}\n", kVersion, process_id(),
                         boot_id(), start_number() - 1);
     text += fmt::format("state-dir: {}\njournal-dir: {}\njournal-limit-bytes: {}\ndurability: {}\n",
-                        config_.state_dir, config_.journal_dir, config_.journal_budget_bytes,
-                        config::durability_word(config_.durability));
+                        config_.state_dir, config_.journal_dir, config_.journal_max_bytes,
+                        config::durability_name(config_.durability));
     const bool supervised = supervisor_ != nullptr && supervisor_->connected();
     text += fmt::format("supervisor: {}\n", supervised                 ? "running"
-                                            : config_.keep_connections ? "none"
+                                            : config_.preserve_connections ? "none"
                                                                        : "disabled");
     if (supervised) text += fmt::format("supervisor-pid: {}\n", supervisor_->supervisor_pid());
     text +=
-        fmt::format("quota-exceeded-domains: {}\n", named(stopped_by_quota(server_->accounts())));
+        fmt::format("quota-exceeded-domains: {}\n", format_domain_list(quota_exceeded_domains(server_->accounts())));
     if (rings_) {
       text += ring_status(*rings_, server_->lifecycle(), domains_);
       text += ring_slot_status(sessions_->area());
     }
-    if (grant_) text += fmt::format("lease-remaining-ms: {}\n", grant_->left_us() / 1000);
+    if (lease_) text += fmt::format("lease-remaining-ms: {}\n", lease_->remaining_us() / 1000);
     text += fmt::format("trace: {}\ntrace-lines-lost: {}\n",
                         trace_.is_open() ? trace_.file() : "off", trace_.lost_lines());
-    const auto poison = poison_.kept();
-    text += fmt::format("poison-requests: {}\n", poison.size());
-    if (!poison.empty()) text += fmt::format("poison-request-file: {}\n", poison.back());
+    const auto poison_files = poison_reports_.list();
+    text += fmt::format("poison-requests: {}\n", poison_files.size());
+    if (!poison_files.empty()) text += fmt::format("poison-request-file: {}\n", poison_files.back());
     if (!history_) {
-      text += config_.history ? "history: unavailable\n" : "history: off\n";
+      text += config_.history_enabled ? "history: unavailable\n" : "history: off\n";
       return;
     }
     history_->publish_soon();  // the client may be waiting for the history to catch up
@@ -449,18 +449,18 @@ void Daemon::add_control_commands() {
     text += fmt::format(
         "history: {}\nhistory-repository: {}\nhistory-seq: {}\nhistory-lag: {}\n"
         "history-commits: {}\nhistory-packs: {}\nhistory-over-quota-domains: {}\n",
-        history_->off()       ? "crashed"
-        : history_->resting() ? "suspended"
+        history_->disabled()       ? "crashed"
+        : history_->suspended() ? "suspended"
         : history_->failing() ? "failing"
                               : "ok",
         config_.history_dir(), history_->durable_seq(),
         journal().last_seq() - std::min(journal().last_seq(), history_->durable_seq()),
-        stats.commits, stats.packs, named(stats.beyond_share));
+        stats.commits, stats.packs, format_domain_list(stats.over_quota_domains));
     text += fmt::format("history-min-free-bytes: {}\n",
                         config_.keep_free.bytes(directories_.env().space(config_.history_dir())));
-    if (stats.to_redact_bytes != 0) {
+    if (stats.redact_total_bytes != 0) {
       text += fmt::format("history-redact-written-bytes: {}\nhistory-redact-total-bytes: {}\n",
-                          stats.redacted_bytes, stats.to_redact_bytes);
+                          stats.redact_written_bytes, stats.redact_total_bytes);
     }
   });
 }

@@ -11,12 +11,12 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/app/checkpoints.hh"
+#include "daemon/app/checkpoint_scheduler.hh"
 #include "daemon/app/incident_file.hh"
-#include "daemon/app/journal_end.hh"
+#include "daemon/app/journal_loss.hh"
 #include "daemon/app/listener.hh"
-#include "daemon/app/own_directories.hh"
-#include "daemon/app/poison_bundles.hh"
+#include "daemon/app/directory_monitor.hh"
+#include "daemon/app/poison_reports.hh"
 #include "daemon/app/reconfigure.hh"
 #include "daemon/app/recovery.hh"
 #include "daemon/app/start_times.hh"
@@ -32,7 +32,7 @@
 #include "daemon/server/log_observer.hh"
 #include "daemon/server/server.hh"
 #include "daemon/supervisor/client.hh"
-#include "daemon/transport/grant.hh"
+#include "daemon/transport/lease.hh"
 #include "daemon/transport/ring_server.hh"
 #include "daemon/transport/sessions.hh"
 #include "daemon/transport/socket_server.hh"
@@ -56,13 +56,13 @@ class Daemon {
   /// On failure, returns a message for the administrator; the caller exits with status 1.
   [[nodiscard]] static process::StartResult<std::unique_ptr<Daemon>> create(
       const config::Config& config, const process::XenPresence& xen, Listener& listener,
-      StartTimes& times, JournalLoss::EndProcess end, supervisor::Client* supervisor = nullptr,
-      supervisor::Inheritance inheritance = {});
+      StartTimes& times, JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor = nullptr,
+      supervisor::InheritedState inherited = {});
 
   /// Returns the components that a configuration reload can change.
-  [[nodiscard]] Reconfigured configurable();
+  [[nodiscard]] ReloadTargets reload_targets();
   /// Returns the maximum number of concurrent socket clients.
-  [[nodiscard]] std::uint64_t room() const noexcept { return sessions_->room(); }
+  [[nodiscard]] std::uint64_t max_clients() const noexcept { return sessions_->max_clients(); }
 
   /// Callbacks into main() that the daemon uses while it is running.
   struct Hooks {
@@ -76,107 +76,107 @@ class Daemon {
   void run(Hooks hooks);
 
  private:
-  Daemon(const config::Config& config, Listener& listener, JournalLoss::EndProcess end,
+  Daemon(const config::Config& config, Listener& listener, JournalLossHandler::ExitFunction exit_process,
          supervisor::Client* supervisor);
 
   // daemon.cc: start-up, in order of execution.
   /// If Xen cannot be opened and is not `required`, the daemon serves socket clients only.
-  process::StartResult<void> open_xen(supervisor::Inheritance& inheritance, bool required);
+  process::StartResult<void> open_xen(supervisor::InheritedState& inherited, bool required);
   process::StartResult<void> recover();
-  process::StartResult<void> begin(StartTimes& times);
+  process::StartResult<void> start_services(StartTimes& times);
   void handle_signals();
   void open_trace();
   /// Restores the domains that still exist and attaches their rings.
   process::StartResult<void> recover_domains();
   void add_control_commands();
   void start_history();
-  void hang_up();
+  void handle_sighup();
 
   // daemon_connections.cc: restoring the previous daemon's connections.
-  process::StartResult<void> open_connections(supervisor::Inheritance& inheritance);
+  process::StartResult<void> open_connections(supervisor::InheritedState& inherited);
   void restore_rings();
   void resume_connections();
   void start_supervisor_client();
-  void keep_poison(const Connection& connection, const protocol::Header& header,
-                   std::string_view payload, const std::string& died_of);
+  void save_poison_request(const Connection& connection, const protocol::Header& header,
+                   std::string_view payload, const std::string& crash_cause);
 
   // daemon_serve.cc: the main loop and shutdown.
-  void one_pass();
+  void run_iteration();
   /// Releases and sends the replies and watch events whose records are durable.
-  void end_pass();
-  void do_chores();
-  void limit_guests();
-  void housekeeping(Interest& move_bases);
+  void flush_output();
+  void run_deferred_work();
+  void update_throttling();
+  void housekeeping(EventHandle& rebase_timer);
   /// Recreates the socket, the pid file and the directories if they were removed.
-  void look_at_files();
-  void write_journal_anew();
-  void checkpoint_written(Seq seq);
+  void check_files();
+  void recreate_journal();
+  void on_checkpoint_written(Seq seq);
   /// Waits until all records are durable and sends the replies and watch events held for them.
   /// Returns false if some records did not become durable in time. Also saves the incident file,
   /// because this runs before every live update and shutdown.
-  [[nodiscard]] bool answer_all();
+  [[nodiscard]] bool sync_and_flush();
   /// Notifies the supervisor that the daemon is not hung.
-  void say_alive() {
-    if (supervisor_ != nullptr) supervisor_->alive();
+  void send_heartbeat() {
+    if (supervisor_ != nullptr) supervisor_->heartbeat();
   }
   void stop_reading();
-  void finish_rings();
+  void drain_rings();
   void shut_down();
   void stop_history();
   [[nodiscard]] std::string save_rings();
-  void end_after_loss(const store::IoError& cause);
+  void exit_after_journal_loss(const store::IoError& cause);
 
   // daemon_quorum.cc: --durability quorum.
   /// Blocks until the replicator reports that a quorum has stored all recovered records.
   process::StartResult<void> await_quorum();
   /// Processes lease messages from the replicator. After an error the process must exit.
-  [[nodiscard]] tl::expected<void, std::string> hear_replicator();
+  [[nodiscard]] tl::expected<void, std::string> receive_lease();
   /// Like receive_lease(), but exits the process on error.
-  void take_grant();
+  void receive_lease_or_exit();
 
   // daemon_update.cc: live update and hot swap.
-  void prepare_updates();
+  void set_up_live_update();
   /// If a live update is not possible now, returns the reason as a message for the client.
-  [[nodiscard]] tl::expected<void, std::string> may_update() const;
-  [[nodiscard]] tl::expected<UpdateNote, std::string> stop_for_update();
-  [[nodiscard]] tl::expected<void, std::string> come_to_rest();
+  [[nodiscard]] tl::expected<void, std::string> check_can_update() const;
+  [[nodiscard]] tl::expected<UpdateMarker, std::string> stop_for_update();
+  [[nodiscard]] tl::expected<void, std::string> quiesce();
 
   /// True if socket clients act for a domain other than the control domain (A4).
-  [[nodiscard]] bool is_split() const noexcept { return !domains_.sockets_privileged(); }
+  [[nodiscard]] bool is_split_store() const noexcept { return !domains_.sockets_privileged(); }
   /// The number of this start, counted from 1 across all daemons that have used this state.
-  [[nodiscard]] std::uint64_t start_number() const noexcept { return recovered_.report.starts + 1; }
+  [[nodiscard]] std::uint64_t start_number() const noexcept { return recovered_.report.start_count + 1; }
   [[nodiscard]] store::Journal& journal() const noexcept { return *recovered_.journal; }
 
   // Declaration order matters: a member may depend on the members above it.
   config::Config config_;
   Listener& listener_;
   supervisor::Client* supervisor_;
-  OwnDirectories directories_;
+  DirectoryMonitor directories_;
   SystemClock clock_;
   store::PermTable perms_;
   store::TreeStats stats_;
   logging::TraceFile trace_;
   LogObserver observer_;
-  PoisonBundles poison_;
+  PoisonReports poison_reports_;
   IncidentFile incidents_;
   Domains domains_;
   EventLoop loop_;
-  std::vector<Interest> signals_;
-  Alarm wake_;  ///< fires when a guest's throttling ends
-  JournalLoss journal_loss_;
+  std::vector<EventHandle> signals_;
+  Alarm throttle_alarm_;  ///< fires when a guest's throttling ends
+  JournalLossHandler journal_loss_;
   UpdateStart update_;
   Hooks hooks_;
   std::unique_ptr<Sessions> sessions_;
   RecoveredState recovered_;
-  std::unique_ptr<Grant> grant_;            ///< null unless durability is quorum
+  std::unique_ptr<Lease> lease_;            ///< null unless durability is quorum
   std::unique_ptr<Hypervisor> hypervisor_;  ///< null without Xen
   std::unique_ptr<LiveUpdater> updater_;
   std::unique_ptr<Server> server_;
   std::unique_ptr<RingServer> rings_;  ///< null without Xen
   std::unique_ptr<SocketServer> sockets_;
-  std::unique_ptr<Checkpoints> checkpoints_;
+  std::unique_ptr<CheckpointScheduler> checkpoints_;
   std::unique_ptr<HistoryThread> history_;  ///< null if no history is written
-  bool chores_due_ = true;  ///< Call run_deferred_work() at the end of the current loop iteration.
+  bool deferred_work_due_ = true;  ///< Call run_deferred_work() at the end of the current loop iteration.
   bool stopping_ = false;
 };
 

@@ -17,37 +17,37 @@ namespace vxs::daemon {
 namespace {
 
 /// Describes why the previous daemon exited, for use in "after ..." messages.
-std::string describe_end(const supervisor::Inheritance& inheritance) {
-  if (inheritance.update == supervisor::UpdateRole::kTrial) return "a live update";
+std::string describe_previous_exit(const supervisor::InheritedState& inherited) {
+  if (inherited.update == supervisor::UpdateRole::kTrial) return "a live update";
   // There is no exit status, because the previous daemon was not a child of this supervisor.
-  if (inheritance.starts == 1) return "a supervisor restart or hot swap";
-  const int status = inheritance.previous_status;
+  if (inherited.starts == 1) return "a supervisor restart or hot swap";
+  const int status = inherited.previous_status;
   if (WIFSIGNALED(status)) return fmt::format("a crash (signal {})", WTERMSIG(status));
   return fmt::format("an exit with status {}", WEXITSTATUS(status));
 }
 
 }  // namespace
 
-process::StartResult<void> Daemon::open_connections(supervisor::Inheritance& inheritance) {
-  supervisor::Client* const supervisor = config_.keep_connections ? supervisor_ : nullptr;
-  if (config_.keep_connections && supervisor == nullptr) {
+process::StartResult<void> Daemon::open_connections(supervisor::InheritedState& inherited) {
+  supervisor::Client* const supervisor = config_.preserve_connections ? supervisor_ : nullptr;
+  if (config_.preserve_connections && supervisor == nullptr) {
     spdlog::warn(
         "no supervisor: clients will be disconnected if the daemon exits. Run it as "
         "\"vxenstored-supervise -- vxenstored -N ...\", or set --preserve-connections off");
   }
   if (supervisor == nullptr && supervisor_ != nullptr) {
-    Sessions::forget_all(*supervisor_, inheritance);
+    Sessions::close_all_clients(*supervisor_, inherited);
   }
-  auto opened = Sessions::open(supervisor, inheritance, update_.on_trial());
+  auto opened = Sessions::open(supervisor, inherited, update_.on_trial());
   if (!opened) return process::start_error(opened.error());
   sessions_ = std::move(*opened);
   VXS_CRASH_POINT("start-area-adopted");
-  const std::string died_of = describe_end(inheritance);
-  observer_.on_poison([this, died_of](const auto& connection, const auto& header, auto payload) {
-    keep_poison(connection, header, payload, died_of);
+  const std::string exit_cause = describe_previous_exit(inherited);
+  observer_.on_poison([this, exit_cause](const auto& connection, const auto& header, auto payload) {
+    save_poison_request(connection, header, payload, exit_cause);
   });
   if (sessions_->restarts() != 0) {
-    spdlog::info("restoring {} after {}", plural(sessions_->open_count(), "connection"), died_of);
+    spdlog::info("restoring {} after {}", plural(sessions_->open_count(), "connection"), exit_cause);
   }
   return {};
 }
@@ -58,7 +58,7 @@ process::StartResult<void> Daemon::open_connections(supervisor::Inheritance& inh
 void Daemon::restore_rings() {
   assert(recovered_.report.rings.empty() || journal().last_seq() == recovered_.report.last_seq);
   const std::string saved = std::exchange(recovered_.report.rings, {});
-  const auto restored = sessions_->keep_area(saved, recovered_.report.last_seq);
+  const auto restored = sessions_->store_area(saved, recovered_.report.last_seq);
   if (!restored) {
     spdlog::error(
         "cannot read the ring state saved by the previous daemon: guests lose their open "
@@ -71,7 +71,7 @@ void Daemon::restore_rings() {
 /// Must run after the rings and domains are restored, because a client's last request may refer to
 /// them.
 void Daemon::resume_connections() {
-  const std::size_t closed = recovered_.is_known_to_clients ? 0 : sessions_->forget_all();
+  const std::size_t closed = recovered_.can_resume_connections ? 0 : sessions_->close_all_clients();
   if (closed > 0) {
     spdlog::error(
         "closing {} because the previous state is lost; restart any client that does not reconnect "
@@ -80,7 +80,7 @@ void Daemon::resume_connections() {
   }
   if (rings_) rings_->resume();
   sockets_->resume(recovered_.report);
-  if (recovered_.events) server_->fire_again(*recovered_.events);
+  if (recovered_.events) server_->refire_events(*recovered_.events);
   VXS_CRASH_POINT("start-events-fired");
   recovered_.events.reset();
   // Clients are restored now, so their watches fire for domains destroyed during the restart.
@@ -89,42 +89,42 @@ void Daemon::resume_connections() {
     // This must not happen earlier: until a domain's destruction is recorded, its closed event
     // channel may be the only evidence of it.
     server_->lifecycle().drop_unclaimed_channels();
-    server_->lifecycle().scan_now();
+    server_->lifecycle().rescan();
   }
-  server_->forget_lost_sessions();
-  end_pass();
+  server_->close_lost_sessions();
+  flush_output();
 }
 
-void Daemon::keep_poison(const Connection& connection, const protocol::Header& header,
-                         std::string_view payload, const std::string& died_of) {
-  const std::string who = connection.describe();
-  const auto kept = poison_.write({.time_us = clock_.wall_us(),
+void Daemon::save_poison_request(const Connection& connection, const protocol::Header& header,
+                         std::string_view payload, const std::string& crash_cause) {
+  const std::string client = connection.describe();
+  const auto path = poison_reports_.write({.time_us = clock_.wall_us(),
                                    .connection = connection.id(),
-                                   .who = who,
+                                   .client = client,
                                    .ordinal = connection.ordinal,
                                    .header = header,
                                    .payload = payload,
-                                   .died_of = died_of,
+                                   .crash_cause = crash_cause,
                                    .version = kVersion});
-  if (kept) {
+  if (path) {
     spdlog::error("poison request saved to {}; please include it and this log in a bug report",
-                  *kept);
+                  *path);
   } else {
-    spdlog::error("cannot save the poison request: {}", kept.error().what);
+    spdlog::error("cannot save the poison request: {}", path.error().what);
   }
 }
 
 void Daemon::start_supervisor_client() {
-  const auto accepted = [this](const std::string& name, process::Descriptor fd) {
-    const auto number = supervisor::client_number(name);
-    if (!sessions_->outlive_process() || !number) supervisor_->release(name);
-    if (number) sockets_->accepted(*number, std::move(fd));
+  const auto on_accepted = [this](const std::string& name, process::Descriptor fd) {
+    const auto client_id = supervisor::client_number(name);
+    if (!sessions_->are_preserved() || !client_id) supervisor_->release(name);
+    if (client_id) sockets_->on_accepted(*client_id, std::move(fd));
   };
-  const auto replaced = [this] {
+  const auto on_replaced = [this] {
     spdlog::info("connected to a new supervisor (pid {})", supervisor_->supervisor_pid());
     hooks_.write_pid_file(supervisor_->supervisor_pid());
   };
-  supervisor_->start(loop_, {.accepted = accepted, .died = {}, .replaced = replaced});
+  supervisor_->start(loop_, {.accepted = on_accepted, .exited = {}, .replaced = on_replaced});
 }
 
 }  // namespace vxs::daemon

@@ -16,47 +16,47 @@ namespace vxs::daemon {
 /// The local journal may contain records that the other hosts do not have. If this host was
 /// partitioned from them, another host may even be the leader by now.
 process::StartResult<void> Daemon::await_quorum() {
-  constexpr int kLookMs = 100;
-  const Seq last = journal().last_seq();
-  const std::int64_t says_at = clock_.monotonic_us() + 1'000'000;
-  grant_->ask_for(last);
-  for (bool said = false;;) {
-    if (const auto heard = hear_replicator(); !heard) return process::start_error(heard.error());
-    if (grant_->seq() && *grant_->seq() >= last) return {};
-    pollfd watched{grant_->fd(), POLLIN, 0};
-    (void)::poll(&watched, 1, kLookMs);
-    if (clock_.monotonic_us() >= says_at && !std::exchange(said, true)) {
+  constexpr int kPollTimeoutMs = 100;
+  const Seq last_seq = journal().last_seq();
+  const std::int64_t warn_at_us = clock_.monotonic_us() + 1'000'000;
+  lease_->request(last_seq);
+  for (bool warned = false;;) {
+    if (const auto received = receive_lease(); !received) return process::start_error(received.error());
+    if (lease_->seq() && *lease_->seq() >= last_seq) return {};
+    pollfd poll_fd{lease_->fd(), POLLIN, 0};
+    (void)::poll(&poll_fd, 1, kPollTimeoutMs);
+    if (clock_.monotonic_us() >= warn_at_us && !std::exchange(warned, true)) {
       spdlog::warn(
           "waiting for an etcd quorum to store the journal up to #{}; clients are blocked until "
           "then",
-          last);
+          last_seq);
     }
-    say_alive();
+    send_heartbeat();
   }
 }
 
-tl::expected<void, std::string> Daemon::hear_replicator() {
-  if (auto received = grant_->receive(); !received) return received;
-  const Seq granted = grant_->seq().value_or(0);
-  if (granted > journal().last_seq()) {
+tl::expected<void, std::string> Daemon::receive_lease() {
+  if (auto received = lease_->receive(); !received) return received;
+  const Seq quorum_seq = lease_->seq().value_or(0);
+  if (quorum_seq > journal().last_seq()) {
     return tl::unexpected(
         fmt::format("vxenstored-replicate reports records up to #{}, but the local journal ends at "
                     "#{}, so they belong to different stores",
-                    granted, journal().last_seq()));
+                    quorum_seq, journal().last_seq()));
   }
-  journal().quorum_has(granted);
-  if (sockets_) sockets_->granted();
+  journal().set_replicated_seq(quorum_seq);
+  if (sockets_) sockets_->on_lease_renewed();
   return {};
 }
 
 /// Without the replicator no record can become durable, and another host may become the leader. The
 /// daemon therefore exits without a clean shutdown and tells the supervisor not to restart it.
 /// Clients that are waiting for a reply are disconnected.
-void Daemon::take_grant() {
-  const auto heard = hear_replicator();
-  if (heard) return;
+void Daemon::receive_lease_or_exit() {
+  const auto received = receive_lease();
+  if (received) return;
   spdlog::critical("{}; exiting immediately because the store cannot be served without a lease",
-                   heard.error());
+                   received.error());
   if (supervisor_ != nullptr) supervisor_->stopping();
   logging::stop();
   ::_exit(EXIT_FAILURE);

@@ -7,13 +7,13 @@ namespace vxs::daemon {
 namespace {
 
 /// Time allowed before a hot swap for executing the requests that were already read.
-constexpr std::int64_t kBacklogUs = 1'000'000;
-constexpr std::int64_t kHistoryMs = 200;
+constexpr std::int64_t kBacklogTimeoutUs = 1'000'000;
+constexpr std::int64_t kSwapHistoryTimeoutMs = 200;
 
 }  // namespace
 
-tl::expected<void, std::string> Daemon::may_update() const {
-  if (!sessions_->outlive_process()) {
+tl::expected<void, std::string> Daemon::check_can_update() const {
+  if (!sessions_->are_preserved()) {
     return tl::make_unexpected(
         "Connections are not preserved, so clients would be disconnected. Run the daemon in daemon "
         "mode or under vxenstored-supervise, with --preserve-connections on.");
@@ -25,7 +25,7 @@ tl::expected<void, std::string> Daemon::may_update() const {
     return tl::make_unexpected(
         "The journal is not writable, so the new daemon could not recover the state.");
   }
-  if (directories_.is_lost(journal())) {
+  if (directories_.is_journal_lost(journal())) {
     return tl::make_unexpected(
         "The journal was removed, so the new daemon could not recover the state. Try again in a "
         "few seconds.");
@@ -35,33 +35,33 @@ tl::expected<void, std::string> Daemon::may_update() const {
 
 /// Sends the replies to all executed requests. Returns the update marker with the sequence number
 /// and hashes that the new daemon must reproduce.
-tl::expected<UpdateNote, std::string> Daemon::stop_for_update() {
-  UpdateNote note;
-  note.stopped_us = clock_.monotonic_us();
+tl::expected<UpdateMarker, std::string> Daemon::stop_for_update() {
+  UpdateMarker marker;
+  marker.stopped_us = clock_.monotonic_us();
   server_->lifecycle().refresh_handles();
-  if (!answer_all()) {
+  if (!sync_and_flush()) {
     return tl::unexpected(
         std::string("Timed out waiting for the latest journal records to become durable."));
   }
-  if (const auto may = may_update(); !may) return tl::unexpected(may.error());
-  note.seq = journal().last_seq();
-  note.tree_hash = recovered_.head->tree().state_hash();
-  note.system_hash = store::state_hash(domains_.state());
-  return note;
+  if (const auto allowed = check_can_update(); !allowed) return tl::unexpected(allowed.error());
+  marker.seq = journal().last_seq();
+  marker.tree_hash = recovered_.head->tree().state_hash();
+  marker.system_hash = store::state_hash(domains_.state());
+  return marker;
 }
 
-void Daemon::prepare_updates() {
+void Daemon::set_up_live_update() {
   updater_ = std::make_unique<LiveUpdater>(
       server_->live_update(), supervisor_, config_.update_timeout,
-      LiveUpdater::Hooks{.may_update = [this] { return may_update(); },
+      LiveUpdater::Hooks{.check_update_allowed = [this] { return check_can_update(); },
                          .checkpoint_busy = [this] { return checkpoints_->busy(); },
                          .start_checkpoint = [this] { return checkpoints_->start(); },
                          .stop = [this] { return stop_for_update(); },
-                         .forget_note = [this] { update_.forget_note(); },
-                         .ask_for_pass = [this] { chores_due_ = true; }});
+                         .release_marker = [this] { update_.release_marker(); },
+                         .schedule_step = [this] { deferred_work_due_ = true; }});
   server_->live_update().set_host(updater_.get());
-  if (!sessions_->outlive_process()) return;
-  updater_->set_hot_swap(std::make_unique<StockUpdate>(StockUpdate::World{
+  if (!sessions_->are_preserved()) return;
+  updater_->set_hot_swap(std::make_unique<StockUpdate>(StockUpdate::Dependencies{
       .config = config_,
       .env = directories_.env(),
       .server = *server_,
@@ -69,35 +69,35 @@ void Daemon::prepare_updates() {
       .supervisor = *supervisor_,
       .hypervisor = hypervisor_.get(),
       .rings = rings_.get(),
-      .may_update = [this] { return may_update(); },
-      .come_to_rest = [this] { return come_to_rest(); },
-      .meta = [this](Seq seq) { return checkpoints_->meta(seq, true); },
+      .check_update_allowed = [this] { return check_can_update(); },
+      .quiesce = [this] { return quiesce(); },
+      .checkpoint_meta = [this](Seq seq) { return checkpoints_->meta(seq, true); },
       .empty_tree = [this] { return initial_tree(stats_, perms_, config_.control_domid); }}));
 }
 
 /// Executes and replies to every request that was already read, because C xenstored would never see
 /// those requests.
-tl::expected<void, std::string> Daemon::come_to_rest() {
-  const auto until = clock_.monotonic_us() + kBacklogUs;
+tl::expected<void, std::string> Daemon::quiesce() {
+  const auto deadline = clock_.monotonic_us() + kBacklogTimeoutUs;
   sockets_->drain();
   while ((sockets_->has_backlog() || (rings_ && rings_->has_backlog()) ||
-          server_->admission().waits_for_room()) &&
-         clock_.monotonic_us() < until) {
-    say_alive();
+          server_->admission().has_space_waiters()) &&
+         clock_.monotonic_us() < deadline) {
+    send_heartbeat();
     sockets_->serve_backlog();
     if (rings_) rings_->serve_backlog();
-    end_pass();
-    server_->apply_pauses();
+    flush_output();
+    server_->apply_throttling();
   }
   stop_reading();
-  finish_rings();
+  drain_rings();
   server_->lifecycle().refresh_handles();
-  if (!answer_all())
+  if (!sync_and_flush())
     return tl::make_unexpected(
         "timed out waiting for the latest journal records to become durable");
   // The history may still lag. It catches up from the journal when vxenstored next runs on this
   // host.
-  if (history_) history_->stop(kHistoryMs, [this] { say_alive(); });
+  if (history_) history_->stop(kSwapHistoryTimeoutMs, [this] { send_heartbeat(); });
   return {};
 }
 

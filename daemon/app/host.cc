@@ -24,11 +24,11 @@ std::string host_name() {
 
 int process_id() { return ::getpid(); }
 
-bool on_one_file_system(const std::string& path, const std::string& other) {
-  struct stat one {};
-  struct stat two {};
-  return ::stat(path.c_str(), &one) == 0 && ::stat(other.c_str(), &two) == 0 &&
-         one.st_dev == two.st_dev;
+bool on_same_file_system(const std::string& path, const std::string& other) {
+  struct stat path_stat {};
+  struct stat other_stat {};
+  return ::stat(path.c_str(), &path_stat) == 0 && ::stat(other.c_str(), &other_stat) == 0 &&
+         path_stat.st_dev == other_stat.st_dev;
 }
 
 }  // namespace vxs::daemon

@@ -11,6 +11,6 @@ namespace vxs::daemon {
 [[nodiscard]] std::string host_name();
 [[nodiscard]] int process_id();
 /// Returns false if the paths are on different file systems or either cannot be examined.
-[[nodiscard]] bool on_one_file_system(const std::string& path, const std::string& other);
+[[nodiscard]] bool on_same_file_system(const std::string& path, const std::string& other);
 
 }  // namespace vxs::daemon

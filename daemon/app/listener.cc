@@ -15,71 +15,71 @@ namespace {
 
 /// Name prefix used if connections are not preserved, in which case the daemon accepts clients
 /// itself.
-constexpr std::string_view kOwnPrefix = "socket";
+constexpr std::string_view kDaemonAcceptPrefix = "socket";
 
 }  // namespace
 
 Listener::Listener(const config::Config& config, supervisor::Client* supervisor)
     : path_(config.socket_path),
-      prefix_(config.keep_connections ? supervisor::kListenPrefix : kOwnPrefix),
+      prefix_(config.preserve_connections ? supervisor::kListenPrefix : kDaemonAcceptPrefix),
       supervisor_(supervisor) {}
 
-std::string Listener::name_of(const process::SocketFile& file) const {
+std::string Listener::descriptor_name(const process::SocketFile& file) const {
   return fmt::format("{}-{:x}-{:x}", prefix_, file.device, file.inode);
 }
 
-process::KeptSocket Listener::take(supervisor::Inheritance& inheritance) {
-  const process::SocketFile now = process::SocketFile::at(path_);
-  const std::string suffix = name_of(now).substr(prefix_.size());
-  process::KeptSocket taken;
-  for (auto& kept : inheritance.descriptors) {
-    std::string_view name = kept.name;
-    if (!name.starts_with(supervisor::kListenPrefix) && !name.starts_with(kOwnPrefix)) continue;
-    names_.push_back(kept.name);
+process::BoundSocket Listener::take_inherited(supervisor::InheritedState& inherited) {
+  const process::SocketFile current_file = process::SocketFile::at(path_);
+  const std::string suffix = descriptor_name(current_file).substr(prefix_.size());
+  process::BoundSocket result;
+  for (auto& entry : inherited.descriptors) {
+    std::string_view name = entry.name;
+    if (!name.starts_with(supervisor::kListenPrefix) && !name.starts_with(kDaemonAcceptPrefix)) continue;
+    names_.push_back(entry.name);
     name.remove_prefix(std::min(name.find('-'), name.size()));
     // After a hot swap from C xenstored, the name does not identify the socket file.
-    const bool reached = name.empty() ? process::leads_to(path_, kept.fd.get()) : name == suffix;
+    const bool reachable = name.empty() ? process::is_reachable_at(path_, entry.fd.get()) : name == suffix;
     // There can be two sockets if the previous daemon was killed while replacing one.
-    if (!taken.fd || reached) {
-      taken = {.fd = std::move(kept.fd), .file = reached ? now : process::SocketFile()};
+    if (!result.fd || reachable) {
+      result = {.fd = std::move(entry.fd), .file = reachable ? current_file : process::SocketFile()};
     }
   }
-  return taken;
+  return result;
 }
 
-void Listener::keep() {
+void Listener::register_with_supervisor() {
   if (supervisor_ == nullptr) return;
   // SO_PEERCRED gives clients the pid of the last process that called listen(). Call it again so
   // that they do not see the pid of a daemon that has exited.
   (void)::listen(socket_->fd(), process::kListenBacklog);
-  const std::string name = name_of(socket_->file());
+  const std::string name = descriptor_name(socket_->file());
   supervisor_->keep(name, socket_->fd());
-  for (const auto& former : std::exchange(names_, {name})) {
-    if (former != name) supervisor_->release(former);
+  for (const auto& old_name : std::exchange(names_, {name})) {
+    if (old_name != name) supervisor_->release(old_name);
   }
 }
 
-process::Descriptor Listener::look() {
-  auto former = socket_->renew();
-  if (!former) {
-    const process::SocketFile there = process::SocketFile::at(path_);
-    if (std::exchange(told_, there) != there) {
+process::Descriptor Listener::rebind_if_needed() {
+  auto old_socket = socket_->rebind_if_needed();
+  if (!old_socket) {
+    const process::SocketFile current_file = process::SocketFile::at(path_);
+    if (std::exchange(reported_file_, current_file) != current_file) {
       spdlog::error(
           "new clients cannot connect: {}. Existing connections are unaffected. Stop the other "
           "process or remove the file, and the daemon will listen on {} again",
-          former.error().text, path_);
+          old_socket.error().text, path_);
     }
     return {};
   }
-  told_.reset();
-  if (*former) {
+  reported_file_.reset();
+  if (*old_socket) {
     spdlog::error(
         "socket {} was removed or replaced; listening on it again. Existing connections are "
         "unaffected",
         path_);
-    keep();
+    register_with_supervisor();
   }
-  return std::move(*former);
+  return std::move(*old_socket);
 }
 
 }  // namespace vxs::daemon

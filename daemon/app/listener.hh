@@ -23,21 +23,21 @@ class Listener {
 
   /// Takes the previous daemon's socket from `inherited`, for use by Instance::acquire(). The
   /// descriptor in the result is invalid if there is no such socket.
-  [[nodiscard]] process::KeptSocket take(supervisor::Inheritance& inheritance);
+  [[nodiscard]] process::BoundSocket take_inherited(supervisor::InheritedState& inherited);
   /// Sets the socket that Instance::acquire() opened. `socket` must outlive this object.
-  void begin(process::ListenSocket& socket) noexcept { socket_ = &socket; }
+  void set_socket(process::ListenSocket& socket) noexcept { socket_ = &socket; }
   /// Passes the socket to the supervisor, which accepts clients on it if connections are preserved.
-  void keep();
+  void register_with_supervisor();
 
   [[nodiscard]] int fd() const noexcept { return socket_->fd(); }
 
-  /// Binds a new socket if the path no longer refers to this one (ListenSocket::renew()), logging
+  /// Binds a new socket if the path no longer refers to this one (ListenSocket::rebind_if_needed()), logging
   /// each problem once. Returns the old socket if fd() has changed, otherwise an invalid
   /// descriptor.
-  [[nodiscard]] process::Descriptor look();
+  [[nodiscard]] process::Descriptor rebind_if_needed();
 
  private:
-  [[nodiscard]] std::string name_of(const process::SocketFile& file) const;
+  [[nodiscard]] std::string descriptor_name(const process::SocketFile& file) const;
 
   std::string path_;
   std::string prefix_;  ///< prefix of the name registered with the supervisor
@@ -45,7 +45,7 @@ class Listener {
   process::ListenSocket* socket_ = nullptr;
   std::vector<std::string> names_;  ///< names under which the supervisor holds a listening socket
   /// The file that occupied the path when the daemon last logged that clients cannot connect.
-  std::optional<process::SocketFile> told_;
+  std::optional<process::SocketFile> reported_file_;
 };
 
 }  // namespace vxs::daemon

@@ -7,7 +7,7 @@
 
 #include <string>
 
-#include "daemon/host/config/words.hh"
+#include "daemon/host/config/values.hh"
 #include "daemon/host/process/descriptor.hh"
 #include "protocol/arguments.hh"
 #include "store/byte_size.hh"
@@ -17,17 +17,17 @@ namespace {
 
 using protocol::Error;
 
-ControlResult log(logging::TraceFile& trace, const std::function<void()>& changed,
+ControlResult log(logging::TraceFile& trace, const std::function<void()>& on_change,
                   ControlArgs args) {
   if (args.empty()) return trace.settings_text();
   if (args.size() != 1) return tl::unexpected(Error::kInval);
-  const auto done = trace.control(args[0]);
-  changed();
-  if (!done) return tl::unexpected(done.error());
+  const auto result = trace.control(args[0]);
+  on_change();
+  if (!result) return tl::unexpected(result.error());
   return "OK";
 }
 
-tl::expected<logging::TraceLimits, Error> trace_limits(ControlArgs args) {
+tl::expected<logging::TraceLimits, Error> parse_trace_limits(ControlArgs args) {
   constexpr std::string_view kDomid = "domid=";
   constexpr std::string_view kMaxSize = "max-size=";
   logging::TraceLimits limits;
@@ -39,8 +39,8 @@ tl::expected<logging::TraceLimits, Error> trace_limits(ControlArgs args) {
       limits.domid = *domid;
     } else if (arg.starts_with(kMaxSize)) {
       const auto bytes = store::parse_size(arg.substr(kMaxSize.size()));
-      limits.mib = bytes ? config::round_up_to_mib(*bytes) : std::nullopt;
-      if (!limits.mib) return tl::unexpected(Error::kInval);
+      limits.max_size_mib = bytes ? config::round_up_to_mib(*bytes) : std::nullopt;
+      if (!limits.max_size_mib) return tl::unexpected(Error::kInval);
     } else {
       return tl::unexpected(Error::kInval);
     }
@@ -48,14 +48,14 @@ tl::expected<logging::TraceLimits, Error> trace_limits(ControlArgs args) {
   return limits;
 }
 
-ControlResult logfile(logging::TraceFile& trace, const std::function<void()>& changed,
+ControlResult logfile(logging::TraceFile& trace, const std::function<void()>& on_change,
                       ControlArgs args) {
   if (args.empty()) return tl::unexpected(Error::kInval);
-  const auto limits = trace_limits(args.subspan(1));
+  const auto limits = parse_trace_limits(args.subspan(1));
   if (!limits) return tl::unexpected(limits.error());
-  const auto done = trace.set_file(args[0], *limits);
-  changed();
-  if (!done) return tl::unexpected(done.error());
+  const auto result = trace.set_file(args[0], *limits);
+  on_change();
+  if (!result) return tl::unexpected(result.error());
   return "OK";
 }
 
@@ -88,14 +88,14 @@ ControlResult memreport(logging::TraceFile& trace, const store::TreeStats& stats
 
 }  // namespace
 
-void add_log_commands(Control& control, logging::TraceFile& trace, std::function<void()> changed,
+void add_log_commands(Control& control, logging::TraceFile& trace, std::function<void()> on_change,
                       const store::TreeStats& stats) {
   control.add("log",
               {.parameters = "[on|off|+<switch>|-<switch>]",
-               .run = [&trace, changed](ControlArgs args) { return log(trace, changed, args); }});
+               .run = [&trace, on_change](ControlArgs args) { return log(trace, on_change, args); }});
   control.add("logfile", {.parameters = "<file>[.pcapng] [domid=<domid>] [max-size=<size>]",
-                          .run = [&trace, changed](ControlArgs args) {
-                            return logfile(trace, changed, args);
+                          .run = [&trace, on_change](ControlArgs args) {
+                            return logfile(trace, on_change, args);
                           }});
   control.add("memreport", {.parameters = "[<file>]", .run = [&trace, &stats](ControlArgs args) {
                               return memreport(trace, stats, args);

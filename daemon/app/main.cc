@@ -20,7 +20,7 @@
 #include <vector>
 
 #include "daemon/app/daemon.hh"
-#include "daemon/app/former_configuration.hh"
+#include "daemon/app/saved_configuration.hh"
 #include "daemon/app/host.hh"
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/listener.hh"
@@ -29,7 +29,7 @@
 #include "daemon/app/start_times.hh"
 #include "daemon/host/config/options.hh"
 #include "daemon/host/logging/log.hh"
-#include "daemon/host/process/daemon_form.hh"
+#include "daemon/host/process/daemonize.hh"
 #include "daemon/host/process/heap.hh"
 #include "daemon/host/process/instance.hh"
 #include "daemon/host/process/second_start.hh"
@@ -41,7 +41,7 @@
 #include "daemon/supervisor/supervisor.hh"
 #include "daemon/update/from_oxenstored.hh"
 #include "daemon/update/take_over.hh"
-#include "daemon/update/update_note.hh"
+#include "daemon/update/update_marker.hh"
 #include "daemon/xen/domain_list.hh"
 #include "store/crash_point.hh"
 
@@ -49,12 +49,12 @@ namespace {
 
 using namespace vxs;
 
-process::KeptLocks take_locks(supervisor::Inheritance& inheritance) {
-  process::KeptLocks locks;
+process::InheritedLocks take_inherited_locks(supervisor::InheritedState& inherited) {
+  process::InheritedLocks locks;
   for (const char* name :
        {process::kStateLock, process::kJournalLock, process::kPidFileLock, process::kSocketLock}) {
-    for (auto& kept : inheritance.descriptors) {
-      if (kept.name == name) locks[name] = std::move(kept.fd);
+    for (auto& entry : inherited.descriptors) {
+      if (entry.name == name) locks[name] = std::move(entry.fd);
     }
   }
   return locks;
@@ -62,7 +62,7 @@ process::KeptLocks take_locks(supervisor::Inheritance& inheritance) {
 
 /// Passes the locks to the supervisor as well, so that no other process can acquire them while the
 /// daemon is being restarted.
-void keep_locks(supervisor::Client& supervisor, const process::Instance& instance) {
+void register_locks(supervisor::Client& supervisor, const process::Instance& instance) {
   for (const auto& [name, fd] : instance.locks()) {
     fd >= 0 ? void(supervisor.keep(name, fd)) : supervisor.release(name);
   }
@@ -70,35 +70,35 @@ void keep_locks(supervisor::Client& supervisor, const process::Instance& instanc
 
 /// Returns a duplicate of the update marker's descriptor if this process is the new daemon of a
 /// live update, otherwise an invalid descriptor.
-process::Descriptor note_of_trial(const supervisor::Inheritance& inheritance) {
-  if (inheritance.update != supervisor::UpdateRole::kTrial) return {};
-  for (const auto& kept : inheritance.descriptors) {
-    if (kept.name == daemon::kUpdateName) {
-      return process::Descriptor(::fcntl(kept.fd.get(), F_DUPFD_CLOEXEC, 0));
+process::Descriptor dup_update_marker(const supervisor::InheritedState& inherited) {
+  if (inherited.update != supervisor::UpdateRole::kTrial) return {};
+  for (const auto& entry : inherited.descriptors) {
+    if (entry.name == daemon::kUpdateName) {
+      return process::Descriptor(::fcntl(entry.fd.get(), F_DUPFD_CLOEXEC, 0));
     }
   }
   return {};
 }
 
 /// Builds a Config from the command line, the environment and the configuration file.
-class Configuration {
+class ConfigLoader {
  public:
-  Configuration(int argc, char** argv)
+  ConfigLoader(int argc, char** argv)
       : argc_(argc), argv_(argv), environment_(config::process_environment()) {}
 
-  [[nodiscard]] const std::string& directory() const { return environment_.working_directory; }
+  [[nodiscard]] const std::string& working_directory() const { return environment_.working_directory; }
   [[nodiscard]] tl::expected<config::Config, config::EarlyExit> read() const {
     return config::parse_config(argc_, argv_, environment_);
   }
   /// Saves `config` in the supervisor, for the daemon that is started if this one crashes.
-  void keep(const config::Config& config, supervisor::Client* supervisor) {
+  void save(const config::Config& config, supervisor::Client* supervisor) {
     if (supervisor == nullptr) return;
-    if (auto kept = daemon::keep_configuration(*supervisor, config)) kept_ = std::move(kept);
+    if (auto fd = daemon::save_configuration(*supervisor, config)) saved_fd_ = std::move(fd);
   }
   /// Rereads the configuration file and applies it. Must not be called during a request.
-  void reload(const daemon::Reconfigured& parts, supervisor::Client* supervisor) {
+  void reload(const daemon::ReloadTargets& targets, supervisor::Client* supervisor) {
     const auto next =
-        config::parse_config_again(argc_, argv_, environment_, parts.config.config_file);
+        config::reparse_config(argc_, argv_, environment_, targets.config.config_file);
     if (!next) {
       spdlog::error(
           "configuration: reload failed, keeping the previous settings until the file is fixed and "
@@ -107,43 +107,43 @@ class Configuration {
       return;
     }
     if (next->config_file.empty()) return;  // there is no configuration file
-    parts.config.config_file = next->config_file;
-    parts.config.config_text = next->config_text;
+    targets.config.config_file = next->config_file;
+    targets.config.config_text = next->config_text;
     // Save before applying, so that a value that is logged as changed survives a crash.
-    keep(parts.config, supervisor);
-    daemon::reconfigure(parts, *next);
+    save(targets.config, supervisor);
+    daemon::reconfigure(targets, *next);
   }
   /// Builds a Config as if `file` were the configuration file.
-  [[nodiscard]] tl::expected<config::Config, config::ConfigError> with(
+  [[nodiscard]] tl::expected<config::Config, config::ConfigError> read_with_file(
       const daemon::ConfigurationFile& file) const {
     config::Environment environment = environment_;
     environment.config_text = file.text;
     if (file.name.empty()) environment.default_config_file.clear();
-    return config::parse_config_again(argc_, argv_, environment, file.name);
+    return config::reparse_config(argc_, argv_, environment, file.name);
   }
   /// Returns the configuration to use for this start. `parsed` is the result of read(). After a
   /// crash, settings that require a restart come from the previous daemon. The other settings come
   /// from the current file if it is valid, and otherwise from the last file that was loaded.
-  [[nodiscard]] tl::expected<config::Config, config::EarlyExit> of_this_start(
-      const tl::expected<config::Config, config::EarlyExit>& read,
-      const supervisor::Inheritance& inheritance) const {
-    const auto former = daemon::former_configuration(inheritance);
-    if (!former) return read;
-    const auto started = with(former->started);
-    const auto taken =
-        read ? tl::expected<config::Config, config::ConfigError>(*read) : with(former->taken);
-    if (!started || !taken) return read;
-    return config::after_crash(*taken, *started);
+  [[nodiscard]] tl::expected<config::Config, config::EarlyExit> effective_config(
+      const tl::expected<config::Config, config::EarlyExit>& parsed,
+      const supervisor::InheritedState& inherited) const {
+    const auto saved = daemon::load_saved_configuration(inherited);
+    if (!saved) return parsed;
+    const auto startup_config = read_with_file(saved->startup);
+    const auto latest_config =
+        parsed ? tl::expected<config::Config, config::ConfigError>(*parsed) : read_with_file(saved->latest);
+    if (!startup_config || !latest_config) return parsed;
+    return config::merge_after_crash(*latest_config, *startup_config);
   }
 
  private:
   int argc_;
   char** argv_;
   config::Environment environment_;
-  process::Descriptor kept_;  ///< the copy that save() passed to the supervisor
+  process::Descriptor saved_fd_;  ///< the copy that save() passed to the supervisor
 };
 
-int say(const config::EarlyExit& exit) {
+int print_early_exit(const config::EarlyExit& exit) {
   std::fputs(exit.text.c_str(), exit.exit_code == 0 ? stdout : stderr);
   return exit.exit_code;
 }
@@ -154,22 +154,22 @@ supervisor::ServiceManager find_service_manager() {
 }
 
 /// Reports success to the waiting shell or service manager when another daemon is already running.
-void say_served(const std::string& sentence, supervisor::ServiceManager manager) {
-  std::printf("vxenstored: %s\n", sentence.c_str());
+void report_already_running(const std::string& message, supervisor::ServiceManager manager) {
+  std::printf("vxenstored: %s\n", message.c_str());
   std::fflush(stdout);
-  (void)manager.tell("READY=1");
+  (void)manager.notify_sync("READY=1");
 }
 
 /// Reports a configuration error on a first start and returns the exit status. The status is 0 if a
 /// daemon is already serving the socket, because that daemon continues with its own configuration
 /// and a package upgrade must not fail.
-int refuse(const Configuration& configuration, const config::EarlyExit& exit) {
-  const int code = say(exit);
-  const auto but_the_file = configuration.with(daemon::ConfigurationFile());
-  if (code == 0 || !but_the_file || but_the_file->live_update) return code;
-  const auto served = process::served_at(but_the_file->socket_path);
-  if (!served) return code;
-  say_served(*served, find_service_manager());
+int handle_config_error(const ConfigLoader& loader, const config::EarlyExit& exit) {
+  const int code = print_early_exit(exit);
+  const auto without_file = loader.read_with_file(daemon::ConfigurationFile());
+  if (code == 0 || !without_file || without_file->live_update) return code;
+  const auto running_message = process::check_already_served(without_file->socket_path);
+  if (!running_message) return code;
+  report_already_running(*running_message, find_service_manager());
   return 0;
 }
 
@@ -186,37 +186,37 @@ void log_ready(daemon::Server& server, const config::Config& config) {
 /// Starts and runs the daemon, and returns the exit status. Start-up errors are reported through
 /// `startup`, which notifies the waiting parent process (I5). `parsed` is the result of reading the
 /// current configuration.
-int serve(Configuration& configuration, const tl::expected<config::Config, config::EarlyExit>& read,
+int serve(ConfigLoader& loader, const tl::expected<config::Config, config::EarlyExit>& parsed,
           process::Startup& startup, daemon::StartTimes& times) {
-  std::optional<process::LargePages> large_pages(std::in_place);
-  process::Descriptor trial;
-  const bool in_daemon_form = process::supervisor_in_daemon_form();
-  const bool silent = startup.background() || in_daemon_form;
+  std::optional<process::ScopedHugePages> large_pages(std::in_place);
+  process::Descriptor update_marker;
+  const bool daemon_mode = process::is_daemon_mode();
+  const bool detached = startup.background() || daemon_mode;
   // A daemon that is restarted after a crash has no terminal, so write errors to the log as well.
-  const auto log_if_silent = [&](const std::string& text) {
-    if (silent) spdlog::critical("{}", text);
+  const auto log_if_detached = [&](const std::string& text) {
+    if (detached) spdlog::critical("{}", text);
   };
   const auto fail = [&](const std::string& text) {
-    if (trial) daemon::UpdateNote::tell(trial.get(), text);
-    log_if_silent(text);
+    if (update_marker) daemon::UpdateMarker::record_failure(update_marker.get(), text);
+    log_if_detached(text);
     startup.fail(text);
     return 1;
   };
   VXS_CRASH_POINT("start-executed");
-  supervisor::Inheritance inheritance;
-  auto adopted = supervisor::Client::adopt(inheritance);
-  daemon::take_handed_over(inheritance);
-  logging::start(silent ? logging::Target::kSyslog : logging::Target::kStandardError);
+  supervisor::InheritedState inherited;
+  auto adopted = supervisor::Client::adopt(inherited);
+  daemon::adopt_reexec_marker(inherited);
+  logging::start(detached ? logging::Target::kSyslog : logging::Target::kStandardError);
   if (!adopted) return fail(adopted.error().text);
   supervisor::Client* const supervisor = adopted->get();
-  trial = note_of_trial(inheritance);
-  const auto effective = configuration.of_this_start(read, inheritance);
+  update_marker = dup_update_marker(inherited);
+  const auto effective = loader.effective_config(parsed, inherited);
   if (!effective) {
     const std::string& text = effective.error().text;
-    if (trial) daemon::UpdateNote::tell(trial.get(), text.substr(0, text.find('\n')));
-    log_if_silent(text);
-    return inheritance.descriptors.empty() ? refuse(configuration, effective.error())
-                                           : say(effective.error());
+    if (update_marker) daemon::UpdateMarker::record_failure(update_marker.get(), text.substr(0, text.find('\n')));
+    log_if_detached(text);
+    return inherited.descriptors.empty() ? handle_config_error(loader, effective.error())
+                                           : print_early_exit(effective.error());
   }
   config::Config config = *effective;
   daemon::set_log_level(config.log_level);
@@ -224,132 +224,132 @@ int serve(Configuration& configuration, const tl::expected<config::Config, confi
   times.mark("supervisor");
   for (const auto& warning : config.warnings) spdlog::warn("{}", warning);
 
-  const auto xen = process::find_xen(config.xen);
-  if (trial && !config.keep_connections) {
+  const auto xen = process::detect_xen(config.xen);
+  if (update_marker && !config.preserve_connections) {
     return fail("these options disable preserve-connections, so clients would be disconnected");
   }
   daemon::Listener listener(config, supervisor);
   auto instance =
-      process::Instance::acquire(config, listener.take(inheritance), take_locks(inheritance));
+      process::Instance::acquire(config, listener.take_inherited(inherited), take_inherited_locks(inherited));
   // A restarted daemon has inherited clients, so it must not defer to another daemon.
-  if (!instance && inheritance.descriptors.empty()) {
-    auto beside = process::start_beside(config, std::move(instance).error());
-    if (!beside) return fail(beside.error().text);
-    if (const auto* served = std::get_if<std::string>(&*beside)) {
-      say_served(*served, std::move(manager));
+  if (!instance && inherited.descriptors.empty()) {
+    auto second_start = process::resolve_start_conflict(config, std::move(instance).error());
+    if (!second_start) return fail(second_start.error().text);
+    if (const auto* running_message = std::get_if<std::string>(&*second_start)) {
+      report_already_running(*running_message, std::move(manager));
       startup.succeed();
       return 0;
     }
-    instance = std::get<process::Instance>(*std::move(beside));
+    instance = std::get<process::Instance>(*std::move(second_start));
   }
   if (!instance) return fail(instance.error().text);
-  if (!instance->state_lock() && config.history) {
-    config.history = false;
+  if (!instance->state_lock() && config.history_enabled) {
+    config.history_enabled = false;
     spdlog::error("{}; history is disabled until the next start",
                   instance->state_lock().error().text);
   }
-  spdlog::info("{}", xen.sentence);
-  for (const auto& lost : instance->lost()) {
+  spdlog::info("{}", xen.message);
+  for (const auto& lost : instance->lock_errors()) {
     spdlog::error("{}; continuing without it", lost);
   }
-  listener.begin(instance->socket());
+  listener.set_socket(instance->socket());
   // In a live update the supervisor already holds the socket and locks, so leave them unchanged.
-  if (!trial) {
-    listener.keep();
-    if (supervisor != nullptr) keep_locks(*supervisor, *instance);
+  if (!update_marker) {
+    listener.register_with_supervisor();
+    if (supervisor != nullptr) register_locks(*supervisor, *instance);
   }
   times.mark("locks");
-  const auto end_process = [&](int journal_end) {
-    const bool kept = supervisor != nullptr &&
-                      supervisor->keep(daemon::kJournalEndName, journal_end) &&
+  const auto exit_process = [&](int marker_fd) {
+    const bool marker_saved = supervisor != nullptr &&
+                      supervisor->keep(daemon::kJournalLossName, marker_fd) &&
                       supervisor->await_supervisor();
     // Release the service manager or parent now, because the next daemon cannot notify them.
-    (void)manager.tell("READY=1");
+    (void)manager.notify_sync("READY=1");
     startup.succeed();
     logging::stop();
-    if (!kept && journal_end >= 0) daemon::execute_again(journal_end);
+    if (!marker_saved && marker_fd >= 0) daemon::reexec_self(marker_fd);
     ::_exit(supervisor::kJournalFailed);
   };
-  auto daemon = daemon::Daemon::create(config, xen, listener, times, end_process, supervisor,
-                                       std::move(inheritance));
+  auto daemon = daemon::Daemon::create(config, xen, listener, times, exit_process, supervisor,
+                                       std::move(inherited));
   if (!daemon) {
     // With quorum durability the replicator decides whether to retry, because it may have to
     // restore the state first.
-    const bool last = config.durability == store::Durability::kQuorum && !trial;
-    if (supervisor != nullptr && last) supervisor->stopping();
-    instance->leave();
+    const bool no_restart = config.durability == store::Durability::kQuorum && !update_marker;
+    if (supervisor != nullptr && no_restart) supervisor->stopping();
+    instance->abort_start();
     return fail(daemon.error().text);
   }
   const auto publish = [&](pid_t pid) { return instance->publish_pid(pid); };
   const auto published = publish(supervisor != nullptr ? supervisor->supervisor_pid() : ::getpid());
   if (!published) return fail(published.error().text);
   const auto write_pid_file = [&](pid_t pid) {
-    if (const auto told = publish(pid); !told) spdlog::warn("{}", told.error().text);
+    if (const auto result = publish(pid); !result) spdlog::warn("{}", result.error().text);
   };
-  const auto reload = [&] { configuration.reload((*daemon)->configurable(), supervisor); };
-  configuration.keep((*daemon)->configurable().config, supervisor);
+  const auto reload = [&] { loader.reload((*daemon)->reload_targets(), supervisor); };
+  loader.save((*daemon)->reload_targets().config, supervisor);
   // If the file differs from the one in effect, reload it to log which changes were not applied and
   // why.
-  if (!read || read->config_text != config.start_text) reload();
+  if (!parsed || parsed->config_text != config.startup_config_text) reload();
   // Send READY first. With Type=notify, the parent that succeed() releases must not exit before
   // systemd receives it.
   if (supervisor != nullptr) {
-    if (in_daemon_form) process::standard_descriptors_to_null();
-    supervisor->ready((*daemon)->room());
+    if (daemon_mode) process::redirect_stdio_to_null();
+    supervisor->ready((*daemon)->max_clients());
     // Until this point the live update could have failed, and the old daemon would have needed its
     // locks back.
-    if (trial) keep_locks(*supervisor, *instance);
-  } else if (!manager.tell("READY=1")) {
+    if (update_marker) register_locks(*supervisor, *instance);
+  } else if (!manager.notify_sync("READY=1")) {
     spdlog::warn(
         "cannot send the readiness notification; the service manager may terminate the daemon");
   }
   startup.succeed();
   large_pages.reset();
   times.mark("ready");
-  log_ready((*daemon)->configurable().server, config);
-  spdlog::debug("{}", times.sentence());
+  log_ready((*daemon)->reload_targets().server, config);
+  spdlog::debug("{}", times.summary());
   (*daemon)->run({.write_pid_file = write_pid_file, .reload_configuration = reload});
-  (void)manager.tell("STOPPING=1");
+  (void)manager.notify_sync("STOPPING=1");
   if (supervisor != nullptr) {
     for (const auto& lock : instance->locks()) supervisor->release(lock.first);
   }
-  instance->retire();
+  instance->remove_pid_file();
   return 0;
 }
 
 /// Returns supervisor options that run this binary as the daemon.
-supervisor::Options supervise_ourselves(int argc, char** argv, bool in_daemon_form) {
+supervisor::Options make_supervisor_options(int argc, char** argv, bool daemon_mode) {
   supervisor::Options options;
   options.command.assign(argv, argv + argc);
   options.command.insert(options.command.begin() + 1, "-N");
   options.binary = "/proc/self/exe";
-  if (in_daemon_form) process::name_daemon_form();
+  if (daemon_mode) process::set_daemon_mode();
   return options;
 }
 
 /// Runs the supervisor and returns the exit status. Used in daemon mode with preserved connections,
 /// and to replace a supervisor that has crashed, whichever mode that supervisor ran in.
-int supervise(int argc, char** argv, process::Startup& startup, bool in_daemon_form,
+int supervise(int argc, char** argv, process::Startup& startup, bool daemon_mode,
               config::LogLevel log_level) {
-  auto options = supervise_ourselves(argc, argv, in_daemon_form);
+  auto options = make_supervisor_options(argc, argv, daemon_mode);
   bool ready = false;
   options.on_ready = [&] {
     ready = true;
     startup.succeed();
   };
-  logging::start(in_daemon_form ? logging::Target::kSyslog : logging::Target::kStandardError);
+  logging::start(daemon_mode ? logging::Target::kSyslog : logging::Target::kStandardError);
   daemon::set_log_level(log_level);
-  const auto ended = supervisor::run(options);
-  if (!ended) {
-    startup.fail(ended.error().text);
+  const auto exit_status = supervisor::run(options);
+  if (!exit_status) {
+    startup.fail(exit_status.error().text);
     return 1;
   }
-  if (!ready) startup.fail(fmt::format("the daemon exited with status {} during start-up", *ended));
-  return *ended;
+  if (!ready) startup.fail(fmt::format("the daemon exited with status {} during start-up", *exit_status));
+  return *exit_status;
 }
 
-std::optional<swap::XenNow> ask_xen(const config::Config& config) {
-  if (!process::find_xen(config.xen).present) return std::nullopt;
+std::optional<swap::XenSnapshot> query_xen(const config::Config& config) {
+  if (!process::detect_xen(config.xen).present) return std::nullopt;
   const auto list = daemon::DomainList::open();
   if (!list) {
     spdlog::error("live update: {}", list.error());
@@ -361,18 +361,18 @@ std::optional<swap::XenNow> ask_xen(const config::Config& config) {
     spdlog::error("live update: cannot list the domains and event channels: {}",
                   std::strerror(domains ? channels.error() : domains.error()));
   }
-  return swap::XenNow{
+  return swap::XenSnapshot{
       .domains = std::move(domains).value_or(std::vector<daemon::DomainInfo>()),
       .channels = std::move(channels).value_or(std::vector<daemon::EventChannel>())};
 }
 
 /// Returns the exit status for oxenstored's compatibility probe. oxenstored proceeds with a live
 /// update only if it is 0. It does not show the reason for a refusal, so the reason is logged.
-int answer_oxenstored(const process::StartResult<void>& can) {
-  if (can) return 0;
-  std::fprintf(stderr, "vxenstored: %s\n", can.error().text.c_str());
+int reply_to_oxenstored_probe(const process::StartResult<void>& result) {
+  if (result) return 0;
+  std::fprintf(stderr, "vxenstored: %s\n", result.error().text.c_str());
   logging::start(logging::Target::kSyslog);
-  spdlog::error("live update refused; oxenstored keeps running: {}", can.error().text);
+  spdlog::error("live update refused; oxenstored keeps running: {}", result.error().text);
   logging::stop();
   return 1;
 }
@@ -380,48 +380,48 @@ int answer_oxenstored(const process::StartResult<void>& can) {
 /// Handles a hot swap that failed before any state was taken over. If the previous daemon was
 /// oxenstored, re-executes it so that clients are unaffected. Returns an exit status only if that
 /// is not possible.
-int give_up(const swap::Oxenstored* oxenstored, std::string why) {
+int abort_hot_swap(const swap::OxenstoredInvocation* oxenstored, std::string reason) {
   if (oxenstored != nullptr) {
-    const auto failed = swap::go_back(*oxenstored, why);
-    why += "; cannot restart oxenstored: " + failed.text;
+    const auto error = swap::resume_oxenstored(*oxenstored, reason);
+    reason += "; cannot restart oxenstored: " + error.text;
   }
   spdlog::critical(
       "live update: {}. The previous daemon has exited and cannot be replaced. Its state is in {}; "
       "load it with `vxs import`",
-      why, oxenstored != nullptr ? swap::dump_path() : swap::stream_path());
+      reason, oxenstored != nullptr ? swap::dump_path() : swap::stream_path());
   return 1;
 }
 
 /// Handles an invalid configuration when this process was started by oxenstored.
-int refuse_oxenstored(const swap::Oxenstored& oxenstored, const config::EarlyExit& exit) {
-  constexpr std::string_view kOurName = "vxenstored: ";
-  std::string why = exit.text.substr(0, exit.text.find('\n'));
-  if (why.starts_with(kOurName)) why.erase(0, kOurName.size());
-  if (oxenstored.only_asks) return answer_oxenstored(process::start_error(why));
+int handle_oxenstored_config_error(const swap::OxenstoredInvocation& oxenstored, const config::EarlyExit& exit) {
+  constexpr std::string_view kMessagePrefix = "vxenstored: ";
+  std::string reason = exit.text.substr(0, exit.text.find('\n'));
+  if (reason.starts_with(kMessagePrefix)) reason.erase(0, kMessagePrefix.size());
+  if (oxenstored.probe_only) return reply_to_oxenstored_probe(process::start_error(reason));
   logging::start(logging::Target::kSyslog);
-  const int code = give_up(&oxenstored, why);
+  const int code = abort_hot_swap(&oxenstored, reason);
   logging::stop();
   return code;
 }
 
 /// Arranges for the daemon to reply "OK" to the client that requested the live update. This is
 /// needed only for oxenstored, because the state stream of C xenstored already contains that reply.
-void promise_answer(swap::TakenOver& taken) {
-  daemon::UpdateNote note{.stage = daemon::UpdateNote::Stage::kTakenOver};
-  note.text = "OK";
-  auto fd = note.write();
-  if (fd) taken.descriptors.emplace_back(daemon::kUpdateName, fd.release());
+void queue_update_reply(swap::TakeoverResult& handover) {
+  daemon::UpdateMarker marker{.stage = daemon::UpdateMarker::Stage::kTakenOver};
+  marker.text = "OK";
+  auto fd = marker.write();
+  if (fd) handover.descriptors.emplace_back(daemon::kUpdateName, fd.release());
 }
 
 /// Implements -U: a stock daemon has executed this binary, which continues with its state (H7). The
 /// clients stay connected, so there is no socket to create and no process is waiting for READY.
 int take_over(int argc, char** argv, const config::Config& config,
-              const swap::Oxenstored* oxenstored) {
+              const swap::OxenstoredInvocation* oxenstored) {
   VXS_CRASH_POINT("take-over-executed");
-  auto options = supervise_ourselves(argc, argv, config.daemonize);
+  auto options = make_supervisor_options(argc, argv, config.daemonize);
   logging::start(config.daemonize ? logging::Target::kSyslog : logging::Target::kStandardError);
   daemon::set_log_level(config.log_level);
-  if (!config.keep_connections) {
+  if (!config.preserve_connections) {
     spdlog::warn(
         "overriding the configuration: a hot swap requires --durability process and "
         "--preserve-connections on to keep clients and guests connected");
@@ -431,33 +431,33 @@ int take_over(int argc, char** argv, const config::Config& config,
   const auto env = store::make_posix_env();
   store::TreeStats stats;
   store::PermTable perms;
-  auto taken =
+  auto handover =
       swap::take_over(config, {.env = *env,
                                .perms = perms,
                                .tree = daemon::initial_tree(stats, perms, config.control_domid),
                                .boot_id = daemon::boot_id(),
                                .time_us = daemon::SystemClock().wall_us(),
-                               .xen = ask_xen(config),
+                               .xen = query_xen(config),
                                .oxenstored = oxenstored});
-  if (!taken) return give_up(oxenstored, taken.error().text);
-  if (oxenstored != nullptr) promise_answer(*taken);
-  for (const auto& note : taken->notes) spdlog::warn("live update: {}", note);
-  spdlog::info("live update: {}", taken->summary);
-  options.command.insert(options.command.end(), taken->options.begin(), taken->options.end());
-  options.inherited = std::move(taken->descriptors);
+  if (!handover) return abort_hot_swap(oxenstored, handover.error().text);
+  if (oxenstored != nullptr) queue_update_reply(*handover);
+  for (const auto& warning : handover->warnings) spdlog::warn("live update: {}", warning);
+  spdlog::info("live update: {}", handover->summary);
+  options.command.insert(options.command.end(), handover->options.begin(), handover->options.end());
+  options.inherited = std::move(handover->descriptors);
   options.on_ready = [&] {
-    if (const auto removed = env->remove_file(taken->stream); !removed) {
+    if (const auto removed = env->remove_file(handover->stream); !removed) {
       spdlog::warn("live update: {}", removed.error().what);
     }
     VXS_CRASH_POINT("take-over-ended");
   };
-  const auto ended = supervisor::run(options);
-  if (!ended) {
-    spdlog::critical("live update: {}; the previous state is in {}", ended.error().text,
-                     taken->stream);
+  const auto exit_status = supervisor::run(options);
+  if (!exit_status) {
+    spdlog::critical("live update: {}; the previous state is in {}", exit_status.error().text,
+                     handover->stream);
     return 1;
   }
-  return *ended;
+  return *exit_status;
 }
 
 }  // namespace
@@ -465,42 +465,42 @@ int take_over(int argc, char** argv, const config::Config& config,
 int main(int argc, char** argv) {
   daemon::StartTimes times;
   if (const auto result = config::check_config(argc, argv, config::process_environment())) {
-    return say(*result);
+    return print_early_exit(*result);
   }
   process::normalise_process();
   process::prepare_signals();
-  process::bound_heaps();
-  auto oxenstored = swap::started_by_oxenstored(argc, argv);
-  std::vector<char*> words;
+  process::limit_heaps();
+  auto oxenstored = swap::parse_oxenstored_invocation(argc, argv);
+  std::vector<char*> arguments;
   if (oxenstored) {
-    for (std::string& word : oxenstored->words) words.push_back(word.data());
-    argc = static_cast<int>(words.size());
-    argv = words.data();
+    for (std::string& argument : oxenstored->daemon_args) arguments.push_back(argument.data());
+    argc = static_cast<int>(arguments.size());
+    argv = arguments.data();
   }
-  Configuration configuration(argc, argv);
-  const auto config = configuration.read();
+  ConfigLoader loader(argc, argv);
+  const auto config = loader.read();
   // Record the working directory for processes that are started later with the same arguments,
   // after this process has changed directory.
-  ::setenv(config::kDirectoryVariable, configuration.directory().c_str(), 1);
+  ::setenv(config::kWorkingDirectoryVariable, loader.working_directory().c_str(), 1);
   // If the supervisor crashes, the daemon starts a replacement, which is already in the background.
-  const bool successor = std::getenv(supervisor::kAdoptVariable) != nullptr;
+  const bool replaces_supervisor = std::getenv(supervisor::kAdoptVariable) != nullptr;
   const bool supervised = std::getenv(supervisor::kChannelVariable) != nullptr;
-  const bool executed_again = std::getenv(daemon::kJournalEndVariable) != nullptr;
+  const bool reexecuted = std::getenv(daemon::kJournalLossVariable) != nullptr;
   // These processes can start with an invalid configuration file, because the supervisor holds the
   // previous daemon's configuration.
-  const bool goes_on = successor || supervised || executed_again;
-  if (!config && (!goes_on || config.error().exit_code == 0)) {
-    return oxenstored ? refuse_oxenstored(*oxenstored, config.error())
-                      : refuse(configuration, config.error());
+  const bool has_predecessor = replaces_supervisor || supervised || reexecuted;
+  if (!config && (!has_predecessor || config.error().exit_code == 0)) {
+    return oxenstored ? handle_oxenstored_config_error(*oxenstored, config.error())
+                      : handle_config_error(loader, config.error());
   }
-  if (oxenstored && oxenstored->only_asks) {
-    return answer_oxenstored(swap::could_take_over(*config));
+  if (oxenstored && oxenstored->probe_only) {
+    return reply_to_oxenstored_probe(swap::check_takeover(*config));
   }
   (void)process::raise_descriptor_limit();
   times.mark("options");
-  const bool takes_over = !goes_on && config->live_update;
+  const bool is_hot_swap = !has_predecessor && config->live_update;
   const bool in_background = config && config->daemonize;
-  auto startup = in_background && !successor && !takes_over
+  auto startup = in_background && !replaces_supervisor && !is_hot_swap
                      ? process::Startup::in_background()
                      : process::StartResult<process::Startup>(process::Startup::in_foreground());
   if (!startup) {
@@ -509,13 +509,13 @@ int main(int argc, char** argv) {
   }
   int code = 1;
   try {
-    if (takes_over) {
+    if (is_hot_swap) {
       code = take_over(argc, argv, *config, oxenstored ? &*oxenstored : nullptr);
-    } else if (successor || (in_background && config->keep_connections)) {
-      code = supervise(argc, argv, *startup, !successor || process::supervisor_in_daemon_form(),
+    } else if (replaces_supervisor || (in_background && config->preserve_connections)) {
+      code = supervise(argc, argv, *startup, !replaces_supervisor || process::is_daemon_mode(),
                        config ? config->log_level : config::LogLevel::kInfo);
     } else {
-      code = serve(configuration, config, *startup, times);
+      code = serve(loader, config, *startup, times);
     }
   } catch (const std::exception& error) {
     spdlog::critical("fatal error: {}", error.what());

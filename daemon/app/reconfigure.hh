@@ -18,7 +18,7 @@
 namespace vxs::daemon {
 
 /// The components that a reload can change. They must outlive the call to reconfigure().
-struct Reconfigured {
+struct ReloadTargets {
   config::Config& config;  ///< the active configuration; updated as settings are applied
   Server& server;
   store::Journal& journal;
@@ -30,11 +30,11 @@ struct Reconfigured {
 /// Describes one key of the configuration file.
 struct Setting {
   std::string name;  ///< including the table, e.g. "quota.nodes"
-  std::function<std::string(const config::Config&)> text;  ///< formats the value for the log
+  std::function<std::string(const config::Config&)> format;  ///< formats the value for the log
   /// Applies the value in `next`. On failure, returns the reason and keeps the old value. Empty if
   /// changing this key requires a restart.
-  std::function<tl::expected<void, std::string>(const Reconfigured&, const config::Config& next)>
-      take;
+  std::function<tl::expected<void, std::string>(const ReloadTargets&, const config::Config& next)>
+      apply;
 };
 
 /// Returns all keys, in the order in which they must be applied.
@@ -42,9 +42,9 @@ struct Setting {
 
 /// Applies every value in `next` that differs from the active one, and logs for each whether it
 /// changed, failed or requires a restart. Must not be called during a request.
-void reconfigure(const Reconfigured& daemon, const config::Config& next);
+void reconfigure(const ReloadTargets& targets, const config::Config& next);
 
-/// Sets the log level of this process. Call it after logging::start().
+/// Sets the log level of this process. Call it after logging::start_number().
 void set_log_level(config::LogLevel level);
 
 }  // namespace vxs::daemon

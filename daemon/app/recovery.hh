@@ -7,13 +7,13 @@
 #include <optional>
 #include <string_view>
 
-#include "daemon/app/history_line.hh"
+#include "daemon/app/history_continuity.hh"
 #include "daemon/history/history_thread.hh"
 #include "daemon/host/config/config.hh"
 #include "daemon/host/process/start_error.hh"
 #include "daemon/server/clock.hh"
 #include "daemon/server/replayed_events.hh"
-#include "daemon/transport/ring_beginnings.hh"
+#include "daemon/transport/ring_resets.hh"
 #include "daemon/transport/sessions.hh"
 #include "daemon/update/update_start.hh"
 #include "store/env.hh"
@@ -29,14 +29,14 @@ struct RecoveredState {
   store::RecoveryReport report;
   /// True if this is the state that the previous daemon's clients last saw, so that their
   /// connections can be resumed.
-  bool is_known_to_clients = false;
+  bool can_resume_connections = false;
   /// Watch events of the most recent records, for resumed connections. Null if there are no
   /// connections to resume.
   std::unique_ptr<ReplayedEvents> events;
-  RingBeginnings ring_beginnings;
+  RingResets ring_resets;
   /// False if history is disabled or cannot be continued from this state.
   bool writes_history = false;
-  HistoryBeginning history;
+  HistoryStartInfo history;
   store::HistoryMark history_mark;  ///< stored in this run's StartRecord and checkpoints
 };
 
@@ -44,7 +44,7 @@ struct RecoveredState {
 class Recovery {
  public:
   /// The referenced objects must outlive the recovered state.
-  struct World {
+  struct Dependencies {
     const config::Config& config;
     store::Env& env;
     store::PermTable& perms;
@@ -52,10 +52,10 @@ class Recovery {
     Clock& clock;
     const Sessions& sessions;
     UpdateStart& update;
-    std::function<void()> on_safe;  ///< passed to store::open_journal()
+    std::function<void()> on_durable;  ///< passed to store::open_journal()
   };
-  Recovery(World world, store::JournalOptions options)
-      : world_(std::move(world)), options_(std::move(options)) {}
+  Recovery(Dependencies deps, store::JournalOptions options)
+      : deps_(std::move(deps)), options_(std::move(options)) {}
 
   /// Call at most once. On failure, returns a message for the administrator. A damaged journal is
   /// normally not a failure: its last intact state is served read-only.
@@ -63,32 +63,32 @@ class Recovery {
 
  private:
   process::StartResult<void> open_journal();
-  [[nodiscard]] std::string_view after_moving_away() const;
+  [[nodiscard]] std::string_view describe_restart_without_journal() const;
   /// Returns nullopt if the history cannot be read.
-  [[nodiscard]] std::optional<HistoryLine> compare_with_history();
+  [[nodiscard]] std::optional<HistoryContinuity> compare_with_history();
   /// Keeps the journal's state and continues a diverged history from it.
-  process::StartResult<void> leave_history_behind();
+  process::StartResult<void> continue_diverged_history();
   process::StartResult<void> recover_from_history();
   /// Loads the tree from the history and writes it as a checkpoint for open_journal(). If that
   /// write fails, installs a read-only journal instead.
-  void take_tree_from_history(const store::OlderState& older);
+  void restore_tree_from_history(const store::OlderState& older);
   /// For --on-reboot reset: starts with an empty store and sequence numbers above the history's.
-  void begin_above_history();
-  [[nodiscard]] bool history_is_of_this_boot() const;
-  void go_on_without_history(std::string_view state, std::string_view error);
-  void refuse_writes(Seq seq, store::Tree tree, const store::IoError& error);
+  void start_empty_after_history();
+  [[nodiscard]] bool history_is_from_current_boot() const;
+  void continue_without_history(std::string_view fallback, std::string_view error);
+  void enter_read_only_mode(Seq seq, store::Tree tree, const store::IoError& error);
   [[nodiscard]] store::IoResult<void> write_checkpoint(Seq seq, const store::Tree& tree,
                                                        const store::HistoryMark& mark) const;
-  [[nodiscard]] auto newest_in_history() const {
-    return store::newest_history_seq(world_.env, world_.config.history_dir());
+  [[nodiscard]] auto last_history_seq() const {
+    return store::newest_history_seq(deps_.env, deps_.config.history_dir());
   }
   /// Describes why the state has to be recovered from the history, for log messages.
-  [[nodiscard]] std::string_view what_is_lost() const noexcept {
+  [[nodiscard]] std::string_view describe_loss() const noexcept {
     return state_.report.fresh ? "no journal or checkpoint found"
                                : "the journal is missing the latest records";
   }
 
-  World world_;
+  Dependencies deps_;
   store::JournalOptions options_;
   RecoveredState state_;
   bool is_from_history_ = false;  ///< the tree was restored from the history

@@ -18,23 +18,23 @@ double milliseconds(std::chrono::steady_clock::duration time) {
 
 }  // namespace
 
-StartTimes::StartTimes() : begin_(Clock::now()), last_(begin_), cpu_(cpu_time()) {
-  steps_ = fmt::format("linking -/{:.1f}", milliseconds(cpu_));
+StartTimes::StartTimes() : start_(Clock::now()), last_(start_), last_cpu_(cpu_time()) {
+  steps_ = fmt::format("linking -/{:.1f}", milliseconds(last_cpu_));
 }
 
 void StartTimes::mark(std::string_view step) {
   const auto now = Clock::now();
   const auto cpu = cpu_time();
   steps_ +=
-      fmt::format(", {} {:.1f}/{:.1f}", step, milliseconds(now - last_), milliseconds(cpu - cpu_));
+      fmt::format(", {} {:.1f}/{:.1f}", step, milliseconds(now - last_), milliseconds(cpu - last_cpu_));
   last_ = now;
-  cpu_ = cpu;
+  last_cpu_ = cpu;
 }
 
-std::string StartTimes::sentence() const {
+std::string StartTimes::summary() const {
   return fmt::format(
       "start-up took {:.1f} ms from main() at {:.6f} s (monotonic); wall/CPU ms per step: {}",
-      milliseconds(last_ - begin_), milliseconds(begin_.time_since_epoch()) / 1000, steps_);
+      milliseconds(last_ - start_), milliseconds(start_.time_since_epoch()) / 1000, steps_);
 }
 
 }  // namespace vxs::daemon

@@ -15,14 +15,14 @@ class StartTimes {
   /// Records the time since the previous mark as the duration of `step`, which is a single word.
   void mark(std::string_view step);
   /// Returns the total time, and the wall-clock and CPU time of each step, as one log line.
-  [[nodiscard]] std::string sentence() const;
+  [[nodiscard]] std::string summary() const;
 
  private:
   using Clock = std::chrono::steady_clock;
 
-  Clock::time_point begin_;
+  Clock::time_point start_;
   Clock::time_point last_;
-  std::chrono::nanoseconds cpu_;
+  std::chrono::nanoseconds last_cpu_;
   std::string steps_;
 };
 

@@ -9,7 +9,7 @@
 #include <chrono>
 #include <utility>
 
-#include "daemon/history/pace.hh"
+#include "daemon/history/publish_scheduler.hh"
 #include "daemon/host/process/signals.hh"
 #include "store/byte_size.hh"
 
@@ -20,17 +20,17 @@ using namespace std::chrono_literals;
 using Clock = std::chrono::steady_clock;
 
 constexpr std::int64_t kBusyPauseMs = 20;
-constexpr std::int64_t kOffPauseMs = 10'000;
+constexpr std::int64_t kDisabledPauseMs = 10'000;
 constexpr std::int64_t kRetryPauseMs = 2000;
-constexpr int kRecordsPerLook = 512;
+constexpr int kRecordsPerBatch = 512;
 /// A backlog that takes at least 0.1 s to process.
-constexpr Seq kManyRecords = 4000;
+constexpr Seq kLargeBacklog = 4000;
 /// Gives the main thread priority when CPU time is scarce.
 constexpr int kNiceness = 5;
 /// Consecutive crashes at one record after which it is skipped, and after which the history is
 /// disabled.
-constexpr unsigned kSkipAfter = 2;
-constexpr unsigned kOffAfter = 3;
+constexpr unsigned kSkipAfterCrashes = 2;
+constexpr unsigned kDisableAfterCrashes = 3;
 
 /// Returns microseconds since the Unix epoch, the time base of journal records.
 std::int64_t wall_us() {
@@ -41,18 +41,18 @@ std::int64_t wall_us() {
 }  // namespace
 
 HistoryThread::HistoryThread(store::Env& env, store::HistoryOptions options,
-                             const store::Journal& journal, Hooks hooks, std::string deaths_file)
+                             const store::Journal& journal, Hooks hooks, std::string crash_count_file)
     : env_(env),
-      room_(env),
+      keep_free_env_(env),
       journal_(journal),
       hooks_(std::move(hooks)),
-      deaths_file_(std::move(deaths_file)),
+      crash_count_file_(std::move(crash_count_file)),
       options_(std::move(options)) {
   options_.stopping = &stopping_;
 }
 
 HistoryThread::~HistoryThread() {
-  abandoned_.store(true, std::memory_order_relaxed);
+  aborted_.store(true, std::memory_order_relaxed);
   {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
@@ -61,22 +61,22 @@ HistoryThread::~HistoryThread() {
   if (thread_.joinable()) thread_.join();
 }
 
-void HistoryThread::start(HistoryBeginning beginning) {
-  moved_at_ = std::chrono::steady_clock::now();
-  beginning_ = beginning;
-  const process::SignalsBlocked blocked;
+void HistoryThread::start(HistoryStartInfo start_info) {
+  last_progress_at_ = std::chrono::steady_clock::now();
+  start_info_ = start_info;
+  const process::ScopedSignalBlock blocked;
   thread_ = std::thread([this] { run(); });
 }
 
-void HistoryThread::stop(std::int64_t patience_ms, const std::function<void()>& pump) {
+void HistoryThread::stop(std::int64_t timeout_ms, const std::function<void()>& pump) {
   {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
-    hurry_at_ = Clock::now() + std::chrono::milliseconds(patience_ms) / 20;
+    backlog_deadline_ = Clock::now() + std::chrono::milliseconds(timeout_ms) / 20;
   }
   wake_.notify_all();
-  const auto until = Clock::now() + std::chrono::milliseconds(patience_ms);
-  while (!ended_.load(std::memory_order_acquire) && Clock::now() < until) {
+  const auto deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
+  while (!finished_.load(std::memory_order_acquire) && Clock::now() < deadline) {
     pump();
     std::this_thread::sleep_for(1ms);
   }
@@ -87,14 +87,14 @@ void HistoryThread::redact(std::vector<std::string> globs) {
   redact_ = std::move(globs);
   // The history thread sees this store before it reads any record appended later, because the
   // journal publishes that record's sequence number with a subsequent release store.
-  redact_is_new_.store(true, std::memory_order_release);
+  redact_changed_.store(true, std::memory_order_release);
 }
 
-void HistoryThread::take_redaction(store::HistoryWriter& writer) {
-  if (!redact_is_new_.load(std::memory_order_acquire)) return;
+void HistoryThread::update_redaction_rules(store::HistoryWriter& writer) {
+  if (!redact_changed_.load(std::memory_order_acquire)) return;
   {
     const std::lock_guard lock(mutex_);
-    redact_is_new_.store(false, std::memory_order_relaxed);
+    redact_changed_.store(false, std::memory_order_relaxed);
     options_.redact = redact_;  // Also applies to future writers.
   }
   writer.redact(options_.redact);
@@ -108,9 +108,9 @@ store::HistoryStats HistoryThread::stats() const {
 bool HistoryThread::is_stopping() const { return stopping_.load(std::memory_order_relaxed); }
 
 bool HistoryThread::is_too_far_behind(const store::JournalTail& tail) const {
-  if (journal_.safe_seq() < tail.position() + kManyRecords) return false;
+  if (journal_.durable_seq() < tail.position() + kLargeBacklog) return false;
   const std::lock_guard lock(mutex_);
-  return stopping_ && Clock::now() >= hurry_at_;
+  return stopping_ && Clock::now() >= backlog_deadline_;
 }
 
 bool HistoryThread::sleep(std::int64_t milliseconds) {
@@ -119,70 +119,70 @@ bool HistoryThread::sleep(std::int64_t milliseconds) {
   return !stopping_;
 }
 
-bool HistoryThread::moves() {
-  constexpr std::chrono::seconds kStill(30);  // A single fsync can take 12 s on a busy disk.
-  if (failing() || off()) return false;
+bool HistoryThread::is_progressing() {
+  constexpr std::chrono::seconds kStallTimeout(30);  // A single fsync can take 12 s on a busy disk.
+  if (failing() || disabled()) return false;
   const auto now = std::chrono::steady_clock::now();
   const Seq durable = durable_seq();
-  if (std::exchange(seen_, durable) != durable || durable >= journal_.safe_seq()) moved_at_ = now;
-  return now - moved_at_ < kStill;
+  if (std::exchange(last_seen_seq_, durable) != durable || durable >= journal_.durable_seq()) last_progress_at_ = now;
+  return now - last_progress_at_ < kStallTimeout;
 }
 
 void HistoryThread::publish_soon() {
   {
     const std::lock_guard lock(mutex_);
-    wanted_ = true;
+    publish_requested_ = true;
   }
   wake_.notify_all();
 }
 
-void HistoryThread::take_wish(Pace& pace) {
+void HistoryThread::forward_publish_request(PublishScheduler& scheduler) {
   const std::lock_guard lock(mutex_);
-  if (std::exchange(wanted_, false)) pace.want();
+  if (std::exchange(publish_requested_, false)) scheduler.request_publish();
 }
 
-void HistoryThread::wait_for_records(const Pace& pace) {
+void HistoryThread::wait_for_records(const PublishScheduler& scheduler) {
   std::unique_lock lock(mutex_);
-  wake_.wait_for(lock, pace.pause(), [this] { return stopping_ || wanted_; });
+  wake_.wait_for(lock, scheduler.wait_time(), [this] { return stopping_ || publish_requested_; });
 }
 
 void HistoryThread::run() {
   (void)pthread_setname_np(pthread_self(), "vxs-history");
   // On Linux, this affects only the calling thread.
   (void)::setpriority(PRIO_PROCESS, 0, kNiceness);
-  watch_deaths();
+  open_crash_counter();
   // Retry if the repository cannot be written. The journal retains the records in the meantime.
-  while (!run_writer() && (std::exchange(is_written_anew_, false) || sleep(kRetryPauseMs))) {
+  while (!run_writer() && (std::exchange(reopen_immediately_, false) || sleep(kRetryPauseMs))) {
   }
-  deaths_.reset();
-  ended_.store(true, std::memory_order_release);
+  crash_counter_.reset();
+  finished_.store(true, std::memory_order_release);
 }
 
 bool HistoryThread::fail(const store::HistoryError& error) {
-  if (error.code == store::HistoryWriter::kWrittenAnew) {
-    is_written_anew_ = true;
+  if (error.code == store::HistoryWriter::kRewritten) {
+    reopen_immediately_ = true;
     return false;
   }
   if (error.code == ENOSPC) {
-    if (const std::uint64_t missing = missing_room(); missing != 0) {
-      rest_for_room(missing);
+    if (const std::uint64_t shortfall = space_shortfall(); shortfall != 0) {
+      suspend(shortfall);
       return false;
     }
     // There is enough space for a full tree. If the pack of pending changes has failed again and
     // still does not fit, replace those changes with a gap commit.
-    const bool fits = room_.refused() <= room_.space(options_.repository).free;
-    if (failing() && !fits) skip_ = "not enough disk space for these changes";
+    const bool fits = keep_free_env_.last_rejected_bytes() <= keep_free_env_.space(options_.repository).free;
+    if (failing() && !fits) skip_reason_ = "not enough disk space for these changes";
   }
   if (!failing()) {
     state_.store(State::kFailing);
-    hooks_.say(true, fmt::format("cannot write history: {}. Xenstore is unaffected; the history "
+    hooks_.log(true, fmt::format("cannot write history: {}. Xenstore is unaffected; the history "
                                  "resumes automatically once the problem is fixed",
                                  error.message));
   }
   return false;
 }
 
-std::uint64_t HistoryThread::missing_room() {
+std::uint64_t HistoryThread::space_shortfall() {
   // A small node needs more space in Git than in memory: an object, a pack index entry, a tree
   // entry and a line in .meta.
   constexpr std::uint64_t kGitBytesPerHeapByte = 2;
@@ -191,154 +191,154 @@ std::uint64_t HistoryThread::missing_room() {
     needed = tree_->tree->bytes() * kGitBytesPerHeapByte;
     unpin_tree();
   }
-  const store::Space space = env_.space(options_.repository);
+  const store::DiskSpace space = env_.space(options_.repository);
   // Require twice the keep-free amount, so that the history is not suspended again soon. Cap the
   // extra margin so that the target stays reachable.
-  const std::uint64_t kept = room_.kept(space);
-  const std::uint64_t usable = space.total - std::min(space.total, kept);
-  needed += kept + std::min(room_.keep().bytes(space), usable / 4);
+  const std::uint64_t reserved = keep_free_env_.min_free_bytes(space);
+  const std::uint64_t usable = space.total - std::min(space.total, reserved);
+  needed += reserved + std::min(keep_free_env_.limit().bytes(space), usable / 4);
   return needed - std::min(needed, space.free);
 }
 
-void HistoryThread::rest_for_room(std::uint64_t missing) {
-  if (state_.exchange(State::kResting) == State::kResting) return;
+void HistoryThread::suspend(std::uint64_t shortfall) {
+  if (state_.exchange(State::kSuspended) == State::kSuspended) return;
   constexpr std::uint64_t kMib = 1U << 20;
-  hooks_.say(true,
+  hooks_.log(true,
              fmt::format("history suspended: low disk space on {} (see keep-free in [history]). "
                          "Free {} to resume. Xenstore is unaffected; the history will have a gap",
-                         options_.repository, store::format_size((missing / kMib + 1) * kMib)));
-  hooks_.post([this, seq = journal_.safe_seq()] { hooks_.durable(seq); });
+                         options_.repository, store::format_size((shortfall / kMib + 1) * kMib)));
+  hooks_.post([this, seq = journal_.durable_seq()] { hooks_.on_durable(seq); });
 }
 
-void HistoryThread::watch_deaths() {
-  if (deaths_file_.empty()) return;
-  auto deaths = HistoryDeaths::watch(deaths_file_, options_.version);
-  if (!deaths) {
-    hooks_.say(true, fmt::format("history: crash loop protection is disabled: cannot update {}",
-                                 deaths.error()));
+void HistoryThread::open_crash_counter() {
+  if (crash_count_file_.empty()) return;
+  auto counter = HistoryCrashCounter::open(crash_count_file_, options_.version);
+  if (!counter) {
+    hooks_.log(true, fmt::format("history: crash loop protection is disabled: cannot update {}",
+                                 counter.error()));
     return;
   }
-  deaths_ = std::move(*deaths);
+  crash_counter_ = std::move(*counter);
 }
 
-void HistoryThread::note_position(Seq seq) noexcept {
-  if (deaths_) deaths_->begin(seq);
+void HistoryThread::set_crash_position(Seq seq) noexcept {
+  if (crash_counter_) crash_counter_->set_position(seq);
 }
 
-unsigned HistoryThread::deaths_at(Seq seq) const noexcept { return deaths_ ? deaths_->at(seq) : 0; }
+unsigned HistoryThread::crashes_at(Seq seq) const noexcept { return crash_counter_ ? crash_counter_->crashes_at(seq) : 0; }
 
-bool HistoryThread::is_hopeless(Seq seq) {
-  if (deaths_at(seq) < kOffAfter) return false;
-  state_.store(State::kOff);
+bool HistoryThread::disable_if_crash_looping(Seq seq) {
+  if (crashes_at(seq) < kDisableAfterCrashes) return false;
+  state_.store(State::kDisabled);
   const std::string where =
-      seq == HistoryDeaths::kOpening ? "while opening the repository" : fmt::format("at #{}", seq);
-  hooks_.say(true,
+      seq == HistoryCrashCounter::kOpening ? "while opening the repository" : fmt::format("at #{}", seq);
+  hooks_.log(true,
              fmt::format("history disabled: the history writer crashed the daemon {} times in a "
                          "row {}. It stays disabled until a clean restart or an upgrade. Xenstore "
                          "is unaffected; changes made until then will be recorded as a single gap "
                          "commit. Please report this bug and include {}",
-                         deaths_at(seq), where, options_.repository));
-  while (sleep(kOffPauseMs)) {
+                         crashes_at(seq), where, options_.repository));
+  while (sleep(kDisabledPauseMs)) {
   }
-  deaths_->forget();
+  crash_counter_->clear();
   return true;
 }
 
 bool HistoryThread::run_writer() {
-  if (is_hopeless(HistoryDeaths::kOpening)) return true;
-  note_position(HistoryDeaths::kOpening);
+  if (disable_if_crash_looping(HistoryCrashCounter::kOpening)) return true;
+  set_crash_position(HistoryCrashCounter::kOpening);
   // Open the writer even while suspended: opening deletes superseded packs, which frees space.
-  auto writer = store::open_history_writer(room_, options_);
+  auto writer = store::open_history_writer(keep_free_env_, options_);
   if (!writer) return fail(writer.error());
-  if (is_hopeless((*writer)->durable_seq() + 1)) return true;
-  report(**writer);
-  if (resting()) {
-    if (missing_room() != 0) return false;
-    rested_to_ = journal_.safe_seq();
+  if (disable_if_crash_looping((*writer)->durable_seq() + 1)) return true;
+  report_progress(**writer);
+  if (suspended()) {
+    if (space_shortfall() != 0) return false;
+    suspended_until_seq_ = journal_.durable_seq();
     state_.store(State::kFailing);  // Cleared by the first successful write.
   }
-  const bool ended = follow(**writer);
+  const bool finished = follow(**writer);
   unpin_tree();
-  return ended;
+  return finished;
 }
 
 bool HistoryThread::publish(store::HistoryWriter& writer) {
-  if (const auto done = writer.publish(); !done) return fail(done.error());
-  note_success();
-  report(writer);
+  if (const auto result = writer.publish(); !result) return fail(result.error());
+  clear_failure();
+  report_progress(writer);
   return true;
 }
 
 /// Ends the failing state. Called after a successful write or when nothing is left to write; merely
 /// opening the repository does not prove that it is writable.
-void HistoryThread::note_success() {
+void HistoryThread::clear_failure() {
   if (failing()) {
     state_.store(State::kWriting);
-    hooks_.say(false, "history resumed");
+    hooks_.log(false, "history resumed");
   }
 }
 
-void HistoryThread::report(store::HistoryWriter& writer) {
+void HistoryThread::report_progress(store::HistoryWriter& writer) {
   durable_.store(writer.durable_seq(), std::memory_order_relaxed);
-  note_position(writer.durable_seq() + 1);
-  for (const DomId domid : writer.take_beyond_share()) {
-    hooks_.say(true, fmt::format(
+  set_crash_position(writer.durable_seq() + 1);
+  for (const DomId domid : writer.take_newly_over_quota()) {
+    hooks_.log(true, fmt::format(
                          "history: dom{0} exceeded its history quota (burst {1}, then {2} per "
                          "day). Its values are omitted, and the nodes it creates and removes are "
                          "aggregated into one commit per minute. Run `vxs log --domain {0}` to see "
                          "its changes; raise guest-burst and guest-rate in [history] to allow more",
-                         domid, store::format_size(options_.guest_at_once),
-                         store::format_size(options_.guest_a_day)));
+                         domid, store::format_size(options_.guest_burst_bytes),
+                         store::format_size(options_.guest_bytes_per_day)));
   }
   {
     const std::lock_guard lock(mutex_);
     stats_ = writer.stats();
-    orders_.look_at(stats_);
+    commands_.update_progress(stats_);
   }
-  hooks_.post([this, seq = writer.durable_seq()] { hooks_.durable(seq); });
+  hooks_.post([this, seq = writer.durable_seq()] { hooks_.on_durable(seq); });
 }
 
 tl::expected<bool, store::HistoryError> HistoryThread::maintain(store::HistoryWriter& writer) {
   const auto more = writer.maintain();
-  orders_.look_at(writer.stats());
+  commands_.update_progress(writer.stats());
   if (!more && more.error().kind == store::HistoryError::Kind::kDamaged) {
     // Logged once per damaged pack, because the writer skips that pack afterwards.
-    hooks_.say(true, fmt::format("history maintenance failed: {}. New changes are still recorded; "
+    hooks_.log(true, fmt::format("history maintenance failed: {}. New changes are still recorded; "
                                  "run `vxs fsck` to check the repository",
                                  more.error().message));
     return true;
   }
   if (!more || *more) return more;
-  note_success();
+  clear_failure();
   return false;
 }
 
-bool HistoryThread::cross_gap(store::HistoryWriter& writer, const store::JournalTail& tail) {
+bool HistoryThread::handle_gap(store::HistoryWriter& writer, const store::JournalTail& tail) {
   const Seq from = tail.position();
-  const Seq beginning = from == beginning_.anew_from ? 0 : tail.next_beginning();
-  return beginning == 0 ? take_snapshot(writer, from) : begin_empty(writer, from, beginning);
+  const Seq reset_seq = from == start_info_.resync_from ? 0 : tail.next_reset();
+  return reset_seq == 0 ? write_gap_commit(writer, from) : write_reset_commit(writer, from, reset_seq);
 }
 
-bool HistoryThread::begin_empty(store::HistoryWriter& writer, Seq from, Seq beginning) {
-  std::optional<tl::expected<void, store::HistoryError>> begun;
-  const auto begin = [&](const store::Record& record) {
+bool HistoryThread::write_reset_commit(store::HistoryWriter& writer, Seq from, Seq reset_seq) {
+  std::optional<tl::expected<void, store::HistoryError>> result;
+  const auto on_record = [&](const store::Record& record) {
     if (const auto* start = std::get_if<store::StartRecord>(&record)) {
-      begun = writer.begin_empty(*start, from);
+      result = writer.add_reset(*start, from);
     }
   };
-  const auto tail = store::open_tail(env_, journal_, perms_, beginning);
-  auto next = tail->next(begin);
-  if (next == store::JournalTail::Next::kBegins) next = tail->next(begin);
+  const auto tail = store::open_tail(env_, journal_, perms_, reset_seq);
+  auto next = tail->next(on_record);
+  if (next == store::JournalTail::Next::kReset) next = tail->next(on_record);
   // The record is not durable yet, so try again later.
   if (next == store::JournalTail::Next::kEnd) {
     (void)sleep(kBusyPauseMs);
     return true;
   }
   // The start record is missing if the journal was not writable when that daemon started.
-  if (!begun) return take_snapshot(writer, from);
-  if (!*begun) return fail(begun->error());
+  if (!result) return write_gap_commit(writer, from);
+  if (!*result) return fail(result->error());
   if (!publish(writer)) return false;
-  hooks_.say(false, fmt::format("history: recorded a reset to the empty tree at #{}", beginning));
+  hooks_.log(false, fmt::format("history: recorded a reset to the empty tree at #{}", reset_seq));
   return true;
 }
 
@@ -352,7 +352,7 @@ bool HistoryThread::pin_tree() {
   });
   // A clean shutdown waits for the tree, just as it waits for all durable records.
   std::unique_lock lock(mutex_);
-  wake_.wait(lock, [this] { return snapshot_.has_value() || abandoned_.load(); });
+  wake_.wait(lock, [this] { return snapshot_.has_value() || aborted_.load(); });
   tree_ = std::exchange(snapshot_, std::nullopt);
   return tree_.has_value();
 }
@@ -363,43 +363,43 @@ void HistoryThread::unpin_tree() {
   hooks_.post([this] { hooks_.unpin(); });
 }
 
-bool HistoryThread::complete_summary(store::HistoryWriter& writer, const store::JournalTail& tail,
-                                     Pace& pace) {
-  if (!writer.lacks_summary()) {
+bool HistoryThread::recover_lost_aggregate(store::HistoryWriter& writer, const store::JournalTail& tail,
+                                     PublishScheduler& scheduler) {
+  if (!writer.has_lost_aggregate()) {
     unpin_tree();  // A reset to the empty tree may have made the pinned tree unnecessary.
     return true;
   }
   if (!tree_ && !pin_tree()) return true;
   if (tail.position() <= tree_->seq) return true;
-  tl::expected<void, store::HistoryError> done;
+  tl::expected<void, store::HistoryError> result;
   // If the tail is already past the pinned tree, discard the tree and pin a newer one next time.
   if (tail.position() == tree_->seq + 1) {
-    take_redaction(writer);
-    done = writer.complete(*tree_->tree, tree_->seq, tree_->time_us, tree_->domains);
-    pace.add();
+    update_redaction_rules(writer);
+    result = writer.recover_aggregate(*tree_->tree, tree_->seq, tree_->time_us, tree_->domains);
+    scheduler.mark_unpublished();
   }
   unpin_tree();
-  return done ? true : fail(done.error());
+  return result ? true : fail(result.error());
 }
 
 HistoryThread::Gap HistoryThread::explain_gap(Seq from, std::uint64_t missing) const {
-  if (from <= beginning_.taken_at) {
+  if (from <= start_info_.restored_seq) {
     return {"journal and checkpoints were lost; state restored from the history", 0};
   }
-  if (from == beginning_.anew_from) return {"history was disabled", beginning_.missing_records};
-  if (!skip_.empty()) return {skip_, missing};
-  if (from <= rested_to_) return {"low disk space", missing};
+  if (from == start_info_.resync_from) return {"history was disabled", start_info_.missing_records};
+  if (!skip_reason_.empty()) return {skip_reason_, missing};
+  if (from <= suspended_until_seq_) return {"low disk space", missing};
   return {"records are no longer in the journal", missing};
 }
 
-bool HistoryThread::take_snapshot(store::HistoryWriter& writer, Seq from) {
+bool HistoryThread::write_gap_commit(store::HistoryWriter& writer, Seq from) {
   if (!pin_tree()) return true;  // The next start handles the gap.
   const HistorySnapshot snapshot = *tree_;
-  if (!skip_.empty() && snapshot.seq < from) {  // There are no records to skip.
+  if (!skip_reason_.empty() && snapshot.seq < from) {  // There are no records to skip.
     unpin_tree();
     return true;
   }
-  take_redaction(writer);
+  update_redaction_rules(writer);
   const Seq gap_from = writer.durable_seq() == 0 ? 1 : from;
   const std::uint64_t missing =
       snapshot.seq >= gap_from ? (snapshot.seq - gap_from + 1) % store::kSeqJump : 0;
@@ -409,92 +409,92 @@ bool HistoryThread::take_snapshot(store::HistoryWriter& writer, Seq from) {
   unpin_tree();
   if (!added) return fail(added.error());
   if (!publish(writer)) return false;
-  hooks_.say(false, fmt::format("history: recorded #{}..#{} as a single gap commit ({})", gap_from,
+  hooks_.log(false, fmt::format("history: recorded #{}..#{} as a single gap commit ({})", gap_from,
                                 snapshot.seq, gap.reason));
-  beginning_.anew_from = 0;
+  start_info_.resync_from = 0;
   return true;
 }
 
-tl::expected<HistoryThread::Found, store::HistoryError> HistoryThread::read_records(
-    store::HistoryWriter& writer, store::JournalTail& tail, Pace& pace) {
+tl::expected<HistoryThread::BatchResult, store::HistoryError> HistoryThread::read_records(
+    store::HistoryWriter& writer, store::JournalTail& tail, PublishScheduler& scheduler) {
   tl::expected<void, store::HistoryError> added;
   const auto add = [&](const store::Record& record) {
-    pace.add_record();
-    take_redaction(writer);
+    scheduler.add_record();
+    update_redaction_rules(writer);
     added = writer.add(record);
   };
-  for (int i = 0; i < kRecordsPerLook; ++i) {
-    if (abandoned_.load(std::memory_order_relaxed)) break;  // A single record can be slow.
-    if (tail.position() == beginning_.anew_from) return Found::kGap;
+  for (int i = 0; i < kRecordsPerBatch; ++i) {
+    if (aborted_.load(std::memory_order_relaxed)) break;  // A single record can be slow.
+    if (tail.position() == start_info_.resync_from) return BatchResult::kGap;
     const auto next = tail.next(add);
     if (!added) return tl::unexpected(added.error());
-    if (next == store::JournalTail::Next::kEnd) return Found::kEnd;
-    if (next != store::JournalTail::Next::kRecord) return Found::kGap;
+    if (next == store::JournalTail::Next::kEnd) return BatchResult::kEnd;
+    if (next != store::JournalTail::Next::kRecord) return BatchResult::kGap;
     if (writer.pack_is_full() || (tree_ && tail.position() > tree_->seq)) break;
   }
-  return Found::kMore;
+  return BatchResult::kMore;
 }
 
-bool HistoryThread::publish_if_due(store::HistoryWriter& writer, Found found, bool last,
-                                   Pace& pace) {
-  const bool at_end = found == Found::kEnd;
-  if (at_end && (last || !pace.has_unpublished())) {
-    const auto written = writer.sum_up(last ? store::HistoryWriter::kAtTheEnd : wall_us());
+bool HistoryThread::publish_if_due(store::HistoryWriter& writer, BatchResult batch_result, bool last,
+                                   PublishScheduler& scheduler) {
+  const bool at_end = batch_result == BatchResult::kEnd;
+  if (at_end && (last || !scheduler.has_unpublished())) {
+    const auto written = writer.flush_aggregate(last ? store::HistoryWriter::kShutdownTime : wall_us());
     if (!written) return fail(written.error());
-    if (*written) pace.add();
+    if (*written) scheduler.mark_unpublished();
   }
-  const bool at_once = found == Found::kGap || writer.pack_is_full() || last;
-  if (!pace.has_unpublished() || !(at_once || pace.is_due())) return true;
-  pace.published(at_end);
+  const bool immediately = batch_result == BatchResult::kGap || writer.pack_is_full() || last;
+  if (!scheduler.has_unpublished() || !(immediately || scheduler.is_due())) return true;
+  scheduler.published(at_end);
   return publish(writer);
 }
 
 bool HistoryThread::follow(store::HistoryWriter& writer) {
-  Pace pace;
+  PublishScheduler scheduler;
   auto tail = store::open_tail(env_, journal_, perms_, writer.durable_seq() + 1);
-  if (deaths_at(tail->position()) >= kSkipAfter)
-    skip_ = "writing these records crashed the daemon twice";
+  if (crashes_at(tail->position()) >= kSkipAfterCrashes)
+    skip_reason_ = "writing these records crashed the daemon twice";
   while (true) {
-    take_wish(pace);
-    if (!complete_summary(writer, *tail, pace)) return false;
-    writer.note_lag(pace.lag().count());
-    orders_.carry_out(writer);
+    forward_publish_request(scheduler);
+    if (!recover_lost_aggregate(writer, *tail, scheduler)) return false;
+    writer.set_lag(scheduler.lag().count());
+    commands_.execute_pending(writer);
     // Read the flag first, so that the batch includes every record appended before the stop
     // request.
     const bool stopping = is_stopping();
-    const auto found = !skip_.empty() ? Found::kGap : read_records(writer, *tail, pace);
-    if (!found) return fail(found.error());
-    if (abandoned_.load(std::memory_order_relaxed)) return true;
+    const auto batch_result = !skip_reason_.empty() ? BatchResult::kGap : read_records(writer, *tail, scheduler);
+    if (!batch_result) return fail(batch_result.error());
+    if (aborted_.load(std::memory_order_relaxed)) return true;
     const bool last =
-        (stopping && *found == Found::kEnd) || (*found == Found::kMore && is_too_far_behind(*tail));
-    if (!publish_if_due(writer, *found, last, pace)) return false;
+        (stopping && *batch_result == BatchResult::kEnd) || (*batch_result == BatchResult::kMore && is_too_far_behind(*tail));
+    if (!publish_if_due(writer, *batch_result, last, scheduler)) return false;
     if (last) {
-      if (*found == Found::kEnd) writer.sign_off();
+      if (*batch_result == BatchResult::kEnd) writer.remove_socket_file();
       return true;
     }
-    if (*found == Found::kGap) {
-      const Seq before = writer.durable_seq();
-      if (!cross_gap(writer, *tail)) return false;
-      skip_ = {};
-      if (stopping && writer.durable_seq() == before) return true;
+    if (*batch_result == BatchResult::kGap) {
+      const Seq previous_seq = writer.durable_seq();
+      if (!handle_gap(writer, *tail)) return false;
+      skip_reason_ = {};
+      if (stopping && writer.durable_seq() == previous_seq) return true;
       tail = store::open_tail(env_, journal_, perms_, writer.durable_seq() + 1);
-      pace.caught_up();  // Restart the lag measurement after the gap.
+      scheduler.caught_up();  // Restart the lag measurement after the gap.
     }
-    if (*found != Found::kEnd) {
-      pace.fell_behind();
+    if (*batch_result != BatchResult::kEnd) {
+      scheduler.fell_behind();
       continue;
     }
-    pace.caught_up();
-    if (!pace.has_unpublished() || writer.is_redacting()) {
+    scheduler.caught_up();
+    if (!scheduler.has_unpublished() || writer.is_redacting()) {
       const auto more = maintain(writer);
       if (!more) return fail(more.error());
       if (*more) {
-        pace.want();  // Maintenance runs only when everything is published, so publish early.
+        scheduler.request_publish();  // Maintenance runs only when everything is published, so publish early.
         continue;
       }
-      pace.rest_if_idle(writer);
+      scheduler.release_memory_if_idle(writer);
     }
-    wait_for_records(pace);
+    wait_for_records(scheduler);
   }
 }
 

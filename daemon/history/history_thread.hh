@@ -16,9 +16,9 @@
 #include <thread>
 #include <vector>
 
-#include "daemon/history/history_deaths.hh"
-#include "daemon/history/history_orders.hh"
-#include "store/history/domain_life.hh"
+#include "daemon/history/history_crash_counter.hh"
+#include "daemon/history/history_command_queue.hh"
+#include "store/history/domain_file.hh"
 #include "store/history/history_options.hh"
 #include "store/journal/journal.hh"
 #include "store/journal/tail.hh"
@@ -31,25 +31,25 @@ class HistoryWriter;
 
 namespace vxs::daemon {
 
-class Pace;
+class PublishScheduler;
 
 /// A snapshot of the full tree, passed from the main thread to the history thread.
 struct HistorySnapshot {
   const store::Tree* tree = nullptr;  ///< Valid and immutable until Hooks::unpin().
   Seq seq = 0;
   std::int64_t time_us = 0;
-  std::vector<store::DomainLife> domains{};  ///< Domains that are introduced and not yet released.
+  std::vector<store::DomainSnapshot> domains{};  ///< Domains that are introduced and not yet released.
 };
 
 /// Describes changes that are missing from the repository at start-up for a reason other than lost
 /// journal records.
-struct HistoryBeginning {
+struct HistoryStartInfo {
   /// If the tree was restored from this repository, the sequence number that it was given. No
   /// records are missing up to that number.
-  Seq taken_at = 0;
+  Seq restored_seq = 0;
   /// Non-zero if the history was disabled for a while. The existing commits, which end just before
   /// this sequence number, do not lead to the current state, so a snapshot commit is written next.
-  Seq anew_from = 0;
+  Seq resync_from = 0;
   std::uint64_t missing_records = 0;  ///< Records created while the history was disabled.
 };
 
@@ -65,9 +65,9 @@ class HistoryThread {
     /// Reports that the history no longer needs the journal records up to this sequence number,
     /// because they are in the repository or there is no disk space for them. Called on the main
     /// thread.
-    std::function<void(Seq)> durable;
+    std::function<void(Seq)> on_durable;
     /// Logs a message. May be called on any thread.
-    std::function<void(bool error, std::string sentence)> say;
+    std::function<void(bool error, std::string message)> log;
   };
 
   /// `env` and `journal` must outlive this object.
@@ -77,17 +77,17 @@ class HistoryThread {
   /// gap commit. After three, the history is disabled until a clean shutdown or an upgrade. An
   /// empty path disables crash counting.
   HistoryThread(store::Env& env, store::HistoryOptions options, const store::Journal& journal,
-                Hooks hooks, std::string deaths_file = {});
+                Hooks hooks, std::string crash_count_file = {});
   ~HistoryThread();
   HistoryThread(const HistoryThread&) = delete;
   HistoryThread& operator=(const HistoryThread&) = delete;
 
-  void start(HistoryBeginning beginning = {});
+  void start(HistoryStartInfo start_info = {});
   /// Publishes all records that are currently durable and stops the thread. Waits at most
   /// `timeout_ms`, or a twentieth of that if thousands of records are still unread at that point;
   /// the next start processes the remainder. Calls `pump` repeatedly on the main thread while
   /// waiting, so that posted tasks can run.
-  void stop(std::int64_t patience_ms, const std::function<void()>& pump);
+  void stop(std::int64_t timeout_ms, const std::function<void()>& pump);
 
   /// Requests that all currently durable records be published promptly instead of within
   /// PublishScheduler::kPublishInterval. Used when a client is about to read the history or a guest
@@ -95,22 +95,22 @@ class HistoryThread {
   void publish_soon();
   /// Sets how much disk space the history leaves free, effective from the next write. May be called
   /// on any thread.
-  void keep_free(store::KeepFree keep) noexcept { room_.set(keep); }
+  void set_keep_free(store::KeepFree keep) noexcept { keep_free_env_.set_limit(keep); }
   /// Reserves disk space for a journal that is on the same file system and may grow to `budget`
   /// bytes. Must be called before start().
-  void leave_to_journal(std::uint64_t budget) {
-    room_.reserve([this, budget] { return budget - std::min(budget, journal_.bytes()); });
+  void reserve_for_journal(std::uint64_t budget) {
+    keep_free_env_.reserve([this, budget] { return budget - std::min(budget, journal_.bytes()); });
   }
   /// Sets HistoryOptions::redact for all future records, and for existing records that the thread
   /// has not read yet. Called on the main thread.
   void redact(std::vector<std::string> globs);
 
   /// Returns the queue of administrative commands. Called on the main thread.
-  [[nodiscard]] HistoryOrders& orders() noexcept { return orders_; }
+  [[nodiscard]] HistoryCommandQueue& commands() noexcept { return commands_; }
 
   /// Returns false if callers should not wait for the history, because it is suspended, failing,
   /// disabled or has been stalled for a long time. Called on the main thread, after start().
-  [[nodiscard]] bool moves();
+  [[nodiscard]] bool is_progressing();
 
   // The following accessors may be called on any thread.
   [[nodiscard]] Seq durable_seq() const noexcept {
@@ -118,19 +118,19 @@ class HistoryThread {
   }
   /// Returns true while the history cannot be written.
   [[nodiscard]] bool failing() const noexcept {
-    return state() == State::kFailing || state() == State::kResting;
+    return state() == State::kFailing || state() == State::kSuspended;
   }
   /// Returns true while failing() is caused by low disk space. The journal need not retain records
   /// for a suspended history: a single gap commit covers them once space is available again.
-  [[nodiscard]] bool resting() const noexcept { return state() == State::kResting; }
+  [[nodiscard]] bool suspended() const noexcept { return state() == State::kSuspended; }
   /// Returns true if the history is disabled because it crashed the daemon three times in a row.
-  [[nodiscard]] bool off() const noexcept { return state() == State::kOff; }
+  [[nodiscard]] bool disabled() const noexcept { return state() == State::kDisabled; }
   [[nodiscard]] store::HistoryStats stats() const;
 
  private:
-  enum class State : std::uint8_t { kWriting, kFailing, kResting, kOff };
+  enum class State : std::uint8_t { kWriting, kFailing, kSuspended, kDisabled };
   /// The outcome of reading a batch of journal records.
-  enum class Found : std::uint8_t {
+  enum class BatchResult : std::uint8_t {
     kMore,  ///< More records may be available.
     kEnd,   ///< All durable records have been read.
     kGap,   ///< The next records cannot be committed individually; see handle_gap().
@@ -142,12 +142,12 @@ class HistoryThread {
 
   [[nodiscard]] State state() const noexcept { return state_.load(std::memory_order_relaxed); }
   void run();
-  void watch_deaths();
-  void note_position(Seq seq) noexcept;
-  [[nodiscard]] unsigned deaths_at(Seq seq) const noexcept;
+  void open_crash_counter();
+  void set_crash_position(Seq seq) noexcept;
+  [[nodiscard]] unsigned crashes_at(Seq seq) const noexcept;
   /// If the thread has crashed too often at `seq`, disables the history, blocks until shutdown and
   /// returns true. Otherwise returns false immediately.
-  [[nodiscard]] bool is_hopeless(Seq seq);
+  [[nodiscard]] bool disable_if_crash_looping(Seq seq);
 
   // Unless documented otherwise, the functions below that return bool return false after an error.
   // The error has already been logged, and the repository must be reopened.
@@ -156,25 +156,25 @@ class HistoryThread {
   bool run_writer();
   bool follow(store::HistoryWriter& writer);
   /// Passes up to 512 records from `tail` to the writer.
-  tl::expected<Found, store::HistoryError> read_records(store::HistoryWriter& writer,
-                                                        store::JournalTail& tail, Pace& pace);
+  tl::expected<BatchResult, store::HistoryError> read_records(store::HistoryWriter& writer,
+                                                        store::JournalTail& tail, PublishScheduler& scheduler);
   /// Publishes the added records if publication is due. `last` means that the thread is about to
   /// exit.
-  bool publish_if_due(store::HistoryWriter& writer, Found found, bool last, Pace& pace);
+  bool publish_if_due(store::HistoryWriter& writer, BatchResult batch_result, bool last, PublishScheduler& scheduler);
   bool publish(store::HistoryWriter& writer);
   /// If the writer lost an aggregate commit in a crash, pins the current tree and writes it as a
   /// snapshot once `tail` has reached that tree's sequence number.
-  bool complete_summary(store::HistoryWriter& writer, const store::JournalTail& tail, Pace& pace);
+  bool recover_lost_aggregate(store::HistoryWriter& writer, const store::JournalTail& tail, PublishScheduler& scheduler);
   /// Passes the patterns from the latest redact() call to the writer. Must be called before adding
   /// each record or tree.
-  void take_redaction(store::HistoryWriter& writer);
+  void update_redaction_rules(store::HistoryWriter& writer);
   /// Runs one maintenance step while the writer is idle. Returns true if more work remains.
   tl::expected<bool, store::HistoryError> maintain(store::HistoryWriter& writer);
   /// Writes one commit in place of the records starting at the position of `tail`. The commit holds
   /// the empty tree if a later boot started with one, and the current tree otherwise.
-  bool cross_gap(store::HistoryWriter& writer, const store::JournalTail& tail);
-  bool begin_empty(store::HistoryWriter& writer, Seq from, Seq beginning);
-  bool take_snapshot(store::HistoryWriter& writer, Seq from);
+  bool handle_gap(store::HistoryWriter& writer, const store::JournalTail& tail);
+  bool write_reset_commit(store::HistoryWriter& writer, Seq from, Seq reset_seq);
+  bool write_gap_commit(store::HistoryWriter& writer, Seq from);
   [[nodiscard]] Gap explain_gap(Seq from, std::uint64_t missing) const;
 
   /// Replaces `tree_` with the main thread's newest durable tree. Returns false if the thread must
@@ -182,14 +182,14 @@ class HistoryThread {
   bool pin_tree();
   void unpin_tree();
   /// Logs quota warnings and passes the writer's progress and statistics to the main thread.
-  void report(store::HistoryWriter& writer);
-  void note_success();
+  void report_progress(store::HistoryWriter& writer);
+  void clear_failure();
   /// Handles a writer error, logging only the first of a series. Always returns false.
   bool fail(const store::HistoryError& error);
   /// Returns how many more bytes must be freed before the history can resume. Resuming needs twice
   /// the keep-free amount plus space for a full tree.
-  std::uint64_t missing_room();
-  void rest_for_room(std::uint64_t missing);
+  std::uint64_t space_shortfall();
+  void suspend(std::uint64_t shortfall);
   [[nodiscard]] bool is_stopping() const;
   /// Returns true if a twentieth of the stop() timeout has elapsed and many records are still
   /// unread.
@@ -197,44 +197,44 @@ class HistoryThread {
   /// Sleeps for the given time. Returns false immediately if the daemon is stopping.
   bool sleep(std::int64_t milliseconds);
   /// Sleeps until the next journal poll, a publish request or shutdown.
-  void wait_for_records(const Pace& pace);
+  void wait_for_records(const PublishScheduler& scheduler);
   /// Forwards a pending publish_soon() request to `scheduler`.
-  void take_wish(Pace& pace);
+  void forward_publish_request(PublishScheduler& scheduler);
 
   store::Env& env_;
-  store::KeepFreeEnv room_;  ///< Enforces keep-free; used for all history writes.
+  store::KeepFreeEnv keep_free_env_;  ///< Enforces keep-free; used for all history writes.
   const store::Journal& journal_;
   Hooks hooks_;
-  std::string deaths_file_;
+  std::string crash_count_file_;
   std::thread thread_;
   std::atomic<Seq> durable_{0};
   std::atomic<State> state_{State::kWriting};
-  std::atomic<bool> redact_is_new_{false};  ///< redact_ has not been applied to the writer yet.
+  std::atomic<bool> redact_changed_{false};  ///< redact_ has not been applied to the writer yet.
   std::atomic<bool> stopping_{false};       ///< Set while holding mutex_.
-  std::atomic<bool> ended_{false};
-  HistoryOrders orders_;
-  std::atomic<bool> abandoned_{false};  ///< Exit at the next record without publishing.
+  std::atomic<bool> finished_{false};
+  HistoryCommandQueue commands_;
+  std::atomic<bool> aborted_{false};  ///< Exit at the next record without publishing.
 
   // Main thread only; used by is_progressing().
-  Seq seen_ = 0;  ///< durable_seq() at the previous call.
-  std::chrono::steady_clock::time_point moved_at_;
+  Seq last_seen_seq_ = 0;  ///< durable_seq() at the previous call.
+  std::chrono::steady_clock::time_point last_progress_at_;
 
   // History thread only.
   store::HistoryOptions options_;
   store::PermTable perms_;
-  HistoryBeginning beginning_;
-  std::unique_ptr<HistoryDeaths> deaths_;  ///< Null if crash counting is disabled.
+  HistoryStartInfo start_info_;
+  std::unique_ptr<HistoryCrashCounter> crash_counter_;  ///< Null if crash counting is disabled.
   /// The history was rewritten, so reopen the writer without the retry delay.
-  bool is_written_anew_ = false;
+  bool reopen_immediately_ = false;
   /// If not empty, the reason for replacing the next records with a gap commit.
-  std::string_view skip_;
-  Seq rested_to_ = 0;  ///< The journal's last durable record when the latest suspension ended.
+  std::string_view skip_reason_;
+  Seq suspended_until_seq_ = 0;  ///< The journal's last durable record when the latest suspension ended.
   std::optional<HistorySnapshot> tree_;  ///< Pinned until unpin_tree().
 
   mutable std::mutex mutex_;
   std::condition_variable wake_;
-  std::chrono::steady_clock::time_point hurry_at_;  // guarded by mutex_; see is_too_far_behind()
-  bool wanted_ = false;                             // guarded by mutex_; set by publish_soon()
+  std::chrono::steady_clock::time_point backlog_deadline_;  // guarded by mutex_; see is_too_far_behind()
+  bool publish_requested_ = false;                             // guarded by mutex_; set by publish_soon()
   std::optional<HistorySnapshot> snapshot_;         // guarded by mutex_
   std::vector<std::string> redact_;                 // guarded by mutex_
   store::HistoryStats stats_;                       // guarded by mutex_

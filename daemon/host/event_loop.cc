@@ -10,7 +10,7 @@
 
 namespace vxs::daemon {
 
-struct Interest::State {
+struct EventHandle::State {
   event* handle = nullptr;
   EventLoop::Callback callback;
 
@@ -19,14 +19,14 @@ struct Interest::State {
   }
 };
 
-Interest::Interest() noexcept = default;
-Interest::Interest(Interest&&) noexcept = default;
-Interest& Interest::operator=(Interest&&) noexcept = default;
-Interest::~Interest() = default;
+EventHandle::EventHandle() noexcept = default;
+EventHandle::EventHandle(EventHandle&&) noexcept = default;
+EventHandle& EventHandle::operator=(EventHandle&&) noexcept = default;
+EventHandle::~EventHandle() = default;
 
-void Interest::enable() { (void)event_add(state_->handle, nullptr); }
-void Interest::disable() { (void)event_del(state_->handle); }
-void Interest::enable_after(std::int64_t microseconds) {
+void EventHandle::enable() { (void)event_add(state_->handle, nullptr); }
+void EventHandle::disable() { (void)event_del(state_->handle); }
+void EventHandle::enable_after(std::int64_t microseconds) {
   const timeval delay{.tv_sec = microseconds / 1'000'000, .tv_usec = microseconds % 1'000'000};
   (void)event_add(state_->handle, &delay);
 }
@@ -48,37 +48,37 @@ EventLoop::EventLoop() : base_(nullptr), wake_fd_(eventfd(0, EFD_NONBLOCK | EFD_
 }
 
 EventLoop::~EventLoop() {
-  wake_ = Interest();
+  wake_ = EventHandle();
   posted_.clear();
   event_base_free(base_);
   ::close(wake_fd_);
 }
 
-Interest EventLoop::make(int fd, short what, Callback callback) {
-  Interest interest;
-  interest.state_ = std::make_unique<Interest::State>();
-  interest.state_->callback = std::move(callback);
-  interest.state_->handle = event_new(
-      base_, fd, what,
+EventHandle EventLoop::create_event(int fd, short events, Callback callback) {
+  EventHandle result;
+  result.state_ = std::make_unique<EventHandle::State>();
+  result.state_->callback = std::move(callback);
+  result.state_->handle = event_new(
+      base_, fd, events,
       [](evutil_socket_t, short, void* context) {
         // The callback may destroy its EventHandle and therefore itself, so do not access the state
         // afterwards.
-        static_cast<Interest::State*>(context)->callback();
+        static_cast<EventHandle::State*>(context)->callback();
       },
-      interest.state_.get());
-  if (interest.state_->handle == nullptr) throw std::bad_alloc();
-  return interest;
+      result.state_.get());
+  if (result.state_->handle == nullptr) throw std::bad_alloc();
+  return result;
 }
 
-Interest EventLoop::readable(int fd, Callback callback) {
-  return make(fd, EV_READ | EV_PERSIST, std::move(callback));
+EventHandle EventLoop::readable(int fd, Callback callback) {
+  return create_event(fd, EV_READ | EV_PERSIST, std::move(callback));
 }
-Interest EventLoop::writable(int fd, Callback callback) {
-  return make(fd, EV_WRITE | EV_PERSIST, std::move(callback));
+EventHandle EventLoop::writable(int fd, Callback callback) {
+  return create_event(fd, EV_WRITE | EV_PERSIST, std::move(callback));
 }
-Interest EventLoop::timer(Callback callback) { return make(-1, 0, std::move(callback)); }
-Interest EventLoop::signal(int number, Callback callback) {
-  return make(number, EV_SIGNAL | EV_PERSIST, std::move(callback));
+EventHandle EventLoop::timer(Callback callback) { return create_event(-1, 0, std::move(callback)); }
+EventHandle EventLoop::signal(int number, Callback callback) {
+  return create_event(number, EV_SIGNAL | EV_PERSIST, std::move(callback));
 }
 
 void EventLoop::post(Callback task) {
@@ -99,8 +99,8 @@ void EventLoop::run_posted() {
   for (const auto& task : tasks) task();
 }
 
-void EventLoop::run_once(bool poll) {
-  (void)event_base_loop(base_, EVLOOP_ONCE | (poll ? EVLOOP_NONBLOCK : 0));
+void EventLoop::run_once(bool non_blocking) {
+  (void)event_base_loop(base_, EVLOOP_ONCE | (non_blocking ? EVLOOP_NONBLOCK : 0));
 }
 
 }  // namespace vxs::daemon

@@ -20,12 +20,12 @@ class EventLoop;
 /// Owns the registration of a file descriptor, signal or timer event. Destroying the handle
 /// unregisters the event, and the event's own callback may do so. A handle must not outlive its
 /// EventLoop.
-class Interest {
+class EventHandle {
  public:
-  Interest() noexcept;
-  Interest(Interest&&) noexcept;
-  Interest& operator=(Interest&&) noexcept;
-  ~Interest();
+  EventHandle() noexcept;
+  EventHandle(EventHandle&&) noexcept;
+  EventHandle& operator=(EventHandle&&) noexcept;
+  ~EventHandle();
 
   /// Starts or stops waiting for the event. Timers are started with enable_after().
   void enable();
@@ -51,25 +51,25 @@ class EventLoop {
 
   using Callback = std::function<void()>;
   /// These four functions return a disabled handle. Descriptor events are level-triggered.
-  [[nodiscard]] Interest readable(int fd, Callback callback);
-  [[nodiscard]] Interest writable(int fd, Callback callback);
-  [[nodiscard]] Interest timer(Callback callback);
-  [[nodiscard]] Interest signal(int number, Callback callback);
+  [[nodiscard]] EventHandle readable(int fd, Callback callback);
+  [[nodiscard]] EventHandle writable(int fd, Callback callback);
+  [[nodiscard]] EventHandle timer(Callback callback);
+  [[nodiscard]] EventHandle signal(int number, Callback callback);
 
   /// Schedules `task` to run on the loop's thread in the next iteration. Thread-safe.
   void post(Callback task);
 
   /// Runs one loop iteration: waits for events, unless `non_blocking` is set, and runs their
   /// callbacks.
-  void run_once(bool poll);
+  void run_once(bool non_blocking);
 
  private:
-  [[nodiscard]] Interest make(int fd, short what, Callback callback);
+  [[nodiscard]] EventHandle create_event(int fd, short events, Callback callback);
   void run_posted();
 
   event_base* base_;
   int wake_fd_;
-  Interest wake_;
+  EventHandle wake_;
   std::mutex mutex_;
   std::vector<Callback> posted_;
 };
@@ -78,23 +78,23 @@ class EventLoop {
 /// same monotonic clock.
 class Alarm {
  public:
-  Alarm(EventLoop& loop, EventLoop::Callback ring)
-      : timer_(loop.timer([this, ring = std::move(ring)] {
-          at_us_.reset();
-          ring();
+  Alarm(EventLoop& loop, EventLoop::Callback callback)
+      : timer_(loop.timer([this, callback = std::move(callback)] {
+          deadline_us_.reset();
+          callback();
         })) {}
   Alarm(Alarm&&) = delete;
 
   /// Returns true if the alarm is armed with a deadline at or before `us`.
-  [[nodiscard]] bool fires_by(std::int64_t us) const noexcept { return at_us_ && *at_us_ <= us; }
-  void set(std::int64_t at_us, std::int64_t now_us) {
-    at_us_ = at_us;
-    timer_.enable_after(std::max<std::int64_t>(at_us - now_us, 0));
+  [[nodiscard]] bool fires_by(std::int64_t us) const noexcept { return deadline_us_ && *deadline_us_ <= us; }
+  void set(std::int64_t deadline_us, std::int64_t now_us) {
+    deadline_us_ = deadline_us;
+    timer_.enable_after(std::max<std::int64_t>(deadline_us - now_us, 0));
   }
 
  private:
-  Interest timer_;
-  std::optional<std::int64_t> at_us_;
+  EventHandle timer_;
+  std::optional<std::int64_t> deadline_us_;
 };
 
 }  // namespace vxs::daemon

@@ -1,8 +1,8 @@
 vxs_library(vxs_server
   SOURCES clock.cc account.cc accounts.cc read_set.cc fairness.cc outbox.cc transaction_log.cc replayed_events.cc connection.cc domains.cc
     watches.cc watch_trie.cc admission.cc backpressure.cc delivery.cc delivery_events.cc
-    server.cc server_records.cc server_transactions.cc server_upkeep.cc server_resume.cc
-    lifecycle.cc lifecycle_death.cc lifecycle_identity.cc lifecycle_restore.cc
+    server.cc server_records.cc server_transactions.cc server_maintenance.cc server_resume.cc
+    lifecycle.cc lifecycle_cleanup.cc lifecycle_identity.cc lifecycle_restore.cc
     node_index.cc record_log.cc
     handler_table.cc handlers_store.cc handlers_watch.cc handlers_transaction.cc
     handlers_domain.cc live_update.cc control.cc control_check.cc control_quota.cc

@@ -20,7 +20,7 @@ namespace vxs::daemon {
 class Accounts;
 
 /// An exponentially decaying sum: the value is halved every second.
-class RecentSum {
+class DecayingSum {
  public:
   void add(std::uint64_t amount, std::int64_t now_us) noexcept {
     value_ = at(now_us) + amount;
@@ -36,11 +36,11 @@ class RecentSum {
 };
 
 /// Bit flags for the reasons why a guest is throttled, which means that its requests are not read.
-enum PauseReason : std::uint8_t {
-  kPauseOutstanding = 1,  ///< too many outstanding requests (G5)
-  kPauseMemory = 2,       ///< over the memory quota, with output still queued (G6)
-  kPauseCredits = 4,      ///< no conflict credits left (E13)
-  kPauseJournal = 8,      ///< exhausted its share of a nearly full journal
+enum ThrottleReason : std::uint8_t {
+  kThrottleOutstanding = 1,  ///< too many outstanding requests (G5)
+  kThrottleMemory = 2,       ///< over the memory quota, with output still queued (G6)
+  kThrottleCredits = 4,      ///< no conflict credits left (E13)
+  kThrottleJournal = 8,      ///< exhausted its share of a nearly full journal
 };
 
 /// Not thread-safe. Must be owned by a std::shared_ptr and must not outlive its Accounts.
@@ -51,7 +51,7 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   Account& operator=(const Account&) = delete;
 
   [[nodiscard]] const transactions::Owner& owner() const noexcept { return owner_; }
-  [[nodiscard]] bool limited() const noexcept { return limits_.has_value(); }
+  [[nodiscard]] bool has_limits() const noexcept { return limits_.has_value(); }
   /// Returns 0 if the resource is unlimited.
   [[nodiscard]] std::uint32_t limit(config::Quota quota) const noexcept {
     return limits_ ? (*limits_)[quota] : 0;
@@ -59,14 +59,14 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
 
   /// The usage of one resource. For limits that apply to a single request or transaction, only the
   /// peak is tracked.
-  struct Level {
-    std::uint64_t now = 0;
-    std::uint64_t highest = 0;
-    std::uint64_t refused = 0;    ///< number of times the quota was exceeded
-    std::int64_t refused_us = 0;  ///< wall-clock time of the latest occurrence
+  struct Usage {
+    std::uint64_t used = 0;
+    std::uint64_t peak = 0;
+    std::uint64_t exceeded = 0;    ///< number of times the quota was exceeded
+    std::int64_t last_exceeded_us = 0;  ///< wall-clock time of the latest occurrence
   };
-  [[nodiscard]] const Level& level(config::Quota quota) const noexcept {
-    return levels_[static_cast<std::size_t>(quota)];
+  [[nodiscard]] const Usage& usage(config::Quota quota) const noexcept {
+    return usage_[static_cast<std::size_t>(quota)];
   }
   /// Memory usage by category, in bytes (G6).
   struct Memory {
@@ -79,19 +79,19 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   [[nodiscard]] const Memory& memory() const noexcept { return memory_; }
 
   /// Returns whether usage can grow by `extra` without exceeding the limit.
-  [[nodiscard]] bool fits(config::Quota quota, std::uint64_t more) const noexcept {
-    const std::uint64_t most = limit(quota);
-    return most == 0 || level(quota).now + more <= most;
+  [[nodiscard]] bool fits(config::Quota quota, std::uint64_t extra) const noexcept {
+    const std::uint64_t max_value = limit(quota);
+    return max_value == 0 || usage(quota).used + extra <= max_value;
   }
   /// Returns whether `value` is within a limit that applies to a single request or transaction.
   [[nodiscard]] bool allows(config::Quota quota, std::uint64_t value) const noexcept {
-    const std::uint64_t most = limit(quota);
-    return most == 0 || value <= most;
+    const std::uint64_t max_value = limit(quota);
+    return max_value == 0 || value <= max_value;
   }
   /// Records that `quota` was exceeded. Logs a warning at most once every 10 s per domain.
-  void hit(config::Quota quota);
+  void record_exceeded(config::Quota quota);
   /// Raises the peak usage of `quota` to `value`, if that is higher.
-  void saw(config::Quota quota, std::uint64_t value) noexcept;
+  void record_peak(config::Quota quota, std::uint64_t value) noexcept;
 
   // --- usage (the arguments are signed deltas) -------------------------------
   void add_nodes(std::int64_t nodes, std::int64_t bytes);
@@ -102,21 +102,21 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
 
   // --- throttling ------------------------------------------------------------
   /// Returns a mask of ThrottleReason bits, or 0 if the guest's requests may be read.
-  [[nodiscard]] std::uint8_t blocked() const noexcept;
+  [[nodiscard]] std::uint8_t throttle_reasons() const noexcept;
   /// Charges one credit because the guest's commit `seq` caused a conflict in another domain's
   /// transaction. A commit is charged once, however many transactions it caused to fail (E13).
   /// Commits older than the last one charged are ignored.
-  void lose_credit(std::int64_t now_us, Seq seq);
+  void charge_credit(std::int64_t now_us, Seq seq);
   [[nodiscard]] std::int64_t credits() const noexcept { return credits_; }
   /// Encodes the credit deficit in a form that survives a restart: the low 32 bits of the monotonic
   /// time, in milliseconds, at which all credits will be replenished. Returns 0 if there is no
   /// deficit.
-  [[nodiscard]] std::uint32_t credits_back() const noexcept;
+  [[nodiscard]] std::uint32_t credits_full_ms() const noexcept;
   /// Restores the deficit from a value of credits_full_ms(). A time that is in the past or
   /// implausibly far in the future is ignored.
-  void owe_until(std::uint32_t credits_back, std::int64_t now_us);
+  void restore_credits(std::uint32_t full_ms, std::int64_t now_us);
   /// Records that the guest appended `bytes` to the journal, whose size is now `journal_bytes`.
-  void wrote(std::uint64_t bytes, std::uint64_t journal_bytes);
+  void record_write(std::uint64_t bytes, std::uint64_t journal_bytes);
 
   // --- transactions::Limits ----------------------------------------------------
   [[nodiscard]] std::uint64_t nodes() const noexcept override {
@@ -129,12 +129,12 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
     return limit(config::Quota::kTransactionNodes);
   }
   [[nodiscard]] std::uint64_t nodes_owned() const noexcept override {
-    return level(config::Quota::kNodes).now;
+    return usage(config::Quota::kNodes).used;
   }
   [[nodiscard]] bool has_memory(const transactions::Owner& owner,
                                 std::uint64_t bytes) const noexcept override;
-  void saw(transactions::Resource resource, std::uint64_t value) noexcept override;
-  void refused(transactions::Resource resource, const transactions::Owner& owner) override;
+  void record_peak(transactions::Resource resource, std::uint64_t value) noexcept override;
+  void record_exceeded(transactions::Resource resource, const transactions::Owner& owner) override;
 
  private:
   friend class Accounts;
@@ -142,31 +142,31 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   void add(config::Quota quota, std::int64_t count);
   void add_memory(std::int64_t& part, std::int64_t bytes);
   /// Schedules this account for Accounts::apply_throttling() if its throttling state has changed.
-  void reconsider();
+  void update_throttling();
   void refill(std::int64_t now_us) noexcept;
-  void note_debt();
-  void count_pause();
+  void schedule_refill();
+  void record_throttling();
 
   Accounts& accounts_;
   transactions::Owner owner_;
   std::optional<config::QuotaSettings> limits_;
-  std::array<Level, config::kQuotaCount> levels_{};
+  std::array<Usage, config::kQuotaCount> usage_{};
   Memory memory_;
-  std::int64_t credits_ = kCredits;
-  std::int64_t credited_us_ = 0;
-  Seq blamed_seq_ = 0;  ///< the latest commit that was charged a credit
+  std::int64_t credits_ = kMaxCredits;
+  std::int64_t last_refill_us_ = 0;
+  Seq last_charged_seq_ = 0;  ///< the latest commit that was charged a credit
   std::uint64_t journal_used_ = 0;
-  RecentSum wrote_lately_;
+  DecayingSum recent_writes_;
   std::uint64_t journal_round_ = 0;
-  std::optional<std::int64_t> said_us_;  ///< monotonic time of the last warning
-  bool above_soft_ = false;
-  bool paused_ = false;
-  bool touched_ = false;
-  bool indebted_ = false;
+  std::optional<std::int64_t> last_warning_us_;  ///< monotonic time of the last warning
+  bool above_soft_limit_ = false;
+  bool throttled_ = false;
+  bool dirty_ = false;
+  bool refilling_ = false;
 
  public:
-  static constexpr std::int64_t kCredits = 5;              ///< maximum balance
-  static constexpr std::int64_t kCreditIncomeUs = 50'000;  ///< time to regain one credit
+  static constexpr std::int64_t kMaxCredits = 5;              ///< maximum balance
+  static constexpr std::int64_t kCreditIntervalUs = 50'000;  ///< time to regain one credit
 };
 
 /// Counts a guest's request as outstanding for as long as this object exists (G5). The reply, and
@@ -182,6 +182,6 @@ class RequestInFlight {
  private:
   std::shared_ptr<Account> account_;
 };
-using Cause = std::shared_ptr<const RequestInFlight>;
+using RequestRef = std::shared_ptr<const RequestInFlight>;
 
 }  // namespace vxs::daemon

@@ -13,24 +13,24 @@ using config::Quota;
 using transactions::Owner;
 
 /// The minimum interval between warnings about one domain (G6).
-constexpr std::int64_t kLineUs = 10'000'000;
+constexpr std::int64_t kWarningIntervalUs = 10'000'000;
 
 /// The maximum history backlog that guests may cause, equivalent to a few seconds of work.
-constexpr std::uint64_t kMostHistoryWork = 64U << 20;
-constexpr std::uint64_t kPieceOfWork = 64U << 10;
+constexpr std::uint64_t kMaxHistoryBacklog = 64U << 20;
+constexpr std::uint64_t kBacklogEntryBytes = 64U << 10;
 /// The largest record that a single request can produce (docs/internals/journal-format.md, "Frames").
 constexpr std::uint64_t kSmallRecord = 2 * 4096 + 200;
 
 /// Formats a mask of ThrottleReason bits as a comma-separated list.
-std::string reason_text(std::uint8_t reasons) {
+std::string format_reasons(std::uint8_t reasons) {
   std::string text;
-  const auto add = [&](PauseReason reason, std::string_view name) {
+  const auto add = [&](ThrottleReason reason, std::string_view name) {
     if ((reasons & reason) != 0) text.append(text.empty() ? "" : ", ").append(name);
   };
-  add(kPauseOutstanding, "outstanding");
-  add(kPauseMemory, "memory");
-  add(kPauseCredits, "credits");
-  add(kPauseJournal, "journal");
+  add(kThrottleOutstanding, "outstanding");
+  add(kThrottleMemory, "memory");
+  add(kThrottleCredits, "credits");
+  add(kThrottleJournal, "journal");
   return text;
 }
 
@@ -41,36 +41,36 @@ std::string reason_text(std::uint8_t reasons) {
 std::shared_ptr<Account> Accounts::open(const Owner& owner, const config::QuotaSettings& limits) {
   auto& account = accounts_[owner];
   if (!account) account = std::make_shared<Account>(*this, owner);
-  if (!account->limited()) ++open_count_;
+  if (!account->has_limits()) ++open_count_;
   account->limits_ = limits;
-  account->reconsider();
+  account->update_throttling();
   return account;
 }
 
 void Accounts::close(const Owner& owner) {
   const auto found = accounts_.find(owner);
-  if (found == accounts_.end() || !found->second->limited()) return;
+  if (found == accounts_.end() || !found->second->has_limits()) return;
   Account& account = *found->second;
   account.limits_.reset();
-  account.paused_ = false;
+  account.throttled_ = false;
   --open_count_;
-  std::erase_if(touched_, [&](const auto& one) { return one.get() == &account; });
-  std::erase_if(indebted_, [&](const auto& one) { return one.get() == &account; });
-  account.touched_ = account.indebted_ = false;
+  std::erase_if(dirty_, [&](const auto& entry) { return entry.get() == &account; });
+  std::erase_if(refilling_, [&](const auto& entry) { return entry.get() == &account; });
+  account.dirty_ = account.refilling_ = false;
   // The account survives if it still owns nodes. Reset its credits, because it is no longer
   // refilled and would otherwise be throttled indefinitely if it is reopened.
-  account.credits_ = Account::kCredits;
-  account.above_soft_ = false;
-  if (account.level(Quota::kNodes).now != 0) return;
+  account.credits_ = Account::kMaxCredits;
+  account.above_soft_limit_ = false;
+  if (account.usage(Quota::kNodes).used != 0) return;
   if (last_ == &account) last_ = nullptr;
   accounts_.erase(found);
 }
 
 void Accounts::set_limits(const Owner& owner, const config::QuotaSettings& limits) {
   Account* account = find(owner);
-  if (account == nullptr || !account->limited()) return;
+  if (account == nullptr || !account->has_limits()) return;
   account->limits_ = limits;
-  account->reconsider();
+  account->update_throttling();
 }
 
 Account* Accounts::find(const Owner& owner) const {
@@ -78,10 +78,10 @@ Account* Accounts::find(const Owner& owner) const {
   return found == accounts_.end() ? nullptr : found->second.get();
 }
 
-Account* Accounts::open_of(DomId domid) const {
-  for (auto at = accounts_.lower_bound({domid, 0});
-       at != accounts_.end() && at->first.domid == domid; ++at) {
-    if (at->second->limited()) return at->second.get();
+Account* Accounts::find_open(DomId domid) const {
+  for (auto it = accounts_.lower_bound({domid, 0});
+       it != accounts_.end() && it->first.domid == domid; ++it) {
+    if (it->second->has_limits()) return it->second.get();
   }
   return nullptr;
 }
@@ -95,107 +95,107 @@ void Accounts::adjust(const Owner& owner, std::int64_t nodes, std::int64_t bytes
     last_ = account.get();
   }
   last_->add_nodes(nodes, bytes);
-  if (nodes < 0 && !last_->limited() && last_->level(Quota::kNodes).now == 0) {
+  if (nodes < 0 && !last_->has_limits() && last_->usage(Quota::kNodes).used == 0) {
     last_ = nullptr;
     accounts_.erase(owner);
   }
 }
 
 std::vector<std::string> Accounts::check(const store::Tree& tree) const {
-  transactions::NodeUsage again;
-  again.add_tree(tree);
+  transactions::NodeUsage recounted;
+  recounted.add_tree(tree);
   std::vector<std::string> findings;
   const auto compare = [&](const Owner& owner, std::int64_t nodes, std::int64_t bytes) {
-    const auto share = again.of(owner);
-    if (share.nodes == nodes && share.bytes == bytes) return;
+    const auto actual = recounted.totals_for(owner);
+    if (actual.nodes == nodes && actual.bytes == bytes) return;
     findings.push_back(fmt::format(
         "domain {}: node accounting mismatch: recorded {} ({} bytes), actual {} ({} bytes)",
-        owner.domid, nodes, bytes, share.nodes, share.bytes));
+        owner.domid, nodes, bytes, actual.nodes, actual.bytes));
   };
   for (const auto& [owner, account] : accounts_) {
-    compare(owner, static_cast<std::int64_t>(account->level(Quota::kNodes).now),
+    compare(owner, static_cast<std::int64_t>(account->usage(Quota::kNodes).used),
             account->memory().nodes);
     const auto& memory = account->memory();
     const std::int64_t sum = memory.nodes + memory.transactions + memory.watches + memory.queue;
-    if (sum != static_cast<std::int64_t>(account->level(Quota::kMemory).now)) {
+    if (sum != static_cast<std::int64_t>(account->usage(Quota::kMemory).used)) {
       findings.push_back(
           fmt::format("domain {}: memory accounting mismatch: recorded {} bytes, but the "
                       "categories add up to {}",
-                      owner.domid, account->level(Quota::kMemory).now, sum));
+                      owner.domid, account->usage(Quota::kMemory).used, sum));
     }
   }
-  for (const auto& [owner, share] : again.shares()) {
+  for (const auto& [owner, actual] : recounted.by_owner()) {
     if (!accounts_.contains(owner)) compare(owner, 0, 0);
   }
   return findings;
 }
 
-void Accounts::raise(const Account& account, Quota quota, std::uint64_t value) noexcept {
+void Accounts::update_peak(const Account& account, Quota quota, std::uint64_t value) noexcept {
   if (domains_.permanent(account.owner().domid)) return;
-  auto& highest = highest_[static_cast<std::size_t>(quota)];
-  highest = std::max(highest, value);
+  auto& current_peak = peaks_[static_cast<std::size_t>(quota)];
+  current_peak = std::max(current_peak, value);
 }
 
-void Accounts::reset_highest() {
-  highest_ = {};
+void Accounts::reset_peaks() {
+  peaks_ = {};
   for (const auto& [owner, account] : accounts_) {
     for (const auto& info : config::quota_infos()) {
-      auto& level = account->levels_[static_cast<std::size_t>(info.quota)];
-      level.highest = level.now;
-      raise(*account, info.quota, level.now);
+      auto& entry = account->usage_[static_cast<std::size_t>(info.quota)];
+      entry.peak = entry.used;
+      update_peak(*account, info.quota, entry.used);
     }
   }
 }
 
-void Accounts::say(Account& account, const std::function<std::string()>& sentence) {
+void Accounts::log_warning(Account& account, const std::function<std::string()>& make_message) {
   const std::int64_t now = clock_.monotonic_us();
-  if (account.said_us_ && now - *account.said_us_ < kLineUs) return;
-  account.said_us_ = now;
-  observer_.warn(sentence());
+  if (account.last_warning_us_ && now - *account.last_warning_us_ < kWarningIntervalUs) return;
+  account.last_warning_us_ = now;
+  observer_.warn(make_message());
 }
 
 // --- throttling ------------------------------------------------------------------
 
-void Accounts::apply_pauses(const std::function<void(DomId domid, bool paused)>& pause) {
-  if (touched_.empty()) return;
-  std::vector<std::shared_ptr<Account>> touched;
-  touched.swap(touched_);
-  for (const auto& account : touched) {
-    account->touched_ = false;
-    const bool rests = account->blocked() != 0;
+void Accounts::apply_throttling(const std::function<void(DomId domid, bool throttled)>& set_throttled) {
+  if (dirty_.empty()) return;
+  std::vector<std::shared_ptr<Account>> dirty;
+  dirty.swap(dirty_);
+  for (const auto& account : dirty) {
+    account->dirty_ = false;
+    const bool throttle = account->throttle_reasons() != 0;
     // Also resume a guest that was throttled only briefly between two calls, because the transport
     // has removed it from its queue.
-    if (rests && account->paused_) continue;
-    if (rests) account->count_pause();
-    if (rests != account->paused_ && observer_.wants(logging::TraceSwitch::kWrl)) {
-      observer_.limited(account->owner().domid,
-                        rests ? "throttled: " + reason_text(account->blocked()) : "resumed");
+    if (throttle && account->throttled_) continue;
+    if (throttle) account->record_throttling();
+    if (throttle != account->throttled_ && observer_.wants(logging::TraceSwitch::kWrl)) {
+      observer_.rate_limited(account->owner().domid,
+                        throttle ? "throttled: " + format_reasons(account->throttle_reasons()) : "resumed");
     }
-    account->paused_ = rests;
-    pause(account->owner().domid, rests);
+    account->throttled_ = throttle;
+    set_throttled(account->owner().domid, throttle);
   }
 }
 
 void Accounts::advance(std::uint64_t journal_bytes) {
   const std::int64_t now = clock_.monotonic_us();
-  std::erase_if(indebted_, [now](const std::shared_ptr<Account>& account) {
+  std::erase_if(refilling_, [now](const std::shared_ptr<Account>& account) {
     account->refill(now);
-    account->reconsider();
-    account->indebted_ = account->credits() < Account::kCredits;
-    return !account->indebted_;
+    account->update_throttling();
+    account->refilling_ = account->credits() < Account::kMaxCredits;
+    return !account->refilling_;
   });
-  share_journal(journal_bytes);
-  if (!short_) return;
+  update_journal_shares(journal_bytes);
+  if (!space_low_) return;
   // is_light_writer() changes over time, because the sums decay.
-  for (const auto& [owner, account] : accounts_) account->reconsider();
+  for (const auto& [owner, account] : accounts_) account->update_throttling();
 }
 
-std::optional<std::int64_t> Accounts::next_us() const noexcept {
+std::optional<std::int64_t> Accounts::next_deadline_us() const noexcept {
   std::optional<std::int64_t> next;
-  for (const auto& account : indebted_) {
+  for (const auto& account : refilling_) {
     if (account->credits() > 0) continue;
     const std::int64_t due =
-        account->credited_us_ + (1 - account->credits()) * Account::kCreditIncomeUs;
+        account->last_refill_us_ + (1 - account->credits()) * Account::kCreditIntervalUs;
     next = std::min(next.value_or(due), due);
   }
   return next;
@@ -203,60 +203,60 @@ std::optional<std::int64_t> Accounts::next_us() const noexcept {
 
 // --- journal space -----------------------------------------------------------------
 
-void Accounts::share_journal(std::uint64_t journal_bytes) {
+void Accounts::update_journal_shares(std::uint64_t journal_bytes) {
   if (journal_budget_ == 0) return;
-  const bool was_short = short_;
+  const bool was_low = space_low_;
   // The history backlog counts too, because a 2 KB record can cost a hundred times its size to
   // write to history.
-  const std::uint64_t most = std::min(journal_budget_, kMostHistoryWork);
-  const std::uint64_t used = std::max(journal_bytes, history_bytes_ * (journal_budget_ / most));
-  short_ = used > ample();
+  const std::uint64_t max_backlog = std::min(journal_budget_, kMaxHistoryBacklog);
+  const std::uint64_t used = std::max(journal_bytes, history_bytes_ * (journal_budget_ / max_backlog));
+  space_low_ = used > rationing_threshold();
   const bool freed = used < journal_bytes_;
   journal_bytes_ = used;
-  if (short_ == was_short && !(short_ && freed)) return;
+  if (space_low_ == was_low && !(space_low_ && freed)) return;
   ++round_;
   // Reserve an eighth of the budget for light writers.
-  const std::uint64_t most_shared = for_guests() - journal_budget_ / 8;
-  const std::uint64_t left = most_shared - std::min(most_shared, used);
-  share_ = short_ ? left / std::max<std::size_t>(open_count_, 1) : 0;
-  for (const auto& [owner, account] : accounts_) account->reconsider();
+  const std::uint64_t shared_limit = guest_budget() - journal_budget_ / 8;
+  const std::uint64_t remaining = shared_limit - std::min(shared_limit, used);
+  share_ = space_low_ ? remaining / std::max<std::size_t>(open_count_, 1) : 0;
+  for (const auto& [owner, account] : accounts_) account->update_throttling();
 }
 
-Accounts::Room Accounts::room_for(const Account& account, std::uint64_t bytes,
+Accounts::Space Accounts::check_space(const Account& account, std::uint64_t bytes,
                                   std::uint64_t journal_bytes) {
-  if (journal_budget_ == 0) return Room::kFits;
-  share_journal(journal_bytes);
+  if (journal_budget_ == 0) return Space::kFits;
+  update_journal_shares(journal_bytes);
   // The journal always holds two segments, each a sixteenth of the budget.
-  if (bytes > for_guests() - journal_budget_ / 8) return Room::kNever;
-  if (journal_bytes + bytes > for_guests()) return Room::kLater;
-  if (!short_ || wrote_little(account)) return Room::kFits;
+  if (bytes > guest_budget() - journal_budget_ / 8) return Space::kNever;
+  if (journal_bytes + bytes > guest_budget()) return Space::kLater;
+  if (!space_low_ || is_light_writer(account)) return Space::kFits;
   const std::uint64_t used = account.journal_round_ == round_ ? account.journal_used_ : 0;
   // Allow one small record per round, so that every guest makes progress even with a tiny share.
   const bool first = used == 0 && bytes <= kSmallRecord;
-  return first || used + bytes <= share_ ? Room::kFits : Room::kLater;
+  return first || used + bytes <= share_ ? Space::kFits : Space::kLater;
 }
 
-bool Accounts::wrote_little(const Account& account) const {
+bool Accounts::is_light_writer(const Account& account) const {
   const std::int64_t now = clock_.monotonic_us();
-  return account.wrote_lately_.at(now) * 2 * open_count_ <= wrote_lately_.at(now);
+  return account.recent_writes_.at(now) * 2 * open_count_ <= recent_writes_.at(now);
 }
 
-void Accounts::owe_history(Seq seq, std::uint64_t work) {
-  if (!history_follows_) return;
+void Accounts::add_history_backlog(Seq seq, std::uint64_t work) {
+  if (!tracking_history_) return;
   history_bytes_ += work;
-  if (history_work_.empty() || history_work_.back().bytes >= kPieceOfWork) {
-    history_work_.push_back({.last = seq, .bytes = work});
+  if (history_backlog_.empty() || history_backlog_.back().bytes >= kBacklogEntryBytes) {
+    history_backlog_.push_back({.last = seq, .bytes = work});
     return;
   }
-  history_work_.back().last = seq;
-  history_work_.back().bytes += work;
+  history_backlog_.back().last = seq;
+  history_backlog_.back().bytes += work;
 }
 
-void Accounts::history_reached(Seq seq) {
-  history_follows_ = true;
-  while (!history_work_.empty() && history_work_.front().last <= seq) {
-    history_bytes_ -= history_work_.front().bytes;
-    history_work_.pop_front();
+void Accounts::trim_history_backlog(Seq seq) {
+  tracking_history_ = true;
+  while (!history_backlog_.empty() && history_backlog_.front().last <= seq) {
+    history_bytes_ -= history_backlog_.front().bytes;
+    history_backlog_.pop_front();
   }
 }
 

@@ -49,40 +49,40 @@ class Accounts final : public transactions::NodeLedger {
   using Map = std::map<transactions::Owner, std::shared_ptr<Account>>;
   [[nodiscard]] const Map& all() const noexcept { return accounts_; }
   /// Returns the open account for `domid`, or nullptr if there is none.
-  [[nodiscard]] Account* open_of(DomId domid) const;
+  [[nodiscard]] Account* find_open(DomId domid) const;
 
   /// Recounts all nodes and returns a message for each mismatch. O(nodes).
   [[nodiscard]] std::vector<std::string> check(const store::Tree& tree) const;
 
   /// The peak usage of any guest since start-up or the last reset_peaks() (H2 "quota max").
-  [[nodiscard]] std::uint64_t highest(config::Quota quota) const noexcept {
-    return highest_[static_cast<std::size_t>(quota)];
+  [[nodiscard]] std::uint64_t peak(config::Quota quota) const noexcept {
+    return peaks_[static_cast<std::size_t>(quota)];
   }
-  void reset_highest();
+  void reset_peaks();
 
   // --- throttling ------------------------------------------------------------
   /// Returns whether apply_throttling() has any work to do. O(1).
-  [[nodiscard]] bool has_pauses_to_apply() const noexcept { return !touched_.empty(); }
+  [[nodiscard]] bool has_throttling_changes() const noexcept { return !dirty_.empty(); }
   /// Calls `set_throttled` for each guest that must now be throttled or resumed.
-  void apply_pauses(const std::function<void(DomId domid, bool paused)>& pause);
+  void apply_throttling(const std::function<void(DomId domid, bool throttled)>& set_throttled);
 
   // --- journal space -----------------------------------------------------------
   /// Whether a guest's record fits in the journal.
-  enum class Room : std::uint8_t {
+  enum class Space : std::uint8_t {
     kFits,
     kLater,  ///< fits once a checkpoint and the history writer have freed space
     kNever,  ///< too large for the part of the budget that guests may use
   };
   /// `bytes` is the size of the record, and `journal_bytes` is the current size of the journal.
-  [[nodiscard]] Room room_for(const Account& account, std::uint64_t bytes,
+  [[nodiscard]] Space check_space(const Account& account, std::uint64_t bytes,
                               std::uint64_t journal_bytes);
   /// Adds a guest's record `seq` to the history backlog. `work` is the estimated cost, in bytes, of
   /// writing it to history.
-  void owe_history(Seq seq, std::uint64_t work);
+  void add_history_backlog(Seq seq, std::uint64_t work);
   /// Removes the records up to `seq` from the backlog, because they are in history or because
   /// guests need not wait for them. The backlog is tracked, and can throttle guests, only after the
   /// first call.
-  void history_reached(Seq seq);
+  void trim_history_backlog(Seq seq);
 
   /// Replenishes credits (E13) and recomputes the journal shares. Call it periodically.
   void advance(std::uint64_t journal_bytes);
@@ -90,32 +90,32 @@ class Accounts final : public transactions::NodeLedger {
   void set_journal_budget(std::uint64_t bytes) noexcept { journal_budget_ = bytes; }
   /// Returns the monotonic time at which advance() is next due, or nullopt if no guest is waiting
   /// for a credit.
-  [[nodiscard]] std::optional<std::int64_t> next_us() const noexcept;
+  [[nodiscard]] std::optional<std::int64_t> next_deadline_us() const noexcept;
 
   /// Returns whether the guest's recent writes amount to at most half of the average per guest.
   /// Such a guest is not throttled when other guests fill the journal.
-  [[nodiscard]] bool wrote_little(const Account& account) const;
+  [[nodiscard]] bool is_light_writer(const Account& account) const;
 
   /// Returns whether the journal is more than half full, or the history backlog is comparably
   /// large. While that is the case, each guest may append journal_share() bytes.
-  [[nodiscard]] bool journal_is_short() const noexcept { return short_; }
+  [[nodiscard]] bool journal_space_low() const noexcept { return space_low_; }
   [[nodiscard]] std::uint64_t journal_share() const noexcept { return share_; }
 
  private:
   friend class Account;
   friend class RequestInFlight;
   void adjust(const transactions::Owner& owner, std::int64_t nodes, std::int64_t bytes) override;
-  void raise(const Account& account, config::Quota quota, std::uint64_t value) noexcept;
+  void update_peak(const Account& account, config::Quota quota, std::uint64_t value) noexcept;
   /// Logs a warning about the account, at most once every ten seconds.
-  void say(Account& account, const std::function<std::string()>& sentence);
+  void log_warning(Account& account, const std::function<std::string()>& make_message);
   /// The journal size up to which guests may append. The remainder is reserved for dom0 and for
   /// changes to domains, watches and quotas.
-  [[nodiscard]] std::uint64_t for_guests() const noexcept { return journal_budget_ / 4 * 3; }
+  [[nodiscard]] std::uint64_t guest_budget() const noexcept { return journal_budget_ / 4 * 3; }
   /// The journal size above which guests are limited to their shares.
-  [[nodiscard]] std::uint64_t ample() const noexcept { return journal_budget_ / 2; }
+  [[nodiscard]] std::uint64_t rationing_threshold() const noexcept { return journal_budget_ / 2; }
   /// Divides the remaining space equally among the guests. New shares are assigned when space
   /// becomes low, and again whenever some is freed.
-  void share_journal(std::uint64_t journal_bytes);
+  void update_journal_shares(std::uint64_t journal_bytes);
   [[nodiscard]] std::size_t open_count() const noexcept { return open_count_; }
 
   Clock& clock_;
@@ -125,24 +125,24 @@ class Accounts final : public transactions::NodeLedger {
   Map accounts_;
   Account* last_ = nullptr;  ///< caches the account last used by adjust()
   std::size_t open_count_ = 0;
-  std::array<std::uint64_t, config::kQuotaCount> highest_{};
-  std::vector<std::shared_ptr<Account>> touched_;   ///< pending for apply_throttling()
-  std::vector<std::shared_ptr<Account>> indebted_;  ///< accounts that are below kMaxCredits
+  std::array<std::uint64_t, config::kQuotaCount> peaks_{};
+  std::vector<std::shared_ptr<Account>> dirty_;   ///< pending for apply_throttling()
+  std::vector<std::shared_ptr<Account>> refilling_;  ///< accounts that are below kMaxCredits
 
-  bool short_ = false;
+  bool space_low_ = false;
   std::uint64_t share_ = 0;
   std::uint64_t round_ = 0;  ///< incremented each time that shares are assigned
   std::uint64_t journal_bytes_ = 0;
-  RecentSum wrote_lately_;  ///< total for all guests
+  DecayingSum recent_writes_;  ///< total for all guests
 
   /// The cost of writing a batch of guest records to history.
-  struct Work {
+  struct BacklogEntry {
     Seq last = 0;  ///< the last record in the batch
     std::uint64_t bytes = 0;
   };
-  std::deque<Work> history_work_;
+  std::deque<BacklogEntry> history_backlog_;
   std::uint64_t history_bytes_ = 0;  ///< total of history_backlog_
-  bool history_follows_ = false;     ///< trim_history_backlog() has been called
+  bool tracking_history_ = false;     ///< trim_history_backlog() has been called
 };
 
 }  // namespace vxs::daemon

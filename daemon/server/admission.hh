@@ -24,8 +24,8 @@ class Admission {
  public:
   enum class Verdict : std::uint8_t {
     kWait,    ///< the request is held (Connection::Wait::kAdmission)
-    kGo,      ///< execute the request
-    kNoRoom,  ///< execute the request, but fail any change to the tree with ENOSPC
+    kExecute,      ///< execute the request
+    kNoSpace,  ///< execute the request, but fail any change to the tree with ENOSPC
   };
 
   /// All references must outlive this object.
@@ -36,12 +36,12 @@ class Admission {
   [[nodiscard]] Verdict admit(Connection& connection, const protocol::Header& header,
                               std::string_view payload) {
     if (starts_held_ && hold_start(connection, header, payload)) return Verdict::kWait;
-    if (connection.account == nullptr) return Verdict::kGo;
+    if (connection.account == nullptr) return Verdict::kExecute;
     if (hold_for_guards(connection, header, payload)) return Verdict::kWait;
-    return ask_for_room(connection, header, payload);
+    return check_journal_space(connection, header, payload);
   }
 
-  [[nodiscard]] bool holds_any() const noexcept { return !held_.empty(); }
+  [[nodiscard]] bool has_held_requests() const noexcept { return !held_.empty(); }
   /// Returns the connections whose held requests may be ready, oldest first. Call it once per loop
   /// iteration. It returns ids rather than pointers, because executing one request can destroy
   /// another connection (J22).
@@ -50,21 +50,21 @@ class Admission {
   /// take().
   [[nodiscard]] Verdict admit_held(const Connection& connection, std::int64_t now_us);
   /// Ends the wait and returns the held request, or an empty request if there is none.
-  Connection::Held take(Connection& connection);
+  Connection::HeldRequest take(Connection& connection);
   /// Returns the monotonic time at which the next held request is due, or nullopt if no held
   /// request has a deadline.
-  [[nodiscard]] std::optional<std::int64_t> next_us() const noexcept;
+  [[nodiscard]] std::optional<std::int64_t> next_deadline_us() const noexcept;
 
   /// While `held` is true, holds TRANSACTION_START on connections that have no open transaction.
   void hold_starts(bool held) noexcept { starts_held_ = held; }
   /// Returns whether any guest's request is waiting for a checkpoint to free journal space.
-  [[nodiscard]] bool waits_for_room() const noexcept;
-  [[nodiscard]] Guards& guards() noexcept { return guards_; }
+  [[nodiscard]] bool has_space_waiters() const noexcept;
+  [[nodiscard]] TransactionGuards& guards() noexcept { return guards_; }
   /// The number of writes that have been delayed by a guarded transaction.
   [[nodiscard]] std::uint64_t delayed_writes() const noexcept { return delayed_writes_; }
 
  private:
-  void hold(Connection& connection, Connection::Held request);
+  void hold(Connection& connection, Connection::HeldRequest request);
   [[nodiscard]] bool hold_start(Connection& connection, const protocol::Header& header,
                                 std::string_view payload);
   [[nodiscard]] bool hold_for_guards(Connection& connection, const protocol::Header& header,
@@ -72,20 +72,20 @@ class Admission {
   [[nodiscard]] std::optional<std::int64_t> guarded_until(const Connection& connection,
                                                           const protocol::Header& header,
                                                           std::string_view payload);
-  [[nodiscard]] Verdict ask_for_room(Connection& connection, const protocol::Header& header,
+  [[nodiscard]] Verdict check_journal_space(Connection& connection, const protocol::Header& header,
                                      std::string_view payload);
-  [[nodiscard]] bool has_room(const Connection& connection);
+  [[nodiscard]] bool has_journal_space(const Connection& connection);
 
   Accounts& accounts_;
   const store::Journal& journal_;
   Clock& clock_;
   Observer& observer_;
-  Guards guards_;
+  TransactionGuards guards_;
   std::vector<Connection*> held_;  ///< oldest first
   bool starts_held_ = false;
   /// Set when this loop iteration has admitted a request that was waiting for journal space. The
   /// next iteration tries another.
-  bool room_is_due_ = false;
+  bool admitted_space_waiter_ = false;
   std::uint64_t delayed_writes_ = 0;
   std::string path_scratch_;
 };

@@ -32,8 +32,8 @@ constexpr std::int64_t kStallUs = 1'000'000;
 /// kMaxStrikes it no longer throttles writers, until kStrikeResetUs have passed since the last
 /// strike.
 constexpr std::int64_t kStrikeUs = 20'000;
-constexpr unsigned kStrikes = 6;
-constexpr std::int64_t kPardonUs = 30'000'000;
+constexpr unsigned kMaxStrikes = 6;
+constexpr std::int64_t kStrikeResetUs = 30'000'000;
 /// The maximum delay per request of a throttled dom0 client, well below libxl's timeouts.
 constexpr std::int64_t kMaxThrottleUs = 2'000'000;
 
@@ -77,7 +77,7 @@ Backpressure::Backlog& Backpressure::backlog_of(Connection& watcher) {
   return backlog;
 }
 
-void Backpressure::connected(Connection& client) {
+void Backpressure::add_connection(Connection& client) {
   if (client.account) {
     (void)backlog_of(client);  // so that inherited events expire
     return;
@@ -87,7 +87,7 @@ void Backpressure::connected(Connection& client) {
   for (const auto& [id, backlog] : backlogs_) throttle(backlog, client);
 }
 
-void Backpressure::forget(Connection& watcher) {
+void Backpressure::remove_connection(Connection& watcher) {
   unthrottle_if([&](const Backlog& backlog, std::int64_t) { return backlog.watcher == &watcher; });
   backlogs_.erase(watcher.id());
 }
@@ -102,10 +102,10 @@ std::int64_t Backpressure::free_bytes(const Connection& watcher) const noexcept 
   // Events inherited across a restart cannot be coalesced, so exempt them, up to half of the quota.
   const std::uint64_t exempt = std::min<std::uint64_t>(watcher.outbox.inherited_bytes(), quota / 2);
   return std::min(
-      in_queue, as_signed(quota + exempt) - as_signed(watcher.account->level(Quota::kMemory).now));
+      in_queue, as_signed(quota + exempt) - as_signed(watcher.account->usage(Quota::kMemory).used));
 }
 
-bool Backpressure::make_room(Connection& watcher, EventSource source, std::size_t bytes) {
+bool Backpressure::reserve_space(Connection& watcher, EventSource source, std::size_t bytes) {
   const Outbox& outbox = watcher.outbox;
   const auto floods = [&](EventSource guest) {
     return outbox.coalescible_bytes(guest) > kFloodBytes;
@@ -159,7 +159,7 @@ void Backpressure::coalesce_largest(Connection& watcher) {
 }
 
 void Backpressure::coalesce_flood(Connection& watcher, std::span<const EventSource> guests) {
-  const auto [count, most_per_watch] = watcher.outbox.coalesce(guests);
+  const auto [count, max_per_watch] = watcher.outbox.coalesce(guests);
   if (count == 0) return;
   losses_.coalesced += count;
   const auto guest = connections_.find(guests.front());
@@ -174,7 +174,7 @@ void Backpressure::coalesce_flood(Connection& watcher, std::span<const EventSour
   // not reading its ring.
   const bool watchers_fault =
       watcher.account && (guests.front() == watcher.id() || backlog_of(watcher).stalled ||
-                          most_per_watch < kFloodEventsPerWatch);
+                          max_per_watch < kFloodEventsPerWatch);
   if (!gone && !watchers_fault) record(losses_.floods, 1, domid, watcher);
 }
 
@@ -189,7 +189,7 @@ void Backpressure::coalesce_host_events(Connection& watcher) {
   if (!watcher.account) record_missed(watcher, count);
 }
 
-void Backpressure::dropped(Connection& watcher, EventSource source) {
+void Backpressure::record_dropped(Connection& watcher, EventSource source) {
   watcher.outbox.count_dropped();
   ++losses_.dropped;
   if (!watcher.account) {
@@ -210,7 +210,7 @@ void Backpressure::dropped(Connection& watcher, EventSource source) {
                    watcher.caller().domid));
 }
 
-void Backpressure::too_long(Connection& watcher) {
+void Backpressure::record_too_long(Connection& watcher) {
   watcher.outbox.count_dropped();
   ++losses_.dropped;
   warn(Warning::kTooLong,
@@ -218,7 +218,7 @@ void Backpressure::too_long(Connection& watcher) {
                    watcher.describe(), protocol::kMaxPayload));
 }
 
-void Backpressure::out_of_memory(Connection& watcher) {
+void Backpressure::record_out_of_memory(Connection& watcher) {
   watcher.outbox.count_dropped();
   ++losses_.dropped;
   warn(Warning::kNoMemory,
@@ -235,12 +235,12 @@ bool Backpressure::is_congested(const Connection& watcher) const noexcept {
   return outbox.unsent_event_bytes() - outbox.coalescible_guest_bytes() > max_event_bytes_ / 2;
 }
 
-void Backpressure::queued(Connection& watcher, Connection* writer, const Cause& request) {
+void Backpressure::on_event_queued(Connection& watcher, Connection* writer, const RequestRef& request) {
   Backlog& backlog = backlog_of(watcher);
   if (watcher.outbox.unsent_events() == 1) backlog.stalled = false;  // the watcher had caught up
   if (writer == &watcher) return;
   if (request) {
-    const bool throttles = !backlog.stalled && backlog.strikes < kStrikes;
+    const bool throttles = !backlog.stalled && backlog.strikes < kMaxStrikes;
     if (throttles) watcher.outbox.hold(request, clock_.monotonic_us());  // G5
   } else if (writer != nullptr) {
     throttle(backlog, *writer);
@@ -309,7 +309,7 @@ void Backpressure::tick() {
 
 void Backpressure::release_stalled(Backlog& backlog, std::int64_t now_us) {
   Connection& watcher = *backlog.watcher;
-  if (now_us - backlog.strike_us >= kPardonUs) backlog.strikes = 0;
+  if (now_us - backlog.strike_us >= kStrikeResetUs) backlog.strikes = 0;
   const auto since = watcher.outbox.held_since();
   if (!since) return;
   if (watcher.account && now_us - *since >= kStrikeUs) {
@@ -317,7 +317,7 @@ void Backpressure::release_stalled(Backlog& backlog, std::int64_t now_us) {
     backlog.strike_us = now_us;
   }
   const std::int64_t timeout = watcher.peer().ring ? kStallUs : watch_event_us_;
-  if (backlog.strikes < kStrikes && (timeout == 0 || now_us - *since < timeout)) return;
+  if (backlog.strikes < kMaxStrikes && (timeout == 0 || now_us - *since < timeout)) return;
   backlog.stalled = true;
   watcher.outbox.release_holds();
 }
@@ -349,7 +349,7 @@ void Backpressure::classify_drops(Backlog& backlog) {
   if (reads) record_missed(watcher, backlog.dropped);
   // If nothing is queued, the guest's other usage must be what exhausts the quota.
   const bool over_quota = reads || watcher.outbox.empty();
-  if (over_quota) watcher.account->hit(Quota::kMemory);
+  if (over_quota) watcher.account->record_exceeded(Quota::kMemory);
   if (over_quota || backlog.idle) backlog.dropped = 0;
 }
 
@@ -369,8 +369,8 @@ void Backpressure::record(EventLosses::Incident& incident, std::uint64_t count, 
 }
 
 void Backpressure::warn(Warning kind, std::string_view message) {
-  const auto line = limiter_.line(static_cast<std::uint64_t>(kind),
-                                  logging::RateLimiter::at(clock_.monotonic_us()), message);
+  const auto line = limiter_.filter(static_cast<std::uint64_t>(kind),
+                                  logging::RateLimiter::to_time_point(clock_.monotonic_us()), message);
   if (line) observer_.warn(*line);
 }
 

@@ -60,18 +60,18 @@ class Backpressure {
 
   /// Coalesces queued events where necessary. Returns whether `watcher` may be given another event
   /// of `bytes` bytes from `source`. Amortised cost: proportional to `bytes`.
-  [[nodiscard]] bool make_room(Connection& watcher, EventSource source, std::size_t bytes);
+  [[nodiscard]] bool reserve_space(Connection& watcher, EventSource source, std::size_t bytes);
   /// Counts an event that was merged into an already queued, coalesced event.
   void count_coalesced() noexcept { ++losses_.coalesced; }
   /// Counts and logs an event for which reserve_space() failed.
-  void dropped(Connection& watcher, EventSource source);
+  void record_dropped(Connection& watcher, EventSource source);
   /// Counts and logs an event that does not fit into a message (B9).
-  void too_long(Connection& watcher);
+  void record_too_long(Connection& watcher);
   /// Counts and logs an event that is within all limits, but that the outbox could not store.
-  void out_of_memory(Connection& watcher);
+  void record_out_of_memory(Connection& watcher);
   /// Call this after queueing an event. Throttles the client whose request fired the event, if
   /// necessary. `writer` is that client, or nullptr. `request` is set if the writer is a guest.
-  void queued(Connection& watcher, Connection* writer, const Cause& request);
+  void on_event_queued(Connection& watcher, Connection* writer, const RequestRef& request);
   /// Records that `guest` committed a large transaction with `paths` changed paths. Returns whether
   /// it does so at a rate that amounts to a flood.
   [[nodiscard]] bool is_sustained_flood(Connection& guest, std::size_t paths);
@@ -83,9 +83,9 @@ class Backpressure {
   /// Detects stalled watchers and expires events. Call it several times a second.
   void tick();
   /// Must be called for each new or resumed connection.
-  void connected(Connection& client);
+  void add_connection(Connection& client);
   /// Must be called before a connection is destroyed.
-  void forget(Connection& watcher);
+  void remove_connection(Connection& watcher);
 
   void set_watch_event_us(std::int64_t timeout) noexcept { watch_event_us_ = timeout; }
   /// Restores the losses recorded by the previous process. Must be called before the first event.

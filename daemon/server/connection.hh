@@ -49,9 +49,9 @@ inline constexpr std::uint32_t kOfferedFeatures = 15;
 inline constexpr std::size_t kMaxUnsent = 256 * 1024;
 
 /// The kinds of path that a request accepts.
-enum class Names : std::uint8_t {
+enum class PathKinds : std::uint8_t {
   kOrdinary,    ///< "@name" fails with EINVAL
-  kSpecialToo,  ///< also "@name": WATCH, UNWATCH, GET_PERMS, SET_PERMS (C3)
+  kOrdinaryOrSpecial,  ///< also "@name": WATCH, UNWATCH, GET_PERMS, SET_PERMS (C3)
 };
 
 class Connection {
@@ -74,12 +74,12 @@ class Connection {
   enum class Phase : std::uint8_t {
     kOpen,
     kClosing,  ///< the transport flushes the output, then closes the socket or disables the ring
-    kFrozen,   ///< the ring is neither read nor written until it is reset (A17, A18)
+    kDisabled,   ///< the ring is neither read nor written until it is reset (A17, A18)
   };
   /// Why the current request has no reply yet. This is independent of Phase, because a request
   /// keeps waiting while its connection is closing. Every transition is from or to kNone.
   enum class Wait : std::uint8_t {
-    kNothing,
+    kNone,
     kAdmission,   ///< held by Admission and not yet executed
     kCompletion,  ///< spans loop iterations: a live update, or a large transaction's events
   };
@@ -100,7 +100,7 @@ class Connection {
   /// Returns the origin for this connection's next record. The first call looks up in /proc which
   /// program started the client; this is deferred because read-only clients do not need it.
   [[nodiscard]] store::Origin origin() {
-    if (ask_starter_) started_by_ = std::exchange(ask_starter_, nullptr)();
+    if (started_by_lookup_) started_by_ = std::exchange(started_by_lookup_, nullptr)();
     return store::Origin{.domid = peer_.caller.domid,
                          .incarnation = peer_.caller.incarnation,
                          .connection = peer_.id,
@@ -112,58 +112,58 @@ class Connection {
                          .first_seq = first_seq_};
   }
   /// Call this after a record with this connection's origin() has been appended as `seq`.
-  void recorded(Seq seq) noexcept {
+  void on_record_appended(Seq seq) noexcept {
     if (first_seq_ == 0 && !started_by_.empty()) first_seq_ = seq;
   }
   /// Sets the client's process name once it is known.
   void set_command(std::string command) { peer_.command = std::move(command); }
   /// Sets the callback that origin() uses to find the program that started the client
   /// (store::Origin::started_by).
-  void set_starter(std::function<std::string()> ask) { ask_starter_ = std::move(ask); }
+  void set_started_by_lookup(std::function<std::string()> lookup) { started_by_lookup_ = std::move(lookup); }
   /// Canonicalises a request's path (C1..C5). The result is a view into `raw`, or into `scratch` if
   /// the path is relative. `default_limit` is the maximum path length for a guest without an
   /// account. Errors: kInval.
   [[nodiscard]] tl::expected<std::string_view, protocol::Error> canonical_path(
-      std::string_view raw, Names names, std::uint32_t default_limit, std::string& scratch) const {
+      std::string_view raw, PathKinds kinds, std::uint32_t default_limit, std::string& scratch) const {
     protocol::PathContext context;
     context.base_domid = caller().domid;
     context.is_privileged = caller().privileged;
-    context.allow_special = names == Names::kSpecialToo;
+    context.allow_special = kinds == PathKinds::kOrdinaryOrSpecial;
     if (!context.is_privileged) {
       const auto limit = account ? account->limit(config::Quota::kPathMax) : default_limit;
       if (limit != 0) context.guest_limit = limit;
     }
     auto path = protocol::canonicalize_path(raw, context, scratch);
     if (path && account) {
-      account->saw(config::Quota::kPathMax, protocol::guest_path_length(*path));
+      account->record_peak(config::Quota::kPathMax, protocol::guest_path_length(*path));
     } else if (account && raw.size() > context.guest_limit) {
-      account->hit(config::Quota::kPathMax);
+      account->record_exceeded(config::Quota::kPathMax);
     }
     return path;
   }
 
   [[nodiscard]] bool is_open() const noexcept { return phase_ == Phase::kOpen; }
   [[nodiscard]] bool is_closing() const noexcept { return phase_ == Phase::kClosing; }
-  [[nodiscard]] bool is_frozen() const noexcept { return phase_ == Phase::kFrozen; }
-  /// close(), disable() and reopen() change only the Phase. Server::freeze() and reset_ring()
+  [[nodiscard]] bool is_disabled() const noexcept { return phase_ == Phase::kDisabled; }
+  /// close(), disable() and reopen() change only the Phase. Server::disable() and reset_ring()
   /// perform the complete transition.
   void close() noexcept {
     if (is_open()) phase_ = Phase::kClosing;
   }
-  void freeze() noexcept { phase_ = Phase::kFrozen; }
+  void disable() noexcept { phase_ = Phase::kDisabled; }
   void reopen() noexcept { phase_ = Phase::kOpen; }
 
-  [[nodiscard]] Wait waits_for() const noexcept { return wait_; }
-  void wait_for(Wait what) noexcept {
-    assert(wait_ == Wait::kNothing || what == Wait::kNothing);
-    wait_ = what;
+  [[nodiscard]] Wait wait_reason() const noexcept { return wait_; }
+  void set_wait_reason(Wait reason) noexcept {
+    assert(wait_ == Wait::kNone || reason == Wait::kNone);
+    wait_ = reason;
   }
 
   /// Returns whether the next request may be executed: the previous reply has been released and the
   /// client is not throttled (G5, G6, E13).
   [[nodiscard]] bool ready() const noexcept {
-    return !pending && is_open() && wait_ == Wait::kNothing && !reporting &&
-           (account == nullptr || account->blocked() == 0);
+    return !pending && is_open() && wait_ == Wait::kNone && !has_deferred_events &&
+           (account == nullptr || account->throttle_reasons() == 0);
   }
   /// Whether the transport should stop reading requests until output has drained. Events caused by
   /// other clients do not count here, or a flood would block the watcher's own requests.
@@ -173,7 +173,7 @@ class Connection {
   /// Returns whether the guest may reset its ring now (A20). Each reset appends a record, so a
   /// guest that has exhausted its share of the journal has to wait.
   [[nodiscard]] bool may_reset() const noexcept {
-    return account == nullptr || (account->blocked() & kPauseJournal) == 0;
+    return account == nullptr || (account->throttle_reasons() & kThrottleJournal) == 0;
   }
   /// Returns an escaped description for logs, such as "dom0 connection 7 (pid 123 xl)".
   [[nodiscard]] std::string describe() const;
@@ -189,13 +189,13 @@ class Connection {
   TxId next_tx = 1;
   /// False while the domain is being released and after it has been destroyed (F6). This is
   /// independent of Phase, because it applies in every phase and a failed release is rolled back.
-  bool gets_events = true;
+  bool receives_events = true;
   /// The ring could not be attached since the restart. Its events are queued, but the domain cannot
   /// read them yet, and no mapped page proves the domain's identity.
   bool unattached = false;
   /// The last transaction's events have not all been queued yet, so the next request must wait.
   /// Unlike a Wait, this persists across a ring reset.
-  bool reporting = false;
+  bool has_deferred_events = false;
   /// Whether the connection is listed for the transport to service at the end of this loop
   /// iteration.
   bool dirty = false;
@@ -208,36 +208,36 @@ class Connection {
 
   /// The number of times that Server::prepare() has rebased the transaction that is being
   /// committed.
-  unsigned moves = 0;
+  unsigned rebase_count = 0;
   /// The next request commits a large transaction, which takes 1 to 2 ms and cannot be split up.
-  bool ends_long = false;
+  bool large_commit_pending = false;
 
   // --- quotas and fairness ---------------------------------------------------
   /// The guest's quota account, or nullptr if no quotas apply to the client (G1).
   std::shared_ptr<Account> account;
   /// The request that is held during Wait::kAdmission.
-  struct Held {
+  struct HeldRequest {
     protocol::Header header;
     std::string payload;
     std::int64_t until_us = 0;  ///< monotonic deadline of the wait
     bool start = false;         ///< TRANSACTION_START, held until Admission::hold_starts(false)
     std::uint64_t record_bytes = 0;  ///< if non-zero, the journal space that the request needs
   };
-  Held held{};
+  HeldRequest held{};
   /// Guests only: the number of paths recently changed by large transactions (see Backpressure).
-  RecentSum bulk_changes;
+  DecayingSum bulk_changes;
   /// dom0 clients only: the number of congested watchers that the next request waits for.
   unsigned throttled_by = 0;
   /// Privileged clients only: the number of consecutive transactions that failed with EAGAIN, and
   /// the read set of the last one.
-  unsigned losses = 0;
+  unsigned consecutive_conflicts = 0;
   std::shared_ptr<const ReadSet> read_set;
 
  private:
   Phase phase_ = Phase::kOpen;
-  Wait wait_ = Wait::kNothing;
+  Wait wait_ = Wait::kNone;
   Peer peer_;
-  std::function<std::string()> ask_starter_;
+  std::function<std::string()> started_by_lookup_;
   std::string started_by_;
   Seq first_seq_ = 0;  ///< the record that contains started_by_; 0 if none yet
 };

@@ -45,14 +45,14 @@ Control::Control(Server& server) {
       {.parameters =
            "[-c <cmdline>] [-F] [-t <timeout>] <file>\n    Default timeout is 60 seconds.",
        .run = {},
-       .run_for = [&server](Connection& requester, const protocol::Header& header,
+       .run_with_connection = [&server](Connection& requester, const protocol::Header& header,
                             ControlArgs args) {
          return server.live_update().run(requester, header, args);
        }});
   add("vxs-status", {.parameters = "", .run = [this](ControlArgs args) -> ControlResult {
                        if (!args.empty()) return tl::unexpected(Error::kInval);
                        std::string text;
-                       for (const auto& lines : status_) lines(text);
+                       for (const auto& provider : status_providers_) provider(text);
                        return text;
                      }});
   add_status([&server](std::string& text) {
@@ -61,7 +61,7 @@ Control::Control(Server& server) {
       text += fmt::format("{}: {}\n", key, value);
     };
     line("seq", server.journal().last_seq());
-    line("durable-seq", server.journal().safe_seq());
+    line("durable-seq", server.journal().durable_seq());
     line("journal", server.journal().failing() ? "failing" : "ok");
     line("journal-bytes", server.journal().bytes());
     line("connections", server.connection_count());
@@ -69,13 +69,13 @@ Control::Control(Server& server) {
     line("transactions", server.branch_count());
     line("nodes", server.head().tree().node_count());
     line("tree-bytes", server.head().tree().bytes());
-    line("snapshot-bytes", server.head().pinned_bytes());
+    line("snapshot-bytes", server.head().snapshot_bytes());
     line("requests", counters.requests);
     line("commits", counters.commits);
     line("merges", counters.merges);
     line("conflicts", counters.conflicts);
     line("events", server.delivery().events());
-    line("rejected-writes", server.log().refused());
+    line("rejected-writes", server.log().rejected_count());
     line("delayed-writes", server.admission().delayed_writes());
     const EventLosses& losses = server.delivery().backpressure().losses();
     line("expired-events", losses.expired);
@@ -102,8 +102,8 @@ void Control::add(std::string name, Command command) {
   commands_.insert_or_assign(std::move(name), std::move(command));
 }
 
-void Control::add_status(std::function<void(std::string&)> lines) {
-  status_.push_back(std::move(lines));
+void Control::add_status(std::function<void(std::string&)> provider) {
+  status_providers_.push_back(std::move(provider));
 }
 
 std::optional<ControlResult> Control::run(Connection& requester, const protocol::Header& header,
@@ -113,7 +113,7 @@ std::optional<ControlResult> Control::run(Connection& requester, const protocol:
   const auto found = commands_.find(parsed->command());
   if (found == commands_.end()) return tl::unexpected(Error::kInval);
   const Command& command = found->second;
-  if (command.run_for) return command.run_for(requester, header, parsed->arguments());
+  if (command.run_with_connection) return command.run_with_connection(requester, header, parsed->arguments());
   return command.run(parsed->arguments());
 }
 

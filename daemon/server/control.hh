@@ -36,7 +36,7 @@ class Control {
     /// Used instead of `run` by commands that need the requesting connection or defer their reply.
     /// Returns nullopt if the reply is deferred; the connection's next request then waits.
     std::function<std::optional<ControlResult>(Connection&, const protocol::Header&, ControlArgs)>
-        run_for{};
+        run_with_connection{};
   };
 
   explicit Control(Server& server);
@@ -50,13 +50,13 @@ class Control {
                                                  std::string_view payload) const;
 
   /// Registers a callback that appends "key: value" lines to the `vxs-status` reply.
-  void add_status(std::function<void(std::string&)> lines);
+  void add_status(std::function<void(std::string&)> provider);
 
  private:
   [[nodiscard]] ControlResult help(ControlArgs args) const;
 
   std::map<std::string, Command, std::less<>> commands_;
-  std::vector<std::function<void(std::string&)>> status_;
+  std::vector<std::function<void(std::string&)>> status_providers_;
 };
 
 }  // namespace vxs::daemon

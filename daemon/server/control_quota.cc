@@ -16,7 +16,7 @@ std::string_view plain_name(const config::QuotaInfo& info) {
   return info.name.starts_with(kSoft) ? info.name.substr(kSoft.size()) : info.name;
 }
 
-std::string list(Server& server, bool soft) {
+std::string list_limits(Server& server, bool soft) {
   std::string text = soft ? "Soft quota settings:\n" : "Quota settings:\n";
   const config::QuotaSettings globals = server.domains().globals();
   for (const auto& info : config::quota_infos()) {
@@ -27,60 +27,60 @@ std::string list(Server& server, bool soft) {
   return text;
 }
 
-ControlResult set(Server& server, ControlArgs args, bool soft) {
+ControlResult set_limit(Server& server, ControlArgs args, bool soft) {
   if (args.size() != 3) return tl::unexpected(Error::kInval);
   const auto quota =
       soft ? config::soft_quota_from_name(args[1]) : config::quota_from_name(args[1]);
   if (!quota || config::quota_info(*quota).soft != soft) return tl::unexpected(Error::kInval);
   const auto value = protocol::parse_decimal(args[2], config::kQuotaValueMax);
   if (!value || *value == 0) return tl::unexpected(Error::kInval);
-  const auto kept = server.lifecycle().set_quota({}, *quota, static_cast<std::uint32_t>(*value));
-  if (!kept) return tl::unexpected(kept.error());
+  const auto result = server.lifecycle().set_quota({}, *quota, static_cast<std::uint32_t>(*value));
+  if (!result) return tl::unexpected(result.error());
   return "OK";
 }
 
 /// Lists the domain's current usage of each resource, with the peak in parentheses.
-ControlResult of_domain(Server& server, std::string_view text) {
+ControlResult list_domain_usage(Server& server, std::string_view text) {
   const auto domid = protocol::parse_domid(text, protocol::EmptyDomId::kReject);
   if (!domid) return tl::unexpected(domid.error());
-  const auto known = server.lifecycle().know(*domid, Lifecycle::Check::kNo);
-  if (!known) return tl::unexpected(known.error());
-  const Account* account = server.accounts().find({*domid, (*known)->incarnation});
+  const auto domain = server.lifecycle().ensure_known(*domid, Lifecycle::VerifyIdentity::kNo);
+  if (!domain) return tl::unexpected(domain.error());
+  const Account* account = server.accounts().find({*domid, (*domain)->incarnation});
   std::string reply = fmt::format("Domain {}:\n", *domid);
   for (const auto& info : config::quota_infos()) {
     if (info.soft) continue;
-    const auto level = account != nullptr ? account->level(info.quota) : Account::Level{};
-    reply += fmt::format("{:<17}: {:8} (max {:8})\n", info.name, level.now, level.highest);
+    const auto usage = account != nullptr ? account->usage(info.quota) : Account::Usage{};
+    reply += fmt::format("{:<17}: {:8} (max {:8})\n", info.name, usage.used, usage.peak);
   }
   return reply;
 }
 
-ControlResult maximum(Server& server, ControlArgs args) {
+ControlResult list_peaks(Server& server, ControlArgs args) {
   if (args.size() > 2 || (args.size() == 2 && args[1] != "-r")) {
     return tl::unexpected(Error::kInval);
   }
   std::string text = "Max. seen accounting values:\n";
   for (const auto& info : config::quota_infos()) {
     if (info.soft) continue;
-    text += fmt::format("{:<17}: {:8}\n", info.name, server.accounts().highest(info.quota));
+    text += fmt::format("{:<17}: {:8}\n", info.name, server.accounts().peak(info.quota));
   }
-  if (args.size() == 2) server.accounts().reset_highest();
+  if (args.size() == 2) server.accounts().reset_peaks();
   return text;
 }
 
 }  // namespace
 
 ControlResult control_quota(Server& server, ControlArgs args) {
-  if (args.empty()) return list(server, false);
-  if (args[0] == "set") return set(server, args, false);
-  if (args[0] == "max") return maximum(server, args);
-  if (args.size() == 1) return of_domain(server, args[0]);
+  if (args.empty()) return list_limits(server, false);
+  if (args[0] == "set") return set_limit(server, args, false);
+  if (args[0] == "max") return list_peaks(server, args);
+  if (args.size() == 1) return list_domain_usage(server, args[0]);
   return tl::unexpected(Error::kInval);
 }
 
 ControlResult control_quota_soft(Server& server, ControlArgs args) {
-  if (args.empty()) return list(server, true);
-  if (args[0] == "set") return set(server, args, true);
+  if (args.empty()) return list_limits(server, true);
+  if (args[0] == "set") return set_limit(server, args, true);
   return tl::unexpected(Error::kInval);
 }
 

@@ -12,7 +12,7 @@ class Accounts;
 
 /// Returns the domains that have exceeded a hard quota, most recent first. The `outstanding` quota
 /// is ignored, because reaching it only throttles the guest briefly.
-[[nodiscard]] std::vector<DomId> stopped_by_quota(const Accounts& accounts);
+[[nodiscard]] std::vector<DomId> quota_exceeded_domains(const Accounts& accounts);
 
 /// Implements "vxs-quota [<domid>]" for `vxs quota`. For each domain and resource it reports the
 /// usage, the limit, how often the quota was exceeded and when it was last exceeded, in lines of

@@ -15,31 +15,31 @@ namespace {
 using protocol::Error;
 
 // The longest possible trailer lines, for which each reply reserves space.
-constexpr std::string_view kMoreRoom = "more 65535\n";
-constexpr std::string_view kOmittedRoom = "omitted 18446744073709551615\n";
+constexpr std::string_view kLongestMoreLine = "more 65535\n";
+constexpr std::string_view kLongestOmittedLine = "omitted 18446744073709551615\n";
 
-std::string pause_words(std::uint8_t reasons) {
-  std::string words;
-  const auto add = [&](PauseReason reason, std::string_view word) {
-    if ((reasons & reason) != 0) words += fmt::format(" {}", word);
+std::string format_reasons(std::uint8_t reasons) {
+  std::string text;
+  const auto add = [&](ThrottleReason reason, std::string_view name) {
+    if ((reasons & reason) != 0) text += fmt::format(" {}", name);
   };
-  add(kPauseOutstanding, "outstanding");
-  add(kPauseMemory, "memory");
-  add(kPauseCredits, "credits");
-  add(kPauseJournal, "journal");
-  return words;
+  add(kThrottleOutstanding, "outstanding");
+  add(kThrottleMemory, "memory");
+  add(kThrottleCredits, "credits");
+  add(kThrottleJournal, "journal");
+  return text;
 }
 
 std::string describe(const Account& account) {
   const auto& memory = account.memory();
   std::string text = fmt::format(
       "domid {}\nlimited {}\nthrottled{}\ncredits {}\nmemory-parts {} {} {} {}\n",
-      account.owner().domid, account.limited() ? 1 : 0, pause_words(account.blocked()),
+      account.owner().domid, account.has_limits() ? 1 : 0, format_reasons(account.throttle_reasons()),
       account.credits(), memory.nodes, memory.transactions, memory.watches, memory.queue);
   for (const auto& info : config::quota_infos()) {
-    const auto& level = account.level(info.quota);
-    text += fmt::format("{} {} {} {} {} {}\n", info.name, level.now, account.limit(info.quota),
-                        level.highest, level.refused, level.refused_us);
+    const auto& usage = account.usage(info.quota);
+    text += fmt::format("{} {} {} {} {} {}\n", info.name, usage.used, account.limit(info.quota),
+                        usage.peak, usage.exceeded, usage.last_exceeded_us);
   }
   return text;
 }
@@ -47,35 +47,35 @@ std::string describe(const Account& account) {
 /// Describes all instances of the domid at `it` and advances `it` past them. Pages are addressed by
 /// domid, so one domid cannot span two pages. The instance that has a ring comes first, followed by
 /// those with orphaned nodes, newest first. Instances that do not fit in one page are only counted.
-std::string describe_lives(const Accounts::Map& accounts, Accounts::Map::const_iterator& at) {
-  const DomId domid = at->first.domid;
-  std::vector<const Account*> lives;
-  for (; at != accounts.end() && at->first.domid == domid; ++at) {
-    lives.insert(lives.begin(), at->second.get());
+std::string describe_instances(const Accounts::Map& accounts, Accounts::Map::const_iterator& it) {
+  const DomId domid = it->first.domid;
+  std::vector<const Account*> instances;
+  for (; it != accounts.end() && it->first.domid == domid; ++it) {
+    instances.insert(instances.begin(), it->second.get());
   }
-  std::stable_partition(lives.begin(), lives.end(),
-                        [](const Account* account) { return account->limited(); });
+  std::stable_partition(instances.begin(), instances.end(),
+                        [](const Account* account) { return account->has_limits(); });
   std::string text;
-  for (std::size_t i = 0; i < lives.size(); ++i) {
-    const std::string one = describe(*lives[i]);
-    if (text.size() + one.size() + kOmittedRoom.size() + kMoreRoom.size() >=
+  for (std::size_t i = 0; i < instances.size(); ++i) {
+    const std::string entry = describe(*instances[i]);
+    if (text.size() + entry.size() + kLongestOmittedLine.size() + kLongestMoreLine.size() >=
         protocol::kMaxPayload) {
-      return text + fmt::format("omitted {}\n", lives.size() - i);
+      return text + fmt::format("omitted {}\n", instances.size() - i);
     }
-    text += one;
+    text += entry;
   }
   return text;
 }
 
 }  // namespace
 
-std::vector<DomId> stopped_by_quota(const Accounts& accounts) {
+std::vector<DomId> quota_exceeded_domains(const Accounts& accounts) {
   std::map<DomId, std::int64_t> last_us;
   for (const auto& [owner, account] : accounts.all()) {
     for (const auto& info : config::quota_infos()) {
-      const auto& level = account->level(info.quota);
-      if (level.refused == 0 || info.soft || info.quota == config::Quota::kOutstanding) continue;
-      last_us[owner.domid] = std::max<std::int64_t>(last_us[owner.domid], level.refused_us);
+      const auto& usage = account->usage(info.quota);
+      if (usage.exceeded == 0 || info.soft || info.quota == config::Quota::kOutstanding) continue;
+      last_us[owner.domid] = std::max<std::int64_t>(last_us[owner.domid], usage.last_exceeded_us);
     }
   }
   std::vector<DomId> domids;
@@ -94,10 +94,10 @@ ControlResult control_vxs_quota(Server& server, ControlArgs args) {
   }
   std::string reply;
   const auto& accounts = server.accounts().all();
-  for (auto at = accounts.lower_bound({first, 0}); at != accounts.end();) {
-    const DomId domid = at->first.domid;
-    const std::string text = describe_lives(accounts, at);
-    if (reply.size() + text.size() + kMoreRoom.size() >= protocol::kMaxPayload) {
+  for (auto it = accounts.lower_bound({first, 0}); it != accounts.end();) {
+    const DomId domid = it->first.domid;
+    const std::string text = describe_instances(accounts, it);
+    if (reply.size() + text.size() + kLongestMoreLine.size() >= protocol::kMaxPayload) {
       return reply + fmt::format("more {}\n", domid);
     }
     reply += text;

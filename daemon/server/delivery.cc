@@ -35,25 +35,25 @@ Delivery::Delivery(const Watches::Connections& connections, Watches& watches,
 
 void Delivery::begin_request(Connection& client) {
   requester_ = &client;
-  if (client.account) cause_ = std::make_shared<RequestInFlight>(client.account);
+  if (client.account) request_ref_ = std::make_shared<RequestInFlight>(client.account);
 }
 
 void Delivery::end_request() noexcept {
   requester_ = nullptr;
-  cause_.reset();
+  request_ref_.reset();
 }
 
 // --- replies -----------------------------------------------------------------
 
-void Delivery::answer(const Request& request, const Reply& reply) {
-  if (reply.from_head) request.connection.pending = log_.awaited();
+void Delivery::respond(const Request& request, const Reply& reply) {
+  if (reply.from_head) request.connection.pending = log_.pending_seq();
   send_reply(request.connection, request.header, reply);
 }
 
 void Delivery::send_reply(Connection& connection, const Header& request, const Reply& reply) {
   const bool too_big = reply.ok && reply.data.size() > protocol::kMaxPayload &&
                        !(request.type == static_cast<std::uint32_t>(MessageType::kDirectory) &&
-                         sends_long_directories(connection));
+                         allows_large_directory_replies(connection));
   const bool ok = reply.ok && !too_big;
   std::string error;
   if (!ok) {
@@ -64,16 +64,16 @@ void Delivery::send_reply(Connection& connection, const Header& request, const R
   std::uint32_t type = ok ? request.type : static_cast<std::uint32_t>(MessageType::kError);
   if (connection.account && payload.size() > kSmallReply &&
       !connection.account->fits(config::Quota::kMemory, payload.size() + protocol::kHeaderSize)) {
-    connection.account->hit(config::Quota::kMemory);
+    connection.account->record_exceeded(config::Quota::kMemory);
     payload = kNoMemory;
     type = static_cast<std::uint32_t>(MessageType::kError);
   }
-  const Seq required = reply.from_head ? log_.awaited() : 0;
+  const Seq required = reply.from_head ? log_.pending_seq() : 0;
   connection.outbox.append_reply(Header{.type = type,
                                         .req_id = request.req_id,
                                         .tx_id = request.tx_id,
                                         .len = static_cast<std::uint32_t>(payload.size())},
-                                 payload, required, requester_ == &connection ? cause_ : Cause{});
+                                 payload, required, requester_ == &connection ? request_ref_ : RequestRef{});
   mark_waiting(connection, required);
   mark_dirty(connection);
   // A socket client can reconnect. A kernel cannot, so its ring waits for memory instead.
@@ -82,13 +82,13 @@ void Delivery::send_reply(Connection& connection, const Header& request, const R
 }
 
 void Delivery::complete(Connection& connection, const Header& request, const Reply& reply) {
-  connection.wait_for(Connection::Wait::kNothing);
-  answer({.connection = connection, .header = request, .payload = {}}, reply);
+  connection.set_wait_reason(Connection::Wait::kNone);
+  respond({.connection = connection, .header = request, .payload = {}}, reply);
 }
 
 void Delivery::overflow(Connection& connection) {
   if (!connection.is_open()) return;
-  const auto line = limiter_.line(0, logging::RateLimiter::at(clock_.monotonic_us()),
+  const auto line = limiter_.filter(0, logging::RateLimiter::to_time_point(clock_.monotonic_us()),
                                   fmt::format("closing {}: out of memory with {} bytes unsent",
                                               connection.describe(), connection.outbox.unsent()));
   if (line) observer_.warn(*line);
@@ -110,14 +110,14 @@ void Delivery::release() {
     connection->outbox.release(released);
     if (connection->pending <= released) connection->pending = 0;
     mark_dirty(*connection);
-    connection->waiting = connection->outbox.gated() || connection->pending != 0;
+    connection->waiting = connection->outbox.waits_for_journal() || connection->pending != 0;
     return !connection->waiting;
   });
 }
 
 Seq Delivery::delivered_seq() const noexcept {
   Seq released = log_.released();
-  for (const auto& rest : unreported_) released = std::min(released, rest.seq - 1);
+  for (const auto& deferred : deferred_) released = std::min(released, deferred.seq - 1);
   for (const auto& gated : gated_) released = std::min(released, gated.seq - 1);
   return released;
 }
@@ -154,8 +154,8 @@ void Delivery::drop_output(Connection& connection) {
   mark_dirty(connection);
 }
 
-void Delivery::forget(Connection& connection) {
-  backpressure_.forget(connection);
+void Delivery::remove_connection(Connection& connection) {
+  backpressure_.remove_connection(connection);
   std::erase(dirty_list(connection), &connection);
   std::erase(waiting_, &connection);
   if (requester_ == &connection) requester_ = nullptr;

@@ -33,20 +33,20 @@ class Delivery {
   void begin_request(Connection& client);
   void end_request() noexcept;
   /// The guest whose request is being executed, or nullptr.
-  [[nodiscard]] const Connection* causer() const noexcept { return cause_ ? requester_ : nullptr; }
+  [[nodiscard]] const Connection* requesting_guest() const noexcept { return request_ref_ ? requester_ : nullptr; }
 
   // --- replies ---------------------------------------------------------------
   /// Queues the reply to a request. If the reply is held for the journal, the connection's next
   /// request waits too (Connection::pending).
-  void answer(const Request& request, const Reply& reply);
+  void respond(const Request& request, const Reply& reply);
   /// Queues a reply without delaying the connection's next request.
   void send_reply(Connection& connection, const protocol::Header& request, const Reply& reply);
   /// Ends Connection::Wait::kCompletion and queues the deferred reply.
   void complete(Connection& connection, const protocol::Header& request, const Reply& reply);
   /// Sets whether DIRECTORY replies on sockets may exceed the maximum payload size (B0.6).
-  void set_long_directories(bool allowed) noexcept { long_directories_ = allowed; }
-  [[nodiscard]] bool sends_long_directories(const Connection& connection) const noexcept {
-    return long_directories_ && !connection.peer().ring;
+  void set_large_directory_replies(bool allowed) noexcept { large_directory_replies_ = allowed; }
+  [[nodiscard]] bool allows_large_directory_replies(const Connection& connection) const noexcept {
+    return large_directory_replies_ && !connection.peer().ring;
   }
 
   // --- events (delivery_events.cc) -------------------------------------------
@@ -59,29 +59,29 @@ class Delivery {
   /// Collects the paths for which fire() will queue events. Call it before `changes` are applied to
   /// the head. `branch` is their transaction, or nullptr. Returns the current tree if fire() will
   /// need it.
-  [[nodiscard]] std::optional<store::Tree> find_events(std::span<const store::Change> changes,
+  [[nodiscard]] std::optional<store::Tree> collect_events(std::span<const store::Change> changes,
                                                        const transactions::Branch* branch);
   /// Queues the events from collect_events() after `commit` has been applied. For a guest's
   /// transaction, the number of events per loop iteration is limited, so the caller must then check
   /// needs_deferral().
   void fire(const store::CommitRecord& commit, const std::optional<store::Tree>& before,
-            bool of_transaction);
+            bool is_transaction);
   /// Returns whether the last fire() left events unqueued. If so, the caller must call
   /// defer_events().
-  [[nodiscard]] bool left_events() const noexcept {
-    return !unreported_.empty() && !unreported_.back().branch;
+  [[nodiscard]] bool needs_deferral() const noexcept {
+    return !deferred_.empty() && !deferred_.back().branch;
   }
   /// Defers the remaining events to later loop iterations. Takes ownership of `branch`, which owns
   /// the events' paths. The reply to TRANSACTION_END is queued after the last event.
-  void report_later(Connection& connection, const protocol::Header& end,
+  void defer_events(Connection& connection, const protocol::Header& end,
                     std::unique_ptr<transactions::Branch> branch);
-  [[nodiscard]] bool has_unreported() const noexcept { return !unreported_.empty(); }
+  [[nodiscard]] bool has_deferred_events() const noexcept { return !deferred_.empty(); }
   /// Queues the next batch of deferred events. REQUIRES: has_deferred_events().
-  void report_more();
+  void queue_deferred_batch();
   /// Queues all deferred events. Call it before writing a checkpoint of the current state, because
   /// the next process does not fire events for records that a checkpoint covers.
   void finish_events() {
-    while (has_unreported()) report_more();
+    while (has_deferred_events()) queue_deferred_batch();
   }
   /// The number of events queued since the process started.
   [[nodiscard]] std::uint64_t events() const noexcept { return events_; }
@@ -103,23 +103,23 @@ class Delivery {
   /// Discards all output of a ring that is being disabled or reset.
   void drop_output(Connection& connection);
   /// Must be called before a connection is destroyed.
-  void forget(Connection& connection);
+  void remove_connection(Connection& connection);
 
  private:
   /// The remaining watch events of a guest's transaction that fired more events than one loop
   /// iteration may queue.
-  struct Unreported {
+  struct DeferredEvents {
     Seq seq;
     EventSource source;
-    std::vector<transactions::Fired> fired;
+    std::vector<transactions::FiredPath> fired;
     store::Tree before;
     store::Tree after;
-    std::size_t reported = 0;                        ///< entries of `fired` already processed
+    std::size_t processed = 0;                        ///< entries of `fired` already processed
     std::unique_ptr<transactions::Branch> branch{};  ///< owns the paths in `fired`
     ConnectionId connection = 0;                     ///< awaits the TRANSACTION_END reply
     std::uint64_t ordinal = 0;                       ///< of the TRANSACTION_END request
     protocol::Header end{};                          ///< of the TRANSACTION_END request
-    Cause cause{};
+    RequestRef request_ref{};
     bool floods = false;  ///< Backpressure::is_sustained_flood()
   };
   /// All events of record `seq` are queued, but some may follow output that is held for record
@@ -145,15 +145,15 @@ class Delivery {
   Clock& clock_;
   Observer& observer_;
   Backpressure backpressure_;
-  bool long_directories_ = false;
+  bool large_directory_replies_ = false;
   std::vector<Connection*> dirty_;          ///< sockets with output to send
   std::vector<Connection*> dirty_rings_;    ///< rings with output to send
   std::vector<Connection*> waiting_;        ///< connections with Connection::waiting set
-  std::vector<transactions::Fired> fired_;  ///< passed from collect_events() to fire()
-  std::deque<Unreported> unreported_;
+  std::vector<transactions::FiredPath> fired_;  ///< passed from collect_events() to fire()
+  std::deque<DeferredEvents> deferred_;
   std::deque<Gated> gated_;
   Connection* requester_ = nullptr;  ///< the client whose request is being executed
-  Cause cause_;                      ///< that request, if the client is a guest
+  RequestRef request_ref_;                      ///< that request, if the client is a guest
   std::uint64_t events_ = 0;
   logging::RateLimiter limiter_;
 };

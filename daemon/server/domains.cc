@@ -5,7 +5,7 @@
 
 namespace vxs::daemon {
 
-void Domains::begin_with(store::SystemState state) {
+void Domains::restore(store::SystemState state) {
   state_ = std::move(state);
   targets_.clear();
   for (const auto& [domid, domain] : state_.domains) {
@@ -19,8 +19,8 @@ void Domains::apply(const store::StateChange& change) {
   if (const auto* gone = std::get_if<store::DomainGone>(&change)) stub = gone->domid;
   if (const auto* target = std::get_if<store::DomainTarget>(&change)) stub = target->domid;
   if (const Domain* domain = stub ? find(*stub) : nullptr) targets_.erase({domain->target, *stub});
-  [[maybe_unused]] const bool fits = state_.apply(change);
-  assert(fits);
+  [[maybe_unused]] const bool applied = state_.apply(change);
+  assert(applied);
   const Domain* domain = stub ? find(*stub) : nullptr;
   if (domain != nullptr && domain->target != kDomIdInvalid) targets_.emplace(domain->target, *stub);
 }
@@ -39,9 +39,9 @@ std::vector<DomId> Domains::ids() const {
 
 std::vector<DomId> Domains::stubs_of(DomId domid) const {
   std::vector<DomId> stubs;
-  for (auto at = targets_.lower_bound({domid, 0}); at != targets_.end() && at->first == domid;
-       ++at) {
-    stubs.push_back(at->second);
+  for (auto it = targets_.lower_bound({domid, 0}); it != targets_.end() && it->first == domid;
+       ++it) {
+    stubs.push_back(it->second);
   }
   return stubs;
 }
@@ -72,7 +72,7 @@ std::optional<ConnectionId> Domains::session_ended_by(
   return ended->connection;
 }
 
-config::QuotaSettings Domains::with(const std::map<std::string, std::uint32_t>& quotas) const {
+config::QuotaSettings Domains::with_overrides(const std::map<std::string, std::uint32_t>& quotas) const {
   config::QuotaSettings settings = configured_;
   for (const auto& [name, value] : quotas) {
     if (const auto quota = config::quota_from_name(name)) settings[*quota] = value;

@@ -34,12 +34,12 @@ class Domains {
   [[nodiscard]] bool sockets_privileged() const noexcept { return store_domid_ == control_domid_; }
   /// Returns whether the domain's ring is served from start-up, when no toolstack is running yet to
   /// introduce it (A24, A25).
-  [[nodiscard]] bool served_always(DomId domid) const noexcept {
+  [[nodiscard]] bool served_from_startup(DomId domid) const noexcept {
     return domid == store_domid_ || domid == control_domid_;
   }
   /// Returns whether the domain can never be released or removed (F12).
   [[nodiscard]] bool permanent(DomId domid) const noexcept {
-    return domid == 0 || served_always(domid);
+    return domid == 0 || served_from_startup(domid);
   }
   [[nodiscard]] bool introduced(DomId domid) const noexcept {
     const Domain* domain = find(domid);
@@ -47,7 +47,7 @@ class Domains {
   }
 
   /// Installs the recovered state at start-up.
-  void begin_with(store::SystemState state);
+  void restore(store::SystemState state);
   /// REQUIRES: `change` is valid for the current state.
   void apply(const store::StateChange& change);
   /// Copying the state costs a few pointers per domain and connection.
@@ -74,13 +74,13 @@ class Domains {
   /// Sets a quota's configured value, which applies to domains that do not override it.
   void configure(config::Quota quota, std::uint32_t value) noexcept { configured_[quota] = value; }
   /// The global quotas. A change affects only domains that are created afterwards (B22).
-  [[nodiscard]] config::QuotaSettings globals() const { return with(state_.global_quotas); }
+  [[nodiscard]] config::QuotaSettings globals() const { return with_overrides(state_.global_quotas); }
   [[nodiscard]] config::QuotaSettings quotas_of(const Domain& domain) const {
-    return with(domain.quotas);
+    return with_overrides(domain.quotas);
   }
 
  private:
-  [[nodiscard]] config::QuotaSettings with(
+  [[nodiscard]] config::QuotaSettings with_overrides(
       const std::map<std::string, std::uint32_t>& quotas) const;
 
   DomId store_domid_;

@@ -21,10 +21,10 @@ namespace vxs::daemon {
 
 /// The set of guarded transactions. Not thread-safe. All times are monotonic and supplied by the
 /// caller.
-class Guards {
+class TransactionGuards {
  public:
-  static constexpr unsigned kLosses = 3;
-  static constexpr std::int64_t kLongestUs = 50'000;
+  static constexpr unsigned kConflictThreshold = 3;
+  static constexpr std::int64_t kMaxDurationUs = 50'000;
 
   void begin(ConnectionId connection, TxId transaction, std::shared_ptr<const ReadSet> read_set,
              std::int64_t now_us);
@@ -34,7 +34,7 @@ class Guards {
   [[nodiscard]] bool empty() const noexcept { return guards_.empty(); }
   /// Returns the time until which guest `writer` must delay a write to `path`, or nullopt if it can
   /// proceed. The writer's own transactions are ignored.
-  [[nodiscard]] std::optional<std::int64_t> wait_for(ConnectionId writer, std::string_view path,
+  [[nodiscard]] std::optional<std::int64_t> blocked_until(ConnectionId writer, std::string_view path,
                                                      std::int64_t now_us);
 
  private:

@@ -7,14 +7,14 @@
 namespace vxs::daemon {
 
 // handlers_store.cc (B1..B8)
-Parsed parse_read(Server& server, const Request& request);
-Parsed parse_write(Server& server, const Request& request);
-Parsed parse_mkdir(Server& server, const Request& request);
-Parsed parse_rm(Server& server, const Request& request);
-Parsed parse_directory(Server& server, const Request& request);
-Parsed parse_directory_part(Server& server, const Request& request);
-Parsed parse_get_perms(Server& server, const Request& request);
-Parsed parse_set_perms(Server& server, const Request& request);
+ParseResult parse_read(Server& server, const Request& request);
+ParseResult parse_write(Server& server, const Request& request);
+ParseResult parse_mkdir(Server& server, const Request& request);
+ParseResult parse_rm(Server& server, const Request& request);
+ParseResult parse_directory(Server& server, const Request& request);
+ParseResult parse_directory_part(Server& server, const Request& request);
+ParseResult parse_get_perms(Server& server, const Request& request);
+ParseResult parse_set_perms(Server& server, const Request& request);
 
 // handlers_watch.cc (B9..B11)
 Reply handle_watch(Server& server, const Request& request);

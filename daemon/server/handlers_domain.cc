@@ -11,7 +11,7 @@ namespace {
 using protocol::EmptyDomId;
 using protocol::Error;
 
-tl::expected<DomId, Error> one_domid(const Request& request, EmptyDomId empty) {
+tl::expected<DomId, Error> parse_domid_argument(const Request& request, EmptyDomId empty) {
   const auto argument = protocol::one_argument(request.payload);
   if (!argument) return tl::unexpected(argument.error());
   return protocol::parse_domid(*argument, empty);
@@ -20,7 +20,7 @@ tl::expected<DomId, Error> one_domid(const Request& request, EmptyDomId empty) {
 /// Parses the domid of RELEASE or RESUME. B15 specifies the order of the checks: the argument is
 /// valid, the domain is not permanent, and it has been introduced.
 tl::expected<DomId, Error> introduced_guest(Server& server, const Request& request) {
-  const auto domid = one_domid(request, EmptyDomId::kReject);
+  const auto domid = parse_domid_argument(request, EmptyDomId::kReject);
   if (!domid) return domid;
   const Domains& domains = server.domains();
   if (domains.permanent(*domid)) return tl::unexpected(Error::kInval);  // F12, L16
@@ -30,15 +30,15 @@ tl::expected<DomId, Error> introduced_guest(Server& server, const Request& reque
 
 /// Builds the reply to a request that modifies domains or quotas. The reply is held until the
 /// request's records are durable, even if the request failed partway.
-Reply changed(const tl::expected<void, Error>& done) {
-  Reply reply = done ? reply_data() : reply_error(done.error());
+Reply change_reply(const tl::expected<void, Error>& result) {
+  Reply reply = result ? reply_data() : reply_error(result.error());
   reply.from_head = true;
   return reply;
 }
 
 /// Marks a reply that depends on domain or quota state, so that it is held until that state is
 /// durable.
-Reply told(Reply reply) {
+Reply held_until_durable(Reply reply) {
   reply.from_head = true;
   return reply;
 }
@@ -60,45 +60,45 @@ tl::expected<std::uint32_t, Error> quota_value(std::string_view text) {
 Reply handle_introduce(Server& server, const Request& request) {
   const auto strings = protocol::split_strings<3>(request.payload);
   if (strings.count < 3) return reply_error(Error::kInval);
-  const auto domid = protocol::parse_domid(strings.at[0], EmptyDomId::kReject);
+  const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
   if (!domid) return reply_error(domid.error());
   // Both numbers are parsed leniently. The frame number is stored but not used (A22).
-  const std::int64_t gfn = protocol::parse_lenient(strings.at[1]);
-  const std::int64_t port = protocol::parse_lenient(strings.at[2]);
+  const std::int64_t gfn = protocol::parse_lenient(strings.items[1]);
+  const std::int64_t port = protocol::parse_lenient(strings.items[2]);
   if (port <= 0 || port > std::numeric_limits<Port>::max()) return reply_error(Error::kInval);
-  return changed(server.lifecycle().introduce(*domid, static_cast<std::uint64_t>(gfn),
+  return change_reply(server.lifecycle().introduce(*domid, static_cast<std::uint64_t>(gfn),
                                               static_cast<Port>(port)));
 }
 
 Reply handle_release(Server& server, const Request& request) {
   const auto domid = introduced_guest(server, request);
-  return domid ? changed(server.lifecycle().release(*domid)) : reply_error(domid.error());
+  return domid ? change_reply(server.lifecycle().release(*domid)) : reply_error(domid.error());
 }
 
 Reply handle_resume(Server& server, const Request& request) {
   const auto domid = introduced_guest(server, request);
-  return domid ? changed(server.lifecycle().resume(*domid)) : reply_error(domid.error());
+  return domid ? change_reply(server.lifecycle().resume(*domid)) : reply_error(domid.error());
 }
 
 Reply handle_set_target(Server& server, const Request& request) {
   const auto strings = protocol::split_strings<2>(request.payload);
   if (strings.count < 2) return reply_error(Error::kInval);
-  const auto domid = protocol::parse_domid(strings.at[0], EmptyDomId::kReject);
+  const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
   if (!domid) return reply_error(domid.error());
-  const auto target = protocol::parse_domid(strings.at[1], EmptyDomId::kReject);
+  const auto target = protocol::parse_domid(strings.items[1], EmptyDomId::kReject);
   if (!target) return reply_error(target.error());
-  return changed(server.lifecycle().set_target(*domid, *target));
+  return change_reply(server.lifecycle().set_target(*domid, *target));
 }
 
 Reply handle_is_domain_introduced(Server& server, const Request& request) {
-  const auto domid = one_domid(request, EmptyDomId::kReject);
+  const auto domid = parse_domid_argument(request, EmptyDomId::kReject);
   if (!domid) return reply_error(domid.error());
   const bool introduced = *domid == kDomIdSelf || server.domains().introduced(*domid);
-  return told(text_reply(server, introduced ? "T" : "F"));
+  return held_until_durable(text_reply(server, introduced ? "T" : "F"));
 }
 
 Reply handle_get_domain_path(Server& server, const Request& request) {
-  const auto domid = one_domid(request, EmptyDomId::kIsZero);
+  const auto domid = parse_domid_argument(request, EmptyDomId::kIsZero);
   if (!domid) return reply_error(domid.error());
   server.scratch().clear();
   protocol::append_domain_path(*domid, server.scratch());
@@ -113,25 +113,25 @@ Reply handle_get_feature(Server& server, const Request& request) {
   if (!request.connection.caller().privileged) return reply_error(Error::kAcces);
   const auto strings = protocol::split_strings<1>(request.payload);
   if (strings.count != 1) return reply_error(Error::kInval);
-  const auto domid = protocol::parse_domid(strings.at[0], EmptyDomId::kIsZero);
+  const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kIsZero);
   if (!domid) return reply_error(domid.error());
-  const auto domain = server.lifecycle().know(*domid, Lifecycle::Check::kNo);
+  const auto domain = server.lifecycle().ensure_known(*domid, Lifecycle::VerifyIdentity::kNo);
   if (!domain) return reply_error(domain.error());
-  return told(text_reply(server, std::to_string((*domain)->features.value_or(kOfferedFeatures))));
+  return held_until_durable(text_reply(server, std::to_string((*domain)->features.value_or(kOfferedFeatures))));
 }
 
 Reply handle_set_feature(Server& server, const Request& request) {
   const auto strings = protocol::split_strings<2>(request.payload);
   if (strings.count != 2) return reply_error(Error::kInval);
-  const auto domid = protocol::parse_domid(strings.at[0], EmptyDomId::kReject);
+  const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
   if (!domid) return reply_error(domid.error());
-  const auto value = protocol::parse_decimal(strings.at[1], ~std::uint32_t{0});
+  const auto value = protocol::parse_decimal(strings.items[1], ~std::uint32_t{0});
   if (!value) return reply_error(Error::kInval);
-  const auto domain = server.lifecycle().know(*domid, Lifecycle::Check::kYes);
-  if (!domain) return told(reply_error(domain.error()));
-  if (server.domains().introduced(*domid)) return told(reply_error(Error::kBusy));
-  if ((*value & ~std::uint64_t{kOfferedFeatures}) != 0) return told(reply_error(Error::kInval));
-  return changed(server.lifecycle().set_features(*domid, static_cast<std::uint32_t>(*value)));
+  const auto domain = server.lifecycle().ensure_known(*domid, Lifecycle::VerifyIdentity::kYes);
+  if (!domain) return held_until_durable(reply_error(domain.error()));
+  if (server.domains().introduced(*domid)) return held_until_durable(reply_error(Error::kBusy));
+  if ((*value & ~std::uint64_t{kOfferedFeatures}) != 0) return held_until_durable(reply_error(Error::kInval));
+  return change_reply(server.lifecycle().set_features(*domid, static_cast<std::uint32_t>(*value)));
 }
 
 Reply handle_get_quota(Server& server, const Request& request) {
@@ -147,15 +147,15 @@ Reply handle_get_quota(Server& server, const Request& request) {
   if (strings.count < 1 || strings.count > 2) return reply_error(Error::kInval);
   config::QuotaSettings settings = server.domains().globals();
   if (strings.count == 2) {
-    const auto domid = protocol::parse_domid(strings.at[0], EmptyDomId::kReject);
+    const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
     if (!domid) return reply_error(domid.error());
-    const auto domain = server.lifecycle().know(*domid, Lifecycle::Check::kNo);
+    const auto domain = server.lifecycle().ensure_known(*domid, Lifecycle::VerifyIdentity::kNo);
     if (!domain) return reply_error(domain.error());
     settings = server.domains().quotas_of(**domain);
   }
-  const auto quota = config::quota_from_name(strings.at[strings.count - 1]);
+  const auto quota = config::quota_from_name(strings.items[strings.count - 1]);
   if (!quota) return reply_error(Error::kInval);
-  return told(text_reply(server, std::to_string(settings[*quota])));
+  return held_until_durable(text_reply(server, std::to_string(settings[*quota])));
 }
 
 Reply handle_set_quota(Server& server, const Request& request) {
@@ -163,24 +163,24 @@ Reply handle_set_quota(Server& server, const Request& request) {
   if (strings.count < 2 || strings.count > 3) return reply_error(Error::kInval);
   std::optional<DomId> domid;
   if (strings.count == 3) {
-    const auto named = protocol::parse_domid(strings.at[0], EmptyDomId::kReject);
-    if (!named) return reply_error(named.error());
-    const auto known = server.lifecycle().know(*named, Lifecycle::Check::kNo);
-    if (!known) return told(reply_error(known.error()));
-    domid = *named;
+    const auto parsed = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
+    if (!parsed) return reply_error(parsed.error());
+    const auto domain = server.lifecycle().ensure_known(*parsed, Lifecycle::VerifyIdentity::kNo);
+    if (!domain) return held_until_durable(reply_error(domain.error()));
+    domid = *parsed;
   }
-  const auto quota = config::quota_from_name(strings.at[strings.count - 2]);
-  if (!quota) return told(reply_error(Error::kInval));
-  const auto value = quota_value(strings.at[strings.count - 1]);
-  if (!value) return told(reply_error(value.error()));
-  return changed(server.lifecycle().set_quota(domid, *quota, *value));
+  const auto quota = config::quota_from_name(strings.items[strings.count - 2]);
+  if (!quota) return held_until_durable(reply_error(Error::kInval));
+  const auto value = quota_value(strings.items[strings.count - 1]);
+  if (!value) return held_until_durable(reply_error(value.error()));
+  return change_reply(server.lifecycle().set_quota(domid, *quota, *value));
 }
 
 Reply handle_control(Server& server, const Request& request) {
   const Seq before = server.journal().last_seq();
-  auto later = server.control().run(request.connection, request.header, request.payload);
-  if (!later) return Reply{.data = {}, .sent = true};  // the reply is deferred
-  auto& result = *later;
+  auto outcome = server.control().run(request.connection, request.header, request.payload);
+  if (!outcome) return Reply{.data = {}, .sent = true};  // the reply is deferred
+  auto& result = *outcome;
   Reply reply = reply_error(result ? Error::kInval : result.error());
   if (result) {
     server.scratch() = std::move(*result);

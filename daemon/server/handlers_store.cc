@@ -11,14 +11,14 @@ using transactions::Operation;
 using transactions::OperationKind;
 
 /// Parses a request whose payload is a single path.
-Parsed parse_path(Server& server, const Request& request, OperationKind kind,
-                  Names names = Names::kOrdinary, std::size_t names_room = 0) {
+ParseResult parse_path(Server& server, const Request& request, OperationKind kind,
+                  PathKinds kinds = PathKinds::kOrdinary, std::size_t names_capacity = 0) {
   const auto argument = protocol::one_argument(request.payload);
   if (!argument) return tl::unexpected(argument.error());
-  const auto path = server.canonical_path(request.connection, *argument, names);
+  const auto path = server.canonical_path(request.connection, *argument, kinds);
   if (!path) return tl::unexpected(path.error());
   return Operation{
-      .kind = kind, .path = *path, .value = {}, .perms = {}, .offset = 0, .names_room = names_room};
+      .kind = kind, .path = *path, .value = {}, .perms = {}, .offset = 0, .names_capacity = names_capacity};
 }
 
 /// Binds each permission entry to the current instance of its domain (B8.4). An entry for an
@@ -27,17 +27,17 @@ tl::expected<void, Error> bind_incarnations(Server& server, const Connection& co
                                             std::vector<protocol::PermEntry>& entries) {
   // A toolstack may just have reused a domid, so check with Xen when the caller is privileged.
   const auto check =
-      connection.caller().privileged ? Lifecycle::Check::kYes : Lifecycle::Check::kNo;
+      connection.caller().privileged ? Lifecycle::VerifyIdentity::kYes : Lifecycle::VerifyIdentity::kNo;
   bool first = true;
   for (auto& entry : entries) {
     const bool any = entry.domid == kDomIdAny && connection.has_feature(kFeatureDomIdAny);
     if (any) {
       if (first) return tl::unexpected(Error::kInval);
       entry.incarnation = 0;
-    } else if (const auto life = server.lifecycle().life_of(entry.domid, check)) {
-      entry.incarnation = *life;
+    } else if (const auto incarnation = server.lifecycle().incarnation_of(entry.domid, check)) {
+      entry.incarnation = *incarnation;
     } else {
-      if (life.error() != Error::kNoent || first) return tl::unexpected(life.error());
+      if (incarnation.error() != Error::kNoent || first) return tl::unexpected(incarnation.error());
       entry.incarnation = kIncarnationStale;
     }
     first = false;
@@ -47,53 +47,53 @@ tl::expected<void, Error> bind_incarnations(Server& server, const Connection& co
 
 }  // namespace
 
-Parsed parse_read(Server& server, const Request& request) {
+ParseResult parse_read(Server& server, const Request& request) {
   return parse_path(server, request, OperationKind::kRead);
 }
-Parsed parse_mkdir(Server& server, const Request& request) {
+ParseResult parse_mkdir(Server& server, const Request& request) {
   return parse_path(server, request, OperationKind::kMkdir);
 }
-Parsed parse_rm(Server& server, const Request& request) {
+ParseResult parse_rm(Server& server, const Request& request) {
   return parse_path(server, request, OperationKind::kRm);
 }
-Parsed parse_directory(Server& server, const Request& request) {
-  const bool whole = server.delivery().sends_long_directories(request.connection);
-  return parse_path(server, request, OperationKind::kDirectory, Names::kOrdinary,
-                    whole ? transactions::kWholeDirectory : 0);
+ParseResult parse_directory(Server& server, const Request& request) {
+  const bool allow_large = server.delivery().allows_large_directory_replies(request.connection);
+  return parse_path(server, request, OperationKind::kDirectory, PathKinds::kOrdinary,
+                    allow_large ? transactions::kLargeDirectory : 0);
 }
-Parsed parse_get_perms(Server& server, const Request& request) {
-  return parse_path(server, request, OperationKind::kGetPerms, Names::kSpecialToo);
+ParseResult parse_get_perms(Server& server, const Request& request) {
+  return parse_path(server, request, OperationKind::kGetPerms, PathKinds::kOrdinaryOrSpecial);
 }
 
-Parsed parse_write(Server& server, const Request& request) {
+ParseResult parse_write(Server& server, const Request& request) {
   const auto parts = protocol::split_first(request.payload);
   if (!parts) return tl::unexpected(parts.error());
-  const auto path = server.canonical_path(request.connection, parts->first, Names::kOrdinary);
+  const auto path = server.canonical_path(request.connection, parts->first, PathKinds::kOrdinary);
   if (!path) return tl::unexpected(path.error());
   return Operation{.kind = OperationKind::kWrite, .path = *path, .value = parts->rest, .perms = {}};
 }
 
-Parsed parse_directory_part(Server& server, const Request& request) {
+ParseResult parse_directory_part(Server& server, const Request& request) {
   const auto strings = protocol::split_strings<2>(request.payload);
   if (strings.count != 2) return tl::unexpected(Error::kInval);
-  const auto path = server.canonical_path(request.connection, strings.at[0], Names::kOrdinary);
+  const auto path = server.canonical_path(request.connection, strings.items[0], PathKinds::kOrdinary);
   if (!path) return tl::unexpected(path.error());
   return Operation{.kind = OperationKind::kDirectoryPart,
                    .path = *path,
                    .value = {},
                    .perms = {},
-                   .offset = protocol::parse_part_offset(strings.at[1])};
+                   .offset = protocol::parse_part_offset(strings.items[1])};
 }
 
-Parsed parse_set_perms(Server& server, const Request& request) {
+ParseResult parse_set_perms(Server& server, const Request& request) {
   if (protocol::count_strings(request.payload) < 2) return tl::unexpected(Error::kInval);
   if (Account* account = request.connection.account.get()) {  // B8.2
     const std::size_t entries = protocol::count_strings(request.payload) - 1;
     if (!account->allows(config::Quota::kNodePermissions, entries)) {
-      account->hit(config::Quota::kNodePermissions);
+      account->record_exceeded(config::Quota::kNodePermissions);
       return tl::unexpected(Error::kNospc);
     }
-    account->saw(config::Quota::kNodePermissions, entries);
+    account->record_peak(config::Quota::kNodePermissions, entries);
   }
   const auto parts = protocol::split_first(request.payload);
   if (!parts) return tl::unexpected(parts.error());
@@ -101,7 +101,7 @@ Parsed parse_set_perms(Server& server, const Request& request) {
   if (!entries) return tl::unexpected(entries.error());
   const auto bound = bind_incarnations(server, request.connection, *entries);
   if (!bound) return tl::unexpected(bound.error());
-  const auto path = server.canonical_path(request.connection, parts->first, Names::kSpecialToo);
+  const auto path = server.canonical_path(request.connection, parts->first, PathKinds::kOrdinaryOrSpecial);
   if (!path) return tl::unexpected(path.error());
   return Operation{.kind = OperationKind::kSetPerms,
                    .path = *path,

@@ -14,11 +14,11 @@ tl::expected<void, Error> check_watch_quotas(const Connection& connection, std::
   if (!connection.account) return {};
   Account& account = *connection.account;
   if (!account.fits(config::Quota::kWatches, 1)) {
-    account.hit(config::Quota::kWatches);
+    account.record_exceeded(config::Quota::kWatches);
     return tl::unexpected(Error::kNospc);
   }
   if (!account.fits(config::Quota::kMemory, bytes)) {
-    account.hit(config::Quota::kMemory);
+    account.record_exceeded(config::Quota::kMemory);
     return tl::unexpected(Error::kNomem);
   }
   return {};
@@ -30,7 +30,7 @@ const store::Watch* find_watch(const Server& server, const Connection& connectio
 }
 
 /// Records `change` and returns a reply that is held until the record is durable.
-Reply record(Server& server, const store::StateChange& change) {
+Reply record_and_reply(Server& server, const store::StateChange& change) {
   const auto recorded = server.record_state(change, Server::Completes::kRequest);
   if (!recorded) return reply_error(recorded.error());
   Reply reply = reply_data();
@@ -43,16 +43,16 @@ Reply record(Server& server, const store::StateChange& change) {
 Reply handle_watch(Server& server, const Request& request) {
   Connection& connection = request.connection;
   const auto strings = protocol::split_strings<3>(request.payload);
-  const std::size_t most = connection.has_feature(kFeatureWatchDepth) ? 3 : 2;
-  if (strings.count < 2 || strings.count > most) return reply_error(Error::kInval);
-  const auto [raw, token, depth_text] = strings.at;
+  const std::size_t max_args = connection.has_feature(kFeatureWatchDepth) ? 3 : 2;
+  if (strings.count < 2 || strings.count > max_args) return reply_error(Error::kInval);
+  const auto [raw, token, depth_text] = strings.items;
   std::optional<std::uint32_t> depth;
   if (strings.count == 3) {
     const auto parsed = protocol::parse_watch_depth(depth_text);
     if (!parsed) return reply_error(parsed.error());
     depth = *parsed;
   }
-  const auto path = server.canonical_path(connection, raw, Names::kSpecialToo);
+  const auto path = server.canonical_path(connection, raw, PathKinds::kOrdinaryOrSpecial);
   if (!path) return reply_error(path.error());
   // Watches that differ only in depth are duplicates.
   if (find_watch(server, connection, *path, token) != nullptr) return reply_error(Error::kExist);
@@ -60,14 +60,14 @@ Reply handle_watch(Server& server, const Request& request) {
     return reply_error(fits.error());
   }
   Reply reply =
-      record(server, store::WatchAdded{.connection = connection.id(),
+      record_and_reply(server, store::WatchAdded{.connection = connection.id(),
                                        .path = *path,
                                        .token = token,
                                        .depth = depth,
                                        .relative = raw.front() != '/' && raw.front() != '@'});
   if (!reply.ok) return reply;
   const store::Watch& watch = *find_watch(server, connection, *path, token);
-  server.delivery().answer(request, reply);
+  server.delivery().respond(request, reply);
   // The initial event uses the path as the client specified it, and is sent without a permission
   // check (B9).
   server.delivery().send_event(connection, watch, Watches::visible_path(watch, watch.path),
@@ -79,19 +79,19 @@ Reply handle_watch(Server& server, const Request& request) {
 Reply handle_unwatch(Server& server, const Request& request) {
   const auto strings = protocol::split_strings<2>(request.payload);
   if (strings.count != 2) return reply_error(Error::kInval);
-  const auto path = server.canonical_path(request.connection, strings.at[0], Names::kSpecialToo);
+  const auto path = server.canonical_path(request.connection, strings.items[0], PathKinds::kOrdinaryOrSpecial);
   if (!path) return reply_error(path.error());
-  const std::string_view token = strings.at[1];
+  const std::string_view token = strings.items[1];
   if (find_watch(server, request.connection, *path, token) == nullptr) {
     return reply_error(Error::kNoent);
   }
-  return record(server, store::WatchRemoved{
+  return record_and_reply(server, store::WatchRemoved{
                             .connection = request.connection.id(), .path = *path, .token = token});
 }
 
 Reply handle_reset_watches(Server& server, const Request& request) {
-  const Reply reply = record(
-      server, store::ConnectionReset{.connection = request.connection.id(), .frozen = false});
+  const Reply reply = record_and_reply(
+      server, store::ConnectionReset{.connection = request.connection.id(), .ring_disabled = false});
   if (reply.ok) server.drop_branches(request.connection);
   return reply;
 }

@@ -41,67 +41,67 @@ Lifecycle::Result<void> Lifecycle::record_step(const store::StateChange& change)
 
 // --- domain discovery --------------------------------------------------------
 
-void Lifecycle::warn(Repeated kind, std::string_view sentence) {
+void Lifecycle::warn(Warning kind, std::string_view message) {
   const auto line =
-      limiter_.line(static_cast<std::uint64_t>(kind),
-                    logging::RateLimiter::at(server_.clock().monotonic_us()), sentence);
+      limiter_.filter(static_cast<std::uint64_t>(kind),
+                    logging::RateLimiter::to_time_point(server_.clock().monotonic_us()), message);
   if (line) server_.observer().warn(*line);
 }
 
-Lifecycle::Result<const Domain*> Lifecycle::know(DomId domid, Check check) {
+Lifecycle::Result<const Domain*> Lifecycle::ensure_known(DomId domid, VerifyIdentity verify) {
   if (domid >= kDomIdFirstReserved) return tl::unexpected(Error::kNoent);
   const Domain* domain = domains_.find(domid);
-  const bool ask = hypervisor_ != nullptr && !domains_.permanent(domid);
-  if (domain != nullptr && (!ask || check == Check::kNo)) return domain;
+  const bool query_xen = hypervisor_ != nullptr && !domains_.permanent(domid);
+  if (domain != nullptr && (!query_xen || verify == VerifyIdentity::kNo)) return domain;
   DomainInfo info;
   info.domid = domid;
-  if (ask) {
-    const auto answer = hypervisor_->domain(domid);
-    if (!answer) {
-      warn(Repeated::kNoAnswer,
-           fmt::format("cannot query Xen for dom{}: {}", domid, std::strerror(answer.error())));
+  if (query_xen) {
+    const auto queried = hypervisor_->domain(domid);
+    if (!queried) {
+      warn(Warning::kQueryFailed,
+           fmt::format("cannot query Xen for dom{}: {}", domid, std::strerror(queried.error())));
       return tl::unexpected(Error::kNoent);
     }
-    if (!*answer || (*answer)->dying) return tl::unexpected(Error::kNoent);
-    info = **answer;
+    if (!*queried || (*queried)->dying) return tl::unexpected(Error::kNoent);
+    info = **queried;
   }
   if (domain != nullptr) {
     if (!dead_.contains(domid) && confirm_identity(info)) return domain;
     // F8: the domid was reused. Remove the old instance first, so the new one inherits nothing.
     rings_.detach(domid);
-    if (const auto gone = destroy(domid, "destroyed"); !gone) {
+    if (const auto destroyed = destroy(domid, "destroyed"); !destroyed) {
       dead_.insert(domid);
-      return tl::unexpected(gone.error());
+      return tl::unexpected(destroyed.error());
     }
   }
-  return make(info);
+  return add_domain(info);
 }
 
-Lifecycle::Result<const Domain*> Lifecycle::make(const DomainInfo& info) {
+Lifecycle::Result<const Domain*> Lifecycle::add_domain(const DomainInfo& info) {
   store::DomainKnown known{
       .domid = info.domid, .incarnation = 0, .handle = info.handle, .unique_id = info.unique_id};
-  if (with_xen() && !domains_.permanent(info.domid)) {
+  if (has_xen() && !domains_.permanent(info.domid)) {
     // Xen's unique id cannot be used here, because a domain that is released and introduced again
     // must get a new incarnation.
     known.incarnation = server_.journal().last_seq() + 1;
   }
-  if (const auto kept = record_step(known); !kept) return tl::unexpected(kept.error());
+  if (const auto recorded = record_step(known); !recorded) return tl::unexpected(recorded.error());
   // Copy the global quotas that were set at run time to the domain, so that they survive a restart.
   // Quotas from the configuration are not copied, because they may change across a restart.
-  const auto& set = domains_.state().global_quotas;
+  const auto& runtime_quotas = domains_.state().global_quotas;
   for (const auto& quota : config::quota_infos()) {
-    const auto value = set.find(std::string(quota.name));
-    if (value == set.end()) continue;
-    server_.record_fact(
+    const auto value = runtime_quotas.find(std::string(quota.name));
+    if (value == runtime_quotas.end()) continue;
+    server_.force_record_state(
         store::QuotaSet{.domid = info.domid, .name = quota.name, .value = value->second});
   }
   return domains_.find(info.domid);
 }
 
-Lifecycle::Result<Incarnation> Lifecycle::life_of(DomId domid, Check check) {
+Lifecycle::Result<Incarnation> Lifecycle::incarnation_of(DomId domid, VerifyIdentity verify) {
   if (domid >= kDomIdFirstReserved) return tl::unexpected(Error::kNoent);
-  if (!with_xen() || domains_.permanent(domid)) return Incarnation{0};
-  const auto domain = know(domid, check);
+  if (!has_xen() || domains_.permanent(domid)) return Incarnation{0};
+  const auto domain = ensure_known(domid, verify);
   if (!domain) return tl::unexpected(domain.error());
   return (*domain)->incarnation;
 }
@@ -109,40 +109,40 @@ Lifecycle::Result<Incarnation> Lifecycle::life_of(DomId domid, Check check) {
 // --- introduction ------------------------------------------------------------
 
 Lifecycle::Result<void> Lifecycle::introduce(DomId domid, std::uint64_t gfn, Port remote_port) {
-  if (!with_xen()) {
-    warn(Repeated::kNoXen,
+  if (!has_xen()) {
+    warn(Warning::kNoXen,
          fmt::format("cannot introduce dom{}: running without Xen (sockets only); replying EINVAL",
                      domid));
     return tl::unexpected(Error::kInval);
   }
   if (domains_.permanent(domid)) {
     const Domain* domain = domains_.find(domid);
-    const bool same = domain != nullptr && domain->introduced && domain->remote_port == remote_port;
-    if (same) return {};
+    const bool unchanged = domain != nullptr && domain->introduced && domain->remote_port == remote_port;
+    if (unchanged) return {};
     if (domid == domains_.store_domid() || (domain != nullptr && domain->introduced)) {
       return tl::unexpected(Error::kInval);  // F5
     }
   }
-  const auto known = know(domid, Check::kYes);
-  if (!known) {
-    return tl::unexpected(known.error() == Error::kNoent ? Error::kInval : known.error());
+  const auto result = ensure_known(domid, VerifyIdentity::kYes);
+  if (!result) {
+    return tl::unexpected(result.error() == Error::kNoent ? Error::kInval : result.error());
   }
-  const Domain& domain = **known;
-  if (domain.introduced) return introduce_again(domid, gfn, remote_port);
+  const Domain& domain = **result;
+  if (domain.introduced) return reintroduce(domid, gfn, remote_port);
 
-  const auto bound = rings_.attach(domid, remote_port, true);
-  if (!bound) return tl::unexpected(introduce_error(bound.error()));
-  const auto kept = record(store::DomainIntroduced{.domid = domid,
+  const auto bound_port = rings_.attach(domid, remote_port, true);
+  if (!bound_port) return tl::unexpected(introduce_error(bound_port.error()));
+  const auto recorded = record(store::DomainIntroduced{.domid = domid,
                                                    .incarnation = domain.incarnation,
                                                    .connection = server_.new_connection_id(),
                                                    .gfn = gfn,
-                                                   .remote_port = *bound,
+                                                   .remote_port = *bound_port,
                                                    .handle = domain.handle});
-  if (!kept) {
+  if (!recorded) {
     rings_.detach(domid);
-    return kept;
+    return recorded;
   }
-  connect(domid, Rings::Begin::kFresh);
+  connect(domid, Rings::StartMode::kFresh);
   if (domid == domains_.control_domid()) return {};
   fire("@introduceDomain");
   fire("@introduceDomain", domid);
@@ -155,56 +155,56 @@ Connection* Lifecycle::connection_of(const Domain& domain) const {
 
 /// Handles INTRODUCE for a domain that is already introduced (F3). This also re-enables a disabled
 /// ring (A18).
-Lifecycle::Result<void> Lifecycle::introduce_again(DomId domid, std::uint64_t gfn,
+Lifecycle::Result<void> Lifecycle::reintroduce(DomId domid, std::uint64_t gfn,
                                                    Port remote_port) {
   const Domain& domain = *domains_.find(domid);
   // xenopsd sends no RESUME: a second INTRODUCE follows both a soft reset and a cancelled suspend.
-  if (const SinceShutdown since = since_shutdown(domid); !since.still_down) {
+  if (const ShutdownState state = shutdown_state(domid); !state.still_down) {
     const bool keeps_ring = cancels_suspend(domid, remote_port);
-    const auto ended = end_shutdown(domid, since, keeps_ring);
+    const auto ended = end_shutdown(domid, state, keeps_ring);
     if (!ended || keeps_ring) return ended;
   }
   Connection* const connection = connection_of(domain);
   if (connection == nullptr || connection->unattached) {
-    return introduce_waiting(domid, gfn, remote_port);
+    return reintroduce_unattached(domid, gfn, remote_port);
   }
   // This record is only a step: the ring reset below completes the request.
-  const auto kept = record_step(store::DomainIntroduced{.domid = domid,
+  const auto recorded = record_step(store::DomainIntroduced{.domid = domid,
                                                         .incarnation = domain.incarnation,
                                                         .connection = domain.connection,
                                                         .gfn = gfn,
                                                         .remote_port = remote_port,
                                                         .handle = domain.handle});
-  if (!kept) return kept;
+  if (!recorded) return recorded;
   server_.reset_ring(*connection);
   rings_.reintroduce(domid, remote_port);
   return {};
 }
 
 /// Like reintroduce(), for a domain whose ring could not be attached since the restart.
-Lifecycle::Result<void> Lifecycle::introduce_waiting(DomId domid, std::uint64_t gfn,
+Lifecycle::Result<void> Lifecycle::reintroduce_unattached(DomId domid, std::uint64_t gfn,
                                                      Port remote_port) {
   if (!unattached_.contains(domid)) return tl::unexpected(Error::kInval);
-  const auto bound = rings_.attach(domid, remote_port, true);
-  if (!bound) return tl::unexpected(introduce_error(bound.error()));
+  const auto bound_port = rings_.attach(domid, remote_port, true);
+  if (!bound_port) return tl::unexpected(introduce_error(bound_port.error()));
   const Domain& domain = *domains_.find(domid);
-  const auto kept = record_step(store::DomainIntroduced{.domid = domid,
+  const auto recorded = record_step(store::DomainIntroduced{.domid = domid,
                                                         .incarnation = domain.incarnation,
                                                         .connection = domain.connection,
                                                         .gfn = gfn,
-                                                        .remote_port = *bound,
+                                                        .remote_port = *bound_port,
                                                         .handle = domain.handle});
-  if (!kept) {
+  if (!recorded) {
     rings_.detach(domid);
-    return kept;
+    return recorded;
   }
   server_.reset_ring(*connection_of(domain));
-  connect(domid, Rings::Begin::kFresh);
+  connect(domid, Rings::StartMode::kFresh);
   drop_unclaimed_channels();
   return {};
 }
 
-Connection& Lifecycle::open_connection(DomId domid, Rings::Begin begin) {
+Connection& Lifecycle::open_connection(DomId domid, Rings::StartMode mode) {
   const Domain& domain = *domains_.find(domid);
   if (Connection* const existing = connection_of(domain)) return *existing;
   Connection::Peer peer;
@@ -214,17 +214,17 @@ Connection& Lifecycle::open_connection(DomId domid, Rings::Begin begin) {
   peer.caller.privileged = domid == domains_.control_domid();
   peer.features = domain.features.value_or(kOfferedFeatures);
   peer.ring = true;
-  server_.note_connection_id(peer.id);
+  server_.reserve_connection_id(peer.id);
   Connection& connection = server_.add_connection(std::move(peer));
-  if (begin == Rings::Begin::kResumed) connection.next_tx = server_.unused_tx();
+  if (mode == Rings::StartMode::kResumed) connection.next_tx = server_.unused_tx();
   return connection;
 }
 
-void Lifecycle::connect(DomId domid, Rings::Begin begin) {
-  Connection& connection = open_connection(domid, begin);
+void Lifecycle::connect(DomId domid, Rings::StartMode mode) {
+  Connection& connection = open_connection(domid, mode);
   connection.unattached = false;
   unattached_.erase(domid);
-  rings_.serve(domid, connection, begin);
+  rings_.serve(domid, connection, mode);
 }
 
 Lifecycle::Result<void> Lifecycle::release(DomId domid) {
@@ -236,7 +236,7 @@ Lifecycle::Result<void> Lifecycle::release(DomId domid) {
 Lifecycle::Result<void> Lifecycle::resume(DomId domid) {
   const Domain* domain = domains_.find(domid);
   if (domain == nullptr || !domain->introduced) return tl::unexpected(Error::kNoent);
-  return end_shutdown(domid, since_shutdown(domid), true);
+  return end_shutdown(domid, shutdown_state(domid), true);
 }
 
 // --- shutdown and resumption -------------------------------------------------
@@ -244,7 +244,7 @@ Lifecycle::Result<void> Lifecycle::resume(DomId domid) {
 bool Lifecycle::announce_shutdown(const DomainInfo& info) {
   if (!record_step(store::DomainShutdown{
           .domid = info.domid, .seen = true, .reason = info.shutdown_reason})) {
-    scan_due_ = true;
+    rescan_needed_ = true;
     return false;
   }
   shutdown_reasons_[info.domid] = info.shutdown_reason;
@@ -252,10 +252,10 @@ bool Lifecycle::announce_shutdown(const DomainInfo& info) {
   return true;
 }
 
-Lifecycle::SinceShutdown Lifecycle::since_shutdown(DomId domid) {
+Lifecycle::ShutdownState Lifecycle::shutdown_state(DomId domid) {
   if (!domains_.find(domid)->shutdown_seen) return {};
   const auto info = hypervisor_->domain(domid);
-  if (!info) scan_due_ = true;
+  if (!info) rescan_needed_ = true;
   if (!info || !*info || !(*info)->shutdown || (*info)->dying) return {};
   const auto announced = shutdown_reasons_.find(domid);
   if (announced != shutdown_reasons_.end() && announced->second == (*info)->shutdown_reason) {
@@ -264,17 +264,17 @@ Lifecycle::SinceShutdown Lifecycle::since_shutdown(DomId domid) {
   return {.still_down = false, .down_again = *info};
 }
 
-Lifecycle::Result<void> Lifecycle::end_shutdown(DomId domid, const SinceShutdown& since,
+Lifecycle::Result<void> Lifecycle::end_shutdown(DomId domid, const ShutdownState& state,
                                                 bool completes_request) {
   if (domains_.find(domid)->shutdown_seen) {
     const store::DomainShutdown ended{.domid = domid, .seen = false};
-    if (const auto kept = completes_request ? record(ended) : record_step(ended); !kept)
-      return kept;
+    if (const auto recorded = completes_request ? record(ended) : record_step(ended); !recorded)
+      return recorded;
   }
   shutdown_reasons_.erase(domid);
   // Toolstacks resume a domain before they notify the store. The VIRQ of a shutdown in between was
   // ignored, because the previous shutdown had not ended yet.
-  if (since.down_again && announce_shutdown(*since.down_again)) fire("@releaseDomain");
+  if (state.down_again && announce_shutdown(*state.down_again)) fire("@releaseDomain");
   return {};
 }
 
@@ -285,7 +285,7 @@ bool Lifecycle::cancels_suspend(DomId domid, Port remote_port) {
   if (reason == shutdown_reasons_.end() || reason->second != kShutdownSuspend) return false;
   const Domain& domain = *domains_.find(domid);
   const Connection* const connection = connection_of(domain);
-  const bool broken = domains_.session(domain.connection).frozen ||
+  const bool broken = domains_.session(domain.connection).ring_disabled ||
                       (connection != nullptr && connection->is_closing());
   return !broken && remote_port == domain.remote_port && rings_.is_connected(domid);
 }
@@ -293,17 +293,17 @@ bool Lifecycle::cancels_suspend(DomId domid, Port remote_port) {
 // --- targets, features, quotas -----------------------------------------------
 
 Lifecycle::Result<void> Lifecycle::set_target(DomId domid, DomId target) {
-  for (const DomId one : {domid, target}) {
-    if (!domains_.introduced(one)) return tl::unexpected(Error::kNoent);
+  for (const DomId id : {domid, target}) {
+    if (!domains_.introduced(id)) return tl::unexpected(Error::kNoent);
   }
   // A permanent domain such as dom0 can neither be a target nor have one.
   if (domains_.permanent(domid) || domains_.permanent(target)) return tl::unexpected(Error::kInval);
-  for (const DomId one : {domid, target}) {
-    if (connection_of(*domains_.find(one)) == nullptr) return tl::unexpected(Error::kInval);
+  for (const DomId id : {domid, target}) {
+    if (connection_of(*domains_.find(id)) == nullptr) return tl::unexpected(Error::kInval);
   }
-  const auto kept = record(store::DomainTarget{.domid = domid, .target = target});
-  if (kept) apply_target(domid);
-  return kept;
+  const auto recorded = record(store::DomainTarget{.domid = domid, .target = target});
+  if (recorded) apply_target(domid);
+  return recorded;
 }
 
 void Lifecycle::apply_target(DomId domid) {
@@ -329,16 +329,16 @@ void Lifecycle::apply_quotas(DomId domid) {
 
 Lifecycle::Result<void> Lifecycle::set_quota(std::optional<DomId> domid, config::Quota quota,
                                              std::uint32_t value) {
-  const auto kept = record(
+  const auto recorded = record(
       store::QuotaSet{.domid = domid, .name = config::quota_info(quota).name, .value = value});
-  if (kept && domid) apply_quotas(*domid);
-  return kept;
+  if (recorded && domid) apply_quotas(*domid);
+  return recorded;
 }
 
 Lifecycle::Result<void> Lifecycle::configure_quota(config::Quota quota, std::uint32_t value) {
-  const auto kept = record(store::QuotaSet{
+  const auto recorded = record(store::QuotaSet{
       .domid = {}, .name = config::quota_info(quota).name, .value = value, .configured = true});
-  if (!kept) return kept;
+  if (!recorded) return recorded;
   domains_.configure(quota, value);
   for (const DomId domid : domains_.ids()) apply_quotas(domid);
   return {};

@@ -53,7 +53,7 @@ class Lifecycle {
   Lifecycle(Server& server, Domains& domains, Hypervisor* hypervisor, Rings& rings,
             LifecycleOptions options);
 
-  [[nodiscard]] bool with_xen() const noexcept { return hypervisor_ != nullptr; }
+  [[nodiscard]] bool has_xen() const noexcept { return hypervisor_ != nullptr; }
   /// Returns the node index, after finishing it if it is still being built.
   [[nodiscard]] const NodeIndex& nodes();
   /// Builds the next part of the node index after a restart. Call this periodically until it
@@ -62,13 +62,13 @@ class Lifecycle {
 
   // --- requests ----------------------------------------------------------------
   /// Whether to check with Xen that a known domain still exists and that its domid was not reused.
-  enum class Check : std::uint8_t { kNo, kYes };
+  enum class VerifyIdentity : std::uint8_t { kNo, kYes };
   /// Returns the domain. If it exists in Xen but is not known yet, adds it and records it in the
   /// journal (F1). Fails with kNoent if the domain does not exist.
-  [[nodiscard]] Result<const Domain*> know(DomId domid, Check check);
+  [[nodiscard]] Result<const Domain*> ensure_known(DomId domid, VerifyIdentity verify);
   /// Returns the incarnation to store in a new permission entry for `domid` (B8.4). Fails with
   /// kNoent if the domain does not exist.
-  [[nodiscard]] Result<Incarnation> life_of(DomId domid, Check check);
+  [[nodiscard]] Result<Incarnation> incarnation_of(DomId domid, VerifyIdentity verify);
   /// Implements INTRODUCE (B14, F2, F3, F5). Fails with kInval if the domain, ring page or port
   /// does not exist, and with kNospc if no connection slot or event channel is free.
   [[nodiscard]] Result<void> introduce(DomId domid, std::uint64_t gfn, Port remote_port);
@@ -93,19 +93,19 @@ class Lifecycle {
   // --- rings and Xen -----------------------------------------------------------
   /// Compares the known domains with Xen's list of all domains, and handles shutdowns and destroyed
   /// domains (F7..F10). `domain_list` must be sorted by domid.
-  void scan(std::span<const DomainInfo> now);
+  void scan(std::span<const DomainInfo> domain_list);
   /// Fetches the domain list from Xen and calls scan(). If the query fails, retry() repeats it.
-  void scan_now();
+  void rescan();
   /// Records the handles that have changed. Xen does not signal such a change, and after a full
   /// restart the recorded handle is all that identifies a domain.
   void refresh_handles();
   /// Calls refresh_handles() at most once every two seconds. Call this from an existing timer.
   void refresh_handles_if_due();
   /// Whether clean_up_batch() has more work to do and can make progress.
-  [[nodiscard]] bool cleans_up() const noexcept { return cleans_up_; }
+  [[nodiscard]] bool cleanup_pending() const noexcept { return cleanup_pending_; }
   /// Cleans up after dead domains, a few hundred nodes per call. Call this in every loop iteration
   /// while cleanup_pending() is true.
-  void clean_up_some();
+  void clean_up_batch();
   /// Retries operations that failed because of a journal or Xen error. Cheap if there are none.
   void retry();
 
@@ -113,7 +113,7 @@ class Lifecycle {
   /// Attaches a host ring (the ring of the store domain or the control domain) and returns its
   /// remote port, or an errno on failure. It is retried until it succeeds, so it must remain
   /// callable for the lifetime of this object.
-  using AttachOwn = std::function<HypervisorResult<Port>()>;
+  using AttachHostRing = std::function<HypervisorResult<Port>()>;
   /// Restores the domains after a restart. Call this once, at start-up.
   ///
   /// Serves the store domain's ring first and, if the control domain is a separate domain, its ring
@@ -121,7 +121,7 @@ class Lifecycle {
   /// whose identity is confirmed. A running domain that is missing from the recovered state is
   /// adopted if its handle matches the one in the tree. Without Xen, only quotas and features are
   /// restored.
-  void recover(std::span<const DomainInfo> now, const AttachOwn& attach_own);
+  void recover(std::span<const DomainInfo> domain_list, const AttachHostRing& attach_store_ring);
   /// Unbinds the inherited event channels that are no longer needed. A ring that waits to be
   /// attached keeps its channel, as proof of its domain's identity.
   void drop_unclaimed_channels() { hypervisor_->drop_unclaimed(unattached_); }
@@ -135,8 +135,8 @@ class Lifecycle {
   // --- called by Server --------------------------------------------------------
   /// Updates the node index after a commit.
   /// REQUIRES: has_xen(). Without Xen no domain can die, so the index is not maintained.
-  void committed(std::span<const store::Change> changes) {
-    assert(with_xen());
+  void on_commit(std::span<const store::Change> changes) {
+    assert(has_xen());
     nodes_.apply(changes);
   }
 
@@ -146,16 +146,16 @@ class Lifecycle {
   [[nodiscard]] Result<void> record(const store::StateChange& change);
   /// Like record(), for an intermediate step that does not complete the current request.
   [[nodiscard]] Result<void> record_step(const store::StateChange& change);
-  [[nodiscard]] Result<const Domain*> make(const DomainInfo& info);
+  [[nodiscard]] Result<const Domain*> add_domain(const DomainInfo& info);
   /// Warnings that a client can trigger without limit, for example by naming arbitrary domains in
   /// permission lists. Each kind is logged at most once every ten seconds, across all domains.
-  enum class Repeated : std::uint8_t { kNoAnswer, kNoList, kNoXen };
-  void warn(Repeated kind, std::string_view sentence);
+  enum class Warning : std::uint8_t { kQueryFailed, kListFailed, kNoXen };
+  void warn(Warning kind, std::string_view message);
   /// Returns whether the live domain `info` is the known domain with that domid. Records a changed
   /// handle if it is, and logs the reason if it is not.
   [[nodiscard]] bool confirm_identity(const DomainInfo& info);
   /// The decision behind confirm_identity(). identify() neither records nor logs it.
-  enum class Identity : std::uint8_t { kSame, kOtherUniqueId, kOtherRing, kOtherHandle };
+  enum class Identity : std::uint8_t { kSame, kUniqueIdChanged, kRingReplaced, kHandleChanged };
   [[nodiscard]] Identity identify(const Domain& domain, const DomainInfo& info);
   /// Records the domain's handle if it has changed, and its unique id if none was recorded before.
   void record_identity(const Domain& domain, const DomainInfo& info);
@@ -164,13 +164,13 @@ class Lifecycle {
   /// also fire "@releaseDomain".
   [[nodiscard]] bool announce_shutdown(const DomainInfo& info);
   /// The state of a domain, compared with the last shutdown that was announced.
-  struct SinceShutdown {
+  struct ShutdownState {
     bool still_down = false;               ///< shut down, for the same reason
     std::optional<DomainInfo> down_again;  ///< shut down for another reason, so it ran in between
   };
-  [[nodiscard]] SinceShutdown since_shutdown(DomId domid);
+  [[nodiscard]] ShutdownState shutdown_state(DomId domid);
   /// Records that the announced shutdown has ended, and announces the next one if there is one.
-  [[nodiscard]] Result<void> end_shutdown(DomId domid, const SinceShutdown& since,
+  [[nodiscard]] Result<void> end_shutdown(DomId domid, const ShutdownState& state,
                                           bool completes_request);
   /// Returns whether a repeated INTRODUCE merely follows a cancelled suspend, in which case the
   /// ring must not be reset.
@@ -179,25 +179,25 @@ class Lifecycle {
   /// Returns the connection of the domain's ring, or nullptr if the domain is not introduced or was
   /// already dead at the restart. The ring may be unattached (Connection::unattached).
   [[nodiscard]] Connection* connection_of(const Domain& domain) const;
-  [[nodiscard]] Result<void> introduce_again(DomId domid, std::uint64_t gfn, Port remote_port);
-  [[nodiscard]] Result<void> introduce_waiting(DomId domid, std::uint64_t gfn, Port remote_port);
+  [[nodiscard]] Result<void> reintroduce(DomId domid, std::uint64_t gfn, Port remote_port);
+  [[nodiscard]] Result<void> reintroduce_unattached(DomId domid, std::uint64_t gfn, Port remote_port);
   /// Returns the connection of an introduced domain. Creates it, with its watches, if necessary.
-  Connection& open_connection(DomId domid, Rings::Begin begin);
+  Connection& open_connection(DomId domid, Rings::StartMode mode);
   /// Serves the attached ring of an introduced domain.
-  void connect(DomId domid, Rings::Begin begin);
+  void connect(DomId domid, Rings::StartMode mode);
   /// Marks a ring that cannot be attached yet for retry, and queues its watch events in the
   /// meantime. May be called repeatedly.
-  void keep_waiting(DomId domid);
+  void defer_attach(DomId domid);
   enum class Reattached : std::uint8_t { kYes, kNotYet, kDomainGone };
   /// Checks the identity of an introduced domain, and resumes its ring.
   [[nodiscard]] Reattached reattach(DomId domid);
   /// Resumes the ring of an introduced domain, or schedules a retry if it cannot be attached yet.
   /// Returns false if the domain no longer exists.
-  [[nodiscard]] bool serve_again(DomId domid);
+  [[nodiscard]] bool restore_ring(DomId domid);
   /// Calls retry_attach() for every unattached ring, at most once per second.
-  void attach_waiting();
+  void retry_unattached();
   /// Returns false if the ring still cannot be attached or the domain no longer exists.
-  [[nodiscard]] bool attach_again(DomId domid);
+  [[nodiscard]] bool retry_attach(DomId domid);
   /// Gives the connection of a stub domain the rights of its target.
   void apply_target(DomId domid);
   /// Copies the domain's quotas from the recorded state to its account.
@@ -207,15 +207,15 @@ class Lifecycle {
   /// targets that refer to it, records the removal, detaches the ring and fires the release events.
   /// `reason` goes into the commit message. If the journal rejects a record, the remaining steps
   /// are left for another call.
-  [[nodiscard]] Result<void> destroy(DomId domid, std::string_view how,
+  [[nodiscard]] Result<void> destroy(DomId domid, std::string_view reason,
                                      bool completes_request = false);
   /// Stops serving a domain immediately, even though the journal has no record of its destruction
   /// yet. clean_up_batch() does the rest.
-  void die(DomId domid);
+  void mark_dead(DomId domid);
   /// Removes the nodes that `domid` owns, and removes `domid` from the permission lists of up to
   /// `max_unowned` other nodes. Returns true if no nodes remain to be cleaned.
-  [[nodiscard]] Result<bool> clean_nodes(DomId domid, std::string_view how,
-                                         std::size_t most = ~std::size_t{0});
+  [[nodiscard]] Result<bool> clean_nodes(DomId domid, std::string_view reason,
+                                         std::size_t max_unowned = ~std::size_t{0});
   /// Removes the nodes of owners that are not in the recovered state and were not adopted by
   /// adopt_unknown_domains(). Logs a warning for each owner.
   void clean_up_unknown_domains();
@@ -225,13 +225,13 @@ class Lifecycle {
   /// Adopts running domains that are missing from the recovered state, because the journal was lost
   /// or a daemon running without Xen dropped them. If the tree shows that such a domain is the
   /// owner of its nodes, it keeps them and its ring is served.
-  void know_again(std::span<const DomainInfo> now);
+  void adopt_unknown_domains(std::span<const DomainInfo> domain_list);
   /// Resumes the ring of the store domain or the control domain, or schedules a retry if it cannot
   /// be attached yet. `consequence` describes the effect of that failure, for the log.
-  void recover_served(DomId domid, std::string_view cannot);
+  void recover_host_ring(DomId domid, std::string_view consequence);
   /// Starts serving a host ring that has been attached.
-  void connect_served(DomId domid, Port port);
-  [[nodiscard]] HypervisorResult<Port> attach_control();
+  void connect_host_ring(DomId domid, Port port);
+  [[nodiscard]] HypervisorResult<Port> attach_control_ring();
 
   Server& server_;
   Domains& domains_;
@@ -240,19 +240,19 @@ class Lifecycle {
   LifecycleOptions options_;
   NodeIndex nodes_;
   std::set<DomId> dead_;  ///< dead domains to clean up once the journal accepts records
-  bool cleans_up_ = false;
+  bool cleanup_pending_ = false;
   /// The reason of each domain's last announced shutdown, until the next RESUME or INTRODUCE.
   std::map<DomId, std::uint8_t> shutdown_reasons_;
   /// running domains whose rings could not be attached after the restart
   std::set<DomId> unattached_;
-  std::map<DomId, AttachOwn> attach_served_;  ///< for domains that no toolstack introduces
-  std::int64_t attach_due_us_ = 0;
+  std::map<DomId, AttachHostRing> host_ring_attachers_;  ///< for domains that no toolstack introduces
+  std::int64_t next_attach_us_ = 0;
   logging::RateLimiter limiter_;  ///< used by warn()
-  bool scan_due_ = false;         ///< the last scan failed or was not fully applied
+  bool rescan_needed_ = false;         ///< the last scan failed or was not fully applied
   /// True if every VIRQ_DOM_EXC handled so far has been followed by a complete scan().
-  bool scanned_ = false;
-  std::int64_t handles_due_us_ = 0;
-  bool unknown_domains_due_ = false;  ///< a journal error interrupted clean_up_unknown_domains()
+  bool scan_up_to_date_ = false;
+  std::int64_t next_handle_check_us_ = 0;
+  bool unknown_cleanup_pending_ = false;  ///< a journal error interrupted clean_up_unknown_domains()
 };
 
 }  // namespace vxs::daemon

@@ -15,10 +15,10 @@ namespace {
 
 /// Returns the incarnation of `domid` in the permission list of /local/domain/<domid>, or 0 if
 /// there is none. Toolstacks list the domain there as either the owner or a reader.
-Incarnation life_in_home(const store::Tree& tree, DomId domid) {
-  const store::Node* const home = tree.find(fmt::format("/local/domain/{}", domid));
-  if (home == nullptr) return 0;
-  for (const auto& entry : home->perms()->entries()) {
+Incarnation incarnation_from_domain_path(const store::Tree& tree, DomId domid) {
+  const store::Node* const domain_node = tree.find(fmt::format("/local/domain/{}", domid));
+  if (domain_node == nullptr) return 0;
+  for (const auto& entry : domain_node->perms()->entries()) {
     if (entry.domid == domid && entry.incarnation != kIncarnationStale) return entry.incarnation;
   }
   return 0;
@@ -26,35 +26,35 @@ Incarnation life_in_home(const store::Tree& tree, DomId domid) {
 
 }  // namespace
 
-void Lifecycle::recover(std::span<const DomainInfo> now, const AttachOwn& attach_own) {
-  if (!with_xen()) {
+void Lifecycle::recover(std::span<const DomainInfo> domain_list, const AttachHostRing& attach_store_ring) {
+  if (!has_xen()) {
     for (const DomId domid : domains_.ids()) {
       const Domain& domain = *domains_.find(domid);
-      const bool of_xen = domain.incarnation != 0 || domain.introduced;
-      if (of_xen) server_.record_fact(store::DomainGone{.domid = domid});
+      const bool is_xen_domain = domain.incarnation != 0 || domain.introduced;
+      if (is_xen_domain) server_.force_record_state(store::DomainGone{.domid = domid});
     }
     return;
   }
-  nodes_.begin(server_.head().tree());
+  nodes_.start_build(server_.head().tree());
   if (!domains_.sockets_privileged()) {
-    attach_served_[domains_.control_domid()] = [this] { return attach_control(); };
-    recover_served(domains_.control_domid(),
+    host_ring_attachers_[domains_.control_domid()] = [this] { return attach_control_ring(); };
+    recover_host_ring(domains_.control_domid(),
                    "guests cannot be introduced and quotas cannot be changed; check the port given "
                    "with --event");
   }
-  if (attach_own) attach_served_[domains_.store_domid()] = attach_own;
-  recover_served(domains_.store_domid(), "the store domain's own kernel cannot use Xenstore");
+  if (attach_store_ring) host_ring_attachers_[domains_.store_domid()] = attach_store_ring;
+  recover_host_ring(domains_.store_domid(), "the store domain's own kernel cannot use Xenstore");
 
   for (const DomId domid : domains_.ids()) {
-    if (domains_.served_always(domid)) continue;
+    if (domains_.served_from_startup(domid)) continue;
     const Domain& domain = *domains_.find(domid);
     const auto info =
-        std::lower_bound(now.begin(), now.end(), domid,
-                         [](const DomainInfo& one, DomId id) { return one.domid < id; });
-    bool lives = info != now.end() && info->domid == domid && !info->dying &&
+        std::lower_bound(domain_list.begin(), domain_list.end(), domid,
+                         [](const DomainInfo& entry, DomId id) { return entry.domid < id; });
+    bool alive = info != domain_list.end() && info->domid == domid && !info->dying &&
                  (domain.incarnation != 0 || domains_.permanent(domid));
-    if (lives) lives = domain.introduced ? serve_again(domid) : confirm_identity(*info);
-    if (!lives) {
+    if (alive) alive = domain.introduced ? restore_ring(domid) : confirm_identity(*info);
+    if (!alive) {
       server_.observer().info(fmt::format(
           "dom{} was destroyed or replaced while the daemon was down; cleaning up", domid));
       dead_.insert(domid);
@@ -64,35 +64,35 @@ void Lifecycle::recover(std::span<const DomainInfo> now, const AttachOwn& attach
       shutdown_reasons_[domid] = kShutdownSuspend;
     }
   }
-  know_again(now);
+  adopt_unknown_domains(domain_list);
   for (const DomId domid : domains_.ids()) apply_target(domid);
 }
 
-void Lifecycle::know_again(std::span<const DomainInfo> now) {
+void Lifecycle::adopt_unknown_domains(std::span<const DomainInfo> domain_list) {
   const store::Tree tree = server_.head().tree();
   std::size_t count = 0;
-  for (const DomainInfo& info : now) {
+  for (const DomainInfo& info : domain_list) {
     if (info.dying || domains_.permanent(info.domid) || domains_.find(info.domid) != nullptr) {
       continue;
     }
     const store::ToolstackNodes nodes = store::read_toolstack_nodes(tree, info.domid);
-    const Incarnation life = life_in_home(tree, info.domid);
+    const Incarnation incarnation = incarnation_from_domain_path(tree, info.domid);
     // An inherited event channel proves nothing here, because the tree may predate the domain.
-    if (nodes.handle != info.handle || life == 0) continue;
+    if (nodes.handle != info.handle || incarnation == 0) continue;
     if (rings_.was_replaced(info.domid, nodes.port)) continue;
     ++count;
-    server_.record_fact(store::DomainKnown{.domid = info.domid,
-                                           .incarnation = life,
+    server_.force_record_state(store::DomainKnown{.domid = info.domid,
+                                           .incarnation = incarnation,
                                            .handle = info.handle,
                                            .unique_id = info.unique_id});
     if (nodes.port == 0) continue;
-    server_.record_fact(store::DomainIntroduced{.domid = info.domid,
-                                                .incarnation = life,
+    server_.force_record_state(store::DomainIntroduced{.domid = info.domid,
+                                                .incarnation = incarnation,
                                                 .connection = server_.new_connection_id(),
                                                 .gfn = nodes.gfn,
                                                 .remote_port = nodes.port,
                                                 .handle = info.handle});
-    if (!serve_again(info.domid)) dead_.insert(info.domid);
+    if (!restore_ring(info.domid)) dead_.insert(info.domid);
   }
   if (count == 0) return;
   server_.observer().warn(fmt::format(
@@ -111,10 +111,10 @@ const NodeIndex& Lifecycle::nodes() {
 bool Lifecycle::build_index() {
   // Each call takes a few milliseconds. The batch grows with the tree, so that the whole index is
   // built within a minute.
-  constexpr std::size_t kNodes = 4096;
-  constexpr std::size_t kTurns = 64;
+  constexpr std::size_t kMinBatchSize = 4096;
+  constexpr std::size_t kTargetBatches = 64;
   const store::Tree& head = server_.head().tree();
-  return nodes_.complete() || nodes_.build(head, std::max(kNodes, head.node_count() / kTurns));
+  return nodes_.complete() || nodes_.build(head, std::max(kMinBatchSize, head.node_count() / kTargetBatches));
 }
 
 Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
@@ -125,14 +125,14 @@ Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
   if (!*info || (*info)->dying || !confirm_identity(**info)) return Reattached::kDomainGone;
   const Domain& domain = *domains_.find(domid);
   if (domain.remote_port == 0) return Reattached::kNotYet;
-  auto bound = rings_.attach(domid, domain.remote_port, false);
-  if (!bound) {
+  auto bound_port = rings_.attach(domid, domain.remote_port, false);
+  if (!bound_port) {
     // A guest that resets its event channels may reconnect to our end from another port.
-    const Port moved = hypervisor_->inherited_channel(domid).remote;
-    if (moved != 0 && moved != domain.remote_port) bound = rings_.attach(domid, moved, false);
+    const Port new_port = hypervisor_->inherited_channel(domid).remote;
+    if (new_port != 0 && new_port != domain.remote_port) bound_port = rings_.attach(domid, new_port, false);
   }
   // A missing port does not show that the domain is gone: a soft reset closes all ports.
-  if (!bound) return Reattached::kNotYet;
+  if (!bound_port) return Reattached::kNotYet;
   // From now on the mapping counts as proof of identity, but the domid may have been reused between
   // the check above and the mapping.
   const bool same_channel =
@@ -146,56 +146,56 @@ Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
       return Reattached::kDomainGone;
     }
   }
-  connect(domid, Rings::Begin::kResumed);
+  connect(domid, Rings::StartMode::kResumed);
   return Reattached::kYes;
 }
 
-bool Lifecycle::serve_again(DomId domid) {
+bool Lifecycle::restore_ring(DomId domid) {
   const Reattached result = reattach(domid);
   if (result != Reattached::kNotYet) return result == Reattached::kYes;
   server_.observer().error(fmt::format(
       "cannot reattach the ring of dom{}, so it cannot use Xenstore; retrying every second. "
       "The toolstack can also introduce the domain again",
       domid));
-  keep_waiting(domid);
+  defer_attach(domid);
   return true;
 }
 
-void Lifecycle::keep_waiting(DomId domid) {
+void Lifecycle::defer_attach(DomId domid) {
   unattached_.insert(domid);
   if (!domains_.find(domid)->introduced) return;  // a host ring that has never been served
-  Connection& connection = open_connection(domid, Rings::Begin::kResumed);
+  Connection& connection = open_connection(domid, Rings::StartMode::kResumed);
   connection.unattached = true;
-  rings_.keep_waiting(domid, connection);
+  rings_.buffer_output(domid, connection);
 }
 
-bool Lifecycle::attach_again(DomId domid) {
-  if (const auto served = attach_served_.find(domid); served != attach_served_.end()) {
-    const auto port = served->second();
+bool Lifecycle::retry_attach(DomId domid) {
+  if (const auto attacher = host_ring_attachers_.find(domid); attacher != host_ring_attachers_.end()) {
+    const auto port = attacher->second();
     if (!port) return false;
-    connect_served(domid, *port);
+    connect_host_ring(domid, *port);
     return true;
   }
   const Reattached result = reattach(domid);
-  if (result == Reattached::kDomainGone) die(domid);
+  if (result == Reattached::kDomainGone) mark_dead(domid);
   return result == Reattached::kYes;
 }
 
-void Lifecycle::attach_waiting() {
-  constexpr std::int64_t kAgainUs = 1'000'000;
+void Lifecycle::retry_unattached() {
+  constexpr std::int64_t kRetryIntervalUs = 1'000'000;
   const std::int64_t now = server_.clock().monotonic_us();
-  if (unattached_.empty() || now < attach_due_us_) return;
-  attach_due_us_ = now + kAgainUs;
+  if (unattached_.empty() || now < next_attach_us_) return;
+  next_attach_us_ = now + kRetryIntervalUs;
   for (const DomId domid : std::vector<DomId>(unattached_.begin(), unattached_.end())) {
     // A session slot may have become free.
-    if (!attach_again(domid) && !dead_.contains(domid)) keep_waiting(domid);
+    if (!retry_attach(domid) && !dead_.contains(domid)) defer_attach(domid);
   }
   drop_unclaimed_channels();
 }
 
 /// Attaches the control domain's ring on its last recorded port. If that fails, chooses the port as
 /// INTRODUCE would.
-HypervisorResult<Port> Lifecycle::attach_control() {
+HypervisorResult<Port> Lifecycle::attach_control_ring() {
   const DomId control = domains_.control_domid();
   const Domain& domain = *domains_.find(control);
   if (domain.introduced) {
@@ -206,25 +206,25 @@ HypervisorResult<Port> Lifecycle::attach_control() {
   return *port;
 }
 
-void Lifecycle::recover_served(DomId domid, std::string_view cannot) {
-  if (domains_.find(domid) == nullptr) server_.record_fact(store::DomainKnown{.domid = domid});
-  const auto attach = attach_served_.find(domid);
-  if (attach == attach_served_.end()) return;
+void Lifecycle::recover_host_ring(DomId domid, std::string_view consequence) {
+  if (domains_.find(domid) == nullptr) server_.force_record_state(store::DomainKnown{.domid = domid});
+  const auto attach = host_ring_attachers_.find(domid);
+  if (attach == host_ring_attachers_.end()) return;
   const auto port = attach->second();
   if (port) {
-    connect_served(domid, *port);
+    connect_host_ring(domid, *port);
     return;
   }
   server_.observer().error(
       fmt::format("cannot attach the ring of dom{}: {}; retrying every second. Until then, {}",
-                  domid, std::strerror(port.error()), cannot));
-  keep_waiting(domid);
+                  domid, std::strerror(port.error()), consequence));
+  defer_attach(domid);
 }
 
-void Lifecycle::connect_served(DomId domid, Port port) {
+void Lifecycle::connect_host_ring(DomId domid, Port port) {
   const Domain& domain = *domains_.find(domid);
   if (!domain.introduced || domain.remote_port != port) {
-    server_.record_fact(store::DomainIntroduced{
+    server_.force_record_state(store::DomainIntroduced{
         .domid = domid,
         .incarnation = domain.incarnation,
         .connection = domain.introduced ? domain.connection : server_.new_connection_id(),
@@ -232,7 +232,7 @@ void Lifecycle::connect_served(DomId domid, Port port) {
         .remote_port = port,
         .handle = domain.handle});
   }
-  connect(domid, Rings::Begin::kResumed);
+  connect(domid, Rings::StartMode::kResumed);
 }
 
 }  // namespace vxs::daemon

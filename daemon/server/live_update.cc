@@ -3,7 +3,7 @@
 #include <charconv>
 #include <utility>
 
-#include "daemon/server/live_update_words.hh"
+#include "daemon/server/live_update_messages.hh"
 #include "daemon/server/server.hh"
 
 namespace vxs::daemon {
@@ -14,9 +14,9 @@ using protocol::Error;
 // These replies match C xenstored exactly, because scripts may depend on them (H4).
 constexpr const char* kNotAccessible = "File not accessible.";
 constexpr const char* kNotExecutable = "File not executable.";
-constexpr const char* kActiveAlready = "live-update session already active.";
-constexpr const char* kNoneOfYours = "Not in live-update session.";
-constexpr const char* kNoneActive = "No live-update session active.";
+constexpr const char* kAlreadyActive = "live-update session already active.";
+constexpr const char* kNotInSession = "Not in live-update session.";
+constexpr const char* kNoActiveSession = "No live-update session active.";
 
 /// Parses the number at the start of `text`. Like atoi(), returns 0 if there is none.
 std::uint32_t leading_number(std::string_view text) {
@@ -27,7 +27,7 @@ std::uint32_t leading_number(std::string_view text) {
 
 /// Returns whether `outcome` is the reply to this `-s`. A client that is retrying an update started
 /// by oxenstored has no session in this process.
-bool is_for(const LiveUpdate::Outcome& outcome, const Connection& requester, bool has_session) {
+bool outcome_matches(const LiveUpdate::Outcome& outcome, const Connection& requester, bool has_session) {
   if (outcome.connection == 0) return !has_session;
   return outcome.connection == requester.id() && outcome.ordinal == requester.ordinal;
 }
@@ -37,89 +37,89 @@ bool is_for(const LiveUpdate::Outcome& outcome, const Connection& requester, boo
 std::optional<ControlResult> LiveUpdate::run(Connection& requester, const protocol::Header& header,
                                              ControlArgs args) {
   if (args.empty()) return tl::unexpected(Error::kInval);
-  const std::string_view what = args.front();
+  const std::string_view option = args.front();
   args = args.subspan(1);
-  if (what == "-s") return start(requester, header, args);
-  if (what == "-a" && args.empty()) return give_up();
-  if (what == "-f" && args.size() == 1) return set_file(requester, args[0]);
-  if (what == "-c" && args.size() == 1) return set_command_line(requester, args[0]);
+  if (option == "-s") return start(requester, header, args);
+  if (option == "-a" && args.empty()) return abort_session();
+  if (option == "-f" && args.size() == 1) return set_file(requester, args[0]);
+  if (option == "-c" && args.size() == 1) return set_command_line(requester, args[0]);
   return tl::unexpected(Error::kInval);
 }
 
 ControlResult LiveUpdate::set_file(const Connection& requester, std::string_view file) {
   if (host_ == nullptr) return "Live update is not available.";
   std::string name(file);
-  switch (host_->look_at(name)) {
-    case UpdateHost::File::kNotAccessible:
+  switch (host_->check_file(name)) {
+    case UpdateHost::FileStatus::kNotAccessible:
       return kNotAccessible;
-    case UpdateHost::File::kNotExecutable:
+    case UpdateHost::FileStatus::kNotExecutable:
       return kNotExecutable;
-    case UpdateHost::File::kGood:
+    case UpdateHost::FileStatus::kOk:
       break;
   }
-  if (draft_) return kActiveAlready;
-  connection_ended(0);  // discard an unclaimed outcome that is not tied to a connection
-  draft_ = Draft{.connection = requester.id(), .file = std::move(name), .command_line = {}};
+  if (session_) return kAlreadyActive;
+  on_connection_closed(0);  // discard an unclaimed outcome that is not tied to a connection
+  session_ = UpdateSession{.connection = requester.id(), .file = std::move(name), .command_line = {}};
   return "OK";
 }
 
 ControlResult LiveUpdate::set_command_line(const Connection& requester, std::string_view line) {
-  if (!draft_ || draft_->connection != requester.id()) return kNoneOfYours;
-  draft_->command_line = std::string(line);
+  if (!session_ || session_->connection != requester.id()) return kNotInSession;
+  session_->command_line = std::string(line);
   return "OK";
 }
 
-ControlResult LiveUpdate::give_up() {
-  if (!draft_) return kNoneActive;
+ControlResult LiveUpdate::abort_session() {
+  if (!session_) return kNoActiveSession;
   if (parked_) {
     host_->cancel();
     finish("Live update was aborted.");
   }
-  draft_.reset();
+  session_.reset();
   return "OK";
 }
 
 std::optional<ControlResult> LiveUpdate::start(Connection& requester,
                                                const protocol::Header& header, ControlArgs args) {
-  if (outcome_ && is_for(*outcome_, requester, draft_.has_value())) {
+  if (outcome_ && outcome_matches(*outcome_, requester, session_.has_value())) {
     std::string text = std::move(outcome_->text);
     outcome_.reset();
-    if (host_ != nullptr) host_->answered();
+    if (host_ != nullptr) host_->outcome_consumed();
     return text;
   }
-  if (!draft_ || draft_->connection != requester.id()) return kNoneOfYours;
-  UpdateOrder order{.connection = requester.id(),
+  if (!session_ || session_->connection != requester.id()) return kNotInSession;
+  UpdateRequest request{.connection = requester.id(),
                     .ordinal = requester.ordinal,
-                    .file = draft_->file,
-                    .command_line = draft_->command_line};
+                    .file = session_->file,
+                    .command_line = session_->command_line};
   for (std::size_t i = 0; i < args.size(); ++i) {
     const bool has_value = i + 1 < args.size();
     if (args[i] == "-F") {
-      order.force = true;
+      request.force = true;
     } else if (args[i] == "-t" && has_value) {
-      order.timeout_s = leading_number(args[++i]);
+      request.timeout_s = leading_number(args[++i]);
     } else if (args[i] == "-v" && has_value) {
-      order.version = leading_number(args[++i]);
+      request.version = leading_number(args[++i]);
     } else {
       return tl::unexpected(Error::kInval);
     }
   }
   // The session stays open after this error, as in C xenstored.
-  if (order.version && (*order.version < 1 || *order.version > 2)) return kVersionNotSupported;
-  if (auto begun = host_->begin(order); !begun) {
-    draft_.reset();
-    return std::move(begun.error());
+  if (request.version && (*request.version < 1 || *request.version > 2)) return kVersionNotSupported;
+  if (auto started = host_->begin(request); !started) {
+    session_.reset();
+    return std::move(started.error());
   }
   parked_ = header;
-  requester.wait_for(Connection::Wait::kCompletion);
+  requester.set_wait_reason(Connection::Wait::kCompletion);
   return std::nullopt;
 }
 
 void LiveUpdate::finish(std::string_view text) {
   if (!parked_) return;
   const protocol::Header header = *std::exchange(parked_, std::nullopt);
-  Connection* requester = server_.find_connection(draft_->connection);
-  draft_.reset();
+  Connection* requester = server_.find_connection(session_->connection);
+  session_.reset();
   if (requester == nullptr) return;
   std::string& reply = server_.scratch();
   reply.assign(text);
@@ -127,15 +127,15 @@ void LiveUpdate::finish(std::string_view text) {
   server_.delivery().complete(*requester, header, reply_data(reply));
 }
 
-void LiveUpdate::connection_ended(ConnectionId connection) {
-  if (draft_ && draft_->connection == connection) {
+void LiveUpdate::on_connection_closed(ConnectionId connection) {
+  if (session_ && session_->connection == connection) {
     if (parked_) host_->cancel();
     parked_.reset();
-    draft_.reset();
+    session_.reset();
   }
   if (outcome_ && outcome_->connection == connection) {
     outcome_.reset();
-    if (host_ != nullptr) host_->answered();
+    if (host_ != nullptr) host_->outcome_consumed();
   }
 }
 

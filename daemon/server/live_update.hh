@@ -22,7 +22,7 @@ class Connection;
 class Server;
 
 /// The parameters of a live update, collected when `-s` is received.
-struct UpdateOrder {
+struct UpdateRequest {
   ConnectionId connection = 0;                ///< the connection that sent `-s`
   std::uint64_t ordinal = 0;                  ///< the request number of `-s` on that connection
   std::string file;                           ///< -f
@@ -37,17 +37,17 @@ struct UpdateOrder {
 class UpdateHost {
  public:
   virtual ~UpdateHost() = default;
-  enum class File : std::uint8_t { kGood, kNotAccessible, kNotExecutable };
+  enum class FileStatus : std::uint8_t { kOk, kNotAccessible, kNotExecutable };
   /// Checks the binary that `-f` names.
-  [[nodiscard]] virtual File look_at(const std::string& file) = 0;
+  [[nodiscard]] virtual FileStatus check_file(const std::string& file) = 0;
   /// Starts the update for `-s`. The reply is deferred until LiveUpdate::finish() is called or the
   /// process is replaced. If the update is refused, returns the reason and changes nothing.
-  [[nodiscard]] virtual tl::expected<void, std::string> begin(const UpdateOrder& order) = 0;
+  [[nodiscard]] virtual tl::expected<void, std::string> begin(const UpdateRequest& request) = 0;
   /// Cancels the update that begin() started, after `-a` or when the requester disconnects.
   virtual void cancel() = 0;
   /// Called when the outcome passed to LiveUpdate::set_outcome() is no longer needed, because it
   /// was sent to the client or the client has gone.
-  virtual void answered() = 0;
+  virtual void outcome_consumed() = 0;
 };
 
 /// The state of the live-update session. There is at most one session. Main thread only.
@@ -68,7 +68,7 @@ class LiveUpdate {
   void finish(std::string_view text);
 
   /// Ends the connection's session, if it has one.
-  void connection_ended(ConnectionId connection);
+  void on_connection_closed(ConnectionId connection);
 
   /// Returns the header of the parked `-s` request, which the new daemon needs for its reply.
   [[nodiscard]] const std::optional<protocol::Header>& parked() const noexcept { return parked_; }
@@ -86,21 +86,21 @@ class LiveUpdate {
   [[nodiscard]] bool has_outcome() const noexcept { return outcome_.has_value(); }
 
  private:
-  struct Draft {
+  struct UpdateSession {
     ConnectionId connection = 0;
     std::string file;
     std::optional<std::string> command_line;
   };
   [[nodiscard]] ControlResult set_file(const Connection& requester, std::string_view file);
   [[nodiscard]] ControlResult set_command_line(const Connection& requester, std::string_view line);
-  [[nodiscard]] ControlResult give_up();
+  [[nodiscard]] ControlResult abort_session();
   [[nodiscard]] std::optional<ControlResult> start(Connection& requester,
                                                    const protocol::Header& header,
                                                    ControlArgs args);
 
   Server& server_;
   UpdateHost* host_ = nullptr;
-  std::optional<Draft> draft_;
+  std::optional<UpdateSession> session_;
   std::optional<protocol::Header> parked_;  ///< the header of the session's pending `-s`
   std::optional<Outcome> outcome_;
 };

@@ -15,40 +15,40 @@ class LogObserver final : public Observer {
  public:
   LogObserver(logging::TraceFile& trace, Clock& clock) : trace_(trace), clock_(clock) {}
 
-  using Poison = std::function<void(const Connection& connection, const protocol::Header& header,
+  using PoisonHandler = std::function<void(const Connection& connection, const protocol::Header& header,
                                     std::string_view payload)>;
   /// Sets the callback that saves a poison request, one that crashed the daemon twice in a row.
-  void on_poison(Poison keep) { on_poison_ = std::move(keep); }
+  void on_poison(PoisonHandler handler) { on_poison_ = std::move(handler); }
 
-  using EndProcess = std::function<void(const store::IoError& cause)>;
+  using RecordsLostHandler = std::function<void(const store::IoError& cause)>;
   /// Sets the callback that terminates the process when the journal loses records. It must not
   /// return.
-  void on_records_lost(EndProcess end) { on_records_lost_ = std::move(end); }
+  void on_records_lost(RecordsLostHandler handler) { on_records_lost_ = std::move(handler); }
 
   /// Call this after changing the trace switches, so that wants() reflects the new setting.
   void trace_changed() noexcept;
 
   void request_in(const Connection& connection, const protocol::Header& header,
                   std::string_view payload) override;
-  void message_out(logging::TraceDirection how, const Connection& connection,
+  void message_out(logging::TraceDirection direction, const Connection& connection,
                    const protocol::Header& header, std::string_view payload) override;
-  void object(bool created, std::string_view kind, const void* address) override;
-  void usage(DomId domid, std::string_view resource, std::uint64_t now,
-             std::int64_t difference) override;
-  void limited(DomId domid, std::string_view how) override;
-  void changed(Seq seq, const store::Change& change) override;
-  void poison(const Connection& connection, const protocol::Header& header,
+  void object_event(bool created, std::string_view kind, const void* address) override;
+  void usage_changed(DomId domid, std::string_view resource, std::uint64_t current,
+             std::int64_t delta) override;
+  void rate_limited(DomId domid, std::string_view message) override;
+  void node_changed(Seq seq, const store::Change& change) override;
+  void poison_request(const Connection& connection, const protocol::Header& header,
               std::string_view payload) override;
   void records_lost(const store::IoError& cause) override { on_records_lost_(cause); }
-  void warn(std::string_view sentence) override;
-  void info(std::string_view sentence) override;
-  void error(std::string_view sentence) override;
+  void warn(std::string_view message) override;
+  void info(std::string_view message) override;
+  void error(std::string_view message) override;
 
  private:
   logging::TraceFile& trace_;
   Clock& clock_;
-  Poison on_poison_;
-  EndProcess on_records_lost_;
+  PoisonHandler on_poison_;
+  RecordsLostHandler on_records_lost_;
 };
 
 }  // namespace vxs::daemon

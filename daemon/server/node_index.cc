@@ -6,11 +6,11 @@
 
 namespace vxs::daemon {
 
-void NodeIndex::begin(const store::Tree& tree) {
+void NodeIndex::start_build(const store::Tree& tree) {
   nodes_.clear();
   by_domain_.clear();
   for (const std::string_view path : {"/", "@introduceDomain", "@releaseDomain"}) {
-    put_current(tree, path);
+    insert_from_head(tree, path);
   }
   walk_.emplace(Walk{.tree = tree});
   walk_->path = "/";
@@ -28,9 +28,9 @@ bool NodeIndex::build(const store::Tree& head, std::size_t count) {
     const store::Node& node = *level.child;
     level.child.next();
     std::string& path = walk_->path;
-    path.resize(level.prefix);
+    path.resize(level.prefix_size);
     path.append(node.name());
-    put_current(head, path);
+    insert_from_head(head, path);
     if (node.child_count() == 0) continue;
     path.push_back('/');
     walk_->levels.push_back({store::NodeCursor(node), path.size()});
@@ -43,8 +43,8 @@ void NodeIndex::finish(const store::Tree& head) {
   }
 }
 
-void NodeIndex::put_current(const store::Tree& head, std::string_view path) {
-  if (const store::Node* node = head.find(path)) (void)put(path, node->perms(), nodes_.end());
+void NodeIndex::insert_from_head(const store::Tree& head, std::string_view path) {
+  if (const store::Node* node = head.find(path)) (void)insert(path, node->perms(), nodes_.end());
 }
 
 void NodeIndex::apply(std::span<const store::Change> changes) {
@@ -55,30 +55,30 @@ void NodeIndex::apply(std::span<const store::Change> changes) {
       case store::ChangeKind::kWrite:
         break;
       case store::ChangeKind::kCreate:
-        next = put(change.path, change.perms, next);
+        next = insert(change.path, change.perms, next);
         break;
       case store::ChangeKind::kSetPerms:
-        take(change.path);
-        next = put(change.path, change.perms, nodes_.end());
+        erase(change.path);
+        next = insert(change.path, change.perms, nodes_.end());
         break;
       case store::ChangeKind::kRemove:
-        take_tree(change.path);
+        erase_subtree(change.path);
         next = nodes_.end();
         break;
     }
   }
 }
 
-NodeIndex::Nodes::iterator NodeIndex::put(std::string_view path, const store::PermRef& perms,
+NodeIndex::Nodes::iterator NodeIndex::insert(std::string_view path, const store::PermRef& perms,
                                           Nodes::iterator hint) {
   const auto entries = perms->entries();
-  const auto names_guest = [this](const auto& entry) { return mortal(entry.domid); };
-  if (std::none_of(entries.begin(), entries.end(), names_guest)) return hint;
-  const auto place = nodes_.insert_or_assign(hint, std::string(path), perms);
+  const auto refers_to_guest = [this](const auto& entry) { return is_guest(entry.domid); };
+  if (std::none_of(entries.begin(), entries.end(), refers_to_guest)) return hint;
+  const auto inserted = nodes_.insert_or_assign(hint, std::string(path), perms);
   for (const auto& entry : entries) {
-    if (mortal(entry.domid)) by_domain_[entry.domid].insert(&*place);
+    if (is_guest(entry.domid)) by_domain_[entry.domid].insert(&*inserted);
   }
-  return std::next(place);
+  return std::next(inserted);
 }
 
 void NodeIndex::unlink(const Node& node) {
@@ -90,16 +90,16 @@ void NodeIndex::unlink(const Node& node) {
   }
 }
 
-void NodeIndex::take(std::string_view path) {
+void NodeIndex::erase(std::string_view path) {
   const auto found = nodes_.find(path);
   if (found == nodes_.end()) return;
   unlink(*found);
   nodes_.erase(found);
 }
 
-void NodeIndex::take_tree(std::string_view path) {
+void NodeIndex::erase_subtree(std::string_view path) {
   if (nodes_.empty()) return;
-  take(path);
+  erase(path);
   // All descendants are in the range ["path/", "path0"), because '0' follows '/' in ASCII.
   scratch_.assign(path).push_back('/');
   const auto first = nodes_.lower_bound(scratch_);
@@ -109,9 +109,9 @@ void NodeIndex::take_tree(std::string_view path) {
   nodes_.erase(first, node);
 }
 
-std::vector<NodeIndex::Named> NodeIndex::named(DomId domid) const {
+std::vector<NodeIndex::Entry> NodeIndex::nodes_referring_to(DomId domid) const {
   assert(complete());
-  std::vector<Named> nodes;
+  std::vector<Entry> nodes;
   const auto found = by_domain_.find(domid);
   if (found == by_domain_.end()) return nodes;
   nodes.reserve(found->second.size());

@@ -33,7 +33,7 @@ class NodeIndex {
   explicit NodeIndex(const Domains& domains) : domains_(domains) {}
 
   /// Clears the index and starts an incremental build from `tree`. Continue with build(). O(1).
-  void begin(const store::Tree& tree);
+  void start_build(const store::Tree& tree);
   /// Visits up to `count` more nodes, and returns true if the index is complete. `head` must be the
   /// tree as of the last apply().
   bool build(const store::Tree& head, std::size_t count);
@@ -45,14 +45,14 @@ class NodeIndex {
   void apply(std::span<const store::Change> changes);
 
   /// A node whose permission list refers to a domain. It may be a special ("@") node.
-  struct Named {
+  struct Entry {
     std::string_view path;
     store::PermRef perms;
   };
   /// Returns all nodes that refer to `domid`, as owner or otherwise, in unspecified order. The
   /// paths are valid until the next apply().
   /// REQUIRES: complete().
-  [[nodiscard]] std::vector<Named> named(DomId domid) const;
+  [[nodiscard]] std::vector<Entry> nodes_referring_to(DomId domid) const;
   /// Returns the number of indexed nodes, which is only final once complete() is true.
   [[nodiscard]] std::size_t size() const noexcept { return nodes_.size(); }
 
@@ -63,7 +63,7 @@ class NodeIndex {
   struct Walk {
     struct Level {
       store::NodeCursor child;
-      std::size_t prefix;  ///< length of the parent's path, including the trailing slash
+      std::size_t prefix_size;  ///< length of the parent's path, including the trailing slash
     };
     store::Tree tree;
     std::vector<Level> levels{};
@@ -71,15 +71,15 @@ class NodeIndex {
   };
 
   /// Whether `domid` is a domain that can be destroyed, and therefore needs to be indexed.
-  [[nodiscard]] bool mortal(DomId domid) const noexcept {
+  [[nodiscard]] bool is_guest(DomId domid) const noexcept {
     return domid < kDomIdFirstReserved && !domains_.permanent(domid);
   }
-  void put_current(const store::Tree& head, std::string_view path);
+  void insert_from_head(const store::Tree& head, std::string_view path);
   /// Indexes a node if it refers to a guest. Insertion is fast if `hint` is the right position.
   /// Returns the hint for the next path in sorted order.
-  Nodes::iterator put(std::string_view path, const store::PermRef& perms, Nodes::iterator hint);
-  void take(std::string_view path);
-  void take_tree(std::string_view path);
+  Nodes::iterator insert(std::string_view path, const store::PermRef& perms, Nodes::iterator hint);
+  void erase(std::string_view path);
+  void erase_subtree(std::string_view path);
   void unlink(const Node& node);
 
   const Domains& domains_;

@@ -58,20 +58,20 @@ void Outbox::attach(SessionStream& bytes, std::uint64_t sent, std::int64_t now_u
   frame_ = sent_ = bytes_->begin();
   end_ = bytes_->end();
   response_end_ = 0;
-  for (std::uint64_t at = sent_; at < end_;) {
-    const auto frame = protocol::decode_own_frame(bytes_->view(at, end_));
+  for (std::uint64_t offset = sent_; offset < end_;) {
+    const auto frame = protocol::decode_outgoing_frame(bytes_->view(offset, end_));
     if (frame.status != protocol::DecodeStatus::kFrame) break;  // damaged by a crashing process
-    at += frame.consumed;
-    if (at <= sent) continue;
+    offset += frame.consumed;
+    if (offset <= sent) continue;
     const bool event = frame.header.type == kEventType;
     if (!event && !account_) continue;
     // The stream does not store an event's source or watch, so these events are never coalesced.
-    Message message{.end = at,
+    Message message{.end = offset,
                     .size = message_size(frame.payload),
                     .event = event,
                     .inherited = event,
                     .first = {.time_us = now_us}};
-    if (event && at > sent + maybe_sent && !protocol::is_special(frame.payload))
+    if (event && offset > sent + maybe_sent && !protocol::is_special(frame.payload))
       add_to_index(message, std::string(frame.payload));
     track(std::move(message));
   }
@@ -99,19 +99,19 @@ void Outbox::track(Message message) {
 
 void Outbox::untrack(Message& message) {
   if (message.event) --events_;
-  settle(message);
+  clear_coalescible(message);
   remove_from_index(message);
   count_bytes(message, -std::int64_t{message.size});
 }
 
 void Outbox::count_bytes(const Message& message, std::int64_t bytes) {
   if (message.event) event_bytes_ += static_cast<std::size_t>(bytes);
-  if (message.event && !message.own) foreign_bytes_ += static_cast<std::size_t>(bytes);
+  if (message.event && !message.self_caused) foreign_bytes_ += static_cast<std::size_t>(bytes);
   if (message.inherited) inherited_bytes_ += static_cast<std::size_t>(bytes);
   if (account_) account_->add_queued(bytes);
 }
 
-void Outbox::settle(Message& message) {
+void Outbox::clear_coalescible(Message& message) {
   if (!message.coalescible) return;
   message.coalescible = false;
   if (message.source == kHostSource) {
@@ -182,7 +182,7 @@ bool Outbox::append(const protocol::Header& header, std::string_view payload, Se
 }
 
 void Outbox::append_reply(const protocol::Header& header, std::string_view payload, Seq required,
-                          Cause cause) {
+                          RequestRef cause) {
   if (bytes_ == nullptr) return;
   if (!append(header, payload, required)) {
     deferred_ = std::make_unique<DeferredReply>(DeferredReply{
@@ -234,7 +234,7 @@ bool Outbox::append_event(std::string_view path, std::string_view token,
   Message message{.end = end_,
                   .size = message_size(payload),
                   .event = true,
-                  .own = options.own,
+                  .self_caused = options.self_caused,
                   .mergeable = options.merge,
                   .coalescible = options.merge,
                   .source = options.source,
@@ -244,7 +244,7 @@ bool Outbox::append_event(std::string_view path, std::string_view token,
   return true;
 }
 
-void Outbox::hold(const Cause& request, std::int64_t now_us) {
+void Outbox::hold(const RequestRef& request, std::int64_t now_us) {
   if (!holds_.empty() && holds_.back().request == request) {
     holds_.back().end = end_;
   } else {
@@ -293,7 +293,7 @@ Outbox::Coalesced Outbox::coalesce(std::span<const EventSource> sources) {
   for (std::size_t index = 0; index < messages_.size(); ++index) {
     Message& message = messages_[index];
     if (!message.mergeable || !std::ranges::binary_search(sorted, message.source)) continue;
-    settle(message);
+    clear_coalescible(message);
     if (message.begin() < sent_) continue;
     const auto [path, token] = split_event(payload_of(message));
     const auto [group, added] = groups.try_emplace(
@@ -306,9 +306,9 @@ Outbox::Coalesced Outbox::coalesce(std::span<const EventSource> sources) {
     // The replacement expires no earlier than the newest event that it stands for.
     messages_[group->second.first].latest().merge(message.latest());
   }
-  std::size_t most_per_watch = 0;
+  std::size_t max_per_watch = 0;
   for (const auto& [watch, group] : groups) {
-    most_per_watch = std::max(most_per_watch, group.count);
+    max_per_watch = std::max(max_per_watch, group.count);
     if (group.count == 1) continue;
     Message& first = messages_[group.first];
     const auto& [source, watch_path, tail] = watch;
@@ -325,7 +325,7 @@ Outbox::Coalesced Outbox::coalesce(std::span<const EventSource> sources) {
     return {};
   }
   counts_.coalesced += edits.size();
-  return {.events = edits.size(), .most_per_watch = most_per_watch};
+  return {.events = edits.size(), .max_per_watch = max_per_watch};
 }
 
 bool Outbox::rewrite(std::span<const Edit> edits) {
@@ -339,54 +339,54 @@ bool Outbox::rewrite(std::span<const Edit> edits) {
   std::vector<Shift> shifts;
   shifts.reserve(edits.size());
   const std::uint64_t begin = messages_[edits.front().index].begin();
-  std::string rest;
+  std::string new_bytes;
   std::uint64_t copied = begin;
   for (const Edit& edit : edits) {
     const Message& message = messages_[edit.index];
-    rest.append(bytes_->view(copied, message.begin()));
+    new_bytes.append(bytes_->view(copied, message.begin()));
     if (edit.path_size != 0) {
       const auto [path, token] = split_event(payload_of(message));
       const auto header = protocol::encode_header(event_header(edit.path_size + token.size()));
-      rest.append(header.data(), header.size()).append(path, 0, edit.path_size).append(token);
+      new_bytes.append(header.data(), header.size()).append(path, 0, edit.path_size).append(token);
     }
     copied = message.end;
-    shifts.push_back({.from = copied, .by = copied - begin - rest.size()});
+    shifts.push_back({.from = copied, .by = copied - begin - new_bytes.size()});
   }
-  rest.append(bytes_->view(copied, end_));
-  const auto moved = [&shifts](std::uint64_t position) {
+  new_bytes.append(bytes_->view(copied, end_));
+  const auto new_position = [&shifts](std::uint64_t position) {
     const auto next = std::ranges::upper_bound(shifts, position, {}, &Shift::from);
     return next == shifts.begin() ? position : position - std::prev(next)->by;
   };
 
   // Publish exactly the messages that were published before. A reply may only be published together
   // with the count of completed requests, which the session does.
-  if (!bytes_->rewrite(begin, rest, moved(bytes_->published_end()))) return false;
+  if (!bytes_->rewrite(begin, new_bytes, new_position(bytes_->published_end()))) return false;
 
-  end_ = moved(end_);
-  response_end_ = moved(response_end_);
-  for (Mark& mark : marks_) mark.begin = moved(mark.begin);
-  for (Hold& hold : holds_) hold.end = moved(hold.end);
+  end_ = new_position(end_);
+  response_end_ = new_position(response_end_);
+  for (Mark& mark : marks_) mark.begin = new_position(mark.begin);
+  for (Hold& hold : holds_) hold.end = new_position(hold.end);
   auto edit = edits.begin();
-  std::size_t kept = edit->index;
-  for (std::size_t index = kept; index < messages_.size(); ++index) {
+  std::size_t write_index = edit->index;
+  for (std::size_t index = write_index; index < messages_.size(); ++index) {
     Message& message = messages_[index];
-    const std::uint64_t new_begin = moved(message.begin());
+    const std::uint64_t new_begin = new_position(message.begin());
     const bool edited = edit != edits.end() && edit->index == index;
     if (edited && (edit++)->path_size == 0) {
       untrack(message);
       continue;
     }
-    message.end = moved(message.end);
+    message.end = new_position(message.end);
     if (edited) {
       assert(!message.coalescible);
       const auto size = static_cast<std::uint32_t>(message.end - new_begin);
       count_bytes(message, std::int64_t{size} - message.size);
       message.size = size;
     }
-    if (kept != index) messages_[kept] = std::move(message);
-    ++kept;
+    if (write_index != index) messages_[write_index] = std::move(message);
+    ++write_index;
   }
-  messages_.resize(kept);
+  messages_.resize(write_index);
   while (!holds_.empty() && holds_.front().end <= sent_) holds_.pop_front();
   return true;
 }
@@ -411,27 +411,27 @@ void Outbox::clear() noexcept {
 // --- sending ---------------------------------------------------------------------
 
 void Outbox::sent(std::size_t count) {
-  if (observer_ != nullptr && observer_->wants(TraceSwitch::kIo)) report(count);
+  if (observer_ != nullptr && observer_->wants(TraceSwitch::kIo)) trace_sent(count);
   discard(count);
 }
 
-void Outbox::report(std::size_t count) const {
-  const std::uint64_t until = sent_ + count;
-  for (std::uint64_t at = frame_; at < until;) {
-    const auto frame = protocol::decode_own_frame(bytes_->view(at, end_));
+void Outbox::trace_sent(std::size_t count) const {
+  const std::uint64_t sent_end = sent_ + count;
+  for (std::uint64_t offset = frame_; offset < sent_end;) {
+    const auto frame = protocol::decode_outgoing_frame(bytes_->view(offset, end_));
     if (frame.status != protocol::DecodeStatus::kFrame) return;  // damaged by a crashing process
-    const bool begun = at < sent_;
-    at += frame.consumed;
-    if (at > until && begun) return;  // a middle part of the message
-    const auto whole = begun ? TraceDirection::kOutEnd : TraceDirection::kOut;
-    observer_->message_out(at > until ? TraceDirection::kOutStart : whole, *connection_,
+    const bool partly_sent = offset < sent_;
+    offset += frame.consumed;
+    if (offset > sent_end && partly_sent) return;  // a middle part of the message
+    const auto final_direction = partly_sent ? TraceDirection::kOutEnd : TraceDirection::kOut;
+    observer_->message_out(offset > sent_end ? TraceDirection::kOutStart : final_direction, *connection_,
                            frame.header, frame.payload);
   }
 }
 
-void Outbox::failed() const {
+void Outbox::trace_send_failure() const {
   if (observer_ == nullptr || !observer_->wants(TraceSwitch::kIo)) return;
-  const auto frame = protocol::decode_own_frame(bytes_->view(frame_, end_));
+  const auto frame = protocol::decode_outgoing_frame(bytes_->view(frame_, end_));
   if (frame.status != protocol::DecodeStatus::kFrame) return;
   observer_->message_out(TraceDirection::kOutError, *connection_, frame.header, frame.payload);
 }
@@ -440,7 +440,7 @@ void Outbox::discard(std::size_t count) {
   sent_ += count;
   if (sent_ == end_) frame_ = end_;  // the usual case
   while (frame_ < sent_) {
-    const auto frame = protocol::decode_own_frame(bytes_->view(frame_, sent_));
+    const auto frame = protocol::decode_outgoing_frame(bytes_->view(frame_, sent_));
     if (frame.status != protocol::DecodeStatus::kFrame) break;
     frame_ += frame.consumed;
   }
@@ -452,8 +452,8 @@ void Outbox::discard(std::size_t count) {
   while (!holds_.empty() && holds_.front().end <= sent_) holds_.pop_front();
 }
 
-void Outbox::release(Seq safe) {
-  while (!marks_.empty() && marks_.front().required <= safe) marks_.pop_front();
+void Outbox::release(Seq durable_seq) {
+  while (!marks_.empty() && marks_.front().required <= durable_seq) marks_.pop_front();
 }
 
 }  // namespace vxs::daemon

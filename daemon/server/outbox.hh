@@ -70,7 +70,7 @@ class Outbox {
   /// means immediately). `cause` is the guest's request, which stays outstanding until the reply is
   /// sent (G5). If the stream has no memory for the reply, it is deferred until retry_reply().
   void append_reply(const protocol::Header& header, std::string_view payload, Seq required,
-                    Cause cause = {});
+                    RequestRef cause = {});
   [[nodiscard]] bool has_deferred_reply() const noexcept { return deferred_ != nullptr; }
   /// Tries again to append the deferred reply.
   /// REQUIRES: has_deferred_reply(), and the reply's record is durable.
@@ -87,7 +87,7 @@ class Outbox {
     /// The monotonic time at which the event was fired. Used by expire().
     std::int64_t queued_us = 0;
     /// Whether the watcher's own request fired the event.
-    bool own = false;
+    bool self_caused = false;
   };
   enum class Merged : std::uint8_t {
     kNo,
@@ -103,7 +103,7 @@ class Outbox {
                                   const EventOptions& options);
 
   /// Keeps a guest's request outstanding until everything queued so far has been sent (G5).
-  void hold(const Cause& request, std::int64_t now_us);
+  void hold(const RequestRef& request, std::int64_t now_us);
   /// Returns the start time of the oldest hold(), if there is one.
   [[nodiscard]] std::optional<std::int64_t> held_since() const noexcept;
   void release_holds() noexcept { holds_.clear(); }
@@ -118,7 +118,7 @@ class Outbox {
   std::size_t expire(std::int64_t until_us);
   struct Coalesced {
     std::size_t events = 0;          ///< the number of events removed or changed
-    std::size_t most_per_watch = 0;  ///< the largest number of events replaced by a single one
+    std::size_t max_per_watch = 0;  ///< the largest number of events replaced by a single one
   };
   /// For each of `sources` and each watch, replaces the queued events with one event for their
   /// deepest common ancestor, at the position of the first. Takes time proportional to the size of
@@ -136,37 +136,37 @@ class Outbox {
   [[nodiscard]] std::vector<EventSource> guest_sources() const;
 
   // --- sending -------------------------------------------------------------------
-  [[nodiscard]] bool has_sendable() const noexcept { return sent_ != may_leave(); }
+  [[nodiscard]] bool has_sendable() const noexcept { return sent_ != sendable_end(); }
   /// The bytes that may be sent now. Valid until the next non-const call.
   [[nodiscard]] std::string_view sendable() const noexcept {
-    return has_sendable() ? bytes_->view(sent_, may_leave()) : std::string_view();
+    return has_sendable() ? bytes_->view(sent_, sendable_end()) : std::string_view();
   }
   /// Records that the first `count` sendable bytes were sent.
   void sent(std::size_t count);
   /// Writes to the trace file that the client closed its end. Changes nothing.
-  void failed() const;
+  void trace_send_failure() const;
   /// Skips the first `count` sendable bytes as if they had been sent.
   void discard(std::size_t count);
   /// Releases the messages that were waiting for records up to and including `durable_seq`.
-  void release(Seq safe);
+  void release(Seq durable_seq);
 
   /// All bytes before this position were sent.
   [[nodiscard]] std::uint64_t position() const noexcept { return sent_; }
   /// The start of the next message to send, even if it is partly sent.
   [[nodiscard]] std::uint64_t frame_begin() const noexcept { return frame_; }
   /// Bytes before this position may be sent. Later ones wait for the journal.
-  [[nodiscard]] std::uint64_t may_leave() const noexcept {
+  [[nodiscard]] std::uint64_t sendable_end() const noexcept {
     return marks_.empty() ? end_ : marks_.front().begin;
   }
   [[nodiscard]] std::uint64_t end() const noexcept { return end_; }
   /// Whether all output up to the last end_response() may be sent.
   [[nodiscard]] bool response_sendable() const noexcept {
-    return !deferred_ && may_leave() >= response_end_;
+    return !deferred_ && sendable_end() >= response_end_;
   }
 
   // --- state ---------------------------------------------------------------------
   /// Whether any output waits for the journal.
-  [[nodiscard]] bool gated() const noexcept { return !marks_.empty(); }
+  [[nodiscard]] bool waits_for_journal() const noexcept { return !marks_.empty(); }
   [[nodiscard]] bool empty() const noexcept { return sent_ == end_; }
   [[nodiscard]] std::size_t unsent() const noexcept { return end_ - sent_; }
   /// Whether clear() failed for lack of memory, leaving stale output. If so, the connection must be
@@ -204,12 +204,12 @@ class Outbox {
   struct Hold {
     std::uint64_t end;
     std::int64_t since_us;
-    Cause request;
+    RequestRef request;
   };
   struct DeferredReply {
     protocol::Header header;
     std::string payload;
-    Cause cause;
+    RequestRef cause;
   };
   /// The properties of an event that change when another one is merged into it.
   struct Firing {
@@ -235,7 +235,7 @@ class Outbox {
     std::uint64_t end = 0;
     std::uint32_t size = 0;  ///< header and payload
     bool event : 1 = false;
-    bool own : 1 = false;
+    bool self_caused : 1 = false;
     bool inherited : 1 = false;
     bool mergeable : 1 = false;
     bool coalescible : 1 = false;  ///< counted in coalescible_bytes()
@@ -243,7 +243,7 @@ class Outbox {
     EventSource source = kHostSource;
     Firing first{};
     MergeIndex::iterator entry{};
-    Cause cause{};
+    RequestRef cause{};
 
     [[nodiscard]] std::uint64_t begin() const noexcept { return end - size; }
     [[nodiscard]] Firing& latest() noexcept { return indexed ? entry->second.firing : first; }
@@ -260,7 +260,7 @@ class Outbox {
   [[nodiscard]] bool may_merge(const EventOptions& options) const noexcept;
   [[nodiscard]] std::string_view payload_of(const Message& message) const noexcept;
   /// Writes the messages that begin or end in the next `count` bytes to the trace file.
-  void report(std::size_t count) const;
+  void trace_sent(std::size_t count) const;
   /// Stores a message's metadata and adds it to all counts.
   void track(Message message);
   /// Removes a message from all counts and from the merge index.
@@ -268,7 +268,7 @@ class Outbox {
   /// Adds `bytes`, which may be negative, to the byte counts that include `message`.
   void count_bytes(const Message& message, std::int64_t bytes);
   /// Removes a message from coalescible_bytes().
-  void settle(Message& message);
+  void clear_coalescible(Message& message);
   void add_to_index(Message& message, std::string key, std::string_view ancestor = {});
   void remove_from_index(Message& message);
   /// Applies `edits`, which are sorted by index, in one crash-safe step. Returns false, with

@@ -16,14 +16,14 @@ ReadSet::ReadSet(std::span<const transactions::LoggedOperation> log) {
   }
 }
 
-bool ReadSet::concerned_by(std::string_view path) const {
+bool ReadSet::may_conflict_with(std::string_view path) const {
   if (paths_.contains(path)) return true;
   if (directories_.contains(protocol::parent_path(path))) return true;
   // Check whether `path` is an ancestor of an accessed path. Removing an ancestor removes the whole
   // subtree, and an ancestor's permissions can determine a reply.
-  const std::string below = path == "/" ? "/" : std::string(path) + '/';
-  const auto next = paths_.lower_bound(below);
-  return next != paths_.end() && next->starts_with(below);
+  const std::string prefix = path == "/" ? "/" : std::string(path) + '/';
+  const auto next = paths_.lower_bound(prefix);
+  return next != paths_.end() && next->starts_with(prefix);
 }
 
 }  // namespace vxs::daemon

@@ -19,7 +19,7 @@ class ReadSet {
   /// Returns whether creating, writing or removing `path`, or changing its permissions, could
   /// change a reply within the transaction. Conservative: it may return true when there is no
   /// conflict.
-  [[nodiscard]] bool concerned_by(std::string_view path) const;
+  [[nodiscard]] bool may_conflict_with(std::string_view path) const;
 
  private:
   std::set<std::string, std::less<>> paths_;

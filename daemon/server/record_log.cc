@@ -10,13 +10,13 @@ namespace vxs::daemon {
 using protocol::Error;
 
 RecordLog::RecordLog(store::Journal& journal, const transactions::Head& head, Clock& clock,
-                     Observer& observer, std::int64_t spare_us)
+                     Observer& observer, std::int64_t retry_delay_us)
     : journal_(journal),
       head_(head),
       clock_(clock),
       observer_(observer),
-      spare_until_us_(clock.monotonic_us() + spare_us),
-      released_(journal.safe_seq()) {
+      retry_after_us_(clock.monotonic_us() + retry_delay_us),
+      released_(journal.durable_seq()) {
   if (!journal_.append_is_durable()) versions_.push_back(newest_version());
 }
 
@@ -26,7 +26,7 @@ Seq RecordLog::released() const noexcept {
   return journal_.append_is_durable() ? journal_.last_seq() : released_;
 }
 
-Seq RecordLog::awaited() const noexcept {
+Seq RecordLog::pending_seq() const noexcept {
   if (journal_.append_is_durable()) return 0;
   return journal_.last_seq() > released_ ? journal_.last_seq() : 0;
 }
@@ -34,17 +34,17 @@ Seq RecordLog::awaited() const noexcept {
 tl::expected<std::uint64_t, Error> RecordLog::append(const store::Record& record) {
   const std::uint64_t before = journal_.bytes_since_checkpoint();
   if (const auto appended = journal_.append(record); !appended) {
-    return tl::unexpected(refuse(appended.error()));
+    return tl::unexpected(reject(appended.error()));
   }
-  if (refusing_ && !journal_.failing()) accept_again();
+  if (rejecting_ && !journal_.failing()) resume_writes();
   return journal_.bytes_since_checkpoint() - before;
 }
 
-Error RecordLog::refuse(const store::IoError& cause) {
-  ++refused_;
+Error RecordLog::reject(const store::IoError& cause) {
+  ++rejected_count_;
   const bool full = cause.code == ENOSPC || cause.code == EDQUOT;
   const Error error = full ? Error::kNospc : Error::kIo;
-  if (std::exchange(refusing_, true)) return error;
+  if (std::exchange(rejecting_, true)) return error;
   if (journal_.damaged()) {
     observer_.error(fmt::format(
         "rejecting writes with EIO: the journal is damaged ({}). Reads are still served. "
@@ -53,49 +53,49 @@ Error RecordLog::refuse(const store::IoError& cause) {
     return error;
   }
   // Rate-limited, because a guest can repeatedly use up the space that another program frees.
-  const auto line = limiter_.line(
-      0, logging::RateLimiter::at(clock_.monotonic_us()),
+  const auto line = limiter_.filter(
+      0, logging::RateLimiter::to_time_point(clock_.monotonic_us()),
       fmt::format(
           "rejecting writes with {}: cannot write to the journal ({}). Reads are still served, "
           "and writes will resume as soon as the journal is writable",
           full ? "ENOSPC" : "EIO", cause.what));
-  refusal_said_ = line.has_value();
+  rejection_logged_ = line.has_value();
   if (line) observer_.error(*line);
   return error;
 }
 
-void RecordLog::accept_again() {
-  refusing_ = false;
-  if (std::exchange(refusal_said_, false)) {
+void RecordLog::resume_writes() {
+  rejecting_ = false;
+  if (std::exchange(rejection_logged_, false)) {
     observer_.info("writes resumed: the journal is writable again");
   }
 }
 
 bool RecordLog::retry() {
-  const bool tries = journal_.failing() && clock_.monotonic_us() >= spare_until_us_;
-  if (tries && journal_.probe() && refusing_) accept_again();
+  const bool should_probe = journal_.failing() && clock_.monotonic_us() >= retry_after_us_;
+  if (should_probe && journal_.probe() && rejecting_) resume_writes();
   return !journal_.failing();
 }
 
-RecordLog::Flushed RecordLog::flush() {
-  if (journal_.append_is_durable()) return Flushed::kNothingNew;
+RecordLog::FlushResult RecordLog::flush() {
+  if (journal_.append_is_durable()) return FlushResult::kNoProgress;
   if (const auto flushed = journal_.flush(); !flushed) {
     observer_.records_lost(flushed.error());
-    return Flushed::kNothingNew;
+    return FlushResult::kNoProgress;
   }
   if (versions_.back().record_seq != journal_.last_seq()) versions_.push_back(newest_version());
-  const Seq safe = journal_.safe_seq();
-  while (versions_.size() > 1 && versions_[1].record_seq <= safe) versions_.pop_front();
+  const Seq durable_seq = journal_.durable_seq();
+  while (versions_.size() > 1 && versions_[1].record_seq <= durable_seq) versions_.pop_front();
   // With quorum durability, the newest durable record can lie between two saved versions.
   const Seq before = std::exchange(released_, versions_.front().record_seq);
-  return released_ != before ? Flushed::kMoreIsSafe : Flushed::kNothingNew;
+  return released_ != before ? FlushResult::kAdvanced : FlushResult::kNoProgress;
 }
 
 RecordLog::Version RecordLog::newest_version() const {
   return {.record_seq = journal_.last_seq(), .head_seq = head_.seq(), .tree = head_.tree()};
 }
 
-RecordLog::Version RecordLog::safe_version() const {
+RecordLog::Version RecordLog::durable_version() const {
   return versions_.empty() ? newest_version() : versions_.front();
 }
 

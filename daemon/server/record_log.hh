@@ -31,7 +31,7 @@ class RecordLog {
   /// All references must outlive this object. retry() does not probe a failing journal during the
   /// first `retry_delay_us` after construction.
   RecordLog(store::Journal& journal, const transactions::Head& head, Clock& clock,
-            Observer& observer, std::int64_t spare_us);
+            Observer& observer, std::int64_t retry_delay_us);
 
   [[nodiscard]] const store::Journal& journal() const noexcept { return journal_; }
   /// Returns the sequence number of the next record.
@@ -44,41 +44,41 @@ class RecordLog {
   [[nodiscard]] bool retry();
 
   /// Whether flush() advanced released().
-  enum class Flushed : std::uint8_t { kNothingNew, kMoreIsSafe };
+  enum class FlushResult : std::uint8_t { kNoProgress, kAdvanced };
   /// Flushes the appended records. Call this at the end of each loop iteration. If the journal lost
   /// records, calls Observer::records_lost(), and released() never advances again.
-  [[nodiscard]] Flushed flush();
+  [[nodiscard]] FlushResult flush();
   /// Replies and events that depend on records up to this sequence number may be sent. A background
   /// thread can make records durable at any time, but only flush() advances this value, because it
   /// must not change between two checks of a waiting connection.
   [[nodiscard]] Seq released() const noexcept;
   /// Returns the record that a reply based on the head must wait for: the newest record, or 0 if
   /// all records are durable.
-  [[nodiscard]] Seq awaited() const noexcept;
+  [[nodiscard]] Seq pending_seq() const noexcept;
   /// Returns the newest durable version. Checkpoints, the history and transaction bases must not
   /// use a newer one.
-  [[nodiscard]] Version safe_version() const;
+  [[nodiscard]] Version durable_version() const;
 
   /// Returns the number of records that the journal has rejected.
-  [[nodiscard]] std::uint64_t refused() const noexcept { return refused_; }
+  [[nodiscard]] std::uint64_t rejected_count() const noexcept { return rejected_count_; }
 
  private:
   [[nodiscard]] Version newest_version() const;
-  [[nodiscard]] protocol::Error refuse(const store::IoError& cause);
-  void accept_again();
+  [[nodiscard]] protocol::Error reject(const store::IoError& cause);
+  void resume_writes();
 
   store::Journal& journal_;
   const transactions::Head& head_;
   Clock& clock_;
   Observer& observer_;
-  std::int64_t spare_until_us_;
+  std::int64_t retry_after_us_;
   /// The newest durable version, followed by the later versions as of the end of each loop
   /// iteration. Empty if every append is immediately durable.
   std::deque<Version> versions_;
   Seq released_;
-  std::uint64_t refused_ = 0;
-  bool refusing_ = false;
-  bool refusal_said_ = false;  ///< false if the rate limiter suppressed the message
+  std::uint64_t rejected_count_ = 0;
+  bool rejecting_ = false;
+  bool rejection_logged_ = false;  ///< false if the rate limiter suppressed the message
   logging::RateLimiter limiter_;
 };
 

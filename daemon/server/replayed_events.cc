@@ -10,23 +10,23 @@ void ReplayedEvents::add(const store::ReplayedRecord& replayed) {
   if (const auto* commit = std::get_if<store::CommitRecord>(&replayed.record)) {
     event.seq = commit->seq;
     event.origin = {.domid = commit->origin.domid, .connection = commit->origin.connection};
-    std::vector<transactions::Fired> fired;
+    std::vector<transactions::FiredPath> fired;
     transactions::fired_by_record(replayed.before, *commit, fired);
-    for (const auto& one : fired) event.paths.push_back({std::string(one.path), one});
+    for (const auto& entry : fired) event.paths.push_back({std::string(entry.path), entry});
   } else if (const auto* record = std::get_if<store::StateRecord>(&replayed.record)) {
     event.seq = record->seq;
-    if (const auto* made = std::get_if<store::DomainIntroduced>(&record->change)) {
-      if (replayed.was_introduced || made->domid == control_domid_) return;
+    if (const auto* introduced = std::get_if<store::DomainIntroduced>(&record->change)) {
+      if (replayed.was_introduced || introduced->domid == control_domid_) return;
       event.special = "@introduceDomain";
-      event.domid = made->domid;
+      event.domid = introduced->domid;
     } else if (const auto* gone = std::get_if<store::DomainGone>(&record->change)) {
       if (!replayed.was_introduced) return;
       event.special = "@releaseDomain";
       event.domid = gone->domid;
-    } else if (const auto* down = std::get_if<store::DomainShutdown>(&record->change)) {
-      if (!down->seen) return;
+    } else if (const auto* shutdown_change = std::get_if<store::DomainShutdown>(&record->change)) {
+      if (!shutdown_change->seen) return;
       event.special = "@releaseDomain";
-      event.domid = down->domid;
+      event.domid = shutdown_change->domid;
     }
   }
   if (event.paths.empty() && event.special.empty()) return;

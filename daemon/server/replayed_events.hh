@@ -19,7 +19,7 @@ class ReplayedEvents {
  public:
   struct Path {
     std::string path;
-    transactions::Fired fired;  ///< `fired.path` is invalid; use `path`
+    transactions::FiredPath fired;  ///< `fired.path` is invalid; use `path`
   };
   struct Event {
     Seq seq = 0;

@@ -51,8 +51,8 @@ inline constexpr std::string_view kReplyOk{"OK\0", 3};
 /// Requests that operate on the tree have a parser, which converts the payload to an Operation. All
 /// other requests have a handler, which both parses and executes them through the Server. Both
 /// validate the request in the order given by its conformance item.
-using Parsed = tl::expected<transactions::Operation, protocol::Error>;
-using Parser = Parsed (*)(Server& server, const Request& request);
+using ParseResult = tl::expected<transactions::Operation, protocol::Error>;
+using Parser = ParseResult (*)(Server& server, const Request& request);
 using Handler = Reply (*)(Server& server, const Request& request);
 
 struct HandlerEntry {

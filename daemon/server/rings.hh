@@ -45,7 +45,7 @@ class Rings {
   /// Returns false only if it is certain that no VIRQ_DOM_EXC is waiting to be handled.
   [[nodiscard]] virtual bool domain_exception_pending() { return true; }
 
-  enum class Begin : std::uint8_t {
+  enum class StartMode : std::uint8_t {
     /// First INTRODUCE: zero the indices, publish the features, acknowledge connection==1 (F2).
     kFresh,
     /// After a daemon restart: continue from the position in the ring's session slot, or in the
@@ -55,12 +55,12 @@ class Rings {
   };
   /// Starts passing the requests of an attached ring to `connection`, which must stay valid until
   /// detach().
-  virtual void serve(DomId domid, Connection& connection, Begin begin) = 0;
+  virtual void serve(DomId domid, Connection& connection, StartMode mode) = 0;
 
   /// Stores the output of `connection` in its session until serve() or detach(), for a ring that
   /// cannot be attached yet. If no session slot is free, output is dropped and the caller should
   /// try again later.
-  virtual void keep_waiting(DomId, Connection&) {}
+  virtual void buffer_output(DomId, Connection&) {}
 
   /// Handles a repeated INTRODUCE (F3). Binds the new port (a failure is only logged), discards
   /// partial input and output, zeroes the indices, clears `error` and re-enables a disabled ring.
@@ -73,26 +73,26 @@ class Rings {
 
   /// Reports the sequence number of a ring reset's record, if the reset had already happened while
   /// the journal was rejecting records.
-  virtual void beginning_recorded(DomId, Seq) {}
+  virtual void reset_recorded(DomId, Seq) {}
 
   /// Saves the domain's credit debt (Account::credits_back()), so that it survives a restart.
-  virtual void owes(DomId, std::uint32_t) {}
+  virtual void save_credit_debt(DomId, std::uint32_t) {}
 
   /// Stops or resumes reading requests from the ring (quotas: G5, G6; credits: E12). Output is
   /// still sent while the ring is throttled.
-  virtual void pause(DomId domid, bool paused) = 0;
+  virtual void set_throttled(DomId domid, bool throttled) = 0;
 };
 
 /// The implementation for a daemon without Xen. attach() always fails.
-class NoRings final : public Rings {
+class NullRings final : public Rings {
  public:
   tl::expected<Port, AttachError> attach(DomId, Port, bool) override {
     return tl::unexpected(AttachError{.code = ENOSYS});
   }
-  void serve(DomId, Connection&, Begin) override {}
+  void serve(DomId, Connection&, StartMode) override {}
   void reintroduce(DomId, Port) override {}
   void detach(DomId) override {}
-  void pause(DomId, bool) override {}
+  void set_throttled(DomId, bool) override {}
 };
 
 }  // namespace vxs::daemon

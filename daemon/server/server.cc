@@ -12,14 +12,14 @@ using protocol::Header;
 
 namespace {
 
-Rings& rings_or_none(Rings* rings) {
-  static NoRings none;
-  return rings != nullptr ? *rings : none;
+Rings& rings_or_null(Rings* rings) {
+  static NullRings null_rings;
+  return rings != nullptr ? *rings : null_rings;
 }
 
 /// Returns the handler entry for the request's type and sets `request.branch`. On failure, returns
 /// the error to reply with.
-tl::expected<HandlerEntry, Error> look_up(Request& request) {
+tl::expected<HandlerEntry, Error> find_handler(Request& request) {
   const Header& header = request.header;
   const HandlerEntry entry =
       header.type < kHandlers.size() ? kHandlers[header.type] : HandlerEntry{};
@@ -43,18 +43,18 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
       head_(head),
       domains_(domains),
       observer_(observer),
-      log_(journal, head, clock, observer, options.spare_journal_us),
+      log_(journal, head, clock, observer, options.journal_retry_delay_us),
       accounts_(clock, observer, domains, options.journal_budget_bytes),
       branches_(options.pins),
       live_update_(*this),
       control_(*this),
-      with_xen_(xen.hypervisor != nullptr),
-      rings_(rings_or_none(xen.rings)),
+      has_xen_(xen.hypervisor != nullptr),
+      rings_(rings_or_null(xen.rings)),
       lifecycle_(*this, domains, xen.hypervisor, rings_, options.lifecycle),
       admission_(accounts_, journal, clock, observer),
       delivery_(connections_, watches_, domains, head, log_, clock, observer,
-                options.max_event_bytes, options.watch_event_us),
-      unused_tx_(first_unused_tx(options.run)),
+                options.max_event_bytes, options.watch_event_timeout_us),
+      unused_tx_(first_unused_tx(options.start_count)),
       next_connection_(options.first_connection) {
   accounts_.add_tree(head_.tree());
   head_.set_ledger(&accounts_);
@@ -71,25 +71,25 @@ void Server::handle(Connection& connection, const Header& header, std::string_vi
   if (observer_.wants(TraceSwitch::kIo)) observer_.request_in(connection, header, payload);
   // If the request has to wait, execute_held() executes it later.
   const Admission::Verdict verdict = admission_.admit(connection, header, payload);
-  if (verdict != Admission::Verdict::kWait) carry_out(connection, header, payload, verdict);
+  if (verdict != Admission::Verdict::kWait) execute(connection, header, payload, verdict);
 }
 
-void Server::carry_out(Connection& connection, const Header& header, std::string_view payload,
+void Server::execute(Connection& connection, const Header& header, std::string_view payload,
                        Admission::Verdict verdict) {
   Request request{.connection = connection, .header = header, .payload = payload};
   current_ = {connection.id(), connection.ordinal};
   delivery_.begin_request(connection);
-  no_room_ = connection.account && verdict == Admission::Verdict::kNoRoom;
+  journal_full_ = connection.account && verdict == Admission::Verdict::kNoSpace;
   // Every return path calls this to queue the reply.
   const auto finish = [&](const Reply& reply) {
     current_ = {};
-    if (!reply.sent) delivery_.answer(request, reply);
-    no_room_ = false;
+    if (!reply.sent) delivery_.respond(request, reply);
+    journal_full_ = false;
     delivery_.end_request();
   };
 
   // 1. Look up the message type and transaction. Requests other than tree operations have handlers.
-  const auto entry = look_up(request);
+  const auto entry = find_handler(request);
   if (!entry) return finish(reply_error(entry.error()));
   if (entry->handler != nullptr) return finish(entry->handler(*this, request));
 
@@ -97,23 +97,23 @@ void Server::carry_out(Connection& connection, const Header& header, std::string
   const auto operation = entry->parser(*this, request);
   if (!operation) return finish(reply_error(operation.error()));
   if (request.branch != nullptr) {
-    const auto answer = run_in_transaction(request, *operation);
-    return finish({.ok = answer.ok, .error = answer.error, .data = answer.data});
+    const auto result = run_in_transaction(request, *operation);
+    return finish({.ok = result.ok, .error = result.error, .data = result.data});
   }
 
   // 3. Evaluate the operation to get the reply and the list of changes. Reads finish here.
   changes_.clear();
-  const auto answer = transactions::evaluate(head_.tree(), head_.perm_table(), connection.caller(),
+  const auto result = transactions::evaluate(head_.tree(), head_.perm_table(), connection.caller(),
                                              *operation, changes_, scratch_);
-  const Reply reply{.ok = answer.ok, .error = answer.error, .data = answer.data, .from_head = true};
-  if (!answer.ok || changes_.empty()) return finish(reply);
+  const Reply reply{.ok = result.ok, .error = result.error, .data = result.data, .from_head = true};
+  if (!result.ok || changes_.empty()) return finish(reply);
 
   // 4. Append the journal record. If a quota or the journal rejects it, nothing has changed.
-  const auto refuse = [&](Error why) { finish({.error = why, .data = {}, .from_head = true}); };
-  if (const auto fits = within_limits(connection, changes_); !fits) return refuse(fits.error());
+  const auto reject = [&](Error error) { finish({.error = error, .data = {}, .from_head = true}); };
+  if (const auto allowed = check_quotas(connection, changes_); !allowed) return reject(allowed.error());
   const store::CommitRecord record = new_commit(connection.origin(), changes_);
-  if (const auto done = append(record, delivery_.causer()); !done) return refuse(done.error());
-  connection.recorded(record.seq);
+  if (const auto appended = append(record, delivery_.requesting_guest()); !appended) return reject(appended.error());
+  connection.on_record_appended(record.seq);
 
   // 5. Update the tree and fire watches.
   apply(record);
@@ -125,66 +125,66 @@ void Server::carry_out(Connection& connection, const Header& header, std::string
 
 void Server::apply(const store::CommitRecord& record, transactions::Branch* branch) {
   // Determine the event paths first, because they depend on the old tree.
-  const bool watched = watches_.size() != 0;
-  const auto before = watched ? delivery_.find_events(record.changes, branch) : std::nullopt;
+  const bool has_watches = watches_.size() != 0;
+  const auto before = has_watches ? delivery_.collect_events(record.changes, branch) : std::nullopt;
   if (branch != nullptr) {
     branches_.remove(*branch);
     branch->release_trees();
   }
   if (observer_.wants(TraceSwitch::kTdb)) {
-    for (const auto& change : record.changes) observer_.changed(record.seq, change);
+    for (const auto& change : record.changes) observer_.node_changed(record.seq, change);
   }
-  [[maybe_unused]] const bool fits = head_.commit(record.changes, record.seq, record.origin.domid);
-  assert(fits);  // the changes were evaluated on this version of the tree
-  if (with_xen_) lifecycle_.committed(record.changes);
+  [[maybe_unused]] const bool applied = head_.commit(record.changes, record.seq, record.origin.domid);
+  assert(applied);  // the changes were evaluated on this version of the tree
+  if (has_xen_) lifecycle_.on_commit(record.changes);
   ++counters_.commits;
-  if (watched) delivery_.fire(record, before, branch != nullptr);
+  if (has_watches) delivery_.fire(record, before, branch != nullptr);
 }
 
-Seq Server::end_of_pass() {
-  if (admission_.holds_any()) carry_out_held();
-  if (delivery_.has_unreported()) delivery_.report_more();
-  if (lifecycle_.cleans_up()) lifecycle_.clean_up_some();
+Seq Server::end_iteration() {
+  if (admission_.has_held_requests()) execute_held();
+  if (delivery_.has_deferred_events()) delivery_.queue_deferred_batch();
+  if (lifecycle_.cleanup_pending()) lifecycle_.clean_up_batch();
   delivery_.backpressure().resume_writers();
   // With the default durability, records are durable when appended and no output waits for this.
-  if (log_.flush() == RecordLog::Flushed::kMoreIsSafe) delivery_.release();
+  if (log_.flush() == RecordLog::FlushResult::kAdvanced) delivery_.release();
   return delivery_.delivered_seq();
 }
 
 bool Server::has_more_work() const noexcept {
-  return lifecycle_.cleans_up() || delivery_.has_unreported();
+  return lifecycle_.cleanup_pending() || delivery_.has_deferred_events();
 }
 
 // --- request path helpers ------------------------------------------------------
 
-void Server::carry_out_held() {
+void Server::execute_held() {
   const std::int64_t now = clock_.monotonic_us();
   for (const ConnectionId id : admission_.due(now)) {
     Connection* connection = find_connection(id);
     if (connection == nullptr) continue;
     const Admission::Verdict verdict = admission_.admit_held(*connection, now);
     if (verdict == Admission::Verdict::kWait) continue;
-    const Connection::Held& held = connection->held;
+    const Connection::HeldRequest& held = connection->held;
     if (held.record_bytes != 0 && !prepare(*connection, held.header, held.payload)) continue;
-    const Connection::Held request = admission_.take(*connection);
-    carry_out(*connection, request.header, request.payload, verdict);
+    const Connection::HeldRequest request = admission_.take(*connection);
+    execute(*connection, request.header, request.payload, verdict);
   }
 }
 
 tl::expected<std::string_view, Error> Server::canonical_path(const Connection& connection,
-                                                             std::string_view raw, Names names) {
+                                                             std::string_view raw, PathKinds names) {
   // Call globals() only if its result is needed, because it rebuilds all quota settings.
-  const bool by_default = !connection.caller().privileged && connection.account == nullptr;
-  const std::uint32_t limit = by_default ? domains_.globals()[config::Quota::kPathMax] : 0;
+  const bool use_global_limit = !connection.caller().privileged && connection.account == nullptr;
+  const std::uint32_t limit = use_global_limit ? domains_.globals()[config::Quota::kPathMax] : 0;
   return connection.canonical_path(raw, names, limit, path_scratch_);
 }
 
-tl::expected<void, Error> Server::within_limits(const Connection& connection,
+tl::expected<void, Error> Server::check_quotas(const Connection& connection,
                                                 std::span<const store::Change> changes) const {
   if (connection.account == nullptr) return {};
-  const auto refused = transactions::refused_by_limits(*connection.account, connection.caller(),
+  const auto error = transactions::check_request_limits(*connection.account, connection.caller(),
                                                        head_.tree(), changes, nullptr);
-  if (refused) return tl::unexpected(*refused);
+  if (error) return tl::unexpected(*error);
   return {};
 }
 
@@ -201,7 +201,7 @@ store::CommitRecord Server::new_commit(const store::Origin& origin,
 }
 
 tl::expected<void, Error> Server::append(const store::Record& record, const Connection* payer) {
-  if (no_room_ && !std::holds_alternative<store::StateRecord>(record)) {
+  if (journal_full_ && !std::holds_alternative<store::StateRecord>(record)) {
     return tl::unexpected(Error::kNospc);
   }
   const auto bytes = log_.append(record);
@@ -218,9 +218,9 @@ Connection& Server::add_connection(Connection::Peer peer) {
   connections_.emplace(added.id(), std::move(connection));
   added.outbox.report_to(observer_, added);
   open_account(added);
-  delivery_.backpressure().connected(added);
-  observer_.object(true, "connection", &added);
-  if (domains_.session(added.id()).frozen) added.freeze();
+  delivery_.backpressure().add_connection(added);
+  observer_.object_event(true, "connection", &added);
+  if (domains_.session(added.id()).ring_disabled) added.disable();
   for (const auto& watch : domains_.session(added.id()).watches) watches_.add(*watch);
   return added;
 }
@@ -239,12 +239,12 @@ void Server::open_account(Connection& connection) {
 }
 
 void Server::remove_connection(Connection& connection) {
-  live_update_.connection_ended(connection.id());
+  live_update_.on_connection_closed(connection.id());
   for (const auto& watch : domains_.session(connection.id()).watches) watches_.remove(*watch);
   drop_branches(connection);
-  delivery_.forget(connection);
+  delivery_.remove_connection(connection);
   admission_.take(connection);
-  observer_.object(false, "connection", &connection);
+  observer_.object_event(false, "connection", &connection);
   const auto account = connection.account;
   connections_.erase(connection.id());
   if (account) accounts_.close(account->owner());
@@ -257,18 +257,18 @@ Connection* Server::find_connection(ConnectionId id) noexcept {
 
 void Server::drop_session(Connection& connection) {
   drop_branches(connection);
-  live_update_.connection_ended(connection.id());
+  live_update_.on_connection_closed(connection.id());
   admission_.take(connection);
-  connection.wait_for(Connection::Wait::kNothing);
+  connection.set_wait_reason(Connection::Wait::kNone);
   delivery_.drop_output(connection);
 }
 
-void Server::freeze(Connection& connection) {
+void Server::disable_ring(Connection& connection) {
   assert(connection.peer().ring);
-  if (connection.is_frozen()) return;
+  if (connection.is_disabled()) return;
   drop_session(connection);
-  connection.freeze();
-  record_fact(store::ConnectionReset{.connection = connection.id(), .frozen = true},
+  connection.disable();
+  force_record_state(store::ConnectionReset{.connection = connection.id(), .ring_disabled = true},
               Completes::kRequest);
 }
 
@@ -276,7 +276,7 @@ void Server::reset_ring(Connection& connection) {
   assert(connection.peer().ring);
   drop_session(connection);
   connection.reopen();
-  record_fact(store::ConnectionReset{.connection = connection.id(), .frozen = false},
+  force_record_state(store::ConnectionReset{.connection = connection.id(), .ring_disabled = false},
               Completes::kRequest);
 }
 

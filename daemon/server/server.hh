@@ -41,16 +41,16 @@ struct ServerOptions {
   /// Must be greater than every connection id used by earlier runs.
   ConnectionId first_connection = 1;
   /// The number of times that a daemon was started on this state, including this start.
-  std::uint64_t run = 0;
+  std::uint64_t start_count = 0;
   /// The limit on one connection's unread events, in bytes (A14). See Backpressure.
   std::size_t max_event_bytes = 16U << 20;
-  transactions::PinLimits pins = {};
+  transactions::SnapshotLimits pins = {};
   LifecycleOptions lifecycle = {};
   /// How long a guest can leave its ring unread before its events expire (D15), and how long a
   /// socket client may throttle a guest (G5). 0 means no limit.
-  std::int64_t watch_event_us = 20'000'000;
+  std::int64_t watch_event_timeout_us = 20'000'000;
   /// The time after start-up during which a failing journal is not retried.
-  std::int64_t spare_journal_us = 0;
+  std::int64_t journal_retry_delay_us = 0;
   /// The journal's size limit. 0 means unknown, in which case guests' use of the journal is
   /// unlimited.
   std::uint64_t journal_budget_bytes = 0;
@@ -92,7 +92,7 @@ class Server {
   /// each call does part of the work of rebasing it onto the head, so that handle() is fast.
   ///
   /// If this returns false, call it again with the same request in the next loop iteration, and
-  /// handle no other request from the connection until then. If Connection::ends_long is set at
+  /// handle no other request from the connection until then. If Connection::large_commit_pending is set at
   /// that point, send the queued replies first.
   [[nodiscard]] bool prepare(Connection& connection, const protocol::Header& header,
                              std::string_view payload);
@@ -100,7 +100,7 @@ class Server {
   /// transactions and queued output. The connection is no longer ready() and receives no events,
   /// but its domain stays introduced. Does nothing if the ring is already disabled.
   /// REQUIRES: peer().ring. Must not be called from within handle() for the same connection.
-  void freeze(Connection& connection);
+  void disable_ring(Connection& connection);
   /// Starts a new session on the same ring (F3, A20). Drops the watches, transactions, queued
   /// output and any held request, and undoes disable_ring().
   /// REQUIRES: peer().ring. Must not be called from within handle() for the same connection.
@@ -108,7 +108,7 @@ class Server {
   /// Allocates a connection id. Ids are never reused within a state directory.
   [[nodiscard]] ConnectionId new_connection_id() noexcept { return next_connection_++; }
   /// Marks `id` as used by a connection from an earlier run.
-  void note_connection_id(ConnectionId id) noexcept {
+  void reserve_connection_id(ConnectionId id) noexcept {
     next_connection_ = std::max(next_connection_, id + 1);
   }
   /// Returns the first transaction id for a ring that stays connected although its session was
@@ -123,7 +123,7 @@ class Server {
   /// journal lost records, calls Observer::records_lost() and never releases output again. Returns
   /// the highest sequence number up to which all records are durable and all their events are
   /// queued.
-  Seq end_of_pass();
+  Seq end_iteration();
   /// Returns true if end_iteration() left work unfinished, such as the events of a large
   /// transaction or the clean-up after many domains. The loop must not sleep in that case.
   [[nodiscard]] bool has_more_work() const noexcept;
@@ -134,13 +134,13 @@ class Server {
   /// Rebases open transactions so that they do not keep old versions of the tree in memory (see
   /// BranchSet). Runs for about 0.25 ms. If it returns true, there is more to do: serve clients,
   /// then call it again.
-  bool move_old_bases();
+  bool rebase_old_transactions();
   /// Returns each connection that has open transactions, with the monotonic start time of its
   /// oldest.
   [[nodiscard]] std::vector<std::pair<const Connection*, std::int64_t>> open_transactions() const;
   /// Throttles the rings of guests that have reached a limit, and resumes those that are below it
   /// again. Call this once per loop iteration, after writing output. Cheap if nothing changed.
-  void apply_pauses();
+  void apply_throttling();
   /// Returns the monotonic time at which to call wake(), or nullopt if no timer is needed.
   [[nodiscard]] std::optional<std::int64_t> next_wake_us() const noexcept;
   /// Replenishes the guests' credits (E13) and journal allowances. The next end_iteration()
@@ -150,45 +150,45 @@ class Server {
   /// Call this first at start-up. `write_records` appends the initial records of this run and
   /// returns whether it succeeded. After a failure, it is called again once the journal is
   /// writable.
-  void begin_with(std::function<bool()> records);
-  /// Restores the domains; see Lifecycle::recover(). Call this once, after start(). Then resume the
+  void start(std::function<bool()> write_records);
+  /// Restores the domains; see Lifecycle::recover(). Call this once, after start_number(). Then resume the
   /// connections, and finally call clean_up_dead_domains() to clean up after the domains that died
   /// while the daemon was down.
-  void recover(store::SystemState state, std::span<const DomainInfo> now,
-               const Lifecycle::AttachOwn& attach_own);
+  void recover(store::SystemState state, std::span<const DomainInfo> domain_list,
+               const Lifecycle::AttachHostRing& attach_store_ring);
   void clean_up_dead_domains();
 
   // --- preserved connections (server_resume.cc) ------------------------------
-  struct KeptSession {
+  struct PreservedSession {
     std::uint64_t handled = 0;  ///< the number of completed requests
     TxId next_tx = 1;
     std::string_view log{};           ///< the log of open transactions (transactions/branch_log.hh)
-    TransactionLog* go_on = nullptr;  ///< where further transaction requests are logged
+    TransactionLog* log_writer = nullptr;  ///< where further transaction requests are logged
   };
   /// Restores a connection from the previous process, with its watches and open transactions. Call
   /// this after recover().
   /// REQUIRES: `peer.id` is not in use.
-  Connection& resume_connection(Connection::Peer peer, const KeptSession& kept);
+  Connection& resume_connection(Connection::Peer peer, const PreservedSession& session);
   /// Restores the request count and open transactions of a connection that already exists and has
   /// its watches. Call Connection::set_target() first, because the transactions' requests are
   /// re-evaluated.
-  void resume_session(Connection& connection, const KeptSession& kept);
+  void resume_session(Connection& connection, const PreservedSession& session);
   /// Replies to the connection's next request without executing it. Used if the previous process
   /// executed the request but crashed before it could reply.
-  void answer_carried_out(Connection& connection, const protocol::Header& header,
-                          std::string_view payload, const store::CarriedOut& done);
+  void reply_to_executed(Connection& connection, const protocol::Header& header,
+                          std::string_view payload, const store::ExecutedRequest& executed);
   /// Replies with EIO to a request that crashed the daemon `crash_count` times in a row. Also
   /// closes the connection, unless it is the ring of the control domain or the store domain.
-  void refuse_poison(Connection& connection, const protocol::Header& header,
-                     std::string_view payload, unsigned deaths = 2);
+  void reject_poison_request(Connection& connection, const protocol::Header& header,
+                     std::string_view payload, unsigned crash_count = 2);
   /// Records the removal of a disconnected client's watches. Call remove_connection() next.
   void session_closed(Connection& connection);
   /// Like session_closed(), for all connections that did not survive the restart.
-  void forget_lost_sessions();
+  void close_lost_sessions();
   /// Fires the events of replayed records again, because the previous process may have crashed
   /// before it queued them. Call this after all connections have been resumed. Clients may receive
   /// an event twice (D14).
-  void fire_again(const ReplayedEvents& events);
+  void refire_events(const ReplayedEvents& events);
   [[nodiscard]] const RecordLog& log() const noexcept { return log_; }
 
   // --- called by request handlers --------------------------------------------
@@ -218,9 +218,9 @@ class Server {
   /// Calls Connection::canonical_path(). The result may point into a buffer that the next call
   /// overwrites.
   [[nodiscard]] tl::expected<std::string_view, protocol::Error> canonical_path(
-      const Connection& connection, std::string_view raw, Names names);
+      const Connection& connection, std::string_view raw, PathKinds names);
   [[nodiscard]] Reply start_transaction(Connection& connection);
-  [[nodiscard]] Reply end_transaction(const Request& request, bool keep);
+  [[nodiscard]] Reply end_transaction(const Request& request, bool commit);
   void drop_branches(Connection& connection);
   /// Whether a record completes the current request. This matters if the daemon crashes before
   /// replying: after a kRequest record the next process replies OK, and after a kStep record it
@@ -234,7 +234,7 @@ class Server {
   /// guest resetting its ring. If the journal rejects the record, the change is still applied, and
   /// the record is appended later, ahead of the next state record. Any strings in `change` must
   /// therefore have static lifetime.
-  void record_fact(const store::StateChange& change, Completes completes = Completes::kStep);
+  void force_record_state(const store::StateChange& change, Completes completes = Completes::kStep);
   /// Commits changes made by the daemon itself, and fires their events. Fails like record_state().
   [[nodiscard]] tl::expected<void, protocol::Error> commit_daemon(
       std::span<const store::Change> changes, std::string_view note);
@@ -247,12 +247,12 @@ class Server {
  private:
   // server.cc
   /// Executes an admitted request, from parsing the payload to queueing the reply.
-  void carry_out(Connection& connection, const protocol::Header& header, std::string_view payload,
+  void execute(Connection& connection, const protocol::Header& header, std::string_view payload,
                  Admission::Verdict verdict);
   /// Executes the held requests that can now proceed.
-  void carry_out_held();
+  void execute_held();
   /// Checks a guest's changes against its quotas. On failure, returns the error to reply with.
-  [[nodiscard]] tl::expected<void, protocol::Error> within_limits(
+  [[nodiscard]] tl::expected<void, protocol::Error> check_quotas(
       const Connection& connection, std::span<const store::Change> changes) const;
   [[nodiscard]] store::CommitRecord new_commit(const store::Origin& origin,
                                                std::span<const store::Change> changes);
@@ -271,14 +271,14 @@ class Server {
   [[nodiscard]] tl::expected<void, protocol::Error> append(const store::StateChange& change,
                                                            Completes completes);
   /// Appends the records in deferred_records_.
-  [[nodiscard]] tl::expected<void, protocol::Error> write_owed_records();
+  [[nodiscard]] tl::expected<void, protocol::Error> write_deferred_records();
   /// Applies a change whose record has been appended.
   void apply(const store::StateChange& change);
   /// Charges a guest for a record that occupies `bytes` in the journal.
   void charge(Account& payer, const store::Record& record, std::uint64_t bytes);
 
   // server_transactions.cc
-  [[nodiscard]] transactions::Answer run_in_transaction(const Request& request,
+  [[nodiscard]] transactions::OperationReply run_in_transaction(const Request& request,
                                                         const transactions::Operation& operation);
   void add_branch(Connection& connection, std::unique_ptr<transactions::Branch> branch);
   void drop_branch(Connection& connection, TxId id);
@@ -286,11 +286,11 @@ class Server {
   std::unique_ptr<transactions::Branch> take_branch(Connection& connection, TxId id);
   /// Called when a transaction fails with EAGAIN. Deducts a credit from the guest that caused the
   /// conflict (E13).
-  void note_conflict(Connection& connection, const transactions::Branch& branch,
+  void charge_for_conflict(Connection& connection, const transactions::Branch& branch,
                      const transactions::Conflict& conflict);
 
   // server_maintenance.cc
-  void record_beginning();
+  void write_startup_records();
 
   Clock& clock_;
   transactions::Head& head_;
@@ -304,8 +304,8 @@ class Server {
   std::map<ConnectionId, std::unique_ptr<Connection>> connections_;
   Watches watches_{connections_, observer_};
   /// Changes from force_record_state() that the journal has not accepted yet.
-  std::deque<store::StateChange> owed_;
-  const bool with_xen_;
+  std::deque<store::StateChange> deferred_records_;
+  const bool has_xen_;
   Rings& rings_;
   Lifecycle lifecycle_;
   Admission admission_;
@@ -315,9 +315,9 @@ class Server {
   store::RequestId current_;  ///< the request being executed, if any
   /// Set if guests have used up their part of the journal. The current request then fails with
   /// ENOSPC if it tries to modify the tree.
-  bool no_room_ = false;
+  bool journal_full_ = false;
   ServerCounters counters_;
-  std::function<bool()> beginning_;  ///< set by start(), and cleared once it succeeds
+  std::function<bool()> startup_writer_;  ///< set by start_number(), and cleared once it succeeds
 
   // Scratch buffers, reused by every request. They carry no state between requests.
   std::vector<store::Change> changes_;

@@ -11,7 +11,7 @@ using protocol::Error;
 namespace {
 
 /// The estimated cost, in bytes, of writing one directory on a changed path to the history.
-constexpr std::uint64_t kTreeBytes = 32;
+constexpr std::uint64_t kHistoryBytesPerDirectory = 32;
 
 }  // namespace
 
@@ -23,13 +23,13 @@ void Server::charge(Account& payer, const store::Record& record, std::uint64_t b
     changes = conflict->changes;
   }
   for (const auto& change : changes) {
-    bytes += kTreeBytes;
+    bytes += kHistoryBytesPerDirectory;
     if (change.implicit) continue;  // its directories are counted with its descendant
     const auto depth = std::count(change.path.begin(), change.path.end(), '/');
-    bytes += kTreeBytes * static_cast<std::uint64_t>(depth);
+    bytes += kHistoryBytesPerDirectory * static_cast<std::uint64_t>(depth);
   }
-  accounts_.owe_history(store::record_seq(record), bytes);
-  payer.wrote(bytes, journal().bytes());
+  accounts_.add_history_backlog(store::record_seq(record), bytes);
+  payer.record_write(bytes, journal().bytes());
 }
 
 tl::expected<void, Error> Server::commit_daemon(std::span<const store::Change> changes,
@@ -47,34 +47,34 @@ tl::expected<void, Error> Server::commit_daemon(std::span<const store::Change> c
 
 tl::expected<void, Error> Server::record_state(const store::StateChange& change,
                                                Completes completes) {
-  auto appended = write_owed_records();
+  auto appended = write_deferred_records();
   if (appended) appended = append(change, completes);
   if (appended) apply(change);
   return appended;
 }
 
-void Server::record_fact(const store::StateChange& change, Completes completes) {
+void Server::force_record_state(const store::StateChange& change, Completes completes) {
   if (record_state(change, completes)) return;
   apply(change);
   // A guest can reset its ring any number of times, so keep only the latest reset.
   if (const auto* reset = std::get_if<store::ConnectionReset>(&change)) {
-    std::erase_if(owed_, [reset](const store::StateChange& one) {
-      const auto* earlier = std::get_if<store::ConnectionReset>(&one);
+    std::erase_if(deferred_records_, [reset](const store::StateChange& deferred) {
+      const auto* earlier = std::get_if<store::ConnectionReset>(&deferred);
       return earlier != nullptr && earlier->connection == reset->connection;
     });
   }
-  owed_.push_back(change);
+  deferred_records_.push_back(change);
 }
 
-tl::expected<void, Error> Server::write_owed_records() {
-  for (; !owed_.empty(); owed_.pop_front()) {
-    const auto* reset = std::get_if<store::ConnectionReset>(&owed_.front());
+tl::expected<void, Error> Server::write_deferred_records() {
+  for (; !deferred_records_.empty(); deferred_records_.pop_front()) {
+    const auto* reset = std::get_if<store::ConnectionReset>(&deferred_records_.front());
     const Connection* ring = reset != nullptr ? find_connection(reset->connection) : nullptr;
     // Report this before appending, or a crash right after the append would reset the ring again.
-    if (ring != nullptr && ring->peer().ring && !reset->frozen) {
-      rings_.beginning_recorded(ring->caller().domid, log_.next_seq());
+    if (ring != nullptr && ring->peer().ring && !reset->ring_disabled) {
+      rings_.reset_recorded(ring->caller().domid, log_.next_seq());
     }
-    if (auto appended = append(owed_.front(), Completes::kStep); !appended) return appended;
+    if (auto appended = append(deferred_records_.front(), Completes::kStep); !appended) return appended;
   }
   return {};
 }
@@ -88,7 +88,7 @@ tl::expected<void, Error> Server::append(const store::StateChange& change, Compl
           .time_us = clock_.wall_us(),
           .change = change,
           .request = completes == Completes::kRequest ? current_ : store::RequestId{}},
-      reset != nullptr ? find_connection(reset->connection) : delivery_.causer());
+      reset != nullptr ? find_connection(reset->connection) : delivery_.requesting_guest());
 }
 
 void Server::apply(const store::StateChange& change) {

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "daemon/session/session_stream.hh"
-#include "transactions/answer_hash.hh"
+#include "transactions/reply_hash.hh"
 #include "transactions/branch_log.hh"
 
 namespace vxs::daemon {
@@ -28,8 +28,8 @@ class TransactionLog {
   /// Returns the position of the first valid entry, to be published as `log_begin`. `any_open` is
   /// whether the connection has open transactions.
   [[nodiscard]] std::uint64_t begin(std::uint64_t published_begin, bool any_open) noexcept {
-    if (!any_open) broken_ = false;
-    return any_open && !broken_ ? published_begin : bytes_.end();
+    if (!any_open) incomplete_ = false;
+    return any_open && !incomplete_ ? published_begin : bytes_.end();
   }
 
   /// Removes the entries of ended transactions, if the log is large and has doubled in size since
@@ -37,7 +37,7 @@ class TransactionLog {
   /// REQUIRES: the whole log is published.
   void compact(store::PermTable& table) {
     assert(bytes_.published_end() == bytes_.end());
-    if (ended_ > 0) drop_ended(table);
+    if (ended_count_ > 0) drop_ended(table);
   }
 
  private:
@@ -46,9 +46,9 @@ class TransactionLog {
   SessionStream& bytes_;
   transactions::HashKey key_;
   std::string entry_;  ///< encoding buffer, reused to avoid allocations
-  bool broken_ = false;
-  std::uint64_t ended_ = 0;  ///< transactions ended since the last compaction
-  std::uint64_t kept_ = 0;   ///< bytes left after the last compaction
+  bool incomplete_ = false;
+  std::uint64_t ended_count_ = 0;  ///< transactions ended since the last compaction
+  std::uint64_t compacted_size_ = 0;   ///< bytes left after the last compaction
 };
 
 }  // namespace vxs::daemon

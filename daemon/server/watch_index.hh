@@ -34,33 +34,33 @@ class BasicWatchIndex {
   /// Calls visitor(WatchId) for each watch that a change to `path` triggers (D1, D2, D18).
   template <typename Visitor>
   void match(std::string_view path, Visitor&& visitor) const {
-    match(path, WatchTrie::Reach::kExactAndAbove, visitor);
+    match(path, WatchTrie::Scope::kExactAndAncestors, visitor);
   }
   /// Like match(), but only for watches on `path` itself.
   template <typename Visitor>
   void match_exact(std::string_view path, Visitor&& visitor) const {
-    match(path, WatchTrie::Reach::kExact, visitor);
+    match(path, WatchTrie::Scope::kExact, visitor);
   }
   /// Calls visitor(WatchId) or visitor(WatchId, watched path) for each watch strictly below `path`
   /// (D5), skipping the subtrees in `visited`. The caller must check which of those paths existed
   /// (D6).
   template <typename Visitor>
   void match_subtree_exact(std::string_view path, bool children_first, Visitor&& visitor,
-                           WatchTrie::Told* told = nullptr) const {
-    using Plain = std::remove_reference_t<Visitor>;
+                           WatchTrie::VisitedSet* visited = nullptr) const {
+    using VisitorType = std::remove_reference_t<Visitor>;
     const auto order =
         children_first ? WatchTrie::Order::kChildrenFirst : WatchTrie::Order::kParentsFirst;
     trie_.match_below(
         path, order,
         [](void* context, WatchTrie::Id id, std::string_view watched) {
-          Plain& visit = *static_cast<Plain*>(context);
-          if constexpr (std::is_invocable_v<Plain&, WatchId, std::string_view>) {
-            return goes_on(visit, std::bit_cast<WatchId>(id), watched);
+          VisitorType& visit = *static_cast<VisitorType*>(context);
+          if constexpr (std::is_invocable_v<VisitorType&, WatchId, std::string_view>) {
+            return invoke_visitor(visit, std::bit_cast<WatchId>(id), watched);
           } else {
-            return goes_on(visit, std::bit_cast<WatchId>(id));
+            return invoke_visitor(visit, std::bit_cast<WatchId>(id));
           }
         },
-        address(visitor), told);
+        address(visitor), visited);
   }
 
   [[nodiscard]] std::size_t size() const noexcept { return trie_.size(); }
@@ -71,21 +71,21 @@ class BasicWatchIndex {
   static void* address(Visitor& visitor) noexcept {
     return const_cast<void*>(static_cast<const void*>(std::addressof(visitor)));
   }
-  template <typename Visitor, typename... What>
-  static bool goes_on(Visitor& visitor, What... what) {
-    if constexpr (std::is_void_v<std::invoke_result_t<Visitor&, What...>>) {
-      visitor(what...);
+  template <typename Visitor, typename... Args>
+  static bool invoke_visitor(Visitor& visitor, Args... args) {
+    if constexpr (std::is_void_v<std::invoke_result_t<Visitor&, Args...>>) {
+      visitor(args...);
       return true;
     } else {
-      return visitor(what...);
+      return visitor(args...);
     }
   }
   template <typename Visitor>
-  void match(std::string_view path, WatchTrie::Reach reach, Visitor& visitor) const {
+  void match(std::string_view path, WatchTrie::Scope scope, Visitor& visitor) const {
     trie_.match(
-        path, reach,
+        path, scope,
         [](void* context, WatchTrie::Id id) {
-          return goes_on(*static_cast<Visitor*>(context), std::bit_cast<WatchId>(id));
+          return invoke_visitor(*static_cast<Visitor*>(context), std::bit_cast<WatchId>(id));
         },
         address(visitor));
   }

@@ -9,7 +9,7 @@ namespace vxs::daemon {
 namespace {
 
 constexpr std::uint32_t kNoDepth = ~std::uint32_t{0};
-constexpr std::size_t kFirstBuckets = 64;
+constexpr std::size_t kInitialBuckets = 64;
 
 /// Returns the size of the glibc heap chunk for an allocation of `bytes`.
 std::size_t chunk_size(std::size_t bytes) noexcept {
@@ -22,32 +22,32 @@ std::string_view first_component(std::string_view rest) noexcept {
 }
 
 /// Strips the leading slash, so "/a/b" becomes "a/b". Special paths are returned unchanged.
-std::string_view below_root(std::string_view path) noexcept {
+std::string_view strip_root(std::string_view path) noexcept {
   return path.starts_with('/') ? path.substr(1) : path;
 }
 
-std::uint32_t components(std::string_view rest) noexcept {
+std::uint32_t count_components(std::string_view rest) noexcept {
   return rest.empty() ? 0 : 1 + static_cast<std::uint32_t>(std::ranges::count(rest, '/'));
 }
 
 /// Returns whether `label` is a prefix of `rest` that ends on a component boundary.
-bool begins_with(std::string_view rest, std::string_view label) noexcept {
+bool has_path_prefix(std::string_view rest, std::string_view label) noexcept {
   return rest.starts_with(label) && (rest.size() == label.size() || rest[label.size()] == '/');
 }
 
 /// Removes a leading label of `label_size` bytes, and the slash that follows it, from `rest`.
-std::string_view after(std::string_view rest, std::size_t label) noexcept {
-  return rest.size() == label ? std::string_view() : rest.substr(label + 1);
+std::string_view strip_label(std::string_view rest, std::size_t label_size) noexcept {
+  return rest.size() == label_size ? std::string_view() : rest.substr(label_size + 1);
 }
 
 /// Returns the length in bytes of the longest common prefix that consists of whole components.
-std::size_t common_components(std::string_view a, std::string_view b) noexcept {
+std::size_t common_prefix_size(std::string_view a, std::string_view b) noexcept {
   const auto [in_a, in_b] = std::ranges::mismatch(a, b);
   auto length = static_cast<std::size_t>(in_a - a.begin());
-  const auto ends = [length](std::string_view text) {
+  const auto at_boundary = [length](std::string_view text) {
     return length == text.size() || text[length] == '/';
   };
-  if (ends(a) && ends(b)) return length;
+  if (at_boundary(a) && at_boundary(b)) return length;
   length = a.substr(0, length).rfind('/');
   return length == std::string_view::npos ? 0 : length;
 }
@@ -65,16 +65,16 @@ struct WatchTrie::Node {
   std::uint32_t level = 0;     ///< the number of components from the root
 
   [[nodiscard]] std::size_t bytes() const noexcept {
-    const bool inside = label.capacity() <= std::string().capacity();
-    return chunk_size(sizeof(Node)) + (inside ? 0 : chunk_size(label.capacity() + 1)) +
+    const bool label_is_inline = label.capacity() <= std::string().capacity();
+    return chunk_size(sizeof(Node)) + (label_is_inline ? 0 : chunk_size(label.capacity() + 1)) +
            chunk_size(entries.capacity() * sizeof(Entry));
   }
   /// Calls `visit` for each entry. If it returns false, skips that owner's remaining entries.
   template <typename VisitEntry>
   void for_each(const VisitEntry& visit) const {
-    for (auto at = entries.begin(); at != entries.end();) {
-      at = visit(*at) ? at + 1
-                      : std::ranges::upper_bound(at, entries.end(), at->owner, {}, &Entry::owner);
+    for (auto it = entries.begin(); it != entries.end();) {
+      it = visit(*it) ? it + 1
+                      : std::ranges::upper_bound(it, entries.end(), it->owner, {}, &Entry::owner);
     }
   }
 };
@@ -85,7 +85,7 @@ struct WatchTrie::Position {
   std::string_view rest;  ///< the remainder of the path below `node`
 };
 
-WatchTrie::WatchTrie() : buckets_(kFirstBuckets) {
+WatchTrie::WatchTrie() : buckets_(kInitialBuckets) {
   // Guests choose the names, so seed the hash unpredictably to keep the chains short. The seed has
   // no effect on results or their order.
   seed_ = reinterpret_cast<std::uintptr_t>(buckets_.data()) * 0x9E3779B97F4A7C15U;
@@ -147,25 +147,25 @@ WatchTrie::Node* WatchTrie::child(const Node& parent, std::string_view rest) con
 }
 
 WatchTrie::Position WatchTrie::locate(std::string_view path) const noexcept {
-  Position at{const_cast<Node*>(&root_of(path)), below_root(path)};
-  while (!at.rest.empty()) {
-    Node* next = child(*at.node, at.rest);
-    if (next == nullptr || !begins_with(at.rest, next->label)) break;
-    at = {next, after(at.rest, next->label.size())};
+  Position position{const_cast<Node*>(&root_of(path)), strip_root(path)};
+  while (!position.rest.empty()) {
+    Node* next = child(*position.node, position.rest);
+    if (next == nullptr || !has_path_prefix(position.rest, next->label)) break;
+    position = {next, strip_label(position.rest, next->label.size())};
   }
-  return at;
+  return position;
 }
 
-void WatchTrie::hash_in(Node& node) noexcept {
+void WatchTrie::hash_insert(Node& node) noexcept {
   Node*& head = buckets_[bucket(*node.parent, first_component(node.label))];
   node.next_hashed = head;
   head = &node;
 }
 
-void WatchTrie::hash_out(Node& node) noexcept {
-  Node** at = &buckets_[bucket(*node.parent, first_component(node.label))];
-  while (*at != &node) at = &(*at)->next_hashed;
-  *at = node.next_hashed;
+void WatchTrie::hash_remove(Node& node) noexcept {
+  Node** slot = &buckets_[bucket(*node.parent, first_component(node.label))];
+  while (*slot != &node) slot = &(*slot)->next_hashed;
+  *slot = node.next_hashed;
 }
 
 void WatchTrie::grow() {
@@ -174,7 +174,7 @@ void WatchTrie::grow() {
   for (Node* node : old) {
     while (node != nullptr) {
       Node* next = node->next_hashed;
-      hash_in(*node);
+      hash_insert(*node);
       node = next;
     }
   }
@@ -186,16 +186,16 @@ void WatchTrie::link(Node& parent, Node& node) noexcept {
   node.next = parent.first_child;
   if (node.next != nullptr) node.next->previous = &node;
   parent.first_child = &node;
-  hash_in(node);
+  hash_insert(node);
 }
 
 void WatchTrie::unlink(Node& node) noexcept {
-  hash_out(node);
+  hash_remove(node);
   (node.previous == nullptr ? node.parent->first_child : node.previous->next) = node.next;
   if (node.next != nullptr) node.next->previous = node.previous;
 }
 
-WatchTrie::Node* WatchTrie::make(std::string label) {
+WatchTrie::Node* WatchTrie::create_node(std::string label) {
   auto node = std::make_unique<Node>();
   node->label = std::move(label);
   if (node_count_ >= buckets_.size()) grow();
@@ -211,53 +211,53 @@ void WatchTrie::destroy(Node* node) noexcept {
 }
 
 WatchTrie::Node* WatchTrie::split(Node& node, std::size_t label_bytes) {
-  std::string below = node.label.substr(label_bytes + 1);
-  Node* middle = make(node.label.substr(0, label_bytes));
+  std::string suffix = node.label.substr(label_bytes + 1);
+  Node* middle = create_node(node.label.substr(0, label_bytes));
   // Nothing below this point throws.
   Node& parent = *node.parent;
   unlink(node);
   bytes_ -= node.bytes();
-  node.label.swap(below);
+  node.label.swap(suffix);
   bytes_ += node.bytes();
-  middle->level = node.level - components(node.label);
+  middle->level = node.level - count_components(node.label);
   link(parent, *middle);
   link(*middle, node);
   return middle;
 }
 
 WatchTrie::Node* WatchTrie::insert_path(std::string_view path) {
-  Position at = locate(path);
-  if (at.rest.empty()) return at.node;
-  Node* near = child(*at.node, at.rest);
-  if (near != nullptr) {
+  Position position = locate(path);
+  if (position.rest.empty()) return position.node;
+  Node* existing = child(*position.node, position.rest);
+  if (existing != nullptr) {
     // The path ends or diverges partway along the edge to `existing`, so split that edge.
-    const std::size_t common = common_components(near->label, at.rest);
-    at = {split(*near, common), after(at.rest, common)};
-    if (at.rest.empty()) return at.node;
+    const std::size_t common = common_prefix_size(existing->label, position.rest);
+    position = {split(*existing, common), strip_label(position.rest, common)};
+    if (position.rest.empty()) return position.node;
   }
   Node* node = nullptr;
   try {
-    node = make(std::string(at.rest));
+    node = create_node(std::string(position.rest));
   } catch (...) {
-    prune(at.node);
+    prune(position.node);
     throw;
   }
-  node->level = at.node->level + components(at.rest);
-  link(*at.node, *node);
+  node->level = position.node->level + count_components(position.rest);
+  link(*position.node, *node);
   return node;
 }
 
 void WatchTrie::add(std::string_view path, std::optional<std::uint32_t> depth, Id id,
                     std::uint64_t owner) {
   Node* node = insert_path(path);
-  const bool root = node->parent == nullptr;
+  const bool is_root = node->parent == nullptr;
   try {
     const std::size_t before = node->bytes();
     const Entry entry{owner, id, depth ? std::min(*depth, kNoDepth - 1) : kNoDepth};
-    const auto at = std::ranges::lower_bound(node->entries, entry.key(), {}, &Entry::key);
-    assert(at == node->entries.end() || at->key() != entry.key());
-    node->entries.insert(at, entry);
-    if (!root) bytes_ += node->bytes() - before;
+    const auto it = std::ranges::lower_bound(node->entries, entry.key(), {}, &Entry::key);
+    assert(it == node->entries.end() || it->key() != entry.key());
+    node->entries.insert(it, entry);
+    if (!is_root) bytes_ += node->bytes() - before;
   } catch (...) {
     prune(node);
     throw;
@@ -266,9 +266,9 @@ void WatchTrie::add(std::string_view path, std::optional<std::uint32_t> depth, I
 }
 
 bool WatchTrie::remove(std::string_view path, Id id, std::uint64_t owner) noexcept {
-  const Position at = locate(path);
-  if (!at.rest.empty()) return false;
-  Node& node = *at.node;
+  const Position position = locate(path);
+  if (!position.rest.empty()) return false;
+  Node& node = *position.node;
   const auto found = std::ranges::lower_bound(node.entries, std::pair(owner, id), {}, &Entry::key);
   if (found == node.entries.end() || found->key() != std::pair(owner, id)) return false;
   const std::size_t before = node.bytes();
@@ -293,9 +293,9 @@ bool WatchTrie::remove(std::string_view path, Id id, std::uint64_t owner) noexce
 void WatchTrie::prune(Node* node) noexcept {
   for (int i = 0; i < 2; ++i) {
     if (node->parent == nullptr || !node->entries.empty()) return;
-    Node* only = node->first_child;
-    if (only != nullptr) {
-      if (only->next == nullptr) merge_down(node);
+    Node* first_child = node->first_child;
+    if (first_child != nullptr) {
+      if (first_child->next == nullptr) merge_down(node);
       return;
     }
     Node* parent = node->parent;
@@ -325,47 +325,47 @@ void WatchTrie::merge_down(Node* node) noexcept {
   link(parent, child);
 }
 
-void WatchTrie::match(std::string_view path, Reach reach, Visit visit, void* context) const {
+void WatchTrie::match(std::string_view path, Scope scope, Visit visit, void* context) const {
   if (path.empty()) return;
   const bool special = !path.starts_with('/');
   const Node* node = &root_of(path);
-  std::string_view rest = below_root(path);
-  const std::uint32_t level = components(rest);
+  std::string_view rest = strip_root(path);
+  const std::uint32_t level = count_components(rest);
   for (;;) {
-    if (reach == Reach::kExactAndAbove || rest.empty()) {
-      const std::uint32_t below = level - node->level;
+    if (scope == Scope::kExactAndAncestors || rest.empty()) {
+      const std::uint32_t distance = level - node->level;
       node->for_each([&](const Entry& entry) {
-        const bool given = entry.depth != kNoDepth;
-        bool hit = !given || below <= entry.depth;
-        if (special) hit = below == 0 ? level > 1 || !given : given && below <= entry.depth;
+        const bool has_depth = entry.depth != kNoDepth;
+        bool hit = !has_depth || distance <= entry.depth;
+        if (special) hit = distance == 0 ? level > 1 || !has_depth : has_depth && distance <= entry.depth;
         return !hit || visit(context, entry.id);
       });
     }
     if (rest.empty()) return;
     const Node* next = child(*node, rest);
-    if (next == nullptr || !begins_with(rest, next->label)) return;
-    rest = after(rest, next->label.size());
+    if (next == nullptr || !has_path_prefix(rest, next->label)) return;
+    rest = strip_label(rest, next->label.size());
     node = next;
   }
 }
 
 void WatchTrie::match_below(std::string_view path, Order order, VisitBelow visit, void* context,
-                            Told* told) const {
+                            VisitedSet* visited) const {
   if (path.empty()) return;
-  const Position at = locate(path);
-  std::string text(path == "/" ? std::string_view() : path);
+  const Position position = locate(path);
+  std::string current_path(path == "/" ? std::string_view() : path);
   struct Step {
     const Node* node;
     std::string_view name;  ///< the last components of the node's path
-    std::size_t above;      ///< the length of the path before `name`
+    std::size_t prefix_size;      ///< the length of the path before `name`
     bool children_done;
   };
   std::vector<Step> steps;  // used as a stack
   const auto descend = [&](const Node& parent) {
     const std::size_t first = steps.size();
     for (const Node* node = parent.first_child; node != nullptr; node = node->next) {
-      if (told != nullptr && !told->insert(node).second) continue;
-      steps.push_back({node, node->label, text.size(), false});
+      if (visited != nullptr && !visited->insert(node).second) continue;
+      steps.push_back({node, node->label, current_path.size(), false});
     }
     // Siblings have distinct first components. Sort in reverse, because the stack pops from the
     // end.
@@ -375,30 +375,30 @@ void WatchTrie::match_below(std::string_view path, Order order, VisitBelow visit
               });
   };
 
-  const Node* top = at.node;
+  const Node* top = position.node;
   // If the path ends partway along an edge, the whole subtree of that edge is below it.
-  if (!at.rest.empty()) {
-    top = child(*at.node, at.rest);
-    if (top == nullptr || !begins_with(top->label, at.rest)) return;
+  if (!position.rest.empty()) {
+    top = child(*position.node, position.rest);
+    if (top == nullptr || !has_path_prefix(top->label, position.rest)) return;
   }
-  if (told != nullptr && !told->insert(top).second) return;
-  if (at.rest.empty()) {
+  if (visited != nullptr && !visited->insert(top).second) return;
+  if (position.rest.empty()) {
     descend(*top);
   } else {
     steps.push_back(
-        {top, std::string_view(top->label).substr(at.rest.size() + 1), text.size(), false});
+        {top, std::string_view(top->label).substr(position.rest.size() + 1), current_path.size(), false});
   }
   while (!steps.empty()) {
     const Step step = steps.back();
     steps.pop_back();
-    text.resize(step.above);
-    text.append("/").append(step.name);
-    const bool wait =
+    current_path.resize(step.prefix_size);
+    current_path.append("/").append(step.name);
+    const bool defer_visit =
         order == Order::kChildrenFirst && !step.children_done && step.node->first_child != nullptr;
-    if (wait) {
-      steps.push_back({step.node, step.name, step.above, true});
+    if (defer_visit) {
+      steps.push_back({step.node, step.name, step.prefix_size, true});
     } else {
-      step.node->for_each([&](const Entry& entry) { return visit(context, entry.id, text); });
+      step.node->for_each([&](const Entry& entry) { return visit(context, entry.id, current_path); });
     }
     if (!step.children_done) descend(*step.node);
   }

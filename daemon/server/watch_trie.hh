@@ -22,8 +22,8 @@ class WatchTrie {
  public:
   using Id = std::uint64_t;
   /// Selects the watches that match() visits.
-  enum class Reach : std::uint8_t {
-    kExactAndAbove,  ///< watches on the path or any of its ancestors (D1)
+  enum class Scope : std::uint8_t {
+    kExactAndAncestors,  ///< watches on the path or any of its ancestors (D1)
     kExact,          ///< only watches on the path itself
   };
   enum class Order : std::uint8_t { kChildrenFirst, kParentsFirst };
@@ -50,10 +50,10 @@ class WatchTrie {
   /// Special paths (D18): "@name" triggers the watches on "@name" that have no depth. "@name/domid"
   /// triggers the watches on that exact path, and those on "@name" with a depth of at least 1.
   using Visit = bool (*)(void* context, Id id);
-  void match(std::string_view path, Reach reach, Visit visit, void* context) const;
+  void match(std::string_view path, Scope scope, Visit visit, void* context) const;
 
   /// The subtrees that match_below() has already visited. Invalidated by any change to the trie.
-  using Told = std::unordered_set<const void*>;
+  using VisitedSet = std::unordered_set<const void*>;
   /// Calls visit(context, id, watched path) for each watch strictly below `path`, regardless of its
   /// depth (D5). Watches on the same path are visited consecutively, and the result of `visit` has
   /// the same meaning as for match(). Siblings are visited in byte order of their names, so the
@@ -63,7 +63,7 @@ class WatchTrie {
   /// for nested paths then cost no more in total than one call that covers them all.
   using VisitBelow = bool (*)(void* context, Id id, std::string_view path);
   void match_below(std::string_view path, Order order, VisitBelow visit, void* context,
-                   Told* told = nullptr) const;
+                   VisitedSet* visited = nullptr) const;
 
   [[nodiscard]] std::size_t size() const noexcept { return size_; }
   /// Returns the trie's heap usage in bytes, excluding the caller's own watch objects.
@@ -87,11 +87,11 @@ class WatchTrie {
   [[nodiscard]] Position locate(std::string_view path) const noexcept;
   [[nodiscard]] std::size_t bucket(const Node& parent, std::string_view component) const noexcept;
   void grow();
-  void hash_in(Node& node) noexcept;
-  void hash_out(Node& node) noexcept;
+  void hash_insert(Node& node) noexcept;
+  void hash_remove(Node& node) noexcept;
   void link(Node& parent, Node& node) noexcept;
   void unlink(Node& node) noexcept;
-  Node* make(std::string label);
+  Node* create_node(std::string label);
   void destroy(Node* node) noexcept;
   Node* insert_path(std::string_view path);
   Node* split(Node& node, std::size_t label_bytes);

@@ -40,7 +40,7 @@ class Watches {
   [[nodiscard]] std::size_t bytes() const noexcept { return index_.bytes(); }
   /// Returns the number of permission checks so far (D8). Each fired path takes one check per
   /// connection and watched path, regardless of how many watches the connection has on that path.
-  [[nodiscard]] std::uint64_t questions() const noexcept { return questions_; }
+  [[nodiscard]] std::uint64_t permission_checks() const noexcept { return permission_checks_; }
 
   /// Called for each event to queue. Connections are visited in order of creation, and each
   /// connection's watches in order of registration (D10). `path` is in the form that the watcher
@@ -53,8 +53,8 @@ class Watches {
   /// been emitted, and returns the number of elements of `fired` that were processed. This allows
   /// the events of a large transaction to be emitted in batches. An event can then be emitted twice
   /// if removed subtrees are nested (D14).
-  std::size_t fire(std::span<const transactions::Fired> fired, const store::Tree& before,
-                   const store::Tree& after, const Emit& emit, std::size_t most = ~std::size_t{0});
+  std::size_t fire(std::span<const transactions::FiredPath> fired, const store::Tree& before,
+                   const store::Tree& after, const Emit& emit, std::size_t max_events = ~std::size_t{0});
 
   /// Emits "@name", or "@name/<domid>" if `domid` is given (D18), to the watchers that may read the
   /// special node (D19).
@@ -72,24 +72,24 @@ class Watches {
 
  private:
   /// Lookup caches shared by all paths of one commit, so that lookups need not start at the root.
-  struct Commit;
-  void fire_node(const transactions::Fired& fired, Commit& commit, const Emit& emit);
-  void fire_below(const transactions::Fired& fired, Commit& commit, const Emit& emit);
+  struct CommitContext;
+  void fire_node(const transactions::FiredPath& fired, CommitContext& commit, const Emit& emit);
+  void fire_below(const transactions::FiredPath& fired, CommitContext& commit, const Emit& emit);
 
   /// A watcher receives an event if any of these permission lists gives it read access (D8). Lists
   /// that do not apply are nullptr.
-  struct Audience {
-    const store::PermSet* now = nullptr;
+  struct WatchAcl {
+    const store::PermSet* current = nullptr;
     const store::PermSet* before = nullptr;
     const store::PermSet* parent = nullptr;
-    [[nodiscard]] bool includes(const transactions::Caller& caller) const noexcept;
+    [[nodiscard]] bool allows_read(const transactions::Caller& caller) const noexcept;
   };
   /// Adds `watch` to matches_ and returns true if its connection may receive the event. `get_acl`
   /// is only called if the connection is unprivileged.
-  template <class FindAudience>
-  bool collect(const store::Watch* watch, const FindAudience& audience);
+  template <class GetAcl>
+  bool collect(const store::Watch* watch, const GetAcl& get_acl);
   /// Emits an event for each watch in matches_, in the required order (D10), and clears matches_.
-  void tell(std::string_view path, const Emit& emit);
+  void emit_matches(std::string_view path, const Emit& emit);
 
   struct Match {
     Connection* watcher;
@@ -99,11 +99,11 @@ class Watches {
   const Connections& connections_;
   Observer& observer_;
   WatchIndex index_;
-  std::uint64_t questions_ = 0;
+  std::uint64_t permission_checks_ = 0;
   std::vector<Match> matches_;
-  std::size_t told_ = 0;          ///< events emitted by this fire(), plus the cost of path lookups
-  ConnectionId asked_ = 0;        ///< the connection that collect() checked last, or 0
-  Connection* hearer_ = nullptr;  ///< that connection, or nullptr if it failed the check
+  std::size_t work_done_ = 0;          ///< events emitted by this fire(), plus the cost of path lookups
+  ConnectionId last_checked_ = 0;        ///< the connection that collect() checked last, or 0
+  Connection* allowed_watcher_ = nullptr;  ///< that connection, or nullptr if it failed the check
 };
 
 }  // namespace vxs::daemon

@@ -15,13 +15,13 @@ using session_layout::Geometry;
 using session_layout::Header;
 using session_layout::kFree;
 using session_layout::kRegionFactor;
-using session_layout::Set;
+using session_layout::PositionSet;
 
 /// Upper bound on stream positions. No real stream reaches it, and adding the capacity of a slot to
 /// a valid position cannot overflow.
 constexpr std::uint64_t kMaxPosition = std::uint64_t{1} << 62;
 
-bool sane_input(const Control& control, const Set& set) noexcept {
+bool is_valid_input(const Control& control, const PositionSet& set) noexcept {
   if (control.in_end > kMaxPosition || control.in_origin > set.in_begin ||
       set.in_begin > control.in_end) {
     return false;
@@ -29,34 +29,34 @@ bool sane_input(const Control& control, const Set& set) noexcept {
   return control.in_end - control.in_origin <= session_layout::kInputSize;
 }
 
-bool sane_stream(std::uint64_t begin, std::uint64_t used, std::uint64_t end, std::uint64_t origin,
+bool is_valid_stream(std::uint64_t begin, std::uint64_t used, std::uint64_t end, std::uint64_t origin,
                  std::uint64_t limit) noexcept {
   // A corrupt origin yields an offset far beyond the region.
-  const std::uint64_t place = begin - origin;
+  const std::uint64_t offset = begin - origin;
   return end <= kMaxPosition && begin <= used && used <= end && end - begin <= limit &&
-         place <= limit * kRegionFactor - (end - begin);
+         offset <= limit * kRegionFactor - (end - begin);
 }
 
 /// Validates a slot. The error names the invalid part.
 tl::expected<void, const char*> check_slot(const Control& control, std::uint32_t state,
                                            const Geometry& geometry) noexcept {
-  const bool socket = state == static_cast<std::uint32_t>(SessionKind::kSocket);
-  if (!socket && state != static_cast<std::uint32_t>(SessionKind::kRing))
+  const bool is_socket = state == static_cast<std::uint32_t>(SessionKind::kSocket);
+  if (!is_socket && state != static_cast<std::uint32_t>(SessionKind::kRing))
     return tl::make_unexpected("invalid slot state");
   if (control.kind != state || control.domid > 0xFFFF)
     return tl::make_unexpected("invalid client identity");
   if (control.selector > 1) return tl::make_unexpected("invalid selector");
-  const Set& set = session_layout::published(control);
-  if (!sane_input(control, set)) return tl::make_unexpected("invalid input positions");
-  const std::uint64_t left =
-      socket && control.send_at == control.out_sent ? control.send.msg_len : std::uint64_t{0};
+  const PositionSet& set = session_layout::published(control);
+  if (!is_valid_input(control, set)) return tl::make_unexpected("invalid input positions");
+  const std::uint64_t uncounted_bytes =
+      is_socket && control.send_start == control.out_sent ? control.send.msg_len : std::uint64_t{0};
   if (control.out_sent > kMaxPosition ||
-      !sane_stream(set.out_begin, control.out_sent, set.out_end, set.out_origin,
+      !is_valid_stream(set.out_begin, control.out_sent, set.out_end, set.out_origin,
                    geometry.output_limit) ||
-      left > set.out_end - control.out_sent) {
+      uncounted_bytes > set.out_end - control.out_sent) {
     return tl::make_unexpected("invalid output positions");
   }
-  if (!sane_stream(set.log_begin, set.log_begin, set.log_end, set.log_origin, geometry.log_limit)) {
+  if (!is_valid_stream(set.log_begin, set.log_begin, set.log_end, set.log_origin, geometry.log_limit)) {
     return tl::make_unexpected("invalid transaction log positions");
   }
   return {};
@@ -87,37 +87,37 @@ tl::expected<void, const char*> check_header(const Header& header, std::uint64_t
 tl::expected<std::unique_ptr<SessionArea>, std::string> SessionArea::adopt(process::Descriptor fd) {
   auto file = AreaFile::adopt(std::move(fd));
   if (!file) return tl::make_unexpected(std::move(file).error());
-  const auto sane = file->size() < sizeof(Header)
+  const auto valid = file->size() < sizeof(Header)
                         ? tl::make_unexpected("not a session area")
                         : check_header(*reinterpret_cast<const Header*>(file->at(0)), file->size());
-  if (!sane) return tl::make_unexpected(fmt::format("invalid session area: {}", sane.error()));
+  if (!valid) return tl::make_unexpected(fmt::format("invalid session area: {}", valid.error()));
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(*file)));
-  area->file_.leave_out_of_dumps(area->geometry().data(0));
+  area->file_.exclude_from_core_dumps(area->geometry().data(0));
   area->slots_.resize(area->header().slots);
   area->adopt_slots();
   area->adopt_crash();
-  area->give_back_free_slots();
+  area->release_free_slots();
   session_layout::store_word(area->header().restarts, area->restarts() + 1);
   return area;
 }
 
 void SessionArea::adopt_slots() {
-  const Geometry where = geometry();
+  const Geometry layout = geometry();
   std::unordered_set<ConnectionId> seen;
   for (std::uint32_t index = 0; index < header().slots; ++index) {
     const std::uint32_t state = states()[index];
     if (state == kFree) continue;
-    const auto& control = *reinterpret_cast<const Control*>(file_.at(where.block(index)));
-    auto sane = check_slot(control, state, where);
-    if (sane && !seen.insert(control.connection).second)
-      sane = tl::make_unexpected("duplicate connection ID");
-    if (sane) {
-      slot(index).take_up();
-      ++open_;
-      if (slot(index).kind() == SessionKind::kRing) ++rings_;
+    const auto& control = *reinterpret_cast<const Control*>(file_.at(layout.block(index)));
+    auto valid = check_slot(control, state, layout);
+    if (valid && !seen.insert(control.connection).second)
+      valid = tl::make_unexpected("duplicate connection ID");
+    if (valid) {
+      slot(index).restore();
+      ++open_count_;
+      if (slot(index).kind() == SessionKind::kRing) ++ring_count_;
     } else {
       damage_.push_back(fmt::format("slot {} (connection {}, descriptor client-{}): {}", index,
-                                    control.connection, control.descriptor, sane.error()));
+                                    control.connection, control.descriptor, valid.error()));
       session_layout::store_word(states()[index], kFree);
     }
   }
@@ -125,15 +125,15 @@ void SessionArea::adopt_slots() {
 
 // Releases the pages of all free slots and builds the free list. Free slots still have pages if the
 // previous process cached them for reuse or crashed while closing them.
-void SessionArea::give_back_free_slots() noexcept {
-  const Geometry where = geometry();
+void SessionArea::release_free_slots() noexcept {
+  const Geometry layout = geometry();
   const std::uint32_t count = header().slots;
   std::uint32_t begin = 0;
   for (std::uint32_t index = 0; index <= count; ++index) {
     if (index < count && states()[index] == kFree) continue;
     if (begin < index) {
-      file_.give_back(where.block(begin), where.block(index) - where.block(begin));
-      file_.give_back(where.data(begin), where.data(index) - where.data(begin));
+      file_.release_pages(layout.block(begin), layout.block(index) - layout.block(begin));
+      file_.release_pages(layout.data(begin), layout.data(index) - layout.data(begin));
     }
     begin = index + 1;
   }

@@ -21,10 +21,10 @@ namespace {
 
 constexpr int kSeals = F_SEAL_SHRINK | F_SEAL_GROW;
 
-tl::unexpected<std::string> failed(const char* what, std::uint64_t size) {
+tl::unexpected<std::string> errno_error(const char* operation, std::uint64_t size) {
   const int code = errno;
   return tl::make_unexpected(fmt::format("cannot set up the session area ({}): {} failed: {}",
-                                         store::format_size(size), what, std::strerror(code)));
+                                         store::format_size(size), operation, std::strerror(code)));
 }
 
 }  // namespace
@@ -33,9 +33,9 @@ tl::expected<AreaFile, std::string> AreaFile::create(std::uint64_t size) {
   constexpr unsigned kFlags = MFD_CLOEXEC | MFD_ALLOW_SEALING;
   process::Descriptor fd(::memfd_create("vxenstored-wire-area", kFlags | MFD_NOEXEC_SEAL));
   if (!fd && errno == EINVAL) fd.reset(::memfd_create("vxenstored-wire-area", kFlags));
-  if (!fd) return failed("memfd_create", size);
-  if (::ftruncate(fd.get(), static_cast<off_t>(size)) != 0) return failed("ftruncate", size);
-  if (::fcntl(fd.get(), F_ADD_SEALS, kSeals | F_SEAL_SEAL) != 0) return failed("F_ADD_SEALS", size);
+  if (!fd) return errno_error("memfd_create", size);
+  if (::ftruncate(fd.get(), static_cast<off_t>(size)) != 0) return errno_error("ftruncate", size);
+  if (::fcntl(fd.get(), F_ADD_SEALS, kSeals | F_SEAL_SEAL) != 0) return errno_error("F_ADD_SEALS", size);
   return map(std::move(fd), size);
 }
 
@@ -45,7 +45,7 @@ tl::expected<AreaFile, std::string> AreaFile::adopt(process::Descriptor fd) {
     return tl::make_unexpected(std::string("invalid session area: not a sealed memfd"));
   }
   struct stat status {};
-  if (::fstat(fd.get(), &status) != 0) return failed("fstat", 0);
+  if (::fstat(fd.get(), &status) != 0) return errno_error("fstat", 0);
   return map(std::move(fd), static_cast<std::uint64_t>(status.st_size));
 }
 
@@ -53,7 +53,7 @@ tl::expected<AreaFile, std::string> AreaFile::map(process::Descriptor fd, std::u
   // Without MAP_NORESERVE, qemu-user tries to commit memory for the entire mapping.
   void* base =
       ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, fd.get(), 0);
-  if (base == MAP_FAILED) return failed("mmap", size);
+  if (base == MAP_FAILED) return errno_error("mmap", size);
   // Disable huge pages regardless of shmem_enabled, so that a slot uses only the pages it touches.
   (void)::madvise(base, size, MADV_NOHUGEPAGE);
   return AreaFile(std::move(fd), static_cast<char*>(base), size);
@@ -75,7 +75,7 @@ bool AreaFile::reserve(std::uint64_t offset, std::uint64_t length) const noexcep
   return code == 0;
 }
 
-void AreaFile::give_back(std::uint64_t offset, std::uint64_t length) const noexcept {
+void AreaFile::release_pages(std::uint64_t offset, std::uint64_t length) const noexcept {
   if (length == 0) return;
   while (::fallocate(fd_.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
                      static_cast<off_t>(offset), static_cast<off_t>(length)) != 0 &&
@@ -83,7 +83,7 @@ void AreaFile::give_back(std::uint64_t offset, std::uint64_t length) const noexc
   }
 }
 
-void AreaFile::leave_out_of_dumps(std::uint64_t offset) const noexcept {
+void AreaFile::exclude_from_core_dumps(std::uint64_t offset) const noexcept {
   (void)::madvise(base_ + offset, size_ - offset, MADV_DONTDUMP);
 }
 

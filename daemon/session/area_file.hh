@@ -35,10 +35,10 @@ class AreaFile {
   /// SIGBUS. Returns false if out of memory.
   [[nodiscard]] bool reserve(std::uint64_t offset, std::uint64_t length) const noexcept;
   /// Frees the pages of [offset, offset + length). The range then reads as zeroes.
-  void give_back(std::uint64_t offset, std::uint64_t length) const noexcept;
+  void release_pages(std::uint64_t offset, std::uint64_t length) const noexcept;
   /// Excludes everything from `offset` onwards from core dumps, which would otherwise contain
   /// terabytes of zeroes.
-  void leave_out_of_dumps(std::uint64_t offset) const noexcept;
+  void exclude_from_core_dumps(std::uint64_t offset) const noexcept;
 
  private:
   AreaFile(process::Descriptor fd, char* base, std::uint64_t size) noexcept

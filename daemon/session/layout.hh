@@ -50,8 +50,8 @@ inline constexpr std::uint64_t kMaxLimit = 1024 * 1024 * 1024;
 /// words form a separate array, so that adoption does not have to touch the pages of free slots.
 inline constexpr std::uint32_t kFree = 0;
 
-constexpr std::uint64_t round_up(std::uint64_t size, std::uint64_t to) noexcept {
-  return (size + to - 1) / to * to;
+constexpr std::uint64_t round_up(std::uint64_t size, std::uint64_t multiple) noexcept {
+  return (size + multiple - 1) / multiple * multiple;
 }
 
 /// Computes byte offsets within an area from its slot count and limits.
@@ -82,7 +82,7 @@ struct Header {
   std::uint64_t log_limit;
   std::uint64_t checksum;  ///< covers all preceding fields
 
-  std::uint64_t tag;
+  std::uint64_t hash_seed;
   std::uint64_t restarts;
   std::uint64_t published_seq;
   std::uint64_t in_flight;  ///< encoded by in_flight(); 0 if no request is executing
@@ -94,16 +94,16 @@ struct Header {
 inline constexpr unsigned kOrdinalBits = 40;
 inline constexpr unsigned kCountBits = 4;
 inline constexpr std::uint64_t kOrdinalMask = (std::uint64_t{1} << kOrdinalBits) - 1;
-constexpr std::uint64_t in_flight(std::uint64_t slot, std::uint64_t deaths,
+constexpr std::uint64_t in_flight(std::uint64_t slot, std::uint64_t crash_count,
                                   std::uint64_t ordinal) noexcept {
-  return (slot + 1) << (kOrdinalBits + kCountBits) | deaths << kOrdinalBits |
+  return (slot + 1) << (kOrdinalBits + kCountBits) | crash_count << kOrdinalBits |
          (ordinal & kOrdinalMask);
 }
 
 /// Values that must change atomically. Control holds two copies, and its selector identifies the
 /// current one. A position counts bytes since the start of a stream; `position - origin` is the
 /// offset into the stream's region.
-struct Set {
+struct PositionSet {
   std::uint64_t in_begin;
   std::uint64_t handled;
   std::uint64_t out_begin;
@@ -116,7 +116,7 @@ struct Set {
 
 /// The per-slot control structure, at the start of the slot's block.
 struct Control {
-  Set sets[2];
+  PositionSet sets[2];
   std::uint64_t selector;
 
   // Each of these is updated by a single store, after the corresponding bytes have been
@@ -126,10 +126,10 @@ struct Control {
   std::uint64_t out_sent;
   /// The sum of in_end and the socket's peek offset, which decreases as bytes are received (see
   /// SessionSlot::attach()). 0 if the peek offset has not been initialised yet.
-  std::uint64_t in_counter;
+  std::uint64_t peek_base;
   /// The value of out_sent when the last send started. While the two are equal, `send.msg_len` has
   /// not been added to out_sent yet.
-  std::uint64_t send_at;
+  std::uint64_t send_start;
   /// Rings only: the maximum number of bytes that the current send transfers.
   std::uint64_t send_length;
   /// Rings only: req_cons = in_end - ring_in_origin, and rsp_prod = out_sent - ring_out_origin.
@@ -137,9 +137,9 @@ struct Control {
   std::uint64_t ring_out_origin;
   /// Number of bytes currently being consumed from the ring. If 0, in_end agrees with the ring
   /// page.
-  std::uint64_t ring_taking;
+  std::uint64_t ring_consuming;
   /// Sequence number of the journal record that caused the most recent reset of the ring.
-  std::uint64_t ring_begun;
+  std::uint64_t ring_reset_seq;
 
   // Client identity.
   std::uint64_t connection;
@@ -150,12 +150,12 @@ struct Control {
   std::int32_t pid;
   std::uint32_t uid;
   std::uint32_t features;
-  std::uint32_t credits_back;  ///< rings only
+  std::uint32_t credit_refill_time;  ///< rings only
   char command[16];
 
   // Arguments of sendmmsg(). Their pointers are valid only in the current process.
   mmsghdr send;
-  iovec send_from;
+  iovec send_iov;
 };
 
 static_assert(std::is_trivially_copyable_v<Header> && sizeof(Header) <= kStatesOffset);
@@ -181,16 +181,16 @@ inline void store_word(Word& word, std::type_identity_t<Word> value) noexcept {
   std::atomic_signal_fence(std::memory_order_seq_cst);
 }
 
-inline const Set& published(const Control& control) noexcept {
+inline const PositionSet& published(const Control& control) noexcept {
   return control.sets[control.selector & 1];
 }
 
 /// Atomically makes `next` the current set of positions.
-inline void publish(Control& control, const Set& next) noexcept {
-  const std::uint64_t other = 1 - (control.selector & 1);
-  control.sets[other] = next;
+inline void publish(Control& control, const PositionSet& next) noexcept {
+  const std::uint64_t inactive = 1 - (control.selector & 1);
+  control.sets[inactive] = next;
   VXS_CRASH_POINT("publish-half");
-  store_word(control.selector, other);
+  store_word(control.selector, inactive);
 }
 
 }  // namespace vxs::daemon::session_layout

@@ -24,22 +24,22 @@ using session_layout::store_word;
 /// Number of closed slots that retain a few pages for reuse, because clients are often short-lived.
 constexpr std::size_t kWarmSlots = 32;
 
-std::uint64_t limit_of(std::uint64_t wanted) noexcept {
+std::uint64_t normalise_limit(std::uint64_t requested) noexcept {
   return session_layout::round_up(
-      std::clamp(wanted, session_layout::kMinLimit, session_layout::kMaxLimit), kPage);
+      std::clamp(requested, session_layout::kMinLimit, session_layout::kMaxLimit), kPage);
 }
 
 /// Poisons or unpoisons a slot's memory under ASan. A closed slot stays mapped and is soon reused,
 /// so a use after close would otherwise go undetected.
-void set_access([[maybe_unused]] const AreaFile& file, [[maybe_unused]] const Geometry& where,
+void set_access([[maybe_unused]] const AreaFile& file, [[maybe_unused]] const Geometry& layout,
                 [[maybe_unused]] std::uint32_t index, [[maybe_unused]] bool allowed) noexcept {
 #if defined(VXS_ASAN)
   const auto set = allowed ? __asan_unpoison_memory_region : __asan_poison_memory_region;
   // Cover only the first kMinLimit bytes of each stream, which exist for any configured limit.
   constexpr std::uint64_t kOfStream = session_layout::kMinLimit;
-  set(file.at(where.block(index)), session_layout::kBlockSize);
-  set(file.at(where.data(index)), kOfStream);
-  set(file.at(where.data(index) + where.output_limit * session_layout::kRegionFactor), kOfStream);
+  set(file.at(layout.block(index)), session_layout::kBlockSize);
+  set(file.at(layout.data(index)), kOfStream);
+  set(file.at(layout.data(index) + layout.output_limit * session_layout::kRegionFactor), kOfStream);
 #endif
 }
 
@@ -58,15 +58,15 @@ tl::expected<std::unique_ptr<SessionArea>, std::string> SessionArea::create(
     const Options& options) {
   const Geometry geometry{
       .slots = std::clamp<std::uint32_t>(options.slots, 1, session_layout::kMaxSlots),
-      .output_limit = limit_of(options.output_limit),
-      .log_limit = limit_of(options.log_limit)};
+      .output_limit = normalise_limit(options.output_limit),
+      .log_limit = normalise_limit(options.log_limit)};
   auto file = AreaFile::create(geometry.size());
   if (!file) return tl::make_unexpected(std::move(file).error());
   if (!file->reserve(0, geometry.block(0))) {
     return tl::make_unexpected(
         std::string("cannot allocate the session area header: out of memory"));
   }
-  file->leave_out_of_dumps(geometry.data(0));
+  file->exclude_from_core_dumps(geometry.data(0));
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(*file)));
   area->private_ = options.is_private;
   Header& header = area->header();
@@ -92,59 +92,59 @@ Geometry SessionArea::geometry() const noexcept {
 SessionSlot& SessionArea::slot(std::uint32_t index) {
   auto& slot = slots_[index];
   if (!slot) {
-    const Geometry where = geometry();
-    slot.reset(new SessionSlot(file_, index, where.block(index), where.data(index),
-                               where.output_limit, where.log_limit, private_));
+    const Geometry layout = geometry();
+    slot.reset(new SessionSlot(file_, index, layout.block(index), layout.data(index),
+                               layout.output_limit, layout.log_limit, private_));
   }
   return *slot;
 }
 
-tl::expected<SessionSlot*, int> SessionArea::open_slot(const NewSlot& wanted) {
-  const bool is_ring = wanted.kind == SessionKind::kRing;
-  const bool is_guest = is_ring && !wanted.host_ring && wanted.peer.domid != 0;
-  auto& from = warm_.empty() ? free_ : warm_;
-  if (from.empty() || !has_room(is_guest)) return tl::make_unexpected(ENOSPC);
-  const std::uint32_t index = from.back();
+tl::expected<SessionSlot*, int> SessionArea::open_slot(const NewSlot& params) {
+  const bool is_ring = params.kind == SessionKind::kRing;
+  const bool is_guest = is_ring && !params.host_ring && params.peer.domid != 0;
+  auto& free_list = warm_.empty() ? free_ : warm_;
+  if (free_list.empty() || !has_free_slot(is_guest)) return tl::make_unexpected(ENOSPC);
+  const std::uint32_t index = free_list.back();
   if (warm_.empty() && !file_.reserve(geometry().block(index), kPage)) {
     return tl::make_unexpected(ENOMEM);
   }
   SessionSlot& opened = slot(index);
-  from.pop_back();
+  free_list.pop_back();
   set_access(file_, geometry(), index, true);
   opened.initialize();
   Control& control = *opened.control_;
-  control.connection = wanted.connection;
-  control.descriptor = wanted.descriptor;
-  control.kind = static_cast<std::uint32_t>(wanted.kind);
-  control.domid = wanted.peer.domid;
-  control.pid = wanted.peer.pid;
-  control.uid = wanted.peer.uid;
-  control.features = wanted.peer.features;
-  control.ring_begun = wanted.ring_begun;
-  opened.set_command(wanted.peer.command);
+  control.connection = params.connection;
+  control.descriptor = params.descriptor;
+  control.kind = static_cast<std::uint32_t>(params.kind);
+  control.domid = params.peer.domid;
+  control.pid = params.peer.pid;
+  control.uid = params.peer.uid;
+  control.features = params.peer.features;
+  control.ring_reset_seq = params.ring_reset_seq;
+  opened.set_command(params.peer.command);
   VXS_CRASH_POINT("slot-filled");
   store_word(states()[index], control.kind);
-  ++open_;
-  if (is_ring) ++rings_;
+  ++open_count_;
+  if (is_ring) ++ring_count_;
   return &opened;
 }
 
 void SessionArea::close_slot(SessionSlot& slot) noexcept {
   const std::uint32_t index = slot.index();
-  if (slot.kind() == SessionKind::kRing) --rings_;
+  if (slot.kind() == SessionKind::kRing) --ring_count_;
   store_word(states()[index], session_layout::kFree);
   VXS_CRASH_POINT("slot-freed");
-  --open_;
+  --open_count_;
   if (crash_ && crash_->slot == index) crash_.reset();
-  const bool keep_some = warm_.size() < kWarmSlots;
-  slot.release(keep_some);
+  const bool keep_warm = warm_.size() < kWarmSlots;
+  slot.release(keep_warm);
   set_access(file_, geometry(), index, false);
-  (keep_some ? warm_ : free_).push_back(index);
+  (keep_warm ? warm_ : free_).push_back(index);
 }
 
 std::vector<SessionSlot*> SessionArea::open_slots() const {
   std::vector<SessionSlot*> open;
-  open.reserve(open_);
+  open.reserve(open_count_);
   for (const auto& slot : slots_) {
     if (slot && states()[slot->index()] != session_layout::kFree) open.push_back(slot.get());
   }

@@ -63,7 +63,7 @@ class SessionArea {
     SessionKind kind = SessionKind::kSocket;
     std::uint64_t descriptor = 0;
     SessionPeer peer;
-    Seq ring_begun = 0;      ///< see SessionSlot::ring_reset_seq()
+    Seq ring_reset_seq = 0;      ///< see SessionSlot::ring_reset_seq()
     bool host_ring = false;  ///< true for the ring of the store domain or control domain
   };
   /// Allocates a slot for a new connection. The slot is valid until close_slot(), and its streams
@@ -73,10 +73,10 @@ class SessionArea {
   void close_slot(SessionSlot& slot) noexcept;
   /// Returns all open slots in index order.
   [[nodiscard]] std::vector<SessionSlot*> open_slots() const;
-  [[nodiscard]] std::uint32_t open_count() const noexcept { return open_; }
+  [[nodiscard]] std::uint32_t open_count() const noexcept { return open_count_; }
   [[nodiscard]] std::uint32_t slot_count() const noexcept { return header().slots; }
   /// Number of open slots that belong to rings.
-  [[nodiscard]] std::uint32_t ring_count() const noexcept { return rings_; }
+  [[nodiscard]] std::uint32_t ring_count() const noexcept { return ring_count_; }
   /// Guests are refused a slot once this many rings have one. The remaining slots (one eighth, or
   /// more in a very small area) are reserved for socket clients and host rings.
   [[nodiscard]] std::uint32_t ring_limit() const noexcept {
@@ -84,8 +84,8 @@ class SessionArea {
   }
   /// Returns whether open_slot() has a slot available for a guest ring (if `for_guest`) or for a
   /// socket client or host ring.
-  [[nodiscard]] bool has_room(bool for_guest) const noexcept {
-    return open_ < slot_count() && (!for_guest || rings_ < ring_limit());
+  [[nodiscard]] bool has_free_slot(bool for_guest) const noexcept {
+    return open_count_ < slot_count() && (!for_guest || ring_count_ < ring_limit());
   }
 
   // --- daemon-wide state -----------------------------------------------------
@@ -96,8 +96,8 @@ class SessionArea {
     session_layout::store_word(header().published_seq, seq);
   }
   /// A random secret that keys the hashes in the transaction logs. 0 in a new area.
-  [[nodiscard]] std::uint64_t tag() const noexcept { return header().tag; }
-  void set_tag(std::uint64_t tag) noexcept { session_layout::store_word(header().tag, tag); }
+  [[nodiscard]] std::uint64_t hash_seed() const noexcept { return header().hash_seed; }
+  void set_hash_seed(std::uint64_t hash_seed) noexcept { session_layout::store_word(header().hash_seed, hash_seed); }
   /// Number of times that the area has been adopted.
   [[nodiscard]] std::uint64_t restarts() const noexcept { return header().restarts; }
 
@@ -105,10 +105,10 @@ class SessionArea {
   /// Records, with a single store, which request is executing, so that the next process can
   /// identify it after a crash. `ordinal` is the number of the request within its connection.
   void begin_request(const SessionSlot& slot, std::uint64_t ordinal) noexcept {
-    const bool again = crash_ && crash_->slot == slot.index() && crash_->ordinal == ordinal;
+    const bool is_retry = crash_ && crash_->slot == slot.index() && crash_->ordinal == ordinal;
     session_layout::store_word(
         header().in_flight,
-        session_layout::in_flight(slot.index(), again ? crash_->count : 0, ordinal));
+        session_layout::in_flight(slot.index(), is_retry ? crash_->count : 0, ordinal));
   }
   /// Records, with a single store, that the request has finished executing.
   void end_request() noexcept { session_layout::store_word(header().in_flight, 0); }
@@ -132,7 +132,7 @@ class SessionArea {
   [[nodiscard]] session_layout::Geometry geometry() const noexcept;
   [[nodiscard]] SessionSlot& slot(std::uint32_t index);
   void adopt_slots();
-  void give_back_free_slots() noexcept;
+  void release_free_slots() noexcept;
   void adopt_crash();
 
   AreaFile file_;
@@ -141,8 +141,8 @@ class SessionArea {
   std::vector<std::unique_ptr<SessionSlot>> slots_;  ///< by index; nullptr if never used
   std::vector<std::uint32_t> free_;                  ///< free slots that have no pages
   std::vector<std::uint32_t> warm_;                  ///< free slots that retain a few pages
-  std::uint32_t open_ = 0;
-  std::uint32_t rings_ = 0;
+  std::uint32_t open_count_ = 0;
+  std::uint32_t ring_count_ = 0;
   std::vector<std::string> damage_;
   std::optional<Crash> crash_;
 };

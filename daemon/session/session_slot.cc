@@ -16,17 +16,17 @@ using session_layout::kControlSize;
 using session_layout::kInputSize;
 using session_layout::kPage;
 using session_layout::kRegionFactor;
-using session_layout::Set;
+using session_layout::PositionSet;
 using session_layout::store_word;
 
 /// Bytes per recv() call. Limits the time that a flooding client takes in one loop iteration.
 constexpr std::size_t kReceiveSize = 8192;
 /// The initial peek offset of a socket, and the threshold below which it is reset, well before it
 /// can reach zero.
-constexpr int kCounter = 0x7FFFFFFF;
-constexpr std::uint64_t kCountAnewBelow = 0x40000000;
+constexpr int kInitialPeekOffset = 0x7FFFFFFF;
+constexpr std::uint64_t kPeekOffsetResetThreshold = 0x40000000;
 /// Bytes of each stream that a closed slot retains for the next connection.
-constexpr std::uint64_t kWarm = kPage;
+constexpr std::uint64_t kWarmBytes = kPage;
 
 }  // namespace
 
@@ -39,9 +39,9 @@ SessionSlot::SessionSlot(const AreaFile& file, std::uint32_t index, std::uint64_
       block_(file.at(block)),
       control_(reinterpret_cast<Control*>(block_)),
       output_(file, data, output_limit, *control_,
-              {&Set::out_begin, &Set::out_end, &Set::out_origin, &Control::out_sent}),
+              {&PositionSet::out_begin, &PositionSet::out_end, &PositionSet::out_origin, &Control::out_sent}),
       log_(file, data + output_limit * kRegionFactor, log_limit, *control_,
-           {&Set::log_begin, &Set::log_end, &Set::log_origin, nullptr}),
+           {&PositionSet::log_begin, &PositionSet::log_end, &PositionSet::log_origin, nullptr}),
       private_(is_private) {}
 
 void SessionSlot::initialize() noexcept {
@@ -49,32 +49,32 @@ void SessionSlot::initialize() noexcept {
   for (SessionStream* stream : {&output_, &log_}) {
     stream->begin_ = stream->end_ = stream->origin_ = 0;
   }
-  prepare_kernel_words();
+  init_send_header();
   attached_ = private_;
 }
 
-void SessionSlot::take_up() noexcept {
+void SessionSlot::restore() noexcept {
   Control& control = *control_;
-  if (kind() == SessionKind::kSocket && control.send_at == control.out_sent) {
+  if (kind() == SessionKind::kSocket && control.send_start == control.out_sent) {
     store_word(control.out_sent, control.out_sent + control.send.msg_len);
   }
   output_.restore();
   log_.restore();
-  prepare_kernel_words();
+  init_send_header();
 }
 
 // After adoption, the header still contains the pointers of the previous process. Clearing msg_len
 // is safe, because a non-zero count has already been added to out_sent.
-void SessionSlot::prepare_kernel_words() noexcept {
+void SessionSlot::init_send_header() noexcept {
   control_->send = mmsghdr{};
-  control_->send.msg_hdr.msg_iov = &control_->send_from;
+  control_->send.msg_hdr.msg_iov = &control_->send_iov;
   control_->send.msg_hdr.msg_iovlen = 1;
 }
 
-void SessionSlot::release(bool keep_some) noexcept {
-  for (SessionStream* stream : {&output_, &log_}) stream->shrink(keep_some ? kWarm : 0);
-  if (keep_some) return;
-  file_->give_back(block_offset_, kBlockSize);
+void SessionSlot::release(bool keep_warm) noexcept {
+  for (SessionStream* stream : {&output_, &log_}) stream->shrink(keep_warm ? kWarmBytes : 0);
+  if (keep_warm) return;
+  file_->release_pages(block_offset_, kBlockSize);
   block_reserved_ = false;
 }
 
@@ -98,7 +98,7 @@ void SessionSlot::set_command(std::string_view command) noexcept {
 // --- progress ------------------------------------------------------------------
 
 SessionSlot::Progress SessionSlot::progress() const noexcept {
-  const Set& set = session_layout::published(*control_);
+  const PositionSet& set = session_layout::published(*control_);
   return {.in_begin = set.in_begin,
           .handled = set.handled,
           .out_begin = std::max(set.out_begin, output_.begin()),
@@ -111,7 +111,7 @@ void SessionSlot::publish(const Progress& progress) noexcept {
   assert(progress.in_begin <= in_end() && progress.out_end <= output_.end());
   assert(progress.out_begin <= sent());
   assert(progress.log_begin <= progress.log_end && progress.log_end <= log_.end());
-  session_layout::publish(*control_, Set{.in_begin = progress.in_begin,
+  session_layout::publish(*control_, PositionSet{.in_begin = progress.in_begin,
                                          .handled = progress.handled,
                                          .out_begin = std::max(progress.out_begin, output_.begin()),
                                          .out_end = progress.out_end,
@@ -119,9 +119,9 @@ void SessionSlot::publish(const Progress& progress) noexcept {
                                          .log_begin = std::max(progress.log_begin, log_.begin()),
                                          .log_end = progress.log_end,
                                          .log_origin = log_.origin_});
-  output_.published();
-  log_.published();
-  if (log_.touched_ > 0) log_.forget_dead();
+  output_.on_published();
+  log_.on_published();
+  if (log_.high_water_mark_ > 0) log_.reclaim_if_drained();
 }
 
 // --- input ---------------------------------------------------------------------
@@ -129,16 +129,16 @@ void SessionSlot::publish(const Progress& progress) noexcept {
 // Moves unhandled input to the front of the buffer if useful, and returns the free space. Source
 // and destination never overlap, so a single store to in_origin commits the move: the old copy is
 // intact before the store, and the new copy is complete after it.
-std::size_t SessionSlot::make_input_room() noexcept {
+std::size_t SessionSlot::compact_input() noexcept {
   Control& control = *control_;
   const std::uint64_t begin = session_layout::published(control).in_begin;
   const std::uint64_t pending = control.in_end - begin;
-  const std::uint64_t place = begin - control.in_origin;
-  if (place > 0 && pending == 0) {
+  const std::uint64_t offset = begin - control.in_origin;
+  if (offset > 0 && pending == 0) {
     store_word(control.in_origin, begin);
-  } else if (place >= pending && control.in_end - control.in_origin + kReceiveSize > kInputSize) {
+  } else if (offset >= pending && control.in_end - control.in_origin + kReceiveSize > kInputSize) {
     char* input = block_ + kControlSize;
-    std::copy_n(input + place, pending, input);
+    std::copy_n(input + offset, pending, input);
     store_word(control.in_origin, begin);
   }
   return kInputSize - (control.in_end - control.in_origin);
@@ -150,36 +150,36 @@ std::size_t SessionSlot::make_input_room() noexcept {
 // crash-safe, and it is 0.3 us faster than recvmmsg(), which would write the count into the slot.
 tl::expected<void, int> SessionSlot::attach(int fd) {
   Control& control = *control_;
-  if (control.in_counter == 0) return count_anew(fd);  // nothing has been received yet
-  int left = 0;
-  socklen_t length = sizeof left;
-  if (::getsockopt(fd, SOL_SOCKET, SO_PEEK_OFF, &left, &length) != 0) {
+  if (control.peek_base == 0) return reset_peek_offset(fd);  // nothing has been received yet
+  int peek_offset = 0;
+  socklen_t length = sizeof peek_offset;
+  if (::getsockopt(fd, SOL_SOCKET, SO_PEEK_OFF, &peek_offset, &length) != 0) {
     return tl::make_unexpected(errno);
   }
-  const std::uint64_t position = control.in_counter - static_cast<std::uint64_t>(left);
-  const std::uint64_t room = kInputSize - (control.in_end - control.in_origin);
-  if (left >= 0 && position - control.in_end <= room) {
+  const std::uint64_t position = control.peek_base - static_cast<std::uint64_t>(peek_offset);
+  const std::uint64_t capacity = kInputSize - (control.in_end - control.in_origin);
+  if (peek_offset >= 0 && position - control.in_end <= capacity) {
     store_word(control.in_end, position);
     VXS_CRASH_POINT("start-input-counted");
     attached_ = true;
     return {};
   }
   // The previous process crashed in reset_peek_offset(), after it had recorded all input.
-  if (left == kCounter) return count_anew(fd);
+  if (peek_offset == kInitialPeekOffset) return reset_peek_offset(fd);
   return tl::make_unexpected(EBADMSG);
 }
 
 bool SessionSlot::has_received(int fd) noexcept {
-  int left = -1;  // -1 means that the peek offset is disabled
-  socklen_t length = sizeof left;
-  return ::getsockopt(fd, SOL_SOCKET, SO_PEEK_OFF, &left, &length) == 0 && left >= 0;
+  int peek_offset = -1;  // -1 means that the peek offset is disabled
+  socklen_t length = sizeof peek_offset;
+  return ::getsockopt(fd, SOL_SOCKET, SO_PEEK_OFF, &peek_offset, &length) == 0 && peek_offset >= 0;
 }
 
-tl::expected<void, int> SessionSlot::count_anew(int fd) {
-  if (::setsockopt(fd, SOL_SOCKET, SO_PEEK_OFF, &kCounter, sizeof kCounter) != 0) {
+tl::expected<void, int> SessionSlot::reset_peek_offset(int fd) {
+  if (::setsockopt(fd, SOL_SOCKET, SO_PEEK_OFF, &kInitialPeekOffset, sizeof kInitialPeekOffset) != 0) {
     return tl::make_unexpected(errno);
   }
-  store_word(control_->in_counter, control_->in_end + kCounter);
+  store_word(control_->peek_base, control_->in_end + kInitialPeekOffset);
   attached_ = true;
   return {};
 }
@@ -189,26 +189,26 @@ tl::expected<std::size_t, int> SessionSlot::receive(int fd) {
   if (!attached_) {
     if (const auto attached = attach(fd); !attached) return tl::make_unexpected(attached.error());
   }
-  const std::size_t room = std::min(make_input_room(), kReceiveSize);
-  if (room == 0) return tl::make_unexpected(ENOBUFS);
-  char* to = block_ + kControlSize + (control.in_end - control.in_origin);
-  const ssize_t count = ::recv(fd, to, room, MSG_DONTWAIT);
+  const std::size_t capacity = std::min(compact_input(), kReceiveSize);
+  if (capacity == 0) return tl::make_unexpected(ENOBUFS);
+  char* dest = block_ + kControlSize + (control.in_end - control.in_origin);
+  const ssize_t count = ::recv(fd, dest, capacity, MSG_DONTWAIT);
   if (count < 0) return tl::make_unexpected(errno == EFAULT ? ENOMEM : errno);
   VXS_CRASH_POINT("received");
   store_word(control.in_end, control.in_end + static_cast<std::size_t>(count));
-  if (!private_ && control.in_counter - control.in_end < kCountAnewBelow) (void)count_anew(fd);
+  if (!private_ && control.peek_base - control.in_end < kPeekOffsetResetThreshold) (void)reset_peek_offset(fd);
   return static_cast<std::size_t>(count);
 }
 
-std::span<char> SessionSlot::input_room(std::size_t wanted) {
-  const std::size_t room = std::min(make_input_room(), wanted);
-  const std::uint64_t place = kControlSize + (control_->in_end - control_->in_origin);
+std::span<char> SessionSlot::input_buffer(std::size_t max_size) {
+  const std::size_t capacity = std::min(compact_input(), max_size);
+  const std::uint64_t offset = kControlSize + (control_->in_end - control_->in_origin);
   // The control page is always allocated, and is sufficient for a ring with short requests.
-  if (place + room > kPage && !block_reserved_) {
+  if (offset + capacity > kPage && !block_reserved_) {
     if (!file_->reserve(block_offset_, kBlockSize)) return {};
     block_reserved_ = true;
   }
-  return {block_ + place, room};
+  return {block_ + offset, capacity};
 }
 
 // --- output --------------------------------------------------------------------
@@ -229,25 +229,25 @@ tl::expected<std::size_t, int> SessionSlot::send(int fd) {
     control.out_sent += static_cast<std::size_t>(count);
     return static_cast<std::size_t>(count);
   }
-  control.send_from = {const_cast<char*>(bytes.data()), bytes.size()};
+  control.send_iov = {const_cast<char*>(bytes.data()), bytes.size()};
   control.send.msg_len = 0;
-  store_word(control.send_at, control.out_sent);
+  store_word(control.send_start, control.out_sent);
   VXS_CRASH_POINT("send-begun");
   const int count = ::sendmmsg(fd, &control.send, 1, MSG_DONTWAIT | MSG_NOSIGNAL);
   if (count != 1) return tl::make_unexpected(errno);
-  const std::size_t moved = control.send.msg_len;
+  const std::size_t bytes_sent = control.send.msg_len;
   VXS_CRASH_POINT("sent");
-  store_word(control.out_sent, control.out_sent + moved);
-  return moved;
+  store_word(control.out_sent, control.out_sent + bytes_sent);
+  return bytes_sent;
 }
 
 void SessionSlot::begin_send(std::size_t count) noexcept {
   store_word(control_->send_length, count);
-  store_word(control_->send_at, control_->out_sent);
+  store_word(control_->send_start, control_->out_sent);
 }
 
 std::size_t SessionSlot::unfinished_send() const noexcept {
-  if (control_->send_at != control_->out_sent) return 0;
+  if (control_->send_start != control_->out_sent) return 0;
   return std::min(control_->send_length, sendable().size());
 }
 

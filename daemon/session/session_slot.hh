@@ -109,7 +109,7 @@ class SessionSlot {
   /// For rings: returns a buffer for up to `max_size` bytes of input. Copy n bytes into it, then
   /// call add_input(n) to commit them with a single store. Invalidates views of the input. The
   /// buffer is shorter than `max_size` if space is insufficient, and empty if out of memory.
-  [[nodiscard]] std::span<char> input_room(std::size_t wanted = session_layout::kInputSize);
+  [[nodiscard]] std::span<char> input_buffer(std::size_t max_size = session_layout::kInputSize);
   void add_input(std::size_t count) noexcept {
     session_layout::store_word(control_->in_end, control_->in_end + count);
   }
@@ -160,25 +160,25 @@ class SessionSlot {
   /// Commits `count` bytes of input that were copied from the ring. The caller must then write
   /// req_cons() to the ring page and call finish_consume(). After a crash in between, the page may
   /// still hold the old index.
-  void begin_taking(std::size_t count) noexcept {
-    session_layout::store_word(control_->ring_taking, count);
+  void begin_consume(std::size_t count) noexcept {
+    session_layout::store_word(control_->ring_consuming, count);
     add_input(count);
   }
-  void finish_taking() noexcept { session_layout::store_word(control_->ring_taking, 0); }
+  void finish_consume() noexcept { session_layout::store_word(control_->ring_consuming, 0); }
   /// After SessionArea::adopt(), returns the `count` of a begin_consume() that had no matching
   /// finish_consume(), or 0.
-  [[nodiscard]] std::uint32_t unfinished_taking() const noexcept {
-    return static_cast<std::uint32_t>(control_->ring_taking);
+  [[nodiscard]] std::uint32_t unfinished_consume() const noexcept {
+    return static_cast<std::uint32_t>(control_->ring_consuming);
   }
   /// Sequence number of the last introduction or ring reset that was fully applied to both the slot
   /// and the ring page, or 0. If the journal has a newer one, the next process applies it again.
-  [[nodiscard]] Seq ring_begun() const noexcept { return control_->ring_begun; }
-  void set_ring_begun(Seq seq) noexcept { session_layout::store_word(control_->ring_begun, seq); }
+  [[nodiscard]] Seq ring_reset_seq() const noexcept { return control_->ring_reset_seq; }
+  void set_ring_reset_seq(Seq seq) noexcept { session_layout::store_word(control_->ring_reset_seq, seq); }
   /// The time at which the ring's domain regains all its credits, as encoded by
-  /// Account::credits_back(). 0 if the domain has all its credits.
-  [[nodiscard]] std::uint32_t credits_back() const noexcept { return control_->credits_back; }
-  void set_credits_back(std::uint32_t when) noexcept {
-    session_layout::store_word(control_->credits_back, when);
+  /// Account::credit_refill_time(). 0 if the domain has all its credits.
+  [[nodiscard]] std::uint32_t credit_refill_time() const noexcept { return control_->credit_refill_time; }
+  void set_credit_refill_time(std::uint32_t time_ms) noexcept {
+    session_layout::store_word(control_->credit_refill_time, time_ms);
   }
 
   // --- open transactions -----------------------------------------------------
@@ -194,13 +194,13 @@ class SessionSlot {
   void initialize() noexcept;
   /// Called by SessionArea::adopt(). Accounts for bytes that were sent but not yet recorded, and
   /// restores the streams.
-  void take_up() noexcept;
+  void restore() noexcept;
   /// Releases the memory of a free slot. If `keep_warm` is set, a few pages are retained for the
   /// next connection.
-  void release(bool keep_some) noexcept;
-  void prepare_kernel_words() noexcept;
-  [[nodiscard]] std::size_t make_input_room() noexcept;
-  [[nodiscard]] tl::expected<void, int> count_anew(int fd);
+  void release(bool keep_warm) noexcept;
+  void init_send_header() noexcept;
+  [[nodiscard]] std::size_t compact_input() noexcept;
+  [[nodiscard]] tl::expected<void, int> reset_peek_offset(int fd);
 
   const AreaFile* file_;
   std::uint32_t index_;

@@ -16,9 +16,9 @@
 namespace vxs::supervisor {
 namespace {
 
-constexpr std::chrono::milliseconds kFirstPause{10};
-constexpr std::chrono::milliseconds kLastPause{1000};
-constexpr int kAcceptsPerPass = 64;
+constexpr std::chrono::milliseconds kMinBackoff{10};
+constexpr std::chrono::milliseconds kMaxBackoff{1000};
+constexpr int kAcceptsPerIteration = 64;
 
 /// Returns the first client number. No earlier supervisor can have used it since boot, because a
 /// supervisor accepts fewer than a million connections per second. Names must be unique because a
@@ -32,28 +32,28 @@ std::uint64_t microseconds_since_boot() {
 
 }  // namespace
 
-Acceptor::Acceptor(KeptDescriptors& kept, std::size_t most)
-    : kept_(kept), most_(most), room_(most), next_client_(microseconds_since_boot()) {}
+Acceptor::Acceptor(KeptDescriptors& kept, std::size_t max_descriptors)
+    : kept_(kept), max_descriptors_(max_descriptors), capacity_(max_descriptors), next_client_(microseconds_since_boot()) {}
 
-void Acceptor::note_client(std::string_view name) noexcept {
+void Acceptor::reserve_name(std::string_view name) noexcept {
   if (const auto number = client_number(name)) next_client_ = std::max(next_client_, *number + 1);
 }
 
-void Acceptor::set_room(std::size_t room) noexcept {
-  room_ = room == 0 ? most_ : std::min(room, most_);
+void Acceptor::set_capacity(std::size_t capacity) noexcept {
+  capacity_ = capacity == 0 ? max_descriptors_ : std::min(capacity, max_descriptors_);
 }
 
 void Acceptor::accept(int listener, Channel& daemon) {
-  for (int i = 0; i < kAcceptsPerPass; ++i) {
-    if (kept_.all().size() >= room_) return rest("descriptor limit reached");
+  for (int i = 0; i < kAcceptsPerIteration; ++i) {
+    if (kept_.all().size() >= capacity_) return back_off("descriptor limit reached");
     process::Descriptor client(::accept4(listener, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
     if (!client) {
       if (errno == EAGAIN || errno == EWOULDBLOCK) return;
       if (errno == EINTR || errno == ECONNABORTED) continue;
-      return rest(std::strerror(errno));
+      return back_off(std::strerror(errno));
     }
     VXS_CRASH_POINT("supervisor-accepting");
-    pause_ = std::chrono::milliseconds(0);
+    backoff_ = std::chrono::milliseconds(0);
     const std::string name = client_name(next_client_++);
     kept_.keep(name, std::move(client));
     daemon.queue(Message{.type = MessageType::kAccepted, .name = name});
@@ -61,12 +61,12 @@ void Acceptor::accept(int listener, Channel& daemon) {
   }
 }
 
-void Acceptor::rest(const char* why) {
+void Acceptor::back_off(const char* reason) {
   // Rate-limited, because short-lived clients could otherwise trigger one line each.
-  const auto text = fmt::format("supervisor: cannot accept new clients: {}; retrying", why);
-  if (const auto line = limiter_.line(0, Clock::now(), text)) spdlog::warn("{}", *line);
-  pause_ = std::clamp(2 * pause_, kFirstPause, kLastPause);
-  again_at_ = Clock::now() + pause_;
+  const auto text = fmt::format("supervisor: cannot accept new clients: {}; retrying", reason);
+  if (const auto line = limiter_.filter(0, Clock::now(), text)) spdlog::warn("{}", *line);
+  backoff_ = std::clamp(2 * backoff_, kMinBackoff, kMaxBackoff);
+  retry_at_ = Clock::now() + backoff_;
 }
 
 }  // namespace vxs::supervisor

@@ -20,40 +20,40 @@ class Acceptor {
 
   /// Accepted connections are added to `kept`, which must outlive this object. Accepting pauses
   /// while `kept` holds `max_descriptors` or more descriptors.
-  Acceptor(KeptDescriptors& kept, std::size_t most);
+  Acceptor(KeptDescriptors& kept, std::size_t max_descriptors);
 
   /// Prevents reuse of the name of a connection that another program accepted.
-  void note_client(std::string_view name) noexcept;
+  void reserve_name(std::string_view name) noexcept;
   /// Accepts a batch of pending connections from `listener` and queues an ACCEPTED message on
   /// `daemon` for each.
   void accept(int listener, Channel& daemon);
   /// Sets the number of descriptors that the daemon can handle. 0 means that the daemon imposes no
   /// limit.
-  void set_room(std::size_t room) noexcept;
+  void set_capacity(std::size_t capacity) noexcept;
   /// Suspends or resumes accepting, for a hot swap.
   void hold(bool held) noexcept { held_ = held; }
   [[nodiscard]] bool is_held() const noexcept { return held_; }
 
   /// Returns false while accepting is suspended by hold() or is backing off after a failure.
-  [[nodiscard]] bool is_active() const noexcept { return !held_ && !again_at_; }
+  [[nodiscard]] bool is_active() const noexcept { return !held_ && !retry_at_; }
   /// Returns the end of the current backoff period, if any.
-  [[nodiscard]] std::optional<Clock::time_point> again_at() const noexcept { return again_at_; }
-  void check_time(Clock::time_point now) {
-    if (again_at_ && now >= *again_at_) again_at_.reset();
+  [[nodiscard]] std::optional<Clock::time_point> retry_at() const noexcept { return retry_at_; }
+  void check_deadline(Clock::time_point now) {
+    if (retry_at_ && now >= *retry_at_) retry_at_.reset();
   }
   /// Ends the backoff period early. Call this when a descriptor has been released.
-  void try_again() noexcept { again_at_.reset(); }
+  void cancel_backoff() noexcept { retry_at_.reset(); }
 
  private:
-  void rest(const char* why);
+  void back_off(const char* reason);
 
   KeptDescriptors& kept_;
-  const std::size_t most_;
-  std::size_t room_;
+  const std::size_t max_descriptors_;
+  std::size_t capacity_;
   std::uint64_t next_client_;  ///< Unique among all connections since boot.
   bool held_ = false;
-  std::optional<Clock::time_point> again_at_;
-  std::chrono::milliseconds pause_{0};
+  std::optional<Clock::time_point> retry_at_;
+  std::chrono::milliseconds backoff_{0};
   logging::RateLimiter limiter_;
 };
 

@@ -11,29 +11,29 @@
 namespace vxs::supervisor {
 namespace {
 
-struct Head {
+struct PacketHeader {
   std::uint16_t version = kProtocolVersion;
   std::uint16_t type = 0;
   std::uint16_t flags = 0;
   std::uint16_t name_size = 0;
   std::uint64_t value = 0;
-  std::uint64_t more = 0;
+  std::uint64_t extra = 0;
 };
-static_assert(sizeof(Head) == 24, "the packet's layout");
+static_assert(sizeof(PacketHeader) == 24, "the packet's layout");
 
 /// Leaves space for data that later protocol versions may append after the name.
-constexpr std::size_t kPacketMax = 4096;
+constexpr std::size_t kMaxPacketSize = 4096;
 
 /// Returns 0 on success, or an errno value.
 int send_packet(int socket, const Message& message, int fd) {
-  Head head;
-  head.type = static_cast<std::uint16_t>(message.type);
-  head.flags = message.flags;
-  head.name_size = static_cast<std::uint16_t>(message.name.size());
-  head.value = message.value;
-  head.more = message.more;
+  PacketHeader header;
+  header.type = static_cast<std::uint16_t>(message.type);
+  header.flags = message.flags;
+  header.name_size = static_cast<std::uint16_t>(message.name.size());
+  header.value = message.value;
+  header.extra = message.extra;
   std::array<iovec, 2> parts{
-      {{&head, sizeof(head)}, {const_cast<char*>(message.name.data()), message.name.size()}}};
+      {{&header, sizeof(header)}, {const_cast<char*>(message.name.data()), message.name.size()}}};
   alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int))> control{};
   msghdr packet{};
   packet.msg_iov = parts.data();
@@ -56,7 +56,7 @@ int send_packet(int socket, const Message& message, int fd) {
 /// Returns the first descriptor attached to `packet` and closes any others. No protocol version
 /// sends more than one.
 process::Descriptor take_descriptor(msghdr& packet) {
-  process::Descriptor taken;
+  process::Descriptor first;
   for (cmsghdr* part = CMSG_FIRSTHDR(&packet); part != nullptr; part = CMSG_NXTHDR(&packet, part)) {
     if (part->cmsg_level != SOL_SOCKET || part->cmsg_type != SCM_RIGHTS) continue;
     const std::size_t count = (part->cmsg_len - CMSG_LEN(0)) / sizeof(int);
@@ -64,15 +64,15 @@ process::Descriptor take_descriptor(msghdr& packet) {
       int fd = -1;
       std::memcpy(&fd, CMSG_DATA(part) + i * sizeof(int), sizeof(int));
       process::Descriptor owned(fd);
-      if (!taken) taken = std::move(owned);
+      if (!first) first = std::move(owned);
     }
   }
-  return taken;
+  return first;
 }
 
 /// Returns true if the send should be retried later, because buffer space is exhausted or too many
 /// descriptors are in flight. The second limit applies only to unprivileged processes.
-bool is_full(int error) {
+bool is_retryable(int error) {
   return error == EAGAIN || error == EWOULDBLOCK || error == ENOBUFS || error == ENOMEM ||
          error == ETOOMANYREFS;
 }
@@ -85,11 +85,11 @@ Channel::Channel(process::Descriptor socket) : socket_(std::move(socket)) {
 }
 
 process::StartResult<std::pair<process::Descriptor, process::Descriptor>> Channel::make_pair() {
-  int ends[2];
-  if (::socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) != 0) {
+  int fds[2];
+  if (::socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds) != 0) {
     return process::start_error("cannot create a socket pair", errno);
   }
-  return std::pair(process::Descriptor(ends[0]), process::Descriptor(ends[1]));
+  return std::pair(process::Descriptor(fds[0]), process::Descriptor(fds[1]));
 }
 
 void Channel::queue(Message message) {
@@ -110,7 +110,7 @@ bool Channel::send_pending(const FindDescriptor& find) {
       }
     }
     const int error = send_packet(socket_.get(), next, fd);
-    if (is_full(error)) return true;
+    if (is_retryable(error)) return true;
     if (error == EPIPE || error == ECONNRESET || error == ENOTCONN) {
       queue_.clear();
       return false;
@@ -120,43 +120,43 @@ bool Channel::send_pending(const FindDescriptor& find) {
   return false;
 }
 
-Channel::Received Channel::receive(Message& message) {
-  if (!socket_) return Received::kClosed;
-  std::array<char, kPacketMax> bytes;
+Channel::ReceiveResult Channel::receive(Message& message) {
+  if (!socket_) return ReceiveResult::kClosed;
+  std::array<char, kMaxPacketSize> bytes;
   alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int))> control;
   iovec part{bytes.data(), bytes.size()};
   msghdr packet{};
-  ssize_t got = -1;
+  ssize_t received = -1;
   do {
     packet = {};
     packet.msg_iov = &part;
     packet.msg_iovlen = 1;
     packet.msg_control = control.data();
     packet.msg_controllen = control.size();
-    got = ::recvmsg(socket_.get(), &packet, MSG_CMSG_CLOEXEC | MSG_DONTWAIT);
+    received = ::recvmsg(socket_.get(), &packet, MSG_CMSG_CLOEXEC | MSG_DONTWAIT);
     // If the peer exited with unread data, ECONNRESET is reported once, ahead of any queued
     // messages. Retry so that those messages are still delivered.
-  } while (got < 0 && (errno == EINTR || errno == ECONNRESET));
-  if (got < 0) {
-    return errno == EAGAIN || errno == EWOULDBLOCK ? Received::kNothing : Received::kClosed;
+  } while (received < 0 && (errno == EINTR || errno == ECONNRESET));
+  if (received < 0) {
+    return errno == EAGAIN || errno == EWOULDBLOCK ? ReceiveResult::kWouldBlock : ReceiveResult::kClosed;
   }
-  if (got == 0) return Received::kClosed;
+  if (received == 0) return ReceiveResult::kClosed;
 
   process::Descriptor fd = take_descriptor(packet);
-  Head head;
-  const auto size = static_cast<std::size_t>(got);
-  if (size < sizeof(head)) return Received::kStrange;
-  std::memcpy(&head, bytes.data(), sizeof(head));
-  if (head.version == 0 || head.name_size > size - sizeof(head)) return Received::kStrange;
-  message.type = static_cast<MessageType>(head.type);
-  message.version = head.version;
-  message.flags = head.flags;
-  message.value = head.value;
-  message.more = head.more;
-  message.name.assign(bytes.data() + sizeof(head), head.name_size);
+  PacketHeader header;
+  const auto size = static_cast<std::size_t>(received);
+  if (size < sizeof(header)) return ReceiveResult::kMalformed;
+  std::memcpy(&header, bytes.data(), sizeof(header));
+  if (header.version == 0 || header.name_size > size - sizeof(header)) return ReceiveResult::kMalformed;
+  message.type = static_cast<MessageType>(header.type);
+  message.version = header.version;
+  message.flags = header.flags;
+  message.value = header.value;
+  message.extra = header.extra;
+  message.name.assign(bytes.data() + sizeof(header), header.name_size);
   message.fd = std::move(fd);
-  if (carries_descriptor(message.type) && !is_valid_name(message.name)) return Received::kStrange;
-  return Received::kMessage;
+  if (carries_descriptor(message.type) && !is_valid_name(message.name)) return ReceiveResult::kMalformed;
+  return ReceiveResult::kMessage;
 }
 
 }  // namespace vxs::supervisor

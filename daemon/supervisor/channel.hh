@@ -19,10 +19,10 @@ using FindDescriptor = std::function<int(const std::string&)>;
 /// descriptor has been released by then is dropped. Not thread-safe.
 class Channel {
  public:
-  enum class Received : std::uint8_t {
+  enum class ReceiveResult : std::uint8_t {
     kMessage,
-    kNothing,  ///< No message is available yet.
-    kStrange,  ///< A malformed message was skipped. The channel remains usable.
+    kWouldBlock,  ///< No message is available yet.
+    kMalformed,  ///< A malformed message was skipped. The channel remains usable.
     kClosed,   ///< The peer has closed its end, and all its messages have been read.
   };
 
@@ -49,7 +49,7 @@ class Channel {
 
   /// Reads the next message. If this process has run out of descriptors (MSG_CTRUNC), the message
   /// is returned with an empty `fd`.
-  [[nodiscard]] Received receive(Message& message);
+  [[nodiscard]] ReceiveResult receive(Message& message);
 
  private:
   process::Descriptor socket_;

@@ -14,49 +14,49 @@
 #include <string_view>
 
 #include "daemon/host/process/c_strings.hh"
-#include "daemon/host/process/process_end.hh"
+#include "daemon/host/process/process_exit.hh"
 #include "daemon/supervisor/message.hh"
 #include "store/crash_point.hh"
 
 namespace vxs::supervisor {
 namespace {
 
-constexpr int kCannotRun = 127;
+constexpr int kExecFailedStatus = 127;
 
 std::vector<std::string> environment_for(int channel) {
   std::vector<std::string> result;
-  std::string ours = kChannelVariable;
-  ours.push_back('=');
+  std::string prefix = kChannelVariable;
+  prefix.push_back('=');
   for (char** entry = environ; *entry != nullptr; ++entry) {
-    if (std::string_view(*entry).substr(0, ours.size()) != ours) result.emplace_back(*entry);
+    if (std::string_view(*entry).substr(0, prefix.size()) != prefix) result.emplace_back(*entry);
   }
-  result.push_back(ours + std::to_string(channel));
+  result.push_back(prefix + std::to_string(channel));
   return result;
 }
 
-void say(const char* text) noexcept { (void)!::write(STDERR_FILENO, text, std::strlen(text)); }
+void write_stderr(const char* text) noexcept { (void)!::write(STDERR_FILENO, text, std::strlen(text)); }
 
 /// Runs between fork and exec, so it may only call async-signal-safe functions.
-[[noreturn]] void become(const Binary& binary, char** argv, char** envp, int channel) noexcept {
+[[noreturn]] void exec_daemon(const Binary& binary, char** argv, char** envp, int channel) noexcept {
   VXS_CRASH_POINT("child-forked");
   struct sigaction action {};
   action.sa_handler = SIG_DFL;
   for (int number = 1; number < NSIG; ++number) ::sigaction(number, &action, nullptr);
-  sigset_t none;
-  ::sigemptyset(&none);
-  ::sigprocmask(SIG_SETMASK, &none, nullptr);
+  sigset_t empty_set;
+  ::sigemptyset(&empty_set);
+  ::sigprocmask(SIG_SETMASK, &empty_set, nullptr);
   (void)::fcntl(channel, F_SETFD, 0);
   ::fexecve(binary.fd(), argv, envp);
   // fexecve() fails for scripts, because the interpreter cannot reopen a close-on-exec descriptor.
   // Fall back to the path.
   ::execve(binary.path().c_str(), argv, envp);
   const char* reason = ::strerrordesc_np(errno);
-  say("vxenstored-supervise: cannot run ");
-  say(binary.path().c_str());
-  say(": ");
-  say(reason ? reason : "unknown error");
-  say("\n");
-  ::_exit(kCannotRun);
+  write_stderr("vxenstored-supervise: cannot run ");
+  write_stderr(binary.path().c_str());
+  write_stderr(": ");
+  write_stderr(reason ? reason : "unknown error");
+  write_stderr("\n");
+  ::_exit(kExecFailedStatus);
 }
 
 std::string read_oom_score_adj() {
@@ -89,10 +89,10 @@ process::StartResult<Binary> Binary::open(const std::string& file) {
     return Binary(file, std::move(fd));
   }
   const char* variable = std::getenv("PATH");
-  std::string_view left = variable ? variable : "/usr/sbin:/usr/bin:/sbin:/bin";
-  while (!left.empty()) {
-    const auto directory = left.substr(0, left.find(':'));
-    left.remove_prefix(std::min(directory.size() + 1, left.size()));
+  std::string_view remaining = variable ? variable : "/usr/sbin:/usr/bin:/sbin:/bin";
+  while (!remaining.empty()) {
+    const auto directory = remaining.substr(0, remaining.find(':'));
+    remaining.remove_prefix(std::min(directory.size() + 1, remaining.size()));
     const std::string path = std::string(directory.empty() ? "." : directory) + "/" + file;
     if (auto fd = try_path(path)) return Binary(path, std::move(fd));
   }
@@ -108,18 +108,18 @@ Binary::Binary(process::Descriptor fd) : fd_(std::move(fd)) {
 
 process::StartResult<Child> Child::start(const Binary& binary,
                                          const std::vector<std::string>& arguments, int channel) {
-  std::vector<std::string> words = arguments;
-  words.front() = kDaemonName;
+  std::vector<std::string> args = arguments;
+  args.front() = kDaemonName;
   std::vector<std::string> variables = environment_for(channel);
-  const auto argv = process::c_strings(words);
+  const auto argv = process::c_strings(args);
   const auto envp = process::c_strings(variables);
   const pid_t pid = ::fork();
   if (pid == 0) {
-    become(binary, const_cast<char**>(argv.data()), const_cast<char**>(envp.data()), channel);
+    exec_daemon(binary, const_cast<char**>(argv.data()), const_cast<char**>(envp.data()), channel);
   }
   if (pid < 0) return process::start_error("cannot fork", errno);
-  process::Descriptor end = process::end_of(pid);
-  if (end) return Child(pid, std::move(end));
+  process::Descriptor exit_fd = process::open_exit_fd(pid);
+  if (exit_fd) return Child(pid, std::move(exit_fd));
   const int error = errno;
   ::kill(pid, SIGKILL);
   while (::waitpid(pid, nullptr, 0) < 0 && errno == EINTR) {
@@ -128,32 +128,32 @@ process::StartResult<Child> Child::start(const Binary& binary,
 }
 
 process::StartResult<Child> Child::adopt(pid_t pid) {
-  process::Descriptor end = process::end_of(pid);
+  process::Descriptor exit_fd = process::open_exit_fd(pid);
   // ESRCH comes from the pidfd call, and ENOENT from the /proc fallback.
-  const bool is_gone = !end && (errno == ESRCH || errno == ENOENT);
-  if (is_gone) end.reset(::eventfd(1, EFD_CLOEXEC));  // Immediately readable.
-  if (!end) return process::start_error("cannot monitor process " + std::to_string(pid), errno);
-  return Child(pid, std::move(end));
+  const bool has_exited = !exit_fd && (errno == ESRCH || errno == ENOENT);
+  if (has_exited) exit_fd.reset(::eventfd(1, EFD_CLOEXEC));  // Immediately readable.
+  if (!exit_fd) return process::start_error("cannot monitor process " + std::to_string(pid), errno);
+  return Child(pid, std::move(exit_fd));
 }
 
 void Child::signal(int number) const noexcept {
-  if (end_) process::send_signal(end_, pid_, number);
+  if (exit_fd_) process::send_signal(exit_fd_, pid_, number);
 }
 
 std::optional<int> Child::reap() {
   int status = 0;
-  pid_t got = -1;
+  pid_t reaped = -1;
   do {
-    got = ::waitpid(pid_, &status, 0);
-  } while (got < 0 && errno == EINTR);
-  const bool ours = got == pid_;
+    reaped = ::waitpid(pid_, &status, 0);
+  } while (reaped < 0 && errno == EINTR);
+  const bool is_child = reaped == pid_;
   *this = Child();
-  return ours ? std::optional(status) : std::nullopt;
+  return is_child ? std::optional(status) : std::nullopt;
 }
 
 InheritedLimits::InheritedLimits() : oom_score_adj_(read_oom_score_adj()), limits_(read_limits()) {}
 
-void InheritedLimits::pass_on(pid_t child) {
+void InheritedLimits::propagate(pid_t child) {
   std::string oom_score_adj = read_oom_score_adj();
   if (oom_score_adj != oom_score_adj_) {
     const std::string path = "/proc/" + std::to_string(child) + "/oom_score_adj";

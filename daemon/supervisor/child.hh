@@ -54,10 +54,10 @@ class Child {
   /// as having just exited. Fails if a system call fails.
   [[nodiscard]] static process::StartResult<Child> adopt(pid_t pid);
 
-  [[nodiscard]] explicit operator bool() const noexcept { return static_cast<bool>(end_); }
+  [[nodiscard]] explicit operator bool() const noexcept { return static_cast<bool>(exit_fd_); }
   [[nodiscard]] pid_t pid() const noexcept { return pid_; }
   /// Returns a descriptor that becomes readable when the process exits.
-  [[nodiscard]] int fd() const noexcept { return end_.get(); }
+  [[nodiscard]] int fd() const noexcept { return exit_fd_.get(); }
   void signal(int number) const noexcept;
 
   /// Returns the wait status and resets this handle. Call it once fd() is readable. Returns nullopt
@@ -65,9 +65,9 @@ class Child {
   [[nodiscard]] std::optional<int> reap();
 
  private:
-  Child(pid_t pid, process::Descriptor end) : pid_(pid), end_(std::move(end)) {}
+  Child(pid_t pid, process::Descriptor exit_fd) : pid_(pid), exit_fd_(std::move(exit_fd)) {}
   pid_t pid_ = -1;
-  process::Descriptor end_;  // Obtained from process::end_of().
+  process::Descriptor exit_fd_;  // Obtained from process::end_of().
 };
 
 /// Propagates changes to this process's resource limits and oom_score_adj to a running child.
@@ -78,7 +78,7 @@ class InheritedLimits {
   InheritedLimits();
   /// Applies the values that have changed since the last call to `child`. Values that this process
   /// is not permitted to set are skipped.
-  void pass_on(pid_t child);
+  void propagate(pid_t child);
 
  private:
   std::string oom_score_adj_;

@@ -18,14 +18,14 @@
 namespace vxs::supervisor {
 namespace {
 
-constexpr std::chrono::milliseconds kStartPatience{10'000};
-constexpr int kMessagesPerPass = 64;
+constexpr std::chrono::milliseconds kStartTimeout{10'000};
+constexpr int kMessagesPerIteration = 64;
 /// Heartbeat interval during start-up. The supervisor does not announce its start-up timeout.
-constexpr std::chrono::seconds kStartInterval{1};
-constexpr std::chrono::milliseconds kHandOverPatience{2'000};
+constexpr std::chrono::seconds kStartHeartbeatInterval{1};
+constexpr std::chrono::milliseconds kHoldTimeout{2'000};
 /// Timeout for flushing the send queue. The supervisor performs no slow operations, so it should
 /// read promptly.
-constexpr std::chrono::milliseconds kDrainPatience{5'000};
+constexpr std::chrono::milliseconds kDrainTimeout{5'000};
 
 bool is_seqpacket(int fd) {
   int type = 0;
@@ -33,7 +33,7 @@ bool is_seqpacket(int fd) {
   return ::getsockopt(fd, SOL_SOCKET, SO_TYPE, &type, &size) == 0 && type == SOCK_SEQPACKET;
 }
 
-UpdateRole role_of(std::uint16_t flags) {
+UpdateRole role_from_flags(std::uint16_t flags) {
   if ((flags & kUpdateTrial) != 0) return UpdateRole::kTrial;
   if ((flags & kUpdateFailed) == 0) return UpdateRole::kNone;
   return (flags & kUpdateTimedOut) != 0 ? UpdateRole::kTimedOut : UpdateRole::kFailed;
@@ -42,12 +42,12 @@ UpdateRole role_of(std::uint16_t flags) {
 /// Returns true if `fd` is ready for `events` now or becomes ready before `deadline`.
 bool wait_for(int fd, short events, std::chrono::steady_clock::time_point deadline) {
   for (;;) {
-    const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(
+    const auto remaining = std::chrono::duration_cast<std::chrono::milliseconds>(
         deadline - std::chrono::steady_clock::now());
     pollfd watched{fd, events, 0};
-    const int ready = ::poll(&watched, 1, static_cast<int>(std::max(left.count(), 0L)));
+    const int ready = ::poll(&watched, 1, static_cast<int>(std::max(remaining.count(), 0L)));
     if (ready > 0) return true;
-    if (left.count() <= 0 || (ready < 0 && errno != EINTR)) return false;
+    if (remaining.count() <= 0 || (ready < 0 && errno != EINTR)) return false;
   }
 }
 
@@ -58,15 +58,15 @@ bool is_closed(int fd) {
 }
 
 /// Returns true if `args` can be sent with an EXEC message without truncation.
-bool can_be_told(const std::vector<std::string>& words) {
-  return !words.empty() && words.size() <= kArgumentsMax &&
-         std::all_of(words.begin(), words.end(),
-                     [](const std::string& word) { return word.size() <= kArgumentMax; });
+bool fits_in_exec(const std::vector<std::string>& args) {
+  return !args.empty() && args.size() <= kMaxArguments &&
+         std::all_of(args.begin(), args.end(),
+                     [](const std::string& arg) { return arg.size() <= kMaxArgumentSize; });
 }
 
 }  // namespace
 
-process::Descriptor Inheritance::take(std::string_view name) {
+process::Descriptor InheritedState::take(std::string_view name) {
   for (KeptDescriptor& kept : descriptors) {
     if (kept.name == name) return std::move(kept.fd);
   }
@@ -75,8 +75,8 @@ process::Descriptor Inheritance::take(std::string_view name) {
 
 // --- Start-up ----------------------------------------------------------------
 
-process::StartResult<std::unique_ptr<Client>> Client::adopt(Inheritance& inheritance) {
-  inheritance = {};
+process::StartResult<std::unique_ptr<Client>> Client::adopt(InheritedState& inherited) {
+  inherited = {};
   const char* variable = std::getenv(kChannelVariable);
   if (variable == nullptr) return std::unique_ptr<Client>();
   const int fd = std::atoi(variable);
@@ -88,26 +88,26 @@ process::StartResult<std::unique_ptr<Client>> Client::adopt(Inheritance& inherit
   // After fexecve() the process name would otherwise be the descriptor number.
   (void)::prctl(PR_SET_NAME, program_invocation_short_name);
   std::unique_ptr<Client> supervisor(new Client(process::Descriptor(fd)));
-  auto received = supervisor->receive_inheritance(inheritance);
+  auto received = supervisor->receive_inherited_state(inherited);
   if (!received) return tl::unexpected(received.error());
-  supervisor->successor_.look_at(supervisor->supervisor_pid_);
-  supervisor->updated_ = inheritance.update == UpdateRole::kTrial;
+  supervisor->respawner_.capture(supervisor->supervisor_pid_);
+  supervisor->reexec_when_ready_ = inherited.update == UpdateRole::kTrial;
   return supervisor;
 }
 
-process::StartResult<void> Client::receive_inheritance(Inheritance& inheritance) {
-  const auto deadline = std::chrono::steady_clock::now() + kStartPatience;
+process::StartResult<void> Client::receive_inherited_state(InheritedState& inherited) {
+  const auto deadline = std::chrono::steady_clock::now() + kStartTimeout;
   for (;;) {
     Message message;
     switch (channel_.receive(message)) {
-      case Channel::Received::kNothing:
+      case Channel::ReceiveResult::kWouldBlock:
         if (wait_for(channel_.fd(), POLLIN, deadline)) continue;
         return process::start_error("timed out waiting for descriptors from the supervisor");
-      case Channel::Received::kClosed:
+      case Channel::ReceiveResult::kClosed:
         return process::start_error("the supervisor exited during start-up");
-      case Channel::Received::kStrange:
+      case Channel::ReceiveResult::kMalformed:
         continue;
-      case Channel::Received::kMessage:
+      case Channel::ReceiveResult::kMessage:
         break;
     }
     if (message.type == MessageType::kHello) {
@@ -117,7 +117,7 @@ process::StartResult<void> Client::receive_inheritance(Inheritance& inheritance)
             "supervisor, then start the new version",
             message.version, kProtocolVersion));
       }
-      take_hello(message);
+      handle_hello(message);
     }
     if (message.type == MessageType::kKept) {
       if (!message.fd) {
@@ -125,23 +125,23 @@ process::StartResult<void> Client::receive_inheritance(Inheritance& inheritance)
                                     "' from the supervisor: RLIMIT_NOFILE is too low");
       }
       kept_[message.name] = message.fd.get();
-      inheritance.descriptors.push_back({message.name, std::move(message.fd)});
+      inherited.descriptors.push_back({message.name, std::move(message.fd)});
       VXS_CRASH_POINT("start-handed");
     }
     if (message.type == MessageType::kStart) {
-      inheritance.starts = message.value;
-      inheritance.previous_status = static_cast<int>(message.more);
-      inheritance.update = role_of(message.flags);
+      inherited.starts = message.value;
+      inherited.previous_status = static_cast<int>(message.extra);
+      inherited.update = role_from_flags(message.flags);
       VXS_CRASH_POINT("start-inherited");
       return {};
     }
   }
 }
 
-void Client::take_hello(const Message& hello) {
-  greeted_ = true;
+void Client::handle_hello(const Message& hello) {
+  hello_received_ = true;
   supervisor_pid_ = static_cast<pid_t>(hello.value);
-  patience_ = std::chrono::microseconds(hello.more);
+  watchdog_timeout_ = std::chrono::microseconds(hello.extra);
   managed_ = (hello.flags & kManaged) != 0;
 }
 
@@ -150,10 +150,10 @@ Client::~Client() = default;
 void Client::start(daemon::EventLoop& loop, Callbacks callbacks) {
   loop_ = &loop;
   callbacks_ = std::move(callbacks);
-  watch();
+  register_events();
 }
 
-void Client::watch() {
+void Client::register_events() {
   readable_ = loop_->readable(channel_.fd(), [this] { on_readable(); });
   readable_.enable();
   writable_ = loop_->writable(channel_.fd(), [this] { send_pending(); });
@@ -174,20 +174,20 @@ void Client::release(const std::string& name) {
   if (kept_.erase(name) != 0) send(Message{.type = MessageType::kRelease, .name = name});
 }
 
-void Client::ready(std::uint64_t room) {
+void Client::ready(std::uint64_t capacity) {
   ready_ = true;
-  room_ = room;
-  send(Message{.type = MessageType::kReady, .value = room_});
+  capacity_ = capacity;
+  send(Message{.type = MessageType::kReady, .value = capacity_});
   VXS_CRASH_POINT("ready-sent");
-  if (std::exchange(updated_, false)) renew_supervisor();
+  if (std::exchange(reexec_when_ready_, false)) request_reexec();
 }
 
 void Client::stopping() { send(Message{.type = MessageType::kStopping}); }
 
-void Client::alive() {
+void Client::heartbeat() {
   const auto now = std::chrono::steady_clock::now();
-  if ((patience_.count() == 0 && ready_) || now < next_alive_) return;
-  next_alive_ = now + (ready_ ? patience_ / 6 : kStartInterval);
+  if ((watchdog_timeout_.count() == 0 && ready_) || now < next_heartbeat_) return;
+  next_heartbeat_ = now + (ready_ ? watchdog_timeout_ / 6 : kStartHeartbeatInterval);
   // Any queued message also counts as a heartbeat, so do not add to a backlog.
   if (!channel_.has_pending()) send(Message{.type = MessageType::kAlive});
 }
@@ -203,48 +203,48 @@ int Client::kept(const std::string& name) const noexcept {
 }
 
 void Client::send_pending() {
-  const bool left = channel_.send_pending([this](const std::string& name) {
-    if (name == kOrderName) return order_.get();
+  const bool pending = channel_.send_pending([this](const std::string& name) {
+    if (name == kHandoverName) return plan_fd_.get();
     if (name == kProgramName) {
       VXS_CRASH_POINT("exec-args-sent");
       return program_.get();
     }
-    if (name == kRenewalName) return renewal_theirs_.get();
+    if (name == kReexecName) return reexec_peer_.get();
     return kept(name);
   });
-  if (!left) renewal_theirs_.reset();
+  if (!pending) reexec_peer_.reset();
   if (loop_ == nullptr || !channel_) return;
-  left ? writable_.enable() : writable_.disable();
+  pending ? writable_.enable() : writable_.disable();
 }
 
 // --- Hot swap ----------------------------------------------------------------
 
 process::StartResult<std::map<std::string, int>> Client::hold() {
-  const auto deadline = std::chrono::steady_clock::now() + kHandOverPatience;
-  numbers_.clear();
+  const auto deadline = std::chrono::steady_clock::now() + kHoldTimeout;
+  fd_numbers_.clear();
   held_ = false;
   send(Message{.type = MessageType::kHold, .value = 1});
   VXS_CRASH_POINT("swap-hold-sent");
   // Stop waiting if the supervisor exits, because its replacement will never reply to this HOLD.
-  const auto asked = deaths_;
-  while (channel_ && !held_ && deaths_ == asked && wait_for(channel_.fd(), POLLIN, deadline)) {
+  const auto initial_disconnects = disconnects_;
+  while (channel_ && !held_ && disconnects_ == initial_disconnects && wait_for(channel_.fd(), POLLIN, deadline)) {
     on_readable();
   }
-  if (deaths_ != asked) return process::start_error("the supervisor exited during the hot swap");
+  if (disconnects_ != initial_disconnects) return process::start_error("the supervisor exited during the hot swap");
   if (!held_) return process::start_error("the supervisor is not responding");
-  return numbers_;
+  return fd_numbers_;
 }
 
-void Client::go_on() { send(Message{.type = MessageType::kHold, .value = 0}); }
+void Client::resume() { send(Message{.type = MessageType::kHold, .value = 0}); }
 
-process::StartResult<void> Client::hand_over(const HandOver& order) {
-  auto written = write_hand_over(order);
+process::StartResult<void> Client::hand_over(const HandoverPlan& plan) {
+  auto written = write_handover_plan(plan);
   if (!written) return tl::unexpected(written.error());
-  order_ = std::move(*written);
+  plan_fd_ = std::move(*written);
   // The state stream contains descriptor numbers that are valid only in the supervisor that replied
   // to hold().
   if (!held_) return process::start_error("the supervisor exited during the hot swap");
-  channel_.queue(Message{.type = MessageType::kHandOver, .name = std::string(kOrderName)});
+  channel_.queue(Message{.type = MessageType::kHandover, .name = std::string(kHandoverName)});
   if (!drain())
     return process::start_error(
         "cannot send the handover plan: the supervisor has exited or is not responding");
@@ -254,20 +254,20 @@ process::StartResult<void> Client::hand_over(const HandOver& order) {
 
 bool Client::await_supervisor() {
   const auto begin = std::chrono::steady_clock::now();
-  const auto deadline = begin + kDrainPatience;
+  const auto deadline = begin + kDrainTimeout;
   // Once a supervisor has sent HELLO, it will detect the exit of this process and read all earlier
   // messages. The loop is skipped before start(), because callbacks cannot be invoked yet.
   while (loop_ != nullptr && channel_ && std::chrono::steady_clock::now() < deadline &&
-         wait_for(channel_.fd(), POLLIN, greeted_ ? begin : deadline)) {
+         wait_for(channel_.fd(), POLLIN, hello_received_ ? begin : deadline)) {
     on_readable();
   }
-  return channel_ && greeted_ && drain();
+  return channel_ && hello_received_ && drain();
 }
 
 // --- Live update -------------------------------------------------------------
 
 bool Client::drain() {
-  const auto deadline = std::chrono::steady_clock::now() + kDrainPatience;
+  const auto deadline = std::chrono::steady_clock::now() + kDrainTimeout;
   send_pending();
   while (channel_ && channel_.has_pending()) {
     // Under memory pressure the socket can be writable while sends keep failing.
@@ -280,28 +280,28 @@ bool Client::drain() {
   return channel_ && ::poll(&watched, 1, 0) >= 0 && (watched.revents & (POLLHUP | POLLERR)) == 0;
 }
 
-std::vector<std::string> Client::own_words() {
-  std::vector<std::string> words;
+std::vector<std::string> Client::current_args() {
+  std::vector<std::string> args;
   std::ifstream stream("/proc/self/cmdline", std::ios::binary);
-  for (std::string word; std::getline(stream, word, '\0');) words.push_back(word);
-  return words;
+  for (std::string arg; std::getline(stream, arg, '\0');) args.push_back(arg);
+  return args;
 }
 
-void Client::queue_words(const std::vector<std::string>& words) {
-  for (const auto& word : words) {
-    channel_.queue(Message{.type = MessageType::kArgument, .name = word});
+void Client::queue_args(const std::vector<std::string>& args) {
+  for (const auto& arg : args) {
+    channel_.queue(Message{.type = MessageType::kArgument, .name = arg});
   }
 }
 
-bool Client::exec(process::Descriptor program, const std::vector<std::string>& words,
-                  std::chrono::microseconds patience, bool same_formats) {
+bool Client::exec(process::Descriptor program, const std::vector<std::string>& args,
+                  std::chrono::microseconds timeout, bool same_formats) {
   // A backlog means that the supervisor is not reading.
-  if (!can_be_told(words) || !channel_ || channel_.has_pending()) return false;
+  if (!fits_in_exec(args) || !channel_ || channel_.has_pending()) return false;
   program_ = std::move(program);
-  queue_words(words);
+  queue_args(args);
   channel_.queue(Message{.type = MessageType::kExec,
                          .flags = same_formats ? kSameFormats : std::uint16_t{0},
-                         .value = static_cast<std::uint64_t>(patience.count()),
+                         .value = static_cast<std::uint64_t>(timeout.count()),
                          .name = std::string(kProgramName)});
   return drain();
 }
@@ -314,21 +314,21 @@ bool Client::taken_over() {
 // --- Messages from the supervisor --------------------------------------------
 
 void Client::on_readable() {
-  for (int i = 0; i < kMessagesPerPass; ++i) {
+  for (int i = 0; i < kMessagesPerIteration; ++i) {
     Message message;
     switch (channel_.receive(message)) {
-      case Channel::Received::kMessage:
+      case Channel::ReceiveResult::kMessage:
         handle(message);
         // Setting up a client costs as much as many requests, so handle at most one per loop
         // iteration.
         if (message.type == MessageType::kAccepted) return;
         break;
-      case Channel::Received::kStrange:
+      case Channel::ReceiveResult::kMalformed:
         break;
-      case Channel::Received::kNothing:
+      case Channel::ReceiveResult::kWouldBlock:
         return;
-      case Channel::Received::kClosed:
-        return handle_death();
+      case Channel::ReceiveResult::kClosed:
+        return handle_disconnect();
     }
   }
 }
@@ -339,7 +339,7 @@ void Client::handle(Message& message) {
     if (!message.fd) {
       // The supervisor leaves a reserve (kReservedDescriptors), so the daemon must be using too
       // many descriptors for other purposes.
-      const auto line = lost_.line(0, std::chrono::steady_clock::now(),
+      const auto line = drop_log_limiter_.filter(0, std::chrono::steady_clock::now(),
                                    "closing a new client connection: out of file descriptors; "
                                    "raise LimitNOFILE= in the systemd unit");
       if (line) spdlog::error("{}", *line);
@@ -348,20 +348,20 @@ void Client::handle(Message& message) {
     VXS_CRASH_POINT("client-handed-over");
     return callbacks_.accepted(std::move(message.name), std::move(message.fd));
   }
-  if (message.type == MessageType::kNumber) {
-    numbers_[message.name] = static_cast<int>(message.value);
+  if (message.type == MessageType::kFdNumber) {
+    fd_numbers_[message.name] = static_cast<int>(message.value);
   }
   if (message.type == MessageType::kHeld) held_ = true;
   if (message.type == MessageType::kHello) {
-    take_hello(message);
-    if (std::exchange(renewed_, false)) successor_.look_at(supervisor_pid_);
+    handle_hello(message);
+    if (std::exchange(reexec_in_progress_, false)) respawner_.capture(supervisor_pid_);
     if (callbacks_.replaced) callbacks_.replaced();
   }
 }
 
-void Client::tell_program() {
-  const auto words = own_words();
-  if (!can_be_told(words)) {
+void Client::send_current_program() {
+  const auto args = current_args();
+  if (!fits_in_exec(args)) {
     // A live update cannot have passed such a long command line, so it must be the original one,
     // which the new supervisor already has.
     spdlog::warn(
@@ -369,37 +369,37 @@ void Client::tell_program() {
     return;
   }
   program_.reset(::open("/proc/self/exe", O_PATH | O_CLOEXEC));
-  queue_words(words);
+  queue_args(args);
   channel_.queue(
       Message{.type = MessageType::kExec, .flags = kInUse, .name = std::string(kProgramName)});
 }
 
-void Client::renew_supervisor() {
+void Client::request_reexec() {
   auto pair = Channel::make_pair();
   if (!pair) return spdlog::warn("cannot update the supervisor: {}", pair.error().text);
-  renewal_ = std::move(pair->first);
-  renewal_theirs_ = std::move(pair->second);
-  send(Message{.type = MessageType::kRenew, .name = std::string(kRenewalName)});
+  reexec_channel_ = std::move(pair->first);
+  reexec_peer_ = std::move(pair->second);
+  send(Message{.type = MessageType::kReexec, .name = std::string(kReexecName)});
 }
 
 /// Called when the channel has been closed and all messages have been read, either because the
 /// supervisor exited or because it re-executed. Sends all kept descriptors to the new supervisor,
 /// which sends HELLO once it is running.
-void Client::handle_death() {
-  readable_ = daemon::Interest();
-  writable_ = daemon::Interest();
+void Client::handle_disconnect() {
+  readable_ = daemon::EventHandle();
+  writable_ = daemon::EventHandle();
   channel_ = Channel();
   held_ = false;
-  ++deaths_;
+  ++disconnects_;
   // Do not respawn a supervisor that exited before sending HELLO, because the next one would fail
   // in the same way. A failed re-exec is an exception, because the previous binary is spawned
   // instead.
-  const bool worth_it = (std::exchange(greeted_, false) || renewed_) && !managed_;
-  renewed_ = renewal_ && !is_closed(renewal_.get());
-  auto socket = renewed_   ? std::move(renewal_)
-                : worth_it ? successor_.spawn()
+  const bool should_respawn = (std::exchange(hello_received_, false) || reexec_in_progress_) && !managed_;
+  reexec_in_progress_ = reexec_channel_ && !is_closed(reexec_channel_.get());
+  auto socket = reexec_in_progress_   ? std::move(reexec_channel_)
+                : should_respawn ? respawner_.spawn()
                            : process::Descriptor();
-  renewal_.reset();
+  reexec_channel_.reset();
   const bool spawned = static_cast<bool>(socket);
   if (spawned) {
     channel_ = Channel(std::move(socket));
@@ -407,17 +407,17 @@ void Client::handle_death() {
       channel_.queue(Message{.type = MessageType::kKeep, .name = name});
     }
     // The new supervisor only has the original command line, which may predate a live update.
-    tell_program();
-    if (ready_) channel_.queue(Message{.type = MessageType::kReady, .value = room_});
-    watch();
+    send_current_program();
+    if (ready_) channel_.queue(Message{.type = MessageType::kReady, .value = capacity_});
+    register_events();
   }
-  if (renewed_) return;
-  const char* const next =
+  if (reexec_in_progress_) return;
+  const char* const consequence =
       spawned    ? "starting a new supervisor; clients stay connected"
       : managed_ ? "the service manager will restart both processes; clients stay connected"
                  : "new clients cannot connect until the daemon is restarted";
-  spdlog::error("supervisor (pid {}) exited unexpectedly: {}", supervisor_pid_, next);
-  if (callbacks_.died) callbacks_.died(spawned);
+  spdlog::error("supervisor (pid {}) exited unexpectedly: {}", supervisor_pid_, consequence);
+  if (callbacks_.exited) callbacks_.exited(spawned);
 }
 
 }  // namespace vxs::supervisor

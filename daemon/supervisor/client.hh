@@ -18,8 +18,8 @@
 #include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/start_error.hh"
 #include "daemon/supervisor/channel.hh"
-#include "daemon/supervisor/hand_over.hh"
-#include "daemon/supervisor/successor.hh"
+#include "daemon/supervisor/handover.hh"
+#include "daemon/supervisor/respawner.hh"
 
 namespace vxs::supervisor {
 
@@ -32,7 +32,7 @@ enum class UpdateRole : std::uint8_t {
 };
 
 /// The descriptors and status that a daemon receives from the supervisor at start-up.
-struct Inheritance {
+struct InheritedState {
   /// Sorted by name. Empty if this is the first daemon or the previous one kept no descriptors.
   std::vector<KeptDescriptor> descriptors;
   /// Number of daemons that this supervisor has started, including this one.
@@ -61,7 +61,7 @@ class Client {
     /// true, a replacement has been started and will receive all kept descriptors. Otherwise no new
     /// clients are accepted and the daemon will not be restarted after a crash, unless a service
     /// manager terminates the daemon and restarts both processes.
-    std::function<void(bool respawned)> died;
+    std::function<void(bool respawned)> exited;
     /// Called when a new supervisor has taken over. Update the pid file from supervisor_pid().
     std::function<void()> replaced;
   };
@@ -74,7 +74,7 @@ class Client {
   /// Fails if the descriptor is not a supervisor channel, if the supervisor exits, times out or
   /// uses an older protocol, or if this process runs out of descriptors.
   [[nodiscard]] static process::StartResult<std::unique_ptr<Client>> adopt(
-      Inheritance& inheritance);
+      InheritedState& inherited);
   ~Client();
   Client(const Client&) = delete;
   Client& operator=(const Client&) = delete;
@@ -98,13 +98,13 @@ class Client {
   /// Reports that the daemon is serving requests. systemd, and the parent process in daemon mode,
   /// wait for this. `capacity` limits the number of concurrent clients that the supervisor accepts;
   /// 0 means no limit.
-  void ready(std::uint64_t room = 0);
+  void ready(std::uint64_t capacity = 0);
   /// Announces a clean shutdown. From now on the supervisor restarts the daemon only if it is
   /// killed, and only to complete the shutdown.
   void stopping();
   /// Sends a heartbeat to the supervisor's watchdog. Call this frequently after ready(), and during
   /// any wait at start-up. Heartbeats are rate-limited internally.
-  void alive();
+  void heartbeat();
 
   // --- Live update -------------------------------------------------------------
   /// Asks the supervisor to start `program` with `args` (including argv[0]) after this process
@@ -115,13 +115,13 @@ class Client {
   /// Blocks until all queued messages have been sent. Returns false if the supervisor has exited or
   /// is not reading, or if `args` exceeds the protocol limits. The caller should exit only on
   /// success.
-  [[nodiscard]] bool exec(process::Descriptor program, const std::vector<std::string>& words,
-                          std::chrono::microseconds patience, bool same_formats = false);
+  [[nodiscard]] bool exec(process::Descriptor program, const std::vector<std::string>& args,
+                          std::chrono::microseconds timeout, bool same_formats = false);
   /// Reports that the new binary has recovered the old daemon's state and is about to modify it.
   /// Blocks until the message has been sent. If this returns false, the state must not be modified.
   [[nodiscard]] bool taken_over();
   /// Returns the command line of this process.
-  [[nodiscard]] static std::vector<std::string> own_words();
+  [[nodiscard]] static std::vector<std::string> current_args();
 
   // --- Hot swap (supervisor/handover.hh) ---------------------------------------
   /// Makes the supervisor stop accepting clients. Clients that it has already accepted are first
@@ -131,12 +131,12 @@ class Client {
   /// does not inherit the hold).
   [[nodiscard]] process::StartResult<std::map<std::string, int>> hold();
   /// Undoes hold().
-  void go_on();
+  void resume();
   /// Tells the supervisor which program to execute once this process has exited. After a successful
   /// call the supervisor does so regardless of the exit status, and the caller must exit
   /// immediately. Fails for the same reasons as hold(), if the supervisor has been replaced since
   /// hold(), or if the plan cannot be serialised.
-  [[nodiscard]] process::StartResult<void> hand_over(const HandOver& order);
+  [[nodiscard]] process::StartResult<void> hand_over(const HandoverPlan& plan);
   /// Call this before exiting in order to be restarted. If the supervisor has exited, waits up to
   /// five seconds for its replacement to receive all descriptors. Returns false if no supervisor
   /// will restart the daemon, although a service manager still may.
@@ -155,45 +155,45 @@ class Client {
  private:
   explicit Client(process::Descriptor socket) : channel_(std::move(socket)) {}
 
-  process::StartResult<void> receive_inheritance(Inheritance& inheritance);
-  void take_hello(const Message& hello);
+  process::StartResult<void> receive_inherited_state(InheritedState& inherited);
+  void handle_hello(const Message& hello);
   void on_readable();
   void handle(Message& message);
-  void handle_death();
+  void handle_disconnect();
   /// Asks the supervisor to re-exec after a live update, so that it also runs the new version.
-  void renew_supervisor();
-  void tell_program();
-  void watch();
+  void request_reexec();
+  void send_current_program();
+  void register_events();
   void send(Message message);
   void send_pending();
   /// Blocks until all queued messages have been sent. Returns false on timeout or disconnection.
   [[nodiscard]] bool drain();
-  void queue_words(const std::vector<std::string>& words);
+  void queue_args(const std::vector<std::string>& args);
 
   Channel channel_;
   daemon::EventLoop* loop_ = nullptr;
   Callbacks callbacks_;
-  daemon::Interest readable_;
-  daemon::Interest writable_;
+  daemon::EventHandle readable_;
+  daemon::EventHandle writable_;
   std::map<std::string, int> kept_;     ///< The descriptors are not owned.
-  std::map<std::string, int> numbers_;  ///< Descriptor numbers in the supervisor's process.
+  std::map<std::string, int> fd_numbers_;  ///< Descriptor numbers in the supervisor's process.
   bool held_ = false;                   ///< The current supervisor has sent HELD.
-  std::uint64_t deaths_ = 0;            ///< Number of times that the channel has been closed.
-  process::Descriptor order_;           ///< Attached to the queued HANDOVER.
+  std::uint64_t disconnects_ = 0;            ///< Number of times that the channel has been closed.
+  process::Descriptor plan_fd_;           ///< Attached to the queued HANDOVER.
   process::Descriptor program_;         ///< Attached to the queued EXEC.
   pid_t supervisor_pid_ = 0;
-  std::chrono::microseconds patience_{0};  ///< Zero if the watchdog is disabled.
-  std::chrono::steady_clock::time_point next_alive_{};
+  std::chrono::microseconds watchdog_timeout_{0};  ///< Zero if the watchdog is disabled.
+  std::chrono::steady_clock::time_point next_heartbeat_{};
   bool managed_ = false;
-  bool greeted_ = false;  ///< The current supervisor has sent HELLO.
+  bool hello_received_ = false;  ///< The current supervisor has sent HELLO.
   bool ready_ = false;
-  Successor successor_;
-  bool updated_ = false;  ///< True in the new binary of a live update until ready() is called.
-  process::Descriptor renewal_;         ///< Our end of the channel to use after REEXEC.
-  process::Descriptor renewal_theirs_;  ///< The supervisor's end, until it has been sent.
-  bool renewed_ = false;       ///< The supervisor has re-executed and has not yet sent HELLO.
-  std::uint64_t room_ = 0;     ///< The value passed to ready().
-  logging::RateLimiter lost_;  ///< Limits log messages about dropped clients.
+  Respawner respawner_;
+  bool reexec_when_ready_ = false;  ///< True in the new binary of a live update until ready() is called.
+  process::Descriptor reexec_channel_;         ///< Our end of the channel to use after REEXEC.
+  process::Descriptor reexec_peer_;  ///< The supervisor's end, until it has been sent.
+  bool reexec_in_progress_ = false;       ///< The supervisor has re-executed and has not yet sent HELLO.
+  std::uint64_t capacity_ = 0;     ///< The value passed to ready().
+  logging::RateLimiter drop_log_limiter_;  ///< Limits log messages about dropped clients.
 };
 
 }  // namespace vxs::supervisor

@@ -26,20 +26,20 @@ bool is_listening(int fd) {
 }
 
 /// Returns true if both descriptors refer to the same open file description.
-bool are_same(int one, int other) {
+bool is_same_file(int first, int second) {
   struct stat a {};
   struct stat b {};
-  if (::fstat(one, &a) != 0 || ::fstat(other, &b) != 0) return false;
+  if (::fstat(first, &a) != 0 || ::fstat(second, &b) != 0) return false;
   if (a.st_dev != b.st_dev || a.st_ino != b.st_ino) return false;
   // Comparing inodes is not enough for a device: each open handle has its own event channels.
   return S_ISSOCK(a.st_mode) ||
-         ::syscall(SYS_kcmp, ::getpid(), ::getpid(), KCMP_FILE, one, other) == 0;
+         ::syscall(SYS_kcmp, ::getpid(), ::getpid(), KCMP_FILE, first, second) == 0;
 }
 
 /// Clients see the pid of the last process that called listen() (SO_PEERCRED), so call it again to
 /// report the supervisor instead of a daemon that may have exited. The socket is also made
 /// non-blocking, so that accept() cannot block if the client has already disconnected.
-void make_ours(const std::string& name, int fd) {
+void claim_listener(const std::string& name, int fd) {
   if (!name.starts_with(kListenPrefix) || !is_listening(fd)) return;
   (void)::listen(fd, process::kListenBacklog);
   (void)::fcntl(fd, F_SETFL, ::fcntl(fd, F_GETFL) | O_NONBLOCK);
@@ -47,19 +47,19 @@ void make_ours(const std::string& name, int fd) {
 
 }  // namespace
 
-void KeptDescriptors::take_passed(std::vector<KeptDescriptor> passed) {
+void KeptDescriptors::adopt_stored(std::vector<KeptDescriptor> passed) {
   for (auto& [name, fd] : passed) {
-    make_ours(name, fd.get());
+    claim_listener(name, fd.get());
     kept_.insert_or_assign(std::move(name), std::move(fd));
   }
 }
 
 void KeptDescriptors::keep(const std::string& name, process::Descriptor fd) {
-  make_ours(name, fd.get());
+  claim_listener(name, fd.get());
   unclaimed_.erase(name);
   // A restarted daemon resends the descriptors that it inherited. Replacing such a descriptor would
   // briefly remove it from the service manager's store.
-  if (const int kept = find(name); kept >= 0 && are_same(kept, fd.get())) return;
+  if (const int kept = find(name); kept >= 0 && is_same_file(kept, fd.get())) return;
   manager_.remove(name);
   kept_.insert_or_assign(name, std::move(fd));
   manager_.store(name);
@@ -72,7 +72,7 @@ bool KeptDescriptors::release(const std::string& name) {
   return true;
 }
 
-std::string KeptDescriptors::pass_on() const {
+std::string KeptDescriptors::prepare_exec() const {
   std::string variable = std::string(kKeptVariable) + '=';
   for (const auto& [name, fd] : kept_) {
     (void)::fcntl(fd.get(), F_SETFD, 0);
@@ -81,11 +81,11 @@ std::string KeptDescriptors::pass_on() const {
   return variable;
 }
 
-void KeptDescriptors::take_back() const {
+void KeptDescriptors::cancel_exec() const {
   for (const auto& [name, fd] : kept_) (void)::fcntl(fd.get(), F_SETFD, FD_CLOEXEC);
 }
 
-bool KeptDescriptors::take_over() {
+bool KeptDescriptors::restore_after_exec() {
   const char* const variable = std::getenv(kKeptVariable);
   if (variable == nullptr) return false;
   std::istringstream list(variable);
@@ -94,7 +94,7 @@ bool KeptDescriptors::take_over() {
   for (std::string name; std::getline((list >> fd).ignore(), name, ':');) {
     if (::fcntl(fd, F_SETFD, FD_CLOEXEC) != 0) continue;
     kept_.insert_or_assign(name, process::Descriptor(fd));
-    manager_.note_stored(name);
+    manager_.mark_stored(name);
     unclaimed_.insert(name);
   }
   return true;
@@ -126,9 +126,9 @@ int KeptDescriptors::find(const std::string& name) const {
 
 std::vector<int> KeptDescriptors::listeners() const {
   std::vector<int> result;
-  for (auto at = kept_.lower_bound(std::string(kListenPrefix));
-       at != kept_.end() && at->first.starts_with(kListenPrefix); ++at) {
-    if (is_listening(at->second.get())) result.push_back(at->second.get());
+  for (auto it = kept_.lower_bound(std::string(kListenPrefix));
+       it != kept_.end() && it->first.starts_with(kListenPrefix); ++it) {
+    if (is_listening(it->second.get())) result.push_back(it->second.get());
   }
   return result;
 }

@@ -24,7 +24,7 @@ class KeptDescriptors {
   explicit KeptDescriptors(ServiceManager& manager) noexcept : manager_(manager) {}
 
   /// Takes ownership of the descriptors that the service manager stored for an earlier supervisor.
-  void take_passed(std::vector<KeptDescriptor> passed);
+  void adopt_stored(std::vector<KeptDescriptor> passed);
   /// Adds a descriptor, replacing any existing one with the same name.
   void keep(const std::string& name, process::Descriptor fd);
   /// Closes a descriptor. Returns false if the name is unknown.
@@ -33,12 +33,12 @@ class KeptDescriptors {
   // --- Supervisor re-exec ----------------------------------------------------
   /// Clears close-on-exec on all descriptors, so that they survive even if the daemon crashes
   /// during the re-exec. Returns the environment entry for kKeptVariable.
-  [[nodiscard]] std::string pass_on() const;
+  [[nodiscard]] std::string prepare_exec() const;
   /// Undoes prepare_exec() after a failed exec.
-  void take_back() const;
+  void cancel_exec() const;
   /// Takes ownership of the descriptors listed in kKeptVariable and removes the variable from the
   /// environment. Returns false if it was not set, which means that this is not a re-exec.
-  bool take_over();
+  bool restore_after_exec();
   /// Releases the restored descriptors that have not been passed to keep() since. The daemon closed
   /// those during the re-exec.
   void release_unclaimed();

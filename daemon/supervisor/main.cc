@@ -6,7 +6,7 @@
 #include <exception>
 
 #include "daemon/host/logging/log.hh"
-#include "daemon/host/process/daemon_form.hh"
+#include "daemon/host/process/daemonize.hh"
 #include "daemon/host/process/signals.hh"
 #include "daemon/supervisor/options.hh"
 
@@ -17,19 +17,19 @@ int main(int argc, char** argv) {
   // When the daemon starts a replacement supervisor through /proc/self/fd, the process name would
   // otherwise be the descriptor number.
   (void)::prctl(PR_SET_NAME, "vxenstored-supervise");
-  const auto line = supervisor::parse_command_line(argc, argv);
-  if (!line) {
-    std::fputs(line.error().text.c_str(), line.error().exit_code == 0 ? stdout : stderr);
-    return line.error().exit_code;
+  const auto command_line = supervisor::parse_command_line(argc, argv);
+  if (!command_line) {
+    std::fputs(command_line.error().text.c_str(), command_line.error().exit_code == 0 ? stdout : stderr);
+    return command_line.error().exit_code;
   }
-  logging::start(line->syslog ? logging::Target::kSyslog : logging::Target::kStandardError);
+  logging::start(command_line->syslog ? logging::Target::kSyslog : logging::Target::kStandardError);
   int code = 1;
   try {
-    const auto ended = supervisor::run(line->options);
-    if (ended) {
-      code = *ended;
+    const auto result = supervisor::run(command_line->options);
+    if (result) {
+      code = *result;
     } else {
-      spdlog::critical("supervisor: {}", ended.error().text);
+      spdlog::critical("supervisor: {}", result.error().text);
     }
   } catch (const std::exception& error) {
     spdlog::critical("supervisor: fatal error: {}", error.what());

@@ -12,7 +12,7 @@ bool is_valid_name(std::string_view name) noexcept {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
            c == '_' || c == '.';
   };
-  return !name.empty() && name.size() <= kNameMax && std::all_of(name.begin(), name.end(), allowed);
+  return !name.empty() && name.size() <= kMaxNameSize && std::all_of(name.begin(), name.end(), allowed);
 }
 
 std::string client_name(std::uint64_t n) { return std::string(kClientPrefix) + std::to_string(n); }
@@ -29,7 +29,7 @@ std::optional<std::uint64_t> client_number(std::string_view name) noexcept {
 bool carries_descriptor(MessageType type) noexcept {
   return type == MessageType::kKept || type == MessageType::kAccepted ||
          type == MessageType::kKeep || type == MessageType::kExec ||
-         type == MessageType::kHandOver || type == MessageType::kRenew;
+         type == MessageType::kHandover || type == MessageType::kReexec;
 }
 
 bool is_journal_failure(int wait_status) noexcept {

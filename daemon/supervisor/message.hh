@@ -78,7 +78,7 @@ inline constexpr int kJournalFailed = 74;
 inline constexpr const char* kAdoptVariable = "VXENSTORED_SUPERVISOR_ADOPT";
 
 /// Maximum length of a descriptor name in bytes. systemd allows 255.
-inline constexpr std::size_t kNameMax = 128;
+inline constexpr std::size_t kMaxNameSize = 128;
 /// The supervisor accepts clients on every listening socket whose name has this prefix.
 inline constexpr std::string_view kListenPrefix = "listen";
 /// The supervisor names each accepted connection with this prefix followed by a number that is
@@ -100,7 +100,7 @@ enum class MessageType : std::uint16_t {
   /// is the wait status of the previous daemon, or 0 if there was none.
   kStart = 3,
   kAccepted = 4,  ///< Carries the name and descriptor of a new connection.
-  kNumber = 5,    ///< `value` is the supervisor's descriptor number for `name`.
+  kFdNumber = 5,    ///< `value` is the supervisor's descriptor number for `name`.
   kHeld = 6,      ///< Confirms HOLD. All FD_NUMBER and ACCEPTED messages have been sent.
 
   // Daemon to supervisor.
@@ -122,13 +122,13 @@ enum class MessageType : std::uint16_t {
 
   // Daemon to supervisor, for a hot swap or a supervisor re-exec.
   kHold = 40,      ///< Stops accepting clients, or resumes if `value` is 0.
-  kHandOver = 41,  ///< Carries a memfd that contains a HandoverPlan.
-  kRenew = 42,     ///< Carries the channel to use after the re-exec.
+  kHandover = 41,  ///< Carries a memfd that contains a HandoverPlan.
+  kReexec = 42,     ///< Carries the channel to use after the re-exec.
 };
 
 /// Limits on the length of one argument in bytes, and on the number of arguments per EXEC.
-inline constexpr std::size_t kArgumentMax = 4064;
-inline constexpr std::size_t kArgumentsMax = 256;
+inline constexpr std::size_t kMaxArgumentSize = 4064;
+inline constexpr std::size_t kMaxArguments = 256;
 
 /// START flag: the daemon is the new binary of a live update.
 inline constexpr std::uint16_t kUpdateTrial = 1;
@@ -145,9 +145,9 @@ inline constexpr std::uint16_t kSameFormats = 4;
 /// the supervisor does not keep descriptors under them.
 inline constexpr std::string_view kProgramName = "program";
 /// Name of the descriptor attached to HANDOVER.
-inline constexpr std::string_view kOrderName = "hand-over";
+inline constexpr std::string_view kHandoverName = "hand-over";
 /// Name of the descriptor attached to REEXEC.
-inline constexpr std::string_view kRenewalName = "reexec";
+inline constexpr std::string_view kReexecName = "reexec";
 
 /// HELLO flag: a service manager restarts both processes if the supervisor exits.
 inline constexpr std::uint16_t kManaged = 1;
@@ -156,7 +156,7 @@ struct Message {
   MessageType type{};
   std::uint16_t flags = 0;
   std::uint64_t value = 0;
-  std::uint64_t more = 0;
+  std::uint64_t extra = 0;
   std::string name{};
   process::Descriptor fd{};                  ///< Set only in received messages. Close-on-exec.
   std::uint16_t version = kProtocolVersion;  ///< The sender's version. Ignored when sending.

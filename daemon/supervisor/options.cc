@@ -6,8 +6,8 @@
 
 namespace vxs::supervisor {
 
-tl::expected<CommandLine, UsageEnd> parse_command_line(int argc, char** argv) {
-  constexpr std::uint64_t kMillisecondsMax = 24ULL * 3600 * 1000;
+tl::expected<CommandLine, UsageExit> parse_command_line(int argc, char** argv) {
+  constexpr std::uint64_t kMaxMilliseconds = 24ULL * 3600 * 1000;
   CommandLine result;
   Options& options = result.options;
   CLI::App app("Run vxenstored and restart it after a crash without disconnecting clients",
@@ -18,20 +18,20 @@ tl::expected<CommandLine, UsageEnd> parse_command_line(int argc, char** argv) {
   app.set_help_flag("-H,--help", "Print this help and exit");
   app.set_version_flag("-V,--version",
                        "vxenstored-supervise " + std::string(daemon::kVersion) + "\n");
-  const auto add_time = [&](const char* names, const char* help, std::chrono::milliseconds& time) {
+  const auto add_duration = [&](const char* names, const char* help, std::chrono::milliseconds& duration) {
     app.add_option_function<std::uint64_t>(
-           names, [&time](std::uint64_t value) { time = std::chrono::milliseconds(value); }, help)
+           names, [&duration](std::uint64_t value) { duration = std::chrono::milliseconds(value); }, help)
         ->type_name("MS")
-        ->check(CLI::Range(std::uint64_t{0}, kMillisecondsMax));
+        ->check(CLI::Range(std::uint64_t{0}, kMaxMilliseconds));
   };
-  add_time("-b,--backoff-max",
+  add_duration("-b,--backoff-max",
            "Limit the delay before a restart to MS milliseconds (default: 5000)",
            options.backoff_max);
-  add_time("-w,--watchdog",
+  add_duration("-w,--watchdog",
            "Kill the daemon if it is unresponsive for MS milliseconds (default: 0, which uses "
            "systemd's WatchdogSec= if set)",
            options.watchdog);
-  add_time("-t,--start-timeout",
+  add_duration("-t,--start-timeout",
            "Kill a restarted daemon that is not ready within MS milliseconds (default: 300000; 0 "
            "disables the timeout)",
            options.start_timeout);
@@ -47,12 +47,12 @@ tl::expected<CommandLine, UsageEnd> parse_command_line(int argc, char** argv) {
     }
     if (options.command.empty()) throw CLI::RequiredError("COMMAND");
   } catch (const CLI::CallForHelp&) {
-    return tl::unexpected(UsageEnd{0, app.help()});
+    return tl::unexpected(UsageExit{0, app.help()});
   } catch (const CLI::CallForVersion& version) {
-    return tl::unexpected(UsageEnd{0, version.what()});
+    return tl::unexpected(UsageExit{0, version.what()});
   } catch (const CLI::ParseError& error) {
     return tl::unexpected(
-        UsageEnd{2, "vxenstored-supervise: " + std::string(error.what()) + "; try --help\n"});
+        UsageExit{2, "vxenstored-supervise: " + std::string(error.what()) + "; try --help\n"});
   }
   return result;
 }

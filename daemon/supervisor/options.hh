@@ -16,12 +16,12 @@ struct CommandLine {
 
 /// Tells the caller to print `text`, which ends with a newline, and exit. The exit code is 0 for
 /// --help and --version, and 2 for a usage error.
-struct UsageEnd {
+struct UsageExit {
   int exit_code = 0;
   std::string text;
 };
 
 /// Option parsing stops at "--" or at the first argument that is not an option.
-[[nodiscard]] tl::expected<CommandLine, UsageEnd> parse_command_line(int argc, char** argv);
+[[nodiscard]] tl::expected<CommandLine, UsageExit> parse_command_line(int argc, char** argv);
 
 }  // namespace vxs::supervisor

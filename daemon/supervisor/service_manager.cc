@@ -24,24 +24,24 @@
 namespace vxs::supervisor {
 namespace {
 
-constexpr int kFirstPassed = 3;  // SD_LISTEN_FDS_START
+constexpr int kListenFdsStart = 3;  // SD_LISTEN_FDS_START
 
 /// Removes a variable from the environment and returns its value, or "" if it was unset.
-std::string take(const char* name) {
+std::string take_env(const char* name) {
   const char* value = std::getenv(name);
-  std::string taken = value ? value : "";
+  std::string result = value ? value : "";
   ::unsetenv(name);
-  return taken;
+  return result;
 }
 
-std::optional<std::uint64_t> number(std::string_view text) {
+std::optional<std::uint64_t> parse_number(std::string_view text) {
   std::uint64_t value = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
   if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
   return value;
 }
 
-bool is_us(const std::string& pid) { return pid.empty() || number(pid) == ::getpid(); }
+bool matches_own_pid(const std::string& pid) { return pid.empty() || parse_number(pid) == ::getpid(); }
 
 /// Returns 0 on success, or an errno value.
 int send_datagram(int socket, const std::string& text, int fd) {
@@ -69,33 +69,33 @@ int send_datagram(int socket, const std::string& text, int fd) {
 
 ServiceManager ServiceManager::from_environment(std::vector<KeptDescriptor>& passed) {
   ServiceManager manager;
-  manager.address_ = take("NOTIFY_SOCKET");
-  manager.restarts_us_ = take(kManagedVariable) == "1";
-  const std::string interval = take("WATCHDOG_USEC");
-  if (is_us(take("WATCHDOG_PID")) && manager.active()) {
-    manager.watchdog_ = std::chrono::microseconds(number(interval).value_or(0));
+  manager.address_ = take_env("NOTIFY_SOCKET");
+  manager.managed_ = take_env(kManagedVariable) == "1";
+  const std::string interval = take_env("WATCHDOG_USEC");
+  if (matches_own_pid(take_env("WATCHDOG_PID")) && manager.active()) {
+    manager.watchdog_ = std::chrono::microseconds(parse_number(interval).value_or(0));
   }
-  manager.take_passed(passed);
+  manager.receive_stored(passed);
   return manager;
 }
 
-std::vector<std::string> ServiceManager::variables() const {
+std::vector<std::string> ServiceManager::environment() const {
   assert(!has_pending());
   if (!active()) return {};
   return {"NOTIFY_SOCKET=" + address_, fmt::format("WATCHDOG_USEC={}", watchdog_.count()),
-          fmt::format("{}={:d}", kManagedVariable, restarts_us_)};
+          fmt::format("{}={:d}", kManagedVariable, managed_)};
 }
 
-void ServiceManager::take_passed(std::vector<KeptDescriptor>& passed) {
-  const std::string pid = take("LISTEN_PID");
-  const auto count = number(take("LISTEN_FDS")).value_or(0);
-  const std::string names = take("LISTEN_FDNAMES");
-  if (pid.empty() || !is_us(pid)) return;
-  std::string_view left = names;
+void ServiceManager::receive_stored(std::vector<KeptDescriptor>& passed) {
+  const std::string pid = take_env("LISTEN_PID");
+  const auto count = parse_number(take_env("LISTEN_FDS")).value_or(0);
+  const std::string names = take_env("LISTEN_FDNAMES");
+  if (pid.empty() || !matches_own_pid(pid)) return;
+  std::string_view remaining = names;
   for (std::uint64_t i = 0; i < count; ++i) {
-    const std::string name(left.substr(0, left.find(':')));
-    left.remove_prefix(std::min(name.size() + 1, left.size()));
-    const int fd = kFirstPassed + static_cast<int>(i);
+    const std::string name(remaining.substr(0, remaining.find(':')));
+    remaining.remove_prefix(std::min(name.size() + 1, remaining.size()));
+    const int fd = kListenFdsStart + static_cast<int>(i);
     if (::fcntl(fd, F_SETFD, FD_CLOEXEC) != 0) return;  // LISTEN_FDS was too large.
     process::Descriptor owned(fd);
     if (!is_valid_name(name) || stored_.count(name) != 0) {
@@ -107,32 +107,32 @@ void ServiceManager::take_passed(std::vector<KeptDescriptor>& passed) {
   }
 }
 
-void ServiceManager::say(const std::string& state) {
-  const auto waits = [&](const Order& order) {
-    return order.kind == Order::Kind::kSay && order.text == state;
+void ServiceManager::notify(const std::string& state) {
+  const auto is_duplicate = [&](const Notification& notification) {
+    return notification.kind == Notification::Kind::kState && notification.text == state;
   };
-  if (active() && std::none_of(queue_.begin(), queue_.end(), waits)) {
-    queue_.push_back({Order::Kind::kSay, state});
+  if (active() && std::none_of(queue_.begin(), queue_.end(), is_duplicate)) {
+    queue_.push_back({Notification::Kind::kState, state});
   }
 }
 
-bool ServiceManager::tell(const std::string& state) {
-  say(state);
+bool ServiceManager::notify_sync(const std::string& state) {
+  notify(state);
   return send_all([](const std::string&) { return -1; }, std::chrono::milliseconds(100));
 }
 
-void ServiceManager::say_alive(std::chrono::steady_clock::time_point now) {
-  if (watchdog_.count() == 0 || now < next_alive_) return;
-  say("WATCHDOG=1");
-  next_alive_ = now + watchdog_ / 2;
+void ServiceManager::heartbeat(std::chrono::steady_clock::time_point now) {
+  if (watchdog_.count() == 0 || now < next_heartbeat_) return;
+  notify("WATCHDOG=1");
+  next_heartbeat_ = now + watchdog_ / 2;
 }
 
 void ServiceManager::store(const std::string& name) {
-  if (restarts_us()) queue_.push_back({Order::Kind::kStore, name});
+  if (is_managed()) queue_.push_back({Notification::Kind::kStore, name});
 }
 
 void ServiceManager::remove(const std::string& name) {
-  if (stored_.erase(name) != 0 && active()) queue_.push_back({Order::Kind::kRemove, name});
+  if (stored_.erase(name) != 0 && active()) queue_.push_back({Notification::Kind::kRemove, name});
 }
 
 bool ServiceManager::connect() {
@@ -158,17 +158,17 @@ bool ServiceManager::connect() {
 void ServiceManager::send_pending(const FindDescriptor& find) {
   if (queue_.empty() || !connect()) return;
   for (; !queue_.empty(); queue_.pop_front()) {
-    const Order& order = queue_.front();
+    const Notification& notification = queue_.front();
     int error = 0;
-    if (order.kind == Order::Kind::kSay) {
-      error = send_datagram(socket_.get(), order.text, -1);
-    } else if (order.kind == Order::Kind::kRemove) {
-      error = send_datagram(socket_.get(), "FDSTOREREMOVE=1\nFDNAME=" + order.text, -1);
+    if (notification.kind == Notification::Kind::kState) {
+      error = send_datagram(socket_.get(), notification.text, -1);
+    } else if (notification.kind == Notification::Kind::kRemove) {
+      error = send_datagram(socket_.get(), "FDSTOREREMOVE=1\nFDNAME=" + notification.text, -1);
     } else {
-      const int fd = find(order.text);
-      if (fd < 0 || stored_.count(order.text) != 0) continue;  // Already released or stored.
-      error = send_datagram(socket_.get(), "FDSTORE=1\nFDNAME=" + order.text + "\nFDPOLL=0", fd);
-      if (error == 0) stored_.insert(order.text);
+      const int fd = find(notification.text);
+      if (fd < 0 || stored_.count(notification.text) != 0) continue;  // Already released or stored.
+      error = send_datagram(socket_.get(), "FDSTORE=1\nFDNAME=" + notification.text + "\nFDPOLL=0", fd);
+      if (error == 0) stored_.insert(notification.text);
     }
     switch (error) {
       case 0:
@@ -189,20 +189,20 @@ void ServiceManager::send_pending(const FindDescriptor& find) {
         spdlog::error(
             "supervisor: cannot send '{}' to the service manager: {}; descriptors that it has not "
             "stored will be lost if both the supervisor and the daemon crash",
-            order.text, std::strerror(error));
+            notification.text, std::strerror(error));
     }
   }
 }
 
-bool ServiceManager::send_all(const FindDescriptor& find, std::chrono::milliseconds patience) {
+bool ServiceManager::send_all(const FindDescriptor& find, std::chrono::milliseconds timeout) {
   using Clock = std::chrono::steady_clock;
-  const auto until = Clock::now() + patience;
+  const auto deadline = Clock::now() + timeout;
   for (send_pending(find); has_pending(); send_pending(find)) {
-    const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - Clock::now());
-    if (left.count() <= 0) return false;
+    const auto remaining = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now());
+    if (remaining.count() <= 0) return false;
     // If the socket is not connected, this sleeps briefly before the next attempt.
     pollfd writable{fd(), POLLOUT, 0};
-    (void)::poll(&writable, 1, static_cast<int>(std::min<std::int64_t>(left.count(), 100)));
+    (void)::poll(&writable, 1, static_cast<int>(std::min<std::int64_t>(remaining.count(), 100)));
   }
   return true;
 }

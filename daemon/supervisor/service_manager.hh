@@ -30,26 +30,26 @@ class ServiceManager {
   [[nodiscard]] static ServiceManager from_environment(std::vector<KeptDescriptor>& passed);
   /// Returns the "NAME=VALUE" entries that from_environment() needs to reconnect to the same
   /// service manager after a re-exec. Requires !has_pending().
-  [[nodiscard]] std::vector<std::string> variables() const;
+  [[nodiscard]] std::vector<std::string> environment() const;
 
   [[nodiscard]] bool active() const noexcept { return !address_.empty(); }
   /// Returns true if the service manager stores descriptors and restarts this process when it
   /// exits.
-  [[nodiscard]] bool restarts_us() const noexcept { return active() && restarts_us_; }
+  [[nodiscard]] bool is_managed() const noexcept { return active() && managed_; }
   /// Returns the WatchdogSec= interval, or zero if the watchdog is disabled.
   [[nodiscard]] std::chrono::microseconds watchdog() const noexcept { return watchdog_; }
 
   /// Queues a state such as "READY=1" or "STOPPING=1", unless it is already queued.
-  void say(const std::string& state);
+  void notify(const std::string& state);
   /// Like notify(), but blocks for up to 100 ms to send the message, for use outside the
   /// supervisor's loop. Returns false if it was not delivered.
-  bool tell(const std::string& state);
+  bool notify_sync(const std::string& state);
   /// Queues "WATCHDOG=1" if half of the watchdog interval has passed since the last heartbeat.
-  void say_alive(std::chrono::steady_clock::time_point now);
+  void heartbeat(std::chrono::steady_clock::time_point now);
   /// Returns when heartbeat() is next due, or nullopt if the watchdog is disabled.
-  [[nodiscard]] std::optional<std::chrono::steady_clock::time_point> next_alive() const noexcept {
+  [[nodiscard]] std::optional<std::chrono::steady_clock::time_point> next_heartbeat() const noexcept {
     if (watchdog_.count() == 0) return std::nullopt;
-    return next_alive_;
+    return next_heartbeat_;
   }
   /// Queues FDSTORE=1 for a descriptor. FDPOLL=0 is included, because the service manager would
   /// otherwise drop a descriptor whose peer has hung up, and the daemon would never see the
@@ -58,8 +58,8 @@ class ServiceManager {
   /// Queues FDSTOREREMOVE=1 if the descriptor is in the store.
   void remove(const std::string& name);
   /// Records that the descriptor was already stored before a re-exec.
-  void note_stored(const std::string& name) {
-    if (restarts_us()) stored_.insert(name);
+  void mark_stored(const std::string& name) {
+    if (is_managed()) stored_.insert(name);
   }
 
   /// Returns the socket to poll for writability while has_pending(). Returns -1 if it is not
@@ -70,22 +70,22 @@ class ServiceManager {
   /// manager can be briefly unavailable.
   void send_pending(const FindDescriptor& find);
   /// Blocks until the queue is empty. Returns false if `timeout` expires first.
-  [[nodiscard]] bool send_all(const FindDescriptor& find, std::chrono::milliseconds patience);
+  [[nodiscard]] bool send_all(const FindDescriptor& find, std::chrono::milliseconds timeout);
 
  private:
-  struct Order {
-    enum class Kind : std::uint8_t { kSay, kStore, kRemove } kind;
+  struct Notification {
+    enum class Kind : std::uint8_t { kState, kStore, kRemove } kind;
     std::string text;  ///< The state string or the descriptor name.
   };
-  void take_passed(std::vector<KeptDescriptor>& passed);
+  void receive_stored(std::vector<KeptDescriptor>& passed);
   bool connect();
 
   std::string address_;  ///< A path, or '@' followed by a name in the abstract namespace.
-  bool restarts_us_ = false;
+  bool managed_ = false;
   std::chrono::microseconds watchdog_{0};
-  std::chrono::steady_clock::time_point next_alive_{};
+  std::chrono::steady_clock::time_point next_heartbeat_{};
   process::Descriptor socket_;
-  std::deque<Order> queue_;
+  std::deque<Notification> queue_;
   std::set<std::string> stored_;  ///< Names in the service manager's descriptor store.
 };
 

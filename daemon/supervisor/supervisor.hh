@@ -15,9 +15,9 @@
 #include "daemon/supervisor/acceptor.hh"
 #include "daemon/supervisor/channel.hh"
 #include "daemon/supervisor/child.hh"
-#include "daemon/supervisor/hand_over.hh"
+#include "daemon/supervisor/handover.hh"
 #include "daemon/supervisor/kept_descriptors.hh"
-#include "daemon/supervisor/programs.hh"
+#include "daemon/supervisor/program_selector.hh"
 #include "daemon/supervisor/service_manager.hh"
 #include "daemon/supervisor/watchdog.hh"
 
@@ -72,7 +72,7 @@ class Supervisor {
  public:
   /// `max_descriptors` limits the number of kept descriptors.
   Supervisor(const Options& options, Binary binary, process::Descriptor signals,
-             std::size_t most_kept);
+             std::size_t max_descriptors);
   /// Replaces a previous supervisor. The running daemon is at the other end of `channel` and
   /// resends the descriptors to keep. Fails if a system call fails.
   process::StartResult<void> adopt(int channel);
@@ -83,41 +83,41 @@ class Supervisor {
   using Deadline = std::optional<Clock::time_point>;
 
   /// Returns true if clients may be connected, in which case a failed daemon must be restarted.
-  [[nodiscard]] bool must_go_on() const noexcept {
+  [[nodiscard]] bool may_have_clients() const noexcept {
     return ever_ready_ || !options_.inherited.empty();
   }
   [[nodiscard]] bool is_ready() const noexcept { return ready_since_.has_value(); }
   void start_child();
-  void greet();
+  void send_hello();
   void receive();
   void handle(Message& message);
-  void child_is_ready(std::uint64_t room);
-  void tell_ready();
-  void heard_child();
-  void handle_end();
+  void handle_ready(std::uint64_t capacity);
+  void notify_ready();
+  void reset_watchdog();
+  void handle_exit();
   /// Updates the crash record next to the socket. `status` is the wait status, if it is known.
   void record_crash(std::optional<int> status) const;
   /// Rolls back a live update whose new binary exited with wait status `status`.
-  void end_trial(int status);
-  void retry_now();
-  void retry_later();
+  void roll_back_update(int status);
+  void restart_now();
+  void schedule_restart();
 
   void release(const std::string& name);
-  void check_times(Clock::time_point now);
+  void check_deadlines(Clock::time_point now);
   [[nodiscard]] int poll_timeout(Clock::time_point now) const;
-  void wait();
+  void run_once();
 
   // Defined in supervisor_stop.cc.
   void handle_signal();
   void handle_stop(int number);
-  void stop();
-  [[nodiscard]] bool must_finish_stop(int status);
-  [[nodiscard]] bool may_retry() noexcept;
+  void begin_shutdown();
+  [[nodiscard]] bool must_resume_shutdown(int status);
+  [[nodiscard]] bool consume_restart() noexcept;
   void hold(bool held);
   void hand_over();
   /// If a new supervisor binary has been installed, executes it. The new supervisor then adopts the
   /// running daemon.
-  void renew();
+  void reexec();
 
   Options options_;
   process::Descriptor signals_;
@@ -125,26 +125,26 @@ class Supervisor {
   ServiceManager manager_;
   KeptDescriptors kept_{manager_};
   Acceptor acceptor_;
-  Programs programs_;
+  ProgramSelector selector_;
 
   // State of the current daemon process.
   Child child_;
   Channel channel_;
   Watchdog watchdog_;
   Deadline ready_since_;  ///< Unset while the daemon is not ready.
-  bool ending_ = false;   ///< The daemon has sent STOPPING.
+  bool child_stopping_ = false;   ///< The daemon has sent STOPPING.
   std::uint64_t starts_ = 0;
   int previous_status_ = 0;  ///< Wait status of the previous daemon.
   Deadline restart_at_;
   std::chrono::milliseconds backoff_{0};  ///< Delay before the next restart.
 
   bool ever_ready_ = false;   ///< At least one daemon has become ready.
-  bool owes_hangup_ = false;  ///< SIGHUP arrived before the daemon was ready.
+  bool sighup_pending_ = false;  ///< SIGHUP arrived before the daemon was ready.
   bool stopping_ = false;     ///< The daemon's next exit is final, unless it is killed.
-  int deaths_in_stop_ = 0;
-  std::optional<HandOver> hand_over_;  ///< Executed when the daemon exits.
-  bool order_lost_ = false;            ///< HANDOVER was received but could not be parsed.
-  process::Descriptor renewal_;        ///< Received with REEXEC.
+  int shutdown_restarts_ = 0;
+  std::optional<HandoverPlan> handover_plan_;  ///< Executed when the daemon exits.
+  bool handover_invalid_ = false;            ///< HANDOVER was received but could not be parsed.
+  process::Descriptor reexec_channel_;        ///< Received with REEXEC.
   std::optional<int> exit_code_;
   Clock::time_point housekeeping_at_;
 };

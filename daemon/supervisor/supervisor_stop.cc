@@ -21,21 +21,21 @@ namespace vxs::supervisor {
 namespace {
 
 /// The history skips a record after two crashes on that record, so a third attempt can succeed.
-constexpr int kDeathsInStop = 3;
+constexpr int kMaxShutdownRestarts = 3;
 /// How long a hot swap waits for a busy service manager.
-constexpr std::chrono::seconds kManagerPatience{2};
+constexpr std::chrono::seconds kManagerTimeout{2};
 /// Timeout for the --version check. No clients are accepted while it runs.
-constexpr int kVersionPatienceMs = 5000;
+constexpr int kVersionCheckTimeoutMs = 5000;
 
 /// Returns true if `file --version` succeeds before the timeout.
-bool tells_its_version(const std::string& file) {
+bool is_runnable(const std::string& file) {
   const auto binary = Binary::open(file);
   const auto pair = Channel::make_pair();
   if (!binary || !pair) return false;
   auto child = Child::start(*binary, {file, "--version"}, pair->second.get());
   if (!child) return false;
-  pollfd ended{child->fd(), POLLIN, 0};
-  if (::poll(&ended, 1, kVersionPatienceMs) != 1) child->signal(SIGKILL);
+  pollfd exited{child->fd(), POLLIN, 0};
+  if (::poll(&exited, 1, kVersionCheckTimeoutMs) != 1) child->signal(SIGKILL);
   return child->reap() == 0;
 }
 
@@ -61,7 +61,7 @@ void Supervisor::handle_signal() {
     if (is_ready()) {
       child_.signal(number);
     } else if (number == SIGHUP) {
-      owes_hangup_ = true;  // The daemon may already have read the old configuration.
+      sighup_pending_ = true;  // The daemon may already have read the old configuration.
     }
   }
 }
@@ -69,9 +69,9 @@ void Supervisor::handle_signal() {
 /// The signal would kill a daemon that is not ready, so the first one is deferred until READY. A
 /// second signal is forwarded immediately.
 void Supervisor::handle_stop(int number) {
-  const bool waits = !is_ready() && !stopping_;
-  stop();
-  if (waits) {
+  const bool defer = !is_ready() && !stopping_;
+  begin_shutdown();
+  if (defer) {
     spdlog::info(
         "supervisor: shutdown deferred until the daemon is ready; send the signal again to stop "
         "immediately");
@@ -84,21 +84,21 @@ void Supervisor::handle_stop(int number) {
   }
 }
 
-void Supervisor::stop() {
-  if (!std::exchange(stopping_, true)) manager_.say("STOPPING=1");
+void Supervisor::begin_shutdown() {
+  if (!std::exchange(stopping_, true)) manager_.notify("STOPPING=1");
 }
 
 /// Returns true if another daemon must be started to complete the shutdown, because this one was
 /// killed, had a journal failure, or was preparing a hot swap that the shutdown has cancelled.
-bool Supervisor::must_finish_stop(int status) {
-  const bool was_cut_short =
+bool Supervisor::must_resume_shutdown(int status) {
+  const bool interrupted =
       WIFSIGNALED(status) || is_journal_failure(status) || acceptor_.is_held();
-  return stopping_ && must_go_on() && was_cut_short && !watchdog_.has_aborted() && may_retry();
+  return stopping_ && may_have_clients() && interrupted && !watchdog_.has_aborted() && consume_restart();
 }
 
 /// Returns true if another restart is allowed. Restarts are limited and counted only during
 /// shutdown.
-bool Supervisor::may_retry() noexcept { return !stopping_ || ++deaths_in_stop_ <= kDeathsInStop; }
+bool Supervisor::consume_restart() noexcept { return !stopping_ || ++shutdown_restarts_ <= kMaxShutdownRestarts; }
 
 // --- Hot swap ----------------------------------------------------------------
 
@@ -109,7 +109,7 @@ void Supervisor::hold(bool held) {
   VXS_CRASH_POINT("supervisor-hold-read");
   for (const auto& [name, fd] : kept_.all()) {
     channel_.queue(Message{
-        .type = MessageType::kNumber, .value = static_cast<std::uint64_t>(fd.get()), .name = name});
+        .type = MessageType::kFdNumber, .value = static_cast<std::uint64_t>(fd.get()), .name = name});
   }
   channel_.queue(Message{.type = MessageType::kHeld});
   VXS_CRASH_POINT("supervisor-held");
@@ -117,59 +117,59 @@ void Supervisor::hold(bool held) {
 
 /// Executes the handover plan after the daemon has exited. Restarts the daemon if that fails.
 void Supervisor::hand_over() {
-  const HandOver order = *std::exchange(hand_over_, std::nullopt);
+  const HandoverPlan plan = *std::exchange(handover_plan_, std::nullopt);
   ready_since_.reset();
   const auto find_kept = [this](const std::string& name) { return kept_.find(name); };
-  spdlog::info("supervisor: hot swap: executing {}", order.file);
+  spdlog::info("supervisor: hot swap: executing {}", plan.file);
   VXS_CRASH_POINT("supervisor-handover-started");
   if (manager_.active()) {
     // Empty the descriptor store, because extra copies would keep connections open after the new
     // program closes them. Also disable the watchdog, because that program does not send
     // WATCHDOG=1.
     for (const auto& [name, fd] : kept_.all()) manager_.remove(name);
-    manager_.say("WATCHDOG_USEC=0");
-    if (!manager_.send_all(find_kept, kManagerPatience)) {
+    manager_.notify("WATCHDOG_USEC=0");
+    if (!manager_.send_all(find_kept, kManagerTimeout)) {
       spdlog::warn(
           "supervisor: cannot clear the descriptor store: the service manager is not responding; "
           "connections that {} closes may stay open until the service stops",
-          order.file);
+          plan.file);
     }
     VXS_CRASH_POINT("supervisor-store-cleared");
   }
   // Handle pending signals now. Later signals are delivered to the new program.
   handle_signal();
   const auto error = stopping_ ? process::StartError{"hot swap cancelled by a shutdown request"}
-                               : become(order, find_kept);
-  remove_prepared(order);
+                               : exec_handover(plan, find_kept);
+  remove_staged_files(plan);
   VXS_CRASH_POINT("supervisor-exec-failed");
   spdlog::error("supervisor: {}; restarting the daemon", error.text);
   for (const auto& [name, fd] : kept_.all()) manager_.store(name);
   if (manager_.watchdog().count() > 0) {
-    manager_.say("WATCHDOG_USEC=" + std::to_string(manager_.watchdog().count()));
+    manager_.notify("WATCHDOG_USEC=" + std::to_string(manager_.watchdog().count()));
   }
   backoff_ = std::chrono::milliseconds(0);
-  retry_later();
+  schedule_restart();
 }
 
 // --- Re-exec -----------------------------------------------------------------
 
-void Supervisor::renew() {
-  const process::Descriptor channel = std::exchange(renewal_, {});
-  const std::string file = installed_since();
+void Supervisor::reexec() {
+  const process::Descriptor channel = std::exchange(reexec_channel_, {});
+  const std::string file = upgraded_binary_path();
   if (file.empty() || stopping_) return;
   // Check that the new binary runs. If it crashed after the exec, the service manager would
   // terminate the daemon and then restart the broken binary in a loop.
-  if (manager_.active() && !tells_its_version(file)) {
+  if (manager_.active() && !is_runnable(file)) {
     return spdlog::error(
         "supervisor: cannot re-execute {}: its --version check failed; continuing with the current "
         "version",
         file);
   }
   spdlog::info("supervisor: re-executing the updated binary {}", file);
-  std::vector<std::string> variables = manager_.variables();
-  variables.push_back(kept_.pass_on());
-  const auto error = become_installed(file, channel.get(), std::move(variables));
-  kept_.take_back();
+  std::vector<std::string> variables = manager_.environment();
+  variables.push_back(kept_.prepare_exec());
+  const auto error = exec_supervisor(file, channel.get(), std::move(variables));
+  kept_.cancel_exec();
   spdlog::error("supervisor: {}; continuing with the current version", error.text);
 }
 

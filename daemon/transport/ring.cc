@@ -18,7 +18,7 @@ using protocol::RingReader;
 using protocol::RingWriter;
 
 /// Maximum number of writes per turn, so that a fast reader cannot monopolise the event loop.
-constexpr int kSendLooks = 4;
+constexpr int kMaxWritesPerTurn = 4;
 
 /// Returns the size of the first frame. The outbox holds only complete frames, unless a crashing
 /// daemon corrupted it, so the result is capped at the number of bytes available.
@@ -34,24 +34,24 @@ Ring::Ring(DomId domid, std::unique_ptr<RingPage> page)
 
 // req_cons in the page lags behind the slot only briefly, and the slot records when it does.
 RingInput Ring::receive(DecodeResult& frame) {
-  auto reader = RingReader::look(view_, RingDirection::kRequests);
+  auto reader = RingReader::load(view_, RingDirection::kRequests);
   if (!reader) return RingInput::kBadIndex;
-  seen_ = reader->available();
+  last_available_ = reader->available();
   frame = session->next_frame();
   // This loop runs at most twice: once for the header and once for the payload.
   while (frame.status == DecodeStatus::kNeedMore && reader->available() > 0) {
-    DecodeResult announced = frame;
+    DecodeResult expected = frame;
     if (!session->has_input()) {
       if (reader->available() < protocol::kHeaderSize) return RingInput::kNeedMore;
       std::array<char, protocol::kHeaderSize> header;
       reader->peek(header);
-      announced = protocol::decode_frame({header.data(), header.size()});
-      if (announced.status == DecodeStatus::kTooLong) return RingInput::kTooLong;
-      announced.missing += protocol::kHeaderSize;
-      const bool fits = announced.missing <= protocol::kRingSize;
-      if (fits && announced.missing > reader->available()) return RingInput::kNeedMore;
+      expected = protocol::decode_frame({header.data(), header.size()});
+      if (expected.status == DecodeStatus::kTooLong) return RingInput::kTooLong;
+      expected.missing += protocol::kHeaderSize;
+      const bool fits = expected.missing <= protocol::kRingSize;
+      if (fits && expected.missing > reader->available()) return RingInput::kNeedMore;
     }
-    if (!take(*reader, std::min<std::size_t>(announced.missing, reader->available()))) {
+    if (!consume(*reader, std::min<std::size_t>(expected.missing, reader->available()))) {
       return RingInput::kNeedMore;
     }
     // Decode the private copy, because the guest may have changed the header since it was peeked.
@@ -59,43 +59,43 @@ RingInput Ring::receive(DecodeResult& frame) {
   }
   if (frame.status == DecodeStatus::kTooLong) return RingInput::kTooLong;
   if (frame.status == DecodeStatus::kNeedMore) return RingInput::kNeedMore;
-  seen_ = 0;
+  last_available_ = 0;
   return RingInput::kMessage;
 }
 
-bool Ring::take(RingReader& reader, std::size_t count) {
+bool Ring::consume(RingReader& reader, std::size_t count) {
   SessionSlot& slot = session->slot();
-  const std::span<char> room = slot.input_room(count);
-  if (room.size() < count) return false;
+  const std::span<char> buffer = slot.input_buffer(count);
+  if (buffer.size() < count) return false;
   // A restarting guest may zero the entire page, as hvmloader does.
   if (reader.cons() != slot.req_cons()) slot.set_ring_indices(reader.cons(), slot.rsp_prod());
-  reader.read(room);
-  slot.begin_taking(count);
+  reader.read(buffer);
+  slot.begin_consume(count);
   VXS_CRASH_POINT("ring-taking");
   reader.publish();
   VXS_CRASH_POINT("ring-taken");
-  slot.finish_taking();
-  touched = true;
-  seen_ = 0;
+  slot.finish_consume();
+  needs_notify = true;
+  last_available_ = 0;
   return true;
 }
 
-bool Ring::take_up() {
+bool Ring::restore_indices() {
   SessionSlot& slot = session->slot();
   const std::uint32_t cons = view_.load(protocol::kRingReqCons);
-  const std::uint32_t taking = slot.unfinished_taking();
-  if (taking != 0 && cons == slot.req_cons() - taking) {
+  const std::uint32_t consuming = slot.unfinished_consume();
+  if (consuming != 0 && cons == slot.req_cons() - consuming) {
     view_.store(protocol::kRingReqCons, slot.req_cons());
   } else if (cons != slot.req_cons()) {
     slot.set_ring_indices(cons, slot.rsp_prod());
   }
-  slot.finish_taking();
+  slot.finish_consume();
 
   const std::uint32_t prod = view_.load(protocol::kRingRspProd);
   if (const std::size_t sending = slot.unfinished_send(); sending != 0) {
-    const std::uint32_t moved = prod - slot.rsp_prod();
-    if (moved > sending) return false;
-    slot.finish_send(moved);
+    const std::uint32_t bytes_written = prod - slot.rsp_prod();
+    if (bytes_written > sending) return false;
+    slot.finish_send(bytes_written);
   } else if (prod != slot.rsp_prod()) {
     slot.set_ring_indices(slot.req_cons(), prod);
   }
@@ -107,20 +107,20 @@ bool Ring::has_input() const noexcept {
     const auto frame = session->next_frame();
     if (frame.status != DecodeStatus::kNeedMore) return true;
   }
-  const auto reader = RingReader::look(view_, RingDirection::kRequests);
-  return !reader || reader->available() != seen_;
+  const auto reader = RingReader::load(view_, RingDirection::kRequests);
+  return !reader || reader->available() != last_available_;
 }
 
-std::size_t Ring::whole_frames(std::string_view bytes, std::size_t room) {
-  std::size_t count = std::min({frame_left_, room, bytes.size()});
-  frame_left_ -= count;
-  while (frame_left_ == 0 && count < bytes.size()) {
+std::size_t Ring::writable_size(std::string_view bytes, std::size_t capacity) {
+  std::size_t count = std::min({frame_remaining_, capacity, bytes.size()});
+  frame_remaining_ -= count;
+  while (frame_remaining_ == 0 && count < bytes.size()) {
     const std::size_t size = frame_size(bytes.substr(count));
-    if (size <= room - count) {
+    if (size <= capacity - count) {
       count += size;
-    } else if (size > protocol::kRingSize && count < room) {
-      frame_left_ = size - (room - count);
-      count = room;
+    } else if (size > protocol::kRingSize && count < capacity) {
+      frame_remaining_ = size - (capacity - count);
+      count = capacity;
     } else {
       break;
     }
@@ -129,16 +129,16 @@ std::size_t Ring::whole_frames(std::string_view bytes, std::size_t room) {
 }
 
 RingOutput Ring::send(Outbox& outbox) {
-  short_of_room_ = false;
+  needs_space_ = false;
   SessionSlot& slot = session->slot();
-  for (int tries = 0; tries < kSendLooks; ++tries) {
+  for (int attempt = 0; attempt < kMaxWritesPerTurn; ++attempt) {
     const std::string_view bytes = outbox.sendable();
     if (bytes.empty()) return RingOutput::kDone;
-    auto writer = RingWriter::look(view_, RingDirection::kReplies);
+    auto writer = RingWriter::load(view_, RingDirection::kReplies);
     if (!writer) return RingOutput::kBadIndex;
-    const std::size_t count = whole_frames(bytes, writer->room());
+    const std::size_t count = writable_size(bytes, writer->free_space());
     if (count == 0) {
-      short_of_room_ = writer->room() > 0;
+      needs_space_ = writer->free_space() > 0;
       return RingOutput::kFull;
     }
     if (writer->prod() != slot.rsp_prod()) slot.set_ring_indices(slot.req_cons(), writer->prod());
@@ -150,18 +150,18 @@ RingOutput Ring::send(Outbox& outbox) {
     VXS_CRASH_POINT("ring-sent");
     slot.finish_send(count);
     outbox.sent(count);
-    touched = true;
+    needs_notify = true;
   }
   return outbox.sendable().empty() ? RingOutput::kDone : RingOutput::kMore;
 }
 
 void Ring::reset_streams() {
-  session->slot().finish_taking();
+  session->slot().finish_consume();
   session->slot().set_ring_indices(0, 0);
   view_.zero_indices();
-  frame_left_ = 0;
-  seen_ = 0;
-  short_of_room_ = false;
+  frame_remaining_ = 0;
+  last_available_ = 0;
+  needs_space_ = false;
 }
 
 }  // namespace vxs::daemon

@@ -55,17 +55,17 @@ class Ring {
   [[nodiscard]] bool has_input() const noexcept;
   /// Returns whether the ring holds an incomplete request. The guest may not signal when it writes
   /// the rest: Linux signals only when it writes to an empty ring.
-  [[nodiscard]] bool half_read() const noexcept { return seen_ > 0; }
+  [[nodiscard]] bool has_incomplete_request() const noexcept { return last_available_ > 0; }
   /// Returns whether the next frame is larger than the free space in a ring that is not full. The
   /// guest may not signal when it frees space: Linux signals only when it reads from a full ring.
-  [[nodiscard]] bool short_of_room() const noexcept { return short_of_room_; }
+  [[nodiscard]] bool needs_space() const noexcept { return needs_space_; }
 
   /// Return whether a request has been partly consumed, or a reply partly written. Only this daemon
   /// then has the other part of the message.
   [[nodiscard]] bool mid_request() const noexcept { return session->has_input(); }
-  [[nodiscard]] bool mid_reply() const noexcept { return frame_left_ > 0; }
+  [[nodiscard]] bool mid_reply() const noexcept { return frame_remaining_ > 0; }
   /// Number of unwritten bytes of a partly written reply.
-  [[nodiscard]] std::size_t frame_left() const noexcept { return frame_left_; }
+  [[nodiscard]] std::size_t frame_remaining() const noexcept { return frame_remaining_; }
 
   /// Copies sendable output to the ring, up to a few times the ring size. A frame that fits in the
   /// ring is written in full or not at all, so that a crash does not leave the guest with half a
@@ -80,46 +80,46 @@ class Ring {
   /// process had transferred but not yet recorded. As always, indices that the guest has changed
   /// take precedence. Call it before the first turn unless the ring is being reset. Returns false
   /// if it is impossible to determine what was sent to the guest.
-  [[nodiscard]] bool take_up();
+  [[nodiscard]] bool restore_indices();
   /// Restores the state of a partly written reply. Call it after restore_indices(), once the
   /// connection's outbox is attached to the slot.
-  void note_half_sent() { frame_left_ = session->half_sent(); }
+  void restore_partial_reply() { frame_remaining_ = session->partial_message_remaining(); }
 
   // --- managed by RingServer -------------------------------------------------
   std::unique_ptr<Session> session;  ///< nullptr until the ring is served
-  bool taken_up = false;             ///< the session was inherited and has not been resumed yet
-  bool lost_count = false;           ///< restore_indices() returned false
+  bool needs_resume = false;             ///< the session was inherited and has not been resumed yet
+  bool restore_failed = false;           ///< restore_indices() returned false
   std::optional<Port> port;          ///< local port; nullopt if binding failed
   Connection* connection = nullptr;  ///< nullptr until the ring is served
   bool masked = false;               ///< the port fired and has not been unmasked yet
-  bool paused = false;
+  bool throttled = false;
   bool queued = false;       ///< waiting for a turn
   std::int64_t used_us = 0;  ///< total duration of the ring's turns
   bool is_slow = false;  ///< the last turn used half of the time slice, or the next will be longer
-  std::pair<std::int64_t, std::uint64_t> place{};  ///< key in RingServer::backlog_, if queued
-  bool touched = false;  ///< an index moved; signal the guest at the end of the loop iteration
-  bool listed = false;   ///< listed in RingServer::notify_list_
+  std::pair<std::int64_t, std::uint64_t> backlog_key{};  ///< key in RingServer::backlog_, if queued
+  bool needs_notify = false;  ///< an index moved; signal the guest at the end of the loop iteration
+  bool in_notify_list = false;   ///< listed in RingServer::notify_list_
   /// Monotonic time of the next poll, if the guest may make progress without signalling.
-  std::optional<std::int64_t> look_at_us;
-  unsigned looks = 0;  ///< consecutive polls without progress
+  std::optional<std::int64_t> poll_at_us;
+  unsigned poll_count = 0;  ///< consecutive polls without progress
 
  private:
   /// Moves the next `count` request bytes from the ring to the slot. Returns false if out of
   /// memory.
-  [[nodiscard]] bool take(protocol::RingReader& reader, std::size_t count);
+  [[nodiscard]] bool consume(protocol::RingReader& reader, std::size_t count);
   /// Returns how much of `bytes` to write into `capacity` bytes of free space: whole frames only,
   /// or part of a frame that is larger than the ring.
-  [[nodiscard]] std::size_t whole_frames(std::string_view bytes, std::size_t room);
+  [[nodiscard]] std::size_t writable_size(std::string_view bytes, std::size_t capacity);
 
   DomId domid_;
   std::unique_ptr<RingPage> page_;
   protocol::RingPageView view_;
 
-  bool short_of_room_ = false;
+  bool needs_space_ = false;
   /// Unwritten bytes of the frame at the front of the outbox; 0 between frames.
-  std::size_t frame_left_ = 0;
+  std::size_t frame_remaining_ = 0;
   /// Number of unread bytes in the ring when receive() last found an incomplete request.
-  std::uint32_t seen_ = 0;
+  std::uint32_t last_available_ = 0;
 };
 
 }  // namespace vxs::daemon

@@ -13,22 +13,22 @@ namespace vxs::daemon {
 namespace {
 
 /// Request budget that is divided among the rings in the backlog to size each turn.
-constexpr std::size_t kMostTurns = 16;
+constexpr std::size_t kRequestBudget = 16;
 /// Maximum number of rings that get a turn in one loop iteration.
-constexpr std::size_t kRingsPerPass = 8;
+constexpr std::size_t kRingsPerIteration = 8;
 /// Time slice for rings in one loop iteration. No new turn starts after it has elapsed, although a
 /// single guest request may take twice as long.
-constexpr std::int64_t kPassUs = 200;
+constexpr std::int64_t kTimeSliceUs = 200;
 /// Maximum number of pending ports read per loop iteration, so that an event storm cannot delay
 /// guests that have requests.
-constexpr int kEventsPerPass = 64;
+constexpr int kEventsPerIteration = 64;
 /// Every ring is checked once per kScanTicks ticks (20 s), even without a notification (A27).
 constexpr std::int64_t kScanTickUs = 1'000'000;
 constexpr std::size_t kScanTicks = 20;
 
 /// A ring whose guest may make progress without signalling is first polled after 0.25 ms. The
 /// interval doubles after each poll without progress, up to about one second.
-constexpr std::int64_t kFirstLookUs = 250;
+constexpr std::int64_t kInitialPollDelayUs = 250;
 constexpr unsigned kMaxDoublings = 12;
 
 /// Returns whether an error from bind_interdomain() means that the domain has no such unbound port.
@@ -56,20 +56,20 @@ void RingServer::start(Server& server, const Recovered& recovered) {
   started_us_ = server.clock().wall_us();
   events_ = loop_.readable(hypervisor_.event_fd(), [this] { on_events(); });
   events_.enable();
-  scan_ = loop_.timer([this] {
+  scan_timer_ = loop_.timer([this] {
     scan((rings_.size() + kScanTicks - 1) / kScanTicks);
-    scan_.enable_after(kScanTickUs);
+    scan_timer_.enable_after(kScanTickUs);
   });
-  scan_.enable_after(kScanTickUs);
-  hurry_ = loop_.timer([this] { look_at_expected(); });
-  virq_due_ = loop_.timer([this] { on_events(); });
+  scan_timer_.enable_after(kScanTickUs);
+  poll_timer_ = loop_.timer([this] { poll_due_rings(); });
+  virq_timer_ = loop_.timer([this] { on_events(); });
 }
 
-HypervisorResult<void> RingServer::watch_domains(std::function<void()> changed) {
+HypervisorResult<void> RingServer::watch_domains(std::function<void()> on_change) {
   const auto port = hypervisor_.bind_domain_exception();
   if (!port) return tl::unexpected(port.error());
   virq_ = *port;
-  domains_changed_ = std::move(changed);
+  domains_changed_ = std::move(on_change);
   domains_changed_();  // events raised before the VIRQ was bound are lost
   return {};
 }
@@ -101,7 +101,7 @@ tl::expected<Port, AttachError> RingServer::attach(DomId domid, Port remote_port
   if (find(domid) != nullptr) return tl::unexpected(AttachError{.code = EBUSY});
   Sessions& sessions = recovered_->sessions;
   if (!waiting_.contains(domid) &&
-      !sessions.has_room_for(domid, server_->domains().served_always(domid))) {
+      !sessions.has_slot_for(domid, server_->domains().served_from_startup(domid))) {
     const SessionArea& area = sessions.area();
     warn(domid,
          fmt::format("cannot attach its ring: no free connection slot ({} of {} ring slots in use, "
@@ -122,8 +122,8 @@ tl::expected<Port, AttachError> RingServer::attach(DomId domid, Port remote_port
     return tl::unexpected(AttachError{.code = page.error()});
   }
   if (honour_page_port) {
-    const Port wanted = protocol::RingPageView((*page)->bytes()).evtchn_port();
-    if (wanted != 0) remote_port = wanted;
+    const Port page_port = protocol::RingPageView((*page)->bytes()).evtchn_port();
+    if (page_port != 0) remote_port = page_port;
   }
   const auto bound = add(domid, std::move(*page), remote_port);
   if (!bound) {
@@ -147,7 +147,7 @@ bool RingServer::was_replaced(DomId domid, Port remote_port) {
     const auto waiting = waiting_.find(domid);
     const bool saved_with_features =
         waiting == waiting_.end()
-            ? recovered_->sessions.saved_with(domid, kFeatureReconnect)
+            ? recovered_->sessions.was_saved_with_feature(domid, kFeatureReconnect)
             : waiting->second.saved &&
                   (waiting->second.session->slot().peer().features & kFeatureReconnect) != 0;
     if (saved_with_features) return true;
@@ -166,24 +166,24 @@ bool RingServer::is_connected(DomId domid) {
   return hypervisor_.inherited_channel(domid).state == InheritedChannel::State::kConnected;
 }
 
-HypervisorResult<Port> RingServer::attach_own(DomId domid) {
+HypervisorResult<Port> RingServer::attach_store_ring(DomId domid) {
   if (find(domid) != nullptr) return tl::unexpected(EBUSY);
-  auto own = hypervisor_.map_own_ring();
-  if (!own) {
+  auto store_ring = hypervisor_.map_local_ring();
+  if (!store_ring) {
     record_attach_failure(domid, fmt::format("cannot map the ring page or read its port: {}",
-                                             std::strerror(own.error())));
-    return tl::unexpected(own.error());
+                                             std::strerror(store_ring.error())));
+    return tl::unexpected(store_ring.error());
   }
-  return add(domid, std::move(own->page), own->remote_port);
+  return add(domid, std::move(store_ring->page), store_ring->remote_port);
 }
 
-void RingServer::serve(DomId domid, Connection& connection, Begin begin) {
+void RingServer::serve(DomId domid, Connection& connection, StartMode begin) {
   Ring* const ring = find(domid);
   if (ring == nullptr) return;
   by_connection_.erase(ring->connection);
   ring->connection = &connection;
-  const auto anew = open_session(*ring, begin);
-  if (!anew) {
+  const auto needs_reset = open_session(*ring, begin);
+  if (!needs_reset) {
     ring->connection = nullptr;
     record_attach_failure(domid, "cannot create a session: out of memory");
     warn(domid,
@@ -196,15 +196,15 @@ void RingServer::serve(DomId domid, Connection& connection, Begin begin) {
 
   const auto page = ring->page();
   const std::uint32_t features = connection.peer().features;
-  page.set_features(begin == Begin::kFresh ? features : page.features() | features);
-  if (*anew) {
-    begin_anew(*ring);
+  page.set_features(begin == StartMode::kFresh ? features : page.features() | features);
+  if (*needs_reset) {
+    reset_ring(*ring);
   } else {
     // If the page already reports a ring violation to the guest, keep the ring disabled (A17).
     const auto error = static_cast<RingError>(page.error());
-    const bool told = connection.has_feature(kFeatureError) &&
+    const bool violation_reported = connection.has_feature(kFeatureError) &&
                       (error == RingError::kIndex || error == RingError::kProtocol);
-    if (told) server_->freeze(connection);
+    if (violation_reported) server_->disable_ring(connection);
     // The port is still masked if the previous daemon crashed between reading and unmasking it.
     ring->masked = true;
     if (resumed_) resume(*ring);
@@ -213,16 +213,16 @@ void RingServer::serve(DomId domid, Connection& connection, Begin begin) {
   queue(*ring);
 }
 
-void RingServer::begin_anew(Ring& ring) {
+void RingServer::reset_ring(Ring& ring) {
   const auto page = ring.page();
   VXS_CRASH_POINT("ring-reset-recorded");
-  ring.session->begin_anew(*server_);
+  ring.session->reset_state(*server_);
   VXS_CRASH_POINT("ring-reset-slot");
   ring.reset_streams();
   VXS_CRASH_POINT("ring-reset-page");
   if (page.error() != 0) page.set_error(0);
   // After this store, a restart no longer repeats the reset.
-  ring.session->slot().set_ring_begun(server_->journal().last_seq());
+  ring.session->slot().set_ring_reset_seq(server_->journal().last_seq());
   VXS_CRASH_POINT("ring-reset-begun");
   // This must come last, because the guest resumes as soon as it sees the change (A20, A21).
   if (page.connection() == protocol::kRingReconnect) page.set_connection(protocol::kRingConnected);
@@ -246,7 +246,7 @@ void RingServer::reintroduce(DomId domid, Port remote_port) {
                             remote_port, std::strerror(port.error()), kScanTicks));
   }
   ring->page().set_features(ring->page().features() | ring->connection->peer().features);
-  begin_anew(*ring);
+  reset_ring(*ring);
   notify(*ring);
   queue(*ring);
 }
@@ -256,43 +256,43 @@ void RingServer::detach(DomId domid) {
   const auto found = rings_.find(domid);
   if (const auto waiting = waiting_.extract(domid)) close_session(*waiting.mapped().session);
   if (found == rings_.end()) {
-    recovered_->sessions.forget_rings(
+    recovered_->sessions.close_unclaimed_rings(
         [domid](const SessionSlot& slot) { return slot.peer().domid != domid; });
     return;
   }
   Ring& ring = *found->second;
   by_connection_.erase(ring.connection);
   ring.connection = nullptr;
-  if (ring.queued) backlog_.erase(ring.place);
-  if (ring.listed) std::erase(touched_, &ring);
-  expect_no_more(ring);
+  if (ring.queued) backlog_.erase(ring.backlog_key);
+  if (ring.in_notify_list) std::erase(notify_list_, &ring);
+  cancel_poll(ring);
   if (ring.port) {
     by_port_.erase(*ring.port);
     hypervisor_.unbind(*ring.port);
   }
   if (ring.session) close_session(*ring.session);
   ring.close();
-  gone_.push_back(std::move(found->second));
+  detached_.push_back(std::move(found->second));
   rings_.erase(found);
-  limiter_.forget(domid);
+  limiter_.remove(domid);
 }
 
-void RingServer::pause(DomId domid, bool paused) {
+void RingServer::set_throttled(DomId domid, bool throttled) {
   Ring* const ring = find(domid);
   if (ring == nullptr) return;
-  ring->paused = paused;
-  if (!paused) queue(*ring);
+  ring->throttled = throttled;
+  if (!throttled) queue(*ring);
 }
 
 // --- events ------------------------------------------------------------------
 
-bool RingServer::take_event() {
+bool RingServer::read_event() {
   const auto port = hypervisor_.next_pending();
   if (!port) return false;
   if (port == virq_) {
     VXS_CRASH_POINT("domain-event-pending");
     hypervisor_.unmask(*port);
-    virq_taken_ = true;
+    virq_pending_ = true;
     return true;
   }
   const auto found = by_port_.find(*port);
@@ -304,24 +304,24 @@ bool RingServer::take_event() {
 }
 
 void RingServer::on_events() {
-  for (int i = 0; i < kEventsPerPass; ++i) {
-    if (!take_event()) break;
+  for (int i = 0; i < kEventsPerIteration; ++i) {
+    if (!read_event()) break;
   }
-  if (std::exchange(virq_taken_, false) && domains_changed_) domains_changed_();
+  if (std::exchange(virq_pending_, false) && domains_changed_) domains_changed_();
 }
 
 bool RingServer::domain_exception_pending() {
   if (!virq_) return true;
   // This loop terminates because a ring's port stays masked once it has been read.
-  while (!virq_taken_ && take_event()) {
+  while (!virq_pending_ && read_event()) {
   }
-  if (virq_taken_) virq_due_.enable_after(0);
-  return virq_taken_;
+  if (virq_pending_) virq_timer_.enable_after(0);
+  return virq_pending_;
 }
 
 void RingServer::scan(std::size_t count) {
   auto ring = rings_.lower_bound(next_scan_);
-  for (std::size_t left = std::min(count, rings_.size()); left > 0; --left) {
+  for (std::size_t remaining = std::min(count, rings_.size()); remaining > 0; --remaining) {
     if (ring == rings_.end()) ring = rings_.begin();
     queue(*ring->second);
     ++ring;
@@ -331,21 +331,21 @@ void RingServer::scan(std::size_t count) {
 
 void RingServer::queue(Ring& ring) {
   if (ring.queued || ring.connection == nullptr) return;
-  expect_no_more(ring);
+  cancel_poll(ring);
   ring.queued = true;
-  ring.used_us = std::max(ring.used_us, least_used_us_);
-  ring.place = {ring.used_us, ++queued_};
-  backlog_.emplace(ring.place, &ring);
+  ring.used_us = std::max(ring.used_us, min_used_us_);
+  ring.backlog_key = {ring.used_us, ++queue_counter_};
+  backlog_.emplace(ring.backlog_key, &ring);
 }
 
 // --- turns -------------------------------------------------------------------
 
 void RingServer::stop_reading() { stopping_ = true; }
 
-bool RingServer::unfinished() const {
-  return std::any_of(rings_.begin(), rings_.end(), [](const auto& one) {
-    const Ring& ring = *one.second;
-    if (ring.connection == nullptr || ring.connection->is_frozen()) return false;
+bool RingServer::has_pending_io() const {
+  return std::any_of(rings_.begin(), rings_.end(), [](const auto& entry) {
+    const Ring& ring = *entry.second;
+    if (ring.connection == nullptr || ring.connection->is_disabled()) return false;
     const Outbox& outbox = ring.connection->outbox;
     return ring.mid_request() || ring.mid_reply() || !outbox.empty() || outbox.has_deferred_reply();
   });
@@ -353,46 +353,46 @@ bool RingServer::unfinished() const {
 
 void RingServer::serve_backlog() {
   if (backlog_.empty()) return;
-  const std::size_t share = std::max<std::size_t>(1, kMostTurns / (backlog_.size() + 1));
+  const std::size_t budget = std::max<std::size_t>(1, kRequestBudget / (backlog_.size() + 1));
   std::int64_t now = server_->clock().monotonic_us();
-  const std::int64_t until = now + kPassUs;
-  const std::size_t most = std::min(backlog_.size(), kRingsPerPass);
-  for (std::size_t served = 0; served < most && !backlog_.empty() && now < until; ++served) {
+  const std::int64_t deadline = now + kTimeSliceUs;
+  const std::size_t max_rings = std::min(backlog_.size(), kRingsPerIteration);
+  for (std::size_t served = 0; served < max_rings && !backlog_.empty() && now < deadline; ++served) {
     Ring& ring = *backlog_.begin()->second;
     if (served > 0 && ring.is_slow) break;  // send the other rings' replies first
     backlog_.erase(backlog_.begin());
     ring.queued = false;
-    least_used_us_ = ring.used_us;
-    turn(ring, share, until);
-    const std::int64_t begun = std::exchange(now, server_->clock().monotonic_us());
-    ring.used_us += std::max<std::int64_t>(now - begun, 1);
-    ring.is_slow = now - begun >= kPassUs / 2 || (ring.open() && ring.connection->ends_long);
+    min_used_us_ = ring.used_us;
+    run_turn(ring, budget, deadline);
+    const std::int64_t turn_start = std::exchange(now, server_->clock().monotonic_us());
+    ring.used_us += std::max<std::int64_t>(now - turn_start, 1);
+    ring.is_slow = now - turn_start >= kTimeSliceUs / 2 || (ring.open() && ring.connection->large_commit_pending);
     if (ring.open()) finish_turn(ring);  // a request may have detached its own ring
   }
 }
 
-void RingServer::turn(Ring& ring, std::size_t budget, std::int64_t until_us) {
+void RingServer::run_turn(Ring& ring, std::size_t budget, std::int64_t deadline_us) {
   if (may_reconnect(ring)) reconnect(ring);
   write(ring);
-  read(ring, budget, until_us);
+  read(ring, budget, deadline_us);
 }
 
 bool RingServer::may_read(const Ring& ring) const {
-  return (!stopping_ || ring.mid_request()) && !ring.paused && ring.connection->ready() &&
-         ring.session->is_answered() && !ring.connection->is_backed_up();
+  return (!stopping_ || ring.mid_request()) && !ring.throttled && ring.connection->ready() &&
+         ring.session->is_reply_released() && !ring.connection->is_backed_up();
 }
 
-void RingServer::read(Ring& ring, std::size_t budget, std::int64_t until_us) {
-  for (bool late = false; budget > 0 && !late && may_read(ring); --budget) {
+void RingServer::read(Ring& ring, std::size_t budget, std::int64_t deadline_us) {
+  for (bool past_deadline = false; budget > 0 && !past_deadline && may_read(ring); --budget) {
     protocol::DecodeResult frame;
     const RingInput input = ring.receive(frame);
-    note_touched(ring);
+    schedule_notify(ring);
     switch (input) {
       case RingInput::kBadIndex:
-        freeze(ring, {RingError::kIndex, "invalid request indices"});
+        disable_ring(ring, {RingError::kIndex, "invalid request indices"});
         return;
       case RingInput::kTooLong:
-        freeze(ring, {RingError::kProtocol, "request payload exceeds 4096 bytes"});
+        disable_ring(ring, {RingError::kProtocol, "request payload exceeds 4096 bytes"});
         return;
       case RingInput::kNeedMore:
         if (!ring.has_input()) return;
@@ -401,7 +401,7 @@ void RingServer::read(Ring& ring, std::size_t budget, std::int64_t until_us) {
         if (!ring.session->prepare(*server_, frame)) return;
         ring.session->handle(*server_, frame);
         if (!ring.open()) return;  // the request released its own domain
-        late = budget > 1 && server_->clock().monotonic_us() >= until_us;
+        past_deadline = budget > 1 && server_->clock().monotonic_us() >= deadline_us;
         break;
       }
     }
@@ -411,94 +411,94 @@ void RingServer::read(Ring& ring, std::size_t budget, std::int64_t until_us) {
 void RingServer::write(Ring& ring) {
   Connection& connection = *ring.connection;
   ring.session->publish(*server_);
-  if (connection.is_frozen() || asks_to_reconnect(ring)) return;
+  if (connection.is_disabled() || reconnect_requested(ring)) return;
   const RingOutput output = ring.send(connection.outbox);
   ring.session->output_sent();
-  note_touched(ring);
+  schedule_notify(ring);
   if (output == RingOutput::kBadIndex) {
-    freeze(ring, {RingError::kIndex, "invalid reply indices"});
+    disable_ring(ring, {RingError::kIndex, "invalid reply indices"});
   } else if (output == RingOutput::kMore) {
     queue(ring);
   } else if (connection.is_closing() && connection.outbox.empty() &&
              !connection.outbox.has_deferred_reply()) {
-    freeze(ring, {RingError::kProtocol, "unrecoverable connection error"});
+    disable_ring(ring, {RingError::kProtocol, "unrecoverable connection error"});
   }
 }
 
 void RingServer::finish_turn(Ring& ring) {
-  const bool wants_turn = may_reconnect(ring) || (may_read(ring) && ring.has_input());
-  if (wants_turn) queue(ring);
-  const bool unannounced = (may_read(ring) && ring.half_read()) || ring.short_of_room();
-  const bool needs_poll = unannounced || ring.connection->outbox.has_deferred_reply();
-  if (needs_poll && !ring.queued && !ring.connection->is_frozen()) expect(ring);
+  const bool needs_turn = may_reconnect(ring) || (may_read(ring) && ring.has_input());
+  if (needs_turn) queue(ring);
+  const bool may_miss_signal = (may_read(ring) && ring.has_incomplete_request()) || ring.needs_space();
+  const bool needs_poll = may_miss_signal || ring.connection->outbox.has_deferred_reply();
+  if (needs_poll && !ring.queued && !ring.connection->is_disabled()) schedule_poll(ring);
   if (ring.queued || !ring.masked) return;
   VXS_CRASH_POINT("event-served");
   ring.masked = false;
   if (ring.port) hypervisor_.unmask(*ring.port);
 }
 
-void RingServer::expect(Ring& ring) {
-  if (ring.look_at_us) return;
-  const std::int64_t delay = kFirstLookUs << std::min(ring.looks, kMaxDoublings);
-  ring.look_at_us = server_->clock().monotonic_us() + delay;
-  ++ring.looks;
-  expected_.emplace(*ring.look_at_us, &ring);
-  hurry();
+void RingServer::schedule_poll(Ring& ring) {
+  if (ring.poll_at_us) return;
+  const std::int64_t delay = kInitialPollDelayUs << std::min(ring.poll_count, kMaxDoublings);
+  ring.poll_at_us = server_->clock().monotonic_us() + delay;
+  ++ring.poll_count;
+  poll_queue_.emplace(*ring.poll_at_us, &ring);
+  arm_poll_timer();
 }
 
-void RingServer::expect_no_more(Ring& ring) {
-  if (!ring.look_at_us) return;
-  expected_.erase({*ring.look_at_us, &ring});
-  ring.look_at_us.reset();
+void RingServer::cancel_poll(Ring& ring) {
+  if (!ring.poll_at_us) return;
+  poll_queue_.erase({*ring.poll_at_us, &ring});
+  ring.poll_at_us.reset();
 }
 
-void RingServer::hurry() {
-  if (expected_.empty()) return;
-  const std::int64_t next = expected_.begin()->first;
-  if (hurry_at_us_ && *hurry_at_us_ <= next) return;  // the timer is already armed early enough
-  hurry_at_us_ = next;
-  hurry_.enable_after(std::max<std::int64_t>(next - server_->clock().monotonic_us(), 0));
+void RingServer::arm_poll_timer() {
+  if (poll_queue_.empty()) return;
+  const std::int64_t next = poll_queue_.begin()->first;
+  if (poll_timer_due_us_ && *poll_timer_due_us_ <= next) return;  // the timer is already armed early enough
+  poll_timer_due_us_ = next;
+  poll_timer_.enable_after(std::max<std::int64_t>(next - server_->clock().monotonic_us(), 0));
 }
 
-void RingServer::look_at_expected() {
-  hurry_at_us_.reset();
+void RingServer::poll_due_rings() {
+  poll_timer_due_us_.reset();
   const std::int64_t now = server_->clock().monotonic_us();
-  while (!expected_.empty() && expected_.begin()->first <= now) {
-    Ring& ring = *expected_.begin()->second;
-    expect_no_more(ring);
+  while (!poll_queue_.empty() && poll_queue_.begin()->first <= now) {
+    Ring& ring = *poll_queue_.begin()->second;
+    cancel_poll(ring);
     queue(ring);
   }
-  hurry();
+  arm_poll_timer();
 }
 
 // --- reconnection, outages and handover --------------------------------------
 
-bool RingServer::asks_to_reconnect(const Ring& ring) const {
+bool RingServer::reconnect_requested(const Ring& ring) const {
   return ring.connection->has_feature(kFeatureReconnect) &&
          ring.page().connection() == protocol::kRingReconnect;
 }
 
 bool RingServer::may_reconnect(const Ring& ring) const {
-  return asks_to_reconnect(ring) && ring.connection->may_reset();
+  return reconnect_requested(ring) && ring.connection->may_reset();
 }
 
 void RingServer::reconnect(Ring& ring) {
   server_->reset_ring(*ring.connection);
-  begin_anew(ring);
+  reset_ring(ring);
   notify(ring);
 }
 
-void RingServer::freeze(Ring& ring, const Offence& offence) {
+void RingServer::disable_ring(Ring& ring, const RingViolation& violation) {
   if (ring.connection->has_feature(kFeatureError)) {
-    ring.page().set_error(static_cast<std::uint32_t>(offence.error));
+    ring.page().set_error(static_cast<std::uint32_t>(violation.error));
   }
-  server_->freeze(*ring.connection);
+  server_->disable_ring(*ring.connection);
   outages_[ring.domid()] = {
-      .frozen = true, .since_us = server_->clock().wall_us(), .cause = std::string(offence.what)};
-  ring.session->begin_anew(*server_);
+      .disabled = true, .since_us = server_->clock().wall_us(), .cause = std::string(violation.description)};
+  ring.session->reset_state(*server_);
   notify(ring);
   warn(ring.domid(), fmt::format("{}; ring disabled until the domain reconnects or is reintroduced",
-                                 offence.what));
+                                 violation.description));
 }
 
 void RingServer::record_attach_failure(DomId domid, std::string cause) {
@@ -510,10 +510,10 @@ void RingServer::record_attach_failure(DomId domid, std::string cause) {
 std::optional<RingServer::Outage> RingServer::outage(DomId domid) const {
   const Ring* const ring = find(domid);
   const bool attached = ring != nullptr && ring->connection != nullptr;
-  if (attached && !ring->connection->is_frozen()) return std::nullopt;
-  if (const auto known = outages_.find(domid); known != outages_.end()) return known->second;
+  if (attached && !ring->connection->is_disabled()) return std::nullopt;
+  if (const auto recorded = outages_.find(domid); recorded != outages_.end()) return recorded->second;
   // The failure occurred in a previous process.
-  return Outage{.frozen = attached,
+  return Outage{.disabled = attached,
                 .since_us = started_us_,
                 .cause = attached ? "protocol violation before the daemon last restarted"
                                   : "unknown event channel"};
@@ -531,7 +531,7 @@ std::vector<store::migration::LiveConnection> RingServer::hand_over(std::uint32_
                     .local_port = ring->port.value_or(0),
                     .input = std::string(slot.input(slot.progress().in_begin)),
                     .output = std::string(ring->connection->outbox.sendable()),
-                    .partial = static_cast<std::uint16_t>(ring->frame_left())});
+                    .partial = static_cast<std::uint16_t>(ring->frame_remaining())});
   }
   if (virq_) hypervisor_.unbind(*std::exchange(virq_, std::nullopt));
   return live;
@@ -540,7 +540,7 @@ std::vector<store::migration::LiveConnection> RingServer::hand_over(std::uint32_
 // --- output ------------------------------------------------------------------
 
 void RingServer::flush() {
-  gone_.clear();
+  detached_.clear();
   server_->delivery().take_dirty_rings(dirty_);
   for (const Connection* connection : dirty_) {
     const auto found = by_connection_.find(connection);
@@ -554,28 +554,28 @@ void RingServer::flush() {
     write(ring);
     finish_turn(ring);
   }
-  for (Ring* ring : touched_) {
-    ring->listed = false;
-    if (std::exchange(ring->touched, false)) notify(*ring);
+  for (Ring* ring : notify_list_) {
+    ring->in_notify_list = false;
+    if (std::exchange(ring->needs_notify, false)) notify(*ring);
   }
-  touched_.clear();
+  notify_list_.clear();
 }
 
-void RingServer::note_touched(Ring& ring) {
-  if (!ring.touched) return;
-  ring.looks = 0;
-  if (ring.listed) return;
-  ring.listed = true;
-  touched_.push_back(&ring);
+void RingServer::schedule_notify(Ring& ring) {
+  if (!ring.needs_notify) return;
+  ring.poll_count = 0;
+  if (ring.in_notify_list) return;
+  ring.in_notify_list = true;
+  notify_list_.push_back(&ring);
 }
 
 void RingServer::notify(Ring& ring) {
   if (ring.port) hypervisor_.notify(*ring.port);
 }
 
-void RingServer::warn(DomId domid, std::string_view sentence) {
-  const auto line = limiter_.line(domid, logging::RateLimiter::at(server_->clock().monotonic_us()),
-                                  fmt::format("dom{}: {}", domid, sentence));
+void RingServer::warn(DomId domid, std::string_view message) {
+  const auto line = limiter_.filter(domid, logging::RateLimiter::to_time_point(server_->clock().monotonic_us()),
+                                  fmt::format("dom{}: {}", domid, message));
   if (line) server_->observer().warn(*line);
 }
 

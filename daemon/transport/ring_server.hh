@@ -7,7 +7,7 @@
 // 2. Server server(..., rings);
 // 3. rings.start(server, recovered);
 //
-// In each loop iteration, call serve_backlog(), server.end_of_pass() and flush(), in that order.
+// In each loop iteration, call serve_backlog(), server.end_iteration() and flush(), in that order.
 // Destroy the RingServer before the hypervisor. The Server may be destroyed before both.
 #pragma once
 
@@ -29,7 +29,7 @@
 #include "daemon/server/rings.hh"
 #include "daemon/server/server.hh"
 #include "daemon/transport/ring.hh"
-#include "daemon/transport/ring_beginnings.hh"
+#include "daemon/transport/ring_resets.hh"
 #include "daemon/transport/sessions.hh"
 #include "daemon/xen/hypervisor.hh"
 #include "store/migration/live_connection.hh"
@@ -49,7 +49,7 @@ class RingServer final : public Rings {
   struct Recovered {
     Sessions& sessions;
     const store::RecoveryReport& report;
-    RingBeginnings& beginnings;
+    RingResets& resets;
   };
   /// Starts listening for event channel notifications. Call it once, before attach().
   void start(Server& server, const Recovered& recovered);
@@ -61,11 +61,11 @@ class RingServer final : public Rings {
   /// Calls `on_change` when Xen reports a domain state change (VIRQ_DOM_EXC), at most once per loop
   /// iteration. Also calls it immediately, because Xen does not report earlier changes. The error
   /// is an errno value.
-  [[nodiscard]] HypervisorResult<void> watch_domains(std::function<void()> changed);
+  [[nodiscard]] HypervisorResult<void> watch_domains(std::function<void()> on_change);
 
   /// Maps the store domain's own ring and binds its port, like attach() (A24). Serve it as an
   /// ordinary ring of `domid` with a privileged caller. The error is an errno value.
-  [[nodiscard]] HypervisorResult<Port> attach_own(DomId domid);
+  [[nodiscard]] HypervisorResult<Port> attach_store_ring(DomId domid);
 
   // --- Rings interface ---------------------------------------------------------
   [[nodiscard]] tl::expected<Port, AttachError> attach(DomId domid, Port remote_port,
@@ -73,24 +73,24 @@ class RingServer final : public Rings {
   [[nodiscard]] bool was_replaced(DomId domid, Port remote_port) override;
   [[nodiscard]] bool is_connected(DomId domid) override;
   [[nodiscard]] bool domain_exception_pending() override;
-  void serve(DomId domid, Connection& connection, Begin begin) override;
-  void keep_waiting(DomId domid, Connection& connection) override;
+  void serve(DomId domid, Connection& connection, StartMode begin) override;
+  void buffer_output(DomId domid, Connection& connection) override;
   void reintroduce(DomId domid, Port remote_port) override;
   void detach(DomId domid) override;
-  void pause(DomId domid, bool paused) override;
-  void owes(DomId domid, std::uint32_t credits_back) override;
-  void beginning_recorded(DomId domid, Seq seq) override;
+  void set_throttled(DomId domid, bool throttled) override;
+  void save_credit_debt(DomId domid, std::uint32_t credit_refill_time) override;
+  void reset_recorded(DomId domid, Seq seq) override;
 
   // --- event loop interface ----------------------------------------------------
   /// Stops reading new requests. Partly consumed requests are still read to completion, and replies
   /// are still written.
   void stop_reading();
   /// Returns whether any ring has unwritten replies or events, or a partly consumed request.
-  [[nodiscard]] bool unfinished() const;
+  [[nodiscard]] bool has_pending_io() const;
   /// Returns whether any ring is waiting for a turn, in which case the event loop must not block.
   [[nodiscard]] bool has_backlog() const noexcept { return !backlog_.empty(); }
   /// Returns whether the next turn may be slow, in which case pending replies should be sent first.
-  [[nodiscard]] bool begins_slowly() const {
+  [[nodiscard]] bool next_turn_is_slow() const {
     return !backlog_.empty() && backlog_.begin()->second->is_slow;
   }
   /// Gives a turn to a few of the waiting rings.
@@ -101,7 +101,7 @@ class RingServer final : public Rings {
   /// Copies the indices from each ring page into its slot, because a guest that resets its ring may
   /// have changed them. Also republishes the features, which was_replaced() relies on. Call it
   /// before Sessions::save().
-  void note_indices();
+  void record_indices();
 
   /// Prepares the rings for handover to another daemon, which inherits the event channels: unmasks
   /// the ports, unbinds VIRQ_DOM_EXC, and withdraws all features except `features` (A19). Returns
@@ -113,13 +113,13 @@ class RingServer final : public Rings {
   void scan(std::size_t count);
 
   /// Queues the rings in poll_queue_ that are due. Called by a timer.
-  void look_at_expected();
+  void poll_due_rings();
 
   [[nodiscard]] std::size_t ring_count() const noexcept { return rings_.size(); }
 
   /// Describes why a ring is not being served.
   struct Outage {
-    bool frozen = false;        ///< true after a ring violation; false if it could not be attached
+    bool disabled = false;        ///< true after a ring violation; false if it could not be attached
     std::int64_t since_us = 0;  ///< wall clock; never before the start of this process
     std::string cause;
   };
@@ -128,9 +128,9 @@ class RingServer final : public Rings {
 
  private:
   /// The reason for disabling a ring: an error code for the guest and a description for the log.
-  struct Offence {
+  struct RingViolation {
     RingError error;
-    std::string_view what;
+    std::string_view description;
   };
 
   /// A session that is not connected to a ring page yet.
@@ -145,11 +145,11 @@ class RingServer final : public Rings {
   // Session handling, defined in ring_server_sessions.cc.
   /// Finds or creates the session of a ring's connection. Returns nullopt if out of slots or
   /// memory.
-  [[nodiscard]] std::optional<WaitingSession> take_session(Connection& connection, Begin begin);
-  [[nodiscard]] SessionSlot* add_slot(const Connection& connection, Seq begun);
+  [[nodiscard]] std::optional<WaitingSession> take_session(Connection& connection, StartMode begin);
+  [[nodiscard]] SessionSlot* add_slot(const Connection& connection, Seq reset_seq);
   /// Assigns a session to a ring. Returns true if the session is new, so that the ring indices must
   /// be reset, or nullopt if out of memory.
-  [[nodiscard]] std::optional<bool> open_session(Ring& ring, Begin begin);
+  [[nodiscard]] std::optional<bool> open_session(Ring& ring, StartMode begin);
   /// Replaces a ring's session with a new one that contains only its unsent watch events. Returns
   /// false if out of memory.
   [[nodiscard]] bool replace_session(Ring& ring);
@@ -164,24 +164,24 @@ class RingServer final : public Rings {
                                            Port remote_port);
   /// Reads one pending port and either queues its ring or records VIRQ_DOM_EXC. Returns false if no
   /// port was pending.
-  bool take_event();
+  bool read_event();
   void on_events();
   /// Adds a ring to backlog_.
   void queue(Ring& ring);
   /// Writes output, then executes up to `budget` requests, stopping at `deadline_us` (monotonic).
-  void turn(Ring& ring, std::size_t budget, std::int64_t until_us);
-  void read(Ring& ring, std::size_t budget, std::int64_t until_us);
+  void run_turn(Ring& ring, std::size_t budget, std::int64_t deadline_us);
+  void read(Ring& ring, std::size_t budget, std::int64_t deadline_us);
   void write(Ring& ring);
   /// Requeues the ring if it has more requests; otherwise unmasks its port to await the next
   /// signal.
   void finish_turn(Ring& ring);
   /// Adds a ring to poll_queue_, with exponential backoff.
-  void expect(Ring& ring);
-  void expect_no_more(Ring& ring);
+  void schedule_poll(Ring& ring);
+  void cancel_poll(Ring& ring);
   /// Arms poll_timer_ for the earliest entry of poll_queue_.
-  void hurry();
+  void arm_poll_timer();
   [[nodiscard]] bool may_read(const Ring& ring) const;
-  [[nodiscard]] bool asks_to_reconnect(const Ring& ring) const;
+  [[nodiscard]] bool reconnect_requested(const Ring& ring) const;
   /// Returns whether the guest requests a reconnect and its journal quota allows recording the
   /// reset.
   [[nodiscard]] bool may_reconnect(const Ring& ring) const;
@@ -189,11 +189,11 @@ class RingServer final : public Rings {
   /// Resets the slot's streams and the ring indices, and reports this to the guest through the
   /// `error` and `connection` fields of the page. The last journal record must be the cause of the
   /// reset.
-  void begin_anew(Ring& ring);
-  void freeze(Ring& ring, const Offence& offence);
-  void note_touched(Ring& ring);
+  void reset_ring(Ring& ring);
+  void disable_ring(Ring& ring, const RingViolation& violation);
+  void schedule_notify(Ring& ring);
   void notify(Ring& ring);
-  void warn(DomId domid, std::string_view sentence);
+  void warn(DomId domid, std::string_view message);
   /// Records why a ring could not be attached. Repeated failures keep the time of the first one.
   void record_attach_failure(DomId domid, std::string cause);
 
@@ -202,32 +202,32 @@ class RingServer final : public Rings {
   Server* server_ = nullptr;
   std::optional<Recovered> recovered_;  ///< set by start()
   bool resumed_ = false;
-  Interest events_;
-  Interest scan_;
+  EventHandle events_;
+  EventHandle scan_timer_;
   std::function<void()> domains_changed_;
   std::optional<Port> virq_;
-  bool virq_taken_ = false;  ///< VIRQ_DOM_EXC was read, but domains_changed_ has not run yet
-  Interest virq_due_;        ///< calls on_events() if the VIRQ was read elsewhere
+  bool virq_pending_ = false;  ///< VIRQ_DOM_EXC was read, but domains_changed_ has not run yet
+  EventHandle virq_timer_;        ///< calls on_events() if the VIRQ was read elsewhere
   std::map<DomId, std::unique_ptr<Ring>> rings_;
   std::map<DomId, WaitingSession> waiting_;  ///< sessions of rings that cannot be attached yet
   std::unordered_map<Port, Ring*> by_port_;
   std::unordered_map<const Connection*, Ring*> by_connection_;
   /// Rings that are waiting for a turn, ordered by time used and then by arrival (A11).
   std::map<std::pair<std::int64_t, std::uint64_t>, Ring*> backlog_;
-  std::uint64_t queued_ = 0;  ///< incremented whenever a ring is queued
+  std::uint64_t queue_counter_ = 0;  ///< incremented whenever a ring is queued
   /// The time used by the ring that had the most recent turn. A ring that was idle is raised to
   /// this value when it is queued, so that it cannot accumulate an advantage.
-  std::int64_t least_used_us_ = 0;
+  std::int64_t min_used_us_ = 0;
   /// Rings to poll, ordered by due time. Polling is needed because Linux does not always signal
   /// after writing the rest of a request or freeing space for a reply. Rings whose reply is
   /// deferred for lack of memory are also polled.
-  std::set<std::pair<std::int64_t, Ring*>> expected_;
-  Interest hurry_;                           ///< armed while poll_queue_ is not empty
-  std::optional<std::int64_t> hurry_at_us_;  ///< when poll_timer_ fires
-  std::vector<Ring*> touched_;               ///< rings to signal at the end of the loop iteration
+  std::set<std::pair<std::int64_t, Ring*>> poll_queue_;
+  EventHandle poll_timer_;                           ///< armed while poll_queue_ is not empty
+  std::optional<std::int64_t> poll_timer_due_us_;  ///< when poll_timer_ fires
+  std::vector<Ring*> notify_list_;               ///< rings to signal at the end of the loop iteration
   /// Rings detached during this loop iteration. They are destroyed at its end, because a function
   /// further up the stack may still be using them (J22, XSA-233, XSA-425).
-  std::vector<std::unique_ptr<Ring>> gone_;
+  std::vector<std::unique_ptr<Ring>> detached_;
   std::vector<Connection*> dirty_;  ///< reused by flush()
   /// The most recent failure of each ring. outage() checks whether it still applies.
   std::map<DomId, Outage> outages_;

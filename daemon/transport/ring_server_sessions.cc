@@ -14,7 +14,7 @@ namespace vxs::daemon {
 namespace {
 
 /// Returns the watch events contained in `frames`.
-std::string events_in(std::string_view frames) {
+std::string extract_watch_events(std::string_view frames) {
   std::string events;
   while (true) {
     const auto frame = protocol::decode_frame(frames);
@@ -28,66 +28,66 @@ std::string events_in(std::string_view frames) {
 
 }  // namespace
 
-SessionSlot* RingServer::add_slot(const Connection& connection, Seq begun) {
+SessionSlot* RingServer::add_slot(const Connection& connection, Seq reset_seq) {
   // Leave the features at 0 until open_session(), because was_replaced() assumes that the features
   // in the slot have also been written to the page.
   Connection::Peer peer = connection.peer();
   peer.features = 0;
   SessionSlot* const slot = recovered_->sessions.add_ring(
-      peer, begun, server_->domains().served_always(peer.caller.domid));
+      peer, reset_seq, server_->domains().served_from_startup(peer.caller.domid));
   if (slot != nullptr) slot->set_next_tx(connection.next_tx);
   return slot;
 }
 
 std::optional<RingServer::WaitingSession> RingServer::take_session(Connection& connection,
-                                                                   Begin begin) {
+                                                                   StartMode begin) {
   Sessions& sessions = recovered_->sessions;
   SessionSlot* slot = sessions.take_ring(connection.id(), connection.caller().domid);
   const bool inherited = slot != nullptr;
-  const Seq begun = recovered_->beginnings.take(connection.id());
-  const bool reset = begin == Begin::kFresh || begun > (inherited ? slot->ring_begun() : 0);
+  const Seq reset_seq = recovered_->resets.take(connection.id());
+  const bool reset = begin == StartMode::kFresh || reset_seq > (inherited ? slot->ring_reset_seq() : 0);
   if (inherited) {
-    const auto done = recovered_->report.carried_out.find(connection.id());
+    const auto executed = recovered_->report.executed_requests.find(connection.id());
     // Never reuse an ordinal: after a crash, it identifies the request that was executed.
-    const bool more = reset && done != recovered_->report.carried_out.end();
+    const bool skip_executed = reset && executed != recovered_->report.executed_requests.end();
     const std::uint64_t handled = slot->progress().handled;
-    connection.ordinal = more ? std::max(handled, done->second.ordinal) : handled;
+    connection.ordinal = skip_executed ? std::max(handled, executed->second.ordinal) : handled;
     connection.next_tx = slot->next_tx();
   } else {
     slot = add_slot(connection, reset ? Seq{0} : server_->log().released());
     if (slot == nullptr) return std::nullopt;
   }
   const std::int64_t now = server_->clock().monotonic_us();
-  if (connection.account) connection.account->owe_until(slot->credits_back(), now);
+  if (connection.account) connection.account->restore_credits(slot->credit_refill_time(), now);
   auto session = std::make_unique<Session>(sessions, *slot);
   session->attach(connection, now);
   return WaitingSession{.connection = &connection,
                         .session = std::move(session),
                         .needs_reset = reset,
                         .needs_resume = inherited && !reset,
-                        .saved = inherited && sessions.were_saved()};
+                        .saved = inherited && sessions.restored_from_checkpoint()};
 }
 
-void RingServer::keep_waiting(DomId domid, Connection& connection) {
+void RingServer::buffer_output(DomId domid, Connection& connection) {
   if (waiting_.contains(domid)) return;
-  auto waiting = take_session(connection, Begin::kResumed);
+  auto waiting = take_session(connection, StartMode::kResumed);
   if (!waiting) return;
   if (waiting->needs_reset) {
     waiting->session->slot().finish_send(0);
     connection.outbox.clear();
-    waiting->session->begin_anew(*server_);
+    waiting->session->reset_state(*server_);
   }
   waiting_.emplace(domid, std::move(*waiting));
 }
 
-std::optional<bool> RingServer::open_session(Ring& ring, Begin begin) {
+std::optional<bool> RingServer::open_session(Ring& ring, StartMode begin) {
   Connection& connection = *ring.connection;
   auto waiting = waiting_.extract(ring.domid());
   auto opened = waiting ? std::move(waiting.mapped()) : take_session(connection, begin);
   if (!opened) return std::nullopt;
   ring.session = std::move(opened->session);
-  ring.taken_up = opened->needs_resume;
-  const bool reset = opened->needs_reset || begin == Begin::kFresh;
+  ring.needs_resume = opened->needs_resume;
+  const bool reset = opened->needs_reset || begin == StartMode::kFresh;
   if (reset) {
     ring.session->slot().finish_send(0);
     connection.outbox.clear();
@@ -99,9 +99,9 @@ std::optional<bool> RingServer::open_session(Ring& ring, Begin begin) {
         opened->saved && (saved.req_cons() != ring.page().load(protocol::kRingReqCons) ||
                           saved.rsp_prod() != ring.page().load(protocol::kRingRspProd));
     if (stale && !replace_session(ring)) return std::nullopt;
-    ring.lost_count = !ring.take_up();
+    ring.restore_failed = !ring.restore_indices();
     connection.outbox.discard(ring.session->slot().sent() - connection.outbox.position());
-    ring.note_half_sent();
+    ring.restore_partial_reply();
   }
   ring.session->slot().set_features(connection.peer().features);
   return reset;
@@ -109,19 +109,19 @@ std::optional<bool> RingServer::open_session(Ring& ring, Begin begin) {
 
 bool RingServer::replace_session(Ring& ring) {
   Connection& connection = *ring.connection;
-  const SessionSlot& old = ring.session->slot();
-  const std::uint32_t credits_back = old.credits_back();
+  const SessionSlot& old_slot = ring.session->slot();
+  const std::uint32_t credit_refill_time = old_slot.credit_refill_time();
   const std::string events =
-      events_in(old.output().view(connection.outbox.frame_begin(), connection.outbox.end()));
+      extract_watch_events(old_slot.output().view(connection.outbox.frame_begin(), connection.outbox.end()));
   server_->drop_branches(connection);
   close_session(*std::exchange(ring.session, nullptr));
-  ring.taken_up = false;
+  ring.needs_resume = false;
   connection.ordinal = 0;
   connection.next_tx = server_->unused_tx();
   SessionSlot* const slot = add_slot(connection, server_->log().released());
   if (slot == nullptr) return false;
-  slot->set_credits_back(credits_back);
-  if (!slot->output().append(events)) server_->delivery().backpressure().out_of_memory(connection);
+  slot->set_credit_refill_time(credit_refill_time);
+  if (!slot->output().append(events)) server_->delivery().backpressure().record_out_of_memory(connection);
   ring.session = std::make_unique<Session>(recovered_->sessions, *slot);
   ring.session->attach(connection, server_->clock().monotonic_us());
   ring.session->publish(*server_);
@@ -131,20 +131,20 @@ bool RingServer::replace_session(Ring& ring) {
 void RingServer::resume() {
   resumed_ = true;
   for (const auto& [domid, ring] : rings_) {
-    if (ring->taken_up) resume(*ring);
+    if (ring->needs_resume) resume(*ring);
   }
   for (auto& [domid, waiting] : waiting_) {
     if (std::exchange(waiting.needs_resume, false)) {
       resume_session(*waiting.connection, *waiting.session);
     }
   }
-  recovered_->sessions.forget_rings();
+  recovered_->sessions.close_unclaimed_rings();
 }
 
 void RingServer::resume(Ring& ring) {
-  const bool needs_resume = std::exchange(ring.taken_up, false);
-  if (ring.lost_count && !asks_to_reconnect(ring)) {
-    freeze(ring,
+  const bool needs_resume = std::exchange(ring.needs_resume, false);
+  if (ring.restore_failed && !reconnect_requested(ring)) {
+    disable_ring(ring,
            {RingError::kIndex, "the guest modified rsp_prod while the daemon was not running"});
     return;
   }
@@ -153,29 +153,29 @@ void RingServer::resume(Ring& ring) {
 }
 
 void RingServer::resume_session(Connection& connection, Session& session) {
-  if (session.slot().ring_begun() > recovered_->report.last_seq) {
+  if (session.slot().ring_reset_seq() > recovered_->report.last_seq) {
     // The ring was reset, but the journal record of the reset was not durable and has been lost.
     // The contents of the slot date from after the reset.
-    if (connection.is_frozen()) connection.reopen();
-    server_->record_fact(store::ConnectionReset{.connection = connection.id(), .frozen = false});
-    session.slot().set_ring_begun(server_->journal().last_seq());
+    if (connection.is_disabled()) connection.reopen();
+    server_->force_record_state(store::ConnectionReset{.connection = connection.id(), .ring_disabled = false});
+    session.slot().set_ring_reset_seq(server_->journal().last_seq());
   }
-  if (connection.is_frozen()) {
+  if (connection.is_disabled()) {
     connection.outbox.clear();
-    session.begin_anew(*server_);
+    session.reset_state(*server_);
   } else {
-    server_->resume_session(connection, session.kept());
-    session.answer_carried_out(*server_, recovered_->report.carried_out);
+    server_->resume_session(connection, session.preserved_state());
+    session.reply_to_executed(*server_, recovered_->report.executed_requests);
     session.publish(*server_);
   }
 }
 
 void RingServer::close_session(Session& session) {
   if (session.attached()) session.detach();
-  recovered_->sessions.end_ring(session.slot());
+  recovered_->sessions.close_ring(session.slot());
 }
 
-void RingServer::note_indices() {
+void RingServer::record_indices() {
   for (const auto& [domid, ring] : rings_) {
     if (!ring->session) continue;
     const auto page = ring->page();
@@ -185,14 +185,14 @@ void RingServer::note_indices() {
   }
 }
 
-void RingServer::owes(DomId domid, std::uint32_t credits_back) {
+void RingServer::save_credit_debt(DomId domid, std::uint32_t credit_refill_time) {
   const Ring* const ring = find(domid);
-  if (ring != nullptr && ring->session) ring->session->slot().set_credits_back(credits_back);
+  if (ring != nullptr && ring->session) ring->session->slot().set_credit_refill_time(credit_refill_time);
 }
 
-void RingServer::beginning_recorded(DomId domid, Seq seq) {
+void RingServer::reset_recorded(DomId domid, Seq seq) {
   const Ring* const ring = find(domid);
-  if (ring != nullptr && ring->session) ring->session->slot().set_ring_begun(seq);
+  if (ring != nullptr && ring->session) ring->session->slot().set_ring_reset_seq(seq);
 }
 
 }  // namespace vxs::daemon

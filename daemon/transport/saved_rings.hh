@@ -16,13 +16,13 @@ struct SavedRings {
   std::string bytes;
   /// Number of rings omitted because they did not fit. The largest guest rings are omitted first,
   /// so that a guest cannot displace dom0 or another guest.
-  std::size_t left_out = 0;
+  std::size_t omitted = 0;
   /// Number of guest rings saved without their unread events to make space, largest first.
   std::size_t lost_events = 0;
 };
 /// Serialises the published state of every ring slot into at most `max_bytes` bytes. The rings must
 /// be quiescent.
-[[nodiscard]] SavedRings save_rings(const SessionArea& area, std::size_t most);
+[[nodiscard]] SavedRings save_rings(const SessionArea& area, std::size_t max_bytes);
 
 /// Recreates the saved slots in `area`, which must be empty, and returns how many were restored.
 /// Rings for which the area has no capacity are skipped. If `bytes` is malformed, returns nullopt

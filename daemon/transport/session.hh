@@ -26,7 +26,7 @@ class Session {
   [[nodiscard]] SessionSlot& slot() noexcept { return slot_; }
   [[nodiscard]] const SessionSlot& slot() const noexcept { return slot_; }
   /// Returns the session state stored in the slot, for Server::resume_session().
-  [[nodiscard]] Server::KeptSession kept() noexcept;
+  [[nodiscard]] Server::PreservedSession preserved_state() noexcept;
 
   /// Makes the connection store its output and transaction log in the slot. Existing contents from
   /// a previous process are preserved.
@@ -44,9 +44,9 @@ class Session {
   [[nodiscard]] bool has_request() const noexcept;
   /// Returns whether the reply to the last request may be sent. The next request must wait until
   /// then.
-  [[nodiscard]] bool is_answered() const noexcept;
+  [[nodiscard]] bool is_reply_released() const noexcept;
   /// Returns the number of unsent bytes of a partly sent message, or 0 at a message boundary.
-  [[nodiscard]] std::size_t half_sent() const noexcept;
+  [[nodiscard]] std::size_t partial_message_remaining() const noexcept;
 
   /// Call before handle() for each guest request. Returns false if the request needs more
   /// preparation (see Server::prepare()); call it again in the next loop iteration.
@@ -56,7 +56,7 @@ class Session {
   void handle(Server& server, const protocol::DecodeResult& frame);
   /// Replies to a request that the previous process executed but did not reply to before it
   /// crashed, if `executed` lists one for this connection. Call it after Server::resume_session().
-  void answer_carried_out(Server& server, const std::map<ConnectionId, store::CarriedOut>& done);
+  void reply_to_executed(Server& server, const std::map<ConnectionId, store::ExecutedRequest>& executed);
   /// Records in the slot which requests have been replied to and which output may be sent. Only
   /// published output is sent and survives a restart.
   void publish(Server& server);
@@ -68,19 +68,19 @@ class Session {
   /// Call after sending. Frees the memory of a large output once all of it has been sent.
   void output_sent() noexcept;
   /// Starts a new session in the same slot: discards the remaining input and publishes. Unless the
-  /// session is new, call Server::freeze() or Server::reset_ring() first.
-  void begin_anew(Server& server);
+  /// session is new, call Server::disable_ring() or Server::reset_ring() first.
+  void reset_state(Server& server);
 
  private:
   SessionArea& area_;
   SessionSlot& slot_;
-  const bool outlives_process_;
-  const std::uint64_t poison_;  ///< ordinal of the poison request, or 0
+  const bool preserved_;
+  const std::uint64_t poison_ordinal_;  ///< ordinal of the poison request, or 0
   TransactionLog log_;
   Connection* connection_ = nullptr;
-  std::uint64_t begun_;   ///< input position of the next request
-  bool held_ = false;     ///< the last request has no reply yet (Connection::Wait)
-  bool settled_ = false;  ///< the last request has been published as handled
+  std::uint64_t input_position_;   ///< input position of the next request
+  bool reply_pending_ = false;     ///< the last request has no reply yet (Connection::Wait)
+  bool handled_published_ = false;  ///< the last request has been published as handled
 };
 
 }  // namespace vxs::daemon

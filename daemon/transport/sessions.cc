@@ -28,29 +28,29 @@ constexpr std::uint32_t kSlots = 256;
 #else
 constexpr std::uint32_t kSlots = 8192;
 #endif
-constexpr std::uint32_t kFewestSlots = 32;
+constexpr std::uint32_t kMinSlots = 32;
 
-tl::expected<std::unique_ptr<SessionArea>, std::string> create_area(bool is_private) {
+tl::expected<std::unique_ptr<SessionArea>, std::string> create_largest_area(bool is_private) {
   for (std::uint32_t slots = kSlots;; slots /= 2) {
     auto created = SessionArea::create({.slots = slots, .is_private = is_private});
     if (created && slots < kSlots) {
       spdlog::warn("insufficient address space: limiting the number of connections to {}", slots);
     }
-    if (created || slots <= kFewestSlots) return created;
+    if (created || slots <= kMinSlots) return created;
   }
 }
 
 }  // namespace
 
 tl::expected<std::unique_ptr<Sessions>, std::string> Sessions::open(
-    supervisor::Client* supervisor, supervisor::Inheritance& inheritance, bool adopt_only) {
-  process::Descriptor old;
-  for (auto& kept : inheritance.descriptors) {
-    if (kept.name == kSessionAreaName) old = std::move(kept.fd);
+    supervisor::Client* supervisor, supervisor::InheritedState& inherited_state, bool adopt_only) {
+  process::Descriptor area_fd;
+  for (auto& entry : inherited_state.descriptors) {
+    if (entry.name == kSessionAreaName) area_fd = std::move(entry.fd);
   }
   std::unique_ptr<SessionArea> area;
-  if (old) {
-    auto adopted = SessionArea::adopt(std::move(old));
+  if (area_fd) {
+    auto adopted = SessionArea::adopt(std::move(area_fd));
     if (adopted) {
       area = std::move(*adopted);
       for (const auto& damage : area->damage()) {
@@ -67,21 +67,21 @@ tl::expected<std::unique_ptr<Sessions>, std::string> Sessions::open(
                                       area ? area->damage().front() : "not found"));
   }
   if (!area) {
-    auto created = begin_area(supervisor == nullptr);
+    auto created = create_area(supervisor == nullptr);
     if (!created) return tl::unexpected(created.error());
     area = std::move(*created);
   }
-  std::unique_ptr<Sessions> connections(new Sessions(supervisor, std::move(area)));
-  const int status = inheritance.previous_status;
+  std::unique_ptr<Sessions> sessions(new Sessions(supervisor, std::move(area)));
+  const int status = inherited_state.previous_status;
   if (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL) {
-    connections->poison_deaths_ = kPoisonKills;
+    sessions->poison_threshold_ = kPoisonKills;
   }
-  connections->take_clients(inheritance);
-  return connections;
+  sessions->take_clients(inherited_state);
+  return sessions;
 }
 
-tl::expected<std::unique_ptr<SessionArea>, std::string> Sessions::begin_area(bool is_private) {
-  auto area = create_area(is_private);
+tl::expected<std::unique_ptr<SessionArea>, std::string> Sessions::create_area(bool is_private) {
+  auto area = create_largest_area(is_private);
   if (!area) return area;
   std::uint64_t secret = 0;
   while (secret == 0) {
@@ -90,16 +90,16 @@ tl::expected<std::unique_ptr<SessionArea>, std::string> Sessions::begin_area(boo
           fmt::format("cannot generate a random number: {}", std::strerror(errno)));
     }
   }
-  (*area)->set_tag(secret);
+  (*area)->set_hash_seed(secret);
   return area;
 }
 
-std::unique_ptr<Sessions> Sessions::over(std::unique_ptr<SessionArea> area) {
+std::unique_ptr<Sessions> Sessions::from_area(std::unique_ptr<SessionArea> area) {
   return std::unique_ptr<Sessions>(new Sessions(nullptr, std::move(area)));
 }
 
 Sessions::Sessions(supervisor::Client* supervisor, std::unique_ptr<SessionArea> area)
-    : supervisor_(supervisor), area_(std::move(area)), poison_deaths_(kPoisonCrashes) {
+    : supervisor_(supervisor), area_(std::move(area)), poison_threshold_(kPoisonCrashes) {
   find_rings();
 }
 
@@ -109,17 +109,17 @@ void Sessions::find_rings() {
   }
 }
 
-std::optional<std::size_t> Sessions::keep_area(std::string_view saved, Seq seq) {
-  const bool begun = area_->restarts() == 0;
+std::optional<std::size_t> Sessions::store_area(std::string_view saved, Seq seq) {
+  const bool is_new = area_->restarts() == 0;
   std::optional<std::size_t> count = 0;
-  if (begun && !saved.empty()) {
+  if (is_new && !saved.empty()) {
     count = restore_rings(saved, *area_);
     area_->set_published_seq(seq);
     find_rings();
-    were_saved_ = true;
+    restored_from_checkpoint_ = true;
   }
   VXS_CRASH_POINT("start-rings-restored");
-  if (begun && supervisor_ != nullptr) supervisor_->keep(kSessionAreaName, area_->fd());
+  if (is_new && supervisor_ != nullptr) supervisor_->keep(kSessionAreaName, area_->fd());
   return count;
 }
 
@@ -127,70 +127,70 @@ void Sessions::release(std::uint64_t number) {
   if (supervisor_ != nullptr) supervisor_->release(supervisor::client_name(number));
 }
 
-void Sessions::take_clients(supervisor::Inheritance& inheritance) {
-  for (auto& kept : inheritance.descriptors) {
-    if (!kept.fd) continue;
-    if (const auto number = supervisor::client_number(kept.name)) {
-      inherited_.emplace(*number, std::move(kept.fd));
+void Sessions::take_clients(supervisor::InheritedState& inherited_state) {
+  for (auto& entry : inherited_state.descriptors) {
+    if (!entry.fd) continue;
+    if (const auto number = supervisor::client_number(entry.name)) {
+      inherited_.emplace(*number, std::move(entry.fd));
     }
   }
 }
 
-void Sessions::forget_all(supervisor::Client& supervisor, supervisor::Inheritance& inheritance) {
-  for (auto& kept : inheritance.descriptors) {
-    const bool client = supervisor::client_number(kept.name).has_value();
-    if (!client && kept.name != kSessionAreaName) continue;
-    if (client && kept.fd) (void)::shutdown(kept.fd.get(), SHUT_RDWR);
-    supervisor.release(kept.name);
-    kept.fd.reset();
+void Sessions::close_all_clients(supervisor::Client& supervisor, supervisor::InheritedState& inherited_state) {
+  for (auto& entry : inherited_state.descriptors) {
+    const bool is_client = supervisor::client_number(entry.name).has_value();
+    if (!is_client && entry.name != kSessionAreaName) continue;
+    if (is_client && entry.fd) (void)::shutdown(entry.fd.get(), SHUT_RDWR);
+    supervisor.release(entry.name);
+    entry.fd.reset();
   }
 }
 
-std::size_t Sessions::forget_all() {
+std::size_t Sessions::close_all_clients() {
   std::size_t count = 0;
   for (SessionSlot* slot : area_->open_slots()) {
     if (slot->kind() != SessionKind::kSocket) continue;
     auto found = inherited_.extract(slot->descriptor());
-    end(*slot, found.empty() ? process::Descriptor() : std::move(found.mapped()));
+    close_client(*slot, found.empty() ? process::Descriptor() : std::move(found.mapped()));
     ++count;
   }
   return count;
 }
 
-std::vector<Sessions::Survivor> Sessions::take_survivors() {
-  std::vector<Survivor> survivors;
+std::vector<Sessions::RestoredClient> Sessions::take_restored_clients() {
+  std::vector<RestoredClient> clients;
   for (SessionSlot* slot : area_->open_slots()) {
     if (slot->kind() != SessionKind::kSocket) continue;
     auto found = inherited_.extract(slot->descriptor());
     if (found.empty()) {
       area_->close_slot(*slot);
     } else {
-      survivors.push_back({slot, std::move(found.mapped())});
+      clients.push_back({slot, std::move(found.mapped())});
     }
   }
-  return survivors;
+  return clients;
 }
 
-std::map<std::uint64_t, process::Descriptor> Sessions::take_newcomers() {
-  auto newcomers = std::exchange(inherited_, {});
+std::map<std::uint64_t, process::Descriptor> Sessions::take_new_clients() {
+  auto new_clients = std::exchange(inherited_, {});
   std::size_t lost = 0;
-  for (auto one = newcomers.begin(); one != newcomers.end();) {
-    if (!SessionSlot::has_received(one->second.get())) {
-      ++one;
+  for (auto it = new_clients.begin(); it != new_clients.end();) {
+    if (!SessionSlot::has_received(it->second.get())) {
+      ++it;
       continue;
     }
-    refuse(one->first, std::move(one->second));
-    one = newcomers.erase(one);
+    reject(it->first, std::move(it->second));
+    it = new_clients.erase(it);
     ++lost;
   }
   if (lost > 0)
     spdlog::warn("closing {} connection{}: session state was lost in the restart", lost,
                  lost == 1 ? "" : "s");
-  return newcomers;
+  return new_clients;
 }
 
 SessionSlot* Sessions::add(const Connection::Peer& peer, std::uint64_t number) {
-  if (!has_room()) return nullptr;
+  if (!has_free_slot()) return nullptr;
   auto slot = area_->open_slot({.connection = peer.id,
                                 .kind = SessionKind::kSocket,
                                 .descriptor = number,
@@ -202,7 +202,7 @@ SessionSlot* Sessions::add(const Connection::Peer& peer, std::uint64_t number) {
   return slot ? *slot : nullptr;
 }
 
-void Sessions::end(SessionSlot& slot, process::Descriptor fd) {
+void Sessions::close_client(SessionSlot& slot, process::Descriptor fd) {
   const std::uint64_t number = slot.descriptor();
   if (fd) (void)::shutdown(fd.get(), SHUT_RDWR);
   VXS_CRASH_POINT("client-shut-down");
@@ -211,7 +211,7 @@ void Sessions::end(SessionSlot& slot, process::Descriptor fd) {
   VXS_CRASH_POINT("client-released");
 }
 
-void Sessions::refuse(std::uint64_t number, process::Descriptor fd) {
+void Sessions::reject(std::uint64_t number, process::Descriptor fd) {
   (void)::shutdown(fd.get(), SHUT_RDWR);
   release(number);
 }
@@ -220,16 +220,16 @@ void Sessions::refuse(std::uint64_t number, process::Descriptor fd) {
 
 SessionSlot* Sessions::take_ring(ConnectionId connection, DomId domid) {
   const auto [begin, end] = rings_.equal_range(domid);
-  for (auto one = begin; one != end; ++one) {
-    SessionSlot* const slot = one->second;
+  for (auto it = begin; it != end; ++it) {
+    SessionSlot* const slot = it->second;
     if (slot->connection() != connection) continue;
-    rings_.erase(one);
+    rings_.erase(it);
     return slot;
   }
   return nullptr;
 }
 
-SessionSlot* Sessions::add_ring(const Connection::Peer& peer, Seq begun, bool host_ring) {
+SessionSlot* Sessions::add_ring(const Connection::Peer& peer, Seq reset_seq, bool host_ring) {
   auto slot = area_->open_slot({.connection = peer.id,
                                 .kind = SessionKind::kRing,
                                 .descriptor = 0,
@@ -238,22 +238,22 @@ SessionSlot* Sessions::add_ring(const Connection::Peer& peer, Seq begun, bool ho
                                          .uid = 0,
                                          .features = peer.features,
                                          .command = {}},
-                                .ring_begun = begun,
+                                .ring_reset_seq = reset_seq,
                                 .host_ring = host_ring});
   return slot ? *slot : nullptr;
 }
 
-void Sessions::forget_rings(const std::function<bool(const SessionSlot&)>& stays) {
-  std::erase_if(rings_, [&](const auto& one) {
-    if (stays && stays(*one.second)) return false;
-    area_->close_slot(*one.second);
+void Sessions::close_unclaimed_rings(const std::function<bool(const SessionSlot&)>& keep) {
+  std::erase_if(rings_, [&](const auto& entry) {
+    if (keep && keep(*entry.second)) return false;
+    area_->close_slot(*entry.second);
     return true;
   });
 }
 
-std::uint64_t Sessions::poison_in(const SessionSlot& slot) const noexcept {
+std::uint64_t Sessions::poison_ordinal(const SessionSlot& slot) const noexcept {
   const auto& crash = area_->crash();
-  const bool poison = crash && crash->slot == slot.index() && crash->count >= poison_deaths_;
+  const bool poison = crash && crash->slot == slot.index() && crash->count >= poison_threshold_;
   return poison ? crash->ordinal : 0;
 }
 

@@ -27,7 +27,7 @@
 #include "daemon/session/session_area.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/transport/saved_rings.hh"
-#include "transactions/answer_hash.hh"
+#include "transactions/reply_hash.hh"
 
 namespace vxs::daemon {
 
@@ -45,14 +45,14 @@ class Sessions {
   /// `adopt_only`, a missing or corrupt area is an error, and the descriptors held by the
   /// supervisor are left unchanged.
   [[nodiscard]] static tl::expected<std::unique_ptr<Sessions>, std::string> open(
-      supervisor::Client* supervisor, supervisor::Inheritance& inheritance,
+      supervisor::Client* supervisor, supervisor::InheritedState& inherited_state,
       bool adopt_only = false);
   /// Returns whether a supervisor preserves the sessions. If so, it also accepts new clients.
-  [[nodiscard]] bool outlive_process() const noexcept { return supervisor_ != nullptr; }
+  [[nodiscard]] bool are_preserved() const noexcept { return supervisor_ != nullptr; }
 
   /// Creates an area with a random hash seed and as many slots as the address space allows. The
   /// error is a message for the administrator.
-  [[nodiscard]] static tl::expected<std::unique_ptr<SessionArea>, std::string> begin_area(
+  [[nodiscard]] static tl::expected<std::unique_ptr<SessionArea>, std::string> create_area(
       bool is_private = false);
 
   /// If the area is new, fills it with the rings that the previous daemon saved at sequence number
@@ -60,50 +60,50 @@ class Sessions {
   /// finds either an area with all rings, or no area and the same saved rings. Returns the number
   /// of rings restored, or nullopt if `saved` is malformed. Call it once, after recovery and before
   /// this start is recorded in the journal.
-  std::optional<std::size_t> keep_area(std::string_view saved, Seq seq);
+  std::optional<std::size_t> store_area(std::string_view saved, Seq seq);
   /// Returns whether the unclaimed ring slots were restored from a checkpoint by store_area().
-  [[nodiscard]] bool were_saved() const noexcept { return were_saved_; }
+  [[nodiscard]] bool restored_from_checkpoint() const noexcept { return restored_from_checkpoint_; }
   /// Serialises all rings for the final checkpoint. store_area() restores them.
-  [[nodiscard]] SavedRings save(std::size_t most) const { return save_rings(*area_, most); }
+  [[nodiscard]] SavedRings save(std::size_t max_bytes) const { return save_rings(*area_, max_bytes); }
 
   /// Wraps an existing area, without a supervisor.
-  [[nodiscard]] static std::unique_ptr<Sessions> over(std::unique_ptr<SessionArea> area);
+  [[nodiscard]] static std::unique_ptr<Sessions> from_area(std::unique_ptr<SessionArea> area);
 
   /// Closes all inherited clients and makes the supervisor release them and the area. Used when
   /// connections are no longer to be preserved.
-  static void forget_all(supervisor::Client& supervisor, supervisor::Inheritance& inheritance);
+  static void close_all_clients(supervisor::Client& supervisor, supervisor::InheritedState& inherited_state);
 
   /// Closes all restored socket clients and returns their number. Used when the store state that
   /// their slots refer to has been lost, so that they cannot resume transparently.
-  std::size_t forget_all();
+  std::size_t close_all_clients();
 
   /// A client that was connected when the previous process exited.
-  struct Survivor {
+  struct RestoredClient {
     SessionSlot* slot;
     process::Descriptor fd;
   };
   /// Returns the clients to resume, and closes any socket slot whose descriptor is missing. Call it
   /// once.
-  [[nodiscard]] std::vector<Survivor> take_survivors();
+  [[nodiscard]] std::vector<RestoredClient> take_restored_clients();
   /// Returns the inherited sockets that no process has received from yet, keyed by client number.
   /// Closes the other sockets that have no slot, because their offset within a request or reply is
   /// unknown. Call it once, after take_restored_clients().
-  [[nodiscard]] std::map<std::uint64_t, process::Descriptor> take_newcomers();
+  [[nodiscard]] std::map<std::uint64_t, process::Descriptor> take_new_clients();
 
   /// Maximum number of socket clients. The remaining slots are reserved for guests.
-  [[nodiscard]] std::uint32_t room() const noexcept { return area_->slot_count() / 4 * 3; }
+  [[nodiscard]] std::uint32_t max_clients() const noexcept { return area_->slot_count() / 4 * 3; }
   /// Returns whether a slot is free for another socket client. The last two are reserved for the
   /// rings of the store domain and the control domain, which may be attached late.
-  [[nodiscard]] bool has_room() const noexcept {
+  [[nodiscard]] bool has_free_slot() const noexcept {
     return area_->open_count() + 2 < area_->slot_count();
   }
   /// Allocates a slot for a new client whose descriptor is named "client-<number>". Returns nullptr
   /// if out of slots or memory.
   [[nodiscard]] SessionSlot* add(const Connection::Peer& peer, std::uint64_t number);
   /// Closes a client's socket, frees its slot and releases the supervisor's descriptor.
-  void end(SessionSlot& slot, process::Descriptor fd);
+  void close_client(SessionSlot& slot, process::Descriptor fd);
   /// Closes a client that has no slot and releases the supervisor's descriptor.
-  void refuse(std::uint64_t number, process::Descriptor fd);
+  void reject(std::uint64_t number, process::Descriptor fd);
 
   // --- rings -------------------------------------------------------------------
   // A ring has no descriptor. Its slot is identified by the connection ID stored in the domain's
@@ -112,36 +112,36 @@ class Sessions {
 
   /// Returns whether the ring of `domid` has an unclaimed slot or can get a new one. For
   /// `host_ring`, see SessionArea::NewSlot.
-  [[nodiscard]] bool has_room_for(DomId domid, bool host_ring) const {
-    return area_->has_room(!host_ring) || rings_.contains(domid);
+  [[nodiscard]] bool has_slot_for(DomId domid, bool host_ring) const {
+    return area_->has_free_slot(!host_ring) || rings_.contains(domid);
   }
   /// Returns whether the previous daemon saved the ring of `domid` at a clean shutdown and had
   /// offered `feature` on it.
-  [[nodiscard]] bool saved_with(DomId domid, std::uint32_t feature) const {
+  [[nodiscard]] bool was_saved_with_feature(DomId domid, std::uint32_t feature) const {
     const auto found = rings_.find(domid);
-    return were_saved_ && found != rings_.end() && (found->second->peer().features & feature) != 0;
+    return restored_from_checkpoint_ && found != rings_.end() && (found->second->peer().features & feature) != 0;
   }
   /// Claims the slot of this connection of `domid`. Returns nullptr if there is no unclaimed slot.
   [[nodiscard]] SessionSlot* take_ring(ConnectionId connection, DomId domid);
   /// Allocates a slot for a ring. Returns nullptr if out of slots or memory.
-  [[nodiscard]] SessionSlot* add_ring(const Connection::Peer& peer, Seq begun,
+  [[nodiscard]] SessionSlot* add_ring(const Connection::Peer& peer, Seq reset_seq,
                                       bool host_ring = false);
-  void end_ring(SessionSlot& slot) { area_->close_slot(slot); }
+  void close_ring(SessionSlot& slot) { area_->close_slot(slot); }
   /// Closes all unclaimed ring slots except those for which `keep` returns true.
-  void forget_rings(const std::function<bool(const SessionSlot&)>& stays = {});
+  void close_unclaimed_rings(const std::function<bool(const SessionSlot&)>& keep = {});
 
   /// The key for the hashes in the transaction logs.
   [[nodiscard]] transactions::HashKey hash_key() const noexcept {
-    return {.low = area_->tag(), .high = ~area_->tag()};
+    return {.low = area_->hash_seed(), .high = ~area_->hash_seed()};
   }
   /// Records that the watch events of all records up to `seq` have been published.
-  void published(Seq seq) { area_->set_published_seq(seq); }
+  void set_published_seq(Seq seq) { area_->set_published_seq(seq); }
   [[nodiscard]] Seq published_seq() const noexcept { return area_->published_seq(); }
 
   [[nodiscard]] SessionArea& area() noexcept { return *area_; }
   /// Returns the ordinal of the slot's poison request, or 0. A request is poison if it was
   /// executing during two consecutive crashes, or four if the last one was a SIGKILL.
-  [[nodiscard]] std::uint64_t poison_in(const SessionSlot& slot) const noexcept;
+  [[nodiscard]] std::uint64_t poison_ordinal(const SessionSlot& slot) const noexcept;
 
   /// Returns all open slots, both of sockets and of rings.
   [[nodiscard]] std::vector<SessionSlot*> open_slots() const { return area_->open_slots(); }
@@ -152,15 +152,15 @@ class Sessions {
   Sessions(supervisor::Client* supervisor, std::unique_ptr<SessionArea> area);
   void release(std::uint64_t number);
   void find_rings();
-  void take_clients(supervisor::Inheritance& inheritance);
+  void take_clients(supervisor::InheritedState& inherited_state);
 
   supervisor::Client* supervisor_;  ///< nullptr if the sessions are private
   std::unique_ptr<SessionArea> area_;
   std::map<std::uint64_t, process::Descriptor> inherited_;  ///< client sockets, by number
   std::multimap<DomId, SessionSlot*> rings_;                ///< unclaimed ring slots
-  bool were_saved_ = false;
+  bool restored_from_checkpoint_ = false;
   /// consecutive crashes that make a request poison; depends on the last exit status
-  unsigned poison_deaths_;
+  unsigned poison_threshold_;
 };
 
 }  // namespace vxs::daemon

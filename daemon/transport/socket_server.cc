@@ -22,28 +22,28 @@ constexpr std::size_t kMaxBudget = 16;
 /// Number of backlog connections served per loop iteration. Each may cost a large reply and a
 /// system call. Other connections take priority, because their requests are executed as soon as
 /// they are read.
-constexpr std::size_t kBacklogPerPass = 3;
+constexpr std::size_t kBacklogPerIteration = 3;
 // Backlog length above which read polling is disabled for queued clients; see update_polling().
-constexpr std::size_t kToldInVain = 32;
+constexpr std::size_t kMaxPolledBacklog = 32;
 
 /// Returns whether a send or receive error is temporary, with no data lost.
-bool comes_later(int error) noexcept {
+bool is_transient_error(int error) noexcept {
   return error == EAGAIN || error == ENOMEM || error == ENOBUFS;
 }
 
 }  // namespace
 
 SocketServer::SocketServer(EventLoop& loop, Server& server, int listen_fd, Sessions& sessions,
-                           const Grant* grant)
+                           const Lease* lease)
     : loop_(loop),
       server_(server),
       delivery_(server.delivery()),
       listen_fd_(listen_fd),
       sessions_(sessions),
-      grant_(grant),
-      pass_left_(kMaxBudget) {
+      lease_(lease),
+      remaining_budget_(kMaxBudget) {
   accepting_ = loop_.readable(listen_fd_, [this] { accept_clients(); });
-  accept_again_ = loop_.timer([this] { accepting_.enable(); });
+  accept_retry_timer_ = loop_.timer([this] { accepting_.enable(); });
 }
 
 SocketServer::~SocketServer() {
@@ -51,17 +51,17 @@ SocketServer::~SocketServer() {
 }
 
 void SocketServer::start() {
-  for (auto& [number, fd] : sessions_.take_newcomers()) add_client(std::move(fd), number);
-  if (!sessions_.outlive_process()) accepting_.enable();
+  for (auto& [number, fd] : sessions_.take_new_clients()) add_client(std::move(fd), number);
+  if (!sessions_.are_preserved()) accepting_.enable();
 }
 
 void SocketServer::listen_on(int fd) {
   listen_fd_ = fd;
   accepting_ = loop_.readable(listen_fd_, [this] { accept_clients(); });
-  if (!sessions_.outlive_process()) accepting_.enable();
+  if (!sessions_.are_preserved()) accepting_.enable();
 }
 
-void SocketServer::accepted(std::uint64_t number, process::Descriptor fd) {
+void SocketServer::on_accepted(std::uint64_t number, process::Descriptor fd) {
   if (stopping_) return;  // the supervisor retains the client for the next process
   add_client(std::move(fd), number);
 }
@@ -69,11 +69,11 @@ void SocketServer::accepted(std::uint64_t number, process::Descriptor fd) {
 void SocketServer::stop_reading() {
   stopping_ = true;
   accepting_.disable();
-  accept_again_.disable();
+  accept_retry_timer_.disable();
   backlog_.clear();
   for (auto& [connection, client] : clients_) {
     client->queued = false;
-    watch_descriptor(*client);
+    update_polling(*client);
   }
 }
 
@@ -86,19 +86,19 @@ void SocketServer::drain() {
 
 /// Accepts one client per call, because accepting costs as much as ten requests.
 void SocketServer::accept_clients() {
-  const bool has_room = clients_.size() < sessions_.room() && sessions_.has_room();
+  const bool can_accept = clients_.size() < sessions_.max_clients() && sessions_.has_free_slot();
   const int fd =
-      has_room ? ::accept4(listen_fd_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC) : -1;
+      can_accept ? ::accept4(listen_fd_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC) : -1;
   if (fd >= 0) return add_client(process::Descriptor(fd), 0);
-  const int error = has_room ? errno : EUSERS;
+  const int error = can_accept ? errno : EUSERS;
   if (error == EINTR || error == ECONNABORTED || error == EAGAIN) return;
   // Out of slots, descriptors or memory. Existing clients are still served, and new ones wait in
   // the listen queue.
-  warn(Repeated::kNotAccepted,
+  warn(WarningKind::kAcceptFailed,
        fmt::format("cannot accept a client: {} (connected clients: {}); retrying every {} ms",
                    std::strerror(error), clients_.size(), kAcceptPauseUs / 1000));
   accepting_.disable();
-  accept_again_.enable_after(kAcceptPauseUs);
+  accept_retry_timer_.enable_after(kAcceptPauseUs);
 }
 
 void SocketServer::add_client(process::Descriptor fd, std::uint64_t number) {
@@ -115,12 +115,12 @@ void SocketServer::add_client(process::Descriptor fd, std::uint64_t number) {
   SessionSlot* const slot = sessions_.add(peer, number);
   if (slot == nullptr) {
     const SessionArea& area = sessions_.area();
-    warn(Repeated::kNoRoom,
+    warn(WarningKind::kNoSlot,
          fmt::format("cannot accept a client (pid {}): {} (socket clients: {}, rings: {}, total "
                      "slots: {}). hint: close idle clients or shut down a domain",
-                     peer.pid, sessions_.has_room() ? "out of memory" : "no free connection slot",
+                     peer.pid, sessions_.has_free_slot() ? "out of memory" : "no free connection slot",
                      clients_.size(), area.ring_count(), area.slot_count()));
-    sessions_.refuse(number, std::move(fd));
+    sessions_.reject(number, std::move(fd));
     return;
   }
   auto client = std::make_unique<Client>(sessions_, *slot, std::move(fd));
@@ -132,8 +132,8 @@ void SocketServer::add_client(process::Descriptor fd, std::uint64_t number) {
 SocketServer::Client& SocketServer::insert(std::unique_ptr<Client> client) {
   Client& added = *client;
   if (const auto& peer = added.connection->peer(); peer.pid != 0) {
-    added.connection->set_starter(
-        [pid = peer.pid, uid = peer.uid] { return process::starter_of(pid, uid); });
+    added.connection->set_started_by_lookup(
+        [pid = peer.pid, uid = peer.uid] { return process::describe_parent(pid, uid); });
   }
   added.read = loop_.readable(added.fd.get(), [this, &added] { on_readable(added); });
   added.write = loop_.writable(added.fd.get(), [this, &added] {
@@ -147,35 +147,35 @@ SocketServer::Client& SocketServer::insert(std::unique_ptr<Client> client) {
 // --- clients of the previous process ---------------------------------------------
 
 void SocketServer::resume(const store::RecoveryReport& report) {
-  for (auto& survivor : sessions_.take_survivors()) resume(std::move(survivor), report);
+  for (auto& restored : sessions_.take_restored_clients()) resume(std::move(restored), report);
 }
 
-void SocketServer::resume(Sessions::Survivor survivor, const store::RecoveryReport& report) {
-  SessionSlot& slot = *survivor.slot;
-  const SessionPeer kept = slot.peer();
-  if (const auto counted = slot.attach(survivor.fd.get()); !counted) {
+void SocketServer::resume(Sessions::RestoredClient restored, const store::RecoveryReport& report) {
+  SessionSlot& slot = *restored.slot;
+  const SessionPeer saved_peer = slot.peer();
+  if (const auto attached = slot.attach(restored.fd.get()); !attached) {
     server_.observer().error(
         fmt::format("closing connection {} (pid {}): cannot determine how much input the previous "
                     "daemon received: {}",
-                    slot.connection(), kept.pid, std::strerror(counted.error())));
-    sessions_.end(slot, std::move(survivor.fd));
+                    slot.connection(), saved_peer.pid, std::strerror(attached.error())));
+    sessions_.close_client(slot, std::move(restored.fd));
     return;
   }
-  auto client = std::make_unique<Client>(sessions_, slot, std::move(survivor.fd));
+  auto client = std::make_unique<Client>(sessions_, slot, std::move(restored.fd));
   Connection::Peer peer;
   peer.id = slot.connection();
-  peer.caller.domid = kept.domid;
+  peer.caller.domid = saved_peer.domid;
   peer.caller.privileged = server_.domains().sockets_privileged();
-  peer.pid = kept.pid;
-  peer.uid = kept.uid;
-  peer.command = kept.command;
-  peer.features = kept.features;
-  client->looked_up = !peer.command.empty();
+  peer.pid = saved_peer.pid;
+  peer.uid = saved_peer.uid;
+  peer.command = saved_peer.command;
+  peer.features = saved_peer.features;
+  client->command_known = !peer.command.empty();
   Session& session = client->session;
-  client->connection = &server_.resume_connection(std::move(peer), session.kept());
+  client->connection = &server_.resume_connection(std::move(peer), session.preserved_state());
   session.attach(*client->connection, server_.clock().monotonic_us());
   Client& added = insert(std::move(client));
-  session.answer_carried_out(server_, report.carried_out);
+  session.reply_to_executed(server_, report.executed_requests);
   VXS_CRASH_POINT("start-client-resumed");
   session.publish(server_);
   VXS_CRASH_POINT("start-client-published");
@@ -183,7 +183,7 @@ void SocketServer::resume(Sessions::Survivor survivor, const store::RecoveryRepo
   // The previous process may have left output, and the socket may be full. Send once it is
   // writable.
   added.blocked = true;
-  watch_descriptor(added);
+  update_polling(added);
   queue(added);
 }
 
@@ -191,38 +191,38 @@ void SocketServer::resume(Sessions::Survivor survivor, const store::RecoveryRepo
 
 // The command name is looked up on the first request rather than on accept, because reading /proc
 // costs more than all other work for a connection.
-void SocketServer::look_up(Client& client) {
-  if (client.looked_up) return;
-  client.looked_up = true;
+void SocketServer::look_up_command(Client& client) {
+  if (client.command_known) return;
+  client.command_known = true;
   const auto pid = client.connection->peer().pid;
   if (pid == 0) return;
   client.connection->set_command(process::command_of(pid));
   client.session.slot().set_command(client.connection->peer().command);
 }
 
-void SocketServer::warn(Repeated kind, std::string_view sentence) {
-  const auto now = logging::RateLimiter::at(server_.clock().monotonic_us());
-  const auto line = limiter_.line(static_cast<std::uint64_t>(kind), now, sentence);
+void SocketServer::warn(WarningKind kind, std::string_view message) {
+  const auto now = logging::RateLimiter::to_time_point(server_.clock().monotonic_us());
+  const auto line = limiter_.filter(static_cast<std::uint64_t>(kind), now, message);
   if (line) server_.observer().warn(*line);
 }
 
 bool SocketServer::may_read(const Client& client) const {
-  return !stopping_ && !client.ended && !client.broken && !client.connection->is_closing() &&
-         has_room(client) && !client.session.has_request() && !client.connection->pending;
+  return !stopping_ && !client.input_closed && !client.broken && !client.connection->is_closing() &&
+         has_output_capacity(client) && !client.session.has_request() && !client.connection->pending;
 }
 
-bool SocketServer::has_room(const Client& client) const {
+bool SocketServer::has_output_capacity(const Client& client) const {
   return draining_ || !client.connection->is_backed_up();
 }
 
 std::size_t SocketServer::budget() const noexcept {
-  return std::max<std::size_t>(1, pass_left_ / (backlog_.size() + 1));
+  return std::max<std::size_t>(1, remaining_budget_ / (backlog_.size() + 1));
 }
 
 void SocketServer::on_readable(Client& client) {
-  if (client.queued) return watch_descriptor(client);
+  if (client.queued) return update_polling(client);
   if (may_read(client)) {
-    if (client.pipelines) return add_to_backlog(client);
+    if (client.is_pipelining) return add_to_backlog(client);
     receive(client);
   }
   end_turn(client);
@@ -231,7 +231,7 @@ void SocketServer::on_readable(Client& client) {
 /// A client with new output is skipped here, because flush() handles it later in the iteration.
 void SocketServer::end_turn(Client& client) {
   if (client.connection->dirty) return;
-  watch_descriptor(client);
+  update_polling(client);
   if (is_done(client)) close(client);
 }
 
@@ -241,18 +241,18 @@ void SocketServer::receive(Client& client) {
     serve(client, budget());
     queue(client);
   } else if (count) {
-    client.ended = true;
+    client.input_closed = true;
   } else if (const int error = count.error(); error != EINTR && error != ECONNRESET) {
     // ECONNRESET is followed by end of file on the next read (A12).
-    client.broken = !comes_later(error);
+    client.broken = !is_transient_error(error);
   }
-  client.pipelines = client.session.has_request();
+  client.is_pipelining = client.session.has_request();
 }
 
 void SocketServer::serve(Client& client, std::size_t budget) {
   Session& session = client.session;
-  for (; budget > 0 && session.has_input() && client.connection->ready() && session.is_answered() &&
-         has_room(client);
+  for (; budget > 0 && session.has_input() && client.connection->ready() && session.is_reply_released() &&
+         has_output_capacity(client);
        --budget) {
     const auto frame = session.next_frame();
     if (frame.status == protocol::DecodeStatus::kNeedMore) return;
@@ -260,17 +260,17 @@ void SocketServer::serve(Client& client, std::size_t budget) {
       client.broken = true;  // close without a reply (A7)
       return;
     }
-    look_up(client);
+    look_up_command(client);
     session.handle(server_, frame);
-    if (pass_left_ > 0) --pass_left_;
+    if (remaining_budget_ > 0) --remaining_budget_;
   }
 }
 
 void SocketServer::queue(Client& client) {
   if (client.queued || stopping_ || client.broken || !client.session.has_request()) return;
   // flush() queues the client when its reply is released, and send() does when its output drains.
-  if (!client.connection->ready() || !client.session.is_answered()) return;
-  if (!has_room(client)) return;
+  if (!client.connection->ready() || !client.session.is_reply_released()) return;
+  if (!has_output_capacity(client)) return;
   add_to_backlog(client);
 }
 
@@ -281,15 +281,15 @@ void SocketServer::add_to_backlog(Client& client) {
 
 void SocketServer::serve_backlog() {
   if (backlog_.empty()) return;
-  const std::size_t share = budget();
+  const std::size_t client_budget = budget();
   // Serve only a few clients, so that one that sends a single request does not wait behind all
   // flooding clients.
-  for (std::size_t left = std::min(backlog_.size(), kBacklogPerPass); left > 0; --left) {
+  for (std::size_t remaining = std::min(backlog_.size(), kBacklogPerIteration); remaining > 0; --remaining) {
     Client& client = *backlog_.front();
     backlog_.pop_front();
     client.queued = false;
     if (client.session.has_request()) {
-      serve(client, share);
+      serve(client, client_budget);
       queue(client);
     } else if (!draining_ && may_read(client)) {
       receive(client);
@@ -301,8 +301,8 @@ void SocketServer::serve_backlog() {
 // --- output ------------------------------------------------------------------
 
 bool SocketServer::may_send() {
-  if (grant_ == nullptr || grant_->holds()) return true;
-  holds_back_ = true;
+  if (lease_ == nullptr || lease_->is_valid()) return true;
+  output_withheld_ = true;
   return false;
 }
 
@@ -318,11 +318,11 @@ void SocketServer::send(Client& client) {
     if (!may_send()) break;
     const auto count = client.session.send(client.fd.get());
     if (count) continue;
-    if (comes_later(count.error())) {
+    if (is_transient_error(count.error())) {
       client.blocked = true;
       break;
     } else if (count.error() != EINTR) {
-      outbox.failed();
+      outbox.trace_send_failure();
       client.output_closed = true;
     }
   }
@@ -330,11 +330,11 @@ void SocketServer::send(Client& client) {
   queue(client);
 }
 
-void SocketServer::watch_descriptor(Client& client) {
+void SocketServer::update_polling(Client& client) {
   // A queued client will be served soon, so disabling read polling is not worth a system call. With
   // a long backlog it is, because epoll would report every queued client in each iteration.
   const bool want_read =
-      client.queued ? client.reading && backlog_.size() <= kToldInVain : may_read(client);
+      client.queued ? client.reading && backlog_.size() <= kMaxPolledBacklog : may_read(client);
   if (want_read != client.reading) {
     client.reading = want_read;
     want_read ? client.read.enable() : client.read.disable();
@@ -349,7 +349,7 @@ void SocketServer::watch_descriptor(Client& client) {
 
 void SocketServer::flush() {
   closed_.clear();
-  pass_left_ = kMaxBudget;
+  remaining_budget_ = kMaxBudget;
   delivery_.take_dirty(dirty_);
   for (Connection* connection : dirty_) {
     const auto found = clients_.find(connection);
@@ -360,33 +360,33 @@ void SocketServer::flush() {
   }
 }
 
-void SocketServer::granted() {
-  if (!std::exchange(holds_back_, false)) return;
+void SocketServer::on_lease_renewed() {
+  if (!std::exchange(output_withheld_, false)) return;
   for (auto& [connection, client] : clients_) {
     client->blocked = true;
-    watch_descriptor(*client);
+    update_polling(*client);
   }
 }
 
 /// Makes a single attempt to send the replies to the requests that preceded an invalid one. A7
 /// requires closing the connection immediately, so there is no retry.
-void SocketServer::send_last(Client& client) {
+void SocketServer::send_final_output(Client& client) {
   client.session.publish(server_);
   const Outbox& outbox = client.connection->outbox;
   if (outbox.has_sendable() && may_send() && !client.session.send(client.fd.get())) {
-    outbox.failed();
+    outbox.trace_send_failure();
   }
 }
 
 bool SocketServer::is_done(const Client& client) {
   const Connection& connection = *client.connection;
   if (client.broken || connection.is_closing()) return true;
-  return client.ended && !client.session.has_request() && !connection.pending &&
+  return client.input_closed && !client.session.has_request() && !connection.pending &&
          connection.outbox.empty();
 }
 
 void SocketServer::close(Client& client) {
-  if (client.broken || client.connection->is_closing()) send_last(client);
+  if (client.broken || client.connection->is_closing()) send_final_output(client);
   if (client.queued) std::erase(backlog_, &client);
   client.read.disable();
   client.write.disable();
@@ -398,7 +398,7 @@ void SocketServer::close(Client& client) {
   server_.session_closed(*client.connection);
   // Remove the connection before freeing the slot, which holds its outbox and transaction log.
   server_.remove_connection(*client.connection);
-  sessions_.end(client.session.slot(), std::move(client.fd));
+  sessions_.close_client(client.session.slot(), std::move(client.fd));
   closed_.push_back(std::move(found->second));
   clients_.erase(found);
 }

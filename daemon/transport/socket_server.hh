@@ -20,7 +20,7 @@
 #include "daemon/host/logging/rate_limiter.hh"
 #include "daemon/host/process/descriptor.hh"
 #include "daemon/server/server.hh"
-#include "daemon/transport/grant.hh"
+#include "daemon/transport/lease.hh"
 #include "daemon/transport/session.hh"
 #include "daemon/transport/sessions.hh"
 #include "store/journal/journal.hh"
@@ -33,7 +33,7 @@ class SocketServer {
   /// All arguments must outlive this object, and `listen_fd` must be non-blocking. If `lease` is
   /// given, output is sent only while the lease is valid.
   SocketServer(EventLoop& loop, Server& server, int listen_fd, Sessions& sessions,
-               const Grant* grant = nullptr);
+               const Lease* lease = nullptr);
   ~SocketServer();
   SocketServer(const SocketServer&) = delete;
   SocketServer& operator=(const SocketServer&) = delete;
@@ -45,7 +45,7 @@ class SocketServer {
   /// Switches to a different listening socket. Call it only after start().
   void listen_on(int fd);
   /// Adds a client that the supervisor has accepted.
-  void accepted(std::uint64_t number, process::Descriptor fd);
+  void on_accepted(std::uint64_t number, process::Descriptor fd);
   /// Stops accepting clients and reading requests. Queued output can still be flushed.
   void stop_reading();
   [[nodiscard]] bool is_stopping() const noexcept { return stopping_; }
@@ -61,12 +61,12 @@ class SocketServer {
   /// Sends the output of all connections marked dirty, and closes those that are finished.
   void flush();
   /// Call when the lease is renewed. Withheld output is sent in the next loop iteration.
-  void granted();
+  void on_lease_renewed();
 
  private:
   /// Warnings that clients can trigger repeatedly. Each kind is logged at most once in ten seconds.
-  enum class Repeated : std::uint8_t { kNotAccepted, kNoRoom };
-  void warn(Repeated kind, std::string_view sentence);
+  enum class WarningKind : std::uint8_t { kAcceptFailed, kNoSlot };
+  void warn(WarningKind kind, std::string_view message);
 
   struct Client {
     Client(Sessions& sessions, SessionSlot& slot, process::Descriptor socket)
@@ -74,22 +74,22 @@ class SocketServer {
     process::Descriptor fd;
     Session session;
     Connection* connection = nullptr;
-    Interest read;
-    Interest write;
+    EventHandle read;
+    EventHandle write;
     bool reading = true;
     bool writing = false;
     /// The socket was full, so the loop waits for it to become writable. Otherwise flush() sends
     /// directly, because polling first would cost two extra system calls per reply.
     bool blocked = false;
-    bool ended = false;   ///< the peer has closed its sending side
+    bool input_closed = false;   ///< the peer has closed its sending side
     bool broken = false;  ///< protocol violation or read error
     /// The client no longer accepts replies. Its remaining requests are still executed (A12).
     bool output_closed = false;
     bool queued = false;  ///< in backlog_
     /// The client had unhandled requests after the last read. Its socket is then read only from the
     /// backlog, so that clients that send one request at a time do not wait behind flooding ones.
-    bool pipelines = false;
-    bool looked_up = false;  ///< the command name has been looked up
+    bool is_pipelining = false;
+    bool command_known = false;  ///< the command name has been looked up
   };
 
   void accept_clients();
@@ -97,8 +97,8 @@ class SocketServer {
   /// client.
   void add_client(process::Descriptor fd, std::uint64_t number);
   Client& insert(std::unique_ptr<Client> client);
-  void resume(Sessions::Survivor survivor, const store::RecoveryReport& report);
-  void look_up(Client& client);
+  void resume(Sessions::RestoredClient restored, const store::RecoveryReport& report);
+  void look_up_command(Client& client);
   void on_readable(Client& client);
   void receive(Client& client);
   /// Executes up to `budget` complete requests.
@@ -106,14 +106,14 @@ class SocketServer {
   void send(Client& client);
   /// Checks the lease. Must be called after executing requests and immediately before sending.
   [[nodiscard]] bool may_send();
-  void watch_descriptor(Client& client);
+  void update_polling(Client& client);
   [[nodiscard]] bool may_read(const Client& client) const;
   /// Returns whether the client's outbox can take the reply to another request.
-  [[nodiscard]] bool has_room(const Client& client) const;
+  [[nodiscard]] bool has_output_capacity(const Client& client) const;
   /// Adds the client to the backlog if it has a request that can be executed now.
   void queue(Client& client);
   void add_to_backlog(Client& client);
-  void send_last(Client& client);
+  void send_final_output(Client& client);
   [[nodiscard]] static bool is_done(const Client& client);
   void close(Client& client);
   /// Updates the events that the loop polls for on this client, or closes it if it is finished.
@@ -125,18 +125,18 @@ class SocketServer {
   Delivery& delivery_;  ///< tracks which connections have output
   int listen_fd_;
   Sessions& sessions_;
-  const Grant* grant_;
-  Interest accepting_;
-  Interest accept_again_;
+  const Lease* lease_;
+  EventHandle accepting_;
+  EventHandle accept_retry_timer_;
   std::unordered_map<Connection*, std::unique_ptr<Client>> clients_;
   std::deque<Client*> backlog_;
   std::vector<Connection*> dirty_;  ///< reused by flush()
   /// Clients closed in this loop iteration. One of their callbacks may still be running.
   std::vector<std::unique_ptr<Client>> closed_;
-  std::size_t pass_left_;  ///< requests left in this loop iteration
+  std::size_t remaining_budget_;  ///< requests left in this loop iteration
   bool stopping_ = false;
   bool draining_ = false;
-  bool holds_back_ = false;  ///< some output was withheld because the lease expired
+  bool output_withheld_ = false;  ///< some output was withheld because the lease expired
   logging::RateLimiter limiter_;
 };
 

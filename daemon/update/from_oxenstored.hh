@@ -18,19 +18,19 @@ namespace vxs::swap {
 inline constexpr std::string_view kProgramNode = "/tool/xenstored";
 
 /// The command line with which oxenstored started this program, either to hand over or to probe it.
-struct Oxenstored {
+struct OxenstoredInvocation {
   /// This is only a probe. oxenstored keeps running regardless of the result.
-  bool only_asks = false;
+  bool probe_only = false;
   std::string config_file = "/etc/xen/oxenstored.conf";
-  std::vector<std::string> own;  ///< oxenstored's own command line, including argv[0].
+  std::vector<std::string> original_args;  ///< oxenstored's own command line, including argv[0].
   /// The equivalent vxenstored command line, plus any arguments given with `live-update -c`.
-  std::vector<std::string> words;
+  std::vector<std::string> daemon_args;
 };
 
 /// Returns nullopt unless the command line contains --live, which identifies oxenstored as the
 /// caller. Options that have no effect in oxenstored (-T) or that vxenstored does not need are
 /// omitted from `daemon_args`.
-[[nodiscard]] std::optional<Oxenstored> started_by_oxenstored(int argc, const char* const* argv);
+[[nodiscard]] std::optional<OxenstoredInvocation> parse_oxenstored_invocation(int argc, const char* const* argv);
 
 /// Returns the path of oxenstored's state dump, which is `db` in the run directory.
 [[nodiscard]] std::string dump_path();
@@ -39,21 +39,21 @@ struct Oxenstored {
 /// oxenstored forks. It creates and locks vxenstored's directories and opens the Xen devices, and
 /// then releases the locks and devices. The caller should log any error, because oxenstored reports
 /// only the exit status.
-[[nodiscard]] process::StartResult<void> could_take_over(const config::Config& config);
+[[nodiscard]] process::StartResult<void> check_takeover(const config::Config& config);
 
 /// Returns the options that preserve oxenstored's behaviour: its pid file and quotas, unless
 /// `config` overrides the defaults, and large directory replies if `tree` needs them. Appends a
 /// message to `warnings` for each quota or directory setting that the administrator should add to
 /// the configuration.
-[[nodiscard]] std::vector<std::string> options_to_go_on(const Oxenstored& former,
+[[nodiscard]] std::vector<std::string> compatibility_options(const OxenstoredInvocation& invocation,
                                                         const config::Config& config,
                                                         const store::Tree& tree,
-                                                        std::vector<std::string>& notes);
+                                                        std::vector<std::string>& warnings);
 
 /// Executes oxenstored again, which resumes from its own state dump and descriptors. First sends
 /// `reason` to the client that requested the update, if that client polls within two seconds.
 /// oxenstored's descriptors must still be unmodified. Returns only on failure, for example if the
 /// dump or the oxenstored binary is missing.
-[[nodiscard]] process::StartError go_back(const Oxenstored& former, std::string_view why);
+[[nodiscard]] process::StartError resume_oxenstored(const OxenstoredInvocation& invocation, std::string_view reason);
 
 }  // namespace vxs::swap

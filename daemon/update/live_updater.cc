@@ -13,7 +13,7 @@
 #include "daemon/host/logging/log.hh"
 #include "daemon/host/process/elf_note.hh"
 #include "daemon/host/version.hh"
-#include "daemon/update/own_elf_note.hh"
+#include "daemon/update/build_elf_note.hh"
 #include "protocol/escape.hh"
 #include "store/crash_point.hh"
 
@@ -22,17 +22,17 @@ namespace {
 
 /// The exit status after a handover. It is non-zero so that a supervisor that did not receive EXEC
 /// restarts the current binary.
-constexpr int kHandedOver = 75;
+constexpr int kHandoverExitStatus = 75;
 
-std::vector<std::string> split_words(std::string_view line) {
+std::vector<std::string> split_args(std::string_view line) {
   constexpr std::string_view kSpace = " \t\n\v\f\r";
-  std::vector<std::string> words;
+  std::vector<std::string> args;
   for (;;) {
     const auto begin = line.find_first_not_of(kSpace);
-    if (begin == std::string_view::npos) return words;
+    if (begin == std::string_view::npos) return args;
     line.remove_prefix(begin);
     const auto end = std::min(line.find_first_of(kSpace), line.size());
-    words.emplace_back(line.substr(0, end));
+    args.emplace_back(line.substr(0, end));
     line.remove_prefix(end);
   }
 }
@@ -40,28 +40,28 @@ std::vector<std::string> split_words(std::string_view line) {
 }  // namespace
 
 LiveUpdater::LiveUpdater(LiveUpdate& session, supervisor::Client* supervisor,
-                         std::chrono::seconds patience, Hooks hooks)
+                         std::chrono::seconds timeout, Hooks hooks)
     : session_(session), supervisor_(supervisor), hooks_(std::move(hooks)) {
-  set_patience(patience);
+  set_start_timeout(timeout);
 }
 
-UpdateHost::File LiveUpdater::look_at(const std::string& file) {
+UpdateHost::FileStatus LiveUpdater::check_file(const std::string& file) {
   struct stat status {};
-  if (::stat(file.c_str(), &status) != 0) return File::kNotAccessible;
+  if (::stat(file.c_str(), &status) != 0) return FileStatus::kNotAccessible;
   const bool executable = (status.st_mode & (S_IXUSR | S_IXGRP | S_IXOTH)) != 0;
-  return executable ? File::kGood : File::kNotExecutable;
+  return executable ? FileStatus::kOk : FileStatus::kNotExecutable;
 }
 
-tl::expected<void, std::string> LiveUpdater::begin(const UpdateOrder& order) {
+tl::expected<void, std::string> LiveUpdater::begin(const UpdateRequest& request) {
   // O_NONBLOCK prevents a hang if the file has been replaced by a FIFO since `live-update -f`.
-  process::Descriptor program(::open(order.file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  process::Descriptor program(::open(request.file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
   if (!program) return tl::make_unexpected("File not accessible.");
   struct stat status {};
   if (::fstat(program.get(), &status) != 0 || !S_ISREG(status.st_mode)) {
     return tl::make_unexpected("File not executable.");
   }
   const auto note = process::read_elf_note(program.get());
-  spdlog::info("live update to {} ({})", protocol::escaped(order.file),
+  spdlog::info("live update to {} ({})", protocol::escaped(request.file),
                note ? "vxenstored" : "not vxenstored");
   if (!note) {
     if (swap_ == nullptr) {
@@ -69,101 +69,101 @@ tl::expected<void, std::string> LiveUpdater::begin(const UpdateOrder& order) {
           "The file is not a vxenstored binary, and a hot swap to another xenstored is not "
           "available.");
     }
-    auto begun = swap_->begin(order, std::move(program));
-    swapping_ = begun.has_value();
-    if (swapping_) hooks_.ask_for_pass();
-    return begun;
+    auto started = swap_->begin(request, std::move(program));
+    swapping_ = started.has_value();
+    if (swapping_) hooks_.schedule_step();
+    return started;
   }
-  if (note->state_format < kOwnElfNote.state_format) {
+  if (note->state_format < kBuildElfNote.state_format) {
     return tl::unexpected(
         fmt::format("The file is an older vxenstored: it supports state format {}, but the running "
                     "daemon uses format {}.",
-                    note->state_format, kOwnElfNote.state_format));
+                    note->state_format, kBuildElfNote.state_format));
   }
-  if (note->session_area < kOwnElfNote.session_area ||
-      note->oldest_session_area > kOwnElfNote.session_area) {
+  if (note->session_area < kBuildElfNote.session_area ||
+      note->oldest_session_area > kBuildElfNote.session_area) {
     return tl::unexpected(
         fmt::format("The file is {} vxenstored that cannot restore the running daemon's "
                     "connections. Stop the daemon and start the new binary instead.",
-                    note->session_area < kOwnElfNote.session_area ? "an older" : "a newer"));
+                    note->session_area < kBuildElfNote.session_area ? "an older" : "a newer"));
   }
-  if (note->protocol < kOwnElfNote.protocol) {
+  if (note->protocol < kBuildElfNote.protocol) {
     return tl::unexpected(fmt::format(
         "The file uses supervisor protocol version {}, but the running daemon uses version {}. "
         "Stop the daemon and start the new binary instead.",
-        note->protocol, kOwnElfNote.protocol));
+        note->protocol, kBuildElfNote.protocol));
   }
-  if (auto may = hooks_.may_update(); !may) return may;
-  order_ = order;
+  if (auto allowed = hooks_.check_update_allowed(); !allowed) return allowed;
+  request_ = request;
   program_ = std::move(program);
-  same_formats_ = note->state_format == kOwnElfNote.state_format &&
-                  note->session_area == kOwnElfNote.session_area;
-  checkpointed_ = false;
+  same_formats_ = note->state_format == kBuildElfNote.state_format &&
+                  note->session_area == kBuildElfNote.session_area;
+  checkpoint_requested_ = false;
   // The deadline ensures that the requester gets a reply even if the disk hangs. -t only concerns
   // transactions, so it can extend the deadline but not shorten it.
-  written_by_ =
-      std::chrono::steady_clock::now() + std::max(std::chrono::seconds(order.timeout_s), patience_);
-  hooks_.ask_for_pass();
+  checkpoint_deadline_ =
+      std::chrono::steady_clock::now() + std::max(std::chrono::seconds(request.timeout_s), start_timeout_);
+  hooks_.schedule_step();
   return {};
 }
 
 void LiveUpdater::cancel() {
   if (std::exchange(swapping_, false)) swap_->cancel();
-  forget();
+  clear_request();
 }
 
-void LiveUpdater::forget() {
-  order_.reset();
+void LiveUpdater::clear_request() {
+  request_.reset();
   program_.reset();
 }
 
 void LiveUpdater::fail(const std::string& text) {
   spdlog::error("live update: {}", text);
-  forget();
+  clear_request();
   session_.finish(text);
 }
 
-void LiveUpdater::answered() {
-  answered_ = true;
-  hooks_.ask_for_pass();
+void LiveUpdater::outcome_consumed() {
+  outcome_consumed_ = true;
+  hooks_.schedule_step();
 }
 
-bool LiveUpdater::pass() {
-  if (std::exchange(answered_, false)) hooks_.forget_note();
-  if (swapping_) return swapping_ = swap_->pass();
-  if (!order_) return false;
+bool LiveUpdater::step() {
+  if (std::exchange(outcome_consumed_, false)) hooks_.release_marker();
+  if (swapping_) return swapping_ = swap_->step();
+  if (!request_) return false;
   if (hooks_.checkpoint_busy()) {
-    if (std::chrono::steady_clock::now() < written_by_) return true;
+    if (std::chrono::steady_clock::now() < checkpoint_deadline_) return true;
     fail("Timed out writing a checkpoint before the update.");
     return false;
   }
   // A checkpoint is optional. It shortens the pause, because the new daemon has fewer records to
   // replay.
-  if (!std::exchange(checkpointed_, true) && hooks_.start_checkpoint()) return true;
+  if (!std::exchange(checkpoint_requested_, true) && hooks_.start_checkpoint()) return true;
   hand_over();
   return false;
 }
 
-std::vector<std::string> LiveUpdater::words() const {
-  auto own = supervisor::Client::own_words();
-  if (!order_->command_line || own.empty()) return own;
+std::vector<std::string> LiveUpdater::new_command_line() const {
+  auto current = supervisor::Client::current_args();
+  if (!request_->command_line || current.empty()) return current;
   // -N keeps the new daemon in the foreground, as the supervisor's child.
-  std::vector<std::string> result{own.front(), "-N"};
-  for (auto& word : split_words(*order_->command_line)) result.push_back(std::move(word));
+  std::vector<std::string> result{current.front(), "-N"};
+  for (auto& arg : split_args(*request_->command_line)) result.push_back(std::move(arg));
   return result;
 }
 
 void LiveUpdater::hand_over() {
-  auto note = hooks_.stop();
-  if (!note) return fail(note.error());
-  note->connection = order_->connection;
-  note->ordinal = order_->ordinal;
-  note->version = kVersion;
-  const auto fd = note->write();
+  auto marker = hooks_.stop();
+  if (!marker) return fail(marker.error());
+  marker->connection = request_->connection;
+  marker->ordinal = request_->ordinal;
+  marker->version = kVersion;
+  const auto fd = marker->write();
   if (!fd) return fail("Cannot create the update marker: out of memory or file descriptors.");
   (void)supervisor_->keep(kUpdateName, fd.get());
   VXS_CRASH_POINT("update-marker-stored");
-  if (!supervisor_->exec(std::move(program_), words(), patience_, same_formats_)) {
+  if (!supervisor_->exec(std::move(program_), new_command_line(), start_timeout_, same_formats_)) {
     supervisor_->release(kUpdateName);
     return fail(
         "Cannot send the new binary to the supervisor: the supervisor is not responding, or the "
@@ -175,10 +175,10 @@ void LiveUpdater::hand_over() {
   const auto now_us =
       static_cast<double>(now.tv_sec) * 1e6 + static_cast<double>(now.tv_nsec) / 1e3;
   spdlog::info("live update: stopped in {:.1f} ms at #{}; handing over to the new binary",
-               (now_us - static_cast<double>(note->stopped_us)) / 1e3, note->seq);
+               (now_us - static_cast<double>(marker->stopped_us)) / 1e3, marker->seq);
   logging::stop();
   // Exit without cleaning up. The new daemon recovers the state exactly as it would after SIGKILL.
-  ::_exit(kHandedOver);
+  ::_exit(kHandoverExitStatus);
 }
 
 }  // namespace vxs::daemon

@@ -18,7 +18,7 @@
 #include "daemon/server/live_update.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/update/stock_update.hh"
-#include "daemon/update/update_note.hh"
+#include "daemon/update/update_marker.hh"
 
 namespace vxs::daemon {
 
@@ -28,28 +28,28 @@ class LiveUpdater final : public UpdateHost {
   /// Operations that the daemon provides.
   struct Hooks {
     /// Checks whether a live update is possible now. The error text is sent to the requester.
-    std::function<tl::expected<void, std::string>()> may_update;
+    std::function<tl::expected<void, std::string>()> check_update_allowed;
     std::function<bool()> checkpoint_busy;
     /// Starts a checkpoint. Returns false if that is not possible.
     std::function<bool()> start_checkpoint;
     /// Stops serving. On success all records are durable, all replies are published, and nothing
     /// changes until the event loop runs again. Returns a marker with the fields that describe the
     /// state filled in.
-    std::function<tl::expected<UpdateNote, std::string>()> stop;
+    std::function<tl::expected<UpdateMarker, std::string>()> stop;
     /// Releases the update marker once the requester has its reply. Called at the end of a loop
     /// iteration, after all output has been flushed.
-    std::function<void()> forget_note;
+    std::function<void()> release_marker;
     /// Requests a call to step() at the end of the current loop iteration.
-    std::function<void()> ask_for_pass;
+    std::function<void()> schedule_step;
   };
   /// `supervisor` may be null. `timeout` is the time that the new binary has to become ready.
   /// `session` and `supervisor` must outlive this object.
-  LiveUpdater(LiveUpdate& session, supervisor::Client* supervisor, std::chrono::seconds patience,
+  LiveUpdater(LiveUpdate& session, supervisor::Client* supervisor, std::chrono::seconds timeout,
               Hooks hooks);
 
   /// Sets the start-up timeout for the next update. The minimum is one second.
-  void set_patience(std::chrono::seconds patience) noexcept {
-    patience_ = std::max(patience, std::chrono::seconds(1));
+  void set_start_timeout(std::chrono::seconds timeout) noexcept {
+    start_timeout_ = std::max(timeout, std::chrono::seconds(1));
   }
 
   /// Sets the handler for updates to binaries other than vxenstored. Without a handler, such
@@ -57,36 +57,36 @@ class LiveUpdater final : public UpdateHost {
   void set_hot_swap(std::unique_ptr<StockUpdate> swap) noexcept { swap_ = std::move(swap); }
 
   // --- UpdateHost --------------------------------------------------------------
-  [[nodiscard]] File look_at(const std::string& file) override;
-  [[nodiscard]] tl::expected<void, std::string> begin(const UpdateOrder& order) override;
+  [[nodiscard]] FileStatus check_file(const std::string& file) override;
+  [[nodiscard]] tl::expected<void, std::string> begin(const UpdateRequest& request) override;
   void cancel() override;
-  void answered() override;
+  void outcome_consumed() override;
 
   /// Advances the update. Call this at the end of a loop iteration, after all outboxes have been
   /// flushed. If the handover succeeds, the process exits. Returns true if the update is still in
   /// progress and step() must be called in the next iteration. Otherwise returns false, and the
   /// caller must flush output because a reply to `-s` may have been queued.
-  [[nodiscard]] bool pass();
+  [[nodiscard]] bool step();
 
  private:
   void fail(const std::string& text);
-  void forget();
+  void clear_request();
   void hand_over();
   /// Returns the command line for the new binary.
-  [[nodiscard]] std::vector<std::string> words() const;
+  [[nodiscard]] std::vector<std::string> new_command_line() const;
 
   LiveUpdate& session_;
   supervisor::Client* supervisor_;
-  std::chrono::seconds patience_{};
+  std::chrono::seconds start_timeout_{};
   Hooks hooks_;
   std::unique_ptr<StockUpdate> swap_;
   bool swapping_ = false;
-  std::optional<UpdateOrder> order_;  ///< Set while an update is being prepared.
+  std::optional<UpdateRequest> request_;  ///< Set while an update is being prepared.
   process::Descriptor program_;
   bool same_formats_ = false;  ///< This binary can read the state that the new one writes.
-  bool checkpointed_ = false;  ///< The pre-update checkpoint has been requested.
-  std::chrono::steady_clock::time_point written_by_;
-  bool answered_ = false;
+  bool checkpoint_requested_ = false;  ///< The pre-update checkpoint has been requested.
+  std::chrono::steady_clock::time_point checkpoint_deadline_;
+  bool outcome_consumed_ = false;
 };
 
 }  // namespace vxs::daemon

@@ -14,10 +14,10 @@ using store::migration::LiveConnection;
 
 namespace {
 
-constexpr std::size_t kLengthAt = 12;  // Offset of `len` in the message header (A5).
+constexpr std::size_t kLengthOffset = 12;  // Offset of `len` in the message header (A5).
 
 /// Returns a placeholder header for a frame whose total size is `frame_bytes`.
-std::string front_of(std::size_t frame_bytes) {
+std::string placeholder_header(std::size_t frame_bytes) {
   const auto header = protocol::encode_header(
       {.type = static_cast<std::uint32_t>(protocol::MessageType::kDirectory),
        .req_id = 0,
@@ -28,54 +28,54 @@ std::string front_of(std::size_t frame_bytes) {
 
 }  // namespace
 
-std::string missing_front(std::string_view rest) {
+std::string synthesise_frame_prefix(std::string_view rest) {
   assert(!rest.empty() && rest.size() < protocol::kHeaderSize + protocol::kMaxPayload);
-  const std::size_t most = protocol::kHeaderSize + protocol::kMaxPayload;
-  if (rest.size() <= protocol::kMaxPayload) return front_of(protocol::kHeaderSize + rest.size());
+  const std::size_t max_frame_size = protocol::kHeaderSize + protocol::kMaxPayload;
+  if (rest.size() <= protocol::kMaxPayload) return placeholder_header(protocol::kHeaderSize + rest.size());
   // `rest` is longer than any payload, so it includes part of the header, and the bytes of the
   // length field that it contains must match. The number of missing bytes is unknown, but any
   // consistent choice makes the frame end at the right position.
-  for (std::size_t missing = most - rest.size(); missing > 0; --missing) {
-    std::string front = front_of(rest.size() + missing);
-    const std::size_t from = std::max(missing, kLengthAt);
-    if (front.compare(from, std::string::npos,
+  for (std::size_t missing = max_frame_size - rest.size(); missing > 0; --missing) {
+    std::string prefix = placeholder_header(rest.size() + missing);
+    const std::size_t from = std::max(missing, kLengthOffset);
+    if (prefix.compare(from, std::string::npos,
                       rest.substr(from - missing, protocol::kHeaderSize - from)) == 0) {
-      front.resize(missing);
-      return front;
+      prefix.resize(missing);
+      return prefix;
     }
   }
-  return front_of(most).substr(0, most - rest.size());
+  return placeholder_header(max_frame_size).substr(0, max_frame_size - rest.size());
 }
 
 bool fill_slot(const LiveConnection& from, TxId next_tx, SessionSlot& slot) {
   if (!from.input.empty()) {
-    const std::span<char> room = slot.input_room();
-    if (room.size() < from.input.size()) return false;
-    std::memcpy(room.data(), from.input.data(), from.input.size());
+    const std::span<char> buffer = slot.input_buffer();
+    if (buffer.size() < from.input.size()) return false;
+    std::memcpy(buffer.data(), from.input.data(), from.input.size());
     slot.add_input(from.input.size());
   }
-  std::string front;
+  std::string prefix;
   if (from.partial != 0) {
     const auto rest = std::string_view(from.output).substr(0, from.partial);
     if (rest.size() >= protocol::kHeaderSize + protocol::kMaxPayload) return false;
-    front = missing_front(rest);
+    prefix = synthesise_frame_prefix(rest);
   }
-  if (!slot.output().append(front) || !slot.output().append(from.output)) return false;
+  if (!slot.output().append(prefix) || !slot.output().append(from.output)) return false;
   auto progress = slot.progress();
   progress.out_end = slot.output().end();
   slot.publish(progress);
-  slot.finish_send(front.size());
+  slot.finish_send(prefix.size());
   slot.set_next_tx(next_tx);
   return true;
 }
 
-bool owes_long_reply(const SessionSlot& slot) {
+bool has_oversized_reply(const SessionSlot& slot) {
   const auto& output = slot.output();
-  for (std::uint64_t at = slot.progress().out_begin; at < output.published_end();) {
-    const auto frame = protocol::decode_own_frame(output.view(at, output.published_end()));
+  for (std::uint64_t offset = slot.progress().out_begin; offset < output.published_end();) {
+    const auto frame = protocol::decode_outgoing_frame(output.view(offset, output.published_end()));
     if (frame.status != protocol::DecodeStatus::kFrame) break;
-    at += frame.consumed;
-    if (at > slot.sent() && frame.header.len > protocol::kMaxPayload) return true;
+    offset += frame.consumed;
+    if (offset > slot.sent() && frame.header.len > protocol::kMaxPayload) return true;
   }
   return false;
 }
@@ -87,12 +87,12 @@ LiveConnection read_slot(const SessionSlot& slot) {
   live.input = slot.input(progress.in_begin);
   live.output = slot.sendable();
   const auto& output = slot.output();
-  for (std::uint64_t at = progress.out_begin; at < slot.sent() && !live.output.empty();) {
-    const auto frame = protocol::decode_own_frame(output.view(at, output.published_end()));
+  for (std::uint64_t offset = progress.out_begin; offset < slot.sent() && !live.output.empty();) {
+    const auto frame = protocol::decode_outgoing_frame(output.view(offset, output.published_end()));
     // Not expected: only complete frames are written.
     if (frame.status != protocol::DecodeStatus::kFrame) break;
-    at += frame.consumed;
-    if (at > slot.sent()) live.partial = static_cast<std::uint16_t>(at - slot.sent());
+    offset += frame.consumed;
+    if (offset > slot.sent()) live.partial = static_cast<std::uint16_t>(offset - slot.sent());
   }
   return live;
 }

@@ -24,10 +24,10 @@ namespace vxs::swap {
 /// Returns true if the slot has an incompletely sent reply that exceeds the protocol's maximum
 /// payload (see --large-directory-replies). The state stream cannot represent the unsent length of
 /// such a reply, and C xenstored does not accept it.
-[[nodiscard]] bool owes_long_reply(const daemon::SessionSlot& slot);
+[[nodiscard]] bool has_oversized_reply(const daemon::SessionSlot& slot);
 
 /// Synthesises the start of a partially sent frame, of which only the tail `rest` is known. Returns
 /// 1 to 16 bytes that form a valid frame when prepended to `rest`. Requires 0 < rest.size() < 4112.
-[[nodiscard]] std::string missing_front(std::string_view rest);
+[[nodiscard]] std::string synthesise_frame_prefix(std::string_view rest);
 
 }  // namespace vxs::swap

@@ -9,16 +9,16 @@
 #include <cstdlib>
 
 #include "daemon/host/logging/log.hh"
-#include "daemon/host/process/daemon_form.hh"
+#include "daemon/host/process/daemonize.hh"
 #include "daemon/host/process/file_lock.hh"
 #include "daemon/host/process/instance.hh"
 #include "daemon/host/version.hh"
-#include "daemon/server/live_update_words.hh"
+#include "daemon/server/live_update_messages.hh"
 #include "daemon/supervisor/message.hh"
-#include "daemon/update/give_back.hh"
+#include "daemon/update/handover_to_stock.hh"
 #include "daemon/update/slot_stream.hh"
 #include "daemon/update/take_over.hh"
-#include "daemon/update/update_note.hh"
+#include "daemon/update/update_marker.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/crash_point.hh"
 
@@ -32,7 +32,7 @@ namespace {
 
 /// Returns the error for a binary that cannot load the state stream. -F does not override this
 /// check: it only concerns transactions, and the host would be left without a store.
-std::string no_successor() {
+std::string unsupported_binary_error() {
   const std::string names = swap::installed_daemons();
   return fmt::format(
       "The file is not a xenstored binary that can take over: all connections and the contents of "
@@ -43,155 +43,155 @@ std::string no_successor() {
 
 }  // namespace
 
-tl::expected<void, std::string> StockUpdate::begin(const UpdateOrder& order,
+tl::expected<void, std::string> StockUpdate::begin(const UpdateRequest& request,
                                                    process::Descriptor binary) {
-  if (!swap::takes_over(binary.get())) return tl::unexpected(no_successor());
-  if (world_.hypervisor == nullptr) {
+  if (!swap::accepts_state_stream(binary.get())) return tl::unexpected(unsupported_binary_error());
+  if (deps_.hypervisor == nullptr) {
     return tl::make_unexpected(
         "The daemon is running without Xen, which C xenstored requires: all connections and the "
         "contents of the store would be lost.");
   }
-  if (order.version == 2U && !swap::reads_version_2(binary.get()))
+  if (request.version == 2U && !swap::supports_stream_v2(binary.get()))
     return tl::make_unexpected(kVersionNotSupported);
   struct stat status {};
   if (::fstat(binary.get(), &status) != 0) return tl::make_unexpected("File not accessible.");
-  if (auto may = world_.may_update(); !may) return may;
+  if (auto allowed = deps_.check_update_allowed(); !allowed) return allowed;
   // The transaction may belong to another process, because the dom0 kernel multiplexes all its
   // clients over one ring.
-  const Connection* requester = world_.server.find_connection(order.connection);
-  if (!order.force && requester != nullptr && !requester->branches.empty()) {
+  const Connection* requester = deps_.server.find_connection(request.connection);
+  if (!request.force && requester != nullptr && !requester->branches.empty()) {
     return tl::make_unexpected(
         "This connection has an open transaction, which cannot finish while the update is pending. "
         "Try again.");
   }
-  order_ = order;
-  identity_ = supervisor::identity_of(status);
-  begun_us_ = world_.server.clock().monotonic_us();
-  world_.server.admission().hold_starts(true);
+  request_ = request;
+  identity_ = supervisor::file_identity(status);
+  started_us_ = deps_.server.clock().monotonic_us();
+  deps_.server.admission().hold_starts(true);
   VXS_CRASH_POINT("swap-begun");
   return {};
 }
 
 void StockUpdate::cancel() {
-  order_.reset();
-  world_.server.admission().hold_starts(false);
+  request_.reset();
+  deps_.server.admission().hold_starts(false);
 }
 
 /// The wording matches C xenstored.
-std::string StockUpdate::long_transactions() const {
-  const std::int64_t now = world_.server.clock().monotonic_us();
+std::string StockUpdate::format_long_transactions() const {
+  const std::int64_t now = deps_.server.clock().monotonic_us();
   std::string text;
-  for (const auto& [connection, since] : world_.server.open_transactions()) {
+  for (const auto& [connection, since] : deps_.server.open_transactions()) {
     const std::int64_t seconds = (now - since) / 1'000'000;
-    if (seconds < order_->timeout_s) continue;
+    if (seconds < request_->timeout_s) continue;
     if (text.empty()) text = "Domains with long running transactions:";
     text += fmt::format("\nDomain {}: {} s", connection->caller().domid, seconds);
   }
   return text.empty() ? "Overlapping transactions" : text;
 }
 
-bool StockUpdate::pass() {
-  const auto over = transactions_are_over();
-  if (over && !*over) return true;
-  const std::string refusal = over ? go() : over.error();
+bool StockUpdate::step() {
+  const auto finished = transactions_finished();
+  if (finished && !*finished) return true;
+  const std::string error_text = finished ? hand_over() : finished.error();
   cancel();
-  world_.server.live_update().finish(refusal);
+  deps_.server.live_update().finish(error_text);
   return false;
 }
 
-tl::expected<bool, std::string> StockUpdate::transactions_are_over() const {
-  const auto open = world_.server.open_transactions();
-  const std::int64_t now = world_.server.clock().monotonic_us();
-  const std::int64_t timeout_us = std::int64_t{order_->timeout_s} * 1'000'000;
-  const bool all_are_long = std::all_of(
-      open.begin(), open.end(), [&](const auto& one) { return now - one.second >= timeout_us; });
-  if (!open.empty() && !(order_->force && all_are_long)) {
-    if (now < begun_us_ + timeout_us) return false;
-    if (!order_->force) return tl::unexpected(long_transactions());
+tl::expected<bool, std::string> StockUpdate::transactions_finished() const {
+  const auto open = deps_.server.open_transactions();
+  const std::int64_t now = deps_.server.clock().monotonic_us();
+  const std::int64_t timeout_us = std::int64_t{request_->timeout_s} * 1'000'000;
+  const bool all_timed_out = std::all_of(
+      open.begin(), open.end(), [&](const auto& entry) { return now - entry.second >= timeout_us; });
+  if (!open.empty() && !(request_->force && all_timed_out)) {
+    if (now < started_us_ + timeout_us) return false;
+    if (!request_->force) return tl::unexpected(format_long_transactions());
   }
   return true;
 }
 
 /// Until the daemon is quiesced, the handover can be rejected without side effects.
-std::string StockUpdate::go() {
+std::string StockUpdate::hand_over() {
   struct stat status {};
-  if (::stat(order_->file.c_str(), &status) != 0 || supervisor::identity_of(status) != identity_) {
+  if (::stat(request_->file.c_str(), &status) != 0 || supervisor::file_identity(status) != identity_) {
     return "The file has changed since it was validated. Try again.";
   }
-  if (const auto checked = check_no_half_made_domain(); !checked) return checked.error();
+  if (const auto checked = check_no_domain_being_created(); !checked) return checked.error();
   // The event channel ports stay bound only while a descriptor for their handle remains open.
-  if (world_.hypervisor != nullptr)
-    world_.supervisor.keep(kEventsName, world_.hypervisor->event_fd());
-  const auto numbers = world_.supervisor.hold();
-  if (!numbers) {
-    world_.supervisor.go_on();  // The supervisor may still process the HOLD.
-    return numbers.error().text;
+  if (deps_.hypervisor != nullptr)
+    deps_.supervisor.keep(kEventFdName, deps_.hypervisor->event_fd());
+  const auto fd_numbers = deps_.supervisor.hold();
+  if (!fd_numbers) {
+    deps_.supervisor.resume();  // The supervisor may still process the HOLD.
+    return fd_numbers.error().text;
   }
   VXS_CRASH_POINT("swap-held");
-  auto done = world_.come_to_rest();
+  auto result = deps_.quiesce();
   VXS_CRASH_POINT("swap-quiesced");
-  if (done) done = check_no_half_made_domain();
-  if (done) done = write(*numbers).map_error([](const auto& error) { return error.text; });
-  if (done) {
-    spdlog::info("live update: exiting; the supervisor will execute {}", order_->file);
+  if (result) result = check_no_domain_being_created();
+  if (result) result = write_handover(*fd_numbers).map_error([](const auto& error) { return error.text; });
+  if (result) {
+    spdlog::info("live update: exiting; the supervisor will execute {}", request_->file);
     // Release the locks explicitly. C xenstored exits if it cannot lock the pid file, and the
     // service manager may hold copies of the locked descriptors for a little longer.
     for (const char* lock : {process::kStateLock, process::kJournalLock, process::kPidFileLock,
                              process::kSocketLock}) {
-      process::FileLock::release(world_.supervisor.kept(lock));
+      process::FileLock::release(deps_.supervisor.kept(lock));
     }
-    end(EXIT_SUCCESS);
+    exit_process(EXIT_SUCCESS);
   }
-  spdlog::error("live update: {}; restarting the daemon", done.error());
-  if (!world_.supervisor.await_supervisor()) {
-    world_.supervisor.managed()
+  spdlog::error("live update: {}; restarting the daemon", result.error());
+  if (!deps_.supervisor.await_supervisor()) {
+    deps_.supervisor.managed()
         ? spdlog::error(
               "live update: the supervisor has exited; the service manager will restart both "
               "processes")
         : spdlog::critical("live update: cannot restart the daemon: no supervisor is running");
   }
-  end(EXIT_FAILURE);
+  exit_process(EXIT_FAILURE);
 }
 
-StartResult<void> StockUpdate::write(const std::map<std::string, int>& numbers) {
-  supervisor::HandOver order{
-      .file = order_->file,
+StartResult<void> StockUpdate::write_handover(const std::map<std::string, int>& fd_numbers) {
+  supervisor::HandoverPlan plan{
+      .file = request_->file,
       .identity = identity_,
-      .arguments = swap::stock_command(world_.config, !process::supervisor_in_daemon_form(),
-                                       order_->file, order_->command_line),
+      .arguments = swap::stock_command(deps_.config, !process::is_daemon_mode(),
+                                       request_->file, request_->command_line),
       .descriptors = {},
       .renames = {}};
-  const auto pass_on = [&](const std::string& name) {
-    const auto found = numbers.find(name);
-    if (found == numbers.end()) return -1;
-    order.descriptors.push_back(name);
+  const auto pass_descriptor = [&](const std::string& name) {
+    const auto found = fd_numbers.find(name);
+    if (found == fd_numbers.end()) return -1;
+    plan.descriptors.push_back(name);
     return found->second;
   };
-  const auto listener = std::find_if(numbers.begin(), numbers.end(), [](const auto& one) {
-    return one.first.starts_with(supervisor::kListenPrefix);
+  const auto listener = std::find_if(fd_numbers.begin(), fd_numbers.end(), [](const auto& entry) {
+    return entry.first.starts_with(supervisor::kListenPrefix);
   });
   // A daemon that reads version 1 streams offers no features to guests, and no C xenstored offers
   // reconnection.
-  const std::uint32_t features = order_->version == 2U ? kOfferedFeatures & ~kFeatureReconnect : 0;
-  swap::Estate estate{
-      .config = world_.config,
-      .env = world_.env,
-      .tree = world_.server.head().tree(),
-      .system = world_.server.domains().state(),
+  const std::uint32_t features = request_->version == 2U ? kOfferedFeatures & ~kFeatureReconnect : 0;
+  swap::HandoverState state{
+      .config = deps_.config,
+      .env = deps_.env,
+      .tree = deps_.server.head().tree(),
+      .system = deps_.server.domains().state(),
       .connections = {},
-      .descriptors = {.socket_fd = listener == numbers.end() ? -1 : pass_on(listener->first)},
-      .version = order_->version == 2U ? protocol::migration::Version::k2
+      .descriptors = {.socket_fd = listener == fd_numbers.end() ? -1 : pass_descriptor(listener->first)},
+      .version = request_->version == 2U ? protocol::migration::Version::k2
                                        : protocol::migration::Version::k1,
       .features = features};
-  if (world_.hypervisor != nullptr) estate.descriptors.event_fd = pass_on(kEventsName);
-  if (world_.rings != nullptr) estate.connections = world_.rings->hand_over(features);
+  if (deps_.hypervisor != nullptr) state.descriptors.event_fd = pass_descriptor(kEventFdName);
+  if (deps_.rings != nullptr) state.connections = deps_.rings->hand_over(features);
   VXS_CRASH_POINT("swap-rings-released");
-  for (const SessionSlot* slot : world_.sessions.open_slots()) {
+  for (const SessionSlot* slot : deps_.sessions.open_slots()) {
     if (slot->kind() == SessionKind::kRing) {
-      if (auto live = waiting_ring(*slot)) estate.connections.push_back(std::move(*live));
+      if (auto live = export_unattached_ring(*slot)) state.connections.push_back(std::move(*live));
       continue;
     }
-    if (swap::owes_long_reply(*slot)) {
+    if (swap::has_oversized_reply(*slot)) {
       spdlog::warn(
           "live update: disconnecting pid {}: its unread large directory reply cannot be "
           "transferred",
@@ -199,14 +199,14 @@ StartResult<void> StockUpdate::write(const std::map<std::string, int>& numbers) 
       continue;
     }
     LiveConnection live = swap::read_slot(*slot);
-    live.fd = pass_on(supervisor::client_name(slot->descriptor()));
-    if (live.fd >= 0) estate.connections.push_back(std::move(live));
+    live.fd = pass_descriptor(supervisor::client_name(slot->descriptor()));
+    if (live.fd >= 0) state.connections.push_back(std::move(live));
   }
-  for (LiveConnection& one : estate.connections) {
-    const auto& request = world_.server.live_update().parked();
-    if (one.id == order_->connection && request) swap::answer_ok(*request, one);
+  for (LiveConnection& entry : state.connections) {
+    const auto& request = deps_.server.live_update().parked();
+    if (entry.id == request_->connection && request) swap::append_ok_reply(*request, entry);
   }
-  const auto exported = swap::write_stream(estate);
+  const auto exported = swap::write_stream(state);
   if (!exported) return tl::unexpected(exported.error());
   for (const auto& loss : exported->losses) {
     spdlog::warn("live update: not transferred: {}", store::migration::describe(loss));
@@ -215,26 +215,26 @@ StartResult<void> StockUpdate::write(const std::map<std::string, int>& numbers) 
       "live update: wrote {} (nodes: {}, connections: {}, watches: {}, not transferred: {})",
       swap::stream_path(), exported->nodes, exported->connections, exported->watches,
       exported->losses.size());
-  auto renaming =
-      swap::prepare_end(world_.env, world_.config.journal_dir,
-                        world_.meta(world_.server.journal().last_seq() + 1), world_.empty_tree());
-  if (!renaming) return tl::unexpected(renaming.error());
-  order.renames.push_back(std::move(*renaming));
+  auto staged_rename =
+      swap::stage_empty_checkpoint(deps_.env, deps_.config.journal_dir,
+                        deps_.checkpoint_meta(deps_.server.journal().last_seq() + 1), deps_.empty_tree());
+  if (!staged_rename) return tl::unexpected(staged_rename.error());
+  plan.renames.push_back(std::move(*staged_rename));
   VXS_CRASH_POINT("swap-end-prepared");
-  tell_next();
+  store_failure_marker();
   VXS_CRASH_POINT("swap-marker-stored");
-  auto handed_over = world_.supervisor.hand_over(order);
+  auto handed_over = deps_.supervisor.hand_over(plan);
   // Remove the staged checkpoint, or the next start would conclude that the daemon crashed while
   // writing it.
-  if (!handed_over) (void)world_.env.remove_file(order.renames.back().first);
+  if (!handed_over) (void)deps_.env.remove_file(plan.renames.back().first);
   return handed_over;
 }
 
-tl::expected<void, std::string> StockUpdate::check_no_half_made_domain() const {
-  for (const auto& [owner, account] : world_.server.accounts().all()) {
-    const Domain* domain = world_.server.domains().find(owner.domid);
+tl::expected<void, std::string> StockUpdate::check_no_domain_being_created() const {
+  for (const auto& [owner, account] : deps_.server.accounts().all()) {
+    const Domain* domain = deps_.server.domains().find(owner.domid);
     if (domain == nullptr || domain->introduced || domain->incarnation != owner.incarnation ||
-        account->level(config::Quota::kNodes).now == 0) {
+        account->usage(config::Quota::kNodes).used == 0) {
       continue;
     }
     return tl::unexpected(
@@ -245,37 +245,37 @@ tl::expected<void, std::string> StockUpdate::check_no_half_made_domain() const {
   return {};
 }
 
-std::optional<LiveConnection> StockUpdate::waiting_ring(const SessionSlot& slot) const {
+std::optional<LiveConnection> StockUpdate::export_unattached_ring(const SessionSlot& slot) const {
   const DomId domid = slot.peer().domid;
-  const Domain* domain = world_.server.domains().find(domid);
-  const Connection* connection = world_.server.find_connection(slot.connection());
-  if (world_.hypervisor == nullptr || domain == nullptr || connection == nullptr ||
+  const Domain* domain = deps_.server.domains().find(domid);
+  const Connection* connection = deps_.server.find_connection(slot.connection());
+  if (deps_.hypervisor == nullptr || domain == nullptr || connection == nullptr ||
       !connection->unattached) {
     return std::nullopt;
   }
   LiveConnection live = swap::read_slot(slot);
   live.ring = domid;
-  const auto port = world_.hypervisor->bind_interdomain(domid, domain->remote_port);
+  const auto port = deps_.hypervisor->bind_interdomain(domid, domain->remote_port);
   live.local_port = port.value_or(0);
   return live;
 }
 
 /// Stores an error reply in case the supervisor cannot execute the new binary. The supervisor then
 /// restarts vxenstored, which executes the pending `-s` request again and sends this reply.
-void StockUpdate::tell_next() {
-  UpdateNote note;
-  note.stage = UpdateNote::Stage::kFailed;
-  note.connection = order_->connection;
-  note.ordinal = order_->ordinal;
-  note.version = kVersion;
-  note.text = "Error activating new binary.";
-  note_ = note.write();
-  if (note_) world_.supervisor.keep(kUpdateName, note_.get());
+void StockUpdate::store_failure_marker() {
+  UpdateMarker marker;
+  marker.stage = UpdateMarker::Stage::kFailed;
+  marker.connection = request_->connection;
+  marker.ordinal = request_->ordinal;
+  marker.version = kVersion;
+  marker.text = "Error activating new binary.";
+  marker_fd_ = marker.write();
+  if (marker_fd_) deps_.supervisor.keep(kUpdateName, marker_fd_.get());
 }
 
 /// Exits without running destructors, because the ports and connections must stay open for the next
 /// daemon.
-void StockUpdate::end(int status) {
+void StockUpdate::exit_process(int status) {
   logging::stop();
   ::_exit(status);
 }

@@ -27,7 +27,7 @@ namespace vxs::daemon {
 /// only from the event loop thread.
 class StockUpdate {
  public:
-  struct World {
+  struct Dependencies {
     const config::Config& config;
     store::Env& env;
     Server& server;
@@ -36,20 +36,20 @@ class StockUpdate {
     Hypervisor* hypervisor = nullptr;  ///< `hypervisor` and `rings` are both null without Xen.
     RingServer* rings = nullptr;
     /// Checks whether an update is possible now. The error text is sent to the requester.
-    std::function<tl::expected<void, std::string>()> may_update;
+    std::function<tl::expected<void, std::string>()> check_update_allowed;
     /// Executes all requests that have been read and waits until their records are durable. No
     /// further requests are read afterwards.
-    std::function<tl::expected<void, std::string>()> come_to_rest;
+    std::function<tl::expected<void, std::string>()> quiesce;
     /// Returns the metadata for a checkpoint at the given sequence number.
-    std::function<store::CheckpointMeta(Seq)> meta;
+    std::function<store::CheckpointMeta(Seq)> checkpoint_meta;
     /// Returns the tree of an empty store.
     std::function<store::Tree()> empty_tree;
   };
-  explicit StockUpdate(World world) : world_(std::move(world)) {}
+  explicit StockUpdate(Dependencies deps) : deps_(std::move(deps)) {}
 
   /// Starts the swap, which step() then advances. `binary` is `request.file`, opened for reading
   /// and close-on-exec. If the request is rejected, returns the reason and changes nothing.
-  [[nodiscard]] tl::expected<void, std::string> begin(const UpdateOrder& order,
+  [[nodiscard]] tl::expected<void, std::string> begin(const UpdateRequest& request,
                                                       process::Descriptor binary);
   /// Cancels the swap because the requester aborted it or disconnected. New transactions are
   /// allowed again, and finish() is not called.
@@ -58,31 +58,31 @@ class StockUpdate {
   /// after all outboxes have been flushed. Returns false if the swap failed and finish() has been
   /// called. Once the daemon has been quiesced, the process exits. The supervisor then executes C
   /// xenstored, or restarts vxenstored if it did not receive a handover plan.
-  [[nodiscard]] bool pass();
+  [[nodiscard]] bool step();
 
  private:
   /// Returns false while still waiting for open transactions, or an error on timeout.
-  [[nodiscard]] tl::expected<bool, std::string> transactions_are_over() const;
+  [[nodiscard]] tl::expected<bool, std::string> transactions_finished() const;
   /// Performs the handover and exits. Returns only if the handover is rejected, with the reason.
-  [[nodiscard]] std::string go();
-  [[nodiscard]] process::StartResult<void> write(const std::map<std::string, int>& numbers);
+  [[nodiscard]] std::string hand_over();
+  [[nodiscard]] process::StartResult<void> write_handover(const std::map<std::string, int>& fd_numbers);
   /// Fails while a toolstack is creating a domain. C xenstored 4.17 does not survive its own live
   /// update in that state either.
-  [[nodiscard]] tl::expected<void, std::string> check_no_half_made_domain() const;
+  [[nodiscard]] tl::expected<void, std::string> check_no_domain_being_created() const;
   /// Exports a ring that could not be attached since the last restart. C xenstored serves the ring
   /// if it can, and otherwise tracks the domain so that it can report its destruction. Returns
   /// nullopt if `slot` does not belong to such a ring.
-  [[nodiscard]] std::optional<store::migration::LiveConnection> waiting_ring(
+  [[nodiscard]] std::optional<store::migration::LiveConnection> export_unattached_ring(
       const SessionSlot& slot) const;
-  [[nodiscard]] std::string long_transactions() const;
-  void tell_next();
-  [[noreturn]] static void end(int status);
+  [[nodiscard]] std::string format_long_transactions() const;
+  void store_failure_marker();
+  [[noreturn]] static void exit_process(int status);
 
-  World world_;
-  std::optional<UpdateOrder> order_;
+  Dependencies deps_;
+  std::optional<UpdateRequest> request_;
   std::string identity_;  ///< Identity of the executable when it was validated.
-  std::int64_t begun_us_ = 0;
-  process::Descriptor note_;
+  std::int64_t started_us_ = 0;
+  process::Descriptor marker_fd_;
 };
 
 }  // namespace vxs::daemon

@@ -19,7 +19,7 @@
 #include "daemon/supervisor/message.hh"
 #include "daemon/transport/sessions.hh"
 #include "daemon/update/from_oxenstored.hh"
-#include "daemon/update/left_behind.hh"
+#include "daemon/update/inherited_files.hh"
 #include "daemon/update/slot_stream.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/byte_size.hh"
@@ -28,23 +28,23 @@
 #include "store/journal/checkpoint.hh"
 #include "store/journal/load_state.hh"
 #include "store/migration/import_state.hh"
-#include "store/migration/offline.hh"
+#include "store/migration/finalise_import.hh"
 
 namespace vxs::swap {
 namespace {
 
 using process::start_error;
 using process::StartResult;
-using store::migration::Imported;
+using store::migration::ImportResult;
 using store::migration::ImportOptions;
 using store::migration::LiveConnection;
 
 constexpr const char* kListenName = "listen";
 /// Subdirectory to which the files of a corrupt journal are moved. They are no longer needed, but
 /// deleting them is left to the administrator.
-constexpr const char* kSetAside = "set-aside";
+constexpr const char* kSetAsideDir = "set-aside";
 /// How many sequence numbers to skip when the last one used cannot be determined.
-constexpr Seq kUnknownNumbers = Seq{1} << 32;
+constexpr Seq kUnknownSeqGap = Seq{1} << 32;
 
 /// Returns a number for client-<n> that no supervisor has used since boot. Supervisors also start
 /// counting at the number of microseconds since boot.
@@ -55,17 +55,17 @@ std::uint64_t first_client_number() {
          static_cast<std::uint64_t>(now.tv_nsec) / 1000;
 }
 
-class TakeOver {
+class Takeover {
  public:
-  TakeOver(const config::Config& config, Beginning beginning)
-      : config_(config), beginning_(std::move(beginning)) {}
+  Takeover(const config::Config& config, InitialState initial)
+      : config_(config), initial_(std::move(initial)) {}
 
-  StartResult<TakenOver> run() {
-    out_.stream = beginning_.oxenstored != nullptr ? dump_path() : stream_path();
-    const auto stream = beginning_.env.read_file(out_.stream);
+  StartResult<TakeoverResult> run() {
+    result_.stream = initial_.oxenstored != nullptr ? dump_path() : stream_path();
+    const auto stream = initial_.env.read_file(result_.stream);
     if (!stream) return start_error(stream.error().what);
     if (auto locked = lock(); !locked) return tl::unexpected(locked.error());
-    look_at_old_journal();
+    read_old_counters();
     if (auto read = read_state(*stream); !read) return tl::unexpected(read.error());
     VXS_CRASH_POINT("take-over-stream-read");
     if (auto filled = fill_area(); !filled) return tl::unexpected(filled.error());
@@ -74,17 +74,17 @@ class TakeOver {
     VXS_CRASH_POINT("take-over-state-written");
     keep_descriptors();
     VXS_CRASH_POINT("take-over-descriptors-kept");
-    return std::move(out_);
+    return std::move(result_);
   }
 
  private:
-  void note(std::string sentence) { out_.notes.push_back(std::move(sentence)); }
+  void add_warning(std::string message) { result_.warnings.push_back(std::move(message)); }
 
   /// Locks the directories against other daemons. The locks are passed on to the new daemon.
   StartResult<void> lock() {
-    if (auto made = process::prepare_directories(config_); !made) return made;
-    process::KeptLocks none;
-    auto locks = process::DirectoryLocks::acquire(config_, none);
+    if (auto created = process::prepare_directories(config_); !created) return created;
+    process::InheritedLocks no_locks;
+    auto locks = process::DirectoryLocks::acquire(config_, no_locks);
     if (!locks) return tl::unexpected(locks.error());
     locks_ = std::move(*locks);
     return {};
@@ -92,24 +92,24 @@ class TakeOver {
 
   /// Reads the counters from any journal and history left by an earlier vxenstored, so that
   /// sequence numbers and ids are never reused. The old state itself is not used.
-  void look_at_old_journal() {
-    store::Tree tree = beginning_.tree;
+  void read_old_counters() {
+    store::Tree tree = initial_.tree;
     store::RecoveryReport report;
-    const auto loaded = store::load_state(beginning_.env, config_.journal_dir, beginning_.boot_id,
-                                          beginning_.perms, tree, report);
+    const auto loaded = store::load_state(initial_.env, config_.journal_dir, initial_.boot_id,
+                                          initial_.perms, tree, report);
     Seq last = report.last_seq;
     if (!loaded) {
-      old_is_damaged_ = true;
-      last += kUnknownNumbers;
-      note(fmt::format("cannot read the existing journal ({}); moving it to {}/{}",
-                       loaded.error().message, config_.journal_dir, kSetAside));
+      old_journal_corrupt_ = true;
+      last += kUnknownSeqGap;
+      add_warning(fmt::format("cannot read the existing journal ({}); moving it to {}/{}",
+                       loaded.error().message, config_.journal_dir, kSetAsideDir));
     }
-    if (config_.history && beginning_.env.exists(config_.history_dir())) {
-      const auto newest = store::newest_history_seq(beginning_.env, config_.history_dir());
-      last = std::max(last, newest.value_or(last + kUnknownNumbers));
+    if (config_.history_enabled && initial_.env.exists(config_.history_dir())) {
+      const auto newest = store::newest_history_seq(initial_.env, config_.history_dir());
+      last = std::max(last, newest.value_or(last + kUnknownSeqGap));
     }
     meta_.seq = last + 1;
-    meta_.starts = report.starts;
+    meta_.start_count = report.start_count;
     meta_.last_connection = report.last_connection;
   }
 
@@ -121,59 +121,59 @@ class TakeOver {
     options.offered_features = daemon::kOfferedFeatures;
     options.first_connection = meta_.last_connection + 1;
     for (const auto& info : config::quota_infos()) {
-      options.unset_quotas.push_back({.name = info.name, .value = info.default_value});
-      options.unset_quotas.push_back({.name = info.name, .value = config_.quotas[info.quota]});
+      options.default_quotas.push_back({.name = info.name, .value = info.default_value});
+      options.default_quotas.push_back({.name = info.name, .value = config_.quotas[info.quota]});
     }
-    if (beginning_.xen) {
-      for (const daemon::DomainInfo& info : beginning_.xen->domains) {
-        if (!info.dying) options.living.insert(info.domid);
+    if (initial_.xen) {
+      for (const daemon::DomainInfo& info : initial_.xen->domains) {
+        if (!info.dying) options.live_domains.insert(info.domid);
       }
     }
     auto imported =
-        store::migration::import_state(stream, options, beginning_.perms, beginning_.tree);
-    if (!imported) return start_error(out_.stream + ": " + imported.error().message);
+        store::migration::import_state(stream, options, initial_.perms, initial_.tree);
+    if (!imported) return start_error(result_.stream + ": " + imported.error().message);
     imported_ = std::move(*imported);
-    if (beginning_.xen) look_at_ports(beginning_.xen->channels);
-    store::migration::settle_live(beginning_.tree, options, imported_);
-    if (beginning_.xen) {
-      for (const daemon::DomainInfo& info : beginning_.xen->domains) identify(info);
+    if (initial_.xen) verify_ports(initial_.xen->channels);
+    store::migration::finalise_live_import(initial_.tree, options, imported_);
+    if (initial_.xen) {
+      for (const daemon::DomainInfo& info : initial_.xen->domains) record_identity(info);
     }
     if (const auto checked = check_socket(imported_.descriptors.socket_fd, true); !checked) {
-      return start_error(out_.stream + ": invalid listening socket: " + checked.error());
+      return start_error(result_.stream + ": invalid listening socket: " + checked.error());
     }
-    return beginning_.oxenstored != nullptr ? go_on_for_oxenstored() : StartResult<void>();
+    return initial_.oxenstored != nullptr ? apply_oxenstored_settings() : StartResult<void>();
   }
 
-  StartResult<void> go_on_for_oxenstored() {
+  StartResult<void> apply_oxenstored_settings() {
     const auto& all = imported_.connections;
     const bool has_rings =
-        std::any_of(all.begin(), all.end(), [](const auto& one) { return one.ring.has_value(); });
-    if (has_rings && !beginning_.xen) {
+        std::any_of(all.begin(), all.end(), [](const auto& connection) { return connection.ring.has_value(); });
+    if (has_rings && !initial_.xen) {
       return start_error("cannot take over guest connections: Xen is not available");
     }
     // Remove the node that contains the path of oxenstored.
-    (void)beginning_.tree.apply({.path = kProgramNode, .value = {}, .perms = {}}, meta_.seq);
-    out_.options = options_to_go_on(*beginning_.oxenstored, config_, beginning_.tree, out_.notes);
+    (void)initial_.tree.apply({.path = kProgramNode, .value = {}, .perms = {}}, meta_.seq);
+    result_.options = compatibility_options(*initial_.oxenstored, config_, initial_.tree, result_.warnings);
     return {};
   }
 
   /// Takes each ring's remote port from the channel that the previous daemon bound, which is more
   /// reliable than the value in the store. A connected channel also proves that the domain has not
   /// been destroyed and its domid reused.
-  void look_at_ports(const std::vector<daemon::EventChannel>& channels) {
+  void verify_ports(const std::vector<daemon::EventChannel>& channels) {
     if (channels.empty()) return;  // Xen did not report the channels.
-    for (const LiveConnection& one : imported_.connections) {
-      if (!one.ring || one.local_port == 0) continue;
-      const auto found = std::lower_bound(channels.begin(), channels.end(), one.local_port,
+    for (const LiveConnection& connection : imported_.connections) {
+      if (!connection.ring || connection.local_port == 0) continue;
+      const auto found = std::lower_bound(channels.begin(), channels.end(), connection.local_port,
                                           [](const daemon::EventChannel& channel,
                                              daemon::Port port) { return channel.local < port; });
-      const bool connected = found != channels.end() && found->local == one.local_port &&
+      const bool connected = found != channels.end() && found->local == connection.local_port &&
                              found->kind == daemon::EventChannel::Kind::kInterdomain &&
-                             found->domid == *one.ring;
+                             found->domid == *connection.ring;
       if (connected) {
-        imported_.system.domains[*one.ring].remote_port = found->remote;
+        imported_.system.domains[*connection.ring].remote_port = found->remote;
       } else {
-        cut_off_.insert(*one.ring);
+        disconnected_.insert(*connection.ring);
       }
     }
   }
@@ -181,42 +181,42 @@ class TakeOver {
   /// Records the identity of a running domain. The previous daemon was serving this domid a moment
   /// ago, so it is assumed to be the same domain instance, unless its event channel has since been
   /// closed.
-  void identify(const daemon::DomainInfo& info) {
+  void record_identity(const daemon::DomainInfo& info) {
     const auto found = imported_.system.domains.find(info.domid);
     if (found == imported_.system.domains.end() || info.dying) return;
-    if (cut_off_.contains(info.domid)) return;
+    if (disconnected_.contains(info.domid)) return;
     found->second.handle = info.handle;
     if (found->second.unique_id == 0) found->second.unique_id = info.unique_id;
   }
 
   StartResult<void> fill_area() {
-    auto area = daemon::Sessions::begin_area();
+    auto area = daemon::Sessions::create_area();
     if (!area) return start_error(area.error());
     area_ = std::move(*area);
     area_->set_published_seq(meta_.seq);
     std::uint64_t number = first_client_number();
-    for (const LiveConnection& one : imported_.connections) {
-      meta_.last_connection = std::max(meta_.last_connection, one.id);
-      if (one.ring) {
-        if (!add_ring(one)) store::migration::freeze_if_half_read(one, imported_);
+    for (const LiveConnection& connection : imported_.connections) {
+      meta_.last_connection = std::max(meta_.last_connection, connection.id);
+      if (connection.ring) {
+        if (!add_ring(connection)) store::migration::disable_ring_if_busy(connection, imported_);
         continue;
       }
-      if (const auto added = add(one, number); !added) {
-        note(fmt::format("dropping connection {}: {}", one.id, added.error()));
-        imported_.system.connections.erase(one.id);
+      if (const auto added = add_client(connection, number); !added) {
+        add_warning(fmt::format("dropping connection {}: {}", connection.id, added.error()));
+        imported_.system.connections.erase(connection.id);
         continue;
       }
-      out_.descriptors.emplace_back(supervisor::client_name(number), one.fd);
+      result_.descriptors.emplace_back(supervisor::client_name(number), connection.fd);
       ++number;
     }
     return {};
   }
 
   /// Returns the first transaction id for the daemon that is about to start.
-  [[nodiscard]] TxId next_tx() const noexcept { return daemon::first_unused_tx(meta_.starts + 1); }
+  [[nodiscard]] TxId next_tx() const noexcept { return daemon::first_unused_tx(meta_.start_count + 1); }
 
   /// Creates a session slot for a socket client.
-  tl::expected<void, std::string> add(const LiveConnection& client, std::uint64_t number) {
+  tl::expected<void, std::string> add_client(const LiveConnection& client, std::uint64_t number) {
     if (auto checked = check_socket(client.fd, false); !checked) return checked;
     if (!sockets_.insert(client.fd).second) {
       return tl::unexpected(
@@ -245,7 +245,7 @@ class TakeOver {
   /// resumes from their current values. Returns false if no slot is available or the in-flight data
   /// does not fit.
   bool add_ring(const LiveConnection& ring) {
-    if (!beginning_.xen) return false;
+    if (!initial_.xen) return false;
     const auto& domain = imported_.system.domains[*ring.ring];
     const auto slot = area_->open_slot(
         {.connection = ring.id,
@@ -256,7 +256,7 @@ class TakeOver {
                   .uid = 0,
                   .features = domain.features.value_or(daemon::kOfferedFeatures),
                   .command = {}},
-         .ring_begun = meta_.seq,
+         .ring_reset_seq = meta_.seq,
          .host_ring = *ring.ring == config_.store_domid || *ring.ring == config_.control_domid});
     if (!slot) return false;
     if (fill_slot(ring, next_tx(), **slot)) return true;
@@ -265,31 +265,31 @@ class TakeOver {
   }
 
   /// Keeps the event channel descriptor, so that all ports stay bound and no event is lost.
-  void keep_events(std::set<int>& wanted) {
-    if (!beginning_.xen) return;
+  void keep_event_channels(std::set<int>& wanted) {
+    if (!initial_.xen) return;
     const int fd = imported_.descriptors.event_fd;
     if (const auto checked = daemon::check_event_device(fd); !checked) {
-      note("rebinding the event channels: " + checked.error());
+      add_warning("rebinding the event channels: " + checked.error());
       return;
     }
     wanted.insert(fd);
-    out_.descriptors.emplace_back(daemon::kEventsName, fd);
+    result_.descriptors.emplace_back(daemon::kEventFdName, fd);
   }
 
   StartResult<void> write_state() {
-    if (old_is_damaged_) set_aside();
-    meta_.boot_id = beginning_.boot_id;
-    meta_.time_us = beginning_.time_us;
+    if (old_journal_corrupt_) set_aside_old_journal();
+    meta_.boot_id = initial_.boot_id;
+    meta_.time_us = initial_.time_us;
     meta_.clean_shutdown = true;
-    const auto written = store::write_checkpoint(beginning_.env, config_.journal_dir, meta_,
-                                                 beginning_.tree, imported_.system);
+    const auto written = store::write_checkpoint(initial_.env, config_.journal_dir, meta_,
+                                                 initial_.tree, imported_.system);
     if (!written) return start_error(written.error().what);
     return {};
   }
 
-  void set_aside() {
-    store::Env& env = beginning_.env;
-    const std::string aside = fmt::format("{}/{}", config_.journal_dir, kSetAside);
+  void set_aside_old_journal() {
+    store::Env& env = initial_.env;
+    const std::string aside = fmt::format("{}/{}", config_.journal_dir, kSetAsideDir);
     (void)env.make_directories(aside);
     const auto names = env.list_directory(config_.journal_dir);
     if (!names) return;
@@ -301,47 +301,47 @@ class TakeOver {
 
   void keep_descriptors() {
     std::set<int> wanted = sockets_;
-    keep_events(wanted);
+    keep_event_channels(wanted);
     wanted.insert(imported_.descriptors.socket_fd);
-    out_.descriptors.emplace_back(kListenName, imported_.descriptors.socket_fd);
-    close_others(wanted);
-    for (const int fd : wanted) make_ours(fd);
-    const auto keep_too = [this](const char* name, int fd) {
-      out_.descriptors.emplace_back(name, ::fcntl(fd, F_DUPFD_CLOEXEC, 3));
+    result_.descriptors.emplace_back(kListenName, imported_.descriptors.socket_fd);
+    close_inherited_except(wanted);
+    for (const int fd : wanted) set_cloexec_nonblocking(fd);
+    const auto keep_duplicate = [this](const char* name, int fd) {
+      result_.descriptors.emplace_back(name, ::fcntl(fd, F_DUPFD_CLOEXEC, 3));
     };
-    keep_too(daemon::kSessionAreaName, area_->fd());
-    if (locks_->state) keep_too(process::kStateLock, locks_->state->fd());
-    keep_too(process::kJournalLock, locks_->journal.fd());
-    std::move(imported_.notes.begin(), imported_.notes.end(), std::back_inserter(out_.notes));
+    keep_duplicate(daemon::kSessionAreaName, area_->fd());
+    if (locks_->state) keep_duplicate(process::kStateLock, locks_->state->fd());
+    keep_duplicate(process::kJournalLock, locks_->journal.fd());
+    std::move(imported_.notes.begin(), imported_.notes.end(), std::back_inserter(result_.warnings));
     const std::string from =
         imported_.from_oxenstored
             ? "from oxenstored"
             : fmt::format("stream version {}", static_cast<unsigned>(imported_.version));
-    out_.summary =
+    result_.summary =
         fmt::format("{} (nodes: {}, watches: {}, domains: {}, clients: {}); continuing at #{}",
                     from, imported_.nodes, imported_.watches, imported_.system.domains.size(),
                     sockets_.size(), meta_.seq);
   }
 
   const config::Config& config_;
-  Beginning beginning_;
-  TakenOver out_;
+  InitialState initial_;
+  TakeoverResult result_;
   std::optional<process::DirectoryLocks> locks_;
-  bool old_is_damaged_ = false;
+  bool old_journal_corrupt_ = false;
   store::CheckpointMeta meta_;
-  Imported imported_;
+  ImportResult imported_;
   std::unique_ptr<daemon::SessionArea> area_;
   std::set<int> sockets_;
-  std::set<DomId> cut_off_;  ///< Domains whose ring port is no longer connected to them.
+  std::set<DomId> disconnected_;  ///< Domains whose ring port is no longer connected to them.
 };
 
 }  // namespace
 
-std::string stream_path() { return left_file("state_dump"); }
+std::string stream_path() { return stock_rundir_path("state_dump"); }
 
-StartResult<TakenOver> take_over(const config::Config& config, Beginning beginning) {
+StartResult<TakeoverResult> take_over(const config::Config& config, InitialState initial) {
   try {
-    return TakeOver(config, std::move(beginning)).run();
+    return Takeover(config, std::move(initial)).run();
   } catch (const std::bad_alloc&) {
     return start_error("cannot import the state: out of memory");
   }

@@ -17,9 +17,9 @@
 
 namespace vxs::swap {
 
-struct Oxenstored;
+struct OxenstoredInvocation;
 
-struct TakenOver {
+struct TakeoverResult {
   /// Descriptors for the supervisor, under the names that a restarted daemon expects: the listening
   /// socket, the clients, the session area, the directory locks and, on Xen, the event channel
   /// device. The supervisor takes ownership; this struct does not close them.
@@ -27,11 +27,11 @@ struct TakenOver {
   std::string stream;  ///< Path of the state file, which is removed once a daemon is ready.
   std::vector<std::string> options;  ///< Options to append to the daemon's command line.
   std::string summary;
-  std::vector<std::string> notes;  ///< Log messages about state that was not carried over.
+  std::vector<std::string> warnings;  ///< Log messages about state that was not carried over.
 };
 
 /// The current domains and event channels, as reported by Xen.
-struct XenNow {
+struct XenSnapshot {
   /// All domains, sorted by domid. Used to identify the domains in the stream.
   std::vector<daemon::DomainInfo> domains;
   /// Channels of the local domain, sorted by local port.
@@ -39,14 +39,14 @@ struct XenNow {
 };
 
 /// The empty store and the environment into which the state is imported.
-struct Beginning {
+struct InitialState {
   store::Env& env;
   store::PermTable& perms;
   store::Tree tree;  ///< Has the initial permissions.
   std::string boot_id;
   std::int64_t time_us = 0;
-  std::optional<XenNow> xen{};  ///< Unset without Xen, in which case no rings are served.
-  const Oxenstored* oxenstored = nullptr;  ///< Null if the previous daemon was C xenstored.
+  std::optional<XenSnapshot> xen{};  ///< Unset without Xen, in which case no rings are served.
+  const OxenstoredInvocation* oxenstored = nullptr;  ///< Null if the previous daemon was C xenstored.
 };
 
 /// Returns the path of C xenstored's state stream, which is `state_dump` in the run directory.
@@ -65,7 +65,7 @@ struct Beginning {
 /// - A client is dropped if its descriptor is not a socket or its data does not fit in a slot.
 /// - A ring is disabled if it has in-flight data and cannot be given a slot.
 /// - The ports are rebound if the event channel descriptor is invalid.
-[[nodiscard]] process::StartResult<TakenOver> take_over(const config::Config& config,
-                                                        Beginning beginning);
+[[nodiscard]] process::StartResult<TakeoverResult> take_over(const config::Config& config,
+                                                        InitialState initial);
 
 }  // namespace vxs::swap

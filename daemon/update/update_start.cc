@@ -13,7 +13,7 @@ namespace vxs::daemon {
 namespace {
 
 using supervisor::UpdateRole;
-using Stage = UpdateNote::Stage;
+using Stage = UpdateMarker::Stage;
 
 /// Describes why the new binary did not take over, based on the supervisor's START message.
 std::string describe_failure(UpdateRole role, int status) {
@@ -26,84 +26,84 @@ std::string describe_failure(UpdateRole role, int status) {
 
 }  // namespace
 
-process::StartResult<void> UpdateStart::take_note(supervisor::Inheritance& inheritance) {
-  role_ = inheritance.update;
-  file_ = inheritance.take(kUpdateName);
-  if (file_) note_ = UpdateNote::read(file_.get());
-  if (!note_) {
+process::StartResult<void> UpdateStart::load_marker(supervisor::InheritedState& inherited) {
+  role_ = inherited.update;
+  marker_fd_ = inherited.take(kUpdateName);
+  if (marker_fd_) marker_ = UpdateMarker::read(marker_fd_.get());
+  if (!marker_) {
     if (role_ == UpdateRole::kTrial) {
       return process::start_error("cannot read the update marker from the old daemon");
     }
-    if (file_) supervisor_->release(kUpdateName);
+    if (marker_fd_) supervisor_->release(kUpdateName);
     return {};
   }
-  if (role_ == UpdateRole::kTrial || note_->stage == Stage::kFailed) return {};
-  const bool is_prepared = note_->stage == Stage::kPrepared;
+  if (role_ == UpdateRole::kTrial || marker_->stage == Stage::kFailed) return {};
+  const bool is_prepared = marker_->stage == Stage::kPrepared;
   if (role_ == UpdateRole::kNone && !is_prepared) return {};  // The update succeeded.
-  std::string why = describe_failure(role_, inheritance.previous_status);
+  std::string reason = describe_failure(role_, inherited.previous_status);
   // In kTakenOver the text is the new daemon's unsent "OK" reply, not an error.
-  if (is_prepared && !note_->text.empty()) why += ": " + note_->text;
-  note_->stage = Stage::kFailed;
-  note_->text = "The update failed and was rolled back: " + why + ".";
-  (void)note_->write_to(file_.get());
+  if (is_prepared && !marker_->text.empty()) reason += ": " + marker_->text;
+  marker_->stage = Stage::kFailed;
+  marker_->text = "The update failed and was rolled back: " + reason + ".";
+  (void)marker_->write_to(marker_fd_.get());
   return {};
 }
 
 tl::expected<void, std::string> UpdateStart::confirm(const store::Tree& tree,
                                                      const store::RecoveryReport& report) {
   assert(on_trial());
-  if (report.last_seq != note_->seq) {
+  if (report.last_seq != marker_->seq) {
     return tl::unexpected(
         fmt::format("recovered the state at #{}, but the old daemon stopped at #{}",
-                    report.last_seq, note_->seq));
+                    report.last_seq, marker_->seq));
   }
-  if (tree.state_hash() != note_->tree_hash) {
+  if (tree.state_hash() != marker_->tree_hash) {
     return tl::unexpected(std::string("the recovered tree differs from the old daemon's"));
   }
-  if (store::state_hash(report.system) != note_->system_hash) {
+  if (store::state_hash(report.system) != marker_->system_hash) {
     return tl::unexpected(
         std::string("the recovered domains, watches or quotas differ from the old daemon's"));
   }
   VXS_CRASH_POINT("trial-confirmed");
   // Update the marker before notifying the supervisor. A daemon that later finds this stage, and is
   // not told of a failure, can then conclude that it is the new binary.
-  note_->stage = Stage::kTakenOver;
-  note_->text = "OK";
-  bool told = note_->write_to(file_.get());
+  marker_->stage = Stage::kTakenOver;
+  marker_->text = "OK";
+  bool notified = marker_->write_to(marker_fd_.get());
   VXS_CRASH_POINT("trial-marked");
-  told = told && supervisor_->taken_over();
+  notified = notified && supervisor_->taken_over();
   VXS_CRASH_POINT("trial-taken-over");
-  if (!told) return tl::unexpected(std::string("cannot confirm the takeover to the supervisor"));
+  if (!notified) return tl::unexpected(std::string("cannot confirm the takeover to the supervisor"));
   confirmed_ = true;
   return {};
 }
 
-void UpdateStart::tell_outcome(Server& server) {
-  if (!note_) return;
+void UpdateStart::report_outcome(Server& server) {
+  if (!marker_) return;
   if (role_ == UpdateRole::kTrial) {
-    spdlog::info("live update: took over from version {} at #{}", note_->version, note_->seq);
-  } else if (note_->stage == Stage::kFailed) {
-    spdlog::error("live update: {}", note_->text);
+    spdlog::info("live update: took over from version {} at #{}", marker_->version, marker_->seq);
+  } else if (marker_->stage == Stage::kFailed) {
+    spdlog::error("live update: {}", marker_->text);
   }
-  const Connection* requester = server.find_connection(note_->connection);
-  const bool is_known = note_->connection != 0;
-  if (is_known && (requester == nullptr || requester->ordinal >= note_->ordinal)) {
-    return forget_note();
+  const Connection* requester = server.find_connection(marker_->connection);
+  const bool requester_known = marker_->connection != 0;
+  if (requester_known && (requester == nullptr || requester->ordinal >= marker_->ordinal)) {
+    return release_marker();
   }
   server.live_update().set_outcome(
-      {.connection = note_->connection, .ordinal = note_->ordinal, .text = note_->text});
+      {.connection = marker_->connection, .ordinal = marker_->ordinal, .text = marker_->text});
   VXS_CRASH_POINT("update-outcome-known");
 }
 
 void UpdateStart::log_pause(std::int64_t now_us) const {
-  if (!note_ || role_ == UpdateRole::kNone) return;
+  if (!marker_ || role_ == UpdateRole::kNone) return;
   spdlog::info("live update: clients waited {:.1f} ms",
-               static_cast<double>(now_us - note_->stopped_us) / 1000.0);
+               static_cast<double>(now_us - marker_->stopped_us) / 1000.0);
 }
 
-void UpdateStart::forget_note() {
+void UpdateStart::release_marker() {
   if (supervisor_ != nullptr) supervisor_->release(kUpdateName);
-  file_.reset();
+  marker_fd_.reset();
 }
 
 }  // namespace vxs::daemon

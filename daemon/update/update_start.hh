@@ -13,7 +13,7 @@
 #include "daemon/host/process/start_error.hh"
 #include "daemon/server/server.hh"
 #include "daemon/supervisor/client.hh"
-#include "daemon/update/update_note.hh"
+#include "daemon/update/update_marker.hh"
 #include "store/journal/journal.hh"
 
 namespace vxs::daemon {
@@ -26,7 +26,7 @@ class UpdateStart {
 
   /// Takes the update marker from `inherited` and reads it. Fails if this is the new binary and the
   /// marker cannot be read.
-  process::StartResult<void> take_note(supervisor::Inheritance& inheritance);
+  process::StartResult<void> load_marker(supervisor::InheritedState& inherited);
   /// Returns true while this is the new binary and it must not modify any state yet.
   [[nodiscard]] bool on_trial() const noexcept {
     return role_ == supervisor::UpdateRole::kTrial && !confirmed_;
@@ -36,18 +36,18 @@ class UpdateStart {
   [[nodiscard]] tl::expected<void, std::string> confirm(const store::Tree& tree,
                                                         const store::RecoveryReport& report);
   /// Logs the outcome of the update, and passes it to `server` if the requester is still waiting.
-  void tell_outcome(Server& server);
+  void report_outcome(Server& server);
   /// Logs how long clients were paused. Call this when the daemon starts serving requests.
   void log_pause(std::int64_t now_us) const;
   /// Releases the marker once the requester has received its reply.
-  void forget_note();
+  void release_marker();
 
  private:
   supervisor::Client* supervisor_;
   supervisor::UpdateRole role_ = supervisor::UpdateRole::kNone;
   bool confirmed_ = false;    ///< TAKEN_OVER has been sent to the supervisor.
-  process::Descriptor file_;  ///< The memfd that contains marker_, until it is released.
-  std::optional<UpdateNote> note_;
+  process::Descriptor marker_fd_;  ///< The memfd that contains marker_, until it is released.
+  std::optional<UpdateMarker> marker_;
 };
 
 }  // namespace vxs::daemon

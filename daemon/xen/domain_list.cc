@@ -24,7 +24,7 @@ constexpr unsigned kDomctlCall = 36;
 
 // The supported sysctl interface versions. Xen rejects any version other than its own with EACCES.
 // The operation used here is identical in both.
-constexpr std::array<std::uint32_t, 2> kVersions = {
+constexpr std::array<std::uint32_t, 2> kSysctlVersions = {
     0x15,  // Xen 4.17 to 4.20
     0x16,  // Xen 4.21 and 4.22
 };
@@ -41,9 +41,9 @@ struct DomainRecord {
   std::uint32_t cpu_pool;
   std::uint64_t address_bits;
 #if defined(__aarch64__)
-  std::array<std::uint64_t, 2> machine;
+  std::array<std::uint64_t, 2> arch_config;
 #else
-  std::uint64_t machine;
+  std::uint64_t arch_config;
 #endif
 };
 static_assert(offsetof(DomainRecord, handle) == 76);
@@ -63,7 +63,7 @@ struct ListRequest {
   std::uint32_t version = 0;
   std::uint16_t first = 0;
   std::uint16_t padding = 0;
-  std::uint32_t room = 0;     ///< size of the buffer, in records
+  std::uint32_t capacity = 0;     ///< size of the buffer, in records
   std::uint64_t records = 0;  ///< address of the buffer
   std::uint32_t found = 0;    ///< output: the number of records returned
 };
@@ -111,16 +111,16 @@ constexpr const char* kHint =
     ". hint: a store domain that is not Xen's control domain needs the privilege for "
     "XEN_SYSCTL_getdomaininfolist; see --master-domid in vxenstored(8)";
 
-tl::unexpected<std::string> refused(std::string_view what) {
-  return tl::unexpected(std::string(what) + ": " + std::strerror(errno));
+tl::unexpected<std::string> errno_error(std::string_view message) {
+  return tl::unexpected(std::string(message) + ": " + std::strerror(errno));
 }
 
 }  // namespace
 
-struct DomainList::Calls {
+struct DomainList::Hypercalls {
   xencall_handle* handle = nullptr;
   std::byte* memory = nullptr;  // kPages pages
-  std::uint32_t version = kVersions.front();
+  std::uint32_t version = kSysctlVersions.front();
   bool has_unique_ids = false;
 
   [[nodiscard]] const DomainRecord* records() const noexcept {
@@ -129,8 +129,8 @@ struct DomainList::Calls {
 
   /// Fetches up to `capacity` domains into records(), in ascending order of domid starting at
   /// `first`, and returns their number. Errors: an errno; EACCES if `version` does not match Xen's.
-  [[nodiscard]] HypervisorResult<std::uint32_t> list(DomId first, std::uint32_t room) const {
-    ListRequest request{.version = version, .first = first, .room = room};
+  [[nodiscard]] HypervisorResult<std::uint32_t> list(DomId first, std::uint32_t capacity) const {
+    ListRequest request{.version = version, .first = first, .capacity = capacity};
     request.records = reinterpret_cast<std::uintptr_t>(memory + kPage);
     std::memset(memory, 0, kPage);
     std::memcpy(memory, &request, sizeof request);
@@ -138,7 +138,7 @@ struct DomainList::Calls {
       return tl::unexpected(errno);
     }
     std::memcpy(&request, memory, sizeof request);
-    return std::min(request.found, room);
+    return std::min(request.found, capacity);
   }
 
   /// Returns the domain's unique id, or 0 if Xen does not report one. `domid` must be an ordinary
@@ -166,43 +166,43 @@ struct DomainList::Calls {
   }
 };
 
-void DomainList::Close::operator()(Calls* calls) const noexcept {
-  const std::unique_ptr<Calls> owned(calls);
+void DomainList::Close::operator()(Hypercalls* hypercalls) const noexcept {
+  const std::unique_ptr<Hypercalls> owned(hypercalls);
   if (owned->memory != nullptr) xencall_free_buffer_pages(owned->handle, owned->memory, kPages);
   (void)xencall_close(owned->handle);
 }
 
 tl::expected<DomainList, std::string> DomainList::open() {
   xencall_handle* const handle = xencall_open(nullptr, 0);
-  if (handle == nullptr) return refused("cannot open the Xen hypercall device");
-  std::unique_ptr<Calls, Close> calls(std::make_unique<Calls>(Calls{.handle = handle}).release());
-  calls->memory = static_cast<std::byte*>(xencall_alloc_buffer_pages(handle, kPages));
-  if (calls->memory == nullptr) return refused("cannot allocate a Xen hypercall buffer");
-  for (const std::uint32_t version : kVersions) {
-    calls->version = version;
-    const auto count = calls->list(0, 1);
+  if (handle == nullptr) return errno_error("cannot open the Xen hypercall device");
+  std::unique_ptr<Hypercalls, Close> hypercalls(std::make_unique<Hypercalls>(Hypercalls{.handle = handle}).release());
+  hypercalls->memory = static_cast<std::byte*>(xencall_alloc_buffer_pages(handle, kPages));
+  if (hypercalls->memory == nullptr) return errno_error("cannot allocate a Xen hypercall buffer");
+  for (const std::uint32_t version : kSysctlVersions) {
+    hypercalls->version = version;
+    const auto count = hypercalls->list(0, 1);
     if (count) {
-      calls->has_unique_ids = *count != 0 && calls->unique_id(calls->records()->domid) != 0;
-      return DomainList(std::move(calls));
+      hypercalls->has_unique_ids = *count != 0 && hypercalls->unique_id(hypercalls->records()->domid) != 0;
+      return DomainList(std::move(hypercalls));
     }
     errno = count.error();
-    if (errno == EPERM) return tl::unexpected(refused("cannot list Xen domains").value() + kHint);
-    if (errno != EACCES) return refused("cannot list Xen domains");
+    if (errno == EPERM) return tl::unexpected(errno_error("cannot list Xen domains").value() + kHint);
+    if (errno != EACCES) return errno_error("cannot list Xen domains");
   }
   // FLASK also denies a hypercall with EACCES.
   const auto error =
-      refused("cannot list Xen domains with sysctl version 0x15 or 0x16 (Xen 4.17 to 4.22)");
+      errno_error("cannot list Xen domains with sysctl version 0x15 or 0x16 (Xen 4.17 to 4.22)");
   return tl::unexpected(error.value() + kHint);
 }
 
-HypervisorResult<std::optional<DomainInfo>> DomainList::one(DomId domid) const {
-  const auto count = calls_->list(domid, 1);
+HypervisorResult<std::optional<DomainInfo>> DomainList::find(DomId domid) const {
+  const auto count = hypercalls_->list(domid, 1);
   if (!count) return tl::unexpected(count.error());
   // The hypercall returns the first domain whose id is at least `domid`.
-  if (*count == 0 || calls_->records()->domid != domid) return std::nullopt;
-  DomainInfo info = translate(*calls_->records());
+  if (*count == 0 || hypercalls_->records()->domid != domid) return std::nullopt;
+  DomainInfo info = translate(*hypercalls_->records());
   // Read last: if the domid is reused between the two calls, the result identifies the new domain.
-  if (calls_->has_unique_ids) info.unique_id = calls_->unique_id(domid);
+  if (hypercalls_->has_unique_ids) info.unique_id = hypercalls_->unique_id(domid);
   return info;
 }
 
@@ -210,9 +210,9 @@ HypervisorResult<std::vector<DomainInfo>> DomainList::all() const {
   std::vector<DomainInfo> domains;
   std::uint32_t next = 0;
   while (next < kDomIdFirstReserved) {
-    const auto count = calls_->list(static_cast<DomId>(next), kBatch);
+    const auto count = hypercalls_->list(static_cast<DomId>(next), kBatch);
     if (!count) return tl::unexpected(count.error());
-    const DomainRecord* const records = calls_->records();
+    const DomainRecord* const records = hypercalls_->records();
     std::transform(records, records + *count, std::back_inserter(domains), translate);
     if (*count < kBatch) break;
     next = std::uint32_t{domains.back().domid} + 1;
@@ -221,7 +221,7 @@ HypervisorResult<std::vector<DomainInfo>> DomainList::all() const {
 }
 
 HypervisorResult<std::optional<EventChannel>> DomainList::event_channel(Port local) const {
-  const auto status = calls_->status(local);
+  const auto status = hypercalls_->status(local);
   if (!status) return tl::unexpected(status.error());
   EventChannel channel{.local = local};
   switch (status->status) {

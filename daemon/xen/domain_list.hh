@@ -33,7 +33,7 @@ class DomainList {
   [[nodiscard]] static tl::expected<DomainList, std::string> open();
 
   /// Returns nullopt if the domain does not exist. Errors: an errno.
-  [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> one(DomId domid) const;
+  [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> find(DomId domid) const;
   /// Returns all domains in ascending order of domid, without unique ids. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::vector<DomainInfo>> all() const;
   /// Returns nullopt if the port is closed or of a kind that EventChannel does not describe.
@@ -44,13 +44,13 @@ class DomainList {
   [[nodiscard]] HypervisorResult<std::vector<EventChannel>> event_channels() const;
 
  private:
-  struct Calls;
+  struct Hypercalls;
   struct Close {
-    void operator()(Calls* calls) const noexcept;
+    void operator()(Hypercalls* hypercalls) const noexcept;
   };
-  explicit DomainList(std::unique_ptr<Calls, Close> calls) : calls_(std::move(calls)) {}
+  explicit DomainList(std::unique_ptr<Hypercalls, Close> hypercalls) : hypercalls_(std::move(hypercalls)) {}
 
-  std::unique_ptr<Calls, Close> calls_;
+  std::unique_ptr<Hypercalls, Close> hypercalls_;
 };
 
 }  // namespace vxs::daemon

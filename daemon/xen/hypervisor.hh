@@ -50,7 +50,7 @@ class RingPage {
 };
 
 /// The ring of the domain in which the daemon runs (A24).
-struct OwnRing {
+struct LocalRing {
   std::unique_ptr<RingPage> page;
   Port remote_port = 0;
 };
@@ -100,7 +100,7 @@ class Hypervisor {
   /// Maps the domain's ring page through grant reference 1 (A22).
   [[nodiscard]] virtual HypervisorResult<std::unique_ptr<RingPage>> map_ring(DomId domid) = 0;
   /// Maps /proc/xen/xsd_kva and reads the port from /proc/xen/xsd_port. Does not bind the port.
-  [[nodiscard]] virtual HypervisorResult<OwnRing> map_own_ring() = 0;
+  [[nodiscard]] virtual HypervisorResult<LocalRing> map_local_ring() = 0;
 
   // --- domains -----------------------------------------------------------------
   /// Returns nullopt if the domain does not exist.

@@ -67,9 +67,9 @@ HypervisorResult<Port> read_port(const std::string& path) {
   return port;
 }
 
-std::string failed(std::string_view what) {
-  const char* const why = std::strerror(errno);
-  return "cannot " + std::string(what) + ": " + why;
+std::string errno_message(std::string_view action) {
+  const char* const cause = std::strerror(errno);
+  return "cannot " + std::string(action) + ": " + cause;
 }
 
 }  // namespace
@@ -83,8 +83,8 @@ tl::expected<void, std::string> check_event_device(int fd) {
   if (events) (void)copy.release();  // now owned by the handle
   // Port 0 is never bound, so the event-channel device rejects it with ENOTCONN. No other kind of
   // file returns that error for this ioctl.
-  const bool says_so = events && xenevtchn_notify(events.get(), 0) != 0 && errno == ENOTCONN;
-  if (says_so) return {};
+  const bool is_event_device = events && xenevtchn_notify(events.get(), 0) != 0 && errno == ENOTCONN;
+  if (is_event_device) return {};
   return tl::unexpected(name + " is not an event-channel device");
 }
 
@@ -101,20 +101,20 @@ XenHypervisor::XenHypervisor(Paths paths, Events events, std::shared_ptr<xengntd
 
 tl::expected<std::unique_ptr<XenHypervisor>, std::string> XenHypervisor::open(
     Paths paths, process::Descriptor inherited) {
-  const bool adopts = static_cast<bool>(inherited);
-  Events events(adopts ? xenevtchn_fdopen(nullptr, inherited.get(), 0)
+  const bool has_inherited = static_cast<bool>(inherited);
+  Events events(has_inherited ? xenevtchn_fdopen(nullptr, inherited.get(), 0)
                        : xenevtchn_open(nullptr, 0));
-  if (!events) return tl::unexpected(failed("open the Xen event-channel device"));
+  if (!events) return tl::unexpected(errno_message("open the Xen event-channel device"));
   (void)inherited.release();  // now owned by the handle
   // Each loop iteration reads ports until none is pending, so the read must not block.
   const int fd = xenevtchn_fd(events.get());
   const int flags = ::fcntl(fd, F_GETFL);
   if (flags < 0 || ::fcntl(fd, F_SETFL, flags | O_NONBLOCK) < 0) {
-    return tl::unexpected(failed("make the Xen event-channel descriptor non-blocking"));
+    return tl::unexpected(errno_message("make the Xen event-channel descriptor non-blocking"));
   }
 
   xengnttab_handle* const grants = xengnttab_open(nullptr, 0);
-  if (grants == nullptr) return tl::unexpected(failed("open the Xen grant-table device"));
+  if (grants == nullptr) return tl::unexpected(errno_message("open the Xen grant-table device"));
   std::shared_ptr<xengntdev_handle> owned(
       grants, [](xengntdev_handle* handle) { (void)xengnttab_close(handle); });
   // Allow one ring mapping for every possible domain (A26). Ignore errors, because kernels that
@@ -124,13 +124,13 @@ tl::expected<std::unique_ptr<XenHypervisor>, std::string> XenHypervisor::open(
   auto list = DomainList::open();
   if (!list) return tl::unexpected(list.error());
   std::multimap<DomId, EventChannel> channels;
-  if (adopts) {
+  if (has_inherited) {
     const auto found = list->event_channels();
     if (!found) {
       errno = found.error();
-      return tl::unexpected(failed("list Xen event channels"));
+      return tl::unexpected(errno_message("list Xen event channels"));
     }
-    for (const EventChannel& one : *found) channels.emplace(one.domid, one);
+    for (const EventChannel& entry : *found) channels.emplace(entry.domid, entry);
   }
   std::unique_ptr<XenHypervisor> xen(
       new XenHypervisor(std::move(paths), std::move(events), std::move(owned), std::move(*list)));
@@ -159,18 +159,18 @@ bool XenHypervisor::is_connected(Port local) {
 }
 
 HypervisorResult<Port> XenHypervisor::bind_interdomain(DomId domid, Port remote) {
-  const auto kept = claim(domid, [remote](const EventChannel& one) {
-    return one.kind == EventChannel::Kind::kInterdomain && one.remote == remote;
+  const auto inherited = claim(domid, [remote](const EventChannel& entry) {
+    return entry.kind == EventChannel::Kind::kInterdomain && entry.remote == remote;
   });
-  if (kept) return *kept;
+  if (inherited) return *inherited;
   return port_or_errno(xenevtchn_bind_interdomain(events_.get(), domid, remote));
 }
 
 HypervisorResult<Port> XenHypervisor::bind_domain_exception() {
-  const auto kept = claim(DomId{0}, [](const EventChannel& one) {
-    return one.kind == EventChannel::Kind::kVirq && one.virq == VIRQ_DOM_EXC;
+  const auto inherited = claim(DomId{0}, [](const EventChannel& entry) {
+    return entry.kind == EventChannel::Kind::kVirq && entry.virq == VIRQ_DOM_EXC;
   });
-  if (kept) return *kept;
+  if (inherited) return *inherited;
   return port_or_errno(xenevtchn_bind_virq(events_.get(), VIRQ_DOM_EXC));
 }
 
@@ -178,15 +178,15 @@ HypervisorResult<Port> XenHypervisor::bind_domain_exception() {
 
 // The device rejects notifications with ENOTCONN on ports that were not bound through this
 // descriptor. The spurious notification is harmless (A27).
-bool XenHypervisor::is_ours(Port local) { return xenevtchn_notify(events_.get(), local) == 0; }
+bool XenHypervisor::owns_port(Port local) { return xenevtchn_notify(events_.get(), local) == 0; }
 
 template <class Match>
 std::optional<Port> XenHypervisor::claim(DomId domid, const Match& match) {
   const auto [begin, end] = unclaimed_.equal_range(domid);
-  for (auto one = begin; one != end; ++one) {
-    const Port local = one->second.local;
-    if (!match(one->second) || !is_ours(local)) continue;
-    unclaimed_.erase(one);
+  for (auto entry = begin; entry != end; ++entry) {
+    const Port local = entry->second.local;
+    if (!match(entry->second) || !owns_port(local)) continue;
+    unclaimed_.erase(entry);
     // The port is still masked if the previous daemon was killed between reading and unmasking it.
     unmask(local);
     return local;
@@ -197,13 +197,13 @@ std::optional<Port> XenHypervisor::claim(DomId domid, const Match& match) {
 InheritedChannel XenHypervisor::inherited_channel(DomId domid) {
   InheritedChannel found;
   const auto [begin, end] = unclaimed_.equal_range(domid);
-  for (auto one = begin; one != end; ++one) {
+  for (auto entry = begin; entry != end; ++entry) {
     // The list dates from open(). The domain may have been destroyed since.
-    const auto now = list_.event_channel(one->second.local);
-    if (!now || !*now || (*now)->domid != domid || !is_ours((*now)->local)) continue;
-    one->second = **now;
-    if (one->second.kind == EventChannel::Kind::kInterdomain) {
-      return {.state = InheritedChannel::State::kConnected, .remote = one->second.remote};
+    const auto current = list_.event_channel(entry->second.local);
+    if (!current || !*current || (*current)->domid != domid || !owns_port((*current)->local)) continue;
+    entry->second = **current;
+    if (entry->second.kind == EventChannel::Kind::kInterdomain) {
+      return {.state = InheritedChannel::State::kConnected, .remote = entry->second.remote};
     }
     found.state = InheritedChannel::State::kClosed;
   }
@@ -211,10 +211,10 @@ InheritedChannel XenHypervisor::inherited_channel(DomId domid) {
 }
 
 void XenHypervisor::drop_unclaimed(const std::set<DomId>& keep) {
-  std::erase_if(unclaimed_, [&](const auto& one) {
+  std::erase_if(unclaimed_, [&](const auto& entry) {
     // Remove ports that belong to other processes, because their numbers may be reused for our own.
-    if (keep.contains(one.first)) return !is_ours(one.second.local);
-    unbind(one.second.local);
+    if (keep.contains(entry.first)) return !owns_port(entry.second.local);
+    unbind(entry.second.local);
     return true;
   });
 }
@@ -228,22 +228,22 @@ HypervisorResult<std::unique_ptr<RingPage>> XenHypervisor::map_ring(DomId domid)
   return std::make_unique<GrantedPage>(grants_, page);
 }
 
-HypervisorResult<OwnRing> XenHypervisor::map_own_ring() {
+HypervisorResult<LocalRing> XenHypervisor::map_local_ring() {
   const auto port =
-      paths_.port != 0 ? HypervisorResult<Port>(paths_.port) : read_port(paths_.own_port);
+      paths_.port != 0 ? HypervisorResult<Port>(paths_.port) : read_port(paths_.port_file);
   if (!port) return tl::unexpected(port.error());
-  const process::Descriptor file(::open(paths_.own_page.c_str(), O_RDWR | O_CLOEXEC));
+  const process::Descriptor file(::open(paths_.page_file.c_str(), O_RDWR | O_CLOEXEC));
   if (!file) return tl::unexpected(errno);
   void* const page =
       ::mmap(nullptr, protocol::kRingPageSize, PROT_READ | PROT_WRITE, MAP_SHARED, file.get(), 0);
   if (page == MAP_FAILED) return tl::unexpected(errno);
-  return OwnRing{.page = std::make_unique<MappedFile>(page), .remote_port = *port};
+  return LocalRing{.page = std::make_unique<MappedFile>(page), .remote_port = *port};
 }
 
 // --- domains -----------------------------------------------------------------
 
 HypervisorResult<std::optional<DomainInfo>> XenHypervisor::domain(DomId domid) {
-  return list_.one(domid);
+  return list_.find(domid);
 }
 
 HypervisorResult<std::vector<DomainInfo>> XenHypervisor::domains() { return list_.all(); }

@@ -19,7 +19,7 @@ struct xengntdev_handle;
 namespace vxs::daemon {
 
 /// The name under which the supervisor stores Hypervisor::event_fd().
-inline constexpr const char* kEventsName = "evtchn";
+inline constexpr const char* kEventFdName = "evtchn";
 
 /// Checks that `fd` is an open event-channel device. The caller retains ownership, and the bound
 /// ports are unaffected.
@@ -30,8 +30,8 @@ class XenHypervisor final : public Hypervisor {
  public:
   /// The files through which the Linux dom0 kernel exposes its ring page and port (A24).
   struct Paths {
-    std::string own_page = "/proc/xen/xsd_kva";
-    std::string own_port = "/proc/xen/xsd_port";
+    std::string page_file = "/proc/xen/xsd_kva";
+    std::string port_file = "/proc/xen/xsd_port";
     Port port = 0;  ///< if non-zero, overrides the port in `port_file` (-e)
   };
 
@@ -55,7 +55,7 @@ class XenHypervisor final : public Hypervisor {
   /// The page shares ownership of the grant-table handle, so it may outlive this object.
   [[nodiscard]] HypervisorResult<std::unique_ptr<RingPage>> map_ring(DomId domid) override;
   /// Also fails with EINVAL if the port file does not contain a valid port number.
-  [[nodiscard]] HypervisorResult<OwnRing> map_own_ring() override;
+  [[nodiscard]] HypervisorResult<LocalRing> map_local_ring() override;
 
   [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> domain(DomId domid) override;
   [[nodiscard]] HypervisorResult<std::vector<DomainInfo>> domains() override;
@@ -72,7 +72,7 @@ class XenHypervisor final : public Hypervisor {
   /// unmasks it and returns its local port.
   template <class Match>
   [[nodiscard]] std::optional<Port> claim(DomId domid, const Match& match);
-  [[nodiscard]] bool is_ours(Port local);
+  [[nodiscard]] bool owns_port(Port local);
 
   Paths paths_;
   Events events_;

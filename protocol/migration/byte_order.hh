@@ -25,7 +25,7 @@ template <typename Number>
 }
 
 template <typename Number>
-[[nodiscard]] std::array<char, sizeof(Number)> number_bytes(Number value,
+[[nodiscard]] std::array<char, sizeof(Number)> encode_number(Number value,
                                                             ByteOrder order) noexcept {
   auto bytes = std::bit_cast<std::array<char, sizeof(Number)>>(value);
   if (order != kNativeOrder) std::reverse(bytes.begin(), bytes.end());

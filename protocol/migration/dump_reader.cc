@@ -16,8 +16,8 @@ namespace {
 
 constexpr std::string_view kFirstLine = "$xenstored-dump-format\n";
 
-constexpr std::string_view kNoNumber = "missing or invalid numeric field";
-constexpr std::string_view kNotHexadecimal = "missing or invalid hexadecimal field";
+constexpr std::string_view kInvalidNumber = "missing or invalid numeric field";
+constexpr std::string_view kInvalidHex = "missing or invalid hexadecimal field";
 
 template <class T>
 bool read_number(const std::vector<std::string_view>& fields, std::size_t index, T& value) {
@@ -27,7 +27,7 @@ bool read_number(const std::vector<std::string_view>& fields, std::size_t index,
   return error == std::errc() && end == text.data() + text.size();
 }
 
-int digit(char c) noexcept {
+int hex_value(char c) noexcept {
   if (c >= '0' && c <= '9') return c - '0';
   if (c >= 'a' && c <= 'f') return c - 'a' + 10;
   if (c >= 'A' && c <= 'F') return c - 'A' + 10;
@@ -38,8 +38,8 @@ bool read_bytes(const std::vector<std::string_view>& fields, std::size_t index, 
   out.clear();
   if (index >= fields.size() || fields[index].size() % 2 != 0) return false;
   for (std::size_t i = 0; i < fields[index].size(); i += 2) {
-    const int high = digit(fields[index][i]);
-    const int low = digit(fields[index][i + 1]);
+    const int high = hex_value(fields[index][i]);
+    const int low = hex_value(fields[index][i + 1]);
     if (high < 0 || low < 0) return false;
     out.push_back(static_cast<char>(high * 16 + low));
   }
@@ -52,10 +52,10 @@ std::string describe(const DumpError& error) {
   return "line " + std::to_string(error.record) + ": " + std::string(error.reason);
 }
 
-bool DumpReader::knows(std::string_view text) noexcept { return text.starts_with(kFirstLine); }
+bool DumpReader::is_dump(std::string_view text) noexcept { return text.starts_with(kFirstLine); }
 
-DumpReader::DumpReader(std::string_view text) : text_(text), at_(kFirstLine.size()), line_(1) {
-  assert(knows(text));
+DumpReader::DumpReader(std::string_view text) : text_(text), pos_(kFirstLine.size()), line_(1) {
+  assert(is_dump(text));
 }
 
 tl::unexpected<DumpError> DumpReader::fail(std::string_view reason) {
@@ -64,89 +64,89 @@ tl::unexpected<DumpError> DumpReader::fail(std::string_view reason) {
   return tl::unexpected(error_);
 }
 
-void DumpReader::note(const std::string& clause) {
-  if (notes_.size() < kMaxNotes) notes_.push_back("line " + std::to_string(line_) + ": " + clause);
+void DumpReader::warn(const std::string& message) {
+  if (warnings_.size() < kMaxWarnings) warnings_.push_back("line " + std::to_string(line_) + ": " + message);
 }
 
-bool DumpReader::take_line() {
-  if (at_ >= text_.size()) return false;
-  begin_ = at_;
+bool DumpReader::read_line() {
+  if (pos_ >= text_.size()) return false;
+  begin_ = pos_;
   ++line_;
-  const std::size_t end = std::min(text_.find('\n', at_), text_.size());
-  std::string_view left = text_.substr(at_, end - at_);
-  at_ = end + 1;
+  const std::size_t end = std::min(text_.find('\n', pos_), text_.size());
+  std::string_view rest = text_.substr(pos_, end - pos_);
+  pos_ = end + 1;
   fields_.clear();
   for (;;) {
-    const std::size_t comma = left.find(',');
-    fields_.push_back(left.substr(0, comma));
+    const std::size_t comma = rest.find(',');
+    fields_.push_back(rest.substr(0, comma));
     if (comma == std::string_view::npos) return true;
-    left.remove_prefix(comma + 1);
+    rest.remove_prefix(comma + 1);
   }
 }
 
 tl::expected<Record, DumpError> DumpReader::next() {
   if (failed_) return tl::unexpected(error_);
-  while (take_line()) {
-    if (at_ > text_.size()) return fail("unexpected end of file");
+  while (read_line()) {
+    if (pos_ > text_.size()) return fail("unexpected end of file");
     const std::string_view kind = fields_.front();
-    if (kind == "global") return global();
-    if (kind == "dom") return domain();
-    if (kind == "socket") return socket();
-    tl::expected<bool, DumpError> taken = false;
+    if (kind == "global") return parse_global();
+    if (kind == "dom") return parse_domain();
+    if (kind == "socket") return parse_socket();
+    tl::expected<bool, DumpError> parsed = false;
     Record record;
     if (kind == "watch") {
-      taken = watch(record.emplace<Watch>());
+      parsed = parse_watch(record.emplace<Watch>());
     } else if (kind == "store") {
-      taken = node(record.emplace<Node>());
+      parsed = parse_node(record.emplace<Node>());
     } else {
-      note("skipped line of unknown type");
+      warn("skipped line of unknown type");
     }
-    if (!taken) return tl::unexpected(taken.error());
-    if (*taken) return record;
+    if (!parsed) return tl::unexpected(parsed.error());
+    if (*parsed) return record;
   }
   return Record(End{});
 }
 
 /// Also consumes the "evtchn-dev" line, which follows if event channels are in use. Its last field,
 /// the VIRQ_DOM_EXC port, is not stored because the daemon queries Xen for the bound ports.
-tl::expected<Record, DumpError> DumpReader::global() {
+tl::expected<Record, DumpError> DumpReader::parse_global() {
   Global global;
-  if (!read_number(fields_, 1, global.socket_fd)) return fail(kNoNumber);
-  if (text_.substr(std::min(at_, text_.size())).starts_with("evtchn-dev,")) {
-    if (!take_line() || !read_number(fields_, 1, global.event_fd)) return fail(kNoNumber);
+  if (!read_number(fields_, 1, global.socket_fd)) return fail(kInvalidNumber);
+  if (text_.substr(std::min(pos_, text_.size())).starts_with("evtchn-dev,")) {
+    if (!read_line() || !read_number(fields_, 1, global.event_fd)) return fail(kInvalidNumber);
   }
   return Record(global);
 }
 
-tl::expected<Record, DumpError> DumpReader::domain() {
+tl::expected<Record, DumpError> DumpReader::parse_domain() {
   RingSpec ring;
   std::int64_t frame = 0;  // oxenstored writes the frame number as a signed integer
   if (!read_number(fields_, 1, ring.domid) || !read_number(fields_, 2, frame) ||
       !read_number(fields_, 3, ring.remote_port)) {
-    return fail(kNoNumber);
+    return fail(kInvalidNumber);
   }
   ring.gfn = static_cast<std::uint64_t>(frame);
   // Dumps from before Xen 4.17 have no local port.
-  if (fields_.size() > 4 && !read_number(fields_, 4, ring.local_port)) return fail(kNoNumber);
+  if (fields_.size() > 4 && !read_number(fields_, 4, ring.local_port)) return fail(kInvalidNumber);
   connection_ = fields_[1];
   base_domid_ = ring.domid;
   return Record(Connection{.id = ++connections_, .spec = ring});
 }
 
-tl::expected<Record, DumpError> DumpReader::socket() {
+tl::expected<Record, DumpError> DumpReader::parse_socket() {
   SocketSpec socket;
-  if (!read_number(fields_, 1, socket.fd) || socket.fd < 0) return fail(kNoNumber);
+  if (!read_number(fields_, 1, socket.fd) || socket.fd < 0) return fail(kInvalidNumber);
   connection_ = std::to_string(-socket.fd);
   base_domid_ = 0;
   return Record(Connection{.id = ++connections_, .spec = socket});
 }
 
-tl::expected<bool, DumpError> DumpReader::watch(Watch& out) {
+tl::expected<bool, DumpError> DumpReader::parse_watch(Watch& out) {
   if (connections_ == 0 || fields_.size() < 2 || fields_[1] != connection_) {
     return fail("watch does not belong to the preceding connection");
   }
   if (!read_bytes(fields_, 2, path_) || !read_bytes(fields_, 3, token_)) {
-    return fail(kNotHexadecimal);
+    return fail(kInvalidHex);
   }
   // Since 2025, a watch line may include a depth, which can be any number that the client chose. A
   // depth that does not fit in 16 bits exceeds the depth of every path, so it counts as unlimited.
@@ -159,7 +159,7 @@ tl::expected<bool, DumpError> DumpReader::watch(Watch& out) {
           scratch_)
           .has_value();
   if (!can_fire || token_.find('\0') != std::string::npos) {
-    note("skipped watch of connection " + connection_ + " on " + escaped(path_).substr(0, 200) +
+    warn("skipped watch of connection " + connection_ + " on " + escaped(path_).substr(0, 200) +
          ": invalid path or token");
     return false;
   }
@@ -168,32 +168,32 @@ tl::expected<bool, DumpError> DumpReader::watch(Watch& out) {
   return true;
 }
 
-tl::expected<bool, DumpError> DumpReader::node(Node& out) {
+tl::expected<bool, DumpError> DumpReader::parse_node(Node& out) {
   if (!read_bytes(fields_, 1, path_) || !read_bytes(fields_, 2, permissions_text_) ||
       !read_bytes(fields_, 3, value_)) {
-    return fail(kNotHexadecimal);
+    return fail(kInvalidHex);
   }
   // oxenstored stores special nodes as children of "/".
   const bool special = path_.starts_with("/@");
   std::string_view path = path_;
   if (special) path.remove_prefix(1);
-  const bool good =
+  const bool is_valid =
       path_.starts_with('/') &&
       canonicalize_path(path, {.allow_special = true, .guest_limit = kMaxStreamPath}, scratch_)
           .has_value();
-  if (!good && !special) return fail("invalid node path");
-  if (!good) {
-    note("skipped special node " + escaped(path).substr(0, 200));
+  if (!is_valid && !special) return fail("invalid node path");
+  if (!is_valid) {
+    warn("skipped special node " + escaped(path).substr(0, 200));
     return false;
   }
-  if (!take_permissions(permissions_text_)) return fail("invalid node permissions");
+  if (!parse_permissions(permissions_text_)) return fail("invalid node permissions");
   out = {.perms = permissions_, .path = path, .value = value_};
   return true;
 }
 
 /// oxenstored accepts any number as a domid. An entry with an out-of-range domid grants nothing and
 /// is dropped. If that entry is the owner, dom0 becomes the owner.
-bool DumpReader::take_permissions(std::string_view text) {
+bool DumpReader::parse_permissions(std::string_view text) {
   permissions_.clear();
   bool is_owner = true;
   while (!text.empty()) {
@@ -205,7 +205,7 @@ bool DumpReader::take_permissions(std::string_view text) {
     if (domid <= std::numeric_limits<DomId>::max()) {
       permissions_.push_back({.domid = static_cast<DomId>(domid), .access = *access});
     } else if (is_owner) {
-      note("assigned node " + escaped(path_) + " to dom0: invalid owner domid " +
+      warn("assigned node " + escaped(path_) + " to dom0: invalid owner domid " +
            std::to_string(domid));
       permissions_.push_back({});
     }

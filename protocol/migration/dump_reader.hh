@@ -33,7 +33,7 @@ struct DumpError {
 class DumpReader {
  public:
   /// Returns true if `text` starts with the header line of an oxenstored dump.
-  [[nodiscard]] static bool knows(std::string_view text) noexcept;
+  [[nodiscard]] static bool is_dump(std::string_view text) noexcept;
   /// `text` must outlive the reader. REQUIRES: is_dump(text).
   explicit DumpReader(std::string_view text);
 
@@ -50,30 +50,30 @@ class DumpReader {
   [[nodiscard]] std::uint64_t record() const noexcept { return line_; }
   [[nodiscard]] std::uint64_t offset() const noexcept { return begin_; }
   /// Describes the entries that were skipped or adjusted so far. Limited to kMaxWarnings messages.
-  [[nodiscard]] const std::vector<std::string>& notes() const noexcept { return notes_; }
-  static constexpr std::size_t kMaxNotes = 1000;
+  [[nodiscard]] const std::vector<std::string>& warnings() const noexcept { return warnings_; }
+  static constexpr std::size_t kMaxWarnings = 1000;
 
  private:
   using Fields = std::vector<std::string_view>;
 
   /// Splits the next line into fields_. Returns false at the end of the dump.
-  [[nodiscard]] bool take_line();
+  [[nodiscard]] bool read_line();
   [[nodiscard]] tl::unexpected<DumpError> fail(std::string_view reason);
-  void note(const std::string& clause);
-  [[nodiscard]] tl::expected<Record, DumpError> global();
-  [[nodiscard]] tl::expected<Record, DumpError> domain();
-  [[nodiscard]] tl::expected<Record, DumpError> socket();
+  void warn(const std::string& message);
+  [[nodiscard]] tl::expected<Record, DumpError> parse_global();
+  [[nodiscard]] tl::expected<Record, DumpError> parse_domain();
+  [[nodiscard]] tl::expected<Record, DumpError> parse_socket();
   /// These two functions return false if the entry was skipped.
-  [[nodiscard]] tl::expected<bool, DumpError> watch(Watch& out);
-  [[nodiscard]] tl::expected<bool, DumpError> node(Node& out);
-  [[nodiscard]] bool take_permissions(std::string_view text);
+  [[nodiscard]] tl::expected<bool, DumpError> parse_watch(Watch& out);
+  [[nodiscard]] tl::expected<bool, DumpError> parse_node(Node& out);
+  [[nodiscard]] bool parse_permissions(std::string_view text);
 
   std::string_view text_;
-  std::size_t at_ = 0;     ///< offset of the next line
+  std::size_t pos_ = 0;     ///< offset of the next line
   std::size_t begin_ = 0;  ///< offset of the current line
   std::uint64_t line_ = 0;
   Fields fields_;
-  std::vector<std::string> notes_;
+  std::vector<std::string> warnings_;
   std::uint32_t connections_ = 0;
   std::string connection_;  ///< how watch lines identify the most recent connection
   DomId base_domid_ = 0;    ///< base domain for that connection's relative paths

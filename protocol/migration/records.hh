@@ -78,7 +78,7 @@ struct Connection {
 /// The layout of a WATCH_DATA_EXTENDED record; see watch_layout.hh.
 enum class WatchLayout : std::uint8_t {
   kSpecified,  ///< path at offset 12, as specified and as written by StreamWriter
-  kCut,        ///< path at offset 8 and no depth, as written by C xenstored 4.22
+  kWithoutDepth,        ///< path at offset 8 and no depth, as written by C xenstored 4.22
   kUnpadded,   ///< path at offset 10, as expected by the reader of C xenstored 4.22
 };
 

@@ -12,21 +12,21 @@ namespace {
 constexpr std::uint16_t kRing = 0;
 constexpr std::uint16_t kSocket = 1;
 
-std::string_view sentence(Fault fault) noexcept {
+std::string_view fault_message(Fault fault) noexcept {
   switch (fault) {
-    case Fault::kNotAStream:
+    case Fault::kBadMagic:
       return "not a Xenstore state stream";
     case Fault::kVersion:
       return "unsupported version: expected 1 or 2";
     case Fault::kFlags:
       return "reserved flags are set";
-    case Fault::kCut:
+    case Fault::kTruncated:
       return "stream is truncated: missing END record";
-    case Fault::kTooLong:
+    case Fault::kRecordTooLong:
       return "record exceeds the maximum size";
-    case Fault::kShort:
+    case Fault::kRecordTooShort:
       return "record is too short for its fields";
-    case Fault::kLong:
+    case Fault::kExtraData:
       return "unexpected data after the last field";
     case Fault::kConnection:
       return "invalid connection id, type, flags or buffer length";
@@ -38,7 +38,7 @@ std::string_view sentence(Fault fault) noexcept {
       return "invalid permissions";
     case Fault::kQuota:
       return "empty quota name";
-    case Fault::kTrailing:
+    case Fault::kDataAfterEnd:
       return "unexpected data after the END record";
   }
   return "";
@@ -54,7 +54,7 @@ std::string describe(const StreamError& error) {
     text += ")";
   }
   text += ", byte " + std::to_string(error.offset) + ": ";
-  text.append(sentence(error.fault));
+  text.append(fault_message(error.fault));
   return text;
 }
 
@@ -64,44 +64,44 @@ class StreamReader::Body {
  public:
   Body(std::string_view bytes, ByteOrder order) noexcept : bytes_(bytes), order_(order) {}
 
-  [[nodiscard]] std::size_t at() const noexcept { return at_; }
-  [[nodiscard]] std::size_t left() const noexcept { return bytes_.size() - at_; }
-  [[nodiscard]] std::string_view whole() const noexcept { return bytes_; }
+  [[nodiscard]] std::size_t position() const noexcept { return pos_; }
+  [[nodiscard]] std::size_t remaining() const noexcept { return bytes_.size() - pos_; }
+  [[nodiscard]] std::string_view bytes() const noexcept { return bytes_; }
 
   template <typename... Numbers>
   [[nodiscard]] bool take(Numbers&... out) noexcept {
-    if ((sizeof out + ...) > left()) return false;
-    ((out = load_number<Numbers>(bytes_.data() + at_, order_), at_ += sizeof out), ...);
+    if ((sizeof out + ...) > remaining()) return false;
+    ((out = load_number<Numbers>(bytes_.data() + pos_, order_), pos_ += sizeof out), ...);
     return true;
   }
   [[nodiscard]] bool take_bytes(std::size_t size, std::string_view& out) noexcept {
-    if (size > left()) return false;
-    out = bytes_.substr(at_, size);
-    at_ += size;
+    if (size > remaining()) return false;
+    out = bytes_.substr(pos_, size);
+    pos_ += size;
     return true;
   }
   /// Reads a NUL-terminated string. `out` excludes the NUL.
   [[nodiscard]] bool take_string(std::string_view& out) noexcept {
-    const std::size_t end = bytes_.find('\0', at_);
+    const std::size_t end = bytes_.find('\0', pos_);
     if (end == std::string_view::npos) return false;
-    out = bytes_.substr(at_, end - at_);
-    at_ = end + 1;
+    out = bytes_.substr(pos_, end - pos_);
+    pos_ = end + 1;
     return true;
   }
   [[nodiscard]] bool align() noexcept {
-    const std::size_t to = padded(at_);
-    if (to > bytes_.size()) return false;
-    at_ = to;
+    const std::size_t aligned = padded(pos_);
+    if (aligned > bytes_.size()) return false;
+    pos_ = aligned;
     return true;
   }
-  void skip_to(std::size_t at) noexcept { at_ = at; }
+  void skip_to(std::size_t position) noexcept { pos_ = position; }
   /// Limits the record to `size` bytes, overriding the length in its header.
-  void cut(std::size_t size) noexcept { bytes_ = bytes_.substr(0, size); }
+  void truncate(std::size_t size) noexcept { bytes_ = bytes_.substr(0, size); }
 
  private:
   std::string_view bytes_;
   ByteOrder order_;
-  std::size_t at_ = 0;
+  std::size_t pos_ = 0;
 };
 
 tl::expected<StreamReader, StreamError> StreamReader::open(std::string_view stream) {
@@ -109,9 +109,9 @@ tl::expected<StreamReader, StreamError> StreamReader::open(std::string_view stre
     return tl::unexpected(StreamError{.fault = fault, .offset = offset});
   };
   if (stream.substr(0, kIdent.size()) != kIdent.substr(0, stream.size())) {
-    return fail(Fault::kNotAStream, 0);
+    return fail(Fault::kBadMagic, 0);
   }
-  if (stream.size() < kStreamHeaderBytes) return fail(Fault::kCut, stream.size());
+  if (stream.size() < kStreamHeaderBytes) return fail(Fault::kTruncated, stream.size());
   const auto version = load_number<std::uint32_t>(stream.data() + 8, ByteOrder::kBig);
   if (version != 1 && version != 2) return fail(Fault::kVersion, 8);
   const auto flags = load_number<std::uint32_t>(stream.data() + 12, ByteOrder::kBig);
@@ -121,33 +121,33 @@ tl::expected<StreamReader, StreamError> StreamReader::open(std::string_view stre
 }
 
 tl::unexpected<StreamError> StreamReader::fail(Fault fault, std::uint64_t offset) {
-  failed_ = {.fault = fault, .record = record_, .offset = offset, .type = type_};
-  return tl::unexpected(*failed_);
+  error_ = {.fault = fault, .record = record_, .offset = offset, .type = type_};
+  return tl::unexpected(*error_);
 }
 
 tl::expected<Record, StreamError> StreamReader::next() {
-  if (failed_) return tl::unexpected(*failed_);
+  if (error_) return tl::unexpected(*error_);
   if (ended_) return Record(End{});
-  begin_ = at_;
+  begin_ = pos_;
   ++record_;
   type_ = 0;
-  const std::size_t left = stream_.size() - at_;
-  if (left < kRecordHeaderBytes) return fail(Fault::kCut, stream_.size());
-  const char* const header = stream_.data() + at_;
+  const std::size_t remaining = stream_.size() - pos_;
+  if (remaining < kRecordHeaderBytes) return fail(Fault::kTruncated, stream_.size());
+  const char* const header = stream_.data() + pos_;
   type_ = load_number<std::uint32_t>(header, order_);
   const auto length = load_number<std::uint32_t>(header + 4, order_);
-  if (length > kMaxBodyBytes) return fail(Fault::kTooLong, at_ + 4);
-  if (padded(length) > left - kRecordHeaderBytes) return fail(Fault::kCut, stream_.size());
-  at_ += kRecordHeaderBytes;
-  Body body(stream_.substr(at_, length), order_);
+  if (length > kMaxBodyBytes) return fail(Fault::kRecordTooLong, pos_ + 4);
+  if (padded(length) > remaining - kRecordHeaderBytes) return fail(Fault::kTruncated, stream_.size());
+  pos_ += kRecordHeaderBytes;
+  Body body(stream_.substr(pos_, length), order_);
   auto record = decode(type_, body);
-  if (!record) return fail(record.error(), at_ + body.at());
-  if (body.left() >= padded(1) && !std::holds_alternative<Unknown>(*record)) {
-    return fail(Fault::kLong, at_ + body.at());
+  if (!record) return fail(record.error(), pos_ + body.position());
+  if (body.remaining() >= padded(1) && !std::holds_alternative<Unknown>(*record)) {
+    return fail(Fault::kExtraData, pos_ + body.position());
   }
-  at_ += padded(body.whole().size());
+  pos_ += padded(body.bytes().size());
   if (std::holds_alternative<End>(*record)) {
-    if (at_ != stream_.size()) return fail(Fault::kTrailing, at_);
+    if (pos_ != stream_.size()) return fail(Fault::kDataAfterEnd, pos_);
     ended_ = true;
   }
   return std::move(*record);
@@ -158,84 +158,84 @@ StreamReader::Result StreamReader::decode(std::uint32_t type, Body& body) {
     case RecordType::kEnd:
       return Record(End{});
     case RecordType::kGlobal:
-      return global(body);
+      return decode_global(body);
     case RecordType::kConnection:
-      return connection(body);
+      return decode_connection(body);
     case RecordType::kWatch:
-      return watch(body);
+      return decode_watch(body);
     case RecordType::kTransaction:
-      return transaction(body);
+      return decode_transaction(body);
     case RecordType::kNode:
-      return node(body);
+      return decode_node(body);
     case RecordType::kGlobalQuota:
-      return global_quota(body);
+      return decode_global_quota(body);
     case RecordType::kDomain:
-      return domain(body);
+      return decode_domain(body);
     case RecordType::kWatchExtended:
-      return extended_watch(body);
+      return decode_extended_watch(body);
   }
   return Record(Unknown{type});
 }
 
-StreamReader::Result StreamReader::global(Body& body) {
+StreamReader::Result StreamReader::decode_global(Body& body) {
   Global global;
-  if (!body.take(global.socket_fd, global.event_fd)) return tl::unexpected(Fault::kShort);
+  if (!body.take(global.socket_fd, global.event_fd)) return tl::unexpected(Fault::kRecordTooShort);
   return Record(global);
 }
 
-StreamReader::Result StreamReader::connection(Body& body) {
+StreamReader::Result StreamReader::decode_connection(Body& body) {
   Connection connection;
   std::uint16_t kind = 0;
   std::uint16_t fields = 0;
-  if (!body.take(connection.id, kind, fields)) return tl::unexpected(Fault::kShort);
+  if (!body.take(connection.id, kind, fields)) return tl::unexpected(Fault::kRecordTooShort);
   if (connection.id == 0 || kind > kSocket || fields > kHasUniqueId) {
     body.skip_to(0);
     return tl::unexpected(Fault::kConnection);
   }
   if (kind == kRing) {
     RingSpec ring;
-    if (!body.take(ring.domid, ring.target, ring.local_port)) return tl::unexpected(Fault::kShort);
+    if (!body.take(ring.domid, ring.target, ring.local_port)) return tl::unexpected(Fault::kRecordTooShort);
     connection.spec = ring;
   } else {
     SocketSpec socket;
     std::uint32_t unused = 0;
-    if (!body.take(socket.fd, unused)) return tl::unexpected(Fault::kShort);
+    if (!body.take(socket.fd, unused)) return tl::unexpected(Fault::kRecordTooShort);
     connection.spec = socket;
   }
   std::uint16_t input = 0;
   std::uint32_t output = 0;
-  if (!body.take(input, connection.partial, output)) return tl::unexpected(Fault::kShort);
+  if (!body.take(input, connection.partial, output)) return tl::unexpected(Fault::kRecordTooShort);
   if (connection.partial > output) return tl::unexpected(Fault::kConnection);
   if (!body.take_bytes(input, connection.input) || !body.take_bytes(output, connection.output)) {
-    return tl::unexpected(Fault::kShort);
+    return tl::unexpected(Fault::kRecordTooShort);
   }
   if (fields == kHasUniqueId) {
     std::uint64_t unique_id = 0;
-    if (!body.align() || !body.take(unique_id)) return tl::unexpected(Fault::kShort);
+    if (!body.align() || !body.take(unique_id)) return tl::unexpected(Fault::kRecordTooShort);
     connection.unique_id = unique_id;
   }
   return Record(connection);
 }
 
-StreamReader::Result StreamReader::watch(Body& body) {
+StreamReader::Result StreamReader::decode_watch(Body& body) {
   Watch watch;
   std::uint16_t path_length = 0;
   std::uint16_t token_length = 0;
   if (!body.take(watch.connection, path_length, token_length)) {
-    return tl::unexpected(Fault::kShort);
+    return tl::unexpected(Fault::kRecordTooShort);
   }
   std::string_view strings;
   if (!body.take_bytes(std::size_t{path_length} + token_length, strings)) {
-    return tl::unexpected(Fault::kShort);
+    return tl::unexpected(Fault::kRecordTooShort);
   }
   body.skip_to(8);
-  const auto found = watch_strings_at(body.whole(), body.at(), path_length, token_length);
+  const auto found = watch_strings_at(body.bytes(), body.position(), path_length, token_length);
   if (!found) {
     const std::string_view path = strings.substr(0, path_length);
-    const bool path_is_good = !path.empty() && path.find('\0') == path.size() - 1 &&
+    const bool path_is_valid = !path.empty() && path.find('\0') == path.size() - 1 &&
                               is_stream_watch_path(path.substr(0, path.size() - 1));
-    if (!path_is_good) return tl::unexpected(Fault::kPath);
-    body.skip_to(body.at() + path_length);
+    if (!path_is_valid) return tl::unexpected(Fault::kPath);
+    body.skip_to(body.position() + path_length);
     return tl::unexpected(Fault::kToken);
   }
   body.skip_to(8 + strings.size());
@@ -244,64 +244,64 @@ StreamReader::Result StreamReader::watch(Body& body) {
   return Record(watch);
 }
 
-StreamReader::Result StreamReader::extended_watch(Body& body) {
+StreamReader::Result StreamReader::decode_extended_watch(Body& body) {
   Watch watch;
   std::uint16_t path_length = 0;
   std::uint16_t token_length = 0;
   std::uint16_t depth = 0;
   if (!body.take(watch.connection, path_length, token_length, depth)) {
-    return tl::unexpected(Fault::kShort);
+    return tl::unexpected(Fault::kRecordTooShort);
   }
-  const auto found = find_watch_strings(body.whole(), path_length, token_length);
+  const auto found = find_watch_strings(body.bytes(), path_length, token_length);
   if (!found) return tl::unexpected(Fault::kPath);
   watch.layout = found->layout;
   watch.path = found->path;
   watch.token = found->token;
-  if (found->layout != WatchLayout::kCut && depth != kUnlimitedDepth) watch.depth = depth;
-  body.cut(found->body_bytes);
+  if (found->layout != WatchLayout::kWithoutDepth && depth != kUnlimitedDepth) watch.depth = depth;
+  body.truncate(found->body_bytes);
   const char* const end = found->token.data() + found->token.size() + 1;
-  body.skip_to(static_cast<std::size_t>(end - body.whole().data()));
+  body.skip_to(static_cast<std::size_t>(end - body.bytes().data()));
   return Record(watch);
 }
 
-StreamReader::Result StreamReader::transaction(Body& body) {
+StreamReader::Result StreamReader::decode_transaction(Body& body) {
   Transaction transaction;
-  if (!body.take(transaction.connection, transaction.id)) return tl::unexpected(Fault::kShort);
+  if (!body.take(transaction.connection, transaction.id)) return tl::unexpected(Fault::kRecordTooShort);
   return Record(transaction);
 }
 
-StreamReader::Result StreamReader::node(Body& body) {
+StreamReader::Result StreamReader::decode_node(Body& body) {
   Node node;
   std::uint16_t path_length = 0;
   std::uint16_t value_length = 0;
   std::uint16_t perm_count = 0;
   if (!body.take(node.connection, node.transaction, path_length, value_length, node.access,
                  perm_count)) {
-    return tl::unexpected(Fault::kShort);
+    return tl::unexpected(Fault::kRecordTooShort);
   }
   if (perm_count == 0 && node.connection == 0) return tl::unexpected(Fault::kPermission);
-  if (perm_count > body.left() / 4) return tl::unexpected(Fault::kShort);
+  if (perm_count > body.remaining() / 4) return tl::unexpected(Fault::kRecordTooShort);
   perms_.clear();
   for (std::uint16_t i = 0; i < perm_count; ++i) {
     std::uint8_t letter = 0;
     std::uint8_t flags = 0;
     NodePerm perm;
-    if (!body.take(letter, flags, perm.domid)) return tl::unexpected(Fault::kShort);
+    if (!body.take(letter, flags, perm.domid)) return tl::unexpected(Fault::kRecordTooShort);
     const auto access = access_from_letter(static_cast<char>(letter));
     if (!access) return tl::unexpected(Fault::kPermission);
     perm.access = *access;
     perm.stale = (flags & kStale) != 0;
     perms_.push_back(perm);
   }
-  const std::size_t path_at = body.at();
+  const std::size_t path_offset = body.position();
   if (!body.take_bytes(path_length, node.path) || !body.take_bytes(value_length, node.value)) {
-    return tl::unexpected(Fault::kShort);
+    return tl::unexpected(Fault::kRecordTooShort);
   }
   const bool is_absolute =
       !node.path.empty() && (node.path.front() == '/' || node.path.front() == '@');
   if (!is_absolute || node.path.find('\0') != node.path.size() - 1 ||
       !is_stream_watch_path(node.path.substr(0, node.path.size() - 1))) {
-    body.skip_to(path_at);
+    body.skip_to(path_offset);
     return tl::unexpected(Fault::kPath);
   }
   node.path.remove_suffix(1);
@@ -309,38 +309,38 @@ StreamReader::Result StreamReader::node(Body& body) {
   return Record(node);
 }
 
-tl::expected<void, Fault> StreamReader::take_quotas(Body& body, std::size_t count) {
-  constexpr std::size_t kLeastBytes = sizeof(std::uint32_t) + 2;  // value, one-character name, NUL
-  if (count > body.left() / kLeastBytes) return tl::unexpected(Fault::kShort);
+tl::expected<void, Fault> StreamReader::read_quotas(Body& body, std::size_t count) {
+  constexpr std::size_t kMinQuotaBytes = sizeof(std::uint32_t) + 2;  // value, one-character name, NUL
+  if (count > body.remaining() / kMinQuotaBytes) return tl::unexpected(Fault::kRecordTooShort);
   quotas_.assign(count, {});
   for (QuotaValue& quota : quotas_) {
-    if (!body.take(quota.value)) return tl::unexpected(Fault::kShort);
+    if (!body.take(quota.value)) return tl::unexpected(Fault::kRecordTooShort);
   }
   for (QuotaValue& quota : quotas_) {
-    if (!body.take_string(quota.name)) return tl::unexpected(Fault::kShort);
+    if (!body.take_string(quota.name)) return tl::unexpected(Fault::kRecordTooShort);
     if (quota.name.empty()) return tl::unexpected(Fault::kQuota);
   }
   return {};
 }
 
-StreamReader::Result StreamReader::global_quota(Body& body) {
+StreamReader::Result StreamReader::decode_global_quota(Body& body) {
   std::uint16_t domain = 0;
   std::uint16_t global = 0;
-  if (!body.take(domain, global)) return tl::unexpected(Fault::kShort);
-  if (const auto taken = take_quotas(body, std::size_t{domain} + global); !taken) {
-    return tl::unexpected(taken.error());
+  if (!body.take(domain, global)) return tl::unexpected(Fault::kRecordTooShort);
+  if (const auto status = read_quotas(body, std::size_t{domain} + global); !status) {
+    return tl::unexpected(status.error());
   }
   const std::span<const QuotaValue> all = quotas_;
   return Record(GlobalQuota{.domain = all.first(domain), .global = all.subspan(domain)});
 }
 
-StreamReader::Result StreamReader::domain(Body& body) {
+StreamReader::Result StreamReader::decode_domain(Body& body) {
   Domain domain;
   std::uint16_t count = 0;
   std::uint32_t features = 0;
-  if (!body.take(domain.domid, count, features)) return tl::unexpected(Fault::kShort);
+  if (!body.take(domain.domid, count, features)) return tl::unexpected(Fault::kRecordTooShort);
   if (version_ != Version::k1) domain.features = features;
-  if (const auto taken = take_quotas(body, count); !taken) return tl::unexpected(taken.error());
+  if (const auto status = read_quotas(body, count); !status) return tl::unexpected(status.error());
   domain.quotas = quotas_;
   return Record(domain);
 }

@@ -16,23 +16,23 @@
 namespace vxs::protocol::migration {
 
 enum class Fault : std::uint8_t {
-  kNotAStream,  ///< the first eight bytes are not "xenstore"
+  kBadMagic,  ///< the first eight bytes are not "xenstore"
   kVersion,     ///< the version is neither 1 nor 2
   kFlags,       ///< reserved flags are set
-  kCut,         ///< the stream ends before its END record
-  kTooLong,     ///< the record exceeds kMaxBodyBytes
-  kShort,       ///< the record is too short for its fields
-  kLong,        ///< the record has extra data after its fields and padding
+  kTruncated,         ///< the stream ends before its END record
+  kRecordTooLong,     ///< the record exceeds kMaxBodyBytes
+  kRecordTooShort,       ///< the record is too short for its fields
+  kExtraData,        ///< the record has extra data after its fields and padding
   kConnection,  ///< the connection has id 0, an unknown type or flags, or inconsistent lengths
   kPath,        ///< the path is invalid, has the wrong length or exceeds kMaxStreamPath
   kToken,       ///< the token does not have the declared length
   kPermission,  ///< unknown access letter or empty permission list
   kQuota,       ///< a quota has an empty name
-  kTrailing,    ///< bytes follow the END record
+  kDataAfterEnd,    ///< bytes follow the END record
 };
 
 struct StreamError {
-  Fault fault = Fault::kCut;
+  Fault fault = Fault::kTruncated;
   std::uint64_t record = 0;  ///< record number, starting at 1; 0 for the stream header
   std::uint64_t offset = 0;  ///< byte offset of the invalid field in the stream
   std::uint32_t type = 0;    ///< record type, if it has been read
@@ -70,31 +70,31 @@ class StreamReader {
   using Result = tl::expected<Record, Fault>;
 
   StreamReader(std::string_view stream, Version version, ByteOrder order) noexcept
-      : stream_(stream), version_(version), order_(order), at_(kStreamHeaderBytes) {}
+      : stream_(stream), version_(version), order_(order), pos_(kStreamHeaderBytes) {}
   [[nodiscard]] tl::unexpected<StreamError> fail(Fault fault, std::uint64_t offset);
   [[nodiscard]] Result decode(std::uint32_t type, Body& body);
-  [[nodiscard]] static Result global(Body& body);
-  [[nodiscard]] static Result connection(Body& body);
-  [[nodiscard]] static Result watch(Body& body);
-  [[nodiscard]] static Result extended_watch(Body& body);
-  [[nodiscard]] static Result transaction(Body& body);
-  [[nodiscard]] Result node(Body& body);
-  [[nodiscard]] Result global_quota(Body& body);
-  [[nodiscard]] Result domain(Body& body);
+  [[nodiscard]] static Result decode_global(Body& body);
+  [[nodiscard]] static Result decode_connection(Body& body);
+  [[nodiscard]] static Result decode_watch(Body& body);
+  [[nodiscard]] static Result decode_extended_watch(Body& body);
+  [[nodiscard]] static Result decode_transaction(Body& body);
+  [[nodiscard]] Result decode_node(Body& body);
+  [[nodiscard]] Result decode_global_quota(Body& body);
+  [[nodiscard]] Result decode_domain(Body& body);
   /// Reads `count` quota values followed by `count` names into quotas_.
-  [[nodiscard]] tl::expected<void, Fault> take_quotas(Body& body, std::size_t count);
+  [[nodiscard]] tl::expected<void, Fault> read_quotas(Body& body, std::size_t count);
 
   std::string_view stream_;
   Version version_;
   ByteOrder order_;
-  std::size_t at_;         ///< offset of the next record
+  std::size_t pos_;         ///< offset of the next record
   std::size_t begin_ = 0;  ///< offset of the current record
   std::uint64_t record_ = 0;
   std::uint32_t type_ = 0;
   bool ended_ = false;
   std::vector<NodePerm> perms_;
   std::vector<QuotaValue> quotas_;
-  std::optional<StreamError> failed_;
+  std::optional<StreamError> error_;
 };
 
 }  // namespace vxs::protocol::migration

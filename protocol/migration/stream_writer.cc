@@ -15,14 +15,14 @@ bool is_short_string(std::string_view text) noexcept {
   return text.size() < kMaxShort && text.find('\0') == std::string_view::npos;
 }
 
-bool are_quotas(std::span<const QuotaValue> quotas) noexcept {
+bool are_valid_quotas(std::span<const QuotaValue> quotas) noexcept {
   return quotas.size() <= kMaxShort &&
          std::all_of(quotas.begin(), quotas.end(), [](const QuotaValue& quota) {
            return !quota.name.empty() && is_short_string(quota.name);
          });
 }
 
-std::size_t bytes_of(std::span<const QuotaValue> quotas) noexcept {
+std::size_t encoded_size(std::span<const QuotaValue> quotas) noexcept {
   std::size_t bytes = 0;
   for (const QuotaValue& quota : quotas) bytes += sizeof quota.value + quota.name.size() + 1;
   return bytes;
@@ -36,29 +36,29 @@ StreamWriter::StreamWriter(std::string& out, Version version, ByteOrder order)
   // These two header fields are the only ones that are always big-endian.
   for (const std::uint32_t field :
        {static_cast<std::uint32_t>(version), std::uint32_t{order == ByteOrder::kBig}}) {
-    const auto bytes = number_bytes(field, ByteOrder::kBig);
+    const auto bytes = encode_number(field, ByteOrder::kBig);
     out_.append(bytes.data(), bytes.size());
   }
 }
 
-void StreamWriter::begin(RecordType type, std::size_t body_bytes) {
-  number(static_cast<std::uint32_t>(type));
+void StreamWriter::begin_record(RecordType type, std::size_t body_bytes) {
+  append_number(static_cast<std::uint32_t>(type));
   // Include the padding in the length, as C xenstored does: its reader does not skip padding.
-  number(static_cast<std::uint32_t>(padded(body_bytes)));
-  body_ = out_.size();
+  append_number(static_cast<std::uint32_t>(padded(body_bytes)));
+  body_offset_ = out_.size();
 }
 
-void StreamWriter::string(std::string_view text) {
+void StreamWriter::append_string(std::string_view text) {
   out_.append(text);
   out_.push_back('\0');
 }
 
-void StreamWriter::align() { out_.resize(body_ + padded(out_.size() - body_)); }
+void StreamWriter::align() { out_.resize(body_offset_ + padded(out_.size() - body_offset_)); }
 
 bool StreamWriter::put(const Global& global) {
-  begin(RecordType::kGlobal, 8);
-  number(global.socket_fd);
-  number(global.event_fd);
+  begin_record(RecordType::kGlobal, 8);
+  append_number(global.socket_fd);
+  append_number(global.event_fd);
   return true;
 }
 
@@ -70,26 +70,26 @@ bool StreamWriter::put(const Connection& connection) {
     return false;
   }
   const std::size_t data = kFixed + connection.input.size() + connection.output.size();
-  begin(RecordType::kConnection, padded(data) + (connection.unique_id ? 8 : 0));
+  begin_record(RecordType::kConnection, padded(data) + (connection.unique_id ? 8 : 0));
   const auto* const ring = std::get_if<RingSpec>(&connection.spec);
-  number(connection.id);
-  number<std::uint16_t>(ring != nullptr ? 0 : 1);
-  number<std::uint16_t>(connection.unique_id ? kHasUniqueId : 0);
+  append_number(connection.id);
+  append_number<std::uint16_t>(ring != nullptr ? 0 : 1);
+  append_number<std::uint16_t>(connection.unique_id ? kHasUniqueId : 0);
   if (ring != nullptr) {
-    number(ring->domid);
-    number(ring->target);
-    number(ring->local_port);
+    append_number(ring->domid);
+    append_number(ring->target);
+    append_number(ring->local_port);
   } else {
-    number(std::get<SocketSpec>(connection.spec).fd);
-    number<std::uint32_t>(0);
+    append_number(std::get<SocketSpec>(connection.spec).fd);
+    append_number<std::uint32_t>(0);
   }
-  number(static_cast<std::uint16_t>(connection.input.size()));
-  number(connection.partial);
-  number(static_cast<std::uint32_t>(connection.output.size()));
+  append_number(static_cast<std::uint16_t>(connection.input.size()));
+  append_number(connection.partial);
+  append_number(static_cast<std::uint32_t>(connection.output.size()));
   out_.append(connection.input);
   out_.append(connection.output);
   align();
-  if (connection.unique_id) number(*connection.unique_id);
+  if (connection.unique_id) append_number(*connection.unique_id);
   return true;
 }
 
@@ -100,25 +100,25 @@ bool StreamWriter::put(const Watch& watch) {
   }
   const bool extended = watch.depth && version_ != Version::k1;
   const std::size_t strings = watch.path.size() + 1 + watch.token.size() + 1;
-  begin(extended ? RecordType::kWatchExtended : RecordType::kWatch, (extended ? 12 : 8) + strings);
-  number(watch.connection);
-  number(static_cast<std::uint16_t>(watch.path.size() + 1));
-  number(static_cast<std::uint16_t>(watch.token.size() + 1));
+  begin_record(extended ? RecordType::kWatchExtended : RecordType::kWatch, (extended ? 12 : 8) + strings);
+  append_number(watch.connection);
+  append_number(static_cast<std::uint16_t>(watch.path.size() + 1));
+  append_number(static_cast<std::uint16_t>(watch.token.size() + 1));
   if (extended) {
-    number(*watch.depth);
-    number<std::uint16_t>(0);
+    append_number(*watch.depth);
+    append_number<std::uint16_t>(0);
   }
-  string(watch.path);
-  string(watch.token);
+  append_string(watch.path);
+  append_string(watch.token);
   align();
   return true;
 }
 
 bool StreamWriter::put(const Transaction& transaction) {
   if (transaction.connection == 0) return false;
-  begin(RecordType::kTransaction, 8);
-  number(transaction.connection);
-  number(transaction.id);
+  begin_record(RecordType::kTransaction, 8);
+  append_number(transaction.connection);
+  append_number(transaction.id);
   return true;
 }
 
@@ -127,63 +127,63 @@ bool StreamWriter::put(const Node& node) {
       node.perms.size() > kMaxShort || (node.connection == 0 && node.perms.empty())) {
     return false;
   }
-  begin(RecordType::kNode, 16 + 4 * node.perms.size() + node.path.size() + 1 + node.value.size());
-  number(node.connection);
-  number(node.transaction);
-  number(static_cast<std::uint16_t>(node.path.size() + 1));
-  number(static_cast<std::uint16_t>(node.value.size()));
-  number(node.access);
-  number(static_cast<std::uint16_t>(node.perms.size()));
+  begin_record(RecordType::kNode, 16 + 4 * node.perms.size() + node.path.size() + 1 + node.value.size());
+  append_number(node.connection);
+  append_number(node.transaction);
+  append_number(static_cast<std::uint16_t>(node.path.size() + 1));
+  append_number(static_cast<std::uint16_t>(node.value.size()));
+  append_number(node.access);
+  append_number(static_cast<std::uint16_t>(node.perms.size()));
   for (const NodePerm& perm : node.perms) {
     out_.push_back(access_letter(perm.access));
-    number<std::uint8_t>(perm.stale ? kStale : 0);
-    number(perm.domid);
+    append_number<std::uint8_t>(perm.stale ? kStale : 0);
+    append_number(perm.domid);
   }
-  string(node.path);
+  append_string(node.path);
   out_.append(node.value);
   align();
   return true;
 }
 
 bool StreamWriter::put(const GlobalQuota& quota) {
-  if (!are_quotas(quota.domain) || !are_quotas(quota.global)) return false;
-  const std::size_t bytes = 4 + bytes_of(quota.domain) + bytes_of(quota.global);
+  if (!are_valid_quotas(quota.domain) || !are_valid_quotas(quota.global)) return false;
+  const std::size_t bytes = 4 + encoded_size(quota.domain) + encoded_size(quota.global);
   if (bytes > kMaxBodyBytes - 8) return false;
-  begin(RecordType::kGlobalQuota, bytes);
-  number(static_cast<std::uint16_t>(quota.domain.size()));
-  number(static_cast<std::uint16_t>(quota.global.size()));
+  begin_record(RecordType::kGlobalQuota, bytes);
+  append_number(static_cast<std::uint16_t>(quota.domain.size()));
+  append_number(static_cast<std::uint16_t>(quota.global.size()));
   for (const auto& list : {quota.domain, quota.global}) {
-    for (const QuotaValue& each : list) number(each.value);
+    for (const QuotaValue& item : list) append_number(item.value);
   }
   for (const auto& list : {quota.domain, quota.global}) {
-    for (const QuotaValue& each : list) string(each.name);
+    for (const QuotaValue& item : list) append_string(item.name);
   }
   align();
   return true;
 }
 
 bool StreamWriter::put(const Domain& domain) {
-  const std::size_t bytes = 8 + bytes_of(domain.quotas);
-  if (!are_quotas(domain.quotas) || bytes > kMaxBodyBytes - 8) return false;
-  begin(RecordType::kDomain, bytes);
-  number(domain.domid);
-  number(static_cast<std::uint16_t>(domain.quotas.size()));
-  number(version_ == Version::k1 ? 0 : domain.features.value_or(0));
-  for (const QuotaValue& each : domain.quotas) number(each.value);
-  for (const QuotaValue& each : domain.quotas) string(each.name);
+  const std::size_t bytes = 8 + encoded_size(domain.quotas);
+  if (!are_valid_quotas(domain.quotas) || bytes > kMaxBodyBytes - 8) return false;
+  begin_record(RecordType::kDomain, bytes);
+  append_number(domain.domid);
+  append_number(static_cast<std::uint16_t>(domain.quotas.size()));
+  append_number(version_ == Version::k1 ? 0 : domain.features.value_or(0));
+  for (const QuotaValue& item : domain.quotas) append_number(item.value);
+  for (const QuotaValue& item : domain.quotas) append_string(item.name);
   align();
   return true;
 }
 
 bool StreamWriter::put(const End&) {
-  begin(RecordType::kEnd, 0);
+  begin_record(RecordType::kEnd, 0);
   return true;
 }
 
 bool StreamWriter::put(const Unknown&) { return false; }
 
 bool StreamWriter::put(const Record& record) {
-  return std::visit([this](const auto& each) { return this->put(each); }, record);
+  return std::visit([this](const auto& item) { return this->put(item); }, record);
 }
 
 }  // namespace vxs::protocol::migration

@@ -44,18 +44,18 @@ class StreamWriter {
 
  private:
   template <typename Number>
-  void number(Number value) {
-    const auto bytes = number_bytes(value, order_);
+  void append_number(Number value) {
+    const auto bytes = encode_number(value, order_);
     out_.append(bytes.data(), bytes.size());
   }
-  void begin(RecordType type, std::size_t body_bytes);
-  void string(std::string_view text);
+  void begin_record(RecordType type, std::size_t body_bytes);
+  void append_string(std::string_view text);
   void align();
 
   std::string& out_;
   Version version_;
   ByteOrder order_;
-  std::size_t body_ = 0;  ///< offset in out_ of the current record's body
+  std::size_t body_offset_ = 0;  ///< offset in out_ of the current record's body
 };
 
 }  // namespace vxs::protocol::migration

@@ -10,7 +10,7 @@ namespace vxs::protocol::migration {
 namespace {
 
 constexpr std::size_t kSpecifiedOffset = 12;
-constexpr std::size_t kCutOffset = 8;
+constexpr std::size_t kWithoutDepthOffset = 8;
 constexpr std::size_t kUnpaddedOffset = 10;
 /// Offset of the two padding bytes that follow the depth in the specified layout.
 constexpr std::size_t kPadOffset = 10;
@@ -48,10 +48,10 @@ std::optional<WatchStrings> watch_strings_at(std::string_view body, std::size_t 
 std::optional<WatchStrings> find_watch_strings(std::string_view body, std::uint16_t path_length,
                                                std::uint16_t token_length) {
   if (body.size() < kSpecifiedOffset) return std::nullopt;
-  const auto fits = [&](std::size_t offset, WatchLayout layout) -> std::optional<WatchStrings> {
+  const auto try_layout = [&](std::size_t offset, WatchLayout layout) -> std::optional<WatchStrings> {
     const std::size_t end = offset + path_length + token_length;
     std::size_t record_end = body.size();
-    if (layout == WatchLayout::kCut) record_end = std::min(record_end, padded(end));
+    if (layout == WatchLayout::kWithoutDepth) record_end = std::min(record_end, padded(end));
     if (end > record_end || !all_zero(body.substr(end, record_end - end))) return std::nullopt;
     auto found = watch_strings_at(body, offset, path_length, token_length);
     if (!found) return std::nullopt;
@@ -60,10 +60,10 @@ std::optional<WatchStrings> find_watch_strings(std::string_view body, std::uint1
     return found;
   };
   if (all_zero(body.substr(kPadOffset, kSpecifiedOffset - kPadOffset))) {
-    if (auto found = fits(kSpecifiedOffset, WatchLayout::kSpecified)) return found;
+    if (auto found = try_layout(kSpecifiedOffset, WatchLayout::kSpecified)) return found;
   }
-  if (auto found = fits(kCutOffset, WatchLayout::kCut)) return found;
-  if (auto found = fits(kUnpaddedOffset, WatchLayout::kUnpadded)) return found;
+  if (auto found = try_layout(kWithoutDepthOffset, WatchLayout::kWithoutDepth)) return found;
+  if (auto found = try_layout(kUnpaddedOffset, WatchLayout::kUnpadded)) return found;
   return watch_strings_at(body, kSpecifiedOffset, path_length, token_length);
 }
 

@@ -4,13 +4,13 @@
 
 #include "replication/app/options.hh"
 #include "replication/app/pools.hh"
-#include "replication/app/program.hh"
+#include "replication/app/os.hh"
 
 namespace vxs::replication {
 
 inline constexpr int kExitOk = 0;
 inline constexpr int kExitRefused = 1;   ///< nothing was found, or an administrator must intervene
-inline constexpr int kExitUnusable = 3;  ///< etcd or the journal is unavailable
+inline constexpr int kExitUnavailable = 3;  ///< etcd or the journal is unavailable
 
 struct Context {
   const Options& options;
@@ -19,16 +19,16 @@ struct Context {
   const Signals& signals;
 };
 
-int run(Context& context, const CopyOptions& options);
+int run(Context& context, const MirrorOptions& options);
 int run(Context& context, const ServeOptions& options);
 int run(Context& context, const ListOptions& options);
 int run(Context& context, const VmsOptions& options);
 int run(Context& context, const WatchOptions& options);
 int run(Context& context, const OpenOptions& options);
-int run(Context& context, const PutOptions& options);
+int run(Context& context, const BootstrapOptions& options);
 
 /// Prints "vxenstored-replicate: MESSAGE" to standard error and returns `code`.
-int report(int code, const std::string& why);
+int report_error(int code, const std::string& message);
 
 /// Returns the journal directory of this host's daemon. Fails if the daemon's configuration is
 /// invalid.

@@ -10,33 +10,33 @@
 namespace vxs::replication {
 namespace {
 
-std::optional<std::string> text_of(const toml::node& node) {
+std::optional<std::string> scalar_to_string(const toml::node& node) {
   if (const auto* text = node.as_string()) return **text;
   if (const auto* number = node.as_integer()) return std::to_string(**number);
   if (const auto* flag = node.as_boolean()) return **flag ? "true" : "false";
   return std::nullopt;
 }
 
-std::optional<std::vector<std::string>> values_of(const toml::node& node) {
+std::optional<std::vector<std::string>> node_to_strings(const toml::node& node) {
   std::vector<std::string> values;
   if (const auto* array = node.as_array()) {
-    for (const toml::node& each : *array) {
-      const auto text = text_of(each);
+    for (const toml::node& element : *array) {
+      const auto text = scalar_to_string(element);
       if (!text) return std::nullopt;
       values.push_back(*text);
     }
     return values;
   }
-  const auto text = text_of(node);
+  const auto text = scalar_to_string(node);
   if (!text) return std::nullopt;
   values.push_back(*text);
   return values;
 }
 
-tl::expected<void, std::string> take(const toml::table& table, const std::string& section,
+tl::expected<void, std::string> append_section(const toml::table& table, const std::string& section,
                                      std::vector<ConfigValue>& result) {
   for (const auto& [key, node] : table) {
-    auto values = values_of(node);
+    auto values = node_to_strings(node);
     if (!values) {
       return tl::unexpected(fmt::format(
           "{}: invalid value for {}: expected a string, integer, boolean or an array of these",
@@ -59,8 +59,8 @@ tl::expected<std::vector<ConfigValue>, std::string> parse_config_text(std::strin
   for (const char* section : {"replication", "ha-store"}) {
     const toml::table* table = document.table()[section].as_table();
     if (table == nullptr) continue;
-    if (const auto taken = take(*table, section, result); !taken)
-      return tl::unexpected(taken.error());
+    if (const auto appended = append_section(*table, section, result); !appended)
+      return tl::unexpected(appended.error());
   }
   const toml::table* fleet = document.table()["fleet"].as_table();
   if (fleet == nullptr) return result;
@@ -70,8 +70,8 @@ tl::expected<std::vector<ConfigValue>, std::string> parse_config_text(std::strin
           "{}: invalid entry in [fleet]: expected one section per pool, such as [fleet.paris]",
           node.source().begin.line));
     }
-    const auto taken = take(*node.as_table(), fmt::format("fleet.{}", name.str()), result);
-    if (!taken) return tl::unexpected(taken.error());
+    const auto appended = append_section(*node.as_table(), fmt::format("fleet.{}", name.str()), result);
+    if (!appended) return tl::unexpected(appended.error());
   }
   return result;
 }

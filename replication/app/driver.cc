@@ -7,7 +7,7 @@
 #include <set>
 #include <variant>
 
-#include "replication/app/program.hh"
+#include "replication/app/os.hh"
 #include "replication/app/status_file.hh"
 #include "store/byte_size.hh"
 
@@ -16,156 +16,156 @@ namespace {
 
 /// Logs replication stalls and their end. Each distinct cause is logged once, because the first
 /// error may be only a timeout that hides the real cause.
-class Trouble {
+class StallLogger {
  public:
   /// Reports an error that started at `since`, or success if `error` is empty.
-  void say(const std::string& what, Time since) {
-    if (what.empty() && !said_.empty()) {
+  void update(const std::string& error, Time since) {
+    if (error.empty() && !logged_causes_.empty()) {
       spdlog::info("replication resumed after {} s", (now() - since_) / std::chrono::seconds(1));
     }
-    if (what.empty()) return said_.clear();
-    if (said_.empty()) since_ = since;
-    const std::string cause = what.substr(what.find(": ") + 1);  // strip the member's address
-    if (said_.size() < kMostCauses && said_.insert(cause).second) {
-      spdlog::warn("replication stalled: {}", what);
+    if (error.empty()) return logged_causes_.clear();
+    if (logged_causes_.empty()) since_ = since;
+    const std::string cause = error.substr(error.find(": ") + 1);  // strip the member's address
+    if (logged_causes_.size() < kMaxCauses && logged_causes_.insert(cause).second) {
+      spdlog::warn("replication stalled: {}", error);
     }
   }
 
  private:
-  static constexpr std::size_t kMostCauses = 8;
-  std::set<std::string> said_;
+  static constexpr std::size_t kMaxCauses = 8;
+  std::set<std::string> logged_causes_;
   Time since_{};
 };
 
 /// Errors are reported only after this long without a success. Occasional failures are normal, for
 /// example during an etcd leader election.
-constexpr Time kWorthSaying = std::chrono::seconds(3);
+constexpr Time kStallThreshold = std::chrono::seconds(3);
 
 /// Periodically compacts etcd's history. etcd keeps every past value of a key, and each heartbeat
 /// adds one.
 class Compactor {
  public:
   explicit Compactor(Etcd& etcd) : etcd_(etcd) {}
-  void look(std::int64_t revision) {
-    if (now() < next_) return;
-    next_ = now() + kEvery;
+  void maybe_compact(std::int64_t revision) {
+    if (now() < next_run_) return;
+    next_run_ = now() + kInterval;
     revisions_.push_back(revision);
-    if (revisions_.size() <= kKept) return;
-    const auto done = etcd_.compact(revisions_.front());
+    if (revisions_.size() <= kRetainedIntervals) return;
+    const auto result = etcd_.compact(revisions_.front());
     revisions_.pop_front();
     // An "already compacted" error is expected, because other hosts compact the same cluster.
-    if (done || has_said_ || done.error().find("compacted") != std::string::npos) return;
-    has_said_ = true;
+    if (result || has_warned_ || result.error().find("compacted") != std::string::npos) return;
+    has_warned_ = true;
     spdlog::warn(
         "cannot compact etcd: {}. Its database will keep growing unless its members run with "
         "--auto-compaction-retention=5m",
-        done.error());
+        result.error());
   }
 
  private:
-  static constexpr Time kEvery = std::chrono::minutes(1);
+  static constexpr Time kInterval = std::chrono::minutes(1);
   /// minutes of history to keep, so that paged reads can finish
-  static constexpr std::size_t kKept = 5;
+  static constexpr std::size_t kRetainedIntervals = 5;
   Etcd& etcd_;
   std::deque<std::int64_t> revisions_;
-  Time next_{};
-  bool has_said_ = false;
+  Time next_run_{};
+  bool has_warned_ = false;
 };
 
 class Loop {
  public:
-  Loop(Writer& writer, Etcd& etcd, Host& host, const std::string& status_directory)
-      : writer_(writer), etcd_(etcd), host_(host), status_(status_directory) {}
+  Loop(Leader& leader, Etcd& etcd, Host& host, const std::string& status_directory)
+      : leader_(leader), etcd_(etcd), host_(host), status_(status_directory) {}
 
   tl::expected<void, std::string> run() {
-    while (!is_over_) {
-      Action action = writer_.next(now(), clock_text());
-      std::visit([this](auto& each) { carry_out(each); }, action);
-      status_.keep(writer_, trouble());
+    while (!is_finished_) {
+      Action action = leader_.next_action(now(), current_timestamp());
+      std::visit([this](auto& alternative) { execute(alternative); }, action);
+      status_.update(leader_, describe_outage());
     }
-    return outcome_;
+    return result_;
   }
 
  private:
-  void carry_out(const Wait& wait) {
-    if (!wait.trouble.empty()) journal_.say(wait.trouble, now());
-    host_.attend(writer_, wait.until);
+  void execute(const Wait& wait) {
+    if (!wait.journal_error.empty()) journal_stalls_.update(wait.journal_error, now());
+    host_.process_events(leader_, wait.deadline);
   }
-  void carry_out(const Read& read) {
-    const Time sent = now();
+  void execute(const ReadRequest& read) {
+    const Time sent_at = now();
     const auto page = etcd_.read(read);
     // etcd still serves reads when it is full or when we lack write permission, so a successful
     // read must not clear a write error.
-    if (!page || !writes_fail_) answered(page ? std::string() : page.error());
-    writer_.answer(sent, now(), page);
-    host_.attend(writer_, sent);
+    if (!page || !last_write_failed_) record_result(page ? std::string() : page.error());
+    leader_.on_reply(sent_at, now(), page);
+    host_.process_events(leader_, sent_at);
   }
-  void carry_out(const Commit& commit) {
-    const Time sent = now();
-    const Committed committed = etcd_.commit(*commit.transaction);
-    writes_fail_ = !committed.error.empty();
-    answered(committed.error);
-    if (committed.error.empty()) status_.committed(now() - sent);
-    writer_.answer(sent, now(), committed);
-    if (committed.error.empty()) journal_.say({}, {});
-    host_.attend(writer_, sent);
-    if (committed.revision > 0) compactor_.look(committed.revision);
+  void execute(const Commit& commit) {
+    const Time sent_at = now();
+    const CommitResult committed = etcd_.commit(*commit.transaction);
+    last_write_failed_ = !committed.error.empty();
+    record_result(committed.error);
+    if (committed.error.empty()) status_.record_commit(now() - sent_at);
+    leader_.on_reply(sent_at, now(), committed);
+    if (committed.error.empty()) journal_stalls_.update({}, {});
+    host_.process_events(leader_, sent_at);
+    if (committed.revision > 0) compactor_.maybe_compact(committed.revision);
   }
-  void carry_out(const Fence& fence) { writer_.fenced(now(), host_.fence(fence.silent)); }
-  void carry_out(const Install& install) {
+  void execute(const Fence& fence) { leader_.on_fence_result(now(), host_.fence(fence.previous_leader)); }
+  void execute(const Install& install) {
     spdlog::info("restored the journal from etcd up to #{} ({} {}, {})", install.restored.seq,
                  install.restored.files, install.restored.files == 1 ? "file" : "files",
                  store::format_size(install.restored.bytes));
-    if (const auto installed = host_.install(); !installed) return end(installed.error());
-    writer_.installed();
-    status_.took_over();
+    if (const auto installed = host_.install(); !installed) return exit_with_error(installed.error());
+    leader_.on_installed();
+    status_.record_failover();
   }
-  void carry_out(const Stop& stop) {
-    spdlog::warn("{}", stop.why);
+  void execute(const StepDown& step_down) {
+    spdlog::warn("{}", step_down.reason);
     host_.stop();
-    writer_.stopped();
-    writes_fail_ = false;
+    leader_.on_stepped_down();
+    last_write_failed_ = false;
   }
-  void carry_out(const Refuse& refuse) { end(refuse.why); }
-  void carry_out(const End& /*exit*/) { is_over_ = true; }
+  void execute(const Fail& failure) { exit_with_error(failure.reason); }
+  void execute(const Exit& /*exit*/) { is_finished_ = true; }
 
-  void end(const std::string& why) {
+  void exit_with_error(const std::string& reason) {
     host_.stop();
-    outcome_ = tl::unexpected(why);
-    is_over_ = true;
+    result_ = tl::unexpected(reason);
+    is_finished_ = true;
   }
-  void answered(const std::string& error) {
+  void record_result(const std::string& error) {
     error_ = error;
-    if (error.empty()) answered_at_ = now();
-    if (!error.empty()) status_.failed(error);
-    if (error.empty() || now() - answered_at_ > kWorthSaying) cluster_.say(error, answered_at_);
+    if (error.empty()) last_success_ = now();
+    if (!error.empty()) status_.record_error(error);
+    if (error.empty() || now() - last_success_ > kStallThreshold) etcd_stalls_.update(error, last_success_);
   }
 
   /// Describes the current etcd outage for the status file, or returns "" if there is none.
-  [[nodiscard]] std::string trouble() const {
-    const Time silent = now() - answered_at_;
-    if (error_.empty() || silent < kWorthSaying) return {};
-    return fmt::format("no quorum for {} s: {}", silent / std::chrono::seconds(1), error_);
+  [[nodiscard]] std::string describe_outage() const {
+    const Time elapsed = now() - last_success_;
+    if (error_.empty() || elapsed < kStallThreshold) return {};
+    return fmt::format("no quorum for {} s: {}", elapsed / std::chrono::seconds(1), error_);
   }
 
-  Writer& writer_;
+  Leader& leader_;
   Etcd& etcd_;
   Host& host_;
   StatusFile status_;
-  Trouble cluster_, journal_;
+  StallLogger etcd_stalls_, journal_stalls_;
   Compactor compactor_{etcd_};
-  Time answered_at_ = now();
+  Time last_success_ = now();
   std::string error_;         ///< error of the last request; empty if it succeeded
-  bool writes_fail_ = false;  ///< the last transaction failed with an error
-  tl::expected<void, std::string> outcome_;
-  bool is_over_ = false;
+  bool last_write_failed_ = false;  ///< the last transaction failed with an error
+  tl::expected<void, std::string> result_;
+  bool is_finished_ = false;
 };
 
 }  // namespace
 
-tl::expected<void, std::string> run(Writer& writer, Etcd& etcd, Host& host,
+tl::expected<void, std::string> run(Leader& leader, Etcd& etcd, Host& host,
                                     const std::string& status_directory) {
-  return Loop(writer, etcd, host, status_directory).run();
+  return Loop(leader, etcd, host, status_directory).run();
 }
 
 }  // namespace vxs::replication

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "replication/etcd/etcd.hh"
-#include "replication/writer/writer.hh"
+#include "replication/writer/leader.hh"
 
 namespace vxs::replication {
 
@@ -17,9 +17,9 @@ class Host {
   /// Waits until `deadline` or until an event occurs, passes events on to `leader`, and acts on its
   /// current state, for example by starting the daemon. Also called after every reply from etcd,
   /// with a deadline in the past.
-  virtual void attend(Writer& writer, Time until) = 0;
+  virtual void process_events(Leader& leader, Time deadline) = 0;
   /// Fences the previous leader. Returns true if it is safe to fail over.
-  virtual bool fence(const WriterKey& /*previous_leader*/) { return true; }
+  virtual bool fence(const LeaderKey& /*previous_leader*/) { return true; }
   /// Moves the restored journal into place.
   virtual tl::expected<void, std::string> install() { return {}; }
   /// Called when this host has lost leadership, and after a fatal error.
@@ -29,7 +29,7 @@ class Host {
 /// Runs `leader` until it finishes. An error describes a problem that needs an administrator. The
 /// status file for `vxs status` is written to `status_directory`, which should be the directory of
 /// the store's socket; if it is empty, no file is written.
-[[nodiscard]] tl::expected<void, std::string> run(Writer& writer, Etcd& etcd, Host& host,
+[[nodiscard]] tl::expected<void, std::string> run(Leader& leader, Etcd& etcd, Host& host,
                                                   const std::string& status_directory = {});
 
 }  // namespace vxs::replication

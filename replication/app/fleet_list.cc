@@ -15,27 +15,27 @@
 namespace vxs::replication {
 namespace {
 
-constexpr const char* kColumns = "{:<20} {:<20} {:<11} {:>12} {:>5} {:>12} {:>6} {}";
+constexpr const char* kRowFormat = "{:<20} {:<20} {:<11} {:>12} {:>5} {:>12} {:>6} {}";
 
 struct Row {
   std::string name;  ///< from Pool::qualified_name()
-  WriterKey writer;
+  LeaderKey leader;
   int vms = 0;
-  XenstoreNote xenstore;  ///< status of the daemon on the leader's host
+  XenstoreStatus xenstore;  ///< status of the daemon on the leader's host
 };
 using Rows = std::vector<Row>;
 
 /// Counts the VMs of every store with a single read.
 tl::expected<std::map<std::string, int>, std::string> count_vms(Etcd& etcd) {
-  const auto page = etcd.read({.from = std::string(kAllVms),
-                               .to = end_of_prefix(kAllVms),
+  const auto page = etcd.read({.from = std::string(kVmKeyPrefix),
+                               .to = end_of_prefix(kVmKeyPrefix),
                                .limit = 0,
                                .revision = 0,
                                .keys_only = true});
   if (!page) return tl::unexpected(page.error());
   std::map<std::string, int> counts;
   for (const KeyValue& key : page->keys) {
-    const std::string name = key.key.substr(kAllVms.size());
+    const std::string name = key.key.substr(kVmKeyPrefix.size());
     const std::size_t slash = name.find('/');
     if (slash != std::string::npos && is_uuid(name.substr(slash + 1)))
       ++counts[name.substr(0, slash)];
@@ -48,77 +48,77 @@ tl::expected<Rows, std::string> read_rows(const Pool& pool) {
   if (!stores) return tl::unexpected(stores.error());
   auto vms = count_vms(*pool.etcd);
   if (!vms) return tl::unexpected(vms.error());
-  std::map<std::string, XenstoreNote> daemons;  // keyed by host name
+  std::map<std::string, XenstoreStatus> daemons;  // keyed by host name
   for (const StoreEntry& store : *stores) {
-    if (!is_copy(store.writer.state)) continue;
+    if (!is_mirror(store.leader.state)) continue;
     const auto page = pool.etcd->read({.from = vm_prefix(store.name) + std::string(kXenstoreKey)});
     if (!page) return tl::unexpected(page.error());
-    if (!page->keys.empty()) daemons[store.name] = parse_xenstore(page->keys.front().value);
+    if (!page->keys.empty()) daemons[store.name] = parse_xenstore_status(page->keys.front().value);
   }
   Rows rows;
   for (const StoreEntry& store : *stores) {
     rows.push_back(
-        {pool.name_of(store.name), store.writer, (*vms)[store.name], daemons[store.writer.host]});
+        {pool.qualified_name(store.name), store.leader, (*vms)[store.name], daemons[store.leader.host]});
   }
   return rows;
 }
 
 void print_json(const Row& row) {
-  const WriterKey& writer = row.writer;
+  const LeaderKey& leader = row.leader;
   const auto time = [](const std::string& text) {
-    return parse_clock(text) ? tools::Json(text) : tools::Json();
+    return parse_timestamp(text) ? tools::Json(text) : tools::Json();
   };
-  const std::int64_t age = std::time(nullptr) - parse_clock(writer.time).value_or(0);
+  const std::int64_t age = std::time(nullptr) - parse_timestamp(leader.time).value_or(0);
   const tools::Json line{{"store", row.name},
-                         {"host", writer.host},
-                         {"host_reachable", age <= kSilentAfter},
-                         {"state", state_name(writer.state)},
-                         {"last_seen_time", time(writer.time)},
+                         {"host", leader.host},
+                         {"host_reachable", age <= kUnreachableAfterSeconds},
+                         {"state", state_name(leader.state)},
+                         {"last_seen_time", time(leader.time)},
                          {"vms", row.vms},
-                         {"seq", writer.seq},
-                         {"term", writer.epoch},
+                         {"seq", leader.seq},
+                         {"term", leader.term},
                          {"xenstore_version", tools::or_null(row.xenstore.version)},
-                         {"xenstore_unreachable_since", time(row.xenstore.silent_since)}};
+                         {"xenstore_unreachable_since", time(row.xenstore.unreachable_since)}};
   fmt::print("{}", tools::json_line("fleet_store", line));
 }
 
-void print_line(const Row& row) {
-  const WriterKey& writer = row.writer;
+void print_row(const Row& row) {
+  const LeaderKey& leader = row.leader;
   // The age is approximate, because it compares the clocks of two hosts.
-  const auto heard = parse_clock(writer.time);
-  const std::int64_t silent = std::max<std::int64_t>(std::time(nullptr) - heard.value_or(0), 0);
-  const bool has_ended =
-      writer.state == WriterKey::State::kStopped || writer.state == WriterKey::State::kResigned;
-  const bool is_silent = silent > kSilentAfter && !has_ended;
-  const auto& [version, no_xenstore] = row.xenstore;
-  fmt::print(kColumns, row.name, writer.host, is_silent ? "unreachable" : state_name(writer.state),
-             heard ? span_text(silent) + " ago" : "?", row.vms, writer.seq, writer.epoch,
+  const auto last_seen = parse_timestamp(leader.time);
+  const std::int64_t age = std::max<std::int64_t>(std::time(nullptr) - last_seen.value_or(0), 0);
+  const bool has_stopped =
+      leader.state == LeaderKey::State::kStopped || leader.state == LeaderKey::State::kResigned;
+  const bool is_unreachable = age > kUnreachableAfterSeconds && !has_stopped;
+  const auto& [version, xenstore_down_since] = row.xenstore;
+  fmt::print(kRowFormat, row.name, leader.host, is_unreachable ? "unreachable" : state_name(leader.state),
+             last_seen ? format_age(age) + " ago" : "?", row.vms, leader.seq, leader.term,
              version.empty() ? "-" : protocol::escaped(version));
-  fmt::print("{}\n", no_xenstore.empty()
+  fmt::print("{}\n", xenstore_down_since.empty()
                          ? ""
-                         : "  Xenstore unreachable since " + protocol::escaped(no_xenstore));
+                         : "  Xenstore unreachable since " + protocol::escaped(xenstore_down_since));
 }
 
 }  // namespace
 
 int run(Context& context, const ListOptions& options) {
-  const auto answers = ask_all(context.pools, read_rows);
+  const auto results = query_all(context.pools, read_rows);
   int exit_code = kExitOk;
   Rows rows;
-  for (std::size_t i = 0; i < answers.size(); ++i) {
-    if (!answers[i]) {
-      exit_code = report_silent(context.pools[i], answers[i].error());
+  for (std::size_t i = 0; i < results.size(); ++i) {
+    if (!results[i]) {
+      exit_code = report_unreachable(context.pools[i], results[i].error());
       continue;
     }
-    rows.insert(rows.end(), answers[i]->begin(), answers[i]->end());
+    rows.insert(rows.end(), results[i]->begin(), results[i]->end());
   }
   if (rows.empty())
-    return exit_code == kExitOk ? report(kExitRefused, "no stores found in etcd") : exit_code;
+    return exit_code == kExitOk ? report_error(kExitRefused, "no stores found in etcd") : exit_code;
   if (!options.json) {
-    fmt::print(kColumns, "STORE", "HOST", "STATE", "LAST SEEN", "VMS", "SEQ", "TERM", "VERSION");
+    fmt::print(kRowFormat, "STORE", "HOST", "STATE", "LAST SEEN", "VMS", "SEQ", "TERM", "VERSION");
     fmt::print("\n");
   }
-  for (const Row& row : rows) options.json ? print_json(row) : print_line(row);
+  for (const Row& row : rows) options.json ? print_json(row) : print_row(row);
   return exit_code;
 }
 

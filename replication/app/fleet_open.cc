@@ -9,16 +9,16 @@
 
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
-#include "replication/copy/restore.hh"
+#include "replication/copy/journal_restorer.hh"
 #include "tools/vxs/daemon_status.hh"
 
 namespace vxs::replication {
 namespace {
 
-constexpr int kReadTries = 10;
+constexpr int kMaxReadAttempts = 10;
 /// The daemon needs one or two seconds to recover a large journal.
-constexpr Time kStartPatience = std::chrono::seconds(60);
-constexpr Time kHistoryPatience = std::chrono::seconds(10);
+constexpr Time kStartTimeout = std::chrono::seconds(60);
+constexpr Time kHistoryTimeout = std::chrono::seconds(10);
 
 /// A temporary directory that only the user can access. It is created in /dev/shm if possible,
 /// because the store may contain passwords.
@@ -44,52 +44,52 @@ class PrivateDirectory {
   std::string path_;
 };
 
-struct Place {
+struct StoreLocation {
   const Pool* pool;
   StoreEntry store;
 };
 /// Finds the pool that contains the store. On failure, prints an error and returns the exit status.
-tl::expected<Place, int> find_place(const std::vector<Pool>& pools, const std::string& wanted) {
-  const std::string name = wanted.substr(wanted.find('/') + 1);
-  const auto answers =
-      ask_all(pools, [&](const Pool& pool) { return find_store(*pool.etcd, name); });
-  std::vector<Place> places;
-  int silent = 0;
+tl::expected<StoreLocation, int> locate_store(const std::vector<Pool>& pools, const std::string& requested) {
+  const std::string name = requested.substr(requested.find('/') + 1);
+  const auto results =
+      query_all(pools, [&](const Pool& pool) { return find_store(*pool.etcd, name); });
+  std::vector<StoreLocation> locations;
+  int error_status = 0;
   for (std::size_t i = 0; i < pools.size(); ++i) {
-    if (!is_called(pools[i].name_of(name), wanted)) continue;
-    if (!answers[i]) silent = report_silent(pools[i], answers[i].error());
-    if (answers[i] && *answers[i]) places.push_back({&pools[i], **answers[i]});
+    if (!matches_store_name(pools[i].qualified_name(name), requested)) continue;
+    if (!results[i]) error_status = report_unreachable(pools[i], results[i].error());
+    if (results[i] && *results[i]) locations.push_back({&pools[i], **results[i]});
   }
-  if (places.size() == 1) return places.front();
-  if (places.empty() && silent != 0) return tl::unexpected(silent);
-  if (places.empty()) {
-    return tl::unexpected(report(
+  if (locations.size() == 1) return locations.front();
+  if (locations.empty() && error_status != 0) return tl::unexpected(error_status);
+  if (locations.empty()) {
+    return tl::unexpected(report_error(
         kExitRefused,
-        fmt::format("store '{}' not found in etcd; run `vxs fleet` to list the stores", wanted)));
+        fmt::format("store '{}' not found in etcd; run `vxs fleet` to list the stores", requested)));
   }
   return tl::unexpected(
-      report(kExitRefused, fmt::format("store name '{0}' is ambiguous: add the pool, as in {1}",
-                                       wanted, places.front().pool->name_of(name))));
+      report_error(kExitRefused, fmt::format("store name '{0}' is ambiguous: add the pool, as in {1}",
+                                       requested, locations.front().pool->qualified_name(name))));
 }
 
-tl::expected<Restored, std::string> restore(Etcd& etcd, const std::string& store,
+tl::expected<RestoreResult, std::string> restore(Etcd& etcd, const std::string& store,
                                             const std::string& directory) {
   const auto env = store::make_posix_env();
-  Restore restore(*env, directory, journal_prefix(store));
-  for (int tries = 1;;) {
+  JournalRestorer restore(*env, directory, journal_prefix(store));
+  for (int attempts = 1;;) {
     const auto page = etcd.read(restore.next());
-    if (!page && ++tries > kReadTries) return tl::unexpected(page.error());
+    if (!page && ++attempts > kMaxReadAttempts) return tl::unexpected(page.error());
     if (!page) {
-      restore.missed();
+      restore.reduce_page_size();
       continue;
     }
-    const auto is_last = restore.take(*page);
+    const auto is_last = restore.add_page(*page);
     if (!is_last) return tl::unexpected(is_last.error());
     if (*is_last) return restore.result();
   }
 }
 
-Command daemon_on(const std::string& directory) {
+Command daemon_command(const std::string& directory) {
   return {
       .arguments = {"vxenstored", "--no-fork", "--xen", "off", "--on-reboot", "restore", "--config",
                     "/dev/null", "--state-dir", directory + "/state", "--journal-dir",
@@ -106,8 +106,8 @@ bool is_ready(const std::string& directory) {
 
 /// Waits for the history to catch up with the journal, so that `vxs log` shows the latest change.
 void wait_for_history(const std::string& directory, Seq seq) {
-  for (const Time late = now() + kHistoryPatience; now() < late;) {
-    const auto status = tools::ask_daemon(directory + "/socket");
+  for (const Time deadline = now() + kHistoryTimeout; now() < deadline;) {
+    const auto status = tools::query_daemon_status(directory + "/socket");
     if (!status) return;
     for (const auto& [key, value] : *status) {
       if (key == "history-seq" && std::strtoull(value.c_str(), nullptr, 10) >= seq) return;
@@ -118,15 +118,15 @@ void wait_for_history(const std::string& directory, Seq seq) {
 
 /// Waits for `program` to exit and returns its exit status. Sends it SIGHUP if this process
 /// receives a termination signal.
-int wait_for_end(Program& program, const Signals& signals) {
+int wait_for_exit(Subprocess& program, const Signals& signals) {
   for (;;) {
-    wait_for({program.fd(), signals.fd()}, now() + std::chrono::seconds(60));
-    if (signals.take()) program.signal(SIGHUP);
+    wait_readable({program.fd(), signals.fd()}, now() + std::chrono::seconds(60));
+    if (signals.consume()) program.signal(SIGHUP);
     if (const auto status = program.wait(std::chrono::milliseconds(0))) return *status;
   }
 }
 
-Command shell_in(const OpenOptions& options, const std::string& directory) {
+Command user_command(const OpenOptions& options, const std::string& directory) {
   Command command{
       .arguments = options.command,
       .environment = {{"XENSTORED_PATH", directory + "/socket"}, {"XENSTORED_RUNDIR", directory}}};
@@ -142,35 +142,35 @@ Command shell_in(const OpenOptions& options, const std::string& directory) {
 }  // namespace
 
 int run(Context& context, const OpenOptions& options) {
-  const auto place = find_place(context.pools, options.store);
-  if (!place) return place.error();
-  const StoreEntry& store = place->store;
+  const auto location = locate_store(context.pools, options.store);
+  if (!location) return location.error();
+  const StoreEntry& store = location->store;
   const PrivateDirectory directory;
-  if (directory.path().empty()) return report(kExitUnusable, "cannot create a temporary directory");
-  const auto restored = restore(*place->pool->etcd, store.name, directory.path() + "/journal");
-  if (!restored) return report(kExitUnusable, restored.error());
+  if (directory.path().empty()) return report_error(kExitUnavailable, "cannot create a temporary directory");
+  const auto restored = restore(*location->pool->etcd, store.name, directory.path() + "/journal");
+  if (!restored) return report_error(kExitUnavailable, restored.error());
   if (restored->seq == 0) {
-    return report(kExitRefused,
+    return report_error(kExitRefused,
                   fmt::format("cannot open store '{}': etcd has no journal records for it yet. A "
                               "host uploads its journal only with journal = true in [replication]",
                               options.store));
   }
 
-  Program daemon(daemon_on(directory.path()));
-  const Time late = now() + kStartPatience;
+  Subprocess daemon(daemon_command(directory.path()));
+  const Time deadline = now() + kStartTimeout;
   while (!is_ready(directory.path())) {
-    if (daemon.wait(std::chrono::milliseconds(5)) || now() > late || context.signals.take()) {
+    if (daemon.wait(std::chrono::milliseconds(5)) || now() > deadline || context.signals.consume()) {
       fmt::print(stderr, "{}",
                  store::make_posix_env()->read_file(directory.path() + "/log").value_or(""));
-      return report(kExitUnusable,
+      return report_error(kExitUnavailable,
                     "cannot start a temporary vxenstored on the copy; see its log above");
     }
   }
   wait_for_history(directory.path(), restored->seq);
   fmt::print(stderr, "opened store {} from host {} at #{} (last updated {})\n", options.store,
-             store.writer.host, restored->seq, store.writer.time);
-  Program program(shell_in(options, directory.path()));
-  const int status = wait_for_end(program, context.signals);
+             store.leader.host, restored->seq, store.leader.time);
+  Subprocess program(user_command(options, directory.path()));
+  const int status = wait_for_exit(program, context.signals);
   daemon.signal(SIGTERM);
   (void)daemon.wait(std::chrono::seconds(5));
   return status;

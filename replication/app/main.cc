@@ -12,8 +12,8 @@
 
 namespace vxs::replication {
 
-int report(int code, const std::string& why) {
-  fmt::print(stderr, "vxenstored-replicate: {}\n", why);
+int report_error(int code, const std::string& message) {
+  fmt::print(stderr, "vxenstored-replicate: {}\n", message);
   return code;
 }
 
@@ -49,7 +49,7 @@ int run_command_line(int argc, char** argv) {
   std::vector<Pool> pools;
   for (const PoolOptions& pool : options->pools) {
     auto etcd = connect(pool.etcd);
-    if (!etcd) return report(2, (pool.name.empty() ? "" : pool.name + ": ") + etcd.error());
+    if (!etcd) return report_error(2, (pool.name.empty() ? "" : pool.name + ": ") + etcd.error());
     pools.push_back({pool.name, *std::move(etcd)});
   }
   Context context{*options, *pools.front().etcd, pools, signals};
@@ -62,9 +62,9 @@ int run_command_line(int argc, char** argv) {
 int main(int argc, char** argv) {
   // The daemons are installed in sbin directories, which a user's PATH may lack.
   const char* const path = std::getenv("PATH");
-  const std::string wider =
+  const std::string extended_path =
       std::string(path == nullptr ? "/usr/bin:/bin" : path) + ":/usr/local/sbin:/usr/sbin:/sbin";
-  setenv("PATH", wider.c_str(), 1);
+  setenv("PATH", extended_path.c_str(), 1);
   // gRPC logs several lines per connection attempt, and none of them explains the failure.
   setenv("GRPC_VERBOSITY", "NONE", 0);
   return vxs::replication::run_command_line(argc, argv);

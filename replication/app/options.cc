@@ -14,7 +14,7 @@
 #include "daemon/host/version.hh"
 #include "protocol/path.hh"
 #include "replication/app/config_file.hh"
-#include "replication/writer/writer_key.hh"
+#include "replication/writer/leader_key.hh"
 
 namespace vxs::replication {
 namespace {
@@ -25,12 +25,12 @@ constexpr const char* kExitCodes =
     "command line or configuration\n  3  etcd or the journal is unavailable\n";
 
 /// The keys in [replication] that are options of the `mirror` subcommand.
-constexpr std::array<std::string_view, 4> kCopyKeys{"vms", "vm-keys", "journal", "interval-ms"};
+constexpr std::array<std::string_view, 4> kMirrorKeys{"vms", "vm-keys", "journal", "interval-ms"};
 /// Limited because each key needs one watch per domain.
-constexpr int kMostVmKeys = 16;
+constexpr int kMaxVmKeys = 16;
 
 std::string check_name(const std::string& name) {
-  if (is_name(name)) return {};
+  if (is_valid_name(name)) return {};
   return "invalid name '" + name +
          "': expected 1 to 64 letters, digits, '-', '_' or '.', not starting with '-' or '.'";
 }
@@ -38,7 +38,7 @@ std::string check_name(const std::string& name) {
 /// Applies one value from a [fleet.NAME] section to `pools`.
 void add_to_pool(const ConfigValue& value, std::vector<PoolOptions>& pools) {
   const std::string name = value.section.substr(value.section.find('.') + 1);
-  if (const std::string wrong = check_name(name); !wrong.empty()) throw CLI::ConfigError(wrong);
+  if (const std::string error = check_name(name); !error.empty()) throw CLI::ConfigError(error);
   if (pools.empty() || pools.back().name != name) pools.push_back({name, {}});
   ClientOptions& etcd = pools.back().etcd;
   const std::string first = value.values.empty() ? std::string() : value.values.front();
@@ -57,10 +57,10 @@ void add_to_pool(const ConfigValue& value, std::vector<PoolOptions>& pools) {
 
 /// Presents our sections of vxenstored.toml to CLI11, mapping each key to the option of the same
 /// name. The [fleet.NAME] sections are stored in `pools` instead.
-class Sections final : public CLI::ConfigBase {
+class TomlConfigReader final : public CLI::ConfigBase {
  public:
   /// `etcd` is the --etcd option. If it is given, the [fleet.NAME] sections are ignored.
-  Sections(std::vector<PoolOptions>& pools, const CLI::Option& etcd) : pools_(pools), etcd_(etcd) {}
+  TomlConfigReader(std::vector<PoolOptions>& pools, const CLI::Option& etcd) : pools_(pools), etcd_(etcd) {}
 
   std::vector<CLI::ConfigItem> from_config(std::istream& input) const override {
     std::string text;
@@ -79,7 +79,7 @@ class Sections final : public CLI::ConfigBase {
         item.parents = {"serve"};
         if (value.key == "name") value.key = "store";
       }
-      if (std::find(kCopyKeys.begin(), kCopyKeys.end(), value.key) != kCopyKeys.end()) {
+      if (std::find(kMirrorKeys.begin(), kMirrorKeys.end(), value.key) != kMirrorKeys.end()) {
         item.parents = {"mirror"};
       }
       item.name = value.key;
@@ -99,16 +99,16 @@ class Sections final : public CLI::ConfigBase {
 std::string check_store(const std::string& name) {
   const std::size_t slash = name.find('/');
   if (slash == std::string::npos) return check_name(name);
-  const std::string wrong = check_name(name.substr(0, slash));
-  return wrong.empty() ? check_name(name.substr(slash + 1)) : wrong;
+  const std::string error = check_name(name.substr(0, slash));
+  return error.empty() ? check_name(name.substr(slash + 1)) : error;
 }
 
 /// Validates a node path relative to the domain path.
 std::string check_vm_key(const std::string& key) {
   std::string scratch;
-  const bool good = !key.starts_with('/') &&
+  const bool is_valid = !key.starts_with('/') &&
                     protocol::canonicalize_path(key, {.guest_limit = 256}, scratch).has_value();
-  return good ? std::string()
+  return is_valid ? std::string()
               : "invalid node '" + key +
                     "': expected a path relative to the domain path, such as control/shutdown";
 }
@@ -131,19 +131,19 @@ std::string host_name() {
 }
 
 /// The variables that CLI11 parses into. Only the options of the selected subcommand are returned.
-struct Parsed {
+struct ParsedArgs {
   Options options;
   ClientOptions etcd;
-  CopyOptions copy;
+  MirrorOptions mirror;
   std::int64_t interval_ms = 1000, ttl_ms = 1500;
   ServeOptions serve;
   ListOptions list;
   VmsOptions vms;
   OpenOptions open;
-  PutOptions put;
+  BootstrapOptions bootstrap;
 };
 
-void add_common(CLI::App& app, Parsed& parsed) {
+void add_common(CLI::App& app, ParsedArgs& parsed) {
   ClientOptions& etcd = parsed.etcd;
   app.set_config("--config", kDefaultConfig,
                  fmt::format("Read [replication], [ha-store] and [fleet.*] from FILE\n"
@@ -155,7 +155,7 @@ void add_common(CLI::App& app, Parsed& parsed) {
       app.add_option("--etcd", etcd.members,
                      "Connect to this etcd endpoint; repeat for each member")
           ->type_name("URL");
-  app.config_formatter(std::make_shared<Sections>(parsed.options.pools, *members));
+  app.config_formatter(std::make_shared<TomlConfigReader>(parsed.options.pools, *members));
   app.add_option("--ca", etcd.ca, "Verify etcd's certificates against this CA")->type_name("FILE");
   app.add_option("--cert", etcd.cert,
                  "Authenticate with this client certificate; its common\nname is the etcd user")
@@ -168,33 +168,33 @@ void add_common(CLI::App& app, Parsed& parsed) {
       ->check(check_name);
 }
 
-void add_copy(CLI::App& app, Parsed& parsed) {
-  CLI::App* copy = app.add_subcommand("mirror", "Mirror this host's VM list and journal to etcd");
-  copy->footer(
+void add_mirror(CLI::App& app, ParsedArgs& parsed) {
+  CLI::App* mirror = app.add_subcommand("mirror", "Mirror this host's VM list and journal to etcd");
+  mirror->footer(
       "Runs until it receives a signal.\n\n"
       "Examples:\n"
       "  vxenstored-replicate mirror            Mirror only the VM list\n"
       "  vxenstored-replicate mirror --journal  Mirror the whole store as well\n");
-  copy->add_flag("--vms,!--no-vms", parsed.copy.vms,
+  mirror->add_flag("--vms,!--no-vms", parsed.mirror.vms,
                  "Mirror the list of running VMs (default: on)");
-  copy->add_option("--vm-keys", parsed.copy.vm_keys,
+  mirror->add_option("--vm-keys", parsed.mirror.vm_keys,
                    "Include these nodes of each VM in the list (up to 16,\n"
                    "relative to /local/domain/N)")
       ->type_name("NODE...")
-      ->expected(1, kMostVmKeys)
+      ->expected(1, kMaxVmKeys)
       ->check(check_vm_key);
-  copy->add_flag("--journal", parsed.copy.journal,
+  mirror->add_flag("--journal", parsed.mirror.journal,
                  "Mirror the journal, which contains every value,\nincluding passwords");
-  copy->add_option("--journal-dir", parsed.copy.journal_dir,
+  mirror->add_option("--journal-dir", parsed.mirror.journal_dir,
                    "Read the journal from DIR (default: the daemon's)")
       ->type_name("DIR");
-  copy->add_option("--interval-ms", parsed.interval_ms,
+  mirror->add_option("--interval-ms", parsed.interval_ms,
                    "Upload changes at this interval (default: 1000)")
       ->type_name("MS")
       ->check(check_range(100, 5'000));
 }
 
-void add_serve(CLI::App& app, Parsed& parsed) {
+void add_serve(CLI::App& app, ParsedArgs& parsed) {
   ServeOptions& options = parsed.serve;
   CLI::App* serve = app.add_subcommand("serve", "Serve an HA store as its leader, or stand by");
   serve->footer(
@@ -224,12 +224,12 @@ void add_serve(CLI::App& app, Parsed& parsed) {
                    "Run COMMAND before a failover, and retry until it\n"
                    "succeeds; {host} expands to the previous leader")
       ->type_name("COMMAND");
-  serve->add_flag("--force-failover", options.take_over,
+  serve->add_flag("--force-failover", options.force_failover,
                   "Become the leader without waiting or fencing; use only\n"
                   "if the previous leader is known to be down");
 }
 
-void add_fleet(CLI::App& app, Parsed& parsed) {
+void add_fleet(CLI::App& app, ParsedArgs& parsed) {
   CLI::App* fleet = app.add_subcommand("fleet", "Inspect the hosts, VMs and stores in etcd");
   fleet->footer(
       "Without a command, lists the stores.\n\n"
@@ -263,17 +263,17 @@ void add_fleet(CLI::App& app, Parsed& parsed) {
       ->required()
       ->check(check_store);
   open->add_option("COMMAND", parsed.open.command, "Run this command (default: a shell)");
-  CLI::App* put = fleet->add_subcommand("bootstrap", "Create an HA store in etcd from a journal");
-  put->footer(
+  CLI::App* bootstrap = fleet->add_subcommand("bootstrap", "Create an HA store in etcd from a journal");
+  bootstrap->footer(
       "Examples:\n"
       "  vxs fleet bootstrap ha --journal-dir /run/vxenstored-ha/journal\n");
-  put->add_option("STORE", parsed.put.store, "Create the store under this name")
+  bootstrap->add_option("STORE", parsed.bootstrap.store, "Create the store under this name")
       ->required()
       ->check(check_name);
-  put->add_option("--journal-dir", parsed.put.journal_dir,
+  bootstrap->add_option("--journal-dir", parsed.bootstrap.journal_dir,
                   "Read the journal from DIR (default: the daemon's)")
       ->type_name("DIR");
-  put->add_option("--replace", parsed.put.replace,
+  bootstrap->add_option("--replace", parsed.bootstrap.replace,
                   "Overwrite the existing store if its term is TERM")
       ->type_name("TERM")
       ->check(check_range(1, std::numeric_limits<std::uint64_t>::max()));
@@ -346,8 +346,8 @@ std::string help_text(const CLI::App& app, const CLI::App& command) {
     if (!rows.empty()) text += fmt::format("\n{}:\n{}", title, rows);
   };
   std::string commands;
-  for (const CLI::App* each : subcommands_of(command)) {
-    commands += help_row(each->get_name(), each->get_description());
+  for (const CLI::App* subcommand : subcommands_of(command)) {
+    commands += help_row(subcommand->get_name(), subcommand->get_description());
   }
   add_section("Commands", commands);
   add_section("Arguments", option_rows(command, true));
@@ -370,29 +370,29 @@ std::string describe_error(const CLI::ParseError& error, const CLI::App& command
                            const std::string& unparsed) {
   if (unparsed.starts_with('-')) return fmt::format("unknown option '{}'", unparsed);
   std::vector<std::string> commands;
-  for (const CLI::App* each : subcommands_of(command)) commands.push_back(each->get_name());
+  for (const CLI::App* subcommand : subcommands_of(command)) commands.push_back(subcommand->get_name());
   if (!unparsed.empty()) {
     if (commands.empty()) return fmt::format("unexpected argument '{}'", unparsed);
     return fmt::format("unknown command '{}': expected one of {}", unparsed,
                        fmt::join(commands, ", "));
   }
-  std::string what = error.what();
+  std::string message = error.what();
   const std::string kind = error.get_name();
   if (kind == "RequiredError" && !commands.empty()) {
     return fmt::format("missing command: expected one of {}", fmt::join(commands, ", "));
   }
   if (kind == "ArgumentMismatch") {
-    const std::string option = what.substr(0, what.find_first_of(": "));
-    const bool has_too_many = what.find("At Most") != std::string::npos;
+    const std::string option = message.substr(0, message.find_first_of(": "));
+    const bool has_too_many = message.find("At Most") != std::string::npos;
     return (has_too_many ? "too many values for " : "missing value for ") + option;
   }
-  if (kind == "ConversionError") return "invalid value: " + what.substr(what.find(": ") + 2);
-  return what;
+  if (kind == "ConversionError") return "invalid value: " + message.substr(message.find(": ") + 2);
+  return message;
 }
 
 /// Returns the output and exit status for a command line that does not run a command: a request
 /// for help or the version, or a usage error.
-UsageEnd usage_end(const CLI::App& app, const CLI::ParseError& error) {
+EarlyExit make_early_exit(const CLI::App& app, const CLI::ParseError& error) {
   const CLI::App& command = selected_command(app);
   const std::string unparsed = first_unparsed(app);
   if (error.get_name() == "CallForVersion" || (unparsed == "version" && &command == &app)) {
@@ -404,10 +404,10 @@ UsageEnd usage_end(const CLI::App& app, const CLI::ParseError& error) {
                          full_name(command))};
 }
 
-void choose(const CLI::App& app, Parsed& parsed) {
+void select_command(const CLI::App& app, ParsedArgs& parsed) {
   if (app.got_subcommand("mirror")) {
-    parsed.copy.interval = std::chrono::milliseconds(parsed.interval_ms);
-    parsed.options.command = parsed.copy;
+    parsed.mirror.interval = std::chrono::milliseconds(parsed.interval_ms);
+    parsed.options.command = parsed.mirror;
     return;
   }
   if (app.got_subcommand("serve")) {
@@ -423,17 +423,17 @@ void choose(const CLI::App& app, Parsed& parsed) {
   }
   if (fleet->got_subcommand("watch")) parsed.options.command = WatchOptions{};
   if (fleet->got_subcommand("open")) parsed.options.command = parsed.open;
-  if (fleet->got_subcommand("bootstrap")) parsed.options.command = parsed.put;
+  if (fleet->got_subcommand("bootstrap")) parsed.options.command = parsed.bootstrap;
 }
 
 /// Selects the pools that the command uses and fills in their default TLS settings. If a pool has
 /// no endpoint, the error is the name of its configuration section.
-tl::expected<void, std::string> choose_pools(Parsed& parsed) {
+tl::expected<void, std::string> select_pools(ParsedArgs& parsed) {
   Options& options = parsed.options;
-  const bool asks_all = !std::holds_alternative<CopyOptions>(options.command) &&
+  const bool queries_all_pools = !std::holds_alternative<MirrorOptions>(options.command) &&
                         !std::holds_alternative<ServeOptions>(options.command) &&
-                        !std::holds_alternative<PutOptions>(options.command);
-  if (!asks_all || options.pools.empty()) options.pools = {{"", parsed.etcd}};
+                        !std::holds_alternative<BootstrapOptions>(options.command);
+  if (!queries_all_pools || options.pools.empty()) options.pools = {{"", parsed.etcd}};
   for (auto& [name, etcd] : options.pools) {
     if (etcd.members.empty()) return tl::unexpected(name.empty() ? "replication" : "fleet." + name);
     if (etcd.ca.empty()) etcd.ca = parsed.etcd.ca;
@@ -448,7 +448,7 @@ tl::expected<void, std::string> choose_pools(Parsed& parsed) {
 
 }  // namespace
 
-tl::expected<Options, UsageEnd> parse_command_line(int argc, const char* const* argv) {
+tl::expected<Options, EarlyExit> parse_command_line(int argc, const char* const* argv) {
   CLI::App app("Replicate Xenstore to etcd and inspect the replicas", "vxenstored-replicate");
   app.footer(
       "Examples:\n"
@@ -459,36 +459,36 @@ tl::expected<Options, UsageEnd> parse_command_line(int argc, const char* const* 
       ->description("Print the version and exit");
   app.require_subcommand(1);
   app.fallthrough();
-  Parsed parsed;
+  ParsedArgs parsed;
   parsed.options.name = host_name();
   add_common(app, parsed);
-  add_copy(app, parsed);
+  add_mirror(app, parsed);
   add_serve(app, parsed);
   add_fleet(app, parsed);
-  if (argc <= 1) return tl::unexpected(UsageEnd{0, help_text(app, app)});
+  if (argc <= 1) return tl::unexpected(EarlyExit{0, help_text(app, app)});
   const auto config_file = [&app] { return app.get_config_ptr()->as<std::string>(); };
   try {
     app.parse(argc, argv);
   } catch (const CLI::ConfigError& error) {
-    std::string what = error.what();
+    std::string message = error.what();
     constexpr std::string_view kUnknown = "INI was not able to parse ";
-    if (what.starts_with(kUnknown)) what.replace(0, kUnknown.size(), "unknown key ");
+    if (message.starts_with(kUnknown)) message.replace(0, kUnknown.size(), "unknown key ");
     return tl::unexpected(
-        UsageEnd{2, "vxenstored-replicate: " + config_file() + ": " + what + "\n"});
+        EarlyExit{2, "vxenstored-replicate: " + config_file() + ": " + message + "\n"});
   } catch (const CLI::FileError&) {
-    return tl::unexpected(UsageEnd{
+    return tl::unexpected(EarlyExit{
         2, fmt::format("vxenstored-replicate: cannot open configuration file {}: it is missing, "
                        "unreadable or not a regular file\n",
                        config_file())});
   } catch (const CLI::ParseError& error) {
-    return tl::unexpected(usage_end(app, error));
+    return tl::unexpected(make_early_exit(app, error));
   }
-  choose(app, parsed);
-  if (const auto chosen = choose_pools(parsed); !chosen) {
-    return tl::unexpected(UsageEnd{
+  select_command(app, parsed);
+  if (const auto selected = select_pools(parsed); !selected) {
+    return tl::unexpected(EarlyExit{
         2, fmt::format("vxenstored-replicate: no etcd endpoint is configured: set etcd = "
                        "[\"https://HOST:2379\"] in section [{}] of {}, or pass --etcd URL\n",
-                       chosen.error(), config_file())});
+                       selected.error(), config_file())});
   }
   parsed.options.config = config_file();
   return std::move(parsed.options);

@@ -13,7 +13,7 @@
 namespace vxs::replication {
 
 /// `mirror`: mirrors this host's own store to etcd.
-struct CopyOptions {
+struct MirrorOptions {
   bool vms = true;  ///< mirror the VM list
   std::vector<std::string> vm_keys{"name", "control/shutdown", "attr/vif/0/ipv4/0"};
   bool journal = false;
@@ -28,7 +28,7 @@ struct ServeOptions {
   std::chrono::milliseconds ttl{1500};
   /// shell command; {host} expands to the previous leader; empty to disable fencing
   std::string fence;
-  bool take_over = false;
+  bool force_failover = false;
 };
 /// `fleet`: lists the stores.
 struct ListOptions {
@@ -49,7 +49,7 @@ struct OpenOptions {
   std::vector<std::string> command;  ///< empty to start a shell
 };
 /// `fleet bootstrap`: creates an HA store in etcd from a journal.
-struct PutOptions {
+struct BootstrapOptions {
   std::string store;
   std::string journal_dir;               ///< empty to use the daemon's journal directory
   std::optional<std::uint64_t> replace;  ///< overwrite an existing store that has this term
@@ -68,17 +68,17 @@ struct Options {
   std::string name;  ///< name of this host and of its store
   /// path of the configuration file, which need not exist if it is the default
   std::string config;
-  std::variant<CopyOptions, ServeOptions, ListOptions, VmsOptions, WatchOptions, OpenOptions,
-               PutOptions>
+  std::variant<MirrorOptions, ServeOptions, ListOptions, VmsOptions, WatchOptions, OpenOptions,
+               BootstrapOptions>
       command;
 };
 
 /// Returned instead of Options when no command should run: the newline-terminated text to print
 /// (help, version or a usage error) and the exit status.
-struct UsageEnd {
+struct EarlyExit {
   int exit_code = 0;
   std::string text;
 };
-[[nodiscard]] tl::expected<Options, UsageEnd> parse_command_line(int argc, const char* const* argv);
+[[nodiscard]] tl::expected<Options, EarlyExit> parse_command_line(int argc, const char* const* argv);
 
 }  // namespace vxs::replication

@@ -6,17 +6,17 @@
 
 namespace vxs::replication {
 
-std::string Pool::name_of(std::string_view store) const {
+std::string Pool::qualified_name(std::string_view store) const {
   return name.empty() ? std::string(store) : fmt::format("{}/{}", name, store);
 }
 
-bool is_called(std::string_view name_of_store, std::string_view wanted) {
-  return name_of_store == wanted || name_of_store.ends_with(fmt::format("/{}", wanted));
+bool matches_store_name(std::string_view full_name, std::string_view requested) {
+  return full_name == requested || full_name.ends_with(fmt::format("/{}", requested));
 }
 
-int report_silent(const Pool& pool, const std::string& why) {
-  return report(kExitUnusable,
-                pool.name.empty() ? why : fmt::format("cannot query pool {}: {}", pool.name, why));
+int report_unreachable(const Pool& pool, const std::string& reason) {
+  return report_error(kExitUnavailable,
+                pool.name.empty() ? reason : fmt::format("cannot query pool {}: {}", pool.name, reason));
 }
 
 }  // namespace vxs::replication

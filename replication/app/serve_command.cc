@@ -13,66 +13,66 @@
 #include "daemon/host/process/directories.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/driver.hh"
-#include "replication/app/grant_socket.hh"
-#include "replication/app/shared_store.hh"
-#include "replication/app/writer_note.hh"
+#include "replication/app/lease_socket.hh"
+#include "replication/app/ha_directories.hh"
+#include "replication/app/leader_marker.hh"
 
 namespace vxs::replication {
 namespace {
 
 /// Time allowed for the daemon to exit after SIGTERM or after its lease socket is closed.
-constexpr Time kEndPatience = std::chrono::seconds(10);
-constexpr Time kAfterFailure = std::chrono::minutes(1);
-constexpr Time kBetweenNotes = std::chrono::seconds(1);
+constexpr Time kShutdownTimeout = std::chrono::seconds(10);
+constexpr Time kFailureExitDelay = std::chrono::minutes(1);
+constexpr Time kSaveInterval = std::chrono::seconds(1);
 /// This host resigns after the supervisor has exited this many times in quick succession.
-constexpr int kTries = 3;
+constexpr int kMaxSupervisorExits = 3;
 
 class ServingHost final : public Host {
  public:
-  ServingHost(const Context& context, const ServeOptions& options, WriterNote note)
+  ServingHost(const Context& context, const ServeOptions& options, LeaderMarker marker)
       : context_(context),
         options_(options),
         directories_{options.run_dir, options.state_dir},
-        note_(std::move(note)) {}
+        marker_(std::move(marker)) {}
 
-  void attend(Writer& writer, Time until) override {
-    remember(writer.newest());
-    if (writer.is_serving() && !is_ending_) serve(writer);
+  void process_events(Leader& leader, Time deadline) override {
+    record_leader(leader.latest_seen());
+    if (leader.is_active() && !is_shutting_down_) serve(leader);
     std::vector<int> watched{context_.signals.fd()};
     if (socket_) {
-      socket_->send(writer.grant());
-      const auto more = socket_->descriptors();
-      watched.insert(watched.end(), more.begin(), more.end());
+      socket_->send(leader.lease());
+      const auto socket_fds = socket_->descriptors();
+      watched.insert(watched.end(), socket_fds.begin(), socket_fds.end());
     }
     if (supervisor_) watched.push_back(supervisor_->fd());
-    wait_for(watched, std::min(until, give_up_at_));
-    if (context_.signals.take()) begin_to_end(writer);
-    if (socket_ && socket_->hear()) writer.wake();
+    wait_readable(watched, std::min(deadline, shutdown_deadline_));
+    if (context_.signals.consume()) begin_shutdown(leader);
+    if (socket_ && socket_->receive()) leader.wake();
     // A daemon that has just connected sends nothing until it has received a lease.
-    if (socket_) socket_->send(writer.grant());
-    if (supervisor_) look_after_supervisor(writer);
-    if (now() >= give_up_at_) {
-      end_daemon();
-      writer.abandon();
+    if (socket_) socket_->send(leader.lease());
+    if (supervisor_) check_supervisor(leader);
+    if (now() >= shutdown_deadline_) {
+      stop_daemon();
+      leader.abandon();
     }
   }
 
-  bool fence(const WriterKey& silent) override {
+  bool fence(const LeaderKey& previous_leader) override {
     spdlog::warn("leader {} of store '{}' has sent no heartbeat for {} ms; starting failover",
-                 silent.host, options_.store, options_.ttl.count());
+                 previous_leader.host, options_.store, options_.ttl.count());
     if (options_.fence.empty()) return true;
     std::string command = options_.fence;
-    for (std::size_t at = 0; (at = command.find("{host}", at)) != std::string::npos;) {
-      command.replace(at, 6, silent.host);
-      at += silent.host.size();
+    for (std::size_t pos = 0; (pos = command.find("{host}", pos)) != std::string::npos;) {
+      command.replace(pos, 6, previous_leader.host);
+      pos += previous_leader.host.size();
     }
     spdlog::info("running fence command: {}", command);
-    Program program({.arguments = {"/bin/sh", "-c", command}});
+    Subprocess program({.arguments = {"/bin/sh", "-c", command}});
     // A termination signal interrupts the wait, and the command is then killed. The signal stays
     // pending for process_events().
-    std::vector<pollfd> ends{{.fd = program.fd(), .events = POLLIN, .revents = 0},
+    std::vector<pollfd> poll_fds{{.fd = program.fd(), .events = POLLIN, .revents = 0},
                              {.fd = context_.signals.fd(), .events = POLLIN, .revents = 0}};
-    while (::poll(ends.data(), ends.size(), -1) < 0) {
+    while (::poll(poll_fds.data(), poll_fds.size(), -1) < 0) {
     }
     const auto status = program.wait(std::chrono::milliseconds(0));
     if (status && *status != 0) {
@@ -84,11 +84,11 @@ class ServingHost final : public Host {
   }
 
   tl::expected<void, std::string> install() override {
-    if (const auto ended = wait_for_daemon_to_end(directories_, kEndPatience); !ended) return ended;
+    if (const auto exited = wait_for_daemon_exit(directories_, kShutdownTimeout); !exited) return exited;
     return install_journal(directories_);
   }
 
-  void stop() override { end_daemon(); }
+  void stop() override { stop_daemon(); }
 
   /// Returns an error if the daemon could not serve the store.
   [[nodiscard]] const tl::expected<void, std::string>& outcome() const noexcept { return outcome_; }
@@ -96,28 +96,28 @@ class ServingHost final : public Host {
  private:
   /// Saves the newest leader key, even on a standby host, so that a rollback of etcd can be
   /// detected.
-  void remember(const WriterKey& key) {
-    if (key.epoch > waits_for_ && key.host != context_.options.name) {
+  void record_leader(const LeaderKey& key) {
+    if (key.term > last_term_ && key.host != context_.options.name) {
       spdlog::info("{} is the leader of store '{}' (term {}); standing by", key.host,
-                   options_.store, key.epoch);
+                   options_.store, key.term);
     }
-    waits_for_ = std::max(waits_for_, key.epoch);
-    if ((key.epoch == seen_.epoch && key.seq == seen_.seq) || now() < remember_at_) return;
-    if (write_writer_key(directories_.seen(), key)) seen_ = key;
-    remember_at_ = now() + kBetweenNotes;
+    last_term_ = std::max(last_term_, key.term);
+    if ((key.term == saved_key_.term && key.seq == saved_key_.seq) || now() < next_save_) return;
+    if (write_leader_key(directories_.last_leader_file(), key)) saved_key_ = key;
+    next_save_ = now() + kSaveInterval;
   }
 
-  void serve(Writer& writer) {
-    note_.keep(writer.key());
+  void serve(Leader& leader) {
+    marker_.save(leader.key());
     if (supervisor_) return;
-    if (const auto started = start(); !started) return fail(writer, started.error());
+    if (const auto started = start(); !started) return fail(leader, started.error());
     spdlog::info("serving store '{}' on {}/socket as leader (term {})", options_.store,
-                 options_.run_dir, writer.key().epoch);
+                 options_.run_dir, leader.key().term);
   }
 
   tl::expected<void, std::string> start() {
-    if (const auto ended = wait_for_daemon_to_end(directories_, kEndPatience); !ended) return ended;
-    auto socket = GrantSocket::listen(options_.run_dir);
+    if (const auto exited = wait_for_daemon_exit(directories_, kShutdownTimeout); !exited) return exited;
+    auto socket = LeaseSocket::listen(options_.run_dir);
     if (!socket) return tl::unexpected(socket.error());
     socket_ = *std::move(socket);
     // --on-reboot overrides the configuration file, whose setting is for the host's own store. The
@@ -128,7 +128,7 @@ class ServingHost final : public Host {
                                   options_.state_dir, "--journal-dir", directories_.journal()},
                     .environment = {{"XENSTORED_RUNDIR", options_.run_dir},
                                     {"XENSTORED_PATH", options_.run_dir + "/socket"}},
-                    .outlives_us = true};
+                    .survives_parent = true};
     if (std::filesystem::exists(context_.options.config)) {
       command.arguments.insert(command.arguments.end(), {"--config", context_.options.config});
     }
@@ -137,100 +137,100 @@ class ServingHost final : public Host {
     return {};
   }
 
-  void look_after_supervisor(Writer& writer) {
+  void check_supervisor(Leader& leader) {
     const auto status = supervisor_->wait(std::chrono::milliseconds(0));
     if (!status) return;
     supervisor_.reset();
     socket_.reset();  // makes a daemon that outlived its supervisor exit too
-    if (is_ending_) return writer.resign();
-    if (now() - started_at_ > kEndPatience) tries_ = 0;
+    if (is_shutting_down_) return leader.resign();
+    if (now() - started_at_ > kShutdownTimeout) supervisor_exits_ = 0;
     spdlog::error("vxenstored-supervise exited with status {}", *status);
-    if (++tries_ >= kTries) fail(writer, "vxenstored keeps exiting (see the errors above)");
+    if (++supervisor_exits_ >= kMaxSupervisorExits) fail(leader, "vxenstored keeps exiting (see the errors above)");
   }
 
-  void begin_to_end(Writer& writer) {
+  void begin_shutdown(Leader& leader) {
     spdlog::info("shutting down");
-    is_ending_ = true;
-    give_up_at_ = std::min(give_up_at_, now() + kEndPatience);
+    is_shutting_down_ = true;
+    shutdown_deadline_ = std::min(shutdown_deadline_, now() + kShutdownTimeout);
     if (supervisor_) {
-      if (!socket_->has_daemon()) return end_daemon(), writer.resign();
+      if (!socket_->has_daemon()) return stop_daemon(), leader.resign();
       // Keep replicating, because the daemon's last replies wait for their records.
       supervisor_->signal(SIGTERM);
     } else {
-      writer.resign();
+      leader.resign();
     }
   }
 
   /// Stops the daemon and resigns, so that another host can try to serve the store.
-  void fail(Writer& writer, const std::string& why) {
-    outcome_ = tl::unexpected(why);
-    is_ending_ = true;
-    give_up_at_ = now() + kEndPatience;
-    end_daemon();
-    writer.resign();
+  void fail(Leader& leader, const std::string& reason) {
+    outcome_ = tl::unexpected(reason);
+    is_shutting_down_ = true;
+    shutdown_deadline_ = now() + kShutdownTimeout;
+    stop_daemon();
+    leader.resign();
   }
 
-  void end_daemon() {
+  void stop_daemon() {
     socket_.reset();
     if (supervisor_)
-      (void)supervisor_->wait(std::chrono::duration_cast<std::chrono::milliseconds>(kEndPatience));
+      (void)supervisor_->wait(std::chrono::duration_cast<std::chrono::milliseconds>(kShutdownTimeout));
     supervisor_.reset();
   }
 
   const Context& context_;
   const ServeOptions& options_;
-  const SharedDirectories directories_;
-  WriterNote note_;
-  std::optional<GrantSocket> socket_;
-  std::optional<Program> supervisor_;
-  Time started_at_{}, give_up_at_ = Time::max();
-  int tries_ = 0;
-  bool is_ending_ = false;
+  const HaDirectories directories_;
+  LeaderMarker marker_;
+  std::optional<LeaseSocket> socket_;
+  std::optional<Subprocess> supervisor_;
+  Time started_at_{}, shutdown_deadline_ = Time::max();
+  int supervisor_exits_ = 0;
+  bool is_shutting_down_ = false;
   tl::expected<void, std::string> outcome_;
-  WriterKey seen_;  ///< the key that was last saved
-  Time remember_at_ = Time::min();
-  std::uint64_t waits_for_ = 0;  ///< the highest term handled by record_leader()
+  LeaderKey saved_key_;  ///< the key that was last saved
+  Time next_save_ = Time::min();
+  std::uint64_t last_term_ = 0;  ///< the highest term handled by record_leader()
 };
 
 }  // namespace
 
 int run(Context& context, const ServeOptions& options) {
-  if (const auto made = process::make_directory(options.run_dir, 0755); !made) {
-    return report(kExitUnusable, made.error().text);
+  if (const auto created = process::make_directory(options.run_dir, 0755); !created) {
+    return report_error(kExitUnavailable, created.error().text);
   }
-  const SharedDirectories directories{options.run_dir, options.state_dir};
-  if (const auto made = process::make_directory(options.state_dir, process::kPrivateDirectory);
-      !made) {
-    return report(kExitUnusable, made.error().text);
+  const HaDirectories directories{options.run_dir, options.state_dir};
+  if (const auto created = process::make_directory(options.state_dir, process::kPrivateDirectoryMode);
+      !created) {
+    return report_error(kExitUnavailable, created.error().text);
   }
-  auto note = WriterNote::open(directories.journal());
-  if (!note) return report(kExitUnusable, note.error());
+  auto marker = LeaderMarker::open(directories.journal());
+  if (!marker) return report_error(kExitUnavailable, marker.error());
   const auto env = store::make_posix_env();
   const auto seq = last_seq(*env, directories.journal());
-  if (!seq) return report(kExitUnusable, seq.error().what);
-  Writer writer(*env, {.store = options.store,
+  if (!seq) return report_error(kExitUnavailable, seq.error().what);
+  Leader leader(*env, {.store = options.store,
                        .host = context.options.name,
                        .id = fmt::format("{:016x}", env->random_bits()),
-                       .role = WriterOptions::Role::kServe,
+                       .role = LeaderOptions::Role::kServe,
                        .ttl = options.ttl,
                        .interval = options.ttl / 6,
                        .journal_dir = directories.journal(),
-                       .last = note->last(),
-                       .seen = read_writer_key(directories.seen()),
+                       .last_written = marker->load(),
+                       .last_seen = read_leader_key(directories.last_leader_file()),
                        .local_seq = *seq,
-                       .take_over = options.take_over});
+                       .force_failover = options.force_failover});
   logging::start(logging::Target::kStandardError);
-  ServingHost host(context, options, *std::move(note));
-  const auto ended = run(writer, context.etcd, host, options.run_dir);
+  ServingHost host(context, options, *std::move(marker));
+  const auto result = run(leader, context.etcd, host, options.run_dir);
   logging::stop();
-  if (!ended) return report(kExitRefused, ended.error());
+  if (!result) return report_error(kExitRefused, result.error());
   if (host.outcome()) return kExitOk;
   // Let other hosts try first. An immediate restart by the service manager would only repeat the
   // same errors.
-  report(kExitUnusable,
+  report_error(kExitUnavailable,
          host.outcome().error() + "; resigning, and waiting 1 minute before exiting");
-  wait_for({context.signals.fd()}, now() + kAfterFailure);
-  return kExitUnusable;
+  wait_readable({context.signals.fd()}, now() + kFailureExitDelay);
+  return kExitUnavailable;
 }
 
 }  // namespace vxs::replication

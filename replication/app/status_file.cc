@@ -6,24 +6,24 @@
 #include <cstdio>
 #include <fstream>
 
-#include "replication/app/program.hh"
+#include "replication/app/os.hh"
 #include "tools/vxs/daemon_status.hh"
 
 namespace vxs::replication {
 namespace {
 
-constexpr Time kStatusPace = std::chrono::seconds(1);
+constexpr Time kUpdateInterval = std::chrono::seconds(1);
 /// Limits the number of distinct errors, because etcd can return arbitrary messages.
-constexpr std::size_t kMostKinds = 8;
+constexpr std::size_t kMaxErrorKinds = 8;
 
 double seconds(Time time) { return std::chrono::duration<double>(time).count(); }
 double milliseconds(Time time) { return 1000 * seconds(time); }
 
 /// Reduces an error such as "etcd at 10.0.0.1:2379: Deadline Exceeded" to its cause, without the
 /// member's address or any advice.
-std::string kind_of(const std::string& error) {
-  const std::size_t member = error.find(": ");
-  const std::string kind = member == std::string::npos ? error : error.substr(member + 2);
+std::string error_kind(const std::string& error) {
+  const std::size_t separator = error.find(": ");
+  const std::string kind = separator == std::string::npos ? error : error.substr(separator + 2);
   return kind.substr(0, kind.find_first_of(".;?\n"));
 }
 
@@ -36,62 +36,62 @@ StatusFile::~StatusFile() {
   if (!path_.empty()) (void)std::remove(path_.c_str());
 }
 
-void StatusFile::committed(Time took) {
+void StatusFile::record_commit(Time latency) {
   ++transactions_;
-  took_ += took;
-  longest_ = std::max(longest_, took);
+  total_latency_ += latency;
+  max_latency_ = std::max(max_latency_, latency);
 }
 
-void StatusFile::failed(const std::string& error) {
-  const std::string kind = kind_of(error);
-  if (errors_.size() < kMostKinds || errors_.contains(kind)) ++errors_[kind];
+void StatusFile::record_error(const std::string& error) {
+  const std::string kind = error_kind(error);
+  if (errors_.size() < kMaxErrorKinds || errors_.contains(kind)) ++errors_[kind];
 }
 
-void StatusFile::keep(const Writer& writer, const std::string& trouble) {
+void StatusFile::update(const Leader& leader, const std::string& outage) {
   const Time time = now();
-  if (path_.empty() || time - kStatusPace < written_at_) return;
+  if (path_.empty() || time - kUpdateInterval < written_at_) return;
   written_at_ = time;
-  const std::string unfinished = path_ + ".tmp";
-  std::ofstream file(unfinished, std::ios::trunc);
-  file << text(writer, trouble, time);
+  const std::string temp_path = path_ + ".tmp";
+  std::ofstream file(temp_path, std::ios::trunc);
+  file << render(leader, outage, time);
   file.close();
-  if (file) (void)std::rename(unfinished.c_str(), path_.c_str());
+  if (file) (void)std::rename(temp_path.c_str(), path_.c_str());
   transactions_ = 0;
-  took_ = longest_ = {};
+  total_latency_ = max_latency_ = {};
 }
 
-std::string StatusFile::text(const Writer& writer, const std::string& trouble, Time now) const {
+std::string StatusFile::render(const Leader& leader, const std::string& outage, Time now) const {
   std::string text;
-  const auto line = [&text](std::string_view key, const std::string& value) {
+  const auto add_line = [&text](std::string_view key, const std::string& value) {
     text += fmt::format("{}: {}\n", key, value);
   };
-  const WriterKey& newest = writer.newest();
-  const bool is_shared = newest.epoch > 0 && !is_copy(newest.state);
-  line("role", !writer.is_serving() ? "candidate" : is_shared ? "leader" : "mirror");
-  line("etcd", trouble.empty() ? "ok" : trouble);
-  if (newest.epoch > 0) {
-    line("leader", newest.host);
-    line("term", std::to_string(newest.epoch));
-    line("seq", std::to_string(newest.seq));
+  const LeaderKey& newest = leader.latest_seen();
+  const bool is_ha = newest.term > 0 && !is_mirror(newest.state);
+  add_line("role", !leader.is_active() ? "candidate" : is_ha ? "leader" : "mirror");
+  add_line("etcd", outage.empty() ? "ok" : outage);
+  if (newest.term > 0) {
+    add_line("leader", newest.host);
+    add_line("term", std::to_string(newest.term));
+    add_line("seq", std::to_string(newest.seq));
   }
-  if (writer.is_serving() && is_shared) {
-    const Time remaining = std::max(writer.grant().until - now, Time::zero());
-    line("lease-remaining-ms", fmt::format("{:.0f}", milliseconds(remaining)));
+  if (leader.is_active() && is_ha) {
+    const Time remaining = std::max(leader.lease().expiry - now, Time::zero());
+    add_line("lease-remaining-ms", fmt::format("{:.0f}", milliseconds(remaining)));
   }
-  if (const auto complete = writer.complete_at()) {
-    line("lag-seconds", fmt::format("{:.1f}", seconds(now - *complete)));
+  if (const auto caught_up = leader.caught_up_at()) {
+    add_line("lag-seconds", fmt::format("{:.1f}", seconds(now - *caught_up)));
   }
   if (transactions_ > 0) {
-    line("txn-latency-mean-ms",
-         fmt::format("{:.1f}", milliseconds(took_) / static_cast<double>(transactions_)));
-    line("txn-latency-max-ms", fmt::format("{:.1f}", milliseconds(longest_)));
+    add_line("txn-latency-mean-ms",
+         fmt::format("{:.1f}", milliseconds(total_latency_) / static_cast<double>(transactions_)));
+    add_line("txn-latency-max-ms", fmt::format("{:.1f}", milliseconds(max_latency_)));
   }
-  line("failovers", std::to_string(takeovers_));
+  add_line("failovers", std::to_string(failovers_));
   std::string errors;
   for (const auto& [kind, count] : errors_) {
     errors += fmt::format("{}{} x {}", errors.empty() ? "" : "; ", count, kind);
   }
-  line("errors", errors.empty() ? "none" : errors);
+  add_line("errors", errors.empty() ? "none" : errors);
   return text;
 }
 

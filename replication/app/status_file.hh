@@ -7,7 +7,7 @@
 #include <map>
 #include <string>
 
-#include "replication/writer/writer.hh"
+#include "replication/writer/leader.hh"
 
 namespace vxs::replication {
 
@@ -21,22 +21,22 @@ class StatusFile {
   StatusFile& operator=(const StatusFile&) = delete;
 
   /// Records the latency of a transaction that etcd has processed.
-  void committed(Time took);
+  void record_commit(Time latency);
   /// Counts an error from etcd or the network.
-  void failed(const std::string& error);
+  void record_error(const std::string& error);
   /// Counts a failover to this host.
-  void took_over() { ++takeovers_; }
+  void record_failover() { ++failovers_; }
   /// Rewrites the file, at most once per second. `outage` describes why etcd is unavailable, and is
   /// empty if it is available.
-  void keep(const Writer& writer, const std::string& trouble);
+  void update(const Leader& leader, const std::string& outage);
 
  private:
-  [[nodiscard]] std::string text(const Writer& writer, const std::string& trouble, Time now) const;
+  [[nodiscard]] std::string render(const Leader& leader, const std::string& outage, Time now) const;
 
   const std::string path_;  ///< empty if disabled
   Time written_at_ = Time::min();
-  std::uint64_t takeovers_ = 0, transactions_ = 0;
-  Time took_{}, longest_{};  ///< since the file was last written
+  std::uint64_t failovers_ = 0, transactions_ = 0;
+  Time total_latency_{}, max_latency_{};  ///< since the file was last written
   std::map<std::string, std::uint64_t> errors_;
 };
 

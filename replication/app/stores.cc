@@ -6,7 +6,7 @@
 namespace vxs::replication {
 namespace {
 
-constexpr std::string_view kStores = "/vxs/store/";
+constexpr std::string_view kStoreKeyPrefix = "/vxs/store/";
 
 }  // namespace
 
@@ -24,14 +24,14 @@ tl::expected<std::vector<StoreEntry>, std::string> list_stores(Etcd& etcd) {
   std::vector<StoreEntry> stores;
   // Read one key per store and then skip to the next store, because a journal can have thousands of
   // keys.
-  for (std::string from(kStores);;) {
+  for (std::string from(kStoreKeyPrefix);;) {
     const auto page = etcd.read(
-        {.from = from, .to = end_of_prefix(kStores), .limit = 1, .revision = 0, .keys_only = true});
+        {.from = from, .to = end_of_prefix(kStoreKeyPrefix), .limit = 1, .revision = 0, .keys_only = true});
     if (!page) return tl::unexpected(page.error());
     if (page->keys.empty()) return stores;
-    std::string name = page->keys[0].key.substr(kStores.size());
+    std::string name = page->keys[0].key.substr(kStoreKeyPrefix.size());
     name.resize(std::min(name.find('/'), name.size()));
-    from = end_of_prefix(std::string(kStores) + name + "/");
+    from = end_of_prefix(std::string(kStoreKeyPrefix) + name + "/");
     auto store = find_store(etcd, name);
     if (!store) return tl::unexpected(store.error());
     if (*store) stores.push_back(**std::move(store));

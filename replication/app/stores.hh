@@ -6,14 +6,14 @@
 #include <vector>
 
 #include "replication/etcd/etcd.hh"
-#include "replication/writer/writer_key.hh"
+#include "replication/writer/leader_key.hh"
 
 namespace vxs::replication {
 
 struct StoreEntry {
   std::string name;
   std::int64_t revision = 0;  ///< etcd revision of the leader key
-  WriterKey writer;
+  LeaderKey leader;
 };
 /// Returns all stores in key order, without reading their journals. Fails if etcd is unreachable or
 /// a store has an unsupported format.

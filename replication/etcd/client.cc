@@ -16,17 +16,17 @@ namespace pb = etcdserverpb;
 
 /// Timeout of one call. etcd normally replies within a few milliseconds, but does not reply during
 /// a leader election.
-constexpr std::int64_t kPatienceMs = 300;
+constexpr std::int64_t kCallTimeoutMs = 300;
 /// Timeout for connecting to a member before moving on to the next one.
-constexpr std::int64_t kConnectMs = 100;
+constexpr std::int64_t kConnectTimeoutMs = 100;
 /// The connect timeout until the first successful call. It can be longer because nothing depends on
 /// a process that has just started, and a TLS handshake can be slow on a busy machine.
-constexpr std::int64_t kFirstConnectMs = 1000;
+constexpr std::int64_t kInitialConnectTimeoutMs = 1000;
 /// Bounds of the reconnect backoff. gRPC's default grows to two minutes.
-constexpr int kFirstReconnectMs = 50;
-constexpr int kLastReconnectMs = 200;
+constexpr int kMinReconnectBackoffMs = 50;
+constexpr int kMaxReconnectBackoffMs = 200;
 
-constexpr const char* kFull =
+constexpr const char* kNoSpaceHint =
     ". To free space, run `etcdctl compact REVISION`, then `etcdctl defrag` on each member, then "
     "`etcdctl alarm disarm`";
 
@@ -75,28 +75,28 @@ tl::expected<std::string, std::string> read_pem(const std::string& path) {
   return *std::move(text);
 }
 
-tl::expected<grpc::SslCredentialsOptions, std::string> read_keys(const ClientOptions& options) {
+tl::expected<grpc::SslCredentialsOptions, std::string> load_tls_options(const ClientOptions& options) {
   if (options.cert.empty() != options.key.empty()) {
     return tl::unexpected(std::string("cert and key must be set together"));
   }
-  grpc::SslCredentialsOptions keys;
-  for (const auto& [path, text] : {std::pair(&options.ca, &keys.pem_root_certs),
-                                   std::pair(&options.cert, &keys.pem_cert_chain),
-                                   std::pair(&options.key, &keys.pem_private_key)}) {
+  grpc::SslCredentialsOptions tls_options;
+  for (const auto& [path, text] : {std::pair(&options.ca, &tls_options.pem_root_certs),
+                                   std::pair(&options.cert, &tls_options.pem_cert_chain),
+                                   std::pair(&options.key, &tls_options.pem_private_key)}) {
     auto read = read_pem(*path);
     if (!read) return tl::unexpected(read.error());
     *text = *std::move(read);
   }
-  return keys;
+  return tls_options;
 }
 
 grpc::ChannelArguments channel_arguments() {
   grpc::ChannelArguments arguments;
   // The default limit is 4 MiB, and exceeding it looks like a server failure.
   arguments.SetMaxReceiveMessageSize(-1);
-  arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, kFirstReconnectMs);
-  arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kFirstReconnectMs);
-  arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, kLastReconnectMs);
+  arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, kMinReconnectBackoffMs);
+  arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kMinReconnectBackoffMs);
+  arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, kMaxReconnectBackoffMs);
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
   return arguments;
 }
@@ -108,7 +108,7 @@ std::string key_of(const pb::CompactionRequest& /*request*/) { return {}; }
 
 /// Returns advice for a "permission denied" error, or "" for any other error. The advice names the
 /// prefix that the user needs, e.g. "/vxs/store/host-a/" for the key "/vxs/store/host-a/leader".
-std::string advice(const grpc::Status& status, const std::string& key) {
+std::string permission_hint(const grpc::Status& status, const std::string& key) {
   if (status.error_code() != grpc::StatusCode::PERMISSION_DENIED || key.empty()) return {};
   std::size_t end = 0;
   for (int slashes = 0; slashes < 4 && end < key.size(); ++end) slashes += key[end] == '/' ? 1 : 0;
@@ -121,45 +121,45 @@ std::string advice(const grpc::Status& status, const std::string& key) {
 
 class Client final : public Etcd {
  public:
-  void add(const Address& address, const grpc::SslCredentialsOptions& keys) {
+  void add_member(const Address& address, const grpc::SslCredentialsOptions& tls_options) {
     const auto credentials =
-        address.tls ? grpc::SslCredentials(keys) : grpc::InsecureChannelCredentials();
+        address.tls ? grpc::SslCredentials(tls_options) : grpc::InsecureChannelCredentials();
     auto channel = grpc::CreateCustomChannel(address.target, credentials, channel_arguments());
     auto stub = pb::KV::NewStub(channel);
     members_.push_back({address.target, std::move(channel), std::move(stub)});
   }
 
-  tl::expected<Page, std::string> read(const Read& wanted) override {
+  tl::expected<Page, std::string> read(const ReadRequest& query) override {
     pb::RangeRequest request;
-    request.set_key(wanted.from);
-    request.set_range_end(wanted.to);
-    request.set_limit(wanted.limit);
-    request.set_revision(wanted.revision);
-    request.set_keys_only(wanted.keys_only);
-    pb::RangeResponse answer;
+    request.set_key(query.from);
+    request.set_range_end(query.to);
+    request.set_limit(query.limit);
+    request.set_revision(query.revision);
+    request.set_keys_only(query.keys_only);
+    pb::RangeResponse response;
     std::string error;
-    for (std::size_t tries = 0; tries < members_.size(); ++tries) {
-      if (call(&pb::KV::Stub::Range, request, answer, error)) return page(answer);
+    for (std::size_t attempt = 0; attempt < members_.size(); ++attempt) {
+      if (call(&pb::KV::Stub::Range, request, response, error)) return page(response);
     }
     return tl::unexpected(error);
   }
 
-  Committed commit(const Transaction& transaction) override {
+  CommitResult commit(const Transaction& transaction) override {
     const pb::TxnRequest request = encode(transaction);
-    pb::TxnResponse answer;
-    Committed result;
-    if (!call(&pb::KV::Stub::Txn, request, answer, result.error)) return result;
-    result.outcome = answer.succeeded() ? Committed::Outcome::kDone : Committed::Outcome::kRefused;
-    result.revision = answer.header().revision();
+    pb::TxnResponse response;
+    CommitResult result;
+    if (!call(&pb::KV::Stub::Txn, request, response, result.error)) return result;
+    result.outcome = response.succeeded() ? CommitResult::Outcome::kCommitted : CommitResult::Outcome::kGuardFailed;
+    result.revision = response.header().revision();
     return result;
   }
 
   tl::expected<void, std::string> compact(std::int64_t revision) override {
     pb::CompactionRequest request;
     request.set_revision(revision);
-    pb::CompactionResponse answer;
+    pb::CompactionResponse response;
     std::string error;
-    if (!call(&pb::KV::Stub::Compact, request, answer, error)) return tl::unexpected(error);
+    if (!call(&pb::KV::Stub::Compact, request, response, error)) return tl::unexpected(error);
     return {};
   }
 
@@ -172,14 +172,14 @@ class Client final : public Etcd {
 
   /// Returns a deadline `ms` from now. Uses the monotonic clock, so that changes to the system time
   /// have no effect.
-  static gpr_timespec after(std::int64_t ms) {
+  static gpr_timespec deadline_after(std::int64_t ms) {
     return gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_millis(ms, GPR_TIMESPAN));
   }
   /// Waits until the channel is connected. gRPC makes progress on a connection only while a thread
   /// waits for it, so calls that fail immediately would never reconnect.
-  grpc::Status connected(grpc::Channel& channel) const {
+  grpc::Status wait_until_connected(grpc::Channel& channel) const {
     if (channel.GetState(true) == GRPC_CHANNEL_READY ||
-        channel.WaitForConnected(after(connect_ms_))) {
+        channel.WaitForConnected(deadline_after(connect_timeout_ms_))) {
       return grpc::Status::OK;
     }
     return {grpc::StatusCode::UNAVAILABLE,
@@ -189,34 +189,34 @@ class Client final : public Etcd {
 
   /// Calls `method` on the current member. On failure, sets `error`, switches to the next member
   /// and returns false.
-  template <typename Request, typename Answer>
-  bool call(grpc::Status (pb::KV::Stub::*method)(grpc::ClientContext*, const Request&, Answer*),
-            const Request& request, Answer& answer, std::string& error) {
-    const Member& member = members_[at_];
-    answer.Clear();
-    grpc::Status status = connected(*member.channel);
+  template <typename Request, typename Response>
+  bool call(grpc::Status (pb::KV::Stub::*method)(grpc::ClientContext*, const Request&, Response*),
+            const Request& request, Response& response, std::string& error) {
+    const Member& member = members_[current_];
+    response.Clear();
+    grpc::Status status = wait_until_connected(*member.channel);
     grpc::ClientContext context;
-    context.set_deadline(after(kPatienceMs));
-    if (status.ok()) status = (member.stub.get()->*method)(&context, request, &answer);
+    context.set_deadline(deadline_after(kCallTimeoutMs));
+    if (status.ok()) status = (member.stub.get()->*method)(&context, request, &response);
     if (status.ok()) {
-      connect_ms_ = kConnectMs;
+      connect_timeout_ms_ = kConnectTimeoutMs;
       return true;
     }
     error = fmt::format("etcd at {}: {}", member.target, status.error_message());
-    if (error.find("space exceeded") != std::string::npos) error += kFull;
-    at_ = (at_ + 1) % members_.size();
-    error += advice(status, key_of(request));
+    if (error.find("space exceeded") != std::string::npos) error += kNoSpaceHint;
+    current_ = (current_ + 1) % members_.size();
+    error += permission_hint(status, key_of(request));
     return false;
   }
 
-  static Page page(pb::RangeResponse& answer) {
+  static Page page(pb::RangeResponse& response) {
     Page page;
-    page.more = answer.more();
-    page.revision = answer.header().revision();
-    page.keys.reserve(static_cast<std::size_t>(answer.kvs_size()));
-    for (pb::KeyValue& each : *answer.mutable_kvs()) {
+    page.more = response.more();
+    page.revision = response.header().revision();
+    page.keys.reserve(static_cast<std::size_t>(response.kvs_size()));
+    for (pb::KeyValue& entry : *response.mutable_kvs()) {
       page.keys.push_back(
-          {std::move(*each.mutable_key()), std::move(*each.mutable_value()), each.mod_revision()});
+          {std::move(*entry.mutable_key()), std::move(*entry.mutable_value()), entry.mod_revision()});
     }
     return page;
   }
@@ -227,35 +227,35 @@ class Client final : public Etcd {
     guard->set_target(2);  // MOD
     guard->set_key(transaction.guard);
     guard->set_mod_revision(transaction.guard_revision);
-    for (const std::string& prefix : transaction.removed) {
-      auto* removal = request.add_success()->mutable_request_delete_range();
-      removal->set_key(prefix);
-      removal->set_range_end(end_of_prefix(prefix));
+    for (const std::string& prefix : transaction.deleted_prefixes) {
+      auto* delete_request = request.add_success()->mutable_request_delete_range();
+      delete_request->set_key(prefix);
+      delete_request->set_range_end(end_of_prefix(prefix));
     }
     for (const Transaction::Put& put : transaction.puts) {
-      auto* one = request.add_success()->mutable_request_put();
-      one->set_key(put.key);
-      one->set_value(put.value);
+      auto* put_request = request.add_success()->mutable_request_put();
+      put_request->set_key(put.key);
+      put_request->set_value(put.value);
     }
     return request;
   }
 
   std::vector<Member> members_;
-  std::size_t at_ = 0;  ///< index of the member that receives the next call
-  std::int64_t connect_ms_ = kFirstConnectMs;
+  std::size_t current_ = 0;  ///< index of the member that receives the next call
+  std::int64_t connect_timeout_ms_ = kInitialConnectTimeoutMs;
 };
 
 }  // namespace
 
 tl::expected<std::unique_ptr<Etcd>, std::string> connect(const ClientOptions& options) {
   if (options.members.empty()) return tl::unexpected(std::string("no etcd endpoint is configured"));
-  const auto keys = read_keys(options);
-  if (!keys) return tl::unexpected(keys.error());
+  const auto tls_options = load_tls_options(options);
+  if (!tls_options) return tl::unexpected(tls_options.error());
   auto client = std::make_unique<Client>();
   for (const std::string& url : options.members) {
     const auto address = parse_address(url, options.insecure);
     if (!address) return tl::unexpected(address.error());
-    client->add(*address, *keys);
+    client->add_member(*address, *tls_options);
   }
   return client;
 }

@@ -18,7 +18,7 @@ struct KeyValue {
   std::int64_t revision = 0;  ///< etcd revision that last modified the key; revisions start at 1
 };
 
-struct Read {
+struct ReadRequest {
   std::string from;           ///< first key of the range
   std::string to{};           ///< end of the range (exclusive); empty to read only `from`
   std::int64_t limit = 0;     ///< maximum number of keys to return; 0 for no limit
@@ -39,16 +39,16 @@ struct Transaction {
   /// the key does not exist.
   std::int64_t guard_revision = 0;
   /// Keys with any of these prefixes are deleted before the puts are applied.
-  std::vector<std::string> removed;
+  std::vector<std::string> deleted_prefixes;
   struct Put {
     std::string key, value;
   };
   std::vector<Put> puts;
 };
-struct Committed {
+struct CommitResult {
   enum class Outcome : std::uint8_t {
-    kDone,
-    kRefused,  ///< the guard has a different revision; nothing was changed
+    kCommitted,
+    kGuardFailed,  ///< the guard has a different revision; nothing was changed
     kUnknown,  ///< timeout or error; the transaction may have been applied, or may be applied later
   } outcome = Outcome::kUnknown;
   std::int64_t revision = 0;  ///< for kCommitted: the revision of the transaction
@@ -60,8 +60,8 @@ class Etcd {
  public:
   virtual ~Etcd() = default;
   /// Performs a linearizable read, which sees every transaction committed before the call.
-  [[nodiscard]] virtual tl::expected<Page, std::string> read(const Read& wanted) = 0;
-  [[nodiscard]] virtual Committed commit(const Transaction& transaction) = 0;
+  [[nodiscard]] virtual tl::expected<Page, std::string> read(const ReadRequest& query) = 0;
+  [[nodiscard]] virtual CommitResult commit(const Transaction& transaction) = 0;
   /// Discards the history of all keys before `revision`.
   [[nodiscard]] virtual tl::expected<void, std::string> compact(std::int64_t revision) = 0;
 };

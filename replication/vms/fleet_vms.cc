@@ -11,36 +11,36 @@ namespace {
 
 constexpr std::int64_t kMigrationSeconds = 60;
 
-bool migrates(const VmEntry& vm) {
+bool is_migrating(const VmEntry& vm) {
   const std::string name = vm.name();
   return name.ends_with("--incoming") || name.ends_with("--migratedaway");
 }
 
 }  // namespace
 
-std::vector<DoubleStart> find_double_starts(const std::vector<FleetHost>& hosts) {
-  std::map<std::string, DoubleStart> found;
+std::vector<DuplicateVm> find_duplicate_vms(const std::vector<FleetHost>& hosts) {
+  std::map<std::string, DuplicateVm> by_uuid;
   for (const FleetHost& host : hosts) {
-    if (!host.is_live()) continue;
+    if (!host.is_reachable()) continue;
     for (const VmEntry& vm : host.vms) {
       // Both timestamps come from the same host, so clock skew between hosts does not matter.
-      const auto heard = parse_clock(host.heard), since = parse_clock(vm.since);
-      const std::int64_t age = heard && since ? *heard - *since : 0;
-      if (age <= kMigrationSeconds || migrates(vm)) continue;
-      DoubleStart& one =
-          found.try_emplace(vm.uuid, DoubleStart{vm.uuid, vm.name(), {}, age}).first->second;
-      one.hosts.push_back(host.store);
-      one.seconds = std::min(one.seconds, age);
+      const auto last_seen = parse_timestamp(host.last_seen), since = parse_timestamp(vm.since);
+      const std::int64_t age = last_seen && since ? *last_seen - *since : 0;
+      if (age <= kMigrationSeconds || is_migrating(vm)) continue;
+      DuplicateVm& duplicate =
+          by_uuid.try_emplace(vm.uuid, DuplicateVm{vm.uuid, vm.name(), {}, age}).first->second;
+      duplicate.hosts.push_back(host.store);
+      duplicate.seconds = std::min(duplicate.seconds, age);
     }
   }
-  std::vector<DoubleStart> result;
-  for (auto& [uuid, one] : found) {
-    if (one.hosts.size() > 1) result.push_back(std::move(one));
+  std::vector<DuplicateVm> result;
+  for (auto& [uuid, duplicate] : by_uuid) {
+    if (duplicate.hosts.size() > 1) result.push_back(std::move(duplicate));
   }
   return result;
 }
 
-std::string span_text(std::int64_t seconds) {
+std::string format_age(std::int64_t seconds) {
   constexpr std::int64_t kMinute = 60, kHour = 60 * kMinute, kDay = 24 * kHour;
   if (seconds < 2 * kMinute) return fmt::format("{} s", seconds);
   if (seconds < 2 * kHour) return fmt::format("{} min", seconds / kMinute);
@@ -48,11 +48,11 @@ std::string span_text(std::int64_t seconds) {
   return fmt::format("{} days", seconds / kDay);
 }
 
-bool fits(const VmEntry& vm, const std::string& pattern) {
-  const auto is_it = [&](const std::string& text) {
+bool matches_pattern(const VmEntry& vm, const std::string& pattern) {
+  const auto matches = [&](const std::string& text) {
     return fnmatch(pattern.c_str(), text.c_str(), 0) == 0;
   };
-  return pattern.empty() || is_it(vm.name()) || is_it(vm.uuid);
+  return pattern.empty() || matches(vm.name()) || matches(vm.uuid);
 }
 
 }  // namespace vxs::replication

@@ -11,20 +11,20 @@ namespace {
 
 using nlohmann::json;
 
-constexpr std::size_t kLastBootBytes = 512 * 1024;
+constexpr std::size_t kMaxLastBootBytes = 512 * 1024;
 
-json json_of(const VmEntry& vm) {
+json vm_to_object(const VmEntry& vm) {
   json object(vm.nodes);
   object["domid"] = vm.domid;  // these two fields override nodes of the same name in `vm-keys`
   object["since"] = vm.since;
   return object;
 }
 
-std::string line_of(const json& value) {
+std::string serialise(const json& value) {
   return value.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
-std::optional<VmEntry> vm_of(std::string_view uuid, const json& object) {
+std::optional<VmEntry> vm_from_object(std::string_view uuid, const json& object) {
   if (!object.is_object() || !is_uuid(uuid)) return std::nullopt;
   VmEntry vm{.uuid = std::string(uuid), .domid = 0, .since = {}, .nodes = {}};
   for (const auto& [key, value] : object.items()) {
@@ -48,7 +48,7 @@ std::string VmEntry::name() const {
   return found == nodes.end() ? std::string() : found->second;
 }
 
-std::string vm_prefix(std::string_view store) { return fmt::format("{}{}/", kAllVms, store); }
+std::string vm_prefix(std::string_view store) { return fmt::format("{}{}/", kVmKeyPrefix, store); }
 
 bool is_uuid(std::string_view text) {
   if (text.size() != 36) return false;
@@ -61,7 +61,7 @@ bool is_uuid(std::string_view text) {
   return true;
 }
 
-std::string clock_text(std::int64_t seconds) {
+std::string format_timestamp(std::int64_t seconds) {
   const std::time_t time = seconds;
   std::tm parts{};
   ::gmtime_r(&time, &parts);
@@ -69,41 +69,41 @@ std::string clock_text(std::int64_t seconds) {
   return {text, std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts)};
 }
 
-std::optional<std::int64_t> parse_clock(const std::string& text) {
+std::optional<std::int64_t> parse_timestamp(const std::string& text) {
   std::tm parts{};
   const char* const end = strptime(text.c_str(), "%Y-%m-%dT%H:%M:%SZ", &parts);
   if (end == nullptr || *end != '\0') return std::nullopt;
   return timegm(&parts);
 }
 
-std::string vm_to_json(const VmEntry& vm) { return line_of(json_of(vm)); }
+std::string vm_to_json(const VmEntry& vm) { return serialise(vm_to_object(vm)); }
 
 std::optional<VmEntry> parse_vm(std::string_view uuid, std::string_view text) {
-  return vm_of(uuid, parse(text));
+  return vm_from_object(uuid, parse(text));
 }
 
-std::string xenstore_to_json(const XenstoreNote& note) {
-  return line_of({{"version", note.version}, {"unreachable-since", note.silent_since}});
+std::string xenstore_status_to_json(const XenstoreStatus& status) {
+  return serialise({{"version", status.version}, {"unreachable-since", status.unreachable_since}});
 }
 
-XenstoreNote parse_xenstore(std::string_view text) {
+XenstoreStatus parse_xenstore_status(std::string_view text) {
   const json object = parse(text);
-  const auto word = [&](const char* key) {
+  const auto get_string = [&](const char* key) {
     const auto found = object.is_object() ? object.find(key) : object.end();
     return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
   };
-  return {.version = word("version"), .silent_since = word("unreachable-since")};
+  return {.version = get_string("version"), .unreachable_since = get_string("unreachable-since")};
 }
 
-std::string last_boot_to_json(const LastBoot& last) {
+std::string last_boot_to_json(const LastBoot& last_boot) {
   std::string vms;
-  for (const VmEntry& vm : last.vms) {
-    const std::string one =
+  for (const VmEntry& vm : last_boot.vms) {
+    const std::string entry =
         fmt::format("{}\"{}\":{}", vms.empty() ? "" : ",", vm.uuid, vm_to_json(vm));
-    if (vms.size() + one.size() > kLastBootBytes) break;
-    vms += one;
+    if (vms.size() + entry.size() > kMaxLastBootBytes) break;
+    vms += entry;
   }
-  return fmt::format("{{\"boot\":{},\"vms\":{{{}}}}}", line_of(last.boot), vms);
+  return fmt::format("{{\"boot\":{},\"vms\":{{{}}}}}", serialise(last_boot.boot_id), vms);
 }
 
 std::optional<LastBoot> parse_last_boot(std::string_view text) {
@@ -113,11 +113,11 @@ std::optional<LastBoot> parse_last_boot(std::string_view text) {
   if (boot == object.end() || !boot->is_string() || vms == object.end() || !vms->is_object()) {
     return std::nullopt;
   }
-  LastBoot last{.boot = boot->get<std::string>(), .vms = {}};
+  LastBoot last_boot{.boot_id = boot->get<std::string>(), .vms = {}};
   for (const auto& [uuid, value] : vms->items()) {
-    if (auto vm = vm_of(uuid, value)) last.vms.push_back(*std::move(vm));
+    if (auto vm = vm_from_object(uuid, value)) last_boot.vms.push_back(*std::move(vm));
   }
-  return last;
+  return last_boot;
 }
 
 }  // namespace vxs::replication

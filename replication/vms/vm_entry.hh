@@ -26,16 +26,16 @@ struct VmEntry {
 };
 
 /// The key prefix of all VM lists.
-inline constexpr std::string_view kAllVms = "/vxs/vm/";
+inline constexpr std::string_view kVmKeyPrefix = "/vxs/vm/";
 /// Returns the key prefix of one host's VM list: "/vxs/vm/<store>/".
 [[nodiscard]] std::string vm_prefix(std::string_view store);
 /// Returns whether `text` is a UUID in the canonical 8-4-4-4-12 form.
 [[nodiscard]] bool is_uuid(std::string_view text);
 
 /// Formats seconds since the Unix epoch as a UTC timestamp, e.g. "2026-12-19T23:00:01Z".
-[[nodiscard]] std::string clock_text(std::int64_t seconds);
+[[nodiscard]] std::string format_timestamp(std::int64_t seconds);
 /// The inverse of format_timestamp(). Returns nullopt if `text` is malformed.
-[[nodiscard]] std::optional<std::int64_t> parse_clock(const std::string& text);
+[[nodiscard]] std::optional<std::int64_t> parse_timestamp(const std::string& text);
 
 /// Serialises a VM. Invalid UTF-8 is replaced with U+FFFD.
 [[nodiscard]] std::string vm_to_json(const VmEntry& vm);
@@ -44,23 +44,23 @@ inline constexpr std::string_view kAllVms = "/vxs/vm/";
 
 /// The status of a host's Xenstore daemon as seen by its replicator, stored in
 /// `/vxs/vm/<store>/xenstore`.
-struct XenstoreNote {
+struct XenstoreStatus {
   std::string version;       ///< e.g. "0.9.0"; empty for a stock daemon or before the first reply
-  std::string silent_since;  ///< a timestamp by the host's clock; empty if reachable
-  friend bool operator==(const XenstoreNote&, const XenstoreNote&) = default;
+  std::string unreachable_since;  ///< a timestamp by the host's clock; empty if reachable
+  friend bool operator==(const XenstoreStatus&, const XenstoreStatus&) = default;
 };
 inline constexpr std::string_view kXenstoreKey = "xenstore";
-[[nodiscard]] std::string xenstore_to_json(const XenstoreNote& note);
+[[nodiscard]] std::string xenstore_status_to_json(const XenstoreStatus& status);
 /// Fields that are missing or have the wrong type are left empty.
-[[nodiscard]] XenstoreNote parse_xenstore(std::string_view json);
+[[nodiscard]] XenstoreStatus parse_xenstore_status(std::string_view json);
 
 /// The VMs that were running before the host last booted, stored in `/vxs/vm/<store>/last-boot`.
 struct LastBoot {
-  std::string boot;  ///< the host's current boot ID
+  std::string boot_id;  ///< the host's current boot ID
   std::vector<VmEntry> vms;
 };
 /// Omits the VMs that do not fit in 512 KiB, which is enough for more than 2,000 VMs.
-[[nodiscard]] std::string last_boot_to_json(const LastBoot& last);
+[[nodiscard]] std::string last_boot_to_json(const LastBoot& last_boot);
 [[nodiscard]] std::optional<LastBoot> parse_last_boot(std::string_view json);
 
 }  // namespace vxs::replication

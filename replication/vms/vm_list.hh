@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "replication/copy/copier.hh"
+#include "replication/copy/journal_mirror.hh"
 #include "replication/etcd/etcd.hh"
 #include "replication/vms/vm_entry.hh"
 
@@ -25,30 +25,30 @@ using Domains = std::map<std::uint32_t, DomainNodes>;
 class VmList {
  public:
   /// `boot_id` must change each time the host boots.
-  VmList(std::string_view store, std::string boot);
+  VmList(std::string_view store, std::string boot_id);
 
   /// Returns the prefix of all keys in this list.
   [[nodiscard]] const std::string& prefix() const noexcept { return prefix_; }
 
   /// Loads the keys that etcd currently has under prefix(). Call this first, and again whenever
   /// etcd may have lost keys. VMs from an earlier boot are moved to the `last-boot` key.
-  void adopt(const std::vector<KeyValue>& keys);
+  void load(const std::vector<KeyValue>& keys);
   /// Sets the current domains of this host. Domains without a valid `vm` node are ignored.
   /// `timestamp` becomes VmEntry::since of each new VM.
-  void update(const Domains& domains, std::string_view clock);
+  void update(const Domains& domains, std::string_view timestamp);
 
   /// Sets the current status of the host's Xenstore daemon.
-  void update(const XenstoreNote& daemon);
+  void update(const XenstoreStatus& daemon);
 
   /// Returns the changes for the next transaction, at most 100 keys. Each change is returned only
   /// once. The batch is empty if there are no more changes.
   [[nodiscard]] Batch next();
 
  private:
-  const std::string prefix_, boot_;
-  std::map<std::string, std::string> wanted_, in_etcd_;  ///< key to value
+  const std::string prefix_, boot_id_;
+  std::map<std::string, std::string> desired_, in_etcd_;  ///< key to value
   std::map<std::string, VmEntry> vms_;                   ///< keyed by UUID
-  bool is_updated_ = false;
+  bool has_domains_ = false;
 };
 
 }  // namespace vxs::replication

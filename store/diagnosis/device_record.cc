@@ -11,19 +11,19 @@ using store::parse_xen_path;
 using store::XenPath;
 
 // These limits bound memory use, because a guest can write state nodes arbitrarily often.
-constexpr std::size_t kMostSteps = 64;
-constexpr std::size_t kMostDevices = 512;
+constexpr std::size_t kMaxSteps = 64;
+constexpr std::size_t kMaxDevices = 512;
 
-std::string joined(std::string_view device_class, std::string_view id) {
+std::string device_key(std::string_view device_class, std::string_view id) {
   return std::string(device_class) + '/' + std::string(id);
 }
 
-void add_step(DeviceRecord& device, const Mark& mark, std::string what) {
-  Step step{mark, 0, std::move(what)};
-  if (!device.steps.empty()) step.took_us = mark.time_us - device.steps.back().mark.time_us;
+void add_step(DeviceRecord& device, const Stamp& stamp, std::string description) {
+  Step step{stamp, 0, std::move(description)};
+  if (!device.steps.empty()) step.duration_us = stamp.time_us - device.steps.back().stamp.time_us;
   // Drop a step from the middle: the first and last steps are the most informative.
-  if (device.steps.size() == kMostSteps) {
-    device.steps.erase(device.steps.begin() + kMostSteps / 2);
+  if (device.steps.size() == kMaxSteps) {
+    device.steps.erase(device.steps.begin() + kMaxSteps / 2);
   }
   device.steps.push_back(std::move(step));
 }
@@ -34,237 +34,237 @@ std::string state_text(std::string_view state) {
 }
 
 /// Starts a new connection attempt, discarding the results of the previous one.
-void start_over(DeviceRecord& device, const Mark& mark) {
-  device.made = mark;
+void start_attempt(DeviceRecord& device, const Stamp& stamp) {
+  device.created = stamp;
   device.connected.reset();
-  device.lost.reset();
-  device.ended.reset();
-  for (End* const end : {&device.front, &device.back}) {
-    end->error.reset();
-    end->has_replaced = false;
+  device.disconnected.reset();
+  device.removed.reset();
+  for (Endpoint* const endpoint : {&device.frontend, &device.backend}) {
+    endpoint->error.reset();
+    endpoint->replaced_orphan = false;
   }
   device.steps.clear();
 }
 
-void begin_end(DeviceRecord& device, const Mark& mark) {
-  if (device.ended) return;
-  device.ended = mark;
-  add_step(device, mark, std::string(kRemoved));
+void start_removal(DeviceRecord& device, const Stamp& stamp) {
+  if (device.removed) return;
+  device.removed = stamp;
+  add_step(device, stamp, std::string(kRemoved));
 }
 
-void note_permissions(End& end, std::vector<protocol::PermEntry>& known, const NodeChange& change) {
+void record_permissions(Endpoint& endpoint, std::vector<protocol::PermEntry>& current, const NodeChange& change) {
   if (change.permissions.empty()) return;
   if (change.is_new) {
-    end.permissions_changed.reset();
-  } else if (!known.empty() && known != change.permissions) {
-    end.permissions_changed = change.mark;
+    endpoint.permissions_changed.reset();
+  } else if (!current.empty() && current != change.permissions) {
+    endpoint.permissions_changed = change.stamp;
   }
-  known = change.permissions;
+  current = change.permissions;
 }
 
-void check_connection(DeviceRecord& device, const Mark& mark) {
-  const bool is_connected = device.front.state == "4" && device.back.state == "4";
+void check_connection(DeviceRecord& device, const Stamp& stamp) {
+  const bool is_connected = device.frontend.state == "4" && device.backend.state == "4";
   if (is_connected) {
-    if (!device.connected) device.connected = mark;
-    device.lost.reset();
-  } else if (device.connected && !device.lost) {
-    device.lost = mark;
+    if (!device.connected) device.connected = stamp;
+    device.disconnected.reset();
+  } else if (device.connected && !device.disconnected) {
+    device.disconnected = stamp;
   }
 }
 
 /// Loads a state node that an earlier domain instance left behind.
-void keep_state(End& end, const NodeChange& change) {
-  end.exists = end.is_left_over = true;
-  end.state = change.value.value_or("");
-  end.entered = change.mark;
-  end.state_permissions = change.permissions;
+void load_orphaned_state(Endpoint& endpoint, const NodeChange& change) {
+  endpoint.exists = endpoint.is_orphaned = true;
+  endpoint.state = change.value.value_or("");
+  endpoint.entered = change.stamp;
+  endpoint.state_permissions = change.permissions;
 }
 
-void remove_state(DeviceRecord& device, End& end, const Mark& mark) {
-  if (end.is_left_over) {
-    end.state.clear();  // The orphaned node was cleaned up late.
-  } else if (end.exists) {
-    begin_end(device, mark);
+void remove_state(DeviceRecord& device, Endpoint& endpoint, const Stamp& stamp) {
+  if (endpoint.is_orphaned) {
+    endpoint.state.clear();  // The orphaned node was cleaned up late.
+  } else if (endpoint.exists) {
+    start_removal(device, stamp);
   }
-  end.exists = end.is_left_over = false;
+  endpoint.exists = endpoint.is_orphaned = false;
 }
 
 /// Handles the creation or modification of a state node.
-void set_state(DeviceRecord& device, bool is_front, const NodeChange& change) {
-  End& end = is_front ? device.front : device.back;
+void set_state(DeviceRecord& device, bool is_frontend, const NodeChange& change) {
+  Endpoint& endpoint = is_frontend ? device.frontend : device.backend;
   const std::string& state = *change.value;
   if (change.is_new) {
-    const bool is_next = device.ended || (end.exists && !end.is_left_over);
-    if (device.made.seq == 0 || (is_next && device.made.seq != change.mark.seq)) {
-      start_over(device, change.mark);
+    const bool is_new_attempt = device.removed || (endpoint.exists && !endpoint.is_orphaned);
+    if (device.created.seq == 0 || (is_new_attempt && device.created.seq != change.stamp.seq)) {
+      start_attempt(device, change.stamp);
     }
-    end.was_ready = false;
+    endpoint.was_ready = false;
   }
-  note_permissions(end, end.state_permissions, change);
-  const bool is_same = !change.is_new && end.state == state;
-  if (device.ended || is_same) return;
-  if (device.made.seq == 0) device.made = change.mark;
-  end.has_replaced = end.has_replaced || end.is_left_over;
-  end.is_left_over = false;
-  end.exists = true;
-  end.state = state;
-  end.entered = change.mark;
-  end.was_ready = end.was_ready || state == "2" || state == "3" || state == "4";
-  const std::string what = (is_front ? "frontend " : "backend ") + state_text(state);
+  record_permissions(endpoint, endpoint.state_permissions, change);
+  const bool is_unchanged = !change.is_new && endpoint.state == state;
+  if (device.removed || is_unchanged) return;
+  if (device.created.seq == 0) device.created = change.stamp;
+  endpoint.replaced_orphan = endpoint.replaced_orphan || endpoint.is_orphaned;
+  endpoint.is_orphaned = false;
+  endpoint.exists = true;
+  endpoint.state = state;
+  endpoint.entered = change.stamp;
+  endpoint.was_ready = endpoint.was_ready || state == "2" || state == "3" || state == "4";
+  const std::string description = (is_frontend ? "frontend " : "backend ") + state_text(state);
   // Toolstacks create the frontend and backend together, so report both as one step.
-  const bool is_second = change.is_new && state == "1" && !device.steps.empty() &&
-                         device.steps.back().mark.seq == change.mark.seq;
-  if (!is_second) add_step(device, change.mark, what);
-  if (is_second && is_front) device.steps.back().what = what;
-  check_connection(device, change.mark);
+  const bool is_second_side = change.is_new && state == "1" && !device.steps.empty() &&
+                         device.steps.back().stamp.seq == change.stamp.seq;
+  if (!is_second_side) add_step(device, change.stamp, description);
+  if (is_second_side && is_frontend) device.steps.back().description = description;
+  check_connection(device, change.stamp);
 }
 
 /// Records the hotplug script's result: "hotplug-status", or "hotplug-error" with the reason.
-void note_hotplug(DeviceRecord& device, std::string_view key, const NodeChange& change) {
+void record_hotplug(DeviceRecord& device, std::string_view key, const NodeChange& change) {
   const bool is_status = key == "hotplug-status";
   if (is_status) device.hotplug.reset();
   if (!change.value || change.value->empty()) return;
-  device.hotplug = change.mark;
-  if (is_status && !device.ended) {
-    add_step(device, change.mark, "hotplug " + *change.value);
+  device.hotplug = change.stamp;
+  if (is_status && !device.removed) {
+    add_step(device, change.stamp, "hotplug " + *change.value);
   }
 }
 
-void set_key(DeviceRecord& device, std::string_view key, const NodeChange& change,
-             bool is_left_over) {
+void set_backend_node(DeviceRecord& device, std::string_view key, const NodeChange& change,
+             bool is_orphaned) {
   // Keep the last known values while the device is being removed.
-  if (device.ended && !change.value) return;
+  if (device.removed && !change.value) return;
   if (change.value) {
-    device.keys.insert_or_assign(std::string(key), *change.value);
-  } else if (const auto found = device.keys.find(key); found != device.keys.end()) {
-    device.keys.erase(found);
+    device.backend_nodes.insert_or_assign(std::string(key), *change.value);
+  } else if (const auto found = device.backend_nodes.find(key); found != device.backend_nodes.end()) {
+    device.backend_nodes.erase(found);
   }
-  if (is_left_over) return;
-  if (key == "online" && change.value == "0") begin_end(device, change.mark);
-  if (key == "hotplug-status" || key == "hotplug-error") note_hotplug(device, key, change);
+  if (is_orphaned) return;
+  if (key == "online" && change.value == "0") start_removal(device, change.stamp);
+  if (key == "hotplug-status" || key == "hotplug-error") record_hotplug(device, key, change);
 }
 
 }  // namespace
 
-std::string_view DeviceRecord::key(std::string_view name) const {
-  const auto found = keys.find(name);
-  return found == keys.end() ? std::string_view() : found->second;
+std::string_view DeviceRecord::backend_value(std::string_view name) const {
+  const auto found = backend_nodes.find(name);
+  return found == backend_nodes.end() ? std::string_view() : found->second;
 }
 
-DeviceTable::DeviceTable(const Life& life) : domid_(life.domid) {
-  for (const NodeChange& change : life.left_over) note_pair(change);
-  for (const NodeChange& change : life.changes) note_pair(change);
-  for (const NodeChange& change : life.left_over) apply(change, true);
-  for (const NodeChange& change : life.changes) apply(change, false);
+DeviceTable::DeviceTable(const InstanceHistory& instance) : domid_(instance.domid) {
+  for (const NodeChange& change : instance.orphaned_nodes) record_pair(change);
+  for (const NodeChange& change : instance.changes) record_pair(change);
+  for (const NodeChange& change : instance.orphaned_nodes) apply(change, true);
+  for (const NodeChange& change : instance.changes) apply(change, false);
   // Drop orphaned devices that this instance never reused.
-  std::erase_if(devices_, [](const DeviceRecord& device) { return device.made.seq == 0; });
-  std::ranges::stable_sort(devices_, {}, [](const DeviceRecord& each) { return each.made.seq; });
+  std::erase_if(devices_, [](const DeviceRecord& device) { return device.created.seq == 0; });
+  std::ranges::stable_sort(devices_, {}, [](const DeviceRecord& record) { return record.created.seq; });
 }
 
 /// Records which frontend a backend belongs to. Their classes may differ: a "qdisk" backend serves
 /// a "vbd" frontend.
-void DeviceTable::note_pair(const NodeChange& change) {
+void DeviceTable::record_pair(const NodeChange& change) {
   if (!change.value || !change.path.ends_with("/frontend")) return;
-  const XenPath back = parse_xen_path(change.path);
-  if (back.side != XenPath::Side::kBack || back.domid != domid_ || back.rest != "frontend") return;
+  const XenPath backend = parse_xen_path(change.path);
+  if (backend.side != XenPath::Side::kBackend || backend.domid != domid_ || backend.subpath != "frontend") return;
   // Only toolstacks pair devices. Ignore a backend that a guest created under its own domain path.
-  if (back.keeper != 0 && change.mark.by.domid == back.keeper) return;
-  const XenPath front = parse_xen_path(*change.value);
+  if (backend.host_domid != 0 && change.stamp.actor.domid == backend.host_domid) return;
+  const XenPath frontend = parse_xen_path(*change.value);
   // The primary console has no handshake, and its frontend is not under `device/`.
-  const bool is_device = front.side == XenPath::Side::kFront;
+  const bool is_device = frontend.side == XenPath::Side::kFrontend;
   // The history truncates long values. In that case use the backend's ID, which is the same as the
   // frontend's.
-  const bool is_cut = change.value->ends_with("…");
-  if (is_cut && !is_device) return;
-  const std::string_view id = is_cut ? back.device : front.device;
-  pairs_[{back.keeper, joined(back.device_class, back.device)}] =
-      is_device ? std::pair(std::string(front.device_class), std::string(id))
+  const bool is_truncated = change.value->ends_with("…");
+  if (is_truncated && !is_device) return;
+  const std::string_view id = is_truncated ? backend.device : frontend.device;
+  pairs_[{backend.host_domid, device_key(backend.device_class, backend.device)}] =
+      is_device ? std::pair(std::string(frontend.device_class), std::string(id))
                 : std::pair<std::string, std::string>();
 }
 
-DeviceRecord* DeviceTable::find(DomId keeper, bool is_front, std::string_view device_class,
+DeviceRecord* DeviceTable::find(DomId host_domid, bool is_frontend, std::string_view device_class,
                                 std::string_view id, bool may_add) {
   std::string name(device_class);
   std::string number(id);
-  if (!is_front) {
-    const auto pair = pairs_.find(std::pair(keeper, joined(device_class, id)));
+  if (!is_frontend) {
+    const auto pair = pairs_.find(std::pair(host_domid, device_key(device_class, id)));
     if (pair != pairs_.end()) std::tie(name, number) = pair->second;
   }
   if (name.empty() || (name == "console" && number == "0")) return nullptr;
-  const auto found = std::ranges::find_if(devices_, [&](const DeviceRecord& each) {
-    return each.device_class == name && each.id == number;
+  const auto found = std::ranges::find_if(devices_, [&](const DeviceRecord& record) {
+    return record.device_class == name && record.id == number;
   });
   if (found != devices_.end()) return &*found;
-  if (!may_add || devices_.size() == kMostDevices) return nullptr;
+  if (!may_add || devices_.size() == kMaxDevices) return nullptr;
   DeviceRecord& device = devices_.emplace_back();
   device.device_class = name;
   device.id = number;
   return &device;
 }
 
-void DeviceTable::apply(const NodeChange& change, bool is_left_over) {
+void DeviceTable::apply(const NodeChange& change, bool is_orphaned) {
   const XenPath path = parse_xen_path(change.path);
-  if (path.side != XenPath::Side::kFront && path.side != XenPath::Side::kBack) {
-    if (!is_left_over) apply_error(change);
+  if (path.side != XenPath::Side::kFrontend && path.side != XenPath::Side::kBackend) {
+    if (!is_orphaned) apply_error(change);
     return;
   }
   if (path.domid != domid_) return;
-  const bool is_front = path.side == XenPath::Side::kFront;
+  const bool is_frontend = path.side == XenPath::Side::kFrontend;
   // A guest can create directories under its domain path, but they do not count as devices.
-  const bool by_guest = is_front && domid_ != 0 && change.mark.by.domid == domid_;
+  const bool by_guest = is_frontend && domid_ != 0 && change.stamp.actor.domid == domid_;
   DeviceRecord* const device =
-      find(path.keeper, is_front, path.device_class, path.device, !by_guest);
+      find(path.host_domid, is_frontend, path.device_class, path.device, !by_guest);
   if (device == nullptr) return;
-  if (!is_front) device->back_class = path.device_class;
-  End& end = is_front ? device->front : device->back;
-  if (path.rest.empty()) {
-    if (!change.value && end.exists && !end.is_left_over) begin_end(*device, change.mark);
-    if (change.is_new && !is_front) {
-      device->keys.clear();
+  if (!is_frontend) device->backend_class = path.device_class;
+  Endpoint& endpoint = is_frontend ? device->frontend : device->backend;
+  if (path.subpath.empty()) {
+    if (!change.value && endpoint.exists && !endpoint.is_orphaned) start_removal(*device, change.stamp);
+    if (change.is_new && !is_frontend) {
+      device->backend_nodes.clear();
       device->hotplug.reset();
     }
-    note_permissions(end, end.directory_permissions, change);
-  } else if (path.rest != "state") {
+    record_permissions(endpoint, endpoint.directory_permissions, change);
+  } else if (path.subpath != "state") {
     // Count the link to the other side as the start of the device: the toolstack may exit before it
     // writes a state node.
-    const bool is_begun = (path.rest == "backend" || path.rest == "frontend") && change.value;
-    if (is_begun && !is_left_over && device->made.seq == 0) device->made = change.mark;
-    if (!is_front) set_key(*device, path.rest, change, is_left_over);
+    const bool is_peer_link = (path.subpath == "backend" || path.subpath == "frontend") && change.value;
+    if (is_peer_link && !is_orphaned && device->created.seq == 0) device->created = change.stamp;
+    if (!is_frontend) set_backend_node(*device, path.subpath, change, is_orphaned);
   } else if (!change.value) {
-    remove_state(*device, end, change.mark);
-  } else if (is_left_over) {
-    keep_state(end, change);
+    remove_state(*device, endpoint, change.stamp);
+  } else if (is_orphaned) {
+    load_orphaned_state(endpoint, change);
   } else {
-    set_state(*device, is_front, change);
+    set_state(*device, is_frontend, change);
   }
-  if (path.rest == "device-type" && change.value) device->is_cdrom = *change.value == "cdrom";
+  if (path.subpath == "device-type" && change.value) device->is_cdrom = *change.value == "cdrom";
 }
 
 /// Records a driver error. Drivers write errors to "error/<device path>/error" under their own
 /// domain path.
 void DeviceTable::apply_error(const NodeChange& change) {
-  constexpr std::string_view kNode = "error/";
-  constexpr std::string_view kValue = "/error";
+  constexpr std::string_view kPrefix = "error/";
+  constexpr std::string_view kSuffix = "/error";
   const XenPath path = parse_xen_path(change.path);
-  if (!change.value || !path.rest.starts_with(kNode) || !path.rest.ends_with(kValue)) return;
-  if (path.rest.size() <= kNode.size() + kValue.size()) return;
-  std::string node = "/local/domain/" + std::to_string(path.keeper) + '/';
-  node += path.rest.substr(kNode.size(), path.rest.size() - kNode.size() - kValue.size());
-  const XenPath end = parse_xen_path(node);
-  const bool is_front = end.side == XenPath::Side::kFront;
-  if ((!is_front && end.side != XenPath::Side::kBack) || end.domid != domid_) return;
+  if (!change.value || !path.subpath.starts_with(kPrefix) || !path.subpath.ends_with(kSuffix)) return;
+  if (path.subpath.size() <= kPrefix.size() + kSuffix.size()) return;
+  std::string node = "/local/domain/" + std::to_string(path.host_domid) + '/';
+  node += path.subpath.substr(kPrefix.size(), path.subpath.size() - kPrefix.size() - kSuffix.size());
+  const XenPath endpoint = parse_xen_path(node);
+  const bool is_frontend = endpoint.side == XenPath::Side::kFrontend;
+  if ((!is_frontend && endpoint.side != XenPath::Side::kBackend) || endpoint.domid != domid_) return;
   // Any guest can write error nodes under its domain path, even for devices it does not serve.
   // Accept backend errors only from the real backend.
-  const auto pair = std::pair(end.keeper, joined(end.device_class, end.device));
-  if (!is_front && !pairs_.contains(pair)) return;
-  DeviceRecord* const device = find(end.keeper, is_front, end.device_class, end.device, false);
-  if (device == nullptr || device->ended) return;
-  End& side = is_front ? device->front : device->back;
+  const auto pair = std::pair(endpoint.host_domid, device_key(endpoint.device_class, endpoint.device));
+  if (!is_frontend && !pairs_.contains(pair)) return;
+  DeviceRecord* const device = find(endpoint.host_domid, is_frontend, endpoint.device_class, endpoint.device, false);
+  if (device == nullptr || device->removed) return;
+  Endpoint& side = is_frontend ? device->frontend : device->backend;
   if (side.error) return;  // Later errors are consequences of the first.
-  side.error = change.mark;
+  side.error = change.stamp;
   side.error_text = *change.value;
-  add_step(*device, change.mark,
-           (is_front ? "frontend error: " : "backend error: ") + *change.value);
+  add_step(*device, change.stamp,
+           (is_frontend ? "frontend error: " : "backend error: ") + *change.value);
 }
 
 }  // namespace vxs::diagnosis

@@ -11,23 +11,23 @@
 #include <vector>
 
 #include "store/diagnosis/diagnosis.hh"
-#include "store/diagnosis/life.hh"
+#include "store/diagnosis/instance_history.hh"
 
 namespace vxs::diagnosis {
 
 /// The state of a frontend or backend directory.
-struct End {
+struct Endpoint {
   bool exists = false;
-  bool is_left_over = false;  ///< The state node was left behind by an earlier domain instance.
-  bool has_replaced = false;  ///< The state node replaced an orphaned one.
+  bool is_orphaned = false;  ///< The state node was left behind by an earlier domain instance.
+  bool replaced_orphan = false;  ///< The state node replaced an orphaned one.
   bool was_ready = false;     ///< Reached InitWait, Initialised or Connected in this attempt.
   std::string state;          ///< Value of the state node, such as "4".
-  Mark entered;               ///< When the current state was entered.
+  Stamp entered;               ///< When the current state was entered.
   /// Permissions of the directory and of its state node; empty if unknown.
   std::vector<protocol::PermEntry> directory_permissions, state_permissions;
   /// The last permission change after the nodes were created.
-  std::optional<Mark> permissions_changed;
-  std::optional<Mark> error;  ///< When the driver first reported an error.
+  std::optional<Stamp> permissions_changed;
+  std::optional<Stamp> error;  ///< When the driver first reported an error.
   std::string error_text;     ///< For example "2 reading script".
 };
 
@@ -35,36 +35,36 @@ struct End {
 struct DeviceRecord {
   std::string device_class, id;  ///< As they appear in the frontend path.
   /// The backend's class, which may differ: "qdisk" for a vbd that QEMU serves.
-  std::string back_class;
+  std::string backend_class;
   /// Creation of the first node of this attempt. `seq` is 0 if this instance has created none.
-  Mark made;
-  End front, back;
+  Stamp created;
+  Endpoint frontend, backend;
   /// The backend's nodes other than `state`, by relative path.
-  std::map<std::string, std::string, std::less<>> keys;
+  std::map<std::string, std::string, std::less<>> backend_nodes;
   bool is_cdrom = false;
-  std::optional<Mark> hotplug;    ///< When the hotplug script last reported a status or an error.
-  std::optional<Mark> connected;  ///< When both sides first reached Connected.
-  std::optional<Mark> lost;       ///< When either side left Connected.
-  std::optional<Mark> ended;      ///< When the toolstack started to remove the device.
+  std::optional<Stamp> hotplug;    ///< When the hotplug script last reported a status or an error.
+  std::optional<Stamp> connected;  ///< When both sides first reached Connected.
+  std::optional<Stamp> disconnected;       ///< When either side left Connected.
+  std::optional<Stamp> removed;      ///< When the toolstack started to remove the device.
   std::vector<Step> steps;
 
   [[nodiscard]] std::string name() const { return store::device_name(device_class, id); }
   /// Returns the value of a backend node, or "" if the node does not exist.
-  [[nodiscard]] std::string_view key(std::string_view name) const;
+  [[nodiscard]] std::string_view backend_value(std::string_view name) const;
 };
 
 /// Builds a DeviceRecord for each device of a domain instance by replaying its changes.
 class DeviceTable {
  public:
-  explicit DeviceTable(const Life& life);
+  explicit DeviceTable(const InstanceHistory& instance);
   /// Returns the devices in the order in which they were added.
   [[nodiscard]] const std::vector<DeviceRecord>& devices() const noexcept { return devices_; }
 
  private:
-  void note_pair(const NodeChange& change);
-  DeviceRecord* find(DomId keeper, bool is_front, std::string_view device_class,
+  void record_pair(const NodeChange& change);
+  DeviceRecord* find(DomId host_domid, bool is_frontend, std::string_view device_class,
                      std::string_view id, bool may_add);
-  void apply(const NodeChange& change, bool is_left_over);
+  void apply(const NodeChange& change, bool is_orphaned);
   void apply_error(const NodeChange& change);
 
   DomId domid_;

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "store/diagnosis/permission.hh"
-#include "store/diagnosis/time_limits.hh"
+#include "store/diagnosis/timeouts.hh"
 #include "store/history/xen_path.hh"
 
 namespace vxs::diagnosis {
@@ -21,7 +21,7 @@ std::string state_name(const std::string& state) {
 std::string dom(DomId domid) { return "dom" + std::to_string(domid); }
 
 /// Returns a hint that names the driver or process that serves backends of this class.
-std::string driver_of(std::string_view back_class) {
+std::string driver_hint(std::string_view backend_class) {
   constexpr std::array<std::pair<std::string_view, std::string_view>, 6> kDrivers{{
       {"vif", "Check that xen-netback is loaded"},
       {"vbd", "Check that xen-blkback is loaded"},
@@ -31,18 +31,18 @@ std::string driver_of(std::string_view back_class) {
       {"vbd3", "Check that tapdisk is running"},
   }};
   const auto* const found =
-      std::ranges::find(kDrivers, back_class, [](const auto& driver) { return driver.first; });
+      std::ranges::find(kDrivers, backend_class, [](const auto& driver) { return driver.first; });
   return std::string(found == kDrivers.end() ? "Check that the device model is running"
                                              : found->second);
 }
 
-bool is_of_kernel(std::string_view back_class) {
-  return back_class == "vif" || back_class == "vbd" || back_class == "pci" || back_class == "vscsi";
+bool is_kernel_backend(std::string_view backend_class) {
+  return backend_class == "vif" || backend_class == "vbd" || backend_class == "pci" || backend_class == "vscsi";
 }
 
 /// Names the script for a message: "hotplug script vif-bridge" for "/etc/xen/scripts/vif-bridge".
-std::string script_of(const DeviceRecord& device) {
-  const std::string_view path = device.key("script");
+std::string describe_script(const DeviceRecord& device) {
+  const std::string_view path = device.backend_value("script");
   const std::string_view name = path.substr(path.rfind('/') + 1);
   return name.empty() ? "the hotplug script" : "hotplug script " + std::string(name);
 }
@@ -50,31 +50,31 @@ std::string script_of(const DeviceRecord& device) {
 class Rules {
  public:
   Rules(const DeviceRecord& device, const VmFacts& vm) : device_(device), vm_(vm) {
-    end_us_ = device.ended ? std::min(device.ended->time_us, vm.end_us) : vm.end_us;
+    end_us_ = device.removed ? std::min(device.removed->time_us, vm.end_us) : vm.end_us;
   }
 
   [[nodiscard]] Finding find() const {
-    if (auto said = first_error()) return *std::move(said);
-    for (const auto rule : {&Rules::half_made, &Rules::left_over, &Rules::back_end_absent,
-                            &Rules::hotplug_pending, &Rules::not_permitted, &Rules::back_end_closed,
-                            &Rules::front_end_stuck, &Rules::guest_ended}) {
+    if (auto reported = first_error()) return *std::move(reported);
+    for (const auto rule : {&Rules::incomplete_setup, &Rules::orphaned_nodes, &Rules::backend_missing,
+                            &Rules::hotplug_pending, &Rules::permission_denied, &Rules::backend_closed,
+                            &Rules::frontend_stuck, &Rules::guest_shut_down}) {
       if (auto found = (this->*rule)()) return *std::move(found);
     }
-    return somebody_silent();
+    return handshake_timeout();
   }
 
  private:
-  [[nodiscard]] Finding event(Cause cause, const Mark& mark, std::string text) const {
-    return {cause, device_.name(), std::move(text), mark.time_us, mark.time_us};
+  [[nodiscard]] Finding event_finding(Cause cause, const Stamp& stamp, std::string text) const {
+    return {cause, device_.name(), std::move(text), stamp.time_us, stamp.time_us};
   }
   /// Returns a finding for a device that made no progress after `stamp`. The waiting side times out
   /// after `limit` microseconds.
-  [[nodiscard]] Finding silence(Cause cause, const Mark& mark, std::int64_t limit,
+  [[nodiscard]] Finding timeout_finding(Cause cause, const Stamp& stamp, std::int64_t limit,
                                 std::string text) const {
-    const std::int64_t patience = mark.time_us + limit;
-    Finding finding{cause, device_.name(), std::move(text), std::min(patience, end_us_),
-                    mark.time_us};
-    if (end_us_ == vm_.life.until_us && patience > end_us_) finding.patience_us = patience;
+    const std::int64_t deadline = stamp.time_us + limit;
+    Finding finding{cause, device_.name(), std::move(text), std::min(deadline, end_us_),
+                    stamp.time_us};
+    if (end_us_ == vm_.instance.until_us && deadline > end_us_) finding.deadline_us = deadline;
     return finding;
   }
 
@@ -83,18 +83,18 @@ class Rules {
   [[nodiscard]] std::optional<Finding> first_error() const {
     std::vector<Finding> errors;
     if (auto failed = script_error(device_)) errors.push_back(*std::move(failed));
-    if (lacks_disk() && device_.key("hotplug-status") == "connected" && device_.hotplug) {
-      errors.push_back(event(Cause::kNoImage, *device_.hotplug,
-                             script_of(device_) + " found no disk. Check that " +
-                                 std::string(device_.key("params")) + " exists"));
+    if (lacks_disk() && device_.backend_value("hotplug-status") == "connected" && device_.hotplug) {
+      errors.push_back(event_finding(Cause::kImageMissing, *device_.hotplug,
+                             describe_script(device_) + " found no disk. Check that " +
+                                 std::string(device_.backend_value("params")) + " exists"));
     }
-    if (device_.back.error) {
-      errors.push_back(event(Cause::kBackendError, *device_.back.error,
-                             "the backend driver reported an error: " + device_.back.error_text));
+    if (device_.backend.error) {
+      errors.push_back(event_finding(Cause::kBackendError, *device_.backend.error,
+                             "the backend driver reported an error: " + device_.backend.error_text));
     }
-    if (device_.front.error) {
-      errors.push_back(event(Cause::kFrontendError, *device_.front.error,
-                             "the frontend driver reported an error: " + device_.front.error_text));
+    if (device_.frontend.error) {
+      errors.push_back(event_finding(Cause::kFrontendError, *device_.frontend.error,
+                             "the frontend driver reported an error: " + device_.frontend.error_text));
     }
     const auto first = std::ranges::min_element(errors, {}, &Finding::time_us);
     return first == errors.end() ? std::nullopt : std::optional(*first);
@@ -102,132 +102,132 @@ class Rules {
 
   /// blkback opens the block device that the hotplug script writes to physical-device.
   [[nodiscard]] bool lacks_disk() const {
-    return device_.back_class == "vbd" && device_.key("physical-device").empty();
+    return device_.backend_class == "vbd" && device_.backend_value("physical-device").empty();
   }
 
   // Missing handshake steps, in start-up order.
 
-  [[nodiscard]] std::optional<Finding> half_made() const {
-    const bool has_front = !device_.front.state.empty();
-    if (has_front && !device_.back.state.empty()) return std::nullopt;
-    const std::string half = has_front ? "has no backend" : "is incomplete";
-    if (device_.ended) {
-      return event(Cause::kToolstackGaveUp, *device_.ended,
-                   device_.ended->by.name + " removed the device before its setup was complete");
+  [[nodiscard]] std::optional<Finding> incomplete_setup() const {
+    const bool has_frontend = !device_.frontend.state.empty();
+    if (has_frontend && !device_.backend.state.empty()) return std::nullopt;
+    const std::string problem = has_frontend ? "has no backend" : "is incomplete";
+    if (device_.removed) {
+      return event_finding(Cause::kToolstackAborted, *device_.removed,
+                   device_.removed->actor.name + " removed the device before its setup was complete");
     }
-    return event(Cause::kToolstackDied, device_.made,
-                 device_.made.by.name + " probably exited or hung during setup: " + device_.name() +
-                     ' ' + half);
+    return event_finding(Cause::kToolstackExited, device_.created,
+                 device_.created.actor.name + " probably exited or hung during setup: " + device_.name() +
+                     ' ' + problem);
   }
 
-  [[nodiscard]] std::optional<Finding> left_over() const {
-    const End& back = device_.back;
-    const End& front = device_.front;
-    const bool by_back = (back.is_left_over || back.has_replaced) && !back.was_ready;
-    if (!by_back && !front.is_left_over) return std::nullopt;
-    const std::string text = std::string("orphaned ") + (by_back ? "backend" : "frontend") +
-                             " nodes of an earlier " + dom(vm_.life.domid) +
+  [[nodiscard]] std::optional<Finding> orphaned_nodes() const {
+    const Endpoint& back = device_.backend;
+    const Endpoint& front = device_.frontend;
+    const bool is_backend_orphaned = (back.is_orphaned || back.replaced_orphan) && !back.was_ready;
+    if (!is_backend_orphaned && !front.is_orphaned) return std::nullopt;
+    const std::string text = std::string("orphaned ") + (is_backend_orphaned ? "backend" : "frontend") +
+                             " nodes of an earlier " + dom(vm_.instance.domid) +
                              " still existed, so the driver did not reinitialise the device";
-    return event(Cause::kLeftOver, device_.made, text);
+    return event_finding(Cause::kOrphanedNodes, device_.created, text);
   }
 
-  [[nodiscard]] std::optional<Finding> back_end_absent() const {
-    if (device_.back.was_ready || device_.back.state != "1") return std::nullopt;
-    const std::string_view driver = device_.back_class;
+  [[nodiscard]] std::optional<Finding> backend_missing() const {
+    if (device_.backend.was_ready || device_.backend.state != "1") return std::nullopt;
+    const std::string_view driver = device_.backend_class;
     std::string text = "no backend driver claimed the device, so it stayed in Initialising. ";
-    text += driver_of(driver);
-    if (driver == "qdisk") text += " and that " + std::string(device_.key("params")) + " exists";
-    return silence(Cause::kBackendAbsent, device_.back.entered,
-                   is_of_kernel(driver) ? kBackendLimit : kDeviceModelLimit, std::move(text));
+    text += driver_hint(driver);
+    if (driver == "qdisk") text += " and that " + std::string(device_.backend_value("params")) + " exists";
+    return timeout_finding(Cause::kBackendMissing, device_.backend.entered,
+                   is_kernel_backend(driver) ? kBackendInitTimeout : kDeviceModelTimeout, std::move(text));
   }
 
   [[nodiscard]] std::optional<Finding> hotplug_pending() const {
-    const bool has_script = !device_.key("script").empty();
-    const bool is_awaited = device_.back_class == "vif"
-                                ? has_script || device_.keys.contains("hotplug-status")
+    const bool has_script = !device_.backend_value("script").empty();
+    const bool is_awaited = device_.backend_class == "vif"
+                                ? has_script || device_.backend_nodes.contains("hotplug-status")
                                 : lacks_disk() && has_script;
-    if (!is_awaited || device_.hotplug || device_.back.state != "2") return std::nullopt;
-    const Mark& since = device_.back.entered;
+    if (!is_awaited || device_.hotplug || device_.backend.state != "2") return std::nullopt;
+    const Stamp& since = device_.backend.entered;
     // libxl runs the script and kills it on timeout, so if libxl did nothing it must have exited or
     // hung. Only scripts started by udev can still be running while the guest runs.
-    const bool is_orphan = !device_.ended && !vm_.guest_wrote &&
+    const bool is_abandoned = !device_.removed && !vm_.guest_wrote &&
                            vm_.toolstack_us <= since.time_us &&
-                           vm_.end_us > since.time_us + kHotplugLimit + kGrace;
-    if (is_orphan) {
-      return event(Cause::kToolstackDied, since,
-                   script_of(device_) + " never reported a status, and " + vm_.toolstack +
-                       " did not clean up after its " + std::to_string(kHotplugLimit / kSecond) +
+                           vm_.end_us > since.time_us + kHotplugScriptTimeout + kGracePeriod;
+    if (is_abandoned) {
+      return event_finding(Cause::kToolstackExited, since,
+                   describe_script(device_) + " never reported a status, and " + vm_.toolstack +
+                       " did not clean up after its " + std::to_string(kHotplugScriptTimeout / kSecond) +
                        " s timeout. The toolstack probably exited or hung");
     }
-    return silence(Cause::kHotplugHung, since, kHotplugLimit,
-                   script_of(device_) + " hung: it reported neither success nor an error");
+    return timeout_finding(Cause::kHotplugTimeout, since, kHotplugScriptTimeout,
+                   describe_script(device_) + " hung: it reported neither success nor an error");
   }
 
-  [[nodiscard]] std::optional<Finding> not_permitted() const {
-    const auto may = [&](const std::vector<protocol::PermEntry>& permissions, Access access) {
-      return may_access(vm_.life.domid, vm_.life.incarnation, permissions, access);
+  [[nodiscard]] std::optional<Finding> permission_denied() const {
+    const auto allows = [&](const std::vector<protocol::PermEntry>& permissions, Access access) {
+      return may_access(vm_.instance.domid, vm_.instance.incarnation, permissions, access);
     };
-    std::string what;
-    const End* end = &device_.front;
-    if (!may(device_.front.state_permissions, Access::kBoth)) {
-      what = "write the frontend state";
-    } else if (!may(device_.front.directory_permissions, Access::kBoth)) {
-      what = "write to the frontend directory";
-    } else if (!may(device_.back.state_permissions, Access::kRead)) {
-      what = "read the backend state";
-      end = &device_.back;
+    std::string operation;
+    const Endpoint* endpoint = &device_.frontend;
+    if (!allows(device_.frontend.state_permissions, Access::kBoth)) {
+      operation = "write the frontend state";
+    } else if (!allows(device_.frontend.directory_permissions, Access::kBoth)) {
+      operation = "write to the frontend directory";
+    } else if (!allows(device_.backend.state_permissions, Access::kRead)) {
+      operation = "read the backend state";
+      endpoint = &device_.backend;
     } else {
       return std::nullopt;
     }
-    const Mark& mark = end->permissions_changed ? *end->permissions_changed : device_.made;
-    return event(
-        Cause::kNoPermission, mark,
-        "the guest cannot " + what + ": the permissions set by " + mark.by.name + " deny access");
+    const Stamp& stamp = endpoint->permissions_changed ? *endpoint->permissions_changed : device_.created;
+    return event_finding(
+        Cause::kPermissionDenied, stamp,
+        "the guest cannot " + operation + ": the permissions set by " + stamp.actor.name + " deny access");
   }
 
-  [[nodiscard]] std::optional<Finding> back_end_closed() const {
-    const bool is_closed = device_.back.state == "5" || device_.back.state == "6";
-    const bool by_guest = is_closing(device_.front.state) &&
-                          device_.front.entered.time_us <= device_.back.entered.time_us;
+  [[nodiscard]] std::optional<Finding> backend_closed() const {
+    const bool is_closed = device_.backend.state == "5" || device_.backend.state == "6";
+    const bool by_guest = is_closing(device_.frontend.state) &&
+                          device_.frontend.entered.time_us <= device_.backend.entered.time_us;
     if (!is_closed || by_guest) return std::nullopt;
-    return event(Cause::kBackendError, device_.back.entered,
+    return event_finding(Cause::kBackendError, device_.backend.entered,
                  "the backend closed without reporting an error. Check the kernel log of the "
                  "backend domain");
   }
 
-  [[nodiscard]] std::optional<Finding> guest_ended() const {
-    const Life& life = vm_.life;
-    if (!life.shut_down || life.shutdown == Shutdown::kNone) return std::nullopt;
-    if (device_.ended && device_.ended->time_us < life.shut_down->time_us) return std::nullopt;
-    const bool has_crashed = life.shutdown == Shutdown::kCrash;
-    std::string how = has_crashed ? "the guest crashed" : "the guest shut down";
-    if (life.shutdown_reason != "crash") how += " (" + life.shutdown_reason + ")";
-    return event(has_crashed ? Cause::kGuestCrashed : Cause::kGuestStopped, *life.shut_down,
-                 how + " before the frontend driver connected");
+  [[nodiscard]] std::optional<Finding> guest_shut_down() const {
+    const InstanceHistory& instance = vm_.instance;
+    if (!instance.shut_down || instance.shutdown == Shutdown::kNone) return std::nullopt;
+    if (device_.removed && device_.removed->time_us < instance.shut_down->time_us) return std::nullopt;
+    const bool has_crashed = instance.shutdown == Shutdown::kCrash;
+    std::string description = has_crashed ? "the guest crashed" : "the guest shut down";
+    if (instance.shutdown_reason != "crash") description += " (" + instance.shutdown_reason + ")";
+    return event_finding(has_crashed ? Cause::kGuestCrashed : Cause::kGuestShutdown, *instance.shut_down,
+                 description + " before the frontend driver connected");
   }
 
   static bool is_closing(const std::string& state) { return state == "5" || state == "6"; }
 
-  [[nodiscard]] std::optional<Finding> front_end_stuck() const {
-    const std::string& state = device_.front.state;
+  [[nodiscard]] std::optional<Finding> frontend_stuck() const {
+    const std::string& state = device_.frontend.state;
     if (state == "1" || state == "2" || state == "3" || state == "4") return std::nullopt;
     // Some drivers pass through Closed before they initialise, so do not blame the frontend if the
     // guest shut down within a second.
-    const auto& end = vm_.life.shut_down;
-    if (end && end->time_us < device_.front.entered.time_us + kSecond) return std::nullopt;
-    return event(Cause::kFrontendStuck, device_.front.entered,
+    const auto& shutdown = vm_.instance.shut_down;
+    if (shutdown && shutdown->time_us < device_.frontend.entered.time_us + kSecond) return std::nullopt;
+    return event_finding(Cause::kFrontendStuck, device_.frontend.entered,
                  "the frontend is stuck in state " + state_name(state) +
                      "; a driver can only start from Initialising");
   }
 
-  [[nodiscard]] Finding somebody_silent() const {
-    const std::string& front = device_.front.state;
-    const bool guest_is_next = front == "1" || front == "2" || device_.back.state == "4";
-    if (!guest_is_next) {
-      return silence(Cause::kBackendSilent, device_.front.entered, kBackendLimit,
+  [[nodiscard]] Finding handshake_timeout() const {
+    const std::string& front = device_.frontend.state;
+    const bool waits_for_guest = front == "1" || front == "2" || device_.backend.state == "4";
+    if (!waits_for_guest) {
+      return timeout_finding(Cause::kBackendTimeout, device_.frontend.entered, kBackendInitTimeout,
                      "the backend did not respond after the frontend entered " + state_name(front));
     }
-    const Mark& since = front == "1" ? device_.back.entered : device_.front.entered;
+    const Stamp& since = front == "1" ? device_.backend.entered : device_.frontend.entered;
     std::string text = front == "1" ? "the frontend driver never responded"
                                     : "the frontend driver stalled in " + state_name(front);
     if (!vm_.guest_wrote) {
@@ -235,7 +235,7 @@ class Rules {
     } else if (vm_.is_hvm) {
       text += ". An HVM guest without PV drivers uses the emulated device instead";
     }
-    return silence(Cause::kFrontendSilent, since, kGuestLimit, std::move(text));
+    return timeout_finding(Cause::kFrontendTimeout, since, kGuestDeviceTimeout, std::move(text));
   }
 
   const DeviceRecord& device_;
@@ -246,22 +246,22 @@ class Rules {
 }  // namespace
 
 std::optional<Finding> script_error(const DeviceRecord& device) {
-  const std::string_view status = device.key("hotplug-status");
-  const std::string reason(device.key("hotplug-error"));
+  const std::string_view status = device.backend_value("hotplug-status");
+  const std::string reason(device.backend_value("hotplug-error"));
   const bool has_failed = status != "connected" && !(status.empty() && reason.empty());
   if (!device.hotplug || !has_failed) return std::nullopt;
-  const std::string text = script_of(device) + (reason.empty() ? " failed without an error message"
+  const std::string text = describe_script(device) + (reason.empty() ? " failed without an error message"
                                                                : " failed: " + reason);
-  const std::int64_t when = device.hotplug->time_us;
-  return Finding{Cause::kHotplugError, device.name(), text, when, when};
+  const std::int64_t time_us = device.hotplug->time_us;
+  return Finding{Cause::kHotplugError, device.name(), text, time_us, time_us};
 }
 
-Finding why_not_connected(const DeviceRecord& device, const VmFacts& vm) {
+Finding diagnose_unconnected(const DeviceRecord& device, const VmFacts& vm) {
   return Rules(device, vm).find();
 }
 
 bool is_optional(const DeviceRecord& device, const VmFacts& vm) {
-  if (device.front.state != "1" || device.front.error || device.back.error) return false;
+  if (device.frontend.state != "1" || device.frontend.error || device.backend.error) return false;
   const std::string& kind = device.device_class;
   // Linux does not wait for these devices, and Linux HVM guests use emulated CD-ROM and PCI
   // devices.

@@ -8,13 +8,13 @@
 
 #include "store/diagnosis/device_record.hh"
 #include "store/diagnosis/diagnosis.hh"
-#include "store/diagnosis/life.hh"
+#include "store/diagnosis/instance_history.hh"
 
 namespace vxs::diagnosis {
 
 /// Facts about the whole VM that the device rules need. Times are microseconds since 1970.
 struct VmFacts {
-  const Life& life;
+  const InstanceHistory& instance;
   std::string toolstack;          ///< The process that created the VM, such as "xl[7963]".
   std::int64_t toolstack_us = 0;  ///< Time of the toolstack's last change.
   bool guest_wrote = false;       ///< The guest wrote a node, or one of its frontends became ready.
@@ -23,7 +23,7 @@ struct VmFacts {
 };
 
 /// Returns the reason why `device` did not connect in its last attempt.
-[[nodiscard]] Finding why_not_connected(const DeviceRecord& device, const VmFacts& vm);
+[[nodiscard]] Finding diagnose_unconnected(const DeviceRecord& device, const VmFacts& vm);
 
 /// Returns the error that the hotplug script reported, if any. This can apply to a connected
 /// device: a backend that does not wait for the script connects anyway, but does not work.

@@ -6,136 +6,136 @@
 
 #include "store/diagnosis/device_record.hh"
 #include "store/diagnosis/device_rules.hh"
-#include "store/diagnosis/time_limits.hh"
+#include "store/diagnosis/timeouts.hh"
 
 namespace vxs::diagnosis {
 namespace {
 
-std::string home_of(const Life& life) { return "/local/domain/" + std::to_string(life.domid); }
+std::string domain_path_of(const InstanceHistory& instance) { return "/local/domain/" + std::to_string(instance.domid); }
 
 /// State of the whole VM, shared by several rules.
 struct Vm {
   VmFacts facts;
   bool has_console = false;
   bool is_removed = false;        ///< The domain path was removed and not recreated.
-  std::optional<Mark> removed{};  ///< The last removal of the domain path.
+  std::optional<Stamp> removed{};  ///< The last removal of the domain path.
   /// When a shutdown was requested or, failing that, the earliest time at which it may have
   /// started.
   std::optional<std::int64_t> stop_us{};
 };
 
-void note(Vm& vm, const NodeChange& change, const std::string& home) {
+void apply_change(Vm& vm, const NodeChange& change, const std::string& domain_path) {
   VmFacts& facts = vm.facts;
-  const Mark& mark = change.mark;
-  if (mark.by.domid == facts.life.domid) facts.guest_wrote = true;
-  if (facts.toolstack.empty()) facts.toolstack = mark.by.name;
-  if (mark.by.name == facts.toolstack) facts.toolstack_us = mark.time_us;
-  if (change.path == home) {
+  const Stamp& stamp = change.stamp;
+  if (stamp.actor.domid == facts.instance.domid) facts.guest_wrote = true;
+  if (facts.toolstack.empty()) facts.toolstack = stamp.actor.name;
+  if (stamp.actor.name == facts.toolstack) facts.toolstack_us = stamp.time_us;
+  if (change.path == domain_path) {
     vm.is_removed = !change.value;
-    if (vm.is_removed) vm.removed = mark;
+    if (vm.is_removed) vm.removed = stamp;
   }
-  if (!change.path.starts_with(home + '/')) {
+  if (!change.path.starts_with(domain_path + '/')) {
     if (change.path.ends_with("/type") && change.path.starts_with("/libxl/")) {
       facts.is_hvm = facts.is_hvm || change.value == "hvm";
     }
     return;
   }
-  const std::string_view rest = std::string_view(change.path).substr(home.size() + 1);
-  if (rest.starts_with("console/")) vm.has_console = true;
-  if (rest.starts_with("hvmloader")) facts.is_hvm = true;
-  if (rest == "control/shutdown" && change.value && !change.value->empty() && !vm.stop_us) {
-    vm.stop_us = mark.time_us;
+  const std::string_view relative_path = std::string_view(change.path).substr(domain_path.size() + 1);
+  if (relative_path.starts_with("console/")) vm.has_console = true;
+  if (relative_path.starts_with("hvmloader")) facts.is_hvm = true;
+  if (relative_path == "control/shutdown" && change.value && !change.value->empty() && !vm.stop_us) {
+    vm.stop_us = stamp.time_us;
   }
 }
 
-Vm look_at(const Life& life) {
-  Vm vm{.facts = {.life = life, .toolstack = {}, .end_us = life.until_us}};
-  const std::string home = home_of(life);
-  for (const NodeChange& change : life.changes) note(vm, change, home);
-  for (const auto& end : {life.shut_down, life.released}) {
-    if (!end) continue;
-    vm.facts.end_us = std::min(vm.facts.end_us, end->time_us);
-    vm.stop_us = std::min(vm.stop_us.value_or(end->time_us), end->time_us - kShutdownTakes);
+Vm collect_vm_state(const InstanceHistory& instance) {
+  Vm vm{.facts = {.instance = instance, .toolstack = {}, .end_us = instance.until_us}};
+  const std::string domain_path = domain_path_of(instance);
+  for (const NodeChange& change : instance.changes) apply_change(vm, change, domain_path);
+  for (const auto& event : {instance.shut_down, instance.released}) {
+    if (!event) continue;
+    vm.facts.end_us = std::min(vm.facts.end_us, event->time_us);
+    vm.stop_us = std::min(vm.stop_us.value_or(event->time_us), event->time_us - kMaxShutdownDuration);
   }
   if (vm.is_removed && vm.removed) {
     vm.facts.end_us = std::min(vm.facts.end_us, vm.removed->time_us);
-    if (!vm.stop_us) vm.stop_us = vm.removed->time_us - kShutdownTakes;
+    if (!vm.stop_us) vm.stop_us = vm.removed->time_us - kMaxShutdownDuration;
   }
   return vm;
 }
 
-Finding of_vm(Cause cause, std::int64_t time_us, std::string text) {
+Finding vm_finding(Cause cause, std::int64_t time_us, std::string text) {
   return {cause, "", std::move(text), time_us, time_us};
 }
 
 /// Detects a toolstack that stopped before it started the guest or added any device.
 std::optional<Finding> toolstack_failure(const Vm& vm, bool has_devices) {
   const VmFacts& facts = vm.facts;
-  const Life& life = facts.life;
-  if (life.domid == 0 || facts.guest_wrote || facts.toolstack.empty()) return std::nullopt;
-  const bool is_introduced = life.introduced || (has_devices && !life.has_records);
+  const InstanceHistory& instance = facts.instance;
+  if (instance.domid == 0 || facts.guest_wrote || facts.toolstack.empty()) return std::nullopt;
+  const bool is_introduced = instance.introduced || (has_devices && !instance.has_domain_events);
   if (is_introduced && (has_devices || vm.has_console)) return std::nullopt;
   const std::string stage = is_introduced ? "before adding devices" : "before starting the guest";
   if (vm.is_removed) {
-    return of_vm(Cause::kToolstackGaveUp, vm.removed->time_us,
-                 vm.removed->by.name + " destroyed the domain " + stage +
+    return vm_finding(Cause::kToolstackAborted, vm.removed->time_us,
+                 vm.removed->actor.name + " destroyed the domain " + stage +
                      ". Check the toolstack's output or log for the reason");
   }
-  return of_vm(Cause::kToolstackDied, facts.toolstack_us,
+  return vm_finding(Cause::kToolstackExited, facts.toolstack_us,
                facts.toolstack + " probably exited or hung " + stage +
                    "; the domain's nodes were not cleaned up");
 }
 
 /// Detects a device that was disconnected while the VM kept running.
-std::optional<Finding> loss_of(const DeviceRecord& device, const Vm& vm) {
-  if (!device.lost || (device.ended && device.ended->time_us <= device.lost->time_us)) {
+std::optional<Finding> find_disconnection(const DeviceRecord& device, const Vm& vm) {
+  if (!device.disconnected || (device.removed && device.removed->time_us <= device.disconnected->time_us)) {
     return std::nullopt;
   }
-  const Mark& lost = *device.lost;
-  if (vm.stop_us && *vm.stop_us <= lost.time_us) return std::nullopt;
-  std::string text = lost.by.name + " closed the device while the VM was running";
-  for (const End* const end : {&device.back, &device.front}) {
-    if (end->error) text += ": " + end->error_text;
+  const Stamp& disconnected = *device.disconnected;
+  if (vm.stop_us && *vm.stop_us <= disconnected.time_us) return std::nullopt;
+  std::string text = disconnected.actor.name + " closed the device while the VM was running";
+  for (const Endpoint* const endpoint : {&device.backend, &device.frontend}) {
+    if (endpoint->error) text += ": " + endpoint->error_text;
   }
-  return Finding{Cause::kDisconnected, device.name(), text, lost.time_us, lost.time_us};
+  return Finding{Cause::kDisconnected, device.name(), text, disconnected.time_us, disconnected.time_us};
 }
 
 /// Attributes a timeout to the toolstack if the domain was destroyed but the device's nodes were
 /// never removed. In that case the toolstack had already exited or hung.
-void blame_dead_toolstack(Finding& finding, const DeviceRecord& device, const Vm& vm) {
-  const Life& life = vm.facts.life;
-  const bool is_silence =
-      finding.cause == Cause::kFrontendSilent || finding.cause == Cause::kHotplugHung;
-  if (!is_silence || !life.released || device.ended ||
-      life.until_us < life.released->time_us + kGrace) {
+void blame_exited_toolstack(Finding& finding, const DeviceRecord& device, const Vm& vm) {
+  const InstanceHistory& instance = vm.facts.instance;
+  const bool is_timeout =
+      finding.cause == Cause::kFrontendTimeout || finding.cause == Cause::kHotplugTimeout;
+  if (!is_timeout || !instance.released || device.removed ||
+      instance.until_us < instance.released->time_us + kGracePeriod) {
     return;
   }
-  finding.cause = Cause::kToolstackDied;
+  finding.cause = Cause::kToolstackExited;
   finding.text = vm.facts.toolstack + " probably exited or hung: the domain was destroyed, but " +
                  device.name() + " was not removed";
 }
 
-Device judge(const DeviceRecord& record, const Vm& vm, std::vector<Finding>& findings) {
+Device diagnose_device(const DeviceRecord& record, const Vm& vm, std::vector<Finding>& findings) {
   Device device;
   device.device_class = record.device_class;
   device.id = record.id;
   device.steps = record.steps;
   if (record.connected) {
-    device.connected_us = record.connected->time_us - record.made.time_us;
+    device.connect_duration_us = record.connected->time_us - record.created.time_us;
     device.outcome = Device::Outcome::kConnected;
-    const bool lives_on = !vm.stop_us || (record.ended && record.ended->time_us < *vm.stop_us);
-    if (record.ended && lives_on) device.outcome = Device::Outcome::kRemoved;
-    auto loss = loss_of(record, vm);
-    if (!loss && !record.ended) loss = script_error(record);
-    if (loss) {
+    const bool was_running = !vm.stop_us || (record.removed && record.removed->time_us < *vm.stop_us);
+    if (record.removed && was_running) device.outcome = Device::Outcome::kRemoved;
+    auto failure = find_disconnection(record, vm);
+    if (!failure && !record.removed) failure = script_error(record);
+    if (failure) {
       device.outcome = Device::Outcome::kFailed;
-      findings.push_back(*std::move(loss));
+      findings.push_back(*std::move(failure));
     }
   } else if (is_optional(record, vm.facts)) {
     device.outcome = Device::Outcome::kNotNeeded;
   } else {
-    Finding finding = why_not_connected(record, vm.facts);
-    blame_dead_toolstack(finding, record, vm);
+    Finding finding = diagnose_unconnected(record, vm.facts);
+    blame_exited_toolstack(finding, record, vm);
     findings.push_back(std::move(finding));
   }
   return device;
@@ -152,21 +152,21 @@ std::string_view cause_name(Cause cause) noexcept {
   return kNames[static_cast<std::size_t>(cause)];
 }
 
-Diagnosis diagnose(const Life& life) {
-  Vm vm = look_at(life);
-  const DeviceTable table(life);
-  const auto is_used = [](const DeviceRecord& device) { return device.front.was_ready; };
+Diagnosis diagnose(const InstanceHistory& instance) {
+  Vm vm = collect_vm_state(instance);
+  const DeviceTable table(instance);
+  const auto is_used = [](const DeviceRecord& device) { return device.frontend.was_ready; };
   if (std::ranges::any_of(table.devices(), is_used)) vm.facts.guest_wrote = true;
   Diagnosis diagnosis;
   std::vector<Finding> findings;
   for (const DeviceRecord& record : table.devices()) {
-    diagnosis.devices.push_back(judge(record, vm, findings));
+    diagnosis.devices.push_back(diagnose_device(record, vm, findings));
   }
   if (auto failure = toolstack_failure(vm, !diagnosis.devices.empty())) {
     findings.push_back(*std::move(failure));
   }
-  const auto first = std::ranges::min_element(findings, {}, [](const Finding& each) {
-    return std::tuple(each.time_us, each.cause, each.since_us);
+  const auto first = std::ranges::min_element(findings, {}, [](const Finding& finding) {
+    return std::tuple(finding.time_us, finding.cause, finding.since_us);
   });
   if (first != findings.end()) diagnosis.cause = *first;
   return diagnosis;

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "store/diagnosis/life.hh"
+#include "store/diagnosis/instance_history.hh"
 #include "store/history/device_name.hh"
 
 namespace vxs::diagnosis {
@@ -16,21 +16,21 @@ namespace vxs::diagnosis {
 /// Failure causes, in start-up order. If two failures have the same time, the earlier enumerator
 /// wins.
 enum class Cause : std::uint8_t {
-  kLeftOver,         ///< Nodes of an earlier instance of the domid still existed.
-  kToolstackGaveUp,  ///< The toolstack removed the VM before any device failed.
-  kToolstackDied,    ///< The toolstack exited or hung during setup and did not clean up.
-  kBackendAbsent,    ///< No driver claimed the backend.
+  kOrphanedNodes,         ///< Nodes of an earlier instance of the domid still existed.
+  kToolstackAborted,  ///< The toolstack removed the VM before any device failed.
+  kToolstackExited,    ///< The toolstack exited or hung during setup and did not clean up.
+  kBackendMissing,    ///< No driver claimed the backend.
   kBackendError,     ///< The backend driver reported an error or closed.
   kHotplugError,     ///< The hotplug script reported an error.
-  kNoImage,          ///< The hotplug script found no disk.
-  kHotplugHung,      ///< The hotplug script did not finish.
-  kNoPermission,     ///< The guest cannot access its frontend or the backend's state.
+  kImageMissing,          ///< The hotplug script found no disk.
+  kHotplugTimeout,      ///< The hotplug script did not finish.
+  kPermissionDenied,     ///< The guest cannot access its frontend or the backend's state.
   kFrontendStuck,    ///< The frontend is in a state from which no driver starts.
   kFrontendError,    ///< The frontend driver reported an error.
   kGuestCrashed,     ///< The guest crashed before the device connected.
-  kGuestStopped,     ///< The guest shut down cleanly before the device connected.
-  kFrontendSilent,   ///< The frontend driver never responded, or stalled.
-  kBackendSilent,    ///< The backend did not respond to the frontend driver.
+  kGuestShutdown,     ///< The guest shut down cleanly before the device connected.
+  kFrontendTimeout,   ///< The frontend driver never responded, or stalled.
+  kBackendTimeout,    ///< The backend did not respond to the frontend driver.
   kDisconnected,     ///< The device connected, then closed while the VM was running.
 };
 /// Returns the stable, machine-readable name of a cause, such as "hotplug_error".
@@ -38,7 +38,7 @@ enum class Cause : std::uint8_t {
 
 /// One failure. Times are microseconds since 1970.
 struct Finding {
-  Cause cause = Cause::kFrontendSilent;
+  Cause cause = Cause::kFrontendTimeout;
   std::string device;  ///< For example "vif0"; empty if the failure affects the whole VM.
   std::string text;    ///< Explanation without a final full stop. Not escaped.
   /// Time of the failure. For a timeout, this is the deadline or the end of the observed period,
@@ -46,7 +46,7 @@ struct Finding {
   std::int64_t time_us = 0;
   std::int64_t since_us = 0;  ///< For a timeout, when the wait started; otherwise `time_us`.
   /// When the waiting side will time out; nullopt if it is no longer waiting.
-  std::optional<std::int64_t> patience_us{};
+  std::optional<std::int64_t> deadline_us{};
 };
 
 /// Description of the step in which the toolstack removes a device.
@@ -54,9 +54,9 @@ inline constexpr std::string_view kRemoved = "removed";
 
 /// One step of a device's handshake, such as "frontend Connected" or "hotplug error".
 struct Step {
-  Mark mark;
-  std::int64_t took_us = 0;  ///< Time since the previous step; 0 for the first.
-  std::string what;
+  Stamp stamp;
+  std::int64_t duration_us = 0;  ///< Time since the previous step; 0 for the first.
+  std::string description;
 };
 
 struct Device {
@@ -71,7 +71,7 @@ struct Device {
   /// Steps of the last attempt. If there are too many, the middle ones are dropped.
   std::vector<Step> steps;
   /// Time from the creation of the first node until both sides were Connected.
-  std::optional<std::int64_t> connected_us;
+  std::optional<std::int64_t> connect_duration_us;
   [[nodiscard]] std::string name() const { return store::device_name(device_class, id); }
 };
 
@@ -81,6 +81,6 @@ struct Diagnosis {
   std::optional<Finding> cause;
 };
 
-[[nodiscard]] Diagnosis diagnose(const Life& life);
+[[nodiscard]] Diagnosis diagnose(const InstanceHistory& instance);
 
 }  // namespace vxs::diagnosis

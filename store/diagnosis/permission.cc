@@ -4,24 +4,24 @@ namespace vxs::diagnosis {
 
 bool may_access(DomId domid, Incarnation incarnation,
                 std::span<const protocol::PermEntry> permissions,
-                protocol::Access wanted) noexcept {
+                protocol::Access required) noexcept {
   if (permissions.empty()) return true;
-  const auto is_meant = [&](const protocol::PermEntry& entry) {
-    const bool any_life = entry.incarnation == 0 || incarnation == 0;
+  const auto matches_domain = [&](const protocol::PermEntry& entry) {
+    const bool any_incarnation = entry.incarnation == 0 || incarnation == 0;
     return entry.domid == domid && entry.incarnation != kIncarnationStale &&
-           (any_life || entry.incarnation == incarnation);
+           (any_incarnation || entry.incarnation == incarnation);
   };
   const protocol::PermEntry& owner = permissions.front();
-  if (is_meant(owner)) return true;
+  if (matches_domain(owner)) return true;
   protocol::Access access = owner.access;
   for (const protocol::PermEntry& entry : permissions.subspan(1)) {
-    if (is_meant(entry) || entry.domid == kDomIdAny) {
+    if (matches_domain(entry) || entry.domid == kDomIdAny) {
       access = entry.access;
       break;
     }
   }
-  const auto bits = [](protocol::Access each) { return static_cast<unsigned>(each); };
-  return (bits(access) & bits(wanted)) == bits(wanted);
+  const auto bits = [](protocol::Access value) { return static_cast<unsigned>(value); };
+  return (bits(access) & bits(required)) == bits(required);
 }
 
 }  // namespace vxs::diagnosis

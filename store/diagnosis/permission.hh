@@ -13,6 +13,6 @@ namespace vxs::diagnosis {
 /// matches any. An empty list means that the permissions are unknown, and yields true.
 [[nodiscard]] bool may_access(DomId domid, Incarnation incarnation,
                               std::span<const protocol::PermEntry> permissions,
-                              protocol::Access wanted) noexcept;
+                              protocol::Access required) noexcept;
 
 }  // namespace vxs::diagnosis

@@ -5,29 +5,29 @@ vxs_library(vxs_history
     commit_object.cc
     commit_window.cc
     conflict_ring.cc
-    deed.cc
+    change_description.cc
     device_name.cc
-    domain_life.cc
-    fold_rate.cc
-    history_lives.cc
-    history_share.cc
+    domain_file.cc
+    squash_policy.cc
+    history_domain_events.cc
+    history_over_quota.cc
     history_snapshot.cc
     history_writer.cc
     git_path.cc
     git_processes.cc
-    guest_share.cc
-    index_keeper.cc
+    history_quota.cc
+    indexer.cc
     index_part.cc
     layout_version.cc
-    meta_text.cc
+    meta_file.cc
     newest_seq.cc
     object_id.cc
     object_store.cc
-    open_fold.cc
+    pending_squash.cc
     pack_builder.cc
     pack_file.cc
-    pack_keeper.cc
-    pack_merge.cc
+    pack_compactor.cc
+    pack_merger.cc
     pack_stream.cc
     redaction.cc repository_files.cc
     shadow_apply.cc
@@ -35,9 +35,9 @@ vxs_library(vxs_history
     shadow_tree.cc
     snapshot_builder.cc
     subject.cc
-    summary.cc
+    pending_aggregate.cc
     time_text.cc
-    tree_text.cc
+    tree_object.cc
     vm_names.cc
     xen_path.cc
     epoch_copy.cc
@@ -46,17 +46,17 @@ vxs_library(vxs_history
     history_pins.cc
     history_redact.cc
     history_rewrite.cc
-    history_shorten.cc
+    history_truncate.cc
     history_size.cc
-    joined_writes.cc
-    line_renewal.cc
-    line_writer.cc
-    minute_line.cc
-    minute_text.cc
-    stretch_times.cc
+    write_coalescer.cc
+    rollup_trimmer.cc
+    chain_writer.cc
+    rollup_branch.cc
+    rollup_message.cc
+    pack_group_times.cc
     pin_names.cc
     redacted_message.cc
-    redacted_tree.cc
-    stretch_finder.cc
+    tree_redactor.cc
+    pack_group_finder.cc
     tree_copy.cc
   LINK vxs_protocol vxs_store vxs_journal PkgConfig::libgit2 vxs_hashes PkgConfig::zlib)

@@ -21,14 +21,14 @@ inline void append_be64(std::string& out, std::uint64_t value) {
 }
 
 /// Decodes the integer at `offset`. REQUIRES: `bytes` has 4 bytes (8 for be64) at that offset.
-[[nodiscard]] inline std::uint32_t be32(std::string_view bytes, std::size_t at = 0) noexcept {
-  assert(at + 4 <= bytes.size());
+[[nodiscard]] inline std::uint32_t be32(std::string_view bytes, std::size_t offset = 0) noexcept {
+  assert(offset + 4 <= bytes.size());
   std::uint32_t value = 0;
-  for (const char c : bytes.substr(at, 4)) value = value << 8U | static_cast<unsigned char>(c);
+  for (const char c : bytes.substr(offset, 4)) value = value << 8U | static_cast<unsigned char>(c);
   return value;
 }
-[[nodiscard]] inline std::uint64_t be64(std::string_view bytes, std::size_t at = 0) noexcept {
-  return std::uint64_t{be32(bytes, at)} << 32U | be32(bytes, at + 4);
+[[nodiscard]] inline std::uint64_t be64(std::string_view bytes, std::size_t offset = 0) noexcept {
+  return std::uint64_t{be32(bytes, offset)} << 32U | be32(bytes, offset + 4);
 }
 
 }  // namespace vxs::store

@@ -9,11 +9,11 @@
 
 #include "store/history/commit_message.hh"
 #include "store/history/commit_object.hh"
-#include "store/history/deed.hh"
+#include "store/history/change_description.hh"
 #include "store/history/git_path.hh"
 #include "store/history/subject.hh"
 #include "store/history/time_text.hh"
-#include "store/history/tree_text.hh"
+#include "store/history/tree_object.hh"
 #include "store/history/xen_path.hh"
 
 namespace vxs::store {
@@ -27,40 +27,40 @@ std::string_view take_until(std::string_view& rest, char end) noexcept {
   return taken;
 }
 
-std::uint64_t number_of(std::string_view text) noexcept {
+std::uint64_t parse_uint(std::string_view text) noexcept {
   std::uint64_t value = 0;
   std::from_chars(text.data(), text.data() + text.size(), value);
   return value;
 }
 
-bool is_below(std::string_view path, std::string_view directory) noexcept {
+bool is_descendant(std::string_view path, std::string_view directory) noexcept {
   return directory == "/" || (path.size() > directory.size() && path.starts_with(directory) &&
                               path[directory.size()] == '/');
 }
 
 /// Compares two Git trees and emits a key for each Xenstore path that differs.
-class TreePaths {
+class TreeDiffer {
  public:
-  TreePaths(const ReadObject& read, const std::function<void(const CommitKey&)>& found)
-      : read_(read), found_(found) {}
+  TreeDiffer(const ReadObject& read, const std::function<void(const CommitKey&)>& on_key)
+      : read_(read), on_key_(on_key) {}
 
-  HistoryResult<void> compare(const ObjectId& before, const ObjectId& now) {
-    steps_.push_back({"", before, now});
-    while (!steps_.empty()) {
-      const Step step = std::move(steps_.back());
-      steps_.pop_back();
+  HistoryResult<void> compare(const ObjectId& before, const ObjectId& after) {
+    pending_.push_back({"", before, after});
+    while (!pending_.empty()) {
+      const DirectoryPair pair = std::move(pending_.back());
+      pending_.pop_back();
       std::string old_tree, new_tree;
-      if (auto done = read(step.before, ObjectType::kTree, old_tree); !done) return done;
-      if (auto done = read(step.now, ObjectType::kTree, new_tree); !done) return done;
-      if (auto done = compare_entries(step.path, old_tree, new_tree); !done) return done;
+      if (auto result = read(pair.before, ObjectType::kTree, old_tree); !result) return result;
+      if (auto result = read(pair.after, ObjectType::kTree, new_tree); !result) return result;
+      if (auto result = compare_entries(pair.path, old_tree, new_tree); !result) return result;
     }
     return {};
   }
 
  private:
-  struct Step {
+  struct DirectoryPair {
     std::string path;  ///< Empty for the root.
-    ObjectId before, now;
+    ObjectId before, after;
   };
 
   HistoryResult<void> read(const ObjectId& id, ObjectType type, std::string& out) {
@@ -68,258 +68,258 @@ class TreePaths {
     return id.is_null() ? HistoryResult<void>{} : read_(id, type, out);
   }
 
-  void say(Kind kind, const std::string& path) { found_({kind, path.empty() ? "/" : path}); }
+  void emit(Kind kind, const std::string& path) { on_key_({kind, path.empty() ? "/" : path}); }
 
   /// Compares two tree objects, whose entries are in Git's sort order.
   HistoryResult<void> compare_entries(const std::string& path, std::string_view before,
-                                      std::string_view now) {
+                                      std::string_view after) {
     const auto is_tree = [](const TreeEntry& entry) { return entry.mode == EntryMode::kDirectory; };
     const auto next = [](std::string_view tree, std::optional<TreeEntry>& entry) {
-      entry = entry_at(tree, entry->at + entry->size);
+      entry = entry_at(tree, entry->offset + entry->size);
     };
     auto old_entry = entry_at(before, 0);
-    auto new_entry = entry_at(now, 0);
+    auto new_entry = entry_at(after, 0);
     while (old_entry || new_entry) {
-      const bool is_old =
+      const bool only_in_old =
           old_entry && (!new_entry || comes_before(old_entry->name, is_tree(*old_entry),
                                                    new_entry->name, is_tree(*new_entry)));
-      const bool is_both = !is_old && old_entry && old_entry->name == new_entry->name &&
+      const bool in_both = !only_in_old && old_entry && old_entry->name == new_entry->name &&
                            is_tree(*old_entry) == is_tree(*new_entry);
-      const TreeEntry entry = is_old ? *old_entry : *new_entry;
-      const ObjectId was = is_old || is_both ? old_entry->id : ObjectId{};
-      const ObjectId is = is_old ? ObjectId{} : new_entry->id;
-      if (is_old || is_both) next(before, old_entry);
-      if (!is_old) next(now, new_entry);
-      if (was == is) continue;
-      if (auto done = take(path, entry, was, is); !done) return done;
+      const TreeEntry entry = only_in_old ? *old_entry : *new_entry;
+      const ObjectId old_id = only_in_old || in_both ? old_entry->id : ObjectId{};
+      const ObjectId new_id = only_in_old ? ObjectId{} : new_entry->id;
+      if (only_in_old || in_both) next(before, old_entry);
+      if (!only_in_old) next(after, new_entry);
+      if (old_id == new_id) continue;
+      if (auto result = compare_entry(path, entry, old_id, new_id); !result) return result;
     }
     return {};
   }
 
-  HistoryResult<void> take(const std::string& path, const TreeEntry& entry, const ObjectId& was,
-                           const ObjectId& is) {
-    const bool is_both = !was.is_null() && !is.is_null();
+  HistoryResult<void> compare_entry(const std::string& path, const TreeEntry& entry, const ObjectId& old_id,
+                           const ObjectId& new_id) {
+    const bool in_both = !old_id.is_null() && !new_id.is_null();
     if (entry.name == ".special") {
-      found_({Kind::kMade, "@introduceDomain"});
-      found_({Kind::kMade, "@releaseDomain"});
+      on_key_({Kind::kCreated, "@introduceDomain"});
+      on_key_({Kind::kCreated, "@releaseDomain"});
     } else if (entry.name == ".value") {
-      say(Kind::kWritten, path);
+      emit(Kind::kWritten, path);
     } else if (entry.name == ".meta") {
-      return compare_lines(path, was, is);
-    } else if (is_hashed_name(entry.name) || (!is_both && is_bucket_name(entry.name))) {
+      return compare_meta(path, old_id, new_id);
+    } else if (is_hashed_name(entry.name) || (!in_both && is_bucket_name(entry.name))) {
       // A hashed name hides the real name, and a whole bucket has too many names to list.
-      say(Kind::kAll, path);
-    } else if (is_both && entry.mode == EntryMode::kDirectory) {
-      steps_.push_back({is_bucket_name(entry.name) ? path : below(path, entry.name), was, is});
+      emit(Kind::kSubtree, path);
+    } else if (in_both && entry.mode == EntryMode::kDirectory) {
+      pending_.push_back({is_bucket_name(entry.name) ? path : join_path(path, entry.name), old_id, new_id});
     } else {
-      say(is_both ? Kind::kWritten : Kind::kAll, below(path, entry.name));
+      emit(in_both ? Kind::kWritten : Kind::kSubtree, join_path(path, entry.name));
     }
     return {};
   }
 
   /// Compares two `.meta` blobs. Each line describes the directory itself or one of its leaves.
-  HistoryResult<void> compare_lines(const std::string& path, const ObjectId& was,
-                                    const ObjectId& is) {
-    std::string before, now;
-    if (auto done = read(was, ObjectType::kBlob, before); !done) return done;
-    if (auto done = read(is, ObjectType::kBlob, now); !done) return done;
-    std::unordered_set<std::string_view> known;
-    for (std::string_view rest = before; !rest.empty();) known.insert(take_until(rest, '\n'));
-    for (std::string_view rest = now; !rest.empty();) {
+  HistoryResult<void> compare_meta(const std::string& path, const ObjectId& old_id,
+                                    const ObjectId& new_id) {
+    std::string before, after;
+    if (auto result = read(old_id, ObjectType::kBlob, before); !result) return result;
+    if (auto result = read(new_id, ObjectType::kBlob, after); !result) return result;
+    std::unordered_set<std::string_view> old_lines;
+    for (std::string_view rest = before; !rest.empty();) old_lines.insert(take_until(rest, '\n'));
+    for (std::string_view rest = after; !rest.empty();) {
       std::string_view line = take_until(rest, '\n');
-      if (known.contains(line)) continue;
+      if (old_lines.contains(line)) continue;
       const std::string_view name = take_until(line, ' ');
       if (is_hashed_name(name)) {
-        say(Kind::kAll, path);
+        emit(Kind::kSubtree, path);
       } else {
-        say(Kind::kMade, name == "." ? path : below(path, name));
+        emit(Kind::kCreated, name == "." ? path : join_path(path, name));
       }
     }
     return {};
   }
 
-  static std::string below(const std::string& path, std::string_view name) {
+  static std::string join_path(const std::string& path, std::string_view name) {
     return std::string(path).append("/").append(name);
   }
 
   const ReadObject& read_;
-  const std::function<void(const CommitKey&)>& found_;
-  std::vector<Step> steps_;
+  const std::function<void(const CommitKey&)>& on_key_;
+  std::vector<DirectoryPair> pending_;
 };
 
 /// Parses the trailers of a commit message in a single pass and emits their keys.
-class Trailers {
+class TrailerParser {
  public:
-  explicit Trailers(const std::function<void(const CommitKey&)>& found) : found_(found) {}
+  explicit TrailerParser(const std::function<void(const CommitKey&)>& on_key) : on_key_(on_key) {}
 
-  void take(std::string_view message) {
+  void parse(std::string_view message) {
     const std::size_t begin = message.find("\n\n");
     if (begin == std::string_view::npos) return;
     for (std::string_view rest = message.substr(begin + 2); !rest.empty();) {
       const std::string_view line = take_until(rest, '\n');
       const std::size_t colon = line.find(": ");
-      if (colon != std::string_view::npos) take(line.substr(0, colon), line.substr(colon + 2));
+      if (colon != std::string_view::npos) parse(line.substr(0, colon), line.substr(colon + 2));
     }
   }
 
   Seq seq = 0, epoch = 0;
   std::optional<std::int64_t> time_us;
-  bool is_folded = false;
-  bool lists_all = true;  ///< False if the list is truncated ("… and 12 more").
+  bool is_squashed = false;
+  bool is_complete = true;  ///< False if the list is truncated ("… and 12 more").
   /// True if the message lists changed nodes or the commit is known to change none.
-  bool says_what = false;
+  bool describes_changes = false;
 
  private:
-  void take(std::string_view name, std::string_view text) {
+  void parse(std::string_view name, std::string_view text) {
     if (name == "Request") {
-      take_request(text);
+      parse_request(text);
     } else if (name == "Seq" || name == "After-Seq") {
-      seq = number_of(text);
+      seq = parse_uint(text);
     } else if (name == "Time") {
       time_us = parse_utc_time(text);
     } else if (name == "Domain") {
-      take_domain(text);
+      parse_domain(text);
     } else if (name == "Record") {
-      take_domain(process_field(text, "domain"));
-      take_process(text);
+      parse_domain(process_field(text, "domain"));
+      parse_process(text);
     } else if (name == "Connection" || name == "Started-By") {
-      take_process(text);
+      parse_process(text);
     } else if (name == "Domain-Event") {
-      found_({Kind::kLife, domain_});
-      says_what = true;
+      on_key_({Kind::kDomainEvent, domain_});
+      describes_changes = true;
     } else if (name == "Squashed") {
-      is_folded = true;
+      is_squashed = true;
     } else if (name == "Aggregated") {
-      found_({Kind::kLate, {}});
+      on_key_({Kind::kAggregate, {}});
     } else if (name == "Previous-Epoch") {
-      epoch = number_of(text);
-      says_what = true;
+      epoch = parse_uint(text);
+      describes_changes = true;
     } else if (name == "Split") {
-      says_what = true;
+      describes_changes = true;
     }
   }
 
-  void take_domain(std::string_view text) {
+  void parse_domain(std::string_view text) {
     domain_ = text;
-    if (!text.empty() && text[0] >= '0' && text[0] <= '9') found_({Kind::kDomain, text});
+    if (!text.empty() && text[0] >= '0' && text[0] <= '9') on_key_({Kind::kDomain, text});
   }
 
   /// Example input: "17 pid=812 uid=0 command=xl create"
-  void take_process(std::string_view text) {
+  void parse_process(std::string_view text) {
     for (const std::string_view key : {"pid", "command"}) {
       const std::string_view value = process_field(text, key);
       if (value.empty()) continue;
       const std::size_t equals = key.size() + 1;
-      found_({Kind::kProcess, {value.data() - equals, value.size() + equals}});
+      on_key_({Kind::kProcess, {value.data() - equals, value.size() + equals}});
     }
   }
 
   /// Example input: "write /a/b 3→4"
-  void take_request(std::string_view text) {
+  void parse_request(std::string_view text) {
     const std::string_view op = take_until(text, ' ');
     const std::string_view path = take_until(text, ' ');
     if (!path.starts_with('/') && !path.starts_with('@')) {
-      lists_all = false;
+      is_complete = false;
       return;
     }
-    says_what = true;
+    describes_changes = true;
     if (op == "write") {
-      found_({Kind::kWritten, path});
+      on_key_({Kind::kWritten, path});
     } else {
-      found_({op == "rm" ? Kind::kAll : Kind::kMade, path});
+      on_key_({op == "rm" ? Kind::kSubtree : Kind::kCreated, path});
     }
     if (op == "rm" || op == "perms") return;
-    ShownChange change;
+    FormattedChange change;
     change.value = text;
     const std::string_view value = new_value(change);
-    if (is_key(value)) found_({Kind::kValue, value.ends_with(kEllipsis) ? kEllipsis : value});
+    if (is_indexed_value(value)) on_key_({Kind::kValue, value.ends_with(kEllipsis) ? kEllipsis : value});
     if (!path.ends_with("/name")) return;
     const XenPath node = parse_xen_path(path);
-    if (node.side != XenPath::Side::kNone || node.keeper != node.domid || node.rest != "name") {
+    if (node.side != XenPath::Side::kNone || node.host_domid != node.domid || node.subpath != "name") {
       return;
     }
-    found_({Kind::kNamed, new_value(change)});
+    on_key_({Kind::kVmName, new_value(change)});
   }
 
-  const std::function<void(const CommitKey&)>& found_;
+  const std::function<void(const CommitKey&)>& on_key_;
   std::string_view domain_;  // Domain of the record being parsed.
 };
 
-tl::unexpected<HistoryError> not_understood(const ObjectId& id) {
+tl::unexpected<HistoryError> parse_error(const ObjectId& id) {
   return damaged("cannot parse commit " + id.hex());
 }
 
 HistoryResult<void> compare_with_parent(const ReadObject& read, const ParsedCommit& commit,
-                                        const std::function<void(const CommitKey&)>& found) {
-  ObjectId before;
+                                        const std::function<void(const CommitKey&)>& on_key) {
+  ObjectId parent_tree;
   std::string text;
   if (!commit.parents.empty()) {
-    if (auto done = read(commit.parents[0], ObjectType::kCommit, text); !done) return done;
+    if (auto result = read(commit.parents[0], ObjectType::kCommit, text); !result) return result;
     const auto parent = parse_commit(text);
-    if (!parent) return not_understood(commit.parents[0]);
-    before = parent->tree;
+    if (!parent) return parse_error(commit.parents[0]);
+    parent_tree = parent->tree;
   }
-  return TreePaths(read, found).compare(before, commit.tree);
+  return TreeDiffer(read, on_key).compare(parent_tree, commit.tree);
 }
 
 }  // namespace
 
-bool is_key(std::string_view shown) noexcept {
+bool is_indexed_value(std::string_view formatted) noexcept {
   const auto is_letter = [](char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'); };
-  return std::ranges::any_of(shown, is_letter) || shown.ends_with(kEllipsis);
+  return std::ranges::any_of(formatted, is_letter) || formatted.ends_with(kEllipsis);
 }
 
 bool may_touch(const CommitKey& key, std::string_view path) noexcept {
-  if (key.kind == Kind::kAll && is_below(path, key.text)) return true;
+  if (key.kind == Kind::kSubtree && is_descendant(path, key.text)) return true;
   switch (key.kind) {
-    case Kind::kAll:
-    case Kind::kMade:
+    case Kind::kSubtree:
+    case Kind::kCreated:
     case Kind::kWritten:
-      return key.text == path || is_below(key.text, path);
-    case Kind::kLife:
+      return key.text == path || is_descendant(key.text, path);
+    case Kind::kDomainEvent:
       return path == "/";
     default:
       return false;
   }
 }
 
-HistoryResult<LineCommit> read_commit_keys(const ReadObject& read, const ObjectId& id,
+HistoryResult<ChainCommit> read_commit_keys(const ReadObject& read, const ObjectId& id,
                                            std::string_view text,
-                                           const std::function<void(const CommitKey&)>& found) {
+                                           const std::function<void(const CommitKey&)>& on_key) {
   const auto commit = parse_commit(text);
-  if (!commit) return not_understood(id);
-  Trailers trailers(found);
-  trailers.take(commit->message);
-  LineCommit line;
-  line.id = id;
-  if (!commit->parents.empty()) line.parent = commit->parents[0];
-  line.seq = trailers.seq;
-  line.time_us = trailers.time_us.value_or(commit->author_time * kSecondUs);
-  line.committer_time = commit->committer_time;
-  line.epoch = trailers.epoch;
+  if (!commit) return parse_error(id);
+  TrailerParser trailers(on_key);
+  trailers.parse(commit->message);
+  ChainCommit info;
+  info.id = id;
+  if (!commit->parents.empty()) info.parent = commit->parents[0];
+  info.seq = trailers.seq;
+  info.time_us = trailers.time_us.value_or(commit->author_time * kSecondUs);
+  info.committer_time = commit->committer_time;
+  info.epoch = trailers.epoch;
   std::string branch_text;
   std::optional<ParsedCommit> branch;
   if (commit->parents.size() > 1) {
-    if (auto done = read(commit->parents[1], ObjectType::kCommit, branch_text); !done) {
-      return tl::unexpected(done.error());
+    if (auto result = read(commit->parents[1], ObjectType::kCommit, branch_text); !result) {
+      return tl::unexpected(result.error());
     }
     branch = parse_commit(branch_text);
-    if (!branch) return not_understood(commit->parents[1]);
-    trailers.take(branch->message);
+    if (!branch) return parse_error(commit->parents[1]);
+    trailers.parse(branch->message);
   }
-  if (!trailers.lists_all) found({Kind::kValue, kEllipsis});
+  if (!trailers.is_complete) on_key({Kind::kValue, kEllipsis});
   // A change that a squashed commit does not list may have been reverted within that commit, so a
   // tree comparison would miss it.
-  if (!trailers.says_what || (trailers.is_folded && !trailers.lists_all)) {
-    found({Kind::kAll, "/"});
-  } else if (!trailers.lists_all) {
-    if (auto done = compare_with_parent(read, *commit, found); !done) {
-      return tl::unexpected(done.error());
+  if (!trailers.describes_changes || (trailers.is_squashed && !trailers.is_complete)) {
+    on_key({Kind::kSubtree, "/"});
+  } else if (!trailers.is_complete) {
+    if (auto result = compare_with_parent(read, *commit, on_key); !result) {
+      return tl::unexpected(result.error());
     }
-    auto done = branch ? compare_with_parent(read, *branch, found) : HistoryResult<void>{};
-    if (!done) return tl::unexpected(done.error());
+    auto result = branch ? compare_with_parent(read, *branch, on_key) : HistoryResult<void>{};
+    if (!result) return tl::unexpected(result.error());
   }
-  return line;
+  return info;
 }
 
 }  // namespace vxs::store

@@ -16,39 +16,39 @@ namespace vxs::store {
 
 struct CommitKey {
   enum class Kind : char {
-    kAll = 'a',     ///< The node `text` or any descendant may have been created or removed.
+    kSubtree = 'a',     ///< The node `text` or any descendant may have been created or removed.
     kDomain = 'd',  ///< The domain with ID `text` made the change.
     /// An aggregate commit, whose records may predate earlier commits. `text` is empty.
-    kLate = 'e',
-    kLife = 'l',     ///< The domain with ID `text` was introduced, shut down, resumed or released.
-    kMade = 'm',     ///< The node `text` was created or its permissions changed.
-    kNamed = 'n',    ///< A VM was named `text`, formatted as in commit messages.
+    kAggregate = 'e',
+    kDomainEvent = 'l',     ///< The domain with ID `text` was introduced, shut down, resumed or released.
+    kCreated = 'm',     ///< The node `text` was created or its permissions changed.
+    kVmName = 'n',    ///< A VM was named `text`, formatted as in commit messages.
     kProcess = 'p',  ///< This process ("pid=812" or "command=xl") or its child made the change.
     /// A node was set to the value `text` (see is_indexed_value()). "…" stands for any value that
     /// the message does not show in full.
     kValue = 'v',
     kWritten = 'w',  ///< The node `text` was written.
-  } kind = Kind::kAll;
+  } kind = Kind::kSubtree;
   std::string_view text;
 
   [[nodiscard]] bool is_node() const noexcept {
-    return kind == Kind::kAll || kind == Kind::kMade || kind == Kind::kWritten;
+    return kind == Kind::kSubtree || kind == Kind::kCreated || kind == Kind::kWritten;
   }
 };
 
 /// Returns true if a value, formatted as in commit messages, is indexed. Numbers are not, because
 /// most commits contain one and they are rarely searched for.
-[[nodiscard]] bool is_key(std::string_view shown) noexcept;
+[[nodiscard]] bool is_indexed_value(std::string_view formatted) noexcept;
 
 /// A predicate that selects the keys that a query is interested in.
-using KeyTest = std::function<bool(const CommitKey&)>;
+using KeyPredicate = std::function<bool(const CommitKey&)>;
 
 /// Returns true if a commit with this key may have changed the node at `path` or one of its
 /// descendants. Domain events match the path "/", because they are stored in the root tree.
 [[nodiscard]] bool may_touch(const CommitKey& key, std::string_view path) noexcept;
 
 /// The metadata needed to walk a commit chain without reading each commit object.
-struct LineCommit {
+struct ChainCommit {
   ObjectId id;
   ObjectId parent;                  ///< First parent; null for a root commit.
   Seq seq = 0;                      ///< From `Seq:` or `After-Seq:`.
@@ -65,8 +65,8 @@ using ReadObject =
 /// per key. CommitKey::text is valid only during the call. The changes of a merged transaction are
 /// attributed to the merge commit. Trees are read only if the message does not list every change.
 /// Errors: kDamaged, or any error from `read`.
-[[nodiscard]] HistoryResult<LineCommit> read_commit_keys(
+[[nodiscard]] HistoryResult<ChainCommit> read_commit_keys(
     const ReadObject& read, const ObjectId& id, std::string_view text,
-    const std::function<void(const CommitKey&)>& found);
+    const std::function<void(const CommitKey&)>& on_key);
 
 }  // namespace vxs::store

@@ -17,10 +17,10 @@
 namespace vxs::store {
 
 /// One change, formatted for a commit message.
-struct ShownChange {
+struct FormattedChange {
   ChangeKind kind = ChangeKind::kWrite;
   bool implicit = false;
-  bool parent_became = false;  ///< For kCreate: the parent was a leaf before this change.
+  bool parent_became_directory = false;  ///< For kCreate: the parent was a leaf before this change.
   std::string_view path;
   std::string value;  ///< Printable text: "3", "3→4" or a permission list.
 };
@@ -41,11 +41,11 @@ struct MessageParts {
   /// itself was used.
   Seq base_used = 0;
   std::string_view note;
-  std::span<const ShownChange> changes;
+  std::span<const FormattedChange> changes;
   const ConflictRecord* conflict = nullptr;
   std::string_view boot_id;
   /// Returns a VM's formatted name, or "" if it is unknown. May be null if no names are available.
-  const std::function<std::string(DomId)>* name_of = nullptr;
+  const std::function<std::string(DomId)>* lookup_vm_name = nullptr;
   std::int64_t time_us = 0;   ///< Time of the record.
   std::int64_t since_us = 0;  ///< In an aggregate commit, the time of the node's first change.
 };
@@ -60,37 +60,37 @@ inline constexpr std::size_t kMaxRequestBytes = 8192;
 /// "Request:" lines.
 void append_record_lines(std::string& out, const MessageParts& parts);
 
-struct FoldedParts {
+struct SquashParts {
   const MessageParts& first;  ///< The first record, with the changes of all records.
   Seq last_seq = 0;
   std::int64_t last_us = 0;
   std::size_t count = 0;   ///< Number of records.
-  bool one_domain = true;  ///< True if all records are from first.origin.domid.
+  bool single_domain = true;  ///< True if all records are from first.origin.domid.
   std::string_view lines;  ///< Output of append_record_lines() for each record.
 };
-[[nodiscard]] std::string make_folded_message(const FoldedParts& parts);
+[[nodiscard]] std::string make_squash_message(const SquashParts& parts);
 
 /// Appends "Request: … and 12 more". Does nothing if `count` is 0.
 void append_more_requests(std::string& out, std::size_t count);
 
 /// Input for the message of an aggregate commit, which holds the changes of over-quota guests
-/// (summary.hh).
-struct SummaryParts {
+/// (pending_aggregate.hh).
+struct AggregateParts {
   const MessageParts& first;  ///< Its changes list the paths of all nodes.
   Seq after_seq = 0;          ///< Newest record included in the tree.
   Seq first_seq = 0;          ///< First aggregated record.
   Seq last_seq = 0;
   std::int64_t last_us = 0;
   std::uint64_t count = 0;
-  bool one_domain = true;
+  bool single_domain = true;
   /// Output of append_record_lines() for each listed node, followed by the counts of unlisted
   /// nodes.
   std::string_view lines;
 };
-[[nodiscard]] std::string make_summary_message(const SummaryParts& parts);
+[[nodiscard]] std::string make_aggregate_message(const AggregateParts& parts);
 
 /// Input for the message of a domain event commit (domain_file.hh).
-struct LifeParts {
+struct DomainEventParts {
   Seq seq = 0;
   std::int64_t time_us = 0;
   DomId domid = 0;
@@ -100,7 +100,7 @@ struct LifeParts {
   std::string_view event;        ///< For example, "shutdown crash".
   std::string_view boot_id;
 };
-[[nodiscard]] std::string make_life_message(const LifeParts& parts);
+[[nodiscard]] std::string make_domain_event_message(const DomainEventParts& parts);
 
 /// Returns the message of a commit that splits the directory `path` into buckets.
 [[nodiscard]] std::string make_split_message(std::string_view path, Seq after_seq,
@@ -115,13 +115,13 @@ inline constexpr std::string_view kPreviousEpoch = "Previous-Epoch";
 
 /// Returns the message of the commit that attaches rollup/1m to rollup/1h after the older half of
 /// rollup/1m has been trimmed.
-[[nodiscard]] std::string make_minutes_message(Seq after_seq, std::int64_t time_us,
+[[nodiscard]] std::string make_rollup_start_message(Seq after_seq, std::int64_t time_us,
                                                std::string_view boot_id);
 /// The trailer that identifies a rollup start commit.
-inline constexpr std::string_view kMinutesSince = "Rollup-Start";
+inline constexpr std::string_view kRollupStart = "Rollup-Start";
 /// Returns true for an end-of-epoch or rollup start commit. Both have the same tree as their
 /// parent.
-[[nodiscard]] bool is_seam(std::string_view message) noexcept;
+[[nodiscard]] bool is_boundary_commit(std::string_view message) noexcept;
 
 struct SnapshotParts {
   Seq seq = 0;
@@ -136,22 +136,22 @@ struct SnapshotParts {
 [[nodiscard]] std::string make_snapshot_message(const SnapshotParts& parts);
 /// Returns the message of a commit that resets the state to the empty tree. `gap_from` is 0 if no
 /// earlier records are missing.
-[[nodiscard]] std::string make_beginning_message(const SnapshotParts& parts);
+[[nodiscard]] std::string make_reset_message(const SnapshotParts& parts);
 
 /// Formats a value for a subject or `Request:` line. The value is quoted and escaped if necessary
 /// and truncated to 48 bytes, which is enough for the paths that link a device's frontend and
 /// backend.
-[[nodiscard]] std::string shown_value(std::string_view value);
+[[nodiscard]] std::string format_value(std::string_view value);
 /// The number of bytes of a value that format_value() includes.
-inline constexpr std::size_t kShownValueBytes = 48;
+inline constexpr std::size_t kMaxFormattedValueBytes = 48;
 
 /// Formats a VM name for a commit message. `is_formatted` means that `name` has already been
 /// through format_value(). Returns "" for a name that could impersonate another actor ("dom7",
 /// "daemon") and for placeholders such as <redacted>.
-[[nodiscard]] std::string vm_name(std::string_view name, bool is_shown = false);
+[[nodiscard]] std::string format_vm_name(std::string_view name, bool is_formatted = false);
 /// Returns Origin::started_by, which should already be escaped. Returns "" if it contains
 /// unprintable characters, because the journal may come from an untrusted source.
-[[nodiscard]] std::string_view starter_of(const Origin& origin) noexcept;
+[[nodiscard]] std::string_view validated_started_by(const Origin& origin) noexcept;
 /// Extracts a field from a `Connection:` or `Started-By:` trailer, or returns "" if it is absent.
 /// For example, "pid" in "unit=ssh.service pid=790 command=vif-bridge" gives "790". The `command`
 /// field is always last and may contain spaces.
@@ -159,11 +159,11 @@ inline constexpr std::size_t kShownValueBytes = 48;
                                              std::string_view key) noexcept;
 /// Tools such as xenstore-write act on behalf of their parent process. Returns `started_by` if
 /// `command` is such a tool and its parent is known, and "" otherwise.
-[[nodiscard]] std::string_view caller_of(std::string_view command,
+[[nodiscard]] std::string_view tool_caller(std::string_view command,
                                          std::string_view started_by) noexcept;
 
 /// Sanitises an untrusted host name or ID, keeping only letters, digits, `-`, `.` and `_`.
-[[nodiscard]] std::string plain_word(std::string_view text);
+[[nodiscard]] std::string sanitise_name(std::string_view text);
 
 /// Returns the value of a numeric trailer such as "Seq", or 0 if it is absent.
 [[nodiscard]] std::uint64_t number_trailer(std::string_view message,

@@ -6,17 +6,17 @@
 namespace vxs::store {
 namespace {
 
-void append_person(std::string& out, std::string_view role, std::string_view person,
+void append_signature(std::string& out, std::string_view role, std::string_view identity,
                    std::int64_t time) {
   out += role;
-  out += person;
+  out += identity;
   out += ' ';
   out += std::to_string(time);
   out += " +0000\n";
 }
 
 /// Extracts the timestamp from "author name <mail> 1700000000 +0000".
-std::int64_t time_of(std::string_view line) {
+std::int64_t parse_signature_time(std::string_view line) {
   std::int64_t time = 0;
   const std::size_t mail = line.rfind("> ");
   if (mail != std::string_view::npos) {
@@ -26,14 +26,14 @@ std::int64_t time_of(std::string_view line) {
 }
 
 /// Extracts the host from "committer name <mail@host> 1700000000 +0000".
-std::string_view host_of(std::string_view line) {
+std::string_view parse_signature_host(std::string_view line) {
   const std::string_view mail = line.substr(0, line.rfind("> "));
   return mail.substr(std::min(mail.rfind('@'), mail.size() - 1) + 1);
 }
 
 }  // namespace
 
-void append_commit(std::string& out, const CommitText& commit) {
+void append_commit(std::string& out, const CommitFields& commit) {
   out += "tree ";
   commit.tree.append_hex(out);
   for (const ObjectId& parent : commit.parents) {
@@ -41,13 +41,13 @@ void append_commit(std::string& out, const CommitText& commit) {
     parent.append_hex(out);
   }
   out += '\n';
-  append_person(out, "author ", commit.author, commit.author_time);
-  append_person(out, "committer ", commit.committer, commit.committer_time);
+  append_signature(out, "author ", commit.author, commit.author_time);
+  append_signature(out, "committer ", commit.committer, commit.committer_time);
   out += '\n';
   out += commit.message;
 }
 
-std::string daemon_of(std::string_view host) {
+std::string format_daemon_identity(std::string_view host) {
   return "vxenstored <vxenstored@" + std::string(host) + '>';
 }
 
@@ -66,14 +66,14 @@ std::optional<ParsedCommit> parse_commit(std::string_view text) {
       (is_tree ? commit.tree : commit.parents.emplace_back()) = *id;
       has_tree |= is_tree;
     } else if (line.starts_with("author ")) {
-      commit.author_time = time_of(line);
-      constexpr std::size_t kRole = 7;
+      commit.author_time = parse_signature_time(line);
+      constexpr std::size_t kPrefixLength = 7;
       // If there is no "> ", this is npos and the author is the rest of the line.
-      const std::size_t end = std::max(line.rfind("> "), kRole - 1);
-      commit.author = line.substr(kRole, end + 1 - kRole);
+      const std::size_t end = std::max(line.rfind("> "), kPrefixLength - 1);
+      commit.author = line.substr(kPrefixLength, end + 1 - kPrefixLength);
     } else if (line.starts_with("committer ")) {
-      commit.committer_time = time_of(line);
-      commit.host = host_of(line);
+      commit.committer_time = parse_signature_time(line);
+      commit.host = parse_signature_host(line);
     }
   }
   if (!has_tree) return std::nullopt;

@@ -12,7 +12,7 @@
 
 namespace vxs::store {
 
-struct CommitText {
+struct CommitFields {
   ObjectId tree;
   std::span<const ObjectId> parents;
   std::string_view author;  ///< For example, "dom5 <dom5@host>".
@@ -21,10 +21,10 @@ struct CommitText {
   std::int64_t committer_time = 0;
   std::string_view message;
 };
-void append_commit(std::string& out, const CommitText& commit);
+void append_commit(std::string& out, const CommitFields& commit);
 
 /// Returns the daemon's author and committer identity on `host`: "vxenstored <vxenstored@host>".
-[[nodiscard]] std::string daemon_of(std::string_view host);
+[[nodiscard]] std::string format_daemon_identity(std::string_view host);
 
 /// The string views point into the text passed to parse_commit().
 struct ParsedCommit {

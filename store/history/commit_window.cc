@@ -18,19 +18,19 @@ void CommitWindow::push(const MainCommit& head) {
     last.first_seq = first_seq;
     return;
   }
-  if (count_ == kReach) {
+  if (count_ == kCapacity) {
     ++first_;
     --count_;
   }
-  make_room();
+  grow_if_full();
   at(count_++) = head;
 }
 
 /// Ensures that one more entry can be added at either end.
-void CommitWindow::make_room() {
-  constexpr std::size_t kFewest = 64;
+void CommitWindow::grow_if_full() {
+  constexpr std::size_t kMinSlots = 64;
   if (count_ < slots_.size()) return;
-  std::vector<MainCommit> larger(std::max(kFewest, 2 * slots_.size()));
+  std::vector<MainCommit> larger(std::max(kMinSlots, 2 * slots_.size()));
   for (std::size_t i = 0; i < count_; ++i) larger[i] = at(i);
   slots_ = std::move(larger);
   first_ = 0;
@@ -38,7 +38,7 @@ void CommitWindow::make_room() {
 
 // Extends the window by one older commit. Returns false if that is not possible.
 HistoryResult<bool> CommitWindow::extend() {
-  if (reached_end_ || count_ >= kReach) return false;
+  if (reached_end_ || count_ >= kCapacity) return false;
   // Follow first parents from the oldest entry, skipping commits with the same sequence number (the
   // predecessors of a split commit).
   const MainCommit oldest = at(0);
@@ -57,7 +57,7 @@ HistoryResult<bool> CommitWindow::extend() {
     if (id != oldest.commit) {
       const Seq seq = newest_seq_trailer(commit->message);
       if (seq < oldest.seq) {
-        make_room();
+        grow_if_full();
         --first_;
         ++count_;
         at(0) = {seq, id, commit->tree, first_seq_trailer(commit->message, seq)};
@@ -72,18 +72,18 @@ HistoryResult<bool> CommitWindow::extend() {
   }
 }
 
-HistoryResult<CommitWindow::Found> CommitWindow::find(Seq seq) {
+HistoryResult<CommitWindow::Match> CommitWindow::find(Seq seq) {
   assert(!empty());
   while (at(0).seq > seq) {
     const auto more = extend();
     if (!more) return tl::unexpected(more.error());
-    if (!*more) return Found{at(0), false};
+    if (!*more) return Match{at(0), false};
   }
   const auto seq_of = [this](std::size_t index) { return at(index).seq; };
   const auto indices = std::views::iota(std::size_t{0}, count_);
   const auto after = static_cast<std::size_t>(std::ranges::upper_bound(indices, seq, {}, seq_of) -
                                               indices.begin());
-  return Found{at(after - 1), after != count_ && at(after).first_seq <= seq};
+  return Match{at(after - 1), after != count_ && at(after).first_seq <= seq};
 }
 
 }  // namespace vxs::store

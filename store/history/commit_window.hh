@@ -21,21 +21,21 @@ struct MainCommit {
 /// thread-safe.
 class CommitWindow {
  public:
-  static constexpr std::size_t kReach = 65536;
+  static constexpr std::size_t kCapacity = 65536;
 
   explicit CommitWindow(ObjectStore& objects) : objects_(objects) {}
 
   /// Appends the new head of main. If it has the same sequence number as the previous head (as a
   /// split commit does), it replaces that entry.
   void push(const MainCommit& head);
-  struct Found : MainCommit {
+  struct Match : MainCommit {
     /// True if record `seq` or an earlier one was squashed into the next commit, so this commit
     /// predates the requested state.
-    bool older = false;
+    bool predates_seq = false;
   };
   /// Returns the newest commit whose sequence number is at most `seq`, or the oldest commit in the
   /// window if all are newer. The window ends at a damaged commit. REQUIRES: !empty(). Error: kIo.
-  [[nodiscard]] HistoryResult<Found> find(Seq seq);
+  [[nodiscard]] HistoryResult<Match> find(Seq seq);
   [[nodiscard]] bool empty() const noexcept { return count_ == 0; }
 
  private:
@@ -44,7 +44,7 @@ class CommitWindow {
   [[nodiscard]] MainCommit& at(std::size_t index) noexcept {
     return slots_[(first_ + index) & (slots_.size() - 1)];
   }
-  void make_room();
+  void grow_if_full();
 
   ObjectStore& objects_;
   // A ring buffer whose size is a power of two. It is a single allocation because many small

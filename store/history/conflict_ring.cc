@@ -54,21 +54,21 @@ void ConflictRing::load(std::string_view packed_refs, ObjectStore& objects) {
 
 void ConflictRing::add(Seq seq, DomId domid, const ObjectId& commit) {
   // A crash after updating packed-refs but before updating main causes conflicts to be replayed.
-  const auto at = std::ranges::lower_bound(conflicts_, seq, {}, &Conflict::seq);
-  if (at != conflicts_.end() && at->seq == seq) {
-    *at = {seq, domid, commit};
+  const auto it = std::ranges::lower_bound(conflicts_, seq, {}, &Conflict::seq);
+  if (it != conflicts_.end() && it->seq == seq) {
+    *it = {seq, domid, commit};
     return;
   }
-  conflicts_.insert(at, {seq, domid, commit});
-  const auto is_same = [domid](const Conflict& conflict) { return conflict.domid == domid; };
-  if (std::ranges::count_if(conflicts_, is_same) > static_cast<std::ptrdiff_t>(kMaxPerDomain)) {
-    conflicts_.erase(std::ranges::find_if(conflicts_, is_same));
+  conflicts_.insert(it, {seq, domid, commit});
+  const auto is_same_domain = [domid](const Conflict& conflict) { return conflict.domid == domid; };
+  if (std::ranges::count_if(conflicts_, is_same_domain) > static_cast<std::ptrdiff_t>(kMaxPerDomain)) {
+    conflicts_.erase(std::ranges::find_if(conflicts_, is_same_domain));
   }
   if (conflicts_.size() > kMaxConflicts) conflicts_.pop_front();
 }
 
-bool ConflictRing::forget(Seq up_to) {
-  return std::erase_if(conflicts_, [up_to](const Conflict& one) { return one.seq <= up_to; }) > 0;
+bool ConflictRing::remove_up_to(Seq up_to) {
+  return std::erase_if(conflicts_, [up_to](const Conflict& conflict) { return conflict.seq <= up_to; }) > 0;
 }
 
 std::string ConflictRing::merged_into(std::string_view packed_refs) const {

@@ -23,7 +23,7 @@ class ConflictRing {
   void add(Seq seq, DomId domid, const ObjectId& commit);
   /// Removes all conflicts with a sequence number of at most `up_to`. Returns true if there were
   /// any.
-  bool forget(Seq up_to);
+  bool remove_up_to(Seq up_to);
   /// Returns `packed_refs` with its refs/conflicts entries replaced by this list. Other refs are
   /// preserved.
   [[nodiscard]] std::string merged_into(std::string_view packed_refs) const;

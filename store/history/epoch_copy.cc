@@ -8,54 +8,54 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::size_t kCopiedPack = 32U << 20U;
+constexpr std::size_t kMaxPackBytes = 32U << 20U;
 
 }  // namespace
 
-EpochCopy::EpochCopy(ObjectStore& objects, std::unique_ptr<LineWriter> line, CopiedPart part)
-    : objects_(objects), line_(std::move(line)), part_(std::move(part)), walk_(part_.end) {}
+EpochCopy::EpochCopy(ObjectStore& objects, std::unique_ptr<ChainWriter> writer, CopyRange range)
+    : objects_(objects), writer_(std::move(writer)), range_(std::move(range)), cursor_(range_.end) {}
 
 HistoryResult<void> EpochCopy::walk_back() {
-  const auto commit = read_commit(objects_, walk_, scratch_);
+  const auto commit = read_commit(objects_, cursor_, scratch_);
   if (!commit) return tl::unexpected(commit.error());
-  const bool is_alone = part_.minutes.is_null();
+  const bool is_self_contained = range_.rollup_tip.is_null();
   const Seq epoch = number_trailer(commit->message, "Previous-Epoch");
-  if (is_alone && (commit->parents.empty() || waiting_.size() >= part_.most ||
-                   (!waiting_.empty() && commit->committer_time < part_.since))) {
-    snapshot_ = std::exchange(walk_, {});
+  if (is_self_contained && (commit->parents.empty() || pending_.size() >= range_.max_commits ||
+                   (!pending_.empty() && commit->committer_time < range_.since))) {
+    snapshot_ = std::exchange(cursor_, {});
     return {};
   }
-  if (epoch != 0 && is_alone) {
-    const auto before = before_epoch(*commit, epoch);
-    if (!before) return tl::unexpected(before.error());
-    walk_ = *before;
+  if (epoch != 0 && is_self_contained) {
+    const auto previous = cross_epoch_boundary(*commit, epoch);
+    if (!previous) return tl::unexpected(previous.error());
+    cursor_ = *previous;
     return {};
   }
-  if (epoch == 0) waiting_.push_front(walk_);
-  walk_ = epoch != 0 || commit->parents.empty() ? ObjectId{} : commit->parents.front();
-  return walk_.is_null() && !is_alone ? choose() : HistoryResult<void>{};
+  if (epoch == 0) pending_.push_front(cursor_);
+  cursor_ = epoch != 0 || commit->parents.empty() ? ObjectId{} : commit->parents.front();
+  return cursor_.is_null() && !is_self_contained ? select_commits() : HistoryResult<void>{};
 }
 
 /// Returns the commit at which the walk continues after an end-of-epoch commit, which changes no
 /// nodes. That is the epoch's last individual commit or, if the epoch has expired, the rollup
 /// parent.
-HistoryResult<ObjectId> EpochCopy::before_epoch(const ParsedCommit& commit, Seq epoch) {
+HistoryResult<ObjectId> EpochCopy::cross_epoch_boundary(const ParsedCommit& commit, Seq epoch) {
   const ObjectId parent = commit.parents.empty() ? ObjectId{} : commit.parents.front();
-  const auto end = part_.end_of(epoch);
+  const auto end = range_.find_epoch_end(epoch);
   return !end || !end->is_null() ? end : parent;
 }
 
-HistoryResult<void> EpochCopy::choose() {
-  const auto rest = static_cast<double>(waiting_.size()) * (1 - part_.share);
-  waiting_.erase(waiting_.begin(), waiting_.begin() + static_cast<std::ptrdiff_t>(rest));
-  if (waiting_.empty()) return {};
-  const auto first = read_commit(objects_, waiting_.front(), scratch_);
+HistoryResult<void> EpochCopy::select_commits() {
+  const auto skip_count = static_cast<double>(pending_.size()) * (1 - range_.fraction);
+  pending_.erase(pending_.begin(), pending_.begin() + static_cast<std::ptrdiff_t>(skip_count));
+  if (pending_.empty()) return {};
+  const auto first = read_commit(objects_, pending_.front(), scratch_);
   if (!first) return tl::unexpected(first.error());
   base_seq_ = newest_seq_trailer(first->message);
   return {};
 }
 
-HistoryResult<void> EpochCopy::begin_with_snapshot() {
+HistoryResult<void> EpochCopy::write_initial_snapshot() {
   const auto commit = read_commit(objects_, snapshot_, scratch_);
   if (!commit) return tl::unexpected(commit.error());
   const std::string message =
@@ -64,16 +64,16 @@ HistoryResult<void> EpochCopy::begin_with_snapshot() {
                              .time_us = commit->author_time * kSecondUs,
                              // The pack group name ("pinned NAME") makes this commit unique, so no
                              // two pins share a commit or depend on each other's packs.
-                             .reason = line_->stretch() + ": earlier history expired",
+                             .reason = writer_->pack_group() + ": earlier history expired",
                              .boot_id = text_trailer(commit->message, "Boot")});
-  if (auto done = line_->write(*commit, message); !done) return done;
-  copied_[snapshot_] = {line_->tip().commit, commit->tree};
+  if (auto result = writer_->write(*commit, message); !result) return result;
+  copied_[snapshot_] = {writer_->tip().commit, commit->tree};
   snapshot_ = {};
   return {};
 }
 
 HistoryResult<void> EpochCopy::find_base() {
-  const auto commit = read_commit(objects_, part_.minutes, scratch_);
+  const auto commit = read_commit(objects_, range_.rollup_tip, scratch_);
   if (!commit) return tl::unexpected(commit.error());
   if (!commit->parents.empty()) {
     const auto parent = read_commit(objects_, commit->parents.front(), branch_);
@@ -81,33 +81,33 @@ HistoryResult<void> EpochCopy::find_base() {
     // Base the copy on the rollup commit that includes the first selected commit, and start copying
     // after it.
     if (newest_seq_trailer(parent->message) >= base_seq_) {
-      part_.minutes = commit->parents.front();
+      range_.rollup_tip = commit->parents.front();
       return {};
     }
   }
   base_seq_ = newest_seq_trailer(commit->message);
-  line_->begin_at({part_.minutes, commit->tree, base_seq_, commit->committer_time});
-  part_.minutes = {};
+  writer_->start_at({range_.rollup_tip, commit->tree, base_seq_, commit->committer_time});
+  range_.rollup_tip = {};
   return {};
 }
 
-HistoryResult<bool> EpochCopy::step(std::size_t most) {
-  for (; most > 0; --most) {
-    HistoryResult<void> done;
-    if (!walk_.is_null()) {
-      done = walk_back();
+HistoryResult<bool> EpochCopy::step(std::size_t max_commits) {
+  for (; max_commits > 0; --max_commits) {
+    HistoryResult<void> result;
+    if (!cursor_.is_null()) {
+      result = walk_back();
     } else if (!snapshot_.is_null()) {
-      done = begin_with_snapshot();
-    } else if (waiting_.empty()) {
-      if (const auto last = line_->flush(); !last) return tl::unexpected(last.error());
+      result = write_initial_snapshot();
+    } else if (pending_.empty()) {
+      if (const auto flushed = writer_->flush(); !flushed) return tl::unexpected(flushed.error());
       return true;
-    } else if (!part_.minutes.is_null()) {
-      done = find_base();
+    } else if (!range_.rollup_tip.is_null()) {
+      result = find_base();
     } else {
-      done = copy(waiting_.front());
-      waiting_.pop_front();
+      result = copy(pending_.front());
+      pending_.pop_front();
     }
-    if (!done) return tl::unexpected(done.error());
+    if (!result) return tl::unexpected(result.error());
   }
   return false;
 }
@@ -118,7 +118,7 @@ HistoryResult<void> EpochCopy::copy(const ObjectId& id) {
   // Skip commits that the base rollup commit already covers.
   if (copied_.empty() && newest_seq_trailer(commit->message) <= base_seq_) return {};
   std::string_view message = commit->message;
-  ObjectId second;
+  ObjectId second_parent;
   if (commit->parents.size() > 1) {
     const auto branch = read_commit(objects_, commit->parents[1], branch_);
     if (!branch) return tl::unexpected(branch.error());
@@ -128,20 +128,20 @@ HistoryResult<void> EpochCopy::copy(const ObjectId& id) {
       // which lists the changes.
       message = branch->message;
     } else {
-      const auto written = line_->write_beside(*branch, base->second.commit, base->second.tree);
+      const auto written = writer_->write_side_commit(*branch, base->second.commit, base->second.tree);
       if (!written) return tl::unexpected(written.error());
-      second = *written;
+      second_parent = *written;
     }
   }
-  if (auto done = line_->write(*commit, std::string(message), second); !done) return done;
-  copied_[id] = {line_->tip().commit, commit->tree};
+  if (auto result = writer_->write(*commit, std::string(message), second_parent); !result) return result;
+  copied_[id] = {writer_->tip().commit, commit->tree};
   order_.push_back(id);
-  if (order_.size() > kReach) {
+  if (order_.size() > kMaxBaseDistance) {
     copied_.erase(order_.front());
     order_.pop_front();
   }
-  if (line_->bytes() < kCopiedPack) return {};
-  const auto flushed = line_->flush();
+  if (writer_->bytes() < kMaxPackBytes) return {};
+  const auto flushed = writer_->flush();
   return flushed ? HistoryResult<void>{} : tl::unexpected(flushed.error());
 }
 

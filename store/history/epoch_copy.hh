@@ -8,24 +8,24 @@
 #include <string>
 #include <unordered_map>
 
-#include "store/history/line_writer.hh"
+#include "store/history/chain_writer.hh"
 
 namespace vxs::store {
 
 /// Selects the commits to copy: `end` and its most recent ancestors.
-struct CopiedPart {
+struct CopyRange {
   ObjectId end;  ///< The newest commit to copy.
   /// The tip of rollup/1m, which must have the tree of `end` or be newer. The copy is based on the
   /// rollup commit that covers everything before the first copied commit. If null, the copy starts
   /// with a snapshot commit and is self-contained.
-  ObjectId minutes{};
-  double share = 1;  ///< Fraction of the epoch to copy, from 0 to 1.
+  ObjectId rollup_tip{};
+  double fraction = 1;  ///< Fraction of the epoch to copy, from 0 to 1.
   // The remaining fields apply only if `rollup_tip` is null.
-  std::size_t most = std::numeric_limits<std::size_t>::max();
+  std::size_t max_commits = std::numeric_limits<std::size_t>::max();
   std::int64_t since = 0;  ///< Earliest committer time, in seconds since the Unix epoch.
   /// Returns the last commit of an epoch, or null if it has expired. Lets the copy extend across an
   /// epoch boundary into the previous epoch.
-  std::function<HistoryResult<ObjectId>(Seq epoch)> end_of{};
+  std::function<HistoryResult<ObjectId>(Seq epoch)> find_epoch_end{};
 };
 
 /// An incremental copy. The copied commits get new IDs but keep their trees, messages and sequence
@@ -34,44 +34,44 @@ class EpochCopy {
  public:
   /// A transaction whose base is more than this many commits before its merge loses its branch
   /// commit in the copy.
-  static constexpr std::size_t kReach = 10'000;
+  static constexpr std::size_t kMaxBaseDistance = 10'000;
 
   /// `writer` receives the copied commits and must not have a tip yet. `objects` must outlive this
   /// object.
-  EpochCopy(ObjectStore& objects, std::unique_ptr<LineWriter> line, CopiedPart part);
+  EpochCopy(ObjectStore& objects, std::unique_ptr<ChainWriter> writer, CopyRange range);
 
   /// Reads or copies up to `max_commits` commits. Returns true once the copy is complete and
   /// written to packs. After an error, the object must be discarded.
-  [[nodiscard]] HistoryResult<bool> step(std::size_t most);
+  [[nodiscard]] HistoryResult<bool> step(std::size_t max_commits);
   /// Returns true if there was nothing to copy.
   [[nodiscard]] bool is_empty() const noexcept { return copied_.empty(); }
   /// Returns the last commit of the finished copy.
-  [[nodiscard]] const ObjectId& end() const noexcept { return line_->tip().commit; }
-  [[nodiscard]] const std::string& stretch() const noexcept { return line_->stretch(); }
+  [[nodiscard]] const ObjectId& end() const noexcept { return writer_->tip().commit; }
+  [[nodiscard]] const std::string& pack_group() const noexcept { return writer_->pack_group(); }
 
  private:
-  struct Copied {
+  struct CopiedCommit {
     ObjectId commit, tree;
   };
 
   HistoryResult<void> walk_back();
-  HistoryResult<ObjectId> before_epoch(const ParsedCommit& commit, Seq epoch);
-  HistoryResult<void> choose();
+  HistoryResult<ObjectId> cross_epoch_boundary(const ParsedCommit& commit, Seq epoch);
+  HistoryResult<void> select_commits();
   HistoryResult<void> find_base();
-  HistoryResult<void> begin_with_snapshot();
+  HistoryResult<void> write_initial_snapshot();
   HistoryResult<void> copy(const ObjectId& id);
 
   ObjectStore& objects_;
-  std::unique_ptr<LineWriter> line_;
+  std::unique_ptr<ChainWriter> writer_;
   // `rollup_tip` walks back towards the base, and becomes null once the base is found.
-  CopiedPart part_;
-  ObjectId walk_;  // Next commit of the backward walk; null when the walk is done.
+  CopyRange range_;
+  ObjectId cursor_;  // Next commit of the backward walk; null when the walk is done.
   // Commit whose tree must still be written as the initial snapshot; null if none.
   ObjectId snapshot_;
   Seq base_seq_ = 0;
-  std::deque<ObjectId> waiting_;  // Oldest first.
+  std::deque<ObjectId> pending_;  // Oldest first.
   // The last kMaxBaseDistance commits, by original ID.
-  std::unordered_map<ObjectId, Copied, ObjectIdHash> copied_;
+  std::unordered_map<ObjectId, CopiedCommit, ObjectIdHash> copied_;
   std::deque<ObjectId> order_;  // Insertion order of copied_.
   std::string scratch_, branch_;
 };

@@ -81,7 +81,7 @@ bool is_bucket_name(std::string_view git_name) noexcept {
   return rest.size() > 2 && rest.ends_with("xx") && is_number(rest.substr(0, rest.size() - 2));
 }
 
-bool is_fanned_from_start(std::string_view path) noexcept {
+bool is_always_fanned_out(std::string_view path) noexcept {
   constexpr std::string_view kDomains = "/local/domain";
   if (path == "/vm" || path == kDomains) return true;
   if (!path.starts_with(kDomains) || path.size() == kDomains.size() ||
@@ -99,15 +99,15 @@ bool is_fanned_from_start(std::string_view path) noexcept {
   return !rest.empty() && rest.find('/') == std::string_view::npos;
 }
 
-std::string git_path(std::string_view path, const IsFanned& is_fanned) {
+std::string git_path(std::string_view path, const FanOutPredicate& is_fanned_out) {
   if (protocol::is_special(path)) return ".special/" + std::string(path.substr(1));
   std::string out;
   std::size_t directory_end = 0;  // Length of the directory's Xenstore path; 0 for the root.
   for (const std::string_view name : protocol::PathComponents(path)) {
     const std::string_view directory = directory_end == 0 ? "/" : path.substr(0, directory_end);
-    const bool fanned = is_fanned(out, directory);
+    const bool fanned_out = is_fanned_out(out, directory);
     if (!out.empty()) out += '/';
-    if (fanned) {
+    if (fanned_out) {
       append_bucket_name(out, name);
       out += '/';
     }

@@ -35,14 +35,14 @@ void append_bucket_name(std::string& out, std::string_view name);
 
 /// Returns true for the directories that are always fanned out, regardless of size: /local/domain,
 /// /vm and /local/domain/N/backend/K. `path` must be a canonical Xenstore path.
-[[nodiscard]] bool is_fanned_from_start(std::string_view path) noexcept;
+[[nodiscard]] bool is_always_fanned_out(std::string_view path) noexcept;
 
 /// Returns whether a directory is fanned out in the tree of interest. Called for each ancestor with
 /// its Git path ("" for the root) and its Xenstore path ("/" for the root).
-using IsFanned = std::function<bool(std::string_view git_directory, std::string_view directory)>;
+using FanOutPredicate = std::function<bool(std::string_view git_directory, std::string_view directory)>;
 
 /// Returns the Git path of the file or directory that represents a node. "/" maps to "", and the
 /// special node "@name" maps to ".special/name".
-[[nodiscard]] std::string git_path(std::string_view path, const IsFanned& is_fanned);
+[[nodiscard]] std::string git_path(std::string_view path, const FanOutPredicate& is_fanned_out);
 
 }  // namespace vxs::store

@@ -13,7 +13,7 @@ namespace {
 namespace fs = std::filesystem;
 
 /// Returns "" if the process has already exited.
-std::string text_of(const fs::path& file) { return read_text(file).value_or(""); }
+std::string read_proc_file(const fs::path& file) { return read_text(file).value_or(""); }
 
 bool is_process(const fs::path& entry) {
   const std::string name = entry.filename();
@@ -21,24 +21,24 @@ bool is_process(const fs::path& entry) {
 }
 
 /// Checks the process's working directory, command line and memory-mapped files.
-bool works_in(const fs::path& process, const std::string& place, const std::string& repository) {
-  std::error_code gone;
-  const std::string stands = fs::read_symlink(process / "cwd", gone);
-  return (stands + '/').starts_with(place + '/') ||
-         text_of(process / "cmdline").find(repository) != std::string::npos ||
-         text_of(process / "maps").find(place + '/') != std::string::npos;
+bool uses_repository(const fs::path& process, const std::string& canonical_path, const std::string& repository) {
+  std::error_code ignored;
+  const std::string cwd = fs::read_symlink(process / "cwd", ignored);
+  return (cwd + '/').starts_with(canonical_path + '/') ||
+         read_proc_file(process / "cmdline").find(repository) != std::string::npos ||
+         read_proc_file(process / "maps").find(canonical_path + '/') != std::string::npos;
 }
 
 }  // namespace
 
-bool is_read_by_git(const std::string& repository) {
+bool is_in_use_by_git(const std::string& repository) {
   std::error_code error;
-  const std::string place = fs::canonical(repository, error);
+  const std::string canonical_path = fs::canonical(repository, error);
   if (error) return false;
-  for (fs::directory_iterator at("/proc", error), end; !error && at != end; at.increment(error)) {
-    const fs::path& process = at->path();
-    if (is_process(process) && text_of(process / "comm").starts_with("git") &&
-        works_in(process, place, repository)) {
+  for (fs::directory_iterator it("/proc", error), end; !error && it != end; it.increment(error)) {
+    const fs::path& process = it->path();
+    if (is_process(process) && read_proc_file(process / "comm").starts_with("git") &&
+        uses_repository(process, canonical_path, repository)) {
       return true;
     }
   }

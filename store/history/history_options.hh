@@ -27,18 +27,18 @@ struct HistoryOptions {
   /// Individual commits allowed per guest and second, measured by record timestamps, with a burst
   /// of one second's worth. Above this rate, or when the history lags (see set_lag()), up to 64
   /// records are squashed into one commit that lists them. 0 disables squashing.
-  std::uint32_t fold_rate = 200;
+  std::uint32_t squash_rate = 200;
   /// Domains exempt from `squash_rate` and the history quota: the control and store domains (G1).
-  std::vector<DomId> without_fold_rate{0};
+  std::vector<DomId> exempt_domains{0};
   /// The history quota: the bytes that one guest's commits may add to the packs in a burst (0 for
   /// unlimited) and per day, measured by record timestamps. An over-quota guest's values are stored
   /// as `<omitted>`. The nodes that it creates and removes are aggregated into one commit per
   /// minute, or less often if its quota does not cover that.
-  std::uint64_t guest_at_once = 64U << 20U;
-  std::uint64_t guest_a_day = 100U << 20U;
+  std::uint64_t guest_burst_bytes = 64U << 20U;
+  std::uint64_t guest_bytes_per_day = 100U << 20U;
   /// Size limit of the repository in bytes; 0 for unlimited. At the limit, the oldest individual
   /// commits expire and only their per-minute rollup remains.
-  std::uint64_t size = 0;
+  std::uint64_t max_size = 0;
   /// Memory limit of the directory cache. Cold directories are evicted and reloaded from the packs.
   /// The cache may exceed the limit by a quarter while a record is processed. If it is smaller than
   /// the working set, every commit has to read from the packs.
@@ -60,13 +60,13 @@ struct HistoryError {
 
 struct HistoryStats {
   std::uint64_t commits = 0, conflicts = 0, objects = 0, bytes = 0;
-  std::uint64_t folded = 0;           ///< Records that share a commit with other records.
+  std::uint64_t squashed = 0;           ///< Records that share a commit with other records.
   std::uint64_t packs = 0;            ///< Packs in use, excluding superseded ones.
   std::uint64_t cache_bytes = 0;      ///< Current usage of HistoryOptions::cache_bytes.
-  std::vector<DomId> beyond_share{};  ///< Guests whose values are currently omitted.
+  std::vector<DomId> over_quota_domains{};  ///< Guests whose values are currently omitted.
   // Progress of a rewrite that redacts existing commits:
-  std::uint64_t redacted_bytes = 0;   ///< Bytes of the new history written so far.
-  std::uint64_t to_redact_bytes = 0;  ///< Size of the old history; 0 if no rewrite is pending.
+  std::uint64_t redact_written_bytes = 0;   ///< Bytes of the new history written so far.
+  std::uint64_t redact_total_bytes = 0;  ///< Size of the old history; 0 if no rewrite is pending.
   std::string redact_error{};  ///< If not empty, why the rewrite is halted until the next start.
 };
 

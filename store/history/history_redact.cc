@@ -12,29 +12,29 @@ namespace {
 
 /// A file in vxenstored/ with one line per rule given to `vxs redact`: "pending GLOB" while the old
 /// values are still in the history, and "done GLOB" afterwards.
-constexpr std::string_view kRules = "redact-rules";
-constexpr std::string_view kDue = "pending";
+constexpr std::string_view kRulesFile = "redact-rules";
+constexpr std::string_view kPending = "pending";
 /// Bounds on the commits rewritten per step. New records wait while a step runs. Within these
 /// bounds, a step rewrites twice as many commits as were added since the previous one, so that the
 /// rewrite catches up.
-constexpr std::uint64_t kFewestPerStep = 500;
-constexpr std::uint64_t kMostPerStep = 5000;
+constexpr std::uint64_t kMinCommitsPerStep = 500;
+constexpr std::uint64_t kMaxCommitsPerStep = 5000;
 
 }  // namespace
 
 HistoryResult<void> HistoryWriter::read_rules() {
   const auto is_rewritten = finish_rewrite(files_);
   if (!is_rewritten) return tl::unexpected(is_rewritten.error());
-  const auto text = files_.read_own(kRules);
+  const auto text = files_.read_state(kRulesFile);
   if (!text) return tl::unexpected(text.error());
   std::istringstream lines(*text);
   for (std::string state, glob; lines >> state >> glob;) {
-    rules_.push_back({glob, state == kDue && !*is_rewritten});
+    rules_.push_back({glob, state == kPending && !*is_rewritten});
   }
   redact(options_.redact);
   if (!*is_rewritten) return {};
-  if (auto done = write_rules(); !done) return done;
-  if (auto done = files_.remove("vxenstored/rewrite-state"); !done) return done;
+  if (auto result = write_rules(); !result) return result;
+  if (auto result = files_.remove("vxenstored/rewrite-state"); !result) return result;
   // Make the removal durable. If the file reappeared after a power failure, the rewrite would be
   // installed again and later commits would be lost.
   return files_.sync_directory(files_.path() + "/vxenstored");
@@ -42,8 +42,8 @@ HistoryResult<void> HistoryWriter::read_rules() {
 
 HistoryResult<void> HistoryWriter::write_rules() {
   std::string text;
-  for (const Rule& rule : rules_) text += (rule.due ? "pending " : "done ") + rule.glob + '\n';
-  return files_.write_own(kRules, text);
+  for (const Rule& rule : rules_) text += (rule.pending ? "pending " : "done ") + rule.glob + '\n';
+  return files_.write_state(kRulesFile, text);
 }
 
 void HistoryWriter::redact(std::vector<std::string> globs) {
@@ -53,13 +53,13 @@ void HistoryWriter::redact(std::vector<std::string> globs) {
 }
 
 HistoryResult<void> HistoryWriter::redact_history(const std::string& glob) {
-  if (broken_) return tl::unexpected(*broken_);
+  if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (glob != protocol::kCredentialsRule && !protocol::is_path_glob(glob)) {
     return mismatch("invalid path pattern '" + glob +
                     "': expected an absolute path, in which * matches within a component and ** "
                     "matches any number of components");
   }
-  const std::uint64_t needed = keeper_->bytes_in_use();
+  const std::uint64_t needed = compactor_->bytes_in_use();
   const std::uint64_t free = files_.env().space(files_.path()).free;
   if (free < needed) {
     return mismatch("cannot rewrite the history: the new copy needs " + format_size(needed) +
@@ -74,42 +74,42 @@ HistoryResult<void> HistoryWriter::redact_history(const std::string& glob) {
 }
 
 bool HistoryWriter::is_redacting() const noexcept {
-  return !broken_ && !copy_ && redact_error_.empty() &&
-         std::ranges::any_of(rules_, [](const Rule& rule) { return rule.due; });
+  return !fatal_error_ && !copy_ && redact_error_.empty() &&
+         std::ranges::any_of(rules_, [](const Rule& rule) { return rule.pending; });
 }
 
-HistoryResult<void> HistoryWriter::go_on_redacting() {
-  const auto go_on = [this]() -> HistoryResult<bool> {
+HistoryResult<void> HistoryWriter::run_redaction_step() {
+  const auto run_step = [this]() -> HistoryResult<bool> {
     if (!rewrite_) {
       std::vector<std::string> globs;
       for (const Rule& rule : rules_) {
-        if (rule.due) globs.push_back(rule.glob);
+        if (rule.pending) globs.push_back(rule.glob);
       }
-      rewrite_ = std::make_unique<HistoryRewrite>(files_, *objects_, *keeper_,
+      rewrite_ = std::make_unique<HistoryRewrite>(files_, *objects_, *compactor_,
                                                   Redaction(std::move(globs)));
-      if (auto done = rewrite_->open(); !done) return tl::unexpected(done.error());
-      (void)rewrite_->made_since(stats_.commits);
+      if (auto result = rewrite_->open(); !result) return tl::unexpected(result.error());
+      (void)rewrite_->commits_since_last_call(stats_.commits);
     }
-    const std::uint64_t came = rewrite_->made_since(stats_.commits);
-    return rewrite_->step(std::clamp(2 * came, kFewestPerStep, kMostPerStep));
+    const std::uint64_t new_commits = rewrite_->commits_since_last_call(stats_.commits);
+    return rewrite_->step(std::clamp(2 * new_commits, kMinCommitsPerStep, kMaxCommitsPerStep));
   };
-  const auto done = go_on();
-  if (!done) {
+  const auto result = run_step();
+  if (!result) {
     // Abandon the rewrite so that it does not block new records. The next writer retries it.
     rewrite_.reset();
-    redact_error_ = done.error().message;
-    later_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,
+    redact_error_ = result.error().message;
+    deferred_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,
                                 "cannot redact existing commits: " + redact_error_};
     // The last step may have failed after the rewrite was marked complete.
     const auto is_complete = finish_rewrite(files_);
     if (!is_complete) return tl::unexpected(is_complete.error());
     if (!*is_complete) return {};
-  } else if (!*done) {
+  } else if (!*result) {
     return {};
   }
   rewrite_.reset();
   // Records added since the last publish() are replayed from the journal.
-  broken_ = HistoryError{HistoryError::Kind::kIo, kWrittenAnew,
+  fatal_error_ = HistoryError{HistoryError::Kind::kIo, kRewritten,
                          "the history was rewritten and must be reopened"};
   return {};
 }

@@ -10,38 +10,38 @@
 #include "store/history/commit_window.hh"
 #include "store/history/history_epochs.hh"
 #include "store/history/index_part.hh"
-#include "store/history/line_writer.hh"
+#include "store/history/chain_writer.hh"
 #include "store/history/redacted_message.hh"
 
 namespace vxs::store {
 namespace {
 
 /// The directory, relative to the repository, that holds the new packs until all are written.
-constexpr std::string_view kNewPlace = "/vxenstored/new";
-constexpr std::string_view kPacks = "/objects/pack/";
+constexpr std::string_view kStagingDirectory = "/vxenstored/new";
+constexpr std::string_view kPackDirectory = "/objects/pack/";
 /// A file in vxenstored/ that describes the new history. Writing it commits the rewrite. Its lines
 /// are "complete", "pack NAME", "ref ID NAME" and "last-seq TEXT".
-constexpr std::string_view kComplete = "rewrite-state";
-constexpr std::array<const char*, 3> kPackFiles{".keep", ".pack", ".idx"};
+constexpr std::string_view kRewriteStateFile = "rewrite-state";
+constexpr std::array<const char*, 3> kPackSuffixes{".keep", ".pack", ".idx"};
 constexpr std::size_t kNewPackMemory = 4U << 20U;
 constexpr std::uint64_t kNewPackBytes = 256U << 20U;
-/// Large enough that PackKeeper treats the pack as full and does not compact it again.
-constexpr std::size_t kNewPackObjects = PackKeeper::kMostObjects / 2 + 1;
+/// Large enough that PackCompactor treats the pack as full and does not compact it again.
+constexpr std::size_t kNewPackObjects = PackCompactor::kMaxObjects / 2 + 1;
 
-HistoryResult<void> remove_all_in(RepositoryFiles& files, const std::string& directory) {
+HistoryResult<void> clear_directory(RepositoryFiles& files, const std::string& directory) {
   const std::string path = files.path() + '/' + directory;
   if (!files.env().exists(path)) return {};
   const auto names = files.env().list_directory(path);
   if (!names) return io_failed(names.error());
   for (const std::string& name : *names) {
-    if (auto done = files.remove(directory + '/' + name); !done) return done;
+    if (auto result = files.remove(directory + '/' + name); !result) return result;
   }
   return {};
 }
 
-HistoryResult<void> remove_new_place(RepositoryFiles& files) {
+HistoryResult<void> clear_staging_directory(RepositoryFiles& files) {
   for (const char* directory : {"vxenstored/new/objects/pack", "vxenstored/new/vxenstored/tmp"}) {
-    if (auto done = remove_all_in(files, directory); !done) return done;
+    if (auto result = clear_directory(files, directory); !result) return result;
   }
   return {};
 }
@@ -49,27 +49,27 @@ HistoryResult<void> remove_new_place(RepositoryFiles& files) {
 }  // namespace
 
 HistoryRewrite::HistoryRewrite(RepositoryFiles& files, ObjectStore& objects,
-                               const PackKeeper& keeper, Redaction redaction)
+                               const PackCompactor& compactor, Redaction redaction)
     : files_(files),
-      new_files_(files.env(), files.path() + std::string(kNewPlace), files.syncs()),
+      staging_files_(files.env(), files.path() + std::string(kStagingDirectory), files.syncs()),
       objects_(objects),
-      finder_(files, keeper),
+      finder_(files, compactor),
       redaction_(std::move(redaction)),
       trees_(objects, redaction_) {
-  pack_.spool_to(new_files_.spool("pack", kNewPackMemory));
+  pack_.spool_to(staging_files_.spool("pack", kNewPackMemory));
   pack_.compress_commits();
 }
 
 HistoryResult<void> HistoryRewrite::open() {
-  if (auto done = remove_new_place(files_); !done) return done;
+  if (auto result = clear_staging_directory(files_); !result) return result;
   for (const char* directory : {"/objects/pack", "/vxenstored/tmp"}) {
-    const auto made = files_.env().make_directories(new_files_.path() + directory);
-    if (!made) return io_failed(made.error());
+    const auto created = files_.env().make_directories(staging_files_.path() + directory);
+    if (!created) return io_failed(created.error());
   }
   return {};
 }
 
-HistoryResult<bool> HistoryRewrite::look_at_refs() {
+HistoryResult<bool> HistoryRewrite::scan_refs() {
   refs_.clear();
   auto names = files_.ref_names("refs/");
   if (!names) return tl::unexpected(names.error());
@@ -81,46 +81,46 @@ HistoryResult<bool> HistoryRewrite::look_at_refs() {
     // A ref that was created manually may not point to a readable commit. Such refs are dropped.
     if (!commit || !read_commit(objects_, *commit, scratch_)) continue;
     refs_.push_back({"refs/" + name, *commit});
-    needed_.insert(*commit);
-    if (!written_.contains(*commit)) tips_.push_back(*commit);
+    retained_.insert(*commit);
+    if (!rewritten_.contains(*commit)) tips_.push_back(*commit);
     if (!name.starts_with("conflicts/")) continue;
     const auto conflict = read_commit(objects_, *commit, scratch_);
-    needed_.insert(conflict->parents.begin(), conflict->parents.end());
+    retained_.insert(conflict->parents.begin(), conflict->parents.end());
   }
   return !tips_.empty();
 }
 
-HistoryResult<bool> HistoryRewrite::step(std::size_t most) {
-  for (; most > 0; --most) {
-    HistoryResult<void> done;
-    if (!walk_.is_null()) {
-      done = walk_back();
-    } else if (!waiting_.empty()) {
-      done = write(waiting_.front());
-      waiting_.pop_front();
+HistoryResult<bool> HistoryRewrite::step(std::size_t max_commits) {
+  for (; max_commits > 0; --max_commits) {
+    HistoryResult<void> result;
+    if (!cursor_.is_null()) {
+      result = walk_back();
+    } else if (!pending_.empty()) {
+      result = write(pending_.front());
+      pending_.pop_front();
     } else if (!tips_.empty()) {
-      walk_ = tips_.back();
+      cursor_ = tips_.back();
       tips_.pop_back();
     } else {
-      const auto more = look_at_refs();
+      const auto more = scan_refs();
       if (!more) return more;
       if (*more) continue;
-      if (done = finish(); done) return true;
+      if (result = finish(); result) return true;
     }
-    if (!done) return tl::unexpected(done.error());
+    if (!result) return tl::unexpected(result.error());
   }
   return false;
 }
 
 HistoryResult<void> HistoryRewrite::walk_back() {
-  if (written_.contains(walk_)) {
-    walk_ = {};
+  if (rewritten_.contains(cursor_)) {
+    cursor_ = {};
     return {};
   }
-  const auto commit = read_commit(objects_, walk_, scratch_);
+  const auto commit = read_commit(objects_, cursor_, scratch_);
   if (!commit) return tl::unexpected(commit.error());
-  waiting_.push_front(walk_);
-  walk_ = commit->parents.empty() ? ObjectId{} : commit->parents.front();
+  pending_.push_front(cursor_);
+  cursor_ = commit->parents.empty() ? ObjectId{} : commit->parents.front();
   return {};
 }
 
@@ -129,77 +129,77 @@ HistoryResult<void> HistoryRewrite::write(const ObjectId& id) {
   const auto commit = read_commit(objects_, id, text);
   if (!commit) return tl::unexpected(commit.error());
   if (commit->parents.size() < 2) return write_commit(id, text, *commit, {});
-  const ObjectId second = commit->parents[1];
-  const auto branch = read_commit(objects_, second, branch_);
+  const ObjectId second_parent = commit->parents[1];
+  const auto branch = read_commit(objects_, second_parent, branch_);
   if (!branch) return tl::unexpected(branch.error());
-  const bool is_known = branch->parents.empty() || written_.contains(branch->parents.front());
-  if (is_known && !written_.contains(second)) {
-    if (auto done = write_commit(second, branch_, *branch, {}); !done) return done;
+  const bool has_base = branch->parents.empty() || rewritten_.contains(branch->parents.front());
+  if (has_base && !rewritten_.contains(second_parent)) {
+    if (auto result = write_commit(second_parent, branch_, *branch, {}); !result) return result;
   }
   return write_commit(id, text, *commit, branch->message);
 }
 
 HistoryResult<void> HistoryRewrite::write_commit(const ObjectId& id, const std::string& text,
                                                  const ParsedCommit& commit,
-                                                 std::string_view branch) {
-  if (auto done = choose_pack(id); !done) return done;
+                                                 std::string_view branch_message) {
+  if (auto result = choose_pack(id); !result) return result;
   // Write only the objects that differ from the parent's tree. The parent's objects are kept for at
   // least as long as this commit.
-  const auto parent = commit.parents.empty() ? written_.end() : written_.find(commit.parents[0]);
-  if (parent == written_.end()) {
-    trees_.forget();
+  const auto parent = commit.parents.empty() ? rewritten_.end() : rewritten_.find(commit.parents[0]);
+  if (parent == rewritten_.end()) {
+    trees_.reset();
   } else if (trees_.last() != parent->second.tree) {
-    if (const auto done = trees_.take(parent->second.tree, nullptr); !done) {
-      return tl::unexpected(done.error());
+    if (const auto result = trees_.redact(parent->second.tree, nullptr); !result) {
+      return tl::unexpected(result.error());
     }
   }
-  const auto tree = trees_.take(commit.tree, &pack_);
+  const auto tree = trees_.redact(commit.tree, &pack_);
   if (!tree) return tl::unexpected(tree.error());
   std::string out = "tree " + tree->hex() + '\n';
-  for (const ObjectId& old : commit.parents) {
+  for (const ObjectId& old_parent : commit.parents) {
     // If a transaction's base has been evicted, its branch commit is dropped and only the merge
     // remains.
-    if (const auto now = written_.find(old); now != written_.end()) {
-      out += "parent " + now->second.commit.hex() + '\n';
+    if (const auto rewritten = rewritten_.find(old_parent); rewritten != rewritten_.end()) {
+      out += "parent " + rewritten->second.commit.hex() + '\n';
     }
   }
-  const std::size_t people = text.find("\nauthor ") + 1;
-  const std::size_t message = text.find("\n\n") + 2;
-  out += text.substr(people, message - people);
-  out += redacted_message(commit.message, redaction_, branch);
-  const ObjectId now = objects_.hasher().hash(ObjectType::kCommit, out);
-  pack_.add(now, ObjectType::kCommit, out);
+  const std::size_t author_offset = text.find("\nauthor ") + 1;
+  const std::size_t message_offset = text.find("\n\n") + 2;
+  out += text.substr(author_offset, message_offset - author_offset);
+  out += redacted_message(commit.message, redaction_, branch_message);
+  const ObjectId rewritten = objects_.hasher().hash(ObjectType::kCommit, out);
+  pack_.add(rewritten, ObjectType::kCommit, out);
   if (pack_.failure()) return io_failed(*pack_.failure());
-  remember(id, {now, commit.tree});
+  record_rewritten(id, {rewritten, commit.tree});
   return {};
 }
 
 HistoryResult<void> HistoryRewrite::choose_pack(const ObjectId& id) {
-  auto stretch = finder_.find(id);
-  if (!stretch) return tl::unexpected(stretch.error());
-  std::string name = stretch->value_or("");
+  auto group = finder_.find(id);
+  if (!group) return tl::unexpected(group.error());
+  std::string name = group->value_or("");
   const bool is_full = pack_.bytes() >= kNewPackBytes || pack_.object_count() >= kNewPackObjects;
-  if (name == stretch_ && !is_full) return {};
-  if (auto done = flush(); !done) return done;
-  stretch_ = std::move(name);
+  if (name == pack_group_ && !is_full) return {};
+  if (auto result = flush(); !result) return result;
+  pack_group_ = std::move(name);
   return {};
 }
 
-void HistoryRewrite::remember(const ObjectId& id, const Written& written) {
-  written_[id] = written;
-  const bool is_single = stretch_.empty() || stretch_.starts_with(kEpoch);
-  if (!is_single || needed_.contains(id)) return;
-  order_.push_back(id);
-  if (order_.size() <= 2 * CommitWindow::kReach) return;
-  if (!needed_.contains(order_.front())) written_.erase(order_.front());
-  order_.pop_front();
+void HistoryRewrite::record_rewritten(const ObjectId& id, const RewrittenCommit& rewritten) {
+  rewritten_[id] = rewritten;
+  const bool is_individual = pack_group_.empty() || pack_group_.starts_with(kEpochGroupPrefix);
+  if (!is_individual || retained_.contains(id)) return;
+  eviction_order_.push_back(id);
+  if (eviction_order_.size() <= 2 * CommitWindow::kCapacity) return;
+  if (!retained_.contains(eviction_order_.front())) rewritten_.erase(eviction_order_.front());
+  eviction_order_.pop_front();
 }
 
 HistoryResult<void> HistoryRewrite::flush() {
   if (pack_.object_count() == 0) return {};
   const auto finished = pack_.finish(objects_.hasher());
   if (!finished) return tl::unexpected(finished.error());
-  if (auto done = new_files_.publish_pack(*finished, stretch_); !done) return done;
+  if (auto result = staging_files_.publish_pack(*finished, pack_group_); !result) return result;
   packs_.push_back("pack-" + finished->pack.checksum.hex());
   bytes_ += finished->pack.size;
   pack_.reset();
@@ -207,22 +207,22 @@ HistoryResult<void> HistoryRewrite::flush() {
 }
 
 HistoryResult<void> HistoryRewrite::finish() {
-  if (auto done = flush(); !done) return done;
+  if (auto result = flush(); !result) return result;
   std::string text = "complete\n";
   for (const std::string& pack : packs_) text += "pack " + pack + '\n';
   for (const Ref& ref : refs_) {
-    text += "ref " + written_.at(ref.commit).commit.hex() + ' ' + ref.name + '\n';
+    text += "ref " + rewritten_.at(ref.commit).commit.hex() + ' ' + ref.name + '\n';
   }
   // The first line describes the head of main: "<head> <seq> <boot>".
-  const auto noted = files_.read_own("last-seq");
-  if (!noted) return tl::unexpected(noted.error());
-  const auto head = ObjectId::from_hex(noted->substr(0, noted->find(' ')));
-  if (const auto now = head ? written_.find(*head) : written_.end(); now != written_.end()) {
-    const std::size_t rest = noted->find(' ');
-    text += "last-seq " + now->second.commit.hex() +
-            noted->substr(rest, noted->find('\n', rest) + 1 - rest);
+  const auto last_seq_text = files_.read_state("last-seq");
+  if (!last_seq_text) return tl::unexpected(last_seq_text.error());
+  const auto head = ObjectId::from_hex(last_seq_text->substr(0, last_seq_text->find(' ')));
+  if (const auto rewritten = head ? rewritten_.find(*head) : rewritten_.end(); rewritten != rewritten_.end()) {
+    const std::size_t space = last_seq_text->find(' ');
+    text += "last-seq " + rewritten->second.commit.hex() +
+            last_seq_text->substr(space, last_seq_text->find('\n', space) + 1 - space);
   }
-  return files_.write_own(kComplete, text);
+  return files_.write_state(kRewriteStateFile, text);
 }
 
 namespace {
@@ -230,31 +230,31 @@ namespace {
 struct NewHistory {
   std::vector<std::string> packs;
   std::vector<std::pair<std::string, ObjectId>> refs;
-  std::string noted;
+  std::string last_seq_text;
 };
 
 NewHistory parse_new_history(const std::string& text) {
   NewHistory history;
   std::istringstream lines(text);
   for (std::string line; std::getline(lines, line);) {
-    std::istringstream words(line);
+    std::istringstream fields(line);
     std::string kind, first, name;
-    words >> kind >> first >> name;
+    fields >> kind >> first >> name;
     const auto id = ObjectId::from_hex(first);
     if (kind == "pack") history.packs.push_back(first);
     if (kind == "ref" && id) history.refs.emplace_back(name, *id);
-    if (kind == "last-seq") history.noted = line.substr(kind.size() + 1) + '\n';
+    if (kind == "last-seq") history.last_seq_text = line.substr(kind.size() + 1) + '\n';
   }
   return history;
 }
 
 /// Returns true if every file of every pack is in either its final or its staging directory.
-bool are_all_there(RepositoryFiles& files, const std::vector<std::string>& packs) {
+bool all_packs_exist(RepositoryFiles& files, const std::vector<std::string>& packs) {
   return std::ranges::all_of(packs, [&files](const std::string& pack) {
-    return std::ranges::all_of(kPackFiles, [&](const char* suffix) {
-      const std::string name = std::string(kPacks) + pack + suffix;
+    return std::ranges::all_of(kPackSuffixes, [&](const char* suffix) {
+      const std::string name = std::string(kPackDirectory) + pack + suffix;
       return files.env().exists(files.path() + name) ||
-             files.env().exists(files.path() + std::string(kNewPlace) + name);
+             files.env().exists(files.path() + std::string(kStagingDirectory) + name);
     });
   });
 }
@@ -262,9 +262,9 @@ bool are_all_there(RepositoryFiles& files, const std::vector<std::string>& packs
 HistoryResult<void> move_packs(RepositoryFiles& files, const std::vector<std::string>& packs) {
   for (const std::string& pack : packs) {
     // The index comes last, because it makes the pack visible.
-    for (const char* suffix : kPackFiles) {
-      const std::string name = std::string(kPacks) + pack + suffix;
-      const std::string from = files.path() + std::string(kNewPlace) + name;
+    for (const char* suffix : kPackSuffixes) {
+      const std::string name = std::string(kPackDirectory) + pack + suffix;
+      const std::string from = files.path() + std::string(kStagingDirectory) + name;
       if (!files.env().exists(from)) continue;
       const auto moved = files.env().rename_file(from, files.path() + name);
       if (!moved) return io_failed(moved.error());
@@ -284,18 +284,18 @@ HistoryResult<void> move_refs(RepositoryFiles& files,
   for (const auto& [name, id] : refs) {
     if (name.starts_with(kConflictRefs)) {
       conflicts[name] = id;
-    } else if (auto done = files.write_ref(name, id); !done) {
-      return done;
+    } else if (auto result = files.write_ref(name, id); !result) {
+      return result;
     }
   }
   for (const std::string& name : *names) {
-    const std::string whole = "refs/" + name;
-    const bool is_loose = files.env().exists(files.path() + '/' + whole);
-    const bool remains =
-        !whole.starts_with(kConflictRefs) &&
-        std::ranges::find(refs, whole, &std::pair<std::string, ObjectId>::first) != refs.end();
-    if (!is_loose || remains) continue;
-    if (auto done = files.remove(whole); !done) return done;
+    const std::string full_name = "refs/" + name;
+    const bool is_loose = files.env().exists(files.path() + '/' + full_name);
+    const bool keep =
+        !full_name.starts_with(kConflictRefs) &&
+        std::ranges::find(refs, full_name, &std::pair<std::string, ObjectId>::first) != refs.end();
+    if (!is_loose || keep) continue;
+    if (auto result = files.remove(full_name); !result) return result;
   }
   std::string packed = "# pack-refs with: peeled fully-peeled sorted \n";
   for (const auto& [name, id] : conflicts) packed += id.hex() + ' ' + name + '\n';
@@ -306,29 +306,29 @@ HistoryResult<void> move_refs(RepositoryFiles& files,
 /// them, and loose objects.
 HistoryResult<void> remove_old_objects(RepositoryFiles& files,
                                        const std::vector<std::string>& packs) {
-  if (auto done = files.remove_commit_graph(); !done) return done;
+  if (auto result = files.remove_commit_graph(); !result) return result;
   // The index holds values too. The next writer rebuilds it.
-  if (auto done = remove_all_in(files, std::string(kIndexFolder)); !done) return done;
+  if (auto result = clear_directory(files, std::string(kIndexDirectory)); !result) return result;
   const auto names = files.pack_names();
   if (!names) return tl::unexpected(names.error());
   const auto remove = [&](bool indexes) -> HistoryResult<void> {
     for (const std::string& name : *names) {
       const bool is_new = std::ranges::find(packs, name.substr(0, name.rfind('.'))) != packs.end();
       if (is_new || name.ends_with(".idx") != indexes) continue;
-      if (auto done = files.remove(std::string(kPacks).substr(1) + name); !done) return done;
+      if (auto result = files.remove(std::string(kPackDirectory).substr(1) + name); !result) return result;
     }
     return {};
   };
   // Delete the multi-pack index, then the pack indexes, then the packs. Git ignores a pack that has
   // no index.
-  if (auto done = files.remove("objects/pack/multi-pack-index"); !done) return done;
-  if (auto done = remove(true); !done) return done;
-  if (auto done = remove(false); !done) return done;
-  const auto folders = files.env().list_directory(files.path() + "/objects");
-  if (!folders) return io_failed(folders.error());
-  for (const std::string& folder : *folders) {
-    if (folder.size() != 2) continue;
-    if (auto done = remove_all_in(files, "objects/" + folder); !done) return done;
+  if (auto result = files.remove("objects/pack/multi-pack-index"); !result) return result;
+  if (auto result = remove(true); !result) return result;
+  if (auto result = remove(false); !result) return result;
+  const auto directories = files.env().list_directory(files.path() + "/objects");
+  if (!directories) return io_failed(directories.error());
+  for (const std::string& directory : *directories) {
+    if (directory.size() != 2) continue;
+    if (auto result = clear_directory(files, "objects/" + directory); !result) return result;
   }
   return files.sync_directory(files.path() + "/objects/pack");
 }
@@ -336,31 +336,31 @@ HistoryResult<void> remove_old_objects(RepositoryFiles& files,
 }  // namespace
 
 HistoryResult<bool> finish_rewrite(RepositoryFiles& files) {
-  const auto text = files.read_own(kComplete);
+  const auto text = files.read_state(kRewriteStateFile);
   if (!text) return tl::unexpected(text.error());
   if (text->empty()) {
-    if (auto done = remove_new_place(files); !done) return tl::unexpected(done.error());
+    if (auto result = clear_staging_directory(files); !result) return tl::unexpected(result.error());
     return false;
   }
   const NewHistory history = parse_new_history(*text);
   // If part of the new history has been deleted, discard the rewrite and keep the old history.
-  if (!are_all_there(files, history.packs)) {
-    if (auto done = files.remove("vxenstored/rewrite-state"); !done) {
-      return tl::unexpected(done.error());
+  if (!all_packs_exist(files, history.packs)) {
+    if (auto result = files.remove("vxenstored/rewrite-state"); !result) {
+      return tl::unexpected(result.error());
     }
     return finish_rewrite(files);
   }
-  const auto take_place = [&]() -> HistoryResult<void> {
-    if (auto done = move_packs(files, history.packs); !done) return done;
-    if (auto done = move_refs(files, history.refs); !done) return done;
-    if (auto done = files.write_own("last-seq", history.noted); !done) return done;
-    if (auto done = remove_old_objects(files, history.packs); !done) return done;
+  const auto install = [&]() -> HistoryResult<void> {
+    if (auto result = move_packs(files, history.packs); !result) return result;
+    if (auto result = move_refs(files, history.refs); !result) return result;
+    if (auto result = files.write_state("last-seq", history.last_seq_text); !result) return result;
+    if (auto result = remove_old_objects(files, history.packs); !result) return result;
     for (const char* name : {"vxenstored/obsolete", "vxenstored/repack-state"}) {
-      if (auto done = files.remove(name); !done) return done;
+      if (auto result = files.remove(name); !result) return result;
     }
     return {};
   };
-  if (auto done = take_place(); !done) return tl::unexpected(done.error());
+  if (auto result = install(); !result) return tl::unexpected(result.error());
   return true;
 }
 

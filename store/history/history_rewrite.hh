@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "store/history/commit_object.hh"
-#include "store/history/redacted_tree.hh"
+#include "store/history/tree_redactor.hh"
 #include "store/history/redaction.hh"
-#include "store/history/stretch_finder.hh"
+#include "store/history/pack_group_finder.hh"
 
 namespace vxs::store {
 
@@ -24,24 +24,24 @@ namespace vxs::store {
 class HistoryRewrite {
  public:
   /// `files`, `objects` and `compactor` must outlive this object.
-  HistoryRewrite(RepositoryFiles& files, ObjectStore& objects, const PackKeeper& keeper,
+  HistoryRewrite(RepositoryFiles& files, ObjectStore& objects, const PackCompactor& compactor,
                  Redaction redaction);
 
   /// Creates the staging directory for the new packs. Errors: kIo.
   [[nodiscard]] HistoryResult<void> open();
   /// Reads or writes up to `max_commits` commits. Returns true once the new history contains all
   /// published commits and is ready for finish_rewrite(). Errors: kDamaged, kIo.
-  [[nodiscard]] HistoryResult<bool> step(std::size_t most);
+  [[nodiscard]] HistoryResult<bool> step(std::size_t max_commits);
   /// Given the writer's total commit count, returns the number of commits added since the previous
   /// call.
-  [[nodiscard]] std::uint64_t made_since(std::uint64_t all) noexcept {
-    return all - std::exchange(made_, all);
+  [[nodiscard]] std::uint64_t commits_since_last_call(std::uint64_t total_commits) noexcept {
+    return total_commits - std::exchange(last_commit_count_, total_commits);
   }
   /// Returns the number of bytes written so far.
   [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_ + pack_.bytes(); }
 
  private:
-  struct Written {
+  struct RewrittenCommit {
     ObjectId commit, tree;  // The new commit and the original tree.
   };
   struct Ref {
@@ -50,36 +50,36 @@ class HistoryRewrite {
   };
 
   /// Rescans the refs and queues those that have not been rewritten. Returns true if there are any.
-  HistoryResult<bool> look_at_refs();
+  HistoryResult<bool> scan_refs();
   HistoryResult<void> walk_back();
   HistoryResult<void> write(const ObjectId& id);
   HistoryResult<void> write_commit(const ObjectId& id, const std::string& text,
-                                   const ParsedCommit& commit, std::string_view branch);
+                                   const ParsedCommit& commit, std::string_view branch_message);
   HistoryResult<void> choose_pack(const ObjectId& id);
-  void remember(const ObjectId& id, const Written& written);
+  void record_rewritten(const ObjectId& id, const RewrittenCommit& rewritten);
   HistoryResult<void> flush();
   HistoryResult<void> finish();
 
   RepositoryFiles& files_;
-  RepositoryFiles new_files_;
+  RepositoryFiles staging_files_;
   ObjectStore& objects_;
-  StretchFinder finder_;
+  PackGroupFinder finder_;
   Redaction redaction_;
-  RedactedTree trees_;
+  TreeRedactor trees_;
   PackBuilder pack_;
-  std::string stretch_;  // Pack group of pack_.
+  std::string pack_group_;  // Pack group of pack_.
   std::vector<std::string> packs_;
   std::uint64_t bytes_ = 0;  // Total size of packs_.
-  std::uint64_t made_ = 0;
+  std::uint64_t last_commit_count_ = 0;
   std::vector<Ref> refs_;
   std::vector<ObjectId> tips_;  // Stack of ref tips that have not been walked yet.
-  ObjectId walk_;               // Next commit of the backward walk; null if no walk is in progress.
-  std::deque<ObjectId> waiting_;
+  ObjectId cursor_;               // Next commit of the backward walk; null if no walk is in progress.
+  std::deque<ObjectId> pending_;
   // Rewritten commits by original ID. An individual commit is evicted once it is too old to be the
   // base of a transaction, unless a ref needs it.
-  std::unordered_map<ObjectId, Written, ObjectIdHash> written_;
-  std::unordered_set<ObjectId, ObjectIdHash> needed_;
-  std::deque<ObjectId> order_;
+  std::unordered_map<ObjectId, RewrittenCommit, ObjectIdHash> rewritten_;
+  std::unordered_set<ObjectId, ObjectIdHash> retained_;
+  std::deque<ObjectId> eviction_order_;
   std::string scratch_, branch_;
 };
 

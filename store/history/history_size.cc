@@ -7,7 +7,7 @@
 #include "store/history/epoch_copy.hh"
 #include "store/history/history_epochs.hh"
 #include "store/history/history_writer.hh"
-#include "store/history/minute_line.hh"
+#include "store/history/rollup_branch.hh"
 #include "store/history/time_text.hh"
 
 namespace vxs::store {
@@ -15,187 +15,187 @@ namespace {
 
 /// An epoch has one record for every this many bytes of the size limit. At a typical 2,400 bytes
 /// per change, an epoch uses less than a fortieth of the limit.
-constexpr std::uint64_t kBytesOfRecord = 100'000;
+constexpr std::uint64_t kLimitBytesPerRecord = 100'000;
 /// An epoch ends early once it reaches the size limit divided by this. That happens if its records
 /// are very large, or after the limit was set or lowered. A clone of main, including its rollup
 /// commits, stays below this threshold.
-constexpr std::uint64_t kLargestEpoch = 4;
+constexpr std::uint64_t kMaxEpochDivisor = 4;
 /// Commits that the rollup may process to catch up at the end of an epoch. This is large enough
 /// that a host also ends the epoch directly after a failover.
-constexpr std::size_t kCommitsAtEnd = 200'000;
+constexpr std::size_t kMaxCatchUpCommits = 200'000;
 
 /// An epoch ends before each record whose sequence number is a multiple of the result. Every host
 /// therefore produces the same commit for a record, regardless of when it writes it.
-Seq records_of_epoch(std::uint64_t size) {
-  return std::bit_floor(std::max<std::uint64_t>(size / kBytesOfRecord, 1));
+Seq records_per_epoch(std::uint64_t size) {
+  return std::bit_floor(std::max<std::uint64_t>(size / kLimitBytesPerRecord, 1));
 }
 
 }  // namespace
 
-HistoryResult<void> HistoryWriter::open_minutes() {
+HistoryResult<void> HistoryWriter::open_rollups() {
   constexpr std::int64_t kMinuteUs = 60 * kSecondUs;
-  MinuteLine::Kind hours{std::string(kHourRollup), 60 * kMinuteUs, true, 8,
-                         options_.size / kHoursPart};
-  MinuteLine::Kind minutes{std::string(kMinuteRollup), kMinuteUs, false, 30,
-                           options_.size / kMinutesPart};
-  minutes_ = std::make_unique<MinuteLine>(
-      files_, *objects_, *keeper_, std::move(minutes),
-      std::make_unique<MinuteLine>(files_, *objects_, *keeper_, std::move(hours)));
-  keeper_->hold(options_.size);
-  if (auto done = minutes_->open(head_.commit); !done) return done;
-  if (auto done = read_shortened(); !done) return done;
-  if (auto done = drop_unpinned(); !done) return done;
-  const auto epochs = files_.numbered_refs(std::string(kEpochs));
+  RollupBranch::Options hours{std::string(kHourRollup), 60 * kMinuteUs, true, 8,
+                         options_.max_size / kHourRollupDivisor};
+  RollupBranch::Options minutes{std::string(kMinuteRollup), kMinuteUs, false, 30,
+                           options_.max_size / kMinuteRollupDivisor};
+  minute_rollup_ = std::make_unique<RollupBranch>(
+      files_, *objects_, *compactor_, std::move(minutes),
+      std::make_unique<RollupBranch>(files_, *objects_, *compactor_, std::move(hours)));
+  compactor_->set_size_limit(options_.max_size);
+  if (auto result = minute_rollup_->open(head_.commit); !result) return result;
+  if (auto result = finish_truncation(); !result) return result;
+  if (auto result = drop_incomplete_pin_copies(); !result) return result;
+  const auto epochs = files_.numbered_refs(std::string(kEpochRefPrefix));
   if (!epochs) return tl::unexpected(epochs.error());
   // Finish deleting any epoch that the previous writer was deleting when it crashed.
-  for (const std::string& stretch : keeper_->stretches()) {
-    const auto is_it = [&](Seq seq) {
-      return stretch == epoch_stretch(seq) || stretch == copy_stretch(seq);
+  for (const std::string& group : compactor_->pack_groups()) {
+    const auto owns_group = [&](Seq seq) {
+      return group == epoch_pack_group(seq) || group == copy_pack_group(seq);
     };
-    if (!stretch.starts_with(kEpoch) || std::ranges::any_of(*epochs, is_it)) continue;
-    if (auto done = keeper_->drop_stretch(stretch); !done) return done;
+    if (!group.starts_with(kEpochGroupPrefix) || std::ranges::any_of(*epochs, owns_group)) continue;
+    if (auto result = compactor_->drop_group(group); !result) return result;
   }
-  if (auto done = drop_unused_lines(); !done) return done;
+  if (auto result = drop_unused_rollups(); !result) return result;
   if (epochs->empty()) return {};
   const auto end = files_.read_ref(epoch_ref(epochs->back()));
   if (!end) return tl::unexpected(end.error());
-  const bool has_begun = *end == head_.commit && minutes_->tip().tree == head_.tree &&
-                         minutes_->tip().seq == epochs->back();
-  return has_begun ? go_on_from_minutes(epochs->back()) : HistoryResult<void>{};
+  const bool was_interrupted = *end == head_.commit && minute_rollup_->tip().tree == head_.tree &&
+                         minute_rollup_->tip().seq == epochs->back();
+  return was_interrupted ? start_epoch(epochs->back()) : HistoryResult<void>{};
 }
 
-HistoryResult<void> HistoryWriter::hold_size() {
-  if (options_.size == 0 || minutes_->is_behind() || main_moved_) return {};
-  keeper_->hold(options_.size - std::min(options_.size, index_->bytes()));
-  const auto hold = [this]() -> HistoryResult<void> {
-    if (auto done = minutes_->publish_if_due(); !done) return done;
-    if (keeper_->bytes_of({}) >= options_.size / kLargestEpoch) {
-      if (auto done = end_epoch(); !done) return done;
+HistoryResult<void> HistoryWriter::enforce_size_limit() {
+  if (options_.max_size == 0 || minute_rollup_->is_behind() || main_moved_) return {};
+  compactor_->set_size_limit(options_.max_size - std::min(options_.max_size, index_->bytes()));
+  const auto enforce = [this]() -> HistoryResult<void> {
+    if (auto result = minute_rollup_->publish_if_due(); !result) return result;
+    if (compactor_->group_bytes({}) >= options_.max_size / kMaxEpochDivisor) {
+      if (auto result = end_epoch(); !result) return result;
     }
-    return copy_ ? go_on_copying() : drop_epochs();
+    return copy_ ? run_copy_step() : expire_epochs();
   };
-  auto done = hold();
-  if (auto damage = minutes_->take_damage()) later_error_ = std::move(damage);
-  if (!done) broken_ = done.error();  // The operation may be incomplete; open() repairs that.
-  return done;
+  auto result = enforce();
+  if (auto damage = minute_rollup_->take_corruption_error()) deferred_error_ = std::move(damage);
+  if (!result) fatal_error_ = result.error();  // The operation may be incomplete; open() repairs that.
+  return result;
 }
 
 HistoryResult<void> HistoryWriter::end_epoch_before(Seq seq) {
-  const Seq records = records_of_epoch(options_.size);
-  if (options_.size == 0 || seq / records == last_added_ / records) return {};
+  const Seq records = records_per_epoch(options_.max_size);
+  if (options_.max_size == 0 || seq / records == last_added_ / records) return {};
   // A rewrite keeps each commit in the pack group where it found it, so commits must not change
   // groups while it runs. This epoch is merged into the next one.
   if (is_redacting()) return {};
-  if (auto done = publish(); !done) return done;
+  if (auto result = publish(); !result) return result;
   // publish() may have completed a rewrite. Further changes here would not match the new history.
-  if (broken_) return tl::unexpected(*broken_);
-  if (minutes_->is_behind()) {
-    if (auto done = follow_minutes(kCommitsAtEnd); !done) return done;
+  if (fatal_error_) return tl::unexpected(*fatal_error_);
+  if (minute_rollup_->is_behind()) {
+    if (auto result = update_rollups(kMaxCatchUpCommits); !result) return result;
   }
   // If the rollup still has a large backlog, end the epoch later.
-  if (options_.size == 0 || minutes_->is_behind()) return {};
-  auto done = end_epoch();
-  if (!done) broken_ = done.error();
-  return done;
+  if (options_.max_size == 0 || minute_rollup_->is_behind()) return {};
+  auto result = end_epoch();
+  if (!result) fatal_error_ = result.error();
+  return result;
 }
 
 HistoryResult<void> HistoryWriter::end_epoch() {
-  if (head_.commit == minutes_->tip().commit) return {};  // No commits since the last epoch ended.
+  if (head_.commit == minute_rollup_->tip().commit) return {};  // No commits since the last epoch ended.
   // Conflicts recorded after main's last commit also belong to this epoch.
   const Seq last = last_added_;
-  const auto present = files_.read_ref(epoch_ref(last));
-  if (!present) return tl::unexpected(present.error());
-  if (!present->is_null()) return {};  // No records since the last epoch ended.
-  if (auto done = minutes_->end_epoch(last, boot_id_); !done) return done;
+  const auto existing = files_.read_ref(epoch_ref(last));
+  if (!existing) return tl::unexpected(existing.error());
+  if (!existing->is_null()) return {};  // No records since the last epoch ended.
+  if (auto result = minute_rollup_->end_epoch(last, boot_id_); !result) return result;
   // Once this ref exists, a new writer completes the remaining steps after a crash.
-  if (auto done = files_.write_ref(epoch_ref(last), head_.commit); !done) return done;
-  if (auto done = minutes_->go_over(last); !done) return done;
-  return go_on_from_minutes(last);
+  if (auto result = files_.write_ref(epoch_ref(last), head_.commit); !result) return result;
+  if (auto result = minute_rollup_->switch_to_trimmed(last); !result) return result;
+  return start_epoch(last);
 }
 
-HistoryResult<void> HistoryWriter::go_on_from_minutes(Seq epoch) {
-  if (auto done = keeper_->end_stretch(epoch_stretch(epoch)); !done) return done;
-  const ObjectId tip = minutes_->tip().commit;
-  if (auto done = files_.write_ref(RepositoryFiles::kMain, tip); !done) return done;
+HistoryResult<void> HistoryWriter::start_epoch(Seq epoch) {
+  if (auto result = compactor_->seal_group(epoch_pack_group(epoch)); !result) return result;
+  const ObjectId tip = minute_rollup_->tip().commit;
+  if (auto result = files_.write_ref(RepositoryFiles::kMain, tip); !result) return result;
   // Transactions that started earlier now use a rollup/1m commit as their base, because the epoch's
   // commits will eventually be deleted.
   window_ = std::make_unique<CommitWindow>(*objects_);
-  if (const auto taken = take_head(tip); !taken) return tl::unexpected(taken.error());
-  report_later(index_->begin_at(tip));
-  return note_newest();
+  if (const auto loaded = load_head(tip); !loaded) return tl::unexpected(loaded.error());
+  defer_error(index_->start_at(tip));
+  return save_last_seq();
 }
 
-HistoryResult<void> HistoryWriter::drop_epochs() {
-  const std::uint64_t most = options_.size - options_.size / kReservePart;
-  const std::uint64_t largest = options_.size / kLargestEpoch;
-  if (keeper_->bytes() > most) {
-    if (const auto removed = keeper_->remove_due(); !removed) {
+HistoryResult<void> HistoryWriter::expire_epochs() {
+  const std::uint64_t target_bytes = options_.max_size - options_.max_size / kReserveDivisor;
+  const std::uint64_t max_epoch_bytes = options_.max_size / kMaxEpochDivisor;
+  if (compactor_->bytes() > target_bytes) {
+    if (const auto removed = compactor_->remove_expired(); !removed) {
       return tl::unexpected(removed.error());
     }
   }
-  for (std::uint64_t all = keeper_->bytes_in_use(); all > most; all = keeper_->bytes_in_use()) {
-    const auto epochs = files_.numbered_refs(std::string(kEpochs));
+  for (std::uint64_t total = compactor_->bytes_in_use(); total > target_bytes; total = compactor_->bytes_in_use()) {
+    const auto epochs = files_.numbered_refs(std::string(kEpochRefPrefix));
     if (!epochs) return tl::unexpected(epochs.error());
     if (epochs->empty()) return {};
     const Seq oldest = epochs->front();
-    if (auto done = begin_to_pin(oldest); !done || copy_) return done;
-    const std::uint64_t bytes = keeper_->bytes_of(epoch_stretch(oldest));
-    const std::uint64_t kept = all - bytes + largest / 4;  // Includes headroom for new commits.
-    if (bytes > largest / 2 && kept + largest / 8 < most) {
+    if (auto result = start_pin_copy(oldest); !result || copy_) return result;
+    const std::uint64_t bytes = compactor_->group_bytes(epoch_pack_group(oldest));
+    const std::uint64_t other_bytes = total - bytes + max_epoch_bytes / 4;  // Includes headroom for new commits.
+    if (bytes > max_epoch_bytes / 2 && other_bytes + max_epoch_bytes / 8 < target_bytes) {
       // The epoch and its copy exist side by side for a while, so copy at most half.
-      const double fits = static_cast<double>(most - kept) / static_cast<double>(bytes);
-      return begin_to_shorten(oldest, std::min(fits, 0.5));
+      const double fraction = static_cast<double>(target_bytes - other_bytes) / static_cast<double>(bytes);
+      return start_truncation(oldest, std::min(fraction, 0.5));
     }
-    if (auto done = drop_epoch(oldest); !done) return done;
+    if (auto result = drop_epoch(oldest); !result) return result;
   }
   return {};
 }
 
 HistoryResult<void> HistoryWriter::drop_epoch(Seq epoch) {
-  if (auto done = forget_conflicts(epoch); !done) return done;
-  if (auto done = files_.remove_ref(epoch_ref(epoch)); !done) return done;
+  if (auto result = remove_conflicts(epoch); !result) return result;
+  if (auto result = files_.remove_ref(epoch_ref(epoch)); !result) return result;
   // The commit graph refers to the deleted commits. vxenstored-commit-graph.timer rebuilds it.
-  if (auto done = files_.remove_commit_graph(); !done) return done;
-  for (const std::string& stretch : {epoch_stretch(epoch), copy_stretch(epoch)}) {
-    if (auto done = keeper_->drop_stretch(stretch); !done) return done;
+  if (auto result = files_.remove_commit_graph(); !result) return result;
+  for (const std::string& group : {epoch_pack_group(epoch), copy_pack_group(epoch)}) {
+    if (auto result = compactor_->drop_group(group); !result) return result;
   }
-  index_->look_again();
-  if (auto done = drop_unused_lines(); !done) return done;
-  const auto removed = keeper_->remove_due();
+  index_->schedule_scan();
+  if (auto result = drop_unused_rollups(); !result) return result;
+  const auto removed = compactor_->remove_expired();
   return removed ? HistoryResult<void>{} : tl::unexpected(removed.error());
 }
 
-HistoryResult<void> HistoryWriter::drop_unused_lines() {
-  const auto epochs = files_.numbered_refs(std::string(kEpochs));
+HistoryResult<void> HistoryWriter::drop_unused_rollups() {
+  const auto epochs = files_.numbered_refs(std::string(kEpochRefPrefix));
   if (!epochs) return tl::unexpected(epochs.error());
-  return minutes_->drop_unused(epochs->empty() ? std::nullopt : std::optional(epochs->front()));
+  return minute_rollup_->drop_unused(epochs->empty() ? std::nullopt : std::optional(epochs->front()));
 }
 
-void HistoryWriter::follow_commit(const ObjectId& commit) {
-  if (options_.size != 0) minutes_->follow(commit);
+void HistoryWriter::queue_for_rollup(const ObjectId& commit) {
+  if (options_.max_size != 0) minute_rollup_->enqueue(commit);
 }
 
-HistoryResult<bool> HistoryWriter::go_on_to_size() {
-  if (options_.size == 0 || (!minutes_->has_more() && !copy_)) return false;
-  if (auto done = follow_minutes(kCommitsPerStep); !done) return tl::unexpected(done.error());
-  if (auto done = hold_size(); !done) return tl::unexpected(done.error());
+HistoryResult<bool> HistoryWriter::run_retention_step() {
+  if (options_.max_size == 0 || (!minute_rollup_->has_pending_work() && !copy_)) return false;
+  if (auto result = update_rollups(kCommitsPerStep); !result) return tl::unexpected(result.error());
+  if (auto result = enforce_size_limit(); !result) return tl::unexpected(result.error());
   return true;
 }
 
-HistoryResult<void> HistoryWriter::follow_minutes(std::size_t most) {
-  if (options_.size == 0) return {};
-  const auto done = minutes_->take_in(most);
-  if (done) return {};
-  if (done.error().kind != HistoryError::Kind::kDamaged) {
-    broken_ = done.error();
-    return done;
+HistoryResult<void> HistoryWriter::update_rollups(std::size_t max_commits) {
+  if (options_.max_size == 0) return {};
+  const auto result = minute_rollup_->process_queue(max_commits);
+  if (result) return {};
+  if (result.error().kind != HistoryError::Kind::kDamaged) {
+    fatal_error_ = result.error();
+    return result;
   }
   // Existing damage must not prevent new records from being written. Disable the size limit until
   // the next writer is opened.
-  options_.size = 0;
-  keeper_->hold(0);
-  later_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,
-                              "cannot enforce the size limit: " + done.error().message};
+  options_.max_size = 0;
+  compactor_->set_size_limit(0);
+  deferred_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,
+                              "cannot enforce the size limit: " + result.error().message};
   return {};
 }
 

@@ -7,41 +7,41 @@
 
 namespace vxs::store {
 
-HistoryResult<ObjectId> HistoryWriter::take_tree(const Tree& tree, Seq seq,
-                                                 std::span<const DomainLife> domains) {
-  std::vector<std::string> lives;
-  for (const DomainLife& domain : domains) {
-    const auto before = shadow_->read_file(life_path(domain.domid));
-    if (!before) return tl::unexpected(before.error());
-    lives.push_back(present_life(*before, domain));
+HistoryResult<ObjectId> HistoryWriter::import_tree(const Tree& tree, Seq seq,
+                                                 std::span<const DomainSnapshot> domains) {
+  std::vector<std::string> domain_files;
+  for (const DomainSnapshot& domain : domains) {
+    const auto previous = shadow_->read_file(domain_file_path(domain.domid));
+    if (!previous) return tl::unexpected(previous.error());
+    domain_files.push_back(snapshot_domain_file(*previous, domain));
   }
-  const auto is_left_out = [this](DomId owner) { return share_.is_beyond(owner); };
-  auto root = build_snapshot(tree, seq, *shadow_, *objects_, options_.cache_bytes, is_left_out);
+  const auto should_omit_values = [this](DomId owner) { return quota_.is_over_quota(owner); };
+  auto root = build_snapshot(tree, seq, *shadow_, *objects_, options_.cache_bytes, should_omit_values);
   if (!root) return root;
   shadow_ready_ = false;
   names_->clear();
-  if (auto done = shadow_->open(*root); !done) return tl::unexpected(done.error());
+  if (auto result = shadow_->open(*root); !result) return tl::unexpected(result.error());
   for (std::size_t i = 0; i < domains.size(); ++i) {
-    const auto done = shadow_->write_file(life_path(domains[i].domid), lives[i]);
-    if (!done) return tl::unexpected(done.error());
+    const auto result = shadow_->write_file(domain_file_path(domains[i].domid), domain_files[i]);
+    if (!result) return tl::unexpected(result.error());
   }
   root = shadow_->flush();
   if (!root) return root;
   shadow_ready_ = true;
-  lacks_summary_ = false;
-  summary_.clear();
+  has_lost_aggregate_ = false;
+  aggregate_.clear();
   return root;
 }
 
-HistoryResult<void> HistoryWriter::complete(const Tree& tree, Seq seq, std::int64_t time_us,
-                                            std::span<const DomainLife> domains) {
-  if (broken_) return tl::unexpected(*broken_);
-  if (auto ready = ready_shadow(); !ready) return ready;
-  if (auto done = close_fold(); !done) return done;
-  const auto root = take_tree(tree, seq, domains);
+HistoryResult<void> HistoryWriter::recover_aggregate(const Tree& tree, Seq seq, std::int64_t time_us,
+                                            std::span<const DomainSnapshot> domains) {
+  if (fatal_error_) return tl::unexpected(*fatal_error_);
+  if (auto ready = prepare_shadow(); !ready) return ready;
+  if (auto result = flush_squash(); !result) return result;
+  const auto root = import_tree(tree, seq, domains);
   if (!root) return tl::unexpected(root.error());
   if (*root == head_.tree) return {};
-  add_own(
+  add_daemon_commit(
       *root, last_added_, time_us,
       make_snapshot_message({.seq = last_added_,
                              .has_commit = true,
@@ -54,15 +54,15 @@ HistoryResult<void> HistoryWriter::complete(const Tree& tree, Seq seq, std::int6
 HistoryResult<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t time_us,
                                                 Seq gap_from, Seq gap_to, std::uint64_t changes,
                                                 std::string_view reason,
-                                                std::span<const DomainLife> domains) {
-  if (broken_) return tl::unexpected(*broken_);
+                                                std::span<const DomainSnapshot> domains) {
+  if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (seq <= last_added_ && !head_.commit.is_null()) return {};
-  if (auto ready = ready_shadow(); !ready) return ready;
-  if (auto done = close_fold(); !done) return done;
-  begin_boot(options_.boot_id);  // The start record of this boot may be among the skipped records.
-  const auto root = take_tree(tree, seq, domains);
+  if (auto ready = prepare_shadow(); !ready) return ready;
+  if (auto result = flush_squash(); !result) return result;
+  set_boot_id(options_.boot_id);  // The start record of this boot may be among the skipped records.
+  const auto root = import_tree(tree, seq, domains);
   if (!root) return tl::unexpected(root.error());
-  add_own(*root, seq, time_us,
+  add_daemon_commit(*root, seq, time_us,
           make_snapshot_message({.seq = seq,
                                  .time_us = time_us,
                                  .gap_from = gap_from,
@@ -73,27 +73,27 @@ HistoryResult<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::
   return {};
 }
 
-void HistoryWriter::add_own(const ObjectId& tree, Seq seq, std::int64_t time_us,
+void HistoryWriter::add_daemon_commit(const ObjectId& tree, Seq seq, std::int64_t time_us,
                             const std::string& message) {
   MessageParts daemon;
   daemon.by_daemon = true;
   const ObjectId parent = head_.commit;
   const std::size_t parents = parent.is_null() ? 0 : 1;
   const ObjectId commit =
-      write_commit(tree, std::span(&parent, 1).first(parents), author_of(daemon), time_us, message);
-  advance(commit, tree, seq, time_us);
+      write_commit(tree, std::span(&parent, 1).first(parents), format_author(daemon), time_us, message);
+  advance_head(commit, tree, seq, time_us);
   last_added_ = seq;
 }
 
-HistoryResult<void> HistoryWriter::begin_empty(const StartRecord& start, Seq from) {
-  if (broken_) return tl::unexpected(*broken_);
+HistoryResult<void> HistoryWriter::add_reset(const StartRecord& start, Seq from) {
+  if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (start.seq <= last_added_) return {};
-  if (auto done = summary_.empty() ? close_fold() : write_summary(summary_, start.time_us); !done)
-    return done;
-  const std::string before = boot_id_;
-  begin_boot(plain_word(start.boot_id));
-  shadow_ready_ = lacks_summary_ = false;
-  summary_.clear();
+  if (auto result = aggregate_.empty() ? flush_squash() : write_aggregate(aggregate_, start.time_us); !result)
+    return result;
+  const std::string previous = boot_id_;
+  set_boot_id(sanitise_name(start.boot_id));
+  shadow_ready_ = has_lost_aggregate_ = false;
+  aggregate_.clear();
   names_->clear();
   shadow_->start_empty();
   const auto root = shadow_->flush();
@@ -102,11 +102,11 @@ HistoryResult<void> HistoryWriter::begin_empty(const StartRecord& start, Seq fro
   std::string_view reason = "host rebooted";
   if (head_.commit.is_null()) {
     reason = "earlier history is unavailable";
-  } else if (before == boot_id_) {
+  } else if (previous == boot_id_) {
     reason = "journal and checkpoints were lost";
   }
-  add_own(*root, start.seq, start.time_us,
-          make_beginning_message({.seq = start.seq,
+  add_daemon_commit(*root, start.seq, start.time_us,
+          make_reset_message({.seq = start.seq,
                                   .time_us = start.time_us,
                                   .gap_from = lost == 0 ? 0 : from,
                                   .gap_to = start.seq - 1,

@@ -9,7 +9,7 @@
 #include "store/history/commit_object.hh"
 #include "store/history/epoch_copy.hh"
 #include "store/history/history_rewrite.hh"
-#include "store/history/minute_line.hh"
+#include "store/history/rollup_branch.hh"
 #include "store/history/subject.hh"
 #include "store/history/time_text.hh"
 
@@ -18,11 +18,11 @@ namespace {
 
 /// Large packs need less compaction. The upper bound comes from the rollup, which processes only
 /// 4,000 commits per published pack (history_size.cc).
-constexpr std::uint64_t kPackCommits = 3600;
-constexpr std::size_t kPackBytes = 8U << 20U;
-constexpr std::size_t kShownValues = 32768;
+constexpr std::uint64_t kMaxPackCommits = 3600;
+constexpr std::size_t kMaxPackBytes = 8U << 20U;
+constexpr std::size_t kMaxCachedValues = 32768;
 /// Approximate size of a directory that is stored as a delta.
-constexpr std::uint64_t kBytesOfDirectory = 112;
+constexpr std::uint64_t kBytesPerDirectory = 112;
 /// Existing commits to index per published pack and per maintenance step.
 constexpr std::size_t kIndexedPerPack = 100;
 constexpr std::size_t kIndexedPerStep = 4000;
@@ -38,22 +38,22 @@ HistoryWriter::HistoryWriter(Env& env, const HistoryOptions& options)
     : options_(options),
       redaction_(options.redact),
       files_(env, options.repository, options.sync),
-      rate_(options.fold_rate, options.without_fold_rate),
-      share_(options.guest_at_once, options.guest_a_day, options.without_fold_rate) {
-  options_.boot_id = plain_word(options.boot_id);
-  options_.host = plain_word(options.host);
+      squash_policy_(options.squash_rate, options.exempt_domains),
+      quota_(options.guest_burst_bytes, options.guest_bytes_per_day, options.exempt_domains) {
+  options_.boot_id = sanitise_name(options.boot_id);
+  options_.host = sanitise_name(options.host);
   if (options_.host.empty()) options_.host = "localhost";
 }
 
 HistoryWriter::~HistoryWriter() = default;
 
-HistoryResult<void> HistoryWriter::ready_shadow() {
+HistoryResult<void> HistoryWriter::prepare_shadow() {
   if (shadow_ready_) return {};
   names_->clear();
   if (head_.commit.is_null()) {
     shadow_->start_empty();
-  } else if (auto done = shadow_->open(head_.tree); !done) {
-    return done;
+  } else if (auto result = shadow_->open(head_.tree); !result) {
+    return result;
   }
   shadow_ready_ = true;
   return {};
@@ -61,44 +61,44 @@ HistoryResult<void> HistoryWriter::ready_shadow() {
 
 HistoryResult<void> HistoryWriter::add(const Record& record) {
   const auto [seq, time_us] =
-      std::visit([](const auto& one) { return std::pair(one.seq, one.time_us); }, record);
-  if (broken_) return tl::unexpected(*broken_);
+      std::visit([](const auto& typed_record) { return std::pair(typed_record.seq, typed_record.time_us); }, record);
+  if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (seq <= last_added_) return {};
-  if (auto done = end_epoch_before(seq); !done) return done;
-  if (const auto done = sum_up(time_us); !done) return tl::unexpected(done.error());
-  if (fold_.empty()) pack_bytes_ = objects_->pack().bytes();
-  auto done = add_record(record);
-  if (!done) {
+  if (auto result = end_epoch_before(seq); !result) return result;
+  if (const auto result = flush_aggregate(time_us); !result) return tl::unexpected(result.error());
+  if (squash_.empty()) pack_bytes_ = objects_->pack().bytes();
+  auto result = add_record(record);
+  if (!result) {
     shadow_ready_ = false;  // The record may have been partially applied.
-    if (!fold_.empty()) broken_ = done.error();
-    return done;
+    if (!squash_.empty()) fatal_error_ = result.error();
+    return result;
   }
   last_added_ = seq;
-  if (!fold_.empty()) return {};  // The shadow tree has unflushed changes and cannot be trimmed.
+  if (!squash_.empty()) return {};  // The shadow tree has unflushed changes and cannot be trimmed.
   if (shadow_->memory() > options_.cache_bytes / 4 * 5) shadow_->trim(options_.cache_bytes);
   return {};
 }
 
 HistoryResult<void> HistoryWriter::add_record(const Record& record) {
   if (const auto* state = std::get_if<StateRecord>(&record)) return add_state(*state);
-  if (auto ready = ready_shadow(); !ready) return ready;
+  if (auto ready = prepare_shadow(); !ready) return ready;
   if (const auto* commit = std::get_if<CommitRecord>(&record)) return add_commit(*commit);
   if (const auto* conflict = std::get_if<ConflictRecord>(&record)) return add_conflict(*conflict);
   return add_start(std::get<StartRecord>(record));
 }
 
 HistoryResult<void> HistoryWriter::add_start(const StartRecord& record) {
-  if (auto done = close_fold(); !done) return done;
-  begin_boot(plain_word(record.boot_id));
+  if (auto result = flush_squash(); !result) return result;
+  set_boot_id(sanitise_name(record.boot_id));
   return {};
 }
 
-void HistoryWriter::begin_boot(std::string_view id) {
+void HistoryWriter::set_boot_id(std::string_view id) {
   boot_id_ = id;
   if (id == options_.boot_id) host_ = options_.host;
 }
 
-std::string HistoryWriter::author_of(const MessageParts& parts) const {
+std::string HistoryWriter::format_author(const MessageParts& parts) const {
   const std::string name =
       parts.by_daemon ? "vxenstored" : "dom" + std::to_string(parts.origin.domid);
   return name + " <" + name + '@' + host_ + '>';
@@ -109,7 +109,7 @@ ObjectId HistoryWriter::write_commit(const ObjectId& tree, std::span<const Objec
                                      std::string_view message) {
   const std::int64_t time = git_seconds(time_us);
   scratch_.clear();
-  const std::string committer = daemon_of(host_);
+  const std::string committer = format_daemon_identity(host_);
   append_commit(scratch_, {.tree = tree,
                            .parents = parents,
                            .author = author,
@@ -122,31 +122,31 @@ ObjectId HistoryWriter::write_commit(const ObjectId& tree, std::span<const Objec
   return id;
 }
 
-void HistoryWriter::advance(const ObjectId& commit, const ObjectId& tree, Seq seq,
+void HistoryWriter::advance_head(const ObjectId& commit, const ObjectId& tree, Seq seq,
                             std::int64_t time_us, Seq first_seq) {
   head_ = {commit, tree, seq, std::max(git_seconds(time_us), head_.time)};
   window_->push({seq, commit, tree, first_seq == 0 ? seq : first_seq});
   main_moved_ = true;
-  index_->follow(commit);
-  follow_commit(commit);
+  index_->enqueue(commit);
+  queue_for_rollup(commit);
   if (open_commits_++ == 0) open_since_ = head_.time;
   ++stats_.commits;
 }
 
-void HistoryWriter::remember(const StoredValue& stored, std::string_view value) {
+void HistoryWriter::cache_formatted_value(const StoredValue& stored, std::string_view value) {
   if (stored.id.is_null()) return;
-  if (shown_.size() >= kShownValues) shown_.clear();
-  shown_.try_emplace(stored.id, shown_value(value));
+  if (formatted_values_.size() >= kMaxCachedValues) formatted_values_.clear();
+  formatted_values_.try_emplace(stored.id, format_value(value));
 }
 
-HistoryResult<std::string> HistoryWriter::show(std::string_view path, const StoredValue& stored) {
-  if (stored.id.is_null()) return shown_value({});
+HistoryResult<std::string> HistoryWriter::format_stored_value(std::string_view path, const StoredValue& stored) {
+  if (stored.id.is_null()) return format_value({});
   const bool is_escaped = stored.mode == EntryMode::kEscaped;
-  const auto known = is_escaped ? shown_.end() : shown_.find(stored.id);
-  if (known != shown_.end()) {
+  const auto it = is_escaped ? formatted_values_.end() : formatted_values_.find(stored.id);
+  if (it != formatted_values_.end()) {
     // Cached text is not masked, and masking needs the complete value.
-    const std::string& cached = known->second;
-    const bool is_plain = !cached.ends_with(kEllipsis) && !protocol::may_hold_credentials(cached);
+    const std::string& cached = it->second;
+    const bool is_plain = !cached.ends_with(kEllipsis) && !protocol::may_contain_credentials(cached);
     if (is_plain || !redaction_.masks(path)) return cached;
   }
   std::string text;
@@ -155,28 +155,28 @@ HistoryResult<std::string> HistoryWriter::show(std::string_view path, const Stor
   }
   if (text.ends_with('\n')) text.pop_back();
   if (is_escaped) {
-    if (text == kRedacted || text == kLeftOut) return text;
+    if (text == kRedacted || text == kOmitted) return text;
     text = protocol::unescape(text).value_or(text);
   } else {
-    remember(stored, text);
+    cache_formatted_value(stored, text);
   }
   // The value may have been stored before masking was enabled.
-  return shown_value(redaction_.mask(path, text).value_or(text));
+  return format_value(redaction_.mask(path, text).value_or(text));
 }
 
-HistoryResult<std::vector<ShownChange>> HistoryWriter::apply_all(ShadowTree& tree,
+HistoryResult<std::vector<FormattedChange>> HistoryWriter::apply_all(ShadowTree& tree,
                                                                  std::span<const Change> changes,
-                                                                 Seq seq, bool loosely,
+                                                                 Seq seq, bool best_effort,
                                                                  bool with_values) {
-  std::vector<ShownChange> shown;
-  shown.reserve(changes.size());
+  std::vector<FormattedChange> formatted;
+  formatted.reserve(changes.size());
   for (const Change& change : changes) {
-    const auto note = loosely ? tree.apply_loosely(change, seq) : tree.apply(change, seq);
-    if (!note) return tl::unexpected(note.error());
-    ShownChange& entry = shown.emplace_back();
+    const auto applied = best_effort ? tree.apply_leniently(change, seq) : tree.apply(change, seq);
+    if (!applied) return tl::unexpected(applied.error());
+    FormattedChange& entry = formatted.emplace_back();
     entry.kind = change.kind;
     entry.implicit = change.implicit;
-    entry.parent_became = note->parent_became;
+    entry.parent_became_directory = applied->parent_became_directory;
     entry.path = change.path;
     if (!with_values) continue;
     if (change.kind == ChangeKind::kSetPerms) {
@@ -189,36 +189,36 @@ HistoryResult<std::vector<ShownChange>> HistoryWriter::apply_all(ShadowTree& tre
       continue;
     }
     const auto masked = redaction_.mask(change.path, change.value);
-    if (!masked) remember(note->new_value, change.value);
+    if (!masked) cache_formatted_value(applied->new_value, change.value);
     if (change.kind == ChangeKind::kWrite) {
-      auto old = show(change.path, note->old_value);
+      auto old = format_stored_value(change.path, applied->old_value);
       if (!old) return tl::unexpected(old.error());
       // An empty value is never hidden, but the value that it replaces must be.
-      if (change.value.empty() && *old != shown_value({}) && redaction_.hides(change.path, *old)) {
+      if (change.value.empty() && *old != format_value({}) && redaction_.hides(change.path, *old)) {
         *old = kRedacted;
       }
       entry.value = *std::move(old) + "→";
     }
-    entry.value += shown_value(masked ? *masked : change.value);
+    entry.value += format_value(masked ? *masked : change.value);
   }
-  return shown;
+  return formatted;
 }
 
-HistoryResult<HistoryWriter::Branch> HistoryWriter::write_branch(const CommitWindow::Found& base,
+HistoryResult<HistoryWriter::Branch> HistoryWriter::write_branch(const CommitWindow::Match& base,
                                                                  std::span<const Change> changes,
                                                                  MessageParts parts) {
   ShadowTree tree(*objects_, shadow_.get());
   if (const auto opened = tree.open(base.tree); !opened) return tl::unexpected(opened.error());
-  const auto shown = apply_all(tree, changes, parts.seq, true, true);
-  if (!shown) return tl::unexpected(shown.error());
+  const auto formatted = apply_all(tree, changes, parts.seq, true, true);
+  if (!formatted) return tl::unexpected(formatted.error());
   const auto root = tree.flush();
   if (!root) return tl::unexpected(root.error());
-  parts.changes = *shown;
+  parts.changes = *formatted;
   // Record the base that was used if the real one is outside the window or was squashed with later
   // records.
-  if (base.seq > parts.base_seq || base.older) parts.base_used = base.seq;
+  if (base.seq > parts.base_seq || base.predates_seq) parts.base_used = base.seq;
   const std::string message = make_message(parts);
-  return Branch{write_commit(*root, {&base.commit, 1}, author_of(parts), parts.time_us, message),
+  return Branch{write_commit(*root, {&base.commit, 1}, format_author(parts), parts.time_us, message),
                 base};
 }
 
@@ -234,25 +234,25 @@ HistoryResult<void> HistoryWriter::add_commit(const CommitRecord& record) {
   parts.base_seq = record.base_seq;
   parts.note = record.note;
   parts.boot_id = boot_id_;
-  parts.name_of = &name_of_;
+  parts.lookup_vm_name = &lookup_vm_name_;
 
   const bool by_guest = !parts.by_daemon && !head_.commit.is_null();
   if (by_guest &&
-      share_.is_beyond(record.origin.domid, record.origin.incarnation, record.time_us)) {
-    rate_.left_out(record.origin.domid, record.time_us);
-    return hold_back(record);
+      quota_.is_over_quota(record.origin.domid, record.origin.incarnation, record.time_us)) {
+    squash_policy_.charge_omitted(record.origin.domid, record.time_us);
+    return add_to_aggregate(record);
   }
-  const bool loosely = summary_.make_way(record.changes, touched_) || lacks_summary_;
-  if (!touched_.empty()) {
-    if (auto done = write_summary(touched_, record.time_us); !done) return done;
+  const bool best_effort = aggregate_.extract_overlapping(record.changes, partial_aggregate_) || has_lost_aggregate_;
+  if (!partial_aggregate_.empty()) {
+    if (auto result = write_aggregate(partial_aggregate_, record.time_us); !result) return result;
   }
   if (by_guest) {
-    const unsigned most = rate_.next(record.origin.domid, record.time_us, lag_us_);
-    if (most > 1) return fold(record, parts, most, loosely);
+    const unsigned max_records = squash_policy_.admit(record.origin.domid, record.time_us, lag_us_);
+    if (max_records > 1) return add_to_squash(record, parts, max_records, best_effort);
   }
-  if (auto done = close_fold(); !done) return done;
+  if (auto result = flush_squash(); !result) return result;
   // This must follow flush_squash(), whose commit message may look up VM names.
-  names_->before(record.changes);
+  names_->begin_record(record.changes);
   std::array<ObjectId, 2> parents{head_.commit, ObjectId{}};
   std::size_t parent_count = head_.commit.is_null() ? 0 : 1;
   if (record.kind == CommitKind::kMerge && parent_count == 1) {
@@ -268,71 +268,71 @@ HistoryResult<void> HistoryWriter::add_commit(const CommitRecord& record) {
   }
 
   const bool with_values = parts.kind == MessageKind::kOrdinary;
-  const auto shown = apply_all(*shadow_, record.changes, record.seq, loosely, with_values);
-  if (!shown) return tl::unexpected(shown.error());
+  const auto formatted = apply_all(*shadow_, record.changes, record.seq, best_effort, with_values);
+  if (!formatted) return tl::unexpected(formatted.error());
   const auto root = shadow_->flush();
   if (!root) return tl::unexpected(root.error());
-  parts.changes = *shown;
+  parts.changes = *formatted;
   const ObjectId commit = write_commit(*root, std::span(parents).first(parent_count),
-                                       author_of(parts), record.time_us, make_message(parts));
-  names_->after();
-  advance(commit, *root, record.seq, record.time_us);
-  const auto done = add_splits(record.seq, record.time_us);
+                                       format_author(parts), record.time_us, make_message(parts));
+  names_->end_record();
+  advance_head(commit, *root, record.seq, record.time_us);
+  const auto result = add_splits(record.seq, record.time_us);
   if (!parts.by_daemon) charge(record.origin.domid);
-  return done;
+  return result;
 }
 
 void HistoryWriter::charge(std::span<const DomId> domains, std::span<const std::uint64_t> costs) {
-  const std::uint64_t now = objects_->pack().bytes();
-  const std::uint64_t bytes = now - std::exchange(pack_bytes_, now);
-  rate_.charge(domains, bytes);
-  const double all = std::accumulate(costs.begin(), costs.end(), 0.0);
+  const std::uint64_t pack_size = objects_->pack().bytes();
+  const std::uint64_t bytes = pack_size - std::exchange(pack_bytes_, pack_size);
+  squash_policy_.charge(domains, bytes);
+  const double total_cost = std::accumulate(costs.begin(), costs.end(), 0.0);
   for (std::size_t i = 0; i < domains.size(); ++i) {
-    share_.charge(domains[i], static_cast<double>(bytes) * static_cast<double>(costs[i]) / all);
+    quota_.charge(domains[i], static_cast<double>(bytes) * static_cast<double>(costs[i]) / total_cost);
   }
 }
 
 void HistoryWriter::charge(DomId domid) {
-  constexpr std::uint64_t kAll = 1;
-  charge({&domid, 1}, {&kAll, 1});
+  constexpr std::uint64_t kFullCost = 1;
+  charge({&domid, 1}, {&kFullCost, 1});
 }
 
-HistoryResult<void> HistoryWriter::fold(const CommitRecord& record, const MessageParts& parts,
-                                        unsigned most, bool loosely) {
+HistoryResult<void> HistoryWriter::add_to_squash(const CommitRecord& record, const MessageParts& parts,
+                                        unsigned max_records, bool best_effort) {
   const std::size_t directories = shadow_->changed_directories();
   const std::uint64_t bytes = objects_->pack().bytes();
-  names_->before(record.changes);
-  const auto shown = apply_all(*shadow_, record.changes, record.seq, loosely, true);
-  if (!shown) return tl::unexpected(shown.error());
+  names_->begin_record(record.changes);
+  const auto formatted = apply_all(*shadow_, record.changes, record.seq, best_effort, true);
+  if (!formatted) return tl::unexpected(formatted.error());
   // The changed directories are not written until the flush, so estimate their size.
   const std::uint64_t cost = objects_->pack().bytes() - bytes +
-                             kBytesOfDirectory * (1 + shadow_->changed_directories() - directories);
-  fold_.add(parts, *shown, cost);
-  names_->after();
-  return fold_.count() >= most || fold_.is_full() ? close_fold() : HistoryResult<void>{};
+                             kBytesPerDirectory * (1 + shadow_->changed_directories() - directories);
+  squash_.add(parts, *formatted, cost);
+  names_->end_record();
+  return squash_.count() >= max_records || squash_.is_full() ? flush_squash() : HistoryResult<void>{};
 }
 
-HistoryResult<void> HistoryWriter::close_fold() {
-  if (fold_.empty()) return {};
+HistoryResult<void> HistoryWriter::flush_squash() {
+  if (squash_.empty()) return {};
   const auto root = shadow_->flush();
   if (!root) {
-    broken_ = root.error();
+    fatal_error_ = root.error();
     return tl::unexpected(root.error());
   }
   const ObjectId parent = head_.commit;
-  MessageParts author = fold_.parts();
-  author.by_daemon = !fold_.one_domain();
-  const Seq seq = fold_.seq();
-  const Seq first_seq = fold_.parts().seq;
-  const std::int64_t time_us = fold_.time_us();
+  MessageParts author = squash_.parts();
+  author.by_daemon = !squash_.single_domain();
+  const Seq seq = squash_.seq();
+  const Seq first_seq = squash_.parts().seq;
+  const std::int64_t time_us = squash_.time_us();
   const ObjectId commit =
-      write_commit(*root, {&parent, 1}, author_of(author), time_us, fold_.message());
-  if (fold_.count() > 1) stats_.folded += fold_.count();
-  advance(commit, *root, seq, time_us, first_seq);
-  const auto done = add_splits(seq, time_us);
-  charge(fold_.domains(), fold_.costs());
-  fold_.clear();
-  return done;
+      write_commit(*root, {&parent, 1}, format_author(author), time_us, squash_.message());
+  if (squash_.count() > 1) stats_.squashed += squash_.count();
+  advance_head(commit, *root, seq, time_us, first_seq);
+  const auto result = add_splits(seq, time_us);
+  charge(squash_.domains(), squash_.costs());
+  squash_.clear();
+  return result;
 }
 
 HistoryResult<void> HistoryWriter::add_splits(Seq seq, std::int64_t time_us) {
@@ -345,103 +345,103 @@ HistoryResult<void> HistoryWriter::add_splits(Seq seq, std::int64_t time_us) {
     MessageParts daemon;
     daemon.by_daemon = true;
     const ObjectId parent = head_.commit;
-    const ObjectId commit = write_commit(*root, {&parent, 1}, author_of(daemon), time_us,
+    const ObjectId commit = write_commit(*root, {&parent, 1}, format_author(daemon), time_us,
                                          make_split_message(path, seq, time_us, boot_id_));
-    advance(commit, *root, seq, time_us);
+    advance_head(commit, *root, seq, time_us);
   }
   return {};
 }
 
 bool HistoryWriter::pack_is_full() const noexcept {
-  return open_commits_ >= kPackCommits || objects_->pack().bytes() >= kPackBytes;
+  return open_commits_ >= kMaxPackCommits || objects_->pack().bytes() >= kMaxPackBytes;
 }
 
 HistoryResult<void> HistoryWriter::publish() {
-  if (broken_) return tl::unexpected(*broken_);
-  if (auto done = close_fold(); !done) {
-    broken_ = done.error();
-    return done;
+  if (fatal_error_) return tl::unexpected(*fatal_error_);
+  if (auto result = flush_squash(); !result) {
+    fatal_error_ = result.error();
+    return result;
   }
   // Save the pending flag before updating main. Otherwise a crash in between would hide the fact
   // that an aggregate commit is missing.
-  const bool is_missing = lacks_summary_ || !summary_.empty();
-  if (auto done = is_missing ? note_beyond_share() : HistoryResult<void>{}; !done) return done;
+  const bool aggregate_pending = has_lost_aggregate_ || !aggregate_.empty();
+  if (auto result = aggregate_pending ? save_quota_state() : HistoryResult<void>{}; !result) return result;
   // Index the new commits while they are still in memory.
-  report_later(index_->take_in());
+  defer_error(index_->process_queue());
   if (!is_stopping()) {
-    if (auto done = follow_minutes(kCommitsPerStep); !done) return done;
+    if (auto result = update_rollups(kCommitsPerStep); !result) return result;
   }
   PackBuilder& pack = objects_->pack();
   if (pack.object_count() > 0) {
     const auto finished = pack.finish(objects_->hasher());
     if (!finished) return tl::unexpected(finished.error());
-    if (auto done = files_.publish_pack(*finished); !done) return done;
+    if (auto result = files_.publish_pack(*finished); !result) return result;
     open_commits_ = 0;
     stats_.objects += finished->objects;
     stats_.bytes += finished->pack.size + finished->index.size();
-    keeper_->added(*finished, open_since_);
+    compactor_->add_pack(*finished, open_since_);
     pack.reset();
-    stats_.packs = keeper_->pack_count();
+    stats_.packs = compactor_->pack_count();
   }
-  if (auto done = publish_conflicts(); !done) return done;
-  if (auto done = publish_crashes(); !done) return done;
+  if (auto result = publish_conflicts(); !result) return result;
+  if (auto result = publish_crash_pins(); !result) return result;
   // Save the last sequence number, so that the next start can read it without opening the
   // repository.
-  const auto note = [this] {
-    return last_added_ > durable_seq_ ? note_newest() : HistoryResult<void>{};
+  const auto save_position = [this] {
+    return last_added_ > durable_seq_ ? save_last_seq() : HistoryResult<void>{};
   };
-  const auto moved =
-      main_moved_ ? files_.write_ref(RepositoryFiles::kMain, head_.commit, note) : note();
-  if (!moved) return moved;
+  const auto updated =
+      main_moved_ ? files_.write_ref(RepositoryFiles::kMain, head_.commit, save_position) : save_position();
+  if (!updated) return updated;
   main_moved_ = false;
-  if (auto done = note_beyond_share(); !done) return done;
+  if (auto result = save_quota_state(); !result) return result;
   durable_seq_ = last_added_;
   if (is_stopping()) return {};
   if (shadow_ready_) shadow_->trim(options_.cache_bytes);
-  report_later(index_->publish());
-  if (auto done = is_redacting() ? go_on_redacting() : hold_size(); !done) return done;
-  if (broken_) return {};  // A rewrite has completed and includes all published commits.
+  defer_error(index_->publish());
+  if (auto result = is_redacting() ? run_redaction_step() : enforce_size_limit(); !result) return result;
+  if (fatal_error_) return {};  // A rewrite has completed and includes all published commits.
   // Everything is published at this point, so compaction errors can be deferred.
-  auto room = keeper_->make_room();
-  while (room && *room && !is_stopping()) room = keeper_->make_room();
-  report_later(room);
-  report_later(index_->step(kIndexedPerPack));
-  stats_.packs = keeper_->pack_count();
+  auto needs_compaction = compactor_->reduce_backlog();
+  while (needs_compaction && *needs_compaction && !is_stopping()) needs_compaction = compactor_->reduce_backlog();
+  defer_error(needs_compaction);
+  defer_error(index_->step(kIndexedPerPack));
+  stats_.packs = compactor_->pack_count();
   return {};
 }
 
 HistoryResult<bool> HistoryWriter::maintain() {
-  if (broken_) return tl::unexpected(*broken_);
-  if (later_error_) return tl::unexpected(*std::exchange(later_error_, std::nullopt));
+  if (fatal_error_) return tl::unexpected(*fatal_error_);
+  if (deferred_error_) return tl::unexpected(*std::exchange(deferred_error_, std::nullopt));
   if (is_redacting()) {
-    if (const auto done = go_on_redacting(); !done) return tl::unexpected(done.error());
-    return !broken_ ? HistoryResult<bool>(true) : tl::unexpected(*broken_);
+    if (const auto result = run_redaction_step(); !result) return tl::unexpected(result.error());
+    return !fatal_error_ ? HistoryResult<bool>(true) : tl::unexpected(*fatal_error_);
   }
-  if (const auto done = go_on_to_size(); !done || *done) return done;
-  if (const auto done = index_->step(kIndexedPerStep); !done || *done) return done;
-  auto more = keeper_->step();
-  stats_.packs = keeper_->pack_count();
+  if (const auto result = run_retention_step(); !result || *result) return result;
+  if (const auto result = index_->step(kIndexedPerStep); !result || *result) return result;
+  auto more = compactor_->step();
+  stats_.packs = compactor_->pack_count();
   return more;
 }
 
-void HistoryWriter::rest() noexcept {
-  index_->rest();
-  if (minutes_) minutes_->rest();
+void HistoryWriter::release_memory() noexcept {
+  index_->release_memory();
+  if (minute_rollup_) minute_rollup_->release_memory();
   objects_->close();
   objects_->pack().shrink();
-  decltype(shown_)().swap(shown_);
+  decltype(formatted_values_)().swap(formatted_values_);
   std::string().swap(scratch_);
 }
 
 HistoryStats HistoryWriter::stats() const {
   HistoryStats stats = stats_;
   stats.cache_bytes = shadow_->memory();
-  if (std::ranges::any_of(rules_, &Rule::due)) {
-    stats.redacted_bytes = rewrite_ ? rewrite_->bytes() : 0;
-    stats.to_redact_bytes = std::max<std::uint64_t>(1, keeper_->bytes_in_use());
+  if (std::ranges::any_of(rules_, &Rule::pending)) {
+    stats.redact_written_bytes = rewrite_ ? rewrite_->bytes() : 0;
+    stats.redact_total_bytes = std::max<std::uint64_t>(1, compactor_->bytes_in_use());
     stats.redact_error = redact_error_;
   }
-  for (const auto& guest : share_.beyond()) stats.beyond_share.push_back(guest.domid);
+  for (const auto& guest : quota_.over_quota_guests()) stats.over_quota_domains.push_back(guest.domid);
   return stats;
 }
 

@@ -15,22 +15,22 @@ namespace vxs::store {
 namespace {
 
 constexpr std::string_view kMagic = "vxsindx1";
-constexpr std::size_t kChecksumAt = kMagic.size();
-constexpr std::size_t kBeforeAt = kChecksumAt + 4;
-constexpr std::size_t kIdsChecksumAt = kBeforeAt + ObjectId::kSize;
-constexpr std::size_t kFieldsAt = kIdsChecksumAt + 4;
+constexpr std::size_t kChecksumOffset = kMagic.size();
+constexpr std::size_t kParentOffset = kChecksumOffset + 4;
+constexpr std::size_t kIdsChecksumOffset = kParentOffset + ObjectId::kSize;
+constexpr std::size_t kFieldsOffset = kIdsChecksumOffset + 4;
 
 /// Zigzag encoding, which gives numbers of small magnitude a short varint regardless of sign.
-std::uint64_t folded(std::int64_t number) noexcept {
+std::uint64_t zigzag_encode(std::int64_t number) noexcept {
   const auto bits = static_cast<std::uint64_t>(number);
   return number < 0 ? ~(bits << 1U) : bits << 1U;
 }
-std::int64_t unfolded(std::uint64_t number) noexcept {
+std::int64_t zigzag_decode(std::uint64_t number) noexcept {
   return static_cast<std::int64_t>((number & 1U) != 0 ? ~(number >> 1U) : number >> 1U);
 }
 
-std::uint64_t difference(std::uint64_t from, std::uint64_t to) noexcept {
-  return folded(static_cast<std::int64_t>(to - from));
+std::uint64_t encode_delta(std::uint64_t from, std::uint64_t to) noexcept {
+  return zigzag_encode(static_cast<std::int64_t>(to - from));
 }
 
 void append_field(std::string& out, std::string_view bytes) {
@@ -42,29 +42,29 @@ void append_field(std::string& out, std::string_view bytes) {
 
 std::optional<IndexPart> IndexPart::parse(std::string_view bytes,
                                           std::shared_ptr<const void> owner) {
-  if (bytes.size() < kFieldsAt || !bytes.starts_with(kMagic)) return std::nullopt;
+  if (bytes.size() < kFieldsOffset || !bytes.starts_with(kMagic)) return std::nullopt;
   IndexPart part;
   part.owner_ = std::move(owner);
-  part.before_ = ObjectId::from_raw(bytes.substr(kBeforeAt, ObjectId::kSize));
-  part.ids_checksum_ = be32(bytes, kIdsChecksumAt);
-  EntryReader fields(bytes.substr(kFieldsAt));
+  part.parent_ = ObjectId::from_raw(bytes.substr(kParentOffset, ObjectId::kSize));
+  part.ids_checksum_ = be32(bytes, kIdsChecksumOffset);
+  EntryReader fields(bytes.substr(kFieldsOffset));
   std::uint64_t time = 0, count = 0, earliest = 0;
-  const bool is_whole = fields.varint(part.epoch_) && fields.varint(time) && fields.varint(count) &&
+  const bool parsed = fields.varint(part.epoch_) && fields.varint(time) && fields.varint(count) &&
                         fields.varint(part.newest_seq_) && fields.varint(part.oldest_seq_) &&
-                        fields.varint(earliest) && fields.bytes(part.moments_) &&
+                        fields.varint(earliest) && fields.bytes(part.stamps_) &&
                         fields.bytes(part.keys_) && fields.bytes(part.ids_);
-  if (!is_whole || count == 0 || part.ids_.size() / ObjectId::kSize != count) return std::nullopt;
-  const std::string_view before_ids = bytes.substr(0, bytes.size() - part.ids_.size());
-  if (be32(bytes, kChecksumAt) != crc32c(0, before_ids.substr(kBeforeAt))) return std::nullopt;
-  part.committer_time_ = unfolded(time);
-  part.earliest_us_ = unfolded(earliest);
+  if (!parsed || count == 0 || part.ids_.size() / ObjectId::kSize != count) return std::nullopt;
+  const std::string_view without_ids = bytes.substr(0, bytes.size() - part.ids_.size());
+  if (be32(bytes, kChecksumOffset) != crc32c(0, without_ids.substr(kParentOffset))) return std::nullopt;
+  part.committer_time_ = zigzag_decode(time);
+  part.earliest_us_ = zigzag_decode(earliest);
   part.count_ = count;
   return part;
 }
 
-bool IndexPart::has_good_ids() const noexcept {
-  if (!has_good_ids_) has_good_ids_ = crc32c(0, ids_) == ids_checksum_;
-  return *has_good_ids_;
+bool IndexPart::verify_ids() const noexcept {
+  if (!ids_valid_) ids_valid_ = crc32c(0, ids_) == ids_checksum_;
+  return *ids_valid_;
 }
 
 ObjectId IndexPart::id(std::size_t commit) const noexcept {
@@ -72,77 +72,77 @@ ObjectId IndexPart::id(std::size_t commit) const noexcept {
   return ObjectId::from_raw(ids_.substr(commit * ObjectId::kSize, ObjectId::kSize));
 }
 
-std::vector<IndexPart::Moment> IndexPart::moments() const {
-  std::vector<Moment> moments(count_);
-  EntryReader numbers(moments_);
-  Moment newer;
-  for (Moment& moment : moments) {
+std::vector<IndexPart::Stamp> IndexPart::stamps() const {
+  std::vector<Stamp> stamps(count_);
+  EntryReader numbers(stamps_);
+  Stamp newer;
+  for (Stamp& stamp : stamps) {
     std::uint64_t seq = 0, time = 0;
     if (!numbers.varint(seq) || !numbers.varint(time)) break;
-    moment.seq = newer.seq + static_cast<std::uint64_t>(unfolded(seq));
-    moment.time_us = static_cast<std::int64_t>(static_cast<std::uint64_t>(newer.time_us) +
-                                               static_cast<std::uint64_t>(unfolded(time)));
-    newer = moment;
+    stamp.seq = newer.seq + static_cast<std::uint64_t>(zigzag_decode(seq));
+    stamp.time_us = static_cast<std::int64_t>(static_cast<std::uint64_t>(newer.time_us) +
+                                               static_cast<std::uint64_t>(zigzag_decode(time)));
+    newer = stamp;
   }
-  return moments;
+  return stamps;
 }
 
-IndexPart::Found IndexPart::find(const std::function<bool(const CommitKey&)>& wants) const {
-  Found found;
+IndexPart::SearchResult IndexPart::find(const std::function<bool(const CommitKey&)>& predicate) const {
+  SearchResult found;
   std::string key;
   EntryReader entries(keys_);
   while (!entries.done()) {
     std::uint64_t shared = 0;
-    std::string_view rest, commits;
-    const bool is_whole = entries.varint(shared) && entries.bytes(rest) && entries.bytes(commits);
-    if (!is_whole || shared > key.size() || shared + rest.size() == 0) break;
+    std::string_view suffix, commits;
+    const bool parsed = entries.varint(shared) && entries.bytes(suffix) && entries.bytes(commits);
+    if (!parsed || shared > key.size() || shared + suffix.size() == 0) break;
     key.resize(shared);
-    key += rest;
-    if (!wants({static_cast<CommitKey::Kind>(key[0]), std::string_view(key).substr(1)})) continue;
+    key += suffix;
+    if (!predicate({static_cast<CommitKey::Kind>(key[0]), std::string_view(key).substr(1)})) continue;
     const auto number = static_cast<std::uint32_t>(found.keys.size());
     found.keys.push_back(key);
     EntryReader numbers(commits);
     std::uint64_t commit = 0;
-    for (std::uint64_t step = 0; numbers.varint(step) && step < count_ - commit;) {
-      commit += step;
-      found.places.push_back({static_cast<std::uint32_t>(commit), number});
+    for (std::uint64_t delta = 0; numbers.varint(delta) && delta < count_ - commit;) {
+      commit += delta;
+      found.matches.push_back({static_cast<std::uint32_t>(commit), number});
     }
   }
   if (found.keys.size() < 2) return found;
-  if (found.places.size() < count_ / 16) {
-    std::ranges::stable_sort(found.places, {}, &Found::Place::commit);
+  if (found.matches.size() < count_ / 16) {
+    std::ranges::stable_sort(found.matches, {}, &SearchResult::Match::commit);
     return found;
   }
   // There are about as many matches as commits, so use a counting sort.
   std::vector<std::size_t> next(count_ + 1);
-  for (const Found::Place& place : found.places) ++next[place.commit + 1];
+  for (const SearchResult::Match& match : found.matches) ++next[match.commit + 1];
   std::partial_sum(next.begin(), next.end(), next.begin());
-  std::vector<Found::Place> sorted(found.places.size());
-  for (const Found::Place& place : found.places) sorted[next[place.commit]++] = place;
-  found.places = std::move(sorted);
+  std::vector<SearchResult::Match> sorted(found.matches.size());
+  for (const SearchResult::Match& match : found.matches) sorted[next[match.commit]++] = match;
+  found.matches = std::move(sorted);
   return found;
 }
 
-bool IndexPart::has_summaries() const {
+bool IndexPart::has_aggregates() const {
   // Keys are sorted, and only two kinds precede the aggregate key, which has no text. The first key
   // of each kind shares no prefix with the previous key.
   EntryReader entries(keys_);
   while (!entries.done()) {
     std::uint64_t shared = 0;
-    std::string_view rest, commits;
-    const bool is_whole = entries.varint(shared) && entries.bytes(rest) && entries.bytes(commits);
-    if (!is_whole || shared + rest.size() == 0) return false;
+    std::string_view suffix, commits;
+    const bool parsed = entries.varint(shared) && entries.bytes(suffix) && entries.bytes(commits);
+    if (!parsed || shared + suffix.size() == 0) return false;
     if (shared > 0) continue;
-    const auto kind = static_cast<CommitKey::Kind>(rest[0]);
-    if (kind >= CommitKey::Kind::kLate) return kind == CommitKey::Kind::kLate;
+    const auto kind = static_cast<CommitKey::Kind>(suffix[0]);
+    if (kind >= CommitKey::Kind::kAggregate) return kind == CommitKey::Kind::kAggregate;
   }
   return false;
 }
 
-HistoryResult<LineCommit> IndexBuilder::add(const ObjectId& id, std::string_view text) {
-  constexpr std::size_t kBytesOfKey = 100;  // per-key memory use, excluding the text
+HistoryResult<ChainCommit> IndexBuilder::add(const ObjectId& id, std::string_view text) {
+  constexpr std::size_t kKeyOverhead = 100;  // per-key memory use, excluding the text
   const auto number = static_cast<std::uint32_t>(commits_.size());
-  const auto line = read_commit_keys(read_, id, text, [&](const CommitKey& key) {
+  const auto info = read_commit_keys(read_, id, text, [&](const CommitKey& key) {
     key_.assign(1, static_cast<char>(key.kind)).append(key.text);
     if (key.kind == CommitKey::Kind::kValue && key.text != kEllipsis) {
       values_.push_back({static_cast<std::uint32_t>(value_text_.size()),
@@ -154,38 +154,38 @@ HistoryResult<LineCommit> IndexBuilder::add(const ObjectId& id, std::string_view
     auto found = keys_.find(key_);
     if (found == keys_.end()) {
       found = keys_.try_emplace(key_).first;
-      bytes_ += kBytesOfKey + key_.size();
+      bytes_ += kKeyOverhead + key_.size();
     }
     if (!found->second.empty() && found->second.back() == number) return;
     found->second.push_back(number);
     bytes_ += sizeof number;
   });
-  if (!line) {
+  if (!info) {
     for (auto& [key, commits] : keys_) {
       if (!commits.empty() && commits.back() == number) commits.pop_back();
     }
     while (!values_.empty() && values_.back().commit == number) values_.pop_back();
-    return line;
+    return info;
   }
-  if (commits_.empty()) first_ = *line;
-  if (commits_.size() == 1) is_rising_ = line->parent == first_.id;
-  last_ = *line;
-  commits_.push_back({line->id, line->seq, line->time_us});
-  bytes_ += sizeof *line;
-  return line;
+  if (commits_.empty()) first_ = *info;
+  if (commits_.size() == 1) oldest_first_ = info->parent == first_.id;
+  last_ = *info;
+  commits_.push_back({info->id, info->seq, info->time_us});
+  bytes_ += sizeof *info;
+  return info;
 }
 
 std::string IndexBuilder::encode() const {
   const std::size_t count = commits_.size();
-  const bool is_reversed = is_rising_;
-  const auto place = [&](std::size_t i) { return is_reversed ? count - 1 - i : i; };
+  const bool is_reversed = oldest_first_;
+  const auto position = [&](std::size_t i) { return is_reversed ? count - 1 - i : i; };
 
-  std::string moments, ids;
+  std::string stamps, ids;
   Commit newer;
   for (std::size_t i = 0; i < count; ++i) {
-    const Commit& commit = commits_[place(i)];
-    append_varint(moments, difference(newer.seq, commit.seq));
-    append_varint(moments, difference(static_cast<std::uint64_t>(newer.time_us),
+    const Commit& commit = commits_[position(i)];
+    append_varint(stamps, encode_delta(newer.seq, commit.seq));
+    append_varint(stamps, encode_delta(static_cast<std::uint64_t>(newer.time_us),
                                       static_cast<std::uint64_t>(commit.time_us)));
     ids += commit.id.raw();
     newer = commit;
@@ -210,38 +210,38 @@ std::string IndexBuilder::encode() const {
   }
   std::ranges::sort(sorted, {}, [](const auto& entry) { return entry.first; });
   std::string keys, commits;
-  std::string_view before;
-  for (const auto& [key, numbers_of_key] : sorted) {
+  std::string_view previous_key;
+  for (const auto& [key, key_commits] : sorted) {
     const auto shared =
-        static_cast<std::size_t>(std::ranges::mismatch(key, before).in1 - key.begin());
+        static_cast<std::size_t>(std::ranges::mismatch(key, previous_key).in1 - key.begin());
     append_varint(keys, shared);
     append_field(keys, key.substr(shared));
-    before = key;
+    previous_key = key;
     commits.clear();
     std::size_t last = 0;
-    for (std::size_t i = 0; i < numbers_of_key.size(); ++i) {
+    for (std::size_t i = 0; i < key_commits.size(); ++i) {
       const std::size_t commit =
-          place(numbers_of_key[is_reversed ? numbers_of_key.size() - 1 - i : i]);
+          position(key_commits[is_reversed ? key_commits.size() - 1 - i : i]);
       append_varint(commits, commit - std::exchange(last, commit));
     }
     append_field(keys, commits);
   }
 
-  std::string out(kBeforeAt, '\0');
-  out.reserve(moments.size() + keys.size() + ids.size() + 200);
+  std::string out(kParentOffset, '\0');
+  out.reserve(stamps.size() + keys.size() + ids.size() + 200);
   out += oldest().parent.raw();
   append_be32(out, crc32c(0, ids));
   append_varint(out, newest().epoch);
-  append_varint(out, folded(newest().committer_time));
+  append_varint(out, zigzag_encode(newest().committer_time));
   append_varint(out, count);
   append_varint(out, newest().seq);
   append_varint(out, oldest().seq);
-  append_varint(out, folded(std::ranges::min(commits_, {}, &Commit::time_us).time_us));
-  for (const std::string* const field : {&moments, &keys, &ids}) append_field(out, *field);
-  const std::string_view before_ids = std::string_view(out).substr(0, out.size() - ids.size());
+  append_varint(out, zigzag_encode(std::ranges::min(commits_, {}, &Commit::time_us).time_us));
+  for (const std::string* const field : {&stamps, &keys, &ids}) append_field(out, *field);
+  const std::string_view without_ids = std::string_view(out).substr(0, out.size() - ids.size());
   std::string checksum;
-  append_be32(checksum, crc32c(0, before_ids.substr(kBeforeAt)));
-  out.replace(0, kBeforeAt, std::string(kMagic) + checksum);
+  append_be32(checksum, crc32c(0, without_ids.substr(kParentOffset)));
+  out.replace(0, kParentOffset, std::string(kMagic) + checksum);
   return out;
 }
 
@@ -255,7 +255,7 @@ void IndexBuilder::shrink() {
 void IndexBuilder::clear() {
   // Swap, because assigning {} would not free the containers' memory.
   decltype(commits_)().swap(commits_);
-  is_rising_ = false;
+  oldest_first_ = false;
   decltype(keys_)().swap(keys_);
   decltype(values_)().swap(values_);
   std::string().swap(value_text_);

@@ -20,7 +20,7 @@
 namespace vxs::store {
 
 /// The index directory, relative to the repository.
-inline constexpr std::string_view kIndexFolder = "vxenstored/index";
+inline constexpr std::string_view kIndexDirectory = "vxenstored/index";
 
 class IndexPart {
  public:
@@ -38,10 +38,10 @@ class IndexPart {
   /// REQUIRES: commit < size().
   [[nodiscard]] ObjectId id(std::size_t commit) const noexcept;
   /// Verifies the checksum of the commit IDs and caches the result. Not thread-safe.
-  [[nodiscard]] bool has_good_ids() const noexcept;
+  [[nodiscard]] bool verify_ids() const noexcept;
   /// The parent of the oldest commit, or null if it has none.
-  [[nodiscard]] const ObjectId& before() const noexcept { return before_; }
-  /// LineCommit::epoch and LineCommit::committer_time of the newest commit. No other commit in a
+  [[nodiscard]] const ObjectId& parent() const noexcept { return parent_; }
+  /// ChainCommit::epoch and ChainCommit::committer_time of the newest commit. No other commit in a
   /// part has a Previous-Epoch trailer.
   [[nodiscard]] Seq epoch() const noexcept { return epoch_; }
   [[nodiscard]] std::int64_t committer_time() const noexcept { return committer_time_; }
@@ -50,40 +50,40 @@ class IndexPart {
   /// The earliest time of any commit, which need not be that of the oldest commit.
   [[nodiscard]] std::int64_t earliest_us() const noexcept { return earliest_us_; }
 
-  struct Moment {
+  struct Stamp {
     Seq seq = 0;
     std::int64_t time_us = 0;
   };
   /// Returns the sequence number and time of each commit, newest first.
-  [[nodiscard]] std::vector<Moment> moments() const;
+  [[nodiscard]] std::vector<Stamp> stamps() const;
 
-  struct Found {
+  struct SearchResult {
     std::vector<std::string> keys;  ///< the matching keys, each prefixed with its kind
-    struct Place {
+    struct Match {
       std::uint32_t commit = 0;
       std::uint32_t key = 0;  ///< index into `keys`
     };
-    std::vector<Place> places;  ///< sorted by commit, newest first
-    [[nodiscard]] CommitKey key(const Place& place) const noexcept {
-      const std::string& text = keys[place.key];
+    std::vector<Match> matches;  ///< sorted by commit, newest first
+    [[nodiscard]] CommitKey key(const Match& match) const noexcept {
+      const std::string& text = keys[match.key];
       return {static_cast<CommitKey::Kind>(text[0]), std::string_view(text).substr(1)};
     }
   };
   /// Returns the keys that satisfy `predicate`, and their commits. Calls it once per key.
-  [[nodiscard]] Found find(const std::function<bool(const CommitKey&)>& wants) const;
+  [[nodiscard]] SearchResult find(const std::function<bool(const CommitKey&)>& predicate) const;
   /// Returns true if the part has an aggregate commit, whose records may be older than the
   /// preceding commits.
-  [[nodiscard]] bool has_summaries() const;
+  [[nodiscard]] bool has_aggregates() const;
 
  private:
   IndexPart() = default;
 
   std::shared_ptr<const void> owner_;
-  std::string_view moments_, keys_, ids_;
+  std::string_view stamps_, keys_, ids_;
   std::size_t count_ = 0;
   std::uint32_t ids_checksum_ = 0;
-  mutable std::optional<bool> has_good_ids_;  ///< nullopt until verify_ids() is called
-  ObjectId before_;
+  mutable std::optional<bool> ids_valid_;  ///< nullopt until verify_ids() is called
+  ObjectId parent_;
   Seq epoch_ = 0, newest_seq_ = 0, oldest_seq_ = 0;
   std::int64_t committer_time_ = 0, earliest_us_ = 0;
 };
@@ -96,18 +96,18 @@ class IndexBuilder {
 
   /// Adds the next commit; `text` is the raw commit object. Fails with the errors of
   /// read_commit_keys(), in which case the commit is not added.
-  [[nodiscard]] HistoryResult<LineCommit> add(const ObjectId& id, std::string_view text);
+  [[nodiscard]] HistoryResult<ChainCommit> add(const ObjectId& id, std::string_view text);
   [[nodiscard]] std::size_t size() const noexcept { return commits_.size(); }
   /// Approximate memory usage.
   [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
   /// REQUIRES: size() > 0. The same applies to oldest().
-  [[nodiscard]] const LineCommit& newest() const noexcept {
+  [[nodiscard]] const ChainCommit& newest() const noexcept {
     assert(size() > 0);
-    return is_rising_ ? last_ : first_;
+    return oldest_first_ ? last_ : first_;
   }
-  [[nodiscard]] const LineCommit& oldest() const noexcept {
+  [[nodiscard]] const ChainCommit& oldest() const noexcept {
     assert(size() > 0);
-    return is_rising_ ? first_ : last_;
+    return oldest_first_ ? first_ : last_;
   }
   /// Returns the contents of the index file.
   [[nodiscard]] std::string encode() const;
@@ -127,14 +127,14 @@ class IndexBuilder {
   /// A value key. These are kept outside keys_ to save memory: there are about as many values as
   /// commits, and most occur in only one commit.
   struct Value {
-    std::uint32_t at = 0, size = 0;  ///< range within value_text_
+    std::uint32_t offset = 0, size = 0;  ///< range within value_text_
     std::uint32_t commit = 0;
   };
   [[nodiscard]] std::string_view text_of(const Value& value) const noexcept {
-    return std::string_view(value_text_).substr(value.at, value.size);
+    return std::string_view(value_text_).substr(value.offset, value.size);
   }
 
-  /// Smaller than LineCommit, because thousands of these are always in memory.
+  /// Smaller than ChainCommit, because thousands of these are always in memory.
   struct Commit {
     ObjectId id;
     Seq seq = 0;
@@ -143,8 +143,8 @@ class IndexBuilder {
 
   ReadObject read_;
   std::vector<Commit> commits_;
-  LineCommit first_, last_;  ///< the first and last commits added
-  bool is_rising_ = false;   ///< true if commits are added oldest first
+  ChainCommit first_, last_;  ///< the first and last commits added
+  bool oldest_first_ = false;   ///< true if commits are added oldest first
   std::unordered_map<std::string, std::vector<std::uint32_t>, Hash, std::equal_to<>> keys_;
   std::vector<Value> values_;  ///< in the order in which their commits were added
   std::string value_text_;

@@ -2,10 +2,10 @@
 
 #include "protocol/escape.hh"
 #include "store/history/commit_object.hh"
-#include "store/history/meta_text.hh"
+#include "store/history/meta_file.hh"
 #include "store/history/object_store.hh"
 #include "store/history/repository_files.hh"
-#include "store/history/tree_text.hh"
+#include "store/history/tree_object.hh"
 
 namespace vxs::store {
 namespace {

@@ -15,18 +15,18 @@ HistoryResult<Seq> newest_history_seq(Env& env, const std::string& repository) {
   const auto main = files.read_ref(RepositoryFiles::kMain);
   if (!main) return tl::unexpected(main.error());
   if (main->is_null()) return Seq{0};
-  const auto noted = files.read_own("last-seq");
-  if (!noted) return tl::unexpected(noted.error());
+  const auto last_seq_file = files.read_state("last-seq");
+  if (!last_seq_file) return tl::unexpected(last_seq_file.error());
   // Try the last-seq file first. Clients are waiting for the daemon to start, and opening the
   // object database gets slower as the repository grows.
-  const std::string start = main->hex() + ' ';
+  const std::string prefix = main->hex() + ' ';
   Seq seq = 0;
-  if (const std::size_t at = noted->find(start); at != std::string::npos) {
-    std::from_chars(noted->data() + at + start.size(), noted->data() + noted->size(), seq);
+  if (const std::size_t pos = last_seq_file->find(prefix); pos != std::string::npos) {
+    std::from_chars(last_seq_file->data() + pos + prefix.size(), last_seq_file->data() + last_seq_file->size(), seq);
   }
   if (seq != 0) return seq;
   // Version 1 has no last-seq file, so such a repository always reaches this check.
-  if (auto done = check_layout_version(env, repository); !done) return tl::unexpected(done.error());
+  if (auto result = check_layout_version(env, repository); !result) return tl::unexpected(result.error());
   // The writer crashed after updating main but before updating last-seq, so read the commit.
   auto objects = ObjectStore::open(repository);
   if (!objects) return tl::unexpected(objects.error());

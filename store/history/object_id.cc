@@ -18,8 +18,8 @@ int hex_value(char digit) noexcept {
     std::array<std::int16_t, 256> values{};
     values.fill(-1);
     std::int16_t next = 0;
-    for (const char each : std::string_view("0123456789abcdef"))
-      values[static_cast<unsigned char>(each)] = next++;
+    for (const char c : std::string_view("0123456789abcdef"))
+      values[static_cast<unsigned char>(c)] = next++;
     return values;
   }();
   return kValues[static_cast<unsigned char>(digit)];
@@ -71,7 +71,7 @@ std::optional<ObjectId> ObjectId::from_hex(std::string_view text) {
 /// The largest blob that fits into one SHA-1 block together with its header ("blob 47" and a NUL),
 /// the padding bit and the length. The known collision attacks (SHAttered, Shambles) need at least
 /// two blocks.
-constexpr std::size_t kOneBlock = 47;
+constexpr std::size_t kMaxSingleBlockBlob = 47;
 
 struct ObjectHasher::Impl {
   SHA_CTX context{};
@@ -105,9 +105,9 @@ ObjectId ObjectHasher::hash(ObjectType type, std::string_view data) {
 
 std::optional<ObjectId> ObjectHasher::hash_guest_blob(std::string_view data) const {
   git_oid oid;
-  if (refused_ == data) return std::nullopt;
+  if (simulated_collision_ == data) return std::nullopt;
   // Skip collision detection for short values, which are the common case. It is ten times slower.
-  if (data.size() <= kOneBlock) return impl_->hash(ObjectType::kBlob, data);
+  if (data.size() <= kMaxSingleBlockBlob) return impl_->hash(ObjectType::kBlob, data);
   if (git_odb_hash(&oid, data.data(), data.size(), GIT_OBJECT_BLOB) != 0) return std::nullopt;
   ObjectId id;
   std::memcpy(id.bytes.data(), oid.id, id.bytes.size());

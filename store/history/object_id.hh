@@ -24,9 +24,9 @@ struct ObjectId {
   /// Uses three inline word comparisons instead of memcmp(), because every object is looked up by
   /// ID several times.
   friend bool operator==(const ObjectId& a, const ObjectId& b) noexcept {
-    return a.part<std::uint64_t>(0) == b.part<std::uint64_t>(0) &&
-           a.part<std::uint64_t>(8) == b.part<std::uint64_t>(8) &&
-           a.part<std::uint32_t>(16) == b.part<std::uint32_t>(16);
+    return a.load_word<std::uint64_t>(0) == b.load_word<std::uint64_t>(0) &&
+           a.load_word<std::uint64_t>(8) == b.load_word<std::uint64_t>(8) &&
+           a.load_word<std::uint32_t>(16) == b.load_word<std::uint32_t>(16);
   }
   [[nodiscard]] bool is_null() const noexcept { return *this == ObjectId{}; }
   /// The 20 raw bytes, as stored in a tree entry.
@@ -45,9 +45,9 @@ struct ObjectId {
 
  private:
   template <typename Number>
-  [[nodiscard]] Number part(std::size_t at) const noexcept {
+  [[nodiscard]] Number load_word(std::size_t offset) const noexcept {
     Number number;
-    std::memcpy(&number, bytes.data() + at, sizeof number);
+    std::memcpy(&number, bytes.data() + offset, sizeof number);
     return number;
   }
 };
@@ -80,7 +80,7 @@ class ObjectHasher {
   [[nodiscard]] std::optional<ObjectId> hash_guest_blob(std::string_view data) const;
   /// For tests: makes hash_guest_blob() reject `data` as a collision. No real collision is known
   /// that is a valid blob.
-  void refuse(std::string data) { refused_ = std::move(data); }
+  void simulate_collision(std::string data) { simulated_collision_ = std::move(data); }
   /// Returns the plain SHA-1 of `data`, without an object header, for pack and index checksums.
   [[nodiscard]] ObjectId digest(std::string_view data);
   /// The incremental form of digest(). Do not hash anything else between begin and end.
@@ -91,7 +91,7 @@ class ObjectHasher {
  private:
   struct Impl;
   std::unique_ptr<Impl> impl_;
-  std::optional<std::string> refused_;
+  std::optional<std::string> simulated_collision_;
 };
 
 }  // namespace vxs::store

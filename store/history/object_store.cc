@@ -6,7 +6,7 @@ namespace {
 
 // libgit2 caches up to 16 MB of delta bases per pack and maps the data that it reads. Reopening the
 // database periodically frees both.
-constexpr std::uint64_t kReadsPerOpening = 4096;
+constexpr std::uint64_t kReadsBeforeReopen = 4096;
 constexpr std::size_t kMapWindow = 1U << 20U;
 constexpr std::size_t kMappedLimit = 32U << 20U;
 
@@ -34,10 +34,10 @@ HistoryResult<void> ObjectStore::reopen() {
 }
 
 HistoryResult<void> ObjectStore::read(const ObjectId& id, ObjectType type, std::string& out,
-                                      PackPlace* place) {
-  const auto here = pack_->find(id);
-  if (place != nullptr) *place = here.value_or(PackPlace{});
-  if (here) {
+                                      PackLocation* location) {
+  const auto in_open_pack = pack_->find(id);
+  if (location != nullptr) *location = in_open_pack.value_or(PackLocation{});
+  if (in_open_pack) {
     if (pack_->read(id, out) == type) return {};
     return damaged("cannot read object " + id.hex() + ": unexpected object type");
   }
@@ -48,7 +48,7 @@ HistoryResult<void> ObjectStore::read(const ObjectId& id, ObjectType type, std::
 }
 
 HistoryResult<ObjectType> ObjectStore::read_any(const ObjectId& id, std::string& out) {
-  if (!database_ || ++reads_ > kReadsPerOpening) {
+  if (!database_ || ++reads_ > kReadsBeforeReopen) {
     if (const auto opened = reopen(); !opened) return tl::unexpected(opened.error());
   }
   const git_oid oid = to_git(id);

@@ -26,7 +26,7 @@ class ObjectStore {
   /// pack, or serial 0 if the object is elsewhere. Error: kDamaged if the object is missing, is
   /// corrupt or has another type.
   [[nodiscard]] HistoryResult<void> read(const ObjectId& id, ObjectType type, std::string& out,
-                                         PackPlace* place = nullptr);
+                                         PackLocation* location = nullptr);
   /// Reads an object of any type from the repository, ignoring the open pack. Error: kDamaged.
   [[nodiscard]] HistoryResult<ObjectType> read_any(const ObjectId& id, std::string& out);
   /// Rescans the pack directory and closes deleted packs. Error: kDamaged.

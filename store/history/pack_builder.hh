@@ -23,7 +23,7 @@ inline constexpr unsigned kOfsDelta = 6;
 inline constexpr std::uint32_t kMaxDeltaDepth = 32;
 
 /// The location of an object in an open pack. Serial 0 means that it is not in any open pack.
-struct PackPlace {
+struct PackLocation {
   std::uint64_t serial = 0;  ///< identifies the pack; see PackBuilder::serial()
   std::uint64_t offset = 0;
   std::uint32_t depth = 0;  ///< length of the object's delta chain
@@ -63,7 +63,7 @@ class PackTable {
 
  private:
   void rehash(std::size_t slots);
-  void place(std::uint32_t index) noexcept;
+  void insert_slot(std::uint32_t index) noexcept;
   std::vector<PackEntry> entries_;
   // The number of slots is a power of two, and at most half are in use. The low bits of a slot hold
   // an index into entries_, plus 1. The high bits come from the ID's hash, so a lookup can skip
@@ -73,7 +73,7 @@ class PackTable {
 
 /// Describes what a new object has in common with an earlier version in the same pack.
 struct DeltaBase {
-  PackPlace place;
+  PackLocation location;
   std::uint64_t size = 0;  ///< size of the base object
   std::size_t prefix = 0;  ///< length of the common prefix
   std::size_t suffix = 0;  ///< length of the common suffix; never overlaps the prefix
@@ -102,7 +102,7 @@ class PackBuilder {
 
   /// Enables compression of commits, for packs with long commit messages. Trees consist mostly of
   /// IDs and would not shrink. read() must not be used afterwards.
-  void compress_commits() noexcept { compresses_ = true; }
+  void compress_commits() noexcept { compress_commits_ = true; }
 
   /// The serial number of the open pack. Starts at 1 and is incremented by reset().
   [[nodiscard]] std::uint64_t serial() const noexcept { return serial_; }
@@ -110,10 +110,10 @@ class PackBuilder {
   [[nodiscard]] std::uint64_t bytes() const noexcept { return stream_.size(); }
 
   /// Returns the location of an object, or nullopt if it is not in this pack.
-  [[nodiscard]] std::optional<PackPlace> find(const ObjectId& id) const noexcept;
+  [[nodiscard]] std::optional<PackLocation> find(const ObjectId& id) const noexcept;
   /// Adds an object unless it is already in the pack. Stores it as a delta if `base` is in this
   /// pack and the delta is sufficiently smaller.
-  PackPlace add(const ObjectId& id, ObjectType type, std::string_view data,
+  PackLocation add(const ObjectId& id, ObjectType type, std::string_view data,
                 const DeltaBase* base = nullptr);
   /// Reads an object into `out` and returns its type, or nullopt if it is not in this pack.
   [[nodiscard]] std::optional<ObjectType> read(const ObjectId& id, std::string& out) const;
@@ -129,12 +129,12 @@ class PackBuilder {
  private:
   // Returns the bytes of the entry at `offset`, possibly followed by those of later entries.
   [[nodiscard]] std::optional<std::string_view> entry_bytes(std::uint64_t offset,
-                                                            std::string& room) const;
+                                                            std::string& buffer) const;
 
   PackStream stream_;
   PackTable table_;
   std::uint64_t serial_ = 1;
-  bool compresses_ = false;
+  bool compress_commits_ = false;
   std::string scratch_;
 };
 

@@ -7,27 +7,27 @@
 namespace vxs::store {
 std::optional<std::vector<PackEntry>> parse_pack_index(std::string_view index) {
   using namespace std::string_view_literals;
-  constexpr std::size_t kFanout = 8;
-  constexpr std::size_t kIds = kFanout + 4 * 256;
-  constexpr std::uint32_t kFar = 0x80000000U;
-  if (index.size() < kIds + 2 * ObjectId::kSize || !index.starts_with("\377tOc\0\0\0\2"sv)) {
+  constexpr std::size_t kFanoutOffset = 8;
+  constexpr std::size_t kIdsOffset = kFanoutOffset + 4 * 256;
+  constexpr std::uint32_t kLargeOffset = 0x80000000U;
+  if (index.size() < kIdsOffset + 2 * ObjectId::kSize || !index.starts_with("\377tOc\0\0\0\2"sv)) {
     return std::nullopt;
   }
-  const std::size_t count = be32(index, kIds - 4);
-  const std::size_t crcs = kIds + count * ObjectId::kSize;
+  const std::size_t count = be32(index, kIdsOffset - 4);
+  const std::size_t crcs = kIdsOffset + count * ObjectId::kSize;
   const std::size_t offsets = crcs + count * 4;
-  const std::size_t far = offsets + count * 4;
-  if (index.size() < far + 2 * ObjectId::kSize) return std::nullopt;
+  const std::size_t large_offsets = offsets + count * 4;
+  if (index.size() < large_offsets + 2 * ObjectId::kSize) return std::nullopt;
   std::vector<PackEntry> entries(count);
   for (std::size_t i = 0; i < count; ++i) {
     PackEntry& entry = entries[i];
-    entry.id = ObjectId::from_raw(index.substr(kIds + i * ObjectId::kSize, ObjectId::kSize));
+    entry.id = ObjectId::from_raw(index.substr(kIdsOffset + i * ObjectId::kSize, ObjectId::kSize));
     entry.crc = be32(index, crcs + 4 * i);
     entry.offset = be32(index, offsets + 4 * i);
-    if (entry.offset < kFar) continue;
-    const std::size_t at = far + 8 * (entry.offset - kFar);
-    if (at + 8 + 2 * ObjectId::kSize > index.size()) return std::nullopt;
-    entry.offset = be64(index, at);
+    if (entry.offset < kLargeOffset) continue;
+    const std::size_t pos = large_offsets + 8 * (entry.offset - kLargeOffset);
+    if (pos + 8 + 2 * ObjectId::kSize > index.size()) return std::nullopt;
+    entry.offset = be64(index, pos);
   }
   std::ranges::sort(entries, {}, &PackEntry::offset);
   return entries;

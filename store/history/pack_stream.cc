@@ -13,8 +13,8 @@ namespace {
 using namespace std::string_view_literals;
 
 constexpr std::string_view kEmptyHeader = "PACK\0\0\0\2\0\0\0\0"sv;
-constexpr std::size_t kCountAt = 8;
-constexpr std::size_t kCopiedAtOnce = 256U << 10U;
+constexpr std::size_t kCountOffset = 8;
+constexpr std::size_t kReadChunkSize = 256U << 10U;
 
 }  // namespace
 
@@ -31,7 +31,7 @@ void PackStream::reset() {
     if (spool_.env->exists(spool_.path)) (void)spool_.env->remove_file(spool_.path);
   }
   failure_.reset();
-  tail_at_ = 0;
+  tail_offset_ = 0;
   // Free the memory used by a large pack.
   if (tail_.capacity() > spool_.memory) std::string().swap(tail_);
   tail_ = kEmptyHeader;
@@ -45,21 +45,21 @@ void PackStream::shrink() noexcept {
 IoResult<void> PackStream::spill() {
   if (file_ == nullptr) {
     if (spool_.env->exists(spool_.path)) {
-      if (auto done = spool_.env->remove_file(spool_.path); !done) return done;
+      if (auto result = spool_.env->remove_file(spool_.path); !result) return result;
     }
     auto file = spool_.env->create_file(spool_.path);
     if (!file) return tl::unexpected(file.error());
     file_ = *std::move(file);
   }
-  if (auto done = file_->write_at(tail_at_, tail_); !done) return done;
-  tail_at_ += tail_.size();
+  if (auto result = file_->write_at(tail_offset_, tail_); !result) return result;
+  tail_offset_ += tail_.size();
   tail_.clear();
   return {};
 }
 
 void PackStream::spill_if_large() {
   if (spool_.env == nullptr || tail_.size() < spool_.memory || failure_) return;
-  if (auto done = spill(); !done) failure_ = done.error();
+  if (auto result = spill(); !result) failure_ = result.error();
 }
 
 IoResult<void> PackStream::sync() {
@@ -67,47 +67,47 @@ IoResult<void> PackStream::sync() {
 }
 
 std::optional<std::string_view> PackStream::read(std::uint64_t offset, std::size_t size,
-                                                 std::string& room) const {
+                                                 std::string& buffer) const {
   assert(offset + size <= this->size());
-  if (in_memory(offset)) return std::string_view(tail_).substr(offset - tail_at_);
-  if (!file_->read_at(offset, size, room) || room.size() < size) return std::nullopt;
-  return room;
+  if (in_memory(offset)) return std::string_view(tail_).substr(offset - tail_offset_);
+  if (!file_->read_at(offset, size, buffer) || buffer.size() < size) return std::nullopt;
+  return buffer;
 }
 
 HistoryResult<PackStream::Finished> PackStream::finish(std::uint32_t objects,
                                                        ObjectHasher& hasher) {
   std::string count;
   append_be32(count, objects);
-  Finished done;
+  Finished finished;
   if (file_ == nullptr && !failure_) {
-    done.bytes = tail_.replace(kCountAt, count.size(), count);
-    done.checksum = hasher.digest(done.bytes);
-    done.size = done.bytes.size() + done.checksum.raw().size();
-    return done;
+    finished.bytes = tail_.replace(kCountOffset, count.size(), count);
+    finished.checksum = hasher.digest(finished.bytes);
+    finished.size = finished.bytes.size() + finished.checksum.raw().size();
+    return finished;
   }
   failure_.reset();
   const auto complete = [&]() -> IoResult<void> {
     if (auto written = spill(); !written) return written;
-    if (auto written = file_->write_at(kCountAt, count); !written) {
+    if (auto written = file_->write_at(kCountOffset, count); !written) {
       return written;
     }
     hasher.begin_digest();
-    std::string piece;
-    for (std::uint64_t at = 0; at < tail_at_; at += piece.size()) {
+    std::string chunk;
+    for (std::uint64_t offset = 0; offset < tail_offset_; offset += chunk.size()) {
       const auto size =
-          static_cast<std::size_t>(std::min<std::uint64_t>(kCopiedAtOnce, tail_at_ - at));
-      if (auto read = file_->read_at(at, size, piece); !read) return read;
-      if (piece.empty()) return tl::unexpected(make_io_error(EIO, "read", spool_.path));
-      hasher.add_to_digest(piece);
+          static_cast<std::size_t>(std::min<std::uint64_t>(kReadChunkSize, tail_offset_ - offset));
+      if (auto read = file_->read_at(offset, size, chunk); !read) return read;
+      if (chunk.empty()) return tl::unexpected(make_io_error(EIO, "read", spool_.path));
+      hasher.add_to_digest(chunk);
     }
-    done.checksum = hasher.end_digest();
-    if (auto written = file_->write_at(tail_at_, done.checksum.raw()); !written) return written;
+    finished.checksum = hasher.end_digest();
+    if (auto written = file_->write_at(tail_offset_, finished.checksum.raw()); !written) return written;
     return spool_.sync ? file_->sync() : IoResult<void>{};
   };
   if (auto completed = complete(); !completed) return io_failed(completed.error());
-  done.spooled = spool_.path;
-  done.size = tail_at_ + done.checksum.raw().size();
-  return done;
+  finished.spool_path = spool_.path;
+  finished.size = tail_offset_ + finished.checksum.raw().size();
+  return finished;
 }
 
 }  // namespace vxs::store

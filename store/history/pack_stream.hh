@@ -33,7 +33,7 @@ class PackStream {
   /// The in-memory end of the pack. Append one complete entry to it, then call spill_if_large().
   [[nodiscard]] std::string& tail() noexcept { return tail_; }
   /// Offset of the next byte.
-  [[nodiscard]] std::uint64_t size() const noexcept { return tail_at_ + tail_.size(); }
+  [[nodiscard]] std::uint64_t size() const noexcept { return tail_offset_ + tail_.size(); }
   /// Moves the buffered data to the spool file if it exceeds the memory limit. After an error the
   /// data stays in memory until finish() retries.
   void spill_if_large();
@@ -45,15 +45,15 @@ class PackStream {
   /// read. The result may point into `buffer`. REQUIRES: an entry of at least `size` bytes starts
   /// at `offset`.
   [[nodiscard]] std::optional<std::string_view> read(std::uint64_t offset, std::size_t size,
-                                                     std::string& room) const;
+                                                     std::string& buffer) const;
   /// Returns true if the entry at `offset` has not been spilled.
-  [[nodiscard]] bool in_memory(std::uint64_t offset) const noexcept { return offset >= tail_at_; }
+  [[nodiscard]] bool in_memory(std::uint64_t offset) const noexcept { return offset >= tail_offset_; }
 
   struct Finished {
     /// The pack without its trailing checksum; empty if it was spooled. Valid until the stream
     /// changes.
     std::string_view bytes;
-    std::string spooled;  ///< path of the complete pack file if it was spooled, otherwise empty
+    std::string spool_path;  ///< path of the complete pack file if it was spooled, otherwise empty
     std::uint64_t size = 0;
     ObjectId checksum;
   };
@@ -70,7 +70,7 @@ class PackStream {
 
   PackSpool spool_;
   std::string tail_;
-  std::uint64_t tail_at_ = 0;
+  std::uint64_t tail_offset_ = 0;
   std::unique_ptr<EnvFile> file_;
   std::optional<IoError> failure_;
 };

@@ -10,9 +10,9 @@
 namespace vxs::store {
 
 /// Maximum number of pins created with `vxs pin`. The same limit applies separately to crash pins.
-inline constexpr std::ptrdiff_t kMostPins = 50;
+inline constexpr std::ptrdiff_t kMaxPins = 50;
 /// Maximum number of crash pins per VM name, so that a crash loop cannot evict other pins.
-inline constexpr std::size_t kMostCrashesOfVm = 3;
+inline constexpr std::size_t kMaxCrashPinsPerVm = 3;
 
 /// Returns true if `name` starts with a letter, has at most 100 characters, and consists of
 /// letters, digits, `-`, `_` and `.`. It must not contain ".." or end in "." or ".lock". Such a
@@ -26,7 +26,7 @@ inline constexpr std::size_t kMostCrashesOfVm = 3;
 /// Returns the crash pins among `names`, oldest first.
 [[nodiscard]] std::vector<std::string> crash_pins_by_age(const std::vector<std::string>& names);
 /// Returns the crash pins among `names` that exceed the limits above. The newest pins are kept.
-[[nodiscard]] std::vector<std::string> superfluous_crash_pins(
+[[nodiscard]] std::vector<std::string> excess_crash_pins(
     const std::vector<std::string>& names);
 
 }  // namespace vxs::store

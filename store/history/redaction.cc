@@ -33,7 +33,7 @@ std::string escape_complete_value(std::string_view value) {
 }
 
 bool is_incomplete_value(std::string_view blob) noexcept {
-  return blob.find(kRedacted) != std::string_view::npos || blob.starts_with(kLeftOut);
+  return blob.find(kRedacted) != std::string_view::npos || blob.starts_with(kOmitted);
 }
 
 Redaction::Redaction(std::vector<std::string> rules) : globs_(std::move(rules)) {
@@ -54,11 +54,11 @@ bool Redaction::masks(std::string_view path) const noexcept {
 }
 
 std::optional<std::string> Redaction::mask(std::string_view path, std::string_view value) const {
-  if (!protocol::may_hold_credentials(value) || !masks(path)) return std::nullopt;
+  if (!protocol::may_contain_credentials(value) || !masks(path)) return std::nullopt;
   return protocol::mask_credentials(value);
 }
 
-bool Redaction::reaches(std::string_view path) const noexcept {
+bool Redaction::affects_subtree(std::string_view path) const noexcept {
   if (masks_credentials_) return true;  // `params` may be anywhere
   return std::any_of(globs_.begin(), globs_.end(),
                      [path](const auto& glob) { return protocol::path_glob_reaches(glob, path); });

@@ -13,8 +13,8 @@ namespace vxs::store {
 /// The placeholder for a redacted value. It is stored in blobs of mode 100755, where it cannot be
 /// confused with an escaped value.
 inline constexpr std::string_view kRedacted = protocol::kMask;
-/// The placeholder for a value written by a guest that is over its history quota (guest_share.hh).
-inline constexpr std::string_view kLeftOut = "<omitted>";
+/// The placeholder for a value written by a guest that is over its history quota (history_quota.hh).
+inline constexpr std::string_view kOmitted = "<omitted>";
 
 /// Escapes a complete value for a blob of mode 100755. The result contains no '<', so a marker that
 /// a guest wrote cannot be mistaken for one that the history added.
@@ -40,7 +40,7 @@ class Redaction {
                                                 std::string_view value) const;
 
   /// Returns true if the rules may hide or mask a value of this node or one of its descendants.
-  [[nodiscard]] bool reaches(std::string_view path) const noexcept;
+  [[nodiscard]] bool affects_subtree(std::string_view path) const noexcept;
 
  private:
   std::vector<std::string> globs_;

@@ -49,73 +49,73 @@ std::string flat_name(std::string name) {
 
 HistoryResult<void> RepositoryFiles::sync_directory(const std::string& path) {
   if (!sync_) return {};
-  if (const auto done = env_.sync_directory(path); !done) return io_failed(done.error());
+  if (const auto result = env_.sync_directory(path); !result) return io_failed(result.error());
   return {};
 }
 
 void RepositoryFiles::discard(const std::string& path) {
-  if (env_.exists(path) && !env_.remove_file(path)) litter_.push_back(path);
+  if (env_.exists(path) && !env_.remove_file(path)) pending_removals_.push_back(path);
 }
 
-HistoryResult<void> RepositoryFiles::clear_litter() {
-  while (!litter_.empty()) {
-    if (env_.exists(litter_.back())) {
-      const auto done = env_.remove_file(litter_.back());
-      if (!done) return io_failed(done.error());
+HistoryResult<void> RepositoryFiles::retry_removals() {
+  while (!pending_removals_.empty()) {
+    if (env_.exists(pending_removals_.back())) {
+      const auto result = env_.remove_file(pending_removals_.back());
+      if (!result) return io_failed(result.error());
     }
-    litter_.pop_back();
+    pending_removals_.pop_back();
   }
   return {};
 }
 
-HistoryResult<void> RepositoryFiles::write_new(const std::string& path, const Fill& fill,
-                                               bool lasting) {
+HistoryResult<void> RepositoryFiles::write_new(const std::string& path, const ContentWriter& write_contents,
+                                               bool durable) {
   // Close the file before it is renamed or removed, and remove it if it is incomplete.
-  const auto make = [&]() -> IoResult<void> {
+  const auto create = [&]() -> IoResult<void> {
     auto file = env_.create_file(path);
     if (!file) return tl::unexpected(file.error());
-    if (auto done = fill(**file); !done) return done;
-    return sync_ && lasting ? (*file)->sync() : IoResult<void>{};
+    if (auto result = write_contents(**file); !result) return result;
+    return sync_ && durable ? (*file)->sync() : IoResult<void>{};
   };
-  const auto done = make();
-  if (done) return {};
-  if (done.error().code != EEXIST) discard(path);
-  return io_failed(done.error());
+  const auto result = create();
+  if (result) return {};
+  if (result.error().code != EEXIST) discard(path);
+  return io_failed(result.error());
 }
 
 HistoryResult<void> RepositoryFiles::replace_file(const std::string& name, std::string_view text,
-                                                  bool lasting) {
-  if (const auto done = clear_litter(); !done) return done;
+                                                  bool durable) {
+  if (const auto result = retry_removals(); !result) return result;
   const std::string temporary = path_ + "/vxenstored/tmp/" + flat_name(name);
-  const auto fill = [text](EnvFile& file) { return file.write_at(0, text); };
-  if (const auto done = write_new(temporary, fill, lasting); !done) return done;
+  const auto write_contents = [text](EnvFile& file) { return file.write_at(0, text); };
+  if (const auto result = write_new(temporary, write_contents, durable); !result) return result;
   const std::string target = path_ + "/" + name;
-  if (const auto done = env_.rename_file(temporary, target); !done) {
+  if (const auto result = env_.rename_file(temporary, target); !result) {
     discard(temporary);
-    return io_failed(done.error());
+    return io_failed(result.error());
   }
-  return lasting ? sync_directory(target.substr(0, target.rfind('/'))) : HistoryResult<void>{};
+  return durable ? sync_directory(target.substr(0, target.rfind('/'))) : HistoryResult<void>{};
 }
 
-HistoryResult<void> RepositoryFiles::write_locked(const std::string& name, const Fill& fill,
-                                                  const Then& then) {
-  if (const auto done = clear_litter(); !done) return done;
+HistoryResult<void> RepositoryFiles::write_locked(const std::string& name, const ContentWriter& write_contents,
+                                                  const BeforeSync& before_sync) {
+  if (const auto result = retry_removals(); !result) return result;
   const std::string target = path_ + "/" + name;
   const std::string lock = target + ".lock";
-  if (const auto done = write_new(lock, fill); !done) return done;
-  if (const auto done = env_.rename_file(lock, target); !done) {
+  if (const auto result = write_new(lock, write_contents); !result) return result;
+  if (const auto result = env_.rename_file(lock, target); !result) {
     discard(lock);
-    return io_failed(done.error());
+    return io_failed(result.error());
   }
-  if (auto done = then ? then() : HistoryResult<void>{}; !done) return done;
+  if (auto result = before_sync ? before_sync() : HistoryResult<void>{}; !result) return result;
   return sync_directory(target.substr(0, target.rfind('/')));
 }
 
-HistoryResult<void> RepositoryFiles::make_skeleton(const HistoryOptions& options) {
+HistoryResult<void> RepositoryFiles::create_repository(const HistoryOptions& options) {
   for (const char* directory : {"/vxenstored/tmp", "/objects/pack", "/objects/info", "/refs/heads",
                                 "/refs/tags", "/info"}) {
-    if (const auto done = env_.make_directories(path_ + directory); !done) {
-      return io_failed(done.error());
+    if (const auto result = env_.make_directories(path_ + directory); !result) {
+      return io_failed(result.error());
     }
   }
   const std::array<std::pair<const char*, std::string>, 5> files{{
@@ -127,15 +127,15 @@ HistoryResult<void> RepositoryFiles::make_skeleton(const HistoryOptions& options
   }};
   for (const auto& [name, text] : files) {
     // Remove any temporary file left by an earlier attempt.
-    if (const auto done = remove("vxenstored/tmp/" + flat_name(name)); !done) return done;
-    if (const auto done = replace_file(name, text); !done) return done;
+    if (const auto result = remove("vxenstored/tmp/" + flat_name(name)); !result) return result;
+    if (const auto result = replace_file(name, text); !result) return result;
   }
   return {};
 }
 
 HistoryResult<void> RepositoryFiles::clean_up() {
-  if (const auto done = env_.make_directories(path_ + "/vxenstored/tmp"); !done) {
-    return io_failed(done.error());
+  if (const auto result = env_.make_directories(path_ + "/vxenstored/tmp"); !result) {
+    return io_failed(result.error());
   }
   const auto remove_in = [this](const std::string& directory,
                                 auto&& is_stale) -> HistoryResult<void> {
@@ -143,8 +143,8 @@ HistoryResult<void> RepositoryFiles::clean_up() {
     if (!names) return io_failed(names.error());
     for (const std::string& name : *names) {
       if (!is_stale(name)) continue;
-      const auto done = env_.remove_file(path_ + directory + name);
-      if (!done) return io_failed(done.error());
+      const auto result = env_.remove_file(path_ + directory + name);
+      if (!result) return io_failed(result.error());
     }
     return {};
   };
@@ -152,7 +152,7 @@ HistoryResult<void> RepositoryFiles::clean_up() {
   if (!names) return tl::unexpected(names.error());
   // A power failure while a pack was being added or deleted can leave any subset of its three
   // files.
-  const auto is_half = [&](const std::string& name) {
+  const auto is_leftover = [&](const std::string& name) {
     const std::size_t dot = name.rfind('.');
     const std::string_view suffix = std::string_view(name).substr(std::min(dot, name.size()));
     if (suffix != ".pack" && suffix != ".idx" && suffix != ".keep") return suffix == ".lock";
@@ -165,26 +165,26 @@ HistoryResult<void> RepositoryFiles::clean_up() {
     return name == "main.lock" || name == "packed-refs.lock";
   };
   const auto any = [](const std::string&) { return true; };
-  if (const auto done = remove_in("/vxenstored/tmp/", any); !done) return done;
+  if (const auto result = remove_in("/vxenstored/tmp/", any); !result) return result;
   // While a rewritten history is being installed, a pack may be only partly moved. Leave it for
   // finish_rewrite().
-  const bool is_moving = env_.exists(path_ + "/vxenstored/rewrite-state");
-  if (const auto done = is_moving ? HistoryResult<void>{} : remove_in("/objects/pack/", is_half);
-      !done) {
-    return done;
+  const bool rewrite_in_progress = env_.exists(path_ + "/vxenstored/rewrite-state");
+  if (const auto result = rewrite_in_progress ? HistoryResult<void>{} : remove_in("/objects/pack/", is_leftover);
+      !result) {
+    return result;
   }
-  if (const auto done = remove_in("/refs/heads/", is_lock); !done) return done;
+  if (const auto result = remove_in("/refs/heads/", is_lock); !result) return result;
   const auto is_any_lock = [](const std::string& name) { return name.ends_with(".lock"); };
   for (const std::string directory : {"/refs/heads/rollup/", "/refs/epochs/", "/refs/pinned/"}) {
     if (!env_.exists(path_ + directory)) continue;
-    if (const auto done = remove_in(directory, is_any_lock); !done) return done;
+    if (const auto result = remove_in(directory, is_any_lock); !result) return result;
   }
   return remove_in("/", is_lock);
 }
 
 HistoryResult<void> RepositoryFiles::prepare(const HistoryOptions& options) {
   if (!env_.exists(path_ + "/HEAD")) {
-    if (const auto done = make_skeleton(options); !done) return done;
+    if (const auto result = create_repository(options); !result) return result;
   }
   return clean_up();
 }
@@ -204,19 +204,19 @@ PackSpool RepositoryFiles::spool(std::string_view name, std::size_t memory) {
 
 // Git treats a pack as garbage until a ref points into it, so `git gc` or `git repack -ad` could
 // delete it. A .keep file prevents that.
-HistoryResult<void> RepositoryFiles::keep(const std::string& name, std::string_view stretch) {
+HistoryResult<void> RepositoryFiles::write_keep_file(const std::string& name, std::string_view pack_group) {
   const std::string path = path_ + "/objects/pack/" + name + ".keep";
-  if (!stretch.empty()) return label_pack(name, stretch);
+  if (!pack_group.empty()) return set_pack_group(name, pack_group);
   if (env_.exists(path)) return {};
-  const auto made = env_.create_file(path);
-  return made ? HistoryResult<void>{} : io_failed(made.error());
+  const auto created = env_.create_file(path);
+  return created ? HistoryResult<void>{} : io_failed(created.error());
 }
 
-HistoryResult<void> RepositoryFiles::label_pack(const std::string& name, std::string_view stretch) {
-  return replace_file("objects/pack/" + name + ".keep", std::string(stretch) + '\n');
+HistoryResult<void> RepositoryFiles::set_pack_group(const std::string& name, std::string_view pack_group) {
+  return replace_file("objects/pack/" + name + ".keep", std::string(pack_group) + '\n');
 }
 
-HistoryResult<std::string> RepositoryFiles::label_of_pack(const std::string& name) {
+HistoryResult<std::string> RepositoryFiles::read_pack_group(const std::string& name) {
   const std::string path = path_ + "/objects/pack/" + name + ".keep";
   if (!env_.exists(path)) return std::string();
   const auto text = env_.read_file(path);
@@ -229,15 +229,15 @@ HistoryResult<std::string> RepositoryFiles::label_of_pack(const std::string& nam
 HistoryResult<void> RepositoryFiles::write_pack(const FinishedPack& pack, const std::string& path,
                                                 const std::string& index_path) {
   const auto write_and_sync = [&](EnvFile& index) -> IoResult<void> {
-    if (auto done = index.preallocate(pack.index.size()); !done) return done;
-    if (auto done = index.write_at(0, pack.index); !done) return done;
-    if (pack.pack.spooled.empty()) {  // a spooled pack is already written and synced
+    if (auto result = index.preallocate(pack.index.size()); !result) return result;
+    if (auto result = index.write_at(0, pack.index); !result) return result;
+    if (pack.pack.spool_path.empty()) {  // a spooled pack is already written and synced
       auto file = env_.create_file(path);
       if (!file) return tl::unexpected(file.error());
       const std::string_view bytes = pack.pack.bytes;
-      if (auto done = (*file)->write_at(0, bytes); !done) return done;
-      if (auto done = (*file)->write_at(bytes.size(), pack.pack.checksum.raw()); !done) return done;
-      if (auto done = sync_ ? (*file)->sync() : IoResult<void>{}; !done) return done;
+      if (auto result = (*file)->write_at(0, bytes); !result) return result;
+      if (auto result = (*file)->write_at(bytes.size(), pack.pack.checksum.raw()); !result) return result;
+      if (auto result = sync_ ? (*file)->sync() : IoResult<void>{}; !result) return result;
     }
     return {};
   };
@@ -245,27 +245,27 @@ HistoryResult<void> RepositoryFiles::write_pack(const FinishedPack& pack, const 
 }
 
 HistoryResult<void> RepositoryFiles::publish_pack(const FinishedPack& pack,
-                                                  std::string_view stretch) {
-  if (const auto done = clear_litter(); !done) return done;
-  const bool spooled = !pack.pack.spooled.empty();
+                                                  std::string_view pack_group) {
+  if (const auto result = retry_removals(); !result) return result;
+  const bool spooled = !pack.pack.spool_path.empty();
   const std::string name = "pack-" + pack.pack.checksum.hex();
   const std::string temporary = path_ + "/vxenstored/tmp/" + name;
   const std::string target = path_ + "/objects/pack/" + name;
   // The pack may already have been published by an attempt that later failed or crashed.
   if (env_.exists(target + ".idx") && env_.exists(target + ".pack")) {
-    if (const auto done = keep(name, stretch); !done) return done;
+    if (const auto result = write_keep_file(name, pack_group); !result) return result;
     return sync_directory(path_ + "/objects/pack");
   }
-  const std::string source = spooled ? pack.pack.spooled : temporary + ".pack";
-  if (const auto done = write_pack(pack, source, temporary + ".idx"); !done) {
+  const std::string source = spooled ? pack.pack.spool_path : temporary + ".pack";
+  if (const auto result = write_pack(pack, source, temporary + ".idx"); !result) {
     if (!spooled) discard(source);
     discard(temporary + ".idx");
-    return done;
+    return result;
   }
-  if (const auto done = keep(name, stretch); !done) {
+  if (const auto result = write_keep_file(name, pack_group); !result) {
     if (!spooled) discard(source);
     discard(temporary + ".idx");
-    return done;
+    return result;
   }
   auto moved = env_.rename_file(source, target + ".pack");
   if (moved) moved = env_.rename_file(temporary + ".idx", target + ".idx");
@@ -278,28 +278,28 @@ HistoryResult<void> RepositoryFiles::publish_pack(const FinishedPack& pack,
 }
 
 HistoryResult<void> RepositoryFiles::write_ref(const std::string& name, const ObjectId& id,
-                                               const Then& then) {
+                                               const BeforeSync& before_sync) {
   const std::string directory = path_ + '/' + name.substr(0, name.rfind('/'));
   if (!env_.exists(directory)) {
-    if (const auto made = env_.make_directories(directory); !made) return io_failed(made.error());
+    if (const auto created = env_.make_directories(directory); !created) return io_failed(created.error());
   }
-  const auto fill = [&](EnvFile& file) { return file.write_at(0, id.hex() + '\n'); };
-  return write_locked(name, fill, then);
+  const auto write_contents = [&](EnvFile& file) { return file.write_at(0, id.hex() + '\n'); };
+  return write_locked(name, write_contents, before_sync);
 }
 
 HistoryResult<void> RepositoryFiles::remove_ref(const std::string& name) {
   const auto packed = read_packed_refs();
   if (!packed) return tl::unexpected(packed.error());
   // Remove the packed ref first. Otherwise it would reappear when the loose ref is removed.
-  const std::string end = ' ' + name + '\n';
-  if (packed->find(end) != std::string::npos) {
-    const auto done = change_packed_refs([&](std::string_view text) {
-      std::string rest(text);
-      const std::size_t at = rest.find(end);
-      if (at != std::string::npos && at >= 40) rest.erase(at - 40, 40 + end.size());
-      return rest;
+  const std::string suffix = ' ' + name + '\n';
+  if (packed->find(suffix) != std::string::npos) {
+    const auto result = change_packed_refs([&](std::string_view text) {
+      std::string updated(text);
+      const std::size_t pos = updated.find(suffix);
+      if (pos != std::string::npos && pos >= 40) updated.erase(pos - 40, 40 + suffix.size());
+      return updated;
     });
-    if (!done) return done;
+    if (!result) return result;
   }
   return remove(name);
 }
@@ -335,9 +335,9 @@ HistoryResult<ObjectId> RepositoryFiles::read_ref(const std::string& name) {
     // The ref may have been packed by `git pack-refs --all`.
     const auto packed = read_packed_refs();
     if (!packed) return tl::unexpected(packed.error());
-    const std::size_t at = packed->find(' ' + name + '\n');
-    if (at == std::string::npos || at < 40) return ObjectId{};
-    text = packed->substr(at - 40, 40);
+    const std::size_t pos = packed->find(' ' + name + '\n');
+    if (pos == std::string::npos || pos < 40) return ObjectId{};
+    text = packed->substr(pos - 40, 40);
   }
   if (text.ends_with('\n')) text.pop_back();
   const auto id = ObjectId::from_hex(text);
@@ -366,10 +366,10 @@ HistoryResult<std::vector<std::string>> RepositoryFiles::ref_names(const std::st
   }
   const auto packed = read_packed_refs();
   if (!packed) return tl::unexpected(packed.error());
-  const std::string begin = ' ' + prefix;
-  for (std::size_t at = packed->find(begin); at != std::string::npos;
-       at = packed->find(begin, at + 1)) {
-    const std::string_view name = std::string_view(*packed).substr(at + begin.size());
+  const std::string needle = ' ' + prefix;
+  for (std::size_t pos = packed->find(needle); pos != std::string::npos;
+       pos = packed->find(needle, pos + 1)) {
+    const std::string_view name = std::string_view(*packed).substr(pos + needle.size());
     names.emplace_back(name.substr(0, name.find('\n')));
   }
   std::ranges::sort(names);
@@ -383,8 +383,8 @@ HistoryResult<std::vector<Seq>> RepositoryFiles::numbered_refs(const std::string
   std::vector<Seq> numbers;
   for (const std::string& name : *names) {
     Seq number = 0;
-    const auto read = std::from_chars(name.data(), name.data() + name.size(), number);
-    if (read.ec == std::errc{} && read.ptr == name.data() + name.size()) numbers.push_back(number);
+    const auto parsed = std::from_chars(name.data(), name.data() + name.size(), number);
+    if (parsed.ec == std::errc{} && parsed.ptr == name.data() + name.size()) numbers.push_back(number);
   }
   std::ranges::sort(numbers);
   return numbers;
@@ -396,13 +396,13 @@ HistoryResult<void> RepositoryFiles::remove_commit_graph() {
     const auto names = env_.list_directory(path_ + '/' + chain);
     if (!names) return io_failed(names.error());
     for (const std::string& name : *names) {
-      if (auto done = remove(chain + '/' + name); !done) return done;
+      if (auto result = remove(chain + '/' + name); !result) return result;
     }
   }
   return remove("objects/info/commit-graph");
 }
 
-HistoryResult<std::string> RepositoryFiles::read_own(std::string_view name) {
+HistoryResult<std::string> RepositoryFiles::read_state(std::string_view name) {
   const std::string path = path_ + "/vxenstored/" + std::string(name);
   if (!env_.exists(path)) return std::string();
   auto text = env_.read_file(path);
@@ -410,15 +410,15 @@ HistoryResult<std::string> RepositoryFiles::read_own(std::string_view name) {
   return text->ends_with('\n') ? *std::move(text) : std::string();
 }
 
-HistoryResult<void> RepositoryFiles::write_own(std::string_view name, std::string_view text,
-                                               bool lasting) {
-  return replace_file("vxenstored/" + std::string(name), text, lasting);
+HistoryResult<void> RepositoryFiles::write_state(std::string_view name, std::string_view text,
+                                               bool durable) {
+  return replace_file("vxenstored/" + std::string(name), text, durable);
 }
 
 HistoryResult<void> RepositoryFiles::remove(const std::string& name) {
   const std::string path = path_ + "/" + name;
   if (!env_.exists(path)) return {};
-  if (const auto done = env_.remove_file(path); !done) return io_failed(done.error());
+  if (const auto result = env_.remove_file(path); !result) return io_failed(result.error());
   return {};
 }
 

@@ -32,18 +32,18 @@ class RepositoryFiles {
   /// After an error the pack is not visible and the call can be retried. For `pack_group`, see
   /// set_pack_group().
   [[nodiscard]] HistoryResult<void> publish_pack(const FinishedPack& pack,
-                                                 std::string_view stretch = {});
+                                                 std::string_view pack_group = {});
   /// Records the pack group in the .keep file of the pack `name` ("pack-<hex>"). An empty
   /// `pack_group` means the current group of main.
-  [[nodiscard]] HistoryResult<void> label_pack(const std::string& name, std::string_view stretch);
-  [[nodiscard]] HistoryResult<std::string> label_of_pack(const std::string& name);
-  using Then = std::function<HistoryResult<void>()>;
+  [[nodiscard]] HistoryResult<void> set_pack_group(const std::string& name, std::string_view pack_group);
+  [[nodiscard]] HistoryResult<std::string> read_pack_group(const std::string& name);
+  using BeforeSync = std::function<HistoryResult<void>()>;
   /// Updates a ref such as "refs/heads/main" under its lock file. `before_sync` can write related
   /// files before the directory is synced; a journaling file system then commits both in one
   /// transaction, which saves 28 KB of writes. Errors: kIo (EEXIST if another process holds the
   /// lock), or the error from `before_sync`.
   [[nodiscard]] HistoryResult<void> write_ref(const std::string& name, const ObjectId& id,
-                                              const Then& then = {});
+                                              const BeforeSync& before_sync = {});
   [[nodiscard]] HistoryResult<void> remove_ref(const std::string& name);
   /// Returns the target of a ref, or a null ID if the ref does not exist. Errors: kIo, kDamaged.
   [[nodiscard]] HistoryResult<ObjectId> read_ref(const std::string& name);
@@ -64,16 +64,16 @@ class RepositoryFiles {
   [[nodiscard]] HistoryResult<void> remove_commit_graph();
 
   /// Reads a state file in vxenstored/. Returns "" if it is missing or truncated.
-  [[nodiscard]] HistoryResult<std::string> read_own(std::string_view name);
+  [[nodiscard]] HistoryResult<std::string> read_state(std::string_view name);
   /// Replaces a state file in vxenstored/. `text` must be empty or end with a newline. Setting
   /// `durable` to false saves two syncs, but a power failure may then revert or lose the file.
-  [[nodiscard]] HistoryResult<void> write_own(std::string_view name, std::string_view text,
-                                              bool lasting = true);
+  [[nodiscard]] HistoryResult<void> write_state(std::string_view name, std::string_view text,
+                                              bool durable = true);
 
   /// Atomically replaces `<repository>/<name>`, using a temporary file in vxenstored/tmp. For
   /// `durable`, see write_state().
   [[nodiscard]] HistoryResult<void> replace_file(const std::string& name, std::string_view text,
-                                                 bool lasting = true);
+                                                 bool durable = true);
   [[nodiscard]] HistoryResult<void> remove(const std::string& name);
   [[nodiscard]] HistoryResult<void> sync_directory(const std::string& path);
   /// Returns the settings for spilling a large pack to "<repository>/vxenstored/tmp/<name>".
@@ -86,16 +86,16 @@ class RepositoryFiles {
 
  private:
   /// Writes the contents of a newly created file.
-  using Fill = std::function<IoResult<void>(EnvFile&)>;
+  using ContentWriter = std::function<IoResult<void>(EnvFile&)>;
   /// Removes a file left behind by a failed operation. If that fails, the removal is retried before
   /// the next write.
   void discard(const std::string& path);
-  HistoryResult<void> clear_litter();
-  HistoryResult<void> write_new(const std::string& path, const Fill& fill, bool lasting = true);
-  HistoryResult<void> write_locked(const std::string& name, const Fill& fill,
-                                   const Then& then = {});
-  HistoryResult<void> keep(const std::string& name, std::string_view stretch);
-  HistoryResult<void> make_skeleton(const HistoryOptions& options);
+  HistoryResult<void> retry_removals();
+  HistoryResult<void> write_new(const std::string& path, const ContentWriter& write_contents, bool durable = true);
+  HistoryResult<void> write_locked(const std::string& name, const ContentWriter& write_contents,
+                                   const BeforeSync& before_sync = {});
+  HistoryResult<void> write_keep_file(const std::string& name, std::string_view pack_group);
+  HistoryResult<void> create_repository(const HistoryOptions& options);
   HistoryResult<void> clean_up();
   HistoryResult<void> write_pack(const FinishedPack& pack, const std::string& path,
                                  const std::string& index_path);
@@ -103,7 +103,7 @@ class RepositoryFiles {
   Env& env_;
   std::string path_;
   bool sync_;
-  std::vector<std::string> litter_;  // files that discard() failed to remove
+  std::vector<std::string> pending_removals_;  // files that discard() failed to remove
 };
 
 }  // namespace vxs::store

@@ -9,7 +9,7 @@
 namespace vxs::store {
 namespace {
 
-auto lower_bound_of(const std::vector<std::unique_ptr<ShadowDir>>& children,
+auto child_lower_bound(const std::vector<std::unique_ptr<ShadowDir>>& children,
                     std::string_view name) noexcept {
   return std::ranges::lower_bound(children, name, {}, [](const std::unique_ptr<ShadowDir>& child) {
     return std::string_view(child->name);
@@ -38,20 +38,20 @@ ShadowDir::~ShadowDir() {
 }
 
 ShadowDir* ShadowDir::find_child(std::string_view git_name) const noexcept {
-  const auto at = lower_bound_of(children, git_name);
-  return at != children.end() && (*at)->name == git_name ? at->get() : nullptr;
+  const auto it = child_lower_bound(children, git_name);
+  return it != children.end() && (*it)->name == git_name ? it->get() : nullptr;
 }
 
 ShadowDir& ShadowDir::add_child(std::unique_ptr<ShadowDir> child) {
   assert(find_child(child->name) == nullptr);
-  const auto at = lower_bound_of(children, child->name);
-  return **children.insert(at, std::move(child));
+  const auto it = child_lower_bound(children, child->name);
+  return **children.insert(it, std::move(child));
 }
 
 std::unique_ptr<ShadowDir> ShadowDir::take_child(std::string_view git_name) {
-  const auto at = lower_bound_of(children, git_name);
-  if (at == children.end() || (*at)->name != git_name) return nullptr;
-  const auto position = children.begin() + (at - children.cbegin());
+  const auto it = child_lower_bound(children, git_name);
+  if (it == children.end() || (*it)->name != git_name) return nullptr;
+  const auto position = children.begin() + (it - children.cbegin());
   std::unique_ptr<ShadowDir> child = std::move(*position);
   children.erase(position);
   return child;
@@ -63,7 +63,7 @@ bool ShadowDir::write(PackBuilder& pack, ObjectHasher& hasher) {
     const auto entry = find_entry(tree.bytes(), ".meta");
     if (meta.bytes().empty()) {
       if (entry) erase_entry(tree, *entry);
-      meta = Versioned{};
+      meta = ObjectBuffer{};
     } else {
       meta.write(ObjectType::kBlob, pack, hasher);
       if (entry) {
@@ -84,8 +84,8 @@ bool ShadowDir::write(PackBuilder& pack, ObjectHasher& hasher) {
 }
 
 std::size_t ShadowDir::memory() const noexcept {
-  constexpr std::size_t kAllocations = 5 * 16;  // malloc overhead
-  return sizeof *this + kAllocations + name.capacity() + tree.bytes().capacity() +
+  constexpr std::size_t kAllocationOverhead = 5 * 16;  // malloc overhead
+  return sizeof *this + kAllocationOverhead + name.capacity() + tree.bytes().capacity() +
          meta.bytes().capacity() + children.capacity() * sizeof(std::unique_ptr<ShadowDir>);
 }
 

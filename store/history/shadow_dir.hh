@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "store/history/tree_text.hh"
+#include "store/history/tree_object.hh"
 
 namespace vxs::store {
 
@@ -34,21 +34,21 @@ struct ShadowDir {
 
   std::string name;
   ShadowDir* parent;
-  const ShadowDir* twin = nullptr;  ///< the same directory in the reference tree, if loaded there
-  Versioned tree;
-  Versioned meta;
+  const ShadowDir* reference = nullptr;  ///< the same directory in the reference tree, if loaded there
+  ObjectBuffer tree;
+  ObjectBuffer meta;
   std::vector<std::unique_ptr<ShadowDir>> children;  ///< the loaded children, sorted by name
   std::uint32_t depth;                               ///< depth in Git directories; the root is 0
   std::uint32_t child_count = 0;                     ///< number of entries, excluding dot files
   std::size_t bucket_bytes;   ///< bytes that bucket names add to the Git path
-  std::size_t accounted = 0;  ///< the memory usage last recorded by ShadowTree
+  std::size_t accounted_bytes = 0;  ///< the memory usage last recorded by ShadowTree
   std::uint64_t last_used = 0;
   bool is_bucket;
-  bool is_fanned = false;
+  bool is_fanned_out = false;
   bool meta_loaded = false;
   bool meta_dirty = false;
   bool dirty = false;      ///< this directory or a descendant has unwritten changes
-  bool split_due = false;  ///< has more than kMaxFlatChildren children
+  bool split_pending = false;  ///< has more than kMaxFlatChildren children
 };
 
 }  // namespace vxs::store

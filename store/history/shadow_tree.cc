@@ -16,18 +16,18 @@ std::string bucket_of(std::string_view git_name) {
   return bucket_name(git_name);
 }
 
-std::string no_such(std::string_view what, const ShadowDir& dir) {
+std::string missing_entry_error(std::string_view what, const ShadowDir& dir) {
   return "corrupt tree: missing " + std::string(what) + " in directory '" + dir.name + "'";
 }
 
 }  // namespace
 
-ShadowTree::ShadowTree(ObjectStore& objects, const ShadowTree* twin)
-    : objects_(objects), twin_(twin), redaction_(twin == nullptr ? nullptr : twin->redaction_) {}
+ShadowTree::ShadowTree(ObjectStore& objects, const ShadowTree* reference)
+    : objects_(objects), reference_(reference), redaction_(reference == nullptr ? nullptr : reference->redaction_) {}
 
 void ShadowTree::adopt(std::unique_ptr<ShadowDir> root) {
   root_ = std::move(root);
-  near_ = nullptr;
+  cursor_ = nullptr;
   dirty_.clear();
   splits_.clear();
   memory_ = 0;
@@ -35,11 +35,11 @@ void ShadowTree::adopt(std::unique_ptr<ShadowDir> root) {
   while (!pending.empty()) {
     ShadowDir& dir = *pending.back();
     pending.pop_back();
-    dir.accounted = 0;
+    dir.accounted_bytes = 0;
     dir.meta_loaded = dir.meta_dirty = dir.dirty = true;
     dirty_.push_back(&dir);
-    account(dir);
-    for (const auto& below : dir.children) pending.push_back(below.get());
+    update_memory_usage(dir);
+    for (const auto& subdir : dir.children) pending.push_back(subdir.get());
   }
 }
 
@@ -49,8 +49,8 @@ void ShadowTree::start_empty() {
   append_meta_line(meta, {.name = ".",
                           .created = {},
                           .permissions = "n0",
-                          .layout = true,
-                          .fanned = false,
+                          .with_layout = true,
+                          .fanned_out = false,
                           .full_name = {}});
   root->meta.replace(0, 0, meta);
   auto special = std::make_unique<ShadowDir>(".special", root.get());
@@ -71,58 +71,58 @@ HistoryResult<void> ShadowTree::open(const ObjectId& root) {
   splits_.clear();
   memory_ = 0;
   root_ = std::make_unique<ShadowDir>("", nullptr);
-  near_ = nullptr;
+  cursor_ = nullptr;
   return load(*root_, root);
 }
 
-void ShadowTree::account(ShadowDir& dir) noexcept {
-  const std::size_t now = dir.memory();
-  memory_ += now - dir.accounted;
-  dir.accounted = now;
+void ShadowTree::update_memory_usage(ShadowDir& dir) noexcept {
+  const std::size_t bytes = dir.memory();
+  memory_ += bytes - dir.accounted_bytes;
+  dir.accounted_bytes = bytes;
 }
 
-bool ShadowTree::copy_from_twin(ShadowDir& dir, const ObjectId& id) {
+bool ShadowTree::copy_from_reference(ShadowDir& dir, const ObjectId& id) {
   if (dir.parent == nullptr) {
-    dir.twin = twin_ == nullptr ? nullptr : twin_->root_.get();
-  } else if (dir.parent->twin != nullptr) {
-    dir.twin = dir.parent->twin->find_child(dir.name);
+    dir.reference = reference_ == nullptr ? nullptr : reference_->root_.get();
+  } else if (dir.parent->reference != nullptr) {
+    dir.reference = dir.parent->reference->find_child(dir.name);
   }
-  const ShadowDir* twin = dir.twin;
-  if (twin == nullptr || twin->tree.id() != id) return false;
-  dir.tree = twin->tree;
-  dir.meta = twin->meta;
-  dir.meta_loaded = twin->meta_loaded;
-  dir.child_count = twin->child_count;
-  dir.is_fanned = twin->is_fanned;
+  const ShadowDir* reference = dir.reference;
+  if (reference == nullptr || reference->tree.id() != id) return false;
+  dir.tree = reference->tree;
+  dir.meta = reference->meta;
+  dir.meta_loaded = reference->meta_loaded;
+  dir.child_count = reference->child_count;
+  dir.is_fanned_out = reference->is_fanned_out;
   return true;
 }
 
 HistoryResult<void> ShadowTree::load(ShadowDir& dir, const ObjectId& id) {
   dir.last_used = tick_;
-  if (copy_from_twin(dir, id)) {
-    account(dir);
+  if (copy_from_reference(dir, id)) {
+    update_memory_usage(dir);
     return {};
   }
   std::string bytes;
-  PackPlace place;
+  PackLocation place;
   if (const auto read = objects_.read(id, ObjectType::kTree, bytes, &place); !read) return read;
   dir.tree.load(std::move(bytes), id, place);
   const std::string_view text = dir.tree.bytes();
   std::string_view last_name;
-  std::size_t at = 0;
-  while (const auto entry = entry_at(text, at)) {
-    at += entry->size;
+  std::size_t offset = 0;
+  while (const auto entry = entry_at(text, offset)) {
+    offset += entry->size;
     last_name = entry->name;
     if (!entry->name.starts_with('.')) ++dir.child_count;
   }
-  if (at != text.size())
+  if (offset != text.size())
     return damaged("cannot parse tree " + id.hex() + ": corrupt or not written by vxenstored");
-  account(dir);
-  dir.is_fanned = is_bucket_name(last_name);
+  update_memory_usage(dir);
+  dir.is_fanned_out = is_bucket_name(last_name);
   if (dir.child_count != 0 || dir.is_bucket) return {};
   if (const auto loaded = load_meta(dir); !loaded) return loaded;
-  const auto own = find_meta_line(dir.meta.bytes(), ".");
-  dir.is_fanned = own && own->fanned;
+  const auto dir_line = find_meta_line(dir.meta.bytes(), ".");
+  dir.is_fanned_out = dir_line && dir_line->fanned_out;
   return {};
 }
 
@@ -130,11 +130,11 @@ HistoryResult<void> ShadowTree::load_meta(ShadowDir& dir) {
   if (dir.meta_loaded) return {};
   if (const auto entry = find_entry(dir.tree.bytes(), ".meta")) {
     std::string bytes;
-    PackPlace place;
+    PackLocation place;
     const auto read = objects_.read(entry->id, ObjectType::kBlob, bytes, &place);
     if (!read) return read;
     dir.meta.load(std::move(bytes), entry->id, place);
-    account(dir);
+    update_memory_usage(dir);
   }
   dir.meta_loaded = true;
   return {};
@@ -149,79 +149,79 @@ HistoryResult<ShadowDir*> ShadowTree::child(ShadowDir& dir, std::string_view git
   if (!entry || entry->mode != EntryMode::kDirectory) return nullptr;
   auto fresh = std::make_unique<ShadowDir>(std::string(git_name), &dir);
   if (const auto loaded = load(*fresh, entry->id); !loaded) {
-    memory_ -= fresh->accounted;
+    memory_ -= fresh->accounted_bytes;
     return tl::unexpected(loaded.error());
   }
   ShadowDir& added = dir.add_child(std::move(fresh));
-  account(dir);
+  update_memory_usage(dir);
   return &added;
 }
 
-HistoryResult<ShadowTree::Found> ShadowTree::locate_in(ShadowDir& directory,
+HistoryResult<ShadowTree::Lookup> ShadowTree::locate_in(ShadowDir& directory,
                                                        std::string_view name) {
-  Found found;
-  found.directory = found.holder = &directory;
+  Lookup found;
+  found.directory = found.container = &directory;
   append_git_name(found.name, name);
-  if (directory.is_fanned) {
+  if (directory.is_fanned_out) {
     const auto bucket = child(directory, bucket_name(name));
     if (!bucket) return tl::unexpected(bucket.error());
-    found.holder = *bucket;
+    found.container = *bucket;
   }
-  if (found.holder != nullptr) found.entry = find_entry(found.holder->tree.bytes(), found.name);
+  if (found.container != nullptr) found.entry = find_entry(found.container->tree.bytes(), found.name);
   return found;
 }
 
-HistoryResult<ShadowTree::Found> ShadowTree::locate(std::string_view path) {
+HistoryResult<ShadowTree::Lookup> ShadowTree::locate(std::string_view path) {
   const auto parent = find_directory(protocol::parent_path(path));
   if (!parent) return tl::unexpected(parent.error());
-  if (*parent == nullptr) return Found{};
+  if (*parent == nullptr) return Lookup{};
   return locate_in(**parent, protocol::base_name(path));
 }
 
-void ShadowTree::begin_search(std::string_view path) {
-  if (near_ == nullptr) {
-    near_ = root_.get();
-    near_path_.clear();
+void ShadowTree::rewind_cursor(std::string_view path) {
+  if (cursor_ == nullptr) {
+    cursor_ = root_.get();
+    cursor_path_.clear();
   }
-  const auto differs = std::ranges::mismatch(near_path_, path).in1;
-  const auto common = static_cast<std::size_t>(differs - near_path_.begin());
-  while (near_ != root_.get() && (near_path_.size() > common || (near_path_.size() < path.size() &&
-                                                                 path[near_path_.size()] != '/'))) {
-    near_path_.resize(near_path_.rfind('/'));
-    near_ = near_->parent;
-    if (near_->is_bucket) near_ = near_->parent;
+  const auto first_difference = std::ranges::mismatch(cursor_path_, path).in1;
+  const auto common = static_cast<std::size_t>(first_difference - cursor_path_.begin());
+  while (cursor_ != root_.get() && (cursor_path_.size() > common || (cursor_path_.size() < path.size() &&
+                                                                 path[cursor_path_.size()] != '/'))) {
+    cursor_path_.resize(cursor_path_.rfind('/'));
+    cursor_ = cursor_->parent;
+    if (cursor_->is_bucket) cursor_ = cursor_->parent;
   }
 }
 
 HistoryResult<ShadowDir*> ShadowTree::find_directory(std::string_view path) {
-  begin_search(path);
+  rewind_cursor(path);
   std::string long_name;
-  for (const std::string_view name : protocol::PathComponents(path.substr(near_path_.size()))) {
-    ShadowDir* dir = near_;
-    if (dir->is_fanned) {
+  for (const std::string_view name : protocol::PathComponents(path.substr(cursor_path_.size()))) {
+    ShadowDir* dir = cursor_;
+    if (dir->is_fanned_out) {
       const auto bucket = child(*dir, bucket_name(name));
       if (!bucket || *bucket == nullptr) return bucket;
       dir = *bucket;
     }
     std::string_view stored = name;
     if (name.size() > kMaxPlainName) stored = long_name = git_name(name);
-    const auto below = child(*dir, stored);
-    if (!below || *below == nullptr) return below;
-    near_ = *below;
-    near_path_ += '/';
-    near_path_ += name;
+    const auto subdir = child(*dir, stored);
+    if (!subdir || *subdir == nullptr) return subdir;
+    cursor_ = *subdir;
+    cursor_path_ += '/';
+    cursor_path_ += name;
   }
-  return near_;
+  return cursor_;
 }
 
 ShadowDir& ShadowTree::make_child(ShadowDir& dir, std::string name) {
   insert_entry(dir.tree, EntryMode::kDirectory, name, {});
   if (!name.starts_with('.')) ++dir.child_count;
-  ShadowDir& made = dir.add_child(std::make_unique<ShadowDir>(std::move(name), &dir));
-  made.meta_loaded = true;
-  made.last_used = tick_;
-  mark_dirty(made);
-  return made;
+  ShadowDir& created = dir.add_child(std::make_unique<ShadowDir>(std::move(name), &dir));
+  created.meta_loaded = true;
+  created.last_used = tick_;
+  mark_dirty(created);
+  return created;
 }
 
 void ShadowTree::drop_child(ShadowDir& dir, std::string_view git_name) {
@@ -230,13 +230,13 @@ void ShadowTree::drop_child(ShadowDir& dir, std::string_view git_name) {
   const bool was_dirty = dropped->dirty;
   std::vector<ShadowDir*> pending{dropped.get()};
   while (!pending.empty()) {
-    ShadowDir& gone = *pending.back();
+    ShadowDir& removed = *pending.back();
     pending.pop_back();
-    memory_ -= gone.accounted;
-    gone.accounted = 0;
-    if (near_ == &gone) near_ = nullptr;
-    gone.parent = nullptr;  // marks the directory for removal from dirty_ below
-    for (const auto& below : gone.children) pending.push_back(below.get());
+    memory_ -= removed.accounted_bytes;
+    removed.accounted_bytes = 0;
+    if (cursor_ == &removed) cursor_ = nullptr;
+    removed.parent = nullptr;  // marks the directory for removal from dirty_ below
+    for (const auto& subdir : removed.children) pending.push_back(subdir.get());
   }
   if (!was_dirty) return;
   std::erase_if(dirty_, [this](const ShadowDir* entry) {
@@ -245,9 +245,9 @@ void ShadowTree::drop_child(ShadowDir& dir, std::string_view git_name) {
 }
 
 void ShadowTree::mark_dirty(ShadowDir& dir) {
-  for (ShadowDir* at = &dir; at != nullptr && !at->dirty; at = at->parent) {
-    at->dirty = true;
-    dirty_.push_back(at);
+  for (ShadowDir* current = &dir; current != nullptr && !current->dirty; current = current->parent) {
+    current->dirty = true;
+    dirty_.push_back(current);
   }
 }
 
@@ -257,8 +257,8 @@ HistoryResult<ObjectId> ShadowTree::flush() {
   PackBuilder& pack = objects_.pack();
   ObjectHasher& hasher = objects_.hasher();
   for (ShadowDir* dir : dirty_) {
-    if (!dir->write(pack, hasher)) return damaged(no_such(dir->name, *dir->parent));
-    account(*dir);
+    if (!dir->write(pack, hasher)) return damaged(missing_entry_error(dir->name, *dir->parent));
+    update_memory_usage(*dir);
   }
   dirty_.clear();
   return root_->tree.id();
@@ -271,7 +271,7 @@ HistoryResult<bool> ShadowTree::split(std::string_view path) {
   const auto found = find_directory(path);
   if (!found) return tl::unexpected(found.error());
   ShadowDir* dir = *found;
-  if (dir == nullptr || !std::exchange(dir->split_due, false)) return false;
+  if (dir == nullptr || !std::exchange(dir->split_pending, false)) return false;
   if (dir->child_count <= kMaxFlatChildren) return false;
   if (const auto loaded = load_meta(*dir); !loaded) return tl::unexpected(loaded.error());
 
@@ -282,31 +282,31 @@ HistoryResult<bool> ShadowTree::split(std::string_view path) {
   std::map<std::string, Bucket> buckets;
   const std::string old_tree = dir->tree.bytes();
   const std::string old_meta = dir->meta.bytes();
-  std::string kept;
-  std::size_t at = 0;
-  while (const auto entry = entry_at(old_tree, at)) {
-    at += entry->size;
+  std::string dot_entries;
+  std::size_t offset = 0;
+  while (const auto entry = entry_at(old_tree, offset)) {
+    offset += entry->size;
     if (entry->name.starts_with('.')) {
-      append_entry(kept, entry->mode, entry->name, entry->id);
+      append_entry(dot_entries, entry->mode, entry->name, entry->id);
       continue;
     }
     Bucket& bucket = buckets[bucket_of(entry->name)];
     append_entry(bucket.tree, entry->mode, entry->name, entry->id);
     ++bucket.count;
   }
-  std::string own_meta;
-  at = 0;
-  while (const auto line = meta_line_at(old_meta, at)) {
-    at += line->size;
+  std::string dir_meta;
+  offset = 0;
+  while (const auto line = meta_line_at(old_meta, offset)) {
+    offset += line->size;
     if (line->name != ".") {
-      buckets[bucket_of(line->name)].meta += old_meta.substr(line->at, line->size);
+      buckets[bucket_of(line->name)].meta += old_meta.substr(line->offset, line->size);
       continue;
     }
-    append_meta_line(own_meta, {.name = ".",
+    append_meta_line(dir_meta, {.name = ".",
                                 .created = line->created,
                                 .permissions = line->permissions,
-                                .layout = dir->parent == nullptr,
-                                .fanned = true,
+                                .with_layout = dir->parent == nullptr,
+                                .fanned_out = true,
                                 .full_name = line->full_name});
   }
 
@@ -315,24 +315,24 @@ HistoryResult<bool> ShadowTree::split(std::string_view path) {
     if (name.starts_with('.')) break;  // `.special` sorts first
     drop_child(*dir, name);
   }
-  dir->tree.replace(0, old_tree.size(), kept);
-  dir->meta.replace(0, old_meta.size(), own_meta);
+  dir->tree.replace(0, old_tree.size(), dot_entries);
+  dir->meta.replace(0, old_meta.size(), dir_meta);
   dir->meta_dirty = true;
-  dir->is_fanned = true;
+  dir->is_fanned_out = true;
   dir->child_count = 0;
   mark_dirty(*dir);
   for (auto& [name, bucket] : buckets) {
-    ShadowDir& made = make_child(*dir, name);
-    made.tree.replace(0, 0, bucket.tree);
-    made.meta.replace(0, 0, bucket.meta);
-    made.meta_dirty = !bucket.meta.empty();
-    made.child_count = bucket.count;
+    ShadowDir& created = make_child(*dir, name);
+    created.tree.replace(0, 0, bucket.tree);
+    created.meta.replace(0, 0, bucket.meta);
+    created.meta_dirty = !bucket.meta.empty();
+    created.child_count = bucket.count;
   }
   return true;
 }
 
 void ShadowTree::trim(std::size_t budget) {
-  near_ = nullptr;  // make the next lookup start at the root and mark its whole path as used
+  cursor_ = nullptr;  // make the next lookup start at the root and mark its whole path as used
   for (int pass = 0; pass < 2 && memory_ > budget; ++pass) {
     const std::uint64_t keep_from = pass == 0 ? tick_ : tick_ + 1;
     std::vector<ShadowDir*> pending{root_.get()};
@@ -340,11 +340,11 @@ void ShadowTree::trim(std::size_t budget) {
       ShadowDir& dir = *pending.back();
       pending.pop_back();
       std::vector<std::string> cold;
-      for (const auto& below : dir.children) {
-        if (below->last_used < keep_from && !below->dirty) {
-          cold.push_back(below->name);
+      for (const auto& subdir : dir.children) {
+        if (subdir->last_used < keep_from && !subdir->dirty) {
+          cold.push_back(subdir->name);
         } else {
-          pending.push_back(below.get());
+          pending.push_back(subdir.get());
         }
       }
       for (const std::string& name : cold) drop_child(dir, name);

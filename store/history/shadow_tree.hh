@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "store/change.hh"
-#include "store/history/meta_text.hh"
+#include "store/history/meta_file.hh"
 #include "store/history/object_store.hh"
 #include "store/history/redaction.hh"
 #include "store/history/shadow_dir.hh"
@@ -27,10 +27,10 @@ struct StoredValue {
 };
 
 /// Details of an applied change that the commit message needs.
-struct ChangeNote {
+struct ChangeInfo {
   StoredValue old_value;       ///< kWrite: the previous value
   StoredValue new_value;       ///< kCreate, kWrite: the stored value (null ID if none)
-  bool parent_became = false;  ///< kCreate: the parent was a file before this record
+  bool parent_became_directory = false;  ///< kCreate: the parent was a file before this record
 };
 
 class ShadowTree {
@@ -38,12 +38,12 @@ class ShadowTree {
   /// `reference` is an optional tree at another commit. Directories that are identical in both are
   /// copied from it instead of being read from disk. It must outlive this object and must not have
   /// changed since its last flush().
-  explicit ShadowTree(ObjectStore& objects, const ShadowTree* twin = nullptr);
+  explicit ShadowTree(ObjectStore& objects, const ShadowTree* reference = nullptr);
   /// Sets the redaction rules; nullptr hides nothing. A tree inherits the rules of its reference
   /// tree, so `redaction` must outlive this tree and all trees that use it as their reference.
-  void redact(const Redaction* redaction) noexcept { redaction_ = redaction; }
+  void set_redaction(const Redaction* redaction) noexcept { redaction_ = redaction; }
   /// While enabled, `<omitted>` is stored in place of every non-empty value.
-  void leave_values_out(bool yes) noexcept { leaves_values_out_ = yes; }
+  void set_omit_values(bool omit) noexcept { omit_values_ = omit; }
 
   /// Resets the tree to "/" (permissions n0) and the special nodes, with the permissions required
   /// by conformance items C7 and C8.
@@ -53,10 +53,10 @@ class ShadowTree {
 
   /// Applies a change from record `seq`. Fails with kMismatch if the change is inconsistent with
   /// the tree, which must then be reopened. The views in `change` need not outlive the call.
-  [[nodiscard]] HistoryResult<ChangeNote> apply(const Change& change, Seq seq);
+  [[nodiscard]] HistoryResult<ChangeInfo> apply(const Change& change, Seq seq);
   /// Applies a change to a tree that it was not computed for, such as a transaction's base. Creates
   /// missing ancestors, overwrites existing nodes and ignores the removal of missing nodes.
-  [[nodiscard]] HistoryResult<ChangeNote> apply_loosely(const Change& change, Seq seq);
+  [[nodiscard]] HistoryResult<ChangeInfo> apply_leniently(const Change& change, Seq seq);
 
   /// Reads a file that does not represent a Xenstore node. Returns "" if it does not exist.
   [[nodiscard]] HistoryResult<std::string> read_file(std::string_view git_path);
@@ -65,7 +65,7 @@ class ShadowTree {
 
   /// Sets the creation number of the next node that record `seq` creates. By default, a record's
   /// nodes are numbered consecutively from 0.
-  void number_from(Seq seq, std::uint64_t number) noexcept {
+  void set_next_creation_number(Seq seq, std::uint64_t number) noexcept {
     numbering_seq_ = seq;
     next_number_ = number;
   }
@@ -95,62 +95,62 @@ class ShadowTree {
   /// Adds a node's value, or its placeholder, to the open pack as a blob. Skips the write if the
   /// blob's ID equals `existing_blob`.
   [[nodiscard]] StoredValue put_value(std::string_view path, std::string_view value,
-                                      const ObjectId& present = {});
+                                      const ObjectId& existing_blob = {});
 
   /// Returns true if the node exists and storing `value` as `<omitted>` would not change the tree.
-  [[nodiscard]] HistoryResult<bool> has_left_out(std::string_view path, std::string_view value);
+  [[nodiscard]] HistoryResult<bool> is_already_omitted(std::string_view path, std::string_view value);
 
   /// The position of a node's tree entry, whether or not it exists. Valid until the next change.
-  struct Found {
+  struct Lookup {
     ShadowDir* directory = nullptr;  ///< the parent node; nullptr if that is not a directory
-    ShadowDir* holder = nullptr;  ///< `directory` or its bucket; nullptr if the bucket is missing
+    ShadowDir* container = nullptr;  ///< `directory` or its bucket; nullptr if the bucket is missing
     std::string name;             ///< the Git name within `container`
     std::optional<TreeEntry> entry;
   };
   /// REQUIRES: `path` is not "/".
-  [[nodiscard]] HistoryResult<Found> locate(std::string_view path);
+  [[nodiscard]] HistoryResult<Lookup> locate(std::string_view path);
 
  private:
   /// Moves cursor_ up to the deepest directory that is also on `path`.
-  void begin_search(std::string_view path);
-  HistoryResult<Found> locate_in(ShadowDir& directory, std::string_view name);
+  void rewind_cursor(std::string_view path);
+  HistoryResult<Lookup> locate_in(ShadowDir& directory, std::string_view name);
   HistoryResult<ShadowDir*> child(ShadowDir& dir, std::string_view git_name);
   HistoryResult<void> load(ShadowDir& dir, const ObjectId& id);
   void adopt(std::unique_ptr<ShadowDir> root);  // marks all its directories dirty
-  bool copy_from_twin(ShadowDir& dir, const ObjectId& id);
+  bool copy_from_reference(ShadowDir& dir, const ObjectId& id);
   ShadowDir& make_child(ShadowDir& dir, std::string name);
   void drop_child(ShadowDir& dir, std::string_view git_name);
   void mark_dirty(ShadowDir& dir);
-  void account(ShadowDir& dir) noexcept;
+  void update_memory_usage(ShadowDir& dir) noexcept;
 
-  HistoryResult<ChangeNote> create(const Change& change, Seq seq);
-  HistoryResult<ChangeNote> write(const Change& change);
-  HistoryResult<ChangeNote> remove(const Change& change);
-  HistoryResult<ChangeNote> set_permissions(const Change& change);
+  HistoryResult<ChangeInfo> create(const Change& change, Seq seq);
+  HistoryResult<ChangeInfo> write(const Change& change);
+  HistoryResult<ChangeInfo> remove(const Change& change);
+  HistoryResult<ChangeInfo> set_permissions(const Change& change);
   HistoryResult<void> set_special(const Change& change);
   /// Returns the directory that contains `git_path`, or nullptr if it is missing and
   /// `create_missing` is false.
-  HistoryResult<ShadowDir*> directory_of_file(std::string_view git_path, bool make);
-  HistoryResult<ShadowDir*> directory_for_child(std::string_view path, Seq seq, ChangeNote& note);
-  HistoryResult<ShadowDir*> become_directory(Found& found, std::string_view path, Seq seq,
-                                             ChangeNote& note);
+  HistoryResult<ShadowDir*> containing_directory(std::string_view git_path, bool create_missing);
+  HistoryResult<ShadowDir*> directory_for_child(std::string_view path, Seq seq, ChangeInfo& info);
+  HistoryResult<ShadowDir*> convert_to_directory(Lookup& found, std::string_view path, Seq seq,
+                                             ChangeInfo& info);
   HistoryResult<void> replace_permissions(ShadowDir& dir, std::string_view name,
                                           std::string_view text);
   HistoryResult<bool> exists(std::string_view path);
   /// Returns the placeholder to store instead of the value, or "" to store the value itself.
-  [[nodiscard]] std::string_view stand_in(std::string_view path, std::string_view value,
-                                          bool left_out) const noexcept;
+  [[nodiscard]] std::string_view placeholder(std::string_view path, std::string_view value,
+                                          bool omit) const noexcept;
 
   ObjectStore& objects_;
-  const ShadowTree* twin_;
+  const ShadowTree* reference_;
   const Redaction* redaction_ = nullptr;
-  bool leaves_values_out_ = false;
+  bool omit_values_ = false;
   std::unique_ptr<ShadowDir> root_;
   // The directory where the last lookup ended (nullptr if none) and its path ("" for the root). The
   // next lookup starts there, because the changes of a record tend to be close together and guests
   // control the depth.
-  ShadowDir* near_ = nullptr;
-  std::string near_path_;
+  ShadowDir* cursor_ = nullptr;
+  std::string cursor_path_;
   std::vector<ShadowDir*> dirty_;
   std::vector<std::string> splits_;
   std::size_t memory_ = 0;

@@ -14,78 +14,78 @@ namespace {
 class SnapshotBuilder {
  public:
   SnapshotBuilder(Seq seq, ShadowTree& old, ObjectStore& objects, std::size_t cache_bytes,
-                  const std::function<bool(DomId owner)>& is_left_out)
+                  const std::function<bool(DomId owner)>& should_omit)
       : seq_(seq),
         old_(old),
         objects_(objects),
         cache_bytes_(cache_bytes),
-        is_left_out_(is_left_out) {}
+        should_omit_(should_omit) {}
 
   HistoryResult<ObjectId> build(const Tree& tree) {
-    HistoryResult<void> done;
+    HistoryResult<void> result;
     tree.walk([&](std::string_view path, const Node& node) {
-      done = path == "/" ? add_root(node) : add_node(path, node);
+      result = path == "/" ? add_root(node) : add_node(path, node);
       if (old_.memory() > cache_bytes_) old_.trim(cache_bytes_);
-      if (done && objects_.pack().failure()) done = io_failed(*objects_.pack().failure());
-      return done.has_value();
+      if (result && objects_.pack().failure()) result = io_failed(*objects_.pack().failure());
+      return result.has_value();
     });
-    while (done && open_.size() > 1) done = close();
-    if (done) done = add_special(tree);
-    if (done) done = close();
-    if (!done) return tl::unexpected(done.error());
+    while (result && open_.size() > 1) result = close();
+    if (result) result = add_special(tree);
+    if (result) result = close();
+    if (!result) return tl::unexpected(result.error());
     return root_->tree.id();
   }
 
  private:
   // A directory whose children are being added.
-  struct Open {
+  struct OpenDirectory {
     ShadowDir* dir = nullptr;
     std::string path;  // with a trailing slash
-    CreatedKey last_key;
+    CreationKey last_key;
   };
   // The state of a node in the old tree.
-  struct Before {
-    ShadowTree::Found found;
+  struct OldNode {
+    ShadowTree::Lookup found;
     ShadowDir* directory = nullptr;  // nullptr unless the node was a directory
-    CreatedKey key;
+    CreationKey key;
     bool exists = false;
     ObjectId value;
   };
 
-  HistoryResult<Before> look_up(std::string_view path) {
-    Before before;
-    ShadowDir* meta_holder = nullptr;
+  HistoryResult<OldNode> look_up(std::string_view path) {
+    OldNode old_node;
+    ShadowDir* meta_dir = nullptr;
     std::string_view meta_name = ".";
     if (path != "/") {
       auto found = old_.locate(path);
       if (!found) return tl::unexpected(found.error());
-      before.found = *std::move(found);
-      if (!before.found.entry) return before;
-      before.value = before.found.entry->id;
-      meta_holder = before.found.holder;
-      meta_name = before.found.name;
+      old_node.found = *std::move(found);
+      if (!old_node.found.entry) return old_node;
+      old_node.value = old_node.found.entry->id;
+      meta_dir = old_node.found.container;
+      meta_name = old_node.found.name;
     }
-    if (path == "/" || before.found.entry->mode == EntryMode::kDirectory) {
+    if (path == "/" || old_node.found.entry->mode == EntryMode::kDirectory) {
       const auto directory = old_.find_directory(path);
       if (!directory) return tl::unexpected(directory.error());
-      before.directory = meta_holder = *directory;
+      old_node.directory = meta_dir = *directory;
       meta_name = ".";
-      const auto value = find_entry(meta_holder->tree.bytes(), ".value");
-      before.value = value ? value->id : ObjectId{};
+      const auto value = find_entry(meta_dir->tree.bytes(), ".value");
+      old_node.value = value ? value->id : ObjectId{};
     }
-    if (const auto loaded = old_.load_meta(*meta_holder); !loaded) {
+    if (const auto loaded = old_.load_meta(*meta_dir); !loaded) {
       return tl::unexpected(loaded.error());
     }
-    const auto line = find_meta_line(meta_holder->meta.bytes(), meta_name);
+    const auto line = find_meta_line(meta_dir->meta.bytes(), meta_name);
     if (!line) return damaged("corrupt tree: missing .meta entry for " + std::string(meta_name));
-    before.key = line->created;
-    before.exists = true;
-    return before;
+    old_node.key = line->created;
+    old_node.exists = true;
+    return old_node;
   }
 
   // An existing node keeps its creation key as long as the siblings' keys stay in ascending order.
-  CreatedKey next_key(const Before& before, CreatedKey& last) {
-    if (before.exists && before.key > last) return last = before.key;
+  CreationKey next_key(const OldNode& old_node, CreationKey& last) {
+    if (old_node.exists && old_node.key > last) return last = old_node.key;
     if (last.seq == seq_) next_number_ = std::max(next_number_, last.number + 1);
     return last = {seq_, next_number_++};
   }
@@ -94,35 +94,35 @@ class SnapshotBuilder {
     return format_permissions(node.perms()->entries());
   }
 
-  StoredValue put_value(std::string_view path, const Node& node, const Before& before) {
+  StoredValue put_value(std::string_view path, const Node& node, const OldNode& old_node) {
     // Do not omit a value that the history already contains.
     const auto is_new = [&] {
       const std::string text = std::string(node.value()) + '\n';
-      return objects_.hasher().hash(ObjectType::kBlob, text) != before.value;
+      return objects_.hasher().hash(ObjectType::kBlob, text) != old_node.value;
     };
-    old_.leave_values_out(is_left_out_(node.perms()->owner()) && is_new());
-    const StoredValue value = old_.put_value(path, node.value(), before.value);
-    old_.leave_values_out(false);
+    old_.set_omit_values(should_omit_(node.perms()->owner()) && is_new());
+    const StoredValue value = old_.put_value(path, node.value(), old_node.value);
+    old_.set_omit_values(false);
     return value;
   }
 
-  void fill_directory(ShadowDir& dir, std::string_view path, const Node& node, const Before& before,
-                      const CreatedKey& key) {
-    const bool was_fanned = before.directory != nullptr && before.directory->is_fanned;
-    dir.is_fanned = was_fanned || is_fanned_from_start(path) ||
+  void fill_directory(ShadowDir& dir, std::string_view path, const Node& node, const OldNode& old_node,
+                      const CreationKey& key) {
+    const bool was_fanned_out = old_node.directory != nullptr && old_node.directory->is_fanned_out;
+    dir.is_fanned_out = was_fanned_out || is_always_fanned_out(path) ||
                     (node.child_count() > kMaxFlatChildren && dir.bucket_bytes <= kMaxBucketBytes);
     std::string meta;
     append_meta_line(
         meta, {.name = ".",
                .created = key,
                .permissions = permissions_of(node),
-               .layout = path == "/",
-               .fanned = dir.is_fanned,
+               .with_layout = path == "/",
+               .fanned_out = dir.is_fanned_out,
                .full_name = node.name().size() > kMaxPlainName ? node.name() : std::string_view{}});
-    if (before.directory != nullptr) expect(dir, *before.directory);
+    if (old_node.directory != nullptr) set_known_ids(dir, *old_node.directory);
     dir.meta.replace(0, 0, meta);
     if (!node.value().empty()) {
-      const StoredValue value = put_value(path, node, before);
+      const StoredValue value = put_value(path, node, old_node);
       insert_entry(dir.tree, value.mode, ".value", value.id);
     }
     std::string prefix(path);
@@ -135,7 +135,7 @@ class SnapshotBuilder {
     ShadowDir& dir = *open_.back().dir;
     open_.pop_back();
     while (!dir.children.empty()) {  // only buckets and .special are still unwritten
-      if (auto done = write(*dir.children.back()); !done) return done;
+      if (auto result = write(*dir.children.back()); !result) return result;
     }
     return write(dir);
   }
@@ -149,9 +149,9 @@ class SnapshotBuilder {
     return {};
   }
 
-  static void expect(ShadowDir& dir, const ShadowDir& before) noexcept {
-    dir.tree.expect(before.tree.id());
-    dir.meta.expect(before.meta.id());
+  static void set_known_ids(ShadowDir& dir, const ShadowDir& old_node) noexcept {
+    dir.tree.set_known_id(old_node.tree.id());
+    dir.meta.set_known_id(old_node.meta.id());
   }
 
   static ShadowDir& add_directory(ShadowDir& parent, std::string name, const ObjectId& expected) {
@@ -160,54 +160,54 @@ class SnapshotBuilder {
     return parent.add_child(std::make_unique<ShadowDir>(std::move(name), &parent));
   }
 
-  ShadowDir& holder_of(ShadowDir& dir, std::string_view name, const Before& before) {
-    if (!dir.is_fanned) return dir;
+  ShadowDir& container_for(ShadowDir& dir, std::string_view name, const OldNode& old_node) {
+    if (!dir.is_fanned_out) return dir;
     const std::string bucket = bucket_name(name);
-    if (ShadowDir* present = dir.find_child(bucket)) return *present;
-    const ShadowDir* old = before.found.holder;
+    if (ShadowDir* existing = dir.find_child(bucket)) return *existing;
+    const ShadowDir* old = old_node.found.container;
     if (old != nullptr && old->name != bucket) old = nullptr;
-    ShadowDir& made = add_directory(dir, bucket, old == nullptr ? ObjectId{} : old->tree.id());
-    if (old != nullptr) expect(made, *old);
-    return made;
+    ShadowDir& created = add_directory(dir, bucket, old == nullptr ? ObjectId{} : old->tree.id());
+    if (old != nullptr) set_known_ids(created, *old);
+    return created;
   }
 
   HistoryResult<void> add_root(const Node& node) {
-    const auto before = look_up("/");
-    if (!before) return tl::unexpected(before.error());
+    const auto old_node = look_up("/");
+    if (!old_node) return tl::unexpected(old_node.error());
     root_ = std::make_unique<ShadowDir>("", nullptr);
-    fill_directory(*root_, "/", node, *before, before->key);
+    fill_directory(*root_, "/", node, *old_node, old_node->key);
     return {};
   }
 
   HistoryResult<void> add_node(std::string_view path, const Node& node) {
     const std::string_view name = node.name();
-    const std::string_view above = path.substr(0, path.size() - name.size());
-    while (open_.back().path != above) {
-      if (auto done = close(); !done) return done;
+    const std::string_view parent_path = path.substr(0, path.size() - name.size());
+    while (open_.back().path != parent_path) {
+      if (auto result = close(); !result) return result;
     }
-    Open& open = open_.back();
-    const auto before = look_up(path);
-    if (!before) return tl::unexpected(before.error());
-    const CreatedKey key = next_key(*before, open.last_key);
-    ShadowDir& holder = holder_of(*open.dir, name, *before);
-    if (node.child_count() > 0 || before->directory != nullptr) {
+    OpenDirectory& parent = open_.back();
+    const auto old_node = look_up(path);
+    if (!old_node) return tl::unexpected(old_node.error());
+    const CreationKey key = next_key(*old_node, parent.last_key);
+    ShadowDir& container = container_for(*parent.dir, name, *old_node);
+    if (node.child_count() > 0 || old_node->directory != nullptr) {
       const ObjectId expected =
-          before->directory == nullptr ? ObjectId{} : before->directory->tree.id();
-      fill_directory(add_directory(holder, git_name(name), expected), path, node, *before, key);
+          old_node->directory == nullptr ? ObjectId{} : old_node->directory->tree.id();
+      fill_directory(add_directory(container, git_name(name), expected), path, node, *old_node, key);
       return {};
     }
-    const StoredValue value = put_value(path, node, *before);
+    const StoredValue value = put_value(path, node, *old_node);
     const std::string stored = git_name(name);
-    insert_entry(holder.tree, value.mode, stored, value.id);
-    ++holder.child_count;
+    insert_entry(container.tree, value.mode, stored, value.id);
+    ++container.child_count;
     std::string line;
     append_meta_line(line, {.name = stored,
                             .created = key,
                             .permissions = permissions_of(node),
-                            .layout = false,
-                            .fanned = false,
+                            .with_layout = false,
+                            .fanned_out = false,
                             .full_name = stored == name ? std::string_view{} : name});
-    holder.meta.replace(holder.meta.bytes().size(), 0, line);
+    container.meta.replace(container.meta.bytes().size(), 0, line);
     return {};
   }
 
@@ -229,9 +229,9 @@ class SnapshotBuilder {
   ShadowTree& old_;
   ObjectStore& objects_;
   std::size_t cache_bytes_;
-  const std::function<bool(DomId owner)>& is_left_out_;
+  const std::function<bool(DomId owner)>& should_omit_;
   std::unique_ptr<ShadowDir> root_;
-  std::vector<Open> open_;
+  std::vector<OpenDirectory> open_;
   std::uint64_t next_number_ = 0;
 };
 
@@ -239,8 +239,8 @@ class SnapshotBuilder {
 
 HistoryResult<ObjectId> build_snapshot(const Tree& tree, Seq seq, ShadowTree& old,
                                        ObjectStore& objects, std::size_t cache_bytes,
-                                       const std::function<bool(DomId owner)>& is_left_out) {
-  return SnapshotBuilder(seq, old, objects, cache_bytes, is_left_out).build(tree);
+                                       const std::function<bool(DomId owner)>& should_omit) {
+  return SnapshotBuilder(seq, old, objects, cache_bytes, should_omit).build(tree);
 }
 
 }  // namespace vxs::store

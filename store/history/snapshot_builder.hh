@@ -21,6 +21,6 @@ namespace vxs::store {
 /// values of an owner's nodes must be stored as `<omitted>`. Errors: kDamaged, kIo.
 [[nodiscard]] HistoryResult<ObjectId> build_snapshot(
     const Tree& tree, Seq seq, ShadowTree& old, ObjectStore& objects, std::size_t cache_bytes,
-    const std::function<bool(DomId owner)>& is_left_out);
+    const std::function<bool(DomId owner)>& should_omit);
 
 }  // namespace vxs::store

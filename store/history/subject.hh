@@ -19,15 +19,15 @@ inline constexpr std::string_view kEllipsis = "…";
 /// Returns a name such as "dom5".
 [[nodiscard]] std::string domain_name(DomId domid);
 
-/// Returns "web2 (dom3)", or "dom3" if `name` (a result of vm_name()) is empty.
+/// Returns "web2 (dom3)", or "dom3" if `name` (a result of format_vm_name()) is empty.
 [[nodiscard]] std::string vm_label(std::string_view name, DomId domid);
 /// As above, with the name that the VM has in this commit. Domain 0 is always "dom0".
 [[nodiscard]] std::string vm_label(const MessageParts& parts, DomId domid);
 
 /// Returns "1 node" or "2 nodes".
-[[nodiscard]] std::string count_text(std::uint64_t count, std::string_view noun);
+[[nodiscard]] std::string format_count(std::uint64_t count, std::string_view noun);
 /// Returns "#1235..#1250".
-[[nodiscard]] std::string seq_range(Seq first, Seq last);
+[[nodiscard]] std::string format_seq_range(Seq first, Seq last);
 
 /// Returns the escaped name of the actor that made a change: the client's command, the script that
 /// called xenstore-write, a guest's label, "dom0" if nothing more is known, or "daemon".
@@ -46,6 +46,6 @@ inline constexpr std::string_view kEllipsis = "…";
 /// Counts the changed nodes by location: "2 nodes of vif0 backend on web2 (dom3)", or the largest
 /// groups, as in "12 nodes of web2 (dom3), 4 under /vm". With `follows_actor`, a VM that changed
 /// only its own nodes is not named again.
-[[nodiscard]] std::string groups_of(const MessageParts& parts, bool follows_actor = false);
+[[nodiscard]] std::string summarise_nodes(const MessageParts& parts, bool follows_actor = false);
 
 }  // namespace vxs::store

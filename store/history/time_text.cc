@@ -20,26 +20,26 @@ void append_digits(std::string& out, std::int64_t number, std::size_t digits) {
 }
 
 /// Parses and consumes a non-negative number at the start of `text`.
-std::optional<std::int64_t> take_number(std::string_view& text) noexcept {
+std::optional<std::int64_t> consume_number(std::string_view& text) noexcept {
   std::int64_t number = 0;
-  const auto read = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (read.ec != std::errc{} || number < 0) return std::nullopt;
-  text.remove_prefix(static_cast<std::size_t>(read.ptr - text.data()));
+  const auto parsed = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (parsed.ec != std::errc{} || number < 0) return std::nullopt;
+  text.remove_prefix(static_cast<std::size_t>(parsed.ptr - text.data()));
   return number;
 }
 
 /// Consumes a fraction such as ".909123" and returns it in microseconds, or 0 if there is none.
-std::optional<std::int64_t> take_fraction(std::string_view& text) noexcept {
+std::optional<std::int64_t> consume_fraction(std::string_view& text) noexcept {
   if (!text.starts_with('.')) return 0;
   text.remove_prefix(1);
   std::int64_t unit = kSecondUs;
   std::int64_t fraction = 0;
-  const std::size_t before = text.size();
+  const std::size_t initial_size = text.size();
   for (; !text.empty() && text.front() >= '0' && text.front() <= '9'; text.remove_prefix(1)) {
     unit /= 10;
     fraction += unit * (text.front() - '0');
   }
-  return text.size() == before ? std::nullopt : std::optional(fraction);
+  return text.size() == initial_size ? std::nullopt : std::optional(fraction);
 }
 
 }  // namespace
@@ -74,32 +74,32 @@ void append_seconds(std::string& out, std::int64_t time_us) {
 }
 
 std::optional<std::int64_t> parse_seconds(std::string_view text) noexcept {
-  const auto seconds = take_number(text);
-  const auto fraction = take_fraction(text);
-  constexpr std::int64_t kMost = std::int64_t{1} << 40U;  // about 35,000 years
-  if (!seconds || !fraction || !text.empty() || *seconds > kMost) return std::nullopt;
+  const auto seconds = consume_number(text);
+  const auto fraction = consume_fraction(text);
+  constexpr std::int64_t kMaxSeconds = std::int64_t{1} << 40U;  // about 35,000 years
+  if (!seconds || !fraction || !text.empty() || *seconds > kMaxSeconds) return std::nullopt;
   return *seconds * kSecondUs + *fraction;
 }
 
 std::optional<std::int64_t> parse_utc_time(std::string_view text) noexcept {
   using namespace std::chrono;  // NOLINT(google-build-using-namespace): for chrono types
   std::array<std::int64_t, 6> fields{};
-  constexpr std::string_view kBehind = "--T::";
+  constexpr std::string_view kSeparators = "--T::";
   for (std::size_t i = 0; i < fields.size(); ++i) {
-    const auto number = take_number(text);
+    const auto number = consume_number(text);
     if (!number || *number > 9999) return std::nullopt;
     fields[i] = *number;
-    if (i == kBehind.size()) break;
-    if (!text.starts_with(kBehind[i])) return std::nullopt;
+    if (i == kSeparators.size()) break;
+    if (!text.starts_with(kSeparators[i])) return std::nullopt;
     text.remove_prefix(1);
   }
-  const auto fraction = take_fraction(text);
+  const auto fraction = consume_fraction(text);
   const year_month_day date{year{static_cast<int>(fields[0])},
                             month{static_cast<unsigned>(fields[1])},
                             day{static_cast<unsigned>(fields[2])}};
   if (!fraction || text != "Z" || !date.ok()) return std::nullopt;
-  const std::int64_t days_since = sys_days{date}.time_since_epoch().count();
-  const std::int64_t seconds = ((days_since * 24 + fields[3]) * 60 + fields[4]) * 60 + fields[5];
+  const std::int64_t days_since_epoch = sys_days{date}.time_since_epoch().count();
+  const std::int64_t seconds = ((days_since_epoch * 24 + fields[3]) * 60 + fields[4]) * 60 + fields[5];
   return seconds * kSecondUs + *fraction;
 }
 

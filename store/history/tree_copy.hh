@@ -7,13 +7,13 @@ namespace vxs::store {
 
 /// Computes the common prefix and suffix of the object `current` and its earlier version
 /// `previous`, which is stored at `location`.
-[[nodiscard]] DeltaBase delta_base(const PackPlace& place, std::string_view now,
-                                   std::string_view before);
+[[nodiscard]] DeltaBase delta_base(const PackLocation& location, std::string_view current,
+                                   std::string_view previous);
 
 /// Adds to `pack` every object of `tree` that the tree `previous` does not have at the same path.
 /// If `previous` is null, adds all objects. Copying a series of trees, each against its
 /// predecessor, makes the output self-contained. Errors: kDamaged, or kIo from `pack`.
-[[nodiscard]] HistoryResult<void> copy_tree(ObjectStore& objects, PackBuilder& to,
-                                            const ObjectId& tree, const ObjectId& before);
+[[nodiscard]] HistoryResult<void> copy_tree(ObjectStore& objects, PackBuilder& pack,
+                                            const ObjectId& tree, const ObjectId& previous);
 
 }  // namespace vxs::store

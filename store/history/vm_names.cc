@@ -7,9 +7,9 @@
 
 namespace vxs::store {
 
-std::string VmNames::of(DomId domid) {
-  const auto known = names_.find(domid);
-  return known != names_.end() ? known->second : names_.emplace(domid, read(domid)).first->second;
+std::string VmNames::lookup(DomId domid) {
+  const auto it = names_.find(domid);
+  return it != names_.end() ? it->second : names_.emplace(domid, read(domid)).first->second;
 }
 
 std::string VmNames::read(DomId domid) {
@@ -18,24 +18,24 @@ std::string VmNames::read(DomId domid) {
   std::string name;
   if (!objects_.read(found->entry->id, ObjectType::kBlob, name)) return {};
   if (name.ends_with('\n')) name.pop_back();
-  return vm_name(name);
+  return format_vm_name(name);
 }
 
-void VmNames::before(std::span<const Change> changes) {
-  constexpr std::string_view kHomes = "/local/domain/";
-  constexpr std::size_t kMostDigits = 5;
+void VmNames::begin_record(std::span<const Change> changes) {
+  constexpr std::string_view kDomainPrefix = "/local/domain/";
+  constexpr std::size_t kMaxDomidDigits = 5;
   for (const Change& change : changes) {
-    if (!change.path.starts_with(kHomes)) continue;
-    const std::string_view rest = change.path.substr(kHomes.size());
+    if (!change.path.starts_with(kDomainPrefix)) continue;
+    const std::string_view rest = change.path.substr(kDomainPrefix.size());
     const std::size_t slash = rest.find('/');
-    if (slash == std::string_view::npos ? rest.size() > kMostDigits
+    if (slash == std::string_view::npos ? rest.size() > kMaxDomidDigits
                                         : rest.substr(slash) != "/name") {
       continue;
     }
     const auto domid = parse_xen_path(change.path).domid;
     if (!domid) continue;
     if (change.kind == ChangeKind::kRemove) {
-      (void)of(*domid);
+      (void)lookup(*domid);
       removed_.push_back(*domid);
     } else {
       names_.erase(*domid);
@@ -43,7 +43,7 @@ void VmNames::before(std::span<const Change> changes) {
   }
 }
 
-void VmNames::after() {
+void VmNames::end_record() {
   for (const DomId domid : removed_) names_.erase(domid);
   removed_.clear();
 }

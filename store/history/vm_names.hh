@@ -19,12 +19,12 @@ class VmNames {
   VmNames(ShadowTree& tree, ObjectStore& objects) : tree_(tree), objects_(objects) {}
 
   /// Returns the name formatted for a commit message, or "" if the VM has no usable name (see
-  /// vm_name()).
-  [[nodiscard]] std::string of(DomId domid);
+  /// format_vm_name()).
+  [[nodiscard]] std::string lookup(DomId domid);
   /// Call this before applying a record's changes to the tree.
-  void before(std::span<const Change> changes);
+  void begin_record(std::span<const Change> changes);
   /// Call this after building the record's commit message.
-  void after();
+  void end_record();
   /// Call this when the tree has been replaced.
   void clear() {
     names_.clear();

@@ -14,12 +14,12 @@ namespace vxs::store {
 
 /// The views point into the parsed path.
 struct XenPath {
-  enum class Side : std::uint8_t { kNone, kFront, kBack, kToolstack };
+  enum class Side : std::uint8_t { kNone, kFrontend, kBackend, kToolstack };
   std::optional<DomId> domid;             ///< the VM; for a backend, the frontend's domain
-  DomId keeper = 0;                       ///< N in /local/domain/N; 0 for paths under /libxl
+  DomId host_domid = 0;                       ///< N in /local/domain/N; 0 for paths under /libxl
   Side side = Side::kNone;                ///< kNone if the path is not part of a device
   std::string_view device_class, device;  ///< for example "vif" and "0"
-  std::string_view rest;                  ///< relative to the device directory or domain path
+  std::string_view subpath;                  ///< relative to the device directory or domain path
 };
 [[nodiscard]] XenPath parse_xen_path(std::string_view path) noexcept;
 

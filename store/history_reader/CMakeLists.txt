@@ -5,15 +5,15 @@ vxs_library(vxs_history_reader
     change_log.cc
     check.cc
     commit.cc
-    fold.cc
-    line.cc
+    commit_records.cc
+    commit_chain.cc
     load_tree.cc
-    main_line.cc
-    moment.cc
+    revision_lookup.cc
+    revision.cc
     path_trace.cc
     repository.cc
     requests.cc
-    stretches.cc
+    disk_usage.cc
     tree_diff.cc
     tree_view.cc
     vm.cc

@@ -5,9 +5,9 @@
 
 #include "store/history/commit_message.hh"
 #include "store/history/redaction.hh"
-#include "store/history_reader/fold.hh"
-#include "store/history_reader/line.hh"
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/commit_records.hh"
+#include "store/history_reader/commit_chain.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/requests.hh"
 #include "store/history_reader/tree_diff.hh"
 #include "store/history_reader/tree_view.hh"
@@ -21,7 +21,7 @@ class Blamer {
       : repository_(repository), path_(std::move(path)) {}
 
   /// Collects the nodes to blame.
-  ReadResult<void> list(const TreeView& tree) {
+  ReadResult<void> collect_nodes(const TreeView& tree) {
     const auto top = tree.find(path_);
     if (!top) return tl::make_unexpected(top.error());
     if (!*top) return {};
@@ -33,7 +33,7 @@ class Blamer {
       if (!value) return tl::make_unexpected(value.error());
       auto meta = tree.meta(node);
       if (!meta) return tl::make_unexpected(meta.error());
-      open_.emplace(path, Open{nodes_.size()});
+      pending_.emplace(path, Pending{nodes_.size()});
       nodes_.push_back({path, *std::move(value), std::move(meta->perms), {}, {}});
       auto children = tree.children_in_order(node);
       if (!children) return tl::make_unexpected(children.error());
@@ -45,43 +45,43 @@ class Blamer {
     return {};
   }
 
-  ReadResult<void> explain(const ObjectId& newest) {
-    ReadResult<void> looked;
-    const auto wants = [this](const CommitKey& key) { return may_explain(key); };
-    const auto done = walk_line(repository_, newest, {.wants = {wants}},
+  ReadResult<void> walk_history(const ObjectId& newest) {
+    ReadResult<void> status;
+    const auto key_filter = [this](const CommitKey& key) { return may_affect_pending(key); };
+    const auto done = walk_chain(repository_, newest, {.key_filters = {key_filter}},
                                 [&](const CommitHead& head, const std::string&) {
-                                  if (!head.split) looked = look_at(head);
-                                  return looked && !open_.empty();
+                                  if (!head.is_structural) status = visit_commit(head);
+                                  return status && !pending_.empty();
                                 });
-    return done ? looked : done;
+    return done ? status : done;
   }
 
-  std::vector<BlamedNode> take() { return std::move(nodes_); }
+  std::vector<BlamedNode> take_nodes() { return std::move(nodes_); }
 
  private:
-  struct Open {
+  struct Pending {
     std::size_t index = 0;
     bool value = true, perms = true;  // True while not yet attributed.
   };
 
   /// Returns true if a commit with this key may have changed a pending node.
-  [[nodiscard]] bool may_explain(const CommitKey& key) const {
-    if (key.kind == CommitKey::Kind::kAll) {
+  [[nodiscard]] bool may_affect_pending(const CommitKey& key) const {
+    if (key.kind == CommitKey::Kind::kSubtree) {
       // Look for a pending node at or below the path. This takes two lookups, because siblings such
       // as "/a-b" sort between "/a" and "/a/b".
-      if (key.text == "/") return !open_.empty();
-      if (open_.contains(key.text)) return true;
+      if (key.text == "/") return !pending_.empty();
+      if (pending_.contains(key.text)) return true;
       const std::string below = std::string(key.text) + '/';
-      const auto first = open_.lower_bound(below);
-      return first != open_.end() && first->first.starts_with(below);
+      const auto first = pending_.lower_bound(below);
+      return first != pending_.end() && first->first.starts_with(below);
     }
-    const bool is_made = key.kind == CommitKey::Kind::kMade;
-    if (!is_made && key.kind != CommitKey::Kind::kWritten) return false;
-    const auto node = open_.find(key.text);
-    return node != open_.end() && (is_made || node->second.value);
+    const bool is_creation = key.kind == CommitKey::Kind::kCreated;
+    if (!is_creation && key.kind != CommitKey::Kind::kWritten) return false;
+    const auto node = pending_.find(key.text);
+    return node != pending_.end() && (is_creation || node->second.value);
   }
 
-  ReadResult<void> look_at(const CommitHead& head) {
+  ReadResult<void> visit_commit(const CommitHead& head) {
     CommitHead parent;  // The root commit is compared with the empty tree.
     if (!head.first_parent.is_null()) {
       const auto read = read_commit_head(repository_, head.first_parent);
@@ -89,61 +89,61 @@ class Blamer {
       parent = *read;
     }
     const bool is_merge = !head.second_parent.is_null();
-    const auto author = read_commit(repository_, is_merge ? head.second_parent : head.id);
-    if (!author) return tl::make_unexpected(author.error());
-    const std::vector<HistoryCommit> records = unfold(*author);  // Newest first.
+    const auto source = read_commit(repository_, is_merge ? head.second_parent : head.id);
+    if (!source) return tl::make_unexpected(source.error());
+    const std::vector<HistoryCommit> records = expand_records(*source);  // Newest first.
     return diff_trees(TreeView(repository_, parent.tree), TreeView(repository_, head.tree), path_,
                       [&](const NodeChange& change) {
                         attribute(change, records, is_merge ? head.id : ObjectId{});
-                        return !open_.empty();
+                        return !pending_.empty();
                       });
   }
 
   void attribute(const NodeChange& change, const std::vector<HistoryCommit>& records,
                  const ObjectId& merge) {
-    const auto found = open_.find(change.path);
-    if (found == open_.end()) return;
-    Open& open = found->second;
-    if (open.value && (change.created || change.value_changed())) {
-      const std::string value = shown_value(nodes_[open.index].value);
-      nodes_[open.index].value_by = {last_to(records, change.path, "write", &value), merge};
-      open.value = false;
+    const auto found = pending_.find(change.path);
+    if (found == pending_.end()) return;
+    Pending& pending = found->second;
+    if (pending.value && (change.created || change.value_changed())) {
+      const std::string value = format_value(nodes_[pending.index].value);
+      nodes_[pending.index].value_change = {find_last_change(records, change.path, "write", &value), merge};
+      pending.value = false;
     }
-    if (open.perms && (change.created || change.perms_changed())) {
-      nodes_[open.index].perms_by = {last_to(records, change.path, "perms", nullptr), merge};
-      open.perms = false;
+    if (pending.perms && (change.created || change.perms_changed())) {
+      nodes_[pending.index].perms_change = {find_last_change(records, change.path, "perms", nullptr), merge};
+      pending.perms = false;
     }
-    if (!open.value && !open.perms) open_.erase(found);
+    if (!pending.value && !pending.perms) pending_.erase(found);
   }
 
   /// Returns the newest of `records` that created the node or applied `op` to it. Long request
   /// lists are truncated, so the change may not be listed: if no record lists it, or the listed
   /// value differs from `value`, the newest record with a truncated list is preferred.
-  static const HistoryCommit& last_to(const std::vector<HistoryCommit>& records,
+  static const HistoryCommit& find_last_change(const std::vector<HistoryCommit>& records,
                                       std::string_view path, std::string_view op,
                                       const std::string* value) {
-    const HistoryCommit* silent = nullptr;
+    const HistoryCommit* truncated = nullptr;
     for (const HistoryCommit& record : records) {
-      const CommitRequests said = requests_of(record);
+      const CommitRequests listed = requests_of(record);
       const auto last = std::ranges::find_if(
-          said.requests.rbegin(), said.requests.rend(),
+          listed.requests.rbegin(), listed.requests.rend(),
           [&](const auto& r) { return r.path == path && (r.op == "create" || r.op == op); });
-      if (last != said.requests.rend()) {
-        const bool is_left =
-            value == nullptr || last->outcome == *value ||
-            (last->outcome == kRedacted && *value == shown_value(kRedacted)) ||
-            (last->outcome.starts_with(kLeftOut) && *value == shown_value(kLeftOut));
-        return silent == nullptr || is_left ? record : *silent;
+      if (last != listed.requests.rend()) {
+        const bool matches_value =
+            value == nullptr || last->new_value == *value ||
+            (last->new_value == kRedacted && *value == format_value(kRedacted)) ||
+            (last->new_value.starts_with(kOmitted) && *value == format_value(kOmitted));
+        return truncated == nullptr || matches_value ? record : *truncated;
       }
-      if (!said.complete && silent == nullptr) silent = &record;
+      if (!listed.complete && truncated == nullptr) truncated = &record;
     }
-    return silent == nullptr ? records.front() : *silent;
+    return truncated == nullptr ? records.front() : *truncated;
   }
 
   const Repository& repository_;
   std::string path_;
   std::vector<BlamedNode> nodes_;
-  std::map<std::string, Open, std::less<>> open_;
+  std::map<std::string, Pending, std::less<>> pending_;
 };
 
 }  // namespace
@@ -153,11 +153,11 @@ ReadResult<std::vector<BlamedNode>> blame(const Repository& repository, const Ob
   const auto commit = read_commit_head(repository, head);
   if (!commit) return tl::make_unexpected(commit.error());
   Blamer blamer(repository, path);
-  if (auto done = blamer.list(TreeView(repository, commit->tree)); !done) {
+  if (auto done = blamer.collect_nodes(TreeView(repository, commit->tree)); !done) {
     return tl::make_unexpected(done.error());
   }
-  if (auto done = blamer.explain(head); !done) return tl::make_unexpected(done.error());
-  return blamer.take();
+  if (auto done = blamer.walk_history(head); !done) return tl::make_unexpected(done.error());
+  return blamer.take_nodes();
 }
 
 }  // namespace vxs::store::reader

@@ -14,8 +14,8 @@ struct BlamedNode {
   std::string path;
   std::string value;
   std::vector<protocol::PermEntry> perms;
-  LogEntry value_by;  ///< The commit that created the node or last changed its value.
-  LogEntry perms_by;  ///< The commit that created the node or last changed its permissions.
+  LogEntry value_change;  ///< The commit that created the node or last changed its value.
+  LogEntry perms_change;  ///< The commit that created the node or last changed its permissions.
 };
 
 /// Blames the nodes at and below `path` as of `head`, which must be a commit on main. Parents

@@ -1,17 +1,17 @@
 #include "store/history_reader/change_log.hh"
 
 #include "store/history/time_text.hh"
-#include "store/history_reader/fold.hh"
-#include "store/history_reader/line.hh"
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/commit_records.hh"
+#include "store/history_reader/commit_chain.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/path_trace.hh"
 
 namespace vxs::store::reader {
 namespace {
 
-class Walk {
+class LogWalker {
  public:
-  Walk(const Repository& repository, const LogFilter& filter,
+  LogWalker(const Repository& repository, const LogFilter& filter,
        const std::function<bool(const LogEntry&)>& visit)
       : repository_(repository),
         filter_(filter),
@@ -19,31 +19,31 @@ class Walk {
         path_(filter.path.empty() ? "/" : filter.path) {}
 
   ReadResult<void> run(const ObjectId& newest) {
-    ReadResult<void> looked;
+    ReadResult<void> status;
     const auto done =
-        walk_line(repository_, newest, query(), [&](const auto& head, const std::string& bytes) {
-          looked = look_at(head, bytes);
-          return looked && going_;
+        walk_chain(repository_, newest, query(), [&](const auto& head, const std::string& bytes) {
+          status = visit_commit(head, bytes);
+          return status && should_continue_;
         });
-    return done ? looked : done;
+    return done ? status : done;
   }
 
  private:
-  [[nodiscard]] bool everything() const { return filter_.path.empty(); }
+  [[nodiscard]] bool matches_all_paths() const { return filter_.path.empty(); }
 
-  [[nodiscard]] LineQuery query() const {
-    LineQuery query{.after_seq = filter_.after_seq,
+  [[nodiscard]] ChainQuery query() const {
+    ChainQuery query{.after_seq = filter_.after_seq,
                     .up_to_seq = filter_.up_to_seq,
                     .since_us = filter_.since_us,
                     .until_us = filter_.until_us,
-                    .with_summaries = true,
-                    .skim = filter_.skim};
-    query.wants = filter_.wants;
-    if (!everything()) {
-      query.wants.emplace_back([this](const auto& key) { return may_touch(key, filter_.path); });
+                    .include_aggregates = true,
+                    .index_visitor = filter_.index_visitor};
+    query.key_filters = filter_.key_filters;
+    if (!matches_all_paths()) {
+      query.key_filters.emplace_back([this](const auto& key) { return may_touch(key, filter_.path); });
     }
     if (filter_.domain) {
-      query.wants.emplace_back([domain = std::to_string(*filter_.domain)](const CommitKey& key) {
+      query.key_filters.emplace_back([domain = std::to_string(*filter_.domain)](const CommitKey& key) {
         return key.kind == CommitKey::Kind::kDomain && key.text == domain;
       });
     }
@@ -61,7 +61,7 @@ class Walk {
 
   /// Looks up the filter path in `tree`. Reuses the previous lookup, because consecutive trees are
   /// mostly identical.
-  ReadResult<std::optional<HistoryNode>> node_in(const ObjectId& tree) {
+  ReadResult<std::optional<HistoryNode>> find_node(const ObjectId& tree) {
     auto trace = trace_path(repository_, path_, tree, &trace_);
     if (!trace) return tl::make_unexpected(trace.error());
     trace_ = *std::move(trace);
@@ -70,8 +70,8 @@ class Walk {
 
   /// Returns true if the node at the filter path differs from that in the commit's first parent.
   ReadResult<bool> touches(const CommitHead& head) {
-    if (everything()) return true;
-    const auto node = node_in(head.tree);
+    if (matches_all_paths()) return true;
+    const auto node = find_node(head.tree);
     if (!node) return tl::make_unexpected(node.error());
     CommitHead parent;  // The root commit is compared with the empty tree.
     if (!head.first_parent.is_null()) {
@@ -79,45 +79,45 @@ class Walk {
       if (!read) return tl::make_unexpected(read.error());
       parent = *read;
     }
-    return node_in(parent.tree).map([&](const auto& before) { return before != *node; });
+    return find_node(parent.tree).map([&](const auto& before) { return before != *node; });
   }
 
-  ReadResult<void> look_at(const CommitHead& head, const std::string& bytes) {
-    if (head.folded) return look_into_fold(head, bytes);
+  ReadResult<void> visit_commit(const CommitHead& head, const std::string& bytes) {
+    if (head.is_squashed) return visit_records(head, bytes);
     const auto is_touched = touches(head);
     if (!is_touched) return tl::make_unexpected(is_touched.error());
-    if (head.summary && *is_touched) return look_into_fold(head, bytes);
+    if (head.aggregated && *is_touched) return visit_records(head, bytes);
     if (!head.second_parent.is_null()) {
       const auto branch = read_commit_head(repository_, head.second_parent);
-      const auto did_it = branch ? touches(*branch) : tl::make_unexpected(branch.error());
-      if (!did_it) return tl::make_unexpected(did_it.error());
-      if (*did_it) return found(read_commit(repository_, head.second_parent), head.id);
+      const auto is_branch_touched = branch ? touches(*branch) : tl::make_unexpected(branch.error());
+      if (!is_branch_touched) return tl::make_unexpected(is_branch_touched.error());
+      if (*is_branch_touched) return report(read_commit(repository_, head.second_parent), head.id);
     }
-    if (!*is_touched || (head.split && !everything())) return {};
-    return found(parse_commit(head.id, bytes), ObjectId{});
+    if (!*is_touched || (head.is_structural && !matches_all_paths())) return {};
+    return report(parse_commit(head.id, bytes), ObjectId{});
   }
 
   /// Visits the matching records of a squashed or aggregate commit. This uses the listed requests
   /// instead of comparing trees, because one record may have undone another.
-  ReadResult<void> look_into_fold(const CommitHead& head, const std::string& bytes) {
+  ReadResult<void> visit_records(const CommitHead& head, const std::string& bytes) {
     const auto commit = parse_commit(head.id, bytes);
     if (!commit) return tl::make_unexpected(commit.error());
-    for (HistoryCommit& record : unfold(*commit)) {
+    for (HistoryCommit& record : expand_records(*commit)) {
       // The records of an aggregate commit only become visible with that commit, so report them
       // even if their own sequence numbers are older.
-      if (!head.summary && record.seq() <= filter_.after_seq) break;
+      if (!head.aggregated && record.seq() <= filter_.after_seq) break;
       if (!matches(record)) continue;
       if (!may_touch(record, filter_.path)) continue;
-      going_ = visit_({std::move(record), {}});
-      if (!going_) break;
+      should_continue_ = visit_({std::move(record), {}});
+      if (!should_continue_) break;
     }
     return {};
   }
 
-  ReadResult<void> found(ReadResult<HistoryCommit> commit, const ObjectId& merge) {
+  ReadResult<void> report(ReadResult<HistoryCommit> commit, const ObjectId& merge) {
     if (!commit) return tl::make_unexpected(commit.error());
     if (!matches(*commit)) return {};
-    going_ = visit_({*std::move(commit), merge});
+    should_continue_ = visit_({*std::move(commit), merge});
     return {};
   }
 
@@ -126,7 +126,7 @@ class Walk {
   const std::function<bool(const LogEntry&)>& visit_;
   TracedPath path_;
   PathTrace trace_;  // Result of the previous lookup.
-  bool going_ = true;
+  bool should_continue_ = true;
 };
 
 }  // namespace
@@ -134,7 +134,7 @@ class Walk {
 ReadResult<void> walk_log(const Repository& repository, const ObjectId& head,
                           const LogFilter& filter,
                           const std::function<bool(const LogEntry&)>& visit) {
-  return Walk(repository, filter, visit).run(head);
+  return LogWalker(repository, filter, visit).run(head);
 }
 
 std::optional<DomId> domain_of(const HistoryCommit& commit) {

@@ -12,7 +12,7 @@
 #include "protocol/ids.hh"
 #include "store/history/commit_keys.hh"
 #include "store/history_reader/commit.hh"
-#include "store/history_reader/line.hh"
+#include "store/history_reader/commit_chain.hh"
 #include "store/history_reader/repository.hh"
 
 namespace vxs::store::reader {
@@ -25,8 +25,8 @@ struct LogFilter {
   std::optional<DomId> domain;             ///< The domain that made the change.
   std::optional<std::int64_t> until_us{};  ///< Latest time, inclusive.
   std::optional<Seq> up_to_seq{};          ///< Upper bound on the sequence number, inclusive.
-  std::vector<KeyTest> wants{};            ///< See ChainQuery::key_filters.
-  Skim skim{};                             ///< See ChainQuery::index_visitor.
+  std::vector<KeyPredicate> key_filters{};            ///< See ChainQuery::key_filters.
+  IndexVisitor index_visitor{};                             ///< See ChainQuery::index_visitor.
 };
 
 struct LogEntry {

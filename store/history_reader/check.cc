@@ -7,52 +7,52 @@
 
 #include "protocol/escape.hh"
 #include "store/history/git_path.hh"
-#include "store/history/meta_text.hh"
-#include "store/history_reader/main_line.hh"
+#include "store/history/meta_file.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/tree_view.hh"
 
 namespace vxs::store::reader {
 namespace {
 
-constexpr const char* kBroken =
+constexpr const char* kCorruptAdvice =
     "fetch the object from a mirror of this repository, or stop the daemon, move the repository "
     "aside and start the daemon again; it creates a new history from the current tree, and no "
     "Xenstore data is lost";
-constexpr const char* kForeign =
+constexpr const char* kModifiedAdvice =
     "a program other than vxenstored modified the repository; stop the daemon, move the repository "
     "aside (keep it as evidence) and start the daemon again; it creates a new history from the "
     "current tree";
 
 class Checker {
  public:
-  Checker(const Repository& repository, const std::function<void(const Finding&)>& found)
-      : repository_(repository), found_(found) {}
+  Checker(const Repository& repository, const std::function<void(const Finding&)>& report)
+      : repository_(repository), report_(report) {}
 
   CheckCounts run() {
     const auto head = repository_.main_head();
     if (head) {
       check_main(*head);
     } else if (head.error().kind != ReadError::Kind::kNotFound) {
-      add(head.error().message, kBroken);
+      add_finding(head.error().message, kCorruptAdvice);
     }
-    check_failed();
+    check_conflicts();
     return counts_;
   }
 
  private:
-  enum class TreeKind : std::uint8_t { kDirectory, kBucket, kSpecial, kLives };
-  struct Todo {
+  enum class TreeKind : std::uint8_t { kDirectory, kBucket, kSpecial, kDomains };
+  struct PendingTree {
     ObjectId id;
     TreeKind kind = TreeKind::kDirectory;
   };
 
-  void add(std::string what, const char* advice) { found_({std::move(what), advice}); }
+  void add_finding(std::string message, const char* advice) { report_({std::move(message), advice}); }
 
   void check_main(ObjectId id) {
     HistoryCommit child;
     while (!id.is_null()) {
       const auto commit = read_commit(repository_, id);
-      if (!commit) return add(commit.error().message, kBroken);
+      if (!commit) return add_finding(commit.error().message, kCorruptAdvice);
       ++counts_.commits;
       check_commit(*commit);
       if (!child.id.is_null()) check_order(*commit, child);
@@ -69,53 +69,53 @@ class Checker {
 
   void check_commit(const HistoryCommit& commit) {
     if (position(commit) == 0) {
-      add(fmt::format("commit {} has no sequence number", commit.id.hex()), kForeign);
+      add_finding(fmt::format("commit {} has no sequence number", commit.id.hex()), kModifiedAdvice);
     }
     if (commit.parents.size() > 2) {
-      add(fmt::format("commit {} has {} parents", commit.id.hex(), commit.parents.size()),
-          kForeign);
+      add_finding(fmt::format("commit {} has {} parents", commit.id.hex(), commit.parents.size()),
+          kModifiedAdvice);
     }
   }
 
   void check_order(const HistoryCommit& parent, const HistoryCommit& child) {
-    const bool split = !child.number("Seq");
-    if (position(parent) > position(child) || (!split && position(parent) == position(child))) {
-      add(fmt::format("commit {} (#{}) is out of order with its parent {} (#{})", child.id.hex(),
+    const bool is_after_seq = !child.number("Seq");
+    if (position(parent) > position(child) || (!is_after_seq && position(parent) == position(child))) {
+      add_finding(fmt::format("commit {} (#{}) is out of order with its parent {} (#{})", child.id.hex(),
                       position(child), parent.id.hex(), position(parent)),
-          kForeign);
+          kModifiedAdvice);
     }
     if (parent.committer_time > child.committer_time) {
-      add(fmt::format("commit {} is older than its parent {}", child.id.hex(), parent.id.hex()),
-          kForeign);
+      add_finding(fmt::format("commit {} is older than its parent {}", child.id.hex(), parent.id.hex()),
+          kModifiedAdvice);
     }
   }
 
   void check_branch(const HistoryCommit& merge) {
     const auto branch = read_commit(repository_, merge.parents[1]);
-    if (!branch) return add(branch.error().message, kBroken);
+    if (!branch) return add_finding(branch.error().message, kCorruptAdvice);
     ++counts_.commits;
     if (branch->seq() != merge.seq() || branch->parents.size() != 1) {
-      add(fmt::format("commit {} is not the transaction that belongs to merge {}", branch->id.hex(),
+      add_finding(fmt::format("commit {} is not the transaction that belongs to merge {}", branch->id.hex(),
                       merge.id.hex()),
-          kForeign);
+          kModifiedAdvice);
     }
     check_tree(branch->tree);
   }
 
-  void check_failed() {
+  void check_conflicts() {
     const auto refs = repository_.refs("refs/conflicts/");
-    if (!refs) return add(refs.error().message, kBroken);
+    if (!refs) return add_finding(refs.error().message, kCorruptAdvice);
     for (const GitRefName& ref : *refs) {
       const auto commit = read_commit(repository_, ref.target);
       if (!commit) {
-        add(fmt::format("{}: {}", ref.name, commit.error().message), kBroken);
+        add_finding(fmt::format("{}: {}", ref.name, commit.error().message), kCorruptAdvice);
         continue;
       }
-      ++counts_.failed;
+      ++counts_.conflicts;
       if (ref.name != fmt::format("refs/conflicts/{}", commit->seq())) {
-        add(fmt::format("{} points to commit {}, which is #{}", ref.name, commit->id.hex(),
+        add_finding(fmt::format("{} points to commit {}, which is #{}", ref.name, commit->id.hex(),
                         commit->seq()),
-            kForeign);
+            kModifiedAdvice);
       }
       check_tree(commit->tree);
     }
@@ -123,68 +123,68 @@ class Checker {
 
   void check_tree(const ObjectId& root) {
     push(root, TreeKind::kDirectory);
-    while (!todo_.empty()) {
-      const Todo todo = todo_.back();
-      todo_.pop_back();
+    while (!pending_.empty()) {
+      const PendingTree pending = pending_.back();
+      pending_.pop_back();
       ++counts_.trees;
-      const auto tree = repository_.tree(todo.id);
+      const auto tree = repository_.tree(pending.id);
       if (!tree) {
-        add(tree.error().message, kBroken);
+        add_finding(tree.error().message, kCorruptAdvice);
         continue;
       }
-      if (todo.kind == TreeKind::kSpecial) {
-        check_special(*tree, todo.id);
-      } else if (todo.kind == TreeKind::kLives) {
-        check_lives(*tree);
+      if (pending.kind == TreeKind::kSpecial) {
+        check_special(*tree, pending.id);
+      } else if (pending.kind == TreeKind::kDomains) {
+        check_domain_files(*tree);
       } else {
-        check_directory(*tree, todo);
+        check_directory(*tree, pending);
       }
     }
   }
 
   void push(const ObjectId& id, TreeKind kind) {
-    if (seen_.insert(id).second) todo_.push_back({id, kind});
+    if (seen_.insert(id).second) pending_.push_back({id, kind});
   }
 
   void check_special(std::string_view tree, const ObjectId& id) {
     (void)for_each_entry(tree, [&](const TreeEntry& entry) {
-      if (entry.mode == EntryMode::kDirectory) return push(entry.id, TreeKind::kLives);
+      if (entry.mode == EntryMode::kDirectory) return push(entry.id, TreeKind::kDomains);
       const auto file = repository_.blob(entry.id);
       if (!file) {
-        add(file.error().message, kBroken);
+        add_finding(file.error().message, kCorruptAdvice);
       } else if (!file->ends_with('\n') ||
                  !parse_permissions(std::string_view(*file).substr(0, file->size() - 1))) {
-        add(fmt::format("tree {}: invalid permissions in {}", id.hex(),
+        add_finding(fmt::format("tree {}: invalid permissions in {}", id.hex(),
                         protocol::escaped(entry.name)),
-            kForeign);
+            kModifiedAdvice);
       }
     });
   }
 
   /// Checks `.special/domains` or one of its buckets.
-  void check_lives(std::string_view tree) {
+  void check_domain_files(std::string_view tree) {
     (void)for_each_entry(tree, [&](const TreeEntry& entry) {
-      if (entry.mode == EntryMode::kDirectory) return push(entry.id, TreeKind::kLives);
-      if (const auto file = repository_.blob(entry.id); !file) add(file.error().message, kBroken);
+      if (entry.mode == EntryMode::kDirectory) return push(entry.id, TreeKind::kDomains);
+      if (const auto file = repository_.blob(entry.id); !file) add_finding(file.error().message, kCorruptAdvice);
     });
   }
 
-  void check_directory(std::string_view tree, const Todo& todo) {
+  void check_directory(std::string_view tree, const PendingTree& pending) {
     std::string meta;
     if (const auto entry = find_entry(tree, ".meta")) {
       const auto file = repository_.blob(entry->id);
-      if (!file) return add(file.error().message, kBroken);
+      if (!file) return add_finding(file.error().message, kCorruptAdvice);
       meta = *file;
     }
     const auto require_line = [&](std::string_view name) {
       const auto line = find_meta_line(meta, name);
       if (line && parse_permissions(line->permissions)) return;
-      add(fmt::format("tree {}: missing or invalid .meta entry for {}", todo.id.hex(),
+      add_finding(fmt::format("tree {}: missing or invalid .meta entry for {}", pending.id.hex(),
                       protocol::escaped(name)),
-          kForeign);
+          kModifiedAdvice);
     };
-    if (todo.kind == TreeKind::kDirectory) require_line(".");
-    const bool whole = for_each_entry(tree, [&](const TreeEntry& entry) {
+    if (pending.kind == TreeKind::kDirectory) require_line(".");
+    const bool is_valid = for_each_entry(tree, [&](const TreeEntry& entry) {
       if (entry.name == ".meta") return;
       if (entry.mode != EntryMode::kDirectory) {
         if (entry.name != ".value") require_line(entry.name);
@@ -195,28 +195,28 @@ class Checker {
         push(entry.id, is_bucket_name(entry.name) ? TreeKind::kBucket : TreeKind::kDirectory);
       }
     });
-    if (!whole) add(fmt::format("cannot parse tree {}", todo.id.hex()), kBroken);
+    if (!is_valid) add_finding(fmt::format("cannot parse tree {}", pending.id.hex()), kCorruptAdvice);
   }
 
   void check_value(const TreeEntry& entry) {
     if (!seen_.insert(entry.id).second) return;
     ++counts_.blobs;
     const auto value = read_value(repository_, entry.id, entry.mode == EntryMode::kEscaped);
-    if (!value) add(value.error().message, kBroken);
+    if (!value) add_finding(value.error().message, kCorruptAdvice);
   }
 
   const Repository& repository_;
-  const std::function<void(const Finding&)>& found_;
+  const std::function<void(const Finding&)>& report_;
   CheckCounts counts_;
   std::unordered_set<ObjectId, ObjectIdHash> seen_;
-  std::vector<Todo> todo_;
+  std::vector<PendingTree> pending_;
 };
 
 }  // namespace
 
 CheckCounts check_history(const Repository& repository,
-                          const std::function<void(const Finding&)>& found) {
-  return Checker(repository, found).run();
+                          const std::function<void(const Finding&)>& report) {
+  return Checker(repository, report).run();
 }
 
 }  // namespace vxs::store::reader

@@ -10,13 +10,13 @@
 namespace vxs::store::reader {
 
 struct Finding {
-  std::string what;    ///< One sentence that names the object or ref and the problem.
+  std::string message;    ///< One sentence that names the object or ref and the problem.
   std::string advice;  ///< One sentence that explains how to fix it.
 };
 
 /// Numbers of objects checked. `conflicts` counts the commits of failed transactions.
 struct CheckCounts {
-  std::uint64_t commits = 0, trees = 0, blobs = 0, failed = 0;
+  std::uint64_t commits = 0, trees = 0, blobs = 0, conflicts = 0;
 };
 
 /// Reads every object reachable from refs/heads/main and refs/conflicts once (libgit2 verifies the
@@ -32,6 +32,6 @@ struct CheckCounts {
 /// All problems, including read errors, are passed to `report`. A repository without commits is
 /// valid. Safe to call while the daemon is writing.
 [[nodiscard]] CheckCounts check_history(const Repository& repository,
-                                        const std::function<void(const Finding&)>& found);
+                                        const std::function<void(const Finding&)>& report);
 
 }  // namespace vxs::store::reader

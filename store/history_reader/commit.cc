@@ -34,23 +34,23 @@ std::optional<std::pair<std::string, std::string>> parse_trailer(std::string_vie
   const std::size_t colon = line.find(": ");
   if (colon == std::string_view::npos || colon == 0) return std::nullopt;
   const std::string_view key = line.substr(0, colon);
-  const bool word = std::all_of(key.begin(), key.end(), [](char c) {
+  const bool is_valid_key = std::all_of(key.begin(), key.end(), [](char c) {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '-';
   });
-  if (!word) return std::nullopt;
+  if (!is_valid_key) return std::nullopt;
   return std::pair{std::string(key), std::string(line.substr(colon + 2))};
 }
 
 /// Parses a range such as "1235..1250 16", ignoring the count.
-std::optional<HistoryFold> parse_fold(std::string_view text, bool is_summary = false) {
-  HistoryFold fold{.first = 0, .last = 0, .is_summary = is_summary};
+std::optional<RecordRange> parse_record_range(std::string_view text, bool is_aggregate = false) {
+  RecordRange range{.first = 0, .last = 0, .is_aggregate = is_aggregate};
   const std::size_t dots = text.find("..");
   if (dots == std::string_view::npos) return std::nullopt;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + dots, fold.first);
+  const auto [end, error] = std::from_chars(text.data(), text.data() + dots, range.first);
   const auto last = leading_number(text.substr(dots + 2));
   if (error != std::errc{} || end != text.data() + dots || !last) return std::nullopt;
-  fold.last = *last;
-  return fold;
+  range.last = *last;
+  return range;
 }
 
 void split_message(std::string_view message, HistoryCommit& commit) {
@@ -83,7 +83,7 @@ std::int64_t time_of(const ParsedCommit& commit) {
       .value_or(commit.author_time * kSecondUs);
 }
 
-tl::unexpected<ReadError> damaged(const ObjectId& id) {
+tl::unexpected<ReadError> malformed_commit(const ObjectId& id) {
   return unreadable(fmt::format("cannot parse commit {}", id.hex()));
 }
 
@@ -95,9 +95,9 @@ std::string_view HistoryCommit::trailer(std::string_view key) const {
   return found == trailers.end() ? std::string_view() : std::string_view(found->second);
 }
 
-std::optional<HistoryFold> HistoryCommit::fold_range() const {
-  if (const auto fold = parse_fold(trailer("Squashed"))) return fold;
-  return parse_fold(trailer("Aggregated"), true);
+std::optional<RecordRange> HistoryCommit::record_range() const {
+  if (const auto range = parse_record_range(trailer("Squashed"))) return range;
+  return parse_record_range(trailer("Aggregated"), true);
 }
 
 std::optional<std::uint64_t> HistoryCommit::number(std::string_view key) const {
@@ -106,7 +106,7 @@ std::optional<std::uint64_t> HistoryCommit::number(std::string_view key) const {
 
 ReadResult<HistoryCommit> parse_commit(const ObjectId& id, std::string_view bytes) {
   auto parsed = store::parse_commit(bytes);
-  if (!parsed) return damaged(id);
+  if (!parsed) return malformed_commit(id);
   HistoryCommit commit;
   commit.id = id;
   commit.tree = parsed->tree;
@@ -119,7 +119,7 @@ ReadResult<HistoryCommit> parse_commit(const ObjectId& id, std::string_view byte
 
 ReadResult<CommitHead> parse_commit_head(const ObjectId& id, std::string_view bytes) {
   const auto parsed = store::parse_commit(bytes);
-  if (!parsed) return damaged(id);
+  if (!parsed) return malformed_commit(id);
   const std::string_view message = parsed->message;
   CommitHead head;
   head.id = id;
@@ -130,13 +130,13 @@ ReadResult<CommitHead> parse_commit_head(const ObjectId& id, std::string_view by
   head.committer_time = parsed->committer_time;
   head.seq = newest_seq_trailer(message);
   head.first_seq = first_seq_trailer(message, head.seq);
-  head.after = head.seq != 0 && number_trailer(message, "Seq") == 0;
-  head.folded = !text_trailer(message, "Squashed").empty();
-  head.gap = parse_fold(text_trailer(message, "Gap"));
-  if (head.after) {
-    head.epoch = number_trailer(message, kPreviousEpoch);
-    head.split = is_seam(message) || !text_trailer(message, "Split").empty();
-    head.summary = parse_fold(text_trailer(message, "Aggregated"), true);
+  head.is_after_seq = head.seq != 0 && number_trailer(message, "Seq") == 0;
+  head.is_squashed = !text_trailer(message, "Squashed").empty();
+  head.gap = parse_record_range(text_trailer(message, "Gap"));
+  if (head.is_after_seq) {
+    head.previous_epoch = number_trailer(message, kPreviousEpoch);
+    head.is_structural = is_boundary_commit(message) || !text_trailer(message, "Split").empty();
+    head.aggregated = parse_record_range(text_trailer(message, "Aggregated"), true);
   }
   return head;
 }

@@ -16,9 +16,9 @@ namespace vxs::store::reader {
 
 /// The inclusive range of sequence numbers in a `Squashed:`, `Aggregated:` or `Gap:` trailer. A
 /// commit need not contain every number in its range.
-struct HistoryFold {
+struct RecordRange {
   Seq first = 0, last = 0;
-  bool is_summary = false;  ///< If set, other records in the range may have their own commits.
+  bool is_aggregate = false;  ///< If set, other records in the range may have their own commits.
 };
 
 struct HistoryCommit {
@@ -39,10 +39,10 @@ struct HistoryCommit {
   [[nodiscard]] std::optional<std::uint64_t> number(std::string_view key) const;
   /// Set if this object is a single record of a squashed or aggregate commit (see
   /// expand_records()). `id`, `tree` and `parents` are then those of the enclosing commit.
-  std::optional<HistoryFold> fold;
+  std::optional<RecordRange> enclosing_range;
 
   /// Returns the range in the `Squashed:` or `Aggregated:` trailer, if there is one.
-  [[nodiscard]] std::optional<HistoryFold> fold_range() const;
+  [[nodiscard]] std::optional<RecordRange> record_range() const;
   [[nodiscard]] bool is_merge() const noexcept { return parents.size() > 1; }
   /// Returns the value of `Seq:`, or 0 if the trailer is missing.
   [[nodiscard]] Seq seq() const { return number("Seq").value_or(0); }
@@ -60,17 +60,17 @@ struct CommitHead {
   std::int64_t time_us = 0;         ///< Time of the change, in microseconds since 1970.
   std::int64_t committer_time = 0;  ///< Seconds since 1970; never decreases along main.
   Seq seq = 0;                      ///< `Seq:` or `After-Seq:`; 0 if both are missing.
-  bool after = false;  ///< `seq` comes from `After-Seq:`, so this is not the commit of that record.
+  bool is_after_seq = false;  ///< `seq` comes from `After-Seq:`, so this is not the commit of that record.
   Seq first_seq = 0;   ///< The first record of a squashed commit; otherwise equal to `seq`.
-  bool folded = false;  ///< Contains several records.
+  bool is_squashed = false;  ///< Contains several records.
   /// Changes no node: the commit splits a directory into buckets, or joins the chain to a rollup.
-  bool split = false;
+  bool is_structural = false;
   /// The epoch that ended here, or 0. refs/epochs/SEQ has the individual commits that the parents
   /// contain only in rolled-up form.
-  Seq epoch = 0;
+  Seq previous_epoch = 0;
   /// Set for an aggregate commit, which records earlier changes of over-quota guests.
-  std::optional<HistoryFold> summary;
-  std::optional<HistoryFold> gap;  ///< Records that are missing between the parent and this commit.
+  std::optional<RecordRange> aggregated;
+  std::optional<RecordRange> gap;  ///< Records that are missing between the parent and this commit.
 };
 [[nodiscard]] ReadResult<CommitHead> parse_commit_head(const ObjectId& id, std::string_view bytes);
 

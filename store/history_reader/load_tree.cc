@@ -6,7 +6,7 @@
 #include "protocol/escape.hh"
 #include "store/history/history_options.hh"
 #include "store/history/redaction.hh"
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/tree_view.hh"
 
 namespace vxs::store {
@@ -23,11 +23,11 @@ class TreeLoader {
       : view_(view), perms_(perms), tree_(tree), seq_(seq), missing_(missing), older_(older) {}
 
   ReadResult<void> load() {
-    std::vector<std::string> old;
+    std::vector<std::string> old_paths;
     for (NodeCursor child(tree_.root()); child; child.next()) {
-      old.push_back('/' + std::string(child->name()));
+      old_paths.push_back('/' + std::string(child->name()));
     }
-    for (const std::string& path : old) (void)apply(ChangeKind::kRemove, path);
+    for (const std::string& path : old_paths) (void)apply(ChangeKind::kRemove, path);
     for (const char* path : {"@releaseDomain", "@introduceDomain", "/"}) {
       const auto node = view_.find(path);
       if (!node) return tl::make_unexpected(node.error());
@@ -38,9 +38,9 @@ class TreeLoader {
     }
     // Load depth first, so that parents precede their children and siblings keep their creation
     // order.
-    while (!todo_.empty()) {
-      const HistoryChild next = std::move(todo_.back());
-      todo_.pop_back();
+    while (!pending_.empty()) {
+      const HistoryChild next = std::move(pending_.back());
+      pending_.pop_back();
       if (auto done = load_node(next.name, next.node); !done) return done;
     }
     return {};
@@ -52,11 +52,11 @@ class TreeLoader {
     if (!meta) return tl::make_unexpected(meta.error());
     const std::string value = value_of(path, node, meta->created.seq);
     const PermRef perms = perms_.intern(meta->perms);
-    const bool is_there = path == "/" || node.kind == HistoryNode::Kind::kSpecial;
-    const bool fits = is_there ? (path != "/" || apply(ChangeKind::kWrite, path, value)) &&
+    const bool already_exists = path == "/" || node.kind == HistoryNode::Kind::kSpecial;
+    const bool loaded = already_exists ? (path != "/" || apply(ChangeKind::kWrite, path, value)) &&
                                      apply(ChangeKind::kSetPerms, path, {}, perms)
                                : tree_.load(path, value, perms, seq_);
-    if (!fits) {
+    if (!loaded) {
       return reader::unreadable("cannot load the tree from the history: invalid node " +
                                 protocol::escaped(path));
     }
@@ -64,7 +64,7 @@ class TreeLoader {
     if (!children) return tl::make_unexpected(children.error());
     const std::string prefix = path == "/" ? path : path + '/';
     for (auto child = children->rbegin(); child != children->rend(); ++child) {
-      todo_.push_back({prefix + child->name, std::move(child->node)});
+      pending_.push_back({prefix + child->name, std::move(child->node)});
     }
     return {};
   }
@@ -75,9 +75,9 @@ class TreeLoader {
   }
 
   std::string value_of(const std::string& path, const HistoryNode& node, Seq created) {
-    bool is_left_out = false;
-    auto value = view_.value(node, &is_left_out);
-    if (value && !is_left_out) return *std::move(value);
+    bool is_omitted = false;
+    auto value = view_.value(node, &is_omitted);
+    if (value && !is_omitted) return *std::move(value);
     missing_.push_back(path);
     // Fall back on the older value, although it may be stale. Do not use it if the node was created
     // after the older state: that is a different node, possibly with a different owner.
@@ -85,7 +85,7 @@ class TreeLoader {
         older_ != nullptr && created <= older_->seq ? older_->tree.find(path) : nullptr;
     if (older == nullptr) return {};
     // The readable part of a masked value must match: the older value may name another disk.
-    const bool is_masked = value && *value != kRedacted && !value->starts_with(kLeftOut);
+    const bool is_masked = value && *value != kRedacted && !value->starts_with(kOmitted);
     if (is_masked && protocol::mask_credentials(older->value()) != *value) return {};
     return std::string(older->value());
   }
@@ -96,7 +96,7 @@ class TreeLoader {
   Seq seq_;
   std::vector<std::string>& missing_;
   const OlderState* older_;
-  std::vector<HistoryChild> todo_;  // Nodes still to load. `name` holds the full path.
+  std::vector<HistoryChild> pending_;  // Nodes still to load. `name` holds the full path.
 };
 
 }  // namespace

@@ -2,7 +2,7 @@
 
 #include "protocol/path.hh"
 #include "store/history/git_path.hh"
-#include "store/history/meta_text.hh"
+#include "store/history/meta_file.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -13,7 +13,7 @@ bool is_fanned_out(const Repository& repository, std::string_view directory) {
   if (!meta) return false;
   const auto file = repository.blob(meta->id);
   const auto line = file ? find_meta_line(*file, ".") : std::nullopt;
-  return line && line->fanned;
+  return line && line->fanned_out;
 }
 
 void append_name(std::string& path, std::string_view name) {
@@ -23,33 +23,33 @@ void append_name(std::string& path, std::string_view name) {
 
 /// Completes the Git path of a missing node by appending the components from index `from` onwards.
 void append_missing(const TracedPath& path, std::size_t from, bool fanned, std::string& git_path) {
-  std::string xenstore;
+  std::string parent_path;
   for (std::size_t i = 0; i < path.components().size(); ++i) {
     const TracedPath::Component& component = path.components()[i];
     if (i >= from) {
       const bool in_buckets =
-          i == from ? fanned : is_fanned_from_start(xenstore.empty() ? "/" : xenstore);
+          i == from ? fanned : is_always_fanned_out(parent_path.empty() ? "/" : parent_path);
       if (in_buckets) append_name(git_path, component.bucket);
       append_name(git_path, component.git_name);
     }
-    xenstore += '/' + component.git_name;
+    parent_path += '/' + component.git_name;
   }
 }
 
 /// Stores the leaf `entry` of the tree `container` in `trace`.
 ReadResult<void> read_leaf(const Repository& repository, std::string_view container,
-                           const TreeEntry& entry, const PathTrace* known, PathTrace& trace) {
+                           const TreeEntry& entry, const PathTrace* previous, PathTrace& trace) {
   HistoryNode node;
   node.id = entry.id;
   node.escaped = entry.mode == EntryMode::kEscaped;
   if (const auto meta = find_entry(container, ".meta")) trace.meta = meta->id;
-  if (known != nullptr && known->node && known->meta == trace.meta && !trace.meta.is_null()) {
-    node.meta_line = known->node->meta_line;
+  if (previous != nullptr && previous->node && previous->meta == trace.meta && !trace.meta.is_null()) {
+    node.meta_line = previous->node->meta_line;
   } else if (!trace.meta.is_null()) {
     const auto file = repository.blob(trace.meta);
     if (!file) return tl::make_unexpected(file.error());
     if (const auto line = find_meta_line(*file, entry.name)) {
-      node.meta_line = file->substr(line->at, line->size);
+      node.meta_line = file->substr(line->offset, line->size);
     }
   }
   trace.node = std::move(node);
@@ -69,15 +69,15 @@ TracedPath::TracedPath(std::string_view path) : special_(protocol::is_special(pa
 }
 
 ReadResult<PathTrace> trace_path(const Repository& repository, const TracedPath& path,
-                                 const ObjectId& root, const PathTrace* known) {
+                                 const ObjectId& root, const PathTrace* previous) {
   PathTrace trace;
   if (root.is_null()) return trace;  // The empty tree before the first commit.
   const auto& components = path.components();
   PathTrace::Step step{root, 0, false};
   while (true) {
-    if (known != nullptr && trace.steps.size() < known->steps.size() &&
-        known->steps[trace.steps.size()] == step) {
-      return *known;  // The remaining steps are identical.
+    if (previous != nullptr && trace.steps.size() < previous->steps.size() &&
+        previous->steps[trace.steps.size()] == step) {
+      return *previous;  // The remaining steps are identical.
     }
     trace.steps.push_back(step);
     if (step.component == components.size()) {  // The node is this tree.
@@ -99,7 +99,7 @@ ReadResult<PathTrace> trace_path(const Repository& repository, const TracedPath&
         trace.node = HistoryNode{HistoryNode::Kind::kSpecial, entry->id, false, ""};
         return trace;
       }
-      const auto done = read_leaf(repository, *tree, *entry, known, trace);
+      const auto done = read_leaf(repository, *tree, *entry, previous, trace);
       if (!done) return tl::make_unexpected(done.error());
       return trace;
     }

@@ -58,6 +58,6 @@ struct PathTrace {
 /// another tree, which speeds up the lookup. Errors: kUnreadable.
 [[nodiscard]] ReadResult<PathTrace> trace_path(const Repository& repository, const TracedPath& path,
                                                const ObjectId& root,
-                                               const PathTrace* known = nullptr);
+                                               const PathTrace* previous = nullptr);
 
 }  // namespace vxs::store::reader

@@ -22,8 +22,8 @@ ReadResult<Repository> Repository::open(const std::string& path) {
   result.library_ = std::make_unique<GitLibrary>();
   for (const char* const part : {"/HEAD", "/objects", "/refs"}) {
     if (::access((path + part).c_str(), R_OK) == 0) continue;
-    const char* const why = std::strerror(errno);
-    return unreadable(fmt::format("cannot open the history repository {}: {}", path, why));
+    const char* const reason = std::strerror(errno);
+    return unreadable(fmt::format("cannot open the history repository {}: {}", path, reason));
   }
   // Open only the object database: opening the repository would make libgit2 read its
   // configuration.
@@ -45,9 +45,9 @@ ReadResult<Repository> Repository::open(const std::string& path) {
 }
 
 ReadResult<ObjectId> Repository::ref(const std::string& name) const {
-  int is_name = 0;  // `name` may be user input such as "../".
-  git_reference_name_is_valid(&is_name, name.c_str());
-  const auto id = is_name != 0 ? RepositoryFiles(*env_, path_, false).read_ref(name) : ObjectId{};
+  int is_valid_name = 0;  // `name` may be user input such as "../".
+  git_reference_name_is_valid(&is_valid_name, name.c_str());
+  const auto id = is_valid_name != 0 ? RepositoryFiles(*env_, path_, false).read_ref(name) : ObjectId{};
   if (!id)
     return unreadable(fmt::format("cannot read {} in {}: {}", name, path_, id.error().message));
   if (id->is_null()) return not_found(fmt::format("cannot find {} in {}", name, path_));

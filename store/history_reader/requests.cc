@@ -5,13 +5,13 @@
 #include <string_view>
 
 #include "protocol/escape.hh"
-#include "store/history/joined_writes.hh"
+#include "store/history/write_coalescer.hh"
 
 namespace vxs::store::reader {
 namespace {
 
 template <typename Number>
-bool parse_whole(std::string_view text, Number& value) {
+bool parse_exact(std::string_view text, Number& value) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
   return error == std::errc{} && end == text.data() + text.size();
 }
@@ -19,7 +19,7 @@ bool parse_whole(std::string_view text, Number& value) {
 template <typename Number>
 bool parse_or_unknown(std::string_view text, std::optional<Number>& value) {
   if (text == "unknown") return true;
-  return parse_whole(text, value.emplace());
+  return parse_exact(text, value.emplace());
 }
 
 ChangeKind kind_of(std::string_view op) noexcept {
@@ -31,14 +31,14 @@ ChangeKind kind_of(std::string_view op) noexcept {
 std::string summarize(const HistoryCommit& commit, const std::vector<CommitRequest>& requests) {
   if (!commit.trailer("Split").empty()) return "split";
   if (!commit.trailer("Gap").empty()) return "gap";
-  if (const std::string_view life = commit.trailer("Domain-Event"); !life.empty()) {
-    return std::string(life.substr(0, life.find(' ')));
+  if (const std::string_view event = commit.trailer("Domain-Event"); !event.empty()) {
+    return std::string(event.substr(0, event.find(' ')));
   }
   if (requests.empty()) return commit.trailer("Reason").empty() ? "" : "snapshot";
-  const bool alike = std::all_of(requests.begin(), requests.end(), [&](const CommitRequest& each) {
-    return each.op == requests.front().op;
+  const bool all_same_op = std::all_of(requests.begin(), requests.end(), [&](const CommitRequest& request) {
+    return request.op == requests.front().op;
   });
-  if (alike) return requests.front().op;
+  if (all_same_op) return requests.front().op;
   return commit.trailer("Transaction").empty() ? "several" : "transaction";
 }
 
@@ -56,7 +56,7 @@ CommitRequests requests_of(const HistoryCommit& commit) {
   for (const auto& [key, value] : commit.trailers) {
     if (key != "Request") continue;
     std::string_view rest = value;
-    (void)take_times(rest);
+    (void)strip_repeat_count(rest);
     CommitRequest request;
     std::string_view op = take_word(rest);
     if (op.ends_with('+')) {
@@ -68,7 +68,7 @@ CommitRequests requests_of(const HistoryCommit& commit) {
     // A write is formatted as "3→4". An arrow inside a value is escaped, so this is unambiguous.
     constexpr std::string_view kArrow = "→";
     const std::size_t arrow = rest.find(kArrow);
-    request.outcome = arrow == std::string_view::npos ? rest : rest.substr(arrow + kArrow.size());
+    request.new_value = arrow == std::string_view::npos ? rest : rest.substr(arrow + kArrow.size());
     const bool is_path = request.path.starts_with('/') || request.path.starts_with('@');
     if (is_path) {
       result.requests.push_back(std::move(request));
@@ -80,18 +80,18 @@ CommitRequests requests_of(const HistoryCommit& commit) {
   return result;
 }
 
-Retold::Retold(const HistoryCommit& commit) {
-  const std::string shown = connection_of(commit).command;
-  command_ = protocol::unescape(shown).value_or(shown);
+CommitView::CommitView(const HistoryCommit& commit) {
+  const std::string escaped_command = connection_of(commit).command;
+  command_ = protocol::unescape(escaped_command).value_or(escaped_command);
   for (const auto& [key, value] : commit.trailers) {
     if (key != "Request") continue;
     std::string_view rest = value;
-    times_ = take_times(rest);
+    repeat_count_ = strip_repeat_count(rest);
     const std::string_view op = take_word(rest);
     const std::string_view path = take_word(rest);
     complete_ = path.starts_with('/') || path.starts_with('@');
     if (!complete_) break;  // The "… and 12 more" line.
-    ShownChange& change = changes_.emplace_back();
+    FormattedChange& change = changes_.emplace_back();
     change.kind = kind_of(op);
     change.implicit = op.ends_with('+');
     change.path = path;
@@ -126,7 +126,7 @@ CommitConnection connection_of(const HistoryCommit& commit) {
   CommitConnection connection;
   std::string_view rest = commit.trailer("Connection");
   std::uint64_t id = 0;
-  if (!rest.empty() && parse_whole(take_word(rest), id)) connection.id = id;
+  if (!rest.empty() && parse_exact(take_word(rest), id)) connection.id = id;
   connection.peer = rest;
   while (!rest.empty()) {
     // `command=` is the last field, and its value may contain spaces.
@@ -138,7 +138,7 @@ CommitConnection connection_of(const HistoryCommit& commit) {
     const std::string_view word = take_word(rest);
     constexpr std::string_view kFirst = "first=";
     if (word.starts_with(kFirst))
-      (void)parse_whole(word.substr(kFirst.size()), connection.first_seq);
+      (void)parse_exact(word.substr(kFirst.size()), connection.first_seq);
   }
   return connection;
 }

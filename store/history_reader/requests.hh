@@ -18,7 +18,7 @@ struct CommitRequest {
   bool implicit = false;  ///< An implicitly created ancestor ("create+").
   std::string path;
   /// The new value (create, write) or permissions, as formatted in the trailer.
-  std::string outcome;
+  std::string new_value;
 };
 
 struct CommitRequests {
@@ -36,23 +36,23 @@ struct CommitRequests {
 
 /// Converts a parsed commit back into the MessageParts that the history writer uses, so that
 /// readers can reuse the writer's code to describe the commit.
-class Retold {
+class CommitView {
  public:
   /// `commit` must outlive this object.
-  explicit Retold(const HistoryCommit& commit);
-  Retold(const Retold&) = delete;
-  Retold& operator=(const Retold&) = delete;
+  explicit CommitView(const HistoryCommit& commit);
+  CommitView(const CommitView&) = delete;
+  CommitView& operator=(const CommitView&) = delete;
   /// Returns the listed changes and their author. VM names are not filled in.
   [[nodiscard]] const MessageParts& parts() const noexcept { return parts_; }
   [[nodiscard]] bool complete() const noexcept { return complete_; }
   /// Returns N if the commit consists of one repeated write, as in "write /a 1→9 ×N"; otherwise 1.
-  [[nodiscard]] std::uint64_t times() const noexcept { return changes_.size() == 1 ? times_ : 1; }
+  [[nodiscard]] std::uint64_t repeat_count() const noexcept { return changes_.size() == 1 ? repeat_count_ : 1; }
 
  private:
   std::string command_;
-  std::vector<ShownChange> changes_;
+  std::vector<FormattedChange> changes_;
   MessageParts parts_;
-  std::uint64_t times_ = 1;
+  std::uint64_t repeat_count_ = 1;
   bool complete_ = true;
 };
 

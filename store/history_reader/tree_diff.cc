@@ -9,10 +9,10 @@ namespace {
 
 using MaybeNode = std::optional<HistoryNode>;
 
-struct Pair {
+struct NodePair {
   std::string path;
   MaybeNode from, to;
-  bool below_removed = false;
+  bool parent_removed = false;
 };
 
 /// Maps each child name to its old and new node while two directories are compared.
@@ -32,7 +32,7 @@ class Differ {
 
   ReadResult<void> run(const std::function<bool(const NodeChange&)>& visit) {
     while (!stack_.empty()) {
-      const Pair pair = std::move(stack_.back());
+      const NodePair pair = std::move(stack_.back());
       stack_.pop_back();
       if (pair.from == pair.to) continue;
       auto change = compare(pair);
@@ -58,7 +58,7 @@ class Differ {
   }
 
   /// Reads a node's value and permissions, and returns its creation key.
-  static ReadResult<CreatedKey> read_side(const TreeView& view, const HistoryNode& node,
+  static ReadResult<CreationKey> read_side(const TreeView& view, const HistoryNode& node,
                                           std::optional<std::string>& value,
                                           std::vector<protocol::PermEntry>& perms) {
     auto bytes = view.value(node);
@@ -72,7 +72,7 @@ class Differ {
 
   /// Returns true if both nodes are directories with identical `.value` and `.meta` files, so that
   /// only their children can differ.
-  [[nodiscard]] ReadResult<bool> differ_below_only(const Pair& pair) const {
+  [[nodiscard]] ReadResult<bool> only_children_differ(const NodePair& pair) const {
     const auto is_directory = [](const MaybeNode& node) {
       return node && node->kind == HistoryNode::Kind::kDirectory;
     };
@@ -89,14 +89,14 @@ class Differ {
     });
   }
 
-  ReadResult<NodeChange> compare(const Pair& pair) const {
+  ReadResult<NodeChange> compare(const NodePair& pair) const {
     NodeChange change;
     change.path = pair.path;
-    const auto is_same = differ_below_only(pair);
+    const auto is_same = only_children_differ(pair);
     if (!is_same) return tl::make_unexpected(is_same.error());
     if (*is_same) return change;
-    CreatedKey old_order;
-    CreatedKey new_order;
+    CreationKey old_order;
+    CreationKey new_order;
     if (pair.from) {
       const auto order = read_side(from_, *pair.from, change.old_value, change.old_perms);
       if (!order) return tl::make_unexpected(order.error());
@@ -107,10 +107,10 @@ class Differ {
       if (!order) return tl::make_unexpected(order.error());
       new_order = *order;
     }
-    const bool remade = pair.from && pair.to && old_order != new_order;
-    change.created = !pair.from || remade;
-    change.removed = !pair.to || remade;
-    change.below_removed = pair.below_removed;
+    const bool recreated = pair.from && pair.to && old_order != new_order;
+    change.created = !pair.from || recreated;
+    change.removed = !pair.to || recreated;
+    change.parent_removed = pair.parent_removed;
     return change;
   }
 
@@ -122,10 +122,10 @@ class Differ {
                                    Sides& sides) {
     for (const ChildContainer& container : containers) {
       const auto other = std::ranges::find(others, container.bucket, &ChildContainer::bucket);
-      const ObjectId besides = other == others.end() ? ObjectId{} : other->tree;
-      if (besides == container.tree) continue;
+      const ObjectId other_tree = other == others.end() ? ObjectId{} : other->tree;
+      if (other_tree == container.tree) continue;
       std::vector<HistoryChild> children;
-      const auto done = append_children(repository, container.tree, children, besides);
+      const auto done = append_children(repository, container.tree, children, other_tree);
       if (!done) return done;
       for (HistoryChild& child : children) {
         auto& side = sides[std::move(child.name)];
@@ -141,7 +141,7 @@ class Differ {
     return child_containers(repository, node->id);
   }
 
-  ReadResult<void> push_children(const Pair& pair) {
+  ReadResult<void> push_children(const NodePair& pair) {
     const auto from = containers(from_.repository(), pair.from);
     if (!from) return tl::make_unexpected(from.error());
     const auto to = containers(to_.repository(), pair.to);
@@ -161,7 +161,7 @@ class Differ {
 
   const TreeView& from_;
   const TreeView& to_;
-  std::vector<Pair> stack_;
+  std::vector<NodePair> stack_;
 };
 
 }  // namespace

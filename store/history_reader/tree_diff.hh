@@ -19,7 +19,7 @@ struct NodeChange {
   std::string path;
   bool created = false;
   bool removed = false;
-  bool below_removed = false;                       ///< Removed together with its parent.
+  bool parent_removed = false;                       ///< Removed together with its parent.
   std::optional<std::string> old_value, new_value;  ///< Nullopt where the node does not exist.
   std::vector<protocol::PermEntry> old_perms, new_perms;  ///< Empty where the node does not exist.
 

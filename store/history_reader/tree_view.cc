@@ -17,8 +17,8 @@ ReadResult<std::string> meta_file(const Repository& repository, std::string_view
   return entry ? repository.blob(entry->id) : std::string();
 }
 
-tl::unexpected<ReadError> bad_meta(const ObjectId& where) {
-  return unreadable(fmt::format("cannot parse the .meta file for object {}", where.hex()));
+tl::unexpected<ReadError> bad_meta(const ObjectId& id) {
+  return unreadable(fmt::format("cannot parse the .meta file for object {}", id.hex()));
 }
 
 /// Reads the full name of a directory with a hashed name (`~h…`) from its `.meta` file.
@@ -34,12 +34,12 @@ ReadResult<std::string> hashed_directory_name(const Repository& repository, cons
 
 /// Advances `cursor` through `tree` to the sort position of `target`. Returns true if the entry
 /// there is identical to `target`.
-bool advance_to(std::string_view tree, std::optional<TreeEntry>& at, const TreeEntry& wanted) {
+bool advance_to(std::string_view tree, std::optional<TreeEntry>& cursor, const TreeEntry& target) {
   const auto is_tree = [](const TreeEntry& entry) { return entry.mode == EntryMode::kDirectory; };
-  while (at && comes_before(at->name, is_tree(*at), wanted.name, is_tree(wanted))) {
-    at = entry_at(tree, at->at + at->size);
+  while (cursor && comes_before(cursor->name, is_tree(*cursor), target.name, is_tree(target))) {
+    cursor = entry_at(tree, cursor->offset + cursor->size);
   }
-  return at && at->id == wanted.id && at->mode == wanted.mode && at->name == wanted.name;
+  return cursor && cursor->id == target.id && cursor->mode == target.mode && cursor->name == target.name;
 }
 
 }  // namespace
@@ -73,23 +73,23 @@ ReadResult<std::vector<ChildContainer>> child_containers(const Repository& repos
 }
 
 ReadResult<void> append_children(const Repository& repository, const ObjectId& container,
-                                 std::vector<HistoryChild>& out, const ObjectId& besides) {
+                                 std::vector<HistoryChild>& out, const ObjectId& baseline) {
   const auto tree = repository.tree(container);
   if (!tree) return tl::make_unexpected(tree.error());
   const auto file = meta_file(repository, *tree);
   if (!file) return tl::make_unexpected(file.error());
-  const auto other = repository.tree(besides);
+  const auto other = repository.tree(baseline);
   if (!other) return tl::make_unexpected(other.error());
-  const auto others_file = meta_file(repository, *other);  // Holds the permissions of the leaves.
-  const bool has_same_meta = others_file && *others_file == *file;
-  auto others_entry = entry_at(*other, 0);
-  for (std::size_t at = 0; at < tree->size();) {
-    const auto entry = entry_at(*tree, at);
+  const auto other_meta = meta_file(repository, *other);  // Holds the permissions of the leaves.
+  const bool has_same_meta = other_meta && *other_meta == *file;
+  auto other_entry = entry_at(*other, 0);
+  for (std::size_t offset = 0; offset < tree->size();) {
+    const auto entry = entry_at(*tree, offset);
     if (!entry) break;
-    at += entry->size;
+    offset += entry->size;
     const bool is_tree = entry->mode == EntryMode::kDirectory;
     if (entry->name.starts_with('.') || (is_tree && is_bucket_name(entry->name))) continue;
-    if ((is_tree || has_same_meta) && advance_to(*other, others_entry, *entry)) continue;
+    if ((is_tree || has_same_meta) && advance_to(*other, other_entry, *entry)) continue;
     HistoryChild child;
     child.name = entry->name;
     child.node.id = entry->id;
@@ -104,7 +104,7 @@ ReadResult<void> append_children(const Repository& repository, const ObjectId& c
     } else {
       child.node.escaped = entry->mode == EntryMode::kEscaped;
       const auto line = find_meta_line(*file, entry->name);
-      if (line) child.node.meta_line = file->substr(line->at, line->size);
+      if (line) child.node.meta_line = file->substr(line->offset, line->size);
       if (hashed) {
         if (!line || line->full_name.empty()) return bad_meta(entry->id);
         child.name = line->full_name;
@@ -121,7 +121,7 @@ ReadResult<std::optional<HistoryNode>> TreeView::find(std::string_view path) con
   return std::move(trace->node);
 }
 
-ReadResult<std::string> TreeView::value(const HistoryNode& node, bool* is_left_out) const {
+ReadResult<std::string> TreeView::value(const HistoryNode& node, bool* is_omitted) const {
   if (node.kind == HistoryNode::Kind::kSpecial) return std::string();
   ObjectId blob = node.id;
   bool escaped = node.escaped;
@@ -134,9 +134,9 @@ ReadResult<std::string> TreeView::value(const HistoryNode& node, bool* is_left_o
     escaped = entry->mode == EntryMode::kEscaped;
   }
   auto value = read_value(*repository_, blob, escaped);
-  if (is_left_out != nullptr) {
+  if (is_omitted != nullptr) {
     // Unescaping loses the difference between a marker and the same text written by a guest.
-    *is_left_out =
+    *is_omitted =
         !value || (escaped && repository_->blob(blob).map(is_incomplete_value).value_or(true));
   }
   return value;
@@ -175,7 +175,7 @@ ReadResult<std::vector<HistoryChild>> TreeView::children(const HistoryNode& node
 ReadResult<std::vector<HistoryChild>> TreeView::children_in_order(const HistoryNode& node) const {
   auto all = children(node);
   if (!all) return all;
-  std::vector<std::pair<CreatedKey, std::size_t>> order;
+  std::vector<std::pair<CreationKey, std::size_t>> order;
   for (std::size_t i = 0; i < all->size(); ++i) {
     const auto line = meta((*all)[i].node);
     if (!line) return tl::make_unexpected(line.error());

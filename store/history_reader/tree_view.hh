@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "store/history/meta_text.hh"
+#include "store/history/meta_file.hh"
 #include "store/history_reader/path_trace.hh"
 #include "store/history_reader/repository.hh"
 
@@ -20,7 +20,7 @@ struct HistoryChild {
 };
 
 struct NodeMeta {
-  CreatedKey created;  ///< Sort key for the creation order of siblings; zero for special nodes.
+  CreationKey created;  ///< Sort key for the creation order of siblings; zero for special nodes.
   std::vector<protocol::PermEntry> perms;
 };
 
@@ -40,7 +40,7 @@ class TreeView {
   /// Sets `*is_omitted` if the history lacks the real value and holds at most a placeholder
   /// (docs/git-layout.md, "The tree").
   [[nodiscard]] ReadResult<std::string> value(const HistoryNode& node,
-                                              bool* is_left_out = nullptr) const;
+                                              bool* is_omitted = nullptr) const;
   /// Returns the node's metadata. Errors: kUnreadable if `.meta` is missing or malformed.
   [[nodiscard]] ReadResult<NodeMeta> meta(const HistoryNode& node) const;
   /// Returns the children in Git's order.
@@ -73,6 +73,6 @@ struct ChildContainer {
 [[nodiscard]] ReadResult<void> append_children(const Repository& repository,
                                                const ObjectId& container,
                                                std::vector<HistoryChild>& out,
-                                               const ObjectId& besides = {});
+                                               const ObjectId& baseline = {});
 
 }  // namespace vxs::store::reader

@@ -8,26 +8,26 @@
 #include <vector>
 
 #include "store/history/commit_message.hh"
-#include "store/history/domain_life.hh"
-#include "store/history/tree_text.hh"
+#include "store/history/domain_file.hh"
+#include "store/history/tree_object.hh"
 #include "store/history/xen_path.hh"
-#include "store/history_reader/fold.hh"
-#include "store/history_reader/line.hh"
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/commit_records.hh"
+#include "store/history_reader/commit_chain.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/requests.hh"
-#include "store/history_reader/whole_number.hh"
+#include "store/history_reader/parse_integer.hh"
 
 namespace vxs::store::reader {
 namespace {
 
-std::string home_of(DomId domid) { return fmt::format("/local/domain/{}", domid); }
+std::string domain_path_of(DomId domid) { return fmt::format("/local/domain/{}", domid); }
 
 /// Returns the sequence number that created the VM's domain path, or 0 if the path does not exist.
-ReadResult<Seq> made_at(const TreeView& tree, DomId domid) {
-  const auto home = tree.find(home_of(domid));
-  if (!home) return tl::make_unexpected(home.error());
-  if (!*home) return Seq{0};
-  const auto meta = tree.meta(**home);
+ReadResult<Seq> creation_seq(const TreeView& tree, DomId domid) {
+  const auto domain_path = tree.find(domain_path_of(domid));
+  if (!domain_path) return tl::make_unexpected(domain_path.error());
+  if (!*domain_path) return Seq{0};
+  const auto meta = tree.meta(**domain_path);
   if (!meta) return tl::make_unexpected(meta.error());
   return meta->created.seq;
 }
@@ -36,95 +36,95 @@ ReadResult<Seq> made_at(const TreeView& tree, DomId domid) {
 std::string name_at(const TreeView& tree, const std::string& path) {
   const auto node = tree.find(path);
   if (!node || !*node) return {};
-  bool is_left_out = false;
-  const auto value = tree.value(**node, &is_left_out);
-  return value && !is_left_out ? *value : std::string();
+  bool is_omitted = false;
+  const auto value = tree.value(**node, &is_omitted);
+  return value && !is_omitted ? *value : std::string();
 }
 
-std::string whole_name_in(const TreeView& tree, DomId domid) {
-  return name_at(tree, home_of(domid) + "/name");
+std::string full_name_in(const TreeView& tree, DomId domid) {
+  return name_at(tree, domain_path_of(domid) + "/name");
 }
 
 /// A parsed VM argument. Unset fields match any VM.
-struct Wanted {
+struct VmSpec {
   std::string name;  ///< Formatted as in commit messages, so possibly truncated.
-  std::optional<std::string> whole_name;  ///< Unset if the user gave the formatted name.
+  std::optional<std::string> full_name;  ///< Unset if the user gave the formatted name.
   std::optional<DomId> domid;
   std::optional<Incarnation> incarnation;
   std::string uuid;    ///< Lower case. Set if the name could also be a UUID.
-  std::string moment;  ///< The text after "@", if any.
+  std::string revision;  ///< The text after "@", if any.
 
   [[nodiscard]] bool is_domid() const { return name.empty() && domid && !incarnation; }
   /// Returns true if domain `id` has the requested name in `tree`.
-  [[nodiscard]] bool is_name_in(const TreeView& tree, DomId id) const {
-    return is_name(whole_name_in(tree, id));
+  [[nodiscard]] bool matches_name_in(const TreeView& tree, DomId id) const {
+    return matches_name(full_name_in(tree, id));
   }
-  [[nodiscard]] bool is_name(const std::string& found) const {
-    return vm_name(found) == name && (!whole_name || found == *whole_name);
+  [[nodiscard]] bool matches_name(const std::string& found) const {
+    return format_vm_name(found) == name && (!full_name || found == *full_name);
   }
 };
 
-std::optional<Wanted> parse(std::string_view text) {
-  Wanted wanted;
+std::optional<VmSpec> parse_vm_spec(std::string_view text) {
+  VmSpec spec;
   if (const std::size_t at = text.find('@', 1); at != std::string_view::npos) {
-    wanted.moment = text.substr(at + 1);
-    if (wanted.moment.empty()) return std::nullopt;
+    spec.revision = text.substr(at + 1);
+    if (spec.revision.empty()) return std::nullopt;
     text = text.substr(0, at);
   }
   const std::string_view id = text.starts_with("dom") ? text.substr(3) : text;
   const std::string_view number = id.substr(0, id.find('#'));
   const auto label = parse_vm_label(text);
-  if (const auto domid = whole_number<DomId>(number); domid && !label) {
-    wanted.domid = domid;
-    if (number.size() == id.size()) return wanted;
-    wanted.incarnation = whole_number<Incarnation>(id.substr(number.size() + 1));
-    return wanted.incarnation ? std::optional(wanted) : std::nullopt;
+  if (const auto domid = parse_integer<DomId>(number); domid && !label) {
+    spec.domid = domid;
+    if (number.size() == id.size()) return spec;
+    spec.incarnation = parse_integer<Incarnation>(id.substr(number.size() + 1));
+    return spec.incarnation ? std::optional(spec) : std::nullopt;
   }
   if (label) {
-    wanted.domid = label->domid;
+    spec.domid = label->domid;
     text = label->name;
   } else if (text.find('/') != std::string_view::npos) {
     return std::nullopt;
   }
   // Accept both the raw name and the quoted or truncated form that vxs prints.
   const bool is_printed = text.starts_with('"') || text.ends_with("…");
-  wanted.name = is_printed ? std::string(text) : shown_value(text);
-  if (!is_printed) wanted.whole_name = text;
-  if (looks_like_uuid(text) && !wanted.domid) {
-    for (const char c : text) wanted.uuid += static_cast<char>(std::tolower(c));
+  spec.name = is_printed ? std::string(text) : format_value(text);
+  if (!is_printed) spec.full_name = text;
+  if (looks_like_uuid(text) && !spec.domid) {
+    for (const char c : text) spec.uuid += static_cast<char>(std::tolower(c));
   }
-  return text.empty() ? std::nullopt : std::optional(wanted);
+  return text.empty() ? std::nullopt : std::optional(spec);
 }
 
 /// Calls `visit` for each record selected by `query`, newest first. A merge is replaced by its
 /// transaction's commit, and a squashed commit is expanded into its records.
 ReadResult<void> walk_records(const Repository& repository, const ObjectId& newest,
-                              const LineQuery& query,
+                              const ChainQuery& query,
                               const std::function<bool(const HistoryCommit&)>& visit) {
-  ReadResult<void> read;
+  ReadResult<void> status;
   const auto done =
-      walk_line(repository, newest, query, [&](const CommitHead& head, const std::string& bytes) {
+      walk_chain(repository, newest, query, [&](const CommitHead& head, const std::string& bytes) {
         auto commit = head.second_parent.is_null() ? parse_commit(head.id, bytes)
                                                    : read_commit(repository, head.second_parent);
         if (!commit) {
-          read = tl::make_unexpected(commit.error());
+          status = tl::make_unexpected(commit.error());
           return false;
         }
         commit->tree = head.tree;
-        return std::ranges::all_of(unfold(*commit), visit);
+        return std::ranges::all_of(expand_records(*commit), visit);
       });
-  return done ? read : done;
+  return done ? status : done;
 }
 
 /// Returns the domids to which `commit` gave the requested name, or a name that is identical after
 /// truncation.
-std::vector<DomId> named_by(const HistoryCommit& commit, const Wanted& wanted) {
+std::vector<DomId> named_by(const HistoryCommit& commit, const VmSpec& spec) {
   std::vector<DomId> named;
   for (const CommitRequest& request : requests_of(commit).requests) {
     const XenPath node = parse_xen_path(request.path);
-    const bool is_name = node.domid && request.path == home_of(*node.domid) + "/name";
-    if (is_name && request.outcome == wanted.name &&
-        (!wanted.domid || wanted.domid == node.domid)) {
+    const bool is_name_node = node.domid && request.path == domain_path_of(*node.domid) + "/name";
+    if (is_name_node && request.new_value == spec.name &&
+        (!spec.domid || spec.domid == node.domid)) {
       named.push_back(*node.domid);
     }
   }
@@ -132,58 +132,58 @@ std::vector<DomId> named_by(const HistoryCommit& commit, const Wanted& wanted) {
 }
 
 /// Returns true if `commit` records the introduction of the requested domid and incarnation.
-bool introduces(const HistoryCommit& commit, const Wanted& wanted) {
+bool introduces(const HistoryCommit& commit, const VmSpec& spec) {
   return commit.trailer("Domain-Event") == "introduced" &&
-         commit.number("Domain") == *wanted.domid &&
-         commit.number("Incarnation") == *wanted.incarnation;
+         commit.number("Domain") == *spec.domid &&
+         commit.number("Incarnation") == *spec.incarnation;
 }
 
-class Finder {
+class InstanceFinder {
  public:
-  Finder(const Repository& repository, const ObjectId& now, const Wanted& wanted)
-      : repository_(repository), now_(now), wanted_(wanted) {}
+  InstanceFinder(const Repository& repository, const ObjectId& now, const VmSpec& spec)
+      : repository_(repository), now_(now), spec_(spec) {}
 
   /// Returns the matching instance in the tree of `commit`, or nullopt if there is none.
-  ReadResult<std::optional<VmLife>> in(const ObjectId& commit) {
+  ReadResult<std::optional<DomainInstance>> find_in_commit(const ObjectId& commit) {
     const auto head = read_commit_head(repository_, commit);
     if (!head) return tl::make_unexpected(head.error());
     const TreeView tree(repository_, head->tree);
-    auto domid = wanted_.domid;
-    if (!wanted_.name.empty()) {
+    auto domid = spec_.domid;
+    if (!spec_.name.empty()) {
       const auto named = find_named(head->tree);
       if (!named) return tl::make_unexpected(named.error());
       domid = *named;
     }
     if (!domid) return std::nullopt;
-    const auto from = made_at(tree, *domid);
+    const auto from = creation_seq(tree, *domid);
     if (!from) return tl::make_unexpected(from.error());
     if (*from == 0) return std::nullopt;
-    return VmLife{.domid = *domid, .from = *from};
+    return DomainInstance{.domid = *domid, .from = *from};
   }
 
   /// Searches backwards from `now_` for the most recent matching instance.
-  ReadResult<std::optional<VmLife>> before() {
-    std::optional<VmLife> found;
+  ReadResult<std::optional<DomainInstance>> find_in_history() {
+    std::optional<DomainInstance> found;
     ReadResult<Seq> from = Seq{0};
     const auto done = walk_records(
-        repository_, now_, {.wants = {[this](const CommitKey& key) { return may_begin(key); }}},
+        repository_, now_, {.key_filters = {[this](const CommitKey& key) { return may_start_instance(key); }}},
         [&](const HistoryCommit& commit) {
           const TreeView tree(repository_, commit.tree);
           std::optional<DomId> domid;
-          if (wanted_.name.empty()) {
-            if (introduces(commit, wanted_)) domid = wanted_.domid;
+          if (spec_.name.empty()) {
+            if (introduces(commit, spec_)) domid = spec_.domid;
           } else if (!commit.trailer("Domain-Event").empty()) {
-            const auto about = static_cast<DomId>(commit.number("Domain").value_or(0));
-            if (has_uuid(commit.tree, about)) domid = about;
+            const auto event_domid = static_cast<DomId>(commit.number("Domain").value_or(0));
+            if (has_uuid(commit.tree, event_domid)) domid = event_domid;
           } else {
-            const std::vector<DomId> named = named_by(commit, wanted_);
-            const auto is_it = [&](DomId each) { return wanted_.is_name_in(tree, each); };
-            const auto it = std::ranges::find_if(named, is_it);
+            const std::vector<DomId> named = named_by(commit, spec_);
+            const auto has_name = [&](DomId candidate) { return spec_.matches_name_in(tree, candidate); };
+            const auto it = std::ranges::find_if(named, has_name);
             if (it != named.end()) domid = *it;
           }
           if (!domid) return true;
-          from = made_at(tree, *domid);
-          if (from && *from != 0) found = VmLife{.domid = *domid, .from = *from};
+          from = creation_seq(tree, *domid);
+          if (from && *from != 0) found = DomainInstance{.domid = *domid, .from = *from};
           return !found && from;
         });
     if (!done) return tl::make_unexpected(done.error());
@@ -192,54 +192,54 @@ class Finder {
   }
 
   /// Returns `instance` with the sequence number of its removal filled in, if it was removed.
-  ReadResult<VmLife> with_end(VmLife life) {
-    const std::string home = home_of(life.domid);
-    LineQuery query{.after_seq = life.from};
-    query.wants.emplace_back([&](const CommitKey& key) {
-      return key.kind == CommitKey::Kind::kAll && key.text == home;
+  ReadResult<DomainInstance> with_end(DomainInstance instance) {
+    const std::string domain_path = domain_path_of(instance.domid);
+    ChainQuery query{.after_seq = instance.from};
+    query.key_filters.emplace_back([&](const CommitKey& key) {
+      return key.kind == CommitKey::Kind::kSubtree && key.text == domain_path;
     });
     const auto is_removal = [&](const CommitRequest& request) {
-      return request.op == "rm" && request.path == home;
+      return request.op == "rm" && request.path == domain_path;
     };
     const auto done = walk_records(repository_, now_, query, [&](const HistoryCommit& commit) {
       // Stop at older records in the squashed commit that created the instance.
-      if (commit.seq() <= life.from) return false;
-      if (std::ranges::any_of(requests_of(commit).requests, is_removal)) life.to = commit.seq();
+      if (commit.seq() <= instance.from) return false;
+      if (std::ranges::any_of(requests_of(commit).requests, is_removal)) instance.to = commit.seq();
       return true;
     });
     if (!done) return tl::make_unexpected(done.error());
-    return life;
+    return instance;
   }
 
  private:
   [[nodiscard]] bool has_uuid(const ObjectId& tree, DomId domid) const {
-    return !wanted_.uuid.empty() &&
-           life_value(domain_file(repository_, tree, domid), "uuid") == wanted_.uuid;
+    return !spec_.uuid.empty() &&
+           domain_file_value(domain_file(repository_, tree, domid), "uuid") == spec_.uuid;
   }
 
-  [[nodiscard]] bool may_begin(const CommitKey& key) const {
-    if (!wanted_.uuid.empty() && key.kind == CommitKey::Kind::kLife) return true;
-    if (!wanted_.name.empty()) {
-      return key.kind == CommitKey::Kind::kNamed && key.text == wanted_.name;
+  [[nodiscard]] bool may_start_instance(const CommitKey& key) const {
+    if (!spec_.uuid.empty() && key.kind == CommitKey::Kind::kDomainEvent) return true;
+    if (!spec_.name.empty()) {
+      return key.kind == CommitKey::Kind::kVmName && key.text == spec_.name;
     }
-    return key.kind == CommitKey::Kind::kLife && key.text == std::to_string(*wanted_.domid);
+    return key.kind == CommitKey::Kind::kDomainEvent && key.text == std::to_string(*spec_.domid);
   }
 
   ReadResult<std::optional<DomId>> find_named(const ObjectId& root) {
     const TreeView tree(repository_, root);
-    if (wanted_.domid) {
-      return wanted_.is_name_in(tree, *wanted_.domid) ? wanted_.domid : std::nullopt;
+    if (spec_.domid) {
+      return spec_.matches_name_in(tree, *spec_.domid) ? spec_.domid : std::nullopt;
     }
-    const auto homes = tree.find("/local/domain");
-    if (!homes) return tl::make_unexpected(homes.error());
-    if (!*homes) return std::nullopt;
-    const auto children = tree.children(**homes);
+    const auto domains = tree.find("/local/domain");
+    if (!domains) return tl::make_unexpected(domains.error());
+    if (!*domains) return std::nullopt;
+    const auto children = tree.children(**domains);
     if (!children) return tl::make_unexpected(children.error());
     for (const HistoryChild& child : *children) {
-      const auto domid = whole_number<DomId>(child.name);
-      const TreeView home(repository_, child.node.id);  // Avoids a lookup from the root.
+      const auto domid = parse_integer<DomId>(child.name);
+      const TreeView domain_path(repository_, child.node.id);  // Avoids a lookup from the root.
       if (domid && child.node.kind == HistoryNode::Kind::kDirectory &&
-          (wanted_.is_name(name_at(home, "/name")) || has_uuid(root, *domid))) {
+          (spec_.matches_name(name_at(domain_path, "/name")) || has_uuid(root, *domid))) {
         return domid;
       }
     }
@@ -248,7 +248,7 @@ class Finder {
 
   const Repository& repository_;
   ObjectId now_;
-  const Wanted& wanted_;
+  const VmSpec& spec_;
 };
 
 }  // namespace
@@ -263,7 +263,7 @@ std::optional<NameAndDomid> parse_vm_label(std::string_view text) {
   const std::string_view separator = has_parentheses ? " (dom" : "/";
   const std::size_t at = text.rfind(separator);
   if (at == std::string_view::npos) return std::nullopt;
-  const auto domid = whole_number<DomId>(text.substr(at + separator.size()));
+  const auto domid = parse_integer<DomId>(text.substr(at + separator.size()));
   if (!domid) return std::nullopt;
   return NameAndDomid{.name = text.substr(0, at), .domid = *domid};
 }
@@ -276,7 +276,7 @@ bool looks_like_uuid(std::string_view text) noexcept {
 }
 
 std::string domain_file(const Repository& repository, const ObjectId& tree, DomId domid) {
-  const std::string path = life_path(domid);
+  const std::string path = domain_file_path(domid);
   ObjectId id = tree;
   for (std::size_t at = 0; at < path.size();) {
     const std::size_t end = std::min(path.find('/', at), path.size());
@@ -293,83 +293,83 @@ std::string domain_file(const Repository& repository, const ObjectId& tree, DomI
 }
 
 std::string vm_name_in(const TreeView& tree, DomId domid) {
-  return vm_name(whole_name_in(tree, domid));
+  return format_vm_name(full_name_in(tree, domid));
 }
 
-ReadResult<bool> is_there(const TreeView& tree, const VmLife& vm) {
+ReadResult<bool> instance_exists(const TreeView& tree, const DomainInstance& vm) {
   if (vm.from == 0) return true;
-  return made_at(tree, vm.domid).map([&](Seq made) { return made == vm.from; });
+  return creation_seq(tree, vm.domid).map([&](Seq created) { return created == vm.from; });
 }
 
-ReadResult<VmLife> find_vm(const Repository& repository, const ObjectId& now, std::string_view text,
-                           bool ever) {
-  const auto wanted = parse(text);
-  if (!wanted) {
+ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId& now, std::string_view text,
+                           bool search_history) {
+  const auto spec = parse_vm_spec(text);
+  if (!spec) {
     return bad_request(fmt::format(
         "invalid VM '{}': expected a name (web1), a domid (7, dom7), both ('web1 (dom7)', web1/7), "
         "a UUID or a domain instance (dom7#161), optionally followed by @REV (web1@22:35)",
         text));
   }
-  if (wanted->is_domid() && wanted->moment.empty()) {
-    VmLife all;
-    all.domid = *wanted->domid;
+  if (spec->is_domid() && spec->revision.empty()) {
+    DomainInstance all;
+    all.domid = *spec->domid;
     return all;
   }
-  Finder finder(repository, now, *wanted);
-  if (!wanted->moment.empty()) {
-    const auto moment = parse_revision(repository, wanted->moment);
-    if (!moment) return tl::make_unexpected(moment.error());
-    const auto commit = resolve_moment(repository, *moment);
+  InstanceFinder finder(repository, now, *spec);
+  if (!spec->revision.empty()) {
+    const auto revision = parse_revision(repository, spec->revision);
+    if (!revision) return tl::make_unexpected(revision.error());
+    const auto commit = resolve_revision(repository, *revision);
     if (!commit) return tl::make_unexpected(commit.error());
-    const auto life = finder.in(*commit);
-    if (!life) return tl::make_unexpected(life.error());
-    if (!*life)
+    const auto instance = finder.find_in_commit(*commit);
+    if (!instance) return tl::make_unexpected(instance.error());
+    if (!*instance)
       return not_found(fmt::format("cannot find VM '{}': it did not exist at that revision", text));
-    return finder.with_end(**life);
+    return finder.with_end(**instance);
   }
-  if (!wanted->incarnation) {
-    const auto life = finder.in(now);
-    if (!life) return tl::make_unexpected(life.error());
-    if (*life) return **life;
+  if (!spec->incarnation) {
+    const auto instance = finder.find_in_commit(now);
+    if (!instance) return tl::make_unexpected(instance.error());
+    if (*instance) return **instance;
   }
-  const auto life =
-      ever || wanted->incarnation ? finder.before() : ReadResult<std::optional<VmLife>>();
-  if (!life) return tl::make_unexpected(life.error());
-  if (!*life) {
+  const auto instance =
+      search_history || spec->incarnation ? finder.find_in_history() : ReadResult<std::optional<DomainInstance>>();
+  if (!instance) return tl::make_unexpected(instance.error());
+  if (!*instance) {
     return not_found(
         fmt::format("cannot find VM '{}' in the history; run 'vxs vms' to list VMs (names come "
                     "from /local/domain/N/name)",
                     text));
   }
-  return finder.with_end(**life);
+  return finder.with_end(**instance);
 }
 
 const std::string& VmLabels::name(const HistoryCommit& commit, DomId domid) {
   ObjectId tree = commit.tree;
-  auto made = made_at(TreeView(repository_, tree), domid);
-  if (made && *made == 0 && !commit.parents.empty()) {
+  auto created = creation_seq(TreeView(repository_, tree), domid);
+  if (created && *created == 0 && !commit.parents.empty()) {
     if (const auto parent = read_commit_head(repository_, commit.parents.front())) {
       tree = parent->tree;
-      made = made_at(TreeView(repository_, tree), domid);
+      created = creation_seq(TreeView(repository_, tree), domid);
     }
   }
-  const auto [at, is_new] = names_.try_emplace({domid, made.value_or(0)});
-  if (is_new && domid != 0) at->second = vm_name_in(TreeView(repository_, tree), domid);
-  return at->second;
+  const auto [it, is_new] = names_.try_emplace({domid, created.value_or(0)});
+  if (is_new && domid != 0) it->second = vm_name_in(TreeView(repository_, tree), domid);
+  return it->second;
 }
 
-std::string VmLabels::of(const HistoryCommit& commit, DomId domid) {
+std::string VmLabels::label(const HistoryCommit& commit, DomId domid) {
   return vm_label(name(commit, domid), domid);
 }
 
 std::string VmLabels::path(const HistoryCommit& commit, std::string_view path) {
   const auto domid = parse_xen_path(path).domid;
-  const std::string home = home_of(domid.value_or(0)) + '/';
-  if (!domid || *domid == 0 || !path.starts_with(home)) return std::string(path);
-  const std::string& known = name(commit, *domid);
-  const bool plain = !known.empty() && known.find_first_of("\":@#/…") == std::string::npos;
-  return (plain ? known : fmt::format("dom{}", *domid)) + ':' +
-         std::string(path.substr(home.size()));
+  const std::string domain_path = domain_path_of(domid.value_or(0)) + '/';
+  if (!domid || *domid == 0 || !path.starts_with(domain_path)) return std::string(path);
+  const std::string& known_name = name(commit, *domid);
+  const bool plain = !known_name.empty() && known_name.find_first_of("\":@#/…") == std::string::npos;
+  return (plain ? known_name : fmt::format("dom{}", *domid)) + ':' +
+         std::string(path.substr(domain_path.size()));
 }
 
 }  // namespace vxs::store::reader

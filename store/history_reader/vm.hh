@@ -15,11 +15,11 @@
 namespace vxs::store::reader {
 
 /// A domain instance: a domid and the range of sequence numbers during which it belonged to one VM.
-struct VmLife {
+struct DomainInstance {
   DomId domid = 0;
   Seq from = 0;      ///< 0 selects all instances of the domid up to `to`.
   Seq to = ~Seq{0};  ///< ~0 if the instance still exists.
-  friend bool operator==(const VmLife&, const VmLife&) = default;
+  friend bool operator==(const DomainInstance&, const DomainInstance&) = default;
 };
 
 /// Finds the domain instance that `text` names:
@@ -32,8 +32,8 @@ struct VmLife {
 /// `now` is the commit that determines which VMs exist. Finding a name that no longer exists
 /// requires a search of all earlier commits; if `search_history` is false, the lookup fails
 /// instead. Errors: kNotFound, kUsage, kUnreadable.
-[[nodiscard]] ReadResult<VmLife> find_vm(const Repository& repository, const ObjectId& now,
-                                         std::string_view text, bool ever = true);
+[[nodiscard]] ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId& now,
+                                         std::string_view text, bool search_history = true);
 
 /// Returns "web1 (dom1)", or "dom1" if `name` is empty. `name` must already be escaped.
 [[nodiscard]] std::string vm_label(std::string_view name, DomId domid);
@@ -55,7 +55,7 @@ struct NameAndDomid {
 
 /// Returns true if `tree` contains the nodes of this instance, rather than those of another VM with
 /// the same domid. Always true if `vm` selects all instances of a domid.
-[[nodiscard]] ReadResult<bool> is_there(const TreeView& tree, const VmLife& vm);
+[[nodiscard]] ReadResult<bool> instance_exists(const TreeView& tree, const DomainInstance& vm);
 
 /// Returns a VM's name in `tree`, formatted as in commit messages, or "" if it has none.
 [[nodiscard]] std::string vm_name_in(const TreeView& tree, DomId domid);
@@ -67,7 +67,7 @@ class VmLabels {
  public:
   explicit VmLabels(const Repository& repository) : repository_(repository) {}
   /// Returns the label of a VM that existed just after `commit` or just before it.
-  [[nodiscard]] std::string of(const HistoryCommit& commit, DomId domid);
+  [[nodiscard]] std::string label(const HistoryCommit& commit, DomId domid);
   /// Abbreviates a path under a guest's domain path, as in "web1:device/vif/0/state". Uses "domN:"
   /// if the name is unknown or contains special characters. Other paths are returned unchanged.
   [[nodiscard]] std::string path(const HistoryCommit& commit, std::string_view path);
@@ -76,11 +76,11 @@ class VmLabels {
  private:
   /// Identifies an instance by its domid and the sequence number that created its domain path,
   /// which differs for every instance.
-  using Life = std::pair<DomId, Seq>;
+  using InstanceKey = std::pair<DomId, Seq>;
   /// Returns "" if the name is unknown.
   [[nodiscard]] const std::string& name(const HistoryCommit& commit, DomId domid);
   const Repository& repository_;
-  std::map<Life, std::string> names_;
+  std::map<InstanceKey, std::string> names_;
 };
 
 }  // namespace vxs::store::reader

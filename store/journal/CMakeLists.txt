@@ -2,10 +2,10 @@
 vxs_library(vxs_journal
   SOURCES
     ../posix_env.cc ../record.cc
-    batch_writer.cc checkpoint_format.cc checkpoint_place.cc checkpoint_reader.cc checkpoint_writer.cc crc32c.cc
+    batch_writer.cc checkpoint_format.cc checkpoint_location.cc checkpoint_reader.cc checkpoint_writer.cc crc32c.cc
     disk_journal.cc format.cc journal.cc journal_core.cc load_state.cc mapped_journal.cc record_decoder.cc
-    record_encoder.cc recovery.cc recovery_report.cc scan.cc segment_preparer.cc segment_store.cc state_decoder.cc
-    state_encoder.cc survey.cc system_codec.cc tail.cc unreadable.cc written_journal.cc
+    record_encoder.cc recovery.cc recovery_report.cc segment_scan.cc segment_preparer.cc segment_store.cc state_decoder.cc
+    state_encoder.cc journal_scan.cc system_codec.cc tail.cc unreadable.cc file_journal.cc
   LINK vxs_store Threads::Threads)
 
 # protoc-generated classes for the record format, for tests and for tools that print records.

@@ -14,19 +14,19 @@ constexpr std::size_t kBatchOverhead = kBatchHeaderBytes + kBatchTrailerBytes;
 
 BatchWriter::~BatchWriter() { store_->discard(std::move(next_)); }
 
-std::size_t BatchWriter::current_room() const noexcept {
-  if (!current_ || fill_ + kBatchOverhead >= current_->identity.bytes) return 0;
-  return static_cast<std::size_t>(current_->identity.bytes - fill_ - kBatchOverhead);
+std::size_t BatchWriter::current_capacity() const noexcept {
+  if (!current_ || write_offset_ + kBatchOverhead >= current_->identity.bytes) return 0;
+  return static_cast<std::size_t>(current_->identity.bytes - write_offset_ - kBatchOverhead);
 }
 
-std::uint64_t BatchWriter::room() const noexcept {
-  std::uint64_t room = current_room();
-  if (next_) room += next_->identity.bytes - kSegmentHeaderBytes - kBatchOverhead;
-  return room;
+std::uint64_t BatchWriter::capacity() const noexcept {
+  std::uint64_t available = current_capacity();
+  if (next_) available += next_->identity.bytes - kSegmentHeaderBytes - kBatchOverhead;
+  return available;
 }
 
 bool BatchWriter::wants_preparation() const noexcept {
-  return current_ && !next_ && fill_ >= current_->identity.bytes / 2;
+  return current_ && !next_ && write_offset_ >= current_->identity.bytes / 2;
 }
 
 IoResult<void> BatchWriter::prepare(std::size_t frame_bytes) {
@@ -34,91 +34,91 @@ IoResult<void> BatchWriter::prepare(std::size_t frame_bytes) {
     store_->discard(std::move(next_));
   }
   if (next_) return {};
-  auto made = store_->create(frame_bytes);
-  if (!made) return tl::unexpected(made.error());
-  next_ = std::move(*made);
+  auto created = store_->create(frame_bytes);
+  if (!created) return tl::unexpected(created.error());
+  next_ = std::move(*created);
   return {};
 }
 
-IoResult<void> BatchWriter::enter(std::shared_ptr<Segment> segment, const SegmentOpening& opening,
-                                  std::uint64_t fill) {
-  if (auto active = store_->activate(segment, opening); !active) {
+IoResult<void> BatchWriter::switch_to(std::shared_ptr<Segment> segment, const SegmentOpening& opening,
+                                  std::uint64_t write_offset) {
+  if (auto activated = store_->activate(segment, opening); !activated) {
     // The opening block may have reached the disk despite the error, and removing the file may fail
     // too. Recovery would then ignore any further records in the current segment, so stop writing
     // to that segment.
     abandon();
     store_->discard(std::move(segment));
-    return active;
+    return activated;
   }
   current_ = std::move(segment);
-  fill_ = fill;
+  write_offset_ = write_offset;
   return {};
 }
 
 IoResult<void> BatchWriter::open(const SegmentOpening& opening) {
-  pending_ = opening;
-  if (auto made = prepare(carried_.size()); !made) return made;
-  std::uint64_t fill = kSegmentHeaderBytes;
-  if (!carried_.empty()) {
+  first_opening_ = opening;
+  if (auto created = prepare(carried_over_.size()); !created) return created;
+  std::uint64_t write_offset = kSegmentHeaderBytes;
+  if (!carried_over_.empty()) {
     // Write the carried-over frames first. Once the opening block exists, recovery ignores the
     // copies of these records in earlier segments.
-    if (auto written = write_carried(); !written) {
+    if (auto written = write_carried_over(); !written) {
       store_->discard(std::exchange(next_, nullptr));
       return written;
     }
     VXS_CRASH_POINT("start-batch-carried");
-    fill += kBatchOverhead + carried_.size();
+    write_offset += kBatchOverhead + carried_over_.size();
   }
-  if (auto entered = enter(std::exchange(next_, nullptr), opening, fill); !entered) return entered;
+  if (auto switched = switch_to(std::exchange(next_, nullptr), opening, write_offset); !switched) return switched;
   auto synced = current_->file->sync();
-  if (synced) synced = store_->sync_names();
+  if (synced) synced = store_->sync_directory();
   if (!synced) {
     // Remove the segment. Otherwise every retry would leave one behind until the budget ran out.
     const std::shared_ptr<Segment> segment = current_;
     abandon();
-    (void)store_->take_back(segment);
+    (void)store_->remove_abandoned(segment);
     return synced;
   }
   opened_once_ = true;
-  std::string().swap(carried_);
+  std::string().swap(carried_over_);
   return {};
 }
 
-IoResult<void> BatchWriter::write_carried() {
+IoResult<void> BatchWriter::write_carried_over() {
   std::uint32_t records = 0;
-  for (std::size_t at = 0; at < carried_.size(); at += framed_bytes(carried_.data() + at)) {
+  for (std::size_t offset = 0; offset < carried_over_.size(); offset += stored_frame_bytes(carried_over_.data() + offset)) {
     ++records;
   }
-  const Seq first = load_le<std::uint64_t>(carried_.data() + 8);
-  return write_batch(*next_, kSegmentHeaderBytes, carried_, records, first - 1);
+  const Seq first = load_le<std::uint64_t>(carried_over_.data() + 8);
+  return write_batch(*next_, kSegmentHeaderBytes, carried_over_, records, first - 1);
 }
 
 IoResult<void> BatchWriter::repair() {
   if (current_) return prepare();
-  if (!opened_once_) return open(pending_);
+  if (!opened_once_) return open(first_opening_);
   // The opening block records the last durable record, so recovery ignores the abandoned tail.
-  return open({safe() + 1, safe(), pending_.begins_empty && safe() < pending_.first_seq});
+  return open({durable_seq() + 1, durable_seq(), first_opening_.starts_empty && durable_seq() < first_opening_.first_seq});
 }
 
-IoResult<void> BatchWriter::begin_anew() {
+IoResult<void> BatchWriter::reopen() {
   store_->discard(std::exchange(next_, nullptr));  // It may belong to the removed directory.
   abandon();
   return repair();
 }
 
 IoResult<void> BatchWriter::next_segment(std::size_t frame_bytes) {
-  if (auto made = prepare(frame_bytes); !made) return made;
-  return enter(std::exchange(next_, nullptr), {safe() + 1, safe(), false});
+  if (auto created = prepare(frame_bytes); !created) return created;
+  return switch_to(std::exchange(next_, nullptr), {durable_seq() + 1, durable_seq(), false});
 }
 
 void BatchWriter::abandon() {
   if (!current_) return;
-  store_->close_open(safe());
-  store_->cut(*current_, fill_);
+  store_->close_open(durable_seq());
+  store_->truncate(*current_, write_offset_);
   current_ = nullptr;
 }
 
-IoResult<void> BatchWriter::write_batch(Segment& segment, std::uint64_t at,
+IoResult<void> BatchWriter::write_batch(Segment& segment, std::uint64_t offset,
                                         std::span<const char> frames, std::uint32_t records,
                                         Seq durable_up_to) {
   const std::uint32_t seed = segment.seed;
@@ -133,11 +133,11 @@ IoResult<void> BatchWriter::write_batch(Segment& segment, std::uint64_t at,
                    seed);
   std::memcpy(out + kBatchHeaderBytes, frames.data(), size);
   for (char* frame = out + kBatchHeaderBytes; frame < out + kBatchHeaderBytes + size;
-       frame += framed_bytes(frame)) {
+       frame += stored_frame_bytes(frame)) {
     seal_frame(frame, seed);
   }
   put_batch_trailer(out + kBatchHeaderBytes + size, out);
-  if (auto written = segment.file->write_at(at, batch_); !written) return written;
+  if (auto written = segment.file->write_at(offset, batch_); !written) return written;
   VXS_CRASH_POINT("journal-batch-written");
   if (sync_) {
     if (auto synced = segment.file->sync(); !synced) return synced;
@@ -146,51 +146,51 @@ IoResult<void> BatchWriter::write_batch(Segment& segment, std::uint64_t at,
   return {};
 }
 
-IoResult<void> BatchWriter::write_piece(std::span<const char> frames, std::uint32_t records) {
-  if (auto written = write_batch(*current_, fill_, frames, records, safe()); !written) {
+IoResult<void> BatchWriter::append_batch(std::span<const char> frames, std::uint32_t records) {
+  if (auto written = write_batch(*current_, write_offset_, frames, records, durable_seq()); !written) {
     return written;
   }
-  fill_ += batch_.size();
+  write_offset_ += batch_.size();
   const Seq last = load_le<std::uint64_t>(frames.data() + 8) + records - 1;
-  store_->safe_seq.store(last, std::memory_order_release);
+  store_->durable_seq.store(last, std::memory_order_release);
   return {};
 }
 
-IoResult<void> BatchWriter::write_rest(std::span<char> frames, std::size_t& done) {
-  while (done < frames.size()) {
-    char* const begin = frames.data() + done;
-    const std::size_t left = frames.size() - done;
-    const std::size_t room = current_room();
+IoResult<void> BatchWriter::write_remaining(std::span<char> frames, std::size_t& bytes_written) {
+  while (bytes_written < frames.size()) {
+    char* const begin = frames.data() + bytes_written;
+    const std::size_t remaining = frames.size() - bytes_written;
+    const std::size_t available = current_capacity();
     std::size_t size = 0;
     std::uint32_t records = 0;
-    while (size < left && size + framed_bytes(begin + size) <= room) {
-      size += framed_bytes(begin + size);
+    while (size < remaining && size + stored_frame_bytes(begin + size) <= available) {
+      size += stored_frame_bytes(begin + size);
       ++records;
     }
     if (records == 0) {
-      if (auto opened = next_segment(framed_bytes(begin)); !opened) return opened;
+      if (auto opened = next_segment(stored_frame_bytes(begin)); !opened) return opened;
       continue;
     }
-    if (auto written = write_piece({begin, size}, records); !written) {
+    if (auto written = append_batch({begin, size}, records); !written) {
       abandon();
       return written;
     }
-    done += size;
+    bytes_written += size;
   }
   return {};
 }
 
 IoResult<void> BatchWriter::write(std::span<char> frames) {
   if (frames.empty()) return {};
-  std::size_t done = 0;
+  std::size_t bytes_written = 0;
   if (!current_ && opened_once_) {
     if (auto repaired = repair(); !repaired) return repaired;
   }
-  auto written = write_rest(frames, done);
+  auto written = write_remaining(frames, bytes_written);
   if (written || current_) return written;
   // The segment failed and was abandoned. Retry once in a new segment.
   if (auto repaired = repair(); !repaired) return written;
-  return write_rest(frames, done);
+  return write_remaining(frames, bytes_written);
 }
 
 }  // namespace vxs::store

@@ -15,8 +15,8 @@ class BatchWriter {
  public:
   /// `carried_over` holds the frames of recovered records, ending at durable_seq, that may have
   /// been read from the page cache only. They are written again at the start of the first segment.
-  BatchWriter(std::shared_ptr<SegmentStore> store, bool sync, std::string carried = {})
-      : store_(std::move(store)), sync_(sync), carried_(std::move(carried)) {}
+  BatchWriter(std::shared_ptr<SegmentStore> store, bool sync, std::string carried_over = {})
+      : store_(std::move(store)), sync_(sync), carried_over_(std::move(carried_over)) {}
   ~BatchWriter();
   BatchWriter(const BatchWriter&) = delete;
   BatchWriter& operator=(const BatchWriter&) = delete;
@@ -25,7 +25,7 @@ class BatchWriter {
   /// opening.continues_from. On error, the new segment is removed.
   [[nodiscard]] IoResult<void> open(const SegmentOpening& opening);
   /// Defers open() until the first call to repair().
-  void open_later(const SegmentOpening& opening) { pending_ = opening; }
+  void defer_open(const SegmentOpening& opening) { first_opening_ = opening; }
   /// Checksums and writes `frames`, and advances the store's durable_seq. `frames` must consist of
   /// complete, consecutive frames, starting with record durable_seq + 1. If a write fails, the
   /// segment is abandoned and the remaining frames are retried once in a new segment. If the retry
@@ -39,39 +39,39 @@ class BatchWriter {
   /// durable_seq.
   [[nodiscard]] IoResult<void> repair();
   /// Implements Journal::reopen(). If it fails, the caller must call repair().
-  [[nodiscard]] IoResult<void> begin_anew();
+  [[nodiscard]] IoResult<void> reopen();
 
   /// Returns the number of frame bytes that fit in the current and the next segment, allowing for
   /// the overhead of one batch in each.
-  [[nodiscard]] std::uint64_t room() const noexcept;
+  [[nodiscard]] std::uint64_t capacity() const noexcept;
   [[nodiscard]] bool is_open() const noexcept { return current_ != nullptr; }
   [[nodiscard]] bool has_next() const noexcept { return next_ != nullptr; }
 
  private:
-  [[nodiscard]] IoResult<void> write_rest(std::span<char> frames, std::size_t& done);
-  [[nodiscard]] IoResult<void> write_piece(std::span<const char> frames, std::uint32_t records);
-  [[nodiscard]] IoResult<void> write_batch(Segment& segment, std::uint64_t at,
+  [[nodiscard]] IoResult<void> write_remaining(std::span<char> frames, std::size_t& bytes_written);
+  [[nodiscard]] IoResult<void> append_batch(std::span<const char> frames, std::uint32_t records);
+  [[nodiscard]] IoResult<void> write_batch(Segment& segment, std::uint64_t offset,
                                            std::span<const char> frames, std::uint32_t records,
                                            Seq durable_up_to);
-  [[nodiscard]] IoResult<void> write_carried();
+  [[nodiscard]] IoResult<void> write_carried_over();
   [[nodiscard]] IoResult<void> next_segment(std::size_t frame_bytes);
-  [[nodiscard]] IoResult<void> enter(std::shared_ptr<Segment> segment,
+  [[nodiscard]] IoResult<void> switch_to(std::shared_ptr<Segment> segment,
                                      const SegmentOpening& opening,
-                                     std::uint64_t fill = kSegmentHeaderBytes);
-  [[nodiscard]] std::size_t current_room() const noexcept;
+                                     std::uint64_t write_offset = kSegmentHeaderBytes);
+  [[nodiscard]] std::size_t current_capacity() const noexcept;
   void abandon();
-  [[nodiscard]] Seq safe() const noexcept {
-    return store_->safe_seq.load(std::memory_order_relaxed);
+  [[nodiscard]] Seq durable_seq() const noexcept {
+    return store_->durable_seq.load(std::memory_order_relaxed);
   }
 
   std::shared_ptr<SegmentStore> store_;
   bool sync_;
   std::shared_ptr<Segment> current_;
   std::shared_ptr<Segment> next_;
-  std::uint64_t fill_ = 0;
-  SegmentOpening pending_;  ///< Opening block of the first segment, kept for retries.
+  std::uint64_t write_offset_ = 0;
+  SegmentOpening first_opening_;  ///< Opening block of the first segment, kept for retries.
   bool opened_once_ = false;
-  std::string carried_;  ///< Cleared once these frames are synced to a segment.
+  std::string carried_over_;  ///< Cleared once these frames are synced to a segment.
   std::string batch_;
 };
 

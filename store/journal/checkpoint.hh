@@ -6,7 +6,7 @@
 #include <string>
 
 #include "store/env.hh"
-#include "store/journal/checkpoint_place.hh"
+#include "store/journal/checkpoint_location.hh"
 #include "store/journal/journal.hh"
 #include "store/system_state.hh"
 #include "store/tree.hh"
@@ -18,7 +18,7 @@ struct CheckpointMeta {
   Seq seq = 0;
   std::int64_t time_us = 0;
   std::string boot_id;
-  std::uint64_t starts = 0;
+  std::uint64_t start_count = 0;
   ConnectionId last_connection = 0;
   bool clean_shutdown = false;
   HistoryMark history{};  ///< History state of the run that wrote the checkpoint.
@@ -33,7 +33,7 @@ inline constexpr std::size_t kMaxRingsBytes = std::size_t{32} << 20;
 /// recovery never loads. If that directory is short of space, the name is a symbolic link to a file
 /// in `location.overflow_directory`. `snapshot` and `system` must both be the state immediately
 /// after record meta.seq. May be called from any thread. Leaves no file behind on error.
-[[nodiscard]] IoResult<void> prepare_checkpoint(Env& env, const CheckpointPlace& place,
+[[nodiscard]] IoResult<void> prepare_checkpoint(Env& env, const CheckpointLocation& location,
                                                 const CheckpointMeta& meta, const Tree& snapshot,
                                                 const SystemState& system);
 /// Second phase: renames the file to its final name and removes all older checkpoints except the
@@ -42,12 +42,12 @@ inline constexpr std::size_t kMaxRingsBytes = std::size_t{32} << 20;
 ///
 /// REQUIRES: record `seq` is durable (Journal::durable_seq()), because a checkpoint must never be
 /// ahead of the journal.
-[[nodiscard]] IoResult<void> publish_checkpoint(Env& env, const CheckpointPlace& place, Seq seq);
+[[nodiscard]] IoResult<void> publish_checkpoint(Env& env, const CheckpointLocation& location, Seq seq);
 /// Removes the prepared file instead of publishing it.
-void drop_checkpoint(Env& env, const CheckpointPlace& place, Seq seq);
+void discard_checkpoint(Env& env, const CheckpointLocation& location, Seq seq);
 
 /// Prepares and publishes a checkpoint. REQUIRES: the state is already durable.
-[[nodiscard]] IoResult<void> write_checkpoint(Env& env, const CheckpointPlace& place,
+[[nodiscard]] IoResult<void> write_checkpoint(Env& env, const CheckpointLocation& location,
                                               const CheckpointMeta& meta, const Tree& snapshot,
                                               const SystemState& system = {});
 

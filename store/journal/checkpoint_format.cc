@@ -10,8 +10,8 @@ namespace {
 constexpr std::string_view kMagic = "VXSCKPT\n";
 constexpr std::uint32_t kCleanShutdown = 1;
 constexpr std::uint32_t kHistoryOff = 2;
-constexpr std::size_t kCrcAt = kCheckpointHeaderBytes - 4;
-constexpr std::size_t kBootAt = 64;
+constexpr std::size_t kCrcOffset = kCheckpointHeaderBytes - 4;
+constexpr std::size_t kBootIdOffset = 64;
 
 }  // namespace
 
@@ -23,13 +23,13 @@ std::string encode_checkpoint_header(const CheckpointMeta& meta) {
   store_le(p + 12, static_cast<std::uint32_t>(kCheckpointHeaderBytes));
   store_le(p + 16, meta.seq);
   store_le(p + 24, meta.time_us);
-  store_le(p + 32, meta.starts);
+  store_le(p + 32, meta.start_count);
   store_le(p + 40, meta.last_connection);
   store_le(p + 48,
            (meta.clean_shutdown ? kCleanShutdown : 0U) | (meta.history.off ? kHistoryOff : 0U));
   store_le(p + 56, meta.history.seq);
-  std::memcpy(p + kBootAt, meta.boot_id.data(), std::min(meta.boot_id.size(), kBootIdBytes));
-  store_le(p + kCrcAt, crc32c(0, p, kCrcAt));
+  std::memcpy(p + kBootIdOffset, meta.boot_id.data(), std::min(meta.boot_id.size(), kBootIdBytes));
+  store_le(p + kCrcOffset, crc32c(0, p, kCrcOffset));
   return out;
 }
 
@@ -37,20 +37,20 @@ HeaderState decode_checkpoint_header(std::string_view bytes, CheckpointMeta& out
   if (bytes.size() < kCheckpointHeaderBytes) return HeaderState::kBad;
   const char* p = bytes.data();
   if (bytes.substr(0, kMagic.size()) != kMagic ||
-      load_le<std::uint32_t>(p + kCrcAt) != crc32c(0, p, kCrcAt)) {
+      load_le<std::uint32_t>(p + kCrcOffset) != crc32c(0, p, kCrcOffset)) {
     return HeaderState::kBad;
   }
   if (load_le<std::uint32_t>(p + 8) != kCheckpointVersion) return HeaderState::kUnsupportedVersion;
   if (load_le<std::uint32_t>(p + 12) != kCheckpointHeaderBytes) return HeaderState::kBad;
   out.seq = load_le<std::uint64_t>(p + 16);
   out.time_us = load_le<std::int64_t>(p + 24);
-  out.starts = load_le<std::uint64_t>(p + 32);
+  out.start_count = load_le<std::uint64_t>(p + 32);
   out.last_connection = load_le<std::uint64_t>(p + 40);
   const auto flags = load_le<std::uint32_t>(p + 48);
   out.clean_shutdown = (flags & kCleanShutdown) != 0;
   out.history.off = (flags & kHistoryOff) != 0;
   out.history.seq = load_le<std::uint64_t>(p + 56);
-  const std::string_view boot = bytes.substr(kBootAt, kBootIdBytes);
+  const std::string_view boot = bytes.substr(kBootIdOffset, kBootIdBytes);
   out.boot_id = boot.substr(0, boot.find('\0'));
   return HeaderState::kGood;
 }
@@ -78,10 +78,10 @@ BlockHeader decode_block_header(std::string_view bytes) noexcept {
           .index = load_le<std::uint32_t>(p + 12)};
 }
 
-bool block_is_good(const BlockHeader& header, std::string_view header_bytes,
+bool verify_block_checksum(const BlockHeader& header, std::string_view header_bytes,
                    std::string_view payload, std::uint32_t seed) noexcept {
-  const std::uint32_t begun = crc32c(seed, header_bytes.substr(4, kBlockHeaderBytes - 4));
-  return header.crc == crc32c(begun, payload);
+  const std::uint32_t header_crc = crc32c(seed, header_bytes.substr(4, kBlockHeaderBytes - 4));
+  return header.crc == crc32c(header_crc, payload);
 }
 
 }  // namespace vxs::store

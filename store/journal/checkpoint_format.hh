@@ -53,7 +53,7 @@ struct BlockHeader {
 void seal_block(std::string& block, Section section, std::uint32_t index, std::uint32_t seed,
                 std::uint16_t flags = 0);
 [[nodiscard]] BlockHeader decode_block_header(std::string_view bytes) noexcept;
-[[nodiscard]] bool block_is_good(const BlockHeader& header, std::string_view header_bytes,
+[[nodiscard]] bool verify_block_checksum(const BlockHeader& header, std::string_view header_bytes,
                                  std::string_view payload, std::uint32_t seed) noexcept;
 
 inline void append_varint(std::string& out, std::uint64_t value) {
@@ -71,13 +71,13 @@ inline void append_varint(std::string& out, std::uint64_t value) {
 /// the input is truncated or malformed. Returned views point into the payload.
 class EntryReader {
  public:
-  explicit EntryReader(std::string_view bytes) noexcept : rest_(bytes) {}
-  [[nodiscard]] bool done() const noexcept { return rest_.empty(); }
+  explicit EntryReader(std::string_view bytes) noexcept : remaining_(bytes) {}
+  [[nodiscard]] bool done() const noexcept { return remaining_.empty(); }
   [[nodiscard]] bool varint(std::uint64_t& value) noexcept {
     value = 0;
-    for (unsigned shift = 0; shift < 64 && !rest_.empty(); shift += 7) {
-      const auto byte = static_cast<unsigned char>(rest_.front());
-      rest_.remove_prefix(1);
+    for (unsigned shift = 0; shift < 64 && !remaining_.empty(); shift += 7) {
+      const auto byte = static_cast<unsigned char>(remaining_.front());
+      remaining_.remove_prefix(1);
       value |= std::uint64_t{byte & 0x7FU} << shift;
       if (byte < 0x80) return shift < 63 || byte <= 1;
     }
@@ -85,14 +85,14 @@ class EntryReader {
   }
   [[nodiscard]] bool bytes(std::string_view& out) noexcept {
     std::uint64_t size = 0;
-    if (!varint(size) || size > rest_.size()) return false;
-    out = rest_.substr(0, static_cast<std::size_t>(size));
-    rest_.remove_prefix(static_cast<std::size_t>(size));
+    if (!varint(size) || size > remaining_.size()) return false;
+    out = remaining_.substr(0, static_cast<std::size_t>(size));
+    remaining_.remove_prefix(static_cast<std::size_t>(size));
     return true;
   }
 
  private:
-  std::string_view rest_;
+  std::string_view remaining_;
 };
 
 }  // namespace vxs::store

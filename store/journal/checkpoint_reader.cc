@@ -4,7 +4,7 @@
 #include "store/journal/checkpoint_format.hh"
 #include "store/journal/checkpoint_scan.hh"
 #include "store/journal/crc32c.hh"
-#include "store/journal/survey.hh"
+#include "store/journal/journal_scan.hh"
 #include "store/journal/system_codec.hh"
 #include "store/journal/unreadable.hh"
 
@@ -12,11 +12,11 @@ namespace vxs::store {
 namespace {
 
 tl::unexpected<JournalError> damaged(const std::string& path, std::uint64_t offset,
-                                     std::string_view what) {
+                                     std::string_view reason) {
   JournalError error;
   error.kind = JournalError::Kind::kDamaged;
   error.message.append(path).append(" at byte ").append(std::to_string(offset)).append(": ");
-  error.message.append(what);
+  error.message.append(reason);
   return tl::unexpected(std::move(error));
 }
 
@@ -31,37 +31,37 @@ class TreeLoader {
  public:
   TreeLoader(PermTable& perms, Tree& tree) : perms_(perms), tree_(tree) {}
 
-  [[nodiscard]] bool block(const BlockHeader& header, std::string_view payload) {
+  [[nodiscard]] bool load_block(const BlockHeader& header, std::string_view payload) {
     EntryReader in(payload);
     while (!in.done()) {
-      const bool good =
-          header.section == static_cast<std::uint16_t>(Section::kNodes) ? node(in) : special(in);
-      if (!good) return false;
+      const bool ok =
+          header.section == static_cast<std::uint16_t>(Section::kNodes) ? load_node(in) : load_special_node(in);
+      if (!ok) return false;
     }
     return true;
   }
 
-  [[nodiscard]] std::uint64_t nodes() const noexcept { return nodes_; }
-  [[nodiscard]] std::uint64_t lists() const noexcept { return lists_.size(); }
+  [[nodiscard]] std::uint64_t node_count() const noexcept { return node_count_; }
+  [[nodiscard]] std::uint64_t list_count() const noexcept { return lists_.size(); }
 
  private:
-  bool node(EntryReader& in) {
-    std::uint64_t up = 0;
+  bool load_node(EntryReader& in) {
+    std::uint64_t levels_up = 0;
     std::string_view name;
     std::string_view value;
     std::uint64_t generation = 0;
-    if (!in.varint(up) || !in.bytes(name) || !in.bytes(value) || !list(in) ||
-        !in.varint(generation) || !move_to(up, name)) {
+    if (!in.varint(levels_up) || !in.bytes(name) || !in.bytes(value) || !read_perm_list(in) ||
+        !in.varint(generation) || !advance_path(levels_up, name)) {
       return false;
     }
-    ++nodes_;
+    ++node_count_;
     return tree_.load(path_, value, *list_, generation);
   }
 
-  bool special(EntryReader& in) {
+  bool load_special_node(EntryReader& in) {
     std::string_view name;
     std::uint64_t generation = 0;
-    if (!in.bytes(name) || !name.starts_with('@') || !list(in) || !in.varint(generation)) {
+    if (!in.bytes(name) || !name.starts_with('@') || !read_perm_list(in) || !in.varint(generation)) {
       return false;
     }
     return tree_.load(name, {}, *list_, generation);
@@ -69,28 +69,28 @@ class TreeLoader {
 
   // Sets path_ to the path of the next node. `levels_up` is relative to the previous node: 0 for
   // its child, 1 for its sibling, 2 for its parent's sibling, and so on.
-  bool move_to(std::uint64_t up, std::string_view name) {
-    if (nodes_ == 0) {
+  bool advance_path(std::uint64_t levels_up, std::string_view name) {
+    if (node_count_ == 0) {
       path_ = "/";
-      ends_.assign(1, 0);
-      return up == 0 && name.empty();
+      prefix_lengths_.assign(1, 0);
+      return levels_up == 0 && name.empty();
     }
-    if (up >= ends_.size() || name.empty() || name.find('/') != std::string_view::npos ||
+    if (levels_up >= prefix_lengths_.size() || name.empty() || name.find('/') != std::string_view::npos ||
         name.find('\0') != std::string_view::npos) {
       return false;
     }
-    ends_.resize(ends_.size() - static_cast<std::size_t>(up));
-    path_.resize(ends_.back());
+    prefix_lengths_.resize(prefix_lengths_.size() - static_cast<std::size_t>(levels_up));
+    path_.resize(prefix_lengths_.back());
     path_.append("/").append(name);
-    ends_.push_back(path_.size());
+    prefix_lengths_.push_back(path_.size());
     return true;
   }
 
-  bool list(EntryReader& in) {
+  bool read_perm_list(EntryReader& in) {
     std::uint64_t number = 0;
     if (!in.varint(number)) return false;
     if (number == 0) {
-      if (!new_list(in)) return false;
+      if (!read_new_perm_list(in)) return false;
       number = lists_.size();
     }
     if (number > lists_.size()) return false;
@@ -98,7 +98,7 @@ class TreeLoader {
     return true;
   }
 
-  bool new_list(EntryReader& in) {
+  bool read_new_perm_list(EntryReader& in) {
     std::uint64_t count = 0;
     if (!in.varint(count) || count == 0 || count > kBlockPayloadBytes * 16) return false;
     entries_.clear();
@@ -123,8 +123,8 @@ class TreeLoader {
   const PermRef* list_ = nullptr;
   std::vector<protocol::PermEntry> entries_;
   std::string path_;
-  std::vector<std::size_t> ends_;  ///< Length of path_ at each depth; 0 for "/".
-  std::uint64_t nodes_ = 0;
+  std::vector<std::size_t> prefix_lengths_;  ///< Length of path_ at each depth; 0 for "/".
+  std::uint64_t node_count_ = 0;
 };
 
 void clear(Tree& tree) {
@@ -137,14 +137,14 @@ void clear(Tree& tree) {
   }
 }
 
-bool end_fits(std::string_view payload, std::uint64_t nodes, std::uint64_t lists,
-              std::uint64_t blocks) {
+bool end_block_matches(std::string_view payload, std::uint64_t node_count, std::uint64_t list_count,
+              std::uint64_t block_count) {
   EntryReader in(payload);
   std::uint64_t value[3] = {};
   for (auto& v : value) {
     if (!in.varint(v)) return false;
   }
-  return in.done() && value[0] == nodes && value[1] == lists && value[2] == blocks;
+  return in.done() && value[0] == node_count && value[1] == list_count && value[2] == block_count;
 }
 
 }  // namespace
@@ -158,12 +158,12 @@ tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env, const std::
   if (!file) return io_error(path, 0, file.error());
   auto size = (*file)->size();
   if (!size) return io_error(path, 0, size.error());
-  std::string head;
-  if (auto read = (*file)->read_at(0, kCheckpointHeaderBytes, head); !read) {
+  std::string file_header;
+  if (auto read = (*file)->read_at(0, kCheckpointHeaderBytes, file_header); !read) {
     return io_error(path, 0, read.error());
   }
   CheckpointMeta meta;
-  switch (decode_checkpoint_header(head, meta)) {
+  switch (decode_checkpoint_header(file_header, meta)) {
     case HeaderState::kGood:
       break;
     case HeaderState::kUnsupportedVersion:
@@ -171,7 +171,7 @@ tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env, const std::
     default:
       return damaged(path, 0, "the checkpoint header is damaged");
   }
-  const std::uint32_t seed = checkpoint_seed(head);
+  const std::uint32_t seed = checkpoint_seed(file_header);
   std::uint64_t offset = kCheckpointHeaderBytes;
   std::string header_bytes;
   std::string payload;
@@ -189,18 +189,18 @@ tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env, const std::
       return io_error(path, offset, read.error());
     }
     if (payload.size() != header.bytes || header.index != index ||
-        !block_is_good(header, header_bytes, payload, seed)) {
+        !verify_block_checksum(header, header_bytes, payload, seed)) {
       return damaged(path, offset, "block checksum mismatch");
     }
     const std::uint64_t next = offset + kBlockHeaderBytes + header.bytes;
     const bool end = header.section == static_cast<std::uint16_t>(Section::kEnd);
     switch (visit(header, payload)) {
-      case BlockUse::kUnknown:
+      case BlockResult::kUnknown:
         return unsupported_format(
             path, "unsupported checkpoint section " + std::to_string(header.section));
-      case BlockUse::kMalformed:
+      case BlockResult::kMalformed:
         return damaged(path, offset, "invalid block contents");
-      case BlockUse::kTaken:
+      case BlockResult::kAccepted:
         break;
     }
     if (end) {
@@ -220,37 +220,37 @@ tl::expected<CheckpointMeta, JournalError> load_checkpoint(Env& env, const std::
 tl::expected<CheckpointMeta, JournalError> load_checkpoint(Env& env, const std::string& path,
                                                            PermTable& perms, Tree& tree,
                                                            SystemState& system) {
-  Tree work = tree;
-  clear(work);
-  TreeLoader loader(perms, work);
-  SystemLoader beside;
-  std::uint64_t blocks = 0;
+  Tree loaded_tree = tree;
+  clear(loaded_tree);
+  TreeLoader loader(perms, loaded_tree);
+  SystemLoader system_loader;
+  std::uint64_t block_count = 0;
   std::string rings;
   auto meta = scan_checkpoint(env, path, [&](const BlockHeader& header, std::string_view payload) {
     switch (static_cast<Section>(header.section)) {
       case Section::kEnd:
-        return end_fits(payload, loader.nodes(), loader.lists(), blocks) ? BlockUse::kTaken
-                                                                         : BlockUse::kMalformed;
+        return end_block_matches(payload, loader.node_count(), loader.list_count(), block_count) ? BlockResult::kAccepted
+                                                                         : BlockResult::kMalformed;
       case Section::kSpecialNodes:
       case Section::kNodes:
-        ++blocks;
-        return loader.block(header, payload) ? BlockUse::kTaken : BlockUse::kMalformed;
+        ++block_count;
+        return loader.load_block(header, payload) ? BlockResult::kAccepted : BlockResult::kMalformed;
       default:
         break;
     }
-    ++blocks;
+    ++block_count;
     if (header.section == static_cast<std::uint16_t>(Section::kRings)) {
       rings = payload;
-      return BlockUse::kTaken;
+      return BlockResult::kAccepted;
     }
-    if (SystemLoader::knows(header.section)) {
-      return beside.block(header.section, payload) ? BlockUse::kTaken : BlockUse::kMalformed;
+    if (SystemLoader::handles(header.section)) {
+      return system_loader.load_block(header.section, payload) ? BlockResult::kAccepted : BlockResult::kMalformed;
     }
-    return (header.flags & kBlockMaySkip) != 0 ? BlockUse::kTaken : BlockUse::kUnknown;
+    return (header.flags & kBlockMaySkip) != 0 ? BlockResult::kAccepted : BlockResult::kUnknown;
   });
   if (meta) {
-    tree = std::move(work);
-    system = std::move(beside.state());
+    tree = std::move(loaded_tree);
+    system = std::move(system_loader.state());
     meta->rings = std::move(rings);
   }
   return meta;

@@ -10,12 +10,12 @@
 namespace vxs::store {
 
 /// Result of a BlockVisitor.
-enum class BlockUse : std::uint8_t {
-  kTaken,
+enum class BlockResult : std::uint8_t {
+  kAccepted,
   kMalformed,  ///< The checksum is correct, but the contents are invalid.
   kUnknown,    ///< An unknown section that must not be skipped.
 };
-using BlockVisitor = std::function<BlockUse(const BlockHeader& header, std::string_view payload)>;
+using BlockVisitor = std::function<BlockResult(const BlockHeader& header, std::string_view payload)>;
 
 /// Calls `visit` for every block in file order, finishing with the end block. The payload is valid
 /// only during the call. Errors: kIo, kDamaged, kUnsupportedVersion.

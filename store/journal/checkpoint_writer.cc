@@ -12,7 +12,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::size_t kWriteBytes = std::size_t{1} << 20;
+constexpr std::size_t kWriteBufferBytes = std::size_t{1} << 20;
 
 /// Packs entries into blocks and writes the blocks to a file. Stops writing after the first error.
 class BlockWriter {
@@ -23,8 +23,8 @@ class BlockWriter {
     begin_block();
   }
 
-  void node(std::size_t depth, const Node& node) {
-    const std::size_t before = block_.size();
+  void add_node(std::size_t depth, const Node& node) {
+    const std::size_t entry_start = block_.size();
     // Position relative to the previous node: 0 for its child, 1 for its sibling, and so on.
     append_varint(block_, first_ ? 0 : last_depth_ + 1 - depth);
     first_ = false;
@@ -33,31 +33,31 @@ class BlockWriter {
     append_bytes(node.value());
     append_perms(node.perms().get());
     append_varint(block_, node.generation());
-    ++nodes_;
-    end_entry(before, Section::kNodes);
+    ++node_count_;
+    end_entry(entry_start, Section::kNodes);
   }
 
-  void special(std::string_view name, const Node& node) {
-    const std::size_t before = block_.size();
+  void add_special_node(std::string_view name, const Node& node) {
+    const std::size_t entry_start = block_.size();
     append_bytes(name);
     append_perms(node.perms().get());
     append_varint(block_, node.generation());
-    end_entry(before, Section::kSpecialNodes);
+    end_entry(entry_start, Section::kSpecialNodes);
   }
 
   /// Adds an encoded entry. The entries of one section must be added consecutively.
-  void entry(Section section, std::string_view bytes) {
+  void add_entry(Section section, std::string_view bytes) {
     if (section != entry_section_) end_section(entry_section_);
     entry_section_ = section;
-    const std::size_t before = block_.size();
+    const std::size_t entry_start = block_.size();
     block_.append(bytes);
-    end_entry(before, section);
+    end_entry(entry_start, section);
   }
   void end_entries() { end_section(entry_section_); }
 
   /// Writes the ring data as a single block. The block is marked as skippable, because the state is
   /// complete without it.
-  void rings(std::string_view bytes) {
+  void add_rings(std::string_view bytes) {
     assert(bytes.size() <= kMaxRingsBytes);
     if (bytes.empty()) return;
     block_.append(bytes);
@@ -69,11 +69,11 @@ class BlockWriter {
   }
 
   IoResult<void> finish() {
-    append_varint(block_, nodes_);
+    append_varint(block_, node_count_);
     append_varint(block_, lists_.size());
     append_varint(block_, index_);
     close_block(Section::kEnd);
-    write_out();
+    flush();
     return result_;
   }
 
@@ -108,14 +108,14 @@ class BlockWriter {
   void begin_block() { block_.assign(kBlockHeaderBytes, '\0'); }
 
   // An entry never spans blocks. If the last entry overflowed the block, move it to the next one.
-  void end_entry(std::size_t before, Section section) {
+  void end_entry(std::size_t entry_start, Section section) {
     if (block_.size() <= kBlockHeaderBytes + kBlockPayloadBytes) return;
-    if (before == kBlockHeaderBytes) {
+    if (entry_start == kBlockHeaderBytes) {
       close_block(section);
       return;
     }
-    std::string entry = block_.substr(before);
-    block_.resize(before);
+    std::string entry = block_.substr(entry_start);
+    block_.resize(entry_start);
     close_block(section);
     block_.append(entry);
   }
@@ -124,10 +124,10 @@ class BlockWriter {
     seal_block(block_, section, index_++, seed_, flags);
     out_.append(block_);
     begin_block();
-    if (out_.size() >= kWriteBytes) write_out();
+    if (out_.size() >= kWriteBufferBytes) flush();
   }
 
-  void write_out() {
+  void flush() {
     if (result_) result_ = file_.write_at(offset_, out_);
     offset_ += out_.size();
     out_.clear();
@@ -139,7 +139,7 @@ class BlockWriter {
   std::uint64_t offset_ = 0;
   std::uint32_t seed_ = 0;
   std::uint32_t index_ = 0;
-  std::uint64_t nodes_ = 0;
+  std::uint64_t node_count_ = 0;
   std::size_t last_depth_ = 0;
   bool first_ = true;
   Section entry_section_ =
@@ -156,19 +156,19 @@ IoResult<void> write_file(Env& env, const std::string& path, const CheckpointMet
   if (!file) return tl::unexpected(file.error());
   BlockWriter writer(**file, meta);
   for (const std::string_view name : {"@introduceDomain", "@releaseDomain"}) {
-    if (const Node* node = snapshot.find(name)) writer.special(name, *node);
+    if (const Node* node = snapshot.find(name)) writer.add_special_node(name, *node);
   }
   writer.end_section(Section::kSpecialNodes);
-  snapshot.walk([&writer](std::string_view path_of_node, const Node& node) {
-    const auto slashes = std::count(path_of_node.begin(), path_of_node.end(), '/');
-    writer.node(path_of_node.size() == 1 ? 0 : static_cast<std::size_t>(slashes), node);
+  snapshot.walk([&writer](std::string_view node_path, const Node& node) {
+    const auto slashes = std::count(node_path.begin(), node_path.end(), '/');
+    writer.add_node(node_path.size() == 1 ? 0 : static_cast<std::size_t>(slashes), node);
     return !writer.failed();
   });
   writer.end_section(Section::kNodes);
   write_system_entries(
-      system, [&writer](Section section, std::string_view entry) { writer.entry(section, entry); });
+      system, [&writer](Section section, std::string_view entry) { writer.add_entry(section, entry); });
   writer.end_entries();
-  writer.rings(meta.rings);
+  writer.add_rings(meta.rings);
   if (auto written = writer.finish(); !written) return written;
   return (*file)->sync();
 }
@@ -192,65 +192,65 @@ std::string temporary_name(const std::string& directory, Seq seq) {
 
 /// Writes the checkpoint to the overflow directory. The link is created first, so that the next
 /// start can detect an unfinished checkpoint.
-IoResult<void> write_to_disk(Env& env, const CheckpointPlace& place, const std::string& link,
+IoResult<void> write_to_overflow(Env& env, const CheckpointLocation& location, const std::string& link,
                              const CheckpointMeta& meta, const Tree& snapshot,
                              const SystemState& system) {
-  if (auto made = env.make_directories(place.disk); !made) return made;
+  if (auto created = env.make_directories(location.overflow_directory); !created) return created;
   // Use a unique name, because a valid checkpoint with the same sequence number may exist.
   const std::string file =
-      place.disk + "/" + checkpoint_name(meta.seq) + "-" + std::to_string(env.random_bits());
+      location.overflow_directory + "/" + checkpoint_name(meta.seq) + "-" + std::to_string(env.random_bits());
   if (auto linked = env.link_file(file, link); !linked) return linked;
   if (auto written = write_file(env, file, meta, snapshot, system); !written) return written;
-  return env.sync_directory(place.disk);
+  return env.sync_directory(location.overflow_directory);
 }
 
 }  // namespace
 
-IoResult<void> prepare_checkpoint(Env& env, const CheckpointPlace& place,
+IoResult<void> prepare_checkpoint(Env& env, const CheckpointLocation& location,
                                   const CheckpointMeta& meta, const Tree& snapshot,
                                   const SystemState& system) {
-  const std::string temporary = temporary_name(place.directory, meta.seq);
+  const std::string temporary = temporary_name(location.directory, meta.seq);
   if (env.exists(temporary)) (void)env.remove_file(temporary);  // Left behind by a crash.
   // The tree's size in memory is an upper bound for its size in the file.
-  const bool has_disk = !place.disk.empty();
-  const bool here = !has_disk || has_room_for_checkpoints(env, place, snapshot.bytes());
+  const bool has_overflow = !location.overflow_directory.empty();
+  const bool use_journal_directory = !has_overflow || has_space_for_checkpoints(env, location, snapshot.bytes());
   IoResult<void> written;
-  if (here) written = write_file(env, temporary, meta, snapshot, system);
+  if (use_journal_directory) written = write_file(env, temporary, meta, snapshot, system);
   // The check above is not conclusive, because other processes use the same filesystem.
   const bool full = !written && (written.error().code == ENOSPC || written.error().code == EDQUOT);
-  if (!here || (full && has_disk)) {
+  if (!use_journal_directory || (full && has_overflow)) {
     (void)env.remove_file(temporary);
-    written = write_to_disk(env, place, temporary, meta, snapshot, system);
+    written = write_to_overflow(env, location, temporary, meta, snapshot, system);
   }
-  if (!written) drop_checkpoint(env, place, meta.seq);
+  if (!written) discard_checkpoint(env, location, meta.seq);
   VXS_CRASH_POINT("checkpoint-written");
   return written;
 }
 
-void drop_checkpoint(Env& env, const CheckpointPlace& place, Seq seq) {
-  (void)env.remove_file(temporary_name(place.directory, seq));
-  remove_unlinked_checkpoints(env, place);
+void discard_checkpoint(Env& env, const CheckpointLocation& location, Seq seq) {
+  (void)env.remove_file(temporary_name(location.directory, seq));
+  remove_unreferenced_checkpoints(env, location);
 }
 
-IoResult<void> publish_checkpoint(Env& env, const CheckpointPlace& place, Seq seq) {
-  const std::string path = place.directory + "/" + checkpoint_name(seq);
-  const std::string temporary = temporary_name(place.directory, seq);
+IoResult<void> publish_checkpoint(Env& env, const CheckpointLocation& location, Seq seq) {
+  const std::string path = location.directory + "/" + checkpoint_name(seq);
+  const std::string temporary = temporary_name(location.directory, seq);
   if (auto renamed = env.rename_file(temporary, path); !renamed) {
     (void)env.remove_file(temporary);
     return renamed;
   }
   VXS_CRASH_POINT("checkpoint-renamed");
-  if (auto synced = env.sync_directory(place.directory); !synced) return synced;
-  remove_superseded(env, place.directory, seq);
-  remove_unlinked_checkpoints(env, place);
+  if (auto synced = env.sync_directory(location.directory); !synced) return synced;
+  remove_superseded(env, location.directory, seq);
+  remove_unreferenced_checkpoints(env, location);
   return {};
 }
 
-IoResult<void> write_checkpoint(Env& env, const CheckpointPlace& place, const CheckpointMeta& meta,
+IoResult<void> write_checkpoint(Env& env, const CheckpointLocation& location, const CheckpointMeta& meta,
                                 const Tree& snapshot, const SystemState& system) {
-  auto prepared = prepare_checkpoint(env, place, meta, snapshot, system);
+  auto prepared = prepare_checkpoint(env, location, meta, snapshot, system);
   if (!prepared) return prepared;
-  return publish_checkpoint(env, place, meta.seq);
+  return publish_checkpoint(env, location, meta.seq);
 }
 
 }  // namespace vxs::store

@@ -22,8 +22,8 @@ constexpr Tables make_tables(std::uint32_t reversed_polynomial) {
   }
   for (std::uint32_t i = 0; i < 256; ++i) {
     for (std::size_t t = 1; t < 8; ++t) {
-      const std::uint32_t before = tables[t - 1][i];
-      tables[t][i] = (before >> 8) ^ tables[0][before & 0xff];
+      const std::uint32_t previous = tables[t - 1][i];
+      tables[t][i] = (previous >> 8) ^ tables[0][previous & 0xff];
     }
   }
   return tables;
@@ -32,7 +32,7 @@ constexpr Tables make_tables(std::uint32_t reversed_polynomial) {
 constexpr Tables kCastagnoli = make_tables(0x82F63B78);
 constexpr Tables kIeee = make_tables(0xEDB88320);
 
-std::uint32_t by_tables(const Tables& tables, std::uint32_t crc, const void* data,
+std::uint32_t crc_from_tables(const Tables& tables, std::uint32_t crc, const void* data,
                         std::size_t size) noexcept {
   const auto* p = static_cast<const unsigned char*>(data);
   std::uint32_t state = crc ^ 0xFFFFFFFFU;
@@ -65,13 +65,13 @@ __attribute__((target("sse4.2"))) std::uint32_t crc32c_sse42(std::uint32_t crc, 
     p += 8;
     size -= 8;
   }
-  auto narrow = static_cast<std::uint32_t>(state);
+  auto state32 = static_cast<std::uint32_t>(state);
   while (size > 0) {
-    narrow = _mm_crc32_u8(narrow, *p);
+    state32 = _mm_crc32_u8(state32, *p);
     ++p;
     --size;
   }
-  return narrow ^ 0xFFFFFFFFU;
+  return state32 ^ 0xFFFFFFFFU;
 }
 
 bool cpu_has_crc32() noexcept {
@@ -83,11 +83,11 @@ bool cpu_has_crc32() noexcept {
 }  // namespace
 
 std::uint32_t crc32c_portable(std::uint32_t crc, const void* data, std::size_t size) noexcept {
-  return by_tables(kCastagnoli, crc, data, size);
+  return crc_from_tables(kCastagnoli, crc, data, size);
 }
 
 std::uint32_t crc32_ieee(std::string_view data) noexcept {
-  return by_tables(kIeee, 0, data.data(), data.size());
+  return crc_from_tables(kIeee, 0, data.data(), data.size());
 }
 
 std::uint32_t crc32c(std::uint32_t crc, const void* data, std::size_t size) noexcept {

@@ -24,7 +24,7 @@ class DamagedJournal final : public JournalCore {
   [[nodiscard]] bool probe() override { return false; }
   [[nodiscard]] bool wants_preparation() const noexcept override { return false; }
   void prepare() override {}
-  void begin(const SegmentOpening&, Begin) override {}
+  void start(const SegmentOpening&, StartMode) override {}
 
  private:
   IoError failure_;

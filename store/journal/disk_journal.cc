@@ -11,31 +11,31 @@ namespace {
 
 // How long probe() waits for the sync thread. Kept short so that a failing disk does not delay read
 // requests.
-constexpr std::chrono::milliseconds kProbeWait{100};
+constexpr std::chrono::milliseconds kProbeTimeout{100};
 // How long reopen() waits. It is called rarely, so it can wait longer.
-constexpr std::chrono::milliseconds kAnewWait{2000};
+constexpr std::chrono::milliseconds kReopenTimeout{2000};
 
 }  // namespace
 
 DiskJournal::DiskJournal(std::shared_ptr<SegmentStore> store, Seq last_seq,
-                         std::function<void()> on_safe, std::string carried)
+                         std::function<void()> on_durable, std::string carried_over)
     : JournalCore(std::move(store), last_seq),
-      writer_(store_, true, std::move(carried)),
-      on_safe_(on_safe ? std::move(on_safe) : [] {}) {}
+      writer_(store_, true, std::move(carried_over)),
+      on_durable_(on_durable ? std::move(on_durable) : [] {}) {}
 
 DiskJournal::~DiskJournal() {
   {
     const std::scoped_lock lock(mutex_);
     stop_ = true;
   }
-  work_.notify_one();
+  work_cv_.notify_one();
   if (thread_.joinable()) thread_.join();
 }
 
-void DiskJournal::begin(const SegmentOpening& opening, Begin how) {
-  if (how == Begin::kFailing) {
-    writer_.open_later(opening);
-    fail(failing_still());
+void DiskJournal::start(const SegmentOpening& opening, StartMode mode) {
+  if (mode == StartMode::kFailing) {
+    writer_.defer_open(opening);
+    fail(previous_failure_error());
   } else if (auto opened = writer_.open(opening); !opened) {
     fail(opened.error());
   }
@@ -54,47 +54,47 @@ IoError DiskJournal::current_failure() const {
 }
 
 void DiskJournal::publish_limit() {
-  limit_.store(written_ + writer_.room(), std::memory_order_release);
+  limit_.store(written_ + writer_.capacity(), std::memory_order_release);
 }
 
 bool DiskJournal::failing() const noexcept { return failed_.load(std::memory_order_acquire); }
 
 IoResult<void> DiskJournal::append(const Record& record) {
   if (failing()) return tl::unexpected(current_failure());
-  std::size_t payload = 0;
-  std::size_t frame = 0;
-  if (auto measured = measure(record, payload, frame); !measured) return measured;
-  if (appended_ + frame > limit_.load(std::memory_order_acquire)) {
-    if (auto made = make_room(frame); !made) return made;
+  std::size_t payload_size = 0;
+  std::size_t frame_size = 0;
+  if (auto measured = measure(record, payload_size, frame_size); !measured) return measured;
+  if (appended_ + frame_size > limit_.load(std::memory_order_acquire)) {
+    if (auto reserved = wait_for_space(frame_size); !reserved) return reserved;
   }
-  const std::size_t at = pending_.size();
-  pending_.resize(at + frame);
-  put_frame(record, payload, pending_.data() + at);
-  appended_ += frame;
-  count_append(record_seq(record), frame);
+  const std::size_t offset = pending_.size();
+  pending_.resize(offset + frame_size);
+  put_frame(record, payload_size, pending_.data() + offset);
+  appended_ += frame_size;
+  count_append(record_seq(record), frame_size);
   return {};
 }
 
 // Called when the existing segments are full. Blocks until the sync thread has written the queued
 // frames and created another segment.
-IoResult<void> DiskJournal::make_room(std::size_t frame) {
-  hand_over();
+IoResult<void> DiskJournal::wait_for_space(std::size_t frame_size) {
+  enqueue_pending();
   std::unique_lock lock(mutex_);
-  room_wanted_ = frame;
-  work_.notify_one();
-  done_.wait(lock, [this] { return room_wanted_ == 0 || failing(); });
-  room_wanted_ = 0;
+  space_requested_ = frame_size;
+  work_cv_.notify_one();
+  done_cv_.wait(lock, [this] { return space_requested_ == 0 || failing(); });
+  space_requested_ = 0;
   return failing() ? IoResult<void>(tl::unexpected(failure_)) : IoResult<void>();
 }
 
 IoResult<void> DiskJournal::flush() {
-  if (!pending_.empty()) hand_over();
+  if (!pending_.empty()) enqueue_pending();
   if (!failing()) return {};
   const std::scoped_lock lock(mutex_);
-  return lost_ ? IoResult<void>(tl::unexpected(failure_)) : IoResult<void>();
+  return records_lost_ ? IoResult<void>(tl::unexpected(failure_)) : IoResult<void>();
 }
 
-void DiskJournal::hand_over() {
+void DiskJournal::enqueue_pending() {
   {
     const std::scoped_lock lock(mutex_);
     if (queue_.empty()) {
@@ -104,26 +104,26 @@ void DiskJournal::hand_over() {
     }
   }
   pending_.clear();
-  work_.notify_one();
+  work_cv_.notify_one();
 }
 
 bool DiskJournal::probe() {
   if (!failing()) return true;
   std::unique_lock lock(mutex_);
-  if (lost_) return false;
-  repair_wanted_ = true;
-  work_.notify_one();
-  done_.wait_for(lock, kProbeWait, [this] { return !repair_wanted_; });
+  if (records_lost_) return false;
+  repair_requested_ = true;
+  work_cv_.notify_one();
+  done_cv_.wait_for(lock, kProbeTimeout, [this] { return !repair_requested_; });
   return !failing();
 }
 
-IoResult<void> DiskJournal::begin_anew() {
-  assert(safe_seq() == last_seq());
+IoResult<void> DiskJournal::reopen() {
+  assert(durable_seq() == last_seq());
   std::unique_lock lock(mutex_);
-  if (lost_) return tl::unexpected(failure_);
-  anew_ = repair_wanted_ = true;
-  work_.notify_one();
-  const bool done = done_.wait_for(lock, kAnewWait, [this] { return !repair_wanted_; });
+  if (records_lost_) return tl::unexpected(failure_);
+  reopen_requested_ = repair_requested_ = true;
+  work_cv_.notify_one();
+  const bool done = done_cv_.wait_for(lock, kReopenTimeout, [this] { return !repair_requested_; });
   if (!done)
     return tl::unexpected(
         IoError{ETIMEDOUT, "cannot create a journal segment: timed out waiting for the disk"});
@@ -132,15 +132,15 @@ IoResult<void> DiskJournal::begin_anew() {
 
 void DiskJournal::run() {
   std::unique_lock lock(mutex_);
-  while (!lost_) {
-    work_.wait(lock,
-               [this] { return stop_ || repair_wanted_ || room_wanted_ != 0 || !queue_.empty(); });
+  while (!records_lost_) {
+    work_cv_.wait(lock,
+               [this] { return stop_ || repair_requested_ || space_requested_ != 0 || !queue_.empty(); });
     if (!queue_.empty()) {
       write_queued(lock);
     } else if (stop_) {
       return;
     } else {
-      repair_now(lock);
+      handle_repair_request(lock);
     }
   }
 }
@@ -155,12 +155,12 @@ void DiskJournal::write_queued(std::unique_lock<std::mutex>& lock) {
   if (!written) {
     lock.lock();
     fail(written.error());
-    lost_ = true;
-    done_.notify_all();
-    on_safe_();
+    records_lost_ = true;
+    done_cv_.notify_all();
+    on_durable_();
     return;
   }
-  on_safe_();
+  on_durable_();
   if (writer_.wants_preparation()) {
     // An error can be ignored while there is still space. wait_for_space() reports it later.
     (void)writer_.prepare();
@@ -170,24 +170,24 @@ void DiskJournal::write_queued(std::unique_lock<std::mutex>& lock) {
 }
 
 // Serves a request from probe(), reopen(), or an append() that ran out of space.
-void DiskJournal::repair_now(std::unique_lock<std::mutex>& lock) {
-  const std::size_t wanted = room_wanted_;
-  const bool anew = std::exchange(anew_, false);
+void DiskJournal::handle_repair_request(std::unique_lock<std::mutex>& lock) {
+  const std::size_t requested_bytes = space_requested_;
+  const bool is_reopen = std::exchange(reopen_requested_, false);
   lock.unlock();
-  auto repaired = anew                               ? writer_.begin_anew()
-                  : writer_.is_open() && wanted != 0 ? writer_.prepare(wanted)
+  auto repaired = is_reopen                               ? writer_.reopen()
+                  : writer_.is_open() && requested_bytes != 0 ? writer_.prepare(requested_bytes)
                                                      : writer_.repair();
   publish_limit();
   lock.lock();
-  repair_wanted_ = false;
-  room_wanted_ = 0;
+  repair_requested_ = false;
+  space_requested_ = 0;
   if (repaired) {
     failure_ = {};
     failed_.store(false, std::memory_order_release);
   } else {
     fail(repaired.error());
   }
-  done_.notify_all();
+  done_cv_.notify_all();
 }
 
 }  // namespace vxs::store

@@ -21,8 +21,8 @@ namespace vxs::store {
 class DiskJournal final : public JournalCore {
  public:
   /// `on_durable` is called on the sync thread. See BatchWriter for `carried_over`.
-  DiskJournal(std::shared_ptr<SegmentStore> store, Seq last_seq, std::function<void()> on_safe,
-              std::string carried);
+  DiskJournal(std::shared_ptr<SegmentStore> store, Seq last_seq, std::function<void()> on_durable,
+              std::string carried_over);
   /// Writes all flushed records, then stops the sync thread.
   ~DiskJournal() override;
 
@@ -34,21 +34,21 @@ class DiskJournal final : public JournalCore {
   /// Always false, because the sync thread prepares the segments.
   [[nodiscard]] bool wants_preparation() const noexcept override { return false; }
   void prepare() override {}
-  void begin(const SegmentOpening& opening, Begin how) override;
-  [[nodiscard]] IoResult<void> begin_anew() override;
+  void start(const SegmentOpening& opening, StartMode mode) override;
+  [[nodiscard]] IoResult<void> reopen() override;
 
  private:
   void run();
-  void hand_over();
+  void enqueue_pending();
   void write_queued(std::unique_lock<std::mutex>& lock);
-  void repair_now(std::unique_lock<std::mutex>& lock);
-  [[nodiscard]] IoResult<void> make_room(std::size_t frame);
+  void handle_repair_request(std::unique_lock<std::mutex>& lock);
+  [[nodiscard]] IoResult<void> wait_for_space(std::size_t frame_size);
   void publish_limit();
   void fail(const IoError& error);
   [[nodiscard]] IoError current_failure() const;
 
   BatchWriter writer_;
-  const std::function<void()> on_safe_;
+  const std::function<void()> on_durable_;
 
   // Accessed only by the main thread.
   std::string pending_;
@@ -59,14 +59,14 @@ class DiskJournal final : public JournalCore {
   std::atomic<std::uint64_t> limit_{0};
 
   mutable std::mutex mutex_;
-  std::condition_variable work_;  ///< Wakes the sync thread.
-  std::condition_variable done_;  ///< Wakes the main thread.
+  std::condition_variable work_cv_;  ///< Wakes the sync thread.
+  std::condition_variable done_cv_;  ///< Wakes the main thread.
   std::string queue_;
   IoError failure_;    ///< The error that set failed_.
-  bool lost_ = false;  ///< Records were lost, so no more are accepted.
-  bool repair_wanted_ = false;
-  bool anew_ = false;            ///< The requested repair is a reopen().
-  std::size_t room_wanted_ = 0;  ///< Size of a frame that is waiting for space, or 0.
+  bool records_lost_ = false;  ///< Records were lost, so no more are accepted.
+  bool repair_requested_ = false;
+  bool reopen_requested_ = false;            ///< The requested repair is a reopen().
+  std::size_t space_requested_ = 0;  ///< Size of a frame that is waiting for space, or 0.
   bool stop_ = false;
 
   std::string writing_;        ///< Frames being written. Sync thread only.

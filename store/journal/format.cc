@@ -12,19 +12,19 @@ constexpr std::string_view kSegmentMagic = "VXSJRNL\n";
 constexpr std::uint32_t kOpeningMagic = 0x4F535856;       // "VXSO"
 constexpr std::uint32_t kBatchMagic = 0x42535856;         // "VXSB"
 constexpr std::uint32_t kBatchTrailerMagic = 0x45535856;  // "VXSE"
-constexpr std::uint32_t kBeginsEmpty = 1;
+constexpr std::uint32_t kStartsEmpty = 1;
 
 // Field offsets in the identity block.
-constexpr std::size_t kVersionAt = 8;
-constexpr std::size_t kHeaderBytesAt = 12;
-constexpr std::size_t kNumberAt = 16;
-constexpr std::size_t kNonceAt = 24;
-constexpr std::size_t kIncarnationAt = 32;
-constexpr std::size_t kBytesAt = 40;
-constexpr std::size_t kKindAt = 48;
-constexpr std::size_t kDurabilityAt = 52;
-constexpr std::size_t kBootIdAt = 64;
-constexpr std::size_t kIdentityCrcAt = kIdentityBytes - 4;
+constexpr std::size_t kVersionOffset = 8;
+constexpr std::size_t kHeaderBytesOffset = 12;
+constexpr std::size_t kNumberOffset = 16;
+constexpr std::size_t kNonceOffset = 24;
+constexpr std::size_t kIncarnationOffset = 32;
+constexpr std::size_t kBytesOffset = 40;
+constexpr std::size_t kKindOffset = 48;
+constexpr std::size_t kDurabilityOffset = 52;
+constexpr std::size_t kBootIdOffset = 64;
+constexpr std::size_t kIdentityCrcOffset = kIdentityBytes - 4;
 
 std::string padded_name(std::string_view prefix, std::uint64_t number, std::size_t width) {
   const std::string digits = std::to_string(number);
@@ -57,17 +57,17 @@ std::string encode_identity(const SegmentIdentity& identity) {
   std::string out(kIdentityBytes, '\0');
   char* p = out.data();
   std::memcpy(p, kSegmentMagic.data(), kSegmentMagic.size());
-  store_le(p + kVersionAt, kJournalVersion);
-  store_le(p + kHeaderBytesAt, static_cast<std::uint32_t>(kSegmentHeaderBytes));
-  store_le(p + kNumberAt, identity.number);
-  store_le(p + kNonceAt, identity.nonce);
-  store_le(p + kIncarnationAt, identity.incarnation);
-  store_le(p + kBytesAt, identity.bytes);
-  store_le(p + kKindAt, static_cast<std::uint32_t>(identity.kind));
-  store_le(p + kDurabilityAt, static_cast<std::uint32_t>(identity.durability));
-  std::memcpy(p + kBootIdAt, identity.boot_id.data(),
+  store_le(p + kVersionOffset, kJournalVersion);
+  store_le(p + kHeaderBytesOffset, static_cast<std::uint32_t>(kSegmentHeaderBytes));
+  store_le(p + kNumberOffset, identity.number);
+  store_le(p + kNonceOffset, identity.nonce);
+  store_le(p + kIncarnationOffset, identity.incarnation);
+  store_le(p + kBytesOffset, identity.bytes);
+  store_le(p + kKindOffset, static_cast<std::uint32_t>(identity.kind));
+  store_le(p + kDurabilityOffset, static_cast<std::uint32_t>(identity.durability));
+  std::memcpy(p + kBootIdOffset, identity.boot_id.data(),
               std::min(identity.boot_id.size(), kBootIdBytes));
-  store_le(p + kIdentityCrcAt, crc32c(0, p, kIdentityCrcAt));
+  store_le(p + kIdentityCrcOffset, crc32c(0, p, kIdentityCrcOffset));
   return out;
 }
 
@@ -78,24 +78,24 @@ HeaderState decode_identity(std::string_view page, SegmentIdentity& out) {
   const char* p = page.data();
   if (all_zero(page.substr(0, kIdentityBytes))) return HeaderState::kZero;
   if (page.substr(0, kSegmentMagic.size()) != kSegmentMagic ||
-      load_le<std::uint32_t>(p + kIdentityCrcAt) != crc32c(0, p, kIdentityCrcAt)) {
+      load_le<std::uint32_t>(p + kIdentityCrcOffset) != crc32c(0, p, kIdentityCrcOffset)) {
     return HeaderState::kBad;
   }
-  out.version = load_le<std::uint32_t>(p + kVersionAt);
+  out.version = load_le<std::uint32_t>(p + kVersionOffset);
   if (out.version != kJournalVersion) return HeaderState::kUnsupportedVersion;
-  const auto kind = load_le<std::uint32_t>(p + kKindAt);
-  const auto durability = load_le<std::uint32_t>(p + kDurabilityAt);
+  const auto kind = load_le<std::uint32_t>(p + kKindOffset);
+  const auto durability = load_le<std::uint32_t>(p + kDurabilityOffset);
   if (kind < 1 || kind > 2 || durability > 3 ||
-      load_le<std::uint32_t>(p + kHeaderBytesAt) != kSegmentHeaderBytes) {
+      load_le<std::uint32_t>(p + kHeaderBytesOffset) != kSegmentHeaderBytes) {
     return HeaderState::kBad;
   }
-  out.number = load_le<std::uint64_t>(p + kNumberAt);
-  out.nonce = load_le<std::uint64_t>(p + kNonceAt);
-  out.incarnation = load_le<std::uint64_t>(p + kIncarnationAt);
-  out.bytes = load_le<std::uint64_t>(p + kBytesAt);
+  out.number = load_le<std::uint64_t>(p + kNumberOffset);
+  out.nonce = load_le<std::uint64_t>(p + kNonceOffset);
+  out.incarnation = load_le<std::uint64_t>(p + kIncarnationOffset);
+  out.bytes = load_le<std::uint64_t>(p + kBytesOffset);
   out.kind = static_cast<SegmentKind>(kind);
   out.durability = static_cast<Durability>(durability);
-  const std::string_view boot = page.substr(kBootIdAt, kBootIdBytes);
+  const std::string_view boot = page.substr(kBootIdOffset, kBootIdBytes);
   out.boot_id = boot.substr(0, boot.find('\0'));
   return HeaderState::kGood;
 }
@@ -106,7 +106,7 @@ std::string encode_opening(const SegmentOpening& opening, std::uint32_t seed) {
   store_le(p + 4, kOpeningMagic);
   store_le(p + 8, opening.first_seq);
   store_le(p + 16, opening.continues_from);
-  store_le(p + 24, opening.begins_empty ? kBeginsEmpty : 0U);
+  store_le(p + 24, opening.starts_empty ? kStartsEmpty : 0U);
   store_le(p, crc32c(seed, p + 4, kOpeningBytes - 4));
   return out;
 }
@@ -122,7 +122,7 @@ HeaderState decode_opening(std::string_view page, std::uint32_t seed, SegmentOpe
   }
   out.first_seq = load_le<std::uint64_t>(p + 8);
   out.continues_from = load_le<std::uint64_t>(p + 16);
-  out.begins_empty = (load_le<std::uint32_t>(p + 24) & kBeginsEmpty) != 0;
+  out.starts_empty = (load_le<std::uint32_t>(p + 24) & kStartsEmpty) != 0;
   return HeaderState::kGood;
 }
 
@@ -177,7 +177,7 @@ void put_batch_header(char* out, const BatchHeader& header, std::uint32_t seed) 
 }
 
 std::optional<BatchHeader> parse_batch_header(std::string_view bytes, std::uint32_t seed) noexcept {
-  if (bytes.size() < kBatchHeaderBytes || !looks_like_batch(bytes.data())) return std::nullopt;
+  if (bytes.size() < kBatchHeaderBytes || !has_batch_magic(bytes.data())) return std::nullopt;
   const char* p = bytes.data();
   if (load_le<std::uint32_t>(p) != crc32c(seed, p + 4, kBatchHeaderBytes - 4)) return std::nullopt;
   BatchHeader header;
@@ -194,9 +194,9 @@ void put_batch_trailer(char* out, const char* batch_header) noexcept {
 }
 
 bool has_batch_trailer(std::string_view batch, const BatchHeader& header) noexcept {
-  const std::uint64_t at = kBatchHeaderBytes + header.payload_bytes;
-  if (header.payload_bytes > batch.size() || at + kBatchTrailerBytes > batch.size()) return false;
-  const char* trailer = batch.data() + at;
+  const std::uint64_t offset = kBatchHeaderBytes + header.payload_bytes;
+  if (header.payload_bytes > batch.size() || offset + kBatchTrailerBytes > batch.size()) return false;
+  const char* trailer = batch.data() + offset;
   return load_le<std::uint32_t>(trailer) == kBatchTrailerMagic &&
          std::memcmp(trailer + 4, batch.data(), 4) == 0;
 }
@@ -206,8 +206,8 @@ bool is_batch_trailer(std::string_view bytes) noexcept {
          load_le<std::uint32_t>(bytes.data()) == kBatchTrailerMagic;
 }
 
-bool looks_like_batch(const char* at) noexcept {
-  return load_le<std::uint32_t>(at + 4) == kBatchMagic;
+bool has_batch_magic(const char* data) noexcept {
+  return load_le<std::uint32_t>(data + 4) == kBatchMagic;
 }
 
 bool all_zero(std::string_view bytes) noexcept {

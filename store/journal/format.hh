@@ -18,14 +18,14 @@ namespace vxs::store {
 static_assert(std::endian::native == std::endian::little, "the formats are little-endian");
 
 template <typename T>
-[[nodiscard]] T load_le(const char* at) noexcept {
+[[nodiscard]] T load_le(const char* data) noexcept {
   T value;
-  std::memcpy(&value, at, sizeof value);
+  std::memcpy(&value, data, sizeof value);
   return value;
 }
 template <typename T>
-void store_le(char* at, T value) noexcept {
-  std::memcpy(at, &value, sizeof value);
+void store_le(char* data, T value) noexcept {
+  std::memcpy(data, &value, sizeof value);
 }
 
 /// The only segment format version that this build reads and writes.
@@ -76,7 +76,7 @@ struct SegmentOpening {
   Seq continues_from = 0;
   /// The state is reset to empty here. Earlier records and checkpoints are used only for the
   /// history.
-  bool begins_empty = false;
+  bool starts_empty = false;
 };
 
 [[nodiscard]] std::string encode_identity(const SegmentIdentity& identity);
@@ -111,7 +111,7 @@ void put_frame_header(char* out, Seq seq, std::uint16_t type, std::uint16_t flag
 /// Computes and stores the checksum of a frame whose header and payload are in place.
 void seal_frame(char* frame, std::uint32_t seed) noexcept;
 /// Returns the size of the frame at `frame` according to its header, without validating it.
-[[nodiscard]] inline std::size_t framed_bytes(const char* frame) noexcept {
+[[nodiscard]] inline std::size_t stored_frame_bytes(const char* frame) noexcept {
   return frame_bytes(load_le<std::uint32_t>(frame + 4));
 }
 
@@ -136,7 +136,7 @@ void put_batch_trailer(char* out, const char* batch_header) noexcept;
 /// Returns true if `bytes` starts with the trailer of any batch.
 [[nodiscard]] bool is_batch_trailer(std::string_view bytes) noexcept;
 /// Returns true if the header at `data` has the batch magic number. Does not verify the checksum.
-[[nodiscard]] bool looks_like_batch(const char* at) noexcept;
+[[nodiscard]] bool has_batch_magic(const char* data) noexcept;
 
 [[nodiscard]] bool all_zero(std::string_view bytes) noexcept;
 

@@ -39,8 +39,8 @@ enum class Durability : std::uint8_t {
 /// to a client, so recovery skips them even if they are still readable from the page cache.
 struct LostRecords {
   /// That daemon's start number: the RecoveryReport::start_count that it recovered, plus 1.
-  std::uint64_t start = 0;
-  Seq safe_seq = 0;  ///< The records that it appended after this one are lost.
+  std::uint64_t start_number = 0;
+  Seq durable_seq = 0;  ///< The records that it appended after this one are lost.
 };
 
 struct JournalOptions {
@@ -50,17 +50,17 @@ struct JournalOptions {
   std::uint64_t budget_bytes = 256u << 20;  ///< Limit on the total size of all segments.
   /// Identifies the current boot, so that segments from another boot can be recognised.
   std::string boot_id;
-  bool keep_after_reboot = true;  ///< True for --on-reboot restore, false for reset.
+  bool restore_on_reboot = true;  ///< True for --on-reboot restore, false for reset.
   /// If non-zero, ignore the state in the directory and start with an empty state, as after a
   /// reboot. New sequence numbers are greater than this value and than any found in the directory.
-  Seq begin_above = 0;
+  Seq reset_above = 0;
   /// Open a damaged journal read-only instead of failing. The recovered tree is the state before
   /// the damage. No file is modified, append() always fails with EIO, and probe() returns false.
   bool accept_damage = false;
   std::optional<LostRecords> lost{};
   /// Open the journal in the failing() state, and do not write records before the first probe().
   /// Has no effect on memory-mapped journals, whose writes cannot fail.
-  bool begin_failing = false;
+  bool start_failing = false;
 };
 
 /// A replayed record and its effect. The references are valid only during the callback, but the
@@ -87,7 +87,7 @@ struct ReplayHook {
   /// RecoveryReport::checkpoint_seq > *from indicates that this rule was broken.
   std::optional<Seq> from{};
   /// Optional. Called once per record, in order.
-  std::function<void(const ReplayedRecord&)> tell{};
+  std::function<void(const ReplayedRecord&)> on_record{};
   /// Optional. Called once, after the replay and before the directory is modified. If it returns an
   /// error, open_journal() fails with that message (kIo, ECANCELED).
   std::function<tl::expected<void, std::string>(const Tree& tree, const RecoveryReport& report)>
@@ -95,7 +95,7 @@ struct ReplayHook {
 };
 
 /// The most recent request of a connection that the journal records as executed.
-struct CarriedOut {
+struct ExecutedRequest {
   std::uint64_t ordinal = 0;
   bool conflict = false;  ///< The reply is EAGAIN if true, and OK otherwise.
   TxId tx_id = 0;         ///< The transaction that the request ended, or 0.
@@ -105,19 +105,19 @@ struct CarriedOut {
 /// Result of recovery. Used for the log, `vxs status` and the first commit.
 struct RecoveryReport {
   bool fresh = false;       ///< No state was found, so the tree starts empty.
-  bool other_boot = false;  ///< The state was written during another boot.
+  bool from_other_boot = false;  ///< The state was written during another boot.
   Seq checkpoint_seq = 0;   ///< The checkpoint that was loaded, or 0.
   Seq last_seq = 0;         ///< The last record that was recovered, or 0.
   std::uint64_t records_replayed = 0;
-  std::uint64_t bytes_cut = 0;  ///< Bytes discarded from a torn tail.
+  std::uint64_t bytes_truncated = 0;  ///< Bytes discarded from a torn tail.
   /// Number of segments replayed. Each start adds one, which remains until checkpoints cover it.
   std::size_t segments = 0;
-  bool half_checkpoint = false;      ///< The previous run died while writing a checkpoint.
-  std::uint64_t starts = 0;          ///< Number of the last start (StartRecord::incarnation).
+  bool interrupted_checkpoint = false;      ///< The previous run died while writing a checkpoint.
+  std::uint64_t start_count = 0;          ///< Number of the last start (StartRecord::incarnation).
   ConnectionId last_connection = 0;  ///< Highest connection ID seen.
   HistoryMark history{};             ///< History state of the previous run.
   /// Last executed request of each connection. Covers only the records after ReplayHook::from.
-  std::map<ConnectionId, CarriedOut> carried_out;
+  std::map<ConnectionId, ExecutedRequest> executed_requests;
   SystemState system;  ///< The system state, at the same sequence number as the tree.
   /// Guest sessions that the previous run saved at a clean shutdown (CheckpointMeta::rings). Empty
   /// if the shutdown was not clean, if it happened during another boot, or if a start has been
@@ -161,13 +161,13 @@ class Journal {
   /// JournalOptions::durability. Replies and events that depend on those records may be sent. The
   /// value never decreases. With kQuorum it starts at 0, because it is not yet known which of the
   /// recovered records have been replicated. Thread-safe.
-  [[nodiscard]] virtual Seq safe_seq() const noexcept = 0;
+  [[nodiscard]] virtual Seq durable_seq() const noexcept = 0;
   /// Returns true if a record is durable as soon as append() returns (kMemory, and kProcess on a
   /// tmpfs). In that case durable_seq() always equals last_seq(), and no record can be lost.
   [[nodiscard]] virtual bool append_is_durable() const noexcept = 0;
   /// For kQuorum only: reports that a quorum of other machines has stored all records up to `seq`.
   /// REQUIRES: seq <= last_seq().
-  virtual void quorum_has(Seq /*seq*/) {}
+  virtual void set_replicated_seq(Seq /*seq*/) {}
 
   /// Appends a record, whose sequence number must be last_seq() + 1. If append_is_durable(), the
   /// record is durable on return, and no system call is made unless the segment is full. Otherwise
@@ -201,12 +201,12 @@ class Journal {
   virtual void prepare() = 0;
 
   /// Returns false if the file of the current segment has been deleted.
-  [[nodiscard]] virtual bool is_in_place() const { return true; }
+  [[nodiscard]] virtual bool segment_file_exists() const { return true; }
   /// Continues in a new segment after the journal directory was deleted and recreated. If this
   /// fails, records are still written to the deleted file.
   ///
   /// REQUIRES: record last_seq() is durable, and the directory contains a checkpoint at it.
-  [[nodiscard]] virtual IoResult<void> begin_anew() { return {}; }
+  [[nodiscard]] virtual IoResult<void> reopen() { return {}; }
 
   /// Returns the total size of all segments. Thread-safe.
   [[nodiscard]] virtual std::uint64_t bytes() const noexcept = 0;
@@ -239,11 +239,11 @@ class Journal {
 /// - `env`, `perms` and the objects that `tree` refers to must outlive the journal.
 [[nodiscard]] tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
     Env& env, const JournalOptions& options, PermTable& perms, Tree& tree, RecoveryReport& report,
-    std::function<void()> on_safe, const ReplayHook& replay = {});
+    std::function<void()> on_durable, const ReplayHook& replay = {});
 
 /// Returns a journal that rejects every record with `failure`, for serving a state that could not
 /// be written to the directory. The journal is damaged(), reports `last_seq`, and performs no I/O.
-[[nodiscard]] std::unique_ptr<Journal> make_refusing_journal(Env& env,
+[[nodiscard]] std::unique_ptr<Journal> make_read_only_journal(Env& env,
                                                              const JournalOptions& options,
                                                              Seq last_seq, IoError failure);
 

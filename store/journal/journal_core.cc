@@ -6,18 +6,18 @@
 
 namespace vxs::store {
 
-JournalCore::JournalCore(std::shared_ptr<SegmentStore> store, Seq last_seq, bool removes)
-    : store_(std::move(store)), removes_(removes), last_seq_(last_seq) {
-  store_->safe_seq.store(last_seq, std::memory_order_release);
+JournalCore::JournalCore(std::shared_ptr<SegmentStore> store, Seq last_seq, bool may_remove_segments)
+    : store_(std::move(store)), may_remove_segments_(may_remove_segments), last_seq_(last_seq) {
+  store_->durable_seq.store(last_seq, std::memory_order_release);
 }
 
 void JournalCore::set_checkpoint(Seq seq, Seq previous, std::uint64_t bytes_since) noexcept {
   checkpoint_seq_ = seq;
   previous_checkpoint_ = previous;
-  since_checkpoint_ = bytes_since;
+  bytes_since_checkpoint_ = bytes_since;
 }
 
-IoError JournalCore::failing_still() {
+IoError JournalCore::previous_failure_error() {
   return {EIO, "cannot write to the journal: the disk failed just before the daemon restarted"};
 }
 
@@ -25,12 +25,12 @@ void JournalCore::checkpoint_done(Seq seq) {
   if (seq <= checkpoint_seq_) return;
   // Assume that all records since the old checkpoint have the same size. Callers only need an
   // estimate.
-  const Seq before = last_seq_ - std::min(checkpoint_seq_, last_seq_);
-  const Seq after = last_seq_ - std::min(seq, last_seq_);
-  if (before > 0) {
-    since_checkpoint_ =
-        static_cast<std::uint64_t>(static_cast<double>(since_checkpoint_) *
-                                   static_cast<double>(after) / static_cast<double>(before));
+  const Seq records_since_old = last_seq_ - std::min(checkpoint_seq_, last_seq_);
+  const Seq records_since_new = last_seq_ - std::min(seq, last_seq_);
+  if (records_since_old > 0) {
+    bytes_since_checkpoint_ =
+        static_cast<std::uint64_t>(static_cast<double>(bytes_since_checkpoint_) *
+                                   static_cast<double>(records_since_new) / static_cast<double>(records_since_old));
   }
   previous_checkpoint_ = checkpoint_seq_;
   checkpoint_seq_ = seq;
@@ -46,38 +46,38 @@ void JournalCore::history_done(Seq seq) {
 // Segments are normally kept until the previous checkpoint covers them, so that nothing is lost if
 // the newest checkpoint is corrupt.
 void JournalCore::remove_covered() {
-  if (!removes_) return;
+  if (!may_remove_segments_) return;
   store_->remove_covered(std::min(previous_checkpoint_, history_seq_));
-  has_spare_ = true;
-  if (store_->is_pressed()) give_up_spare();
+  has_fallback_segments_ = true;
+  if (store_->is_under_pressure()) remove_fallback_segments();
 }
 
-void JournalCore::give_up_spare() {
+void JournalCore::remove_fallback_segments() {
   store_->remove_covered(std::min(checkpoint_seq_, history_seq_));
-  has_spare_ = false;
+  has_fallback_segments_ = false;
 }
 
-IoResult<void> JournalCore::measure(const Record& record, std::size_t& payload,
-                                    std::size_t& frame) {
+IoResult<void> JournalCore::measure(const Record& record, std::size_t& payload_size,
+                                    std::size_t& frame_size) {
   if (record_seq(record) != last_seq_ + 1) {
     return tl::unexpected(
         IoError{EINVAL, "cannot append to the journal: the record is out of sequence"});
   }
-  if (!encoder_.measure(record, payload)) {
+  if (!encoder_.measure(record, payload_size)) {
     return tl::unexpected(
         IoError{EINVAL, "cannot append to the journal: the record lacks a path or permissions"});
   }
-  frame = frame_bytes(payload);
-  if (has_spare_ && store_->is_pressed(frame)) give_up_spare();
-  if (payload > kMaxPayloadBytes || store_->exceeds_budget(frame)) {
+  frame_size = frame_bytes(payload_size);
+  if (has_fallback_segments_ && store_->is_under_pressure(frame_size)) remove_fallback_segments();
+  if (payload_size > kMaxPayloadBytes || store_->exceeds_budget(frame_size)) {
     return tl::unexpected(IoError{ENOSPC, "cannot append to the journal: the record is too large"});
   }
   return {};
 }
 
-void JournalCore::put_frame(const Record& record, std::size_t payload, char* out) const {
+void JournalCore::put_frame(const Record& record, std::size_t payload_size, char* out) const {
   put_frame_header(out, record_seq(record),
-                   static_cast<std::uint16_t>(RecordEncoder::type_of(record)), 0, payload);
+                   static_cast<std::uint16_t>(RecordEncoder::type_of(record)), 0, payload_size);
   encoder_.write(record, out + kFrameHeaderBytes);
 }
 

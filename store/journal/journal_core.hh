@@ -14,60 +14,60 @@ namespace vxs::store {
 class JournalCore : public Journal {
  public:
   /// If `may_remove_segments` is false, segments are kept even when they are no longer needed.
-  JournalCore(std::shared_ptr<SegmentStore> store, Seq last_seq, bool removes = true);
+  JournalCore(std::shared_ptr<SegmentStore> store, Seq last_seq, bool may_remove_segments = true);
 
   [[nodiscard]] Seq last_seq() const noexcept final { return last_seq_; }
-  [[nodiscard]] Seq safe_seq() const noexcept final {
-    return store_->safe_seq.load(std::memory_order_acquire);
+  [[nodiscard]] Seq durable_seq() const noexcept final {
+    return store_->durable_seq.load(std::memory_order_acquire);
   }
   [[nodiscard]] std::uint64_t bytes() const noexcept final { return store_->bytes(); }
   [[nodiscard]] std::uint64_t bytes_since_checkpoint() const noexcept final {
-    return since_checkpoint_;
+    return bytes_since_checkpoint_;
   }
   void raise_budget(std::uint64_t bytes) final { store_->raise_budget(bytes); }
-  [[nodiscard]] bool is_in_place() const final { return store_->is_in_place(); }
+  [[nodiscard]] bool segment_file_exists() const final { return store_->segment_file_exists(); }
   void checkpoint_done(Seq seq) final;
   void history_done(Seq seq) final;
 
   /// Sets the checkpoint state found by recovery: the newest checkpoint, the previous one (or 0),
   /// and the number of bytes replayed after the newest.
   void set_checkpoint(Seq seq, Seq previous, std::uint64_t bytes_since) noexcept;
-  enum class Begin : std::uint8_t {
-    kAtOnce,
+  enum class StartMode : std::uint8_t {
+    kImmediate,
     kFailing,  ///< Defers the start until the first probe(). See JournalOptions::start_failing.
   };
   /// Opens the first segment of this run. On error, the journal is left failing().
-  virtual void begin(const SegmentOpening& opening, Begin how) = 0;
+  virtual void start(const SegmentOpening& opening, StartMode mode) = 0;
   [[nodiscard]] const std::shared_ptr<SegmentStore>& store() const noexcept { return store_; }
 
  protected:
   /// Validates a record and computes the sizes of its payload and its frame, in bytes.
-  [[nodiscard]] IoResult<void> measure(const Record& record, std::size_t& payload,
-                                       std::size_t& frame);
+  [[nodiscard]] IoResult<void> measure(const Record& record, std::size_t& payload_size,
+                                       std::size_t& frame_size);
   /// Encodes the record last passed to measure() as a frame, without the checksum.
-  void put_frame(const Record& record, std::size_t payload, char* out) const;
-  void count_append(Seq seq, std::size_t frame) noexcept {
+  void put_frame(const Record& record, std::size_t payload_size, char* out) const;
+  void count_append(Seq seq, std::size_t frame_size) noexcept {
     last_seq_ = seq;
-    since_checkpoint_ += frame;
+    bytes_since_checkpoint_ += frame_size;
   }
   /// Returns the error that append() reports between StartMode::kFailing and the first probe().
-  [[nodiscard]] static IoError failing_still();
+  [[nodiscard]] static IoError previous_failure_error();
 
   const std::shared_ptr<SegmentStore> store_;
 
  private:
   void remove_covered();
-  void give_up_spare();
+  void remove_fallback_segments();
 
   RecordEncoder encoder_;
-  const bool removes_;
+  const bool may_remove_segments_;
   Seq last_seq_;
   Seq checkpoint_seq_ = 0;
   Seq previous_checkpoint_ = 0;  ///< If 0, the fallback is a replay from the first record.
   Seq history_seq_ = 0;
   /// Segments may remain that are needed only to recover from the previous checkpoint.
-  bool has_spare_ = false;
-  std::uint64_t since_checkpoint_ = 0;
+  bool has_fallback_segments_ = false;
+  std::uint64_t bytes_since_checkpoint_ = 0;
 };
 
 }  // namespace vxs::store

@@ -10,11 +10,11 @@ tl::expected<void, JournalError> load_state(Env& env, const std::string& directo
   JournalOptions options;
   options.directory = directory;
   options.boot_id = boot_id;
-  options.keep_after_reboot = true;
+  options.restore_on_reboot = true;
   report = {};
-  const ReplayHook nothing;
-  Recovery recovery(env, options, perms, tree, report, nothing);
-  if (auto run = recovery.run(); !run) return run;
+  const ReplayHook no_hook;
+  Recovery recovery(env, options, perms, tree, report, no_hook);
+  if (auto recovered = recovery.run(); !recovered) return recovered;
   if (recovery.damage()) return tl::unexpected(*recovery.damage());
   return {};
 }

@@ -17,19 +17,19 @@ class MappedJournal final : public JournalCore {
   ~MappedJournal() override;
 
   [[nodiscard]] bool append_is_durable() const noexcept override { return append_is_durable_; }
-  void quorum_has(Seq seq) override;
+  void set_replicated_seq(Seq seq) override;
   [[nodiscard]] IoResult<void> append(const Record& record) override;
   [[nodiscard]] IoResult<void> flush() override { return {}; }
   [[nodiscard]] bool failing() const noexcept override { return failure_.code != 0; }
   [[nodiscard]] bool probe() override;
   [[nodiscard]] bool wants_preparation() const noexcept override;
   void prepare() override;
-  void begin(const SegmentOpening& opening, Begin how = Begin::kAtOnce) override;
-  [[nodiscard]] IoResult<void> begin_anew() override;
+  void start(const SegmentOpening& opening, StartMode mode = StartMode::kImmediate) override;
+  [[nodiscard]] IoResult<void> reopen() override;
 
  private:
-  [[nodiscard]] IoResult<void> next_segment(std::size_t frame);
-  void enter(std::shared_ptr<Segment> segment, const SegmentOpening& opening);
+  [[nodiscard]] IoResult<void> next_segment(std::size_t frame_size);
+  void switch_to(std::shared_ptr<Segment> segment, const SegmentOpening& opening);
 
   void collect_prepared();
 
@@ -38,10 +38,10 @@ class MappedJournal final : public JournalCore {
   std::shared_ptr<Segment> current_;
   std::shared_ptr<Segment> next_;
   char* base_ = nullptr;  ///< Start of current_'s mapping.
-  std::size_t fill_ = 0;
+  std::size_t write_offset_ = 0;
   std::size_t size_ = 0;
   std::size_t prepare_at_ = 0;  ///< Write offset at which to prepare the next segment.
-  SegmentOpening pending_;      ///< Opening block of the first segment, kept for retries.
+  SegmentOpening first_opening_;      ///< Opening block of the first segment, kept for retries.
   IoError failure_;             ///< The code is 0 unless failing().
 };
 

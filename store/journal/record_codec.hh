@@ -59,23 +59,23 @@ class RecordEncoder {
   [[nodiscard]] std::size_t measure_lists();
 
   /// A domid and its incarnation.
-  using Life = std::pair<DomId, std::uint64_t>;
+  using DomainInstance = std::pair<DomId, std::uint64_t>;
   /// Corresponds to the Change message in record.proto.
-  struct Step {
+  struct EncodedChange {
     const Change* change;
     std::uint32_t list;    ///< 1-based index into lists_, or 0 if there is no list.
-    std::uint32_t above;   ///< Number of preceding changes that do the same to ancestors.
-    std::uint32_t shared;  ///< Length of the prefix shared with the previous path.
+    std::uint32_t ancestors;   ///< Number of preceding changes that do the same to ancestors.
+    std::uint32_t prefix_length;  ///< Length of the prefix shared with the previous path.
   };
   std::size_t origin_size_ = 0;        ///< Encoded size of the measured record's origin.
   std::vector<const PermSet*> lists_;  ///< Distinct permission lists, in order of first use.
   /// Index of lists_. Built only for records with many lists.
-  std::unordered_map<const PermSet*, std::uint32_t> numbers_;
+  std::unordered_map<const PermSet*, std::uint32_t> list_index_;
   std::string list_bytes_;              ///< The encoded entries of all lists.
   std::vector<std::size_t> list_ends_;  ///< End offset of each list in list_bytes_.
   /// Numbers assigned to the domains in the lists. Used only if the lists have many entries.
-  std::map<Life, std::uint32_t> lives_;
-  std::vector<Step> steps_;
+  std::map<DomainInstance, std::uint32_t> domains_;
+  std::vector<EncodedChange> encoded_changes_;
 };
 
 /// Decodes records. A returned record is valid until the next call to decode(), and its views may
@@ -100,7 +100,7 @@ class RecordDecoder {
   std::vector<PermRef> lists_;
   std::vector<protocol::PermEntry> entries_;
   /// Domains that the record's permission lists refer to, in order of first use.
-  std::vector<protocol::PermEntry> lives_;
+  std::vector<protocol::PermEntry> domains_;
   std::pmr::monotonic_buffer_resource paths_;  ///< Storage for paths rebuilt from a shared prefix.
 };
 

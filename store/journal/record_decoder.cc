@@ -12,7 +12,7 @@ using wire::FieldReader;
 using wire::unzigzag;
 
 // Accepts "/", an absolute path without empty components, or a special path starting with '@'.
-bool plausible_path(std::string_view path) noexcept {
+bool is_plausible_path(std::string_view path) noexcept {
   if (path.empty()) return false;
   if (path.front() == '@') return path.find('/') == std::string_view::npos;
   if (path == "/") return true;
@@ -25,32 +25,32 @@ bool plausible_path(std::string_view path) noexcept {
 /// Parses one payload. A separate class keeps the parsing code out of the header.
 class RecordDecoder::Parser {
  public:
-  explicit Parser(RecordDecoder& decoder) noexcept : d_(decoder) {
-    d_.changes_.clear();
-    d_.list_numbers_.clear();
-    d_.lists_.clear();
-    d_.lives_.clear();
-    d_.paths_.release();
+  explicit Parser(RecordDecoder& decoder) noexcept : decoder_(decoder) {
+    decoder_.changes_.clear();
+    decoder_.list_numbers_.clear();
+    decoder_.lists_.clear();
+    decoder_.domains_.clear();
+    decoder_.paths_.release();
   }
 
-  bool commit(Seq seq, std::string_view payload) {
-    auto& record = d_.record_.emplace<CommitRecord>();
+  bool parse_commit(Seq seq, std::string_view payload) {
+    auto& record = decoder_.record_.emplace<CommitRecord>();
     record.seq = seq;
     std::uint64_t kind = 0;
-    const auto own = [&](const FieldReader& in) {
+    const auto handle_field = [&](const FieldReader& in) {
       if (in.is_number() && in.field() == 3) kind = in.number();
       if (in.is_bytes() && in.field() == 8) record.note = in.bytes();
     };
-    if (!changes_and(own, payload, record)) return false;
+    if (!parse_common_fields(handle_field, payload, record)) return false;
     if (kind < 1 || kind > static_cast<std::uint64_t>(CommitKind::kDaemon)) return false;
     record.kind = static_cast<CommitKind>(kind);
     return true;
   }
 
-  bool conflict(Seq seq, std::string_view payload) {
-    auto& record = d_.record_.emplace<ConflictRecord>();
+  bool parse_conflict(Seq seq, std::string_view payload) {
+    auto& record = decoder_.record_.emplace<ConflictRecord>();
     record.seq = seq;
-    const auto own = [&](const FieldReader& in) {
+    const auto handle_field = [&](const FieldReader& in) {
       if (in.is_number()) {
         if (in.field() == 9) record.blocking_seq = in.number();
         if (in.field() == 10) record.blocking_domid = static_cast<DomId>(in.number());
@@ -59,11 +59,11 @@ class RecordDecoder::Parser {
         if (in.field() == 11) record.request = in.bytes();
       }
     };
-    return changes_and(own, payload, record);
+    return parse_common_fields(handle_field, payload, record);
   }
 
-  bool start(Seq seq, std::string_view payload) {
-    auto& record = d_.record_.emplace<StartRecord>();
+  bool parse_start(Seq seq, std::string_view payload) {
+    auto& record = decoder_.record_.emplace<StartRecord>();
     record.seq = seq;
     FieldReader in(payload);
     while (in.next()) {
@@ -79,11 +79,11 @@ class RecordDecoder::Parser {
 
  private:
   /// Parses the fields common to commits and conflicts, and passes all others to `handle_field`.
-  template <typename Own, typename RecordOfChanges>
-  bool changes_and(const Own& own, std::string_view payload, RecordOfChanges& record) {
+  template <typename FieldHandler, typename RecordT>
+  bool parse_common_fields(const FieldHandler& handle_field, std::string_view payload, RecordT& record) {
     FieldReader in(payload);
     while (in.next()) {
-      bool good = true;
+      bool ok = true;
       if (in.is_number() && in.field() == 1) {
         record.time_us = unzigzag(in.number());
       } else if (in.is_number() && in.field() == 4) {
@@ -91,32 +91,32 @@ class RecordDecoder::Parser {
       } else if (in.is_number() && in.field() == 5) {
         record.base_seq = in.number();
       } else if (in.is_bytes() && in.field() == 2) {
-        good = origin(in.bytes(), record.origin);
+        ok = parse_origin(in.bytes(), record.origin);
       } else if (in.is_bytes() && in.field() == 6) {
-        good = list(in.bytes());
+        ok = parse_perm_list(in.bytes());
       } else if (in.is_bytes() && in.field() == 7) {
-        good = change(in.bytes());
+        ok = parse_change(in.bytes());
       } else {
-        own(in);
+        handle_field(in);
       }
-      if (!good) return false;
+      if (!ok) return false;
     }
     if (!in.ok() || !bind_lists()) return false;
-    record.changes = d_.changes_;
+    record.changes = decoder_.changes_;
     return true;
   }
 
-  static bool domid(std::uint64_t number, DomId& out) noexcept {
+  static bool parse_domid(std::uint64_t number, DomId& out) noexcept {
     if (number > 0xFFFF) return false;
     out = static_cast<DomId>(number);
     return true;
   }
 
-  static bool origin(std::string_view bytes, Origin& out) noexcept {
+  static bool parse_origin(std::string_view bytes, Origin& out) noexcept {
     FieldReader in(bytes);
     while (in.next()) {
       if (in.is_number()) {
-        if (in.field() == 1 && !domid(in.number(), out.domid)) return false;
+        if (in.field() == 1 && !parse_domid(in.number(), out.domid)) return false;
         if (in.field() == 2) out.incarnation = in.number();
         if (in.field() == 3) out.connection = in.number();
         if (in.field() == 4) out.pid = static_cast<std::int32_t>(in.number());
@@ -131,97 +131,97 @@ class RecordDecoder::Parser {
     return in.ok();
   }
 
-  bool list(std::string_view bytes) {
-    d_.entries_.clear();
+  bool parse_perm_list(std::string_view bytes) {
+    decoder_.entries_.clear();
     FieldReader in(bytes);
     while (in.next()) {
-      if (in.is_bytes() && in.field() == 3 && !entries(in.bytes())) return false;
+      if (in.is_bytes() && in.field() == 3 && !parse_perm_entries(in.bytes())) return false;
     }
-    if (!in.ok() || d_.entries_.empty()) return false;
-    d_.lists_.push_back(d_.perms_.intern(d_.entries_));
+    if (!in.ok() || decoder_.entries_.empty()) return false;
+    decoder_.lists_.push_back(decoder_.perms_.intern(decoder_.entries_));
     return true;
   }
 
-  bool entries(std::string_view packed) {
+  bool parse_perm_entries(std::string_view packed) {
     EntryReader in(packed);
     while (!in.done()) {
-      std::uint64_t right = 0;
-      if (!in.varint(right) || right >> 2 > d_.lives_.size()) return false;
-      if (right >> 2 == d_.lives_.size() && !life(in, d_.lives_.emplace_back())) return false;
-      protocol::PermEntry& out = d_.entries_.emplace_back(d_.lives_[right >> 2]);
-      out.access = static_cast<protocol::Access>(right & 3);
+      std::uint64_t entry_code = 0;
+      if (!in.varint(entry_code) || entry_code >> 2 > decoder_.domains_.size()) return false;
+      if (entry_code >> 2 == decoder_.domains_.size() && !parse_domain(in, decoder_.domains_.emplace_back())) return false;
+      protocol::PermEntry& out = decoder_.entries_.emplace_back(decoder_.domains_[entry_code >> 2]);
+      out.access = static_cast<protocol::Access>(entry_code & 3);
     }
     return true;
   }
 
-  static bool life(EntryReader& in, protocol::PermEntry& out) {
+  static bool parse_domain(EntryReader& in, protocol::PermEntry& out) {
     std::uint64_t number = 0;
-    if (!in.varint(number) || !domid(number, out.domid) || !in.varint(number)) return false;
+    if (!in.varint(number) || !parse_domid(number, out.domid) || !in.varint(number)) return false;
     out.incarnation = number - 1;  // An encoded 0 wraps around to kIncarnationStale.
     return true;
   }
 
   /// Prepends the first `prefix_length` bytes of `previous_path` to `path`.
-  bool join(std::string_view before, std::uint64_t shared, std::string_view& path) {
-    if (shared > before.size()) return false;
-    const std::size_t size = static_cast<std::size_t>(shared) + path.size();
-    auto* const out = static_cast<char*>(d_.paths_.allocate(size, 1));
-    const auto rest = std::copy_n(before.begin(), shared, out);
-    std::copy(path.begin(), path.end(), rest);
+  bool prepend_prefix(std::string_view previous_path, std::uint64_t prefix_length, std::string_view& path) {
+    if (prefix_length > previous_path.size()) return false;
+    const std::size_t size = static_cast<std::size_t>(prefix_length) + path.size();
+    auto* const out = static_cast<char*>(decoder_.paths_.allocate(size, 1));
+    const auto suffix_begin = std::copy_n(previous_path.begin(), prefix_length, out);
+    std::copy(path.begin(), path.end(), suffix_begin);
     path = {out, size};
     return true;
   }
 
-  bool change(std::string_view bytes) {
-    const std::string_view before = d_.changes_.empty() ? "" : d_.changes_.back().path;
-    Change& out = d_.changes_.emplace_back();
-    std::uint64_t shared = 0;
+  bool parse_change(std::string_view bytes) {
+    const std::string_view previous_path = decoder_.changes_.empty() ? "" : decoder_.changes_.back().path;
+    Change& out = decoder_.changes_.emplace_back();
+    std::uint64_t prefix_length = 0;
     std::uint64_t kind = 0;
     std::uint64_t list_number = 0;
-    std::uint64_t above = 0;
+    std::uint64_t ancestors = 0;
     FieldReader in(bytes);
     while (in.next()) {
       if (in.is_number()) {
         if (in.field() == 1) kind = in.number();
         if (in.field() == 2) out.implicit = in.number() != 0;
         if (in.field() == 5) list_number = in.number();
-        if (in.field() == 6) above = in.number();
-        if (in.field() == 7) shared = in.number();
+        if (in.field() == 6) ancestors = in.number();
+        if (in.field() == 7) prefix_length = in.number();
       } else if (in.is_bytes()) {
         if (in.field() == 3) out.path = in.bytes();
         if (in.field() == 4) out.value = in.bytes();
       }
     }
-    if (shared != 0 && !join(before, shared, out.path)) return false;
+    if (prefix_length != 0 && !prepend_prefix(previous_path, prefix_length, out.path)) return false;
     if (!in.ok() || kind < 1 || kind > static_cast<std::uint64_t>(ChangeKind::kSetPerms) ||
-        list_number > 0xFFFFFFFFU || !plausible_path(out.path)) {
+        list_number > 0xFFFFFFFFU || !is_plausible_path(out.path)) {
       return false;
     }
     out.kind = static_cast<ChangeKind>(kind);
-    d_.list_numbers_.push_back(static_cast<std::uint32_t>(list_number));
-    return above == 0 || same_above(above);
+    decoder_.list_numbers_.push_back(static_cast<std::uint32_t>(list_number));
+    return ancestors == 0 || expand_ancestors(ancestors);
   }
 
   /// Inserts implicit changes before the last change that apply the same operation to its `count`
   /// nearest ancestors, topmost first.
-  bool same_above(std::uint64_t count) {
-    const Change last = d_.changes_.back();
+  bool expand_ancestors(std::uint64_t count) {
+    const Change last = decoder_.changes_.back();
     const auto depth = static_cast<std::uint64_t>(std::ranges::count(last.path, '/'));
     if (!has_perms(last.kind) || count >= depth) return false;
-    const std::uint32_t list_number = d_.list_numbers_.back();
-    const std::size_t first = d_.changes_.size() - 1;
-    d_.changes_.resize(first + count);
+    const std::uint32_t list_number = decoder_.list_numbers_.back();
+    const std::size_t first = decoder_.changes_.size() - 1;
+    decoder_.changes_.resize(first + count);
     std::string_view path = last.path;
-    for (std::size_t i = d_.changes_.size(); i > first; --i) {
+    for (std::size_t i = decoder_.changes_.size(); i > first; --i) {
       path = path.substr(0, path.rfind('/'));
-      Change& change = d_.changes_[i - 1];
+      Change& change = decoder_.changes_[i - 1];
       change = {};
       change.kind = last.kind;
       change.implicit = true;
       change.path = path;
     }
-    d_.changes_.push_back(last);
-    d_.list_numbers_.resize(d_.changes_.size(), list_number);
+    decoder_.changes_.push_back(last);
+    decoder_.list_numbers_.resize(decoder_.changes_.size(), list_number);
     return true;
   }
 
@@ -231,48 +231,48 @@ class RecordDecoder::Parser {
 
   // Resolves permission list numbers. Runs last, because protobuf allows fields in any order.
   bool bind_lists() {
-    for (std::size_t i = 0; i < d_.changes_.size(); ++i) {
-      Change& change = d_.changes_[i];
-      const std::uint32_t number = d_.list_numbers_[i];
+    for (std::size_t i = 0; i < decoder_.changes_.size(); ++i) {
+      Change& change = decoder_.changes_[i];
+      const std::uint32_t number = decoder_.list_numbers_[i];
       if (!has_perms(change.kind)) continue;
-      if (number == 0 || number > d_.lists_.size()) return false;
-      change.perms = d_.lists_[number - 1];
+      if (number == 0 || number > decoder_.lists_.size()) return false;
+      change.perms = decoder_.lists_[number - 1];
     }
     return true;
   }
 
-  RecordDecoder& d_;
+  RecordDecoder& decoder_;
 };
 
 tl::expected<const Record*, RecordDecoder::Failure> RecordDecoder::decode(
     Seq seq, std::uint16_t type, std::string_view payload) {
   Parser parser(*this);
-  bool good = false;
+  bool ok = false;
   switch (static_cast<RecordType>(type)) {
     case RecordType::kCommit:
-      good = parser.commit(seq, payload);
+      ok = parser.parse_commit(seq, payload);
       break;
     case RecordType::kConflict:
-      good = parser.conflict(seq, payload);
+      ok = parser.parse_conflict(seq, payload);
       break;
     case RecordType::kStart:
-      good = parser.start(seq, payload);
+      ok = parser.parse_start(seq, payload);
       break;
     default: {
       StateRecord& record = record_.emplace<StateRecord>();
       record.seq = seq;
       switch (decode_state(static_cast<RecordType>(type), payload, record)) {
-        case StateDecoding::kUnknownType:
+        case StateDecodeResult::kUnknownType:
           return tl::unexpected(Failure::kUnknownType);
-        case StateDecoding::kMalformed:
+        case StateDecodeResult::kMalformed:
           break;
-        case StateDecoding::kGood:
-          good = true;
+        case StateDecodeResult::kOk:
+          ok = true;
           break;
       }
     }
   }
-  if (!good) return tl::unexpected(Failure::kMalformed);
+  if (!ok) return tl::unexpected(Failure::kMalformed);
   return &record_;
 }
 

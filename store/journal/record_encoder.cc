@@ -10,14 +10,14 @@ namespace {
 using namespace wire;
 
 // Up to this many permission lists per record are searched linearly. More use a hash table.
-constexpr std::size_t kListsSearched = 16;
+constexpr std::size_t kMaxListsForLinearSearch = 16;
 // If the lists have at most this many entries in total, domains are not deduplicated, because the
 // lookup would cost more than it saves.
-constexpr std::size_t kEntriesNotSearched = 4;
+constexpr std::size_t kMaxEntriesWithoutDedup = 4;
 
 std::size_t origin_size(const Origin& origin) noexcept {
   return number_size(origin.domid) + number_size(origin.incarnation) +
-         number_size(origin.connection) + number_size(extend(origin.pid)) +
+         number_size(origin.connection) + number_size(sign_extend(origin.pid)) +
          number_size(origin.uid) + bytes_size(origin.command) + number_size(origin.ordinal) +
          bytes_size(origin.started_by) + number_size(origin.first_seq);
 }
@@ -27,7 +27,7 @@ char* put_origin(char* out, const Origin& origin, std::size_t size) noexcept {
   out = put_number(out, 1, origin.domid);
   out = put_number(out, 2, origin.incarnation);
   out = put_number(out, 3, origin.connection);
-  out = put_number(out, 4, extend(origin.pid));
+  out = put_number(out, 4, sign_extend(origin.pid));
   out = put_number(out, 5, origin.uid);
   out = put_bytes(out, 6, origin.command);
   out = put_number(out, 7, origin.ordinal);
@@ -37,12 +37,12 @@ char* put_origin(char* out, const Origin& origin, std::size_t size) noexcept {
 
 /// Returns the length of the common prefix of the two paths, or 0 if it is too short to be worth
 /// the two bytes needed to encode it.
-std::uint32_t shared_bytes(std::string_view before, std::string_view path) noexcept {
-  constexpr std::size_t kMostShared = 127;
-  const std::size_t most = std::min({before.size(), path.size(), kMostShared});
-  const auto end = before.begin() + static_cast<std::ptrdiff_t>(most);
-  const auto shared = std::mismatch(before.begin(), end, path.begin()).first - before.begin();
-  return shared > 2 ? static_cast<std::uint32_t>(shared) : 0;
+std::uint32_t shared_prefix_length(std::string_view previous_path, std::string_view path) noexcept {
+  constexpr std::size_t kMaxPrefixLength = 127;
+  const std::size_t max_length = std::min({previous_path.size(), path.size(), kMaxPrefixLength});
+  const auto end = previous_path.begin() + static_cast<std::ptrdiff_t>(max_length);
+  const auto prefix_length = std::mismatch(previous_path.begin(), end, path.begin()).first - previous_path.begin();
+  return prefix_length > 2 ? static_cast<std::uint32_t>(prefix_length) : 0;
 }
 
 bool has_value(ChangeKind kind) noexcept {
@@ -63,11 +63,11 @@ bool is_implied_by(const Change& change, const Change& next) noexcept {
          (next.path.data() == change.path.data() || next.path.starts_with(change.path));
 }
 
-std::size_t change_size(const Change& change, std::uint32_t list, std::uint32_t above,
-                        std::uint32_t shared) noexcept {
-  return 2 + (change.implicit ? 2U : 0U) + bytes_size(change.path.substr(shared)) +
+std::size_t change_size(const Change& change, std::uint32_t list, std::uint32_t ancestors,
+                        std::uint32_t prefix_length) noexcept {
+  return 2 + (change.implicit ? 2U : 0U) + bytes_size(change.path.substr(prefix_length)) +
          (has_value(change.kind) ? bytes_size(change.value) : 0) + number_size(list) +
-         number_size(above) + number_size(shared);
+         number_size(ancestors) + number_size(prefix_length);
 }
 
 }  // namespace
@@ -81,14 +81,14 @@ RecordType RecordEncoder::type_of(const Record& record) noexcept {
 
 std::uint32_t RecordEncoder::list_number(const PermSet* set) {
   const std::size_t count = lists_.size();
-  if (count <= kListsSearched) {
+  if (count <= kMaxListsForLinearSearch) {
     for (std::size_t i = count; i > 0; --i) {
       if (lists_[i - 1] == set) return static_cast<std::uint32_t>(i);
     }
   } else {
-    while (numbers_.size() < count) numbers_.emplace(lists_[numbers_.size()], numbers_.size() + 1);
-    const auto found = numbers_.find(set);
-    if (found != numbers_.end()) return found->second;
+    while (list_index_.size() < count) list_index_.emplace(lists_[list_index_.size()], list_index_.size() + 1);
+    const auto found = list_index_.find(set);
+    if (found != list_index_.end()) return found->second;
   }
   lists_.push_back(set);
   return static_cast<std::uint32_t>(count + 1);
@@ -96,9 +96,9 @@ std::uint32_t RecordEncoder::list_number(const PermSet* set) {
 
 bool RecordEncoder::measure_changes(std::span<const Change> changes, std::size_t& size) {
   lists_.clear();
-  if (!numbers_.empty()) numbers_.clear();
-  steps_.clear();
-  std::uint32_t above = 0;
+  if (!list_index_.empty()) list_index_.clear();
+  encoded_changes_.clear();
+  std::uint32_t ancestors = 0;
   for (std::size_t i = 0; i < changes.size(); ++i) {
     const Change& change = changes[i];
     if (change.path.empty() || change.kind < ChangeKind::kCreate ||
@@ -109,16 +109,16 @@ bool RecordEncoder::measure_changes(std::span<const Change> changes, std::size_t
     if (has_perms(change.kind)) {
       if (!change.perms || change.perms->entries().empty()) return false;
       if (i + 1 < changes.size() && is_implied_by(change, changes[i + 1])) {
-        ++above;
+        ++ancestors;
         continue;
       }
       list = list_number(change.perms.get());
     }
-    const std::uint32_t shared =
-        steps_.empty() ? 0 : shared_bytes(steps_.back().change->path, change.path);
-    steps_.push_back({&change, list, above, shared});
-    size += message_size(change_size(change, list, above, shared));
-    above = 0;
+    const std::uint32_t prefix_length =
+        encoded_changes_.empty() ? 0 : shared_prefix_length(encoded_changes_.back().change->path, change.path);
+    encoded_changes_.push_back({&change, list, ancestors, prefix_length});
+    size += message_size(change_size(change, list, ancestors, prefix_length));
+    ancestors = 0;
   }
   size += measure_lists();
   return true;
@@ -127,24 +127,24 @@ bool RecordEncoder::measure_changes(std::span<const Change> changes, std::size_t
 std::size_t RecordEncoder::measure_lists() {
   list_bytes_.clear();
   list_ends_.clear();
-  if (!lives_.empty()) lives_.clear();
+  if (!domains_.empty()) domains_.clear();
   std::size_t entries = 0;
   for (const PermSet* set : lists_) entries += set->entries().size();
-  const bool may_repeat = entries > kEntriesNotSearched;
+  const bool deduplicate = entries > kMaxEntriesWithoutDedup;
   std::uint32_t count = 0;
   std::size_t size = 0;
   const auto put = [this](std::uint64_t number) {
-    char bytes[kMostVarint];
+    char bytes[kMaxVarintBytes];
     list_bytes_.append(bytes, put_varint(bytes, number));
   };
   for (const PermSet* set : lists_) {
     const std::size_t begin = list_bytes_.size();
     for (const auto& entry : set->entries()) {
-      std::uint32_t life = count;
-      if (may_repeat)
-        life = lives_.try_emplace({entry.domid, entry.incarnation}, count).first->second;
-      put(std::uint64_t{life} << 2 | static_cast<std::uint8_t>(entry.access));
-      if (life != count) continue;
+      std::uint32_t domain_number = count;
+      if (deduplicate)
+        domain_number = domains_.try_emplace({entry.domid, entry.incarnation}, count).first->second;
+      put(std::uint64_t{domain_number} << 2 | static_cast<std::uint8_t>(entry.access));
+      if (domain_number != count) continue;
       ++count;
       put(entry.domid);
       put(entry.incarnation + 1);  // kIncarnationStale wraps around to 0.
@@ -163,15 +163,15 @@ char* RecordEncoder::write_changes(char* out) const {
     out = put_bytes(out, 3, entries);
     begin = end;
   }
-  for (const auto& [change, list, above, shared] : steps_) {
-    out = put_header(out, 7, change_size(*change, list, above, shared));
+  for (const auto& [change, list, ancestors, prefix_length] : encoded_changes_) {
+    out = put_header(out, 7, change_size(*change, list, ancestors, prefix_length));
     out = put_number(out, 1, static_cast<std::uint8_t>(change->kind));
     if (change->implicit) out = put_number(out, 2, 1);
-    out = put_bytes(out, 3, change->path.substr(shared));
+    out = put_bytes(out, 3, change->path.substr(prefix_length));
     if (has_value(change->kind)) out = put_bytes(out, 4, change->value);
     out = put_number(out, 5, list);
-    out = put_number(out, 6, above);
-    out = put_number(out, 7, shared);
+    out = put_number(out, 6, ancestors);
+    out = put_number(out, 7, prefix_length);
   }
   return out;
 }

@@ -11,7 +11,7 @@
 
 #include "store/journal/journal.hh"
 #include "store/journal/record_codec.hh"
-#include "store/journal/survey.hh"
+#include "store/journal/journal_scan.hh"
 
 namespace vxs::store {
 
@@ -37,70 +37,70 @@ class Recovery {
   [[nodiscard]] std::uint64_t bytes_since_checkpoint() const noexcept { return replayed_bytes_; }
   /// Returns true if the state is reset to empty, and the records found are kept only for the
   /// history.
-  [[nodiscard]] bool begins_empty() const noexcept { return begins_empty_; }
-  [[nodiscard]] const Survey& survey() const noexcept { return survey_; }
+  [[nodiscard]] bool starts_empty() const noexcept { return starts_empty_; }
+  [[nodiscard]] const JournalScan& journal_scan() const noexcept { return journal_scan_; }
   /// Returns the frames of the last batch. They were readable but may exist only in the page cache:
   /// a batch is known to be durable only once another batch follows it. Empty if there is no such
   /// batch or a checkpoint covers it.
   [[nodiscard]] const std::string& last_batch() const noexcept { return last_batch_; }
 
   /// What to do with a segment. plans() has one element for each of journal_scan().segments.
-  struct Verdict {
+  struct SegmentPlan {
     Seq last_seq = 0;        ///< Last valid record. Less than first_seq if there is none.
-    std::uint64_t keep = 0;  ///< The file may be truncated to this size.
+    std::uint64_t valid_bytes = 0;  ///< The file may be truncated to this size.
     bool remove = false;     ///< The segment is unused, or follows the point of truncation.
   };
-  [[nodiscard]] const std::vector<Verdict>& verdicts() const noexcept { return verdicts_; }
+  [[nodiscard]] const std::vector<SegmentPlan>& plans() const noexcept { return plans_; }
 
  private:
   [[nodiscard]] bool same_boot(const SegmentIdentity& identity) const noexcept;
-  [[nodiscard]] std::string path_of(Seq checkpoint) const;
+  [[nodiscard]] std::string checkpoint_path(Seq checkpoint) const;
   void compute_limits();
-  void look_at_boot();
-  void find_highest();
+  void detect_other_boot();
+  void find_highest_seq();
   [[nodiscard]] tl::expected<void, JournalError> load_newest_checkpoint();
   [[nodiscard]] tl::expected<void, JournalError> replay();
   [[nodiscard]] IoResult<std::string> read_segment(const FoundSegment& segment) const;
   /// Returns false if the valid log ends in this segment.
   [[nodiscard]] tl::expected<bool, JournalError> replay_segment(std::size_t index);
-  [[nodiscard]] tl::expected<bool, JournalError> take(const FoundSegment& segment,
-                                                      const Frame& frame, std::uint64_t at);
+  [[nodiscard]] tl::expected<bool, JournalError> replay_frame(const FoundSegment& segment,
+                                                      const Frame& frame, std::uint64_t offset);
   [[nodiscard]] bool apply(const Record& record);
-  void note(const Record& record);
-  void note(const StateRecord& record);
-  void note_carried_out(const Record& record);
-  [[nodiscard]] bool had_ring(const Record& record) const;
-  [[nodiscard]] bool segment_ended(std::size_t index, Seq reached, bool torn, bool damaged,
-                                   std::uint64_t offset, std::uint64_t cut,
+  void update_report(const Record& record);
+  void update_report(const StateRecord& record);
+  void record_executed_request(const Record& record);
+  [[nodiscard]] bool is_domain_introduced(const Record& record) const;
+  [[nodiscard]] bool handle_segment_end(std::size_t index, Seq last_read, bool torn, bool damaged,
+                                   std::uint64_t offset, std::uint64_t tail_bytes,
                                    const std::string& reason);
-  void unreadable_segment(std::size_t index);
-  void drop_from(std::size_t index);
-  void missing_before(std::size_t index, bool begun);
-  [[nodiscard]] bool may_be_lost(std::size_t index, const SegmentIdentity& identity) const noexcept;
-  void set_damage(const std::string& path, std::uint64_t offset, const std::string& what);
+  void handle_unreadable_segment(std::size_t index);
+  void drop_segments_from(std::size_t index);
+  void handle_missing_records(std::size_t index, bool has_base_state);
+  [[nodiscard]] bool may_be_lost_in_reboot(std::size_t index, const SegmentIdentity& identity) const noexcept;
+  void set_damage(const std::string& path, std::uint64_t offset, const std::string& problem);
 
   static constexpr Seq kNoLimit = std::numeric_limits<Seq>::max();
 
   Env& env_;
   const JournalOptions& options_;
   Tree& tree_;
-  const Tree initial_;
+  const Tree initial_tree_;
   PermTable& perms_;
   RecoveryReport& report_;
   const ReplayHook& hook_;
   RecordDecoder decoder_;
-  Survey survey_;
+  JournalScan journal_scan_;
   std::vector<Seq> limits_;  ///< For each segment, the record after which all others are abandoned.
-  std::vector<Verdict> verdicts_;
-  std::size_t base_ = 0;  ///< Index of the segment that starts at the last state reset.
-  Seq base_first_ = 1;    ///< First sequence number after that reset.
-  Seq expected_ = 1;
+  std::vector<SegmentPlan> plans_;
+  std::size_t base_segment_ = 0;  ///< Index of the segment that starts at the last state reset.
+  Seq base_seq_ = 1;    ///< First sequence number after that reset.
+  Seq next_seq_ = 1;
   Seq last_seq_ = 0;
   std::set<Seq> bad_checkpoints_;
   Seq stop_before_ = kNoLimit;  ///< Replay stops before this record, which cannot be applied.
   /// Highest record applied so far. Prevents a second replay from calling the hook again.
-  Seq seen_ = 0;
-  bool begins_empty_ = false;
+  Seq highest_applied_ = 0;
+  bool starts_empty_ = false;
   std::string rings_;  ///< CheckpointMeta::rings of the loaded checkpoint.
   std::string last_batch_;
   std::uint64_t replayed_bytes_ = 0;

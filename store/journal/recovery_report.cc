@@ -5,63 +5,63 @@
 
 namespace vxs::store {
 
-void Recovery::note(const Record& record) {
+void Recovery::update_report(const Record& record) {
   const Origin* origin = nullptr;
   if (const auto* start = std::get_if<StartRecord>(&record)) {
-    report_.starts = std::max(report_.starts, start->incarnation);
+    report_.start_count = std::max(report_.start_count, start->incarnation);
     report_.history = start->history;
   } else if (const auto* conflict = std::get_if<ConflictRecord>(&record)) {
     origin = &conflict->origin;
   } else if (const auto* commit = std::get_if<CommitRecord>(&record)) {
     origin = &commit->origin;
   } else if (const auto* state = std::get_if<StateRecord>(&record)) {
-    note(*state);
+    update_report(*state);
   }
   if (origin != nullptr) {
     report_.last_connection = std::max(report_.last_connection, origin->connection);
   }
 }
 
-void Recovery::note(const StateRecord& record) {
+void Recovery::update_report(const StateRecord& record) {
   ConnectionId connection = 0;
   if (const auto* watch = std::get_if<WatchAdded>(&record.change)) connection = watch->connection;
   if (const auto* reset = std::get_if<ConnectionReset>(&record.change)) {
     connection = reset->connection;
   }
-  if (const auto* ring = std::get_if<DomainIntroduced>(&record.change)) {
-    connection = ring->connection;
+  if (const auto* introduced = std::get_if<DomainIntroduced>(&record.change)) {
+    connection = introduced->connection;
   }
   connection = std::max(connection, record.request.connection);
   report_.last_connection = std::max(report_.last_connection, connection);
 }
 
-void Recovery::note_carried_out(const Record& record) {
+void Recovery::record_executed_request(const Record& record) {
   RequestId request;
-  CarriedOut done{.seq = record_seq(record)};
+  ExecutedRequest executed{.seq = record_seq(record)};
   if (const auto* commit = std::get_if<CommitRecord>(&record)) {
     request = {commit->origin.connection, commit->origin.ordinal};
-    done.tx_id = commit->tx_id;
+    executed.tx_id = commit->tx_id;
   } else if (const auto* conflict = std::get_if<ConflictRecord>(&record)) {
     request = {conflict->origin.connection, conflict->origin.ordinal};
-    done.tx_id = conflict->tx_id;
-    done.conflict = true;
+    executed.tx_id = conflict->tx_id;
+    executed.conflict = true;
   } else if (const auto* state = std::get_if<StateRecord>(&record)) {
     request = state->request;
   }
   if (request.connection == 0 || request.ordinal == 0) return;
-  done.ordinal = request.ordinal;
-  CarriedOut& newest = report_.carried_out[request.connection];
-  if (done.ordinal >= newest.ordinal) newest = done;
+  executed.ordinal = request.ordinal;
+  ExecutedRequest& newest = report_.executed_requests[request.connection];
+  if (executed.ordinal >= newest.ordinal) newest = executed;
 }
 
 /// Returns true if `record` is a DomainIntroduced or DomainGone for a domain that is currently
 /// introduced.
-bool Recovery::had_ring(const Record& record) const {
+bool Recovery::is_domain_introduced(const Record& record) const {
   const auto* state = std::get_if<StateRecord>(&record);
   if (state == nullptr) return false;
   std::optional<DomId> domid;
   if (const auto* gone = std::get_if<DomainGone>(&state->change)) domid = gone->domid;
-  if (const auto* ring = std::get_if<DomainIntroduced>(&state->change)) domid = ring->domid;
+  if (const auto* introduced = std::get_if<DomainIntroduced>(&state->change)) domid = introduced->domid;
   if (!domid) return false;
   const auto found = report_.system.domains.find(*domid);
   return found != report_.system.domains.end() && found->second.introduced;

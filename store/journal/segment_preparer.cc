@@ -10,10 +10,10 @@ namespace vxs::store {
 
 SegmentPreparer::~SegmentPreparer() {
   if (!started_) return;
-  if (auto made = take()) store_.discard(std::move(*made));
+  if (auto segment = take()) store_.discard(std::move(*segment));
 }
 
-void SegmentPreparer::make() noexcept {
+void SegmentPreparer::create_segment() noexcept {
   try {
     result_ = store_.create();
   } catch (const std::exception&) {  // std::bad_alloc
@@ -27,9 +27,9 @@ void SegmentPreparer::start() {
   started_ = true;
   done_.store(false, std::memory_order_relaxed);
   try {
-    thread_ = std::thread([this] { make(); });
+    thread_ = std::thread([this] { create_segment(); });
   } catch (const std::system_error&) {
-    make();  // Cannot start a thread, so do the work synchronously.
+    create_segment();  // Cannot start a thread, so do the work synchronously.
   }
 }
 

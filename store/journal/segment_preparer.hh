@@ -29,7 +29,7 @@ class SegmentPreparer {
   [[nodiscard]] IoResult<std::shared_ptr<Segment>> take();
 
  private:
-  void make() noexcept;
+  void create_segment() noexcept;
 
   SegmentStore& store_;
   std::thread thread_;

@@ -9,20 +9,20 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::uint64_t kPage = 4096;
+constexpr std::uint64_t kPageBytes = 4096;
 
-std::uint64_t segment_size_for(std::uint64_t usual, std::size_t frame_bytes) noexcept {
+std::uint64_t segment_size_for(std::uint64_t default_size, std::size_t frame_bytes) noexcept {
   const std::uint64_t needed =
       kSegmentHeaderBytes + kBatchHeaderBytes + kBatchTrailerBytes + std::uint64_t{frame_bytes};
-  const std::uint64_t size = usual > needed ? usual : needed;
-  return (size + kPage - 1) & ~(kPage - 1);
+  const std::uint64_t size = default_size > needed ? default_size : needed;
+  return (size + kPageBytes - 1) & ~(kPageBytes - 1);
 }
 
 /// Returns true if a closed segment is no longer needed. A segment that marks a state reset is kept
 /// until `covered` reaches its first sequence number, even if it contains no records.
 bool is_covered(const Segment& segment, Seq covered) noexcept {
   const Seq first = segment.opening.first_seq;
-  if (segment.opening.begins_empty) return std::max(segment.last_seq, first) <= covered;
+  if (segment.opening.starts_empty) return std::max(segment.last_seq, first) <= covered;
   return segment.last_seq <= covered || segment.last_seq < first;
 }
 
@@ -38,21 +38,21 @@ SegmentStore::SegmentStore(Env& env, const JournalOptions& options, SegmentKind 
       next_number_(first_number) {}
 
 SegmentStore::~SegmentStore() {
-  if (freeing_.joinable()) freeing_.join();
+  if (unmap_thread_.joinable()) unmap_thread_.join();
 }
 
 bool SegmentStore::exceeds_budget(std::size_t frame_bytes) const noexcept {
   return segment_size_for(options_.segment_bytes, frame_bytes) > budget();
 }
 
-bool SegmentStore::is_pressed(std::size_t frame_bytes) const noexcept {
+bool SegmentStore::is_under_pressure(std::size_t frame_bytes) const noexcept {
   return bytes() + segment_size_for(options_.segment_bytes, frame_bytes) > budget() / 2;
 }
 
 IoResult<std::shared_ptr<Segment>> SegmentStore::create(std::size_t frame_bytes,
-                                                        std::uint64_t at_most) {
-  const std::uint64_t usual = std::min(options_.segment_bytes, at_most);
-  const std::uint64_t size = segment_size_for(usual, frame_bytes);
+                                                        std::uint64_t max_bytes) {
+  const std::uint64_t default_size = std::min(options_.segment_bytes, max_bytes);
+  const std::uint64_t size = segment_size_for(default_size, frame_bytes);
   std::uint64_t number = 0;
   {
     const std::scoped_lock lock(mutex_);
@@ -63,20 +63,20 @@ IoResult<std::shared_ptr<Segment>> SegmentStore::create(std::size_t frame_bytes,
     bytes_.fetch_add(size, std::memory_order_relaxed);
     number = next_number_++;
   }
-  auto made = make(number, size);
-  if (!made) forget_bytes(size);
-  return made;
+  auto created = allocate_segment(number, size);
+  if (!created) release_bytes(size);
+  return created;
 }
 
 void SegmentStore::raise_budget(std::uint64_t bytes) noexcept {
   if (bytes > budget()) budget_.store(bytes, std::memory_order_relaxed);
 }
 
-void SegmentStore::forget_bytes(std::uint64_t size) noexcept {
+void SegmentStore::release_bytes(std::uint64_t size) noexcept {
   bytes_.fetch_sub(size, std::memory_order_relaxed);
 }
 
-IoResult<std::shared_ptr<Segment>> SegmentStore::make(std::uint64_t number, std::uint64_t size) {
+IoResult<std::shared_ptr<Segment>> SegmentStore::allocate_segment(std::uint64_t number, std::uint64_t size) {
   auto segment = std::make_shared<Segment>();
   segment->bytes = size;
   segment->identity = {.number = number,
@@ -100,24 +100,24 @@ IoResult<std::shared_ptr<Segment>> SegmentStore::make(std::uint64_t number, std:
     std::memcpy(segment->mapping->bytes().data(), identity.data(), identity.size());
     return segment;
   }
-  if (auto made = make_written(*segment, identity); !made) {
+  if (auto created = create_segment_file(*segment, identity); !created) {
     segment->file.reset();
     (void)env_.remove_file(segment->path);  // Best effort; the file may not exist.
-    return tl::unexpected(made.error());
+    return tl::unexpected(created.error());
   }
   return segment;
 }
 
-IoResult<void> SegmentStore::make_written(Segment& segment, const std::string& identity) {
+IoResult<void> SegmentStore::create_segment_file(Segment& segment, const std::string& identity) {
   auto file = env_.create_file(segment.path);
   if (!file) return tl::unexpected(file.error());
   segment.file = std::move(*file);
-  if (auto done = segment.file->preallocate(segment.bytes); !done) return done;
-  if (auto done = segment.file->write_at(0, identity); !done) return done;
+  if (auto result = segment.file->preallocate(segment.bytes); !result) return result;
+  if (auto result = segment.file->write_at(0, identity); !result) return result;
   if (options_.durability != Durability::kDisk) return {};
   // Sync before the first record is written, so that an unreadable header always indicates damage
   // and never a torn write.
-  if (auto done = segment.file->sync(); !done) return done;
+  if (auto result = segment.file->sync(); !result) return result;
   return env_.sync_directory(options_.directory);
 }
 
@@ -141,7 +141,7 @@ IoResult<void> SegmentStore::activate(const std::shared_ptr<Segment>& segment,
   return {};
 }
 
-IoResult<void> SegmentStore::sync_names() { return env_.sync_directory(options_.directory); }
+IoResult<void> SegmentStore::sync_directory() { return env_.sync_directory(options_.directory); }
 
 void SegmentStore::close_open(Seq last_seq) {
   const std::scoped_lock lock(mutex_);
@@ -152,11 +152,11 @@ void SegmentStore::close_open(Seq last_seq) {
   }
 }
 
-void SegmentStore::cut(Segment& segment, std::uint64_t bytes) {
+void SegmentStore::truncate(Segment& segment, std::uint64_t bytes) {
   if (!segment.file->truncate(bytes)) return;
   const std::scoped_lock lock(mutex_);
   if (segment.bytes <= bytes) return;
-  forget_bytes(segment.bytes - bytes);
+  release_bytes(segment.bytes - bytes);
   segment.bytes = bytes;
 }
 
@@ -164,16 +164,16 @@ void SegmentStore::discard(std::shared_ptr<Segment> segment) {
   if (!segment) return;
   // If this fails, the next recovery removes the file.
   if (!segment->path.empty()) (void)env_.remove_file(segment->path);
-  forget_bytes(segment->bytes);
+  release_bytes(segment->bytes);
 }
 
-bool SegmentStore::take_back(const std::shared_ptr<Segment>& segment) {
+bool SegmentStore::remove_abandoned(const std::shared_ptr<Segment>& segment) {
   if (!segment->path.empty()) {
     const auto removed = env_.remove_file(segment->path);
     if (!removed && removed.error().code != ENOENT) return false;
   }
   const std::scoped_lock lock(mutex_);
-  if (std::erase(segments_, segment) != 0) forget_bytes(segment->bytes);
+  if (std::erase(segments_, segment) != 0) release_bytes(segment->bytes);
   return true;
 }
 
@@ -184,7 +184,7 @@ void SegmentStore::adopt(std::shared_ptr<Segment> segment) {
 }
 
 void SegmentStore::remove_covered(Seq covered) {
-  std::vector<std::shared_ptr<Segment>> gone;
+  std::vector<std::shared_ptr<Segment>> removed_segments;
   {
     const std::scoped_lock lock(mutex_);
     std::size_t count = 0;
@@ -193,29 +193,29 @@ void SegmentStore::remove_covered(Seq covered) {
       ++count;
     }
     const auto end = segments_.begin() + static_cast<std::ptrdiff_t>(count);
-    gone.assign(segments_.begin(), end);
+    removed_segments.assign(segments_.begin(), end);
     segments_.erase(segments_.begin(), end);
   }
-  for (std::size_t i = 0; i < gone.size(); ++i) {
-    if (!remove(*gone[i])) {
+  for (std::size_t i = 0; i < removed_segments.size(); ++i) {
+    if (!remove(*removed_segments[i])) {
       // Segments must be removed oldest first, or the log would have a gap. Keep the rest for the
       // next call.
       const std::scoped_lock lock(mutex_);
-      segments_.insert(segments_.begin(), gone.begin() + static_cast<std::ptrdiff_t>(i),
-                       gone.end());
-      gone.resize(i);
+      segments_.insert(segments_.begin(), removed_segments.begin() + static_cast<std::ptrdiff_t>(i),
+                       removed_segments.end());
+      removed_segments.resize(i);
       break;
     }
   }
-  free_later(std::move(gone));
+  unmap_in_background(std::move(removed_segments));
 }
 
 // Unmapping 16 MiB frees 4096 pages one by one and takes about 4 ms, so keep it off the event loop.
-void SegmentStore::free_later(std::vector<std::shared_ptr<Segment>> gone) {
-  if (gone.empty() || kind_ != SegmentKind::kMapped) return;
-  if (freeing_.joinable()) freeing_.join();
+void SegmentStore::unmap_in_background(std::vector<std::shared_ptr<Segment>> removed_segments) {
+  if (removed_segments.empty() || kind_ != SegmentKind::kMapped) return;
+  if (unmap_thread_.joinable()) unmap_thread_.join();
   try {
-    freeing_ = std::thread([dead = std::move(gone)]() mutable { dead.clear(); });
+    unmap_thread_ = std::thread([segments = std::move(removed_segments)]() mutable { segments.clear(); });
   } catch (const std::system_error&) {
     return;  // Cannot start a thread; the segments were unmapped synchronously.
   }
@@ -226,7 +226,7 @@ bool SegmentStore::remove(const Segment& segment) {
     const auto removed = env_.remove_file(segment.path);
     if (!removed && removed.error().code != ENOENT) return false;
   }
-  forget_bytes(segment.bytes);
+  release_bytes(segment.bytes);
   return true;
 }
 
@@ -234,11 +234,11 @@ void SegmentStore::remove_empty() {
   const std::scoped_lock lock(mutex_);
   std::erase_if(segments_, [this](const std::shared_ptr<Segment>& segment) {
     return !segment->open && segment->last_seq < segment->opening.first_seq &&
-           !segment->opening.begins_empty && remove(*segment);
+           !segment->opening.starts_empty && remove(*segment);
   });
 }
 
-bool SegmentStore::is_in_place() const {
+bool SegmentStore::segment_file_exists() const {
   std::string path;
   {
     const std::scoped_lock lock(mutex_);
@@ -249,7 +249,7 @@ bool SegmentStore::is_in_place() const {
   return path.empty() || env_.exists(path);
 }
 
-SegmentStore::Found SegmentStore::find(Seq seq) const {
+SegmentStore::FindResult SegmentStore::find(Seq seq) const {
   const std::scoped_lock lock(mutex_);
   for (auto it = segments_.rbegin(); it != segments_.rend(); ++it) {
     const Segment& segment = **it;
@@ -260,11 +260,11 @@ SegmentStore::Found SegmentStore::find(Seq seq) const {
   return {};
 }
 
-Seq SegmentStore::next_beginning(Seq from) const {
+Seq SegmentStore::next_reset(Seq from) const {
   const std::scoped_lock lock(mutex_);
   for (const auto& segment : segments_) {
     const SegmentOpening& opening = segment->opening;
-    if (opening.begins_empty && opening.first_seq >= from) return opening.first_seq;
+    if (opening.starts_empty && opening.first_seq >= from) return opening.first_seq;
   }
   return 0;
 }

@@ -45,31 +45,31 @@ class SegmentStore {
   /// `frame_bytes`. Thread-safe. Returns ENOSPC if the budget would be exceeded, or an error from
   /// the Env. Leaves no file behind on error.
   [[nodiscard]] IoResult<std::shared_ptr<Segment>> create(std::size_t frame_bytes = 0,
-                                                          std::uint64_t at_most = ~std::uint64_t{
+                                                          std::uint64_t max_bytes = ~std::uint64_t{
                                                               0});
   /// Returns true if a frame of this size would exceed the budget even in an empty journal.
   [[nodiscard]] bool exceeds_budget(std::size_t frame_bytes) const noexcept;
   /// Returns true if another segment for a frame of this size would bring usage above half of the
   /// budget. At that point, segments are no longer kept just as a fallback for a corrupt
   /// checkpoint.
-  [[nodiscard]] bool is_pressed(std::size_t frame_bytes = 0) const noexcept;
+  [[nodiscard]] bool is_under_pressure(std::size_t frame_bytes = 0) const noexcept;
 
   /// Writes the opening block of `segment` without syncing it, closes the currently open segment at
   /// opening.continues_from, and makes `segment` the open one. On error, the store is unchanged.
   [[nodiscard]] IoResult<void> activate(const std::shared_ptr<Segment>& segment,
                                         const SegmentOpening& opening);
   /// Syncs the journal directory, making the segments' directory entries durable.
-  [[nodiscard]] IoResult<void> sync_names();
+  [[nodiscard]] IoResult<void> sync_directory();
   /// Closes the open segment at `last_seq` without opening another.
   void close_open(Seq last_seq);
   /// Truncates a closed kWritten segment to `bytes` and returns the space to the budget. Best
   /// effort.
-  void cut(Segment& segment, std::uint64_t bytes);
+  void truncate(Segment& segment, std::uint64_t bytes);
   /// Removes a segment that was never activated. Accepts null.
   void discard(std::shared_ptr<Segment> segment);
   /// Removes an activated or discarded segment that holds no valid records. Returns false if its
   /// file could not be removed.
-  [[nodiscard]] bool take_back(const std::shared_ptr<Segment>& segment);
+  [[nodiscard]] bool remove_abandoned(const std::shared_ptr<Segment>& segment);
   /// Adds a closed segment found by recovery. Segments must be added in log order.
   void adopt(std::shared_ptr<Segment> segment);
   /// Removes the segments that have no record after `covered`. Writer thread only.
@@ -79,19 +79,19 @@ class SegmentStore {
   void remove_empty();
 
   /// Returns false if the open segment is backed by a file that has been deleted.
-  [[nodiscard]] bool is_in_place() const;
+  [[nodiscard]] bool segment_file_exists() const;
 
-  struct Found {
+  struct FindResult {
     std::shared_ptr<Segment> segment;
     Seq last_seq = 0;  ///< Undefined while the segment is open.
     bool open = false;
   };
   /// Finds the segment that holds or will hold record `seq`. The result's `segment` is null if
   /// there is no such segment.
-  [[nodiscard]] Found find(Seq seq) const;
+  [[nodiscard]] FindResult find(Seq seq) const;
   /// Returns the first sequence number at or after `from` at which the state was reset to empty, or
   /// 0.
-  [[nodiscard]] Seq next_beginning(Seq from) const;
+  [[nodiscard]] Seq next_reset(Seq from) const;
 
   [[nodiscard]] std::uint64_t bytes() const noexcept {
     return bytes_.load(std::memory_order_relaxed);
@@ -99,14 +99,14 @@ class SegmentStore {
   /// Implements Journal::raise_budget(). Thread-safe.
   void raise_budget(std::uint64_t bytes) noexcept;
   /// All records up to this one are durable. Advanced by the writer; may be read from any thread.
-  std::atomic<Seq> safe_seq{0};
+  std::atomic<Seq> durable_seq{0};
 
  private:
-  [[nodiscard]] IoResult<std::shared_ptr<Segment>> make(std::uint64_t number, std::uint64_t size);
-  [[nodiscard]] IoResult<void> make_written(Segment& segment, const std::string& identity);
+  [[nodiscard]] IoResult<std::shared_ptr<Segment>> allocate_segment(std::uint64_t number, std::uint64_t size);
+  [[nodiscard]] IoResult<void> create_segment_file(Segment& segment, const std::string& identity);
   [[nodiscard]] bool remove(const Segment& segment);
-  void free_later(std::vector<std::shared_ptr<Segment>> gone);
-  void forget_bytes(std::uint64_t size) noexcept;
+  void unmap_in_background(std::vector<std::shared_ptr<Segment>> removed_segments);
+  void release_bytes(std::uint64_t size) noexcept;
   [[nodiscard]] std::uint64_t budget() const noexcept {
     return budget_.load(std::memory_order_relaxed);
   }
@@ -120,7 +120,7 @@ class SegmentStore {
   std::uint64_t next_number_;
   std::vector<std::shared_ptr<Segment>> segments_;  ///< Activated segments, oldest first.
   std::atomic<std::uint64_t> bytes_{0};
-  std::thread freeing_;  ///< Started by remove_covered() to unmap segments.
+  std::thread unmap_thread_;  ///< Started by remove_covered() to unmap segments.
 };
 
 }  // namespace vxs::store

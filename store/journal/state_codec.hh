@@ -22,9 +22,9 @@ inline constexpr unsigned kByOrdinal = 13;
 /// Writes exactly the number of bytes that measure_state() computed.
 void write_state(const StateRecord& record, char* out) noexcept;
 
-enum class StateDecoding : std::uint8_t { kGood, kUnknownType, kMalformed };
+enum class StateDecodeResult : std::uint8_t { kOk, kUnknownType, kMalformed };
 /// Sets every member of `out` except its sequence number. The views in `out` point into `payload`.
-[[nodiscard]] StateDecoding decode_state(RecordType type, std::string_view payload,
+[[nodiscard]] StateDecodeResult decode_state(RecordType type, std::string_view payload,
                                          StateRecord& out) noexcept;
 
 /// Returns true if `path` starts with '/' or '@' and contains no NUL. Both the encoder and the

@@ -10,7 +10,7 @@ namespace {
 using wire::FieldReader;
 
 template <typename Number>
-bool take(const FieldReader& in, Number& out) noexcept {
+bool read_number(const FieldReader& in, Number& out) noexcept {
   if (in.number() > std::numeric_limits<Number>::max()) return false;
   out = static_cast<Number>(in.number());
   return true;
@@ -19,12 +19,12 @@ bool take(const FieldReader& in, Number& out) noexcept {
 // decode_number() and decode_bytes() store one field in `change`, and return false if its value is
 // invalid. Unknown fields come from a newer version and are skipped.
 
-bool take_number(WatchAdded& change, const FieldReader& in) noexcept {
+bool decode_number(WatchAdded& change, const FieldReader& in) noexcept {
   switch (in.field()) {
     case 2:
-      return take(in, change.connection);
+      return read_number(in, change.connection);
     case 5:
-      return take(in, change.depth.emplace());
+      return read_number(in, change.depth.emplace());
     case 6:
       change.relative = in.number() != 0;
       return true;
@@ -32,115 +32,115 @@ bool take_number(WatchAdded& change, const FieldReader& in) noexcept {
       return true;
   }
 }
-bool take_bytes(WatchAdded& change, const FieldReader& in) noexcept {
+bool decode_bytes(WatchAdded& change, const FieldReader& in) noexcept {
   if (in.field() == 3) change.path = in.bytes();
   if (in.field() == 4) change.token = in.bytes();
   return true;
 }
-bool is_whole(const WatchAdded& change) noexcept { return is_watch_path(change.path); }
+bool is_complete(const WatchAdded& change) noexcept { return is_watch_path(change.path); }
 
-bool take_number(WatchRemoved& change, const FieldReader& in) noexcept {
-  return in.field() != 2 || take(in, change.connection);
+bool decode_number(WatchRemoved& change, const FieldReader& in) noexcept {
+  return in.field() != 2 || read_number(in, change.connection);
 }
-bool take_bytes(WatchRemoved& change, const FieldReader& in) noexcept {
+bool decode_bytes(WatchRemoved& change, const FieldReader& in) noexcept {
   if (in.field() == 3) change.path = in.bytes();
   if (in.field() == 4) change.token = in.bytes();
   return true;
 }
-bool is_whole(const WatchRemoved& change) noexcept { return is_watch_path(change.path); }
+bool is_complete(const WatchRemoved& change) noexcept { return is_watch_path(change.path); }
 
-bool take_number(ConnectionReset& change, const FieldReader& in) noexcept {
-  if (in.field() == 3) change.frozen = in.number() != 0;
-  return in.field() != 2 || take(in, change.connection);
+bool decode_number(ConnectionReset& change, const FieldReader& in) noexcept {
+  if (in.field() == 3) change.ring_disabled = in.number() != 0;
+  return in.field() != 2 || read_number(in, change.connection);
 }
 
-bool take_number(DomainKnown& change, const FieldReader& in) noexcept {
+bool decode_number(DomainKnown& change, const FieldReader& in) noexcept {
   switch (in.field()) {
     case 2:
-      return take(in, change.domid);
+      return read_number(in, change.domid);
     case 3:
-      return take(in, change.incarnation);
+      return read_number(in, change.incarnation);
     case 5:
-      return take(in, change.unique_id);
+      return read_number(in, change.unique_id);
     default:
       return true;
   }
 }
-bool take_handle(const FieldReader& in, std::array<std::uint8_t, 16>& handle) noexcept {
+bool decode_handle(const FieldReader& in, std::array<std::uint8_t, 16>& handle) noexcept {
   if (in.bytes().size() != handle.size()) return false;
   std::copy(in.bytes().begin(), in.bytes().end(), handle.begin());
   return true;
 }
-bool take_bytes(DomainKnown& change, const FieldReader& in) noexcept {
-  return in.field() != 4 || take_handle(in, change.handle);
+bool decode_bytes(DomainKnown& change, const FieldReader& in) noexcept {
+  return in.field() != 4 || decode_handle(in, change.handle);
 }
 
-bool take_number(DomainIntroduced& change, const FieldReader& in) noexcept {
+bool decode_number(DomainIntroduced& change, const FieldReader& in) noexcept {
   switch (in.field()) {
     case 2:
-      return take(in, change.domid);
+      return read_number(in, change.domid);
     case 3:
-      return take(in, change.incarnation);
+      return read_number(in, change.incarnation);
     case 4:
-      return take(in, change.connection);
+      return read_number(in, change.connection);
     case 5:
-      return take(in, change.gfn);
+      return read_number(in, change.gfn);
     case 6:
-      return take(in, change.remote_port);
+      return read_number(in, change.remote_port);
     default:
       return true;
   }
 }
 
-bool take_bytes(DomainIntroduced& change, const FieldReader& in) noexcept {
-  return in.field() != 7 || take_handle(in, change.handle);
+bool decode_bytes(DomainIntroduced& change, const FieldReader& in) noexcept {
+  return in.field() != 7 || decode_handle(in, change.handle);
 }
 
-bool take_number(DomainGone& change, const FieldReader& in) noexcept {
-  return in.field() != 2 || take(in, change.domid);
+bool decode_number(DomainGone& change, const FieldReader& in) noexcept {
+  return in.field() != 2 || read_number(in, change.domid);
 }
 
-bool take_number(DomainShutdown& change, const FieldReader& in) noexcept {
+bool decode_number(DomainShutdown& change, const FieldReader& in) noexcept {
   if (in.field() == 3) change.seen = in.number() != 0;
-  if (in.field() == 4) return take(in, change.reason.emplace());
-  return in.field() != 2 || take(in, change.domid);
+  if (in.field() == 4) return read_number(in, change.reason.emplace());
+  return in.field() != 2 || read_number(in, change.domid);
 }
 
-bool take_number(DomainTarget& change, const FieldReader& in) noexcept {
-  if (in.field() == 2) return take(in, change.domid);
-  return in.field() != 3 || take(in, change.target);
+bool decode_number(DomainTarget& change, const FieldReader& in) noexcept {
+  if (in.field() == 2) return read_number(in, change.domid);
+  return in.field() != 3 || read_number(in, change.target);
 }
 
-bool take_number(DomainFeatures& change, const FieldReader& in) noexcept {
-  if (in.field() == 2) return take(in, change.domid);
-  return in.field() != 3 || take(in, change.features);
+bool decode_number(DomainFeatures& change, const FieldReader& in) noexcept {
+  if (in.field() == 2) return read_number(in, change.domid);
+  return in.field() != 3 || read_number(in, change.features);
 }
 
-bool take_number(QuotaSet& change, const FieldReader& in) noexcept {
-  if (in.field() == 2) return take(in, change.domid.emplace());
+bool decode_number(QuotaSet& change, const FieldReader& in) noexcept {
+  if (in.field() == 2) return read_number(in, change.domid.emplace());
   if (in.field() == 5) change.configured = in.number() != 0;
-  return in.field() != 4 || take(in, change.value);
+  return in.field() != 4 || read_number(in, change.value);
 }
-bool take_bytes(QuotaSet& change, const FieldReader& in) noexcept {
+bool decode_bytes(QuotaSet& change, const FieldReader& in) noexcept {
   if (in.field() == 3) change.name = in.bytes();
   return true;
 }
-bool is_whole(const QuotaSet& change) noexcept { return !change.name.empty(); }
+bool is_complete(const QuotaSet& change) noexcept { return !change.name.empty(); }
 
 template <typename Change>
-bool take_bytes(Change&, const FieldReader&) noexcept {
+bool decode_bytes(Change&, const FieldReader&) noexcept {
   return true;
 }
 template <typename Change>
-bool is_whole(const Change&) noexcept {
+bool is_complete(const Change&) noexcept {
   return true;
 }
 
 template <typename Change>
-StateDecoding decode_change(std::string_view payload, StateRecord& out, Change change = {}) {
+StateDecodeResult decode_change(std::string_view payload, StateRecord& out, Change change = {}) {
   FieldReader in(payload);
   while (in.next()) {
-    bool good = true;
+    bool ok = true;
     if (in.is_number() && in.field() == 1) {
       out.time_us = wire::unzigzag(in.number());
     } else if (in.is_number() && in.field() == kByConnection) {
@@ -148,20 +148,20 @@ StateDecoding decode_change(std::string_view payload, StateRecord& out, Change c
     } else if (in.is_number() && in.field() == kByOrdinal) {
       out.request.ordinal = in.number();
     } else if (in.is_number()) {
-      good = take_number(change, in);
+      ok = decode_number(change, in);
     } else if (in.is_bytes()) {
-      good = take_bytes(change, in);
+      ok = decode_bytes(change, in);
     }
-    if (!good) return StateDecoding::kMalformed;
+    if (!ok) return StateDecodeResult::kMalformed;
   }
-  if (!in.ok() || !is_whole(change)) return StateDecoding::kMalformed;
+  if (!in.ok() || !is_complete(change)) return StateDecodeResult::kMalformed;
   out.change = change;
-  return StateDecoding::kGood;
+  return StateDecodeResult::kOk;
 }
 
 }  // namespace
 
-StateDecoding decode_state(RecordType type, std::string_view payload, StateRecord& out) noexcept {
+StateDecodeResult decode_state(RecordType type, std::string_view payload, StateRecord& out) noexcept {
   switch (type) {
     case RecordType::kWatchAdded:
       return decode_change<WatchAdded>(payload, out);
@@ -185,7 +185,7 @@ StateDecoding decode_state(RecordType type, std::string_view payload, StateRecor
     case RecordType::kQuotaSet:
       return decode_change<QuotaSet>(payload, out);
     default:
-      return StateDecoding::kUnknownType;
+      return StateDecodeResult::kUnknownType;
   }
 }
 

@@ -10,7 +10,7 @@ namespace {
 class Sizer {
  public:
   void number(unsigned, std::uint64_t value) noexcept { size_ += wire::number_size(value); }
-  void present(unsigned, std::uint64_t value) noexcept { size_ += 1 + wire::varint_size(value); }
+  void optional_number(unsigned, std::uint64_t value) noexcept { size_ += 1 + wire::varint_size(value); }
   void bytes(unsigned, std::string_view value) noexcept { size_ += wire::bytes_size(value); }
   [[nodiscard]] std::size_t size() const noexcept { return size_; }
 
@@ -25,7 +25,7 @@ class Writer {
     out_ = wire::put_number(out_, field, value);
   }
   /// Writes an optional field, which is encoded even if its value is 0.
-  void present(unsigned field, std::uint64_t value) noexcept {
+  void optional_number(unsigned field, std::uint64_t value) noexcept {
     *out_++ = wire::tag(field, wire::kVarint);
     out_ = wire::put_varint(out_, value);
   }
@@ -41,93 +41,93 @@ class Writer {
 // Writer.
 
 template <typename Sink>
-void fields(const WatchAdded& change, Sink& to) noexcept {
-  to.number(2, change.connection);
-  to.bytes(3, change.path);
-  to.bytes(4, change.token);
-  if (change.depth) to.present(5, *change.depth);
-  to.number(6, change.relative ? 1 : 0);
+void emit_fields(const WatchAdded& change, Sink& sink) noexcept {
+  sink.number(2, change.connection);
+  sink.bytes(3, change.path);
+  sink.bytes(4, change.token);
+  if (change.depth) sink.optional_number(5, *change.depth);
+  sink.number(6, change.relative ? 1 : 0);
 }
 
 template <typename Sink>
-void fields(const WatchRemoved& change, Sink& to) noexcept {
-  to.number(2, change.connection);
-  to.bytes(3, change.path);
-  to.bytes(4, change.token);
+void emit_fields(const WatchRemoved& change, Sink& sink) noexcept {
+  sink.number(2, change.connection);
+  sink.bytes(3, change.path);
+  sink.bytes(4, change.token);
 }
 
 template <typename Sink>
-void fields(const ConnectionReset& change, Sink& to) noexcept {
-  to.number(2, change.connection);
-  to.number(3, change.frozen ? 1 : 0);
+void emit_fields(const ConnectionReset& change, Sink& sink) noexcept {
+  sink.number(2, change.connection);
+  sink.number(3, change.ring_disabled ? 1 : 0);
 }
 
 template <typename Sink>
-void put_handle(unsigned field, const std::array<std::uint8_t, 16>& handle, Sink& to) noexcept {
+void put_handle(unsigned field, const std::array<std::uint8_t, 16>& handle, Sink& sink) noexcept {
   const bool is_set =
       std::any_of(handle.begin(), handle.end(), [](std::uint8_t byte) { return byte != 0; });
-  if (is_set) to.bytes(field, {reinterpret_cast<const char*>(handle.data()), handle.size()});
+  if (is_set) sink.bytes(field, {reinterpret_cast<const char*>(handle.data()), handle.size()});
 }
 
 template <typename Sink>
-void fields(const DomainKnown& change, Sink& to) noexcept {
-  to.number(2, change.domid);
-  to.number(3, change.incarnation);
-  put_handle(4, change.handle, to);
-  to.number(5, change.unique_id);
+void emit_fields(const DomainKnown& change, Sink& sink) noexcept {
+  sink.number(2, change.domid);
+  sink.number(3, change.incarnation);
+  put_handle(4, change.handle, sink);
+  sink.number(5, change.unique_id);
 }
 
 template <typename Sink>
-void fields(const DomainIntroduced& change, Sink& to) noexcept {
-  to.number(2, change.domid);
-  to.number(3, change.incarnation);
-  to.number(4, change.connection);
-  to.number(5, change.gfn);
-  to.number(6, change.remote_port);
-  put_handle(7, change.handle, to);
+void emit_fields(const DomainIntroduced& change, Sink& sink) noexcept {
+  sink.number(2, change.domid);
+  sink.number(3, change.incarnation);
+  sink.number(4, change.connection);
+  sink.number(5, change.gfn);
+  sink.number(6, change.remote_port);
+  put_handle(7, change.handle, sink);
 }
 
 template <typename Sink>
-void fields(const DomainGone& change, Sink& to) noexcept {
-  to.number(2, change.domid);
+void emit_fields(const DomainGone& change, Sink& sink) noexcept {
+  sink.number(2, change.domid);
 }
 
 template <typename Sink>
-void fields(const DomainShutdown& change, Sink& to) noexcept {
-  to.number(2, change.domid);
-  to.number(3, change.seen ? 1 : 0);
-  if (change.reason) to.present(4, *change.reason);
+void emit_fields(const DomainShutdown& change, Sink& sink) noexcept {
+  sink.number(2, change.domid);
+  sink.number(3, change.seen ? 1 : 0);
+  if (change.reason) sink.optional_number(4, *change.reason);
 }
 
 template <typename Sink>
-void fields(const DomainTarget& change, Sink& to) noexcept {
-  to.number(2, change.domid);
-  to.number(3, change.target);
+void emit_fields(const DomainTarget& change, Sink& sink) noexcept {
+  sink.number(2, change.domid);
+  sink.number(3, change.target);
 }
 
 template <typename Sink>
-void fields(const DomainFeatures& change, Sink& to) noexcept {
-  to.number(2, change.domid);
-  to.number(3, change.features);
+void emit_fields(const DomainFeatures& change, Sink& sink) noexcept {
+  sink.number(2, change.domid);
+  sink.number(3, change.features);
 }
 
 template <typename Sink>
-void fields(const QuotaSet& change, Sink& to) noexcept {
-  if (change.domid) to.present(2, *change.domid);
-  to.bytes(3, change.name);
-  to.number(4, change.value);
-  to.number(5, change.configured ? 1 : 0);
+void emit_fields(const QuotaSet& change, Sink& sink) noexcept {
+  if (change.domid) sink.optional_number(2, *change.domid);
+  sink.bytes(3, change.name);
+  sink.number(4, change.value);
+  sink.number(5, change.configured ? 1 : 0);
 }
 
 template <typename Sink>
-void all_fields(const StateRecord& record, Sink& to) noexcept {
-  to.number(1, wire::zigzag(record.time_us));
-  std::visit([&to](const auto& change) { fields(change, to); }, record.change);
-  to.number(kByConnection, record.request.connection);
-  to.number(kByOrdinal, record.request.ordinal);
+void emit_record(const StateRecord& record, Sink& sink) noexcept {
+  sink.number(1, wire::zigzag(record.time_us));
+  std::visit([&sink](const auto& change) { emit_fields(change, sink); }, record.change);
+  sink.number(kByConnection, record.request.connection);
+  sink.number(kByOrdinal, record.request.ordinal);
 }
 
-struct CanBeReadBack {
+struct IsDecodable {
   bool operator()(const WatchAdded& change) const noexcept { return is_watch_path(change.path); }
   bool operator()(const WatchRemoved& change) const noexcept { return is_watch_path(change.path); }
   bool operator()(const QuotaSet& change) const noexcept { return !change.name.empty(); }
@@ -165,16 +165,16 @@ RecordType type_of_change(const StateChange& change) noexcept {
 }
 
 bool measure_state(const StateRecord& record, std::size_t& size) noexcept {
-  if (!std::visit(CanBeReadBack{}, record.change)) return false;
+  if (!std::visit(IsDecodable{}, record.change)) return false;
   Sizer sizer;
-  all_fields(record, sizer);
+  emit_record(record, sizer);
   size = sizer.size();
   return true;
 }
 
 void write_state(const StateRecord& record, char* out) noexcept {
   Writer writer(out);
-  all_fields(record, writer);
+  emit_record(record, writer);
 }
 
 }  // namespace vxs::store

@@ -10,7 +10,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::uint64_t kFrozen = 1;
+constexpr std::uint64_t kRingDisabled = 1;
 constexpr std::uint64_t kRelative = 1;
 constexpr std::uint64_t kIntroduced = 1;
 constexpr std::uint64_t kShutdownSeen = 2;
@@ -22,7 +22,7 @@ void append_bytes(std::string& out, std::string_view bytes) {
 }
 
 template <typename Number>
-bool take(EntryReader& in, Number& out) noexcept {
+bool read_number(EntryReader& in, Number& out) noexcept {
   std::uint64_t value = 0;
   if (!in.varint(value) || value > std::numeric_limits<Number>::max()) return false;
   out = static_cast<Number>(value);
@@ -35,7 +35,7 @@ void append_optional(std::string& out, const std::optional<Number>& value) {
   append_varint(out, value ? std::uint64_t{*value} + 1 : 0);
 }
 template <typename Number>
-bool take_optional(EntryReader& in, std::optional<Number>& out) noexcept {
+bool read_optional(EntryReader& in, std::optional<Number>& out) noexcept {
   std::uint64_t value = 0;
   if (!in.varint(value)) return false;
   if (value == 0) return true;
@@ -76,7 +76,7 @@ void write_system_entries(const SystemState& state, const EntrySink& sink) {
   };
   for (const auto& [id, connection] : state.connections) {
     append_varint(entry, id);
-    append_varint(entry, connection.frozen ? kFrozen : 0);
+    append_varint(entry, connection.ring_disabled ? kRingDisabled : 0);
     append_varint(entry, connection.next_watch);
     put(Section::kConnections);
   }
@@ -107,55 +107,55 @@ void write_system_entries(const SystemState& state, const EntrySink& sink) {
   }
 }
 
-bool SystemLoader::knows(std::uint16_t section) noexcept {
+bool SystemLoader::handles(std::uint16_t section) noexcept {
   return section >= static_cast<std::uint16_t>(Section::kWatches) &&
          section <= static_cast<std::uint16_t>(Section::kQuotas);
 }
 
-bool SystemLoader::block(std::uint16_t section, std::string_view payload) {
-  assert(knows(section));
+bool SystemLoader::load_block(std::uint16_t section, std::string_view payload) {
+  assert(handles(section));
   EntryReader in(payload);
   while (!in.done()) {
-    bool good = false;
+    bool ok = false;
     switch (static_cast<Section>(section)) {
       case Section::kWatches:
-        good = watch(in);
+        ok = load_watch(in);
         break;
       case Section::kConnections:
-        good = connection(in);
+        ok = load_connection(in);
         break;
       case Section::kDomains:
-        good = domain(in);
+        ok = load_domain(in);
         break;
       case Section::kQuotas:
-        good = quota(in);
+        ok = load_quota(in);
         break;
       default:
         break;
     }
-    if (!good) return false;
+    if (!ok) return false;
   }
   return true;
 }
 
-bool SystemLoader::connection(EntryReader& in) {
+bool SystemLoader::load_connection(EntryReader& in) {
   ConnectionId id = 0;
   std::uint64_t flags = 0;
   std::uint64_t next_watch = 0;
-  if (!take(in, id) || !take(in, flags) || !take(in, next_watch) || flags > kFrozen) return false;
+  if (!read_number(in, id) || !read_number(in, flags) || !read_number(in, next_watch) || flags > kRingDisabled) return false;
   const auto [found, is_new] = state_.connections.try_emplace(id);
-  found->second.frozen = (flags & kFrozen) != 0;
+  found->second.ring_disabled = (flags & kRingDisabled) != 0;
   found->second.next_watch = next_watch;
   return is_new;
 }
 
-bool SystemLoader::watch(EntryReader& in) {
+bool SystemLoader::load_watch(EntryReader& in) {
   Watch watch;
   std::string_view path;
   std::string_view token;
   std::uint64_t flags = 0;
-  if (!take(in, watch.connection) || !in.bytes(path) || !in.bytes(token) ||
-      !take_optional(in, watch.depth) || !take(in, flags) || !take(in, watch.number) ||
+  if (!read_number(in, watch.connection) || !in.bytes(path) || !in.bytes(token) ||
+      !read_optional(in, watch.depth) || !read_number(in, flags) || !read_number(in, watch.number) ||
       flags > kRelative || !is_watch_path(path)) {
     return false;
   }
@@ -167,17 +167,17 @@ bool SystemLoader::watch(EntryReader& in) {
   return found->second.watches.add(std::move(watch));
 }
 
-bool SystemLoader::domain(EntryReader& in) {
+bool SystemLoader::load_domain(EntryReader& in) {
   DomId domid = 0;
   std::string_view handle;
   std::uint64_t flags = 0;
   std::uint32_t features = 0;
   SystemState::DomainState domain;
-  if (!take(in, domid) || !take(in, domain.incarnation) || !in.bytes(handle) ||
-      handle.size() != domain.handle.size() || !take(in, domain.unique_id) || !take(in, flags) ||
-      flags > (kIntroduced | kShutdownSeen | kHasFeatures) || !take(in, domain.connection) ||
-      !take(in, domain.gfn) || !take(in, domain.remote_port) || !take(in, domain.target) ||
-      !take(in, features)) {
+  if (!read_number(in, domid) || !read_number(in, domain.incarnation) || !in.bytes(handle) ||
+      handle.size() != domain.handle.size() || !read_number(in, domain.unique_id) || !read_number(in, flags) ||
+      flags > (kIntroduced | kShutdownSeen | kHasFeatures) || !read_number(in, domain.connection) ||
+      !read_number(in, domain.gfn) || !read_number(in, domain.remote_port) || !read_number(in, domain.target) ||
+      !read_number(in, features)) {
     return false;
   }
   std::copy(handle.begin(), handle.end(), domain.handle.begin());
@@ -187,11 +187,11 @@ bool SystemLoader::domain(EntryReader& in) {
   return state_.domains.try_emplace(domid, std::move(domain)).second;
 }
 
-bool SystemLoader::quota(EntryReader& in) {
+bool SystemLoader::load_quota(EntryReader& in) {
   std::optional<DomId> domid;
   std::string_view name;
   std::uint32_t value = 0;
-  if (!take_optional(in, domid) || !in.bytes(name) || name.empty() || !take(in, value)) {
+  if (!read_optional(in, domid) || !in.bytes(name) || name.empty() || !read_number(in, value)) {
     return false;
   }
   auto* quotas = &state_.global_quotas;

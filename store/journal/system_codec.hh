@@ -19,16 +19,16 @@ void write_system_entries(const SystemState& state, const EntrySink& sink);
 /// Rebuilds a SystemState from the blocks of one checkpoint.
 class SystemLoader {
  public:
-  [[nodiscard]] static bool knows(std::uint16_t section) noexcept;
+  [[nodiscard]] static bool handles(std::uint16_t section) noexcept;
   /// Returns false if the payload is invalid. REQUIRES: handles(section).
-  [[nodiscard]] bool block(std::uint16_t section, std::string_view payload);
+  [[nodiscard]] bool load_block(std::uint16_t section, std::string_view payload);
   [[nodiscard]] SystemState& state() noexcept { return state_; }
 
  private:
-  [[nodiscard]] bool connection(EntryReader& in);
-  [[nodiscard]] bool watch(EntryReader& in);
-  [[nodiscard]] bool domain(EntryReader& in);
-  [[nodiscard]] bool quota(EntryReader& in);
+  [[nodiscard]] bool load_connection(EntryReader& in);
+  [[nodiscard]] bool load_watch(EntryReader& in);
+  [[nodiscard]] bool load_domain(EntryReader& in);
+  [[nodiscard]] bool load_quota(EntryReader& in);
 
   SystemState state_;
 };

@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::size_t kWindowBytes = std::size_t{256} << 10;
 // Used when the reader is close behind the writer, where a large window would be mostly unwritten.
-constexpr std::size_t kFreshWindowBytes = std::size_t{16} << 10;
+constexpr std::size_t kRefreshWindowBytes = std::size_t{16} << 10;
 
 /// Provides access to a segment's bytes, through its mapping if this process has one, and otherwise
 /// through a sliding window read from the file.
@@ -27,23 +27,23 @@ class SegmentReader {
 
   /// Returns the data at `offset`: at least `min_bytes` bytes, if the segment has that many. If
   /// `refresh` is set, the buffered window may be outdated and is read again.
-  [[nodiscard]] std::string_view at(std::uint64_t offset, std::size_t wanted, bool fresh) {
-    if (segment_->mapping) return mapped(offset);
-    if (!fresh && offset >= window_at_ && offset - window_at_ + wanted <= window_.size()) {
-      return std::string_view(window_).substr(static_cast<std::size_t>(offset - window_at_));
+  [[nodiscard]] std::string_view read(std::uint64_t offset, std::size_t min_bytes, bool refresh) {
+    if (segment_->mapping) return read_mapped(offset);
+    if (!refresh && offset >= window_offset_ && offset - window_offset_ + min_bytes <= window_.size()) {
+      return std::string_view(window_).substr(static_cast<std::size_t>(offset - window_offset_));
     }
-    window_at_ = offset;
+    window_offset_ = offset;
     // The length comes from a frame whose checksum is not verified yet, so it may be garbage.
-    if (wanted > kWindowBytes && !has(offset + wanted)) wanted = 0;
-    if (window_.capacity() > 2 * kWindowBytes && wanted <= kWindowBytes) window_ = std::string();
+    if (min_bytes > kWindowBytes && !file_has_bytes(offset + min_bytes)) min_bytes = 0;
+    if (window_.capacity() > 2 * kWindowBytes && min_bytes <= kWindowBytes) window_ = std::string();
     if (!file_ || !file_->read_at(
-                      offset, std::max(wanted, fresh ? kFreshWindowBytes : kWindowBytes), window_))
+                      offset, std::max(min_bytes, refresh ? kRefreshWindowBytes : kWindowBytes), window_))
       window_.clear();
     return window_;
   }
 
  private:
-  [[nodiscard]] std::string_view mapped(std::uint64_t offset) const {
+  [[nodiscard]] std::string_view read_mapped(std::uint64_t offset) const {
     const auto bytes = segment_->mapping->bytes();
     auto* word = reinterpret_cast<std::uint64_t*>(bytes.data() + kPublishedOffset);
     const std::uint64_t end = std::atomic_ref<std::uint64_t>(*word).load(std::memory_order_acquire);
@@ -52,7 +52,7 @@ class SegmentReader {
             static_cast<std::size_t>(end - offset)};
   }
 
-  [[nodiscard]] bool has(std::uint64_t bytes) const {
+  [[nodiscard]] bool file_has_bytes(std::uint64_t bytes) const {
     if (!file_) return false;
     const auto size = file_->size();
     return size && *size >= bytes;
@@ -61,7 +61,7 @@ class SegmentReader {
   std::shared_ptr<Segment> segment_;
   std::unique_ptr<EnvFile> file_;
   std::string window_;
-  std::uint64_t window_at_ = 0;
+  std::uint64_t window_offset_ = 0;
 };
 
 class Tail final : public JournalTail {
@@ -72,10 +72,10 @@ class Tail final : public JournalTail {
   Next next(const std::function<void(const Record&)>& visit) override {
     if (!store_) return Next::kLost;
     for (;;) {
-      const Seq safe = store_->safe_seq.load(std::memory_order_acquire);
-      if (position_ > safe) return Next::kEnd;
-      if (!enter_segment(safe)) return Next::kLost;
-      if (std::exchange(begins_, false)) return Next::kBegins;
+      const Seq durable_seq = store_->durable_seq.load(std::memory_order_acquire);
+      if (position_ > durable_seq) return Next::kEnd;
+      if (!enter_segment(durable_seq)) return Next::kLost;
+      if (std::exchange(reset_pending_, false)) return Next::kReset;
       const auto frame = find_frame();
       if (!frame) {
         reader_.reset();  // Reopen the file next time, in case it has been repaired.
@@ -94,55 +94,55 @@ class Tail final : public JournalTail {
   }
 
   [[nodiscard]] Seq position() const noexcept override { return position_; }
-  [[nodiscard]] Seq next_beginning() const override {
-    return store_ ? store_->next_beginning(position_) : 0;
+  [[nodiscard]] Seq next_reset() const override {
+    return store_ ? store_->next_reset(position_) : 0;
   }
 
  private:
   /// Points reader_ at the segment that contains record position_.
-  bool enter_segment(Seq safe) {
+  bool enter_segment(Seq durable_seq) {
     if (reader_ && position_ <= known_last_) return true;
     auto found = store_->find(position_);
     if (!found.segment) return false;
     // An open segment contains at least the records that are durable now. A closed segment may end
     // with records that are not durable yet.
-    known_last_ = found.open ? position_ : std::min(found.last_seq, safe);
+    known_last_ = found.open ? position_ : std::min(found.last_seq, durable_seq);
     if (reader_ && &reader_->segment() == found.segment.get()) return true;
     reader_.emplace(env_, std::move(found.segment));
-    begins_ = next_beginning() == position_;
+    reset_pending_ = next_reset() == position_;
     offset_ = kSegmentHeaderBytes;
     return true;
   }
 
   /// Skips batch headers and earlier records, and returns the frame of record position_.
   std::optional<Frame> find_frame() {
-    bool fresh = false;
+    bool refresh = false;
     for (;;) {
-      const auto frame = frame_at(fresh);
+      const auto frame = read_frame(refresh);
       if (!frame) {
-        if (fresh) return std::nullopt;
-        fresh = true;  // The window may predate the record.
+        if (refresh) return std::nullopt;
+        refresh = true;  // The window may predate the record.
         continue;
       }
-      fresh = false;
+      refresh = false;
       if (frame->seq > position_) return std::nullopt;
       offset_ += frame->bytes;
       if (frame->seq == position_) return frame;
     }
   }
 
-  std::optional<Frame> frame_at(bool fresh) {
+  std::optional<Frame> read_frame(bool refresh) {
     const Segment& segment = reader_->segment();
-    std::string_view bytes = reader_->at(offset_, kFrameHeaderBytes, fresh);
+    std::string_view bytes = reader_->read(offset_, kFrameHeaderBytes, refresh);
     if (segment.identity.kind == SegmentKind::kWritten) {
       // The frame may be preceded by a batch trailer and the next batch header.
       std::uint64_t skip = 0;
-      bytes = reader_->at(offset_, kBatchTrailerBytes + kBatchHeaderBytes, fresh);
+      bytes = reader_->read(offset_, kBatchTrailerBytes + kBatchHeaderBytes, refresh);
       if (is_batch_trailer(bytes)) skip = kBatchTrailerBytes;
       if (parse_batch_header(bytes.substr(std::min<std::size_t>(skip, bytes.size())),
                              segment.seed)) {
         offset_ += skip + kBatchHeaderBytes;
-        bytes = reader_->at(offset_, kFrameHeaderBytes, false);
+        bytes = reader_->read(offset_, kFrameHeaderBytes, false);
       } else if (skip != 0) {
         // The next batch was written after the window was read. Do not parse the trailer as a
         // frame.
@@ -152,7 +152,7 @@ class Tail final : public JournalTail {
     if (bytes.size() < kFrameHeaderBytes) return std::nullopt;
     const std::size_t payload = load_le<std::uint32_t>(bytes.data() + 4);
     if (payload > kMaxPayloadBytes) return std::nullopt;
-    bytes = reader_->at(offset_, frame_bytes(payload), false);
+    bytes = reader_->read(offset_, frame_bytes(payload), false);
     return parse_frame(bytes, segment.seed);
   }
 
@@ -161,7 +161,7 @@ class Tail final : public JournalTail {
   RecordDecoder decoder_;
   Seq position_;
   std::optional<SegmentReader> reader_;
-  bool begins_ = false;  ///< The state is reset at position_, and this has not been reported.
+  bool reset_pending_ = false;  ///< The state is reset at position_, and this has not been reported.
   Seq known_last_ = 0;   ///< reader_'s segment contains the records up to this one.
   std::uint64_t offset_ = 0;
 };

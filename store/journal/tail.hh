@@ -15,7 +15,7 @@ class JournalTail {
   virtual ~JournalTail() = default;
   enum class Next : std::uint8_t {
     kRecord,  ///< `visit` was called with one record.
-    kBegins,  ///< The state is reset to empty before the next record. Returned once per reset.
+    kReset,  ///< The state is reset to empty before the next record. Returned once per reset.
     kEnd,     ///< All durable records have been read.
     kLost,    ///< The segment with the next record was removed, leaving a gap, or is damaged.
   };
@@ -26,7 +26,7 @@ class JournalTail {
   [[nodiscard]] virtual Seq position() const noexcept = 0;
   /// Returns the first sequence number at or after position() for which next() reports kReset, or
   /// 0.
-  [[nodiscard]] virtual Seq next_beginning() const = 0;
+  [[nodiscard]] virtual Seq next_reset() const = 0;
 };
 
 /// Returns a tail that reads `journal` starting at `from_seq`. `perms` must belong to the thread

@@ -6,7 +6,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::uint64_t kReadAtOnce = 4096;  // The smallest unit that the kernel reads.
+constexpr std::uint64_t kPageBytes = 4096;  // The smallest unit that the kernel reads.
 
 }  // namespace
 
@@ -14,23 +14,23 @@ bool is_unreadable(const IoError& error) noexcept {
   return error.code == EIO || error.code == EBADMSG || error.code == EUCLEAN;
 }
 
-IoResult<std::string> read_what_is_left(Env& env, const std::string& path, std::uint64_t most) {
+IoResult<std::string> read_tolerating_errors(Env& env, const std::string& path, std::uint64_t max_bytes) {
   auto file = env.open_file(path, false);
   if (!file) return tl::unexpected(file.error());
   const auto size = (*file)->size();
   if (!size) return tl::unexpected(size.error());
-  const std::uint64_t wanted = std::min(*size, most);
+  const std::uint64_t length = std::min(*size, max_bytes);
   std::string bytes;
-  auto read = (*file)->read_at(0, static_cast<std::size_t>(wanted), bytes);
+  auto read = (*file)->read_at(0, static_cast<std::size_t>(length), bytes);
   if (read) return bytes;
   if (!is_unreadable(read.error())) return tl::unexpected(read.error());
-  bytes.assign(static_cast<std::size_t>(wanted), '\xFF');
+  bytes.assign(static_cast<std::size_t>(length), '\xFF');
   std::string page;
-  for (std::uint64_t at = 0; at < wanted; at += kReadAtOnce) {
-    const auto here = static_cast<std::size_t>(std::min(kReadAtOnce, wanted - at));
-    read = (*file)->read_at(at, here, page);
+  for (std::uint64_t offset = 0; offset < length; offset += kPageBytes) {
+    const auto chunk_size = static_cast<std::size_t>(std::min(kPageBytes, length - offset));
+    read = (*file)->read_at(offset, chunk_size, page);
     if (read) {
-      bytes.replace(static_cast<std::size_t>(at), page.size(), page);
+      bytes.replace(static_cast<std::size_t>(offset), page.size(), page);
     } else if (!is_unreadable(read.error())) {
       return tl::unexpected(read.error());
     }

@@ -16,8 +16,8 @@ namespace vxs::store {
 
 /// Reads up to `max_bytes` from the start of a file. Unreadable pages are filled with 0xFF, so that
 /// they fail checksum verification and are not mistaken for unwritten space.
-[[nodiscard]] IoResult<std::string> read_what_is_left(
+[[nodiscard]] IoResult<std::string> read_tolerating_errors(
     Env& env, const std::string& path,
-    std::uint64_t most = std::numeric_limits<std::uint64_t>::max());
+    std::uint64_t max_bytes = std::numeric_limits<std::uint64_t>::max());
 
 }  // namespace vxs::store

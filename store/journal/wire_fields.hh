@@ -19,7 +19,7 @@ inline constexpr std::uint64_t zigzag(std::int64_t value) noexcept {
 }
 
 // protobuf sign-extends a negative int32 to 64 bits.
-inline constexpr std::uint64_t extend(std::int32_t value) noexcept {
+inline constexpr std::uint64_t sign_extend(std::int32_t value) noexcept {
   return static_cast<std::uint64_t>(static_cast<std::int64_t>(value));
 }
 
@@ -40,7 +40,7 @@ inline constexpr std::size_t message_size(std::size_t size) noexcept {
   return 1 + varint_size(size) + size;
 }
 
-inline constexpr std::size_t kMostVarint = 10;
+inline constexpr std::size_t kMaxVarintBytes = 10;
 
 inline char* put_varint(char* out, std::uint64_t value) noexcept {
   while (value >= 0x80) {
@@ -74,28 +74,28 @@ inline char* put_bytes(char* out, unsigned field, std::string_view value) noexce
 class FieldReader {
  public:
   explicit FieldReader(std::string_view bytes) noexcept
-      : at_(bytes.data()), end_(bytes.data() + bytes.size()) {}
+      : pos_(bytes.data()), end_(bytes.data() + bytes.size()) {}
 
   /// Advances to the next field. Returns false at the end of the message or on malformed input, in
   /// which case ok() is false.
   bool next() noexcept {
-    if (at_ == end_ || !ok_) return false;
+    if (pos_ == end_ || !ok_) return false;
     std::uint64_t tag = 0;
-    if (!varint(tag) || (tag >> 3) == 0 || (tag >> 3) > 0x1FFFFFFF) return fail();
+    if (!read_varint(tag) || (tag >> 3) == 0 || (tag >> 3) > 0x1FFFFFFF) return fail();
     field_ = static_cast<std::uint32_t>(tag >> 3);
     wire_type_ = static_cast<unsigned>(tag & 7);
     number_ = 0;
     bytes_ = {};
     switch (wire_type_) {
       case 0:
-        return varint(number_) || fail();
+        return read_varint(number_) || fail();
       case 1:
         return skip(8);
       case 2: {
         std::uint64_t size = 0;
-        if (!varint(size) || size > static_cast<std::uint64_t>(end_ - at_)) return fail();
-        bytes_ = {at_, static_cast<std::size_t>(size)};
-        at_ += size;
+        if (!read_varint(size) || size > static_cast<std::uint64_t>(end_ - pos_)) return fail();
+        bytes_ = {pos_, static_cast<std::size_t>(size)};
+        pos_ += size;
         return true;
       }
       case 5:
@@ -118,22 +118,22 @@ class FieldReader {
     return false;
   }
   bool skip(std::ptrdiff_t size) noexcept {
-    if (end_ - at_ < size) return fail();
-    at_ += size;
+    if (end_ - pos_ < size) return fail();
+    pos_ += size;
     return true;
   }
-  bool varint(std::uint64_t& value) noexcept {
+  bool read_varint(std::uint64_t& value) noexcept {
     value = 0;
     for (unsigned shift = 0; shift < 64; shift += 7) {
-      if (at_ == end_) return false;
-      const auto byte = static_cast<unsigned char>(*at_++);
+      if (pos_ == end_) return false;
+      const auto byte = static_cast<unsigned char>(*pos_++);
       value |= std::uint64_t{byte & 0x7FU} << shift;
       if (byte < 0x80) return shift < 63 || byte <= 1;
     }
     return false;
   }
 
-  const char* at_;
+  const char* pos_;
   const char* end_;
   std::uint64_t number_ = 0;
   std::string_view bytes_;

@@ -19,37 +19,37 @@ class Exporter {
   Exporter(const SystemState& system, const ExportOptions& options)
       : system_(system), options_(options), writer_(out_.stream, options.version) {}
 
-  tl::expected<Exported, std::string> run(const Tree& tree,
+  tl::expected<ExportResult, std::string> run(const Tree& tree,
                                           std::span<const LiveConnection> connections) {
     put(options_.descriptors, "the global data");
     put_global_quotas();
-    const auto is_own = [this](const LiveConnection& one) {
-      return one.ring == options_.store_domid;
+    const auto is_store_ring = [this](const LiveConnection& connection) {
+      return connection.ring == options_.store_domid;
     };
-    if (std::none_of(connections.begin(), connections.end(), is_own)) put_own_ring();
-    for (const LiveConnection& one : connections) put_connection(one);
-    lose_other_watches();
+    if (std::none_of(connections.begin(), connections.end(), is_store_ring)) put_store_ring();
+    for (const LiveConnection& connection : connections) put_connection(connection);
+    report_lost_watches();
     tree.walk([this](std::string_view path, const Node& node) {
       ++out_.nodes;
       put_node(path, node);
-      return !failed_;
+      return !error_;
     });
     for (const char* name : {"@releaseDomain", "@introduceDomain"}) {
       if (const Node* node = tree.find(name)) put_node(name, *node);
     }
     put_domains();
     put(wire::End{}, "the end marker");
-    if (failed_) return tl::unexpected(*failed_);
+    if (error_) return tl::unexpected(*error_);
     return std::move(out_);
   }
 
  private:
-  [[nodiscard]] bool is_old() const noexcept { return options_.version == wire::Version::k1; }
+  [[nodiscard]] bool is_version1() const noexcept { return options_.version == wire::Version::k1; }
 
   template <typename Record>
-  void put(const Record& record, std::string_view what) {
-    if (failed_ || writer_.put(record)) return;
-    failed_ = protocol::escaped(what) + " does not fit in a state stream record";
+  void put(const Record& record, std::string_view description) {
+    if (error_ || writer_.put(record)) return;
+    error_ = protocol::escaped(description) + " does not fit in a state stream record";
   }
 
   void put_global_quotas() {
@@ -57,54 +57,54 @@ class Exporter {
     std::vector<wire::QuotaValue> quotas;
     for (const auto& [name, value] : system_.global_quotas) {
       quotas.push_back({.name = name, .value = value});
-      if (is_old()) {
+      if (is_version1()) {
         out_.losses.push_back({.kind = Loss::Kind::kGlobalQuota, .name = name, .number = value});
       }
     }
     put(wire::GlobalQuota{.domain = quotas, .global = {}}, "the list of global quotas");
   }
 
-  void put_own_ring() {
-    LiveConnection own;
-    own.ring = options_.store_domid;
-    const auto kept = system_.domains.find(options_.store_domid);
-    if (kept != system_.domains.end() && kept->second.introduced) own.id = kept->second.connection;
-    put_connection(own);
+  void put_store_ring() {
+    LiveConnection store_ring;
+    store_ring.ring = options_.store_domid;
+    const auto domain = system_.domains.find(options_.store_domid);
+    if (domain != system_.domains.end() && domain->second.introduced) store_ring.id = domain->second.connection;
+    put_connection(store_ring);
   }
 
-  void put_connection(const LiveConnection& one) {
+  void put_connection(const LiveConnection& connection) {
     wire::Connection record;
     record.id = ++last_id_;
-    if (one.ring) {
-      wire::RingSpec ring{.domid = *one.ring, .local_port = one.local_port};
-      const auto domain = system_.domains.find(*one.ring);
+    if (connection.ring) {
+      wire::RingSpec ring{.domid = *connection.ring, .local_port = connection.local_port};
+      const auto domain = system_.domains.find(*connection.ring);
       if (domain != system_.domains.end()) {
         ring.target = domain->second.target;
         if (domain->second.unique_id != 0) record.unique_id = domain->second.unique_id;
       }
       record.spec = ring;
-      named_.insert(*one.ring);
+      declared_domains_.insert(*connection.ring);
     } else {
-      record.spec = wire::SocketSpec{.fd = one.fd};
+      record.spec = wire::SocketSpec{.fd = connection.fd};
     }
-    record.input = one.input;
-    record.output = one.output;
-    record.partial = one.partial;
-    put(record, "connection " + std::to_string(one.id));
+    record.input = connection.input;
+    record.output = connection.output;
+    record.partial = connection.partial;
+    put(record, "connection " + std::to_string(connection.id));
     ++out_.connections;
-    put_watches(one);
+    put_watches(connection);
   }
 
-  void put_watches(const LiveConnection& one) {
-    if (one.id == 0 || !carried_.insert(one.id).second) return;
-    const auto session = system_.connections.find(one.id);
+  void put_watches(const LiveConnection& connection) {
+    if (connection.id == 0 || !exported_connections_.insert(connection.id).second) return;
+    const auto session = system_.connections.find(connection.id);
     if (session == system_.connections.end()) return;
     std::vector<const Watch*> watches;
     for (const auto& watch : session->second.watches) watches.push_back(watch.get());
     std::sort(watches.begin(), watches.end(),
               [](const Watch* a, const Watch* b) { return a->number < b->number; });
     std::string base;
-    protocol::append_domain_path(one.ring.value_or(options_.store_domid), base);
+    protocol::append_domain_path(connection.ring.value_or(options_.store_domid), base);
     base += '/';
     for (const Watch* watch : watches) {
       const std::string& path = watch->path;
@@ -112,12 +112,12 @@ class Exporter {
       if (watch->relative && path.starts_with(base)) record.path.remove_prefix(base.size());
       // No path has kUnlimitedDepth components, so a depth at least that large means unlimited.
       if (watch->depth && *watch->depth < wire::kUnlimitedDepth) {
-        if (!is_old() && options_.watch_depths) {
+        if (!is_version1() && options_.watch_depths) {
           record.depth = static_cast<std::uint16_t>(*watch->depth);
         } else {
           out_.losses.push_back({.kind = Loss::Kind::kWatchDepth,
-                                 .domid = one.ring,
-                                 .connection = one.id,
+                                 .domid = connection.ring,
+                                 .connection = connection.id,
                                  .name = path,
                                  .token = watch->token,
                                  .number = *watch->depth});
@@ -130,9 +130,9 @@ class Exporter {
 
   /// Reports as lost the watches of connections that are in the state but are not exported, such as
   /// sockets whose daemon process has exited.
-  void lose_other_watches() {
+  void report_lost_watches() {
     for (const auto& [id, session] : system_.connections) {
-      if (carried_.contains(id)) continue;
+      if (exported_connections_.contains(id)) continue;
       for (const auto& watch : session.watches) {
         out_.losses.push_back({.kind = Loss::Kind::kWatch,
                                .domid = {},
@@ -148,15 +148,15 @@ class Exporter {
     for (const protocol::PermEntry& entry : node.perms()->entries()) {
       perms_.push_back({.domid = entry.domid, .access = entry.access, .stale = is_stale(entry)});
     }
-    if (!perms_.front().stale) named_.insert(perms_.front().domid);
+    if (!perms_.front().stale) declared_domains_.insert(perms_.front().domid);
     put(wire::Node{.perms = perms_, .path = path, .value = node.value()}, path);
   }
 
   [[nodiscard]] bool is_stale(const protocol::PermEntry& entry) const {
     if (entry.domid == kDomIdAny) return false;
     const auto domain = system_.domains.find(entry.domid);
-    const Incarnation now = domain == system_.domains.end() ? 0 : domain->second.incarnation;
-    return entry.incarnation != now;
+    const Incarnation current = domain == system_.domains.end() ? 0 : domain->second.incarnation;
+    return entry.incarnation != current;
   }
 
   void put_domains() {
@@ -164,19 +164,19 @@ class Exporter {
       const bool has_settings = domain.features.has_value() || !domain.quotas.empty();
       // C xenstored aborts on a domain record unless a ring or a node has declared the domain
       // (H10).
-      if (!named_.contains(domid)) {
+      if (!declared_domains_.contains(domid)) {
         if (has_settings) out_.losses.push_back({.kind = Loss::Kind::kDomain, .domid = domid});
         continue;
       }
       std::vector<wire::QuotaValue> quotas;
       for (const auto& [name, value] : domain.quotas) {
         quotas.push_back({.name = name, .value = value});
-        if (is_old()) {
+        if (is_version1()) {
           out_.losses.push_back(
               {.kind = Loss::Kind::kDomainQuota, .domid = domid, .name = name, .number = value});
         }
       }
-      if (is_old() && domain.features) {
+      if (is_version1() && domain.features) {
         out_.losses.push_back(
             {.kind = Loss::Kind::kFeatures, .domid = domid, .number = *domain.features});
       }
@@ -191,24 +191,24 @@ class Exporter {
 
   const SystemState& system_;
   const ExportOptions& options_;
-  Exported out_;
+  ExportResult out_;
   wire::StreamWriter writer_;
-  std::optional<std::string> failed_;
+  std::optional<std::string> error_;
   std::uint32_t last_id_ = 0;
-  std::set<ConnectionId> carried_;  ///< Connections whose watches are in the stream.
-  std::set<DomId> named_;           ///< Domains that have a ring or own a node.
+  std::set<ConnectionId> exported_connections_;  ///< Connections whose watches are in the stream.
+  std::set<DomId> declared_domains_;           ///< Domains that have a ring or own a node.
   std::vector<wire::NodePerm> perms_;
 };
 
 }  // namespace
 
-tl::expected<Exported, std::string> export_state(const Tree& tree, const SystemState& system,
+tl::expected<ExportResult, std::string> export_state(const Tree& tree, const SystemState& system,
                                                  std::span<const LiveConnection> connections,
                                                  const ExportOptions& options) {
   return Exporter(system, options).run(tree, connections);
 }
 
-std::vector<LiveConnection> rings_of(const SystemState& system) {
+std::vector<LiveConnection> rings_from_state(const SystemState& system) {
   std::vector<LiveConnection> rings;
   for (const auto& [domid, domain] : system.domains) {
     if (!domain.introduced) continue;

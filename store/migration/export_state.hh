@@ -31,7 +31,7 @@ struct ExportOptions {
   bool watch_depths = true;
 };
 
-struct Exported {
+struct ExportResult {
   std::string stream;
   std::uint64_t nodes = 0;  ///< Excludes the special nodes.
   std::uint64_t connections = 0;
@@ -55,12 +55,12 @@ struct Exported {
 ///
 /// Returns an error message if a node or connection does not fit in a record, such as a value
 /// longer than 65535 bytes. Client-supplied strings in the message are escaped.
-[[nodiscard]] tl::expected<Exported, std::string> export_state(
+[[nodiscard]] tl::expected<ExportResult, std::string> export_state(
     const Tree& tree, const SystemState& system, std::span<const LiveConnection> connections,
     const ExportOptions& options);
 
 /// Returns the rings recorded in `system`, for an export without a running daemon. They are sorted
 /// by connection ID and have no ports or in-flight data.
-[[nodiscard]] std::vector<LiveConnection> rings_of(const SystemState& system);
+[[nodiscard]] std::vector<LiveConnection> rings_from_state(const SystemState& system);
 
 }  // namespace vxs::store::migration

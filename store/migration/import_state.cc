@@ -14,37 +14,37 @@ namespace {
 
 namespace wire = protocol::migration;
 
-std::string place_of(const wire::StreamReader& reader) {
+std::string format_position(const wire::StreamReader& reader) {
   return "record " + std::to_string(reader.record()) + ", byte " + std::to_string(reader.offset());
 }
-std::string place_of(const wire::DumpReader& reader) {
+std::string format_position(const wire::DumpReader& reader) {
   return "line " + std::to_string(reader.record());
 }
 
 /// Result of importing one record. The error explains why a well-formed record is inconsistent with
 /// the others.
-using RecordTaken = tl::expected<void, std::string>;
+using RecordResult = tl::expected<void, std::string>;
 
 class Importer {
  public:
   Importer(const ImportOptions& options, PermTable& perms, const Tree& initial)
-      : options_(options), perms_(perms), tree_(initial), known_(options.living) {}
+      : options_(options), perms_(perms), tree_(initial), known_domains_(options.live_domains) {}
 
   tl::expected<void, ImportError> run(std::string_view stream) {
-    if (wire::DumpReader::knows(stream)) {
+    if (wire::DumpReader::is_dump(stream)) {
       out_.from_oxenstored = true;
       wire::DumpReader reader(stream);
-      auto done = take_all(reader);
-      for (const std::string& sentence : reader.notes()) note(sentence);
-      return done;
+      auto result = import_records(reader);
+      for (const std::string& message : reader.warnings()) add_note(message);
+      return result;
     }
     auto reader = wire::StreamReader::open(stream);
-    if (!reader) return tl::unexpected(broken(reader.error()));
+    if (!reader) return tl::unexpected(make_import_error(reader.error()));
     out_.version = reader->version();
-    return take_all(*reader);
+    return import_records(*reader);
   }
 
-  Imported out_;
+  ImportResult out_;
   Tree& tree() noexcept { return tree_; }
 
  private:
@@ -57,25 +57,25 @@ class Importer {
   /// Permission entries after the owner do not prove that a domain exists, because a guest can put
   /// any domid there, and the proof may come later in the stream.
   template <class Reader>
-  void learn_domains(Reader reader) {
+  void collect_known_domains(Reader reader) {
     for (;;) {
       const auto record = reader.next();
       if (!record || std::holds_alternative<wire::End>(*record)) return;
       if (const auto* domain = std::get_if<wire::Domain>(&*record)) {
-        known_.insert(domain->domid);
+        known_domains_.insert(domain->domid);
       } else if (const auto* node = std::get_if<wire::Node>(&*record)) {
         const bool is_owned = !node->perms.empty() && !node->perms.front().stale;
-        if (is_owned) known_.insert(node->perms.front().domid);
+        if (is_owned) known_domains_.insert(node->perms.front().domid);
       } else if (const auto* connection = std::get_if<wire::Connection>(&*record)) {
         const auto* ring = std::get_if<wire::RingSpec>(&connection->spec);
-        if (ring != nullptr) known_.insert(ring->domid);
+        if (ring != nullptr) known_domains_.insert(ring->domid);
       }
     }
   }
 
   template <class Reader>
-  tl::expected<void, ImportError> take_all(Reader& reader) {
-    learn_domains(reader);
+  tl::expected<void, ImportError> import_records(Reader& reader) {
+    collect_known_domains(reader);
     // Mark "/" as written. Otherwise the daemon would create its initial tree at start-up.
     const PermRef root_perms = tree_.root().perms();
     if (!tree_.load("/", {}, root_perms, options_.seq)) {
@@ -83,25 +83,25 @@ class Importer {
     }
     for (;;) {
       const auto record = reader.next();
-      if (!record) return tl::unexpected(broken(record.error()));
+      if (!record) return tl::unexpected(make_import_error(record.error()));
       if (std::holds_alternative<wire::End>(*record)) break;
-      const RecordTaken taken =
-          std::visit([this](const auto& one) { return this->take(one); }, *record);
-      if (taken) continue;
+      const RecordResult result =
+          std::visit([this](const auto& item) { return this->import_record(item); }, *record);
+      if (result) continue;
       return tl::unexpected(ImportError{.record = reader.record(),
                                         .offset = reader.offset(),
-                                        .message = place_of(reader) + ": " + taken.error()});
+                                        .message = format_position(reader) + ": " + result.error()});
     }
     finish();
     return {};
   }
 
   template <class Error>
-  static ImportError broken(const Error& error) {
+  static ImportError make_import_error(const Error& error) {
     return {.record = error.record, .offset = error.offset, .message = wire::describe(error)};
   }
-  void note(std::string sentence) {
-    if (out_.notes.size() < kMaxImportNotes) out_.notes.push_back(std::move(sentence));
+  void add_note(std::string message) {
+    if (out_.notes.size() < kMaxImportNotes) out_.notes.push_back(std::move(message));
   }
   [[nodiscard]] bool is_permanent(DomId domid) const noexcept {
     return domid == 0 || domid == options_.store_domid || domid == options_.control_domid;
@@ -112,26 +112,26 @@ class Importer {
     return found->second;
   }
 
-  RecordTaken take(const wire::End&) { return {}; }
+  RecordResult import_record(const wire::End&) { return {}; }
 
-  RecordTaken take(const wire::Unknown& unknown) {
-    note("skipped a record of unknown type " + std::to_string(unknown.type));
+  RecordResult import_record(const wire::Unknown& unknown) {
+    add_note("skipped a record of unknown type " + std::to_string(unknown.type));
     return {};
   }
 
-  RecordTaken take(const wire::Transaction&) {
+  RecordResult import_record(const wire::Transaction&) {
     ++transactions_;
     return {};
   }
 
-  RecordTaken take(const wire::Global& global) {
+  RecordResult import_record(const wire::Global& global) {
     if (has_global_) return tl::make_unexpected("duplicate GLOBAL_DATA record");
     has_global_ = true;
     out_.descriptors = global;
     return {};
   }
 
-  RecordTaken take(const wire::Connection& connection) {
+  RecordResult import_record(const wire::Connection& connection) {
     if (clients_.size() >= kMaxImportedConnections)
       return tl::make_unexpected("too many connections");
     LiveConnection live;
@@ -141,7 +141,7 @@ class Importer {
     live.partial = connection.partial;
     Client client{.id = live.id, .domid = options_.store_domid};
     if (const auto* ring = std::get_if<wire::RingSpec>(&connection.spec)) {
-      if (auto done = introduce(*ring, connection.unique_id, live); !done) return done;
+      if (auto result = introduce(*ring, connection.unique_id, live); !result) return result;
       client.domid = ring->domid;
     } else {
       live.fd = std::get<wire::SocketSpec>(connection.spec).fd;
@@ -153,7 +153,7 @@ class Importer {
     return {};
   }
 
-  RecordTaken introduce(const wire::RingSpec& ring, std::optional<std::uint64_t> unique_id,
+  RecordResult introduce(const wire::RingSpec& ring, std::optional<std::uint64_t> unique_id,
                         LiveConnection& live) {
     if (ring.domid >= kDomIdFirstReserved) {
       return tl::unexpected("invalid domid " + std::to_string(ring.domid));
@@ -161,7 +161,7 @@ class Importer {
     if (ring.target != kDomIdInvalid && ring.target >= kDomIdFirstReserved) {
       return tl::unexpected("invalid target domid " + std::to_string(ring.target));
     }
-    const bool was_named = out_.system.domains.contains(ring.domid);
+    const bool already_known = out_.system.domains.contains(ring.domid);
     SystemState::DomainState& state = domain(ring.domid);
     if (state.introduced) {
       return tl::unexpected("duplicate ring for dom" + std::to_string(ring.domid));
@@ -175,15 +175,15 @@ class Importer {
       state.unique_id = *unique_id;
       // Use the unique ID as the incarnation, unless earlier permissions already use options_.seq,
       // which works equally well. kIncarnationStale is reserved and cannot be used.
-      const bool can_number = *unique_id != kIncarnationStale && !is_permanent(ring.domid);
-      if (can_number && !was_named) state.incarnation = *unique_id;
+      const bool usable_as_incarnation = *unique_id != kIncarnationStale && !is_permanent(ring.domid);
+      if (usable_as_incarnation && !already_known) state.incarnation = *unique_id;
     }
     live.ring = ring.domid;
     live.local_port = ring.local_port;
     return {};
   }
 
-  RecordTaken take(const wire::Watch& watch) {
+  RecordResult import_record(const wire::Watch& watch) {
     const auto client = clients_.find(watch.connection);
     if (client == clients_.end()) {
       return tl::unexpected("watch refers to unknown connection " +
@@ -197,8 +197,8 @@ class Importer {
                                                    .guest_limit = wire::kMaxStreamPath},
                                                   scratch_);
     if (!path) return tl::unexpected("invalid watch path '" + protocol::escaped(watch.path) + "'");
-    if (watch.layout == wire::WatchLayout::kCut) {
-      note("connection " + std::to_string(client->second.id) + ": the depth of the watch on " +
+    if (watch.layout == wire::WatchLayout::kWithoutDepth) {
+      add_note("connection " + std::to_string(client->second.id) + ": the depth of the watch on " +
            protocol::escaped(*path) + " is missing from the stream; it fires at any depth");
     }
     SystemState::ConnectionState& owner = out_.system.connections[client->second.id];
@@ -212,13 +212,13 @@ class Importer {
       ++owner.next_watch;
       ++out_.watches;
     } else {
-      note("connection " + std::to_string(client->second.id) + ": skipped a duplicate watch on " +
+      add_note("connection " + std::to_string(client->second.id) + ": skipped a duplicate watch on " +
            protocol::escaped(*path));
     }
     return {};
   }
 
-  RecordTaken take(const wire::Node& node) {
+  RecordResult import_record(const wire::Node& node) {
     if (node.connection != 0) {
       if (!clients_.contains(node.connection)) {
         return tl::unexpected("node refers to unknown connection " +
@@ -228,12 +228,12 @@ class Importer {
     }
     entries_.clear();
     for (const wire::NodePerm& perm : node.perms) {
-      entries_.push_back({.domid = perm.domid, .access = perm.access, .incarnation = life(perm)});
+      entries_.push_back({.domid = perm.domid, .access = perm.access, .incarnation = incarnation_of(perm)});
     }
     PermRef list = perms_.intern(entries_);
     if (node.path.front() == '@') {
       if (tree_.find(node.path) == nullptr) {
-        note("skipped unsupported special node " + protocol::escaped(node.path));
+        add_note("skipped unsupported special node " + protocol::escaped(node.path));
       } else if (!tree_.load(node.path, {}, std::move(list), options_.seq)) {
         return tl::unexpected("cannot set the permissions of " + protocol::escaped(node.path));
       }
@@ -250,68 +250,68 @@ class Importer {
     return {};
   }
 
-  Incarnation life(const wire::NodePerm& perm) {
+  Incarnation incarnation_of(const wire::NodePerm& perm) {
     if (perm.stale) return kIncarnationStale;
     if (perm.domid >= kDomIdFirstReserved || is_permanent(perm.domid)) return 0;
-    if (!known_.contains(perm.domid)) return kIncarnationStale;
+    if (!known_domains_.contains(perm.domid)) return kIncarnationStale;
     return domain(perm.domid).incarnation;
   }
 
-  void take_quotas(std::span<const wire::QuotaValue> from,
+  void import_quotas(std::span<const wire::QuotaValue> from,
                    std::map<std::string, std::uint32_t>& to) {
     for (const wire::QuotaValue& quota : from) {
       to.insert_or_assign(std::string(quota.name), quota.value);
     }
   }
 
-  RecordTaken take(const wire::GlobalQuota& quota) {
-    take_quotas(quota.domain, out_.system.global_quotas);
-    for (const wire::QuotaValue& one : quota.global) {
-      note("skipped quota " + protocol::escaped(one.name) +
+  RecordResult import_record(const wire::GlobalQuota& quota) {
+    import_quotas(quota.domain, out_.system.global_quotas);
+    for (const wire::QuotaValue& item : quota.global) {
+      add_note("skipped quota " + protocol::escaped(item.name) +
            ": limits on the total of all domains are not supported");
     }
     return {};
   }
 
-  RecordTaken take(const wire::Domain& record) {
+  RecordResult import_record(const wire::Domain& record) {
     if (record.domid >= kDomIdFirstReserved) {
-      note("skipped a domain record with reserved domid " + std::to_string(record.domid));
+      add_note("skipped a domain record with reserved domid " + std::to_string(record.domid));
       return {};
     }
-    if (!described_.insert(record.domid).second) {
+    if (!domains_with_record_.insert(record.domid).second) {
       return tl::unexpected("duplicate domain record for dom" + std::to_string(record.domid));
     }
     SystemState::DomainState& state = domain(record.domid);
     if (record.features && *record.features != options_.offered_features) {
       state.features = record.features;
     }
-    take_quotas(record.quotas, state.quotas);
+    import_quotas(record.quotas, state.quotas);
     return {};
   }
 
-  void forget_unset_quotas() {
+  void remove_default_quotas() {
     auto& globals = out_.system.global_quotas;
-    for (const wire::QuotaValue& unset : options_.unset_quotas) {
-      const auto global = globals.find(std::string(unset.name));
-      if (global == globals.end() || global->second != unset.value) continue;
+    for (const wire::QuotaValue& default_quota : options_.default_quotas) {
+      const auto global = globals.find(std::string(default_quota.name));
+      if (global == globals.end() || global->second != default_quota.value) continue;
       for (auto& [domid, state] : out_.system.domains) {
-        const auto own = state.quotas.find(global->first);
-        if (own != state.quotas.end() && own->second == unset.value) state.quotas.erase(own);
+        const auto domain_quota = state.quotas.find(global->first);
+        if (domain_quota != state.quotas.end() && domain_quota->second == default_quota.value) state.quotas.erase(domain_quota);
       }
       globals.erase(global);
     }
   }
 
   void finish() {
-    forget_unset_quotas();
+    remove_default_quotas();
     if (transactions_ != 0) {
-      note("discarded " + std::to_string(transactions_) +
+      add_note("discarded " + std::to_string(transactions_) +
            (transactions_ == 1 ? " open transaction" : " open transactions"));
     }
     // Clear targets that no longer exist.
     for (auto& [domid, state] : out_.system.domains) {
       if (state.target == kDomIdInvalid || out_.system.domains.contains(state.target)) continue;
-      note("dom" + std::to_string(domid) + ": cleared target dom" + std::to_string(state.target) +
+      add_note("dom" + std::to_string(domid) + ": cleared target dom" + std::to_string(state.target) +
            ", which is not in the stream");
       state.target = kDomIdInvalid;
     }
@@ -324,19 +324,19 @@ class Importer {
   bool has_root_ = false;
   std::uint64_t transactions_ = 0;
   std::map<std::uint32_t, Client> clients_;  ///< Keyed by the connection ID in the stream.
-  std::set<DomId> described_;
-  std::set<DomId> known_;
+  std::set<DomId> domains_with_record_;
+  std::set<DomId> known_domains_;
   std::vector<protocol::PermEntry> entries_;
   std::string scratch_;
 };
 
 }  // namespace
 
-tl::expected<Imported, ImportError> import_state(std::string_view stream,
+tl::expected<ImportResult, ImportError> import_state(std::string_view stream,
                                                  const ImportOptions& options, PermTable& perms,
                                                  Tree& tree) {
   Importer importer(options, perms, tree);
-  if (auto done = importer.run(stream); !done) return tl::unexpected(std::move(done.error()));
+  if (auto result = importer.run(stream); !result) return tl::unexpected(std::move(result.error()));
   tree = importer.tree();
   return std::move(importer.out_);
 }

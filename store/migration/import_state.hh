@@ -34,15 +34,15 @@ struct ImportOptions {
   /// A domain with exactly these features is treated as having the default.
   std::uint32_t offered_features = 0;
   ConnectionId first_connection = 1;  ///< ID of the first imported connection.
-  std::set<DomId> living{};           ///< Domains that exist in Xen, if Xen was queried.
+  std::set<DomId> live_domains{};           ///< Domains that exist in Xen, if Xen was queried.
   /// Default quota values; a name may appear more than once. C xenstored 4.22 writes every quota,
   /// both globally and for each domain, whether or not it was set explicitly. A global quota with
   /// one of these values is treated as unset, as are per-domain quotas equal to it, so that the
   /// configuration still applies.
-  std::vector<protocol::migration::QuotaValue> unset_quotas{};
+  std::vector<protocol::migration::QuotaValue> default_quotas{};
 };
 
-struct Imported {
+struct ImportResult {
   protocol::migration::Version version = protocol::migration::Version::k1;
   bool from_oxenstored = false;  ///< The input was an oxenstored dump, not a state stream.
   protocol::migration::Global descriptors{};
@@ -83,7 +83,7 @@ struct ImportError {
 /// - a duplicate connection ID, ring, node or domain record
 /// - a ring with an invalid domid
 /// - input that exceeds the limits above
-[[nodiscard]] tl::expected<Imported, ImportError> import_state(std::string_view stream,
+[[nodiscard]] tl::expected<ImportResult, ImportError> import_state(std::string_view stream,
                                                                const ImportOptions& options,
                                                                PermTable& perms, Tree& tree);
 

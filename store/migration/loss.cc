@@ -5,7 +5,7 @@
 namespace vxs::store::migration {
 namespace {
 
-std::string who(const Loss& loss) {
+std::string format_owner(const Loss& loss) {
   std::string text;
   if (loss.domid) text = "dom" + std::to_string(*loss.domid);
   if (loss.connection != 0) {
@@ -15,16 +15,16 @@ std::string who(const Loss& loss) {
   return text.empty() ? "all domains" : text;
 }
 
-std::string watch(const Loss& loss) {
+std::string format_watch(const Loss& loss) {
   return "the watch on " + protocol::escaped(loss.name) + " (token " +
          protocol::escaped(loss.token) + ")";
 }
 
-std::string what(const Loss& loss) {
+std::string format_detail(const Loss& loss) {
   const std::string number = std::to_string(loss.number);
   switch (loss.kind) {
     case Loss::Kind::kWatchDepth:
-      return watch(loss) + " loses its depth of " + number + ": it fires at any depth";
+      return format_watch(loss) + " loses its depth of " + number + ": it fires at any depth";
     case Loss::Kind::kFeatures:
       return "the feature setting (" + number + ") is lost";
     case Loss::Kind::kDomainQuota:
@@ -34,14 +34,14 @@ std::string what(const Loss& loss) {
     case Loss::Kind::kDomain:
       return "feature and quota settings are lost because the domain has no ring and owns no nodes";
     case Loss::Kind::kWatch:
-      return watch(loss) + " is lost with its connection";
+      return format_watch(loss) + " is lost with its connection";
   }
   return "";
 }
 
 }  // namespace
 
-std::string describe(const Loss& loss) { return who(loss) + ": " + what(loss); }
+std::string describe(const Loss& loss) { return format_owner(loss) + ": " + format_detail(loss); }
 
 std::string_view loss_name(Loss::Kind kind) noexcept {
   switch (kind) {

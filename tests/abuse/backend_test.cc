@@ -20,24 +20,24 @@ class Backend : public Abuse, public testing::WithParamInterface<std::uint32_t> 
     if (GetParam() == 0) dom0_kernel_.emplace(machine().machine(), 0);
     kernel_ = GetParam() == 0 ? &*dom0_kernel_ : &add_guest(kDriver);
     add_guest(kBad);
-    ASSERT_EQ(mkdir(dom0(), home(GetParam(), "/backend")), kOk);
-    ASSERT_EQ(mkdir(dom0(), home(kBad, "/state")), kOk);
-    ASSERT_EQ(set_perms(dom0(), home(kBad, "/state"), "n2 r" + std::to_string(GetParam())), kOk);
+    ASSERT_EQ(mkdir(dom0(), domain_path(GetParam(), "/backend")), kOk);
+    ASSERT_EQ(mkdir(dom0(), domain_path(kBad, "/state")), kOk);
+    ASSERT_EQ(set_perms(dom0(), domain_path(kBad, "/state"), "n2 r" + std::to_string(GetParam())), kOk);
     ASSERT_EQ(watch(*kernel_, "backend", "b"), kOk);
-    ASSERT_EQ(watch(*kernel_, home(kBad, "/state"), "f"), kOk);
+    ASSERT_EQ(watch(*kernel_, domain_path(kBad, "/state"), "f"), kOk);
     (void)kernel_->drain();
   }
   void TearDown() override {
-    EXPECT_EQ(ask(*kernel_, kResetWatches, {""}), kOk);
-    EXPECT_EQ(rm(dom0(), home(GetParam())), kOk);
+    EXPECT_EQ(call(*kernel_, kResetWatches, {""}), kOk);
+    EXPECT_EQ(rm(dom0(), domain_path(GetParam())), kOk);
     Abuse::TearDown();
   }
 
   void add_device(int number) {
-    const std::uint32_t tx = start(dom0());
+    const std::uint32_t tx = start_tx(dom0());
     for (const char* key : {"frontend", "frontend-id", "online", "state", "script", "bridge"}) {
       const std::string path = "/backend/vif/" + std::to_string(100 + number) + "/0/" + key;
-      ASSERT_EQ(write(dom0(), home(GetParam(), path), "1", tx), kOk);
+      ASSERT_EQ(write(dom0(), domain_path(GetParam(), path), "1", tx), kOk);
     }
     ASSERT_EQ(commit(dom0(), tx), kOk);
   }
@@ -47,7 +47,7 @@ class Backend : public Abuse, public testing::WithParamInterface<std::uint32_t> 
     std::set<std::string> devices;
     for (const Event& event : kernel_->drain()) {
       if (event.token == "f") {
-        EXPECT_THAT(event.path, testing::StartsWith(home(kBad, "/state")));
+        EXPECT_THAT(event.path, testing::StartsWith(domain_path(kBad, "/state")));
       } else {
         EXPECT_THAT(event.path, testing::StartsWith("backend/vif/"));
         devices.insert(event.path.substr(0, event.path.rfind('/')));
@@ -76,7 +76,7 @@ TEST_P(Backend, Bug_G5_FloodBelowFrontendStateHidesNoDevice) {
   for (int i = 0; i < kDevices; ++i) {
     add_device(i);
     FakeGuest& flooder = guest(kBad);
-    const std::uint32_t tx = start(flooder);
+    const std::uint32_t tx = start_tx(flooder);
     if (i > 0) {
       ASSERT_EQ(rm(flooder, "state/" + std::to_string(i - 1), tx), kOk);
     }

@@ -9,32 +9,32 @@ namespace vxs::abuse {
 namespace {
 
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
-constexpr bool kMeasures = false;
+constexpr bool kEnforceLimits = false;
 #else
-constexpr bool kMeasures = true;
+constexpr bool kEnforceLimits = true;
 #endif
 
 /// An attack affects every round of measurement, whereas unrelated load affects only some.
 constexpr int kRounds = 5;
 
 /// Returns 10 times the baseline plus 1 ms. The limit is relaxed tenfold unless VXS_THRESHOLDS=1.
-Latency limit_of(const Latency& alone) {
+Latency latency_limit(const Latency& baseline) {
   const int factor = std::getenv("VXS_THRESHOLDS") != nullptr ? 1 : 10;
   const auto limit = [&](microseconds time) { return factor * (10 * time + milliseconds(1)); };
-  return {.median = limit(alone.median), .p99 = limit(alone.p99), .longest = {}};
+  return {.median = limit(baseline.median), .p99 = limit(baseline.p99), .longest = {}};
 }
 
-bool within(const Latency& limit, const Latency& beside) {
-  return beside.median <= limit.median && beside.p99 <= limit.p99;
+bool within(const Latency& limit, const Latency& loaded) {
+  return loaded.median <= limit.median && loaded.p99 <= limit.p99;
 }
 
 /// Scheduler statistics of a thread: its time on a CPU and its time waiting on a run queue.
-struct Scheduled {
+struct SchedStat {
   microseconds ran{};
   microseconds waited{};
 };
 
-Scheduled scheduled(const std::string& task) {
+SchedStat read_schedstat(const std::string& task) {
   std::ifstream file("/proc/" + task + "/schedstat");
   long ran = 0;
   long waited = 0;
@@ -46,8 +46,8 @@ Scheduled scheduled(const std::string& task) {
 
 Abuse::Abuse(std::vector<std::string> args) : args_(std::move(args)) {}
 
-std::string Abuse::home(std::uint32_t domid, const std::string& below) {
-  return "/local/domain/" + std::to_string(domid) + below;
+std::string Abuse::domain_path(std::uint32_t domid, const std::string& suffix) {
+  return "/local/domain/" + std::to_string(domid) + suffix;
 }
 
 void Abuse::SetUp() {
@@ -59,8 +59,8 @@ void Abuse::SetUp() {
   watches_before_ = status(dom0(), "watches");
   add_guest(kGood);
   ASSERT_EQ(write(good(), "key", "value"), kOk);
-  dom0_alone_ = latency(dom0(), home(kGood, "/key"));
-  good_alone_ = latency(good(), "key");
+  dom0_baseline_ = latency(dom0(), domain_path(kGood, "/key"));
+  good_baseline_ = latency(good(), "key");
 }
 
 void Abuse::reconnect_dom0() {
@@ -74,7 +74,7 @@ void Abuse::TearDown() {
     std::vector<std::uint32_t> domids;
     for (const auto& [domid, guest] : guests_) domids.push_back(domid);
     destroy(domids);
-    for (const std::uint32_t domid : domids) rm(dom0(), home(domid));
+    for (const std::uint32_t domid : domids) rm(dom0(), domain_path(domid));
     EXPECT_EQ(control(dom0(), {"check"}), "OK");
     EXPECT_EQ(status(dom0(), "nodes"), nodes_before_) << "nodes were leaked";
     EXPECT_EQ(status(dom0(), "watches"), watches_before_) << "watches were leaked";
@@ -86,34 +86,34 @@ void Abuse::TearDown() {
   if (HasFailure()) std::printf("daemon log:\n%s\n", daemon_->output().c_str());
 }
 
-void Abuse::make_home(std::uint32_t domid) {
-  ASSERT_EQ(mkdir(toolstack(), home(domid)), kOk);
-  ASSERT_EQ(set_perms(toolstack(), home(domid), "n" + std::to_string(domid)), kOk);
+void Abuse::create_domain_path(std::uint32_t domid) {
+  ASSERT_EQ(mkdir(toolstack(), domain_path(domid)), kOk);
+  ASSERT_EQ(set_perms(toolstack(), domain_path(domid), "n" + std::to_string(domid)), kOk);
 }
 
 FakeGuest& Abuse::add_guest(std::uint32_t domid) {
   machine_.create_domain(domid);
-  make_home(domid);
+  create_domain_path(domid);
   guests_[domid] = std::make_unique<FakeGuest>(machine_.machine(), domid);
   EXPECT_EQ(introduce(guest(domid)), kOk);
   return guest(domid);
 }
 
 std::string Abuse::introduce(FakeGuest& guest) {
-  return ask(toolstack(), kIntroduce, std::string_view(guest.introduction()));
+  return call(toolstack(), kIntroduce, std::string_view(guest.introduce_payload()));
 }
 
 void Abuse::destroy(const std::vector<std::uint32_t>& domids) {
   machine_.destroy(domids);
   for (const std::uint32_t domid : domids) {
-    EXPECT_TRUE(machine_.gone(domid)) << "domain " << domid << " is still mapped";
+    EXPECT_TRUE(machine_.wait_until_gone(domid)) << "domain " << domid << " is still mapped";
     guests_.erase(domid);
   }
-  EXPECT_TRUE(machine_.heard());
+  EXPECT_TRUE(machine_.wait_until_virq_handled());
   // The daemon serves requests while it cleans up (docs/internals/security-tests.md, G7).
   for (const std::uint32_t domid : domids) {
     const auto is_released = [&] {
-      return ask(toolstack(), kIsDomainIntroduced, {std::to_string(domid)}) == zstrings({"F"});
+      return call(toolstack(), kIsDomainIntroduced, {std::to_string(domid)}) == zstrings({"F"});
     };
     EXPECT_TRUE(eventually(is_released)) << "domain " << domid << " is still introduced";
   }
@@ -131,27 +131,27 @@ long Abuse::memory() const {
   return 0;
 }
 
-microseconds Abuse::daemon_waited() const {
-  return scheduled(std::to_string(daemon_->pid())).waited;
+microseconds Abuse::daemon_cpu_wait() const {
+  return read_schedstat(std::to_string(daemon_->pid())).waited;
 }
 
 Latency Abuse::latency(FrameClient& client, const std::string& path, int samples) {
   const std::string server = std::to_string(daemon_->pid());
   std::vector<microseconds> times;
   for (int i = 0; i < samples; ++i) {
-    const Scheduled server_before = scheduled(server);
-    const Scheduled self_before = scheduled("thread-self");
+    const SchedStat server_before = read_schedstat(server);
+    const SchedStat self_before = read_schedstat("thread-self");
     const auto begin = steady_clock::now();
     EXPECT_EQ(read(client, path), "value");
-    const auto took = std::chrono::duration_cast<microseconds>(steady_clock::now() - begin);
-    const Scheduled server_after = scheduled(server);
-    const Scheduled self_after = scheduled("thread-self");
+    const auto elapsed = std::chrono::duration_cast<microseconds>(steady_clock::now() - begin);
+    const SchedStat server_after = read_schedstat(server);
+    const SchedStat self_after = read_schedstat("thread-self");
     const auto server_waited = server_after.waited - server_before.waited;
     const auto waited = server_waited + self_after.waited - self_before.waited;
     // The two waits may overlap, so use the daemon's CPU time as a lower bound. The kernel updates
     // that counter only every 4 ms, so it may include earlier work and has to be capped.
-    const auto worked = std::min(server_after.ran - server_before.ran, took - server_waited);
-    times.push_back(std::max(took - waited, worked));
+    const auto cpu_time = std::min(server_after.ran - server_before.ran, elapsed - server_waited);
+    times.push_back(std::max(elapsed - waited, cpu_time));
   }
   std::sort(times.begin(), times.end());
   return {.median = times[times.size() / 2],
@@ -159,19 +159,19 @@ Latency Abuse::latency(FrameClient& client, const std::string& path, int samples
           .longest = times.back()};
 }
 
-void Abuse::demand_short_waits() {
-  constexpr int kReads = kMeasures ? 2000 : 100;
+void Abuse::expect_low_latency() {
+  constexpr int kReads = kEnforceLimits ? 2000 : 100;
   const int factor = std::getenv("VXS_THRESHOLDS") != nullptr ? 1 : 10;
-  const std::pair<FrameClient*, std::string> readers[] = {{&dom0(), home(kGood, "/key")},
+  const std::pair<FrameClient*, std::string> readers[] = {{&dom0(), domain_path(kGood, "/key")},
                                                           {&good(), "key"}};
   for (const auto& [reader, path] : readers) {
-    const Latency beside = latency(*reader, path, kReads);
+    const Latency loaded = latency(*reader, path, kReads);
     std::printf("  %s: median %ld us, p99 %ld us, max %ld us\n",
-                reader == &dom0() ? "dom0" : "guest", static_cast<long>(beside.median.count()),
-                static_cast<long>(beside.p99.count()), static_cast<long>(beside.longest.count()));
-    if (!kMeasures) continue;
-    EXPECT_LT(beside.p99, factor * milliseconds(2));
-    EXPECT_LT(beside.longest, factor * milliseconds(10));
+                reader == &dom0() ? "dom0" : "guest", static_cast<long>(loaded.median.count()),
+                static_cast<long>(loaded.p99.count()), static_cast<long>(loaded.longest.count()));
+    if (!kEnforceLimits) continue;
+    EXPECT_LT(loaded.p99, factor * milliseconds(2));
+    EXPECT_LT(loaded.longest, factor * milliseconds(10));
   }
 }
 
@@ -186,50 +186,50 @@ Latency Abuse::best_latency(FrameClient& client, const std::string& path, const 
   return best;
 }
 
-void Abuse::demand_within(const char* who, const Latency& alone, const Latency& beside,
+void Abuse::expect_within_limit(const char* client_name, const Latency& baseline, const Latency& loaded,
                           const Latency& limit) {
-  std::printf("  %s: median %ld us idle, %ld us loaded; p99 %ld us idle, %ld us loaded\n", who,
-              static_cast<long>(alone.median.count()), static_cast<long>(beside.median.count()),
-              static_cast<long>(alone.p99.count()), static_cast<long>(beside.p99.count()));
-  if (kMeasures) {
-    EXPECT_TRUE(within(limit, beside)) << who;
+  std::printf("  %s: median %ld us idle, %ld us loaded; p99 %ld us idle, %ld us loaded\n", client_name,
+              static_cast<long>(baseline.median.count()), static_cast<long>(loaded.median.count()),
+              static_cast<long>(baseline.p99.count()), static_cast<long>(loaded.p99.count()));
+  if (kEnforceLimits) {
+    EXPECT_TRUE(within(limit, loaded)) << client_name;
   }
 }
 
-long Abuse::beside(const std::function<void()>& act, long memory_bound) {
+long Abuse::measure_during(const std::function<void()>& attack, long memory_bound) {
   const long memory_before = memory();
   std::atomic<bool> stop = false;
-  std::atomic<bool> ended = false;
-  std::atomic<long> acts = 0;
+  std::atomic<bool> finished = false;
+  std::atomic<long> iterations = 0;
   std::thread thread([&] {
     try {
-      for (; !stop; ++acts) act();
+      for (; !stop; ++iterations) attack();
     } catch (const WireError& error) {
       std::printf("  attack stopped: %s\n", error.what());
     }
-    ended = true;
+    finished = true;
   });
-  eventually([&] { return acts > 0 || ended; });
-  const Latency dom0_limit = limit_of(dom0_alone_);
-  const Latency good_limit = limit_of(good_alone_);
-  Latency good_beside;
-  Latency dom0_beside;
+  eventually([&] { return iterations > 0 || finished; });
+  const Latency dom0_limit = latency_limit(dom0_baseline_);
+  const Latency good_limit = latency_limit(good_baseline_);
+  Latency good_loaded;
+  Latency dom0_loaded;
   try {
-    dom0_beside = best_latency(dom0(), home(kGood, "/key"), dom0_limit);
-    good_beside = best_latency(good(), "key", good_limit);
+    dom0_loaded = best_latency(dom0(), domain_path(kGood, "/key"), dom0_limit);
+    good_loaded = best_latency(good(), "key", good_limit);
   } catch (const WireError& error) {
     ADD_FAILURE() << "other clients were not served: " << error.what();
   }
   stop = true;
   thread.join();
-  demand_within("dom0", dom0_alone_, dom0_beside, dom0_limit);
-  demand_within("guest", good_alone_, good_beside, good_limit);
-  const long grown = memory() - memory_before;
-  std::printf("  %ld iterations; memory %+ld KiB\n", acts.load(), grown / kKiB);
-  if (kMeasures) {
-    EXPECT_LE(grown, memory_bound);
+  expect_within_limit("dom0", dom0_baseline_, dom0_loaded, dom0_limit);
+  expect_within_limit("guest", good_baseline_, good_loaded, good_limit);
+  const long growth = memory() - memory_before;
+  std::printf("  %ld iterations; memory %+ld KiB\n", iterations.load(), growth / kKiB);
+  if (kEnforceLimits) {
+    EXPECT_LE(growth, memory_bound);
   }
-  return acts;
+  return iterations;
 }
 
 }  // namespace vxs::abuse

@@ -15,10 +15,10 @@
 #include <thread>
 #include <vector>
 
-#include "tests/abuse/talk.hh"
+#include "tests/abuse/requests.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -59,7 +59,7 @@ class Abuse : public testing::Test {
   /// toolstack() connection.
   FakeGuest& add_guest(std::uint32_t domid);
   /// Creates /local/domain/<domid>, owned by the guest, as required before INTRODUCE.
-  void make_home(std::uint32_t domid);
+  void create_domain_path(std::uint32_t domid);
   [[nodiscard]] FakeGuest& guest(std::uint32_t domid) { return *guests_.at(domid); }
   [[nodiscard]] FakeGuest& good() { return guest(kGood); }
   [[nodiscard]] WireClient& dom0() { return *dom0_; }
@@ -69,7 +69,7 @@ class Abuse : public testing::Test {
   void reconnect_dom0();
   [[nodiscard]] FakeMachine& machine() { return machine_; }
   [[nodiscard]] VxenstoredProcess& daemon() { return *daemon_; }
-  static std::string home(std::uint32_t domid, const std::string& below = "");
+  static std::string domain_path(std::uint32_t domid, const std::string& suffix = "");
 
   /// Sends INTRODUCE for an existing guest and returns the reply.
   std::string introduce(FakeGuest& guest);
@@ -82,11 +82,11 @@ class Abuse : public testing::Test {
   /// guest and dom0. Checks that both stay within the limits and that the daemon's memory usage
   /// grows by at most `memory_bound` bytes. A WireError stops the loop. Returns the number of
   /// iterations.
-  long beside(const std::function<void()>& act, long memory_bound = kMemoryBound);
+  long measure_during(const std::function<void()>& attack, long memory_bound = kMemoryBound);
 
   /// Measures the READ latency of dom0 and the good guest, and checks that the p99 is below 2 ms
   /// and the maximum below 10 ms. The limits are ten times higher unless VXS_THRESHOLDS=1.
-  void demand_short_waits();
+  void expect_low_latency();
 
   /// The maximum memory growth that one guest may cause (docs/internals/security-tests.md).
   static constexpr long kMemoryBound = 24 * kMiB;
@@ -94,13 +94,13 @@ class Abuse : public testing::Test {
   /// Returns the daemon's private memory (RssAnon) in bytes.
   [[nodiscard]] long memory() const;
   /// Returns the total time that the daemon's main thread has spent waiting for a CPU.
-  [[nodiscard]] microseconds daemon_waited() const;
+  [[nodiscard]] microseconds daemon_cpu_wait() const;
 
  private:
   Latency latency(FrameClient& client, const std::string& path, int samples = 150);
   /// Repeats the measurement a few times while it exceeds `limit`, and returns the best values.
   Latency best_latency(FrameClient& client, const std::string& path, const Latency& limit);
-  void demand_within(const char* who, const Latency& alone, const Latency& beside,
+  void expect_within_limit(const char* client_name, const Latency& baseline, const Latency& loaded,
                      const Latency& limit);
 
   std::vector<std::string> args_;
@@ -111,8 +111,8 @@ class Abuse : public testing::Test {
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;
   long nodes_before_ = 0;
   long watches_before_ = 0;
-  Latency good_alone_;
-  Latency dom0_alone_;
+  Latency good_baseline_;
+  Latency dom0_baseline_;
 };
 
 }  // namespace vxs::abuse

@@ -23,7 +23,7 @@ class Flood : public Abuse, public testing::WithParamInterface<int> {
   explicit Flood(std::vector<std::string> args = {}) : Abuse(std::move(args)) {}
 
   /// Runs `attack` in GetParam() guests concurrently and checks the latency of other clients.
-  void flood(const std::function<void(FakeGuest&)>& act) {
+  void flood(const std::function<void(FakeGuest&)>& attack) {
     std::vector<std::uint32_t> domids;
     for (int i = 0; i < GetParam(); ++i) domids.push_back(kBad + static_cast<std::uint32_t>(i));
     std::atomic<bool> stop = false;
@@ -31,17 +31,17 @@ class Flood : public Abuse, public testing::WithParamInterface<int> {
     for (const auto domid : domids) {
       threads.emplace_back([&, domid] {
         try {
-          while (!stop) act(guest(domid));
+          while (!stop) attack(guest(domid));
         } catch (const WireError& error) {
           std::printf("  dom%u stopped: %s\n", domid, error.what());
         }
       });
     }
-    demand_short_waits();
+    expect_low_latency();
     stop = true;
     for (auto& thread : threads) thread.join();
   }
-  void add_floods() {
+  void add_attackers() {
     for (int i = 0; i < GetParam(); ++i) add_guest(kBad + static_cast<std::uint32_t>(i));
   }
 };
@@ -51,47 +51,47 @@ INSTANTIATE_TEST_SUITE_P(Guests, Flood, testing::Values(1, kWriters),
 
 // Regression test: a TRANSACTION_END that fired 80,000 events blocked the daemon for 78 ms.
 TEST_P(Flood, Bug_G7_TransactionsWithEightyThousandEvents) {
-  add_floods();
+  add_attackers();
   for (int i = 0; i < GetParam(); ++i) {
-    FakeGuest& one = guest(kBad + static_cast<std::uint32_t>(i));
-    ASSERT_EQ(mkdir(one, "w"), kOk);
-    for (int k = 0; k < 100; ++k) ASSERT_EQ(watch(one, "w", std::to_string(k)), kOk);
-    (void)one.drain();
+    FakeGuest& attacker = guest(kBad + static_cast<std::uint32_t>(i));
+    ASSERT_EQ(mkdir(attacker, "w"), kOk);
+    for (int k = 0; k < 100; ++k) ASSERT_EQ(watch(attacker, "w", std::to_string(k)), kOk);
+    (void)attacker.drain();
   }
-  flood([](FakeGuest& one) {
-    const std::uint32_t tx = start(one);
-    for (int i = 0; i < 800; ++i) (void)write(one, node(i), "v", tx);
-    (void)commit(one, tx);
-    (void)rm(one, "w");
-    (void)mkdir(one, "w");
-    (void)one.drain();
+  flood([](FakeGuest& attacker) {
+    const std::uint32_t tx = start_tx(attacker);
+    for (int i = 0; i < 800; ++i) (void)write(attacker, node(i), "v", tx);
+    (void)commit(attacker, tx);
+    (void)rm(attacker, "w");
+    (void)mkdir(attacker, "w");
+    (void)attacker.drain();
   });
 }
 
 // Regression test: requests from several guests, taking 0.5 ms each, all ran in one loop iteration.
 TEST_P(Flood, G7_PathsWithNineHundredComponents) {
-  add_floods();
-  std::string deep = "a";
-  for (int i = 1; i < 900; ++i) deep += "/a";
-  flood([&](FakeGuest& one) {
-    (void)mkdir(one, deep);
-    (void)rm(one, "a");
+  add_attackers();
+  std::string deep_path = "a";
+  for (int i = 1; i < 900; ++i) deep_path += "/a";
+  flood([&](FakeGuest& attacker) {
+    (void)mkdir(attacker, deep_path);
+    (void)rm(attacker, "a");
   });
 }
 
 // Regression test: ten idle transactions were each rebased in a single step, which blocked the
 // daemon for 30 to 80 ms every 5 s.
 TEST_P(Flood, Bug_G8_TenOpenTransactionsWithLongLogs) {
-  add_floods();
+  add_attackers();
   for (int i = 0; i < GetParam(); ++i) {
-    FakeGuest& one = guest(kBad + static_cast<std::uint32_t>(i));
+    FakeGuest& attacker = guest(kBad + static_cast<std::uint32_t>(i));
     for (int k = 0; k < 10; ++k) {
-      const std::uint32_t tx = start(one);
-      for (int n = 0; n < 1200; ++n) (void)write(one, "n" + std::to_string(n % 90), "v", tx);
+      const std::uint32_t tx = start_tx(attacker);
+      for (int n = 0; n < 1200; ++n) (void)write(attacker, "n" + std::to_string(n % 90), "v", tx);
     }
   }
-  flood([&](FakeGuest& one) {
-    (void)write(one, "k", "v");  // creates a newer tree to rebase onto
+  flood([&](FakeGuest& attacker) {
+    (void)write(attacker, "k", "v");  // creates a newer tree to rebase onto
     std::this_thread::sleep_for(milliseconds(50));
   });
 }
@@ -103,7 +103,7 @@ class Unread : public Abuse {
   Unread() : Abuse({"-w", "watch-event=2"}) {}
 
   /// Makes `guest` write to successive nodes for `time`, and returns the number of writes.
-  int writes_of(FakeGuest& guest, milliseconds time) {
+  int count_writes(FakeGuest& guest, milliseconds time) {
     const auto until = steady_clock::now() + time;
     int count = 0;
     for (; steady_clock::now() < until; ++count) {
@@ -115,9 +115,9 @@ class Unread : public Abuse {
   /// Measures writes per second until the rate exceeds `threshold`, for at most five seconds, and
   /// returns the last rate. A throttled guest never exceeds the threshold, whereas a busy machine
   /// slows down only some of the measurements.
-  int writes_of_a_good_second(FakeGuest& guest, int least) {
+  int best_write_rate(FakeGuest& guest, int threshold) {
     int count = 0;
-    eventually([&] { return (count = writes_of(guest, seconds(1))) > least; }, seconds(5));
+    eventually([&] { return (count = count_writes(guest, seconds(1))) > threshold; }, seconds(5));
     return count;
   }
 
@@ -132,24 +132,24 @@ class Unread : public Abuse {
 TEST_F(Unread, Bug_G5_StoppedClientStaysConnectedAndGuestResumes) {
   add_guest(kBad);
   WireClient stopped(daemon().socket_path());
-  ASSERT_EQ(watch(stopped, home(kBad), "t"), kOk);
+  ASSERT_EQ(watch(stopped, domain_path(kBad), "t"), kOk);
   ASSERT_EQ(watch(stopped, "@releaseDomain", "r"), kOk);
-  const int while_it_waits = writes_of(guest(kBad), seconds(5));
-  const int afterwards = writes_of_a_good_second(guest(kBad), 100);
-  std::printf("  %d writes in 5 s, then %d in 1 s\n", while_it_waits, afterwards);
+  const int while_throttled = count_writes(guest(kBad), seconds(5));
+  const int afterwards = best_write_rate(guest(kBad), 100);
+  std::printf("  %d writes in 5 s, then %d in 1 s\n", while_throttled, afterwards);
   EXPECT_GT(afterwards, 100);
   // Every node must have its own event or be covered by an event for the common ancestor.
   const std::vector<Event> unread = stopped.drain();
   const std::set<Event> events(unread.begin(), unread.end());
   for (int i = 0; i < std::min(written(), 800); ++i) {
-    ASSERT_TRUE(events.contains({home(kBad, "/" + node(i)), "t"}) ||
-                events.contains({home(kBad, "/w"), "t"}))
+    ASSERT_TRUE(events.contains({domain_path(kBad, "/" + node(i)), "t"}) ||
+                events.contains({domain_path(kBad, "/w"), "t"}))
         << node(i);
   }
   EXPECT_EQ(write(guest(kBad), node(1), "again"), kOk);
-  const auto event = stopped.receive(kPatience);
+  const auto event = stopped.receive(kDefaultTimeout);
   ASSERT_TRUE(event);
-  EXPECT_EQ(event->payload, zstrings({home(kBad, "/" + node(1)), "t"}))
+  EXPECT_EQ(event->payload, zstrings({domain_path(kBad, "/" + node(1)), "t"}))
       << "the client should have caught up";
 }
 
@@ -159,12 +159,12 @@ TEST_F(Unread, Bug_G6_StalledFrontendDoesNotThrottleDriverDomain) {
   constexpr std::uint32_t kDriver = 3;
   add_guest(kBad);
   add_guest(kDriver);
-  ASSERT_EQ(set_perms(dom0(), home(kDriver), "n3 r2"), kOk);
-  ASSERT_EQ(watch(guest(kBad), home(kDriver), "t"), kOk);
-  const int first = writes_of(guest(kDriver), seconds(2));
-  const int then = writes_of_a_good_second(guest(kDriver), 100);
-  std::printf("  %d writes in 2 s, then %d in 1 s\n", first, then);
-  EXPECT_GT(then, 100);
+  ASSERT_EQ(set_perms(dom0(), domain_path(kDriver), "n3 r2"), kOk);
+  ASSERT_EQ(watch(guest(kBad), domain_path(kDriver), "t"), kOk);
+  const int first = count_writes(guest(kDriver), seconds(2));
+  const int rate = best_write_rate(guest(kDriver), 100);
+  std::printf("  %d writes in 2 s, then %d in 1 s\n", first, rate);
+  EXPECT_GT(rate, 100);
 }
 
 // Regression test: a frontend that read an event occasionally still throttled its driver domain.
@@ -172,8 +172,8 @@ TEST_F(Unread, Bug_G6_SlowFrontendDoesNotThrottleDriverDomain) {
   constexpr std::uint32_t kDriver = 3;
   add_guest(kBad);
   add_guest(kDriver);
-  ASSERT_EQ(set_perms(dom0(), home(kDriver), "n3 r2"), kOk);
-  ASSERT_EQ(watch(guest(kBad), home(kDriver), "t"), kOk);
+  ASSERT_EQ(set_perms(dom0(), domain_path(kDriver), "n3 r2"), kOk);
+  ASSERT_EQ(watch(guest(kBad), domain_path(kDriver), "t"), kOk);
   std::atomic<bool> stop = false;
   std::thread reader([&] {
     while (!stop) {
@@ -181,12 +181,12 @@ TEST_F(Unread, Bug_G6_SlowFrontendDoesNotThrottleDriverDomain) {
       std::this_thread::sleep_for(milliseconds(300));
     }
   });
-  (void)writes_of(guest(kDriver), seconds(2));
-  const int then = writes_of_a_good_second(guest(kDriver), 60);
+  (void)count_writes(guest(kDriver), seconds(2));
+  const int rate = best_write_rate(guest(kDriver), 60);
   stop = true;
   reader.join();
-  std::printf("  %d writes in 1 s\n", then);
-  EXPECT_GT(then, 60);
+  std::printf("  %d writes in 1 s\n", rate);
+  EXPECT_GT(rate, 60);
 }
 
 // --- Guests that write rarely ----------------------------------------------------
@@ -196,14 +196,14 @@ TEST_F(Unread, Bug_G6_SlowFrontendDoesNotThrottleDriverDomain) {
 TEST_F(Unread, Bug_G3_HeavyWritersDoNotBlockOccasionalWriter) {
   constexpr int kWriters = 4;
   add_guest(3);
-  std::string deep = "a";
-  for (int i = 1; i < 900; ++i) deep += "/a";
+  std::string deep_path = "a";
+  for (int i = 1; i < 900; ++i) deep_path += "/a";
   std::vector<std::thread> writers;
   std::atomic<bool> stop = false;
   for (std::uint32_t domid = 10; domid < 10 + kWriters; ++domid) {
     FakeGuest& writer = add_guest(domid);
-    writers.emplace_back([&stop, &deep, &writer] {
-      while (!stop) (void)mkdir(writer, deep), (void)rm(writer, "a");
+    writers.emplace_back([&stop, &deep_path, &writer] {
+      while (!stop) (void)mkdir(writer, deep_path), (void)rm(writer, "a");
     });
   }
   microseconds longest{};

@@ -33,7 +33,7 @@ std::string run(const std::string& command) {
   return text;
 }
 
-std::uintmax_t bytes_below(const std::string& directory) {
+std::uintmax_t directory_size(const std::string& directory) {
   std::uintmax_t bytes = 0;
   std::error_code ignored;  // files may be deleted during the scan
   for (const auto& entry : std::filesystem::recursive_directory_iterator(directory, ignored)) {
@@ -67,32 +67,32 @@ class History : public Abuse {
            git("log --all --format=raw").find(text) != std::string::npos;
   }
   /// Waits until the history has caught up with the journal.
-  bool history_is_complete() {
+  bool wait_for_history() {
     return eventually([&] { return status(dom0(), "history-lag") == 0; });
   }
 
   /// Checks that all writes of a well-behaved guest succeed while `attack` runs. One guest's flood
   /// must not cause ENOSPC for another.
-  void nobody_else_is_refused(const std::function<void()>& act, long memory_bound) {
+  void expect_other_writes_succeed(const std::function<void()>& attack, long memory_bound) {
     add_guest(5);
     std::thread writer;
     std::atomic<bool> stop = false;
-    std::string refused;
+    std::string error;
     writer = std::thread([&] {
-      for (int i = 0; !stop && refused.empty(); ++i) {
-        const std::string answer = write(guest(5), "k" + std::to_string(i % 10), "v");
-        if (answer != kOk) refused = answer;
+      for (int i = 0; !stop && error.empty(); ++i) {
+        const std::string reply = write(guest(5), "k" + std::to_string(i % 10), "v");
+        if (reply != kOk) error = reply;
         std::this_thread::sleep_for(milliseconds(5));
       }
     });
-    const auto until = steady_clock::now() + kFlood;
-    do beside(act, memory_bound);
+    const auto until = steady_clock::now() + kFloodDuration;
+    do measure_during(attack, memory_bound);
     while (steady_clock::now() < until && !HasFailure());
     stop = true;
     writer.join();
-    EXPECT_EQ(refused, "");
+    EXPECT_EQ(error, "");
   }
-  static constexpr milliseconds kFlood{3000};
+  static constexpr milliseconds kFloodDuration{3000};
 };
 
 /// Non-ASCII bytes are accepted because vxenstored itself prints arrows.
@@ -104,7 +104,7 @@ bool has_control_byte(const std::string& text) {
 }
 
 /// Writes `text` to a configuration file that exists until the program exits, and returns its path.
-std::string configured(const std::string& text) {
+std::string write_config(const std::string& text) {
   static const TempDir directory("/dev/shm");
   static int count = 0;
   std::string path = directory.path() + '/' + std::to_string(++count) + ".toml";
@@ -116,32 +116,32 @@ std::string configured(const std::string& text) {
 /// immediately.)
 class SmallJournal : public History {
  protected:
-  SmallJournal() : History({"--config", configured("journal-max-size = '16M'\n")}) {}
+  SmallJournal() : History({"--config", write_config("journal-max-size = '16M'\n")}) {}
 };
 
 TEST_F(History, CommitFloodIsSquashedAndOthersAreServed) {
-  int turn = 0;
-  nobody_else_is_refused([&] { EXPECT_EQ(write(bad(), "k", std::to_string(turn++)), kOk); },
+  int iteration = 0;
+  expect_other_writes_succeed([&] { EXPECT_EQ(write(bad(), "k", std::to_string(iteration++)), kOk); },
                          96 * kMiB);
-  EXPECT_TRUE(history_is_complete());
+  EXPECT_TRUE(wait_for_history());
   const long commits = status(dom0(), "history-commits");
-  std::printf("  %d writes, %ld commits\n", turn, commits);
-  EXPECT_LT(commits, turn / 2 + 2000) << "no commits were squashed";
+  std::printf("  %d writes, %ld commits\n", iteration, commits);
+  EXPECT_LT(commits, iteration / 2 + 2000) << "no commits were squashed";
 }
 
 TEST_F(SmallJournal, PacksAndJournalStayWithinLimits) {
   const std::string value(2000, 'v');
-  int turn = 0;
-  nobody_else_is_refused(
+  int iteration = 0;
+  expect_other_writes_succeed(
       [&] {
-        const std::string path = "f/" + std::to_string(turn % 50);
-        const std::string answer = write(bad(), path, value + std::to_string(turn++ % 10));
-        EXPECT_THAT(answer, AnyOf(kOk, "!ENOSPC", "!ENOMEM"));
+        const std::string path = "f/" + std::to_string(iteration % 50);
+        const std::string reply = write(bad(), path, value + std::to_string(iteration++ % 10));
+        EXPECT_THAT(reply, AnyOf(kOk, "!ENOSPC", "!ENOMEM"));
       },
       128 * kMiB);
-  const auto journal = bytes_below(daemon().journal_dir());
-  std::printf("  %d writes; journal %ju KiB, state %ju KiB\n", turn, journal / kKiB,
-              bytes_below(daemon().state_dir()) / kKiB);
+  const auto journal = directory_size(daemon().journal_dir());
+  std::printf("  %d writes; journal %ju KiB, state %ju KiB\n", iteration, journal / kKiB,
+              directory_size(daemon().state_dir()) / kKiB);
   // Allow for the journal's size limit, plus a new checkpoint that coexists with the old one.
   EXPECT_LE(journal, (16U + 8U) * kMiB);
   EXPECT_EQ(test::fsck(daemon().history_dir()), "");
@@ -150,10 +150,10 @@ TEST_F(SmallJournal, PacksAndJournalStayWithinLimits) {
 TEST_F(History, DeepPathsDoNotDelayOthers) {
   std::string path = "d";
   while (path.size() < 1900) path += "/d";
-  long turn = 0;
-  beside(
+  long iteration = 0;
+  measure_during(
       [&] {
-        EXPECT_THAT(write(bad(), path, std::to_string(turn++)), AnyOf(kOk, "!ENOSPC", "!ENOMEM"));
+        EXPECT_THAT(write(bad(), path, std::to_string(iteration++)), AnyOf(kOk, "!ENOSPC", "!ENOMEM"));
       },
       128 * kMiB);
   EXPECT_TRUE(eventually([&] { return status(dom0(), "history-seq") > 0; }));
@@ -161,23 +161,23 @@ TEST_F(History, DeepPathsDoNotDelayOthers) {
 }
 
 TEST_F(History, OpenTransactionsDoNotPinOldTrees) {
-  std::vector<std::uint32_t> open;
-  while (const std::uint32_t tx = start(bad())) open.push_back(tx);
-  ASSERT_EQ(open.size(), 10U);
-  for (const std::uint32_t tx : open) {
+  std::vector<std::uint32_t> open_txs;
+  while (const std::uint32_t tx = start_tx(bad())) open_txs.push_back(tx);
+  ASSERT_EQ(open_txs.size(), 10U);
+  for (const std::uint32_t tx : open_txs) {
     for (int i = 0; i < 1000; ++i) (void)read(bad(), "no/" + std::to_string(i), tx);
   }
   const std::string value(1500, 'v');
-  int turn = 0;
-  beside(
+  int iteration = 0;
+  measure_during(
       [&] {
-        const std::string directory = "/tree/" + std::to_string(turn++ % 40);
-        EXPECT_EQ(write(toolstack(), directory + "/node", value + std::to_string(turn)), kOk);
+        const std::string directory = "/tree/" + std::to_string(iteration++ % 40);
+        EXPECT_EQ(write(toolstack(), directory + "/node", value + std::to_string(iteration)), kOk);
         EXPECT_EQ(rm(toolstack(), directory), kOk);
       },
       64 * kMiB);
   std::printf("  pinned %ld bytes\n", status(dom0(), "snapshot-bytes"));
-  for (const std::uint32_t tx : open) {
+  for (const std::uint32_t tx : open_txs) {
     EXPECT_THAT(commit(bad(), tx), AnyOf(kOk, "!EAGAIN", "!ENOMEM"));
   }
   EXPECT_EQ(status(dom0(), "snapshot-bytes"), 0);
@@ -185,15 +185,15 @@ TEST_F(History, OpenTransactionsDoNotPinOldTrees) {
 }
 
 TEST_F(History, StoresTwoThousandByteNamesInGit) {
-  int turn = 0;
-  beside([&] {
+  int iteration = 0;
+  measure_during([&] {
     std::string name(2000, 'n');
-    name += std::to_string(turn++ % 10);
+    name += std::to_string(iteration++ % 10);
     EXPECT_EQ(write(bad(), name, "v"), kOk);
     EXPECT_EQ(rm(bad(), name), kOk);
   });
   ASSERT_EQ(write(bad(), std::string(2000, 'n'), "v"), kOk);
-  ASSERT_TRUE(history_is_complete());
+  ASSERT_TRUE(wait_for_history());
   EXPECT_EQ(test::fsck(daemon().history_dir()), "");
   const TempDir clone("/dev/shm");
   EXPECT_THAT(run("git clone -q " + daemon().history_dir() + ' ' + clone.path() + "/c 2>&1"),
@@ -219,13 +219,13 @@ TEST_F(History, GuestDataCannotInjectIntoMessagesRefsOrTerminals) {
     ASSERT_EQ(write(bad(), name, "v"), kOk) << name;
   }
   ASSERT_EQ(watch(bad(), "value", evil.substr(0, evil.find('\0'))), kOk);
-  const std::uint32_t tx = start(bad());
+  const std::uint32_t tx = start_tx(bad());
   ASSERT_EQ(read(bad(), "value", tx), evil + "2");
   ASSERT_EQ(write(bad(), "value", evil + "3", tx), kOk);
-  ASSERT_EQ(write(dom0(), home(kBad, "/value"), evil), kOk);
+  ASSERT_EQ(write(dom0(), domain_path(kBad, "/value"), evil), kOk);
   EXPECT_EQ(commit(bad(), tx), "!EAGAIN") << "conflicts are recorded in the history too";
   EXPECT_EQ(control(dom0(), {"print", evil.substr(0, evil.find('\0'))}), "OK");
-  ASSERT_TRUE(history_is_complete());
+  ASSERT_TRUE(wait_for_history());
 
   const std::string log = git("log --all --format=raw");
   EXPECT_THAT(log, HasSubstr("value"));
@@ -247,12 +247,12 @@ TEST_F(History, GuestDataCannotInjectIntoMessagesRefsOrTerminals) {
 /// Tests the per-guest history quota. By default the quota is a sixteenth of the standard one, and
 /// the flood writes four times the allowed disk usage. VXS_FLOOD_SECONDS=600 runs the full test:
 /// ten minutes with the standard quota must use less than 200 MB.
-class Share : public History {
+class HistoryQuota : public History {
  protected:
-  static constexpr int kSixteenth = 16;
-  Share()
+  static constexpr int kScaleDivisor = 16;
+  HistoryQuota()
       : History({"--config",
-                 configured(kFloodSeconds != nullptr
+                 write_config(kFloodSeconds != nullptr
                                 ? ""
                                 : "[history]\nguest-burst = '4M'\nguest-rate = '6M/day'\n")}) {}
 
@@ -264,7 +264,7 @@ class Share : public History {
   }
   /// Runs the flood and returns the peak growth of the state directory in bytes.
   std::uintmax_t flood() {
-    const auto before = bytes_below(daemon().state_dir());
+    const auto before = directory_size(daemon().state_dir());
     std::atomic<bool> stop = false;
     std::thread guest([&] {
       for (int i = 0; !stop; ++i) {
@@ -272,34 +272,34 @@ class Share : public History {
         ++writes;
       }
     });
-    std::uintmax_t most = before;
+    std::uintmax_t peak = before;
     const auto until =
         steady_clock::now() + seconds(kFloodSeconds != nullptr ? std::atoi(kFloodSeconds) : 0);
-    while (kFloodSeconds != nullptr ? steady_clock::now() < until : writes < kShortFlood) {
+    while (kFloodSeconds != nullptr ? steady_clock::now() < until : writes < kShortFloodWrites) {
       std::this_thread::sleep_for(milliseconds(100));
-      EXPECT_EQ(write(dom0(), home(kBad, "/control"), std::to_string(++by_dom0)), kOk);
-      most = std::max(most, bytes_below(daemon().state_dir()));
+      EXPECT_EQ(write(dom0(), domain_path(kBad, "/control"), std::to_string(++dom0_writes)), kOk);
+      peak = std::max(peak, directory_size(daemon().state_dir()));
     }
     stop = true;
     guest.join();
-    return most - before;
+    return peak - before;
   }
 
   static inline const char* const kFloodSeconds = std::getenv("VXS_FLOOD_SECONDS");
-  static constexpr long kShortFlood = 25'000;  // writes of 2,000 bytes each
+  static constexpr long kShortFloodWrites = 25'000;  // writes of 2,000 bytes each
   std::atomic<long> writes = 0;
-  int by_dom0 = 0;
+  int dom0_writes = 0;
 };
 
-TEST_F(Share, FloodStaysWithinQuotaAndHidesNoChanges) {
+TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
   const bool is_long = kFloodSeconds != nullptr;
-  const auto most = flood();
-  std::printf("  %ld writes, peak growth %ju KiB\n", writes.load(), most / kKiB);
-  EXPECT_LT(most, 200'000'000U / (is_long ? 1 : kSixteenth));
+  const auto peak = flood();
+  std::printf("  %ld writes, peak growth %ju KiB\n", writes.load(), peak / kKiB);
+  EXPECT_LT(peak, 200'000'000U / (is_long ? 1 : kScaleDivisor));
 
   // Kill the daemon during a second flood.
   std::atomic<bool> stop = false;
-  std::atomic<bool> has_made = false;
+  std::atomic<bool> has_created = false;
   std::atomic<bool> killed = false;
   // The last node that the guest created before the kill. Later nodes are not committed for a
   // minute.
@@ -315,40 +315,40 @@ TEST_F(Share, FloodStaysWithinQuotaAndHidesNoChanges) {
         while (!reply && !stop) reply = bad().receive(milliseconds(10));
         if (!reply || reply->is_error() || killed) continue;
         newest = path;
-        has_made = true;
+        has_created = true;
       }
     } catch (const WireError&) {  // the daemon was killed between a reply and its notification
     }
   });
   std::this_thread::sleep_for(milliseconds(500));
-  EXPECT_TRUE(eventually([&] { return has_made.load(); }));
+  EXPECT_TRUE(eventually([&] { return has_created.load(); }));
   killed = true;
   daemon().kill9();
   const auto begin = steady_clock::now();
   daemon().restart();
-  const auto took = std::chrono::duration_cast<milliseconds>(steady_clock::now() - begin);
-  const auto waited = daemon_waited();
-  std::printf("  serving again after %ld ms\n", static_cast<long>(took.count()));
+  const auto elapsed = std::chrono::duration_cast<milliseconds>(steady_clock::now() - begin);
+  const auto waited = daemon_cpu_wait();
+  std::printf("  serving again after %ld ms\n", static_cast<long>(elapsed.count()));
   stop = true;
   guest.join();
-  EXPECT_LT(took, std::getenv("VXS_THRESHOLDS") != nullptr ? milliseconds(300)
+  EXPECT_LT(elapsed, std::getenv("VXS_THRESHOLDS") != nullptr ? milliseconds(300)
                                                            : milliseconds(3000) + waited);
   reconnect_dom0();
-  EXPECT_EQ(write(dom0(), home(kBad, "/control"), std::to_string(++by_dom0)), kOk);
+  EXPECT_EQ(write(dom0(), domain_path(kBad, "/control"), std::to_string(++dom0_writes)), kOk);
   EXPECT_TRUE(eventually([&] { return status(dom0(), "history-lag") == 0; }));
 
-  const std::string told = vxs("log --domain 0 " + home(kBad, "/control"));
-  EXPECT_EQ(std::count(told.begin(), told.end(), '\n'), by_dom0) << told;
+  const std::string dom0_log = vxs("log --domain 0 " + domain_path(kBad, "/control"));
+  EXPECT_EQ(std::count(dom0_log.begin(), dom0_log.end(), '\n'), dom0_writes) << dom0_log;
   EXPECT_TRUE(eventually([&] {
-    return vxs("at now read " + home(kBad, '/' + newest)) == "<omitted>\n";
+    return vxs("at now read " + domain_path(kBad, '/' + newest)) == "<omitted>\n";
   })) << "a write from before the crash is missing from the history: "
       << newest;
   EXPECT_EQ(git("cat-file blob main:local/domain/~0xx/2/f/7"), "<omitted>\n");
   EXPECT_THAT(control(dom0(), {"vxs-status"}), HasSubstr("history-over-quota-domains: dom2"));
   const std::string log = daemon().output();
-  const std::size_t named = log.find("dom2 exceeded its history quota");
-  EXPECT_NE(named, std::string::npos);
-  EXPECT_EQ(log.find("dom2 exceeded its history quota", named + 1), std::string::npos);
+  const std::size_t first_match = log.find("dom2 exceeded its history quota");
+  EXPECT_NE(first_match, std::string::npos);
+  EXPECT_EQ(log.find("dom2 exceeded its history quota", first_match + 1), std::string::npos);
   EXPECT_EQ(test::fsck(daemon().history_dir()), "");
   EXPECT_THAT(vxs("fsck"), HasSubstr(": no problems found"));
 }
@@ -358,7 +358,7 @@ class Redacted : public History {
  protected:
   Redacted()
       : History({"--on-reboot", "restore", "--config",
-                 configured("[history]\nredact = ['/local/domain/*/data/**', '/keys/*/pw']\n")}) {}
+                 write_config("[history]\nredact = ['/local/domain/*/data/**', '/keys/*/pw']\n")}) {}
 };
 
 TEST_F(Redacted, SecretsAreAbsentFromGitButSurviveRestart) {
@@ -367,20 +367,20 @@ TEST_F(Redacted, SecretsAreAbsentFromGitButSurviveRestart) {
   ASSERT_EQ(write(bad(), "data/password", secret + "-two"), kOk);
   ASSERT_EQ(write(dom0(), "/keys/1/pw", secret + "-three"), kOk);
   ASSERT_EQ(write(bad(), "name", "no-secret-at-all"), kOk);
-  std::uint32_t tx = start(bad());
+  std::uint32_t tx = start_tx(bad());
   ASSERT_EQ(write(bad(), "data/password", secret + "-four", tx), kOk);
   ASSERT_EQ(write(dom0(), "/keys/1/other", "v"), kOk);  // makes the commit a merge
   ASSERT_EQ(commit(bad(), tx), kOk);
-  tx = start(bad());
+  tx = start_tx(bad());
   ASSERT_EQ(read(bad(), "data/password", tx), secret + "-four");
   ASSERT_EQ(write(bad(), "data/password", secret + "-five", tx), kOk);
-  ASSERT_EQ(write(dom0(), home(kBad, "/data/password"), secret + "-six"), kOk);
+  ASSERT_EQ(write(dom0(), domain_path(kBad, "/data/password"), secret + "-six"), kOk);
   ASSERT_EQ(commit(bad(), tx), "!EAGAIN");
   for (int i = 0; i < 1000; ++i) {  // enough to be squashed
     ASSERT_EQ(write(bad(), "data/password", secret + std::to_string(i)), kOk);
   }
   ASSERT_EQ(write(bad(), "data/password", secret + "-last"), kOk);
-  ASSERT_TRUE(history_is_complete());
+  ASSERT_TRUE(wait_for_history());
   EXPECT_FALSE(in_git("hunter2"));
   EXPECT_TRUE(in_git("no-secret-at-all")) << "the search should find unredacted values";
   const std::string log = vxs("log /local/domain/2/data/password");
@@ -391,7 +391,7 @@ TEST_F(Redacted, SecretsAreAbsentFromGitButSurviveRestart) {
   ASSERT_EQ(daemon().terminate(), 0);
   daemon().restart();
   reconnect_dom0();
-  EXPECT_EQ(read(dom0(), home(kBad, "/data/password")), secret + "-last");
+  EXPECT_EQ(read(dom0(), domain_path(kBad, "/data/password")), secret + "-last");
 
   // Without the journal, the daemon recovers from Git. The value is then lost, and the daemon logs
   // that.
@@ -411,27 +411,27 @@ TEST_F(Redacted, SecretsAreAbsentFromGitButSurviveRestart) {
 class KnownSecrets : public History {};
 
 TEST_F(KnownSecrets, RedactsVncPasswordsAndClipboards) {
-  const std::vector<std::string> places{
+  const std::vector<std::string> secret_paths{
       // libxl stores the guest's VNC password in these nodes.
       "/local/domain/0/backend/vfb/2/0/vncpasswd",
       "/libxl/2/device/vfb/0/vncpasswd",
       "/vm/10e8f47c-8b8c-4f5e-9f0e-7f2b1e5d6a2c/vncpasswd",
       // The Windows guest tools pass the clipboard contents through this node.
-      home(kBad, "/data/set_clipboard"),
+      domain_path(kBad, "/data/set_clipboard"),
   };
-  for (const std::string& place : places) {
-    ASSERT_EQ(write(dom0(), place, "hunter2 at " + place), kOk);
-    ASSERT_EQ(write(dom0(), place, "hunter2 again at " + place), kOk);
+  for (const std::string& path : secret_paths) {
+    ASSERT_EQ(write(dom0(), path, "hunter2 at " + path), kOk);
+    ASSERT_EQ(write(dom0(), path, "hunter2 again at " + path), kOk);
   }
   ASSERT_EQ(write(bad(), "data/report_clipboard", "hunter2, copied in the guest"), kOk);
   ASSERT_EQ(write(bad(), "data/os_name", "no-secret-at-all"), kOk);
-  ASSERT_TRUE(history_is_complete());
+  ASSERT_TRUE(wait_for_history());
   EXPECT_FALSE(in_git("hunter2"));
   EXPECT_TRUE(in_git("no-secret-at-all")) << "the search should find unredacted values";
-  for (const std::string& place : places) {
-    EXPECT_THAT(vxs("at now read " + place), HasSubstr("<redacted>"));
-    EXPECT_EQ(read(dom0(), place), "hunter2 again at " + place);
-    ASSERT_EQ(rm(dom0(), place), kOk);
+  for (const std::string& path : secret_paths) {
+    EXPECT_THAT(vxs("at now read " + path), HasSubstr("<redacted>"));
+    EXPECT_EQ(read(dom0(), path), "hunter2 again at " + path);
+    ASSERT_EQ(rm(dom0(), path), kOk);
   }
   for (const char* top : {"/vm", "/libxl", "/local/domain/0"}) ASSERT_EQ(rm(dom0(), top), kOk);
 }

@@ -20,30 +20,30 @@ class Rings : public Abuse {
   FakeGuest& bad() { return guest(kBad); }
 
   /// Reintroduces the domain, which resets its ring from any state, and checks that the ring works.
-  void revive() {
+  void reintroduce() {
     ASSERT_EQ(introduce(bad()), kOk);
-    bad().start_over();
+    bad().reinitialise();
     ASSERT_EQ(write(bad(), "alive", "yes"), kOk);
   }
 };
 
 TEST_F(Rings, J1_XSA38_InvalidIndexDisablesOnlyThatRing) {
   std::mt19937_64 random(1);
-  long frozen = 0;
-  const auto act = [&] {
+  long disabled = 0;
+  const auto attack = [&] {
     fakexen::abuse(bad(), fakexen::Abuse::kIndices, random);
-    if (bad().becomes(GuestPage::kError, 2, milliseconds(2))) ++frozen;
+    if (bad().wait_for_field(GuestPage::kError, 2, milliseconds(2))) ++disabled;
     fakexen::reconnect(bad(), milliseconds(20));
   };
-  beside(act);
+  measure_during(attack);
   // On a busy machine the attack may run only once, and the daemon may not check the ring within
   // the 2 ms timeout.
   eventually([&] {
-    if (frozen == 0) act();
-    return frozen > 0;
+    if (disabled == 0) attack();
+    return disabled > 0;
   });
-  EXPECT_GT(frozen, 0) << "no invalid index was detected";
-  revive();
+  EXPECT_GT(disabled, 0) << "no invalid index was detected";
+  reintroduce();
 }
 
 TEST_F(Rings, J2_XSA72_OversizedReplyReturnsE2big) {
@@ -52,8 +52,8 @@ TEST_F(Rings, J2_XSA72_OversizedReplyReturnsE2big) {
     ASSERT_EQ(mkdir(dom0(), "/list/child-" + std::to_string(1000 + i)), kOk);
   }
   ASSERT_EQ(set_perms(dom0(), "/list", "r0"), kOk);
-  beside([&] { EXPECT_EQ(ask(bad(), kDirectory, {"/list"}), "!E2BIG"); });
-  EXPECT_GT(ask(bad(), kDirectoryPart, {"/list", "0"}).size(), 4000U);
+  measure_during([&] { EXPECT_EQ(call(bad(), kDirectory, {"/list"}), "!E2BIG"); });
+  EXPECT_GT(call(bad(), kDirectoryPart, {"/list", "0"}).size(), 4000U);
   ASSERT_EQ(rm(dom0(), "/list"), kOk);
 }
 
@@ -61,12 +61,12 @@ TEST_F(Rings, J8_XSA323_AllRequestsRejectOverlongPath) {
   std::string path = "a";
   while (path.size() < 2049) path += "/a";
   ASSERT_EQ(path.size(), 2049U);
-  beside([&] {
-    for (const std::uint32_t type : kPathTypes) EXPECT_EQ(ask(bad(), type, {path}), "!EINVAL");
+  measure_during([&] {
+    for (const std::uint32_t type : kPathTypes) EXPECT_EQ(call(bad(), type, {path}), "!EINVAL");
     EXPECT_EQ(write(bad(), path, "x"), "!EINVAL");
     EXPECT_EQ(watch(bad(), path, "t"), "!EINVAL");
     EXPECT_EQ(set_perms(bad(), path, "n2"), "!EINVAL");
-    EXPECT_EQ(ask(bad(), kDirectoryPart, {path, "0"}), "!EINVAL");
+    EXPECT_EQ(call(bad(), kDirectoryPart, {path, "0"}), "!EINVAL");
   });
   path.resize(2047);
   EXPECT_EQ(read(bad(), path), "!ENOENT") << "a shorter path should be valid";
@@ -78,7 +78,7 @@ TEST_F(Rings, J9_XSA324_DropsOversizedEventAndKeepsRing) {
   ASSERT_EQ(mkdir(bad(), "x"), kOk);
   ASSERT_EQ(watch(bad(), "x", token), kOk);
   ASSERT_EQ(bad().drain().size(), 1U);
-  beside([&] {
+  measure_during([&] {
     EXPECT_EQ(write(bad(), path, "v"), kOk);
     EXPECT_EQ(rm(bad(), path), kOk);
   });
@@ -92,20 +92,20 @@ TEST_F(Rings, J10_XSA325_DisabledRingStillFiresReleaseEvent) {
   ASSERT_EQ(watch(toolstack, "@releaseDomain", "gone"), kOk);
   ASSERT_EQ(toolstack.drain().size(), 1U);
   bad().send_some(std::string(16, '\xff'));
-  EXPECT_TRUE(bad().becomes(GuestPage::kError, 3)) << "a 4 GiB message should disable the ring";
+  EXPECT_TRUE(bad().wait_for_field(GuestPage::kError, 3)) << "a 4 GiB message should disable the ring";
   EXPECT_TRUE(toolstack.drain(milliseconds(20)).empty());
-  EXPECT_EQ(ask(dom0(), kIsDomainIntroduced, {"2"}), std::string("T\0", 2));
+  EXPECT_EQ(call(dom0(), kIsDomainIntroduced, {"2"}), std::string("T\0", 2));
   destroy(kBad);
   EXPECT_EQ(toolstack.drain(milliseconds(50)).size(), 1U);
 }
 
 TEST_F(Rings, J11_XSA330_ResetWatchesLeaksNothing) {
-  beside([&] {
+  measure_during([&] {
     for (int i = 0; i < 100; ++i) {
       ASSERT_EQ(watch(bad(), "w/" + std::to_string(i), "t"), kOk);
     }
     bad().take_events();
-    ASSERT_EQ(ask(bad(), kResetWatches, {""}), kOk);
+    ASSERT_EQ(call(bad(), kResetWatches, {""}), kOk);
   });
   EXPECT_EQ(status(dom0(), "watches"), 0);
   (void)bad().drain();
@@ -116,22 +116,22 @@ TEST_F(Rings, J11_XSA330_ResetWatchesLeaksNothing) {
 TEST_F(Rings, J16_XSA416_ReconnectAfterPartialRequestLeaksNoMemory) {
   std::mt19937_64 random(16);
   const std::string request = encode({kWrite, 1, 0, zstrings({"key"}) + std::string(1500, 'v')});
-  beside([&] {
+  measure_during([&] {
     bad().send_some(std::string_view(request).substr(0, 1 + random() % 1024));
-    fakexen::reconnect(bad(), kPatience);
+    fakexen::reconnect(bad(), kDefaultTimeout);
     EXPECT_EQ(write(bad(), "key", "v"), kOk);
   });
-  revive();
+  reintroduce();
 }
 
 TEST_F(Rings, J18_XSA418_CreatesReadsAndRemovesThousandLevelTree) {
   std::string path = "d";
   for (int depth = 1; depth < 999; ++depth) path += "/d";
-  beside(
+  measure_during(
       [&] {
         ASSERT_EQ(write(bad(), path, "deep"), kOk);
         EXPECT_EQ(read(bad(), path), "deep");
-        const std::uint32_t tx = start(bad());
+        const std::uint32_t tx = start_tx(bad());
         EXPECT_EQ(write(bad(), path, "deeper", tx), kOk);
         EXPECT_THAT(commit(bad(), tx), AnyOf(kOk, "!EAGAIN"));
         EXPECT_EQ(rm(bad(), "d"), kOk);
@@ -142,44 +142,44 @@ TEST_F(Rings, J18_XSA418_CreatesReadsAndRemovesThousandLevelTree) {
 
 TEST_F(Rings, J20_XSA420_NegativeAndHugeLengthsDisableRing) {
   std::vector<std::uint32_t> lengths{0xffffffffU, 0x80000000U, 0x7fffffffU, 4097U, 0xfffffff0U};
-  std::size_t turn = 0;
-  beside([&] {
+  std::size_t iteration = 0;
+  measure_during([&] {
     std::string header = encode({kRead, 1, 0, ""});
-    const std::uint32_t length = lengths[turn++ % lengths.size()];
+    const std::uint32_t length = lengths[iteration++ % lengths.size()];
     header.replace(12, 4, reinterpret_cast<const char*>(&length), 4);
     bad().send_some(header);
-    EXPECT_TRUE(bad().becomes(GuestPage::kError, 3)) << length;
-    EXPECT_TRUE(fakexen::reconnect(bad(), kPatience));
+    EXPECT_TRUE(bad().wait_for_field(GuestPage::kError, 3)) << length;
+    EXPECT_TRUE(fakexen::reconnect(bad(), kDefaultTimeout));
   });
-  revive();
+  reintroduce();
 }
 
 TEST_F(Rings, J22_XSA425_SurvivesSoftResetWithRequestsInFlight) {
   WireClient toolstack(daemon().socket_path());
-  ASSERT_EQ(watch(toolstack, home(kBad), "t"), kOk);
-  const std::string reads = [] {
+  ASSERT_EQ(watch(toolstack, domain_path(kBad), "t"), kOk);
+  const std::string requests = [] {
     std::string bytes;
     for (int i = 0; i < 20; ++i) bytes += encode({kWrite, 1, 0, zstrings({"key"}) + "v"});
     return bytes;
   }();
-  beside([&] {
-    bad().send_some(reads);
+  measure_during([&] {
+    bad().send_some(requests);
     machine().soft_reset(kBad);
-    bad().start_over();
-    EXPECT_EQ(ask(toolstack, kRelease, {"2"}), kOk);
-    ASSERT_EQ(mkdir(toolstack, home(kBad)), kOk);  // RELEASE removed the guest's nodes
-    ASSERT_EQ(set_perms(toolstack, home(kBad), "n2"), kOk);
-    EXPECT_EQ(ask(toolstack, kIntroduce, std::string_view(bad().introduction())), kOk);
-    bad().start_over();
+    bad().reinitialise();
+    EXPECT_EQ(call(toolstack, kRelease, {"2"}), kOk);
+    ASSERT_EQ(mkdir(toolstack, domain_path(kBad)), kOk);  // RELEASE removed the guest's nodes
+    ASSERT_EQ(set_perms(toolstack, domain_path(kBad), "n2"), kOk);
+    EXPECT_EQ(call(toolstack, kIntroduce, std::string_view(bad().introduce_payload())), kOk);
+    bad().reinitialise();
     EXPECT_EQ(write(bad(), "key", "v"), kOk);
     toolstack.take_events();
   });
 }
 
 TEST_F(Rings, J23_XSA481_LocalDomainWithTrailingSlashReturnsEinval) {
-  beside([&] {
+  measure_during([&] {
     for (const char* path : {"/local/domain/", "/local/domain//", "//", "a/"}) {
-      for (const std::uint32_t type : kPathTypes) EXPECT_EQ(ask(bad(), type, {path}), "!EINVAL");
+      for (const std::uint32_t type : kPathTypes) EXPECT_EQ(call(bad(), type, {path}), "!EINVAL");
       EXPECT_EQ(write(bad(), path, "x"), "!EINVAL");
       EXPECT_EQ(watch(bad(), path, "t"), "!EINVAL");
     }
@@ -187,11 +187,11 @@ TEST_F(Rings, J23_XSA481_LocalDomainWithTrailingSlashReturnsEinval) {
 }
 
 TEST_F(Rings, J25_XSA484_ResetWatchesAbortsOpenTransaction) {
-  beside([&] {
-    const std::uint32_t tx = start(bad());
+  measure_during([&] {
+    const std::uint32_t tx = start_tx(bad());
     ASSERT_NE(tx, 0U);
     ASSERT_EQ(write(bad(), "in-transaction", "x", tx), kOk);
-    EXPECT_EQ(ask(bad(), kResetWatches, {""}, tx), kOk);
+    EXPECT_EQ(call(bad(), kResetWatches, {""}, tx), kOk);
     EXPECT_EQ(commit(bad(), tx), "!ENOENT");
   });
   EXPECT_EQ(read(bad(), "in-transaction"), "!ENOENT");
@@ -199,7 +199,7 @@ TEST_F(Rings, J25_XSA484_ResetWatchesAbortsOpenTransaction) {
 }
 
 TEST_F(Rings, J27_XSA512_ReconnectLeaksNoWatches) {
-  beside([&] {
+  measure_during([&] {
     for (int i = 0; i < 50; ++i) {
       ASSERT_EQ(watch(bad(), "w/" + std::to_string(i), "t"), kOk);
     }

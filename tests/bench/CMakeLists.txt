@@ -1,10 +1,10 @@
 # The load generator, the recovery benchmark, and one Google Benchmark binary for each micro_*.cc.
 
 vxs_library(vxs_bench
-  SOURCES bars.cc block_script.cc bulk.cc closed_loop.cc connection.cc cpu_meter.cc echo_server.cc
+  SOURCES thresholds.cc block_script.cc bulk.cc closed_loop.cc connection.cc cpu_meter.cc echo_server.cc
           generator.cc guest_host.cc meter.cc process.cc ring_connection.cc ring_guests.cc ring_load.cc
           ring_sessions.cc runner.cc sample_tree.cc server.cc simple_scripts.cc supervised.cc
-          vm_life.cc vm_sessions.cc
+          vm_lifecycle.cc vm_sessions.cc
           wire.cc workload.cc
   LINK vxs_fake_machine vxs_places Threads::Threads)
 

@@ -5,11 +5,11 @@
 #include <set>
 #include <string>
 
-#include "tests/bench/bars.hh"
+#include "tests/bench/thresholds.hh"
 #include "tests/bench/error.hh"
 #include "tests/bench/runner.hh"
 #include "tests/bench/sample_tree.hh"
-#include "tests/bench/vm_life.hh"
+#include "tests/bench/vm_lifecycle.hh"
 
 namespace vxs::bench {
 namespace {
@@ -22,7 +22,7 @@ Measurement with_cpu(double main_cpu_us, std::uint64_t retries = 0) {
   return m;
 }
 
-WorkloadResult result(const std::string& name, std::vector<Measurement> c,
+WorkloadResult make_result(const std::string& name, std::vector<Measurement> c,
                       std::vector<Measurement> vxs) {
   return {
       name, name, {{ServerKind::kStockC, std::move(c)}, {ServerKind::kVxenstored, std::move(vxs)}}};
@@ -51,7 +51,7 @@ TEST(Bench, SampleDomainHas60Nodes) {
 
 TEST(Bench, ComputesMedianOfPairwiseRatios) {
   // The ratio of the medians would be 20 / 20 = 1.
-  const auto r = result("write-1", {with_cpu(10), with_cpu(20), with_cpu(40)},
+  const auto r = make_result("write-1", {with_cpu(10), with_cpu(20), with_cpu(40)},
                         {with_cpu(20), with_cpu(10), with_cpu(80)});
   EXPECT_DOUBLE_EQ(*ratio_to_c(r, ServerKind::kVxenstored, &Measurement::main_cpu_us), 2.0);
   EXPECT_FALSE(ratio_to_c(r, ServerKind::kEcho, &Measurement::main_cpu_us).has_value());
@@ -64,18 +64,18 @@ TEST(Bench, MedianHandlesOddAndEvenRunCounts) {
 
 TEST(Bench, ThresholdLimitsAreInclusive) {
   const std::vector<WorkloadResult> results{
-      result("read-1", {with_cpu(10)}, {with_cpu(10)}),
-      result("write-1", {with_cpu(10)}, {with_cpu(10.1)}),
-      result("ring-read-16", {with_cpu(10)}, {with_cpu(11)}),
-      result("siblings-8", {with_cpu(10, 99)}, {with_cpu(1, 1)}),
-      result("watches-0", {with_cpu(10)}, {with_cpu(10)}),
-      result("watches-10000", {with_cpu(100)}, {with_cpu(11)}),
+      make_result("read-1", {with_cpu(10)}, {with_cpu(10)}),
+      make_result("write-1", {with_cpu(10)}, {with_cpu(10.1)}),
+      make_result("ring-read-16", {with_cpu(10)}, {with_cpu(11)}),
+      make_result("siblings-8", {with_cpu(10, 99)}, {with_cpu(1, 1)}),
+      make_result("watches-0", {with_cpu(10)}, {with_cpu(10)}),
+      make_result("watches-10000", {with_cpu(100)}, {with_cpu(11)}),
   };
-  std::map<std::string, bool> held;
-  for (const BarCheck& check : check_bars(results, default_bars(), 1.0)) {
-    held[check.what] = check.held();
+  std::map<std::string, bool> outcomes;
+  for (const ThresholdCheck& check : check_thresholds(results, default_thresholds(), 1.0)) {
+    outcomes[check.label] = check.passed();
   }
-  EXPECT_THAT(held,
+  EXPECT_THAT(outcomes,
               testing::UnorderedElementsAre(testing::Pair("cpu-ratio of read-1", true),
                                             testing::Pair("cpu-ratio of write-1", false),
                                             testing::Pair("cpu-ratio of ring-read-16", false),
@@ -85,33 +85,33 @@ TEST(Bench, ThresholdLimitsAreInclusive) {
 
 TEST(Bench, ChecksScaleGrowthWith1000Guests) {
   const std::vector<WorkloadResult> results{
-      result("scale-start-10", {with_cpu(500)}, {with_cpu(100)}),
-      result("scale-start-1000", {with_cpu(500)}, {with_cpu(121)}),
-      result("scale-read-10", {with_cpu(10)}, {with_cpu(10)}),
-      result("scale-read-1000", {with_cpu(99)}, {with_cpu(12)}),
+      make_result("scale-start-10", {with_cpu(500)}, {with_cpu(100)}),
+      make_result("scale-start-1000", {with_cpu(500)}, {with_cpu(121)}),
+      make_result("scale-read-10", {with_cpu(10)}, {with_cpu(10)}),
+      make_result("scale-read-1000", {with_cpu(99)}, {with_cpu(12)}),
   };
-  std::map<std::string, bool> held;
-  for (const BarCheck& check : check_bars(results, {{"scale-growth", 1.2}}, 1.0)) {
-    held[check.what] = check.held();
+  std::map<std::string, bool> outcomes;
+  for (const ThresholdCheck& check : check_thresholds(results, {{"scale-growth", 1.2}}, 1.0)) {
+    outcomes[check.label] = check.passed();
   }
-  EXPECT_THAT(held,
+  EXPECT_THAT(outcomes,
               testing::UnorderedElementsAre(testing::Pair("scale-growth of scale-start", false),
                                             testing::Pair("scale-growth of scale-read", true)));
 }
 
 TEST(Bench, RejectsThresholdWithoutMatchingResults) {
-  EXPECT_THROW((void)check_bars({}, default_bars(), 1.0), BenchError);
+  EXPECT_THROW((void)check_thresholds({}, default_thresholds(), 1.0), BenchError);
   const std::vector<WorkloadResult> without_c{
       {"read-1", "", {{ServerKind::kVxenstored, {with_cpu(1)}}}}};
-  EXPECT_THROW((void)check_bars(without_c, {{"cpu-ratio", 1.0}}, 1.0), BenchError);
+  EXPECT_THROW((void)check_thresholds(without_c, {{"cpu-ratio", 1.0}}, 1.0), BenchError);
 }
 
 TEST(Bench, ParsesThresholdNameAndLimit) {
-  Bars bars;
-  parse_bar("cpu-ratio=0.5", bars);
-  EXPECT_EQ(bars, (Bars{{"cpu-ratio", 0.5}}));
+  Thresholds thresholds;
+  parse_threshold("cpu-ratio=0.5", thresholds);
+  EXPECT_EQ(thresholds, (Thresholds{{"cpu-ratio", 0.5}}));
   for (const char* bad : {"cpu-ratio", "cpu-ratio=", "cpu-ratio=x", "cpu-ratio=-1", "speed=1"}) {
-    EXPECT_THROW(parse_bar(bad, bars), BenchError) << bad;
+    EXPECT_THROW(parse_threshold(bad, thresholds), BenchError) << bad;
   }
 }
 

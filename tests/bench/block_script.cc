@@ -41,7 +41,7 @@ Step BlockScript::finish_block() {
 
 bool BlockScript::next_request(std::string& out) {
   if (blocks_.empty()) {
-    blocks_ = refill();
+    blocks_ = next_blocks();
     if (blocks_.empty()) return false;
     block_ = 0;
     enter_block();
@@ -70,7 +70,7 @@ Step BlockScript::on_reply(const Reply& reply) {
       phase_ = Phase::kBody;
       return Step::kContinue;
     case Phase::kBody:
-      require_harmless(reply);
+      check_reply(reply);
       if (++request_ < block.requests.size()) return Step::kContinue;
       if (!block.transactional) return finish_block();
       phase_ = Phase::kEnd;

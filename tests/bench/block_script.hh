@@ -36,7 +36,7 @@ class BlockScript : public Script {
 
  protected:
   // Returns the blocks of the next operation, or an empty list if the script is finished.
-  virtual std::vector<Block> refill() = 0;
+  virtual std::vector<Block> next_blocks() = 0;
 
  private:
   enum class Phase { kStart, kBody, kEnd };

@@ -10,11 +10,11 @@ namespace vxs::bench {
 
 namespace {
 // A daemon that sends no reply for this long is considered hung.
-constexpr int kSilenceMs = 60'000;
+constexpr int kReplyTimeoutMs = 60'000;
 constexpr char kNul = 0;
 }  // namespace
 
-void require_harmless(const Reply& reply) {
+void check_reply(const Reply& reply) {
   if (reply.type != MessageType::kError || reply.is_error("ENOENT") || reply.is_error("EEXIST")) {
     return;
   }
@@ -25,32 +25,32 @@ std::uint64_t run_pipelined(Connection& connection, const std::function<bool(std
                             const std::function<void(const Reply&)>& on_reply,
                             std::uint64_t window) {
   std::uint64_t issued = 0;
-  std::uint64_t answered = 0;
+  std::uint64_t completed = 0;
   bool more = true;
-  while (more || answered < issued) {
+  while (more || completed < issued) {
     // Refill only when the window is half empty, so that requests are sent in batches.
-    if (more && issued - answered <= window / 2) {
-      while (more && issued - answered < window) {
+    if (more && issued - completed <= window / 2) {
+      while (more && issued - completed < window) {
         more = next(connection.output());
         if (more) ++issued;
       }
     }
     connection.flush();
-    if (answered == issued) continue;
+    if (completed == issued) continue;
     pollfd poller{connection.descriptor(), POLLIN, 0};
     if (connection.output_pending()) poller.events |= POLLOUT;
-    const int ready = ::poll(&poller, 1, kSilenceMs);
+    const int ready = ::poll(&poller, 1, kReplyTimeoutMs);
     if (ready == 0) throw BenchError("timed out after 60 s waiting for a reply");
     if (ready < 0 && errno != EINTR) throw BenchError("poll failed");
     if ((poller.revents & (POLLIN | POLLHUP | POLLERR)) == 0) continue;
     connection.fill();
     while (const auto reply = connection.next()) {
       if (reply->type == MessageType::kWatchEvent) continue;
-      ++answered;
+      ++completed;
       if (on_reply) {
         on_reply(*reply);
       } else {
-        require_harmless(*reply);
+        check_reply(*reply);
       }
     }
   }

@@ -18,6 +18,6 @@ std::uint64_t run_pipelined(Connection& connection, const std::function<bool(std
                             std::uint64_t window = 128);
 
 // Throws BenchError if `reply` is an error other than ENOENT or EEXIST.
-void require_harmless(const Reply& reply);
+void check_reply(const Reply& reply);
 
 }  // namespace vxs::bench

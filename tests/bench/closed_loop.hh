@@ -12,12 +12,12 @@ namespace vxs::bench {
 
 using ScriptFactory = std::function<std::unique_ptr<Script>(unsigned index)>;
 
-struct ClosedLoop {
+struct ClosedLoopOptions {
   ScriptFactory script;
   unsigned clients = 1;
   unsigned watches = 0;  // Number of watches that never match, spread over ten extra connections.
 };
 
-[[nodiscard]] std::unique_ptr<Session> make_closed_loop(const ClosedLoop& what);
+[[nodiscard]] std::unique_ptr<Session> make_closed_loop(const ClosedLoopOptions& config);
 
 }  // namespace vxs::bench

@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::size_t kInputSize = 64 * 1024;
 
-std::string errno_text(const std::string& what) { return what + ": " + std::strerror(errno); }
+std::string errno_text(const std::string& context) { return context + ": " + std::strerror(errno); }
 
 }  // namespace
 
@@ -50,7 +50,7 @@ Connection::Connection(Connection&& other) noexcept
       sent_(other.sent_),
       input_(std::move(other.input_)),
       filled_(other.filled_),
-      taken_(other.taken_) {}
+      consumed_(other.consumed_) {}
 
 void Connection::flush() {
   while (sent_ < output_.size()) {
@@ -67,10 +67,10 @@ void Connection::flush() {
 }
 
 void Connection::fill() {
-  if (taken_ > 0) {
-    std::memmove(input_.data(), input_.data() + taken_, filled_ - taken_);
-    filled_ -= taken_;
-    taken_ = 0;
+  if (consumed_ > 0) {
+    std::memmove(input_.data(), input_.data() + consumed_, filled_ - consumed_);
+    filled_ -= consumed_;
+    consumed_ = 0;
   }
   for (;;) {
     const ssize_t n = ::recv(fd_, input_.data() + filled_, input_.size() - filled_, 0);
@@ -86,14 +86,14 @@ void Connection::fill() {
 }
 
 std::optional<Reply> Connection::next() {
-  if (filled_ - taken_ < kHeaderSize) return std::nullopt;
+  if (filled_ - consumed_ < kHeaderSize) return std::nullopt;
   Header header;
-  std::memcpy(&header, input_.data() + taken_, kHeaderSize);
+  std::memcpy(&header, input_.data() + consumed_, kHeaderSize);
   if (header.length > kMaxPayload) throw BenchError("the daemon sent an oversized message");
-  if (filled_ - taken_ < kHeaderSize + header.length) return std::nullopt;
+  if (filled_ - consumed_ < kHeaderSize + header.length) return std::nullopt;
   const Reply reply{static_cast<MessageType>(header.type), header.transaction,
-                    std::string_view(input_).substr(taken_ + kHeaderSize, header.length)};
-  taken_ += kHeaderSize + header.length;
+                    std::string_view(input_).substr(consumed_ + kHeaderSize, header.length)};
+  consumed_ += kHeaderSize + header.length;
   return reply;
 }
 

@@ -42,7 +42,7 @@ class Connection {
   std::size_t sent_ = 0;
   std::string input_;
   std::size_t filled_ = 0;
-  std::size_t taken_ = 0;
+  std::size_t consumed_ = 0;
 };
 
 }  // namespace vxs::bench

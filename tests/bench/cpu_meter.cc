@@ -22,14 +22,14 @@ std::uint64_t process_clock_ns(pid_t pid) {
          static_cast<std::uint64_t>(now.tv_nsec);
 }
 
-struct Scheduled {
-  std::uint64_t ran_ns = 0, waited_ns = 0;
+struct SchedStat {
+  std::uint64_t run_ns = 0, wait_ns = 0;
 };
 
-Scheduled scheduled(const std::string& thread) {
+SchedStat read_schedstat(const std::string& thread) {
   std::ifstream file("/proc/" + thread + "/schedstat");
-  Scheduled times;
-  if (!(file >> times.ran_ns >> times.waited_ns)) {
+  SchedStat times;
+  if (!(file >> times.run_ns >> times.wait_ns)) {
     throw BenchError("cannot read /proc/" + thread + "/schedstat: the daemon may have exited");
   }
   return times;
@@ -43,27 +43,27 @@ std::string main_thread(pid_t pid) {
 }  // namespace
 
 CpuTimes read_cpu_times(pid_t pid) {
-  return {.main_ns = scheduled(main_thread(pid)).ran_ns, .all_ns = process_clock_ns(pid)};
+  return {.main_ns = read_schedstat(main_thread(pid)).run_ns, .all_ns = process_clock_ns(pid)};
 }
 
-double waited_for_processor_ms(pid_t pid) {
-  return static_cast<double>(scheduled(main_thread(pid)).waited_ns) / 1e6;
+double run_queue_wait_ms(pid_t pid) {
+  return static_cast<double>(read_schedstat(main_thread(pid)).wait_ns) / 1e6;
 }
 
-double self_waited_for_processor_ms() {
-  return static_cast<double>(scheduled("thread-self").waited_ns) / 1e6;
+double self_run_queue_wait_ms() {
+  return static_cast<double>(read_schedstat("thread-self").wait_ns) / 1e6;
 }
 
-bool wait_until_quiet(pid_t pid, int settle_ms, int limit_ms) {
+bool wait_until_idle(pid_t pid, int settle_ms, int timeout_ms) {
   constexpr int kStepMs = 50;
-  constexpr std::uint64_t kQuietNs = kStepMs * 1'000'000ULL / 50;
-  int quiet_ms = 0;
+  constexpr std::uint64_t kIdleThresholdNs = kStepMs * 1'000'000ULL / 50;
+  int idle_ms = 0;
   std::uint64_t before = process_clock_ns(pid);
-  for (int waited = 0; waited < limit_ms; waited += kStepMs) {
+  for (int waited = 0; waited < timeout_ms; waited += kStepMs) {
     std::this_thread::sleep_for(std::chrono::milliseconds(kStepMs));
     const std::uint64_t now = process_clock_ns(pid);
-    quiet_ms = now - before < kQuietNs ? quiet_ms + kStepMs : 0;
-    if (quiet_ms >= settle_ms) return true;
+    idle_ms = now - before < kIdleThresholdNs ? idle_ms + kStepMs : 0;
+    if (idle_ms >= settle_ms) return true;
     before = now;
   }
   return false;
@@ -71,9 +71,9 @@ bool wait_until_quiet(pid_t pid, int settle_ms, int limit_ms) {
 
 std::uint64_t read_rss_bytes(pid_t pid) {
   std::ifstream file("/proc/" + std::to_string(pid) + "/status");
-  std::string word;
-  while (file >> word) {
-    if (word != "VmRSS:") continue;
+  std::string token;
+  while (file >> token) {
+    if (token != "VmRSS:") continue;
     std::uint64_t kib = 0;
     file >> kib;
     return kib * 1024;

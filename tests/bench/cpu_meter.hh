@@ -19,13 +19,13 @@ struct CpuTimes {
 // These return the total time that the main thread of `pid`, or the calling thread, has spent
 // runnable but waiting for a CPU. This delay is caused by other load on the machine, so benchmarks
 // subtract it from latencies.
-[[nodiscard]] double waited_for_processor_ms(pid_t pid);
-[[nodiscard]] double self_waited_for_processor_ms();
+[[nodiscard]] double run_queue_wait_ms(pid_t pid);
+[[nodiscard]] double self_run_queue_wait_ms();
 
 // Waits until the process has used less than 2% of a CPU for `settle_ms`, so that deferred work
 // (history, checkpoints) is included in the measurement. Returns false if the process is still busy
 // after `timeout_ms`.
-bool wait_until_quiet(pid_t pid, int settle_ms, int limit_ms);
+bool wait_until_idle(pid_t pid, int settle_ms, int timeout_ms);
 
 // Returns VmRSS in bytes. Throws BenchError if the process has exited.
 [[nodiscard]] std::uint64_t read_rss_bytes(pid_t pid);

@@ -34,21 +34,21 @@ std::string_view body_for(std::uint32_t type) {
 }
 
 // Consumes all complete requests in `input` and appends their replies to `output`.
-void answer(std::string& input, std::string& output) {
-  std::size_t at = 0;
-  while (input.size() - at >= kHeaderSize) {
+void process_requests(std::string& input, std::string& output) {
+  std::size_t offset = 0;
+  while (input.size() - offset >= kHeaderSize) {
     Header header;
-    std::memcpy(&header, input.data() + at, kHeaderSize);
-    if (input.size() - at < kHeaderSize + header.length) break;
-    at += kHeaderSize + header.length;
+    std::memcpy(&header, input.data() + offset, kHeaderSize);
+    if (input.size() - offset < kHeaderSize + header.length) break;
+    offset += kHeaderSize + header.length;
     const std::string_view body = body_for(header.type);
     header.length = static_cast<std::uint32_t>(body.size());
     append_message(output, header, body);
   }
-  input.erase(0, at);
+  input.erase(0, offset);
 }
 
-int listen_at(const std::string& socket_path) {
+int listen_on(const std::string& socket_path) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (socket_path.size() >= sizeof(address.sun_path)) return -1;
@@ -63,7 +63,7 @@ int listen_at(const std::string& socket_path) {
   return fd;
 }
 
-bool add_to(int epoll, int fd) {
+bool add_to_epoll(int epoll, int fd) {
   epoll_event event{};
   event.events = EPOLLIN;
   event.data.fd = fd;
@@ -73,9 +73,9 @@ bool add_to(int epoll, int fd) {
 }  // namespace
 
 int run_echo_server(const std::string& socket_path) {
-  const int listener = listen_at(socket_path);
+  const int listener = listen_on(socket_path);
   const int epoll = ::epoll_create1(EPOLL_CLOEXEC);
-  if (listener < 0 || epoll < 0 || !add_to(epoll, listener)) return kFailed;
+  if (listener < 0 || epoll < 0 || !add_to_epoll(epoll, listener)) return kFailed;
   std::unordered_map<int, std::string> inputs;
   std::string chunk(kChunk, '\0');
   std::string output;
@@ -86,7 +86,7 @@ int run_echo_server(const std::string& socket_path) {
       const int fd = events[static_cast<std::size_t>(i)].data.fd;
       if (fd == listener) {
         const int peer = ::accept4(listener, nullptr, nullptr, SOCK_CLOEXEC);
-        if (peer >= 0 && !add_to(epoll, peer)) ::close(peer);
+        if (peer >= 0 && !add_to_epoll(epoll, peer)) ::close(peer);
         continue;
       }
       const ssize_t n = ::recv(fd, chunk.data(), chunk.size(), 0);
@@ -98,7 +98,7 @@ int run_echo_server(const std::string& socket_path) {
       std::string& input = inputs[fd];
       input.append(chunk, 0, static_cast<std::size_t>(n));
       output.clear();
-      answer(input, output);
+      process_requests(input, output);
       if (!output.empty() && ::send(fd, output.data(), output.size(), MSG_NOSIGNAL) < 0) {
         inputs.erase(fd);
         ::close(fd);

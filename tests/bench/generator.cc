@@ -15,9 +15,9 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-std::uint64_t latency_ns(Clock::duration taken) {
+std::uint64_t latency_ns(Clock::duration elapsed) {
   return static_cast<std::uint64_t>(
-      std::chrono::duration_cast<std::chrono::nanoseconds>(taken).count());
+      std::chrono::duration_cast<std::chrono::nanoseconds>(elapsed).count());
 }
 
 }  // namespace
@@ -43,32 +43,32 @@ Generator::Generator(const std::string& socket_path, std::vector<std::unique_ptr
 
 Generator::~Generator() { ::close(epoll_); }
 
-void Generator::watch_output(Client& client) {
-  const bool wanted = client.connection.output_pending();
-  if (wanted == client.wants_output) return;
-  client.wants_output = wanted;
+void Generator::update_epoll_events(Client& client) {
+  const bool has_output = client.connection.output_pending();
+  if (has_output == client.wants_output) return;
+  client.wants_output = has_output;
   epoll_event event{};
-  event.events = wanted ? (EPOLLIN | EPOLLOUT) : EPOLLIN;
+  event.events = has_output ? (EPOLLIN | EPOLLOUT) : EPOLLIN;
   event.data.ptr = &client;
   if (::epoll_ctl(epoll_, EPOLL_CTL_MOD, client.connection.descriptor(), &event) != 0) {
     throw BenchError("epoll_ctl failed");
   }
 }
 
-bool Generator::advance(Client& client, LoadResult& result, Clock::time_point now, bool may_begin) {
-  if (!client.in_operation && !may_begin) return false;
+bool Generator::advance(Client& client, LoadResult& result, Clock::time_point now, bool may_start) {
+  if (!client.in_operation && !may_start) return false;
   if (!client.script->next_request(client.connection.output())) return false;
   ++result.requests;
   if (!client.in_operation) {
     client.in_operation = true;
-    client.began = now;
+    client.start_time = now;
   }
   client.connection.flush();
-  watch_output(client);
+  update_epoll_events(client);
   return true;
 }
 
-void Generator::serve(Client& client, LoadResult& result, Clock::time_point stop) {
+void Generator::handle_replies(Client& client, LoadResult& result, Clock::time_point deadline) {
   client.connection.fill();
   while (const auto reply = client.connection.next()) {
     if (reply->type == MessageType::kWatchEvent) continue;
@@ -77,18 +77,18 @@ void Generator::serve(Client& client, LoadResult& result, Clock::time_point stop
     if (step == Step::kRetry) ++result.retries;
     if (step == Step::kDone) {
       ++result.operations;
-      result.latencies_ns.push_back(latency_ns(now - client.began));
+      result.latencies_ns.push_back(latency_ns(now - client.start_time));
       client.in_operation = false;
     }
-    const bool may_begin = now < stop || result.operations < kFewestOperations;
-    if (!advance(client, result, now, may_begin)) --active_;
+    const bool may_start = now < deadline || result.operations < kMinOperations;
+    if (!advance(client, result, now, may_start)) --active_;
   }
 }
 
 LoadResult Generator::run(std::chrono::nanoseconds duration, std::chrono::nanoseconds grace) {
   LoadResult result;
-  const Clock::time_point begin = Clock::now();
-  const Clock::time_point stop = begin + duration;
+  const Clock::time_point start_time = Clock::now();
+  const Clock::time_point deadline = start_time + duration;
   active_ = 0;
   for (auto& client : clients_) {
     if (advance(*client, result, Clock::now(), true)) ++active_;
@@ -102,19 +102,19 @@ LoadResult Generator::run(std::chrono::nanoseconds duration, std::chrono::nanose
       Client& client = *static_cast<Client*>(event.data.ptr);
       if ((event.events & EPOLLOUT) != 0) {
         client.connection.flush();
-        watch_output(client);
+        update_epoll_events(client);
       }
       if ((event.events & ~static_cast<std::uint32_t>(EPOLLOUT)) != 0) {
-        serve(client, result, stop);
+        handle_replies(client, result, deadline);
       }
     }
-    if (Clock::now() > stop + grace) {
+    if (Clock::now() > deadline + grace) {
       throw BenchError(std::to_string(active_) + " clients did not finish in time (" +
                        std::to_string(result.operations) + " operations, " +
                        std::to_string(result.retries) + " retries)");
     }
   }
-  result.seconds = std::chrono::duration<double>(Clock::now() - begin).count();
+  result.seconds = std::chrono::duration<double>(Clock::now() - start_time).count();
   return result;
 }
 

@@ -15,7 +15,7 @@ namespace vxs::bench {
 
 // Minimum number of operations per run. On a busy machine, a short run may get almost no CPU time,
 // and the daemon's background work would then be attributed to just one or two operations.
-inline constexpr std::uint64_t kFewestOperations = 100;
+inline constexpr std::uint64_t kMinOperations = 100;
 
 struct LoadResult {
   std::uint64_t operations = 0;
@@ -46,16 +46,16 @@ class Generator {
   struct Client {
     Connection connection;
     std::unique_ptr<Script> script;
-    std::chrono::steady_clock::time_point began;
+    std::chrono::steady_clock::time_point start_time;
     bool in_operation = false;
     bool wants_output = false;
   };
 
   // Sends the client's next request. Returns false if there is nothing to send.
   bool advance(Client& client, LoadResult& result, std::chrono::steady_clock::time_point now,
-               bool may_begin);
-  void serve(Client& client, LoadResult& result, std::chrono::steady_clock::time_point stop);
-  void watch_output(Client& client);
+               bool may_start);
+  void handle_replies(Client& client, LoadResult& result, std::chrono::steady_clock::time_point deadline);
+  void update_epoll_events(Client& client);
 
   int epoll_ = -1;
   std::vector<std::unique_ptr<Client>> clients_;

@@ -11,27 +11,27 @@ namespace vxs::bench {
 
 namespace {
 
-std::string home_of(std::uint32_t domid) { return "/local/domain/" + std::to_string(domid); }
+std::string guest_domain_path(std::uint32_t domid) { return "/local/domain/" + std::to_string(domid); }
 
 // Creates each domain path and makes it readable by its guest. Nodes that are created under it
 // later inherit these permissions.
-void make_homes(Connection& toolstack, std::uint32_t domains) {
+void create_domain_paths(Connection& toolstack, std::uint32_t domains) {
   std::uint32_t domid = 0;
-  bool made = true;
+  bool mkdir_next = true;
   run_pipelined(toolstack, [&](std::string& out) {
-    if (made && domid == domains) return false;
-    if (made) {
-      append_request(out, MessageType::kMkdir, 0, {path_body(home_of(++domid))});
+    if (mkdir_next && domid == domains) return false;
+    if (mkdir_next) {
+      append_request(out, MessageType::kMkdir, 0, {path_body(guest_domain_path(++domid))});
     } else {
       const std::vector<std::string> perms{"n0", "r" + std::to_string(domid)};
-      append_request(out, MessageType::kSetPerms, 0, {perms_body(home_of(domid), perms)});
+      append_request(out, MessageType::kSetPerms, 0, {perms_body(guest_domain_path(domid), perms)});
     }
-    made = !made;
+    mkdir_next = !mkdir_next;
     return true;
   });
 }
 
-void set_watches(RingConnection& guest) {
+void register_guest_watches(RingConnection& guest) {
   for (unsigned i = 0; i < kWatchesPerGuest; ++i) {
     const std::string number = std::to_string(i);
     append_request(guest.output(), MessageType::kWatch, 0,
@@ -43,7 +43,7 @@ void set_watches(RingConnection& guest) {
 
 }  // namespace
 
-std::vector<RingConnection> make_guests(fakexen::Machine& machine, Connection& toolstack,
+std::vector<RingConnection> create_guests(fakexen::Machine& machine, Connection& toolstack,
                                         std::uint32_t domains) {
   std::vector<RingConnection> guests;
   for (std::uint32_t domid = 1; domid <= domains; ++domid) {
@@ -52,15 +52,15 @@ std::vector<RingConnection> make_guests(fakexen::Machine& machine, Connection& t
     if (!machine.create_domain(domid, handle)) throw BenchError("cannot create a domain");
     guests.emplace_back(machine, domid);
   }
-  make_homes(toolstack, domains);
+  create_domain_paths(toolstack, domains);
   write_domains(toolstack, domains);
-  std::size_t at = 0;
+  std::size_t index = 0;
   run_pipelined(toolstack, [&](std::string& out) {
-    if (at == guests.size()) return false;
-    append_request(out, MessageType::kIntroduce, 0, {guests[at++].introduction()});
+    if (index == guests.size()) return false;
+    append_request(out, MessageType::kIntroduce, 0, {guests[index++].introduce_body()});
     return true;
   });
-  for (RingConnection& guest : guests) set_watches(guest);
+  for (RingConnection& guest : guests) register_guest_watches(guest);
   return guests;
 }
 

@@ -13,7 +13,7 @@ inline constexpr unsigned kWatchesPerGuest = 10;
 
 // Creates domains 1..`domains` on `machine` and introduces them. Each guest gets 60 nodes that it
 // can read (see sample_tree.hh) and registers ten watches. Throws BenchError on failure.
-[[nodiscard]] std::vector<RingConnection> make_guests(fakexen::Machine& machine,
+[[nodiscard]] std::vector<RingConnection> create_guests(fakexen::Machine& machine,
                                                       Connection& toolstack, std::uint32_t domains);
 
 }  // namespace vxs::bench

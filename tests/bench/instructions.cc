@@ -37,11 +37,11 @@ namespace {
 
 using namespace vxs::bench;
 
-constexpr int kStartLimitMs = 300'000;
-constexpr int kDumpLimitMs = 60'000;
+constexpr int kStartTimeoutMs = 300'000;
+constexpr int kDumpTimeoutMs = 60'000;
 /// Tolerated increase in system calls per operation. Timers add a fraction of a call, and more so
 /// on a busy machine.
-constexpr double kCallsOfTimers = 0.5;
+constexpr double kSystemCallTolerance = 0.5;
 
 struct Operation {
   const char* name;
@@ -60,27 +60,27 @@ struct Cost {
 using Costs = std::array<Cost, kOperations.size()>;
 
 /// Settings that apply to BUILD's daemon but not to the baseline.
-struct Beside {
+struct ExtraSettings {
   std::vector<std::string> options{};  ///< Additional daemon options.
   /// Shell command to run alongside the daemon; $1 is the daemon's directory.
   std::string command{};
 };
 
 /// A daemon running under callgrind.
-class Observed {
+class ProfiledDaemon {
  public:
-  Observed(const std::filesystem::path& daemon, const Beside& beside)
-      : process_(command(daemon, beside.options)), socket_(directory_.path() / "run" / "socket") {
-    wait_until_ready(process_, socket_, directory_.path() / "log", kStartLimitMs);
-    if (beside.command.empty()) return;
-    beside_.emplace(Command{{"/bin/sh", "-c", beside.command, "sh", directory_.path()},
+  ProfiledDaemon(const std::filesystem::path& daemon, const ExtraSettings& extra)
+      : process_(command(daemon, extra.options)), socket_(directory_.path() / "run" / "socket") {
+    wait_until_ready(process_, socket_, directory_.path() / "log", kStartTimeoutMs);
+    if (extra.command.empty()) return;
+    sidecar_.emplace(Command{{"/bin/sh", "-c", extra.command, "sh", directory_.path()},
                             {},
                             directory_.path() / "sidecar"});
   }
 
   /// Throws BenchError if the sidecar command has exited.
-  void check_beside() {
-    if (!beside_ || beside_->running()) return;
+  void check_sidecar() {
+    if (!sidecar_ || sidecar_->running()) return;
     throw BenchError("the --sidecar command exited: " +
                      vxs::support::contents(directory_.path() / "sidecar"));
   }
@@ -88,18 +88,18 @@ class Observed {
   [[nodiscard]] const std::string& socket_path() const { return socket_; }
 
   /// Returns the cost incurred by the main thread since the previous call.
-  Cost take() {
-    ++part_;
+  Cost collect_cost() {
+    ++dump_count_;
     const std::string pid = std::to_string(process_.pid());
     Process dump(
         Command{{"/usr/bin/vgdb", "--pid=" + pid, "dump"}, {}, directory_.path() / "vgdb"});
-    const auto limit = std::chrono::steady_clock::now() + std::chrono::milliseconds(kDumpLimitMs);
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(kDumpTimeoutMs);
     while (dump.running()) {
-      if (std::chrono::steady_clock::now() > limit)
+      if (std::chrono::steady_clock::now() > deadline)
         throw BenchError("timed out waiting for a callgrind dump");
       std::this_thread::sleep_for(std::chrono::milliseconds(10));
     }
-    return read(profile() + "." + std::to_string(part_) + "-01");
+    return read(profile() + "." + std::to_string(dump_count_) + "-01");
   }
 
  private:
@@ -117,8 +117,8 @@ class Observed {
     return command;
   }
 
-  static Cost read(const std::string& part) {
-    std::ifstream file(part);
+  static Cost read(const std::string& dump_path) {
+    std::ifstream file(dump_path);
     std::string line;
     Cost cost;
     while (std::getline(file, line)) {
@@ -126,8 +126,8 @@ class Observed {
         std::istringstream(line.substr(line.find(' '))) >> cost.instructions >> cost.system_calls;
       }
     }
-    if (cost.instructions == 0) throw BenchError("no instruction count in callgrind dump " + part);
-    cost.files = read_files(part);
+    if (cost.instructions == 0) throw BenchError("no instruction count in callgrind dump " + dump_path);
+    cost.files = read_files(dump_path);
     return cost;
   }
 
@@ -135,8 +135,8 @@ class Observed {
   /// Specification"). "fl=(3) /path", later abbreviated to "fl=(3)", selects the file for the cost
   /// lines that follow. "fi=" and "fe=" do the same for inlined code, and "cfi=" names the file of
   /// a called function. The line after "calls=" is the inclusive cost of that call and is skipped.
-  static std::map<std::string, double> read_files(const std::string& part) {
-    std::ifstream file(part);
+  static std::map<std::string, double> read_files(const std::string& dump_path) {
+    std::ifstream file(dump_path);
     std::string line;
     std::map<std::string, std::string> names;
     std::map<std::string, double> costs;
@@ -144,7 +144,7 @@ class Observed {
     while (std::getline(file, line)) {
       if (line.starts_with("calls=")) {
         std::getline(file, line);
-      } else if (const std::size_t id = file_at(line); id != 0) {
+      } else if (const std::size_t id = file_id_offset(line); id != 0) {
         const std::size_t end = line.find(')');
         std::string& name = names[line.substr(id, end - id)];
         if (end + 2 < line.size()) name = line.substr(end + 2);
@@ -154,7 +154,7 @@ class Observed {
         std::string position;
         double instructions = 0;
         std::istringstream(line) >> position >> instructions;
-        costs[in_repository(current)] += instructions;
+        costs[repository_path(current)] += instructions;
       }
     }
     costs.erase("");
@@ -162,7 +162,7 @@ class Observed {
   }
 
   /// Returns the offset of the file ID in `line`, or 0 if the line does not name a file.
-  static std::size_t file_at(const std::string& line) {
+  static std::size_t file_id_offset(const std::string& line) {
     for (const char* const key : {"fl=(", "fi=(", "fe=(", "cfi=(", "cfl=("}) {
       if (line.starts_with(key)) return std::strlen(key);
     }
@@ -171,10 +171,10 @@ class Observed {
 
   /// Returns `path` relative to the repository, or an empty string if it is not a product source
   /// file.
-  static std::string in_repository(const std::string& path) {
+  static std::string repository_path(const std::string& path) {
     for (const char* const folder : {"/protocol/", "/store/", "/transactions/", "/daemon/"}) {
-      const std::size_t at = path.find(folder);
-      if (at != std::string::npos && path.find("/usr/") != 0) return path.substr(at + 1);
+      const std::size_t pos = path.find(folder);
+      if (pos != std::string::npos && path.find("/usr/") != 0) return path.substr(pos + 1);
     }
     return {};
   }
@@ -183,64 +183,64 @@ class Observed {
   // Declared after directory_, so that it is killed before the directory is removed.
   Process process_;
   std::string socket_;
-  std::optional<Process> beside_;
-  unsigned part_ = 0;
+  std::optional<Process> sidecar_;
+  unsigned dump_count_ = 0;
 };
 
-void play(Connection& connection, Script& script, unsigned operations) {
+void run_script(Connection& connection, Script& script, unsigned operations) {
   unsigned done = 0;
   run_pipelined(
       connection, [&](std::string& out) { return done < operations && script.next_request(out); },
       [&](const Reply& reply) { done += script.on_reply(reply) == Step::kDone ? 1 : 0; }, 1);
 }
 
-void make_nodes(Connection& connection) {
-  unsigned part = 0;
+void create_nodes(Connection& connection) {
+  unsigned node_index = 0;
   run_pipelined(connection, [&](std::string& out) {
-    if (part == 3) return false;
-    append_request(out, MessageType::kWrite, 0, {write_body(client_path(0, part++), "10000000")});
+    if (node_index == 3) return false;
+    append_request(out, MessageType::kWrite, 0, {write_body(client_path(0, node_index++), "10000000")});
     return true;
   });
 }
 
-Costs measure(const std::filesystem::path& build, unsigned operations, const Beside& beside) {
-  Observed daemon(build / "daemon" / "vxenstored", beside);
+Costs measure(const std::filesystem::path& build, unsigned operations, const ExtraSettings& extra) {
+  ProfiledDaemon daemon(build / "daemon" / "vxenstored", extra);
   Connection connection(daemon.socket_path());
-  make_nodes(connection);
+  create_nodes(connection);
   Costs costs;
   for (std::size_t i = 0; i < costs.size(); ++i) {
     const auto script = kOperations[i].script(0);
-    play(connection, *script, operations / 10);
-    (void)daemon.take();
-    play(connection, *script, operations);
-    costs[i] = daemon.take();
+    run_script(connection, *script, operations / 10);
+    (void)daemon.collect_cost();
+    run_script(connection, *script, operations);
+    costs[i] = daemon.collect_cost();
     costs[i].instructions /= operations;
     costs[i].system_calls /= operations;
     // Ignore files with less than one instruction per operation: they were only run by timers.
     std::erase_if(costs[i].files, [&](const auto& file) { return file.second < operations; });
   }
-  daemon.check_beside();
+  daemon.check_sidecar();
   return costs;
 }
 
 /// Prints a comparison table. Returns true if all operations are within the limits.
-bool compare(const Costs& before, const Costs& after, double limit) {
-  bool good = true;
+bool compare(const Costs& baseline, const Costs& current, double limit) {
+  bool passed = true;
   fmt::print("{:<12} {:>12} {:>12} {:>7} {:>12} {:>12}\n", "main thread", "instructions",
              "baseline", "ratio", "system calls", "baseline");
-  for (std::size_t i = 0; i < after.size(); ++i) {
-    const double ratio = after[i].instructions / before[i].instructions;
-    const bool dearer =
-        ratio > limit || after[i].system_calls > before[i].system_calls + kCallsOfTimers;
+  for (std::size_t i = 0; i < current.size(); ++i) {
+    const double ratio = current[i].instructions / baseline[i].instructions;
+    const bool exceeded =
+        ratio > limit || current[i].system_calls > baseline[i].system_calls + kSystemCallTolerance;
     fmt::print("{:<12} {:>12.0f} {:>12.0f} {:>7.3f} {:>12.2f} {:>12.2f}{}\n", kOperations[i].name,
-               after[i].instructions, before[i].instructions, ratio, after[i].system_calls,
-               before[i].system_calls, dearer ? "  EXCEEDED" : "");
-    good = good && !dearer;
+               current[i].instructions, baseline[i].instructions, ratio, current[i].system_calls,
+               baseline[i].system_calls, exceeded ? "  EXCEEDED" : "");
+    passed = passed && !exceeded;
   }
-  return good;
+  return passed;
 }
 
-void show(const Costs& costs) {
+void print_costs(const Costs& costs) {
   fmt::print("{:<12} {:>12} {:>12}\n", "main thread", "instructions", "system calls");
   for (std::size_t i = 0; i < costs.size(); ++i) {
     fmt::print("{:<12} {:>12.0f} {:>12.2f}\n", kOperations[i].name, costs[i].instructions,
@@ -248,7 +248,7 @@ void show(const Costs& costs) {
   }
 }
 
-void show_files(const Costs& costs) {
+void print_files(const Costs& costs) {
   for (std::size_t i = 0; i < costs.size(); ++i) {
     const auto& files = costs[i].files;
     const auto in_daemon = std::count_if(files.begin(), files.end(), [](const auto& file) {
@@ -265,13 +265,13 @@ void show_files(const Costs& costs) {
 int main(int argc, char** argv) {
   CLI::App app("Count the instructions and system calls per request in vxenstored's main thread");
   std::string build;
-  std::string before;
+  std::string baseline;
   unsigned operations = 2000;
   double limit = 1.03;
   app.add_option("BUILD", build, "Build directory to measure")
       ->required()
       ->check(CLI::ExistingDirectory);
-  app.add_option("BASELINE", before, "Build directory to compare with")
+  app.add_option("BASELINE", baseline, "Build directory to compare with")
       ->check(CLI::ExistingDirectory);
   app.add_option("--operations", operations, "Run this many operations of each type")
       ->check(CLI::Range(10, 1'000'000));
@@ -279,18 +279,18 @@ int main(int argc, char** argv) {
   app.add_flag("--files", files, "List the source files that each operation executes");
   app.add_option("--limit", limit,
                  "Exit with 1 if the instruction ratio to BASELINE exceeds this value");
-  Beside beside;
-  app.add_option("--vxenstored-option", beside.options,
+  ExtraSettings extra;
+  app.add_option("--vxenstored-option", extra.options,
                  "Pass an additional option to BUILD's daemon")
       ->allow_extra_args(false);
-  app.add_option("--sidecar", beside.command,
+  app.add_option("--sidecar", extra.command,
                  "Run a shell command alongside BUILD's daemon; $1 is the daemon's directory");
   try {
     app.parse(argc, argv);
-    const Costs costs = measure(build, operations, beside);
-    if (files) show_files(costs);
-    if (!before.empty()) return compare(measure(before, operations, {}), costs, limit) ? 0 : 1;
-    show(costs);
+    const Costs costs = measure(build, operations, extra);
+    if (files) print_files(costs);
+    if (!baseline.empty()) return compare(measure(baseline, operations, {}), costs, limit) ? 0 : 1;
+    print_costs(costs);
     return 0;
   } catch (const CLI::ParseError& error) {
     return app.exit(error) == 0 ? 0 : 2;

@@ -18,8 +18,8 @@ namespace {
 
 using namespace vxs::bench;
 
-constexpr int kBarExceeded = 1;
-constexpr int kCannotRun = 2;
+constexpr int kExitThresholdExceeded = 1;
+constexpr int kExitError = 2;
 
 // Blocks SIGINT and SIGTERM. The runner polls for them between runs.
 void block_interrupts() {
@@ -44,16 +44,16 @@ int run(const Options& options) {
   } else {
     print_table(std::cout, results);
   }
-  const std::vector<BarCheck> checks = check_bars(results, options.bars, options.bar_factor);
-  print_bars(std::cout, checks);
+  const std::vector<ThresholdCheck> checks = check_thresholds(results, options.thresholds, options.threshold_factor);
+  print_threshold_checks(std::cout, checks);
   if (!options.json_file.empty()) {
     std::ofstream file(options.json_file);
     print_json(file, options.plan, results, checks);
     if (!file.flush()) throw BenchError("cannot write " + options.json_file);
   }
-  const bool held =
-      std::all_of(checks.begin(), checks.end(), [](const BarCheck& c) { return c.held(); });
-  return held ? 0 : kBarExceeded;
+  const bool all_passed =
+      std::all_of(checks.begin(), checks.end(), [](const ThresholdCheck& c) { return c.passed(); });
+  return all_passed ? 0 : kExitThresholdExceeded;
 }
 
 }  // namespace
@@ -67,6 +67,6 @@ int main(int argc, char** argv) {
     return options ? run(*options) : exit_code;
   } catch (const std::exception& error) {
     std::cerr << "loadgen: " << error.what() << "\n";
-    return kCannotRun;
+    return kExitError;
   }
 }

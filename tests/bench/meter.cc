@@ -7,15 +7,15 @@ namespace vxs::bench {
 
 namespace {
 
-constexpr int kQuietLimitMs = 5000;
+constexpr int kIdleTimeoutMs = 5000;
 constexpr int kStockSettleMs = 100;  // The stock daemons do not defer any work.
 
 double percentile_us(std::vector<std::uint64_t>& samples, double fraction) {
   if (samples.empty()) return 0;
   const auto rank = static_cast<std::size_t>(fraction * static_cast<double>(samples.size() - 1));
-  const auto at = samples.begin() + static_cast<std::ptrdiff_t>(rank);
-  std::nth_element(samples.begin(), at, samples.end());
-  return static_cast<double>(*at) / 1000.0;
+  const auto nth = samples.begin() + static_cast<std::ptrdiff_t>(rank);
+  std::nth_element(samples.begin(), nth, samples.end());
+  return static_cast<double>(*nth) / 1000.0;
 }
 
 }  // namespace
@@ -27,12 +27,12 @@ Meter::Meter(const Server& server, const MeasureOptions& options)
                      : kStockSettleMs) {}
 
 void Meter::begin() {
-  quiet_ = wait_until_quiet(pid_, settle_ms_, kQuietLimitMs) && quiet_;
+  idle_ = wait_until_idle(pid_, settle_ms_, kIdleTimeoutMs) && idle_;
   before_ = read_cpu_times(pid_);
 }
 
 void Meter::finish(const LoadResult& load) {
-  quiet_ = wait_until_quiet(pid_, settle_ms_, kQuietLimitMs) && quiet_;
+  idle_ = wait_until_idle(pid_, settle_ms_, kIdleTimeoutMs) && idle_;
   const CpuTimes after = read_cpu_times(pid_);
   used_.main_ns += after.main_ns - before_.main_ns;
   used_.all_ns += after.all_ns - before_.all_ns;
@@ -49,7 +49,7 @@ Measurement Meter::result() const {
   m.operations = load_.operations;
   m.requests = load_.requests;
   m.retries = load_.retries;
-  m.quiet = quiet_;
+  m.idle = idle_;
   if (load_.operations == 0 || load_.seconds <= 0) return m;
   const auto operations = static_cast<double>(load_.operations);
   m.operations_per_second = operations / load_.seconds;

@@ -25,7 +25,7 @@ class Meter {
   CpuTimes before_;
   CpuTimes used_;
   LoadResult load_;
-  bool quiet_ = true;
+  bool idle_ = true;
 };
 
 }  // namespace vxs::bench

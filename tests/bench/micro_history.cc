@@ -18,7 +18,7 @@ using namespace vxs;         // NOLINT(google-build-using-namespace): single-fil
 using namespace vxs::store;  // NOLINT(google-build-using-namespace)
 
 constexpr int kDevices = 4;
-constexpr int kKeysOfDevice = 6;
+constexpr int kKeysPerDevice = 6;
 
 // A history writer populated with `domains` domains of about 60 nodes each, with helpers to commit
 // changes.
@@ -33,9 +33,9 @@ class Bench {
     options.host = "bench";
     options.boot_id = "00000000-0000-0000-0000-000000000000";
     options.sync = false;
-    options.fold_rate = 0;
-    options.size = std::uint64_t{8} << 30U;
-    options.guest_at_once = 0;
+    options.squash_rate = 0;
+    options.max_size = std::uint64_t{8} << 30U;
+    options.guest_burst_bytes = 0;
     auto opened = open_history_writer(*env_, options);
     if (!opened) throw std::runtime_error(opened.error().message);
     writer_ = *std::move(opened);
@@ -62,8 +62,8 @@ class Bench {
   void commit(CommitKind kind, Seq base_seq) {
     std::vector<Change> views;
     views.reserve(changes_.size());
-    for (const Step& step : changes_) {
-      views.push_back({step.kind, false, step.path, step.value, perms_});
+    for (const PendingChange& change : changes_) {
+      views.push_back({change.kind, false, change.path, change.value, perms_});
     }
     CommitRecord record;
     record.seq = ++seq_;
@@ -73,27 +73,27 @@ class Bench {
     record.base_seq = base_seq;
     record.tx_id = kind == CommitKind::kSingle ? 0 : 9;
     record.changes = views;
-    if (const auto done = writer_->add(record); !done) {
-      throw std::runtime_error(done.error().message);
+    if (const auto result = writer_->add(record); !result) {
+      throw std::runtime_error(result.error().message);
     }
     changes_.clear();
     if (writer_->pack_is_full()) publish();
   }
   void publish() {
-    if (const auto done = writer_->publish(); !done) throw std::runtime_error(done.error().message);
+    if (const auto result = writer_->publish(); !result) throw std::runtime_error(result.error().message);
   }
   std::string random_key() {
     const int domain = 1 + static_cast<int>(random_() % static_cast<unsigned>(domains_));
     return "/local/domain/" + std::to_string(domain) + "/device/vif/" +
            std::to_string(random_() % kDevices) + "/key" +
-           std::to_string(random_() % kKeysOfDevice);
+           std::to_string(random_() % kKeysPerDevice);
   }
   std::string random_value() { return std::to_string(random_() % 1000); }
   [[nodiscard]] Seq seq() const { return seq_; }
   [[nodiscard]] HistoryStats stats() const { return writer_->stats(); }
 
  private:
-  struct Step {
+  struct PendingChange {
     ChangeKind kind;
     std::string path, value;
   };
@@ -102,15 +102,15 @@ class Bench {
     changes_.push_back({ChangeKind::kCreate, std::move(path), std::move(value)});
   }
   void add_domain(int domain) {
-    const std::string home = "/local/domain/" + std::to_string(domain);
-    create(home);
-    for (int i = 0; i < 12; ++i) create(home + "/key" + std::to_string(i), "value");
-    create(home + "/device");
-    create(home + "/device/vif");
+    const std::string domain_path = "/local/domain/" + std::to_string(domain);
+    create(domain_path);
+    for (int i = 0; i < 12; ++i) create(domain_path + "/key" + std::to_string(i), "value");
+    create(domain_path + "/device");
+    create(domain_path + "/device/vif");
     for (int device = 0; device < kDevices; ++device) {
-      const std::string path = home + "/device/vif/" + std::to_string(device);
+      const std::string path = domain_path + "/device/vif/" + std::to_string(device);
       create(path);
-      for (int i = 0; i < kKeysOfDevice; ++i) create(path + "/key" + std::to_string(i), "1");
+      for (int i = 0; i < kKeysPerDevice; ++i) create(path + "/key" + std::to_string(i), "1");
     }
     const std::string backend = "/local/domain/0/backend/vif/" + std::to_string(domain);
     create(backend);
@@ -125,7 +125,7 @@ class Bench {
   PermTable perm_table_;
   PermRef perms_;
   std::unique_ptr<HistoryWriter> writer_;
-  std::vector<Step> changes_;
+  std::vector<PendingChange> changes_;
   std::mt19937_64 random_{1};
   Seq seq_ = 0;
 };

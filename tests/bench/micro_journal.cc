@@ -37,9 +37,9 @@ class Directory {
   std::string path_;
 };
 
-struct World {
-  World() : tree(stats, perms_of(0), perms_of(0), perms_of(0)) {}
-  [[nodiscard]] PermRef perms_of(DomId owner) {
+struct TestStore {
+  TestStore() : tree(stats, make_perms(0), make_perms(0), make_perms(0)) {}
+  [[nodiscard]] PermRef make_perms(DomId owner) {
     const protocol::PermEntry entries[] = {{owner, protocol::Access::kNone, 0},
                                            {0, protocol::Access::kRead, 0}};
     return perms.intern(entries);
@@ -57,16 +57,16 @@ JournalOptions options_for(const Directory& directory, Durability durability) {
   return options;
 }
 
-std::unique_ptr<Journal> open_or_throw(Env& env, const JournalOptions& options, World& world) {
+std::unique_ptr<Journal> open_or_throw(Env& env, const JournalOptions& options, TestStore& test_store) {
   RecoveryReport report;
-  auto journal = open_journal(env, options, world.perms, world.tree, report, [] {});
+  auto journal = open_journal(env, options, test_store.perms, test_store.tree, report, [] {});
   if (!journal) throw std::runtime_error(journal.error().message);
   return std::move(*journal);
 }
 
 // A typical WRITE from a socket client, with a 20-byte path and a 20-byte value.
-struct OneWrite {
-  OneWrite() {
+struct SampleWrite {
+  SampleWrite() {
     change.path = "/local/domain/5/name";
     change.value = "01234567890123456789";
   }
@@ -83,12 +83,12 @@ struct OneWrite {
 void append(benchmark::State& state) {
   const Directory directory;
   const auto env = make_posix_env();
-  World world;
+  TestStore test_store;
   auto options = options_for(directory, static_cast<Durability>(state.range(0)));
-  const auto journal = open_or_throw(*env, options, world);
-  const OneWrite write;
+  const auto journal = open_or_throw(*env, options, test_store);
+  const SampleWrite write;
   Seq seq = 0;
-  std::uint64_t freed = 0;
+  std::uint64_t prepare_count = 0;
   for (auto _ : state) {
     if (!journal->append(write.record(++seq))) {
       state.SkipWithError("append failed");
@@ -97,7 +97,7 @@ void append(benchmark::State& state) {
     if (journal->wants_preparation()) {
       state.PauseTiming();
       journal->prepare();
-      if (++freed % 4 == 0) {
+      if (++prepare_count % 4 == 0) {
         journal->checkpoint_done(seq);
         journal->history_done(seq);
       }
@@ -111,11 +111,11 @@ BENCHMARK(append)->Arg(static_cast<int>(Durability::kProcess))->ArgName("policy"
 void append_and_tail(benchmark::State& state) {
   const Directory directory;
   const auto env = make_posix_env();
-  World world;
-  const auto journal = open_or_throw(*env, options_for(directory, Durability::kProcess), world);
+  TestStore test_store;
+  const auto journal = open_or_throw(*env, options_for(directory, Durability::kProcess), test_store);
   PermTable perms;
   const auto tail = open_tail(*env, *journal, perms, 1);
-  const OneWrite write;
+  const SampleWrite write;
   const std::function<void(const Record&)> visit = [](const Record& record) {
     benchmark::DoNotOptimize(record_seq(record));
   };
@@ -137,24 +137,24 @@ void append_and_tail(benchmark::State& state) {
 BENCHMARK(append_and_tail);
 
 // Populates the tree with `domains` domains of 61 nodes each.
-void fill(World& world, std::int64_t domains) {
+void fill(TestStore& test_store, std::int64_t domains) {
   Seq seq = 0;
   const auto create = [&](const std::string& path, const std::string& value, DomId owner) {
     Change change;
     change.kind = ChangeKind::kCreate;
     change.path = path;
     change.value = value;
-    change.perms = world.perms_of(owner);
-    if (!world.tree.apply(change, ++seq)) throw std::runtime_error("create " + path);
+    change.perms = test_store.make_perms(owner);
+    if (!test_store.tree.apply(change, ++seq)) throw std::runtime_error("create " + path);
   };
   create("/local", "", 0);
   create("/local/domain", "", 0);
   for (std::int64_t d = 0; d < domains; ++d) {
-    const std::string home = "/local/domain/" + std::to_string(d);
+    const std::string domain_path = "/local/domain/" + std::to_string(d);
     const auto owner = static_cast<DomId>(d % 30000);
-    create(home, "", owner);
+    create(domain_path, "", owner);
     for (int device = 0; device < 5; ++device) {
-      const std::string path = home + "/device" + std::to_string(device);
+      const std::string path = domain_path + "/device" + std::to_string(device);
       create(path, "", owner);
       for (int leaf = 0; leaf < 11; ++leaf) {
         create(path + "/key-" + std::to_string(leaf), "value " + std::to_string(leaf * d), owner);
@@ -163,11 +163,11 @@ void fill(World& world, std::int64_t domains) {
   }
 }
 
-CheckpointMeta meta_of(Seq seq) {
+CheckpointMeta make_meta(Seq seq) {
   return {.seq = seq,
           .time_us = 0,
           .boot_id = "bench",
-          .starts = 1,
+          .start_count = 1,
           .last_connection = 1,
           .clean_shutdown = false};
 }
@@ -175,30 +175,30 @@ CheckpointMeta meta_of(Seq seq) {
 void checkpoint_write(benchmark::State& state) {
   const Directory directory;
   const auto env = make_posix_env();
-  World world;
-  fill(world, state.range(0) / 61);
+  TestStore test_store;
+  fill(test_store, state.range(0) / 61);
   Seq seq = 0;
   for (auto _ : state) {
-    if (!write_checkpoint(*env, directory.path(), meta_of(++seq), world.tree)) {
+    if (!write_checkpoint(*env, directory.path(), make_meta(++seq), test_store.tree)) {
       state.SkipWithError("write failed");
     }
   }
-  state.counters["nodes"] = static_cast<double>(world.tree.node_count());
+  state.counters["nodes"] = static_cast<double>(test_store.tree.node_count());
 }
 BENCHMARK(checkpoint_write)->Arg(60'000)->Arg(600'000)->Unit(benchmark::kMillisecond);
 
 void checkpoint_load(benchmark::State& state) {
   const Directory directory;
   const auto env = make_posix_env();
-  World world;
-  fill(world, state.range(0) / 61);
-  if (!write_checkpoint(*env, directory.path(), meta_of(1), world.tree)) {
+  TestStore test_store;
+  fill(test_store, state.range(0) / 61);
+  if (!write_checkpoint(*env, directory.path(), make_meta(1), test_store.tree)) {
     state.SkipWithError("write failed");
     return;
   }
   const std::string path = directory.path() + "/checkpoint-00000000000000000001";
   for (auto _ : state) {
-    auto loaded = std::make_unique<World>();
+    auto loaded = std::make_unique<TestStore>();
     if (!load_checkpoint(*env, path, loaded->perms, loaded->tree)) {
       state.SkipWithError("load failed");
     }
@@ -215,31 +215,31 @@ void replay(benchmark::State& state) {
   const auto env = make_posix_env();
   const auto options = options_for(directory, Durability::kProcess);
   {
-    World world;
-    const auto journal = open_or_throw(*env, options, world);
+    TestStore test_store;
+    const auto journal = open_or_throw(*env, options, test_store);
     std::vector<Change> changes(3);
     const std::vector<std::string> paths = {"/local", "/local/domain", "/local/domain/5"};
     for (std::size_t i = 0; i < 3; ++i) {
       changes[i].kind = ChangeKind::kCreate;
       changes[i].path = paths[i];
-      changes[i].perms = world.perms_of(5);
+      changes[i].perms = test_store.make_perms(5);
     }
     changes.push_back(changes[0]);
     changes[3].path = "/local/domain/5/name";
-    bool good = journal->append(CommitRecord{.seq = 1, .changes = changes}).has_value();
-    const OneWrite write;
+    bool ok = journal->append(CommitRecord{.seq = 1, .changes = changes}).has_value();
+    const SampleWrite write;
     for (Seq seq = 2; seq <= 100'000; ++seq) {
-      good = good && journal->append(write.record(seq)).has_value();
+      ok = ok && journal->append(write.record(seq)).has_value();
       if (journal->wants_preparation()) journal->prepare();
     }
-    if (!good) {
+    if (!ok) {
       state.SkipWithError("append failed");
       return;
     }
   }
   for (auto _ : state) {
-    World world;
-    const auto journal = open_or_throw(*env, options, world);
+    TestStore test_store;
+    const auto journal = open_or_throw(*env, options, test_store);
     if (journal->last_seq() != 100'000) state.SkipWithError("records are missing");
   }
   state.SetItemsProcessed(state.iterations() * 100'000);

@@ -22,12 +22,12 @@ using namespace vxs;
 constexpr std::uint32_t kRead = 2;
 constexpr std::uint32_t kWrite = 11;
 
-[[noreturn]] void fail(const char* what) {
-  std::perror(what);
+[[noreturn]] void fail(const char* context) {
+  std::perror(context);
   std::exit(1);
 }
 
-class SystemClock final : public daemon::Clock {
+class FakeClock final : public daemon::Clock {
  public:
   std::int64_t wall_us() override { return ++now_us_; }
   std::int64_t monotonic_us() override { return ++now_us_; }
@@ -36,14 +36,14 @@ class SystemClock final : public daemon::Clock {
   std::int64_t now_us_ = 1'000'000;
 };
 
-class Silence final : public daemon::Observer {
+class NullObserver final : public daemon::Observer {
  public:
   void request_in(const daemon::Connection&, const protocol::Header&, std::string_view) override {}
   void message_out(logging::TraceDirection, const daemon::Connection&, const protocol::Header&,
                    std::string_view) override {}
-  void object(bool, std::string_view, const void*) override {}
-  void usage(DomId, std::string_view, std::uint64_t, std::int64_t) override {}
-  void limited(DomId, std::string_view) override {}
+  void object_event(bool, std::string_view, const void*) override {}
+  void usage_changed(DomId, std::string_view, std::uint64_t, std::int64_t) override {}
+  void rate_limited(DomId, std::string_view) override {}
   void warn(std::string_view) override {}
   void info(std::string_view) override {}
   void error(std::string_view) override {}
@@ -53,34 +53,34 @@ class Silence final : public daemon::Observer {
 class Host {
  public:
   explicit Host(std::size_t clients)
-      : head_(stats_, perms_, store::Tree(stats_, own(), own(), own()), 0),
+      : head_(stats_, perms_, store::Tree(stats_, dom0_perms(), dom0_perms(), dom0_perms()), 0),
         domains_(0, {}),
-        server_({}, journal_, clock_, head_, domains_, silence_) {
-    sockets_ = std::make_unique<daemon::SocketServer>(loop_, server_, nobody_.get(), *sessions_);
+        server_({}, journal_, clock_, head_, domains_, observer_) {
+    sockets_ = std::make_unique<daemon::SocketServer>(loop_, server_, listener_.get(), *sessions_);
     for (std::size_t i = 0; i < clients; ++i) {
       int fds[2];
       if (::socketpair(AF_UNIX, SOCK_STREAM, 0, fds) != 0) fail("socketpair");
       clients_.emplace_back(fds[0]);
-      sockets_->accepted(i + 1, process::Descriptor(fds[1]));
+      sockets_->on_accepted(i + 1, process::Descriptor(fds[1]));
     }
   }
 
   /// Runs one event loop iteration, like Daemon::run_iteration().
-  void pass() {
+  void run_iteration() {
     loop_.run_once(true);
     sockets_->serve_backlog();
-    server_.end_of_pass();
+    server_.end_iteration();
     sockets_->flush();
-    server_.apply_pauses();
+    server_.apply_throttling();
   }
 
   /// Sends one request from each client and serves them all in one iteration.
-  void round(const std::string& request) {
+  void round_trip(const std::string& request) {
     char buffer[4200];
     for (const auto& client : clients_) {
       if (::send(client.get(), request.data(), request.size(), 0) < 0) fail("send");
     }
-    pass();
+    run_iteration();
     for (const auto& client : clients_) {
       if (::recv(client.get(), buffer, sizeof buffer, MSG_DONTWAIT) <= 0) fail("recv");
     }
@@ -90,21 +90,21 @@ class Host {
   static std::unique_ptr<daemon::Sessions> open_sessions() {
     auto area = daemon::SessionArea::create({.slots = 64, .is_private = true});
     if (!area) fail("session area");
-    return daemon::Sessions::over(std::move(*area));
+    return daemon::Sessions::from_area(std::move(*area));
   }
-  store::PermRef own() { return perms_.intern(std::vector<protocol::PermEntry>{{.domid = 0}}); }
+  store::PermRef dom0_perms() { return perms_.intern(std::vector<protocol::PermEntry>{{.domid = 0}}); }
 
   store::PermTable perms_;
   store::TreeStats stats_;
   test::FakeJournal journal_{test::FakeJournal::Mode::kImmediate};
-  SystemClock clock_;
-  Silence silence_;
+  FakeClock clock_;
+  NullObserver observer_;
   transactions::Head head_;
   daemon::Domains domains_;
   daemon::EventLoop loop_;
   daemon::Server server_;
   /// Placeholder for the listening socket; no client connects to it.
-  process::Descriptor nobody_{::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0)};
+  process::Descriptor listener_{::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0)};
   std::unique_ptr<daemon::Sessions> sessions_ = open_sessions();
   std::unique_ptr<daemon::SocketServer> sockets_;
   std::vector<process::Descriptor> clients_;
@@ -120,9 +120,9 @@ void run(benchmark::State& state, std::uint32_t type) {
   using namespace std::string_view_literals;
   const auto clients = static_cast<std::size_t>(state.range(0));
   Host host(clients);
-  host.round(request(kWrite, "/a\0value"sv));
-  const std::string asked = request(type, type == kRead ? "/a\0"sv : "/a\0value"sv);
-  for (auto _ : state) host.round(asked);
+  host.round_trip(request(kWrite, "/a\0value"sv));
+  const std::string message = request(type, type == kRead ? "/a\0"sv : "/a\0value"sv);
+  for (auto _ : state) host.round_trip(message);
   state.SetItemsProcessed(state.iterations() * state.range(0));
 }
 

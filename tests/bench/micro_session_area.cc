@@ -14,39 +14,39 @@ namespace {
 
 using namespace vxs::daemon;
 
-constexpr std::size_t kMessage = 64;
+constexpr std::size_t kMessageSize = 64;
 
-struct Pair {
-  Pair() {
+struct SocketPair {
+  SocketPair() {
     int fds[2];
     if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds) != 0) std::abort();
-    ours.reset(fds[0]);
-    peer.reset(fds[1]);
+    server.reset(fds[0]);
+    client.reset(fds[1]);
   }
-  void ask() const { check(::send(peer.get(), request.data(), kMessage, MSG_NOSIGNAL)); }
-  void hear() {
+  void send_request() const { check(::send(client.get(), request.data(), kMessageSize, MSG_NOSIGNAL)); }
+  void receive_reply() {
     char buffer[8192];
-    check(::recv(peer.get(), buffer, sizeof buffer, 0));
+    check(::recv(client.get(), buffer, sizeof buffer, 0));
   }
   static void check(ssize_t count) {
-    if (count != kMessage) std::abort();
+    if (count != kMessageSize) std::abort();
   }
-  vxs::process::Descriptor ours;
-  vxs::process::Descriptor peer;
-  const std::string request = std::string(kMessage, 'x');
+  vxs::process::Descriptor server;
+  vxs::process::Descriptor client;
+  const std::string request = std::string(kMessageSize, 'x');
 };
 
 void plain_connection(benchmark::State& state) {
-  Pair pair;
+  SocketPair sockets;
   std::string buffer(8192, '\0');
   std::string output;
   for (auto _ : state) {
-    pair.ask();
-    const ssize_t count = ::recv(pair.ours.get(), buffer.data(), buffer.size(), 0);
+    sockets.send_request();
+    const ssize_t count = ::recv(sockets.server.get(), buffer.data(), buffer.size(), 0);
     output.append(buffer.data(), static_cast<std::size_t>(count));
-    Pair::check(::send(pair.ours.get(), output.data(), output.size(), MSG_NOSIGNAL));
+    SocketPair::check(::send(sockets.server.get(), output.data(), output.size(), MSG_NOSIGNAL));
     output.clear();
-    pair.hear();
+    sockets.receive_reply();
   }
 }
 BENCHMARK(plain_connection);
@@ -63,14 +63,14 @@ SessionSlot& open(SessionArea& area, vxs::ConnectionId id) {
   return **slot;
 }
 
-void kept_connection(benchmark::State& state) {
-  Pair pair;
+void preserved_connection(benchmark::State& state) {
+  SocketPair sockets;
   const auto area = make_area();
   SessionSlot& slot = open(*area, 1);
   SessionSlot::Progress progress;
   for (auto _ : state) {
-    pair.ask();
-    if (!slot.receive(pair.ours.get()).has_value()) std::abort();
+    sockets.send_request();
+    if (!slot.receive(sockets.server.get()).has_value()) std::abort();
     area->begin_request(slot, progress.handled + 1);
     if (!slot.output().append(slot.input(progress.in_begin))) std::abort();
     area->end_request();
@@ -79,17 +79,17 @@ void kept_connection(benchmark::State& state) {
                 .out_begin = slot.sent(),
                 .out_end = slot.output().end()};
     slot.publish(progress);
-    if (slot.send(pair.ours.get()) != kMessage) std::abort();
-    pair.hear();
+    if (slot.send(sockets.server.get()) != kMessageSize) std::abort();
+    sockets.receive_reply();
   }
 }
-BENCHMARK(kept_connection);
+BENCHMARK(preserved_connection);
 
 /// Measures only the slot operations, without system calls.
-void publish_a_reply(benchmark::State& state) {
+void publish_reply(benchmark::State& state) {
   const auto area = make_area();
   SessionSlot& slot = open(*area, 1);
-  const std::string reply(kMessage, 'x');
+  const std::string reply(kMessageSize, 'x');
   SessionSlot::Progress progress;
   for (auto _ : state) {
     area->begin_request(slot, progress.handled + 1);
@@ -102,7 +102,7 @@ void publish_a_reply(benchmark::State& state) {
     slot.discard_sendable();
   }
 }
-BENCHMARK(publish_a_reply);
+BENCHMARK(publish_reply);
 
 void open_and_close(benchmark::State& state) {
   const auto area = make_area();

@@ -22,7 +22,7 @@ using vxs::store::TreeStats;
 /// Returns the 60 paths of a domain, relative to /local/domain/N, with parents before children.
 const std::vector<std::string>& domain_paths() {
   static const std::vector<std::string> paths = [] {
-    std::vector<std::string> made{"",
+    std::vector<std::string> result{"",
                                   "/vm",
                                   "/vss",
                                   "/name",
@@ -42,17 +42,17 @@ const std::vector<std::string>& domain_paths() {
                                   "/store",
                                   "/store/port"};
     for (const std::string device : {"/device/vbd", "/device/vif"}) {
-      made.push_back(device);
+      result.push_back(device);
       for (const std::string number : {"/51712", "/51728"}) {
-        made.push_back(device + number);
+        result.push_back(device + number);
         for (const char* key : {"backend", "backend-id", "state", "virtual-device", "ring-ref",
                                 "event-channel", "protocol", "online"}) {
-          made.push_back(device + number + "/" + key);
+          result.push_back(device + number + "/" + key);
         }
       }
     }
-    made.resize(60, "/device/vif");
-    return made;
+    result.resize(60, "/device/vif");
+    return result;
   }();
   return paths;
 }
@@ -75,8 +75,8 @@ class Store {
     }
   }
   void create(const std::string& path) {
-    const bool fits = tree.apply({ChangeKind::kCreate, false, path, "0123456789", perms}, ++seq);
-    if (!fits && path.find("/device/vif") == std::string::npos) std::abort();
+    const bool applied = tree.apply({ChangeKind::kCreate, false, path, "0123456789", perms}, ++seq);
+    if (!applied && path.find("/device/vif") == std::string::npos) std::abort();
   }
 
   TreeStats stats;
@@ -93,7 +93,7 @@ class Store {
   std::size_t domains_;
 };
 
-Store& store_of(std::size_t domains) {
+Store& cached_store(std::size_t domains) {
   static std::vector<std::pair<std::size_t, std::unique_ptr<Store>>> stores;
   for (auto& [size, store] : stores) {
     if (size == domains) return *store;
@@ -107,7 +107,7 @@ Store& store_of(std::size_t domains) {
 std::size_t mask(const benchmark::State& state) { return state.range(1) != 0 ? 7 : 4'095; }
 
 void find_depth_5(benchmark::State& state) {
-  Store& store = store_of(static_cast<std::size_t>(state.range(0)));
+  Store& store = cached_store(static_cast<std::size_t>(state.range(0)));
   std::size_t i = 0;
   for (auto _ : state) {
     benchmark::DoNotOptimize(store.tree.find(store.shallow[i++ & mask(state)]));
@@ -115,7 +115,7 @@ void find_depth_5(benchmark::State& state) {
 }
 
 void find_depth_7(benchmark::State& state) {
-  Store& store = store_of(static_cast<std::size_t>(state.range(0)));
+  Store& store = cached_store(static_cast<std::size_t>(state.range(0)));
   std::size_t i = 0;
   for (auto _ : state) {
     benchmark::DoNotOptimize(store.tree.find(store.deep[i++ & mask(state)]));
@@ -123,7 +123,7 @@ void find_depth_7(benchmark::State& state) {
 }
 
 void write_in_place(benchmark::State& state) {
-  Store& store = store_of(static_cast<std::size_t>(state.range(0)));
+  Store& store = cached_store(static_cast<std::size_t>(state.range(0)));
   std::size_t i = 0;
   for (auto _ : state) {
     const Change change{ChangeKind::kWrite, false, store.deep[i++ & mask(state)], "9876543210", {}};
@@ -132,7 +132,7 @@ void write_in_place(benchmark::State& state) {
 }
 
 void write_after_snapshot(benchmark::State& state) {
-  Store& store = store_of(static_cast<std::size_t>(state.range(0)));
+  Store& store = cached_store(static_cast<std::size_t>(state.range(0)));
   std::size_t i = 0;
   for (auto _ : state) {
     const Tree snapshot = store.tree;
@@ -141,8 +141,8 @@ void write_after_snapshot(benchmark::State& state) {
   }
 }
 
-void create_and_remove_a_domain(benchmark::State& state) {
-  Store& store = store_of(static_cast<std::size_t>(state.range(0)));
+void create_and_remove_domain(benchmark::State& state) {
+  Store& store = cached_store(static_cast<std::size_t>(state.range(0)));
   std::size_t i = 0;
   for (auto _ : state) {
     const std::string path = "/local/domain/x" + std::to_string(i++);
@@ -153,7 +153,7 @@ void create_and_remove_a_domain(benchmark::State& state) {
 }
 
 void directory_page(benchmark::State& state) {
-  Store& store = store_of(static_cast<std::size_t>(state.range(0)));
+  Store& store = cached_store(static_cast<std::size_t>(state.range(0)));
   const vxs::store::Node& node = *store.tree.find("/local/domain");
   std::string page;
   std::size_t offset = 0;
@@ -165,7 +165,7 @@ void directory_page(benchmark::State& state) {
 }
 
 void load_all(benchmark::State& state) {
-  Store& store = store_of(static_cast<std::size_t>(state.range(0)));
+  Store& store = cached_store(static_cast<std::size_t>(state.range(0)));
   std::vector<std::string> paths;
   store.tree.walk([&paths](std::string_view path, const vxs::store::Node&) {
     paths.emplace_back(path);
@@ -185,7 +185,7 @@ void load_all(benchmark::State& state) {
 }
 
 void walk_all(benchmark::State& state) {
-  Store& store = store_of(static_cast<std::size_t>(state.range(0)));
+  Store& store = cached_store(static_cast<std::size_t>(state.range(0)));
   for (auto _ : state) benchmark::DoNotOptimize(store.tree.state_hash());
   const auto nodes = static_cast<double>(store.tree.node_count());
   state.counters["bytes_per_node"] = static_cast<double>(store.tree.bytes()) / nodes;
@@ -208,7 +208,7 @@ BENCHMARK(find_depth_5)->Apply(sizes_hot_and_cold);
 BENCHMARK(find_depth_7)->Apply(sizes_hot_and_cold);
 BENCHMARK(write_in_place)->Apply(sizes_hot_and_cold);
 BENCHMARK(write_after_snapshot)->Apply(sizes_hot_and_cold);
-BENCHMARK(create_and_remove_a_domain)->Apply(sizes);
+BENCHMARK(create_and_remove_domain)->Apply(sizes);
 BENCHMARK(directory_page)->Apply(sizes);
 BENCHMARK(load_all)->Apply(sizes)->Unit(benchmark::kMillisecond);
 BENCHMARK(walk_all)->Apply(sizes)->Unit(benchmark::kMillisecond);

@@ -10,19 +10,19 @@ namespace {
 using Index = vxs::daemon::BasicWatchIndex<std::uint64_t>;
 
 /// Returns a typical guest or toolstack watch path in a domain that the benchmarks do not touch.
-std::string unrelated(std::size_t i) {
+std::string unrelated_path(std::size_t i) {
   return "/local/domain/" + std::to_string(1'000 + i / 8) + "/device/vbd/" + std::to_string(i % 8) +
          "/state";
 }
 
 void fill(Index& index, std::size_t count) {
-  for (std::size_t i = 0; i < count; ++i) index.add(unrelated(i), {}, 1'000 + i);
+  for (std::size_t i = 0; i < count; ++i) index.add(unrelated_path(i), {}, 1'000 + i);
   index.add("/local/domain/5/device/vbd/51712/state", {}, 1);
   index.add("/local/domain/5/device", 3, 2);
   index.add("@releaseDomain", {}, 3);
 }
 
-void match_beside_unrelated_watches(benchmark::State& state) {
+void match_with_unrelated_watches(benchmark::State& state) {
   Index index;
   fill(index, static_cast<std::size_t>(state.range(0)));
   std::uint64_t sum = 0;
@@ -34,7 +34,7 @@ void match_beside_unrelated_watches(benchmark::State& state) {
       static_cast<double>(index.bytes()) / static_cast<double>(index.size());
 }
 
-void match_nothing_beside_unrelated_watches(benchmark::State& state) {
+void match_nothing_with_unrelated_watches(benchmark::State& state) {
   Index index;
   fill(index, static_cast<std::size_t>(state.range(0)));
   std::uint64_t sum = 0;
@@ -44,7 +44,7 @@ void match_nothing_beside_unrelated_watches(benchmark::State& state) {
   benchmark::DoNotOptimize(sum);
 }
 
-void subtree_beside_unrelated_watches(benchmark::State& state) {
+void subtree_with_unrelated_watches(benchmark::State& state) {
   Index index;
   fill(index, static_cast<std::size_t>(state.range(0)));
   std::uint64_t sum = 0;
@@ -54,7 +54,7 @@ void subtree_beside_unrelated_watches(benchmark::State& state) {
   benchmark::DoNotOptimize(sum);
 }
 
-void add_and_remove_beside_unrelated_watches(benchmark::State& state) {
+void add_and_remove_with_unrelated_watches(benchmark::State& state) {
   Index index;
   fill(index, static_cast<std::size_t>(state.range(0)));
   for (auto _ : state) {
@@ -65,9 +65,9 @@ void add_and_remove_beside_unrelated_watches(benchmark::State& state) {
 
 void counts(benchmark::internal::Benchmark* b) { b->Arg(0)->Arg(1'000)->Arg(10'000)->Arg(100'000); }
 
-BENCHMARK(match_beside_unrelated_watches)->Apply(counts);
-BENCHMARK(match_nothing_beside_unrelated_watches)->Apply(counts);
-BENCHMARK(subtree_beside_unrelated_watches)->Apply(counts);
-BENCHMARK(add_and_remove_beside_unrelated_watches)->Apply(counts);
+BENCHMARK(match_with_unrelated_watches)->Apply(counts);
+BENCHMARK(match_nothing_with_unrelated_watches)->Apply(counts);
+BENCHMARK(subtree_with_unrelated_watches)->Apply(counts);
+BENCHMARK(add_and_remove_with_unrelated_watches)->Apply(counts);
 
 }  // namespace

@@ -16,26 +16,26 @@ constexpr int kQuickWarmUpMs = 30;
 constexpr int kQuickSettleMs = 100;
 
 // Option values as given on the command line, before validation and --quick are applied.
-struct Raw {
+struct RawOptions {
   std::vector<std::string> servers{"echo", "c", "o", "vxs"};
   std::vector<std::string> workloads;
-  std::vector<std::string> bars;
+  std::vector<std::string> thresholds;
   std::string alive = "one";
   unsigned pairs = 9;
   int duration_ms = 500;
   int warm_up_ms = 100;
   int settle_ms = 1100;
-  int patience_s = 600;
-  double bar_factor = 1.0;
+  int timeout_s = 600;
+  double threshold_factor = 1.0;
   bool quick = false;
   bool list = false;
-  bool all_bars = false;
+  bool use_default_thresholds = false;
   bool markdown = false;
   std::string json_file;
   ServerPaths paths = default_server_paths();
 };
 
-void declare(CLI::App& app, Raw& raw) {
+void add_options(CLI::App& app, RawOptions& raw) {
   app.add_option("--servers", raw.servers,
                  "Select servers: echo, c (C xenstored), o (oxenstored), vxs, supervised (vxs with "
                  "preserved connections), baseline")
@@ -52,7 +52,7 @@ void declare(CLI::App& app, Raw& raw) {
   app.add_option("--settle", raw.settle_ms,
                  "Wait until vxenstored has been idle this long before reading its CPU time (ms)")
       ->check(CLI::Range(100, 10'000));
-  app.add_option("--timeout", raw.patience_s, "Set the timeout for starting VMs (s)")
+  app.add_option("--timeout", raw.timeout_s, "Set the timeout for starting VMs (s)")
       ->check(CLI::Range(1, 3600));
   app.add_option("--alive", raw.alive,
                  "Start a new daemon for each run (one), or keep all daemons running and load one "
@@ -60,44 +60,44 @@ void declare(CLI::App& app, Raw& raw) {
       ->check(CLI::IsMember({"one", "all"}));
   app.add_flag("--quick", raw.quick,
                "Run a few workloads twice for 0.1 s each (takes under a minute)");
-  app.add_flag("--default-thresholds", raw.all_bars,
+  app.add_flag("--default-thresholds", raw.use_default_thresholds,
                "Exit with 1 if a default threshold is exceeded");
-  app.add_option("--threshold", raw.bars,
+  app.add_option("--threshold", raw.thresholds,
                  "Check NAME=LIMIT, where NAME is cpu-ratio, eagain, watch-growth or scale-growth");
-  app.add_option("--threshold-factor", raw.bar_factor, "Multiply all thresholds by this factor")
+  app.add_option("--threshold-factor", raw.threshold_factor, "Multiply all thresholds by this factor")
       ->check(CLI::PositiveNumber);
   app.add_option("--json", raw.json_file, "Write all results to this file as JSON");
   app.add_flag("--markdown", raw.markdown, "Print the results as a Markdown table");
   app.add_flag("--list", raw.list, "List the workloads");
   app.add_option("--vxenstored", raw.paths.vxenstored, "Use this vxenstored binary");
-  app.add_option("--baseline", raw.paths.before,
+  app.add_option("--baseline", raw.paths.baseline,
                  "Use this vxenstored binary as server 'baseline', to compare with 'supervised'");
   app.add_option("--vxenstored-option", raw.paths.extra_options,
                  "Pass an additional option to vxenstored");
 }
 
-std::vector<Workload> choose(const Raw& raw) {
-  std::vector<Workload> chosen;
-  std::vector<std::string> unused = raw.workloads;
+std::vector<Workload> select_workloads(const RawOptions& raw) {
+  std::vector<Workload> selected;
+  std::vector<std::string> unmatched = raw.workloads;
   for (Workload& workload : all_workloads()) {
-    bool wanted = raw.workloads.empty() && (raw.quick ? workload.quick : workload.by_default);
+    bool matches = raw.workloads.empty() && (raw.quick ? workload.quick : workload.by_default);
     for (const std::string& name : raw.workloads) {
       const bool prefix = name.ends_with('-') && workload.name.starts_with(name);
       if (!prefix && workload.name != name) continue;
-      wanted = true;
-      std::erase(unused, name);
+      matches = true;
+      std::erase(unmatched, name);
     }
-    if (wanted) chosen.push_back(std::move(workload));
+    if (matches) selected.push_back(std::move(workload));
   }
-  if (!unused.empty()) throw BenchError("unknown workload '" + unused.front() + "' (see --list)");
-  return chosen;
+  if (!unmatched.empty()) throw BenchError("unknown workload '" + unmatched.front() + "' (see --list)");
+  return selected;
 }
 
-Options understand(const Raw& raw, bool pairs_given, bool duration_given) {
+Options resolve_options(const RawOptions& raw, bool pairs_given, bool duration_given) {
   Options options;
   Plan& plan = options.plan;
   for (const std::string& name : raw.servers) plan.servers.push_back(server_kind(name));
-  plan.workloads = choose(raw);
+  plan.workloads = select_workloads(raw);
   plan.pairs = raw.quick && !pairs_given ? kQuickPairs : raw.pairs;
   plan.all_alive = raw.alive == "all";
   const bool short_runs = raw.quick && !duration_given;
@@ -105,11 +105,11 @@ Options understand(const Raw& raw, bool pairs_given, bool duration_given) {
       std::chrono::milliseconds(short_runs ? kQuickDurationMs : raw.duration_ms);
   plan.measure.warm_up = std::chrono::milliseconds(short_runs ? kQuickWarmUpMs : raw.warm_up_ms);
   plan.measure.settle = std::chrono::milliseconds(raw.quick ? kQuickSettleMs : raw.settle_ms);
-  plan.measure.patience = std::chrono::seconds(raw.patience_s);
+  plan.measure.timeout = std::chrono::seconds(raw.timeout_s);
   plan.paths = raw.paths;
-  if (raw.all_bars) options.bars = default_bars();
-  for (const std::string& bar : raw.bars) parse_bar(bar, options.bars);
-  options.bar_factor = raw.bar_factor;
+  if (raw.use_default_thresholds) options.thresholds = default_thresholds();
+  for (const std::string& threshold : raw.thresholds) parse_threshold(threshold, options.thresholds);
+  options.threshold_factor = raw.threshold_factor;
   options.json_file = raw.json_file;
   options.markdown = raw.markdown;
   return options;
@@ -119,8 +119,8 @@ Options understand(const Raw& raw, bool pairs_given, bool duration_given) {
 
 std::optional<Options> parse_options(int argc, char** argv, int& exit_code) {
   CLI::App app("Compare vxenstored with C xenstored, oxenstored and an echo server");
-  Raw raw;
-  declare(app, raw);
+  RawOptions raw;
+  add_options(app, raw);
   exit_code = 0;
   try {
     app.parse(argc, argv);
@@ -134,7 +134,7 @@ std::optional<Options> parse_options(int argc, char** argv, int& exit_code) {
     }
     return std::nullopt;
   }
-  return understand(raw, app.count("--pairs") > 0, app.count("--duration") > 0);
+  return resolve_options(raw, app.count("--pairs") > 0, app.count("--duration") > 0);
 }
 
 }  // namespace vxs::bench

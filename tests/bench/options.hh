@@ -4,15 +4,15 @@
 #include <optional>
 #include <string>
 
-#include "tests/bench/bars.hh"
+#include "tests/bench/thresholds.hh"
 #include "tests/bench/runner.hh"
 
 namespace vxs::bench {
 
 struct Options {
   Plan plan;
-  Bars bars;  // If empty, no checks are made.
-  double bar_factor = 1.0;
+  Thresholds thresholds;  // If empty, no checks are made.
+  double threshold_factor = 1.0;
   std::string json_file;
   bool markdown = false;
 };

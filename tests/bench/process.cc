@@ -21,11 +21,11 @@ constexpr int kExecFailed = 127;
 
 // Runs in the child. Sets the parent-death signal and unblocks all signals, because main() may have
 // blocked some.
-void prepare_child(int death_signal) {
-  ::prctl(PR_SET_PDEATHSIG, death_signal);
-  sigset_t none;
-  sigemptyset(&none);
-  sigprocmask(SIG_SETMASK, &none, nullptr);
+void prepare_child(int parent_death_signal) {
+  ::prctl(PR_SET_PDEATHSIG, parent_death_signal);
+  sigset_t empty_set;
+  sigemptyset(&empty_set);
+  sigprocmask(SIG_SETMASK, &empty_set, nullptr);
 }
 
 pid_t fork_or_throw() {
@@ -45,10 +45,10 @@ pid_t fork_or_throw() {
   for (const char* name : {"XENSTORED_PATH", "NOTIFY_SOCKET"}) ::unsetenv(name);
   for (const auto& [name, value] : command.environment) ::setenv(name.c_str(), value.c_str(), 1);
   std::vector<std::string> arguments = command.arguments;
-  std::vector<char*> raw;
-  for (std::string& argument : arguments) raw.push_back(argument.data());
-  raw.push_back(nullptr);
-  ::execv(raw.front(), raw.data());
+  std::vector<char*> argv;
+  for (std::string& argument : arguments) argv.push_back(argument.data());
+  argv.push_back(nullptr);
+  ::execv(argv.front(), argv.data());
   ::_exit(kExecFailed);
 }
 
@@ -67,7 +67,7 @@ ScratchDirectory::~ScratchDirectory() {
 
 Process::Process(const Command& command) : pid_(fork_or_throw()) {
   if (pid_ == 0) {
-    prepare_child(command.death_signal);
+    prepare_child(command.parent_death_signal);
     execute(command);
   }
 }
@@ -88,11 +88,11 @@ bool Process::running() {
   return !reaped_;
 }
 
-void Process::stop(int signal, int patience_ms) {
+void Process::stop(int signal, int timeout_ms) {
   if (!running()) return;
   ::kill(pid_, signal);
-  const auto limit = std::chrono::steady_clock::now() + std::chrono::milliseconds(patience_ms);
-  while (running() && std::chrono::steady_clock::now() < limit) {
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(timeout_ms);
+  while (running() && std::chrono::steady_clock::now() < deadline) {
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
   }
   if (!running()) return;

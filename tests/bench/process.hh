@@ -31,7 +31,7 @@ struct Command {
   // Added to the inherited environment.
   std::vector<std::pair<std::string, std::string>> environment;
   std::filesystem::path log;   // Receives standard output and standard error.
-  int death_signal = SIGKILL;  // Sent to the child when the parent exits.
+  int parent_death_signal = SIGKILL;  // Sent to the child when the parent exits.
 };
 
 // A child process. It is killed when this object is destroyed, and signalled if the parent exits.
@@ -50,7 +50,7 @@ class Process {
   [[nodiscard]] bool running();
   // Sends `signal` and waits for the child to exit, sending SIGKILL after `timeout_ms`. Does
   // nothing if the child has already exited.
-  void stop(int signal, int patience_ms);
+  void stop(int signal, int timeout_ms);
 
  private:
   pid_t pid_ = -1;

@@ -30,10 +30,10 @@ using namespace vxs::bench;
 namespace fs = std::filesystem;
 using Clock = std::chrono::steady_clock;
 
-constexpr int kStartLimitMs = 120'000;
-constexpr int kStopLimitMs = 300'000;
+constexpr int kStartTimeoutMs = 120'000;
+constexpr int kStopTimeoutMs = 300'000;
 constexpr int kSettleMs = 1100;
-constexpr int kQuietLimitMs = 120'000;
+constexpr int kIdleTimeoutMs = 120'000;
 
 struct Options {
   std::uint64_t domains = 10'000;
@@ -45,9 +45,9 @@ struct Options {
 
 // A scratch directory with the layout of vxenstored_command(). The state and journal directories
 // are saved once and restored before each run, so that every run recovers the same data.
-class Playground {
+class Workspace {
  public:
-  explicit Playground(const ServerPaths& paths) : paths_(paths) {}
+  explicit Workspace(const ServerPaths& paths) : paths_(paths) {}
 
   [[nodiscard]] std::string socket_path() const { return directory_.path() / "run" / "socket"; }
 
@@ -57,25 +57,25 @@ class Playground {
   }
   [[nodiscard]] std::unique_ptr<Process> start() const {
     auto process = launch();
-    wait_until_ready(*process, socket_path(), log(), kStartLimitMs);
+    wait_until_ready(*process, socket_path(), log(), kStartTimeoutMs);
     return process;
   }
   void save() const {
-    for (const char* part : kParts) fs::rename(directory_.path() / part, saved(part));
+    for (const char* subdirectory : kSubdirectories) fs::rename(directory_.path() / subdirectory, saved_path(subdirectory));
   }
-  void put_back() const {
-    for (const char* part : kParts) {
-      fs::remove_all(directory_.path() / part);
-      fs::copy(saved(part), directory_.path() / part, fs::copy_options::recursive);
+  void restore() const {
+    for (const char* subdirectory : kSubdirectories) {
+      fs::remove_all(directory_.path() / subdirectory);
+      fs::copy(saved_path(subdirectory), directory_.path() / subdirectory, fs::copy_options::recursive);
     }
     fs::remove(socket_path());
   }
   [[nodiscard]] fs::path log() const { return directory_.path() / "log"; }
 
  private:
-  static constexpr const char* kParts[] = {"state", "journal"};
-  [[nodiscard]] fs::path saved(const char* part) const {
-    return directory_.path() / (std::string("saved-") + part);
+  static constexpr const char* kSubdirectories[] = {"state", "journal"};
+  [[nodiscard]] fs::path saved_path(const char* subdirectory) const {
+    return directory_.path() / (std::string("saved-") + subdirectory);
   }
 
   ScratchDirectory directory_;
@@ -86,13 +86,13 @@ class Playground {
 std::optional<std::string> read_value(const std::string& socket_path, const std::string& path) {
   Connection connection(socket_path);
   std::optional<std::string> value;
-  bool asked = false;
+  bool sent = false;
   run_pipelined(
       connection,
       [&](std::string& out) {
-        if (asked) return false;
+        if (sent) return false;
         append_request(out, MessageType::kRead, 0, {path_body(path)});
-        return asked = true;
+        return sent = true;
       },
       [&](const Reply& reply) {
         if (reply.type == MessageType::kRead) value = std::string(reply.body);
@@ -102,94 +102,94 @@ std::optional<std::string> read_value(const std::string& socket_path, const std:
 
 double megabytes(std::uint64_t bytes) { return static_cast<double>(bytes) / 1e6; }
 
-double per_node(std::uint64_t bytes, std::uint64_t empty, std::uint64_t nodes) {
-  return bytes <= empty ? 0 : static_cast<double>(bytes - empty) / static_cast<double>(nodes);
+double per_node(std::uint64_t bytes, std::uint64_t empty_rss, std::uint64_t nodes) {
+  return bytes <= empty_rss ? 0 : static_cast<double>(bytes - empty_rss) / static_cast<double>(nodes);
 }
 
 // Populates the store and shuts the daemon down cleanly, which writes a checkpoint. Then restarts
 // the daemon, writes the tail and kills it. Returns the daemon's RSS with an empty store.
-std::uint64_t build_state(const Playground& ground, const Options& options) {
+std::uint64_t build_state(const Workspace& workspace, const Options& options) {
   const std::uint64_t nodes = options.domains * kNodesPerDomain;
-  auto process = ground.start();
-  const std::uint64_t empty = read_rss_bytes(process->pid());
-  const auto began = Clock::now();
+  auto process = workspace.start();
+  const std::uint64_t empty_rss = read_rss_bytes(process->pid());
+  const auto start_time = Clock::now();
   std::uint64_t writes = 0;
   {
-    Connection connection(ground.socket_path());
+    Connection connection(workspace.socket_path());
     writes = write_domains(connection, options.domains);
   }
-  const std::chrono::duration<double> took = Clock::now() - began;
-  const bool quiet = wait_until_quiet(process->pid(), kSettleMs, kQuietLimitMs);
-  const std::uint64_t full = read_rss_bytes(process->pid());
-  fmt::print("built {} nodes with {} WRITEs in {:.1f} s{}\n", nodes, writes, took.count(),
-             quiet ? "" : " (the daemon is still busy after two minutes)");
+  const std::chrono::duration<double> elapsed = Clock::now() - start_time;
+  const bool idle = wait_until_idle(process->pid(), kSettleMs, kIdleTimeoutMs);
+  const std::uint64_t full_rss = read_rss_bytes(process->pid());
+  fmt::print("built {} nodes with {} WRITEs in {:.1f} s{}\n", nodes, writes, elapsed.count(),
+             idle ? "" : " (the daemon is still busy after two minutes)");
   fmt::print("RSS empty {:.1f} MB, with the tree {:.1f} MB: {:.0f} bytes per node\n",
-             megabytes(empty), megabytes(full), per_node(full, empty, nodes));
+             megabytes(empty_rss), megabytes(full_rss), per_node(full_rss, empty_rss, nodes));
 
-  const auto stop_began = Clock::now();
-  process->stop(SIGTERM, kStopLimitMs);
-  const std::chrono::duration<double> stop_took = Clock::now() - stop_began;
-  fmt::print("clean shutdown in {:.2f} s\n", stop_took.count());
+  const auto shutdown_start = Clock::now();
+  process->stop(SIGTERM, kStopTimeoutMs);
+  const std::chrono::duration<double> shutdown_elapsed = Clock::now() - shutdown_start;
+  fmt::print("clean shutdown in {:.2f} s\n", shutdown_elapsed.count());
 
-  process = ground.start();
-  Connection connection(ground.socket_path());
+  process = workspace.start();
+  Connection connection(workspace.socket_path());
   write_tail(connection, options.domains, options.tail);
   process->stop(SIGKILL, 0);
-  return empty;
+  return empty_rss;
 }
 
-struct Run {
+struct RunResult {
   double seconds = 0;
   CpuTimes cpu;
   std::uint64_t rss = 0;
 };
 
 // Measures the time from exec to the reply to a READ, which must return the last value of the tail.
-Run measure(const Playground& ground, const Options& options) {
-  ground.put_back();
-  const auto began = Clock::now();
-  const auto limit = began + std::chrono::milliseconds(kStartLimitMs);
-  const auto process = ground.launch();
+RunResult measure(const Workspace& workspace, const Options& options) {
+  workspace.restore();
+  const auto start_time = Clock::now();
+  const auto deadline = start_time + std::chrono::milliseconds(kStartTimeoutMs);
+  const auto process = workspace.launch();
   std::optional<std::string> value;
-  for (bool answered = false; !answered;) {
+  for (bool replied = false; !replied;) {
     try {
-      value = read_value(ground.socket_path(), last_tail_path(options.domains, options.tail));
-      answered = true;
+      value = read_value(workspace.socket_path(), last_tail_path(options.domains, options.tail));
+      replied = true;
     } catch (const BenchError&) {
       // The daemon is not listening yet.
       if (!process->running()) throw BenchError("vxenstored exited during recovery");
-      if (Clock::now() > limit) throw BenchError("timed out waiting for vxenstored to recover");
+      if (Clock::now() > deadline) throw BenchError("timed out waiting for vxenstored to recover");
       const timespec pause{0, 500'000};
       ::nanosleep(&pause, nullptr);
     }
   }
-  Run run;
-  run.seconds = std::chrono::duration<double>(Clock::now() - began).count();
+  RunResult run;
+  run.seconds = std::chrono::duration<double>(Clock::now() - start_time).count();
   run.cpu = read_cpu_times(process->pid());
   if (value != last_tail_value(options.tail)) {
     throw BenchError("the last write before SIGKILL was lost: found '" +
                      value.value_or("(no such node)") + "'");
   }
-  wait_until_quiet(process->pid(), kSettleMs, kQuietLimitMs);
+  wait_until_idle(process->pid(), kSettleMs, kIdleTimeoutMs);
   run.rss = read_rss_bytes(process->pid());
   return run;
 }
 
 int run(const Options& options) {
-  const Playground ground(options.paths);
+  const Workspace workspace(options.paths);
   const std::uint64_t nodes = options.domains * kNodesPerDomain;
-  const std::uint64_t empty = build_state(ground, options);
-  ground.save();
+  const std::uint64_t empty_rss = build_state(workspace, options);
+  workspace.save();
   std::vector<double> times;
   for (unsigned i = 0; i < options.runs; ++i) {
-    const Run one = measure(ground, options);
-    times.push_back(one.seconds);
+    const RunResult result = measure(workspace, options);
+    times.push_back(result.seconds);
     fmt::print(
         "run {}: exec to first reply {:.3f} s; CPU main {:.3f} s, all {:.3f} s; RSS {:.1f} MB, "
         "{:.0f} bytes per node\n",
-        i + 1, one.seconds, static_cast<double>(one.cpu.main_ns) / 1e9,
-        static_cast<double>(one.cpu.all_ns) / 1e9, megabytes(one.rss),
-        per_node(one.rss, empty, nodes));
+        i + 1, result.seconds, static_cast<double>(result.cpu.main_ns) / 1e9,
+        static_cast<double>(result.cpu.all_ns) / 1e9, megabytes(result.rss),
+        per_node(result.rss, empty_rss, nodes));
   }
   std::sort(times.begin(), times.end());
   const double median = times[times.size() / 2];

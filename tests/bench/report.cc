@@ -23,7 +23,7 @@ const Row kHeading{"workload",       "server",        "ops/s",     "requests/s",
                    "CPU main µs/op", "CPU all µs/op", "EAGAIN/op", "main ÷ C",   "all ÷ C"};
 
 // Formats `value` with about three significant digits; any more would be measurement noise.
-std::string number(double value) {
+std::string format_number(double value) {
   if (value >= 10'000) return fmt::format("{:.0f}k", value / 1000);
   if (value >= 1'000) return fmt::format("{:.1f}k", value / 1000);
   if (value >= 100) return fmt::format("{:.0f}", value);
@@ -31,49 +31,49 @@ std::string number(double value) {
   return fmt::format("{:.2f}", value);
 }
 
-std::string microseconds(double value) {
-  return value >= 100 ? fmt::format("{:.0f}", value) : number(value);
+std::string format_microseconds(double value) {
+  return value >= 100 ? fmt::format("{:.0f}", value) : format_number(value);
 }
 
-std::string ratio_text(const WorkloadResult& result, ServerKind server,
+std::string format_ratio(const WorkloadResult& result, ServerKind server,
                        double Measurement::*field) {
   const auto ratio = ratio_to_c(result, server, field);
   return ratio ? fmt::format("{:.2f}", *ratio) : "";
 }
 
-Row row_of(const WorkloadResult& result, ServerKind server) {
+Row make_row(const WorkloadResult& result, ServerKind server) {
   const Measurement m = median_of(result.runs.at(server));
   const double retries =
       m.operations == 0 ? 0 : static_cast<double>(m.retries) / static_cast<double>(m.operations);
   return {result.title,
           server_name(server),
-          number(m.operations_per_second),
-          number(m.requests_per_second),
-          microseconds(m.p50_us),
-          microseconds(m.p99_us),
-          microseconds(m.main_cpu_us),
-          microseconds(m.all_cpu_us) + (m.quiet ? "" : " (busy)"),
+          format_number(m.operations_per_second),
+          format_number(m.requests_per_second),
+          format_microseconds(m.p50_us),
+          format_microseconds(m.p99_us),
+          format_microseconds(m.main_cpu_us),
+          format_microseconds(m.all_cpu_us) + (m.idle ? "" : " (busy)"),
           m.retries == 0 ? "0" : fmt::format("{:.2f}", retries),
-          ratio_text(result, server, &Measurement::main_cpu_us),
-          ratio_text(result, server, &Measurement::all_cpu_us)};
+          format_ratio(result, server, &Measurement::main_cpu_us),
+          format_ratio(result, server, &Measurement::all_cpu_us)};
 }
 
-std::vector<Row> rows_of(const std::vector<WorkloadResult>& results) {
+std::vector<Row> make_rows(const std::vector<WorkloadResult>& results) {
   std::vector<Row> rows{kHeading};
   for (const WorkloadResult& result : results) {
-    for (const auto& [server, runs] : result.runs) rows.push_back(row_of(result, server));
+    for (const auto& [server, runs] : result.runs) rows.push_back(make_row(result, server));
   }
   return rows;
 }
 
 // Returns the width in characters rather than bytes, because µ and ÷ take two bytes in UTF-8.
-std::size_t width_of(const std::string& text) {
+std::size_t display_width(const std::string& text) {
   return static_cast<std::size_t>(std::count_if(text.begin(), text.end(), [](char c) {
     return (static_cast<unsigned char>(c) & 0xC0) != 0x80;
   }));
 }
 
-std::string host_text() {
+std::string describe_host() {
   utsname name{};
   ::uname(&name);
   std::string model = "unknown CPU";
@@ -87,7 +87,7 @@ std::string host_text() {
                      name.release);
 }
 
-Json json_of(const Measurement& m) {
+Json make_json(const Measurement& m) {
   return {{"operations", m.operations},
           {"requests", m.requests},
           {"eagain", m.retries},
@@ -97,10 +97,10 @@ Json json_of(const Measurement& m) {
           {"p99_us", m.p99_us},
           {"main_cpu_us_per_operation", m.main_cpu_us},
           {"all_cpu_us_per_operation", m.all_cpu_us},
-          {"idle", m.quiet}};
+          {"idle", m.idle}};
 }
 
-Json ratios_of(const WorkloadResult& result, ServerKind server) {
+Json make_ratios_json(const WorkloadResult& result, ServerKind server) {
   Json ratios = Json::object();
   const auto add = [&](const char* name, double Measurement::*field) {
     if (const auto ratio = ratio_to_c(result, server, field)) ratios[name] = *ratio;
@@ -113,14 +113,14 @@ Json ratios_of(const WorkloadResult& result, ServerKind server) {
   return ratios;
 }
 
-Json json_of(const WorkloadResult& result) {
+Json make_json(const WorkloadResult& result) {
   Json servers = Json::object();
   for (const auto& [server, runs] : result.runs) {
-    Json all = Json::array();
-    for (const Measurement& run : runs) all.push_back(json_of(run));
-    servers[server_name(server)] = {{"median", json_of(median_of(runs))},
-                                    {"ratio_to_c", ratios_of(result, server)},
-                                    {"runs", std::move(all)}};
+    Json runs_json = Json::array();
+    for (const Measurement& run : runs) runs_json.push_back(make_json(run));
+    servers[server_name(server)] = {{"median", make_json(median_of(runs))},
+                                    {"ratio_to_c", make_ratios_json(result, server)},
+                                    {"runs", std::move(runs_json)}};
   }
   return {{"name", result.name}, {"title", result.title}, {"servers", std::move(servers)}};
 }
@@ -128,17 +128,17 @@ Json json_of(const WorkloadResult& result) {
 }  // namespace
 
 void print_table(std::ostream& out, const std::vector<WorkloadResult>& results) {
-  const std::vector<Row> rows = rows_of(results);
+  const std::vector<Row> rows = make_rows(results);
   std::array<std::size_t, kColumns> widths{};
   for (const Row& row : rows) {
-    for (std::size_t i = 0; i < kColumns; ++i) widths[i] = std::max(widths[i], width_of(row[i]));
+    for (std::size_t i = 0; i < kColumns; ++i) widths[i] = std::max(widths[i], display_width(row[i]));
   }
   std::string title;
   for (const Row& row : rows) {
     for (std::size_t i = 0; i < kColumns; ++i) {
       // Print the workload's title only in its first row.
       const std::string& text = i == 0 && row[0] == title ? std::string() : row[i];
-      const std::string padding(widths[i] - width_of(text), ' ');
+      const std::string padding(widths[i] - display_width(text), ' ');
       out << (i < 2 ? text + padding : padding + text) << (i + 1 == kColumns ? "\n" : "  ");
     }
     title = row[0];
@@ -149,10 +149,10 @@ void print_markdown(std::ostream& out, const Plan& plan,
                     const std::vector<WorkloadResult>& results) {
   out << fmt::format(
       "{}; {} runs each, {}, interleaved, {} ms; medians, with ratios computed per pair.\n\n",
-      host_text(), plan.pairs,
+      describe_host(), plan.pairs,
       plan.all_alive ? "all daemons running, one under load" : "one daemon at a time",
       plan.measure.duration.count());
-  const std::vector<Row> rows = rows_of(results);
+  const std::vector<Row> rows = make_rows(results);
   for (std::size_t r = 0; r < rows.size(); ++r) {
     for (const std::string& text : rows[r]) out << "| " << text << " ";
     out << "|\n";
@@ -163,30 +163,30 @@ void print_markdown(std::ostream& out, const Plan& plan,
 }
 
 void print_json(std::ostream& out, const Plan& plan, const std::vector<WorkloadResult>& results,
-                const std::vector<BarCheck>& checks) {
+                const std::vector<ThresholdCheck>& checks) {
   Json workloads = Json::array();
-  for (const WorkloadResult& result : results) workloads.push_back(json_of(result));
-  Json bars = Json::array();
-  for (const BarCheck& check : checks) {
-    bars.push_back({{"name", check.what},
+  for (const WorkloadResult& result : results) workloads.push_back(make_json(result));
+  Json thresholds = Json::array();
+  for (const ThresholdCheck& check : checks) {
+    thresholds.push_back({{"name", check.label},
                     {"value", check.value},
                     {"limit", check.limit},
-                    {"passed", check.held()}});
+                    {"passed", check.passed()}});
   }
-  const Json all = {{"host", host_text()},
+  const Json document = {{"host", describe_host()},
                     {"plan",
                      {{"pairs", plan.pairs},
                       {"all_alive", plan.all_alive},
                       {"duration_ms", plan.measure.duration.count()}}},
                     {"workloads", std::move(workloads)},
-                    {"thresholds", std::move(bars)}};
-  out << all.dump(2) << "\n";
+                    {"thresholds", std::move(thresholds)}};
+  out << document.dump(2) << "\n";
 }
 
-void print_bars(std::ostream& out, const std::vector<BarCheck>& checks) {
-  for (const BarCheck& check : checks) {
-    out << fmt::format("{} {}: {:.2f}, limit {:.2f}\n", check.held() ? "ok      " : "EXCEEDED",
-                       check.what, check.value, check.limit);
+void print_threshold_checks(std::ostream& out, const std::vector<ThresholdCheck>& checks) {
+  for (const ThresholdCheck& check : checks) {
+    out << fmt::format("{} {}: {:.2f}, limit {:.2f}\n", check.passed() ? "ok      " : "EXCEEDED",
+                       check.label, check.value, check.limit);
   }
 }
 

@@ -4,7 +4,7 @@
 #include <ostream>
 #include <vector>
 
-#include "tests/bench/bars.hh"
+#include "tests/bench/thresholds.hh"
 #include "tests/bench/runner.hh"
 
 namespace vxs::bench {
@@ -17,7 +17,7 @@ void print_markdown(std::ostream& out, const Plan& plan,
 // Prints a JSON object with the keys "host", "plan", "workloads" and "thresholds". Each workload
 // has the form {"name", "title", "servers": {NAME: {"median", "ratio_to_c", "runs"}}}.
 void print_json(std::ostream& out, const Plan& plan, const std::vector<WorkloadResult>& results,
-                const std::vector<BarCheck>& checks);
-void print_bars(std::ostream& out, const std::vector<BarCheck>& checks);
+                const std::vector<ThresholdCheck>& checks);
+void print_threshold_checks(std::ostream& out, const std::vector<ThresholdCheck>& checks);
 
 }  // namespace vxs::bench

@@ -30,10 +30,10 @@ namespace {
 using namespace vxs::bench;
 using Clock = std::chrono::steady_clock;
 
-constexpr int kAnswerLimitMs = 120'000;
+constexpr int kReplyTimeoutMs = 120'000;
 constexpr int kSettleMs = 300;
-constexpr int kQuietLimitMs = 60'000;
-constexpr std::size_t kShownLog = 6000;
+constexpr int kIdleTimeoutMs = 60'000;
+constexpr std::size_t kLogTailBytes = 6000;
 
 struct Options {
   std::uint32_t domains = 1000;
@@ -49,11 +49,11 @@ double milliseconds(Clock::duration time) {
 }
 
 // The results of one restart. All times are measured from the SIGKILL.
-struct Run {
-  double died_ms = 0;   // The old daemon has exited, which the supervisor can now detect.
+struct RunResult {
+  double exit_ms = 0;   // The old daemon has exited, which the supervisor can now detect.
   double main_ms = 0;   // The new daemon has entered main(), after exec and dynamic linking.
   double reply_ms = 0;  // The socket client has received its reply.
-  double own_ms = 0;    // reply_ms minus the time spent waiting for a CPU.
+  double adjusted_ms = 0;    // reply_ms minus the time spent waiting for a CPU.
   double guest_ms = 0;  // A guest has received the reply to a request sent after reply_ms.
   std::string steps;    // Start-up timings from the daemon's log.
   std::string replayed;
@@ -66,7 +66,7 @@ class Host {
     Connection toolstack(supervised_.socket_path());
     if (options.guests) {
       machine_.emplace(supervised_.machine_directory());
-      guests_ = make_guests(*machine_, toolstack, options.domains);
+      guests_ = create_guests(*machine_, toolstack, options.domains);
     } else {
       write_domains(toolstack, options.domains);
     }
@@ -75,7 +75,7 @@ class Host {
   // Restarts the daemon cleanly, which writes the current state to a checkpoint.
   void checkpoint() {
     client_.reset();
-    supervised_.start_anew();
+    supervised_.restart_cleanly();
     client_.emplace(supervised_.socket_path());
     tail_ = 0;
   }
@@ -87,50 +87,50 @@ class Host {
   }
 
   // Calls restart() and prints the end of the log if it fails.
-  Run restart_or_show() {
+  RunResult restart_or_print_log() {
     try {
       return restart();
     } catch (const BenchError&) {
       const std::string log = supervised_.log();
-      fmt::print("{}\n", log.substr(log.size() - std::min(log.size(), kShownLog)));
+      fmt::print("{}\n", log.substr(log.size() - std::min(log.size(), kLogTailBytes)));
       throw;
     }
   }
 
-  Run restart() {
-    (void)wait_until_quiet(supervised_.wait_for_daemon(), kSettleMs, kQuietLimitMs);
-    Run run;
+  RunResult restart() {
+    (void)wait_until_idle(supervised_.wait_for_daemon(), kSettleMs, kIdleTimeoutMs);
+    RunResult run;
     int pidfd = -1;
-    const double waited_before =
-        waited_for_processor_ms(supervised_.supervisor()) + self_waited_for_processor_ms();
-    const auto killed = supervised_.kill_daemon(pidfd);
+    const double initial_wait_ms =
+        run_queue_wait_ms(supervised_.supervisor()) + self_run_queue_wait_ms();
+    const auto kill_time = supervised_.kill_daemon(pidfd);
     append_request(client_->output(), MessageType::kRead, 0, {path_body("/local/domain/1/name")});
     client_->flush();
     std::optional<Reply> reply;
     while (!reply) {
-      pollfd polled[] = {{client_->descriptor(), POLLIN, 0}, {pidfd, POLLIN, 0}};
-      if (::poll(polled, 2, kAnswerLimitMs) <= 0)
+      pollfd fds[] = {{client_->descriptor(), POLLIN, 0}, {pidfd, POLLIN, 0}};
+      if (::poll(fds, 2, kReplyTimeoutMs) <= 0)
         throw BenchError("timed out waiting for a reply after SIGKILL");
-      if (polled[1].revents != 0) {
-        run.died_ms = milliseconds(Clock::now() - killed);
+      if (fds[1].revents != 0) {
+        run.exit_ms = milliseconds(Clock::now() - kill_time);
         ::close(std::exchange(pidfd, -1));
       }
-      if (polled[0].revents == 0) continue;
+      if (fds[0].revents == 0) continue;
       client_->fill();
       reply = client_->next();
     }
-    run.reply_ms = milliseconds(Clock::now() - killed);
-    run.own_ms = run.reply_ms + waited_before -
-                 waited_for_processor_ms(supervised_.wait_for_daemon()) -
-                 waited_for_processor_ms(supervised_.supervisor()) - self_waited_for_processor_ms();
+    run.reply_ms = milliseconds(Clock::now() - kill_time);
+    run.adjusted_ms = run.reply_ms + initial_wait_ms -
+                 run_queue_wait_ms(supervised_.wait_for_daemon()) -
+                 run_queue_wait_ms(supervised_.supervisor()) - self_run_queue_wait_ms();
     if (reply->body != "value-1") throw BenchError("unexpected reply after SIGKILL");
     if (!guests_.empty()) {
       RingConnection& guest = guests_[guests_.size() / 2];
       append_request(guest.output(), MessageType::kRead, 0, {path_body("memory/target")});
       if (guest.exchange().type != MessageType::kRead) throw BenchError("guest READ failed");
-      run.guest_ms = milliseconds(Clock::now() - killed);
+      run.guest_ms = milliseconds(Clock::now() - kill_time);
     }
-    read_log(run, killed);
+    read_log(run, kill_time);
     return run;
   }
 
@@ -138,23 +138,23 @@ class Host {
   // Extracts the start-up timings (see daemon/app/start_times.cc) and the number of replayed
   // records from the log. Waits up to 1 s for the timings to follow the supervisor's restart
   // message.
-  void read_log(Run& run, Clock::time_point killed) const {
+  void read_log(RunResult& run, Clock::time_point kill_time) const {
     std::string log = supervised_.log();
     for (int i = 0; i < 100 && log.rfind("kept); restarting") > log.rfind("ms per step: "); ++i) {
       ::usleep(10'000);
       log = supervised_.log();
     }
-    const std::string began = last_after(log, "from main() at ", " s");
-    if (began != "?") {
-      run.main_ms = 1000 * std::stod(began) - milliseconds(killed.time_since_epoch());
+    const std::string main_start = last_log_field(log, "from main() at ", " s");
+    if (main_start != "?") {
+      run.main_ms = 1000 * std::stod(main_start) - milliseconds(kill_time.time_since_epoch());
     }
-    run.steps = last_after(log, "ms per step: ", "\n");
-    run.replayed = last_after(log, "(checkpoint ", " record");
+    run.steps = last_log_field(log, "ms per step: ", "\n");
+    run.replayed = last_log_field(log, "(checkpoint ", " record");
     run.replayed = run.replayed.substr(run.replayed.rfind(' ') + 1);
   }
 
   const Options& options_;
-  Supervised supervised_;
+  SupervisedDaemon supervised_;
   std::optional<vxs::fakexen::Machine> machine_;
   std::vector<RingConnection> guests_;  // Declared after machine_, which their destructors use.
   std::optional<Connection> client_;
@@ -167,21 +167,21 @@ int measure(const Options& options) {
   double worst = 0;
   for (const std::uint64_t tail : options.tails) {
     host.write_tail_to(tail);
-    std::vector<double> replies, own;
+    std::vector<double> replies, adjusted;
     for (unsigned i = 0; i < options.runs; ++i) {
-      const Run run = host.restart_or_show();
+      const RunResult run = host.restart_or_print_log();
       replies.push_back(run.reply_ms);
-      own.push_back(run.own_ms);
+      adjusted.push_back(run.adjusted_ms);
       fmt::print(
           "{} domains, tail {} ({} replayed): first reply {:.1f} ms, guest reply {:.1f} ms; "
           "exit at {:.1f} ms, main() at {:.1f} ms; wall/CPU ms per step: {}\n",
-          options.domains, tail, run.replayed, run.reply_ms, run.guest_ms, run.died_ms, run.main_ms,
+          options.domains, tail, run.replayed, run.reply_ms, run.guest_ms, run.exit_ms, run.main_ms,
           run.steps);
       (void)std::fflush(stdout);
     }
     std::sort(replies.begin(), replies.end());
-    std::sort(own.begin(), own.end());
-    const double median = own[own.size() / 2];
+    std::sort(adjusted.begin(), adjusted.end());
+    const double median = adjusted[adjusted.size() / 2];
     worst = std::max(worst, median);
     fmt::print(
         "tail {}: median {:.1f} ms, best {:.1f}, worst {:.1f}; median excluding CPU wait {:.1f}\n",

@@ -14,15 +14,15 @@ using support::GuestPage;
 using support::kRingSize;
 using Clock = std::chrono::steady_clock;
 
-constexpr std::chrono::minutes kSilence{1};
+constexpr std::chrono::minutes kRingReplyTimeout{1};
 
-fakexen::Domain existing(fakexen::Machine& machine, std::uint32_t domid) {
+fakexen::Domain require_domain(fakexen::Machine& machine, std::uint32_t domid) {
   const auto domain = machine.domain(domid);
   if (!domain) throw BenchError("domain " + std::to_string(domid) + " does not exist");
   return *domain;
 }
 
-void* mapped(fakexen::Machine& machine, std::uint32_t domid) {
+void* map_ring(fakexen::Machine& machine, std::uint32_t domid) {
   const auto page = machine.map_page(domid, false);
   if (!page) throw BenchError("domain " + std::to_string(domid) + " has no ring");
   return *page;
@@ -31,7 +31,7 @@ void* mapped(fakexen::Machine& machine, std::uint32_t domid) {
 }  // namespace
 
 RingConnection::RingConnection(fakexen::Machine& machine, std::uint32_t domid)
-    : machine_(&machine), domain_(existing(machine, domid)), page_(mapped(machine, domid)) {}
+    : machine_(&machine), domain_(require_domain(machine, domid)), page_(map_ring(machine, domid)) {}
 
 RingConnection::RingConnection(RingConnection&& other) noexcept
     : machine_(std::exchange(other.machine_, nullptr)),
@@ -40,13 +40,13 @@ RingConnection::RingConnection(RingConnection&& other) noexcept
       output_(std::move(other.output_)),
       sent_(other.sent_),
       input_(std::move(other.input_)),
-      taken_(other.taken_) {}
+      consumed_(other.consumed_) {}
 
 RingConnection::~RingConnection() {
   if (machine_ != nullptr) machine_->unmap_page(page_.bytes(), std::nullopt);
 }
 
-std::string RingConnection::introduction() const {
+std::string RingConnection::introduce_body() const {
   return path_body(std::to_string(domain_.domid)) + path_body(std::to_string(fakexen::kStoreGfn)) +
          path_body(std::to_string(domain_.store_port));
 }
@@ -54,8 +54,8 @@ std::string RingConnection::introduction() const {
 bool RingConnection::push() {
   if (sent_ == output_.size()) return false;
   const std::uint32_t producer = page_.get(GuestPage::kReqProd);
-  const std::uint32_t room = kRingSize - (producer - page_.get(GuestPage::kReqCons));
-  const std::size_t count = std::min<std::size_t>(room, output_.size() - sent_);
+  const std::uint32_t free_space = kRingSize - (producer - page_.get(GuestPage::kReqCons));
+  const std::size_t count = std::min<std::size_t>(free_space, output_.size() - sent_);
   if (count == 0) return false;
   const std::size_t start = producer % kRingSize;
   const std::size_t first = std::min<std::size_t>(count, kRingSize - start);
@@ -77,9 +77,9 @@ bool RingConnection::pull() {
   const std::uint32_t count = page_.get(GuestPage::kRspProd) - consumer;
   if (count == 0) return false;
   if (count > kRingSize) throw BenchError("invalid response ring indices");
-  if (taken_ == input_.size()) {
+  if (consumed_ == input_.size()) {
     input_.clear();
-    taken_ = 0;
+    consumed_ = 0;
   }
   const std::size_t start = consumer % kRingSize;
   const std::size_t first = std::min<std::size_t>(count, kRingSize - start);
@@ -91,14 +91,14 @@ bool RingConnection::pull() {
 }
 
 std::optional<Reply> RingConnection::next() {
-  if (input_.size() - taken_ < kHeaderSize) return std::nullopt;
+  if (input_.size() - consumed_ < kHeaderSize) return std::nullopt;
   Header header;
-  std::memcpy(&header, input_.data() + taken_, kHeaderSize);
+  std::memcpy(&header, input_.data() + consumed_, kHeaderSize);
   if (header.length > kMaxPayload) throw BenchError("the daemon sent an oversized message");
-  if (input_.size() - taken_ < kHeaderSize + header.length) return std::nullopt;
+  if (input_.size() - consumed_ < kHeaderSize + header.length) return std::nullopt;
   const Reply reply{static_cast<MessageType>(header.type), header.transaction,
-                    std::string_view(input_).substr(taken_ + kHeaderSize, header.length)};
-  taken_ += kHeaderSize + header.length;
+                    std::string_view(input_).substr(consumed_ + kHeaderSize, header.length)};
+  consumed_ += kHeaderSize + header.length;
   return reply;
 }
 
@@ -110,20 +110,20 @@ std::optional<Reply> RingConnection::next_reply() {
 }
 
 Reply RingConnection::exchange() {
-  std::optional<Clock::time_point> limit;
+  std::optional<Clock::time_point> deadline;
   for (;;) {
     // Read the notification counter before checking the ring, so that a later notification ends the
     // wait.
-    const std::uint32_t seen = machine_->doorbell(domain_.domid);
+    const std::uint32_t notification_count = machine_->doorbell(domain_.domid);
     const bool pushed = push();
     const bool pulled = pull();
     if (pulled) {
       if (const auto reply = next_reply()) return *reply;
     }
     if (pushed && sent_ < output_.size()) continue;
-    if (!limit) limit = Clock::now() + kSilence;
-    if (Clock::now() > *limit) throw BenchError("timed out waiting for a reply on a guest ring");
-    machine_->wait(domain_.domid, seen, std::chrono::milliseconds(1000));
+    if (!deadline) deadline = Clock::now() + kRingReplyTimeout;
+    if (Clock::now() > *deadline) throw BenchError("timed out waiting for a reply on a guest ring");
+    machine_->wait(domain_.domid, notification_count, std::chrono::milliseconds(1000));
   }
 }
 

@@ -26,7 +26,7 @@ class RingConnection {
   RingConnection& operator=(const RingConnection&) = delete;
 
   // Returns the body of the INTRODUCE request for this domain.
-  [[nodiscard]] std::string introduction() const;
+  [[nodiscard]] std::string introduce_body() const;
 
   // Returns the output buffer. Append one request to it, then call exchange().
   [[nodiscard]] std::string& output() { return output_; }
@@ -54,7 +54,7 @@ class RingConnection {
   std::string output_;
   std::size_t sent_ = 0;
   std::string input_;
-  std::size_t taken_ = 0;
+  std::size_t consumed_ = 0;
 };
 
 }  // namespace vxs::bench

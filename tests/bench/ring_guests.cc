@@ -8,36 +8,36 @@
 
 #include "tests/bench/bulk.hh"
 #include "tests/bench/error.hh"
-#include "tests/bench/vm_life.hh"
+#include "tests/bench/vm_lifecycle.hh"
 
 namespace vxs::bench {
 
 namespace {
 
-constexpr int kRingSilenceMs = 60'000;
-constexpr std::chrono::seconds kEndLimit{20};
+constexpr int kToolstackTimeoutMs = 60'000;
+constexpr std::chrono::seconds kDestroyTimeout{20};
 
 // A script that executes the given blocks once, as a single operation.
-class BlocksOnce final : public BlockScript {
+class OneShotScript final : public BlockScript {
  public:
-  explicit BlocksOnce(std::vector<Block> blocks) : blocks_(std::move(blocks)) {}
+  explicit OneShotScript(std::vector<Block> blocks) : blocks_(std::move(blocks)) {}
 
  protected:
-  std::vector<Block> refill() override { return std::exchange(blocks_, {}); }
+  std::vector<Block> next_blocks() override { return std::exchange(blocks_, {}); }
 
  private:
   std::vector<Block> blocks_;
 };
 
-struct FrontEnd {
+struct Frontend {
   const char* kind;
   const char* id;
 };
 // Must match the devices that vm_start_blocks() creates.
-constexpr FrontEnd kFrontEnds[] = {
+constexpr Frontend kFrontends[] = {
     {"vbd", "51712"}, {"vbd", "51728"}, {"vbd", "51744"}, {"vif", "0"}};
 
-void ask(RingConnection& guest, LoadResult& load, MessageType type, const std::string& body) {
+void send_guest_request(RingConnection& guest, LoadResult& load, MessageType type, const std::string& body) {
   append_request(guest.output(), type, 0, {body});
   ++load.requests;
   const Reply reply = guest.exchange();
@@ -52,7 +52,7 @@ void ask(RingConnection& guest, LoadResult& load, MessageType type, const std::s
 RingGuests::RingGuests(Server& server)
     : machine_(server.machine_directory()), toolstack_(server.socket_path()) {}
 
-Reply RingGuests::reply() {
+Reply RingGuests::wait_for_reply() {
   for (;;) {
     toolstack_.flush();
     while (const auto reply = toolstack_.next()) {
@@ -60,21 +60,21 @@ Reply RingGuests::reply() {
     }
     pollfd poller{toolstack_.descriptor(), POLLIN, 0};
     if (toolstack_.output_pending()) poller.events |= POLLOUT;
-    if (::poll(&poller, 1, kRingSilenceMs) == 0) throw BenchError("timed out waiting for a reply");
+    if (::poll(&poller, 1, kToolstackTimeoutMs) == 0) throw BenchError("timed out waiting for a reply");
     if ((poller.revents & (POLLIN | POLLHUP | POLLERR)) != 0) toolstack_.fill();
   }
 }
 
 void RingGuests::call(MessageType type, const std::string& body) {
   append_request(toolstack_.output(), type, 0, {body});
-  require_harmless(reply());
+  check_reply(wait_for_reply());
 }
 
-void RingGuests::play(const std::vector<Block>& blocks, LoadResult& load) {
-  BlocksOnce script(blocks);
+void RingGuests::run_blocks(const std::vector<Block>& blocks, LoadResult& load) {
+  OneShotScript script(blocks);
   while (script.next_request(toolstack_.output())) {
     ++load.requests;
-    if (script.on_reply(reply()) == Step::kRetry) ++load.retries;
+    if (script.on_reply(wait_for_reply()) == Step::kRetry) ++load.retries;
   }
 }
 
@@ -82,23 +82,23 @@ void RingGuests::boot(RingConnection& guest, std::uint32_t domid, LoadResult& lo
   const std::string backends = "/local/domain/0/backend/";
   unsigned watches = 0;
   const auto watch = [&](const std::string& path) {
-    ask(guest, load, MessageType::kWatch,
+    send_guest_request(guest, load, MessageType::kWatch,
         path_body(path) + path_body("token-" + std::to_string(++watches)));
   };
   for (const char* path :
        {"control/shutdown", "memory/target", "device", "data", "drivers", "messages"}) {
     watch(path);
   }
-  for (const FrontEnd& device : kFrontEnds) {
-    const std::string front =
+  for (const Frontend& device : kFrontends) {
+    const std::string frontend =
         std::string("device/") + device.kind + "/" + std::string(device.id) + "/";
-    ask(guest, load, MessageType::kRead, path_body(front + "backend"));
-    ask(guest, load, MessageType::kRead, path_body(front + "backend-id"));
-    const std::string back = backends + device.kind + "/" + std::to_string(domid) + "/" + device.id;
-    watch(back);
-    ask(guest, load, MessageType::kRead, path_body(back + "/online"));
+    send_guest_request(guest, load, MessageType::kRead, path_body(frontend + "backend"));
+    send_guest_request(guest, load, MessageType::kRead, path_body(frontend + "backend-id"));
+    const std::string backend = backends + device.kind + "/" + std::to_string(domid) + "/" + device.id;
+    watch(backend);
+    send_guest_request(guest, load, MessageType::kRead, path_body(backend + "/online"));
     for (const char* name : {"ring-ref", "event-channel", "state"}) {
-      ask(guest, load, MessageType::kWrite, write_body(front + name, "4"));
+      send_guest_request(guest, load, MessageType::kWrite, write_body(frontend + name, "4"));
     }
   }
   if (watches != kGuestWatches) throw BenchError("unexpected number of guest watches");
@@ -106,14 +106,14 @@ void RingGuests::boot(RingConnection& guest, std::uint32_t domid, LoadResult& lo
 
 void RingGuests::start(std::uint32_t domid, LoadResult& load) {
   fakexen::Uuid handle{};
-  ++lives_;
-  std::memcpy(handle.data(), &lives_, sizeof(lives_));
+  ++instance_count_;
+  std::memcpy(handle.data(), &instance_count_, sizeof(instance_count_));
   if (!machine_.create_domain(domid, handle)) {
     throw BenchError("cannot create domain " + std::to_string(domid));
   }
-  play(vm_start_blocks(domid), load);
+  run_blocks(vm_start_blocks(domid), load);
   RingConnection& guest = guests_.try_emplace(domid, machine_, domid).first->second;
-  call(MessageType::kIntroduce, guest.introduction());
+  call(MessageType::kIntroduce, guest.introduce_body());
   ++load.requests;
   boot(guest, domid, load);
   guest.drop_events();
@@ -121,14 +121,14 @@ void RingGuests::start(std::uint32_t domid, LoadResult& load) {
 }
 
 void RingGuests::stop(std::uint32_t domid, LoadResult& load) {
-  play(vm_stop_blocks(domid), load);
+  run_blocks(vm_stop_blocks(domid), load);
   call(MessageType::kRelease, path_body(std::to_string(domid)));
   guests_.erase(domid);
   const std::uint32_t domids[] = {domid};
   if (!machine_.destroy(domids)) throw BenchError("cannot destroy a domain: it no longer exists");
-  const auto limit = std::chrono::steady_clock::now() + kEndLimit;
+  const auto deadline = std::chrono::steady_clock::now() + kDestroyTimeout;
   while (machine_.domain(domid)) {
-    if (std::chrono::steady_clock::now() > limit)
+    if (std::chrono::steady_clock::now() > deadline)
       throw BenchError("timed out waiting for a domain to be destroyed");
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
     machine_.reap();

@@ -36,15 +36,15 @@ class RingGuests {
   [[nodiscard]] RingConnection& guest(std::uint32_t domid);
 
  private:
-  void play(const std::vector<Block>& blocks, LoadResult& load);
+  void run_blocks(const std::vector<Block>& blocks, LoadResult& load);
   void call(MessageType type, const std::string& body);
-  [[nodiscard]] Reply reply();
+  [[nodiscard]] Reply wait_for_reply();
   void boot(RingConnection& guest, std::uint32_t domid, LoadResult& load);
 
   fakexen::Machine machine_;
   Connection toolstack_;
   std::map<std::uint32_t, RingConnection> guests_;
-  std::uint32_t lives_ = 0;
+  std::uint32_t instance_count_ = 0;
 };
 
 }  // namespace vxs::bench

@@ -13,10 +13,10 @@ namespace vxs::bench {
 
 namespace {
 
-constexpr unsigned kSessionParts = 3;
+constexpr unsigned kNodesPerGuest = 3;
 constexpr unsigned kVmsMeasured = 10;
 
-std::string session_home(unsigned domid) { return "/local/domain/" + std::to_string(domid); }
+std::string session_domain_path(unsigned domid) { return "/local/domain/" + std::to_string(domid); }
 
 Measurement measure_rings(Server& server, const MeasureOptions& options,
                           std::vector<RingClient>& clients) {
@@ -43,19 +43,19 @@ class RingLoopSession final : public Session {
       static_cast<void>(machine_->create_domain(domid, handle));
       clients_.push_back({RingConnection(*machine_, domid), script_(i)});
       const std::vector<std::string> owner{"n" + std::to_string(domid)};
-      requests.push_back({MessageType::kMkdir, path_body(session_home(domid))});
-      requests.push_back({MessageType::kSetPerms, perms_body(session_home(domid), owner)});
-      for (unsigned part = 0; part < kSessionParts; ++part) {
-        requests.push_back({MessageType::kWrite, write_body(client_path(i, part), "10000000")});
+      requests.push_back({MessageType::kMkdir, path_body(session_domain_path(domid))});
+      requests.push_back({MessageType::kSetPerms, perms_body(session_domain_path(domid), owner)});
+      for (unsigned node_index = 0; node_index < kNodesPerGuest; ++node_index) {
+        requests.push_back({MessageType::kWrite, write_body(client_path(i, node_index), "10000000")});
       }
-      requests.push_back({MessageType::kIntroduce, clients_.back().connection.introduction()});
+      requests.push_back({MessageType::kIntroduce, clients_.back().connection.introduce_body()});
     }
     Connection connection(server.socket_path());
-    std::size_t at = 0;
+    std::size_t index = 0;
     run_pipelined(connection, [&](std::string& out) {
-      if (at == requests.size()) return false;
-      append_request(out, requests[at].type, 0, {requests[at].body});
-      ++at;
+      if (index == requests.size()) return false;
+      append_request(out, requests[index].type, 0, {requests[index].body});
+      ++index;
       return true;
     });
   }
@@ -71,11 +71,11 @@ class RingLoopSession final : public Session {
   std::vector<RingClient> clients_;  // Declared after machine_, which their destructors use.
 };
 
-enum class Measured { kStart, kStop };
+enum class VmOperation { kStart, kStop };
 
 class RingVmSession final : public Session {
  public:
-  RingVmSession(Measured measured, unsigned existing) : measured_(measured), existing_(existing) {}
+  RingVmSession(VmOperation measured, unsigned existing) : measured_(measured), existing_(existing) {}
 
   void prepare(Server& server) override {
     guests_ = std::make_unique<RingGuests>(server);
@@ -85,50 +85,50 @@ class RingVmSession final : public Session {
 
   Measurement measure(Server& server, const MeasureOptions& options) override {
     Meter meter(server, options);
-    if (measured_ == Measured::kStart) {
+    if (measured_ == VmOperation::kStart) {
       meter.begin();
-      meter.finish(starts());
-      static_cast<void>(stops());
+      meter.finish(start_vms());
+      static_cast<void>(stop_vms());
     } else {
-      static_cast<void>(starts());
+      static_cast<void>(start_vms());
       meter.begin();
-      meter.finish(stops());
+      meter.finish(stop_vms());
     }
     server.require_alive();
     return meter.result();
   }
 
  private:
-  LoadResult starts() {
-    return each([this](unsigned domid, LoadResult& load) { guests_->start(domid, load); });
+  LoadResult start_vms() {
+    return for_each_vm([this](unsigned domid, LoadResult& load) { guests_->start(domid, load); });
   }
-  LoadResult stops() {
-    return each([this](unsigned domid, LoadResult& load) { guests_->stop(domid, load); });
+  LoadResult stop_vms() {
+    return for_each_vm([this](unsigned domid, LoadResult& load) { guests_->stop(domid, load); });
   }
 
   // Runs and times `operation` for kVmsMeasured domids, starting after those of the existing
   // guests.
   template <typename Operation>
-  LoadResult each(Operation operation) {
+  LoadResult for_each_vm(Operation operation) {
     LoadResult load;
     for (unsigned domid = existing_ + 1; domid <= existing_ + kVmsMeasured; ++domid) {
-      const auto began = std::chrono::steady_clock::now();
+      const auto start_time = std::chrono::steady_clock::now();
       operation(domid, load);
-      const std::chrono::nanoseconds taken = std::chrono::steady_clock::now() - began;
-      load.latencies_ns.push_back(static_cast<std::uint64_t>(taken.count()));
-      load.seconds += std::chrono::duration<double>(taken).count();
+      const std::chrono::nanoseconds elapsed = std::chrono::steady_clock::now() - start_time;
+      load.latencies_ns.push_back(static_cast<std::uint64_t>(elapsed.count()));
+      load.seconds += std::chrono::duration<double>(elapsed).count();
     }
     return load;
   }
 
-  Measured measured_;
+  VmOperation measured_;
   unsigned existing_;
   std::unique_ptr<RingGuests> guests_;
 };
 
-class RingBesideSession final : public Session {
+class RingSingleGuestSession final : public Session {
  public:
-  RingBesideSession(ScriptFactory script, unsigned existing)
+  RingSingleGuestSession(ScriptFactory script, unsigned existing)
       : script_(std::move(script)), existing_(existing) {}
 
   void prepare(Server& server) override {
@@ -158,15 +158,15 @@ std::unique_ptr<Session> make_ring_loop(const ScriptFactory& script, unsigned gu
 }
 
 std::unique_ptr<Session> make_ring_vm_start(unsigned existing) {
-  return std::make_unique<RingVmSession>(Measured::kStart, existing);
+  return std::make_unique<RingVmSession>(VmOperation::kStart, existing);
 }
 
 std::unique_ptr<Session> make_ring_vm_stop(unsigned existing) {
-  return std::make_unique<RingVmSession>(Measured::kStop, existing);
+  return std::make_unique<RingVmSession>(VmOperation::kStop, existing);
 }
 
-std::unique_ptr<Session> make_ring_beside(const ScriptFactory& script, unsigned existing) {
-  return std::make_unique<RingBesideSession>(script, existing);
+std::unique_ptr<Session> make_ring_single_guest(const ScriptFactory& script, unsigned existing) {
+  return std::make_unique<RingSingleGuestSession>(script, existing);
 }
 
 }  // namespace vxs::bench

@@ -22,7 +22,7 @@ namespace vxs::bench {
 
 // Runs a closed loop in one of `existing` guests while the others are idle. `script` accesses the
 // state node of that guest's vif.
-[[nodiscard]] std::unique_ptr<Session> make_ring_beside(const ScriptFactory& script,
+[[nodiscard]] std::unique_ptr<Session> make_ring_single_guest(const ScriptFactory& script,
                                                         unsigned existing);
 
 }  // namespace vxs::bench

@@ -20,8 +20,8 @@ void stop_if_interrupted() {
   sigemptyset(&signals);
   sigaddset(&signals, SIGINT);
   sigaddset(&signals, SIGTERM);
-  const timespec at_once{};
-  if (::sigtimedwait(&signals, nullptr, &at_once) > 0) throw BenchError("interrupted");
+  const timespec zero_timeout{};
+  if (::sigtimedwait(&signals, nullptr, &zero_timeout) > 0) throw BenchError("interrupted");
 }
 
 double median(std::vector<double> values) {
@@ -39,8 +39,8 @@ Field median_field(const std::vector<Measurement>& runs, Field Measurement::*fie
 }
 
 // A running daemon and the session that has been prepared on it.
-struct Subject {
-  Subject(ServerKind kind, const Workload& workload, const ServerPaths& paths)
+struct PreparedServer {
+  PreparedServer(ServerKind kind, const Workload& workload, const ServerPaths& paths)
       : server(kind, paths, workload.guests), session(workload.make()) {
     session->prepare(server);
   }
@@ -48,18 +48,18 @@ struct Subject {
   std::unique_ptr<Session> session;
 };
 
-using Alive = std::map<std::pair<std::string, ServerKind>, std::unique_ptr<Subject>>;
+using RunningServers = std::map<std::pair<std::string, ServerKind>, std::unique_ptr<PreparedServer>>;
 
-Measurement measure(const Plan& plan, ServerKind kind, const Workload& workload, Alive& alive) {
+Measurement measure(const Plan& plan, ServerKind kind, const Workload& workload, RunningServers& running) {
   stop_if_interrupted();
   try {
     if (!plan.all_alive) {
-      Subject subject(kind, workload, plan.paths);
-      return subject.session->measure(subject.server, plan.measure);
+      PreparedServer prepared(kind, workload, plan.paths);
+      return prepared.session->measure(prepared.server, plan.measure);
     }
-    std::unique_ptr<Subject>& subject = alive[{workload.name, kind}];
-    if (!subject) subject = std::make_unique<Subject>(kind, workload, plan.paths);
-    return subject->session->measure(subject->server, plan.measure);
+    std::unique_ptr<PreparedServer>& prepared = running[{workload.name, kind}];
+    if (!prepared) prepared = std::make_unique<PreparedServer>(kind, workload, plan.paths);
+    return prepared->session->measure(prepared->server, plan.measure);
   } catch (const BenchError& error) {
     throw BenchError(workload.name + " on " + server_name(kind) + ": " + error.what());
   }
@@ -74,13 +74,13 @@ void run_family(const Plan& plan, std::span<const Workload> family,
                 std::vector<WorkloadResult>& results) {
   const std::size_t first = results.size();
   for (const Workload& workload : family) results.push_back({workload.name, workload.title, {}});
-  Alive alive;
+  RunningServers running;
   for (unsigned pair = 0; pair < plan.pairs; ++pair) {
     for (std::size_t w = 0; w < family.size(); ++w) {
       for (std::size_t i = 0; i < plan.servers.size(); ++i) {
         const ServerKind kind = plan.servers[(i + pair) % plan.servers.size()];
         if (family[w].guests && kind == ServerKind::kEcho) continue;
-        results[first + w].runs[kind].push_back(measure(plan, kind, family[w], alive));
+        results[first + w].runs[kind].push_back(measure(plan, kind, family[w], running));
       }
     }
   }
@@ -90,16 +90,16 @@ void run_family(const Plan& plan, std::span<const Workload> family,
 
 std::vector<WorkloadResult> run_plan(const Plan& plan, std::ostream& progress) {
   std::vector<WorkloadResult> results;
-  std::span<const Workload> left = plan.workloads;
-  while (!left.empty()) {
-    const std::string family = family_of(left.front());
-    const auto end = std::find_if(left.begin(), left.end(),
+  std::span<const Workload> remaining = plan.workloads;
+  while (!remaining.empty()) {
+    const std::string family = family_of(remaining.front());
+    const auto end = std::find_if(remaining.begin(), remaining.end(),
                                   [&](const Workload& w) { return family_of(w) != family; });
-    const auto size = static_cast<std::size_t>(end - left.begin());
-    progress << "running " << family << " (workloads remaining: " << left.size() << ")"
+    const auto size = static_cast<std::size_t>(end - remaining.begin());
+    progress << "running " << family << " (workloads remaining: " << remaining.size() << ")"
              << std::endl;
-    run_family(plan, left.first(size), results);
-    left = left.subspan(size);
+    run_family(plan, remaining.first(size), results);
+    remaining = remaining.subspan(size);
   }
   return results;
 }
@@ -115,16 +115,16 @@ Measurement median_of(const std::vector<Measurement>& runs) {
   m.p99_us = median_field(runs, &Measurement::p99_us);
   m.main_cpu_us = median_field(runs, &Measurement::main_cpu_us);
   m.all_cpu_us = median_field(runs, &Measurement::all_cpu_us);
-  m.quiet = std::all_of(runs.begin(), runs.end(), [](const Measurement& r) { return r.quiet; });
+  m.idle = std::all_of(runs.begin(), runs.end(), [](const Measurement& r) { return r.idle; });
   return m;
 }
 
-std::optional<double> median_ratio(const std::vector<Measurement>& ours,
-                                   const std::vector<Measurement>& theirs,
+std::optional<double> median_ratio(const std::vector<Measurement>& numerators,
+                                   const std::vector<Measurement>& denominators,
                                    double Measurement::*field) {
   std::vector<double> ratios;
-  for (std::size_t i = 0; i < std::min(ours.size(), theirs.size()); ++i) {
-    if (theirs[i].*field > 0) ratios.push_back(ours[i].*field / theirs[i].*field);
+  for (std::size_t i = 0; i < std::min(numerators.size(), denominators.size()); ++i) {
+    if (denominators[i].*field > 0) ratios.push_back(numerators[i].*field / denominators[i].*field);
   }
   if (ratios.empty()) return std::nullopt;
   return median(std::move(ratios));

@@ -43,8 +43,8 @@ struct WorkloadResult {
 
 // Returns the median over i of numerators[i].*field / denominators[i].*field. Pairs with a zero
 // denominator are skipped; returns nullopt if no pair remains.
-[[nodiscard]] std::optional<double> median_ratio(const std::vector<Measurement>& ours,
-                                                 const std::vector<Measurement>& theirs,
+[[nodiscard]] std::optional<double> median_ratio(const std::vector<Measurement>& numerators,
+                                                 const std::vector<Measurement>& denominators,
                                                  double Measurement::*field);
 
 // Returns the median_ratio() of `server` to C xenstored, or nullopt if either was not run.

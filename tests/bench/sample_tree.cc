@@ -11,7 +11,7 @@ std::string domain_path(std::uint64_t domid) { return "/local/domain/" + std::to
 
 std::string tail_path(std::uint64_t domid) { return domain_path(domid) + "/device/vif/0/state"; }
 
-void require_written(const Reply& reply) {
+void check_write_reply(const Reply& reply) {
   if (reply.type != MessageType::kWrite) throw BenchError("WRITE failed");
 }
 
@@ -44,21 +44,21 @@ std::vector<std::string> domain_leaves(std::uint64_t domid) {
 
 std::uint64_t write_domains(Connection& connection, std::uint64_t domains) {
   std::vector<std::string> leaves;
-  std::size_t at = 0;
+  std::size_t index = 0;
   std::uint64_t domid = 0;
   return run_pipelined(
       connection,
       [&](std::string& out) {
-        if (at == leaves.size()) {
+        if (index == leaves.size()) {
           if (domid == domains) return false;
           leaves = domain_leaves(++domid);
-          at = 0;
+          index = 0;
         }
         const std::string value = "value-" + std::to_string(domid);
-        append_request(out, MessageType::kWrite, 0, {write_body(leaves[at++], value)});
+        append_request(out, MessageType::kWrite, 0, {write_body(leaves[index++], value)});
         return true;
       },
-      require_written);
+      check_write_reply);
 }
 
 void write_tail(Connection& connection, std::uint64_t domains, std::uint64_t count) {
@@ -72,7 +72,7 @@ void write_tail(Connection& connection, std::uint64_t domains, std::uint64_t cou
                        {write_body(last_tail_path(domains, written), last_tail_value(written))});
         return true;
       },
-      require_written);
+      check_write_reply);
 }
 
 std::string last_tail_path(std::uint64_t domains, std::uint64_t count) {

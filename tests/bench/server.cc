@@ -18,7 +18,7 @@ namespace vxs::bench {
 
 namespace {
 
-constexpr int kStartLimitMs = 20'000;
+constexpr int kStartTimeoutMs = 20'000;
 // All domids that the workloads use must exist in the fake hypervisor, because C xenstored 4.17
 // does not grant permissions to domains that do not exist.
 constexpr const char* kFakeDomains = "1-4095";
@@ -28,16 +28,16 @@ constexpr std::array<std::pair<ServerKind, const char*>, 6> kNames{
      {ServerKind::kStockC, "c"},
      {ServerKind::kStockOcaml, "o"},
      {ServerKind::kVxenstored, "vxs"},
-     {ServerKind::kKept, "supervised"},
-     {ServerKind::kBefore, "baseline"}}};
+     {ServerKind::kSupervised, "supervised"},
+     {ServerKind::kBaseline, "baseline"}}};
 
-std::string tail_of(const std::filesystem::path& log) {
+std::string log_tail(const std::filesystem::path& log) {
   std::string text = support::contents(log);
-  constexpr std::size_t kMost = 2000;
-  return text.size() > kMost ? text.substr(text.size() - kMost) : text;
+  constexpr std::size_t kMaxBytes = 2000;
+  return text.size() > kMaxBytes ? text.substr(text.size() - kMaxBytes) : text;
 }
 
-std::string machine_of(const std::filesystem::path& directory) { return directory / "machine"; }
+std::string machine_path(const std::filesystem::path& directory) { return directory / "machine"; }
 
 Command stock_command(ServerKind kind, const std::filesystem::path& directory,
                       const ServerPaths& paths, bool guests) {
@@ -46,40 +46,40 @@ Command stock_command(ServerKind kind, const std::filesystem::path& directory,
                        directory / "run"};
   command.environment = {{"FAKEXEN_LIB", paths.fakexen}};
   command.environment.emplace_back("FAKEXEN_DOMAINS", guests ? "" : kFakeDomains);
-  if (guests) command.environment.emplace_back("FAKEXEN_DIR", machine_of(directory));
+  if (guests) command.environment.emplace_back("FAKEXEN_DIR", machine_path(directory));
   command.log = directory / "log";
   return command;
 }
 
-Command with_guests(const std::filesystem::path& directory, const ServerPaths& paths) {
+Command command_with_guests(const std::filesystem::path& directory, const ServerPaths& paths) {
   Command command = vxenstored_command(directory, paths);
   std::replace(command.arguments.begin(), command.arguments.end(), std::string("off"),
                std::string("on"));
-  command.environment.emplace_back("FAKEXEN_DIR", machine_of(directory));
+  command.environment.emplace_back("FAKEXEN_DIR", machine_path(directory));
   command.environment.emplace_back("LD_PRELOAD", paths.fakexen);
   return command;
 }
 
-Command our_command(const std::filesystem::path& directory, const ServerPaths& paths, bool guests) {
-  return guests ? with_guests(directory, paths) : vxenstored_command(directory, paths);
+Command daemon_command(const std::filesystem::path& directory, const ServerPaths& paths, bool guests) {
+  return guests ? command_with_guests(directory, paths) : vxenstored_command(directory, paths);
 }
 
-std::unique_ptr<Process> start(ServerKind kind, const std::filesystem::path& directory,
+std::unique_ptr<Process> start_server(ServerKind kind, const std::filesystem::path& directory,
                                const std::string& socket_path, const ServerPaths& paths,
                                bool guests) {
   switch (kind) {
     case ServerKind::kEcho:
       return std::make_unique<Process>([&] { return run_echo_server(socket_path); });
     case ServerKind::kVxenstored:
-      return std::make_unique<Process>(our_command(directory, paths, guests));
-    case ServerKind::kKept:
+      return std::make_unique<Process>(daemon_command(directory, paths, guests));
+    case ServerKind::kSupervised:
       return std::make_unique<Process>(
-          supervised_command(our_command(directory, paths, guests), paths));
-    case ServerKind::kBefore: {
-      if (paths.before.empty()) throw BenchError("server 'baseline' requires --baseline");
-      ServerPaths other = paths;
-      other.vxenstored = paths.before;
-      return start(ServerKind::kKept, directory, socket_path, other, guests);
+          supervised_command(daemon_command(directory, paths, guests), paths));
+    case ServerKind::kBaseline: {
+      if (paths.baseline.empty()) throw BenchError("server 'baseline' requires --baseline");
+      ServerPaths baseline_paths = paths;
+      baseline_paths.vxenstored = paths.baseline;
+      return start_server(ServerKind::kSupervised, directory, socket_path, baseline_paths, guests);
     }
     case ServerKind::kStockC:
     case ServerKind::kStockOcaml:
@@ -88,14 +88,14 @@ std::unique_ptr<Process> start(ServerKind kind, const std::filesystem::path& dir
   return std::make_unique<Process>(stock_command(kind, directory, paths, guests));
 }
 
-bool answers(const std::string& socket_path) {
+bool is_responding(const std::string& socket_path) {
   try {
     Connection connection(socket_path);
-    bool asked = false;
+    bool sent = false;
     run_pipelined(connection, [&](std::string& out) {
-      if (asked) return false;
+      if (sent) return false;
       append_request(out, MessageType::kDirectory, 0, {path_body("/")});
-      asked = true;
+      sent = true;
       return true;
     });
     return true;
@@ -107,7 +107,7 @@ bool answers(const std::string& socket_path) {
 }  // namespace
 
 ServerPaths default_server_paths() {
-  // Set by tests/support/places.c.
+  // Set by tests/support/default_paths.c.
   const std::filesystem::path build = std::getenv("VXS_BUILD_DIR");
   const std::filesystem::path source = std::getenv("VXS_SOURCE_DIR");
   ServerPaths paths;
@@ -118,15 +118,15 @@ ServerPaths default_server_paths() {
 }
 
 std::string server_name(ServerKind kind) {
-  for (const auto& [known, name] : kNames) {
-    if (known == kind) return name;
+  for (const auto& [candidate, name] : kNames) {
+    if (candidate == kind) return name;
   }
   return "?";
 }
 
 ServerKind server_kind(const std::string& name) {
-  for (const auto& [kind, known] : kNames) {
-    if (name == known) return kind;
+  for (const auto& [kind, candidate] : kNames) {
+    if (name == candidate) return kind;
   }
   throw BenchError("unknown server '" + name +
                    "': expected echo, c, o, vxs, supervised or baseline");
@@ -155,11 +155,11 @@ Command supervised_command(Command daemon, const ServerPaths& paths) {
                                      "--backoff-max", "0", "--"};
   arguments.insert(arguments.end(), daemon.arguments.begin(), daemon.arguments.end());
   daemon.arguments = std::move(arguments);
-  daemon.death_signal = SIGTERM;
+  daemon.parent_death_signal = SIGTERM;
   return daemon;
 }
 
-pid_t daemon_of(pid_t supervisor) {
+pid_t find_daemon_pid(pid_t supervisor) {
   const std::string pid = std::to_string(supervisor);
   std::ifstream children("/proc/" + pid + "/task/" + pid + "/children");
   pid_t first = -1;
@@ -167,14 +167,14 @@ pid_t daemon_of(pid_t supervisor) {
 }
 
 void wait_until_ready(Process& process, const std::string& socket_path,
-                      const std::filesystem::path& log, int limit_ms) {
-  const auto limit = std::chrono::steady_clock::now() + std::chrono::milliseconds(limit_ms);
-  while (!answers(socket_path)) {
+                      const std::filesystem::path& log, int timeout_ms) {
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(timeout_ms);
+  while (!is_responding(socket_path)) {
     if (!process.running()) {
-      throw BenchError("the daemon exited during start-up; its log ends with:\n" + tail_of(log));
+      throw BenchError("the daemon exited during start-up; its log ends with:\n" + log_tail(log));
     }
-    if (std::chrono::steady_clock::now() > limit) {
-      throw BenchError("timed out waiting for the daemon; its log ends with:\n" + tail_of(log));
+    if (std::chrono::steady_clock::now() > deadline) {
+      throw BenchError("timed out waiting for the daemon; its log ends with:\n" + log_tail(log));
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(2));
   }
@@ -183,26 +183,26 @@ void wait_until_ready(Process& process, const std::string& socket_path,
 Server::Server(ServerKind kind, const ServerPaths& paths, bool guests)
     : kind_(kind), socket_path_(directory_.path() / "run" / "socket") {
   std::filesystem::create_directories(directory_.path() / "run");
-  std::filesystem::create_directories(machine_of(directory_.path()));
-  process_ = start(kind, directory_.path(), socket_path_, paths, guests);
+  std::filesystem::create_directories(machine_path(directory_.path()));
+  process_ = start_server(kind, directory_.path(), socket_path_, paths, guests);
   try {
-    wait_until_ready(*process_, socket_path_, directory_.path() / "log", kStartLimitMs);
+    wait_until_ready(*process_, socket_path_, directory_.path() / "log", kStartTimeoutMs);
   } catch (const BenchError& error) {
     throw BenchError("server " + server_name(kind) + ": " + error.what());
   }
-  pid_ = is_supervised() ? daemon_of(process_->pid()) : process_->pid();
+  pid_ = is_supervised() ? find_daemon_pid(process_->pid()) : process_->pid();
 }
 
 Server::~Server() {
-  if (is_supervised() && process_) process_->stop(SIGTERM, kStartLimitMs);
+  if (is_supervised() && process_) process_->stop(SIGTERM, kStartTimeoutMs);
 }
 
-std::string Server::machine_directory() const { return machine_of(directory_.path()); }
+std::string Server::machine_directory() const { return machine_path(directory_.path()); }
 
 void Server::require_alive() {
   if (!process_->running()) {
     throw BenchError("the daemon exited unexpectedly; its log ends with:\n" +
-                     tail_of(directory_.path() / "log"));
+                     log_tail(directory_.path() / "log"));
   }
 }
 

@@ -14,12 +14,12 @@ namespace vxs::bench {
 // kVxenstored runs without a supervisor and does not preserve connections. kSupervised runs under
 // vxenstored-supervise and preserves them. kBaseline is like kSupervised, but uses the binary of
 // another build.
-enum class ServerKind { kEcho, kStockC, kStockOcaml, kVxenstored, kKept, kBefore };
+enum class ServerKind { kEcho, kStockC, kStockOcaml, kVxenstored, kSupervised, kBaseline };
 
 // Locations of the programs. default_server_paths() returns those of the current build.
 struct ServerPaths {
   std::filesystem::path vxenstored;
-  std::filesystem::path before;            // The vxenstored binary for kBaseline.
+  std::filesystem::path baseline;            // The vxenstored binary for kBaseline.
   std::filesystem::path run_stock;         // tests/fakexen/run-stock
   std::filesystem::path fakexen;           // libfakexen.so
   std::vector<std::string> extra_options;  // Appended to vxenstored's command line.
@@ -42,7 +42,7 @@ class Server {
 
   [[nodiscard]] ServerKind kind() const { return kind_; }
   [[nodiscard]] bool is_supervised() const {
-    return kind_ == ServerKind::kKept || kind_ == ServerKind::kBefore;
+    return kind_ == ServerKind::kSupervised || kind_ == ServerKind::kBaseline;
   }
   // Returns the PID of the daemon itself, not that of its supervisor.
   [[nodiscard]] pid_t pid() const { return pid_; }
@@ -69,11 +69,11 @@ class Server {
 // the daemon would survive and start a new supervisor.
 [[nodiscard]] Command supervised_command(Command daemon, const ServerPaths& paths);
 // Returns the PID of the supervisor's daemon, or -1 if no daemon is running.
-[[nodiscard]] pid_t daemon_of(pid_t supervisor);
+[[nodiscard]] pid_t find_daemon_pid(pid_t supervisor);
 
 // Waits until a DIRECTORY request for / gets a reply on `socket_path`. Throws BenchError with the
 // end of `log` if the process exits or the timeout expires.
 void wait_until_ready(Process& process, const std::string& socket_path,
-                      const std::filesystem::path& log, int limit_ms);
+                      const std::filesystem::path& log, int timeout_ms);
 
 }  // namespace vxs::bench

@@ -13,13 +13,13 @@ constexpr unsigned kReads = 3;
 constexpr const char* kGuestPath = "device/vif/0/state";
 
 // Returns a value of constant length, so that every operation does the same amount of work.
-std::string value_of(std::uint64_t counter) {
+std::string make_value(std::uint64_t counter) {
   return std::to_string(10'000'000 + counter % 10'000'000);
 }
 
-BlockRequest read_of(const std::string& path) { return {MessageType::kRead, path_body(path)}; }
-BlockRequest write_of(const std::string& path, std::uint64_t counter) {
-  return {MessageType::kWrite, write_body(path, value_of(counter))};
+BlockRequest read_request(const std::string& path) { return {MessageType::kRead, path_body(path)}; }
+BlockRequest write_request(const std::string& path, std::uint64_t counter) {
+  return {MessageType::kWrite, write_body(path, make_value(counter))};
 }
 
 // The READ and WRITE scripts do not use BlockScript, to minimise the client's overhead.
@@ -45,7 +45,7 @@ class WriteScript final : public Script {
  public:
   explicit WriteScript(const std::string& path) : body_(path_body(path)) {}
   bool next_request(std::string& out) override {
-    append_request(out, MessageType::kWrite, 0, {body_, value_of(++counter_)});
+    append_request(out, MessageType::kWrite, 0, {body_, make_value(++counter_)});
     return true;
   }
   Step on_reply(const Reply& reply) override {
@@ -63,14 +63,14 @@ class DisjointTransactionScript final : public BlockScript {
   explicit DisjointTransactionScript(unsigned index) : index_(index) {}
 
  protected:
-  std::vector<Block> refill() override {
+  std::vector<Block> next_blocks() override {
     ++counter_;
     Block block{true, {}};
-    for (unsigned part = 0; part < kReads; ++part) {
-      block.requests.push_back(read_of(client_path(index_, part)));
+    for (unsigned node_index = 0; node_index < kReads; ++node_index) {
+      block.requests.push_back(read_request(client_path(index_, node_index)));
     }
-    for (unsigned part = 0; part < kReads; ++part) {
-      block.requests.push_back(write_of(client_path(index_, part), counter_));
+    for (unsigned node_index = 0; node_index < kReads; ++node_index) {
+      block.requests.push_back(write_request(client_path(index_, node_index), counter_));
     }
     return {std::move(block)};
   }
@@ -82,30 +82,30 @@ class DisjointTransactionScript final : public BlockScript {
 
 class SiblingTransactionScript final : public BlockScript {
  public:
-  explicit SiblingTransactionScript(unsigned index) : kept_(sibling_path(index)) {}
+  explicit SiblingTransactionScript(unsigned index) : permanent_path_(sibling_path(index)) {}
 
  protected:
-  std::vector<Block> refill() override {
-    const std::string previous = kept_ + "-" + std::to_string(counter_);
+  std::vector<Block> next_blocks() override {
+    const std::string previous = permanent_path_ + "-" + std::to_string(counter_);
     ++counter_;
-    const std::string created = kept_ + "-" + std::to_string(counter_);
+    const std::string created = permanent_path_ + "-" + std::to_string(counter_);
     Block block{true, {}};
-    for (unsigned i = 0; i < kReads; ++i) block.requests.push_back(read_of(kept_));
-    block.requests.push_back(write_of(kept_, counter_));
-    block.requests.push_back(write_of(created, counter_));
+    for (unsigned i = 0; i < kReads; ++i) block.requests.push_back(read_request(permanent_path_));
+    block.requests.push_back(write_request(permanent_path_, counter_));
+    block.requests.push_back(write_request(created, counter_));
     block.requests.push_back({MessageType::kRm, path_body(previous)});
     return {std::move(block)};
   }
 
  private:
-  std::string kept_;
+  std::string permanent_path_;
   std::uint64_t counter_ = 0;
 };
 
 }  // namespace
 
-std::string client_path(unsigned index, unsigned part) {
-  return "/local/domain/" + std::to_string(index + 1) + "/device/vif/" + std::to_string(part) +
+std::string client_path(unsigned index, unsigned node_index) {
+  return "/local/domain/" + std::to_string(index + 1) + "/device/vif/" + std::to_string(node_index) +
          "/state";
 }
 

@@ -12,7 +12,7 @@
 namespace vxs::bench {
 
 // Returns the path of one of the three nodes that client `index` accesses. `node_index` is 0 to 2.
-[[nodiscard]] std::string client_path(unsigned index, unsigned part);
+[[nodiscard]] std::string client_path(unsigned index, unsigned node_index);
 // Returns the common parent of the sibling nodes.
 [[nodiscard]] std::string siblings_parent();
 // Returns the path of the permanent sibling node of client `index`.

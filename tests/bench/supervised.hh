@@ -15,18 +15,18 @@ namespace vxs::bench {
 
 // Returns the text after the last occurrence of `prefix` in `log`, up to `end` or the end of the
 // line. Returns "?" if `prefix` does not occur.
-[[nodiscard]] std::string last_after(const std::string& log, std::string_view words,
+[[nodiscard]] std::string last_log_field(const std::string& log, std::string_view prefix,
                                      std::string_view end);
 
-class Supervised {
+class SupervisedDaemon {
  public:
   // Starts the supervisor and waits until the daemon replies. Throws BenchError on failure. If
   // `guests` is set, the daemon uses the fake Xen library, whose machine initially has only dom0.
-  Supervised(const ServerPaths& paths, bool guests);
+  SupervisedDaemon(const ServerPaths& paths, bool guests);
   // Shuts down cleanly, then kills any remaining processes that use the scratch directory.
-  ~Supervised();
-  Supervised(const Supervised&) = delete;
-  Supervised& operator=(const Supervised&) = delete;
+  ~SupervisedDaemon();
+  SupervisedDaemon(const SupervisedDaemon&) = delete;
+  SupervisedDaemon& operator=(const SupervisedDaemon&) = delete;
 
   [[nodiscard]] std::string socket_path() const { return directory_.path() / "run" / "socket"; }
   [[nodiscard]] std::string machine_directory() const { return directory_.path() / "machine"; }
@@ -41,14 +41,14 @@ class Supervised {
   std::chrono::steady_clock::time_point kill_daemon(int& pidfd);
   // Stops the supervisor with SIGTERM, which makes the daemon write a checkpoint, and starts a new
   // one.
-  void start_anew();
+  void restart_cleanly();
 
   // Returns the combined log of the supervisor and its daemons.
   [[nodiscard]] std::string log() const;
 
  private:
   void start();
-  void end();
+  void stop();
 
   ServerPaths paths_;
   bool guests_;

@@ -33,15 +33,15 @@ namespace {
 using namespace vxs::bench;
 using Clock = std::chrono::steady_clock;
 
-constexpr int kAnswerLimitMs = 120'000;
+constexpr int kReplyTimeoutMs = 120'000;
 constexpr int kSettleMs = 300;
-constexpr int kQuietLimitMs = 60'000;
-constexpr std::chrono::milliseconds kBefore{300};
-constexpr std::chrono::milliseconds kAfter{700};
+constexpr int kIdleTimeoutMs = 60'000;
+constexpr std::chrono::milliseconds kProbeTimeBeforeUpdate{300};
+constexpr std::chrono::milliseconds kProbeTimeAfterUpdate{700};
 // Delay between a reply and the next request. A longer delay would leave the daemon idle; without a
 // delay, the probes would occupy two CPUs.
-constexpr std::chrono::microseconds kBetween{200};
-constexpr std::size_t kShownLog = 6000;
+constexpr std::chrono::microseconds kProbeInterval{200};
+constexpr std::size_t kLogTailBytes = 6000;
 
 struct Options {
   std::uint32_t domains = 1000;
@@ -54,60 +54,60 @@ double milliseconds(Clock::duration time) {
   return std::chrono::duration<double, std::milli>(time).count();
 }
 
-Reply ask(Connection& client, MessageType type, std::string_view body) {
+Reply round_trip(Connection& client, MessageType type, std::string_view body) {
   append_request(client.output(), type, 0, {body});
   client.flush();
   for (;;) {
     if (auto reply = client.next()) return *reply;
-    pollfd polled{client.descriptor(), POLLIN, 0};
-    if (::poll(&polled, 1, kAnswerLimitMs) <= 0) throw BenchError("timed out waiting for a reply");
+    pollfd poller{client.descriptor(), POLLIN, 0};
+    if (::poll(&poller, 1, kReplyTimeoutMs) <= 0) throw BenchError("timed out waiting for a reply");
     client.fill();
   }
 }
 
 // Sends requests continuously from a background thread and records the maximum latency.
-class Asker {
+class LatencyProbe {
  public:
-  explicit Asker(std::function<void()> one) : thread_([this, one = std::move(one)] { run(one); }) {}
+  explicit LatencyProbe(std::function<void()> send_request) : thread_([this, send_request = std::move(send_request)] { run(send_request); }) {}
   // Stops the thread and returns the maximum latency. Throws BenchError if a request failed.
-  double longest_ms() {
+  double finish() {
     stop_ = true;
     thread_.join();
-    if (!problem_.empty()) throw BenchError(problem_);
-    return milliseconds(longest_);
+    if (!error_.empty()) throw BenchError(error_);
+    return milliseconds(max_latency_);
   }
-  ~Asker() {
+  ~LatencyProbe() {
     stop_ = true;
     if (thread_.joinable()) thread_.join();
   }
-  Asker(const Asker&) = delete;
-  Asker& operator=(const Asker&) = delete;
+  LatencyProbe(const LatencyProbe&) = delete;
+  LatencyProbe& operator=(const LatencyProbe&) = delete;
 
  private:
-  void run(const std::function<void()>& one) {
+  void run(const std::function<void()>& send_request) {
     try {
       while (!stop_) {
         const auto begin = Clock::now();
-        one();
-        longest_ = std::max(longest_, Clock::now() - begin);
-        std::this_thread::sleep_for(kBetween);
+        send_request();
+        max_latency_ = std::max(max_latency_, Clock::now() - begin);
+        std::this_thread::sleep_for(kProbeInterval);
       }
     } catch (const BenchError& error) {
-      problem_ = error.what();
+      error_ = error.what();
     }
   }
   std::atomic<bool> stop_ = false;
-  Clock::duration longest_{};
-  std::string problem_;
+  Clock::duration max_latency_{};
+  std::string error_;
   std::thread thread_;  // Declared last, because the thread uses the other members.
 };
 
-struct Run {
+struct RunResult {
   double client_ms = 0;
   double guest_ms = 0;
-  double waited_ms = 0;   // Time that the new daemon spent waiting for a CPU.
+  double cpu_wait_ms = 0;   // Time that the new daemon spent waiting for a CPU.
   std::string daemon_ms;  // Duration of the pause in service, according to the log.
-  std::string stopping;   // The part of daemon_ms that the old daemon took to stop.
+  std::string stop_ms;   // The part of daemon_ms that the old daemon took to stop.
   std::string steps;      // Start-up timings of the new daemon.
 };
 
@@ -116,95 +116,95 @@ class Host {
   explicit Host(const Options& options)
       : options_(options), supervised_(options.paths, true), toolstack_(supervised_.socket_path()) {
     machine_.emplace(supervised_.machine_directory());
-    guests_ = make_guests(*machine_, toolstack_, options.domains);
+    guests_ = create_guests(*machine_, toolstack_, options.domains);
     client_.emplace(supervised_.socket_path());
   }
 
-  Run update_or_show() {
+  RunResult update_or_print_log() {
     try {
       return update();
     } catch (const BenchError&) {
       const std::string log = supervised_.log();
-      fmt::print("{}\n", log.substr(log.size() - std::min(log.size(), kShownLog)));
+      fmt::print("{}\n", log.substr(log.size() - std::min(log.size(), kLogTailBytes)));
       throw;
     }
   }
 
  private:
-  Run update() {
-    const pid_t before = supervised_.wait_for_daemon();
-    (void)wait_until_quiet(before, kSettleMs, kQuietLimitMs);
-    Run run;
+  RunResult update() {
+    const pid_t old_pid = supervised_.wait_for_daemon();
+    (void)wait_until_idle(old_pid, kSettleMs, kIdleTimeoutMs);
+    RunResult run;
     {
-      Asker client([this] {
-        if (ask(*client_, MessageType::kRead, path_body("/local/domain/1/name")).body !=
+      LatencyProbe client([this] {
+        if (round_trip(*client_, MessageType::kRead, path_body("/local/domain/1/name")).body !=
             "value-1") {
           throw BenchError("unexpected reply");
         }
       });
-      Asker guest([this] {
+      LatencyProbe guest([this] {
         RingConnection& ring = guests_[guests_.size() / 2];
         append_request(ring.output(), MessageType::kRead, 0, {path_body("memory/target")});
         if (ring.exchange().type != MessageType::kRead) throw BenchError("guest READ failed");
       });
-      std::this_thread::sleep_for(kBefore);
+      std::this_thread::sleep_for(kProbeTimeBeforeUpdate);
       control({"-f", options_.paths.vxenstored});
       control({"-s"});
-      std::this_thread::sleep_for(kAfter);
-      run.client_ms = client.longest_ms();
-      run.guest_ms = guest.longest_ms();
+      std::this_thread::sleep_for(kProbeTimeAfterUpdate);
+      run.client_ms = client.finish();
+      run.guest_ms = guest.finish();
     }
-    const pid_t now = supervised_.wait_for_daemon();
-    if (now == before) throw BenchError("the live update did not replace the daemon");
-    run.waited_ms = waited_for_processor_ms(now);
+    const pid_t new_pid = supervised_.wait_for_daemon();
+    if (new_pid == old_pid) throw BenchError("the live update did not replace the daemon");
+    run.cpu_wait_ms = run_queue_wait_ms(new_pid);
     const std::string log = supervised_.log();
-    run.daemon_ms = last_after(log, "clients waited ", " ms");
-    run.stopping = last_after(log, "live update: stopped in ", " ms");
-    run.steps = last_after(log, "ms per step: ", "\n");
+    run.daemon_ms = last_log_field(log, "clients waited ", " ms");
+    run.stop_ms = last_log_field(log, "live update: stopped in ", " ms");
+    run.steps = last_log_field(log, "ms per step: ", "\n");
     return run;
   }
 
-  void control(const std::vector<std::string>& words) {
+  void control(const std::vector<std::string>& arguments) {
     std::string body = path_body("live-update");
-    for (const std::string& word : words) body += path_body(word);
-    const Reply reply = ask(toolstack_, MessageType::kControl, body);
-    const std::string answer(reply.body.substr(0, reply.body.find('\0')));
-    if (reply.type != MessageType::kControl || answer != "OK") throw BenchError(answer);
+    for (const std::string& argument : arguments) body += path_body(argument);
+    const Reply reply = round_trip(toolstack_, MessageType::kControl, body);
+    const std::string reply_text(reply.body.substr(0, reply.body.find('\0')));
+    if (reply.type != MessageType::kControl || reply_text != "OK") throw BenchError(reply_text);
   }
 
   const Options& options_;
-  Supervised supervised_;
+  SupervisedDaemon supervised_;
   Connection toolstack_;
   std::optional<vxs::fakexen::Machine> machine_;
   std::vector<RingConnection> guests_;  // Declared after machine_, which their destructors use.
   std::optional<Connection> client_;
 };
 
-void print(std::string_view whose, std::vector<double> waits) {
-  std::sort(waits.begin(), waits.end());
-  fmt::print("{}: median {:.1f} ms, best {:.1f}, worst {:.1f}\n", whose, waits[waits.size() / 2],
-             waits.front(), waits.back());
+void print(std::string_view label, std::vector<double> latencies) {
+  std::sort(latencies.begin(), latencies.end());
+  fmt::print("{}: median {:.1f} ms, best {:.1f}, worst {:.1f}\n", label, latencies[latencies.size() / 2],
+             latencies.front(), latencies.back());
 }
 
 int measure(const Options& options) {
   Host host(options);
-  std::vector<double> clients, guests, own;
+  std::vector<double> clients, guests, adjusted;
   for (unsigned i = 0; i < options.runs; ++i) {
-    const Run run = host.update_or_show();
+    const RunResult run = host.update_or_print_log();
     clients.push_back(run.client_ms);
     guests.push_back(run.guest_ms);
-    own.push_back(std::max(run.client_ms, run.guest_ms) - run.waited_ms);
+    adjusted.push_back(std::max(run.client_ms, run.guest_ms) - run.cpu_wait_ms);
     fmt::print(
         "{} domains: max latency {:.1f} ms (socket), {:.1f} ms (guest); logged pause {} ms, "
         "old daemon stopped in {} ms; new daemon's wall/CPU ms per step: {}\n",
-        options.domains, run.client_ms, run.guest_ms, run.daemon_ms, run.stopping, run.steps);
+        options.domains, run.client_ms, run.guest_ms, run.daemon_ms, run.stop_ms, run.steps);
     (void)std::fflush(stdout);
   }
   print("max socket latency", clients);
   print("max guest latency", guests);
-  print("max of both, excluding CPU wait", own);
-  std::sort(own.begin(), own.end());
-  if (options.limit_ms <= 0 || own[own.size() / 2] <= options.limit_ms) return 0;
+  print("max of both, excluding CPU wait", adjusted);
+  std::sort(adjusted.begin(), adjusted.end());
+  if (options.limit_ms <= 0 || adjusted[adjusted.size() / 2] <= options.limit_ms) return 0;
   fmt::print("EXCEEDED: the limit is {:.1f} ms\n", options.limit_ms);
   return 1;
 }

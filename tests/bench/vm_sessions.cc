@@ -7,13 +7,13 @@
 #include "tests/bench/bulk.hh"
 #include "tests/bench/generator.hh"
 #include "tests/bench/meter.hh"
-#include "tests/bench/vm_life.hh"
+#include "tests/bench/vm_lifecycle.hh"
 
 namespace vxs::bench {
 
 namespace {
 
-using BlocksOf = std::function<std::vector<Block>(unsigned domid)>;
+using BlockFactory = std::function<std::vector<Block>(unsigned domid)>;
 
 constexpr unsigned kFirstDomid = 1;
 constexpr unsigned kStartsMeasured = 10;
@@ -24,52 +24,52 @@ constexpr std::chrono::hours kUntilDone{1};
 // Executes the blocks for domids [begin, end), one domid per operation.
 class VmScript final : public BlockScript {
  public:
-  VmScript(BlocksOf blocks, unsigned begin, unsigned end)
-      : blocks_of_(std::move(blocks)), next_(begin), end_(end) {}
+  VmScript(BlockFactory blocks, unsigned begin, unsigned end)
+      : make_blocks_(std::move(blocks)), next_(begin), end_(end) {}
 
  protected:
-  std::vector<Block> refill() override {
+  std::vector<Block> next_blocks() override {
     if (next_ == end_) return {};
-    return blocks_of_(next_++);
+    return make_blocks_(next_++);
   }
 
  private:
-  BlocksOf blocks_of_;
+  BlockFactory make_blocks_;
   unsigned next_;
   unsigned end_;
 };
 
 // Sends the requests for domids [begin, end) pipelined and without transactions. Only for setup and
 // clean-up, which are not measured.
-void play_unmeasured(Server& server, const BlocksOf& blocks_of, unsigned begin, unsigned end) {
+void run_unmeasured(Server& server, const BlockFactory& make_blocks, unsigned begin, unsigned end) {
   Connection connection(server.socket_path());
   std::vector<BlockRequest> pending;
-  std::size_t at = 0;
+  std::size_t index = 0;
   unsigned domid = begin;
   run_pipelined(connection, [&](std::string& out) {
-    while (at == pending.size()) {
+    while (index == pending.size()) {
       if (domid == end) return false;
       pending.clear();
-      at = 0;
-      for (const Block& block : blocks_of(domid)) {
+      index = 0;
+      for (const Block& block : make_blocks(domid)) {
         pending.insert(pending.end(), block.requests.begin(), block.requests.end());
       }
       ++domid;
     }
-    append_request(out, pending[at].type, 0, {pending[at].body});
-    ++at;
+    append_request(out, pending[index].type, 0, {pending[index].body});
+    ++index;
     return true;
   });
 }
 
-LoadResult play(Server& server, const BlocksOf& blocks_of, unsigned begin, unsigned end,
+LoadResult run_vm_scripts(Server& server, const BlockFactory& make_blocks, unsigned begin, unsigned end,
                 unsigned per_connection, const MeasureOptions& options) {
   std::vector<std::unique_ptr<Script>> scripts;
   for (unsigned domid = begin; domid < end; domid += per_connection) {
-    scripts.push_back(std::make_unique<VmScript>(blocks_of, domid, domid + per_connection));
+    scripts.push_back(std::make_unique<VmScript>(make_blocks, domid, domid + per_connection));
   }
   Generator generator(server.socket_path(), std::move(scripts));
-  return generator.run(kUntilDone, options.patience - kUntilDone);
+  return generator.run(kUntilDone, options.timeout - kUntilDone);
 }
 
 class VmStartSession final : public Session {
@@ -77,7 +77,7 @@ class VmStartSession final : public Session {
   explicit VmStartSession(unsigned existing) : first_new_(kFirstDomid + existing) {}
 
   void prepare(Server& server) override {
-    play_unmeasured(server, vm_start_blocks, kFirstDomid, first_new_);
+    run_unmeasured(server, vm_start_blocks, kFirstDomid, first_new_);
   }
 
   Measurement measure(Server& server, const MeasureOptions& options) override {
@@ -85,8 +85,8 @@ class VmStartSession final : public Session {
     Meter meter(server, options);
     for (unsigned round = 0; round < kRounds; ++round) {
       meter.begin();
-      meter.finish(play(server, vm_start_blocks, first_new_, end, kStartsMeasured, options));
-      play_unmeasured(server, vm_stop_blocks, first_new_, end);
+      meter.finish(run_vm_scripts(server, vm_start_blocks, first_new_, end, kStartsMeasured, options));
+      run_unmeasured(server, vm_stop_blocks, first_new_, end);
     }
     server.require_alive();
     return meter.result();
@@ -106,12 +106,12 @@ class ParallelStartSession final : public Session {
     const unsigned end = kFirstDomid + vms_;
     Meter meter(server, options);
     meter.begin();
-    LoadResult both = play(server, vm_start_blocks, kFirstDomid, end, 1, options);
-    const LoadResult stops = play(server, vm_stop_blocks, kFirstDomid, end, 1, options);
-    both.requests += stops.requests;
-    both.retries += stops.retries;
-    both.seconds += stops.seconds;
-    meter.finish(both);
+    LoadResult total = run_vm_scripts(server, vm_start_blocks, kFirstDomid, end, 1, options);
+    const LoadResult stops = run_vm_scripts(server, vm_stop_blocks, kFirstDomid, end, 1, options);
+    total.requests += stops.requests;
+    total.retries += stops.retries;
+    total.seconds += stops.seconds;
+    meter.finish(total);
     server.require_alive();
     return meter.result();
   }

@@ -5,8 +5,8 @@
 namespace vxs::bench {
 
 namespace {
-constexpr char kWordEnd = '\0';
-constexpr std::string_view kWordEndView{&kWordEnd, 1};
+constexpr char kTerminator = '\0';
+constexpr std::string_view kTerminatorView{&kTerminator, 1};
 }  // namespace
 
 bool Reply::is_error(std::string_view name) const {
@@ -33,7 +33,7 @@ void append_request(std::string& out, MessageType type, std::uint32_t transactio
 
 std::string path_body(std::string_view path) {
   std::string body(path);
-  body.append(kWordEndView);
+  body.append(kTerminatorView);
   return body;
 }
 
@@ -47,7 +47,7 @@ std::string perms_body(std::string_view path, std::span<const std::string> entri
   std::string body = path_body(path);
   for (const std::string& entry : entries) {
     body.append(entry);
-    body.append(kWordEndView);
+    body.append(kTerminatorView);
   }
   return body;
 }

@@ -11,16 +11,16 @@ namespace {
 
 constexpr unsigned kParallelVms = 300;
 // ctest uses this count, because starting 1,000 guests is slow.
-constexpr unsigned kFewerGuests = 300;
+constexpr unsigned kReducedGuestCount = 300;
 
-std::string clients_text(unsigned clients) {
+std::string format_client_count(unsigned clients) {
   return std::to_string(clients) + (clients == 1 ? " client" : " clients");
 }
 
-Workload closed_loop(std::string name, std::string title, bool quick, const ClosedLoop& what) {
+Workload closed_loop(std::string name, std::string title, bool quick, const ClosedLoopOptions& config) {
   return {std::move(name), std::move(title),
           quick,           true,
-          false,           [what] { return make_closed_loop(what); }};
+          false,           [config] { return make_closed_loop(config); }};
 }
 
 Workload ring(std::string name, std::string title, std::function<std::unique_ptr<Session>()> make) {
@@ -32,7 +32,7 @@ void add_ring_workloads(std::vector<Workload>& all) {
     std::string name;
     std::string title;
     ScriptFactory script;
-    ScriptFactory script_of_started;
+    ScriptFactory guest_script;
   };
   const std::vector<Request> requests{
       {"read", "READ", make_read_script, make_guest_read_script},
@@ -45,11 +45,11 @@ void add_ring_workloads(std::vector<Workload>& all) {
                [=] { return make_ring_loop(request.script, n); }));
     }
   }
-  for (const unsigned n : {10U, kFewerGuests, 1'000U}) {
+  for (const unsigned n : {10U, kReducedGuestCount, 1'000U}) {
     all.push_back(ring("scale-start-" + std::to_string(n),
                        "VM start and boot, " + std::to_string(n) + " other guests",
                        [n] { return make_ring_vm_start(n); }));
-    all.back().by_default = n != kFewerGuests;
+    all.back().by_default = n != kReducedGuestCount;
   }
   for (const unsigned n : {10U, 1'000U}) {
     all.push_back(ring("scale-stop-" + std::to_string(n),
@@ -57,11 +57,11 @@ void add_ring_workloads(std::vector<Workload>& all) {
                        [n] { return make_ring_vm_stop(n); }));
   }
   for (const Request& request : requests) {
-    for (const unsigned n : {10U, kFewerGuests, 1'000U}) {
+    for (const unsigned n : {10U, kReducedGuestCount, 1'000U}) {
       all.push_back(ring("scale-" + request.name + "-" + std::to_string(n),
                          "ring " + request.title + ", 1 of " + std::to_string(n) + " guests",
-                         [=] { return make_ring_beside(request.script_of_started, n); }));
-      all.back().by_default = n != kFewerGuests;
+                         [=] { return make_ring_single_guest(request.guest_script, n); }));
+      all.back().by_default = n != kReducedGuestCount;
     }
   }
 }
@@ -71,15 +71,15 @@ void add_ring_workloads(std::vector<Workload>& all) {
 std::vector<Workload> all_workloads() {
   std::vector<Workload> all;
   for (const unsigned n : {1U, 8U, 16U}) {
-    all.push_back(closed_loop("read-" + std::to_string(n), "READ, " + clients_text(n), n != 8,
+    all.push_back(closed_loop("read-" + std::to_string(n), "READ, " + format_client_count(n), n != 8,
                               {make_read_script, n, 0}));
   }
   for (const unsigned n : {1U, 8U, 16U}) {
-    all.push_back(closed_loop("write-" + std::to_string(n), "WRITE, " + clients_text(n), n != 8,
+    all.push_back(closed_loop("write-" + std::to_string(n), "WRITE, " + format_client_count(n), n != 8,
                               {make_write_script, n, 0}));
   }
   for (const unsigned n : {1U, 8U, 16U}) {
-    all.push_back(closed_loop("tx-" + std::to_string(n), "transactions, " + clients_text(n), n == 8,
+    all.push_back(closed_loop("tx-" + std::to_string(n), "transactions, " + format_client_count(n), n == 8,
                               {make_disjoint_transaction_script, n, 0}));
   }
   all.push_back(closed_loop("siblings-8", "transactions on siblings, 8 clients", true,

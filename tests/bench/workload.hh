@@ -15,7 +15,7 @@ namespace vxs::bench {
 struct MeasureOptions {
   std::chrono::milliseconds warm_up{100};
   std::chrono::milliseconds duration{500};
-  std::chrono::seconds patience{600};  // Applies to the vm-* and parallel-start workloads.
+  std::chrono::seconds timeout{600};  // Applies to the vm-* and parallel-start workloads.
   // How long vxenstored must be idle before its CPU time is read. Its history thread may buffer
   // changes for up to a second before it writes a pack.
   std::chrono::milliseconds settle{1100};
@@ -33,7 +33,7 @@ struct Measurement {
   double p99_us = 0;
   double main_cpu_us = 0;
   double all_cpu_us = 0;
-  bool quiet = true;  // False if the daemon was still busy 5 s after the load ended.
+  bool idle = true;  // False if the daemon was still busy 5 s after the load ended.
 };
 
 // An instance of a workload on one server. Call prepare() once, then measure() any number of times.

@@ -20,7 +20,7 @@ using support::zstrings;
 inline const std::string kOk("OK\0", 3);
 
 /// Returns the payload of a reply or, for an error, "!" followed by its name (e.g. "!ENOENT").
-std::string answer(const Frame& frame);
+std::string payload_or_error(const Frame& frame);
 
 /// Unless noted otherwise, methods return the reply as formatted by payload_or_error(). `tx` is a
 /// transaction ID, or 0 for none. Transport and protocol failures throw WireError.
@@ -29,9 +29,9 @@ class Client : public support::WireClient {
   using support::WireClient::WireClient;
 
   /// Sends a request with a raw payload and waits for the reply.
-  std::string ask(std::uint32_t type, std::string_view payload, std::uint32_t tx = 0);
+  std::string request(std::uint32_t type, std::string_view payload, std::uint32_t tx = 0);
   /// Like the above, but builds the payload by terminating each string with a NUL.
-  std::string ask(std::uint32_t type, std::initializer_list<std::string_view> strings,
+  std::string request(std::uint32_t type, std::initializer_list<std::string_view> strings,
                   std::uint32_t tx = 0);
 
   std::string read(std::string_view path, std::uint32_t tx = 0);
@@ -53,14 +53,14 @@ class Client : public support::WireClient {
 
   /// Starts a transaction and returns its ID. Throws WireError on failure.
   std::uint32_t start();
-  std::string commit(std::uint32_t tx) { return ask(support::kTransactionEnd, {"T"}, tx); }
-  std::string abort(std::uint32_t tx) { return ask(support::kTransactionEnd, {"F"}, tx); }
+  std::string commit(std::uint32_t tx) { return request(support::kTransactionEnd, {"T"}, tx); }
+  std::string abort(std::uint32_t tx) { return request(support::kTransactionEnd, {"F"}, tx); }
 
   /// Sends a CONTROL command with its arguments. Strips the trailing NUL from the reply.
-  std::string control(std::initializer_list<std::string_view> words);
+  std::string control(std::initializer_list<std::string_view> args);
 
   /// Consumes all watch events queued so far and returns their paths in order of delivery.
-  std::vector<std::string> heard();
+  std::vector<std::string> take_event_paths();
 
  protected:
   Client() = default;

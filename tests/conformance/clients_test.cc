@@ -17,113 +17,113 @@ class Clients : public Conformance {
  protected:
   /// Runs a client and returns its output. Fails the test unless the exit status is `code`.
   static std::string run(const std::vector<std::string>& argv, int code = 0) {
-    std::vector<std::string> words = argv;
-    if (!words[0].starts_with('/')) words[0] = "/usr/bin/" + words[0];
-    const ClientResult result = run_client(daemon().dir(), words);
+    std::vector<std::string> args = argv;
+    if (!args[0].starts_with('/')) args[0] = "/usr/bin/" + args[0];
+    const ClientResult result = run_client(daemon().dir(), args);
     EXPECT_EQ(result.exit_code, code) << testing::PrintToString(argv) << "\n" << result.output;
     return result.output;
   }
-  static std::string control(std::vector<std::string> words, int code = 0) {
-    words.insert(words.begin(), support::xen_program("xenstore-control"));
-    return run(words, code);
+  static std::string control(std::vector<std::string> args, int code = 0) {
+    args.insert(args.begin(), support::xen_program("xenstore-control"));
+    return run(args, code);
   }
 
   Client client_ = connect();
 };
 
 TEST_F(Clients, A1_K9_XenstoreWriteAndRead) {
-  run({"xenstore-write", at("/a"), "1", at("/b"), "two words", at("/empty"), ""});
-  EXPECT_EQ(client_.read(at("/b")), "two words");
-  EXPECT_EQ(run({"xenstore-read", at("/a")}), "1\n");
-  EXPECT_EQ(run({"xenstore-read", "-p", at("/a"), at("/b")}),
-            at("/a") + ": 1\n" + at("/b") + ": two words\n");
-  EXPECT_EQ(run({"xenstore-read", "-s", at("/a")}), "1\n");
-  EXPECT_THAT(run({"xenstore-read", at("/missing")}, 1), HasSubstr("couldn't read path"));
-  run({"xenstore-write", "-s", at("/a"), "2"});
-  EXPECT_EQ(client_.read(at("/a")), "2");
-  run({"xenstore-write", "-R", at("/raw"), "tab\there"});
-  EXPECT_EQ(client_.read(at("/raw")), "tab\there");
-  EXPECT_EQ(run({"xenstore-read", "-R", at("/raw")}), "tab\there");
-  EXPECT_EQ(run({"xenstore-read", at("/raw")}), "tab\\there\n");
+  run({"xenstore-write", test_path("/a"), "1", test_path("/b"), "two words", test_path("/empty"), ""});
+  EXPECT_EQ(client_.read(test_path("/b")), "two words");
+  EXPECT_EQ(run({"xenstore-read", test_path("/a")}), "1\n");
+  EXPECT_EQ(run({"xenstore-read", "-p", test_path("/a"), test_path("/b")}),
+            test_path("/a") + ": 1\n" + test_path("/b") + ": two words\n");
+  EXPECT_EQ(run({"xenstore-read", "-s", test_path("/a")}), "1\n");
+  EXPECT_THAT(run({"xenstore-read", test_path("/missing")}, 1), HasSubstr("couldn't read path"));
+  run({"xenstore-write", "-s", test_path("/a"), "2"});
+  EXPECT_EQ(client_.read(test_path("/a")), "2");
+  run({"xenstore-write", "-R", test_path("/raw"), "tab\there"});
+  EXPECT_EQ(client_.read(test_path("/raw")), "tab\there");
+  EXPECT_EQ(run({"xenstore-read", "-R", test_path("/raw")}), "tab\there");
+  EXPECT_EQ(run({"xenstore-read", test_path("/raw")}), "tab\\there\n");
   run({"xenstore-write", "relative/by/tool", "v"});
   EXPECT_EQ(client_.read("/local/domain/0/relative/by/tool"), "v");
-  EXPECT_EQ(run({"xenstore", "read", at("/a")}), "2\n") << "the multi-call binary";
+  EXPECT_EQ(run({"xenstore", "read", test_path("/a")}), "2\n") << "the multi-call binary";
 }
 
 TEST_F(Clients, K9_XenstoreReadOfSeveralKeysUsesATransaction) {
-  run({"xenstore-write", at("/a"), "1", at("/b"), "2"});
-  EXPECT_EQ(run({"xenstore-read", at("/a"), at("/b")}), "1\n2\n");
+  run({"xenstore-write", test_path("/a"), "1", test_path("/b"), "2"});
+  EXPECT_EQ(run({"xenstore-read", test_path("/a"), test_path("/b")}), "1\n2\n");
 }
 
 TEST_F(Clients, K9_XenstoreLs) {
-  run({"xenstore-write", at("/a/b"), "v\n", at("/a/c"), "w"});
-  ASSERT_EQ(client_.set_perms(at("/a/c"), "n5 r6"), kOk);
-  EXPECT_EQ(run({"xenstore-ls", at()}), "a = \"\"\n b = \"v\\n\"\n c = \"w\"\n");
-  EXPECT_EQ(run({"xenstore-ls", "-f", at()}),
-            at("/a = \"\"\n") + at("/a/b = \"v\\n\"\n") + at("/a/c = \"w\"\n"));
-  EXPECT_THAT(run({"xenstore-ls", "-p", at()}), HasSubstr("(n5,r6)"));
-  EXPECT_THAT(run({"xenstore-ls", "-fp", at()}), HasSubstr(at("/a/c = \"w\"   (n5,r6)\n")));
+  run({"xenstore-write", test_path("/a/b"), "v\n", test_path("/a/c"), "w"});
+  ASSERT_EQ(client_.set_perms(test_path("/a/c"), "n5 r6"), kOk);
+  EXPECT_EQ(run({"xenstore-ls", test_path()}), "a = \"\"\n b = \"v\\n\"\n c = \"w\"\n");
+  EXPECT_EQ(run({"xenstore-ls", "-f", test_path()}),
+            test_path("/a = \"\"\n") + test_path("/a/b = \"v\\n\"\n") + test_path("/a/c = \"w\"\n"));
+  EXPECT_THAT(run({"xenstore-ls", "-p", test_path()}), HasSubstr("(n5,r6)"));
+  EXPECT_THAT(run({"xenstore-ls", "-fp", test_path()}), HasSubstr(test_path("/a/c = \"w\"   (n5,r6)\n")));
   EXPECT_THAT(run({"xenstore-ls", "-s"}), HasSubstr("tool = \"\"\n xenstored = \"\"\n"));
-  EXPECT_THAT(run({"xenstore-ls", at("/missing")}, 1), HasSubstr("No such file"));
+  EXPECT_THAT(run({"xenstore-ls", test_path("/missing")}, 1), HasSubstr("No such file"));
 }
 
 TEST_F(Clients, B6_XenstoreListHandlesMultiPartReplies) {
   std::string expected;
   for (int i = 1000; i < 2500; ++i) {
-    ASSERT_EQ(client_.write(at("/child") + std::to_string(i), ""), kOk);
+    ASSERT_EQ(client_.write(test_path("/child") + std::to_string(i), ""), kOk);
     expected += "child" + std::to_string(i) + "\n";
   }
-  EXPECT_EQ(run({"xenstore-list", at()}), expected);
+  EXPECT_EQ(run({"xenstore-list", test_path()}), expected);
 }
 
 TEST_F(Clients, XenstoreList) {
-  run({"xenstore-write", at("/z"), "", at("/a"), ""});
-  EXPECT_EQ(run({"xenstore-list", at()}), "z\na\n");
-  EXPECT_EQ(run({"xenstore-list", "-p", at()}), at("/z\n") + at("/a\n"));
-  EXPECT_EQ(run({"xenstore-list", "-s", at(), "/tool"}), "z\na\nxenstored\n");
-  run({"xenstore-list", at("/missing")}, 1);
+  run({"xenstore-write", test_path("/z"), "", test_path("/a"), ""});
+  EXPECT_EQ(run({"xenstore-list", test_path()}), "z\na\n");
+  EXPECT_EQ(run({"xenstore-list", "-p", test_path()}), test_path("/z\n") + test_path("/a\n"));
+  EXPECT_EQ(run({"xenstore-list", "-s", test_path(), "/tool"}), "z\na\nxenstored\n");
+  run({"xenstore-list", test_path("/missing")}, 1);
 }
 
 TEST_F(Clients, XenstoreExists) {
-  run({"xenstore-write", at("/a"), ""});
-  run({"xenstore-exists", at("/a")});
-  run({"xenstore-exists", "-s", at(), at("/a")});
-  run({"xenstore-exists", at("/a"), at("/missing")}, 1);
+  run({"xenstore-write", test_path("/a"), ""});
+  run({"xenstore-exists", test_path("/a")});
+  run({"xenstore-exists", "-s", test_path(), test_path("/a")});
+  run({"xenstore-exists", test_path("/a"), test_path("/missing")}, 1);
 }
 
 TEST_F(Clients, K9_XenstoreRmAndTidy) {
-  run({"xenstore-write", at("/a/b/c"), "v", at("/keep"), "w", at("/d"), "x"});
-  run({"xenstore-rm", "-t", at("/a/b/c")});
-  EXPECT_EQ(client_.list(at()), "keep d") << "-t removes parents that became empty";
-  run({"xenstore-rm", at("/d")});
-  run({"xenstore-write", at("/e"), "x", at("/f"), "x"});
-  run({"xenstore-rm", "-s", at("/e"), at("/f")});
-  EXPECT_EQ(client_.list(at()), "keep");
-  run({"xenstore-rm", at("/no/such/node")}, 1);
+  run({"xenstore-write", test_path("/a/b/c"), "v", test_path("/keep"), "w", test_path("/d"), "x"});
+  run({"xenstore-rm", "-t", test_path("/a/b/c")});
+  EXPECT_EQ(client_.list(test_path()), "keep d") << "-t removes parents that became empty";
+  run({"xenstore-rm", test_path("/d")});
+  run({"xenstore-write", test_path("/e"), "x", test_path("/f"), "x"});
+  run({"xenstore-rm", "-s", test_path("/e"), test_path("/f")});
+  EXPECT_EQ(client_.list(test_path()), "keep");
+  run({"xenstore-rm", test_path("/no/such/node")}, 1);
 }
 
 TEST_F(Clients, K9_XenstoreChmod) {
-  run({"xenstore-write", at("/a/b"), ""});
-  run({"xenstore-chmod", at("/a/b"), "n3", "r4"});
-  EXPECT_EQ(client_.perms(at("/a/b")), "n3 r4");
-  run({"xenstore-chmod", "-r", at("/a"), "b5"});
-  EXPECT_EQ(client_.perms(at("/a")), "b5");
-  EXPECT_EQ(client_.perms(at("/a/b")), "b5");
-  run({"xenstore-chmod", "-u", at("/a/b"), "r7"});
-  EXPECT_EQ(client_.perms(at("/a")), "r7");
-  run({"xenstore-chmod", "-s", at("/a"), "n0"});
-  EXPECT_EQ(client_.perms(at("/a")), "n0");
-  run({"xenstore-chmod", at("/missing"), "n0"}, 1);
+  run({"xenstore-write", test_path("/a/b"), ""});
+  run({"xenstore-chmod", test_path("/a/b"), "n3", "r4"});
+  EXPECT_EQ(client_.perms(test_path("/a/b")), "n3 r4");
+  run({"xenstore-chmod", "-r", test_path("/a"), "b5"});
+  EXPECT_EQ(client_.perms(test_path("/a")), "b5");
+  EXPECT_EQ(client_.perms(test_path("/a/b")), "b5");
+  run({"xenstore-chmod", "-u", test_path("/a/b"), "r7"});
+  EXPECT_EQ(client_.perms(test_path("/a")), "r7");
+  run({"xenstore-chmod", "-s", test_path("/a"), "n0"});
+  EXPECT_EQ(client_.perms(test_path("/a")), "n0");
+  run({"xenstore-chmod", test_path("/missing"), "n0"}, 1);
 }
 
 TEST_F(Clients, XenstoreWatchExitsAfterGivenEventCount) {
   std::string output;
-  std::thread watcher([&] { output = run({"xenstore-watch", "-n", "3", at()}); });
+  std::thread watcher([&] { output = run({"xenstore-watch", "-n", "3", test_path()}); });
   EXPECT_TRUE(eventually([&] { return status(client_, "watches") == "1"; }));
-  EXPECT_EQ(client_.write(at("/one"), "v"), kOk);
-  EXPECT_EQ(client_.write(at("/two"), "v"), kOk);
+  EXPECT_EQ(client_.write(test_path("/one"), "v"), kOk);
+  EXPECT_EQ(client_.write(test_path("/two"), "v"), kOk);
   watcher.join();
-  EXPECT_EQ(output, at("\n") + at("/one\n") + at("/two\n"));
+  EXPECT_EQ(output, test_path("\n") + test_path("/one\n") + test_path("/two\n"));
 }
 
 TEST_F(Clients, H2_XenstoreControl) {

@@ -17,9 +17,9 @@ class Control : public Conformance {
 TEST_F(Control, H1_UnknownCommandsAndBadFramingAreEinval) {
   EXPECT_EQ(client_.control({"nonsense"}), "!EINVAL");
   EXPECT_EQ(client_.control({""}), "!EINVAL");
-  EXPECT_EQ(client_.ask(kControl, ""), "!EINVAL");
-  EXPECT_EQ(client_.ask(kControl, "help"), "!EINVAL") << "missing NUL";
-  EXPECT_EQ(client_.ask(kControl, "help\0x"s), client_.ask(kControl, "help\0"s))
+  EXPECT_EQ(client_.request(kControl, ""), "!EINVAL");
+  EXPECT_EQ(client_.request(kControl, "help"), "!EINVAL") << "missing NUL";
+  EXPECT_EQ(client_.request(kControl, "help\0x"s), client_.request(kControl, "help\0"s))
       << "bytes after the last NUL must be ignored";
 }
 
@@ -47,9 +47,9 @@ TEST_F(Control, H2_HelpListsCommandsPaddedTo15Columns) {
 
 TEST_F(Control, H2_CheckSucceedsAfterWritesAndRemovals) {
   for (int i = 0; i < 200; ++i) {
-    ASSERT_EQ(client_.write(at("/") + std::to_string(i) + "/deep/leaf", "v"), kOk);
+    ASSERT_EQ(client_.write(test_path("/") + std::to_string(i) + "/deep/leaf", "v"), kOk);
     if (i % 3 == 0) {
-      ASSERT_EQ(client_.rm(at("/") + std::to_string(i)), kOk);
+      ASSERT_EQ(client_.rm(test_path("/") + std::to_string(i)), kOk);
     }
   }
   EXPECT_EQ(client_.control({"check"}), "OK");
@@ -68,18 +68,18 @@ TEST_F(Control, H2_LogListsAndTogglesSwitches) {
 TEST_F(Control, H2_I10_LogfileStartsTraceAndLogTogglesIt) {
   const std::string file = daemon().dir() + "/trace";
   ASSERT_EQ(client_.control({"logfile", file}), "OK");
-  struct stat found {};
-  ASSERT_EQ(stat(file.c_str(), &found), 0);
-  EXPECT_EQ(found.st_mode & 07777, 0600U);
-  ASSERT_EQ(client_.write(at(), "seen"), kOk);
-  EXPECT_THAT(support::contents(file), HasSubstr(" WRITE (" + at() + " seen)"));
+  struct stat file_stat {};
+  ASSERT_EQ(stat(file.c_str(), &file_stat), 0);
+  EXPECT_EQ(file_stat.st_mode & 07777, 0600U);
+  ASSERT_EQ(client_.write(test_path(), "seen"), kOk);
+  EXPECT_THAT(support::contents(file), HasSubstr(" WRITE (" + test_path() + " seen)"));
   EXPECT_THAT(support::contents(file),
               testing::ContainsRegex("io: IN 0x[0-9a-f]+ \\(d0\\) [0-9]{8} "));
   ASSERT_EQ(client_.control({"log", "off"}), "OK");
-  ASSERT_EQ(client_.write(at(), "hidden"), kOk);
+  ASSERT_EQ(client_.write(test_path(), "hidden"), kOk);
   EXPECT_THAT(support::contents(file), testing::Not(HasSubstr("hidden")));
   ASSERT_EQ(client_.control({"log", "on"}), "OK");
-  { const Client passing = connect(); }
+  { const Client short_lived = connect(); }
   ASSERT_TRUE(eventually(
       [&] { return support::contents(file).find("DESTROY connection") != std::string::npos; }));
   EXPECT_THAT(support::contents(file), HasSubstr("obj: CREATE connection"));
@@ -97,10 +97,10 @@ TEST_F(Control, LogfileMaxSizeRequiresUnit) {
 TEST_F(Control, H2_MemreportIsAppended) {
   const std::string file = daemon().dir() + "/memory";
   ASSERT_EQ(client_.control({"memreport", file}), "OK");
-  const std::string once = support::contents(file);
-  EXPECT_THAT(once, HasSubstr("heap bytes"));
+  const std::string first_report = support::contents(file);
+  EXPECT_THAT(first_report, HasSubstr("heap bytes"));
   ASSERT_EQ(client_.control({"memreport", file}), "OK");
-  EXPECT_GT(support::contents(file).size(), once.size());
+  EXPECT_GT(support::contents(file).size(), first_report.size());
 }
 
 TEST_F(Control, Bug_MemreportToFifoWithoutReaderDoesNotBlock) {
@@ -127,7 +127,7 @@ TEST_F(Control, H2_QuotaListsAndSetsLimitsAndShowsDomainUsage) {
   EXPECT_THAT(text, HasSubstr("\ntransaction-nodes:     1024 "));
   ASSERT_EQ(client_.control({"quota", "set", "nodes", "2000"}), "OK");
   EXPECT_THAT(client_.control({"quota"}), HasSubstr("\nnodes            :     2000 "));
-  EXPECT_EQ(client_.ask(kGetQuota, {"nodes"}), "2000\0"s);
+  EXPECT_EQ(client_.request(kGetQuota, {"nodes"}), "2000\0"s);
   ASSERT_EQ(client_.control({"quota", "set", "nodes", "1000"}), "OK");
   for (const char* bad : {"0", "-1", "x", ""}) {
     EXPECT_EQ(client_.control({"quota", "set", "nodes", bad}), "!EINVAL") << bad;
@@ -153,27 +153,27 @@ TEST_F(Control, H2_QuotaMaxShowsPeakValues) {
 TEST_F(Control, H2_QuotaSoftAcceptsOnlySoftQuotas) {
   EXPECT_THAT(client_.control({"quota-soft"}), HasSubstr("memory"));
   EXPECT_EQ(client_.control({"quota-soft", "set", "memory", "3000000"}), "OK");
-  EXPECT_EQ(client_.ask(kGetQuota, {"soft-memory"}), "3000000\0"s);
+  EXPECT_EQ(client_.request(kGetQuota, {"soft-memory"}), "3000000\0"s);
   EXPECT_EQ(client_.control({"quota-soft", "set", "memory", "2097152"}), "OK");
   EXPECT_EQ(client_.control({"quota-soft", "set", "nodes", "1"}), "!EINVAL");
 }
 
 // The expected replies are those of C xenstored 4.17.
 TEST_F(Control, H4_LiveUpdateSessionRepliesMatchCXenstored) {
-  const auto ask = [this](auto... words) { return client_.control({"live-update", words...}); };
-  EXPECT_EQ(ask(), "!EINVAL");
-  EXPECT_EQ(ask("-x"), "!EINVAL");
-  EXPECT_EQ(ask("-a", "x"), "!EINVAL");
-  EXPECT_EQ(ask("-a"), "No live-update session active.");
-  EXPECT_EQ(ask("-s"), "Not in live-update session.");
-  EXPECT_EQ(ask("-c", "x"), "Not in live-update session.");
-  EXPECT_EQ(ask("-f", "/missing"), "File not accessible.");
-  EXPECT_EQ(ask("-f", "/etc/passwd"), "File not executable.");
-  EXPECT_EQ(ask("-f", "/bin/true"), "OK");
-  EXPECT_EQ(ask("-f", "/bin/true"), "live-update session already active.");
-  EXPECT_EQ(ask("-c", "a b"), "OK");
-  EXPECT_EQ(ask("-s", "-t"), "!EINVAL");
-  EXPECT_EQ(ask("-a"), "OK");
+  const auto live_update = [this](auto... args) { return client_.control({"live-update", args...}); };
+  EXPECT_EQ(live_update(), "!EINVAL");
+  EXPECT_EQ(live_update("-x"), "!EINVAL");
+  EXPECT_EQ(live_update("-a", "x"), "!EINVAL");
+  EXPECT_EQ(live_update("-a"), "No live-update session active.");
+  EXPECT_EQ(live_update("-s"), "Not in live-update session.");
+  EXPECT_EQ(live_update("-c", "x"), "Not in live-update session.");
+  EXPECT_EQ(live_update("-f", "/missing"), "File not accessible.");
+  EXPECT_EQ(live_update("-f", "/etc/passwd"), "File not executable.");
+  EXPECT_EQ(live_update("-f", "/bin/true"), "OK");
+  EXPECT_EQ(live_update("-f", "/bin/true"), "live-update session already active.");
+  EXPECT_EQ(live_update("-c", "a b"), "OK");
+  EXPECT_EQ(live_update("-s", "-t"), "!EINVAL");
+  EXPECT_EQ(live_update("-a"), "OK");
 }
 
 }  // namespace

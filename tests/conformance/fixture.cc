@@ -28,18 +28,18 @@ void Conformance::TearDownTestSuite() {
   daemon_.reset();
 }
 
-std::string Conformance::at(const std::string& below) {
+std::string Conformance::test_path(const std::string& suffix) {
   std::string name = testing::UnitTest::GetInstance()->current_test_info()->name();
   std::ranges::replace(name, '/', '-');  // Names of parameterised tests contain a slash.
-  return "/" + name + below;
+  return "/" + name + suffix;
 }
 
 std::string Conformance::status(Client& client, const std::string& key) {
   const std::string text = "\n" + client.control({"vxs-status"});
   const auto begin = text.find("\n" + key + ": ");
   if (begin == std::string::npos) return "no " + key + " in" + text;
-  const auto value = begin + key.size() + 3;
-  return text.substr(value, text.find('\n', value) - value);
+  const auto value_pos = begin + key.size() + 3;
+  return text.substr(value_pos, text.find('\n', value_pos) - value_pos);
 }
 
 }  // namespace vxs::conformance

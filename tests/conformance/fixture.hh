@@ -12,7 +12,7 @@
 #include <thread>
 
 #include "tests/conformance/client.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/vxenstored_process.hh"
 
 namespace vxs::conformance {
@@ -34,7 +34,7 @@ class Conformance : public testing::Test {
   [[nodiscard]] static Client connect() { return Client(daemon_->socket_path()); }
 
   /// Returns "/<test name>" + `suffix`, a path that no other test in the suite uses.
-  [[nodiscard]] static std::string at(const std::string& below = "");
+  [[nodiscard]] static std::string test_path(const std::string& suffix = "");
 
   /// Returns true if the daemon's log contains `text`. Logging is asynchronous, so callers should
   /// poll.

@@ -18,15 +18,15 @@ class Large : public Conformance {
   /// Sends the `count` requests built by `make(i)` in pipelined batches. Returns the elapsed time
   /// in seconds.
   template <typename Make>
-  static double timed(Client& client, std::uint32_t count, Make make) {
+  static double time_requests(Client& client, std::uint32_t count, Make make) {
     const auto begin = steady_clock::now();
-    constexpr std::uint32_t kPiece = 1000;
-    for (std::uint32_t done = 0; done < count; done += kPiece) {
+    constexpr std::uint32_t kBatchSize = 1000;
+    for (std::uint32_t done = 0; done < count; done += kBatchSize) {
       std::string bytes;
-      const std::uint32_t now = std::min(kPiece, count - done);
-      for (std::uint32_t i = 0; i < now; ++i) bytes += encode(make(done + i));
+      const std::uint32_t batch_size = std::min(kBatchSize, count - done);
+      for (std::uint32_t i = 0; i < batch_size; ++i) bytes += encode(make(done + i));
       client.send_bytes(bytes);
-      for (std::uint32_t i = 0; i < now; ++i) {
+      for (std::uint32_t i = 0; i < batch_size; ++i) {
         const Frame reply = client.reply();
         EXPECT_FALSE(reply.is_error()) << reply.error();
       }
@@ -36,23 +36,23 @@ class Large : public Conformance {
 
   static double create(Client& client, const std::string& parent, std::uint32_t first,
                        std::uint32_t count) {
-    return timed(client, count, [&](std::uint32_t i) {
+    return time_requests(client, count, [&](std::uint32_t i) {
       return Frame{kWrite, i, 0, zstrings({parent + "/" + std::to_string(first + i)}) + "v"};
     });
   }
 
   /// Runs create() and returns the CPU time of the daemon's main thread in seconds. Unlike elapsed
   /// time, this does not depend on system load.
-  static double cost_to_create(Client& client, const std::string& parent, std::uint32_t first,
+  static double cpu_time_to_create(Client& client, const std::string& parent, std::uint32_t first,
                                std::uint32_t count) {
-    const auto worked = [file = "/proc/" + std::to_string(daemon_pid()) + "/schedstat"] {
+    const auto cpu_seconds = [file = "/proc/" + std::to_string(daemon_pid()) + "/schedstat"] {
       double nanoseconds = 0;
       std::ifstream(file) >> nanoseconds;
       return nanoseconds / 1e9;
     };
-    const double before = worked();
+    const double before = cpu_seconds();
     create(client, parent, first, count);
-    return worked() - before;
+    return cpu_seconds() - before;
   }
 
   /// Reads a whole directory with DIRECTORY_PART and stores the number of requests in `requests`.
@@ -61,7 +61,7 @@ class Large : public Conformance {
     std::string names;
     std::string generation;
     for (requests = 1;; ++requests) {
-      const std::string reply = client.ask(
+      const std::string reply = client.request(
           kDirectoryPart, std::string_view(zstrings({path, std::to_string(names.size())})), tx);
       const auto start = reply.find('\0') + 1;
       if (requests == 1) generation = reply.substr(0, start);
@@ -77,40 +77,40 @@ class Large : public Conformance {
 
 TEST_F(Large, B5_B6_HandlesHundredThousandChildren) {
   Client client = connect();
-  const double few = cost_to_create(client, at("/few"), 0, 2000);
-  const double first = create(client, at("/many"), 0, kChildren - 2000);
-  const double last = cost_to_create(client, at("/many"), kChildren - 2000, 2000);
-  std::printf("%.1f us per child initially, %.1f us with %u children\n", few / 2000 * 1e6,
-              last / 2000 * 1e6, kChildren);
-  EXPECT_GT(few, 0) << "the kernel does not report per-thread CPU time";
-  EXPECT_LT(last, 20 * few + 0.5) << "insertion cost grows with the directory size";
-  EXPECT_LT(first, 120.0);
+  const double small_dir_cpu = cpu_time_to_create(client, test_path("/few"), 0, 2000);
+  const double fill_seconds = create(client, test_path("/many"), 0, kChildren - 2000);
+  const double large_dir_cpu = cpu_time_to_create(client, test_path("/many"), kChildren - 2000, 2000);
+  std::printf("%.1f us per child initially, %.1f us with %u children\n", small_dir_cpu / 2000 * 1e6,
+              large_dir_cpu / 2000 * 1e6, kChildren);
+  EXPECT_GT(small_dir_cpu, 0) << "the kernel does not report per-thread CPU time";
+  EXPECT_LT(large_dir_cpu, 20 * small_dir_cpu + 0.5) << "insertion cost grows with the directory size";
+  EXPECT_LT(fill_seconds, 120.0);
 
-  EXPECT_EQ(client.ask(kDirectory, {at("/many")}), "!E2BIG");
+  EXPECT_EQ(client.request(kDirectory, {test_path("/many")}), "!E2BIG");
   std::string expected;
   for (std::uint32_t i = 0; i < kChildren; ++i) expected += std::to_string(i) + '\0';
   int requests = 0;
   const auto begin = steady_clock::now();
-  EXPECT_TRUE(list_all(client, at("/many"), requests) == expected);
-  const double took = std::chrono::duration<double>(steady_clock::now() - begin).count();
-  std::printf("listed with %d DIRECTORY_PART requests in %.0f ms\n", requests, took * 1e3);
+  EXPECT_TRUE(list_all(client, test_path("/many"), requests) == expected);
+  const double elapsed = std::chrono::duration<double>(steady_clock::now() - begin).count();
+  std::printf("listed with %d DIRECTORY_PART requests in %.0f ms\n", requests, elapsed * 1e3);
   EXPECT_LT(requests, 200);
-  EXPECT_LT(took, 10.0);
+  EXPECT_LT(elapsed, 10.0);
 
   // A transaction sees the same children. Removing and recreating one moves it to the end.
   const std::uint32_t tx = client.start();
-  ASSERT_EQ(client.rm(at("/many/50000"), tx), kOk);
-  ASSERT_EQ(client.write(at("/many/50000"), "again", tx), kOk);
-  const std::string moved = list_all(client, at("/many"), requests, tx);
+  ASSERT_EQ(client.rm(test_path("/many/50000"), tx), kOk);
+  ASSERT_EQ(client.write(test_path("/many/50000"), "again", tx), kOk);
+  const std::string moved = list_all(client, test_path("/many"), requests, tx);
   EXPECT_EQ(moved.size(), expected.size());
   EXPECT_TRUE(moved.ends_with(std::string_view("99999\00050000\0", 12)));
   EXPECT_EQ(client.commit(tx), kOk);
-  EXPECT_EQ(client.read(at("/many/50000")), "again");
+  EXPECT_EQ(client.read(test_path("/many/50000")), "again");
 
-  ASSERT_EQ(client.watch(at("/many/77777"), "t"), kOk);
-  ASSERT_EQ(client.rm(at("/many")), kOk);
-  EXPECT_THAT(client.heard(), ElementsAre(at("/many/77777")));
-  EXPECT_EQ(client.list(at()), "few");
+  ASSERT_EQ(client.watch(test_path("/many/77777"), "t"), kOk);
+  ASSERT_EQ(client.rm(test_path("/many")), kOk);
+  EXPECT_THAT(client.take_event_paths(), ElementsAre(test_path("/many/77777")));
+  EXPECT_EQ(client.list(test_path()), "few");
   EXPECT_EQ(client.control({"check"}), "OK");
 }
 
@@ -119,24 +119,24 @@ TEST_F(Large, J18_XSA418_HandlesPathWithThousandComponents) {
   std::string path;
   for (int i = 0; i < 1500; ++i) path += i % 2 == 0 ? "/a" : "/b";
   ASSERT_EQ(path.size(), 3000U);
-  const std::string thousand = path.substr(0, 2000);
-  ASSERT_EQ(client.write(thousand, "deep"), kOk);
-  EXPECT_EQ(client.read(thousand), "deep");
+  const std::string deep_path = path.substr(0, 2000);
+  ASSERT_EQ(client.write(deep_path, "deep"), kOk);
+  EXPECT_EQ(client.read(deep_path), "deep");
   ASSERT_EQ(client.write(path, "deeper"), kOk);
-  EXPECT_EQ(client.list(thousand), "a");
+  EXPECT_EQ(client.list(deep_path), "a");
   EXPECT_EQ(client.perms(path), "n0");
   ASSERT_EQ(client.watch(path, "t"), kOk);
   ASSERT_EQ(client.watch("/a", "t", "999"), kOk);
-  ASSERT_EQ(client.write(thousand, "x"), kOk);
-  EXPECT_THAT(client.heard(), ElementsAre(thousand));
+  ASSERT_EQ(client.write(deep_path, "x"), kOk);
+  EXPECT_THAT(client.take_event_paths(), ElementsAre(deep_path));
   const std::uint32_t tx = client.start();
   ASSERT_EQ(client.write(path, "in a transaction", tx), kOk);
-  ASSERT_EQ(client.rm(thousand, tx), kOk);
+  ASSERT_EQ(client.rm(deep_path, tx), kOk);
   ASSERT_EQ(client.abort(tx), kOk);
   EXPECT_EQ(client.control({"check"}), "OK");
   ASSERT_EQ(client.rm("/a"), kOk);
-  EXPECT_THAT(client.heard(), ElementsAre(path, "/a"));
-  EXPECT_EQ(client.read(thousand), "!ENOENT");
+  EXPECT_THAT(client.take_event_paths(), ElementsAre(path, "/a"));
+  EXPECT_EQ(client.read(deep_path), "!ENOENT");
 }
 
 TEST_F(Large, B5_LargeDirectorySurvivesRestart) {
@@ -158,7 +158,7 @@ TEST_F(Large, B5_LargeDirectorySurvivesRestart) {
 }
 
 /// Provides a large /vm directory, which xapi's clients list on hosts with many domains.
-class LongDirectories : public testing::Test {
+class LargeDirectoryReplies : public testing::Test {
  protected:
   static constexpr int kDomains = 6000;  // The 222,000-byte listing exceeds the socket buffer.
 
@@ -178,18 +178,18 @@ class LongDirectories : public testing::Test {
   Client client{daemon.socket_path()};
 };
 
-TEST_F(LongDirectories, B5_B0_6_SendsWholeListingWhenEnabled) {
+TEST_F(LargeDirectoryReplies, B5_B0_6_SendsWholeListingWhenEnabled) {
   const std::string expected = make_domains(client);
-  EXPECT_TRUE(client.ask(kDirectory, {"/vm"}) == expected);
+  EXPECT_TRUE(client.request(kDirectory, {"/vm"}) == expected);
   const std::uint32_t tx = client.start();
-  EXPECT_TRUE(client.ask(kDirectory, {"/vm"}, tx) == expected);
+  EXPECT_TRUE(client.request(kDirectory, {"/vm"}, tx) == expected);
   EXPECT_EQ(client.commit(tx), kOk);
   EXPECT_EQ(client.read("/vm"), "");
 }
 
 // The unsent part of a reply is stored in the session area, and the restarted daemon must determine
 // where that reply ends.
-TEST_F(LongDirectories, PartlySentReplySurvivesDaemonCrash) {
+TEST_F(LargeDirectoryReplies, PartlySentReplySurvivesDaemonCrash) {
   const std::string expected = make_domains(client);
   for (std::uint32_t id = 1; id <= 3; ++id) client.send({kDirectory, id, 0, zstrings({"/vm"})});
   std::this_thread::sleep_for(std::chrono::milliseconds(300));

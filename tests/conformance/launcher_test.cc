@@ -16,7 +16,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/fakexen_library.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::conformance {
@@ -45,19 +45,19 @@ class DebianHost : public ::testing::Test {
     write("sys/hypervisor/type", "xen\n");
     write("sys/hypervisor/version/major", "4\n");
     // Derive the minor version from the installation directory, e.g. xen-4.17.
-    const fs::path folder = fs::path(support::xen_program("xenstored")).parent_path().parent_path();
-    write("sys/hypervisor/version/minor", folder.extension().string().substr(1) + "\n");
+    const fs::path install_dir = fs::path(support::xen_program("xenstored")).parent_path().parent_path();
+    write("sys/hypervisor/version/minor", install_dir.extension().string().substr(1) + "\n");
     write("proc/xen/capabilities", "control_d\n");
     write("etc/default/xen", "XENSTORED=" + program_ + "\n");
     for (const char* directory : {"run/xen", "run/xenstored/lib", "run/xenstored/log"}) {
-      fs::create_directories(in(directory));
+      fs::create_directories(host_path(directory));
     }
     install(kScript, "init");
     for (const std::string name : {"xen-version", "xen-dir"}) {
       install(std::string(kHelpers) + "/" + name, "bin/" + name);
     }
     write("bin/choom", kChoom);
-    fs::permissions(in("bin/choom"), fs::perms::owner_all);
+    fs::permissions(host_path("bin/choom"), fs::perms::owner_all);
   }
 
   ~DebianHost() override {
@@ -67,16 +67,16 @@ class DebianHost : public ::testing::Test {
     for (int i = 0; i < 3000 && ::waitpid(-1, nullptr, WNOHANG) >= 0; ++i) ::usleep(10'000);
   }
 
-  [[nodiscard]] std::string in(const std::string& name) const { return dir_.path() + "/" + name; }
-  [[nodiscard]] std::string socket() const { return in("run/xenstored/socket"); }
+  [[nodiscard]] std::string host_path(const std::string& name) const { return dir_.path() + "/" + name; }
+  [[nodiscard]] std::string socket() const { return host_path("run/xenstored/socket"); }
 
   /// Runs the init script and returns its exit status, or -1 if it was killed or timed out.
   int run(const std::string& action) {
     support::Command command{
-        .argv = {in("init"), action},
-        .env = {{"XENSTORED_RUNDIR", in("run/xenstored")}, {"FAKEXEN_RUNDIR", in("run/xenstored")}},
+        .argv = {host_path("init"), action},
+        .env = {{"XENSTORED_RUNDIR", host_path("run/xenstored")}, {"FAKEXEN_RUNDIR", host_path("run/xenstored")}},
         .unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"},
-        .output = in("output")};
+        .output = host_path("output")};
     support::preload_fakexen(machine_.dir(), command);
     const pid_t console = pid_of("xenconsoled");
     support::ChildProcess script(command);
@@ -88,11 +88,11 @@ class DebianHost : public ::testing::Test {
     }
     return status && WIFEXITED(*status) ? WEXITSTATUS(*status) : -1;
   }
-  [[nodiscard]] std::string output() const { return contents(in("output")); }
+  [[nodiscard]] std::string output() const { return contents(host_path("output")); }
 
   /// Returns the PID of the named daemon, or 0 if it is not running.
   [[nodiscard]] pid_t pid_of(const std::string& daemon) const {
-    const std::string text = contents(in("run/" + daemon + ".pid"));
+    const std::string text = contents(host_path("run/" + daemon + ".pid"));
     const pid_t pid = text.empty() ? 0 : std::stoi(text);
     while (::waitpid(-1, nullptr, WNOHANG) > 0) {
     }
@@ -100,7 +100,7 @@ class DebianHost : public ::testing::Test {
   }
 
   /// Polls for xenconsoled, which writes its PID file after the script has exited.
-  [[nodiscard]] bool console_runs() const {
+  [[nodiscard]] bool wait_for_xenconsoled() const {
     for (int i = 0; i < 1000 && pid_of("xenconsoled") == 0; ++i) ::usleep(10'000);
     return pid_of("xenconsoled") != 0;
   }
@@ -109,28 +109,28 @@ class DebianHost : public ::testing::Test {
 
  private:
   void write(const std::string& name, const std::string& text) const {
-    fs::create_directories(fs::path(in(name)).parent_path());
-    std::ofstream(in(name)) << text;
+    fs::create_directories(fs::path(host_path(name)).parent_path());
+    std::ofstream(host_path(name)) << text;
   }
 
   /// Copies a packaged script into the test directory and redirects its host paths there.
   void install(const std::string& from, const std::string& name) const {
     std::string text = contents(from);
     const std::pair<std::string, std::string> paths[] = {
-        {"/sys/hypervisor", in("sys/hypervisor")},
-        {"/proc/xen", in("proc/xen")},
-        {"/run/", in("run/")},
-        {"/etc/default/xen", in("etc/default/xen")},
-        {kHelpers, in("bin")},
-        {"/usr/bin/choom", in("bin/choom")}};
-    for (const auto& [path, ours] : paths) {
-      for (auto at = text.find(path); at != std::string::npos;
-           at = text.find(path, at + ours.size())) {
-        text.replace(at, path.size(), ours);
+        {"/sys/hypervisor", host_path("sys/hypervisor")},
+        {"/proc/xen", host_path("proc/xen")},
+        {"/run/", host_path("run/")},
+        {"/etc/default/xen", host_path("etc/default/xen")},
+        {kHelpers, host_path("bin")},
+        {"/usr/bin/choom", host_path("bin/choom")}};
+    for (const auto& [path, replacement] : paths) {
+      for (auto pos = text.find(path); pos != std::string::npos;
+           pos = text.find(path, pos + replacement.size())) {
+        text.replace(pos, path.size(), replacement);
       }
     }
     write(name, text);
-    fs::permissions(in(name), fs::perms::owner_all);
+    fs::permissions(host_path(name), fs::perms::owner_all);
   }
 
   support::TempDir dir_{"/dev/shm"};
@@ -144,14 +144,14 @@ TEST_F(DebianHost, Bug_I7_AllDaemonsRunAfterXenPackageUpgrade) {
   ASSERT_EQ(run("start"), 0) << output();
   const pid_t xenstored = pid_of("xenstore");
   ASSERT_NE(xenstored, 0);
-  ASSERT_TRUE(console_runs()) << output();
+  ASSERT_TRUE(wait_for_xenconsoled()) << output();
   Client client(socket());
   ASSERT_EQ(client.read("/local/domain/0/name"), "Domain-0");
 
   ASSERT_EQ(run("stop"), 0) << output();
   ASSERT_EQ(pid_of("xenconsoled"), 0);
   EXPECT_EQ(run("start"), 0) << output();
-  EXPECT_TRUE(console_runs()) << output();
+  EXPECT_TRUE(wait_for_xenconsoled()) << output();
   EXPECT_EQ(pid_of("xenstore"), xenstored) << "the daemon was replaced";
   EXPECT_EQ(client.read("/local/domain/0/domid"), "0") << "the client must stay connected";
 }
@@ -165,12 +165,12 @@ TEST_F(DebianHost, Bug_I8_PidofXenstoredFindsExactlyOneProcess) {
   pid_t daemon = 0;
   ASSERT_TRUE(children >> daemon);
   support::ChildProcess pidof(
-      {.argv = {"/bin/pidof", "xenstored"}, .env = {}, .unset = {}, .output = in("pids")});
-  ASSERT_EQ(pidof.wait(support::kPatience), 0) << "pidof found no process";
-  std::istringstream pids(contents(in("pids")));
-  int ours = 0;
-  for (pid_t pid = 0; pids >> pid;) ours += pid == supervisor || pid == daemon ? 1 : 0;
-  EXPECT_EQ(ours, 1) << contents(in("pids"));
+      {.argv = {"/bin/pidof", "xenstored"}, .env = {}, .unset = {}, .output = host_path("pids")});
+  ASSERT_EQ(pidof.wait(support::kDefaultTimeout), 0) << "pidof found no process";
+  std::istringstream pids(contents(host_path("pids")));
+  int matches = 0;
+  for (pid_t pid = 0; pids >> pid;) matches += pid == supervisor || pid == daemon ? 1 : 0;
+  EXPECT_EQ(matches, 1) << contents(host_path("pids"));
 }
 
 }  // namespace

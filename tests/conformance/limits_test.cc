@@ -14,7 +14,7 @@
 
 #include "tests/conformance/fixture.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::conformance {
 namespace {
@@ -25,9 +25,9 @@ using std::chrono::seconds;
 using std::chrono::steady_clock;
 
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
-constexpr bool kMeasures = false;
+constexpr bool kCheckThresholds = false;
 #else
-constexpr bool kMeasures = true;
+constexpr bool kCheckThresholds = true;
 #endif
 
 constexpr int kBadClients = 62;
@@ -54,7 +54,7 @@ long cpu_ticks(pid_t pid) {
   return user + system;
 }
 
-std::string reads_of(const std::string& path, int count) {
+std::string encode_reads(const std::string& path, int count) {
   std::string bytes;
   for (int i = 0; i < count; ++i) bytes += encode({kRead, 9, 0, zstrings({path})});
   return bytes;
@@ -62,7 +62,7 @@ std::string reads_of(const std::string& path, int count) {
 
 /// Sends as much of `bytes` as possible without blocking, starting at offset `sent`, and advances
 /// `sent`. Returns false if the connection is closed.
-bool push(Client& client, std::string_view bytes, std::size_t& sent) {
+bool send_nonblocking(Client& client, std::string_view bytes, std::size_t& sent) {
   while (sent < bytes.size()) {
     const ssize_t count =
         ::send(client.fd(), bytes.data() + sent, bytes.size() - sent, MSG_NOSIGNAL | MSG_DONTWAIT);
@@ -73,14 +73,14 @@ bool push(Client& client, std::string_view bytes, std::size_t& sent) {
 }
 
 /// Discards all pending input.
-void discard(Client& client) {
+void discard_input(Client& client) {
   char buffer[65536];
   while (::recv(client.fd(), buffer, sizeof buffer, MSG_DONTWAIT) > 0) {
   }
 }
 
 /// Returns the total time that a thread has been runnable but waiting for a CPU.
-microseconds waited_for_cpu(const std::string& task) {
+microseconds run_queue_time(const std::string& task) {
   std::ifstream file("/proc/" + task + "/schedstat");
   long on_cpu = 0;
   long waited = 0;
@@ -90,31 +90,31 @@ microseconds waited_for_cpu(const std::string& task) {
 
 struct Latency {
   microseconds p99{};      ///< As observed by the client.
-  microseconds p99_own{};  ///< Excluding the time that either side waited for a CPU.
+  microseconds p99_adjusted{};  ///< Excluding the time that either side waited for a CPU.
 };
 
 /// Measures the latency of `count` READs. A busy daemon is often preempted by unrelated processes;
 /// `p99_adjusted` excludes this scheduling delay.
-Latency latency_of_reads(Client& client, pid_t daemon, const std::string& path, int count) {
+Latency measure_read_latency(Client& client, pid_t daemon, const std::string& path, int count) {
   const std::string server = std::to_string(daemon);
   std::vector<microseconds> times;
-  std::vector<microseconds> own;
+  std::vector<microseconds> adjusted;
   for (int i = 0; i < count; ++i) {
-    const auto server_before = waited_for_cpu(server);
-    const auto self_before = waited_for_cpu("thread-self");
+    const auto server_before = run_queue_time(server);
+    const auto self_before = run_queue_time("thread-self");
     const auto begin = steady_clock::now();
     EXPECT_EQ(client.read(path), "value");
-    const auto took = std::chrono::duration_cast<microseconds>(steady_clock::now() - begin);
+    const auto elapsed = std::chrono::duration_cast<microseconds>(steady_clock::now() - begin);
     const auto waited =
-        waited_for_cpu(server) - server_before + waited_for_cpu("thread-self") - self_before;
-    times.push_back(took);
-    own.push_back(std::max(took - waited, microseconds(0)));
+        run_queue_time(server) - server_before + run_queue_time("thread-self") - self_before;
+    times.push_back(elapsed);
+    adjusted.push_back(std::max(elapsed - waited, microseconds(0)));
   }
-  const auto p99 = [](std::vector<microseconds>& all) {
-    std::sort(all.begin(), all.end());
-    return all[all.size() * 99 / 100];
+  const auto p99 = [](std::vector<microseconds>& samples) {
+    std::sort(samples.begin(), samples.end());
+    return samples[samples.size() * 99 / 100];
   };
-  return {.p99 = p99(times), .p99_own = p99(own)};
+  return {.p99 = p99(times), .p99_adjusted = p99(adjusted)};
 }
 
 /// A set of misbehaving clients. One third stall with full buffers, one third stop in the middle of
@@ -122,19 +122,19 @@ Latency latency_of_reads(Client& client, pid_t daemon, const std::string& path, 
 class BadClients {
  public:
   BadClients(const std::string& socket_path, const std::string& large) : socket_path_(socket_path) {
-    const std::string stall = reads_of(large, 2000);
+    const std::string stall = encode_reads(large, 2000);
     for (int i = 0; i < kBadClients; ++i) {
       Client client(socket_path);
       std::size_t sent = 0;
       if (i % 3 == 0) {
         for (int k = 0; k < 20; ++k) {
-          push(client, stall, sent);
+          send_nonblocking(client, stall, sent);
           std::this_thread::sleep_for(milliseconds(1));
         }
         stalled_.push_back(std::move(client));
       } else if (i % 3 == 1) {
         const std::string half = encode({kWrite, 1, 0, std::string(4096, 'x')});
-        push(client, std::string_view(half).substr(0, i % 2 == 0 ? 11 : 4000), sent);
+        send_nonblocking(client, std::string_view(half).substr(0, i % 2 == 0 ? 11 : 4000), sent);
         stalled_.push_back(std::move(client));
       } else {
         flooding_.push_back(std::move(client));
@@ -151,7 +151,7 @@ class BadClients {
 
  private:
   void flood(const std::string& large) {
-    std::string requests = reads_of(large, 50);
+    std::string requests = encode_reads(large, 50);
     for (int i = 0; i < 200; ++i) requests += encode({kWrite, 1, 0, zstrings({"/flood"}) + "x"});
     for (int i = 0; i < 200; ++i) requests += encode({kDirectory, 1, 0, zstrings({"//bad"})});
     std::vector<std::size_t> sent(flooding_.size(), 0);
@@ -159,14 +159,14 @@ class BadClients {
     while (!stop_) {
       for (std::size_t i = 1; i < flooding_.size(); ++i) {
         if (sent[i] == requests.size()) sent[i] = 0;
-        push(flooding_[i], requests, sent[i]);
-        discard(flooding_[i]);
+        send_nonblocking(flooding_[i], requests, sent[i]);
+        discard_input(flooding_[i]);
       }
       // The first client sends an invalid header, is disconnected and reconnects.
       std::string garbage(512, '\0');
       for (char& byte : garbage) byte = static_cast<char>(random());
-      std::size_t all = 0;
-      push(flooding_[0], garbage, all);
+      std::size_t garbage_sent = 0;
+      send_nonblocking(flooding_[0], garbage, garbage_sent);
       flooding_[0] = Client(socket_path_);
     }
   }
@@ -182,84 +182,84 @@ class Limits : public Conformance {};
 
 TEST_F(Limits, J14_BadClientsHaveBoundedLatencyAndMemoryImpact) {
   Client client = connect();
-  ASSERT_EQ(client.write(at(), "value"), kOk);
-  ASSERT_EQ(client.write(at("/large"), std::string(4000, 'v')), kOk);
+  ASSERT_EQ(client.write(test_path(), "value"), kOk);
+  ASSERT_EQ(client.write(test_path("/large"), std::string(4000, 'v')), kOk);
   const pid_t daemon = daemon_pid();
-  const Latency alone = latency_of_reads(client, daemon, at(), kReads);
+  const Latency baseline = measure_read_latency(client, daemon, test_path(), kReads);
   const std::size_t before = resident_bytes(daemon);
 
-  Latency crowded;
+  Latency under_load;
   std::size_t after = 0;
   {
-    const BadClients bad(Conformance::daemon().socket_path(), at("/large"));
-    crowded = latency_of_reads(client, daemon, at(), kReads);
+    const BadClients bad(Conformance::daemon().socket_path(), test_path("/large"));
+    under_load = measure_read_latency(client, daemon, test_path(), kReads);
     after = resident_bytes(daemon);
   }
   std::printf(
       "p99 idle %ld us (adjusted %ld), with %d bad clients %ld us (adjusted %ld); RSS %+ld KiB\n",
-      static_cast<long>(alone.p99.count()), static_cast<long>(alone.p99_own.count()), kBadClients,
-      static_cast<long>(crowded.p99.count()), static_cast<long>(crowded.p99_own.count()),
+      static_cast<long>(baseline.p99.count()), static_cast<long>(baseline.p99_adjusted.count()), kBadClients,
+      static_cast<long>(under_load.p99.count()), static_cast<long>(under_load.p99_adjusted.count()),
       (static_cast<long>(after) - static_cast<long>(before)) / 1024);
   EXPECT_EQ(client.control({"check"}), "OK");
-  if (!kMeasures) return;
+  if (!kCheckThresholds) return;
   const int factor = getenv("VXS_THRESHOLDS") != nullptr ? 10 : 100;
-  EXPECT_LE(crowded.p99_own.count(), factor * std::max<long>(alone.p99_own.count(), 10));
+  EXPECT_LE(under_load.p99_adjusted.count(), factor * std::max<long>(baseline.p99_adjusted.count(), 10));
   EXPECT_LE(after, before + 2 * kMiB * kBadClients);
 }
 
 TEST_F(Limits, J14_ThrottlesClientWith256KiBOfUnsentOutput) {
   Client client = connect();
-  ASSERT_EQ(client.write(at(), std::string(4000, 'v')), kOk);
+  ASSERT_EQ(client.write(test_path(), std::string(4000, 'v')), kOk);
   Client stalled = connect();
   // Request far more data than the daemon and the socket can buffer, then send a MKDIR whose effect
   // another client can observe.
   const int reads = 600;
-  stalled.send_bytes(reads_of(at(), reads) + encode({kMkdir, 1, 0, zstrings({at("/mark")})}));
+  stalled.send_bytes(encode_reads(test_path(), reads) + encode({kMkdir, 1, 0, zstrings({test_path("/mark")})}));
   std::this_thread::sleep_for(milliseconds(300));
-  EXPECT_EQ(client.read(at("/mark")), "!ENOENT");
+  EXPECT_EQ(client.read(test_path("/mark")), "!ENOENT");
   for (int i = 0; i < reads; ++i) ASSERT_EQ(stalled.reply().payload.size(), 4000U) << i;
   EXPECT_EQ(stalled.reply().payload, kOk);
-  EXPECT_EQ(client.read(at("/mark")), "");
+  EXPECT_EQ(client.read(test_path("/mark")), "");
 }
 
 TEST_F(Limits, J14_StalledClientsUseAtMostTwoMiBEach) {
   Client client = connect();
-  ASSERT_EQ(client.write(at(), std::string(4000, 'v')), kOk);
+  ASSERT_EQ(client.write(test_path(), std::string(4000, 'v')), kOk);
   const std::size_t before = resident_bytes(daemon_pid());
   std::vector<Client> stalled;
   for (int i = 0; i < 100; ++i) {
     stalled.push_back(connect());
-    stalled.back().send_bytes(reads_of(at(), 600));
+    stalled.back().send_bytes(encode_reads(test_path(), 600));
   }
   std::this_thread::sleep_for(milliseconds(300));
   (void)client.list("/");
   const std::size_t after = resident_bytes(daemon_pid());
   std::printf("%ld KiB per stalled client\n",
               (static_cast<long>(after) - static_cast<long>(before)) / 1024 / 100);
-  if (kMeasures) {
+  if (kCheckThresholds) {
     EXPECT_LE(after, before + 100 * 2 * kMiB);
   }
-  for (Client& one : stalled) {
-    for (int i = 0; i < 600; ++i) ASSERT_EQ(one.reply().payload.size(), 4000U) << i;
+  for (Client& stalled_client : stalled) {
+    for (int i = 0; i < 600; ++i) ASSERT_EQ(stalled_client.reply().payload.size(), 4000U) << i;
   }
 }
 
 TEST_F(Limits, J14_CoalescesUnreadEventsAboveSixteenMiB) {
   Client client = connect();
   Client watcher = connect();
-  ASSERT_EQ(watcher.watch(at(), std::string(3900, 't')), kOk);
+  ASSERT_EQ(watcher.watch(test_path(), std::string(3900, 't')), kOk);
   std::string writes;
   const int count = 6000;
   for (std::uint32_t i = 0; i < count; ++i) {
-    writes += encode({kMkdir, i, 0, zstrings({at("/") + std::to_string(i)})});
+    writes += encode({kMkdir, i, 0, zstrings({test_path("/") + std::to_string(i)})});
   }
   client.send_bytes(writes);
   for (int i = 0; i < count; ++i) ASSERT_EQ(client.reply().payload, kOk);
   EXPECT_EQ(status(client, "watches"), "1");
   std::size_t events = 0;
   std::string last;
-  for (; last != at(); ++events) {
-    const auto event = watcher.receive(support::kPatience);
+  for (; last != test_path(); ++events) {
+    const auto event = watcher.receive(support::kDefaultTimeout);
     ASSERT_TRUE(event) << "after " << events;
     last = event->payload.substr(0, event->payload.find('\0'));
     if (events == 0) last.clear();  // Ignore an initial watch event.
@@ -270,11 +270,11 @@ TEST_F(Limits, J14_CoalescesUnreadEventsAboveSixteenMiB) {
 TEST_F(Limits, J14_DeliversAllUnreadEventsBelowLimit) {
   Client client = connect();
   Client watcher = connect();
-  ASSERT_EQ(watcher.watch(at(), std::string(3900, 't')), kOk);
+  ASSERT_EQ(watcher.watch(test_path(), std::string(3900, 't')), kOk);
   std::string writes;
   const std::uint32_t count = 3500;
   for (std::uint32_t i = 0; i < count; ++i) {
-    writes += encode({kMkdir, i, 0, zstrings({at("/") + std::to_string(i)})});
+    writes += encode({kMkdir, i, 0, zstrings({test_path("/") + std::to_string(i)})});
   }
   client.send_bytes(writes);
   for (std::uint32_t i = 0; i < count; ++i) ASSERT_EQ(client.reply().payload, kOk);
@@ -283,7 +283,7 @@ TEST_F(Limits, J14_DeliversAllUnreadEventsBelowLimit) {
 
 TEST_F(Limits, J16_J20_J22_SurvivesRandomInput) {
   std::mt19937 random(42);
-  const auto below = [&random](std::size_t limit) {
+  const auto random_below = [&random](std::size_t limit) {
     return static_cast<std::uint32_t>(random() % limit);
   };
   Client other = connect();
@@ -292,20 +292,20 @@ TEST_F(Limits, J16_J20_J22_SurvivesRandomInput) {
     Client client = connect();
     std::string bytes;
     for (int frame = 0; frame < 20; ++frame) {
-      std::string payload(below(60), '\0');
+      std::string payload(random_below(60), '\0');
       for (char& byte : payload) {
         constexpr std::string_view kLikely("/aT0n\0\0", 7);
-        byte = below(4) != 0 ? kLikely[below(kLikely.size())] : static_cast<char>(below(256));
+        byte = random_below(4) != 0 ? kLikely[random_below(kLikely.size())] : static_cast<char>(random_below(256));
       }
-      bytes += encode({below(30), below(1000), below(3), payload});
+      bytes += encode({random_below(30), random_below(1000), random_below(3), payload});
     }
-    bytes.resize(bytes.size() - below(40));
+    bytes.resize(bytes.size() - random_below(40));
     try {
       client.send_bytes(bytes);
     } catch (const WireError&) {
       continue;  // The daemon closed the connection after an invalid header.
     }
-    if (round % 2 == 0) discard(client);
+    if (round % 2 == 0) discard_input(client);
     if (round % 10 == 0) (void)other.drain();
   }
   (void)other.drain();
@@ -322,7 +322,7 @@ class DescriptorLimit : public testing::Test {
   [[nodiscard]] int shortages_logged() const {
     const std::string log = daemon.output();
     int count = 0;
-    for (auto at = log.find(kShortage); at != std::string::npos; at = log.find(kShortage, at + 1)) {
+    for (auto pos = log.find(kShortage); pos != std::string::npos; pos = log.find(kShortage, pos + 1)) {
       ++count;
     }
     return count;
@@ -372,54 +372,54 @@ TEST_F(DescriptorLimit, G6_ShortageIsLoggedAtMostEveryTenSeconds) {
 }
 
 /// A resource limit under which a supervised daemon can serve fewer than `clients` clients.
-struct Room {
+struct ResourceLimit {
   const char* name;
   const char* limit;  ///< A prlimit(1) option.
   std::size_t clients;
 };
 
-class NoRoom : public testing::TestWithParam<Room> {
+class ResourceExhaustion : public testing::TestWithParam<ResourceLimit> {
  protected:
-  ~NoRoom() override {
+  ~ResourceExhaustion() override {
     if (HasFailure()) std::printf("daemon log:\n%s\n", daemon.output().c_str());
     (void)daemon.terminate();  // Killing the supervisor would make the daemon start a new one.
   }
 
-  static std::vector<std::string> below_supervisor() {
+  static std::vector<std::string> supervisor_command() {
     return {"/usr/bin/prlimit", GetParam().limit,
             required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise", "--"};
   }
-  void connect_more() {
+  void add_client() {
     clients.emplace_back(daemon.socket_path());
     clients.back().send({kRead, 7, 0, zstrings({"/a"})});
   }
   /// Receives one reply per client and returns the number of clients that were served. Clients are
   /// accepted in order, so these are at the front of `clients`.
-  std::size_t take_answered() {
-    std::size_t answered = 0;
-    while (answered < clients.size() &&
-           clients[answered].receive(answered <= kServedAtLeast ? kPatience : milliseconds(500))) {
-      ++answered;
+  std::size_t count_served() {
+    std::size_t served = 0;
+    while (served < clients.size() &&
+           clients[served].receive(served <= kMinServed ? kDefaultTimeout : milliseconds(500))) {
+      ++served;
     }
-    return answered;
+    return served;
   }
-  [[nodiscard]] int lines(const std::string& text) const {
+  [[nodiscard]] int count_log_lines(const std::string& text) const {
     const std::string log = daemon.output();
     int count = 0;
-    for (auto at = log.find(text); at != std::string::npos; at = log.find(text, at + 1)) ++count;
+    for (auto pos = log.find(text); pos != std::string::npos; pos = log.find(text, pos + 1)) ++count;
     return count;
   }
 
-  static constexpr std::size_t kServedAtLeast = 10;
-  VxenstoredProcess daemon{{.parent_dir = "/dev/shm", .wrapper = below_supervisor()}};
+  static constexpr std::size_t kMinServed = 10;
+  VxenstoredProcess daemon{{.parent_dir = "/dev/shm", .wrapper = supervisor_command()}};
   std::deque<Client> clients;
 };
 
 // Regression test: excess clients used to be accepted and then disconnected.
-TEST_P(NoRoom, Bug_ExcessClientsWaitUntilOthersDisconnect) {
-  for (std::size_t i = 0; i < GetParam().clients; ++i) connect_more();
-  const std::size_t served = take_answered();
-  ASSERT_GT(served, kServedAtLeast);
+TEST_P(ResourceExhaustion, Bug_ExcessClientsWaitUntilOthersDisconnect) {
+  for (std::size_t i = 0; i < GetParam().clients; ++i) add_client();
+  const std::size_t served = count_served();
+  ASSERT_GT(served, kMinServed);
   ASSERT_LT(served, GetParam().clients) << "the limit was not reached";
   for (std::size_t i = served; i < clients.size(); ++i) {
     ASSERT_FALSE(clients[i].closed_by_peer(milliseconds(0))) << i << " of " << clients.size();
@@ -438,18 +438,18 @@ TEST_P(NoRoom, Bug_ExcessClientsWaitUntilOthersDisconnect) {
   const auto periods = 1 + (std::chrono::steady_clock::now() - begin) / seconds(10);
   for (const char* const text :
        {"cannot accept new clients", "descriptor limit reached", "out of file descriptors"}) {
-    EXPECT_LE(lines(text), 1 + periods) << text;
+    EXPECT_LE(count_log_lines(text), 1 + periods) << text;
   }
   EXPECT_EQ(clients.back().write("/b", "w"), kOk);
 }
 
-INSTANTIATE_TEST_SUITE_P(Limits, NoRoom,
+INSTANTIATE_TEST_SUITE_P(Limits, ResourceExhaustion,
                          testing::Values(
-                             Room { "Descriptors", "--nofile=64:64", 100 }
+                             ResourceLimit { "Descriptors", "--nofile=64:64", 100 }
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)
                              // Enough address space for a session area with 256 slots.
                              ,
-                             Room{"Slots", "--as=48000000000", 320}
+                             ResourceLimit{"Slots", "--as=48000000000", 320}
 #endif
                              ),
                          [](const auto& info) { return info.param.name; });

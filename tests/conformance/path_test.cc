@@ -17,20 +17,20 @@ TEST_F(Paths, C1_L19_AcceptsOnlyValidCharacters) {
     if (c == '/') continue;
     const bool allowed = (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') ||
                          (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '@';
-    EXPECT_EQ(client_.write(at("/x") + c + "y", "v"), allowed ? kOk : "!EINVAL") << byte;
+    EXPECT_EQ(client_.write(test_path("/x") + c + "y", "v"), allowed ? kOk : "!EINVAL") << byte;
   }
-  EXPECT_EQ(client_.read(at("/x@y")), "v");
+  EXPECT_EQ(client_.read(test_path("/x@y")), "v");
 }
 
 TEST_F(Paths, C2_J23_MalformedPathsAreEinvalForEveryRequest) {
   for (const char* path : {"", "//", "/a//b", "/a/", "/local/domain/", "a//b", "a/", "//a"}) {
     for (const Type type : {kRead, kWrite, kMkdir, kRm, kDirectory, kGetPerms}) {
-      EXPECT_EQ(client_.ask(type, {path}), "!EINVAL") << type_name(type) << " " << path;
+      EXPECT_EQ(client_.request(type, {path}), "!EINVAL") << type_name(type) << " " << path;
     }
-    EXPECT_EQ(client_.ask(kWatch, {path, "t"}), "!EINVAL") << path;
-    EXPECT_EQ(client_.ask(kUnwatch, {path, "t"}), "!EINVAL") << path;
-    EXPECT_EQ(client_.ask(kSetPerms, {path, "n0"}), "!EINVAL") << path;
-    EXPECT_EQ(client_.ask(kDirectoryPart, {path, "0"}), "!EINVAL") << path;
+    EXPECT_EQ(client_.request(kWatch, {path, "t"}), "!EINVAL") << path;
+    EXPECT_EQ(client_.request(kUnwatch, {path, "t"}), "!EINVAL") << path;
+    EXPECT_EQ(client_.request(kSetPerms, {path, "n0"}), "!EINVAL") << path;
+    EXPECT_EQ(client_.request(kDirectoryPart, {path, "0"}), "!EINVAL") << path;
   }
 }
 
@@ -50,11 +50,11 @@ TEST_F(Paths, C5_L4_SocketPathLimitIs3072Bytes) {
 
 TEST_F(Paths, C5_LimitAppliesToResolvedRelativePath) {
   const std::string base = "/local/domain/0/";
-  const std::string rest(3072 - base.size(), 'p');
-  EXPECT_EQ(client_.write(rest, "v"), kOk);
-  EXPECT_EQ(client_.read(base + rest), "v");
-  EXPECT_EQ(client_.write(rest + "p", "v"), "!EINVAL");
-  EXPECT_EQ(client_.rm(rest), kOk);
+  const std::string relative(3072 - base.size(), 'p');
+  EXPECT_EQ(client_.write(relative, "v"), kOk);
+  EXPECT_EQ(client_.read(base + relative), "v");
+  EXPECT_EQ(client_.write(relative + "p", "v"), "!EINVAL");
+  EXPECT_EQ(client_.rm(relative), kOk);
 }
 
 TEST_F(Paths, C7_I12_InitialTreeContainsOnlyToolDirectory) {
@@ -74,16 +74,16 @@ TEST_F(Paths, C8_L8_ReleaseDomainIsReadableByAll) {
 }
 
 TEST_F(Paths, C9_C15_SocketsBypassPermissions) {
-  ASSERT_EQ(client_.write(at("/a/b"), "v"), kOk);
-  ASSERT_EQ(client_.set_perms(at("/a"), "n5"), kOk);
-  ASSERT_EQ(client_.set_perms(at("/a/b"), "n6 n0"), kOk);
-  EXPECT_EQ(client_.read(at("/a/b")), "v");
-  EXPECT_EQ(client_.write(at("/a/b"), "w"), kOk);
+  ASSERT_EQ(client_.write(test_path("/a/b"), "v"), kOk);
+  ASSERT_EQ(client_.set_perms(test_path("/a"), "n5"), kOk);
+  ASSERT_EQ(client_.set_perms(test_path("/a/b"), "n6 n0"), kOk);
+  EXPECT_EQ(client_.read(test_path("/a/b")), "v");
+  EXPECT_EQ(client_.write(test_path("/a/b"), "w"), kOk);
 }
 
 TEST_F(Paths, C14_PrivilegedClientsGetEnoentForMissingNodes) {
-  EXPECT_EQ(client_.read(at("/a/b/c/d")), "!ENOENT");
-  EXPECT_EQ(client_.perms(at("/a/b/c/d")), "!ENOENT");
+  EXPECT_EQ(client_.read(test_path("/a/b/c/d")), "!ENOENT");
+  EXPECT_EQ(client_.perms(test_path("/a/b/c/d")), "!ENOENT");
 }
 
 }  // namespace

@@ -11,7 +11,7 @@
 #include "tests/conformance/fixture.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::conformance {
@@ -21,12 +21,12 @@ using std::chrono::seconds;
 
 using support::contents;
 
-VxenstoredProcess started(std::vector<std::string> args) {
+VxenstoredProcess start_daemon(std::vector<std::string> args) {
   return VxenstoredProcess({.args = std::move(args), .parent_dir = "/dev/shm"});
 }
 
 TEST(DaemonProcess, I1_QuotaOptionsAppearInControlQuota) {
-  auto daemon = started({"-E", "11", "-S", "12", "-W", "13", "-t", "14", "-A", "15", "-M", "1600",
+  auto daemon = start_daemon({"-E", "11", "-S", "12", "-W", "13", "-t", "14", "-A", "15", "-M", "1600",
                          "-Q", "transaction-nodes=17", "-q", "memory=18"});
   Client client(daemon.socket_path());
   const std::string text = client.control({"quota"});
@@ -42,7 +42,7 @@ TEST(DaemonProcess, I1_QuotaOptionsAppearInControlQuota) {
 TEST(DaemonProcess, I1_I10_TraceFileAndTraceControl) {
   const TempDir dir("/dev/shm");
   const std::string file = dir.path() + "/trace";
-  auto daemon = started({"-T", file, "--trace-control=-obj"});
+  auto daemon = start_daemon({"-T", file, "--trace-control=-obj"});
   Client client(daemon.socket_path());
   ASSERT_EQ(client.write("/traced", "value"), kOk);
   // This round trip ensures that the previous reply has been traced.
@@ -54,7 +54,7 @@ TEST(DaemonProcess, I1_I10_TraceFileAndTraceControl) {
 }
 
 TEST(DaemonProcess, I2_RemovedOptionsWarnAndAreIgnored) {
-  auto daemon = started({"-D", "-P", "-R", "-I", "off", "-V"});
+  auto daemon = start_daemon({"-D", "-P", "-R", "-I", "off", "-V"});
   Client client(daemon.socket_path());
   EXPECT_EQ(client.list("/tool"), "xenstored");
   EXPECT_TRUE(eventually([&] { return daemon.output().find("-P") != std::string::npos; }));
@@ -63,7 +63,7 @@ TEST(DaemonProcess, I2_RemovedOptionsWarnAndAreIgnored) {
 TEST(DaemonProcess, I9_SighupReopensTraceFile) {
   const TempDir dir("/dev/shm");
   const std::string file = dir.path() + "/trace";
-  auto daemon = started({"-T", file});
+  auto daemon = start_daemon({"-T", file});
   Client client(daemon.socket_path());
   ASSERT_EQ(rename(file.c_str(), (file + ".1").c_str()), 0);
   daemon.process().signal(SIGHUP);
@@ -74,7 +74,7 @@ TEST(DaemonProcess, I9_SighupReopensTraceFile) {
 }
 
 TEST(DaemonProcess, I9_SigtermExitsCleanlyAndPreservesTree) {
-  auto daemon = started({});
+  auto daemon = start_daemon({});
   {
     Client client(daemon.socket_path());
     ASSERT_EQ(client.write("/kept", "v"), kOk);
@@ -86,15 +86,15 @@ TEST(DaemonProcess, I9_SigtermExitsCleanlyAndPreservesTree) {
 }
 
 TEST(DaemonProcess, Bug_I9_UserSignalsDoNotTerminateDaemon) {
-  auto daemon = started({});
+  auto daemon = start_daemon({});
   Client client(daemon.socket_path());
-  for (const int number : {SIGUSR1, SIGUSR2}) daemon.process().signal(number);
+  for (const int signal_number : {SIGUSR1, SIGUSR2}) daemon.process().signal(signal_number);
   EXPECT_TRUE(eventually([&] { return daemon.output().find("vxs export") != std::string::npos; }));
   EXPECT_EQ(client.list("/tool"), "xenstored");
 }
 
 TEST(DaemonProcess, I9_ClientDisconnectDoesNotRaiseSigpipe) {
-  auto daemon = started({});
+  auto daemon = start_daemon({});
   for (int i = 0; i < 20; ++i) {
     Client client(daemon.socket_path());
     std::string reads;
@@ -117,8 +117,8 @@ TEST(DaemonProcess, I6_I7_NotifiesReadyOnceRootIsReadable) {
                        .env = {{"XENSTORED_RUNDIR", dir.path()}, {"NOTIFY_SOCKET", path}},
                        .unset = {"XENSTORED_PATH"},
                        .output = dir.path() + "/output"});
-  const timeval patience{.tv_sec = 60, .tv_usec = 0};
-  setsockopt(receiver, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+  const timeval timeout{.tv_sec = 60, .tv_usec = 0};
+  setsockopt(receiver, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
   char text[256];
   const ssize_t length = recv(receiver, text, sizeof text, 0);
   close(receiver);
@@ -135,12 +135,12 @@ TEST(DaemonProcess, I5_I8_DaemonModeIsReadyWhenParentExits) {
                        .env = {{"XENSTORED_RUNDIR", dir.path()}},
                        .unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"},
                        .output = dir.path() + "/output"});
-  ASSERT_EQ(parent.wait(kPatience), 0) << contents(dir.path() + "/output");
+  ASSERT_EQ(parent.wait(kDefaultTimeout), 0) << contents(dir.path() + "/output");
   const pid_t pid = std::stoi(contents(dir.path() + "/pid"));
   EXPECT_EQ(Client(dir.path() + "/socket").read("/"), "");
-  struct stat found {};
-  ASSERT_EQ(stat((dir.path() + "/pid").c_str(), &found), 0);
-  EXPECT_EQ(found.st_mode & 07777, 0600U);
+  struct stat file_stat {};
+  ASSERT_EQ(stat((dir.path() + "/pid").c_str(), &file_stat), 0);
+  EXPECT_EQ(file_stat.st_mode & 07777, 0600U);
   EXPECT_NE(getsid(pid), getsid(0)) << "the daemon must start a new session";
   ASSERT_EQ(kill(pid, SIGTERM), 0);
   EXPECT_TRUE(eventually([&] { return kill(pid, 0) != 0; }));
@@ -154,20 +154,20 @@ TEST(DaemonProcess, I12_A1_XenstoredPathOverridesSocketPath) {
        .env = {{"XENSTORED_RUNDIR", dir.path()}, {"XENSTORED_PATH", socket_path}},
        .unset = {"NOTIFY_SOCKET"},
        .output = dir.path() + "/output"});
-  wait_until_answering(daemon, socket_path, dir.path() + "/output", kPatience);
+  wait_for_daemon_ready(daemon, socket_path, dir.path() + "/output", kDefaultTimeout);
   EXPECT_NE(access((dir.path() + "/socket").c_str(), F_OK), 0);
 }
 
 TEST(DaemonProcess, I12_StateDirectoriesAreOwnerOnly) {
-  auto daemon = started({});
+  auto daemon = start_daemon({});
   Client client(daemon.socket_path());
   ASSERT_EQ(client.write("/a", "v"), kOk);
   // The history directory is created asynchronously.
   EXPECT_TRUE(eventually([&] { return access(daemon.history_dir().c_str(), F_OK) == 0; }));
   for (const auto& path : {daemon.history_dir(), daemon.journal_dir()}) {
-    struct stat found {};
-    ASSERT_EQ(stat(path.c_str(), &found), 0) << path;
-    EXPECT_EQ(found.st_mode & 077, 0U) << path;
+    struct stat file_stat {};
+    ASSERT_EQ(stat(path.c_str(), &file_stat), 0) << path;
+    EXPECT_EQ(file_stat.st_mode & 077, 0U) << path;
   }
 }
 

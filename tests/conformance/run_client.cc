@@ -4,7 +4,7 @@
 
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::conformance {
@@ -23,7 +23,7 @@ ClientResult run_client(const std::string& rundir, const std::vector<std::string
   command.unset = {"XENSTORED_PATH"};
   command.output = output;
   support::ChildProcess child(command);
-  const auto status = child.wait(support::kPatience);
+  const auto status = child.wait(support::kDefaultTimeout);
   ClientResult result;
   if (status && WIFEXITED(*status)) result.exit_code = WEXITSTATUS(*status);
   result.output = support::contents(output);

@@ -23,7 +23,7 @@
 #include "daemon/host/process/descriptor.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/temp_dir.hh"
 
@@ -42,10 +42,10 @@ constexpr int kInfo = 3 * 8 + 6;
 
 /// Mounts a private /dev for this process and its children. It contains the devices that the daemon
 /// needs, but not /dev/log.
-class OwnDevices {
+class PrivateDevMount {
  public:
-  OwnDevices() {
-    test::leave_mount_namespace();
+  PrivateDevMount() {
+    test::unshare_mount_namespace();
     std::map<std::string, process::Descriptor> devices;
     for (const std::string name : {"null", "zero", "random", "urandom"}) {
       devices[name] = process::Descriptor(::open(("/dev/" + name).c_str(), O_PATH | O_CLOEXEC));
@@ -56,15 +56,15 @@ class OwnDevices {
       mount("/proc/self/fd/" + std::to_string(device.get()), "/dev/" + name, nullptr, MS_BIND);
     }
   }
-  ~OwnDevices() { (void)::umount2("/dev", MNT_DETACH); }
-  OwnDevices(const OwnDevices&) = delete;
-  OwnDevices& operator=(const OwnDevices&) = delete;
+  ~PrivateDevMount() { (void)::umount2("/dev", MNT_DETACH); }
+  PrivateDevMount(const PrivateDevMount&) = delete;
+  PrivateDevMount& operator=(const PrivateDevMount&) = delete;
 
  private:
-  static void mount(const std::string& what, const std::string& where, const char* type,
+  static void mount(const std::string& source, const std::string& target, const char* type,
                     unsigned long flags) {
-    if (::mount(what.c_str(), where.c_str(), type, flags, nullptr) != 0) {
-      throw std::runtime_error("mount " + where + ": " + std::strerror(errno));
+    if (::mount(source.c_str(), target.c_str(), type, flags, nullptr) != 0) {
+      throw std::runtime_error("mount " + target + ": " + std::strerror(errno));
     }
   }
 };
@@ -83,8 +83,8 @@ class Syslog {
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
     std::strcpy(address.sun_path, "/dev/log");
-    const timeval patience{.tv_sec = support::kPatience / 1s, .tv_usec = 0};
-    (void)::setsockopt(fd_, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+    const timeval timeout{.tv_sec = support::kDefaultTimeout / 1s, .tv_usec = 0};
+    (void)::setsockopt(fd_, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
     if (::bind(fd_, reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
       throw std::runtime_error(std::string("bind /dev/log: ") + std::strerror(errno));
     }
@@ -110,23 +110,23 @@ class Syslog {
   }
 
   /// Returns all pending messages without blocking.
-  std::string rest() {
-    std::string all;
+  std::string drain() {
+    std::string messages;
     char bytes[8192];
     ssize_t length = 0;
     while ((length = ::recv(fd_, bytes, sizeof bytes, MSG_DONTWAIT)) > 0) {
-      all.append(bytes, static_cast<std::size_t>(length)) += '\n';
+      messages.append(bytes, static_cast<std::size_t>(length)) += '\n';
     }
-    return all;
+    return messages;
   }
 
  private:
   /// Parses a message such as "<30>Nov 22 07:16:05 xenstored[123]: text".
   static Line parse(const std::string& datagram) {
-    static const std::regex form(
+    static const std::regex pattern(
         "<(\\d+)>\\w{3} [ \\d]\\d \\d\\d:\\d\\d:\\d\\d (\\w+)\\[(\\d+)\\]: (.*)\n?");
     std::smatch parts;
-    if (!std::regex_match(datagram, parts, form)) return {.text = datagram};
+    if (!std::regex_match(datagram, parts, pattern)) return {.text = datagram};
     return {.priority = std::stoi(parts[1]),
             .ident = parts[2],
             .pid = std::stoi(parts[3]),
@@ -152,13 +152,13 @@ class DaemonLog : public testing::TestWithParam<const char*> {
          .env = {{"XENSTORED_RUNDIR", dir_.path()}},
          .unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"},
          .output = dir_.path() + "/output"});
-    ASSERT_EQ(parent.wait(support::kPatience), 0);
+    ASSERT_EQ(parent.wait(support::kDefaultTimeout), 0);
     std::ifstream(dir_.path() + "/pid") >> pid_;
     ASSERT_GT(pid_, 0);
   }
 
   TempDir dir_;
-  OwnDevices devices_;
+  PrivateDevMount devices_;
   Syslog syslog_;
   /// From the PID file. This is the supervisor's PID if connections are preserved.
   pid_t pid_ = 0;
@@ -169,18 +169,18 @@ TEST_P(DaemonLog, I8_UsesXenstoredIdentAndDaemonFacility) {
   const auto warning = syslog_.next("option -V,--verbose");
   ASSERT_TRUE(warning);
   EXPECT_EQ(warning->priority, kWarning);
-  const auto serving = syslog_.next(" ready: ");
-  ASSERT_TRUE(serving);
-  EXPECT_EQ(serving->priority, kInfo);
-  const bool kept = std::string_view(GetParam()) == "on";
-  EXPECT_EQ(serving->pid == pid_, !kept) << "the PID must be that of the logging process";
-  if (kept) {
-    ASSERT_GT(serving->pid, 1);
-    ASSERT_EQ(::kill(serving->pid, SIGKILL), 0);
-    const auto died = syslog_.next("exited unexpectedly");
-    ASSERT_TRUE(died);
-    EXPECT_EQ(died->priority, kError);
-    EXPECT_EQ(died->pid, pid_);
+  const auto ready = syslog_.next(" ready: ");
+  ASSERT_TRUE(ready);
+  EXPECT_EQ(ready->priority, kInfo);
+  const bool supervised = std::string_view(GetParam()) == "on";
+  EXPECT_EQ(ready->pid == pid_, !supervised) << "the PID must be that of the logging process";
+  if (supervised) {
+    ASSERT_GT(ready->pid, 1);
+    ASSERT_EQ(::kill(ready->pid, SIGKILL), 0);
+    const auto crash_report = syslog_.next("exited unexpectedly");
+    ASSERT_TRUE(crash_report);
+    EXPECT_EQ(crash_report->priority, kError);
+    EXPECT_EQ(crash_report->pid, pid_);
     ASSERT_TRUE(syslog_.next(" ready: ")) << "the restarted daemon must log too";
   }
   ASSERT_EQ(::kill(pid_, SIGTERM), 0);
@@ -192,20 +192,20 @@ TEST_P(DaemonLog, I8_UsesXenstoredIdentAndDaemonFacility) {
 TEST_P(DaemonLog, Bug_I8_LogsCauseOfFailedRestart) {
   if (std::string_view(GetParam()) != "on") GTEST_SKIP() << "restarting requires a supervisor";
   ASSERT_NO_FATAL_FAILURE(start());
-  const auto serving = syslog_.next(" ready: ");
-  ASSERT_TRUE(serving);
+  const auto ready = syslog_.next(" ready: ");
+  ASSERT_TRUE(ready);
   const std::string journal = dir_.path() + "/journal";
   // Stop the running daemon first. Otherwise it would recreate the directory, or log the error that
   // the test expects from its successor.
-  ASSERT_EQ(::kill(serving->pid, SIGSTOP), 0);
+  ASSERT_EQ(::kill(ready->pid, SIGSTOP), 0);
   std::filesystem::rename(journal, journal + "-aside");
   std::ofstream(journal) << "in the way";
-  ASSERT_EQ(::kill(serving->pid, SIGKILL), 0);
-  const auto why = syslog_.next(journal + ": Not a directory");
+  ASSERT_EQ(::kill(ready->pid, SIGKILL), 0);
+  const auto failure = syslog_.next(journal + ": Not a directory");
   std::filesystem::remove(journal);
   std::filesystem::rename(journal + "-aside", journal);
-  ASSERT_TRUE(why);
-  EXPECT_EQ(why->priority, kCritical);
+  ASSERT_TRUE(failure);
+  EXPECT_EQ(failure->priority, kCritical);
   EXPECT_TRUE(syslog_.next(" ready: "));
 }
 
@@ -213,11 +213,11 @@ TEST_P(DaemonLog, Bug_I8_SecondInstanceDoesNotLogReady) {
   ASSERT_NO_FATAL_FAILURE(start());
   ASSERT_TRUE(syslog_.next(" ready: "));
   ASSERT_NO_FATAL_FAILURE(start());
-  EXPECT_EQ(syslog_.rest().find(" ready: "), std::string::npos);
+  EXPECT_EQ(syslog_.drain().find(" ready: "), std::string::npos);
 }
 
 INSTANTIATE_TEST_SUITE_P(Connections, DaemonLog, testing::Values("on", "off"),
-                         [](const auto& one) { return std::string(one.param); });
+                         [](const auto& info) { return std::string(info.param); });
 
 }  // namespace
 }  // namespace vxs::conformance

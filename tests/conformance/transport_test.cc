@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "tests/conformance/fixture.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::conformance {
 namespace {
@@ -15,8 +15,8 @@ using std::chrono::seconds;
 class Transport : public Conformance {};
 
 mode_t mode_of(const std::string& path) {
-  struct stat found {};
-  return stat(path.c_str(), &found) == 0 ? found.st_mode & 07777 : 0;
+  struct stat file_stat {};
+  return stat(path.c_str(), &file_stat) == 0 ? file_stat.st_mode & 07777 : 0;
 }
 
 std::string header_of_length(std::uint32_t length) {
@@ -40,12 +40,12 @@ TEST_F(Transport, A4_AnySocketClientIsPrivileged) {
   VxenstoredProcess other({.parent_dir = "/dev/shm"});
   ASSERT_EQ(chmod(other.dir().c_str(), 0755), 0);
   ASSERT_EQ(chmod(other.socket_path().c_str(), 0666), 0);
-  ChildProcess nobody({.argv = {"/usr/bin/setpriv", "--reuid=65534", "--regid=65534",
+  ChildProcess unprivileged_client({.argv = {"/usr/bin/setpriv", "--reuid=65534", "--regid=65534",
                                 "--clear-groups", "/usr/bin/xenstore-write", "/byNobody", "1"},
                        .env = {{"XENSTORED_RUNDIR", other.dir()}},
                        .unset = {"XENSTORED_PATH"},
                        .output = {}});
-  EXPECT_EQ(nobody.wait(support::kPatience), 0);
+  EXPECT_EQ(unprivileged_client.wait(support::kDefaultTimeout), 0);
   EXPECT_EQ(Client(other.socket_path()).read("/byNobody"), "1");
 }
 
@@ -60,16 +60,16 @@ TEST_F(Transport, A5_ReplyEchoesRequestIdsAndType) {
 
 TEST_F(Transport, A5_EventsCarryNoIds) {
   Client client = connect();
-  client.send({kWatch, 5, 0, zstrings({at(), "t"})});
+  client.send({kWatch, 5, 0, zstrings({test_path(), "t"})});
   EXPECT_EQ(client.receive(), (Frame{kWatch, 5, 0, kOk}));
-  EXPECT_EQ(client.receive(), (Frame{kWatchEvent, 0, 0, zstrings({at(), "t"})}));
+  EXPECT_EQ(client.receive(), (Frame{kWatchEvent, 0, 0, zstrings({test_path(), "t"})}));
 }
 
 TEST_F(Transport, A6_Payload4096IsLegal) {
   Client client = connect();
-  const std::string value(4096 - at().size() - 1, 'v');
-  EXPECT_EQ(client.write(at(), value), kOk);
-  EXPECT_EQ(client.read(at()), value);
+  const std::string value(4096 - test_path().size() - 1, 'v');
+  EXPECT_EQ(client.write(test_path(), value), kOk);
+  EXPECT_EQ(client.read(test_path()), value);
 }
 
 TEST_F(Transport, A7_OversizedMessageClosesConnectionWithoutReply) {
@@ -81,12 +81,12 @@ TEST_F(Transport, A7_OversizedMessageClosesConnectionWithoutReply) {
 
 TEST_F(Transport, A7_RequestsBeforeOversizedMessageAreApplied) {
   Client client = connect();
-  client.send_bytes(encode({kWrite, 1, 0, zstrings({at()}) + "x"}) + header_of_length(5000) +
-                    encode({kWrite, 2, 0, zstrings({at("/never")}) + "x"}));
+  client.send_bytes(encode({kWrite, 1, 0, zstrings({test_path()}) + "x"}) + header_of_length(5000) +
+                    encode({kWrite, 2, 0, zstrings({test_path("/never")}) + "x"}));
   EXPECT_TRUE(client.closed_by_peer(seconds(5)));
   Client other = connect();
-  EXPECT_EQ(other.read(at()), "x");
-  EXPECT_EQ(other.read(at("/never")), "!ENOENT");
+  EXPECT_EQ(other.read(test_path()), "x");
+  EXPECT_EQ(other.read(test_path("/never")), "!ENOENT");
 }
 
 TEST_F(Transport, A8_J20_NegativeLengthClosesConnectionWithoutLivelock) {
@@ -96,20 +96,20 @@ TEST_F(Transport, A8_J20_NegativeLengthClosesConnectionWithoutLivelock) {
     EXPECT_TRUE(client.closed_by_peer(seconds(5))) << length;
   }
   Client other = connect();
-  EXPECT_EQ(other.write(at(), ""), kOk);
+  EXPECT_EQ(other.write(test_path(), ""), kOk);
 }
 
 TEST_F(Transport, A9_EmptyPayloadGetsImmediateReply) {
   Client client = connect();
   for (const std::uint32_t type : {kRead, kWrite, kWatch, kTransactionEnd, kControl, kSetQuota}) {
-    EXPECT_EQ(client.ask(type, ""), "!EINVAL") << type_name(type);
+    EXPECT_EQ(client.request(type, ""), "!EINVAL") << type_name(type);
   }
-  EXPECT_EQ(client.ask(kResetWatches, ""), kOk);
+  EXPECT_EQ(client.request(kResetWatches, ""), kOk);
 }
 
 TEST_F(Transport, A10_ReassemblesFragmentedRequest) {
   Client client = connect();
-  const std::string bytes = encode({kWrite, 3, 0, zstrings({at()}) + "slow"});
+  const std::string bytes = encode({kWrite, 3, 0, zstrings({test_path()}) + "slow"});
   for (const char byte : bytes) {
     client.send_bytes(std::string_view(&byte, 1));
     std::this_thread::sleep_for(std::chrono::microseconds(200));
@@ -121,7 +121,7 @@ TEST_F(Transport, A10_HandlesPipelinedRequestsEndingInPartialMessage) {
   Client client = connect();
   std::string bytes;
   for (std::uint32_t i = 0; i < 300; ++i) {
-    bytes += encode({kWrite, i, 0, zstrings({at("/") + std::to_string(i)}) + "v"});
+    bytes += encode({kWrite, i, 0, zstrings({test_path("/") + std::to_string(i)}) + "v"});
   }
   const std::size_t cut = bytes.size() - 7;
   client.send_bytes(std::string_view(bytes).substr(0, cut));
@@ -134,19 +134,19 @@ TEST_F(Transport, A10_HandlesPipelinedRequestsEndingInPartialMessage) {
 }
 
 TEST_F(Transport, A10_PartialMessageDoesNotBlockOtherClients) {
-  Client half = connect();
-  half.send_bytes(encode({kRead, 1, 0, zstrings({"/"})}).substr(0, 9));
+  Client partial_sender = connect();
+  partial_sender.send_bytes(encode({kRead, 1, 0, zstrings({"/"})}).substr(0, 9));
   Client other = connect();
   EXPECT_EQ(other.list("/tool"), "xenstored");
 }
 
 TEST_F(Transport, A11_L1_PipelinedRepliesArriveInOrder) {
   Client client = connect();
-  ASSERT_EQ(client.write(at(), "value"), kOk);
+  ASSERT_EQ(client.write(test_path(), "value"), kOk);
   std::string bytes;
   for (std::uint32_t i = 0; i < 900; i += 3) {
-    bytes += encode({kRead, i, 0, zstrings({at()})});
-    bytes += encode({kRead, i + 1, 0, zstrings({at("/missing")})});
+    bytes += encode({kRead, i, 0, zstrings({test_path()})});
+    bytes += encode({kRead, i + 1, 0, zstrings({test_path("/missing")})});
     bytes += encode({kDirectory, i + 2, 0, zstrings({"/tool"})});
   }
   client.send_bytes(bytes);
@@ -165,8 +165,8 @@ TEST_F(Transport, A11_K1_AllRequestsMayUseIdZero) {
 
 TEST_F(Transport, A12_RequestSentBeforeCloseIsApplied) {
   for (int i = 0; i < 20; ++i) {
-    connect().send({kWrite, 1, 0, zstrings({at("/") + std::to_string(i)}) + "x"});
-    ASSERT_TRUE(eventually([&] { return connect().read(at("/") + std::to_string(i)) == "x"; }))
+    connect().send({kWrite, 1, 0, zstrings({test_path("/") + std::to_string(i)}) + "x"});
+    ASSERT_TRUE(eventually([&] { return connect().read(test_path("/") + std::to_string(i)) == "x"; }))
         << i;
   }
 }
@@ -176,18 +176,18 @@ TEST_F(Transport, A12_PipelinedRequestsSentBeforeCloseAreApplied) {
     Client client = connect();
     std::string bytes;
     for (std::uint32_t i = 0; i < 500; ++i) {
-      bytes += encode({kWrite, i, 0, zstrings({at("/") + std::to_string(i)}) + "x"});
+      bytes += encode({kWrite, i, 0, zstrings({test_path("/") + std::to_string(i)}) + "x"});
     }
     client.send_bytes(bytes);
   }
-  EXPECT_TRUE(eventually([&] { return connect().read(at("/499")) == "x"; }));
+  EXPECT_TRUE(eventually([&] { return connect().read(test_path("/499")) == "x"; }));
 }
 
 TEST_F(Transport, A12_RequestsSentBeforeHalfCloseGetReplies) {
   Client client = connect();
   std::string bytes;
   for (std::uint32_t i = 0; i < 100; ++i) {
-    bytes += encode({kWrite, i, 0, zstrings({at("/") + std::to_string(i)}) + "x"});
+    bytes += encode({kWrite, i, 0, zstrings({test_path("/") + std::to_string(i)}) + "x"});
   }
   client.send_bytes(bytes);
   ASSERT_EQ(shutdown(client.fd(), SHUT_WR), 0);
@@ -197,12 +197,12 @@ TEST_F(Transport, A12_RequestsSentBeforeHalfCloseGetReplies) {
 
 TEST_F(Transport, A12_PartialRequestAtEofIsDiscarded) {
   Client client = connect();
-  client.send_bytes(encode({kWrite, 1, 0, zstrings({at()}) + "whole"}) +
-                    encode({kWrite, 2, 0, zstrings({at()}) + "half a value"}).substr(0, 40));
+  client.send_bytes(encode({kWrite, 1, 0, zstrings({test_path()}) + "whole"}) +
+                    encode({kWrite, 2, 0, zstrings({test_path()}) + "half a value"}).substr(0, 40));
   ASSERT_EQ(shutdown(client.fd(), SHUT_WR), 0);
   EXPECT_EQ(client.receive(), (Frame{kWrite, 1, 0, kOk}));
   EXPECT_TRUE(client.closed_by_peer(seconds(5)));
-  EXPECT_EQ(connect().read(at()), "whole");
+  EXPECT_EQ(connect().read(test_path()), "whole");
 }
 
 TEST_F(Transport, A12_E7_DisconnectDropsWatchesAndTransactions) {
@@ -211,25 +211,25 @@ TEST_F(Transport, A12_E7_DisconnectDropsWatchesAndTransactions) {
   const std::string transactions = status(other, "transactions");
   {
     Client client = connect();
-    ASSERT_EQ(client.watch(at(), "t"), kOk);
-    ASSERT_EQ(client.write(at(), "x", client.start()), kOk);
+    ASSERT_EQ(client.watch(test_path(), "t"), kOk);
+    ASSERT_EQ(client.write(test_path(), "x", client.start()), kOk);
     EXPECT_NE(status(other, "watches"), watches);
     EXPECT_NE(status(other, "transactions"), transactions);
   }
   EXPECT_TRUE(eventually([&] {
     return status(other, "watches") == watches && status(other, "transactions") == transactions;
   }));
-  EXPECT_EQ(other.read(at()), "!ENOENT");
+  EXPECT_EQ(other.read(test_path()), "!ENOENT");
 }
 
 TEST_F(Transport, A14_StalledReaderDoesNotBlockOtherClients) {
   Client stalled = connect();
-  ASSERT_EQ(stalled.write(at(), std::string(4000, 'v')), kOk);
+  ASSERT_EQ(stalled.write(test_path(), std::string(4000, 'v')), kOk);
   std::string bytes;
-  for (std::uint32_t i = 0; i < 1500; ++i) bytes += encode({kRead, i, 0, zstrings({at()})});
+  for (std::uint32_t i = 0; i < 1500; ++i) bytes += encode({kRead, i, 0, zstrings({test_path()})});
   stalled.send_bytes(bytes);
   Client other = connect();
-  for (int i = 0; i < 100; ++i) ASSERT_EQ(other.read(at()).size(), 4000U);
+  for (int i = 0; i < 100; ++i) ASSERT_EQ(other.read(test_path()).size(), 4000U);
   // The stalled client receives all its replies once it resumes reading.
   for (std::uint32_t i = 0; i < 1500; ++i) {
     const auto frame = stalled.receive();

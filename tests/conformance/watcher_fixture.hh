@@ -26,9 +26,9 @@ class Dom0RingClient final : public Client {
  private:
   bool fill(Deadline deadline) override {
     using std::chrono::milliseconds;
-    const auto left = std::chrono::ceil<milliseconds>(deadline - std::chrono::steady_clock::now());
-    const auto frame = ring_.receive(std::max(left, milliseconds(0)));
-    if (frame) arrived(encode(*frame));
+    const auto remaining = std::chrono::ceil<milliseconds>(deadline - std::chrono::steady_clock::now());
+    const auto frame = ring_.receive(std::max(remaining, milliseconds(0)));
+    if (frame) append_input(encode(*frame));
     return frame.has_value();
   }
 
@@ -50,12 +50,12 @@ class WatcherTest : public Conformance, public testing::WithParamInterface<std::
 
  private:
   static inline std::unique_ptr<FakeMachine> machine_;
-  const std::unique_ptr<Client> owned_ = GetParam() == "ring"
+  const std::unique_ptr<Client> owned_client_ = GetParam() == "ring"
                                              ? std::make_unique<Dom0RingClient>(*machine_)
                                              : std::make_unique<Client>(connect());
 
  protected:
-  Client& client_ = *owned_;
+  Client& client_ = *owned_client_;
 };
 
 }  // namespace vxs::conformance

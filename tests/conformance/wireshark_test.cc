@@ -41,9 +41,9 @@ class Wireshark : public testing::Test {
     prctl(PR_SET_NAME, "xl");  // The daemon uses the process name to identify the client.
     dom0_.emplace(daemon_.socket_path());
     machine_.create_domain(kGuest);
-    EXPECT_EQ(make_home(*dom0_, kGuest), "");
+    EXPECT_EQ(create_domain_path(*dom0_, kGuest), "");
     guest_.emplace(machine_.machine(), kGuest);
-    EXPECT_EQ(dom0_->ask(kIntroduce, guest_->introduction()), kOk);
+    EXPECT_EQ(dom0_->request(kIntroduce, guest_->introduce_payload()), kOk);
   }
 
   /// Runs tshark on the trace and returns its output lines.
@@ -63,7 +63,7 @@ class Wireshark : public testing::Test {
   }
   /// Returns one row, such as "5 reply READ /local/domain/5/x ENOENT", for each message that
   /// matches `filter`.
-  [[nodiscard]] Rows passing(const std::string& filter) const {
+  [[nodiscard]] Rows filter_rows(const std::string& filter) const {
     Rows rows =
         tshark("-Y '" + filter +
                "' -T fields -E separator=/s -e xenstore.domid -e xenstore.kind -e xenstore.type "
@@ -83,11 +83,11 @@ class Wireshark : public testing::Test {
 
 /// Sends a request and disconnects before the daemon reads it, so that the trace contains a request
 /// without a reply.
-void ask_and_go(VxenstoredProcess& daemon, const std::string& trace) {
+void send_and_disconnect(VxenstoredProcess& daemon, const std::string& trace) {
   daemon.process().signal(SIGSTOP);
   {
-    Client hasty(daemon.socket_path());
-    hasty.send({kRead, 1, 0, zstrings({"/unheard"})});
+    Client short_lived(daemon.socket_path());
+    short_lived.send({kRead, 1, 0, zstrings({"/unheard"})});
   }
   daemon.process().signal(SIGCONT);
   EXPECT_TRUE(eventually([&] { return contents(trace).find("/unheard") != std::string::npos; }));
@@ -98,8 +98,8 @@ Rows documented_filters() {
   const std::string text = contents(kSource + "/docs/how-to/packet-trace.md");
   const std::regex row(R"(\n\| [^|]*\? \| `([^`]*)` \|)");
   Rows filters;
-  for (std::sregex_iterator at(text.begin(), text.end(), row), end; at != end; ++at) {
-    filters.push_back(at->str(1));
+  for (std::sregex_iterator match(text.begin(), text.end(), row), end; match != end; ++match) {
+    filters.push_back(match->str(1));
   }
   return filters;
 }
@@ -107,13 +107,13 @@ Rows documented_filters() {
 TEST_F(Wireshark, DocumentedFiltersMatchExpectedMessages) {
   Client& dom0 = *dom0_;
   FakeGuest& guest = *guest_;
-  const std::string home = "/local/domain/5/";
-  ASSERT_EQ(dom0.write(home + "large", std::string(2000, 'x')), kOk);
+  const std::string domain_path = "/local/domain/5/";
+  ASSERT_EQ(dom0.write(domain_path + "large", std::string(2000, 'x')), kOk);
   ASSERT_EQ(dom0.control({"logfile", trace_}), "OK");
 
-  ASSERT_EQ(dom0.watch(home + "data", "token"), kOk);
+  ASSERT_EQ(dom0.watch(domain_path + "data", "token"), kOk);
   const auto tx = dom0.start();
-  ASSERT_EQ(dom0.read(home + "data", tx), "!ENOENT");
+  ASSERT_EQ(dom0.read(domain_path + "data", tx), "!ENOENT");
   ASSERT_EQ(write(guest, "data", "1"), "");
   ASSERT_EQ(dom0.write("/result", "1", tx), kOk);
   ASSERT_EQ(dom0.commit(tx), "!EAGAIN");
@@ -128,32 +128,32 @@ TEST_F(Wireshark, DocumentedFiltersMatchExpectedMessages) {
   }));
   std::this_thread::sleep_for(std::chrono::milliseconds(50));
   ASSERT_EQ(guest.reply().payload.size(), 2000U);
-  ask_and_go(daemon_, trace_);
+  send_and_disconnect(daemon_, trace_);
   ASSERT_EQ(dom0.control({"log", "off"}), "OK");
 
-  const std::string data = home + "data";
-  const std::string state = home + "device/vif/0/state";
-  const Rows of_guest{"5 request WRITE " + data,           "5 reply WRITE " + data,
+  const std::string data = domain_path + "data";
+  const std::string state = domain_path + "device/vif/0/state";
+  const Rows guest_rows{"5 request WRITE " + data,           "5 reply WRITE " + data,
                       "5 request WRITE /local/domain/0/x", "5 reply WRITE /local/domain/0/x EACCES",
                       "5 request WRITE " + state,          "5 reply WRITE " + state,
                       "5 request WRITE " + state,          "5 reply WRITE " + state,
-                      "5 request READ " + home + "large",  "5 reply READ " + home + "large"};
-  const Rows of_transaction{"0 request TRANSACTION_START", "0 reply TRANSACTION_START",
+                      "5 request READ " + domain_path + "large",  "5 reply READ " + domain_path + "large"};
+  const Rows transaction_rows{"0 request TRANSACTION_START", "0 reply TRANSACTION_START",
                             "0 request READ " + data,      "0 reply READ " + data + " ENOENT",
                             "0 request WRITE /result",     "0 reply WRITE /result",
                             "0 request TRANSACTION_END",   "0 reply TRANSACTION_END EAGAIN"};
   const std::string event = "0 event WATCH_EVENT " + data;
-  Rows of_xl = of_transaction;
-  of_xl.insert(of_xl.end(), {"0 request WATCH " + data, "0 reply WATCH " + data, event, event,
+  Rows xl_rows = transaction_rows;
+  xl_rows.insert(xl_rows.end(), {"0 request WATCH " + data, "0 reply WATCH " + data, event, event,
                              "0 request READ /unheard", "0 request CONTROL"});
   // Client::watch() uses this round trip to wait for the initial event.
-  of_xl.insert(of_xl.end(), {"0 request GET_DOMAIN_PATH", "0 reply GET_DOMAIN_PATH"});
+  xl_rows.insert(xl_rows.end(), {"0 request GET_DOMAIN_PATH", "0 reply GET_DOMAIN_PATH"});
   // The reply to `logfile` is sent after tracing has started.
-  of_xl.emplace_back("0 reply CONTROL");
+  xl_rows.emplace_back("0 reply CONTROL");
 
-  std::map<std::string, testing::Matcher<Rows>> answers{
-      {R"(xenstore.domid == 5)", UnorderedElementsAreArray(of_guest)},
-      {"xenstore.client contains \" xl)\"", UnorderedElementsAreArray(of_xl)},
+  std::map<std::string, testing::Matcher<Rows>> expected{
+      {R"(xenstore.domid == 5)", UnorderedElementsAreArray(guest_rows)},
+      {"xenstore.client contains \" xl)\"", UnorderedElementsAreArray(xl_rows)},
       {R"(xenstore.path == "/local/domain/5/data")",
        UnorderedElementsAre("0 request WATCH " + data, "0 reply WATCH " + data, event,
                             "0 request READ " + data, "0 reply READ " + data + " ENOENT",
@@ -162,24 +162,24 @@ TEST_F(Wireshark, DocumentedFiltersMatchExpectedMessages) {
        ElementsAre("0 reply READ " + data + " ENOENT", "0 reply TRANSACTION_END EAGAIN",
                    "5 reply WRITE /local/domain/0/x EACCES")},
       {R"(xenstore.error == "EAGAIN")", ElementsAre("0 reply TRANSACTION_END EAGAIN")},
-      {R"(xenstore.transaction == 42)", testing::ElementsAreArray(of_transaction)},
+      {R"(xenstore.transaction == 42)", testing::ElementsAreArray(transaction_rows)},
       // Other replies may also be slow on a busy machine.
       {R"(xenstore.kind == "reply" && xenstore.time > 0.01)",
-       Contains("5 reply READ " + home + "large")},
+       Contains("5 reply READ " + domain_path + "large")},
       {R"(xenstore.kind == "request" && !xenstore.reply_in)",
        ElementsAre("0 request READ /unheard", "0 request CONTROL")},
       {R"(xenstore.kind == "event" && xenstore.domid == 0)", ElementsAre(event, event)},
       {R"(xenstore.type == "WRITE" && xenstore.path matches "/vif/.*/state$" && xenstore.value == "4")",
        ElementsAre("5 request WRITE " + state)},
   };
-  const Rows began = tshark("-Y 'xenstore.error == \"EAGAIN\"' -T fields -e xenstore.transaction");
-  ASSERT_EQ(began.size(), 1U);
+  const Rows transaction_frames = tshark("-Y 'xenstore.error == \"EAGAIN\"' -T fields -e xenstore.transaction");
+  ASSERT_EQ(transaction_frames.size(), 1U);
   const Rows filters = documented_filters();
-  EXPECT_EQ(filters.size(), answers.size());
+  EXPECT_EQ(filters.size(), expected.size());
   for (const auto& filter : filters) {
-    ASSERT_TRUE(answers.contains(filter)) << "no expected result for filter " << filter;
-    EXPECT_THAT(passing(std::regex_replace(filter, std::regex("== 42"), "== " + began[0])),
-                answers.at(filter))
+    ASSERT_TRUE(expected.contains(filter)) << "no expected result for filter " << filter;
+    EXPECT_THAT(filter_rows(std::regex_replace(filter, std::regex("== 42"), "== " + transaction_frames[0])),
+                expected.at(filter))
         << filter;
   }
 }
@@ -200,9 +200,9 @@ TEST_F(Wireshark, LinksRepliesAndEventsToRequests) {
   Rows causes;
   for (const auto& row : tshark("-T fields -E separator=/s -e frame.number -e xenstore.kind "
                                 "-e xenstore.type -e xenstore.request_in")) {
-    std::istringstream words(row);
+    std::istringstream fields(row);
     std::string number, kind, type, request;
-    words >> number >> kind >> type >> request;
+    fields >> number >> kind >> type >> request;
     if (kind == "request") requests[number] = type;
     if (kind == "event") causes.push_back(requests[request]);
     if (kind == "reply" && type != "CONTROL") {
@@ -216,13 +216,13 @@ TEST_F(Wireshark, LinksRepliesAndEventsToRequests) {
 TEST_F(Wireshark, HandlesArbitraryGuestInput) {
   ASSERT_EQ(dom0_->control({"logfile", trace_, "domid=5"}), "OK");
   std::mt19937 random(5);
-  const Rows words{
+  const Rows fields{
       "a", "/local/domain/5/a/b", "T", "17", "@releaseDomain", "\x1b[2J", "\xff%s\n", "//", ""};
   constexpr int kRequests = 300;
   for (int i = 0; i < kRequests; ++i) {
     std::string payload;
     for (auto strings = random() % 4; strings > 0; --strings) {
-      payload += words[random() % words.size()];
+      payload += fields[random() % fields.size()];
       if (random() % 8 != 0) payload += '\0';
     }
     guest_->send({static_cast<std::uint32_t>(random() % 30),

@@ -67,7 +67,7 @@ add_dependencies(crash_full_disk_test vxenstored)
 add_library(failing_disk SHARED failing_disk.cc)
 target_link_libraries(failing_disk PRIVATE vxs_flags)
 vxs_test(crash_kept_disk_test
-  SOURCES kept_disk_test.cc
+  SOURCES preserved_disk_test.cc
   LINK vxs_crash_support TIMEOUT 300 LABELS crash)
 add_dependencies(crash_kept_disk_test vxenstored vxenstored-supervise failing_disk)
 
@@ -75,19 +75,19 @@ add_dependencies(crash_kept_disk_test vxenstored vxenstored-supervise failing_di
 add_library(planted_bug SHARED planted_bug.cc)
 target_compile_options(planted_bug PRIVATE -O1 -fno-builtin $<$<CXX_COMPILER_ID:GNU>:-fno-tree-loop-distribute-patterns>)
 vxs_test(crash_kept_test
-  SOURCES kept_damage_test.cc kept_end_test.cc kept_poison_test.cc kept_test.cc kept/crash_points.cc
+  SOURCES preserved_damage_test.cc preserved_close_test.cc preserved_poison_test.cc preserved_clients_test.cc kept/crash_points.cc
   LINK vxs_crash_support vxs_session_area_support TIMEOUT 300 LABELS crash PARTS 2)
 add_dependencies(crash_kept_test vxenstored vxenstored-supervise planted_bug)
 
 # Changes to domains, guests and clients while the daemon is down.
 vxs_test(crash_kept_guests_test
-  SOURCES kept_guests_test.cc
+  SOURCES preserved_guests_test.cc
   LINK vxs_crash_support TIMEOUT 300 LABELS crash)
 add_dependencies(crash_kept_guests_test vxenstored vxenstored-supervise fakexen)
 
 # Messages that are in flight on guest rings when the daemon is killed.
 vxs_test(crash_kept_rings_test
-  SOURCES kept_rings_test.cc
+  SOURCES preserved_rings_test.cc
   LINK vxs_crash_support vxs_guest_modes TIMEOUT 300 LABELS crash)
 add_dependencies(crash_kept_rings_test vxenstored vxenstored-supervise fakexen)
 

@@ -16,7 +16,7 @@
 #include "tests/crash/repository.hh"
 #include "tests/crash/store_dump.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -36,21 +36,21 @@ using support::zstrings;
 constexpr std::uint64_t kMiB = 1U << 20;
 // Writes must resume within 2 s after space is freed. A loaded machine can miss this limit, so it
 // is only enforced with VXS_THRESHOLDS=1. Each test records the measured time as `resume_ms`.
-const auto kResume = std::getenv("VXS_THRESHOLDS") != nullptr ? 2s : support::kPatience;
+const auto kResumeTimeout = std::getenv("VXS_THRESHOLDS") != nullptr ? 2s : support::kDefaultTimeout;
 
 class DiskFault : public testing::TestWithParam<std::string> {
  protected:
-  static void SetUpTestSuite() { leave_mount_namespace(); }
+  static void SetUpTestSuite() { unshare_mount_namespace(); }
 
   void TearDown() override {
     if (daemon_) daemon_->kill9();
     mount_.reset();
-    cover_.reset();
+    read_only_mount_.reset();
   }
 
   // Starts a daemon with a tmpfs of size `bytes` mounted on `subdir` ("journal", "state" or
   // "state/history.git").
-  void start_on_small(const std::string& place, std::uint64_t bytes,
+  void start_on_tmpfs(const std::string& subdir, std::uint64_t bytes,
                       const std::string& durability) {
     VxenstoredOptions options;
     options.args = {"--durability", durability};
@@ -58,7 +58,7 @@ class DiskFault : public testing::TestWithParam<std::string> {
     daemon_->kill9();
     fs::remove_all(daemon_->journal_dir());
     fs::remove_all(daemon_->state_dir());
-    mount_ = std::make_unique<SmallMount>(daemon_->dir() + "/" + place, bytes);
+    mount_ = std::make_unique<SmallMount>(daemon_->dir() + "/" + subdir, bytes);
     daemon_->restart();
     client_ = std::make_unique<WireClient>(daemon_->socket_path());
   }
@@ -70,9 +70,9 @@ class DiskFault : public testing::TestWithParam<std::string> {
   }
 
   // Writes some nodes, kills the daemon and deletes the journal, so that only the history remains.
-  void leave_the_history_only() {
+  void write_and_lose_journal() {
     for (int i = 0; i < 60; ++i) ASSERT_EQ(write_next(), "");
-    ASSERT_NO_FATAL_FAILURE(expect_history_follows());
+    ASSERT_NO_FATAL_FAILURE(expect_history_catches_up());
     client_.reset();
     daemon_->kill9();
     for (const auto& entry : fs::directory_iterator(daemon_->journal_dir())) {
@@ -92,34 +92,34 @@ class DiskFault : public testing::TestWithParam<std::string> {
   }
 
   // Writes until a request is rejected, and returns the error name.
-  std::string write_until_refused(int most = 40'000) {
-    for (int i = 0; i < most; ++i) {
+  std::string write_until_rejected(int max_writes = 40'000) {
+    for (int i = 0; i < max_writes; ++i) {
       if (auto error = write_next(); !error.empty()) return error;
     }
     return "no write was rejected";
   }
 
-  void expect_acknowledged_is_there() {
+  void expect_acknowledged_writes() {
     for (const auto& [path, value] : acknowledged_) {
       const auto reply = client_->call(support::kRead, zstrings({path}));
       EXPECT_EQ(reply.error(), "") << path;
-      EXPECT_TRUE(reply.payload == value) << path << " is " << shown(reply.payload);
+      EXPECT_TRUE(reply.payload == value) << path << " is " << quote_bytes(reply.payload);
     }
   }
 
   void expect_writes_resume() {
     const auto begin = Clock::now();
     while (!write_next().empty()) {
-      ASSERT_LT(Clock::now() - begin, kResume) << daemon_->output();
+      ASSERT_LT(Clock::now() - begin, kResumeTimeout) << daemon_->output();
       std::this_thread::sleep_for(20ms);
     }
-    const auto took = Clock::now() - begin;
-    EXPECT_LT(took, kResume);
-    RecordProperty("resume_ms", static_cast<int>(took / 1ms));
+    const auto elapsed = Clock::now() - begin;
+    EXPECT_LT(elapsed, kResumeTimeout);
+    RecordProperty("resume_ms", static_cast<int>(elapsed / 1ms));
     EXPECT_EQ(status_value(*client_, "journal"), "ok");
   }
 
-  void expect_history_follows() {
+  void expect_history_catches_up() {
     ASSERT_TRUE(support::eventually([&] {
       return status_value(*client_, "history") == "ok" &&
              status_number(*client_, "history-seq") >= status_number(*client_, "seq");
@@ -129,44 +129,44 @@ class DiskFault : public testing::TestWithParam<std::string> {
   }
 
   // Waits for `text` to appear in the log. A state change is visible before its message is logged.
-  bool said(const std::string& what) const {
-    return support::eventually([&] { return daemon_->output().find(what) != std::string::npos; });
+  bool wait_for_log(const std::string& text) const {
+    return support::eventually([&] { return daemon_->output().find(text) != std::string::npos; });
   }
 
   std::unique_ptr<VxenstoredProcess> daemon_;
   std::unique_ptr<SmallMount> mount_;
-  std::unique_ptr<ReadOnlyCover> cover_;
+  std::unique_ptr<ReadOnlyBindMount> read_only_mount_;
   std::unique_ptr<WireClient> client_;
   std::map<std::string, std::string> acknowledged_;
   std::uint64_t writes_ = 0;
 };
 
 TEST_P(DiskFault, JournalDiskFull_RejectsWritesThenResumesWithoutLoss) {
-  start_on_small("journal", 40 * kMiB, GetParam());
+  start_on_tmpfs("journal", 40 * kMiB, GetParam());
   ASSERT_EQ(write_next(), "");
   mount_->fill();
-  EXPECT_EQ(write_until_refused(), "ENOSPC");
+  EXPECT_EQ(write_until_rejected(), "ENOSPC");
   for (int i = 0; i < 50; ++i) EXPECT_EQ(write_next(), "ENOSPC");
-  expect_acknowledged_is_there();
+  expect_acknowledged_writes();
   EXPECT_EQ(status_value(*client_, "journal"), "failing");
-  EXPECT_TRUE(said("rejecting writes with ENOSPC")) << daemon_->output();
+  EXPECT_TRUE(wait_for_log("rejecting writes with ENOSPC")) << daemon_->output();
   const auto before = dump_store(*client_);
 
-  mount_->empty();
+  mount_->remove_ballast();
   expect_writes_resume();
-  EXPECT_TRUE(said("writes resumed")) << daemon_->output();
-  expect_acknowledged_is_there();
+  EXPECT_TRUE(wait_for_log("writes resumed")) << daemon_->output();
+  expect_acknowledged_writes();
   restart();
-  expect_acknowledged_is_there();
+  expect_acknowledged_writes();
   EXPECT_EQ(dump_store(*client_).size(), before.size());
-  expect_history_follows();
+  expect_history_catches_up();
 }
 
 TEST_P(DiskFault, JournalDiskFull_RestartsAfterKillAndServesReads) {
-  start_on_small("journal", 40 * kMiB, GetParam());
+  start_on_tmpfs("journal", 40 * kMiB, GetParam());
   ASSERT_EQ(write_next(), "");
   mount_->fill();
-  EXPECT_EQ(write_until_refused(), "ENOSPC");
+  EXPECT_EQ(write_until_rejected(), "ENOSPC");
   const auto before = dump_store(*client_);
   client_.reset();
   daemon_->kill9();
@@ -175,19 +175,19 @@ TEST_P(DiskFault, JournalDiskFull_RestartsAfterKillAndServesReads) {
   restart();
   EXPECT_EQ(difference(before, dump_store(*client_)), "");
   mount_->fill();
-  EXPECT_EQ(write_until_refused(), "ENOSPC");
-  expect_acknowledged_is_there();
-  mount_->empty();
+  EXPECT_EQ(write_until_rejected(), "ENOSPC");
+  expect_acknowledged_writes();
+  mount_->remove_ballast();
   expect_writes_resume();
   restart();
-  expect_acknowledged_is_there();
-  expect_history_follows();
+  expect_acknowledged_writes();
+  expect_history_catches_up();
 }
 
 // Regression test: if the start record and the initial tree could not be written during start-up,
 // they were never written.
 TEST_P(DiskFault, Bug_JournalDiskFullAtFirstStart_CreatesInitialTreeOnceSpaceIsFreed) {
-  start_on_small("journal", 40 * kMiB, GetParam());
+  start_on_tmpfs("journal", 40 * kMiB, GetParam());
   client_.reset();
   daemon_->kill9();
   fs::remove_all(daemon_->state_dir());
@@ -198,50 +198,50 @@ TEST_P(DiskFault, Bug_JournalDiskFullAtFirstStart_CreatesInitialTreeOnceSpaceIsF
   restart();
   EXPECT_EQ(write_next(), "ENOSPC");
   EXPECT_EQ(client_->call(support::kRead, zstrings({"/tool/xenstored"})).error(), "ENOENT");
-  mount_->empty();
+  mount_->remove_ballast();
   expect_writes_resume();
   const auto perms = [this](const std::string& path) {
     const auto reply = client_->call(support::kGetPerms, zstrings({path}));
     return reply.is_error() ? reply.error() : reply.payload;
   };
   EXPECT_EQ(perms("/tool/xenstored"), zstrings({"n0"}));
-  ASSERT_NO_FATAL_FAILURE(expect_history_follows());
+  ASSERT_NO_FATAL_FAILURE(expect_history_catches_up());
   const std::string log = git(daemon_->history_dir(), "log --reverse --format=%s main").out;
   EXPECT_EQ(log.substr(0, log.find('\n')), "daemon: create initial tree") << log;
   // The start record must have been written too, or the next daemon would not count this start.
-  const std::string starts = status_value(*client_, "restarts");
+  const std::string restarts = status_value(*client_, "restarts");
   restart();
-  EXPECT_EQ(status_value(*client_, "restarts"), std::to_string(std::stoi(starts) + 1));
+  EXPECT_EQ(status_value(*client_, "restarts"), std::to_string(std::stoi(restarts) + 1));
   EXPECT_EQ(perms("/tool/xenstored"), zstrings({"n0"}));
-  expect_acknowledged_is_there();
+  expect_acknowledged_writes();
 }
 
 // Regression test: start-up failed because the state restored from the history had to be written to
 // disk first.
 TEST_P(DiskFault, Bug_JournalDiskFull_ServesReadsAfterRestoreFromHistory) {
-  start_on_small("journal", 40 * kMiB, GetParam());
-  ASSERT_NO_FATAL_FAILURE(leave_the_history_only());
+  start_on_tmpfs("journal", 40 * kMiB, GetParam());
+  ASSERT_NO_FATAL_FAILURE(write_and_lose_journal());
   mount_->fill();
   restart();
-  EXPECT_TRUE(said("read-only until the journal is writable again")) << daemon_->output();
-  expect_acknowledged_is_there();
+  EXPECT_TRUE(wait_for_log("read-only until the journal is writable again")) << daemon_->output();
+  expect_acknowledged_writes();
   EXPECT_EQ(write_next(), "ENOSPC");
   EXPECT_EQ(status_value(*client_, "journal"), "failing");
-  mount_->empty();
+  mount_->remove_ballast();
   expect_writes_resume();  // The next start finds the checkpoint, which is on another file system.
   restart();
-  expect_acknowledged_is_there();
+  expect_acknowledged_writes();
   EXPECT_EQ(write_next(), "");
   restart();
-  expect_acknowledged_is_there();
-  expect_history_follows();
+  expect_acknowledged_writes();
+  expect_history_catches_up();
 }
 
 // Regression test: start-up failed because the state first had to be rewritten with sequence
 // numbers above those of the stale history.
 TEST_P(DiskFault, Bug_JournalDiskFull_ServesCurrentStateDespiteStaleHistory) {
-  start_on_small("journal", 40 * kMiB, GetParam());
-  ASSERT_NO_FATAL_FAILURE(leave_the_history_only());
+  start_on_tmpfs("journal", 40 * kMiB, GetParam());
+  ASSERT_NO_FATAL_FAILURE(write_and_lose_journal());
   acknowledged_.clear();
   const auto args = daemon_->options().args;
   daemon_->options().args.insert(daemon_->options().args.end(), {"--history", "off"});
@@ -250,7 +250,7 @@ TEST_P(DiskFault, Bug_JournalDiskFull_ServesCurrentStateDespiteStaleHistory) {
   daemon_->options().args = args;
   // mount_->fill() would not work here, because recovery frees space by truncating segments.
   const std::string page = daemon_->dir() + "/failing-disk";
-  const auto fail_with = [&page](DiskFaultKind kind) {
+  const auto set_fault = [&page](DiskFaultKind kind) {
     const std::array<std::uint32_t, 4> words{static_cast<std::uint32_t>(kind)};
     static_assert(sizeof words == sizeof(FailingDisk));
     std::fstream(page, std::ios::in | std::ios::out | std::ios::binary)
@@ -264,35 +264,35 @@ TEST_P(DiskFault, Bug_JournalDiskFull_ServesCurrentStateDespiteStaleHistory) {
     SCOPED_TRACE(is_full);
     client_.reset();
     daemon_->kill9();
-    fail_with(is_full ? DiskFaultKind::kNoSpace : DiskFaultKind::kNone);
+    set_fault(is_full ? DiskFaultKind::kNoSpace : DiskFaultKind::kNone);
     restart();
     EXPECT_EQ(dump_store(*client_).count("/fault/k20"), acknowledged_.count("/fault/k20"));
-    expect_acknowledged_is_there();
+    expect_acknowledged_writes();
     EXPECT_NE(status_value(*client_, "history"), "unavailable")
         << "the checkpoint is on another file system, so the history must be available";
-    fail_with(DiskFaultKind::kNone);
+    set_fault(DiskFaultKind::kNone);
     expect_writes_resume();
   }
-  expect_acknowledged_is_there();
-  expect_history_follows();
+  expect_acknowledged_writes();
+  expect_history_catches_up();
 }
 
 TEST_P(DiskFault, JournalDirectoryReadOnly_ReturnsEioWhenSegmentIsFullThenResumes) {
-  start_on_small("journal", 100 * kMiB, GetParam());
+  start_on_tmpfs("journal", 100 * kMiB, GetParam());
   ASSERT_EQ(write_next(), "");
-  cover_ = std::make_unique<ReadOnlyCover>(daemon_->journal_dir());
-  EXPECT_EQ(write_until_refused(), "EIO");
-  expect_acknowledged_is_there();
-  EXPECT_TRUE(said("rejecting writes with EIO")) << daemon_->output();
-  cover_.reset();
+  read_only_mount_ = std::make_unique<ReadOnlyBindMount>(daemon_->journal_dir());
+  EXPECT_EQ(write_until_rejected(), "EIO");
+  expect_acknowledged_writes();
+  EXPECT_TRUE(wait_for_log("rejecting writes with EIO")) << daemon_->output();
+  read_only_mount_.reset();
   expect_writes_resume();
   restart();
-  expect_acknowledged_is_there();
-  expect_history_follows();
+  expect_acknowledged_writes();
+  expect_history_catches_up();
 }
 
 TEST_P(DiskFault, JournalReadOnlyAtStart_ServesReadsAndResumesWritesAfterRemount) {
-  start_on_small("journal", 60 * kMiB, GetParam());
+  start_on_tmpfs("journal", 60 * kMiB, GetParam());
   ASSERT_EQ(write_next(), "");
   const auto before = dump_store(*client_);
   client_.reset();
@@ -305,8 +305,8 @@ TEST_P(DiskFault, JournalReadOnlyAtStart_ServesReadsAndResumesWritesAfterRemount
   mount_->set_read_only(false);
   expect_writes_resume();
   restart();
-  expect_acknowledged_is_there();
-  expect_history_follows();
+  expect_acknowledged_writes();
+  expect_history_catches_up();
 }
 
 INSTANTIATE_TEST_SUITE_P(Durability, DiskFault, testing::Values("process", "disk"),
@@ -315,45 +315,45 @@ INSTANTIATE_TEST_SUITE_P(Durability, DiskFault, testing::Values("process", "disk
 class HistoryFault : public DiskFault {};
 
 TEST_P(HistoryFault, HistoryDiskFull_KeepsServingAndHistoryResumes) {
-  start_on_small("state/history.git", 4 * kMiB, GetParam());
+  start_on_tmpfs("state/history.git", 4 * kMiB, GetParam());
   ASSERT_EQ(write_next(), "");
-  expect_history_follows();
+  expect_history_catches_up();
   const auto head = main_head(daemon_->history_dir());
   mount_->fill();
   ASSERT_TRUE(support::eventually([&] {
     EXPECT_EQ(write_next(), "");
     return status_value(*client_, "history") == "suspended";
   })) << daemon_->output();
-  EXPECT_TRUE(said("history suspended")) << daemon_->output();
+  EXPECT_TRUE(wait_for_log("history suspended")) << daemon_->output();
   // Write more data than the file system has space for.
   for (int i = 0; i < 2500; ++i) ASSERT_EQ(write_next(), "");
-  expect_acknowledged_is_there();
+  expect_acknowledged_writes();
 
-  mount_->empty();
-  expect_history_follows();
+  mount_->remove_ballast();
+  expect_history_catches_up();
   EXPECT_TRUE(history_commits(daemon_->history_dir()).contains(head));
   restart();
-  expect_acknowledged_is_there();
-  expect_history_follows();
+  expect_acknowledged_writes();
+  expect_history_catches_up();
 }
 
 TEST_P(HistoryFault, HistoryReadOnly_KeepsServingAndHistoryResumes) {
-  start_on_small("state/history.git", 16 * kMiB, GetParam());
+  start_on_tmpfs("state/history.git", 16 * kMiB, GetParam());
   ASSERT_EQ(write_next(), "");
-  expect_history_follows();
+  expect_history_catches_up();
   const auto head = main_head(daemon_->history_dir());
-  cover_ = std::make_unique<ReadOnlyCover>(daemon_->history_dir());
+  read_only_mount_ = std::make_unique<ReadOnlyBindMount>(daemon_->history_dir());
   ASSERT_TRUE(support::eventually([&] {
     EXPECT_EQ(write_next(), "");
     return status_value(*client_, "history") == "failing";
   })) << daemon_->output();
-  expect_acknowledged_is_there();
+  expect_acknowledged_writes();
   // The daemon must also start and serve requests while the history is read-only.
   restart();
-  expect_acknowledged_is_there();
+  expect_acknowledged_writes();
   ASSERT_EQ(write_next(), "");
-  cover_.reset();
-  expect_history_follows();
+  read_only_mount_.reset();
+  expect_history_catches_up();
   EXPECT_TRUE(history_commits(daemon_->history_dir()).contains(head));
 }
 
@@ -361,27 +361,27 @@ TEST_P(HistoryFault, HistoryReadOnly_KeepsServingAndHistoryResumes) {
 // small journal limit, too few records accumulated to trigger a checkpoint, so writes were rejected
 // indefinitely.
 TEST_P(HistoryFault, Bug_FreesFullJournalEvenWithSmallSizeLimit) {
-  const support::TempDir place("/dev/shm");
-  const std::string config = place.path() + "/vxenstored.toml";
+  const support::TempDir config_dir("/dev/shm");
+  const std::string config = config_dir.path() + "/vxenstored.toml";
   std::ofstream(config) << "journal-max-size = '4M'\n";
   daemon_ = std::make_unique<VxenstoredProcess>(VxenstoredOptions{
       .args = {"--durability", GetParam(), "--config", config}, .parent_dir = "/dev/shm"});
   client_ = std::make_unique<WireClient>(daemon_->socket_path());
   ASSERT_EQ(write_next(), "");
-  expect_history_follows();
+  expect_history_catches_up();
   const std::string packs = daemon_->history_dir() + "/objects/pack";
   fs::rename(packs, packs + ".lost");
   // Fill half of the journal in two separate runs, so that neither daemon has enough records to
   // trigger a checkpoint, which would free the space too early.
-  for (int life = 0; life < 2; ++life) {
+  for (int run = 0; run < 2; ++run) {
     for (int i = 0; i < 300; ++i) ASSERT_EQ(write_next(), "");
     client_.reset();
     ASSERT_EQ(daemon_->terminate(), 0);
     restart();
   }
-  EXPECT_EQ(write_until_refused(1000), "ENOSPC");
+  EXPECT_EQ(write_until_rejected(1000), "ENOSPC");
   expect_writes_resume();
-  expect_acknowledged_is_there();
+  expect_acknowledged_writes();
 }
 
 INSTANTIATE_TEST_SUITE_P(Durability, HistoryFault, testing::Values("process", "disk"),

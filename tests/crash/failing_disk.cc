@@ -22,7 +22,7 @@ using vxs::test::FailingDisk;
 /// Offset of the first record in a segment.
 constexpr off_t kHeaderBytes = 4096;
 
-FailingDisk* disk() {
+FailingDisk* control_block() {
   static FailingDisk* const page = []() -> FailingDisk* {
     const char* name = std::getenv("FAILING_DISK");
     const int fd = name == nullptr ? -1 : ::open(name, O_RDWR | O_CLOEXEC);
@@ -45,22 +45,22 @@ bool in_journal(int fd) {
 
 /// Returns the fault to inject into this call, or kNone. `kinds` lists the faults that apply to the
 /// intercepted function.
-DiskFaultKind due(int fd, std::initializer_list<DiskFaultKind> kinds) {
-  FailingDisk* const page = disk();
+DiskFaultKind fault_for(int fd, std::initializer_list<DiskFaultKind> kinds) {
+  FailingDisk* const page = control_block();
   if (page == nullptr) return DiskFaultKind::kNone;
   const DiskFaultKind kind = page->kind.load();
-  bool ours = false;
-  for (const DiskFaultKind one : kinds) ours = ours || one == kind;
-  if (!ours || !in_journal(fd)) return DiskFaultKind::kNone;
-  if (page->calls_left.load() > 0 && page->calls_left.fetch_sub(1) > 0) {
+  bool applies = false;
+  for (const DiskFaultKind candidate : kinds) applies = applies || candidate == kind;
+  if (!applies || !in_journal(fd)) return DiskFaultKind::kNone;
+  if (page->calls_to_skip.load() > 0 && page->calls_to_skip.fetch_sub(1) > 0) {
     return DiskFaultKind::kNone;
   }
-  page->struck.fetch_add(1);
+  page->injected.fetch_add(1);
   return kind;
 }
 
 [[noreturn]] void die() {
-  disk()->kind.store(disk()->next.load());
+  control_block()->kind.store(control_block()->next.load());
   (void)::kill(::getpid(), SIGKILL);
   for (;;) ::pause();
 }
@@ -72,11 +72,11 @@ Function* real(const char* name) {
 
 ssize_t write_at(int fd, const void* bytes, size_t size, off_t offset) {
   static auto* const next = real<ssize_t(int, const void*, size_t, off_t)>("pwrite");
-  if (offset >= kHeaderBytes && due(fd, {DiskFaultKind::kBatchFails}) != DiskFaultKind::kNone) {
+  if (offset >= kHeaderBytes && fault_for(fd, {DiskFaultKind::kBatchFails}) != DiskFaultKind::kNone) {
     errno = EIO;
     return -1;
   }
-  switch (due(fd, {DiskFaultKind::kNoSpace, DiskFaultKind::kWriteFails, DiskFaultKind::kTornWrite,
+  switch (fault_for(fd, {DiskFaultKind::kNoSpace, DiskFaultKind::kWriteFails, DiskFaultKind::kTornWrite,
                    DiskFaultKind::kDieInWrite, DiskFaultKind::kDieAfterWrite})) {
     case DiskFaultKind::kNoSpace:
       errno = ENOSPC;
@@ -113,13 +113,13 @@ ssize_t pwrite64(int fd, const void* bytes, size_t size, off_t offset) {
 
 int fdatasync(int fd) {
   static auto* const next = real<int(int)>("fdatasync");
-  switch (due(fd, {DiskFaultKind::kSyncFails, DiskFaultKind::kSyncHangs,
+  switch (fault_for(fd, {DiskFaultKind::kSyncFails, DiskFaultKind::kSyncHangs,
                    DiskFaultKind::kDieBeforeSync, DiskFaultKind::kDieAfterSync})) {
     case DiskFaultKind::kSyncFails:
       errno = EIO;
       return -1;
     case DiskFaultKind::kSyncHangs:
-      while (disk()->kind.load() == DiskFaultKind::kSyncHangs) (void)::usleep(1000);
+      while (control_block()->kind.load() == DiskFaultKind::kSyncHangs) (void)::usleep(1000);
       return next(fd);
     case DiskFaultKind::kDieBeforeSync:
       die();
@@ -133,7 +133,7 @@ int fdatasync(int fd) {
 
 int posix_fallocate(int fd, off_t offset, off_t size) {
   static auto* const next = real<int(int, off_t, off_t)>("posix_fallocate");
-  if (due(fd, {DiskFaultKind::kNoSpace}) != DiskFaultKind::kNone) return ENOSPC;
+  if (fault_for(fd, {DiskFaultKind::kNoSpace}) != DiskFaultKind::kNone) return ENOSPC;
   return next(fd, offset, size);
 }
 

@@ -19,7 +19,7 @@
 
 #include "tests/crash/repository.hh"
 #include "tests/crash/store_dump.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -35,7 +35,7 @@ using support::WireClient;
 using support::zstrings;
 
 constexpr std::uint64_t kMiB = 1U << 20;
-constexpr auto kPatience = 5min;  // A loaded machine needs a long time to write the flood.
+constexpr auto kFloodTimeout = 5min;  // A loaded machine needs a long time to write the flood.
 
 /// Simulates another program on the same file system by repeatedly writing small files.
 class Neighbour {
@@ -44,33 +44,33 @@ class Neighbour {
     std::filesystem::create_directories(directory_);
     thread_ = std::thread([this] { run(); });
   }
-  ~Neighbour() { end(); }
+  ~Neighbour() { finish(); }
   Neighbour(const Neighbour&) = delete;
   Neighbour& operator=(const Neighbour&) = delete;
 
-  void end() {
-    ended_ = true;
+  void finish() {
+    finished_ = true;
     if (thread_.joinable()) thread_.join();
   }
   [[nodiscard]] int written() const { return written_; }
-  [[nodiscard]] int refused() const { return refused_; }
+  [[nodiscard]] int failed() const { return failed_; }
 
  private:
   void run() {
     const std::string text(64 << 10, 'n');
-    for (int i = 0; !ended_; ++i) {
+    for (int i = 0; !finished_; ++i) {
       const std::string file = directory_ + "/" + std::to_string(i % 4);
       std::ofstream stream(file, std::ios::binary | std::ios::trunc);
       stream << text << std::flush;
-      ++(stream ? written_ : refused_);
+      ++(stream ? written_ : failed_);
       std::this_thread::sleep_for(20ms);
     }
   }
 
   std::string directory_;
-  std::atomic<bool> ended_ = false;
+  std::atomic<bool> finished_ = false;
   std::atomic<int> written_ = 0;
-  std::atomic<int> refused_ = 0;
+  std::atomic<int> failed_ = 0;
   std::thread thread_;
 };
 
@@ -82,18 +82,18 @@ class Flood {
     std::string value(2000, '\0');
     for (char& byte : value) byte = static_cast<char>(random_());
     const std::string path = "/flood/k" + std::to_string(++writes_ % 380);
-    auto began = Clock::now();
+    auto start = Clock::now();
     const std::string error = client.call(support::kWrite, zstrings({path}) + value).error();
     // The journal can fill up temporarily while a slow disk delays a checkpoint, so retry. If it
     // were full of records retained for the history, the error would persist.
     if (error == "ENOSPC" && support::eventually([&] {
-          began = Clock::now();
+          start = Clock::now();
           return !client.call(support::kWrite, zstrings({path}) + value).is_error();
         })) {
-      return Clock::now() - began;
+      return Clock::now() - start;
     }
     if (!error.empty()) throw std::runtime_error("write rejected: " + error);
-    return Clock::now() - began;
+    return Clock::now() - start;
   }
 
  private:
@@ -103,37 +103,37 @@ class Flood {
 
 class FullDisk : public testing::TestWithParam<std::string> {
  protected:
-  static void SetUpTestSuite() { leave_mount_namespace(); }
+  static void SetUpTestSuite() { unshare_mount_namespace(); }
 
-  FullDisk() : mount_(place_.path() + "/disk", 128 * kMiB) {
+  FullDisk() : mount_(dir_.path() + "/disk", 128 * kMiB) {
     // The test deletes this ballast later to simulate an administrator freeing space.
     mount_.fill(80 * kMiB);
     daemon_ = std::make_unique<VxenstoredProcess>(support::VxenstoredOptions{
-        .args = {"--durability", GetParam()}, .parent_dir = place_.path() + "/disk"});
+        .args = {"--durability", GetParam()}, .parent_dir = dir_.path() + "/disk"});
     client_ = std::make_unique<WireClient>(daemon_->socket_path());
   }
   ~FullDisk() override { daemon_->kill9(); }
 
   Clock::duration write() { return flood_.write(*client_); }
   /// Performs 100 writes and returns the second-highest latency.
-  Clock::duration slow_write() {
-    std::vector<Clock::duration> took(100);
-    for (auto& one : took) one = write();
-    std::nth_element(took.begin(), took.end() - 2, took.end());
-    return *(took.end() - 2);
+  Clock::duration p99_write_latency() {
+    std::vector<Clock::duration> latencies(100);
+    for (auto& latency : latencies) latency = write();
+    std::nth_element(latencies.begin(), latencies.end() - 2, latencies.end());
+    return *(latencies.end() - 2);
   }
-  [[nodiscard]] std::string history() { return status_value(*client_, "history"); }
-  [[nodiscard]] std::size_t times_said(const std::string& text) const {
+  [[nodiscard]] std::string history_state() { return status_value(*client_, "history"); }
+  [[nodiscard]] std::size_t count_in_log(const std::string& text) const {
     const std::string log = daemon_->output();
-    std::size_t times = 0;
+    std::size_t count = 0;
     for (std::size_t at = log.find(text); at != std::string::npos; at = log.find(text, at + 1)) {
-      ++times;
+      ++count;
     }
-    return times;
+    return count;
   }
-  static constexpr const char* kGoesOn = "history resumed";
+  static constexpr const char* kResumedMessage = "history resumed";
 
-  support::TempDir place_;
+  support::TempDir dir_;
   SmallMount mount_;
   std::unique_ptr<VxenstoredProcess> daemon_;
   std::unique_ptr<WireClient> client_;
@@ -141,11 +141,11 @@ class FullDisk : public testing::TestWithParam<std::string> {
 };
 
 TEST_P(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
-  Neighbour neighbour(place_.path() + "/disk/neighbour");
-  const auto until = Clock::now() + kPatience;
-  const auto alone = slow_write();
-  while (history() != "suspended") {
-    ASSERT_LT(Clock::now(), until) << daemon_->output();
+  Neighbour neighbour(dir_.path() + "/disk/neighbour");
+  const auto deadline = Clock::now() + kFloodTimeout;
+  const auto baseline = p99_write_latency();
+  while (history_state() != "suspended") {
+    ASSERT_LT(Clock::now(), deadline) << daemon_->output();
     for (int i = 0; i < 500; ++i) (void)write();
   }
   // Free space is now below the minimum. Writes must not wait for the history, and records retained
@@ -155,27 +155,27 @@ TEST_P(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
   // resume briefly. Repeat the writes until the history stays suspended for a whole round.
   std::string head;
   std::string head_after;
-  auto slowest = slow_write();
-  for (bool rested = false; !rested;) {
-    ASSERT_LT(Clock::now(), until) << daemon_->output();
-    const std::size_t goes_on = times_said(kGoesOn);
-    rested = history() == "suspended";
+  auto best_p99 = p99_write_latency();
+  for (bool stayed_suspended = false; !stayed_suspended;) {
+    ASSERT_LT(Clock::now(), deadline) << daemon_->output();
+    const std::size_t resume_count = count_in_log(kResumedMessage);
+    stayed_suspended = history_state() == "suspended";
     head = main_head(daemon_->history_dir());
-    for (int i = 0; i < 20'000; i += 100) slowest = std::min(slowest, slow_write());
+    for (int i = 0; i < 20'000; i += 100) best_p99 = std::min(best_p99, p99_write_latency());
     head_after = main_head(daemon_->history_dir());
-    rested = rested && history() == "suspended" && times_said(kGoesOn) == goes_on;
+    stayed_suspended = stayed_suspended && history_state() == "suspended" && count_in_log(kResumedMessage) == resume_count;
   }
-  EXPECT_LT(slowest, 10 * alone + 2ms);
+  EXPECT_LT(best_p99, 10 * baseline + 2ms);
   EXPECT_EQ(head_after, head) << "the history advanced while it was suspended";
 
-  mount_.empty();
-  while (history() != "ok" ||
+  mount_.remove_ballast();
+  while (history_state() != "ok" ||
          status_number(*client_, "history-seq") < status_number(*client_, "seq")) {
-    ASSERT_LT(Clock::now(), until) << daemon_->output();
+    ASSERT_LT(Clock::now(), deadline) << daemon_->output();
     std::this_thread::sleep_for(50ms);
   }
-  neighbour.end();
-  EXPECT_EQ(neighbour.refused(), 0) << "successful writes: " << neighbour.written();
+  neighbour.finish();
+  EXPECT_EQ(neighbour.failed(), 0) << "successful writes: " << neighbour.written();
   EXPECT_GT(neighbour.written(), 10);
 
   // Each gap commit states its reason. The second reason can occur because the journal retains
@@ -184,26 +184,26 @@ TEST_P(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
       git(daemon_->history_dir(),
           "log --format=%s main --glob=refs/epochs/* --not --branches=rollup/1[m] " + head);
   std::istringstream lines(subjects.out);
-  int full = 0;
+  int low_space_gaps = 0;
   for (std::string line; std::getline(lines, line);) {
     if (!line.starts_with("gap: ")) continue;
-    const bool is_full = line.ends_with("): low disk space");
-    full += is_full ? 1 : 0;
-    EXPECT_TRUE(is_full || line.ends_with("): records are no longer in the journal")) << line;
+    const bool is_low_space = line.ends_with("): low disk space");
+    low_space_gaps += is_low_space ? 1 : 0;
+    EXPECT_TRUE(is_low_space || line.ends_with("): records are no longer in the journal")) << line;
   }
-  EXPECT_EQ(full, 1) << subjects.out;
+  EXPECT_EQ(low_space_gaps, 1) << subjects.out;
   EXPECT_EQ(fsck(daemon_->history_dir()), "");
   EXPECT_EQ(compare_with_history(daemon_->history_dir(), dump_store(*client_)), "");
   // Each suspension and each resumption is logged exactly once.
   std::string log = daemon_->output();
-  ASSERT_NE(log.find(kGoesOn), std::string::npos) << log;
-  for (std::size_t end = log.find(kGoesOn); end != std::string::npos; end = log.find(kGoesOn)) {
-    const std::string stop = log.substr(0, end);
-    const std::size_t rests = stop.find("history suspended");
-    EXPECT_EQ(rests, stop.rfind("history suspended")) << stop;
-    const bool fails = stop.find("cannot write history") != std::string::npos;
-    EXPECT_TRUE(rests != std::string::npos || fails) << stop;
-    log.erase(0, end + std::string(kGoesOn).size());
+  ASSERT_NE(log.find(kResumedMessage), std::string::npos) << log;
+  for (std::size_t end = log.find(kResumedMessage); end != std::string::npos; end = log.find(kResumedMessage)) {
+    const std::string before_resume = log.substr(0, end);
+    const std::size_t suspended_at = before_resume.find("history suspended");
+    EXPECT_EQ(suspended_at, before_resume.rfind("history suspended")) << before_resume;
+    const bool write_failed = before_resume.find("cannot write history") != std::string::npos;
+    EXPECT_TRUE(suspended_at != std::string::npos || write_failed) << before_resume;
+    log.erase(0, end + std::string(kResumedMessage).size());
   }
   EXPECT_EQ(log.find("history suspended"), std::string::npos) << log;
 }
@@ -213,23 +213,23 @@ INSTANTIATE_TEST_SUITE_P(Durability, FullDisk, testing::Values("process", "disk"
 
 // Guests control the volume of trace output, so the trace must leave free space too.
 TEST(FullTraceDisk, TraceLeavesFreeSpace) {
-  leave_mount_namespace();
-  const support::TempDir place;
-  const SmallMount mount(place.path() + "/disk", 40 * kMiB);
+  unshare_mount_namespace();
+  const support::TempDir dir;
+  const SmallMount mount(dir.path() + "/disk", 40 * kMiB);
   VxenstoredProcess daemon;
   WireClient client(daemon.socket_path());
-  Neighbour neighbour(place.path() + "/disk/neighbour");
-  const std::string trace = place.path() + "/disk/trace";
+  Neighbour neighbour(dir.path() + "/disk/neighbour");
+  const std::string trace = dir.path() + "/disk/trace";
   ASSERT_EQ(client.call(support::kControl, zstrings({"logfile", trace})).error(), "");
   Flood flood;
-  const auto until = Clock::now() + kPatience;
+  const auto deadline = Clock::now() + kFloodTimeout;
   while (status_number(client, "trace-lines-lost") == 0) {
-    ASSERT_LT(Clock::now(), until) << std::filesystem::file_size(trace);
+    ASSERT_LT(Clock::now(), deadline) << std::filesystem::file_size(trace);
     for (int i = 0; i < 500; ++i) (void)flood.write(client);
   }
   for (int i = 0; i < 5'000; ++i) (void)flood.write(client);
-  neighbour.end();
-  EXPECT_EQ(neighbour.refused(), 0) << "successful writes: " << neighbour.written();
+  neighbour.finish();
+  EXPECT_EQ(neighbour.failed(), 0) << "successful writes: " << neighbour.written();
 }
 
 }  // namespace

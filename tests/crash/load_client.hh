@@ -20,7 +20,7 @@ struct SharedLoad {
   // Set before the daemon is killed, so that clients expect to be disconnected.
   std::atomic<bool> killing{false};
   // Increments of /soak/shared that were acknowledged, and that were in flight during the kill.
-  std::atomic<std::uint64_t> increments{0}, increments_open{0};
+  std::atomic<std::uint64_t> increments{0}, increments_in_flight{0};
   // For each client, the highest value of its counter that another client has read. A value that
   // has been observed must survive the kill.
   std::vector<std::atomic<std::uint64_t>> counters_seen;
@@ -30,7 +30,7 @@ struct SharedLoad {
 class LoadClient {
  public:
   // Set `lossy` for --durability memory, where a restart may restore any earlier state.
-  LoadClient(std::size_t number, std::uint64_t seed, bool lossy, SharedLoad& shared);
+  LoadClient(std::size_t index, std::uint64_t seed, bool lossy, SharedLoad& shared);
 
   [[nodiscard]] const std::string& root() const { return model_.root(); }
 
@@ -48,26 +48,26 @@ class LoadClient {
   std::uint64_t take_acknowledged();
 
  private:
-  void one_request(support::WireClient& client);
-  void change(support::WireClient& client);
-  void transaction(support::WireClient& client);
+  void run_random_operation(support::WireClient& client);
+  void run_change(support::WireClient& client);
+  void run_transaction(support::WireClient& client);
   void increment_shared(support::WireClient& client);
-  void read_own(support::WireClient& client);
-  void read_others(support::WireClient& client);
+  void read_own_node(support::WireClient& client);
+  void read_peer_counter(support::WireClient& client);
   ModelRequest random_request();
   std::string random_path();
   void send(support::WireClient& client, Model& model, const ModelRequest& request,
             std::uint32_t tx_id);
   void acknowledge();
-  std::uint64_t below(std::uint64_t n) { return random_() % n; }
+  std::uint64_t random_below(std::uint64_t n) { return random_() % n; }
 
-  std::size_t number_;
+  std::size_t index_;
   bool lossy_;
   SharedLoad& shared_;
   std::mt19937_64 random_;
   Model model_;
-  std::optional<Model> after_;  // model_ with the in-flight request applied.
-  std::vector<Model> past_;     // If lossy_, every acknowledged state since the last restart.
+  std::optional<Model> pending_model_;  // model_ with the in-flight request applied.
+  std::vector<Model> past_states_;     // If lossy_, every acknowledged state since the last restart.
   std::uint64_t counter_ = 0;
   std::uint64_t acknowledged_ = 0;
   std::string failure_;

@@ -12,7 +12,7 @@
 
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -37,22 +37,22 @@ class LostJournal : public testing::Test {
     WireClient dom0(daemon_.socket_path());
     const fakexen::Domain domain = machine_.create_domain(domid);
     auto& guest = guests_[domid] = std::make_unique<FakeGuest>(machine_.machine(), domid);
-    const std::string home = fmt::format("/local/domain/{}", domid);
-    const auto make = [&](const std::string& path, const std::string& value, const auto&... perms) {
+    const std::string domain_path = fmt::format("/local/domain/{}", domid);
+    const auto create_node = [&](const std::string& path, const std::string& value, const auto&... perms) {
       EXPECT_EQ(write(dom0, path, value), "");
       EXPECT_EQ(dom0.call(support::kSetPerms, zstrings({path, perms...})).error(), "");
     };
     const std::string number = std::to_string(domid);
-    make(home, "", "n0", "r" + number);
+    create_node(domain_path, "", "n0", "r" + number);
     std::string uuid;
     for (std::size_t i = 0; i < domain.handle.size(); ++i) {
       uuid += fmt::format("{}{:02x}", i == 4 || i == 6 || i == 8 || i == 10 ? "-" : "",
                           domain.handle[i]);
     }
-    make(home + "/vm", "/vm/" + uuid, "n0", "r" + number);
-    make(home + "/store/port", std::to_string(guest->port()), "n0", "r" + number);
-    make(home + "/device", "", "n" + number);
-    EXPECT_EQ(dom0.call(support::kIntroduce, guest->introduction()).error(), "");
+    create_node(domain_path + "/vm", "/vm/" + uuid, "n0", "r" + number);
+    create_node(domain_path + "/store/port", std::to_string(guest->port()), "n0", "r" + number);
+    create_node(domain_path + "/device", "", "n" + number);
+    EXPECT_EQ(dom0.call(support::kIntroduce, guest->introduce_payload()).error(), "");
     EXPECT_EQ(write(*guest, "device/mine", number), "");
     return *guest;
   }
@@ -78,33 +78,33 @@ class LostJournal : public testing::Test {
 
 // Regression test: the nodes of all running guests were silently removed.
 TEST_F(LostJournal, Bug_KeepsNodesOfRunningDomainsAndRemovesOrphans) {
-  FakeGuest& five = add_guest(5);
+  FakeGuest& guest5 = add_guest(5);
   for (const std::uint32_t domid : {6U, 7U}) (void)add_guest(domid);
   ASSERT_EQ(daemon_.terminate(), 0);
   for (const std::uint32_t domid : {6U, 7U}) {
     guests_.erase(domid);
     machine_.destroy(domid);
-    ASSERT_TRUE(machine_.gone(domid));
+    ASSERT_TRUE(machine_.wait_until_gone(domid));
   }
   machine_.create_domain(6);  // A new domain reuses the domid.
   std::filesystem::remove_all(daemon_.journal_dir());
   for (const char* const start : {"start without a journal", "second start"}) {
     SCOPED_TRACE(start);
     daemon_.restart();
-    expect_served(five);
+    expect_served(guest5);
     WireClient dom0(daemon_.socket_path());
     EXPECT_EQ(read(dom0, "/local/domain/6/device"), "ENOENT");
     EXPECT_EQ(read(dom0, "/local/domain/7/device"), "ENOENT");
     // Wait for the messages before the next restart, because a kill loses queued log lines.
-    for (const char* const words :
+    for (const char* const message :
          {"adopted 1 running domain missing", "removed 2 orphaned nodes of dom6",
           "removed 2 orphaned nodes of dom7"}) {
-      const auto is_said = [&] { return daemon_.output().find(words) != std::string::npos; };
-      ASSERT_TRUE(support::eventually(is_said)) << words;
+      const auto is_logged = [&] { return daemon_.output().find(message) != std::string::npos; };
+      ASSERT_TRUE(support::eventually(is_logged)) << message;
     }
   }
   machine_.destroy(5);
-  EXPECT_TRUE(machine_.gone(5));
+  EXPECT_TRUE(machine_.wait_until_gone(5));
   WireClient dom0(daemon_.socket_path());
   EXPECT_EQ(read(dom0, "/local/domain/5/device"), "ENOENT");
 }
@@ -112,14 +112,14 @@ TEST_F(LostJournal, Bug_KeepsNodesOfRunningDomainsAndRemovesOrphans) {
 // Regression test: the nodes were also removed after an intermediate start without Xen, because
 // such a daemon does not track domains.
 TEST_F(LostJournal, Bug_KeepsGuestNodesAcrossStartWithoutXen) {
-  FakeGuest& five = add_guest(5);
+  FakeGuest& guest5 = add_guest(5);
   ASSERT_EQ(daemon_.terminate(), 0);
   const std::string machine = std::exchange(daemon_.options().machine, "");
   daemon_.restart();
   ASSERT_EQ(daemon_.terminate(), 0);
   daemon_.options().machine = machine;
   daemon_.restart();
-  expect_served(five);
+  expect_served(guest5);
 }
 
 }  // namespace

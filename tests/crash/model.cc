@@ -17,7 +17,7 @@ std::string ModelRequest::payload() const {
 }
 
 Model::Model(std::string root, std::string perms) : root_(std::move(root)) {
-  nodes_[root_] = Node{.value = {}, .perms = std::move(perms), .born = 0, .generation = {}};
+  nodes_[root_] = Node{.value = {}, .perms = std::move(perms), .creation_order = 0, .generation = {}};
 }
 
 const std::string* Model::value(const std::string& path) const {
@@ -27,9 +27,9 @@ const std::string* Model::value(const std::string& path) const {
 
 std::string Model::nth(std::size_t n) const {
   if (nodes_.size() < 2) return "";
-  auto at = nodes_.begin();
-  std::advance(at, 1 + static_cast<std::ptrdiff_t>(n % (nodes_.size() - 1)));
-  return at->first;
+  auto it = nodes_.begin();
+  std::advance(it, 1 + static_cast<std::ptrdiff_t>(n % (nodes_.size() - 1)));
+  return it->first;
 }
 
 std::string Model::create(const std::string& path, const std::string& value,
@@ -41,10 +41,10 @@ std::string Model::create(const std::string& path, const std::string& value,
   std::string perms = nodes_[ancestor].perms;
   if (creator != 0) perms.replace(1, perms.find('\0') - 1, std::to_string(creator));
   for (; !missing.empty(); missing.pop_back()) {
-    const bool named = missing.size() == 1;
-    nodes_[missing.back()] = Node{.value = named ? value : std::string(),
+    const bool is_target = missing.size() == 1;
+    nodes_[missing.back()] = Node{.value = is_target ? value : std::string(),
                                   .perms = perms,
-                                  .born = ++births_,
+                                  .creation_order = ++creation_count_,
                                   .generation = {}};
   }
   return "";
@@ -65,9 +65,9 @@ std::string Model::apply(const ModelRequest& request, std::uint32_t creator) {
       const auto parent = nodes_.find(parent_of(request.path));
       if (!exists) return parent == nodes_.end() ? "ENOENT" : "";
       parent->second.generation.reset();
-      const std::string below = request.path + "/";
+      const std::string prefix = request.path + "/";
       std::erase_if(nodes_, [&](const auto& node) {
-        return node.first == request.path || node.first.starts_with(below);
+        return node.first == request.path || node.first.starts_with(prefix);
       });
       return "";
     }
@@ -81,7 +81,7 @@ std::string Model::apply(const ModelRequest& request, std::uint32_t creator) {
   }
 }
 
-bool Model::note_generation(const std::string& path, std::uint64_t generation) {
+bool Model::record_generation(const std::string& path, std::uint64_t generation) {
   auto& known = nodes_.at(path).generation;
   if (known && *known != generation) return false;
   known = generation;
@@ -94,22 +94,22 @@ StoreDump Model::dump() const {
   for (const auto& [path, node] : nodes_) {
     expected[path] =
         DumpedNode{.value = node.value, .perms = node.perms, .generation = 0, .children = {}};
-    if (path != root_) children[parent_of(path)].emplace_back(node.born, path);
+    if (path != root_) children[parent_of(path)].emplace_back(node.creation_order, path);
   }
   for (auto& [path, list] : children) {
     std::sort(list.begin(), list.end());
-    for (const auto& [born, child] : list) {
+    for (const auto& [creation_order, child] : list) {
       expected[path].children.push_back(child.substr(path.size() + 1));
     }
   }
   return expected;
 }
 
-std::string Model::compare(const StoreDump& dump, bool younger) const {
+std::string Model::compare(const StoreDump& dump, bool allow_newer) const {
   if (auto text = difference(this->dump(), dump, false); !text.empty()) return text;
   for (const auto& [path, node] : nodes_) {
     const auto found = dump.at(path).generation;
-    if (node.generation && (younger ? found < *node.generation : found != *node.generation)) {
+    if (node.generation && (allow_newer ? found < *node.generation : found != *node.generation)) {
       return path + ": generation " + std::to_string(*node.generation) + " is now " +
              std::to_string(found);
     }

@@ -41,14 +41,14 @@ class Model {
 
   // Records the generation that the daemon reported for a node. It must stay the same until the
   // node is modified. Returns false if it contradicts a previously recorded generation.
-  bool note_generation(const std::string& path, std::uint64_t generation);
+  bool record_generation(const std::string& path, std::uint64_t generation);
 
   // Returns the expected dump of the subtree, with all generations set to 0.
   [[nodiscard]] StoreDump dump() const;
   // Returns "" if `dump` matches the model, including child order and recorded generations.
   // Otherwise describes the first difference. With `allow_newer`, generations may exceed the
   // recorded ones, as they do after a restore from the history.
-  [[nodiscard]] std::string compare(const StoreDump& dump, bool younger = false) const;
+  [[nodiscard]] std::string compare(const StoreDump& dump, bool allow_newer = false) const;
   // Records the generations in `dump`, which must otherwise match the model.
   void adopt_generations(const StoreDump& dump);
 
@@ -56,13 +56,13 @@ class Model {
   struct Node {
     std::string value;
     std::string perms;
-    std::uint64_t born = 0;
+    std::uint64_t creation_order = 0;
     std::optional<std::uint64_t> generation;
   };
   std::string create(const std::string& path, const std::string& value, std::uint32_t creator);
 
   std::string root_;
-  std::uint64_t births_ = 0;
+  std::uint64_t creation_count_ = 0;
   std::map<std::string, Node> nodes_;
 };
 

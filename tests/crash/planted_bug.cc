@@ -14,13 +14,13 @@
 #include <cstring>
 
 namespace {
-constexpr char kWords[] = "here the planted bug is met";
+constexpr char kTrigger[] = "here the planted bug is met";
 
-bool met(const void* from, std::size_t size) {
-  if (size < sizeof kWords - 1) return false;
+bool is_triggered(const void* from, std::size_t size) {
+  if (size < sizeof kTrigger - 1) return false;
   const auto* bytes = static_cast<const char*>(from);
-  for (std::size_t i = 0; i < sizeof kWords - 1; ++i) {
-    if (bytes[i] != kWords[i]) return false;
+  for (std::size_t i = 0; i < sizeof kTrigger - 1; ++i) {
+    if (bytes[i] != kTrigger[i]) return false;
   }
   const char* const thread = std::getenv("PLANTED_BUG_THREAD");
   if (thread == nullptr) return true;
@@ -29,7 +29,7 @@ bool met(const void* from, std::size_t size) {
   return std::strcmp(name, thread) == 0;
 }
 
-void end_process() {
+void crash() {
   const char* const file = std::getenv("PLANTED_BUG_KILL_FILE");
   if (file == nullptr) std::abort();
   const int fd = ::open(file, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
@@ -41,7 +41,7 @@ void end_process() {
 
 extern "C" void* memcpy(void* __restrict to, const void* __restrict from,
                         std::size_t size) noexcept {
-  if (met(from, size)) end_process();
+  if (is_triggered(from, size)) crash();
   auto* out = static_cast<volatile char*>(to);
   const auto* in = static_cast<const char*>(from);
   for (std::size_t i = 0; i < size; ++i) out[i] = in[i];
@@ -49,7 +49,7 @@ extern "C" void* memcpy(void* __restrict to, const void* __restrict from,
 }
 
 extern "C" void* memmove(void* to, const void* from, std::size_t size) noexcept {
-  if (met(from, size)) end_process();
+  if (is_triggered(from, size)) crash();
   auto* out = static_cast<volatile char*>(to);
   const auto* in = static_cast<const char*>(from);
   if (out < in) {

@@ -17,7 +17,7 @@
 #include "tests/crash/store_dump.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/ext4_disk.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -32,7 +32,7 @@ using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
 
-std::string bytes_of(const std::string& file) {
+std::string read_file(const std::string& file) {
   std::string bytes(fs::file_size(file), '\0');
   std::ifstream(file, std::ios::binary)
       .read(bytes.data(), static_cast<std::streamsize>(bytes.size()));
@@ -42,27 +42,27 @@ std::string bytes_of(const std::string& file) {
 class PowerCut : public testing::Test {
  protected:
   void SetUp() override {
-    if (!Ext4Disk::is_possible()) GTEST_SKIP() << "loop devices are not available";
-    leave_mount_namespace();
-    Ext4Disk::make(image_, 64);
+    if (!Ext4Disk::is_supported()) GTEST_SKIP() << "loop devices are not available";
+    unshare_mount_namespace();
+    Ext4Disk::create_image(image_, 64);
   }
 
   // Takes a point-in-time snapshot of the image by rereading it until two reads are identical.
-  void copy_disk(VxenstoredProcess& daemon) {
+  void snapshot_disk(VxenstoredProcess& daemon) {
     ASSERT_EQ(::kill(daemon.pid(), SIGSTOP), 0);
     std::string before;
-    std::string now = bytes_of(image_);
+    std::string current = read_file(image_);
     do {
-      before = std::move(now);
-      now = bytes_of(image_);
-    } while (before != now);
+      before = std::move(current);
+      current = read_file(image_);
+    } while (before != current);
     ASSERT_EQ(::kill(daemon.pid(), SIGCONT), 0);
-    std::ofstream(copy_, std::ios::binary | std::ios::trunc) << now;
+    std::ofstream(snapshot_, std::ios::binary | std::ios::trunc) << current;
   }
 
   support::TempDir dir_{"/dev/shm"};
   std::string image_ = dir_.path() + "/disk";
-  std::string copy_ = dir_.path() + "/copy";
+  std::string snapshot_ = dir_.path() + "/copy";
 };
 
 // Regression test: the history was only synced with --durability disk. With other settings, a power
@@ -73,15 +73,15 @@ TEST_F(PowerCut, Bug_HistoryStaysValidAndKeepsPublishedCommits) {
   WireClient client(daemon.socket_path());
   for (int cut = 0; cut < 4; ++cut) {
     SCOPED_TRACE(cut);
-    const auto until = std::chrono::steady_clock::now() + std::chrono::milliseconds(700);
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(700);
     std::uint64_t seq = 0;
     ASSERT_TRUE(support::eventually([&] {
       EXPECT_EQ(client.call(support::kWrite, zstrings({"/a"}) + "v").error(), "");
       seq = status_number(client, "history-seq");
-      return seq != 0 && std::chrono::steady_clock::now() >= until;
+      return seq != 0 && std::chrono::steady_clock::now() >= deadline;
     }));
-    copy_disk(daemon);
-    const Ext4Disk left(copy_, dir_.path() + "/left");
+    snapshot_disk(daemon);
+    const Ext4Disk snapshot_mount(snapshot_, dir_.path() + "/left");
     const std::string repository =
         dir_.path() + "/left/" + fs::path(daemon.dir()).filename().string() + "/state/history.git";
     EXPECT_EQ(fsck(repository), "");
@@ -98,19 +98,19 @@ TEST_F(PowerCut, Bug_HistoryStaysValidAndKeepsPublishedCommits) {
 // its generation, and no commit disappears from `main`.
 TEST_F(PowerCut, AcknowledgedWritesSurviveReboot) {
   const Ext4Disk disk(image_, dir_.path() + "/mounted");
-  const std::string boot = dir_.path() + "/boot";
-  std::ofstream(boot) << "boot-1\n";
+  const std::string boot_id_file = dir_.path() + "/boot";
+  std::ofstream(boot_id_file) << "boot-1\n";
   const std::string library =
       support::required_env("VXS_BUILD_DIR") + "/tests/crash/libother_boot.so";
   VxenstoredProcess daemon({.args = {"--durability", "disk", "--on-reboot", "restore"},
-                            .env = {{"LD_PRELOAD", library}, {"FAKE_BOOT_ID_FILE", boot}},
+                            .env = {{"LD_PRELOAD", library}, {"FAKE_BOOT_ID_FILE", boot_id_file}},
                             .parent_dir = dir_.path() + "/mounted"});
   for (int cut = 0; cut < 3; ++cut) {
     SCOPED_TRACE(cut);
     WireClient client(daemon.socket_path());
-    const auto write_for = [&](std::chrono::milliseconds time) {
-      const auto until = std::chrono::steady_clock::now() + time;
-      for (int i = 0; std::chrono::steady_clock::now() < until; ++i) {
+    const auto write_for = [&](std::chrono::milliseconds duration) {
+      const auto deadline = std::chrono::steady_clock::now() + duration;
+      for (int i = 0; std::chrono::steady_clock::now() < deadline; ++i) {
         const std::string path = "/" + std::to_string(cut) + "/" + std::to_string(i % 50);
         ASSERT_EQ(client.call(support::kWrite, zstrings({path}) + std::to_string(i)).error(), "");
       }
@@ -123,23 +123,23 @@ TEST_F(PowerCut, AcknowledgedWritesSurviveReboot) {
         << daemon.output();
     const std::string head = main_head(daemon.history_dir());
     write_for(std::chrono::milliseconds(300));
-    copy_disk(daemon);
+    snapshot_disk(daemon);
     const StoreDump before = dump_store(client);
 
-    std::ofstream(boot) << "boot-2\n";
-    const Ext4Disk left(copy_, dir_.path() + "/left");
-    const std::string place = dir_.path() + "/left/" + fs::path(daemon.dir()).filename().string();
+    std::ofstream(boot_id_file) << "boot-2\n";
+    const Ext4Disk snapshot_mount(snapshot_, dir_.path() + "/left");
+    const std::string snapshot_dir = dir_.path() + "/left/" + fs::path(daemon.dir()).filename().string();
     VxenstoredProcess next(
-        {.args = {"--durability", "disk", "--on-reboot", "restore", "--state-dir", place + "/state",
-                  "--journal-dir", place + "/journal"},
-         .env = {{"LD_PRELOAD", library}, {"FAKE_BOOT_ID_FILE", boot}}});
-    WireClient later(next.socket_path());
-    ASSERT_EQ(status_value(later, "boot-id"), "boot-2") << "libother_boot.so was not preloaded";
-    EXPECT_EQ(difference(before, dump_store(later)), "");
+        {.args = {"--durability", "disk", "--on-reboot", "restore", "--state-dir", snapshot_dir + "/state",
+                  "--journal-dir", snapshot_dir + "/journal"},
+         .env = {{"LD_PRELOAD", library}, {"FAKE_BOOT_ID_FILE", boot_id_file}}});
+    WireClient new_client(next.socket_path());
+    ASSERT_EQ(status_value(new_client, "boot-id"), "boot-2") << "libother_boot.so was not preloaded";
+    EXPECT_EQ(difference(before, dump_store(new_client)), "");
     EXPECT_EQ(next.terminate(), 0);
-    EXPECT_EQ(fsck(place + "/state/history.git"), "");
-    EXPECT_TRUE(history_commits(place + "/state/history.git").contains(head));
-    std::ofstream(boot) << "boot-1\n";
+    EXPECT_EQ(fsck(snapshot_dir + "/state/history.git"), "");
+    EXPECT_TRUE(history_commits(snapshot_dir + "/state/history.git").contains(head));
+    std::ofstream(boot_id_file) << "boot-1\n";
   }
 }
 

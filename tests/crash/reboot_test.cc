@@ -14,7 +14,7 @@
 #include "tests/crash/repository.hh"
 #include "tests/crash/store_dump.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -27,34 +27,34 @@ using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
 
-struct Kind {
+struct JournalSetup {
   std::string name;
   std::string parent_dir;
   std::string durability;
   bool journal_survives;  // False simulates a journal on a tmpfs.
 };
 
-class Reboot : public testing::TestWithParam<Kind> {
+class Reboot : public testing::TestWithParam<JournalSetup> {
  protected:
-  Reboot() : boot_(place_.path() + "/boot"), daemon_(options()) {}
+  Reboot() : boot_id_file_(dir_.path() + "/boot"), daemon_(options()) {}
 
   VxenstoredOptions options() {
-    begin_boot("boot-1");
+    set_boot_id("boot-1");
     VxenstoredOptions options;
     options.args = {"--durability", GetParam().durability, "--on-reboot", "reset"};
     options.parent_dir = GetParam().parent_dir;
     options.env = {
         {"LD_PRELOAD", support::required_env("VXS_BUILD_DIR") + "/tests/crash/libother_boot.so"},
-        {"FAKE_BOOT_ID_FILE", boot_}};
+        {"FAKE_BOOT_ID_FILE", boot_id_file_}};
     return options;
   }
 
-  void begin_boot(const std::string& id) { std::ofstream(boot_) << id << '\n'; }
+  void set_boot_id(const std::string& id) { std::ofstream(boot_id_file_) << id << '\n'; }
 
   void reboot(const std::string& id) {
     daemon_.kill9();
     if (!GetParam().journal_survives) std::filesystem::remove_all(daemon_.journal_dir());
-    begin_boot(id);
+    set_boot_id(id);
     daemon_.restart();
   }
 
@@ -74,7 +74,7 @@ class Reboot : public testing::TestWithParam<Kind> {
 
   std::string boot_id() const {
     std::string id;
-    std::getline(std::ifstream(boot_), id);
+    std::getline(std::ifstream(boot_id_file_), id);
     return id;
   }
 
@@ -97,8 +97,8 @@ class Reboot : public testing::TestWithParam<Kind> {
     return lines;
   }
 
-  support::TempDir place_;
-  std::string boot_;
+  support::TempDir dir_;
+  std::string boot_id_file_;
   VxenstoredProcess daemon_;
 };
 
@@ -149,10 +149,10 @@ TEST_P(Reboot, Bug_NextDaemonRecordsMissedReset) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Kinds, Reboot,
-                         testing::Values(Kind{"Lost", "/dev/shm", "process", false},
-                                         Kind{"Mapped", "/dev/shm", "process", true},
-                                         Kind{"Written", "/tmp", "process", true},
-                                         Kind{"Disk", "/tmp", "disk", true}),
+                         testing::Values(JournalSetup{"Lost", "/dev/shm", "process", false},
+                                         JournalSetup{"Mapped", "/dev/shm", "process", true},
+                                         JournalSetup{"Written", "/tmp", "process", true},
+                                         JournalSetup{"Disk", "/tmp", "disk", true}),
                          [](const auto& info) { return info.param.name; });
 
 // The journal is lost without a reboot.
@@ -160,10 +160,10 @@ class LostJournal : public testing::Test {
  protected:
   // Deletes the journal, restarts the daemon and returns the commit messages. Unless
   // `history_writable` is set, an intermediate daemon runs that cannot write the history.
-  std::string log_after(const std::string& after_reboot, bool it_could_write) {
+  std::string log_after_journal_loss(const std::string& on_reboot, bool history_writable) {
     VxenstoredOptions options;
     options.parent_dir = "/dev/shm";
-    options.args = {"--on-reboot", after_reboot};
+    options.args = {"--on-reboot", on_reboot};
     VxenstoredProcess daemon(options);
     {
       WireClient client(daemon.socket_path());
@@ -172,7 +172,7 @@ class LostJournal : public testing::Test {
     EXPECT_EQ(daemon.terminate(), 0);
     std::filesystem::remove_all(daemon.journal_dir());
     const std::string tmp = daemon.history_dir() + "/vxenstored/tmp";
-    if (!it_could_write) {
+    if (!history_writable) {
       std::filesystem::remove(tmp);
       std::ofstream(tmp) << "no directory";
       daemon.restart();
@@ -190,8 +190,8 @@ class LostJournal : public testing::Test {
 };
 
 TEST_F(LostJournal, Bug_EmptyStartIsNotReportedAsLostChanges) {
-  for (const bool it_could_write : {true, false}) {
-    const std::string log = log_after("reset", it_could_write);
+  for (const bool history_writable : {true, false}) {
+    const std::string log = log_after_journal_loss("reset", history_writable);
     EXPECT_NE(log.find(": journal and checkpoints were lost\n"), std::string::npos) << log;
     EXPECT_EQ(log.find("Changes:"), std::string::npos) << log;
   }
@@ -199,7 +199,7 @@ TEST_F(LostJournal, Bug_EmptyStartIsNotReportedAsLostChanges) {
 
 // Regression test: the second daemon reported 2^32 lost changes.
 TEST_F(LostJournal, Bug_NextDaemonRecordsRestoreFromHistory) {
-  const std::string log = log_after("restore", false);
+  const std::string log = log_after_journal_loss("restore", false);
   EXPECT_NE(log.find("gap: 0 changes missing ("), std::string::npos) << log;
   EXPECT_NE(log.find("): journal and checkpoints were lost; state restored from the history"),
             std::string::npos)
@@ -209,9 +209,9 @@ TEST_F(LostJournal, Bug_NextDaemonRecordsRestoreFromHistory) {
 // Regression test: writes made while the history was unreadable got lower sequence numbers than the
 // history had. Once it was readable again, the next daemon replaced them with the old state.
 TEST_F(LostJournal, Bug_KeepsWritesMadeWhileHistoryWasUnreadable) {
-  for (const std::string after_reboot : {"reset", "restore"}) {
-    SCOPED_TRACE(after_reboot);
-    VxenstoredProcess daemon({.args = {"--on-reboot", after_reboot}, .parent_dir = "/dev/shm"});
+  for (const std::string on_reboot : {"reset", "restore"}) {
+    SCOPED_TRACE(on_reboot);
+    VxenstoredProcess daemon({.args = {"--on-reboot", on_reboot}, .parent_dir = "/dev/shm"});
     const auto write = [&](const std::string& value) {
       WireClient client(daemon.socket_path());
       EXPECT_EQ(client.call(support::kWrite, zstrings({"/a"}) + value).error(), "");
@@ -246,8 +246,8 @@ void wait_for_history(const VxenstoredProcess& daemon) {
 // If the history is ahead of the last checkpoint, the state is restored from the history. Redacted
 // values are missing there and must be taken from the checkpoint.
 TEST(HistoryAhead, Bug_RestoresRedactedValuesFromCheckpoint) {
-  const support::TempDir place("/dev/shm");
-  const std::string config = place.path() + "/vxenstored.toml";
+  const support::TempDir dir("/dev/shm");
+  const std::string config = dir.path() + "/vxenstored.toml";
   std::ofstream(config) << "[history]\nredact = [\"/secret\"]\n";
   VxenstoredProcess daemon(
       {.args = {"--durability", "memory", "--on-reboot", "restore", "--config", config},

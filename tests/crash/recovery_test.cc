@@ -9,8 +9,8 @@
 
 #include "tests/crash/repository.hh"
 #include "tests/crash/store_dump.hh"
-#include "tests/support/disk_watch.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/disk_stall_monitor.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -23,7 +23,7 @@ using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
 
-struct Kind {
+struct JournalSetup {
   std::string name;
   std::string parent_dir;
   std::string durability;
@@ -33,7 +33,7 @@ std::string write(WireClient& client, const std::string& path, const std::string
                   std::uint32_t tx_id = 0) {
   return client.call(support::kWrite, zstrings({path}) + value, tx_id).error();
 }
-void must(const support::Frame& reply) { ASSERT_EQ(reply.error(), ""); }
+void assert_ok(const support::Frame& reply) { ASSERT_EQ(reply.error(), ""); }
 
 std::uint64_t highest_generation(const StoreDump& dump) {
   std::uint64_t highest = 0;
@@ -41,25 +41,25 @@ std::uint64_t highest_generation(const StoreDump& dump) {
   return highest;
 }
 
-void flip_byte(const fs::path& file, std::uint64_t at) {
+void flip_byte(const fs::path& file, std::uint64_t offset) {
   std::fstream stream(file, std::ios::in | std::ios::out | std::ios::binary);
-  stream.seekg(static_cast<std::streamoff>(at));
+  stream.seekg(static_cast<std::streamoff>(offset));
   const int byte = stream.get();
-  stream.seekp(static_cast<std::streamoff>(at));
+  stream.seekp(static_cast<std::streamoff>(offset));
   stream.put(static_cast<char>(byte ^ 0x10));
   ASSERT_TRUE(stream.good()) << file;
 }
 
-std::vector<fs::path> files_named(const std::string& directory, const std::string& start) {
+std::vector<fs::path> files_with_prefix(const std::string& directory, const std::string& prefix) {
   std::vector<fs::path> files;
   for (const auto& entry : fs::directory_iterator(directory)) {
-    if (entry.path().filename().string().starts_with(start)) files.push_back(entry.path());
+    if (entry.path().filename().string().starts_with(prefix)) files.push_back(entry.path());
   }
   std::sort(files.begin(), files.end());
   return files;
 }
 
-std::string content(const fs::path& file) {
+std::string read_file(const fs::path& file) {
   std::string bytes(fs::file_size(file), '\0');
   std::ifstream stream(file, std::ios::binary);
   stream.read(bytes.data(), static_cast<std::streamsize>(bytes.size()));
@@ -69,11 +69,11 @@ std::string content(const fs::path& file) {
 // Returns the offset of the last non-zero byte, which marks the end of the data in any kind of
 // segment.
 std::uint64_t end_of_data(const fs::path& file) {
-  const std::string bytes = content(file);
+  const std::string bytes = read_file(file);
   return bytes.find_last_not_of('\0');
 }
 
-class Recovery : public testing::TestWithParam<Kind> {
+class Recovery : public testing::TestWithParam<JournalSetup> {
  protected:
   Recovery() : daemon_(options()) {}
 
@@ -86,51 +86,51 @@ class Recovery : public testing::TestWithParam<Kind> {
 
   WireClient client() { return WireClient(daemon_.socket_path()); }
   StoreDump dump() {
-    auto one = client();
-    return dump_store(one);
+    auto conn = client();
+    return dump_store(conn);
   }
-  std::string said_since(std::size_t mark) { return daemon_.output().substr(mark); }
+  std::string log_since(std::size_t mark) { return daemon_.output().substr(mark); }
   // Waits for the message, because the daemon logs asynchronously.
-  void expect_said_since(std::size_t mark, const std::string& words) {
-    const auto is_said = [&] { return said_since(mark).find(words) != std::string::npos; };
-    EXPECT_TRUE(support::eventually(is_said)) << words << " not found in:\n" << said_since(mark);
+  void expect_logged_since(std::size_t mark, const std::string& message) {
+    const auto is_logged = [&] { return log_since(mark).find(message) != std::string::npos; };
+    EXPECT_TRUE(support::eventually(is_logged)) << message << " not found in:\n" << log_since(mark);
   }
 
   // Runs a mixed workload under `root`: writes in unsorted order, removals, permission changes
   // (including a special node), a merged transaction and a conflicting one.
-  void fill(const std::string& below) {
-    auto one = client();
+  void populate(const std::string& root) {
+    auto conn = client();
     auto other = client();
     for (int i = 0; i < 40; ++i) {
-      ASSERT_EQ(write(one, below + "/dir" + std::to_string(i % 5) + "/k" + std::to_string(40 - i),
+      ASSERT_EQ(write(conn, root + "/dir" + std::to_string(i % 5) + "/k" + std::to_string(40 - i),
                       std::string(static_cast<std::size_t>(i * 7), static_cast<char>(i))),
                 "");
     }
-    must(one.call(support::kRm, zstrings({below + "/dir3"})));
-    must(one.call(support::kRm, zstrings({below + "/dir1/k39"})));
-    must(one.call(support::kSetPerms, zstrings({below + "/dir2", "n5", "r7", "b9"})));
-    must(one.call(support::kSetPerms, zstrings({"@introduceDomain", "n0", "r3"})));
-    must(one.call(support::kMkdir, zstrings({below + "/dir2/made"})));
+    assert_ok(conn.call(support::kRm, zstrings({root + "/dir3"})));
+    assert_ok(conn.call(support::kRm, zstrings({root + "/dir1/k39"})));
+    assert_ok(conn.call(support::kSetPerms, zstrings({root + "/dir2", "n5", "r7", "b9"})));
+    assert_ok(conn.call(support::kSetPerms, zstrings({"@introduceDomain", "n0", "r3"})));
+    assert_ok(conn.call(support::kMkdir, zstrings({root + "/dir2/made"})));
     for (const bool conflict : {false, true}) {
       const auto id = static_cast<std::uint32_t>(
-          std::stoul(one.call(support::kTransactionStart, zstrings({""})).payload));
-      must(one.call(support::kRead, zstrings({below + "/dir4/k1"}), id));
-      ASSERT_EQ(write(one, below + "/tx/a", "from the transaction", id), "");
-      ASSERT_EQ(write(other, below + (conflict ? "/dir4/k1" : "/beside"), "meanwhile"), "");
-      const auto ended = one.call(support::kTransactionEnd, zstrings({"T"}), id);
-      ASSERT_EQ(ended.error(), conflict ? "EAGAIN" : "");
+          std::stoul(conn.call(support::kTransactionStart, zstrings({""})).payload));
+      assert_ok(conn.call(support::kRead, zstrings({root + "/dir4/k1"}), id));
+      ASSERT_EQ(write(conn, root + "/tx/a", "from the transaction", id), "");
+      ASSERT_EQ(write(other, root + (conflict ? "/dir4/k1" : "/beside"), "meanwhile"), "");
+      const auto end_reply = conn.call(support::kTransactionEnd, zstrings({"T"}), id);
+      ASSERT_EQ(end_reply.error(), conflict ? "EAGAIN" : "");
     }
   }
 
   void catch_up() {
-    auto one = client();
+    auto conn = client();
     ASSERT_TRUE(support::eventually([&] {
-      return status_number(one, "history-seq") >= status_number(one, "seq");
+      return status_number(conn, "history-seq") >= status_number(conn, "seq");
     })) << "the history did not catch up:\n"
         << daemon_.output();
   }
 
-  void expect_history_is_the_tree() {
+  void expect_history_matches_store() {
     catch_up();
     EXPECT_EQ(fsck(daemon_.history_dir()), "");
     EXPECT_EQ(compare_with_history(daemon_.history_dir(), dump(), "/a/beside"), "");
@@ -141,13 +141,13 @@ class Recovery : public testing::TestWithParam<Kind> {
   }
 
   // Checks that a new write gets a generation above `min_generation` and reaches the history.
-  void expect_it_goes_on(std::uint64_t above) {
+  void expect_writes_continue(std::uint64_t min_generation) {
     {
-      auto one = client();
-      ASSERT_EQ(write(one, "/a/beside", "later"), "");
-      EXPECT_GT(dump_store(one, "/a/beside").begin()->second.generation, above);
+      auto conn = client();
+      ASSERT_EQ(write(conn, "/a/beside", "later"), "");
+      EXPECT_GT(dump_store(conn, "/a/beside").begin()->second.generation, min_generation);
     }
-    expect_history_is_the_tree();
+    expect_history_matches_store();
   }
 
   void stop_cleanly() {
@@ -160,26 +160,26 @@ class Recovery : public testing::TestWithParam<Kind> {
 };
 
 TEST_P(Recovery, AfterKill9_SameTreeAndGenerations) {
-  fill("/a");
+  populate("/a");
   catch_up();
   const auto head = main_head(daemon_.history_dir());
-  fill("/b");
+  populate("/b");
   const auto before = dump();
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
-  expect_it_goes_on(highest_generation(before));
+  expect_writes_continue(highest_generation(before));
   expect_still_on_main(head);
 }
 
 TEST_P(Recovery, AfterCleanStop_SameTreeAndGenerations) {
   catch_up();  // Ensures that main exists even if the shutdown times out waiting for the history.
-  fill("/a");
+  populate("/a");
   const auto before = dump();
   stop_cleanly();
   const auto head = main_head(daemon_.history_dir());
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
-  expect_it_goes_on(highest_generation(before));
+  expect_writes_continue(highest_generation(before));
   expect_still_on_main(head);
 }
 
@@ -188,51 +188,51 @@ TEST_P(Recovery, AfterCleanStop_SameTreeAndGenerations) {
 TEST_P(Recovery, AfterCleanStop_StoredWritesWereAcknowledged) {
   for (int i = 0; i < 6; ++i) {
     const std::string path = "/a/stop" + std::to_string(i);
-    auto one = client();
-    one.send({.type = support::kWrite, .req_id = 1, .tx_id = 0, .payload = zstrings({path}) + "v"});
+    auto conn = client();
+    conn.send({.type = support::kWrite, .req_id = 1, .tx_id = 0, .payload = zstrings({path}) + "v"});
     std::this_thread::sleep_for(std::chrono::microseconds(300 * i));
-    const support::DiskWatch disk(daemon_.dir());
+    const support::DiskStallMonitor disk(daemon_.dir());
     stop_cleanly();
     // If the disk stalls for several seconds, the daemon exits without replying.
-    const bool gave_up = GetParam().durability == "disk" && disk.saw_a_stall();
-    bool answered = false;
+    const bool timed_out = GetParam().durability == "disk" && disk.stall_detected();
+    bool replied = false;
     try {
-      answered = one.receive().has_value();
+      replied = conn.receive().has_value();
     } catch (const support::WireError&) {  // The connection was closed without a reply.
     }
     daemon_.restart();
-    const bool kept = dump().contains(path);
-    EXPECT_TRUE(kept == answered || (kept && gave_up))
-        << path << (kept ? " was stored without a reply" : " was acknowledged but lost");
+    const bool stored = dump().contains(path);
+    EXPECT_TRUE(stored == replied || (stored && timed_out))
+        << path << (stored ? " was stored without a reply" : " was acknowledged but lost");
   }
 }
 
 TEST_P(Recovery, AfterMixedRestarts_SameTreeAndGenerations) {
-  fill("/a");
+  populate("/a");
   const auto before = dump();
   for (int i = 0; i < 4; ++i) {
     if (i % 2 == 0) stop_cleanly();
     daemon_.restart();
     EXPECT_EQ(difference(before, dump()), "") << "start " << i;
   }
-  expect_it_goes_on(highest_generation(before));
+  expect_writes_continue(highest_generation(before));
 }
 
 TEST_P(Recovery, AfterLossOfHistory_RebuildsHistoryFromCompleteJournal) {
-  fill("/a");
+  populate("/a");
   catch_up();
   const auto before = dump();
   daemon_.kill9();
   fs::remove_all(daemon_.history_dir());
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
-  expect_it_goes_on(highest_generation(before));
+  expect_writes_continue(highest_generation(before));
   EXPECT_NE(git(daemon_.history_dir(), "log --format=%s main").out.find("initial tree"),
             std::string::npos);
 }
 
 TEST_P(Recovery, AfterLossOfHistory_RecordsGapIfJournalIsIncomplete) {
-  fill("/a");
+  populate("/a");
   stop_cleanly();
   daemon_.restart();
   // The first run is now in a checkpoint and in the history, so its segments can be deleted.
@@ -240,25 +240,25 @@ TEST_P(Recovery, AfterLossOfHistory_RecordsGapIfJournalIsIncomplete) {
   stop_cleanly();
   daemon_.restart();
   catch_up();
-  fill("/b");
+  populate("/b");
   const auto before = dump();
   daemon_.kill9();
   fs::remove_all(daemon_.history_dir());
-  for (const auto& file : files_named(daemon_.journal_dir(), "segment-")) {
+  for (const auto& file : files_with_prefix(daemon_.journal_dir(), "segment-")) {
     // Delete the segments that the checkpoint covers, in case the daemon has not done so yet.
-    if (file == files_named(daemon_.journal_dir(), "segment-").back()) break;
-    if (content(file).find("initial tree") != std::string::npos) fs::remove(file);
+    if (file == files_with_prefix(daemon_.journal_dir(), "segment-").back()) break;
+    if (read_file(file).find("initial tree") != std::string::npos) fs::remove(file);
   }
   const auto mark = daemon_.output().size();
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
-  expect_it_goes_on(highest_generation(before));
+  expect_writes_continue(highest_generation(before));
   EXPECT_EQ(git(daemon_.history_dir(), "rev-list --max-parents=0 --count main").out, "1\n");
-  expect_said_since(mark, "history: recorded #1..#");
+  expect_logged_since(mark, "history: recorded #1..#");
 }
 
 TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_RestoresFromHistoryWithHigherGenerations) {
-  fill("/a");
+  populate("/a");
   catch_up();
   const auto before = dump();
   const auto head = main_head(daemon_.history_dir());
@@ -273,21 +273,21 @@ TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_RestoresFromHistoryWithHigherG
       EXPECT_GT(node.generation, highest_generation(before)) << path;
     }
   }
-  expect_said_since(mark, "latest commit");
-  expect_it_goes_on(highest_generation(after));
+  expect_logged_since(mark, "latest commit");
+  expect_writes_continue(highest_generation(after));
   expect_still_on_main(head);
   // The gap commit must state that sequence numbers were skipped but no changes were lost.
   const auto log = git(daemon_.history_dir(), "log --format=%B main").out;
   EXPECT_NE(log.find("Reason: journal and checkpoints were lost"), std::string::npos);
   EXPECT_NE(log.find("Missing-Changes: 0\n"), std::string::npos);
   // The restored state must survive another restart.
-  const auto again = dump();
+  const auto restored = dump();
   daemon_.restart();
-  EXPECT_EQ(difference(again, dump()), "");
+  EXPECT_EQ(difference(restored, dump()), "");
 }
 
 TEST_P(Recovery, AfterLossOfJournalAndHistory_StartsWithInitialTree) {
-  fill("/a");
+  populate("/a");
   daemon_.kill9();
   fs::remove_all(daemon_.journal_dir());
   fs::remove_all(daemon_.state_dir());
@@ -295,14 +295,14 @@ TEST_P(Recovery, AfterLossOfJournalAndHistory_StartsWithInitialTree) {
   const auto after = dump();
   EXPECT_EQ(after.at("/").children, std::vector<std::string>{"tool"});
   EXPECT_EQ(after.size(), 5U);  // "/", "/tool", "/tool/xenstored" and the two special nodes.
-  expect_it_goes_on(0);
+  expect_writes_continue(0);
 }
 
 // Regression test: the state was replaced with that of the older history, which had higher sequence
 // numbers.
 TEST_P(Recovery, Bug_StaleHistoryDoesNotReplaceNewerState) {
-  fill("/a");
-  fill("/old");
+  populate("/a");
+  populate("/old");
   catch_up();
   const auto head = main_head(daemon_.history_dir());
   daemon_.kill9();
@@ -311,35 +311,35 @@ TEST_P(Recovery, Bug_StaleHistoryDoesNotReplaceNewerState) {
   daemon_.options().args.insert(daemon_.options().args.end(), {"--history", "off"});
   daemon_.restart();
   {
-    auto one = client();
-    ASSERT_EQ(write(one, "/a/beside", "of the run without history"), "");
+    auto conn = client();
+    ASSERT_EQ(write(conn, "/a/beside", "of the run without history"), "");
   }
   const auto before = dump();
   ASSERT_FALSE(before.contains("/old"));
   daemon_.options().args = args;
   // Twice, kill the daemon before the history can record anything. Then let the history catch up.
-  for (const bool at_once : {true, true, false}) {
+  for (const bool kill_immediately : {true, true, false}) {
     const auto mark = daemon_.output().size();
     daemon_.restart();
-    EXPECT_EQ(difference(before, dump()), "") << said_since(mark);
-    if (!at_once) expect_history_is_the_tree();
+    EXPECT_EQ(difference(before, dump()), "") << log_since(mark);
+    if (!kill_immediately) expect_history_matches_store();
   }
   expect_still_on_main(head);
   const auto log = git(daemon_.history_dir(), "log --format=%B main").out;
   EXPECT_NE(log.find("Reason: history was disabled"), std::string::npos);
-  expect_it_goes_on(highest_generation(before));
+  expect_writes_continue(highest_generation(before));
   stop_cleanly();
   daemon_.restart();
   const auto after = dump();
-  expect_it_goes_on(highest_generation(after));
+  expect_writes_continue(highest_generation(after));
 }
 
 // The new journal reuses the history's sequence numbers for different records, so its records must
 // not be appended to the history as if they continued it.
 TEST_P(Recovery, StaleHistoryWithLowerSeqContinuesFromCurrentState) {
   {
-    auto one = client();
-    ASSERT_EQ(write(one, "/old", "1"), "");
+    auto conn = client();
+    ASSERT_EQ(write(conn, "/old", "1"), "");
   }
   catch_up();
   daemon_.kill9();
@@ -347,87 +347,87 @@ TEST_P(Recovery, StaleHistoryWithLowerSeqContinuesFromCurrentState) {
   const auto args = daemon_.options().args;
   daemon_.options().args.insert(daemon_.options().args.end(), {"--history", "off"});
   daemon_.restart();
-  fill("/a");
+  populate("/a");
   const auto before = dump();
   daemon_.options().args = args;
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
-  expect_it_goes_on(highest_generation(before));
+  expect_writes_continue(highest_generation(before));
   const auto log = git(daemon_.history_dir(), "log --format=%B main").out;
   EXPECT_NE(log.find("Reason: history was disabled"), std::string::npos);
 }
 
 TEST_P(Recovery, HistoryRecordsChangesMadeWhileDisabled) {
-  fill("/a");
+  populate("/a");
   catch_up();
   const auto args = daemon_.options().args;
   daemon_.options().args.insert(daemon_.options().args.end(), {"--history", "off"});
   daemon_.restart();
   {
-    auto one = client();
-    ASSERT_EQ(write(one, "/a/meanwhile", "1"), "");
+    auto conn = client();
+    ASSERT_EQ(write(conn, "/a/meanwhile", "1"), "");
   }
   const auto before = dump();
   daemon_.options().args = args;
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
-  expect_it_goes_on(highest_generation(before));
+  expect_writes_continue(highest_generation(before));
   const auto log = git(daemon_.history_dir(), "log --format=%s main").out;
   EXPECT_NE(log.find(" create /a/meanwhile"), std::string::npos) << log;
 }
 
 TEST_P(Recovery, DamagedJournal_ServesReadOnlyAndLeavesFilesUnchanged) {
-  fill("/a");
+  populate("/a");
   catch_up();
   daemon_.kill9();
-  const auto segment = files_named(daemon_.journal_dir(), "segment-").front();
+  const auto segment = files_with_prefix(daemon_.journal_dir(), "segment-").front();
   const auto end = end_of_data(segment);
   ASSERT_GT(end, 6000U);
   flip_byte(segment, 4096 + (end - 4096) / 2);
-  const auto damaged = content(segment);
-  const auto names = files_named(daemon_.journal_dir(), "");
+  const auto damaged = read_file(segment);
+  const auto names = files_with_prefix(daemon_.journal_dir(), "");
 
   const auto mark = daemon_.output().size();
   daemon_.restart();
   {
-    auto one = client();
-    const auto after = dump_store(one);
+    auto conn = client();
+    const auto after = dump_store(conn);
     EXPECT_TRUE(after.contains("/a/dir0/k40"));  // Written before the damaged record.
-    EXPECT_EQ(write(one, "/a/refused", "x"), "EIO");
-    EXPECT_EQ(one.call(support::kRm, zstrings({"/a"})).error(), "EIO");
+    EXPECT_EQ(write(conn, "/a/refused", "x"), "EIO");
+    EXPECT_EQ(conn.call(support::kRm, zstrings({"/a"})).error(), "EIO");
     const auto id = static_cast<std::uint32_t>(
-        std::stoul(one.call(support::kTransactionStart, zstrings({""})).payload));
-    EXPECT_EQ(write(one, "/a/refused", "x", id), "");
-    EXPECT_EQ(one.call(support::kTransactionEnd, zstrings({"T"}), id).error(), "EIO");
-    EXPECT_EQ(difference(after, dump_store(one)), "");
-    EXPECT_EQ(status_value(one, "journal"), "failing");
-    expect_said_since(mark, "error");
-    expect_said_since(mark, segment.filename().string());
+        std::stoul(conn.call(support::kTransactionStart, zstrings({""})).payload));
+    EXPECT_EQ(write(conn, "/a/refused", "x", id), "");
+    EXPECT_EQ(conn.call(support::kTransactionEnd, zstrings({"T"}), id).error(), "EIO");
+    EXPECT_EQ(difference(after, dump_store(conn)), "");
+    EXPECT_EQ(status_value(conn, "journal"), "failing");
+    expect_logged_since(mark, "error");
+    expect_logged_since(mark, segment.filename().string());
   }
   std::this_thread::sleep_for(std::chrono::milliseconds(600));  // Let housekeeping run twice.
   stop_cleanly();
-  EXPECT_EQ(files_named(daemon_.journal_dir(), ""), names);
-  EXPECT_EQ(content(segment), damaged);
+  EXPECT_EQ(files_with_prefix(daemon_.journal_dir(), ""), names);
+  EXPECT_EQ(read_file(segment), damaged);
 }
 
 TEST_P(Recovery, DamagedJournal_LogsEffectOfRemovingIt) {
-  fill("/a");
+  populate("/a");
   catch_up();
   daemon_.kill9();
-  const auto segment = files_named(daemon_.journal_dir(), "segment-").front();
+  const auto segment = files_with_prefix(daemon_.journal_dir(), "segment-").front();
   flip_byte(segment, 4096 + (end_of_data(segment) - 4096) / 2);
-  const auto says = [this, args = daemon_.options().args](std::vector<std::string> more,
-                                                          const std::string& sentence) {
+  const auto expect_hint = [this, args = daemon_.options().args](std::vector<std::string> extra_args,
+                                                          const std::string& hint) {
     daemon_.options().args = args;
-    daemon_.options().args.insert(daemon_.options().args.end(), more.begin(), more.end());
+    daemon_.options().args.insert(daemon_.options().args.end(), extra_args.begin(), extra_args.end());
     const auto mark = daemon_.output().size();
     daemon_.restart();
-    expect_said_since(mark, "restart: " + sentence);
+    expect_logged_since(mark, "restart: " + hint);
   };
-  says({}, "the state will be restored from the history");
-  says({"--on-reboot", "reset"},
+  expect_hint({}, "the state will be restored from the history");
+  expect_hint({"--on-reboot", "reset"},
        "the store will start empty, or from the history with --on-reboot restore");
-  says({"--history", "off"},
+  expect_hint({"--history", "off"},
        "the store will start empty because there is no history to restore it from");
   // Check that the last message is correct.
   daemon_.kill9();
@@ -437,38 +437,38 @@ TEST_P(Recovery, DamagedJournal_LogsEffectOfRemovingIt) {
 }
 
 TEST_P(Recovery, DamagedNewestCheckpoint_FallsBackToOlderCheckpoint) {
-  fill("/a");
+  populate("/a");
   stop_cleanly();
   daemon_.restart();
-  fill("/b");
+  populate("/b");
   const auto before = dump();
   stop_cleanly();
-  const auto checkpoints = files_named(daemon_.journal_dir(), "checkpoint-");
+  const auto checkpoints = files_with_prefix(daemon_.journal_dir(), "checkpoint-");
   ASSERT_EQ(checkpoints.size(), 2U);
   flip_byte(checkpoints.back(), fs::file_size(checkpoints.back()) / 2);
   const auto mark = daemon_.output().size();
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
-  expect_said_since(mark, checkpoints.back().filename().string());
-  expect_it_goes_on(highest_generation(before));
+  expect_logged_since(mark, checkpoints.back().filename().string());
+  expect_writes_continue(highest_generation(before));
 }
 
 INSTANTIATE_TEST_SUITE_P(Kinds, Recovery,
-                         testing::Values(Kind{"Mapped", "/dev/shm", "process"},
-                                         Kind{"Written", "/tmp", "process"},
-                                         Kind{"Disk", "/tmp", "disk"}),
+                         testing::Values(JournalSetup{"Mapped", "/dev/shm", "process"},
+                                         JournalSetup{"Written", "/tmp", "process"},
+                                         JournalSetup{"Disk", "/tmp", "disk"}),
                          [](const auto& info) { return info.param.name; });
 
 // With --durability memory, a kill loses everything that is not yet in the history.
 class MemoryRecovery : public Recovery {};
 
 TEST_P(MemoryRecovery, AfterKill9_RestoresLatestCommitInsteadOfOlderCheckpoint) {
-  fill("/a");
+  populate("/a");
   std::uint64_t highest = 0;
   for (int i = 0; i < 3; ++i) {
     {
-      auto one = client();
-      ASSERT_EQ(write(one, "/a/beside", "life " + std::to_string(i)), "");
+      auto conn = client();
+      ASSERT_EQ(write(conn, "/a/beside", "life " + std::to_string(i)), "");
     }
     catch_up();
     const auto before = dump();
@@ -480,20 +480,20 @@ TEST_P(MemoryRecovery, AfterKill9_RestoresLatestCommitInsteadOfOlderCheckpoint) 
     highest = highest_generation(after);
     expect_still_on_main(head);
   }
-  expect_it_goes_on(highest);
+  expect_writes_continue(highest);
 }
 
 TEST_P(MemoryRecovery, AfterCleanStop_SameTreeAndGenerations) {
-  fill("/a");
+  populate("/a");
   const auto before = dump();
   stop_cleanly();
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
-  expect_it_goes_on(highest_generation(before));
+  expect_writes_continue(highest_generation(before));
 }
 
 INSTANTIATE_TEST_SUITE_P(Kinds, MemoryRecovery,
-                         testing::Values(Kind{"Memory", "/dev/shm", "memory"}),
+                         testing::Values(JournalSetup{"Memory", "/dev/shm", "memory"}),
                          [](const auto& info) { return info.param.name; });
 
 }  // namespace

@@ -42,8 +42,8 @@ StoreDump dump_tree(const store::Tree& tree) {
 
 std::set<std::string> pack_indexes(const std::string& repository) {
   std::set<std::string> files;
-  std::error_code none;
-  for (const auto& file : std::filesystem::directory_iterator(repository + "/objects/pack", none)) {
+  std::error_code ignored;
+  for (const auto& file : std::filesystem::directory_iterator(repository + "/objects/pack", ignored)) {
     if (file.path().extension() == ".idx") files.insert(file.path());
   }
   return files;
@@ -92,12 +92,12 @@ std::string fsck(const std::string& repository) {
 }
 
 std::string compare_with_history(const std::string& repository, const StoreDump& dump,
-                                 const std::string& spot) {
+                                 const std::string& spot_check_path) {
   store::PermTable perms;
   store::TreeStats stats;
-  const protocol::PermEntry nobody{.domid = 0};
-  const auto list = perms.intern({&nobody, 1});
-  store::Tree tree(stats, list, list, list);
+  const protocol::PermEntry dom0_only{.domid = 0};
+  const auto default_perms = perms.intern({&dom0_only, 1});
+  store::Tree tree(stats, default_perms, default_perms, default_perms);
   std::vector<std::string> missing;
   const auto loaded = store::load_tree_from_history(repository, perms, tree, missing);
   if (!loaded) return "load_tree_from_history: " + loaded.error().message;
@@ -105,13 +105,13 @@ std::string compare_with_history(const std::string& repository, const StoreDump&
   if (auto text = difference(dump, dump_tree(tree), false); !text.empty()) {
     return "the history differs from the store: " + text;
   }
-  if (spot.empty()) return "";
-  const bool directory =
-      git(repository, "cat-file -t main:" + spot.substr(1)).out.starts_with("tree");
-  const std::string file = spot.substr(1) + (directory ? "/.value" : "");
-  const auto shown_value = git(repository, "show main:" + file);
-  if (shown_value.exit_code != 0 || shown_value.out != dump.at(spot).value + "\n") {
-    return "git show main:" + file + " printed " + shown(shown_value.out);
+  if (spot_check_path.empty()) return "";
+  const bool is_directory =
+      git(repository, "cat-file -t main:" + spot_check_path.substr(1)).out.starts_with("tree");
+  const std::string file = spot_check_path.substr(1) + (is_directory ? "/.value" : "");
+  const auto git_show = git(repository, "show main:" + file);
+  if (git_show.exit_code != 0 || git_show.out != dump.at(spot_check_path).value + "\n") {
+    return "git show main:" + file + " printed " + quote_bytes(git_show.out);
   }
   return "";
 }

@@ -36,6 +36,6 @@ std::string fsck(const std::string& repository);
 // The tree is read with store::load_tree_from_history(). If `spot_check_path` is not empty, that
 // node is also read with `git show`; it must not be in a fanned-out directory.
 std::string compare_with_history(const std::string& repository, const StoreDump& dump,
-                                 const std::string& spot = "");
+                                 const std::string& spot_check_path = "");
 
 }  // namespace vxs::test

@@ -29,7 +29,7 @@ TEST(Shutdown, Bug_FlushesRecordsAddedWhileHistoryCatchesUp) {
     for (std::uint32_t domid = 1; domid <= kGuests; ++domid) {
       machine.create_domain(domid);
       const FakeGuest guest(machine.machine(), domid);
-      ASSERT_EQ(dom0.call(kIntroduce, guest.introduction()).error(), "");
+      ASSERT_EQ(dom0.call(kIntroduce, guest.introduce_payload()).error(), "");
     }
   }
   std::thread toolstack([&] {

@@ -6,7 +6,7 @@
 #include <thread>
 
 #include "tests/crash/repository.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::test {
 namespace {
@@ -65,11 +65,11 @@ void Soak::run() {
 void Soak::set_up() {
   WireClient client(daemon_.socket_path());
   write(client, "/soak/shared", "0");
-  for (const auto& one : clients_) write(client, one->root(), "");
+  for (const auto& load_client : clients_) write(client, load_client->root(), "");
   (void)catch_up(client);
 }
 
-void Soak::remember_head() {
+void Soak::record_head() {
   if (const auto head = main_head(daemon_.history_dir()); !head.empty()) heads_.insert(head);
 }
 
@@ -80,13 +80,13 @@ void Soak::load_and_kill() {
     threads.emplace_back([&client, this] { client->run(daemon_.socket_path()); });
   }
   std::this_thread::sleep_for(std::chrono::microseconds(
-      1000 + below(static_cast<std::uint64_t>(options_.longest_ms) * 1000)));
-  if (below(4) == 0) remember_head();
+      1000 + random_below(static_cast<std::uint64_t>(options_.max_uptime_ms) * 1000)));
+  if (random_below(4) == 0) record_head();
   shared_.killing = true;
-  if (below(10) == 0) {
+  if (random_below(10) == 0) {
     // Kill the daemon during a clean shutdown.
     ++kills_in_shutdown_;
-    (void)daemon_.terminate(std::chrono::milliseconds(below(60)));
+    (void)daemon_.terminate(std::chrono::milliseconds(random_below(60)));
   } else {
     daemon_.kill9();
   }
@@ -95,14 +95,14 @@ void Soak::load_and_kill() {
     if (!client->failure().empty())
       throw std::runtime_error(client->root() + ": " + client->failure());
   }
-  remember_head();
+  record_head();
 }
 
 void Soak::restart() {
-  const auto patience = daemon_.options().start_timeout;
-  while (below(6) == 0) {
+  const auto saved_timeout = daemon_.options().start_timeout;
+  while (random_below(6) == 0) {
     // Kill the daemon during recovery by using a very short start timeout.
-    daemon_.options().start_timeout = std::chrono::milliseconds(below(40));
+    daemon_.options().start_timeout = std::chrono::milliseconds(random_below(40));
     try {
       daemon_.restart();
     } catch (const std::runtime_error&) {
@@ -110,7 +110,7 @@ void Soak::restart() {
     }
     daemon_.kill9();
   }
-  daemon_.options().start_timeout = patience;
+  daemon_.options().start_timeout = saved_timeout;
   const auto begin = Clock::now();
   daemon_.restart();
   restarts_ms_.push_back(Milliseconds(Clock::now() - begin).count());
@@ -125,29 +125,29 @@ void Soak::verify() {
                              std::to_string(last_seq_));
   }
   last_seq_ = seq;
-  for (const auto& one : clients_) {
-    if (const auto text = one->verify(dump_store(client, one->root())); !text.empty()) {
-      throw std::runtime_error(one->root() + ": " + text);
+  for (const auto& load_client : clients_) {
+    if (const auto text = load_client->verify(dump_store(client, load_client->root())); !text.empty()) {
+      throw std::runtime_error(load_client->root() + ": " + text);
     }
-    verified_ += one->take_acknowledged();
+    verified_ += load_client->take_acknowledged();
   }
   const auto value = std::stoull(client.call(support::kRead, zstrings({"/soak/shared"})).payload);
-  const auto least = options_.durability == "memory" ? 0 : shared_.increments.load();
-  const auto most = shared_.increments + shared_.increments_open;
-  if (value < least || value > most) {
+  const auto min_value = options_.durability == "memory" ? 0 : shared_.increments.load();
+  const auto max_value = shared_.increments + shared_.increments_in_flight;
+  if (value < min_value || value > max_value) {
     throw std::runtime_error("/soak/shared is " + std::to_string(value) + " after " +
-                             std::to_string(least) + " acknowledged increments and " +
-                             std::to_string(shared_.increments_open) + " in flight");
+                             std::to_string(min_value) + " acknowledged increments and " +
+                             std::to_string(shared_.increments_in_flight) + " in flight");
   }
   shared_.increments = value;
-  shared_.increments_open = 0;
+  shared_.increments_in_flight = 0;
 }
 
 void Soak::check_repository() {
   ++checks_;
   WireClient client(daemon_.socket_path());
   slowest_catch_up_ms_ = std::max(slowest_catch_up_ms_, catch_up(client));
-  remember_head();
+  record_head();
   const auto& repository = daemon_.history_dir();
   if (const auto text = fsck(repository); !text.empty()) throw std::runtime_error(text);
   const auto commits = history_commits(repository);

@@ -32,8 +32,8 @@ class Soak {
   void restart();
   void verify();
   void check_repository();
-  void remember_head();
-  std::uint64_t below(std::uint64_t n) { return random_() % n; }
+  void record_head();
+  std::uint64_t random_below(std::uint64_t n) { return random_() % n; }
 
   SoakOptions options_;
   std::mt19937_64 random_;

@@ -20,7 +20,7 @@ int parse_soak_options(int argc, char** argv, SoakOptions& options) {
   app.add_option("--clients", options.clients)->check(CLI::Range(1, 64));
   app.add_option("--check-every", options.check_every, "Check the history repository every N kills")
       ->check(CLI::Range(1, 1'000'000));
-  app.add_option("--max-uptime-ms", options.longest_ms,
+  app.add_option("--max-uptime-ms", options.max_uptime_ms,
                  "Kill each daemon after at most this many milliseconds of load")
       ->check(CLI::Range(1, 60'000));
   try {

@@ -15,7 +15,7 @@ struct SoakOptions {
   std::string journal = "/dev/shm";
   int clients = 4;
   int check_every = 10;
-  int longest_ms = 250;
+  int max_uptime_ms = 250;
 };
 
 // Returns -1 on success, or the exit status if the program should exit (--help or a usage error).

@@ -18,7 +18,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -34,17 +34,17 @@ using support::GuestPage;
 using support::WireClient;
 using support::zstrings;
 
-std::string built(const std::string& program) {
+std::string build_path(const std::string& program) {
   return support::required_env("VXS_BUILD_DIR") + program;
 }
 
 class StoppedRings : public testing::TestWithParam<const char*> {
  protected:
-  explicit StoppedRings(const std::string& connections = "on")
-      : process_({.args = {"--durability", GetParam(), "--preserve-connections", connections},
+  explicit StoppedRings(const std::string& preserve_connections = "on")
+      : process_({.args = {"--durability", GetParam(), "--preserve-connections", preserve_connections},
                   .parent_dir = "/dev/shm",
-                  .wrapper = {built("/daemon/vxenstored-supervise"), "--backoff-max", "0", "--",
-                              built("/tests/crash/crash_runner"), control_},
+                  .wrapper = {build_path("/daemon/vxenstored-supervise"), "--backoff-max", "0", "--",
+                              build_path("/tests/crash/crash_runner"), control_file_},
                   .machine = machine_.dir()}) {
     connect();
   }
@@ -58,12 +58,12 @@ class StoppedRings : public testing::TestWithParam<const char*> {
   void connect() { dom0_.emplace(process_.socket_path()); }
   FakeGuest& add_guest(std::uint32_t domid) {
     machine_.create_domain(domid);
-    EXPECT_EQ(support::make_home(*dom0_, domid), "");
+    EXPECT_EQ(support::create_domain_path(*dom0_, domid), "");
     auto guest = std::make_unique<FakeGuest>(machine_.machine(), domid);
-    EXPECT_EQ(dom0_->call(support::kIntroduce, guest->introduction()).error(), "");
+    EXPECT_EQ(dom0_->call(support::kIntroduce, guest->introduce_payload()).error(), "");
     return *(guests_[domid] = std::move(guest));
   }
-  static bool all_is_taken(FakeGuest& guest) {
+  static bool wait_until_consumed(FakeGuest& guest) {
     return eventually([&] {
       return guest.page().get(GuestPage::kReqCons) == guest.page().get(GuestPage::kReqProd);
     });
@@ -87,16 +87,16 @@ class StoppedRings : public testing::TestWithParam<const char*> {
     return daemon;
   }
   // Arms a crash point in the running daemon.
-  void die_at(const std::string& point) {
-    const std::string program = built("/daemon/vxenstored");
-    ASSERT_TRUE(kept::set_crash_point(daemon(), program, kept::crash_points_of(program).at(point)));
+  void crash_at(const std::string& point) {
+    const std::string program = build_path("/daemon/vxenstored");
+    ASSERT_TRUE(preserve_connections::set_crash_point(daemon(), program, preserve_connections::read_crash_points(program).at(point)));
   }
 
   // Leaves the guest with unread replies (only part of the first fits in the ring), a partly sent
   // request that is larger than the ring, a queued watch event and an open transaction.
-  void begin_everything(FakeGuest& guest, const std::string& name) {
-    const std::string home = "/local/domain/" + std::to_string(guest.domid());
-    ASSERT_EQ(write(*dom0_, home + "/large", large_), "");
+  void create_in_flight_state(FakeGuest& guest, const std::string& name) {
+    const std::string domain_path = "/local/domain/" + std::to_string(guest.domid());
+    ASSERT_EQ(write(*dom0_, domain_path + "/large", large_), "");
     ASSERT_EQ(guest.call(support::kWatch, zstrings({"watched" + name, "token"})).error(), "");
     (void)guest.drain();
     tx_ = begin(guest);
@@ -104,15 +104,15 @@ class StoppedRings : public testing::TestWithParam<const char*> {
     for (std::uint32_t id = 1; id <= 3; ++id) {
       guest.send({support::kRead, 80 + id, 0, zstrings({"large"})});
     }
-    const std::string half =
-        support::encode({support::kWrite, 84, 0, zstrings({"half" + name}) + most_});
-    ASSERT_TRUE(all_is_taken(guest));
-    rest_ = half.substr(guest.send_some(std::string_view(half).substr(0, 900)));
-    ASSERT_TRUE(all_is_taken(guest));
-    ASSERT_EQ(write(*dom0_, home + "/watched" + name, "v"), "");
+    const std::string request =
+        support::encode({support::kWrite, 84, 0, zstrings({"half" + name}) + guest_value_});
+    ASSERT_TRUE(wait_until_consumed(guest));
+    unsent_ = request.substr(guest.send_some(std::string_view(request).substr(0, 900)));
+    ASSERT_TRUE(wait_until_consumed(guest));
+    ASSERT_EQ(write(*dom0_, domain_path + "/watched" + name, "v"), "");
   }
-  void end_everything(FakeGuest& guest, const std::string& name) {
-    guest.send_bytes(rest_);
+  void verify_in_flight_state(FakeGuest& guest, const std::string& name) {
+    guest.send_bytes(unsent_);
     for (std::uint32_t id = 1; id <= 3; ++id) {
       const Frame reply = guest.reply();
       EXPECT_EQ(reply.req_id, 80 + id);
@@ -121,10 +121,10 @@ class StoppedRings : public testing::TestWithParam<const char*> {
     const Frame written = guest.reply();
     EXPECT_EQ(written.req_id, 84U);
     EXPECT_EQ(written.error(), "");
-    bool heard = false;
-    for (const auto& event : guest.drain()) heard |= event.path == "watched" + name;
-    EXPECT_TRUE(heard);
-    EXPECT_TRUE(read(guest, "half" + name) == most_);
+    bool event_received = false;
+    for (const auto& event : guest.drain()) event_received |= event.path == "watched" + name;
+    EXPECT_TRUE(event_received);
+    EXPECT_TRUE(read(guest, "half" + name) == guest_value_);
     EXPECT_EQ(read(guest, "in/" + name, tx_), "it");
     EXPECT_EQ(read(guest, "in/" + name), "ENOENT");
     EXPECT_NE(begin(guest), tx_);
@@ -137,15 +137,15 @@ class StoppedRings : public testing::TestWithParam<const char*> {
 
   const std::string large_ = std::string(4000, 'l');
   // Close to the largest value that a guest may write.
-  const std::string most_ = std::string(1900, 'm');
+  const std::string guest_value_ = std::string(1900, 'm');
   support::TempDir control_dir_;
   // Names the crash point for the next start.
-  const std::string control_ = control_dir_.path() + "/point";
+  const std::string control_file_ = control_dir_.path() + "/point";
   support::FakeMachine machine_;
   support::VxenstoredProcess process_;
   std::optional<WireClient> dom0_;
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;
-  std::string rest_;
+  std::string unsent_;
   std::uint32_t tx_ = 0;
 };
 
@@ -153,11 +153,11 @@ TEST_P(StoppedRings, PreservesInFlightGuestState) {
   FakeGuest& guest = add_guest(1);
   FakeGuest& idle = add_guest(2);
   for (const std::string round : {"1", "2", "3"}) {
-    begin_everything(guest, round);
+    create_in_flight_state(guest, round);
     if (HasFatalFailure()) return;
     stop();
     start();
-    end_everything(guest, round);
+    verify_in_flight_state(guest, round);
     EXPECT_EQ(write(idle, "a", round), "");
   }
 }
@@ -166,13 +166,13 @@ TEST_P(StoppedRings, CrashDuringShutdownLosesNothing) {
   FakeGuest& guest = add_guest(1);
   for (const std::string point : {"events-queued", "checkpoint-written", "checkpoint-renamed"}) {
     SCOPED_TRACE(point);
-    begin_everything(guest, point);
+    create_in_flight_state(guest, point);
     if (HasFatalFailure()) return;
-    die_at(point);
+    crash_at(point);
     stop();
     EXPECT_NE(process_.output().find("exited unexpectedly (signal 5)"), std::string::npos);
     start();
-    end_everything(guest, point);
+    verify_in_flight_state(guest, point);
   }
 }
 
@@ -182,56 +182,56 @@ TEST_P(StoppedRings, CrashBeforeStartIsRecordedLosesNothing) {
   FakeGuest& guest = add_guest(1);
   for (const std::string point : {"start-state-recovered", "start-rings-restored"}) {
     SCOPED_TRACE(point);
-    begin_everything(guest, point);
+    create_in_flight_state(guest, point);
     if (HasFatalFailure()) return;
     stop();
-    std::ofstream(control_) << point;
+    std::ofstream(control_file_) << point;
     EXPECT_THROW(process_.restart(), std::runtime_error)
         << "a daemon that never became ready must not be restarted";
     start();
-    end_everything(guest, point);
+    verify_in_flight_state(guest, point);
   }
 }
 
 INSTANTIATE_TEST_SUITE_P(Durability, StoppedRings, testing::Values("process", "disk"),
-                         [](const auto& one) { return std::string(one.param); });
+                         [](const auto& param_info) { return std::string(param_info.param); });
 
 // With --preserve-connections off, sessions are stored in the daemon's private memory.
-class VolatileRings : public StoppedRings {
+class UnpreservedRings : public StoppedRings {
  protected:
-  VolatileRings() : StoppedRings("off") {}
+  UnpreservedRings() : StoppedRings("off") {}
 };
 
-TEST_P(VolatileRings, PreservesGuestStateAcrossCleanShutdown) {
+TEST_P(UnpreservedRings, PreservesGuestStateAcrossCleanShutdown) {
   FakeGuest& guest = add_guest(1);
-  begin_everything(guest, "it");
+  create_in_flight_state(guest, "it");
   if (HasFatalFailure()) return;
   stop();
   start();
-  end_everything(guest, "it");
+  verify_in_flight_state(guest, "it");
 }
 
 // A kill discards the session, so IDs of old transactions must not become valid again.
-TEST_P(VolatileRings, Bug_OldTransactionIdIsInvalidAfterKill) {
+TEST_P(UnpreservedRings, Bug_OldTransactionIdIsInvalidAfterKill) {
   FakeGuest& guest = add_guest(1);
   for (int round = 0; round < 4; ++round) {
-    const std::uint32_t old = begin(guest);
-    ASSERT_EQ(write(guest, "a", "old", old), "");
+    const std::uint32_t old_tx = begin(guest);
+    ASSERT_EQ(write(guest, "a", "old", old_tx), "");
     const pid_t killed = daemon();
     ASSERT_EQ(::kill(killed, SIGKILL), 0);
     ASSERT_TRUE(eventually([&] { return daemon() != 0 && daemon() != killed; }));
     connect();
-    const std::uint32_t young = begin(guest);
-    EXPECT_EQ(write(guest, "a", "of who does not know", old), "ENOENT");
-    EXPECT_EQ(end(guest, old), "ENOENT");
-    EXPECT_EQ(write(guest, "b", "new", young), "");
-    EXPECT_EQ(end(guest, young), "");
+    const std::uint32_t new_tx = begin(guest);
+    EXPECT_EQ(write(guest, "a", "of who does not know", old_tx), "ENOENT");
+    EXPECT_EQ(end(guest, old_tx), "ENOENT");
+    EXPECT_EQ(write(guest, "b", "new", new_tx), "");
+    EXPECT_EQ(end(guest, new_tx), "");
     EXPECT_EQ(read(guest, "a"), "ENOENT");
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(Durability, VolatileRings, testing::Values("process"),
-                         [](const auto& one) { return std::string(one.param); });
+INSTANTIATE_TEST_SUITE_P(Durability, UnpreservedRings, testing::Values("process"),
+                         [](const auto& param_info) { return std::string(param_info.param); });
 
 }  // namespace
 }  // namespace vxs::test

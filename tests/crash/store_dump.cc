@@ -12,8 +12,8 @@ using support::Frame;
 using support::WireClient;
 using support::zstrings;
 
-std::string data_of(const Frame& reply, const std::string& what) {
-  if (reply.is_error()) throw std::runtime_error(what + ": " + reply.error());
+std::string payload_or_throw(const Frame& reply, const std::string& context) {
+  if (reply.is_error()) throw std::runtime_error(context + ": " + reply.error());
   return reply.payload;
 }
 
@@ -29,7 +29,7 @@ std::optional<Listing> list_children(WireClient& client, const std::string& path
     const auto reply =
         client.call(support::kDirectoryPart, zstrings({path, std::to_string(list.size())}));
     if (reply.error() == "ENOENT") return std::nullopt;
-    const std::string data = data_of(reply, "DIRECTORY_PART " + path);
+    const std::string data = payload_or_throw(reply, "DIRECTORY_PART " + path);
     const auto nul = data.find('\0');
     const std::string part = data.substr(nul + 1);
     const bool last = part.ends_with(std::string(2, '\0')) || part.size() == 1;
@@ -60,32 +60,32 @@ StoreDump dump_store(WireClient& client, const std::string& root) {
       todo.push_back(path == "/" ? path + name : path + "/" + name);
     }
     dump.emplace(
-        path, DumpedNode{.value = data_of(client.call(support::kRead, zstrings({path})), path),
-                         .perms = data_of(client.call(support::kGetPerms, zstrings({path})), path),
+        path, DumpedNode{.value = payload_or_throw(client.call(support::kRead, zstrings({path})), path),
+                         .perms = payload_or_throw(client.call(support::kGetPerms, zstrings({path})), path),
                          .generation = listing->generation,
                          .children = std::move(listing->names)});
   }
   if (root == "/") {
     for (const std::string name : {"@introduceDomain", "@releaseDomain"}) {
-      dump[name].perms = data_of(client.call(support::kGetPerms, zstrings({name})), name);
+      dump[name].perms = payload_or_throw(client.call(support::kGetPerms, zstrings({name})), name);
     }
   }
   return dump;
 }
 
-std::string difference(const StoreDump& before, const StoreDump& after, bool generations) {
+std::string difference(const StoreDump& before, const StoreDump& after, bool compare_generations) {
   for (const auto& [path, node] : before) {
     const auto found = after.find(path);
     if (found == after.end()) return path + " is missing";
     const DumpedNode& other = found->second;
     if (node.value != other.value) {
-      return path + ": value " + shown(node.value) + " is now " + shown(other.value);
+      return path + ": value " + quote_bytes(node.value) + " is now " + quote_bytes(other.value);
     }
     if (node.perms != other.perms) {
-      return path + ": permissions " + shown(node.perms) + " are now " + shown(other.perms);
+      return path + ": permissions " + quote_bytes(node.perms) + " are now " + quote_bytes(other.perms);
     }
     if (node.children != other.children) return path + ": the children or their order differ";
-    if (generations && node.generation != other.generation) {
+    if (compare_generations && node.generation != other.generation) {
       return path + ": generation " + std::to_string(node.generation) + " is now " +
              std::to_string(other.generation);
     }
@@ -98,7 +98,7 @@ std::string difference(const StoreDump& before, const StoreDump& after, bool gen
 
 std::string status_value(WireClient& client, const std::string& key) {
   const std::string text =
-      "\n" + data_of(client.call(support::kControl, zstrings({"vxs-status"})), "vxs-status");
+      "\n" + payload_or_throw(client.call(support::kControl, zstrings({"vxs-status"})), "vxs-status");
   const std::string start = "\n" + key + ": ";
   const auto at = text.find(start);
   if (at == std::string::npos) return "";
@@ -112,7 +112,7 @@ std::uint64_t status_number(WireClient& client, const std::string& key) {
   return std::stoull(value);
 }
 
-std::string shown(const std::string& bytes) {
+std::string quote_bytes(const std::string& bytes) {
   std::string text = "\"";
   for (const char c : bytes.substr(0, 60)) {
     if (std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '/') {

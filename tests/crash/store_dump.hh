@@ -25,7 +25,7 @@ StoreDump dump_store(support::WireClient& client, const std::string& root = "/")
 
 // Describes the first difference between two dumps, or returns "" if they are equal. Generations
 // are only compared if `compare_generations` is set.
-std::string difference(const StoreDump& before, const StoreDump& after, bool generations = true);
+std::string difference(const StoreDump& before, const StoreDump& after, bool compare_generations = true);
 
 // Returns the value of `key` from CONTROL vxs-status. If the key is missing, status_value() returns
 // "" and status_number() throws std::runtime_error.
@@ -34,6 +34,6 @@ std::uint64_t status_number(support::WireClient& client, const std::string& key)
 
 // Quotes `bytes` for an error message, truncated to 60 bytes. Everything except letters, digits and
 // '/' is escaped as \xHH.
-std::string shown(const std::string& bytes);
+std::string quote_bytes(const std::string& bytes);
 
 }  // namespace vxs::test

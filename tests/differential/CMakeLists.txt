@@ -1,5 +1,5 @@
 vxs_library(vxs_differential
-  SOURCES discipline.cc generator.cc intended.cc lockstep.cc model.cc overlap.cc runner.cc servers.cc step.cc
+  SOURCES step_filter.cc generator.cc intended.cc lockstep.cc model.cc overlap.cc runner.cc servers.cc step.cc
   LINK vxs_test_support)
 
 vxs_test(differential_test

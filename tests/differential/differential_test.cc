@@ -20,33 +20,33 @@
 namespace vxs::differential {
 namespace {
 
-uint64_t number_from_env(const char* name, uint64_t otherwise) {
+uint64_t number_from_env(const char* name, uint64_t default_value) {
   const char* text = std::getenv(name);
-  return text == nullptr ? otherwise : std::strtoull(text, nullptr, 0);
+  return text == nullptr ? default_value : std::strtoull(text, nullptr, 0);
 }
 
 uint64_t seed() { return number_from_env("VXS_DIFF_SEED", 20260803); }
 // Enough steps for a run to produce all required outcomes.
 constexpr size_t kSteps = 10'000;
-constexpr size_t kLimitedSteps = 5'000;
-size_t steps(size_t otherwise = kSteps) { return number_from_env("VXS_DIFF_STEPS", otherwise); }
+constexpr size_t kQuotaSteps = 5'000;
+size_t steps(size_t default_value = kSteps) { return number_from_env("VXS_DIFF_STEPS", default_value); }
 // Length of the runs between two stock daemons, which check the harness for false positives.
 constexpr size_t kStockSteps = 2'000;
 std::chrono::seconds shrink_time() {
   return std::chrono::seconds(number_from_env("VXS_DIFF_SHRINK_SECONDS", 60));
 }
 
-RunResult expect_no_difference(const Pairing& pairing, uint64_t with_seed, size_t count,
-                               Mix mix = Mix::kSockets) {
-  RunResult result = run_random(pairing, with_seed, count, mix);
-  for (const auto& [entry, times] : result.intended) {
-    std::cout << "intended difference (" << times << "x): " << entry << "\n";
+RunResult expect_no_difference(const DaemonPair& daemons, uint64_t run_seed, size_t count,
+                               Workload workload = Workload::kSockets) {
+  RunResult result = run_random(daemons, run_seed, count, workload);
+  for (const auto& [entry, occurrences] : result.intended) {
+    std::cout << "intended difference (" << occurrences << "x): " << entry << "\n";
   }
   if (!result.difference) return result;
-  const auto small = shrink(pairing, result, shrink_time());
-  ADD_FAILURE() << "VXS_DIFF_SEED=" << with_seed << ", step " << result.steps.size() << ": "
+  const auto shrunk = shrink(daemons, result, shrink_time());
+  ADD_FAILURE() << "VXS_DIFF_SEED=" << run_seed << ", step " << result.steps.size() << ": "
                 << result.difference->signature() << "\n"
-                << transcript(pairing, small);
+                << transcript(daemons, shrunk);
   return result;
 }
 
@@ -54,7 +54,7 @@ class DifferentialTest : public ::testing::Test {};
 
 /// The table of intended differences describes C xenstored 4.17 (Debian 12). Later versions differ
 /// from vxenstored in other ways, so these tests are skipped for them.
-class DifferenceTo417 : public DifferentialTest {
+class CompareWithXen417 : public DifferentialTest {
  protected:
   void SetUp() override {
     const std::string reference = support::xen_program("xenstored");
@@ -64,14 +64,14 @@ class DifferenceTo417 : public DifferentialTest {
   }
 };
 
-template <typename Answers>
-void expect_met(const RunResult& result, const Answers& answers) {
-  for (const char* answer : answers) EXPECT_GT(result.answers.count(answer), 0U) << answer;
+template <typename Outcomes>
+void expect_outcomes(const RunResult& result, const Outcomes& required) {
+  for (const char* outcome : required) EXPECT_GT(result.outcomes.count(outcome), 0U) << outcome;
 }
 
 // Minimum coverage of a run: a reply to each message type, and each error that random requests are
 // expected to trigger.
-constexpr std::array<const char*, 53> kMustOccur = {"READ OK",
+constexpr std::array<const char*, 53> kRequiredOutcomes = {"READ OK",
                                                     "READ ENOENT",
                                                     "READ EINVAL",
                                                     "WRITE OK",
@@ -129,15 +129,15 @@ TEST_F(DifferentialTest, TwoStockDaemonsShowNoDifference) {
   expect_no_difference({stock_c(), stock_c(), false}, seed(), kStockSteps);
 }
 
-TEST_F(DifferenceTo417, VxenstoredMatchesStock) {
+TEST_F(CompareWithXen417, VxenstoredMatchesStock) {
   const RunResult result = expect_no_difference({stock_c(), vxenstored(), true}, seed(), steps());
   if (result.difference || steps() < kSteps) return;
-  expect_met(result, kMustOccur);
+  expect_outcomes(result, kRequiredOutcomes);
   EXPECT_GT(result.events, 5000U);
 }
 
 // Additional outcomes that a run with guests must produce.
-constexpr std::array<const char*, 34> kGuestsMustMeet = {"(create) OK",
+constexpr std::array<const char*, 34> kRequiredGuestOutcomes = {"(create) OK",
                                                          "(shutdown) OK",
                                                          "(resume) OK",
                                                          "(soft reset) OK",
@@ -174,58 +174,58 @@ constexpr std::array<const char*, 34> kGuestsMustMeet = {"(create) OK",
 
 TEST_F(DifferentialTest, TwoStockDaemonsWithGuestsShowNoDifference) {
   expect_no_difference({stock_c_on_machine(), stock_c_on_machine(), false}, seed(), kStockSteps,
-                       Mix::kGuests);
+                       Workload::kGuests);
 }
 
-TEST_F(DifferenceTo417, VxenstoredMatchesStockWithGuests) {
+TEST_F(CompareWithXen417, VxenstoredMatchesStockWithGuests) {
   const RunResult result = expect_no_difference(
-      {stock_c_on_machine(), vxenstored_on_machine(), true}, seed(), steps(), Mix::kGuests);
+      {stock_c_on_machine(), vxenstored_on_machine(), true}, seed(), steps(), Workload::kGuests);
   if (result.difference || steps() < kSteps) return;
-  expect_met(result, kGuestsMustMeet);
+  expect_outcomes(result, kRequiredGuestOutcomes);
   EXPECT_GT(result.events, 2000U);
 }
 
-constexpr std::array<const char*, 5> kLimitedMustMeet = {
+constexpr std::array<const char*, 5> kRequiredQuotaOutcomes = {
     "WATCH E2BIG", "TRANSACTION_START ENOSPC", "SET_PERMS ENOSPC", "WRITE ENOSPC", "MKDIR ENOSPC"};
 
 TEST_F(DifferentialTest, G1_TwoStockDaemonsWithSmallQuotasShowNoDifference) {
   expect_no_difference({stock_c_with_small_quotas(), stock_c_with_small_quotas(), false}, seed(),
-                       kStockSteps, Mix::kLimited);
+                       kStockSteps, Workload::kSmallQuotas);
 }
 
-TEST_F(DifferenceTo417, G1_VxenstoredMatchesStockWithSmallQuotas) {
+TEST_F(CompareWithXen417, G1_VxenstoredMatchesStockWithSmallQuotas) {
   const RunResult result =
       expect_no_difference({stock_c_with_small_quotas(), vxenstored_with_small_quotas(), true},
-                           seed(), steps(kLimitedSteps), Mix::kLimited);
-  if (result.difference || steps(kLimitedSteps) < kLimitedSteps) return;
-  expect_met(result, kLimitedMustMeet);
+                           seed(), steps(kQuotaSteps), Workload::kSmallQuotas);
+  if (result.difference || steps(kQuotaSteps) < kQuotaSteps) return;
+  expect_outcomes(result, kRequiredQuotaOutcomes);
 }
 
 // Checks that the harness detects differences in domain destruction.
 TEST_F(DifferentialTest, F9_DetectsKeepOrphansWithShortTranscript) {
-  const Pairing pairing{stock_c_on_machine(), stock_c_keeping_orphans_on_machine(), false};
-  const RunResult result = run_random(pairing, seed(), 5000, Mix::kGuests);
+  const DaemonPair daemons{stock_c_on_machine(), stock_c_keeping_orphans_on_machine(), false};
+  const RunResult result = run_random(daemons, seed(), 5000, Workload::kGuests);
   ASSERT_TRUE(result.difference);
-  const auto small = shrink(pairing, result, std::chrono::minutes(10));
-  EXPECT_LE(small.size(), 8U) << transcript(pairing, small);
-  const std::string text = transcript(pairing, small);
-  const bool dies =
+  const auto shrunk = shrink(daemons, result, std::chrono::minutes(10));
+  EXPECT_LE(shrunk.size(), 8U) << transcript(daemons, shrunk);
+  const std::string text = transcript(daemons, shrunk);
+  const bool destroys_domain =
       text.find("(destroy)") != std::string::npos || text.find("RELEASE") != std::string::npos;
-  EXPECT_TRUE(dies) << text;
+  EXPECT_TRUE(destroys_domain) << text;
 }
 
 // Checks that the harness detects differences and shrinks them to a few steps. oxenstored differs
 // from C xenstored in directory order, errors and events.
 TEST_F(DifferentialTest, DetectsOxenstoredWithShortTranscript) {
-  const Pairing pairing{stock_c(), stock_ocaml(), false};
-  const RunResult result = run_random(pairing, seed(), 2000);
+  const DaemonPair daemons{stock_c(), stock_ocaml(), false};
+  const RunResult result = run_random(daemons, seed(), 2000);
   ASSERT_TRUE(result.difference);
-  const auto small = shrink(pairing, result, std::chrono::minutes(10));
-  EXPECT_LE(small.size(), 4U) << transcript(pairing, small);
-  EXPECT_NE(transcript(pairing, small).find("subject:"), std::string::npos);
+  const auto shrunk = shrink(daemons, result, std::chrono::minutes(10));
+  EXPECT_LE(shrunk.size(), 4U) << transcript(daemons, shrunk);
+  EXPECT_NE(transcript(daemons, shrunk).find("subject:"), std::string::npos);
 }
 
-void expect_as_model(const StartServer& start, Overlap overlap, size_t count) {
+void expect_matches_model(const StartServer& start, Overlap overlap, size_t count) {
   const auto planned = random_transactions(seed(), count, overlap);
   const ModelResult result = run_against_model(start, planned);
   EXPECT_GT(result.commits, 0U);
@@ -235,30 +235,30 @@ void expect_as_model(const StartServer& start, Overlap overlap, size_t count) {
   if (result.failure.empty()) return;
   const StillFails still_fails =
       [&](const std::vector<Step>& steps) -> std::optional<std::vector<Step>> {
-    ModelResult again = run_against_model(start, steps);
-    if (again.failure.empty()) return std::nullopt;
-    return std::move(again.steps);
+    ModelResult rerun = run_against_model(start, steps);
+    if (rerun.failure.empty()) return std::nullopt;
+    return std::move(rerun.steps);
   };
-  const auto small = shrink(result.steps, still_fails, shrink_time());
-  const ModelResult last = run_against_model(start, small);
+  const auto shrunk = shrink(result.steps, still_fails, shrink_time());
+  const ModelResult last = run_against_model(start, shrunk);
   FAIL() << "VXS_DIFF_SEED=" << seed() << "\n" << last.transcript << last.failure;
 }
 
 TEST_F(DifferentialTest, StockMatchesModelWithoutOverlappingTransactions) {
-  expect_as_model(stock_c(), Overlap::kNever, std::min<size_t>(steps(), 5'000));
+  expect_matches_model(stock_c(), Overlap::kNever, std::min<size_t>(steps(), 5'000));
 }
 
 TEST_F(DifferentialTest, E4_VxenstoredMatchesModelWithOverlappingTransactions) {
-  expect_as_model(vxenstored(), Overlap::kAlways, steps(5'000));
+  expect_matches_model(vxenstored(), Overlap::kAlways, steps(5'000));
 }
 
 TEST(IntendedDifferences, TableIsBoundedAndEntriesAreUniqueAndCiteItems) {
   const auto entries = intended_differences();
-  EXPECT_LE(entries.size(), kMostIntended);
-  std::set<std::string_view> texts;
-  for (const Intended& entry : entries) {
+  EXPECT_LE(entries.size(), kMaxIntendedDifferences);
+  std::set<std::string_view> descriptions;
+  for (const IntendedDifference& entry : entries) {
     EXPECT_FALSE(entry.item.empty());
-    EXPECT_TRUE(texts.insert(entry.what).second) << entry.what;
+    EXPECT_TRUE(descriptions.insert(entry.description).second) << entry.description;
   }
 }
 

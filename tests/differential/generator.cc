@@ -20,7 +20,7 @@ constexpr std::array<const char*, 2> kSpecial = {"@introduceDomain", "@releaseDo
 constexpr unsigned kPhaseLength = 300;
 // The ring's frame number. oxenstored maps it; C xenstored ignores it (A22).
 const std::string kFrame = std::to_string(fakexen::kStoreGfn);
-constexpr size_t kRememberedWatches = 40;
+constexpr size_t kMaxRecentWatches = 40;
 
 struct Weight {
   uint32_t type;
@@ -59,7 +59,7 @@ constexpr Weight kWeights[] = {{support::kWrite, 200},
 
 // Extra toolstack requests for sockets in a run with guests. 4.17 does not serve a guest until it
 // has been introduced.
-constexpr Weight kToolstack[] = {{support::kIntroduce, 25},
+constexpr Weight kToolstackWeights[] = {{support::kIntroduce, 25},
                                  {support::kRelease, 10},
                                  {support::kResume, 10},
                                  {support::kSetTarget, 12},
@@ -76,10 +76,10 @@ uint32_t draw(std::span<const Weight> weights, std::mt19937_64& random) {
   return weights.back().type;
 }
 
-constexpr size_t kLargestPayload = 4096;
+constexpr size_t kMaxPayload = 4096;
 
 // 4.17 crashes on GET_PERMS or SET_PERMS for a nonexistent special node.
-bool kills_stock(const Step& step) {
+bool crashes_stock_daemon(const Step& step) {
   const std::string_view path = first_argument(step.payload);
   return (step.type == support::kGetPerms || step.type == support::kSetPerms) &&
          path.starts_with('@') && path != "@releaseDomain" && path != "@introduceDomain";
@@ -87,14 +87,14 @@ bool kills_stock(const Step& step) {
 
 // When the domain that owns the root node is destroyed, 4.17 removes the whole tree. vxenstored
 // reassigns the root to dom0.
-bool endangers_root(const Step& step) {
+bool gives_root_to_guest(const Step& step) {
   const std::string_view path = first_argument(step.payload);
   return step.type == support::kSetPerms && path == "/" && step.payload.size() > 4 &&
          step.payload.compare(3, 2, "0\0"s) != 0;
 }
 
 // For path lengths between the two daemons' limits (C5), only one daemon would create the node.
-bool grows_one_side(const Step& step) {
+bool creates_on_one_side_only(const Step& step) {
   return (step.type == support::kWrite || step.type == support::kMkdir) &&
          first_argument(step.payload).size() > 2048 && first_argument(step.payload).size() <= 3072;
 }
@@ -108,17 +108,17 @@ bool may_be_mangled(uint32_t type) {
 
 }  // namespace
 
-unsigned Generator::below(unsigned bound) {
+unsigned Generator::random_below(unsigned bound) {
   // Avoid uniform_int_distribution, whose output differs between standard libraries.
   return static_cast<unsigned>(random_() % bound);
 }
 
-std::vector<Step> Generator::opening() const {
+std::vector<Step> Generator::setup_steps() const {
   std::vector<Step> steps;
   for (const std::string_view region : kRegions) {
     steps.push_back({Kind::kRequest, 0, support::kMkdir, zstrings({region}), kNoTransaction});
   }
-  if (mix_ == Mix::kSockets) return steps;
+  if (workload_ == Workload::kSockets) return steps;
   const std::array<std::string, 5> permissions = {zstrings({"n0", "r1", "w2"}), zstrings({"b0"}),
                                                   zstrings({"r0", "b3"}), zstrings({"w0"}),
                                                   zstrings({"b0", "n4"})};
@@ -133,48 +133,48 @@ std::vector<Step> Generator::opening() const {
   return steps;
 }
 
-unsigned Generator::client(const Discipline& discipline) {
-  if (mix_ != Mix::kSockets && !once_in(3)) {
-    const unsigned guest = guest_of(1 + below(kGuests));
-    if (discipline.world().reachable[guest]) return guest;
+unsigned Generator::client(const StepFilter& filter) {
+  if (workload_ != Workload::kSockets && !one_in(3)) {
+    const unsigned guest = client_index(1 + random_below(kGuests));
+    if (filter.guest_state().reachable[guest]) return guest;
   }
-  return below(kSockets);
+  return random_below(kSockets);
 }
 
-std::vector<Step> Generator::building(uint32_t domid) {
+std::vector<Step> Generator::domain_setup_steps(uint32_t domid) {
   const std::string number = std::to_string(domid);
-  const std::string home = "/local/domain/" + number;
+  const std::string domain_path = "/local/domain/" + number;
   std::vector<Step> steps;
   const auto request = [&](uint32_t type, const std::string& payload) {
     steps.push_back({Kind::kRequest, 0, type, payload, kNoTransaction});
   };
-  if (!once_in(3)) request(support::kRm, zstrings({home}));
-  request(support::kMkdir, zstrings({home}));
+  if (!one_in(3)) request(support::kRm, zstrings({domain_path}));
+  request(support::kMkdir, zstrings({domain_path}));
   request(support::kSetPerms,
-          zstrings({home, "n" + number, "r" + std::to_string(1 + below(kGuests))}));
-  if (!once_in(5)) request(support::kIntroduce, zstrings({number, kFrame, "1"}));
-  if (domid > 1 && once_in(3)) {
-    request(support::kSetTarget, zstrings({number, std::to_string(1 + below(domid - 1))}));
+          zstrings({domain_path, "n" + number, "r" + std::to_string(1 + random_below(kGuests))}));
+  if (!one_in(5)) request(support::kIntroduce, zstrings({number, kFrame, "1"}));
+  if (domid > 1 && one_in(3)) {
+    request(support::kSetTarget, zstrings({number, std::to_string(1 + random_below(domid - 1))}));
   }
   return steps;
 }
 
-Step Generator::machine_step(const Discipline& discipline) {
-  const uint32_t domid = 1 + below(kGuests);
+Step Generator::machine_step(const StepFilter& filter) {
+  const uint32_t domid = 1 + random_below(kGuests);
   const std::string name = zstrings({std::to_string(domid)});
-  if (!discipline.world().exists[guest_of(domid)]) {
-    for (Step& step : building(domid)) plan_.push_back(std::move(step));
-    return {Kind::kCreate, 0, below(3), name, kNoTransaction};
+  if (!filter.guest_state().exists[client_index(domid)]) {
+    for (Step& step : domain_setup_steps(domid)) pending_steps_.push_back(std::move(step));
+    return {Kind::kCreate, 0, random_below(3), name, kNoTransaction};
   }
-  switch (below(10)) {
+  switch (random_below(10)) {
     case 0:
     case 1:
     case 2:
-      return {Kind::kShutdown, 0, below(4), name, kNoTransaction};
+      return {Kind::kShutdown, 0, random_below(4), name, kNoTransaction};
     case 3:
       return {Kind::kResumeDomain, 0, 0, name, kNoTransaction};
     case 4:
-      plan_.push_back({Kind::kRequest, 0, support::kIntroduce,
+      pending_steps_.push_back({Kind::kRequest, 0, support::kIntroduce,
                        zstrings({std::to_string(domid), kFrame, "1"}), kNoTransaction});
       return {Kind::kSoftReset, 0, 0, name, kNoTransaction};
     case 5:
@@ -188,15 +188,15 @@ Step Generator::machine_step(const Discipline& discipline) {
 std::string Generator::long_path() {
   // Choose a length close to one of the limits in C5: 2048 (4.17) or 3072 (the absolute path).
   constexpr std::array<unsigned, 3> kLengths = {2048, 2048, 3072};
-  const unsigned around = pick(kLengths);
-  const unsigned length = around + below(7) - 3;
-  std::string path = once_in(2) ? "/r0" : "/local/domain/12345";
+  const unsigned limit = pick(kLengths);
+  const unsigned length = limit + random_below(7) - 3;
+  std::string path = one_in(2) ? "/r0" : "/local/domain/12345";
   while (path.size() + 202 < length) path += "/" + std::string(200, 'n');
   return path + "/" + std::string(length - path.size() - 1, 'm');
 }
 
-std::string Generator::odd_path() {
-  constexpr std::array<const char*, 31> kOdd = {"/",
+std::string Generator::edge_case_path() {
+  constexpr std::array<const char*, 31> kEdgeCases = {"/",
                                                 "/",
                                                 "/tool",
                                                 "/tool/xenstored",
@@ -227,50 +227,50 @@ std::string Generator::odd_path() {
                                                 "/@r",
                                                 "/r2/@b",
                                                 "/local/domain/7"};
-  return pick(kOdd);
+  return pick(kEdgeCases);
 }
 
 std::string Generator::path(const std::string& region, unsigned client) {
-  const unsigned kind = below(100);
-  if (kind < 8) return odd_path();
+  const unsigned kind = random_below(100);
+  if (kind < 8) return edge_case_path();
   if (kind < 9) return long_path();
   std::string path;
-  if (region == "/local" && once_in(2)) {
+  if (region == "/local" && one_in(2)) {
     path = pick(kNames);  // A relative path (C4).
   } else if (region == "/local") {
-    const uint32_t other = mix_ == Mix::kSockets ? (once_in(4) ? 7 : 0) : below(kGuests + 1);
+    const uint32_t other = workload_ == Workload::kSockets ? (one_in(4) ? 7 : 0) : random_below(kGuests + 1);
     path = "/local/domain/" +
-           std::to_string(is_guest(client) && once_in(2) ? domid_of(client) : other);
+           std::to_string(is_guest(client) && one_in(2) ? domid_of(client) : other);
   } else {
     path = region;
   }
-  const unsigned depth = below(4);
+  const unsigned depth = random_below(4);
   for (unsigned i = 0; i < depth; ++i) path += "/"s + pick(kNames);
   // Long child names produce listings that do not fit into one reply.
-  if (region == "/r4" && once_in(3))
-    path = "/r4/" + std::string(240, 'L') + std::to_string(below(40));
+  if (region == "/r4" && one_in(3))
+    path = "/r4/" + std::string(240, 'L') + std::to_string(random_below(40));
   return path;
 }
 
 std::string Generator::value() {
-  const unsigned kind = below(20);
-  if (kind == 0) return std::string(below(1900), 'V');
+  const unsigned kind = random_below(20);
+  if (kind == 0) return std::string(random_below(1900), 'V');
   if (kind == 1) return "with\0nul"s;
   if (kind == 2) return "";
-  return "v" + std::to_string(below(1000));
+  return "v" + std::to_string(random_below(1000));
 }
 
 std::string Generator::permissions() {
   constexpr std::array<char, 4> kLetters = {'n', 'r', 'w', 'b'};
-  constexpr std::array<const char*, 11> kWrong = {"",      "n",    "x0",  "0",   "rr1",   "n 1",
+  constexpr std::array<const char*, 11> kInvalidEntries = {"",      "n",    "x0",  "0",   "rr1",   "n 1",
                                                   "r0x10", "w010", "n1x", "r-1", "w65536"};
   std::string list;
-  const unsigned count = once_in(30) ? 0 : 1 + below(4);
+  const unsigned count = one_in(30) ? 0 : 1 + random_below(4);
   for (unsigned i = 0; i < count; ++i) {
-    if (once_in(30)) {
-      list += pick(kWrong);
+    if (one_in(30)) {
+      list += pick(kInvalidEntries);
     } else {  // Use separate statements so that the order of random draws is compiler-independent.
-      const unsigned domid = once_in(2) ? 0 : below(mix_ == Mix::kSockets ? 12 : 7);
+      const unsigned domid = one_in(2) ? 0 : random_below(workload_ == Workload::kSockets ? 12 : 7);
       list += pick(kLetters);
       list += std::to_string(domid);
     }
@@ -281,7 +281,7 @@ std::string Generator::permissions() {
 
 std::string Generator::token(const std::string& path) {
   // Occasionally use a token so long that events for deeper paths are oversized and dropped (B9).
-  if (path.size() < 20 && once_in(100)) return std::string(3800 + below(250), 'T');
+  if (path.size() < 20 && one_in(100)) return std::string(3800 + random_below(250), 'T');
   return pick(kTokens);
 }
 
@@ -291,17 +291,17 @@ std::string Generator::domid() {
                                                    "x",     "1x",    "-1",    " 1"};
   // Use only valid domids when there are guests. 4.17 parses invalid ones with atoi(), and might
   // introduce or release a guest that vxenstored does not.
-  if (mix_ != Mix::kSockets) return std::to_string(1 + below(kGuests + 1));
-  return once_in(2) ? std::to_string(below(9)) : std::string(pick(kDomids));
+  if (workload_ != Workload::kSockets) return std::to_string(1 + random_below(kGuests + 1));
+  return one_in(2) ? std::to_string(random_below(9)) : std::string(pick(kDomids));
 }
 
-std::string Generator::introduction() {
-  if (mix_ == Mix::kSockets) return zstrings({domid(), "4096", once_in(3) ? "0" : "5"});
-  return zstrings({domid(), kFrame, once_in(8) ? "0" : once_in(8) ? "5" : "1"});
+std::string Generator::introduce_payload() {
+  if (workload_ == Workload::kSockets) return zstrings({domid(), "4096", one_in(3) ? "0" : "5"});
+  return zstrings({domid(), kFrame, one_in(8) ? "0" : one_in(8) ? "5" : "1"});
 }
 
-std::string Generator::control() {
-  switch (below(8)) {
+std::string Generator::control_payload() {
+  switch (random_below(8)) {
     case 0:
       return zstrings({"check"});
     case 1:
@@ -328,28 +328,28 @@ std::string Generator::payload_for(uint32_t type, const std::string& path) {
     case support::kSetPerms:
       return zstrings({path}) + permissions();
     case support::kDirectoryPart:
-      return zstrings({path, std::to_string(below(30))});
+      return zstrings({path, std::to_string(random_below(30))});
     case support::kWatch: {
       // Prefer paths near the root, which match many changes.
-      std::string where = once_in(6) ? "/" : once_in(3) ? std::string(pick(kRegions)) : path;
-      if (mix_ != Mix::kSockets && once_in(8)) where = pick(kSpecial);
-      std::string watch = zstrings({where, token(where)});
+      std::string target_path = one_in(6) ? "/" : one_in(3) ? std::string(pick(kRegions)) : path;
+      if (workload_ != Workload::kSockets && one_in(8)) target_path = pick(kSpecial);
+      std::string watch = zstrings({target_path, token(target_path)});
       watched_.push_back(watch);
-      if (watched_.size() > kRememberedWatches) watched_.erase(watched_.begin());
-      if (once_in(25)) watch += zstrings({std::to_string(below(3))});
+      if (watched_.size() > kMaxRecentWatches) watched_.erase(watched_.begin());
+      if (one_in(25)) watch += zstrings({std::to_string(random_below(3))});
       return watch;
     }
     case support::kUnwatch:
-      return watched_.empty() || once_in(5) ? zstrings({path, token(path)}) : pick(watched_);
+      return watched_.empty() || one_in(5) ? zstrings({path, token(path)}) : pick(watched_);
     case support::kResetWatches:
     case support::kTransactionStart:
       return "\0"s;
     case support::kTransactionEnd:
-      return zstrings({once_in(2) ? "X" : "TT"});
+      return zstrings({one_in(2) ? "X" : "TT"});
     case support::kControl:
-      return control();
+      return control_payload();
     case support::kIntroduce:
-      return introduction();
+      return introduce_payload();
     case support::kSetTarget:
       return zstrings({domid(), domid()});
     case support::kGetDomainPath:
@@ -362,14 +362,14 @@ std::string Generator::payload_for(uint32_t type, const std::string& path) {
       return zstrings({domid(), "1"});
     case support::kGetFeature:
     case support::kGetQuota:
-      return once_in(2) ? "" : zstrings({domid()});
+      return one_in(2) ? "" : zstrings({domid()});
     default:
       return zstrings({path});
   }
 }
 
 std::string Generator::mangled(std::string payload) {
-  switch (below(5)) {
+  switch (random_below(5)) {
     case 0:
       if (!payload.empty()) payload.pop_back();
       break;
@@ -389,46 +389,46 @@ std::string Generator::mangled(std::string payload) {
   return payload;
 }
 
-Step Generator::request(const Discipline& discipline) {
+Step Generator::request(const StepFilter& filter) {
   Step step;
-  step.client = client(discipline);
+  step.client = client(filter);
   std::string region(pick(kRegions));
-  if (once_in(2)) step.slot = static_cast<int>(below(kSlots));
-  if (discipline.is_open(step.client, step.slot)) {
-    region = discipline.region(step.client, step.slot);
+  if (one_in(2)) step.slot = static_cast<int>(random_below(kSlots));
+  if (filter.is_open(step.client, step.slot)) {
+    region = filter.region(step.client, step.slot);
   } else {
-    step.slot = once_in(40) ? kBogusTransaction : kNoTransaction;
+    step.slot = one_in(40) ? kBogusTransaction : kNoTransaction;
   }
-  if (once_in(50)) {
+  if (one_in(50)) {
     step.kind = Kind::kListAll;
-    step.payload = path(once_in(2) ? "/r4" : region, step.client);
-    if (once_in(2)) step.payload = "/r4";
+    step.payload = path(one_in(2) ? "/r4" : region, step.client);
+    if (one_in(2)) step.payload = "/r4";
     return step;
   }
-  const bool toolstack = mix_ != Mix::kSockets && !is_guest(step.client) && once_in(10);
-  step.type = draw(toolstack ? std::span<const Weight>(kToolstack) : kWeights, random_);
+  const bool toolstack = workload_ != Workload::kSockets && !is_guest(step.client) && one_in(10);
+  step.type = draw(toolstack ? std::span<const Weight>(kToolstackWeights) : kWeights, random_);
   // A raw TRANSACTION_START has no slot to store a new ID in, so make sure that it fails.
   const bool start = step.type == support::kTransactionStart;
   const bool end = step.type == support::kTransactionEnd;
-  if (step.slot == kNoTransaction && (start || (end && once_in(2)))) step.slot = kBogusTransaction;
-  std::string where = path(region, step.client);
-  const bool lists = step.type == support::kDirectory || step.type == support::kDirectoryPart;
-  if (lists && once_in(6)) where = "/r4";
+  if (step.slot == kNoTransaction && (start || (end && one_in(2)))) step.slot = kBogusTransaction;
+  std::string target_path = path(region, step.client);
+  const bool is_listing = step.type == support::kDirectory || step.type == support::kDirectoryPart;
+  if (is_listing && one_in(6)) target_path = "/r4";
   // Rarely remove a region root, so that regions can grow large.
-  if (step.type == support::kRm && where == region && !once_in(6)) where += "/a";
-  step.payload = payload_for(step.type, where);
-  if (step.type == support::kWrite && once_in(12)) step.kind = Kind::kBurst;
-  if (may_be_mangled(step.type) && once_in(25)) step.payload = mangled(std::move(step.payload));
+  if (step.type == support::kRm && target_path == region && !one_in(6)) target_path += "/a";
+  step.payload = payload_for(step.type, target_path);
+  if (step.type == support::kWrite && one_in(12)) step.kind = Kind::kBurst;
+  if (may_be_mangled(step.type) && one_in(25)) step.payload = mangled(std::move(step.payload));
   return step;
 }
 
-Step Generator::transaction_step(const Discipline& discipline) {
+Step Generator::transaction_step(const StepFilter& filter) {
   Step step;
-  step.client = client(discipline);
-  step.slot = static_cast<int>(below(kSlots));
-  if (discipline.is_open(step.client, step.slot)) {
+  step.client = client(filter);
+  step.slot = static_cast<int>(random_below(kSlots));
+  if (filter.is_open(step.client, step.slot)) {
     step.kind = Kind::kEnd;
-    step.payload = zstrings({once_in(4) ? "F" : "T"});
+    step.payload = zstrings({one_in(4) ? "F" : "T"});
   } else {
     step.kind = Kind::kStart;
     step.payload = pick(kRegions);
@@ -436,43 +436,43 @@ Step Generator::transaction_step(const Discipline& discipline) {
   return step;
 }
 
-bool Generator::spoils(const Step& step) const {
-  const bool writes = step.type == support::kWrite || step.type == support::kMkdir ||
+bool Generator::may_poison_transaction(const Step& step) const {
+  const bool is_write = step.type == support::kWrite || step.type == support::kMkdir ||
                       step.type == support::kRm || step.type == support::kSetPerms;
-  const bool may_fail = mix_ == Mix::kLimited || first_argument(step.payload).starts_with("/r4");
-  return may_fail && is_guest(step.client) && step.slot >= 0 && writes;
+  const bool may_fail = workload_ == Workload::kSmallQuotas || first_argument(step.payload).starts_with("/r4");
+  return may_fail && is_guest(step.client) && step.slot >= 0 && is_write;
 }
 
-Step Generator::draft(const Discipline& discipline) {
-  if (mix_ != Mix::kSockets && once_in(40)) return machine_step(discipline);
-  if (once_in(500)) return {Kind::kReconnect, below(kSockets), 0, "", kNoTransaction};
-  if (once_in(8)) return transaction_step(discipline);
-  return request(discipline);
+Step Generator::candidate_step(const StepFilter& filter) {
+  if (workload_ != Workload::kSockets && one_in(40)) return machine_step(filter);
+  if (one_in(500)) return {Kind::kReconnect, random_below(kSockets), 0, "", kNoTransaction};
+  if (one_in(8)) return transaction_step(filter);
+  return request(filter);
 }
 
-Step Generator::next(const Discipline& discipline) {
-  if (phase_left_-- == 0) {
+Step Generator::next(const StepFilter& filter) {
+  if (phase_steps_left_-- == 0) {
     constexpr std::array<unsigned, 4> kOpen = {0, 1, 3, 5};
-    phase_left_ = kPhaseLength;
+    phase_steps_left_ = kPhaseLength;
     max_open_ = pick(kOpen);
   }
   for (const std::string_view region : kRegions) {
-    const Step remake{Kind::kRequest, 0, support::kMkdir, zstrings({region}), kNoTransaction};
-    if (discipline.missing(region) && once_in(5)) return remake;
+    const Step recreate{Kind::kRequest, 0, support::kMkdir, zstrings({region}), kNoTransaction};
+    if (filter.missing(region) && one_in(5)) return recreate;
   }
-  while (!plan_.empty()) {
-    Step step = std::move(plan_.front());
-    plan_.pop_front();
-    if (discipline.admits(step)) return step;
+  while (!pending_steps_.empty()) {
+    Step step = std::move(pending_steps_.front());
+    pending_steps_.pop_front();
+    if (filter.admits(step)) return step;
   }
   for (;;) {
-    Step step = draft(discipline);
-    if (step.kind == Kind::kStart && discipline.open_count() >= max_open_) continue;
-    if (step.payload.size() > kLargestPayload || kills_stock(step) || endangers_root(step) ||
-        grows_one_side(step) || spoils(step)) {
+    Step step = candidate_step(filter);
+    if (step.kind == Kind::kStart && filter.open_count() >= max_open_) continue;
+    if (step.payload.size() > kMaxPayload || crashes_stock_daemon(step) || gives_root_to_guest(step) ||
+        creates_on_one_side_only(step) || may_poison_transaction(step)) {
       continue;
     }
-    if (discipline.admits(step)) return step;
+    if (filter.admits(step)) return step;
   }
 }
 

@@ -8,20 +8,20 @@
 
 namespace vxs::differential {
 
-struct Intended {
+struct IntendedDifference {
   std::string_view item;  // The ID of the conformance item.
-  std::string_view what;  // 4.17's behaviour, followed by that of vxenstored.
+  std::string_view description;  // 4.17's behaviour, followed by that of vxenstored.
   bool (*applies)(const Difference&);
   // Resynchronises the two daemons. Null if the difference does not affect their state.
   void (*repair)(Lockstep&, const Difference&);
 };
 
-constexpr size_t kMostIntended = 40;
+constexpr size_t kMaxIntendedDifferences = 40;
 
-std::span<const Intended> intended_differences();
+std::span<const IntendedDifference> intended_differences();
 
 // Returns the first entry that matches `difference`, or null if the difference is unexpected. A
 // broken connection never matches.
-const Intended* explain(const Difference& difference);
+const IntendedDifference* find_intended_difference(const Difference& difference);
 
 }  // namespace vxs::differential

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/differential/discipline.hh"
+#include "tests/differential/step_filter.hh"
 #include "tests/differential/step.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/frame_client.hh"
@@ -38,16 +38,16 @@ struct Observation {
   std::string generation;
   // A domain was destroyed or released since the previous generation was read, which may have
   // removed permission entries (C16).
-  bool death_since = false;
+  bool domain_destroyed_since = false;
   // The step refers to a domain that was shut down and resumed with no RESUME request since (F13).
   bool resumed_silently = false;
   // The watch events received by each client, in order.
   std::array<std::vector<support::Event>, kClients> events;
   // The clients that are connected after the step.
   std::array<bool, kClients> reachable{};
-  size_t before_reply = 0;  // Number of events that the requester received before its reply.
+  size_t events_before_reply = 0;  // Number of events that the requester received before its reply.
   // An error message if the daemon closed the connection, violated the protocol or timed out.
-  std::string broken;
+  std::string failure;
 };
 
 // One daemon and its clients. Methods throw WireError if the daemon misbehaves.
@@ -58,43 +58,43 @@ class Side {
   // Sends the first request of `step`, or performs its hypervisor operation.
   void send(const Step& step);
   // Receives the reply. For kListAll, also requests and concatenates the remaining parts.
-  void receive(const Step& step, Observation& seen);
+  void receive(const Step& step, Observation& observation);
   // Collects pending events in two phases: drain_send() sends a request with no side effects on
   // each connection, and drain_receive() gathers the events that precede its reply.
   void drain_send();
-  void drain_receive(Observation& seen);
+  void drain_receive(Observation& observation);
 
   // Executes an extra request using the client and transaction of `step`, and discards the reply
   // and all events.
-  void quietly(const Step& step, uint32_t type, const std::string& payload);
+  void execute_unobserved(const Step& step, uint32_t type, const std::string& payload);
 
   [[nodiscard]] std::string output() const { return server_->output(); }
 
-  [[nodiscard]] World world();
+  [[nodiscard]] GuestState guest_state();
 
  private:
   // Performs a hypervisor operation, then waits until the daemon has unmapped destroyed domains and
   // handled VIRQ_DOM_EXC.
-  void run_machine(const Step& step);
-  void settle(const std::vector<uint32_t>& gone);
+  void run_machine_step(const Step& step);
+  void settle(const std::vector<uint32_t>& destroyed);
   [[nodiscard]] uint32_t transaction_id(const Step& step) const;
-  void receive_burst(const Step& step, Observation& seen);
-  void receive_list(const Step& step, Observation& seen);
-  void note_generation(const Step& step, Observation& seen);
-  void keep_transaction(const Step& step, Observation& seen);
-  void meet(const Step& step);
+  void receive_burst(const Step& step, Observation& observation);
+  void receive_list(const Step& step, Observation& observation);
+  void normalise_generation(const Step& step, Observation& observation);
+  void record_transaction_id(const Step& step, Observation& observation);
+  void reset_guest_ring(const Step& step);
 
   std::unique_ptr<Server> server_;
   std::vector<std::unique_ptr<support::FrameClient>> clients_;  // Null if the guest does not exist.
   std::array<bool, kClients> drained_{};  // The clients that drain_send() sent a request on.
-  std::array<std::array<uint32_t, kSlots>, kClients> ids_{};
-  struct Look {
+  std::array<std::array<uint32_t, kSlots>, kClients> transaction_ids_{};
+  struct GenerationSample {
     std::string generation;
-    std::size_t deaths;
+    std::size_t destroy_count;
   };
-  std::map<std::string, Look, std::less<>> looks_;  // The last generation read for each path.
+  std::map<std::string, GenerationSample, std::less<>> last_generations_;  // The last generation read for each path.
   std::array<bool, kClients> resumed_silently_{};
-  std::size_t deaths_ = 0;  // Number of destroy steps and successful RELEASE requests.
+  std::size_t destroy_count_ = 0;  // Number of destroy steps and successful RELEASE requests.
 };
 
 // A step on which the reference and the subject disagree, with both observations.
@@ -119,7 +119,7 @@ class Lockstep {
   [[nodiscard]] const Observation& last() const { return last_; }
 
   // Returns the guest state on the reference side.
-  [[nodiscard]] World world() { return reference_.world(); }
+  [[nodiscard]] GuestState guest_state() { return reference_.guest_state(); }
 
   [[nodiscard]] Side& reference() { return reference_; }
   [[nodiscard]] Side& subject() { return subject_; }
@@ -136,8 +136,8 @@ bool replies_agree(const Step& step, const Observation& a, const Observation& b)
 // Returns true if the events and their order match. For a burst, duplicates are ignored (D14).
 bool events_agree(const Step& step, const Observation& a, const Observation& b);
 // Returns `events` with only the first occurrence of each event (D14).
-std::vector<support::Event> merged(const std::vector<support::Event>& events);
+std::vector<support::Event> deduplicate(const std::vector<support::Event>& events);
 
-std::string reply_text(const Observation& seen);
+std::string format_reply(const Observation& observation);
 
 }  // namespace vxs::differential

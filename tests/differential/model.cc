@@ -35,12 +35,12 @@ std::vector<std::string> ModelTree::paths() const {
 }
 
 bool ModelTree::differs_at(const std::string& path, const ModelTree& other) const {
-  const auto mine = nodes_.find(path);
-  const auto theirs = other.nodes_.find(path);
-  const bool here = mine != nodes_.end();
-  const bool there = theirs != other.nodes_.end();
-  if (!here || !there) return here != there;
-  return mine->second.value != theirs->second.value || mine->second.perms != theirs->second.perms;
+  const auto this_node = nodes_.find(path);
+  const auto other_node = other.nodes_.find(path);
+  const bool in_this = this_node != nodes_.end();
+  const bool in_other = other_node != other.nodes_.end();
+  if (!in_this || !in_other) return in_this != in_other;
+  return this_node->second.value != other_node->second.value || this_node->second.perms != other_node->second.perms;
 }
 
 // As for any privileged creator (C10), new nodes inherit the owner and permissions of the nearest
@@ -70,18 +70,18 @@ Frame ModelTree::remove(const std::string& path) {
   return ok(support::kRm);
 }
 
-Frame ModelTree::write(uint32_t type, const std::string& path, const std::string& rest) {
+Frame ModelTree::write(uint32_t type, const std::string& path, const std::string& data) {
   const bool exists = nodes_.contains(path);
   if (type == support::kSetPerms && !exists) return error("ENOENT");
   if (type == support::kMkdir && exists) return ok(type);
   create(path);
-  if (type == support::kWrite) nodes_.at(path).value = rest;
-  if (type == support::kSetPerms) nodes_.at(path).perms = rest;
+  if (type == support::kWrite) nodes_.at(path).value = data;
+  if (type == support::kSetPerms) nodes_.at(path).perms = data;
   wrote_ = true;
   return ok(type);
 }
 
-Frame ModelTree::answer(uint32_t type, const std::string& payload) {
+Frame ModelTree::execute(uint32_t type, const std::string& payload) {
   wrote_ = false;
   const size_t end = payload.find('\0');
   const std::string path = absolute(payload.substr(0, end)).value();
@@ -98,22 +98,22 @@ Frame ModelTree::answer(uint32_t type, const std::string& payload) {
   return {type, 0, 0, names};
 }
 
-Frame ModelTransaction::answer(uint32_t type, const std::string& payload) {
-  const Frame reply = view_.answer(type, payload);
+Frame ModelTransaction::execute(uint32_t type, const std::string& payload) {
+  const Frame reply = view_.execute(type, payload);
   wrote_ = wrote_ || view_.wrote();
-  asked_.push_back({type, payload, reply});
+  log_.push_back({type, payload, reply});
   return reply;
 }
 
 bool ModelTransaction::commit(ModelTree& head) {
   if (!wrote_) return true;
   ModelTree replayed = head;
-  for (const Asked& asked : asked_) {
-    if (replayed.answer(asked.type, asked.payload) != asked.reply) return false;
+  for (const LoggedRequest& request : log_) {
+    if (replayed.execute(request.type, request.payload) != request.reply) return false;
     if (!replayed.wrote()) continue;
-    const std::string path = absolute(first_argument(asked.payload)).value();
-    named_.insert(path);
-    if (asked.type == support::kRm) removed_.insert(path);
+    const std::string path = absolute(first_argument(request.payload)).value();
+    modified_paths_.insert(path);
+    if (request.type == support::kRm) removed_paths_.insert(path);
   }
   head = std::move(replayed);
   return true;
@@ -121,14 +121,14 @@ bool ModelTransaction::commit(ModelTree& head) {
 
 ExpectedEvents expected_events(const ModelTransaction& transaction, const ModelTree& before,
                                const ModelTree& after) {
-  ExpectedEvents expected{{}, transaction.named()};
-  for (const std::string& path : transaction.named()) {
+  ExpectedEvents expected{{}, transaction.modified_paths()};
+  for (const std::string& path : transaction.modified_paths()) {
     const bool below_removed =
-        std::any_of(transaction.removed().begin(), transaction.removed().end(),
+        std::any_of(transaction.removed_paths().begin(), transaction.removed_paths().end(),
                     [&](const std::string& root) { return path.starts_with(root + "/"); });
     // A node that was removed and exists again may have been recreated only as an implicit parent,
     // which fires no event (D4).
-    if (transaction.removed().contains(path) && after.has(path)) continue;
+    if (transaction.removed_paths().contains(path) && after.contains(path)) continue;
     if (!below_removed && before.differs_at(path, after)) expected.required.insert(path);
   }
   return expected;

@@ -19,7 +19,7 @@ class ModelTree {
   ModelTree();
 
   // Executes a request and returns the reply, with req_id and tx_id set to 0.
-  support::Frame answer(uint32_t type, const std::string& payload);
+  support::Frame execute(uint32_t type, const std::string& payload);
 
   // Returns true if the last request modified the tree: a successful WRITE or SET_PERMS, a MKDIR of
   // a missing node, or an RM of an existing node.
@@ -28,7 +28,7 @@ class ModelTree {
   // Returns true if the node at `path` differs in existence, value or permissions.
   [[nodiscard]] bool differs_at(const std::string& path, const ModelTree& other) const;
 
-  [[nodiscard]] bool has(const std::string& path) const { return nodes_.contains(path); }
+  [[nodiscard]] bool contains(const std::string& path) const { return nodes_.contains(path); }
 
   // Returns the paths of all nodes in lexicographical order.
   [[nodiscard]] std::vector<std::string> paths() const;
@@ -42,7 +42,7 @@ class ModelTree {
 
   void create(const std::string& path);
   support::Frame remove(const std::string& path);
-  support::Frame write(uint32_t type, const std::string& path, const std::string& rest);
+  support::Frame write(uint32_t type, const std::string& path, const std::string& data);
 
   std::map<std::string, Node> nodes_;
   bool wrote_ = false;
@@ -53,7 +53,7 @@ class ModelTransaction {
  public:
   explicit ModelTransaction(const ModelTree& head) : view_(head) {}
 
-  support::Frame answer(uint32_t type, const std::string& payload);
+  support::Frame execute(uint32_t type, const std::string& payload);
 
   // Replays the requests on `head`. If all replies match the log, updates `head` and returns true.
   // Otherwise leaves `head` unchanged and returns false (EAGAIN). Read-only transactions always
@@ -62,21 +62,21 @@ class ModelTransaction {
 
   // Returns the paths of the requests that modified the tree during the replay. Valid after
   // commit().
-  [[nodiscard]] const std::set<std::string>& named() const { return named_; }
+  [[nodiscard]] const std::set<std::string>& modified_paths() const { return modified_paths_; }
   // Returns the subset of modified_paths() that was removed by RM.
-  [[nodiscard]] const std::set<std::string>& removed() const { return removed_; }
+  [[nodiscard]] const std::set<std::string>& removed_paths() const { return removed_paths_; }
 
  private:
-  struct Asked {
+  struct LoggedRequest {
     uint32_t type;
     std::string payload;
     support::Frame reply;
   };
 
   ModelTree view_;
-  std::vector<Asked> asked_;
-  std::set<std::string> named_;
-  std::set<std::string> removed_;
+  std::vector<LoggedRequest> log_;
+  std::set<std::string> modified_paths_;
+  std::set<std::string> removed_paths_;
   bool wrote_ = false;
 };
 

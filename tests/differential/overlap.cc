@@ -15,43 +15,43 @@ using support::zstrings;
 
 constexpr std::array<const char*, 3> kSiblings = {"a", "b", "c"};
 constexpr unsigned kWatcher = 0;              // The client that watches /m.
-constexpr unsigned kLongestTransaction = 12;  // In requests; keeps transactions short-lived.
+constexpr unsigned kMaxTransactionLength = 12;  // In requests; keeps transactions short-lived.
 
-class Maker {
+class TransactionGenerator {
  public:
-  Maker(uint64_t seed, Overlap overlap) : random_(seed), overlap_(overlap) {}
+  TransactionGenerator(uint64_t seed, Overlap overlap) : random_(seed), overlap_(overlap) {}
 
   Step next() {
-    if (overlap_ == Overlap::kNever) return next_alone();
-    const unsigned client = below(kSockets);
-    const int slot = static_cast<int>(below(kSlots));
+    if (overlap_ == Overlap::kNever) return next_without_overlap();
+    const unsigned client = random_below(kSockets);
+    const int slot = static_cast<int>(random_below(kSlots));
     unsigned& age = age_[client][static_cast<size_t>(slot)];
-    if (below(3) == 0) return request(client, kNoTransaction);
+    if (random_below(3) == 0) return request(client, kNoTransaction);
     if (age == 0) {
       age = 1;
       return {Kind::kStart, client, 0, "", slot};
     }
-    if (age > below(kLongestTransaction)) return end(client, slot, age);
+    if (age > random_below(kMaxTransactionLength)) return end(client, slot, age);
     ++age;
     return request(client, slot);
   }
 
  private:
-  unsigned below(unsigned bound) { return static_cast<unsigned>(random_() % bound); }
+  unsigned random_below(unsigned bound) { return static_cast<unsigned>(random_() % bound); }
 
   Step end(unsigned client, int slot, unsigned& age) {
     age = 0;
-    return {Kind::kEnd, client, 0, zstrings({below(8) == 0 ? "F" : "T"}), slot};
+    return {Kind::kEnd, client, 0, zstrings({random_below(8) == 0 ? "F" : "T"}), slot};
   }
 
-  Step next_alone() {
+  Step next_without_overlap() {
     unsigned& age = age_[0][0];
-    if (age == 0 && below(3) != 0) return request(below(kSockets), kNoTransaction);
+    if (age == 0 && random_below(3) != 0) return request(random_below(kSockets), kNoTransaction);
     if (age == 0) {
       age = 1;
       return {Kind::kStart, 0, 0, "", 0};
     }
-    if (age > below(kLongestTransaction)) return end(0, 0, age);
+    if (age > random_below(kMaxTransactionLength)) return end(0, 0, age);
     ++age;
     return request(0, 0);
   }
@@ -61,14 +61,14 @@ class Maker {
         support::kRead,     support::kRead,    support::kWrite,     support::kWrite,
         support::kMkdir,    support::kRm,      support::kDirectory, support::kDirectory,
         support::kGetPerms, support::kSetPerms};
-    Step step{Kind::kRequest, client, kTypes[below(kTypes.size())], "", slot};
+    Step step{Kind::kRequest, client, kTypes[random_below(kTypes.size())], "", slot};
     std::string path = "/m";
-    for (unsigned depth = below(4); depth > 0; --depth) {
-      path += std::string("/") + kSiblings[below(kSiblings.size())];
+    for (unsigned depth = random_below(4); depth > 0; --depth) {
+      path += std::string("/") + kSiblings[random_below(kSiblings.size())];
     }
     step.payload = zstrings({path});
-    if (step.type == support::kWrite) step.payload += std::to_string(below(4));
-    if (step.type == support::kSetPerms) step.payload += zstrings({"n" + std::to_string(below(3))});
+    if (step.type == support::kWrite) step.payload += std::to_string(random_below(4));
+    if (step.type == support::kSetPerms) step.payload += zstrings({"n" + std::to_string(random_below(3))});
     return step;
   }
 
@@ -83,28 +83,28 @@ class Comparison {
   explicit Comparison(const StartServer& start) : side_(start) {
     const Step watch{Kind::kRequest, kWatcher, support::kWatch, zstrings({"/m", "w"}),
                      kNoTransaction};
-    side_.quietly(watch, watch.type, watch.payload);
+    side_.execute_unobserved(watch, watch.type, watch.payload);
   }
 
   // Executes one step and sets result.failure on a mismatch. Returns false if the step was skipped.
   bool run(const Step& step, ModelResult& result) {
     auto* slot = step.slot >= 0 ? &open_[step.client][static_cast<size_t>(step.slot)] : nullptr;
     if (slot != nullptr && slot->has_value() == (step.kind == Kind::kStart)) return false;
-    const Frame expected = model(step, slot);
-    Observation seen;
+    const Frame expected = apply_to_model(step, slot);
+    Observation observation;
     side_.send(step);
-    side_.receive(step, seen);
+    side_.receive(step, observation);
     side_.drain_send();
-    side_.drain_receive(seen);
-    result.transcript += describe(step) + " -> " + reply_text(seen) + "\n";
-    if (step.kind == Kind::kEnd) ++(seen.reply.is_error() ? result.conflicts : result.commits);
-    if (seen.reply != expected) {
-      Observation wanted;
-      wanted.reply = expected;
-      result.failure = describe(step) + ": model replied " + reply_text(wanted) +
-                       ", daemon replied " + reply_text(seen);
+    side_.drain_receive(observation);
+    result.transcript += describe(step) + " -> " + format_reply(observation) + "\n";
+    if (step.kind == Kind::kEnd) ++(observation.reply.is_error() ? result.conflicts : result.commits);
+    if (observation.reply != expected) {
+      Observation expected_observation;
+      expected_observation.reply = expected;
+      result.failure = describe(step) + ": model replied " + format_reply(expected_observation) +
+                       ", daemon replied " + format_reply(observation);
     } else {
-      check_events(step, seen, result);
+      check_events(step, observation, result);
     }
     return true;
   }
@@ -121,60 +121,60 @@ class Comparison {
 
  private:
   // Applies the step to the model, updates `expected_events_` and returns the expected reply.
-  Frame model(const Step& step, std::optional<ModelTransaction>* slot) {
-    events_ = {};
+  Frame apply_to_model(const Step& step, std::optional<ModelTransaction>* slot) {
+    expected_events_ = {};
     if (step.kind == Kind::kStart) {
       slot->emplace(head_);
       return {support::kTransactionStart, 0, 0, "an id"};
     }
     if (step.kind == Kind::kEnd) return end(step, *slot);
-    if (slot != nullptr) return (*slot)->answer(step.type, step.payload);
-    Frame reply = head_.answer(step.type, step.payload);
+    if (slot != nullptr) return (*slot)->execute(step.type, step.payload);
+    Frame reply = head_.execute(step.type, step.payload);
     const std::string path(first_argument(step.payload));
     // A modification fires one event for the request's path (D4, D5). MKDIR of an existing node
     // fires none (B3).
-    if (head_.wrote()) events_ = {{path}, {path}};
+    if (head_.wrote()) expected_events_ = {{path}, {path}};
     return reply;
   }
 
   Frame end(const Step& step, std::optional<ModelTransaction>& transaction) {
     const ModelTree before = head_;
     const bool abort = step.payload.front() == 'F';
-    const bool done = abort || transaction->commit(head_);
-    if (done && !abort) events_ = expected_events(*transaction, before, head_);
+    const bool succeeded = abort || transaction->commit(head_);
+    if (succeeded && !abort) expected_events_ = expected_events(*transaction, before, head_);
     transaction.reset();
-    if (done) return {support::kTransactionEnd, 0, 0, zstrings({"OK"})};
+    if (succeeded) return {support::kTransactionEnd, 0, 0, zstrings({"OK"})};
     return {support::kError, 0, 0, zstrings({"EAGAIN"})};
   }
 
-  void check_events(const Step& step, const Observation& seen, ModelResult& result) const {
-    std::set<std::string> came;
-    for (const auto& event : seen.events[kWatcher]) came.insert(event.path);
-    const auto includes = [](const auto& all, const auto& some) {
-      return std::includes(all.begin(), all.end(), some.begin(), some.end());
+  void check_events(const Step& step, const Observation& observation, ModelResult& result) const {
+    std::set<std::string> received;
+    for (const auto& event : observation.events[kWatcher]) received.insert(event.path);
+    const auto includes = [](const auto& superset, const auto& subset) {
+      return std::includes(superset.begin(), superset.end(), subset.begin(), subset.end());
     };
-    if (includes(came, events_.required) && includes(events_.allowed, came)) return;
+    if (includes(received, expected_events_.required) && includes(expected_events_.allowed, received)) return;
     result.failure = describe(step) + ": events";
-    for (const std::string& path : came) result.failure += " " + path;
+    for (const std::string& path : received) result.failure += " " + path;
     result.failure += ", required";
-    for (const std::string& path : events_.required) result.failure += " " + path;
+    for (const std::string& path : expected_events_.required) result.failure += " " + path;
     result.failure += ", allowed";
-    for (const std::string& path : events_.allowed) result.failure += " " + path;
+    for (const std::string& path : expected_events_.allowed) result.failure += " " + path;
   }
 
   Side side_;
   ModelTree head_;
-  ExpectedEvents events_;  // For the most recent step.
+  ExpectedEvents expected_events_;  // For the most recent step.
   std::array<std::array<std::optional<ModelTransaction>, kSlots>, kClients> open_;
 };
 
 }  // namespace
 
 std::vector<Step> random_transactions(uint64_t seed, size_t count, Overlap overlap) {
-  Maker maker(seed, overlap);
+  TransactionGenerator generator(seed, overlap);
   std::vector<Step> steps;
   steps.reserve(count);
-  for (size_t i = 0; i < count; ++i) steps.push_back(maker.next());
+  for (size_t i = 0; i < count; ++i) steps.push_back(generator.next());
   return steps;
 }
 

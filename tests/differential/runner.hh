@@ -9,13 +9,13 @@
 #include <string>
 #include <vector>
 
-#include "tests/differential/discipline.hh"
+#include "tests/differential/step_filter.hh"
 #include "tests/differential/generator.hh"
 #include "tests/differential/lockstep.hh"
 
 namespace vxs::differential {
 
-struct Pairing {
+struct DaemonPair {
   StartServer reference;
   StartServer subject;
   bool allow_intended;  // If false, intended differences also fail the run.
@@ -25,19 +25,19 @@ struct RunResult {
   std::optional<Difference> difference;    // The first unexpected difference.
   std::vector<Step> steps;                 // The executed steps; a failing step is last.
   std::map<std::string, size_t> intended;  // Occurrences of each intended difference.
-  std::map<std::string, size_t> answers;   // Reference replies by kind, e.g. "READ ENOENT".
+  std::map<std::string, size_t> outcomes;   // Reference replies by kind, e.g. "READ ENOENT".
   size_t events = 0;                       // Number of events sent by the reference.
 };
 
 // Returns the next step, or nullopt at the end of the run.
-using NextStep = std::function<std::optional<Step>(const Discipline&)>;
+using NextStep = std::function<std::optional<Step>(const StepFilter&)>;
 
 // Starts both daemons and executes steps until `next` is exhausted or an unexpected difference
 // occurs. Steps that the StepFilter does not admit are skipped.
-RunResult run(const Pairing& pairing, const NextStep& next);
+RunResult run(const DaemonPair& daemons, const NextStep& next);
 
-RunResult run_random(const Pairing& pairing, uint64_t seed, size_t count, Mix mix = Mix::kSockets);
-RunResult run_steps(const Pairing& pairing, const std::vector<Step>& steps);
+RunResult run_random(const DaemonPair& daemons, uint64_t seed, size_t count, Workload workload = Workload::kSockets);
+RunResult run_steps(const DaemonPair& daemons, const std::vector<Step>& steps);
 
 // Executes a candidate sequence. Returns the steps up to the failure, or nullopt if the original
 // failure is not reproduced.
@@ -47,11 +47,11 @@ std::vector<Step> shrink(std::vector<Step> failing, const StillFails& still_fail
                          std::chrono::seconds budget);
 
 // Shrinks a run that ended with a difference, preserving the difference's signature.
-std::vector<Step> shrink(const Pairing& pairing, const RunResult& failed,
+std::vector<Step> shrink(const DaemonPair& daemons, const RunResult& failed,
                          std::chrono::seconds budget);
 
 // Executes `steps` on new daemons and returns a transcript of the requests and replies, ending with
 // the difference. Only the last steps of a long run are included.
-std::string transcript(const Pairing& pairing, const std::vector<Step>& steps);
+std::string transcript(const DaemonPair& daemons, const std::vector<Step>& steps);
 
 }  // namespace vxs::differential

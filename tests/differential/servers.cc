@@ -27,14 +27,14 @@ support::StockDaemon start_keeping_orphans(const std::string& rundir, const std:
 }
 
 // 4.17 allows one more watch and one more transaction than configured (G2).
-support::StockDaemon start_limited(const std::string& rundir, const std::string& domains,
+support::StockDaemon start_with_small_quotas(const std::string& rundir, const std::string& domains,
                                    const std::string& machine) {
   return support::StockDaemon::start_c(rundir, domains, machine,
                                        {"--entry-nb", "60", "--entry-size", "409", "--watch-nb",
                                         "7", "--transaction", "0", "--perm-nb", "3"});
 }
 
-const std::vector<std::string> kOurLimits{"--entry-nb", "60", "--entry-size",  "400",
+const std::vector<std::string> kVxenstoredQuotaArgs{"--entry-nb", "60", "--entry-size",  "400",
                                           "--watch-nb", "8",  "--transaction", "1",
                                           "--perm-nb",  "3"};
 
@@ -51,7 +51,7 @@ class StockServer : public Server {
   support::StockDaemon daemon_;
 };
 
-class OurServer : public Server {
+class VxenstoredServer : public Server {
  public:
   [[nodiscard]] std::string socket_path() const override { return process_.socket_path(); }
   [[nodiscard]] std::string output() const override { return process_.output(); }
@@ -76,9 +76,9 @@ class StockOnMachine : public Server {
   support::StockDaemon daemon_;
 };
 
-class OursOnMachine : public Server {
+class VxenstoredOnMachine : public Server {
  public:
-  explicit OursOnMachine(std::vector<std::string> args = {})
+  explicit VxenstoredOnMachine(std::vector<std::string> args = {})
       : process_({.args = std::move(args), .parent_dir = "/dev/shm", .machine = machine_.dir()}) {}
   [[nodiscard]] std::string socket_path() const override { return process_.socket_path(); }
   [[nodiscard]] std::string output() const override { return process_.output(); }
@@ -100,15 +100,15 @@ StartServer stock_c_keeping_orphans_on_machine() {
 }
 
 StartServer vxenstored_on_machine() {
-  return [] { return std::make_unique<OursOnMachine>(); };
+  return [] { return std::make_unique<VxenstoredOnMachine>(); };
 }
 
 StartServer stock_c_with_small_quotas() {
-  return [] { return std::make_unique<StockOnMachine>(start_limited); };
+  return [] { return std::make_unique<StockOnMachine>(start_with_small_quotas); };
 }
 
 StartServer vxenstored_with_small_quotas() {
-  return [] { return std::make_unique<OursOnMachine>(kOurLimits); };
+  return [] { return std::make_unique<VxenstoredOnMachine>(kVxenstoredQuotaArgs); };
 }
 
 StartServer stock_c() {
@@ -120,7 +120,7 @@ StartServer stock_ocaml() {
 }
 
 StartServer vxenstored() {
-  return [] { return std::make_unique<OurServer>(); };
+  return [] { return std::make_unique<VxenstoredServer>(); };
 }
 
 }  // namespace vxs::differential

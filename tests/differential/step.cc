@@ -11,7 +11,7 @@ namespace {
 
 constexpr size_t kLongRun = 12;
 
-bool legal(char c) {
+bool is_path_char(char c) {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
          c == '/' || c == '_' || c == '@';
 }
@@ -31,7 +31,7 @@ void append_escaped(std::string& text, char c) {
   }
 }
 
-std::string transaction_text(int slot) {
+std::string format_transaction(int slot) {
   if (slot == kNoTransaction) return "";
   if (slot == kBogusTransaction) return " [bogus tx]";
   return " [tx " + std::to_string(slot) + "]";
@@ -39,7 +39,7 @@ std::string transaction_text(int slot) {
 
 }  // namespace
 
-std::string in_quotes(std::string_view bytes) {
+std::string quote(std::string_view bytes) {
   std::string text = "\"";
   for (size_t i = 0; i < bytes.size();) {
     const size_t end = std::min(bytes.find_first_not_of(bytes[i], i), bytes.size());
@@ -55,11 +55,11 @@ std::string in_quotes(std::string_view bytes) {
   return text + '"';
 }
 
-bool of_machine(Kind kind) { return kind >= Kind::kCreate; }
+bool is_machine_step(Kind kind) { return kind >= Kind::kCreate; }
 
 bool is_guest(unsigned client) { return client >= kSockets; }
 uint32_t domid_of(unsigned client) { return is_guest(client) ? client - kSockets + 1 : 0; }
-unsigned guest_of(uint32_t domid) { return kSockets + domid - 1; }
+unsigned client_index(uint32_t domid) { return kSockets + domid - 1; }
 
 std::vector<uint32_t> domids_in(const Step& step) {
   std::vector<uint32_t> result;
@@ -102,21 +102,21 @@ std::string name_of(const Step& step) {
 }
 
 std::string describe(const Step& step) {
-  if (of_machine(step.kind)) return "machine " + name_of(step) + " " + in_quotes(step.payload);
-  const std::string who = (is_guest(step.client) ? "guest " + std::to_string(domid_of(step.client))
+  if (is_machine_step(step.kind)) return "machine " + name_of(step) + " " + quote(step.payload);
+  const std::string prefix = (is_guest(step.client) ? "guest " + std::to_string(domid_of(step.client))
                                                  : "client " + std::to_string(step.client)) +
-                          transaction_text(step.slot) + " ";
+                          format_transaction(step.slot) + " ";
   switch (step.kind) {
     case Kind::kStart:
-      return who + "TRANSACTION_START (touches " + step.payload + " only)";
+      return prefix + "TRANSACTION_START (touches " + step.payload + " only)";
     case Kind::kEnd:
-      return who + "TRANSACTION_END " + in_quotes(step.payload);
+      return prefix + "TRANSACTION_END " + quote(step.payload);
     case Kind::kListAll:
-      return who + "DIRECTORY_PART, all parts of " + in_quotes(step.payload);
+      return prefix + "DIRECTORY_PART, all parts of " + quote(step.payload);
     case Kind::kReconnect:
-      return who + "reconnect";
+      return prefix + "reconnect";
     default:
-      return who + name_of(step) + " " + in_quotes(step.payload);
+      return prefix + name_of(step) + " " + quote(step.payload);
   }
 }
 
@@ -128,7 +128,7 @@ std::optional<std::string> absolute(std::string_view path, uint32_t domid) {
   if (path == "/") return "/";
   const bool malformed = path.empty() || path.back() == '/' ||
                          path.find("//") != std::string_view::npos ||
-                         !std::all_of(path.begin(), path.end(), legal);
+                         !std::all_of(path.begin(), path.end(), is_path_char);
   if (malformed) return std::nullopt;
   if (path.front() == '/' || path.front() == '@') return std::string(path);
   return "/local/domain/" + std::to_string(domid) + "/" + std::string(path);

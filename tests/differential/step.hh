@@ -38,7 +38,7 @@ enum class Kind {
 };
 
 // Returns true for hypervisor operations.
-bool of_machine(Kind kind);
+bool is_machine_step(Kind kind);
 
 struct Step {
   Kind kind = Kind::kRequest;
@@ -52,7 +52,7 @@ bool is_guest(unsigned client);
 // Returns the client's domid, or 0 for a socket.
 uint32_t domid_of(unsigned client);
 // Returns the client index of a guest.
-unsigned guest_of(uint32_t domid);
+unsigned client_index(uint32_t domid);
 // Returns the step's arguments that are guest domids (1 to kGuests).
 std::vector<uint32_t> domids_in(const Step& step);
 
@@ -61,7 +61,7 @@ std::string describe(const Step& step);
 // Returns the name of the step's message type, with a suffix for multi-request steps.
 std::string name_of(const Step& step);
 // Quotes and escapes `bytes`, abbreviating long runs of the same byte.
-std::string in_quotes(std::string_view bytes);
+std::string quote(std::string_view bytes);
 
 // Returns the payload up to the first NUL.
 std::string_view first_argument(std::string_view payload);

@@ -1,7 +1,7 @@
 # This library is preloaded into the distribution's uninstrumented binaries, so it must be built
 # without sanitizers.
 add_library(fakexen SHARED dom0.cc domains.cc evtchn.cc gnttab.cc limits.cc machine.cc machine_ports.cc
-  paths.cc the_machine.cc xencall.cc xenctrl.cc)
+  paths.cc current_machine.cc xencall.cc xenctrl.cc)
 vxs_unite(fakexen)
 target_link_libraries(fakexen PRIVATE vxs_flags)
 target_compile_options(fakexen PRIVATE -fno-sanitize=all -O2)

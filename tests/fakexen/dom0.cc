@@ -9,10 +9,10 @@ extern "C" {
 
 namespace {
 
-xc_cpupoolinfo_t the_pool;
+xc_cpupoolinfo_t default_pool;
 char memory_handle;
 
-int refuse() {
+int fail_not_implemented() {
   errno = ENOSYS;
   return -1;
 }
@@ -22,16 +22,16 @@ int refuse() {
 extern "C" {
 
 xc_cpupoolinfo_t* xc_cpupool_getinfo(xc_interface*, uint32_t pool) {
-  if (pool == 0) return &the_pool;
+  if (pool == 0) return &default_pool;
   errno = ENOENT;
   return nullptr;
 }
 
 void xc_cpupool_infofree(xc_interface*, xc_cpupoolinfo_t*) {}
 
-int xc_domain_sethandle(xc_interface*, uint32_t, xen_domain_handle_t) { return refuse(); }
+int xc_domain_sethandle(xc_interface*, uint32_t, xen_domain_handle_t) { return fail_not_implemented(); }
 
-int xc_flask_sid_to_context(xc_interface*, int, char*, uint32_t) { return refuse(); }
+int xc_flask_sid_to_context(xc_interface*, int, char*, uint32_t) { return fail_not_implemented(); }
 
 xenforeignmemory_handle* xenforeignmemory_open(xentoollog_logger*, unsigned) {
   return reinterpret_cast<xenforeignmemory_handle*>(&memory_handle);
@@ -41,10 +41,10 @@ int xenforeignmemory_close(xenforeignmemory_handle*) { return 0; }
 
 void* xenforeignmemory_map(xenforeignmemory_handle*, uint32_t, int, size_t, const xen_pfn_t*,
                            int*) {
-  (void)refuse();
+  (void)fail_not_implemented();
   return nullptr;
 }
 
-int xenforeignmemory_unmap(xenforeignmemory_handle*, void*, size_t) { return refuse(); }
+int xenforeignmemory_unmap(xenforeignmemory_handle*, void*, size_t) { return fail_not_implemented(); }
 
 }  // extern "C"

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "tests/fakexen/the_machine.hh"
+#include "tests/fakexen/current_machine.hh"
 
 namespace vxs::fakexen {
 namespace {
@@ -17,7 +17,7 @@ struct Range {
   uint32_t last;
 };
 
-[[noreturn]] void refuse(std::string_view text) {
+[[noreturn]] void die_invalid_list(std::string_view text) {
   std::fprintf(stderr, "fakexen: invalid domid or range '%.*s' in FAKEXEN_DOMAINS\n",
                static_cast<int>(text.size()), text.data());
   std::_Exit(2);
@@ -27,7 +27,7 @@ uint32_t parse_domid(std::string_view text) {
   uint32_t value = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
   if (error != std::errc{} || end != text.data() + text.size() || value >= kFirstReservedDomid) {
-    refuse(text);
+    die_invalid_list(text);
   }
   return value;
 }
@@ -41,14 +41,14 @@ std::vector<Range> parse_domains(std::string_view list) {
     const uint32_t first = parse_domid(item.substr(0, dash));
     const uint32_t last =
         dash == std::string_view::npos ? first : parse_domid(item.substr(dash + 1));
-    if (last < first) refuse(item);
+    if (last < first) die_invalid_list(item);
     ranges.push_back({first, last});
     list = comma == std::string_view::npos ? std::string_view{} : list.substr(comma + 1);
   }
   return ranges;
 }
 
-std::optional<uint32_t> next_bare(uint32_t first) {
+std::optional<uint32_t> next_bare_domid(uint32_t first) {
   static const std::vector<Range> ranges = [] {
     const char* list = std::getenv("FAKEXEN_DOMAINS");
     return parse_domains(list == nullptr ? "" : list);
@@ -65,10 +65,10 @@ std::optional<uint32_t> next_bare(uint32_t first) {
 }  // namespace
 
 std::optional<Domain> next_domain(uint32_t first) {
-  Machine* machine = the_machine();
-  auto real = machine == nullptr ? std::nullopt : machine->next_domain(first);
-  const auto bare = next_bare(first);
-  if (!bare || (real && real->domid <= *bare)) return real;
+  Machine* machine = current_machine();
+  auto machine_domain = machine == nullptr ? std::nullopt : machine->next_domain(first);
+  const auto bare = next_bare_domid(first);
+  if (!bare || (machine_domain && machine_domain->domid <= *bare)) return machine_domain;
   Domain domain{};
   domain.domid = *bare;
   return domain;

@@ -5,7 +5,7 @@
 #include <cerrno>
 #include <memory>
 
-#include "tests/fakexen/the_machine.hh"
+#include "tests/fakexen/current_machine.hh"
 
 extern "C" {
 #include <xenevtchn.h>
@@ -20,18 +20,18 @@ struct xenevtchn_handle {
 
 namespace {
 
-using vxs::fakexen::the_domid;
-using vxs::fakexen::the_machine;
-using vxs::fakexen::to_c;
+using vxs::fakexen::current_domid;
+using vxs::fakexen::current_machine;
+using vxs::fakexen::to_c_result;
 
 // Creates a handle that takes ownership of `fd`. The caller releases it with xenevtchn_close().
-xenevtchn_handle* adopt(int fd) {
-  const auto number = the_machine()->handle_of(fd);
+xenevtchn_handle* make_handle(int fd) {
+  const auto number = current_machine()->find_handle(fd);
   if (!number) {
     errno = number.error();
     return nullptr;
   }
-  return std::make_unique<xenevtchn_handle>(xenevtchn_handle{*the_machine(), fd, *number})
+  return std::make_unique<xenevtchn_handle>(xenevtchn_handle{*current_machine(), fd, *number})
       .release();
 }
 
@@ -40,24 +40,24 @@ xenevtchn_handle* adopt(int fd) {
 extern "C" {
 
 xenevtchn_handle* xenevtchn_open(xentoollog_logger*, unsigned int flags) {
-  if (the_machine() == nullptr || (flags & ~static_cast<unsigned>(XENEVTCHN_NO_CLOEXEC)) != 0) {
-    errno = the_machine() == nullptr ? ENOENT : EINVAL;
+  if (current_machine() == nullptr || (flags & ~static_cast<unsigned>(XENEVTCHN_NO_CLOEXEC)) != 0) {
+    errno = current_machine() == nullptr ? ENOENT : EINVAL;
     return nullptr;
   }
-  const auto fd = the_machine()->open_handle((flags & XENEVTCHN_NO_CLOEXEC) == 0, the_domid());
+  const auto fd = current_machine()->open_handle((flags & XENEVTCHN_NO_CLOEXEC) == 0, current_domid());
   if (!fd) {
     errno = fd.error();
     return nullptr;
   }
-  return adopt(*fd);
+  return make_handle(*fd);
 }
 
 xenevtchn_handle* xenevtchn_fdopen(xentoollog_logger*, int fd, unsigned flags) {
-  if (the_machine() == nullptr || flags != 0) {
+  if (current_machine() == nullptr || flags != 0) {
     errno = EINVAL;
     return nullptr;
   }
-  return adopt(fd);
+  return make_handle(fd);
 }
 
 int xenevtchn_close(xenevtchn_handle* handle) {
@@ -72,19 +72,19 @@ int xenevtchn_fd(xenevtchn_handle* handle) { return handle->fd; }
 
 xenevtchn_port_or_error_t xenevtchn_bind_interdomain(xenevtchn_handle* handle, uint32_t domid,
                                                      evtchn_port_t port) {
-  return to_c(handle->machine.bind_interdomain(handle->number, domid, port));
+  return to_c_result(handle->machine.bind_interdomain(handle->number, domid, port));
 }
 
 xenevtchn_port_or_error_t xenevtchn_bind_virq(xenevtchn_handle* handle, unsigned int virq) {
-  return to_c(handle->machine.bind_virq(handle->number, virq));
+  return to_c_result(handle->machine.bind_virq(handle->number, virq));
 }
 
 int xenevtchn_unbind(xenevtchn_handle* handle, evtchn_port_t port) {
-  return to_c(handle->machine.unbind(handle->number, port));
+  return to_c_result(handle->machine.unbind(handle->number, port));
 }
 
 int xenevtchn_notify(xenevtchn_handle* handle, evtchn_port_t port) {
-  return to_c(handle->machine.notify(handle->number, port));
+  return to_c_result(handle->machine.notify(handle->number, port));
 }
 
 int xenevtchn_unmask(xenevtchn_handle* handle, evtchn_port_t port) {
@@ -95,9 +95,9 @@ int xenevtchn_unmask(xenevtchn_handle* handle, evtchn_port_t port) {
 // Like the real function, this blocks unless the caller has made the descriptor non-blocking.
 xenevtchn_port_or_error_t xenevtchn_pending(xenevtchn_handle* handle) {
   evtchn_port_t port = 0;
-  const ssize_t got = read(handle->fd, &port, sizeof(port));
-  if (got == static_cast<ssize_t>(sizeof(port))) return static_cast<int>(port);
-  if (got >= 0) errno = EIO;
+  const ssize_t bytes_read = read(handle->fd, &port, sizeof(port));
+  if (bytes_read == static_cast<ssize_t>(sizeof(port))) return static_cast<int>(port);
+  if (bytes_read >= 0) errno = EIO;
   return -1;
 }
 

@@ -26,44 +26,44 @@ struct Options {
   uint64_t seed = 1;
 };
 
-const std::map<std::string, Abuse> kAbuse{{"indices", Abuse::kIndices},
+const std::map<std::string, Abuse> kAbuseModes{{"indices", Abuse::kIndices},
                                           {"overlong", Abuse::kOverlong},
                                           {"noise", Abuse::kNoise},
-                                          {"no-read", Abuse::kDeaf}};
+                                          {"no-read", Abuse::kNoRead}};
 
-steady_clock::time_point end_of(const Options& options) {
+steady_clock::time_point compute_deadline(const Options& options) {
   return steady_clock::now() + std::chrono::duration_cast<steady_clock::duration>(
                                    std::chrono::duration<double>(options.seconds));
 }
 
-void be_busy(support::FakeGuest& guest, const Options& options) {
+void run_busy_guest(support::FakeGuest& guest, const Options& options) {
   BusyGuest busy(guest, options.seed);
-  const auto end = end_of(options);
-  while (steady_clock::now() < end) busy.work();
+  const auto deadline = compute_deadline(options);
+  while (steady_clock::now() < deadline) busy.step();
   std::cout << "requests " << busy.requests() << "\n";
 }
 
 // Attacks the ring until --seconds have elapsed or, if --bytes is set, until that many bytes have
 // been written.
-void be_hostile(support::FakeGuest& guest, const Options& options, Abuse kind) {
-  constexpr std::chrono::milliseconds kPatience{20};
+void run_hostile_guest(support::FakeGuest& guest, const Options& options, Abuse kind) {
+  constexpr std::chrono::milliseconds kTimeout{20};
   std::mt19937_64 random(options.seed);
   uint64_t bytes = 0;
-  uint64_t acts = 0;
+  uint64_t attacks = 0;
   uint64_t reconnects = 0;
-  const auto end = end_of(options);
-  while (steady_clock::now() < end && (options.bytes == 0 || bytes < options.bytes)) {
+  const auto deadline = compute_deadline(options);
+  while (steady_clock::now() < deadline && (options.bytes == 0 || bytes < options.bytes)) {
     const size_t written = abuse(guest, kind, random);
     bytes += written;
-    ++acts;
+    ++attacks;
     const bool stuck = written == 0 || guest.page().get(support::GuestPage::kError) != 0;
-    if (kind != Abuse::kDeaf && (stuck || random() % 8 == 0)) {
-      if (reconnect(guest, kPatience)) ++reconnects;
+    if (kind != Abuse::kNoRead && (stuck || random() % 8 == 0)) {
+      if (reconnect(guest, kTimeout)) ++reconnects;
     } else if (written == 0) {
-      guest.becomes(support::GuestPage::kError, 1, kPatience);  // used only as a delay
+      guest.wait_for_field(support::GuestPage::kError, 1, kTimeout);  // used only as a delay
     }
   }
-  std::cout << "attacks " << acts << " bytes " << bytes << " reconnects " << reconnects << "\n";
+  std::cout << "attacks " << attacks << " bytes " << bytes << " reconnects " << reconnects << "\n";
 }
 
 int run(const Options& options) {
@@ -71,11 +71,11 @@ int run(const Options& options) {
   try {
     Machine machine(options.machine);
     support::FakeGuest guest(machine, options.domid);
-    const auto abuse = kAbuse.find(options.mode);
-    if (abuse == kAbuse.end()) {
-      be_busy(guest, options);
+    const auto abuse = kAbuseModes.find(options.mode);
+    if (abuse == kAbuseModes.end()) {
+      run_busy_guest(guest, options);
     } else {
-      be_hostile(guest, options, abuse->second);
+      run_hostile_guest(guest, options, abuse->second);
     }
   } catch (const std::exception& error) {
     std::cout << "guest " << options.domid << ": " << error.what() << "\n";

@@ -5,7 +5,7 @@
 #include <memory>
 #include <mutex>
 
-#include "tests/fakexen/the_machine.hh"
+#include "tests/fakexen/current_machine.hh"
 
 extern "C" {
 #include <xengnttab.h>
@@ -22,10 +22,10 @@ struct xengntdev_handle {
 
 namespace {
 
-using vxs::fakexen::the_machine;
+using vxs::fakexen::current_machine;
 
 // Returns whether `handle` has a mapping of the domain's page.
-bool maps(const xengnttab_handle& handle, uint32_t domid) {
+bool has_mapping(const xengnttab_handle& handle, uint32_t domid) {
   for (const auto& [page, owner] : handle.pages) {
     if (owner == domid) return true;
   }
@@ -37,7 +37,7 @@ bool maps(const xengnttab_handle& handle, uint32_t domid) {
 extern "C" {
 
 xengnttab_handle* xengnttab_open(xentoollog_logger*, unsigned) {
-  if (the_machine() == nullptr) {
+  if (current_machine() == nullptr) {
     errno = ENOENT;
     return nullptr;
   }
@@ -57,7 +57,7 @@ void* xengnttab_map_grant_ref(xengnttab_handle* handle, uint32_t domid, uint32_t
     return nullptr;
   }
   const std::lock_guard guard(handle->mutex);
-  const auto page = the_machine()->map_page(domid, true);
+  const auto page = current_machine()->map_page(domid, true);
   if (!page) {
     errno = page.error();
     return nullptr;
@@ -75,10 +75,10 @@ int xengnttab_unmap(xengnttab_handle* handle, void* start, uint32_t count) {
   }
   const uint32_t domid = found->second;
   handle->pages.erase(found);
-  if (maps(*handle, domid)) {
-    the_machine()->unmap_page(start, std::nullopt);
+  if (has_mapping(*handle, domid)) {
+    current_machine()->unmap_page(start, std::nullopt);
   } else {
-    the_machine()->unmap_page(start, domid);
+    current_machine()->unmap_page(start, domid);
   }
   return 0;
 }

@@ -16,34 +16,34 @@ using support::zstrings;
 
 constexpr uint32_t kReconnectFeature = 1;
 
-size_t any_indices(GuestPage& page, std::mt19937_64& random) {
+size_t corrupt_indices(GuestPage& page, std::mt19937_64& random) {
   constexpr std::array kIndices{GuestPage::kReqCons, GuestPage::kReqProd, GuestPage::kRspCons,
                                 GuestPage::kRspProd};
   const unsigned count = 1 + static_cast<unsigned>(random() % kIndices.size());
   for (unsigned i = 0; i < count; ++i) {
     // Half of the values are close to the current index, to provoke off-by-one errors.
     const GuestPage::Field field = kIndices[random() % kIndices.size()];
-    const auto far = static_cast<uint32_t>(random());
-    const auto near = page.get(field) + static_cast<uint32_t>(random() % 2051) - 1025;
-    page.set(field, random() % 2 == 0 ? far : near);
+    const auto arbitrary = static_cast<uint32_t>(random());
+    const auto nearby = page.get(field) + static_cast<uint32_t>(random() % 2051) - 1025;
+    page.set(field, random() % 2 == 0 ? arbitrary : nearby);
   }
   return count * sizeof(uint32_t);
 }
 
-size_t noise(GuestPage& page, std::mt19937_64& random) {
-  constexpr size_t kPage = 4096;
-  const size_t count = 1 + random() % kPage;
+size_t write_noise(GuestPage& page, std::mt19937_64& random) {
+  constexpr size_t kPageBytes = 4096;
+  const size_t count = 1 + random() % kPageBytes;
   for (size_t i = 0; i < count; ++i) {
-    page.bytes()[random() % kPage] = static_cast<char>(random());
+    page.bytes()[random() % kPageBytes] = static_cast<char>(random());
   }
   return count;
 }
 
-Frame overlong(std::mt19937_64& random) {
+Frame make_overlong_frame(std::mt19937_64& random) {
   return {static_cast<uint32_t>(random() % 30), 1, 0, std::string(4097 + random() % 4096, 'x')};
 }
 
-size_t deaf(FakeGuest& guest, std::mt19937_64& random) {
+size_t send_without_reading(FakeGuest& guest, std::mt19937_64& random) {
   const std::string path = "deaf/" + std::to_string(random() % 16);
   std::string bytes = encode({support::kWrite, 1, 0, zstrings({path}) + std::string(1000, 'd')});
   bytes += encode({support::kRead, 2, 0, zstrings({path})});
@@ -58,44 +58,44 @@ Frame BusyGuest::call(uint32_t type, const std::string& payload, uint32_t tx_id)
   return guest_.call(type, payload, tx_id);
 }
 
-void BusyGuest::expect_ok(const Frame& reply, const char* what) {
-  if (reply.is_error()) throw WireError(std::string(what) + " failed with " + reply.error());
+void BusyGuest::expect_ok(const Frame& reply, const char* request_name) {
+  if (reply.is_error()) throw WireError(std::string(request_name) + " failed with " + reply.error());
 }
 
-void BusyGuest::check(const std::string& key) {
+void BusyGuest::verify_node(const std::string& key) {
   const Frame reply = call(support::kRead, zstrings({key}));
-  const auto known = nodes_.find(key);
-  const bool right = known == nodes_.end() ? reply.error() == "ENOENT"
-                                           : !reply.is_error() && reply.payload == known->second;
-  if (!right) throw WireError(key + " has an unexpected value: " + reply.payload);
+  const auto expected = nodes_.find(key);
+  const bool matches = expected == nodes_.end() ? reply.error() == "ENOENT"
+                                           : !reply.is_error() && reply.payload == expected->second;
+  if (!matches) throw WireError(key + " has an unexpected value: " + reply.payload);
 }
 
-void BusyGuest::watch() {
-  const std::string where = key();
+void BusyGuest::run_watch() {
+  const std::string path = random_key();
   const std::string token = std::to_string(random_());
-  expect_ok(call(support::kWatch, zstrings({where, token})), "WATCH");
+  expect_ok(call(support::kWatch, zstrings({path, token})), "WATCH");
   guest_.drain();
-  nodes_[where] = value();
-  expect_ok(call(support::kWrite, zstrings({where}) + nodes_[where]), "WRITE");
-  bool came = false;
+  nodes_[path] = random_value();
+  expect_ok(call(support::kWrite, zstrings({path}) + nodes_[path]), "WRITE");
+  bool received = false;
   for (const auto& event : guest_.drain()) {
-    came = came || (event.path == where && event.token == token);
+    received = received || (event.path == path && event.token == token);
   }
-  if (!came) throw WireError("no watch event for " + where);
-  expect_ok(call(support::kUnwatch, zstrings({where, token})), "UNWATCH");
+  if (!received) throw WireError("no watch event for " + path);
+  expect_ok(call(support::kUnwatch, zstrings({path, token})), "UNWATCH");
 }
 
-void BusyGuest::transaction() {
+void BusyGuest::run_transaction() {
   const Frame start = call(support::kTransactionStart, zstrings({""}));
   expect_ok(start, "TRANSACTION_START");
   const auto id = static_cast<uint32_t>(std::strtoul(start.payload.c_str(), nullptr, 10));
   std::map<std::string, std::string> written;
-  for (unsigned i = below(4); i > 0; --i) {
-    const std::string where = key();
-    written[where] = value();
-    expect_ok(call(support::kWrite, zstrings({where}) + written[where], id), "WRITE");
+  for (unsigned i = random_below(4); i > 0; --i) {
+    const std::string path = random_key();
+    written[path] = random_value();
+    expect_ok(call(support::kWrite, zstrings({path}) + written[path], id), "WRITE");
   }
-  const bool commit = below(4) != 0;
+  const bool commit = random_below(4) != 0;
   const Frame end = call(support::kTransactionEnd, zstrings({commit ? "T" : "F"}), id);
   if (end.error() == "EAGAIN") return;  // another client changed an ancestor node
   expect_ok(end, "TRANSACTION_END");
@@ -103,35 +103,35 @@ void BusyGuest::transaction() {
   if (commit) nodes_ = std::move(written);
 }
 
-void BusyGuest::work() {
-  const std::string where = key();
-  switch (below(6)) {
+void BusyGuest::step() {
+  const std::string path = random_key();
+  switch (random_below(6)) {
     case 0:
-      return check(where);
+      return verify_node(path);
     case 1:
       expect_ok(call(support::kWrite, zstrings({"busy"})), "WRITE");
-      call(support::kRm, zstrings({where}));
-      nodes_.erase(where);
-      return check(where);
+      call(support::kRm, zstrings({path}));
+      nodes_.erase(path);
+      return verify_node(path);
     case 2:
-      return watch();
+      return run_watch();
     case 3:
-      return transaction();
+      return run_transaction();
     default:
-      nodes_[where] = value();
-      expect_ok(call(support::kWrite, zstrings({where}) + nodes_[where]), "WRITE");
-      return check(where);
+      nodes_[path] = random_value();
+      expect_ok(call(support::kWrite, zstrings({path}) + nodes_[path]), "WRITE");
+      return verify_node(path);
   }
 }
 
 size_t abuse(FakeGuest& guest, Abuse kind, std::mt19937_64& random) {
   GuestPage& page = guest.page();
-  if (kind == Abuse::kDeaf || kind == Abuse::kOverlong) {
-    const uint32_t waiting = page.get(GuestPage::kReqProd) - page.get(GuestPage::kReqCons);
-    if (waiting > support::kRingSize) return 0;  // an earlier attack corrupted the indices
-    return kind == Abuse::kDeaf ? deaf(guest, random) : guest.send_some(encode(overlong(random)));
+  if (kind == Abuse::kNoRead || kind == Abuse::kOverlong) {
+    const uint32_t queued_bytes = page.get(GuestPage::kReqProd) - page.get(GuestPage::kReqCons);
+    if (queued_bytes > support::kRingSize) return 0;  // an earlier attack corrupted the indices
+    return kind == Abuse::kNoRead ? send_without_reading(guest, random) : guest.send_some(encode(make_overlong_frame(random)));
   }
-  const size_t bytes = kind == Abuse::kIndices ? any_indices(page, random) : noise(page, random);
+  const size_t bytes = kind == Abuse::kIndices ? corrupt_indices(page, random) : write_noise(page, random);
   guest.notify();
   return bytes;
 }
@@ -140,8 +140,8 @@ bool reconnect(FakeGuest& guest, std::chrono::milliseconds timeout) {
   if ((guest.page().get(GuestPage::kFeatures) & kReconnectFeature) == 0) return false;
   guest.page().set(GuestPage::kConnection, 1);
   guest.notify();
-  if (!guest.becomes(GuestPage::kConnection, 0, timeout)) return false;
-  guest.start_over();
+  if (!guest.wait_for_field(GuestPage::kConnection, 0, timeout)) return false;
+  guest.reinitialise();
   return true;
 }
 

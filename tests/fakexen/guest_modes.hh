@@ -20,19 +20,19 @@ class BusyGuest {
 
   // Performs one random operation, which takes one to ten requests. Throws support::WireError on a
   // communication failure or an incorrect reply.
-  void work();
+  void step();
   // Returns the number of requests issued so far.
   [[nodiscard]] uint64_t requests() const { return requests_; }
 
  private:
   support::Frame call(uint32_t type, const std::string& payload, uint32_t tx_id = 0);
-  void expect_ok(const support::Frame& reply, const char* what);
-  void check(const std::string& key);
-  void watch();
-  void transaction();
-  unsigned below(unsigned bound) { return static_cast<unsigned>(random_() % bound); }
-  std::string key() { return "busy/" + std::to_string(below(8)); }
-  std::string value() { return std::string(below(60), 'v') + std::to_string(random_()); }
+  void expect_ok(const support::Frame& reply, const char* request_name);
+  void verify_node(const std::string& key);
+  void run_watch();
+  void run_transaction();
+  unsigned random_below(unsigned bound) { return static_cast<unsigned>(random_() % bound); }
+  std::string random_key() { return "busy/" + std::to_string(random_below(8)); }
+  std::string random_value() { return std::string(random_below(60), 'v') + std::to_string(random_()); }
 
   support::FakeGuest& guest_;
   std::mt19937_64 random_;
@@ -44,7 +44,7 @@ enum class Abuse {
   kIndices,   // sets ring indices to arbitrary values
   kOverlong,  // sends a header whose length exceeds the maximum payload size
   kNoise,     // writes random bytes throughout the page
-  kDeaf,      // sets watches and requests large replies, but never reads the response ring
+  kNoRead,      // sets watches and requests large replies, but never reads the response ring
 };
 
 // Performs one attack and signals the event channel. Returns the number of bytes written to the

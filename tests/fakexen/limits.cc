@@ -7,15 +7,15 @@
 
 extern "C" {
 
-int setrlimit(__rlimit_resource_t resource, const struct rlimit* wanted) noexcept {
+int setrlimit(__rlimit_resource_t resource, const struct rlimit* requested) noexcept {
   const auto real = reinterpret_cast<int (*)(__rlimit_resource_t, const struct rlimit*)>(
       dlsym(RTLD_NEXT, "setrlimit"));
   rlimit current{};
   if (resource != RLIMIT_NOFILE || getrlimit(resource, &current) != 0) {
-    return real(resource, wanted);
+    return real(resource, requested);
   }
-  const rlimit allowed{std::min(wanted->rlim_cur, current.rlim_max),
-                       std::min(wanted->rlim_max, current.rlim_max)};
+  const rlimit allowed{std::min(requested->rlim_cur, current.rlim_max),
+                       std::min(requested->rlim_max, current.rlim_max)};
   return real(resource, &allowed);
 }
 

@@ -21,7 +21,7 @@
 namespace vxs::fakexen {
 namespace {
 
-[[noreturn]] void fail(const std::string& what) {
+[[noreturn]] void throw_errno(const std::string& what) {
   throw std::system_error(errno, std::generic_category(), what);
 }
 
@@ -35,21 +35,21 @@ void initialise_mutex(pthread_mutex_t& mutex) {
 }
 
 // Returns whether the process is running. A zombie does not count, because it has no mappings.
-bool process_lives(int32_t pid) {
+bool is_process_alive(int32_t pid) {
   if (kill(pid, 0) != 0 && errno == ESRCH) return false;
   const int fd = open(("/proc/" + std::to_string(pid) + "/stat").c_str(), O_RDONLY | O_CLOEXEC);
   if (fd < 0) return errno != ENOENT;
   char text[256] = {};
-  const ssize_t got = read(fd, text, sizeof text - 1);
+  const ssize_t bytes_read = read(fd, text, sizeof text - 1);
   close(fd);
   // The format is "pid (name) state ...".
-  const char* name_end = got <= 0 ? nullptr : strrchr(text, ')');
+  const char* name_end = bytes_read <= 0 ? nullptr : strrchr(text, ')');
   return name_end == nullptr ||
          (strncmp(name_end, ") Z", 3) != 0 && strncmp(name_end, ") X", 3) != 0);
 }
 
-Domain view(const DomainState& domain) {
-  return {domain.domid,  domain.life,       domain.handle,    domain.shutdown != 0,
+Domain make_snapshot(const DomainState& domain) {
+  return {domain.domid,  domain.instance_id,       domain.handle,    domain.shutdown != 0,
           domain.reason, domain.dying != 0, domain.store_port};
 }
 
@@ -57,24 +57,24 @@ Domain view(const DomainState& domain) {
 
 Machine::Machine(const std::string& directory) : directory_(directory) {
   const int fd = open((directory + "/machine").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-  if (fd < 0) fail(directory + "/machine");
+  if (fd < 0) throw_errno(directory + "/machine");
   pages_ = open((directory + "/pages").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-  if (pages_ < 0) fail(directory + "/pages");
+  if (pages_ < 0) throw_errno(directory + "/pages");
   store_page_ = open((directory + "/store-page").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-  if (store_page_ < 0) fail(directory + "/store-page");
+  if (store_page_ < 0) throw_errno(directory + "/store-page");
   flock(fd, LOCK_EX);
   struct stat info {};
   fstat(fd, &info);
-  const bool fresh = info.st_size == 0;
-  if (fresh &&
+  const bool is_new = info.st_size == 0;
+  if (is_new &&
       (ftruncate(fd, sizeof(MachineState)) != 0 || ftruncate(store_page_, kPageSize) != 0 ||
        ftruncate(pages_, static_cast<off_t>(kPages) * kPageSize) != 0)) {
-    fail(directory);
+    throw_errno(directory);
   }
   void* memory = mmap(nullptr, sizeof(MachineState), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-  if (memory == MAP_FAILED) fail(directory + "/machine");
+  if (memory == MAP_FAILED) throw_errno(directory + "/machine");
   state_ = static_cast<MachineState*>(memory);
-  if (fresh) initialise();
+  if (is_new) initialise();
   flock(fd, LOCK_UN);
   close(fd);
 }
@@ -90,19 +90,19 @@ void Machine::initialise() {
   initialise_mutex(state_->mutex);
   DomainState& dom0 = state_->domains[0];
   dom0.used = 1;
-  dom0.life = ++state_->lives;
+  dom0.instance_id = ++state_->last_instance_id;
   dom0.has_ring = 1;
   dom0.page = state_->next_page++;
   dom0.store_port = kDom0StorePort;
   state_->dom0_ports[kDom0StorePort].kind = kUnbound;
-  state_->slot_of[0] = 1;
+  state_->slot_by_domid[0] = 1;
   state_->slots_used = 1;
   state_->first_free_port = 1;
 }
 
 DomainState* Machine::find(uint32_t domid) {
-  if (domid >= kFirstReservedDomid || state_->slot_of[domid] == 0) return nullptr;
-  return &state_->domains[state_->slot_of[domid] - 1];
+  if (domid >= kFirstReservedDomid || state_->slot_by_domid[domid] == 0) return nullptr;
+  return &state_->domains[state_->slot_by_domid[domid] - 1];
 }
 
 Result<Domain> Machine::create_domain(uint32_t domid, const Uuid& handle, bool has_ring) {
@@ -111,42 +111,42 @@ Result<Domain> Machine::create_domain(uint32_t domid, const Uuid& handle, bool h
   const Lock lock(*state_);
   if (find(domid) != nullptr) return tl::unexpected(EEXIST);
   const auto slot = std::find_if(state_->domains.begin(), state_->domains.end(),
-                                 [](const DomainState& one) { return one.used == 0; });
+                                 [](const DomainState& entry) { return entry.used == 0; });
   if (slot == state_->domains.end()) return tl::unexpected(ENOSPC);
   DomainState& domain = *slot;
   const auto index = static_cast<uint32_t>(slot - state_->domains.begin());
   state_->slots_used = std::max(state_->slots_used, index + 1);
   state_->highest_domid = std::max(state_->highest_domid, domid);
   domain.domid = domid;
-  domain.life = ++state_->lives;
+  domain.instance_id = ++state_->last_instance_id;
   domain.handle = handle;
   domain.shutdown = domain.reason = domain.dying = 0;
   domain.has_ring = has_ring ? 1 : 0;
   domain.mappers = {};
   domain.ports = {};
   domain.used = 1;
-  state_->slot_of[domid] = index + 1;
-  give_page(domain);
-  connect_kernel(domain);
-  return view(domain);
+  state_->slot_by_domid[domid] = index + 1;
+  assign_page(domain);
+  open_store_port(domain);
+  return make_snapshot(domain);
 }
 
-void Machine::give_page(DomainState& domain) {
+void Machine::assign_page(DomainState& domain) {
   domain.page = state_->next_page;
   state_->next_page = state_->next_page % (kPages - 1) + 1;
   fallocate(pages_, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
             static_cast<off_t>(domain.page) * static_cast<off_t>(kPageSize), kPageSize);
 }
 
-Machine::Delivery Machine::connect_kernel(DomainState& domain) {
-  const auto port = free_port(domain);
+Machine::Delivery Machine::open_store_port(DomainState& domain) {
+  const auto port = find_free_port(domain);
   domain.store_port = port.value_or(0);
-  if (PortState* state = port_of(domain, domain.store_port)) {
+  if (PortState* state = find_port(domain, domain.store_port)) {
     *state = {};
     state->remote_domid = state_->store_domid;
     state->kind = kUnbound;
   }
-  return bell(domain);
+  return ring_doorbell(domain);
 }
 
 Result<void> Machine::make_store_domain(uint32_t domid) {
@@ -155,8 +155,8 @@ Result<void> Machine::make_store_domain(uint32_t domid) {
   if (domain == nullptr || domid == 0) return tl::unexpected(ESRCH);
   state_->store_domid = domid;
   domain->page = kStorePage;
-  for (DomainState* one : {domain, &state_->domains[0]}) {
-    if (PortState* port = port_of(*one, one->store_port)) port->remote_domid = domid;
+  for (DomainState* entry : {domain, &state_->domains[0]}) {
+    if (PortState* port = find_port(*entry, entry->store_port)) port->remote_domid = domid;
   }
   return {};
 }
@@ -171,7 +171,7 @@ Result<void> Machine::shutdown(uint32_t domid, uint32_t reason) {
     domain->shutdown = 1;
     delivery = signal_virq(kVirqDomExc);
   }
-  finish(delivery);
+  deliver(delivery);
   return {};
 }
 
@@ -204,11 +204,11 @@ Result<void> Machine::destroy(std::span<const uint32_t> domids) {
       }
       domain->dying = 1;
       for (Port port = 1; port < kGuestPorts; ++port) close_locked(*domain, port);
-      finish(bell(*domain));
+      deliver(ring_doorbell(*domain));
     }
     virq = signal_virq(kVirqDomExc);
   }
-  finish(virq);
+  deliver(virq);
   reap();
   if (missing) return tl::unexpected(ESRCH);
   return {};
@@ -225,21 +225,21 @@ Result<void> Machine::reset_ports(uint32_t domid) {
   const Lock lock(*state_);
   DomainState* domain = find(domid);
   if (domain == nullptr || domain->dying != 0 || domid == 0) return tl::unexpected(ESRCH);
-  for (Port one = 1; one < kGuestPorts; ++one) close_locked(*domain, one);
+  for (Port port = 1; port < kGuestPorts; ++port) close_locked(*domain, port);
   return {};
 }
 
 Result<Port> Machine::alloc_store_port(uint32_t domid) {
-  Delivery ring;
+  Delivery delivery;
   Port port = 0;
   {
     const Lock lock(*state_);
     DomainState* domain = find(domid);
     if (domain == nullptr || domain->dying != 0 || domid == 0) return tl::unexpected(ESRCH);
-    ring = connect_kernel(*domain);
+    delivery = open_store_port(*domain);
     port = domain->store_port;
   }
-  finish(ring);
+  deliver(delivery);
   return port;
 }
 
@@ -247,12 +247,12 @@ Result<Port> Machine::move_store_port(uint32_t domid) {
   const Lock lock(*state_);
   DomainState* domain = find(domid);
   if (domain == nullptr) return tl::unexpected(ESRCH);
-  PortState* const from = port_of(*domain, domain->store_port);
+  PortState* const from = find_port(*domain, domain->store_port);
   if (from == nullptr || from->kind != kInterdomain) return tl::unexpected(EINVAL);
-  const auto to = free_port(*domain);
+  const auto to = find_free_port(*domain);
   if (!to) return to;
-  port_of(*find(from->remote_domid), from->remote_port)->remote_port = *to;
-  *port_of(*domain, *to) = *from;
+  find_port(*find(from->remote_domid), from->remote_port)->remote_port = *to;
+  *find_port(*domain, *to) = *from;
   *from = {};
   domain->store_port = *to;
   return to;
@@ -261,7 +261,7 @@ Result<Port> Machine::move_store_port(uint32_t domid) {
 std::optional<Domain> Machine::next_domain(uint32_t first) {
   const Lock lock(*state_);
   for (uint32_t domid = first; domid <= state_->highest_domid; ++domid) {
-    if (const DomainState* domain = find(domid)) return view(*domain);
+    if (const DomainState* domain = find(domid)) return make_snapshot(*domain);
   }
   return std::nullopt;
 }
@@ -270,7 +270,7 @@ std::optional<Domain> Machine::domain(uint32_t domid) {
   const Lock lock(*state_);
   const DomainState* domain = find(domid);
   if (domain == nullptr) return std::nullopt;
-  return view(*domain);
+  return make_snapshot(*domain);
 }
 
 Result<void*> Machine::map_page(uint32_t domid, bool tracked) {
@@ -282,26 +282,26 @@ Result<void*> Machine::map_page(uint32_t domid, bool tracked) {
   if (tracked) {
     const auto& pids = domain->mappers;
     if (std::find(pids.begin(), pids.end(), getpid()) == pids.end()) {
-      const auto free = std::find_if(domain->mappers.begin(), domain->mappers.end(),
-                                     [](int32_t pid) { return pid == 0 || !process_lives(pid); });
-      if (free == domain->mappers.end()) return tl::unexpected(ENOSPC);
-      *free = getpid();
+      const auto free_slot = std::find_if(domain->mappers.begin(), domain->mappers.end(),
+                                     [](int32_t pid) { return pid == 0 || !is_process_alive(pid); });
+      if (free_slot == domain->mappers.end()) return tl::unexpected(ENOSPC);
+      *free_slot = getpid();
     }
   }
-  const bool store = domain->page == kStorePage;
-  const uint32_t place = store ? 0 : domain->page;
+  const bool is_store_page = domain->page == kStorePage;
+  const uint32_t page_index = is_store_page ? 0 : domain->page;
   void* page =
       mmap(nullptr, kPageSize, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_POPULATE,
-           store ? store_page_ : pages_, static_cast<off_t>(place) * static_cast<off_t>(kPageSize));
+           is_store_page ? store_page_ : pages_, static_cast<off_t>(page_index) * static_cast<off_t>(kPageSize));
   if (page == MAP_FAILED) return tl::unexpected(errno);
   return page;
 }
 
-Result<void> Machine::move_page(uint32_t domid) {
+Result<void> Machine::replace_page(uint32_t domid) {
   const Lock lock(*state_);
   DomainState* domain = find(domid);
   if (domain == nullptr || domain->page == kStorePage) return tl::unexpected(ESRCH);
-  give_page(*domain);
+  assign_page(*domain);
   return {};
 }
 
@@ -322,12 +322,12 @@ void Machine::unmap_page(void* page, std::optional<uint32_t> tracked_domid) {
     DomainState* domain = find(*tracked_domid);
     if (domain == nullptr) return;
     std::replace(domain->mappers.begin(), domain->mappers.end(), getpid(), 0);
-    if (let_go(*domain)) virq = signal_virq(kVirqDomExc);
+    if (remove_if_unmapped(*domain)) virq = signal_virq(kVirqDomExc);
   }
-  finish(virq);
+  deliver(virq);
 }
 
-void Machine::forget_mappings() {
+void Machine::clear_mappings() {
   Delivery virq;
   {
     const Lock lock(*state_);
@@ -337,34 +337,34 @@ void Machine::forget_mappings() {
     }
     if (reap_domains()) virq = signal_virq(kVirqDomExc);
   }
-  finish(virq);
+  deliver(virq);
 }
 
-int Machine::open_own_page(uint32_t domid) const {
+int Machine::open_ring_file(uint32_t domid) const {
   const char* const name = domid == 0 ? "/pages" : "/store-page";
   return open((directory_ + name).c_str(), O_RDWR | O_CLOEXEC);
 }
 
 bool Machine::is_mapped(DomainState& domain) {
   for (int32_t& pid : domain.mappers) {
-    if (pid != 0 && !process_lives(pid)) pid = 0;
+    if (pid != 0 && !is_process_alive(pid)) pid = 0;
   }
   return domain.mappers != std::array<int32_t, kMappers>{};
 }
 
-bool Machine::let_go(DomainState& domain) {
+bool Machine::remove_if_unmapped(DomainState& domain) {
   if (domain.used == 0 || domain.dying == 0 || is_mapped(domain)) return false;
-  state_->slot_of[domain.domid] = 0;
+  state_->slot_by_domid[domain.domid] = 0;
   domain.used = 0;
   return true;
 }
 
 bool Machine::reap_domains() {
-  bool went = false;
+  bool removed = false;
   for (uint32_t slot = 1; slot < state_->slots_used; ++slot) {
-    went = let_go(state_->domains[slot]) || went;
+    removed = remove_if_unmapped(state_->domains[slot]) || removed;
   }
-  return went;
+  return removed;
 }
 
 uint32_t Machine::doorbell(uint32_t domid) {
@@ -373,13 +373,13 @@ uint32_t Machine::doorbell(uint32_t domid) {
   return domain == nullptr ? 0 : domain->doorbell.load();
 }
 
-void Machine::nudge(uint32_t domid) {
+void Machine::wake(uint32_t domid) {
   Delivery delivery;
   {
     const Lock lock(*state_);
-    if (DomainState* domain = find(domid)) delivery = bell(*domain);
+    if (DomainState* domain = find(domid)) delivery = ring_doorbell(*domain);
   }
-  finish(delivery);
+  deliver(delivery);
 }
 
 uint32_t Machine::wait(uint32_t domid, uint32_t seen, std::chrono::milliseconds timeout) {
@@ -398,15 +398,15 @@ uint32_t Machine::wait(uint32_t domid, uint32_t seen, std::chrono::milliseconds 
   return domain->doorbell.load();
 }
 
-Machine::Delivery Machine::bell(DomainState& domain) {
+Machine::Delivery Machine::ring_doorbell(DomainState& domain) {
   ++domain.doorbell;
   return {0, 0, 0, &domain};
 }
 
-void Machine::finish(const Delivery& delivery) {
-  if (delivery.handle != 0) push(delivery);
-  if (delivery.bell != nullptr && delivery.bell->waiters.load() != 0) {
-    syscall(SYS_futex, &delivery.bell->doorbell, FUTEX_WAKE, INT_MAX, nullptr, nullptr, 0);
+void Machine::deliver(const Delivery& delivery) {
+  if (delivery.handle != 0) write_to_fifo(delivery);
+  if (delivery.domain_to_wake != nullptr && delivery.domain_to_wake->waiters.load() != 0) {
+    syscall(SYS_futex, &delivery.domain_to_wake->doorbell, FUTEX_WAKE, INT_MAX, nullptr, nullptr, 0);
   }
 }
 

@@ -39,7 +39,7 @@ constexpr uint64_t kStoreGfn = 0xFEFFC;
 struct Domain {
   uint32_t domid;
   /// Unique among all domains that this machine has created, even if a domid is reused.
-  uint32_t life;
+  uint32_t instance_id;
   Uuid handle;
   bool shutdown;
   uint32_t reason;
@@ -104,7 +104,7 @@ class Machine {
   /// created afterwards. Fails with ESRCH.
   Result<void> make_store_domain(uint32_t domid);
   /// Returns whether the process that bound the VIRQ has yet to read or unmask an event.
-  bool virq_waits(uint32_t virq);
+  bool is_virq_pending(uint32_t virq);
 
   // --- Ring pages ---
   /// Maps the domain's ring page (grant reference 1) into this process; domid 0 selects dom0's
@@ -113,7 +113,7 @@ class Machine {
   Result<void*> map_page(uint32_t domid, bool tracked);
   /// Points grant 1 at a new, zeroed page. Existing mappings still refer to the old page. Fails
   /// with ESRCH.
-  Result<void> move_page(uint32_t domid);
+  Result<void> replace_page(uint32_t domid);
   /// Revokes or restores grant 1. While it is revoked, map_page() fails but existing mappings
   /// remain valid. Fails with ESRCH.
   Result<void> set_granted(uint32_t domid, bool granted);
@@ -121,23 +121,23 @@ class Machine {
   void unmap_page(void* page, std::optional<uint32_t> tracked_domid);
   /// Drops all tracked mappings of this process's pid. Call it at start-up, because exec keeps the
   /// pid but removes the mappings.
-  void forget_mappings();
+  void clear_mappings();
   /// Opens a file that starts with the ring page of dom0 or the store domain, for use as
   /// /proc/xen/xsd_kva. The caller owns the descriptor.
-  [[nodiscard]] int open_own_page(uint32_t domid) const;
+  [[nodiscard]] int open_ring_file(uint32_t domid) const;
 
   // --- Event channels, as used by a domain's kernel ---
   Result<Port> alloc_unbound(uint32_t domid, uint32_t remote);
   /// Like EVTCHNOP_send. Does nothing if the port is unbound. Fails with ESRCH or EINVAL.
   Result<void> send(uint32_t domid, Port port);
   /// Returns whether an event has arrived since the last call.
-  bool take_event(uint32_t domid, Port port);
+  bool consume_event(uint32_t domid, Port port);
   /// Waits until the domain's doorbell counter differs from `seen` or the timeout expires. Returns
   /// the current value of the counter.
   uint32_t wait(uint32_t domid, uint32_t seen, std::chrono::milliseconds timeout);
   uint32_t doorbell(uint32_t domid);
   /// Wakes up wait() without making any port pending.
-  void nudge(uint32_t domid);
+  void wake(uint32_t domid);
   /// Fails with ESRCH, or with EINVAL if the port number is out of range.
   Result<PortStatus> port_status(uint32_t domid, Port port);
   Result<void> close_port(uint32_t domid, Port port);
@@ -147,7 +147,7 @@ class Machine {
   /// It is readable when a port is pending and, like the real device, blocking. Fails with ENFILE.
   Result<int> open_handle(bool close_on_exec, uint32_t domid = 0);
   /// Returns the handle for a descriptor that open_handle() returned. Fails with EINVAL.
-  Result<uint32_t> handle_of(int fd);
+  Result<uint32_t> find_handle(int fd);
   Result<Port> bind_interdomain(uint32_t handle, uint32_t domid, Port remote);
   /// Fails with EEXIST if the VIRQ is already bound.
   Result<Port> bind_virq(uint32_t handle, uint32_t virq);
@@ -167,29 +167,29 @@ class Machine {
     uint32_t handle = 0;  // index + 1 in MachineState::handles; 0 for none
     uint32_t serial = 0;
     Port port = 0;
-    DomainState* bell = nullptr;
+    DomainState* domain_to_wake = nullptr;
   };
 
   void initialise();
-  void give_page(DomainState& domain);
+  void assign_page(DomainState& domain);
   DomainState* find(uint32_t domid);
   /// Returns the domain in which the process that opened `handle` runs.
-  DomainState& home(uint32_t handle);
+  DomainState& owner_domain(uint32_t handle);
   std::span<PortState> ports(DomainState& domain);
-  PortState* port_of(DomainState& domain, Port port);
-  Result<Port> free_port(DomainState& domain);
+  PortState* find_port(DomainState& domain, Port port);
+  Result<Port> find_free_port(DomainState& domain);
   Delivery signal(DomainState& domain, Port port);
   Delivery signal_virq(uint32_t virq);
-  Delivery bell(DomainState& domain);
-  void finish(const Delivery& delivery);
-  void push(const Delivery& delivery);
+  Delivery ring_doorbell(DomainState& domain);
+  void deliver(const Delivery& delivery);
+  void write_to_fifo(const Delivery& delivery);
   void close_locked(DomainState& domain, Port port);
-  Delivery connect_kernel(DomainState& domain);
-  bool alive(uint32_t handle);
+  Delivery open_store_port(DomainState& domain);
+  bool is_handle_open(uint32_t handle);
   void reap_handles();
   /// Returns whether any domain was removed.
   bool reap_domains();
-  bool let_go(DomainState& domain);
+  bool remove_if_unmapped(DomainState& domain);
   /// Returns whether the domain's page is still mapped. Drops the mappings of exited processes.
   static bool is_mapped(DomainState& domain);
   std::string fifo_name(uint32_t serial) const;
@@ -198,12 +198,12 @@ class Machine {
   int pages_ = -1;
   int store_page_ = -1;
   MachineState* state_ = nullptr;
-  struct Writer {
+  struct FifoWriter {
     uint32_t serial;
     int fd;
   };
   std::mutex writers_mutex_;
-  std::map<uint32_t, Writer> writers_;  // indexed by handle
+  std::map<uint32_t, FifoWriter> writers_;  // indexed by handle
 };
 
 }  // namespace vxs::fakexen

@@ -18,19 +18,19 @@ std::span<PortState> Machine::ports(DomainState& domain) {
 }
 
 // Returns nullptr if `port` is out of range. Port 0 is never valid.
-PortState* Machine::port_of(DomainState& domain, Port port) {
-  const auto all = ports(domain);
-  return port == 0 || port >= all.size() ? nullptr : &all[port];
+PortState* Machine::find_port(DomainState& domain, Port port) {
+  const auto domain_ports = ports(domain);
+  return port == 0 || port >= domain_ports.size() ? nullptr : &domain_ports[port];
 }
 
-Result<Port> Machine::free_port(DomainState& domain) {
-  const auto all = ports(domain);
-  const bool dom0 = &domain == state_->domains.data();
-  const auto free = std::find_if(all.begin() + (dom0 ? state_->first_free_port : 1), all.end(),
+Result<Port> Machine::find_free_port(DomainState& domain) {
+  const auto domain_ports = ports(domain);
+  const bool is_dom0 = &domain == state_->domains.data();
+  const auto free_slot = std::find_if(domain_ports.begin() + (is_dom0 ? state_->first_free_port : 1), domain_ports.end(),
                                  [](const PortState& port) { return port.kind == kClosed; });
-  if (free == all.end()) return tl::unexpected(ENOSPC);
-  const auto port = static_cast<Port>(free - all.begin());
-  if (dom0) {
+  if (free_slot == domain_ports.end()) return tl::unexpected(ENOSPC);
+  const auto port = static_cast<Port>(free_slot - domain_ports.begin());
+  if (is_dom0) {
     state_->first_free_port = port;
     state_->dom0_ports_used = std::max(state_->dom0_ports_used, port + 1);
   }
@@ -41,11 +41,11 @@ Result<Port> Machine::free_port(DomainState& domain) {
 // queued, and a further event stays pending until the port is unmasked. A port that belongs to the
 // kernel is only marked pending, and the domain's doorbell is rung.
 Machine::Delivery Machine::signal(DomainState& domain, Port port) {
-  PortState* state = port_of(domain, port);
+  PortState* state = find_port(domain, port);
   if (state == nullptr || state->kind == kClosed) return {};
   if (state->handle == 0) {
     state->pending = 1;
-    return bell(domain);
+    return ring_doorbell(domain);
   }
   if (state->masked != 0) {
     state->pending = 1;
@@ -67,44 +67,44 @@ void Machine::raise_virq(uint32_t virq) {
     const Lock lock(*state_);
     delivery = signal_virq(virq);
   }
-  finish(delivery);
+  deliver(delivery);
 }
 
-bool Machine::virq_waits(uint32_t virq) {
+bool Machine::is_virq_pending(uint32_t virq) {
   const Lock lock(*state_);
   DomainState* domain = find(state_->virq_domids[virq]);
-  const PortState* state = domain == nullptr ? nullptr : port_of(*domain, state_->virq_ports[virq]);
+  const PortState* state = domain == nullptr ? nullptr : find_port(*domain, state_->virq_ports[virq]);
   return state != nullptr && (state->pending != 0 || state->masked != 0);
 }
 
 // Closes a port. The remote end of an interdomain channel becomes unbound.
 void Machine::close_locked(DomainState& domain, Port port) {
-  PortState* state = port_of(domain, port);
+  PortState* state = find_port(domain, port);
   if (state == nullptr || state->kind == kClosed) return;
-  const PortState was = *state;
+  const PortState previous = *state;
   *state = {};
   if (&domain == state_->domains.data()) {
     state_->first_free_port = std::min(state_->first_free_port, port);
   }
-  if (was.kind == kVirq && was.virq < kVirqs) state_->virq_ports[was.virq] = 0;
-  if (was.kind != kInterdomain) return;
-  DomainState* other = find(was.remote_domid);
-  PortState* end = other == nullptr ? nullptr : port_of(*other, was.remote_port);
-  if (end == nullptr || end->kind != kInterdomain || end->remote_port != port ||
-      end->remote_domid != domain.domid) {
+  if (previous.kind == kVirq && previous.virq < kVirqs) state_->virq_ports[previous.virq] = 0;
+  if (previous.kind != kInterdomain) return;
+  DomainState* remote_domain = find(previous.remote_domid);
+  PortState* remote_end = remote_domain == nullptr ? nullptr : find_port(*remote_domain, previous.remote_port);
+  if (remote_end == nullptr || remote_end->kind != kInterdomain || remote_end->remote_port != port ||
+      remote_end->remote_domid != domain.domid) {
     return;
   }
-  end->kind = kUnbound;
-  end->remote_port = 0;
+  remote_end->kind = kUnbound;
+  remote_end->remote_port = 0;
 }
 
 Result<Port> Machine::alloc_unbound(uint32_t domid, uint32_t remote) {
   const Lock lock(*state_);
   DomainState* domain = find(domid);
   if (domain == nullptr || domain->dying != 0) return tl::unexpected(ESRCH);
-  const auto port = free_port(*domain);
+  const auto port = find_free_port(*domain);
   if (!port) return port;
-  PortState& state = *port_of(*domain, *port);
+  PortState& state = *find_port(*domain, *port);
   state = {};
   state.remote_domid = remote;
   state.kind = kUnbound;
@@ -117,21 +117,21 @@ Result<void> Machine::send(uint32_t domid, Port port) {
     const Lock lock(*state_);
     DomainState* domain = find(domid);
     if (domain == nullptr || domain->dying != 0) return tl::unexpected(ESRCH);
-    const PortState* state = port_of(*domain, port);
+    const PortState* state = find_port(*domain, port);
     if (state == nullptr || state->kind == kClosed) return tl::unexpected(EINVAL);
     if (state->kind != kInterdomain) return {};
-    DomainState* other = find(state->remote_domid);
-    if (other == nullptr) return {};
-    delivery = signal(*other, state->remote_port);
+    DomainState* remote_domain = find(state->remote_domid);
+    if (remote_domain == nullptr) return {};
+    delivery = signal(*remote_domain, state->remote_port);
   }
-  finish(delivery);
+  deliver(delivery);
   return {};
 }
 
-bool Machine::take_event(uint32_t domid, Port port) {
+bool Machine::consume_event(uint32_t domid, Port port) {
   const Lock lock(*state_);
   DomainState* domain = find(domid);
-  PortState* state = domain == nullptr ? nullptr : port_of(*domain, port);
+  PortState* state = domain == nullptr ? nullptr : find_port(*domain, port);
   if (state == nullptr || state->pending == 0) return false;
   state->pending = 0;
   return true;
@@ -139,16 +139,16 @@ bool Machine::take_event(uint32_t domid, Port port) {
 
 // Xen allocates ports in buckets on demand, and ports beyond the last bucket are invalid.
 Result<PortStatus> Machine::port_status(uint32_t domid, Port port) {
-  constexpr uint32_t kBucket = 128;
+  constexpr uint32_t kPortsPerBucket = 128;
   const Lock lock(*state_);
   DomainState* domain = find(domid);
   if (domain == nullptr) return tl::unexpected(ESRCH);
-  const PortState* state = port_of(*domain, port);
-  const bool beyond =
-      domain == state_->domains.data() && port >= (state_->dom0_ports_used / kBucket + 1) * kBucket;
-  if (state == nullptr || beyond) return tl::unexpected(EINVAL);
-  const bool kernels = state->handle == 0;
-  if (kernels ? state->kind == kInterdomain : !alive(state->handle)) reap_handles();
+  const PortState* state = find_port(*domain, port);
+  const bool beyond_last_bucket =
+      domain == state_->domains.data() && port >= (state_->dom0_ports_used / kPortsPerBucket + 1) * kPortsPerBucket;
+  if (state == nullptr || beyond_last_bucket) return tl::unexpected(EINVAL);
+  const bool is_kernel_port = state->handle == 0;
+  if (is_kernel_port ? state->kind == kInterdomain : !is_handle_open(state->handle)) reap_handles();
   return PortStatus{static_cast<PortKind>(state->kind),
                     state->remote_domid,
                     state->remote_port,
@@ -172,13 +172,13 @@ std::string Machine::fifo_name(uint32_t serial) const {
   return directory_ + "/evtchn." + std::to_string(serial);
 }
 
-DomainState& Machine::home(uint32_t handle) {
+DomainState& Machine::owner_domain(uint32_t handle) {
   DomainState* domain = find(state_->handles[handle - 1].domid);
   return domain == nullptr ? state_->domains[0] : *domain;
 }
 
 // A handle's FIFO has no reader once all descriptors of the handle are closed.
-bool Machine::alive(uint32_t handle) {
+bool Machine::is_handle_open(uint32_t handle) {
   const int fd = open(fifo_name(state_->handles[handle - 1].serial).c_str(),
                       O_WRONLY | O_NONBLOCK | O_CLOEXEC);
   if (fd < 0) return false;
@@ -189,9 +189,9 @@ bool Machine::alive(uint32_t handle) {
 void Machine::reap_handles() {
   for (uint32_t index = 0; index < kHandles; ++index) {
     HandleState& handle = state_->handles[index];
-    if (handle.used == 0 || alive(index + 1)) continue;
-    DomainState& domain = home(index + 1);
-    for (Port port = 1; const PortState* state = port_of(domain, port); ++port) {
+    if (handle.used == 0 || is_handle_open(index + 1)) continue;
+    DomainState& domain = owner_domain(index + 1);
+    for (Port port = 1; const PortState* state = find_port(domain, port); ++port) {
       if (state->handle == index + 1) close_locked(domain, port);
     }
     unlink(fifo_name(handle.serial).c_str());
@@ -206,25 +206,25 @@ void Machine::reap() {
     reap_handles();
     if (reap_domains()) virq = signal_virq(kVirqDomExc);
   }
-  finish(virq);
+  deliver(virq);
 }
 
 Result<int> Machine::open_handle(bool close_on_exec, uint32_t domid) {
   reap();
   const Lock lock(*state_);
-  const auto free = std::find_if(state_->handles.begin(), state_->handles.end(),
-                                 [](const HandleState& one) { return one.used == 0; });
-  if (free == state_->handles.end()) return tl::unexpected(ENFILE);
-  const uint32_t serial = ++state_->serials;
+  const auto free_slot = std::find_if(state_->handles.begin(), state_->handles.end(),
+                                 [](const HandleState& entry) { return entry.used == 0; });
+  if (free_slot == state_->handles.end()) return tl::unexpected(ENFILE);
+  const uint32_t serial = ++state_->last_serial;
   if (mkfifo(fifo_name(serial).c_str(), 0600) != 0) return tl::unexpected(errno);
   const int fd = open(fifo_name(serial).c_str(), O_RDWR | (close_on_exec ? O_CLOEXEC : 0));
   struct stat info {};
   if (fd < 0 || fstat(fd, &info) != 0) return tl::unexpected(errno);
-  *free = {1, serial, info.st_ino, domid};
+  *free_slot = {1, serial, info.st_ino, domid};
   return fd;
 }
 
-Result<uint32_t> Machine::handle_of(int fd) {
+Result<uint32_t> Machine::find_handle(int fd) {
   struct stat info {};
   if (fstat(fd, &info) != 0) return tl::unexpected(errno);
   const Lock lock(*state_);
@@ -242,27 +242,27 @@ Result<Port> Machine::bind_interdomain(uint32_t handle, uint32_t domid, Port rem
     const Lock lock(*state_);
     DomainState* domain = find(domid);
     if (domain == nullptr) return tl::unexpected(ESRCH);
-    DomainState& own = home(handle);
-    PortState* end = port_of(*domain, remote);
-    if (end != nullptr && end->kind == kInterdomain) reap_handles();
-    if (end == nullptr || end->kind != kUnbound || end->remote_domid != own.domid) {
+    DomainState& local_domain = owner_domain(handle);
+    PortState* remote_end = find_port(*domain, remote);
+    if (remote_end != nullptr && remote_end->kind == kInterdomain) reap_handles();
+    if (remote_end == nullptr || remote_end->kind != kUnbound || remote_end->remote_domid != local_domain.domid) {
       return tl::unexpected(EINVAL);
     }
-    const auto port = free_port(own);
+    const auto port = find_free_port(local_domain);
     if (!port) return port;
     local = *port;
-    PortState& state = *port_of(own, local);
+    PortState& state = *find_port(local_domain, local);
     state = {};
     state.remote_domid = domid;
     state.remote_port = remote;
     state.handle = handle;
     state.kind = kInterdomain;
-    end->remote_port = local;
-    end->kind = kInterdomain;
+    remote_end->remote_port = local;
+    remote_end->kind = kInterdomain;
     // A new binding fires once, to cover events that were sent while the port was unbound.
-    delivery = signal(own, local);
+    delivery = signal(local_domain, local);
   }
-  finish(delivery);
+  deliver(delivery);
   return local;
 }
 
@@ -271,25 +271,25 @@ Result<Port> Machine::bind_virq(uint32_t handle, uint32_t virq) {
   const Lock lock(*state_);
   if (state_->virq_ports[virq] != 0) reap_handles();
   if (state_->virq_ports[virq] != 0) return tl::unexpected(EEXIST);
-  DomainState& own = home(handle);
-  const auto port = free_port(own);
+  DomainState& local_domain = owner_domain(handle);
+  const auto port = find_free_port(local_domain);
   if (!port) return port;
-  PortState& state = *port_of(own, *port);
+  PortState& state = *find_port(local_domain, *port);
   state = {};
   state.virq = virq;
   state.handle = handle;
   state.kind = kVirq;
   state_->virq_ports[virq] = *port;
-  state_->virq_domids[virq] = own.domid;
+  state_->virq_domids[virq] = local_domain.domid;
   return port;
 }
 
 Result<void> Machine::unbind(uint32_t handle, Port port) {
   const Lock lock(*state_);
-  const PortState* state = port_of(home(handle), port);
+  const PortState* state = find_port(owner_domain(handle), port);
   if (state == nullptr) return tl::unexpected(EINVAL);
   if (state->kind == kClosed || state->handle != handle) return tl::unexpected(ENOTCONN);
-  close_locked(home(handle), port);
+  close_locked(owner_domain(handle), port);
   return {};
 }
 
@@ -297,15 +297,15 @@ Result<void> Machine::notify(uint32_t handle, Port port) {
   Delivery delivery;
   {
     const Lock lock(*state_);
-    const PortState* state = port_of(home(handle), port);
+    const PortState* state = find_port(owner_domain(handle), port);
     if (state == nullptr || state->kind == kClosed || state->handle != handle) {
       return tl::unexpected(ENOTCONN);
     }
-    DomainState* other = state->kind == kInterdomain ? find(state->remote_domid) : nullptr;
-    if (other == nullptr) return {};
-    delivery = signal(*other, state->remote_port);
+    DomainState* remote_domain = state->kind == kInterdomain ? find(state->remote_domid) : nullptr;
+    if (remote_domain == nullptr) return {};
+    delivery = signal(*remote_domain, state->remote_port);
   }
-  finish(delivery);
+  deliver(delivery);
   return {};
 }
 
@@ -313,24 +313,24 @@ void Machine::unmask(uint32_t handle, Port port) {
   Delivery delivery;
   {
     const Lock lock(*state_);
-    PortState* state = port_of(home(handle), port);
+    PortState* state = find_port(owner_domain(handle), port);
     if (state == nullptr || state->kind == kClosed || state->handle != handle) return;
-    const bool again = state->masked != 0 && state->pending != 0;
+    const bool redeliver = state->masked != 0 && state->pending != 0;
     state->masked = 0;
-    if (again) {
+    if (redeliver) {
       state->pending = 0;
-      delivery = signal(home(handle), port);
+      delivery = signal(owner_domain(handle), port);
     }
   }
-  finish(delivery);
+  deliver(delivery);
 }
 
 // Writes the port number to the handle's FIFO. Each process opens the write end once per handle. A
 // missing reader is ignored here; reap() detects it later.
-void Machine::push(const Delivery& delivery) {
+void Machine::write_to_fifo(const Delivery& delivery) {
   const std::lock_guard guard(writers_mutex_);
-  auto [place, fresh] = writers_.try_emplace(delivery.handle, Writer{0, -1});
-  Writer& writer = place->second;
+  auto [entry, inserted] = writers_.try_emplace(delivery.handle, FifoWriter{0, -1});
+  FifoWriter& writer = entry->second;
   if (writer.serial != delivery.serial || writer.fd < 0) {
     if (writer.fd >= 0) close(writer.fd);
     writer = {delivery.serial,

@@ -39,7 +39,7 @@ struct PortState {
 struct DomainState {
   uint32_t used;
   uint32_t domid;
-  uint32_t life;  // creation order on this machine, starting at 1
+  uint32_t instance_id;  // creation order on this machine, starting at 1
   std::array<uint8_t, 16> handle;
   uint32_t shutdown;
   uint32_t reason;
@@ -62,8 +62,8 @@ struct HandleState {
 
 struct MachineState {
   pthread_mutex_t mutex;
-  uint32_t lives;
-  uint32_t serials;
+  uint32_t last_instance_id;
+  uint32_t last_serial;
   uint32_t next_page;
   uint32_t slots_used;                                // high-water mark of `domains`
   uint32_t highest_domid;                             // highest domid ever created
@@ -72,7 +72,7 @@ struct MachineState {
   uint32_t store_domid;                               // remote domain of the store ports
   std::array<uint32_t, kVirqs> virq_ports;            // port bound to each VIRQ, or 0
   std::array<uint32_t, kVirqs> virq_domids;           // domain that owns that port
-  std::array<uint32_t, kFirstReservedDomid> slot_of;  // domid -> slot + 1, or 0 if unused
+  std::array<uint32_t, kFirstReservedDomid> slot_by_domid;  // domid -> slot + 1, or 0 if unused
   std::array<HandleState, kHandles> handles;
   std::array<PortState, kDom0Ports> dom0_ports;
   std::array<DomainState, kSlots> domains;  // slot 0 is dom0

@@ -17,13 +17,13 @@
 #include <string>
 #include <string_view>
 
-#include "tests/fakexen/the_machine.hh"
+#include "tests/fakexen/current_machine.hh"
 
 namespace {
 
 using vxs::fakexen::Machine;
-using vxs::fakexen::the_domid;
-using vxs::fakexen::the_machine;
+using vxs::fakexen::current_domid;
+using vxs::fakexen::current_machine;
 
 using namespace std::string_view_literals;
 
@@ -31,7 +31,7 @@ struct Prefix {
   std::string_view from;
   std::string_view to;  // appended to FAKEXEN_RUNDIR
 };
-constexpr Prefix kMoved[] = {
+constexpr Prefix kRedirects[] = {
     {"/var/run/xenstored", ""},
     {"/var/run/xen", "/xen"},
     {"/var/log/xen", "/log"},
@@ -39,21 +39,21 @@ constexpr Prefix kMoved[] = {
 };
 
 // Returns `path` with any redirection applied.
-std::string moved(const char* path) {
+std::string redirect_path(const char* path) {
   const std::string_view view(path);
   const char* rundir = std::getenv("FAKEXEN_RUNDIR");
   if (rundir == nullptr) return std::string(view);
-  for (const Prefix& prefix : kMoved) {
+  for (const Prefix& prefix : kRedirects) {
     if (!view.starts_with(prefix.from)) continue;
-    const std::string_view rest = view.substr(prefix.from.size());
-    if (!rest.empty() && rest.front() != '/') continue;
-    return std::string(rundir).append(prefix.to).append(rest);
+    const std::string_view suffix = view.substr(prefix.from.size());
+    if (!suffix.empty() && suffix.front() != '/') continue;
+    return std::string(rundir).append(prefix.to).append(suffix);
   }
   return std::string(view);
 }
 
 template <typename Function>
-Function* next(const char* name) {
+Function* real_function(const char* name) {
   return reinterpret_cast<Function*>(dlsym(RTLD_NEXT, name));
 }
 
@@ -72,13 +72,13 @@ int memory_file(const char* name, std::string_view content) {
 // Opens one of the emulated Xen files. Returns -2 if `path` is not one of them or there is no fake
 // machine, in which case the caller opens the real file.
 int open_xen_file(std::string_view path) {
-  Machine* machine = the_machine();
+  Machine* machine = current_machine();
   if (machine == nullptr) return -2;
   if (path == "/proc/xen/xsd_port"sv) {
-    const auto domain = machine->domain(the_domid());
+    const auto domain = machine->domain(current_domid());
     return memory_file("xsd_port", std::to_string(domain ? domain->store_port : 0));
   }
-  if (path == "/proc/xen/xsd_kva"sv) return machine->open_own_page(the_domid());
+  if (path == "/proc/xen/xsd_kva"sv) return machine->open_ring_file(current_domid());
   if (path == "/proc/xen/capabilities"sv) return memory_file("capabilities", "control_d\n");
   if (path == "/dev/xen/evtchn"sv) return memory_file("evtchn", "");
   return -2;
@@ -86,23 +86,23 @@ int open_xen_file(std::string_view path) {
 
 using OpenFunction = int(const char*, int, ...);
 
-bool of_xen(std::string_view path) {
+bool is_xen_path(std::string_view path) {
   return path.starts_with("/proc/xen/"sv) || path.starts_with("/dev/xen/"sv);
 }
 
-int open_through(const char* real, const char* path, int flags, mode_t mode) {
-  const int special = of_xen(path) ? open_xen_file(path) : -2;
-  if (special != -2) return special;
-  return next<OpenFunction>(real)(moved(path).c_str(), flags, mode);
+int intercept_open(const char* symbol, const char* path, int flags, mode_t mode) {
+  const int emulated_fd = is_xen_path(path) ? open_xen_file(path) : -2;
+  if (emulated_fd != -2) return emulated_fd;
+  return real_function<OpenFunction>(symbol)(redirect_path(path).c_str(), flags, mode);
 }
 
-FILE* fopen_through(const char* real, const char* path, const char* mode) {
-  const int special = of_xen(path) ? open_xen_file(path) : -2;
-  if (special != -2) return special < 0 ? nullptr : fdopen(special, mode);
-  return next<FILE*(const char*, const char*)>(real)(moved(path).c_str(), mode);
+FILE* intercept_fopen(const char* symbol, const char* path, const char* mode) {
+  const int emulated_fd = is_xen_path(path) ? open_xen_file(path) : -2;
+  if (emulated_fd != -2) return emulated_fd < 0 ? nullptr : fdopen(emulated_fd, mode);
+  return real_function<FILE*(const char*, const char*)>(symbol)(redirect_path(path).c_str(), mode);
 }
 
-mode_t mode_of(int flags, va_list arguments) {
+mode_t read_mode_argument(int flags, va_list arguments) {
   const bool has_mode = (flags & (O_CREAT | __O_TMPFILE)) != 0;
   return has_mode ? va_arg(arguments, mode_t) : 0;
 }
@@ -114,58 +114,58 @@ extern "C" {
 int open(const char* path, int flags, ...) {
   va_list arguments;
   va_start(arguments, flags);
-  const mode_t mode = mode_of(flags, arguments);
+  const mode_t mode = read_mode_argument(flags, arguments);
   va_end(arguments);
-  return open_through("open", path, flags, mode);
+  return intercept_open("open", path, flags, mode);
 }
 
 int open64(const char* path, int flags, ...) {
   va_list arguments;
   va_start(arguments, flags);
-  const mode_t mode = mode_of(flags, arguments);
+  const mode_t mode = read_mode_argument(flags, arguments);
   va_end(arguments);
-  return open_through("open64", path, flags, mode);
+  return intercept_open("open64", path, flags, mode);
 }
 
-FILE* fopen(const char* path, const char* mode) { return fopen_through("fopen", path, mode); }
-FILE* fopen64(const char* path, const char* mode) { return fopen_through("fopen64", path, mode); }
+FILE* fopen(const char* path, const char* mode) { return intercept_fopen("fopen", path, mode); }
+FILE* fopen64(const char* path, const char* mode) { return intercept_fopen("fopen64", path, mode); }
 
 int mkdir(const char* path, mode_t mode) noexcept {
-  return next<int(const char*, mode_t)>("mkdir")(moved(path).c_str(), mode);
+  return real_function<int(const char*, mode_t)>("mkdir")(redirect_path(path).c_str(), mode);
 }
 
 int chmod(const char* path, mode_t mode) noexcept {
-  return next<int(const char*, mode_t)>("chmod")(moved(path).c_str(), mode);
+  return real_function<int(const char*, mode_t)>("chmod")(redirect_path(path).c_str(), mode);
 }
 
 int unlink(const char* path) noexcept {
-  return next<int(const char*)>("unlink")(moved(path).c_str());
+  return real_function<int(const char*)>("unlink")(redirect_path(path).c_str());
 }
 
 int access(const char* path, int mode) noexcept {
-  return next<int(const char*, int)>("access")(moved(path).c_str(), mode);
+  return real_function<int(const char*, int)>("access")(redirect_path(path).c_str(), mode);
 }
 
 int rename(const char* from, const char* to) noexcept {
-  return next<int(const char*, const char*)>("rename")(moved(from).c_str(), moved(to).c_str());
+  return real_function<int(const char*, const char*)>("rename")(redirect_path(from).c_str(), redirect_path(to).c_str());
 }
 
 int stat(const char* __restrict path, struct stat* __restrict info) noexcept {
-  return next<int(const char*, struct stat*)>("stat")(moved(path).c_str(), info);
+  return real_function<int(const char*, struct stat*)>("stat")(redirect_path(path).c_str(), info);
 }
 
 int stat64(const char* __restrict path, struct stat64* __restrict info) noexcept {
-  return next<int(const char*, struct stat64*)>("stat64")(moved(path).c_str(), info);
+  return real_function<int(const char*, struct stat64*)>("stat64")(redirect_path(path).c_str(), info);
 }
 
 int bind(int fd, const struct sockaddr* address, socklen_t length) noexcept {
-  const auto real = next<int(int, const struct sockaddr*, socklen_t)>("bind");
+  const auto real = real_function<int(int, const struct sockaddr*, socklen_t)>("bind");
   if (address->sa_family != AF_UNIX || length <= offsetof(sockaddr_un, sun_path) + 1) {
     return real(fd, address, length);
   }
   sockaddr_un target{};
   std::memcpy(&target, address, length < sizeof(target) ? length : sizeof(target) - 1);
-  const std::string path = moved(target.sun_path);
+  const std::string path = redirect_path(target.sun_path);
   if (path.size() >= sizeof(target.sun_path)) {
     errno = ENAMETOOLONG;
     return -1;

@@ -14,7 +14,7 @@ extern "C" {
 #include <memory>
 
 #include "tests/fakexen/domains.hh"
-#include "tests/fakexen/the_machine.hh"
+#include "tests/fakexen/current_machine.hh"
 
 struct xencall_handle {
   std::map<uintptr_t, size_t> buffers;  // address -> length
@@ -22,7 +22,7 @@ struct xencall_handle {
 
 namespace {
 
-constexpr size_t kPage = 4096;
+constexpr size_t kPageBytes = 4096;
 
 // Returns the sysctl interface version: FAKEXEN_SYSCTL (for example 0x16) if set, and otherwise
 // that of the installed headers.
@@ -39,27 +39,27 @@ int fail(int error) {
 
 // Returns whether the range lies within a buffer that libxencall allocated. On real Xen, hypercalls
 // that use any other memory fail intermittently.
-bool reaches(const xencall_handle& handle, uint64_t address, size_t size) {
-  auto after = handle.buffers.upper_bound(address);
-  if (after == handle.buffers.begin()) return false;
-  const auto& [begin, length] = *--after;
+bool is_hypercall_buffer(const xencall_handle& handle, uint64_t address, size_t size) {
+  auto it = handle.buffers.upper_bound(address);
+  if (it == handle.buffers.begin()) return false;
+  const auto& [begin, length] = *--it;
   return address - begin + size <= length;
 }
 
 int list_domains(const xencall_handle& handle, xen_sysctl& call) {
   if (call.interface_version != sysctl_version()) return fail(EACCES);
-  if (vxs::fakexen::the_domid() != 0 && std::getenv("FAKEXEN_PRIVILEGED") == nullptr) {
+  if (vxs::fakexen::current_domid() != 0 && std::getenv("FAKEXEN_PRIVILEGED") == nullptr) {
     return fail(EPERM);
   }
   if (call.cmd != XEN_SYSCTL_getdomaininfolist) return fail(ENOSYS);
   auto& list = call.u.getdomaininfolist;
   uint64_t buffer = 0;
   std::memcpy(&buffer, &list.buffer, sizeof buffer);
-  if (!reaches(handle, buffer, list.max_domains * sizeof(xc_domaininfo_t))) return fail(EFAULT);
-  const int found = xc_domain_getinfolist(nullptr, list.first_domain, list.max_domains,
+  if (!is_hypercall_buffer(handle, buffer, list.max_domains * sizeof(xc_domaininfo_t))) return fail(EFAULT);
+  const int count = xc_domain_getinfolist(nullptr, list.first_domain, list.max_domains,
                                           reinterpret_cast<xc_domaininfo_t*>(buffer));
-  if (found < 0) return -1;
-  list.num_domains = static_cast<uint32_t>(found);
+  if (count < 0) return -1;
+  list.num_domains = static_cast<uint32_t>(count);
   return 0;
 }
 
@@ -84,7 +84,7 @@ int get_domain_state(xen_domctl& call) {
   if (reply.pad0 != 0) return fail(EINVAL);
   reply.state = static_cast<uint16_t>(1 | (domain->shutdown ? 2 : 0) | (domain->dying ? 8 : 0));
   // Xen's unique IDs are pseudo-random and use all 64 bits.
-  reply.unique_id = ((uint64_t{domain->life} << 16 | domain->domid) + 1) * 0x9E3779B97F4A7C15;
+  reply.unique_id = ((uint64_t{domain->instance_id} << 16 | domain->domid) + 1) * 0x9E3779B97F4A7C15;
   std::memcpy(call.u.pad, &reply, sizeof reply);
   return 0;
 }
@@ -103,8 +103,8 @@ int xencall_close(xencall_handle* handle) {
 }
 
 void* xencall_alloc_buffer_pages(xencall_handle* handle, size_t pages) {
-  void* const buffer = std::aligned_alloc(kPage, pages * kPage);
-  if (buffer != nullptr) handle->buffers[reinterpret_cast<uintptr_t>(buffer)] = pages * kPage;
+  void* const buffer = std::aligned_alloc(kPageBytes, pages * kPageBytes);
+  if (buffer != nullptr) handle->buffers[reinterpret_cast<uintptr_t>(buffer)] = pages * kPageBytes;
   return buffer;
 }
 
@@ -115,17 +115,17 @@ void xencall_free_buffer_pages(xencall_handle* handle, void* buffer, size_t) {
 
 int xencall1(xencall_handle* handle, unsigned operation, uint64_t argument) {
   if (operation == __HYPERVISOR_domctl) {
-    if (!reaches(*handle, argument, sizeof(xen_domctl))) return fail(EFAULT);
+    if (!is_hypercall_buffer(*handle, argument, sizeof(xen_domctl))) return fail(EFAULT);
     return get_domain_state(*reinterpret_cast<xen_domctl*>(argument));
   }
   if (operation != __HYPERVISOR_sysctl) return fail(ENOSYS);
-  if (!reaches(*handle, argument, sizeof(xen_sysctl))) return fail(EFAULT);
+  if (!is_hypercall_buffer(*handle, argument, sizeof(xen_sysctl))) return fail(EFAULT);
   return list_domains(*handle, *reinterpret_cast<xen_sysctl*>(argument));
 }
 
 int xencall2(xencall_handle* handle, unsigned operation, uint64_t command, uint64_t argument) {
   if (operation != __HYPERVISOR_event_channel_op || command != EVTCHNOP_status) return fail(ENOSYS);
-  if (!reaches(*handle, argument, sizeof(evtchn_status_t))) return fail(EFAULT);
+  if (!is_hypercall_buffer(*handle, argument, sizeof(evtchn_status_t))) return fail(EFAULT);
   return xc_evtchn_status(nullptr, reinterpret_cast<evtchn_status_t*>(argument));
 }
 

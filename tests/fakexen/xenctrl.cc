@@ -9,14 +9,14 @@ extern "C" {
 #include <cstring>
 
 #include "tests/fakexen/domains.hh"
-#include "tests/fakexen/the_machine.hh"
+#include "tests/fakexen/current_machine.hh"
 
 namespace {
 
 using vxs::fakexen::Domain;
 using vxs::fakexen::next_domain;
-using vxs::fakexen::the_domid;
-using vxs::fakexen::the_machine;
+using vxs::fakexen::current_domid;
+using vxs::fakexen::current_machine;
 
 // Calls fill(domain, slot) for up to `max` domains with a domid >= `first`. Returns the number of
 // slots filled.
@@ -87,12 +87,12 @@ int xc_domain_getinfo_single(xc_interface* handle, uint32_t domid, xc_domaininfo
 }
 
 int xc_evtchn_status(xc_interface*, xc_evtchn_status_t* status) {
-  if (the_machine() == nullptr) {
+  if (current_machine() == nullptr) {
     errno = ENOSYS;
     return -1;
   }
-  const uint32_t domid = status->dom == DOMID_SELF ? the_domid() : status->dom;
-  const auto found = the_machine()->port_status(domid, status->port);
+  const uint32_t domid = status->dom == DOMID_SELF ? current_domid() : status->dom;
+  const auto found = current_machine()->port_status(domid, status->port);
   if (!found) {
     errno = found.error();
     return -1;
@@ -112,9 +112,9 @@ int xc_evtchn_status(xc_interface*, xc_evtchn_status_t* status) {
 // oxenstored calls this on INTRODUCE, with the frame number from the request. It unmaps the page
 // with munmap(), so the mapping is not tracked and does not keep a dying domain alive.
 void* xc_map_foreign_range(xc_interface*, uint32_t domid, int size, int, unsigned long frame) {
-  const bool ring = size == static_cast<int>(vxs::fakexen::kPageSize) &&
-                    frame == vxs::fakexen::kStoreGfn && the_machine() != nullptr;
-  const auto page = ring ? the_machine()->map_page(domid, false) : tl::unexpected(EINVAL);
+  const bool is_ring_page = size == static_cast<int>(vxs::fakexen::kPageSize) &&
+                    frame == vxs::fakexen::kStoreGfn && current_machine() != nullptr;
+  const auto page = is_ring_page ? current_machine()->map_page(domid, false) : tl::unexpected(EINVAL);
   if (page) return *page;
   errno = page.error();
   return nullptr;

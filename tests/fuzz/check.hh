@@ -8,15 +8,15 @@
 namespace vxs::fuzz {
 
 /// If `condition` is false, prints `message` and aborts, which libFuzzer reports as a crash.
-inline void check(bool holds, const char* what) {
-  if (holds) return;
-  std::fprintf(stderr, "check failed: %s\n", what);
+inline void check(bool condition, const char* message) {
+  if (condition) return;
+  std::fprintf(stderr, "check failed: %s\n", message);
   std::abort();
 }
 
 /// Returns true if `part` points into the memory of `whole`. An empty `part` may be at any
 /// position, including the end.
-inline bool lies_in(std::string_view part, std::string_view whole) {
+inline bool points_into(std::string_view part, std::string_view whole) {
   return part.data() >= whole.data() && part.data() + part.size() <= whole.data() + whole.size();
 }
 

@@ -20,16 +20,16 @@ using namespace vxs::transactions;
 std::string encoded(const BranchLogEntry& entry) {
   const std::size_t size = encoded_size(entry);
   check(size != 0, "a decoded entry must be encodable");
-  std::vector<char> exact(size);  // no spare capacity, so that ASan detects an overrun
-  encode(entry, exact.data());
-  return {exact.data(), size};
+  std::vector<char> buffer(size);  // no spare capacity, so that ASan detects an overrun
+  encode(entry, buffer.data());
+  return {buffer.data(), size};
 }
 
 /// Checks that each decoded entry re-encodes to the bytes that it was decoded from.
 void check_entries(std::string_view rest, vxs::store::PermTable& table) {
   while (true) {
     const std::string_view before = rest;
-    const auto entry = take_entry(rest, table);
+    const auto entry = decode_entry(rest, table);
     if (!entry) {
       check(rest == before, "a rejected entry must not be consumed");
       return;
@@ -41,15 +41,15 @@ void check_entries(std::string_view rest, vxs::store::PermTable& table) {
 
 /// Resumes a transaction, rebases it across another commit and ends it.
 void check_resumed(const OpenTransaction& open, const Caller& caller) {
-  vxs::fuzz::SmallTree small;
-  Head head(small.stats, small.perms, small.tree, 1);
+  vxs::fuzz::SmallTree fixture;
+  Head head(fixture.stats, fixture.perms, fixture.tree, 1);
   // Decode the entries again, because their permission lists are interned in a different table.
   std::string bytes = encoded({.tx_id = open.id, .kind = BranchLogEntry::Kind::kStarted});
   for (const auto& entry : open.entries) bytes += encoded(entry);
-  const auto again = read_branch_log(bytes, small.perms);
-  check(again && again->size() == 1 && again->front().entries.size() == open.entries.size(),
+  const auto decoded = read_branch_log(bytes, fixture.perms);
+  check(decoded && decoded->size() == 1 && decoded->front().entries.size() == open.entries.size(),
         "the log must round-trip");
-  const auto branch = Branch::resume(head, caller, open.id, again->front().entries, HashKey{1, 2});
+  const auto branch = Branch::resume(head, caller, open.id, decoded->front().entries, HashKey{1, 2});
   check(branch->base_seq() == 1, "a resumed branch must be based on the head");
   const vxs::store::Change change{.kind = vxs::store::ChangeKind::kWrite,
                                   .implicit = false,
@@ -75,7 +75,7 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   check_entries(bytes, table);
   const auto open = read_branch_log(bytes, table);
   if (!open) {
-    check(open.error().offset < size && !open.error().what.empty(),
+    check(open.error().offset < size && !open.error().reason.empty(),
           "an error must have a valid offset and a reason");
     return 0;
   }

@@ -20,13 +20,13 @@ using vxs::fuzz::check;
 using namespace vxs::store;
 
 const std::string kPath = "/checkpoint";
-constexpr std::size_t kFlagsAt = 10;  // offset in the block header
+constexpr std::size_t kFlagsOffset = 10;  // offset in the block header
 
-CheckpointMeta some_meta() {
+CheckpointMeta sample_meta() {
   return {.seq = 9,
           .time_us = 1'700'000'000'000'000,
           .boot_id = "boot",
-          .starts = 3,
+          .start_count = 3,
           .last_connection = 7,
           .clean_shutdown = true};
 }
@@ -56,7 +56,7 @@ void count_entries(Section section, std::string_view payload, std::uint64_t& nod
 }
 
 std::string build_file(std::string_view input, bool add_end) {
-  std::string file = encode_checkpoint_header(some_meta());
+  std::string file = encode_checkpoint_header(sample_meta());
   const std::uint32_t seed = checkpoint_seed(file);
   std::uint32_t index = 0;
   std::uint64_t nodes = 0;
@@ -66,7 +66,7 @@ std::string build_file(std::string_view input, bool add_end) {
     block.append(payload);
     seal_block(block, section, index++, seed);
     if (flags != 0) {  // seal_block() never sets flags, so simulate a newer format version
-      store_le<std::uint16_t>(block.data() + kFlagsAt, flags);
+      store_le<std::uint16_t>(block.data() + kFlagsOffset, flags);
       store_le(block.data(), crc32c(seed, std::string_view(block).substr(sizeof(std::uint32_t))));
     }
     file += block;
@@ -97,17 +97,17 @@ void check_round_trip(const CheckpointMeta& meta, vxs::fuzz::SmallTree& loaded,
   check(write_checkpoint(env, "", meta, loaded.tree, system).has_value(),
         "a loaded tree must be writable");
   const std::string path = "/" + checkpoint_name(meta.seq);
-  Tree again(loaded.stats, loaded.n0, loaded.n0, loaded.n0);
-  SystemState system_again;
-  const auto reread = load_checkpoint(env, path, loaded.perms, again, system_again);
+  Tree reloaded_tree(loaded.stats, loaded.n0, loaded.n0, loaded.n0);
+  SystemState reloaded_system;
+  const auto reread = load_checkpoint(env, path, loaded.perms, reloaded_tree, reloaded_system);
   check(reread.has_value(), "the rewritten checkpoint must load");
   check(reread->seq == meta.seq && reread->time_us == meta.time_us &&
-            reread->boot_id == meta.boot_id && reread->starts == meta.starts &&
+            reread->boot_id == meta.boot_id && reread->start_count == meta.start_count &&
             reread->last_connection == meta.last_connection &&
             reread->clean_shutdown == meta.clean_shutdown && reread->rings == meta.rings,
         "the metadata must round-trip");
-  check(again.state_hash() == loaded.tree.state_hash(), "the tree must round-trip");
-  check(system_again == system, "the system state must round-trip");
+  check(reloaded_tree.state_hash() == loaded.tree.state_hash(), "the tree must round-trip");
+  check(reloaded_system == system, "the system state must round-trip");
 }
 
 }  // namespace
@@ -118,19 +118,19 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   vxs::fuzz::MemoryEnv env;
   env.put(kPath, (data[0] & 1U) != 0 ? std::string(input) : build_file(input, (data[0] & 2U) != 0));
 
-  vxs::fuzz::SmallTree small;
-  const std::uint64_t before = small.tree.state_hash();
+  vxs::fuzz::SmallTree fixture;
+  const std::uint64_t before = fixture.tree.state_hash();
   SystemState system;
-  const auto meta = load_checkpoint(env, kPath, small.perms, small.tree, system);
-  vxs::fuzz::check_tree(small.tree);
+  const auto meta = load_checkpoint(env, kPath, fixture.perms, fixture.tree, system);
+  vxs::fuzz::check_tree(fixture.tree);
   if (!meta) {
     check(meta.error().kind != JournalError::Kind::kIo,
           "corruption must not be reported as an I/O error");
     check(!meta.error().message.empty(), "an error must have a message");
-    check(small.tree.state_hash() == before, "a failed load must not modify the tree");
+    check(fixture.tree.state_hash() == before, "a failed load must not modify the tree");
     check(system == SystemState{}, "a failed load must not modify the system state");
     return 0;
   }
-  check_round_trip(*meta, small, system);
+  check_round_trip(*meta, fixture, system);
   return 0;
 }

@@ -11,7 +11,7 @@
 namespace {
 
 using vxs::fuzz::check;
-using vxs::fuzz::lies_in;
+using vxs::fuzz::points_into;
 using namespace vxs::protocol;
 
 void check_control(std::string_view payload) {
@@ -29,7 +29,7 @@ void check_control(std::string_view payload) {
   std::string joined(control->command());
   joined += '\0';
   for (const std::string_view argument : control->arguments()) {
-    check(lies_in(argument, payload), "arguments must point into the payload");
+    check(points_into(argument, payload), "arguments must point into the payload");
     joined.append(argument).push_back('\0');
   }
   check(payload.substr(0, joined.size()) == joined, "the joined arguments must match the payload");
@@ -37,21 +37,21 @@ void check_control(std::string_view payload) {
         "only bytes after the last NUL may be ignored");
 }
 
-void check_cuts(std::string_view payload) {
+void check_splitters(std::string_view payload) {
   const auto strings = split_strings<3>(payload);
   check(strings.count == count_strings(payload), "split_strings() must agree with count_strings()");
   const auto first = split_first(payload);
   check(first.has_value() == (strings.count > 0),
         "split_first() must succeed if and only if there is a NUL");
   if (first) {
-    check(first->first == strings.at[0], "split_first() must agree with split_strings()");
+    check(first->first == strings.items[0], "split_first() must agree with split_strings()");
     check(first->first.size() + 1 + first->rest.size() == payload.size(),
           "split_first() must not drop bytes");
   }
-  const auto one = one_argument(payload);
-  check(one.has_value() == (strings.count == 1 && payload.back() == '\0'),
+  const auto single = one_argument(payload);
+  check(single.has_value() == (strings.count == 1 && payload.back() == '\0'),
         "one_argument() must accept exactly one terminated string");
-  if (one) check(*one == strings.at[0], "one_argument() must return the first string");
+  if (single) check(*single == strings.items[0], "one_argument() must return the first string");
 }
 
 void check_numbers(std::string_view text) {
@@ -72,9 +72,9 @@ void check_numbers(std::string_view text) {
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size) {
   const std::string_view payload(reinterpret_cast<const char*>(data), size);
   check_control(payload);
-  check_cuts(payload);
-  for (auto cut = split_first(payload); cut; cut = split_first(cut->rest)) {
-    check_numbers(cut->first);
+  check_splitters(payload);
+  for (auto split = split_first(payload); split; split = split_first(split->rest)) {
+    check_numbers(split->first);
   }
   return 0;
 }

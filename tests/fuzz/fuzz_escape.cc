@@ -9,10 +9,10 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   using vxs::fuzz::check;
   using namespace vxs::protocol;
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
-  const std::string shown = escaped(bytes);
-  check(shown.size() <= 4 * bytes.size(), "each byte must expand to at most four");
-  for (const char c : shown) check(c >= ' ' && c <= '~', "the output must be printable ASCII");
-  check(unescape(shown) == bytes, "unescape() must invert escaped()");
+  const std::string text = escaped(bytes);
+  check(text.size() <= 4 * bytes.size(), "each byte must expand to at most four");
+  for (const char c : text) check(c >= ' ' && c <= '~', "the output must be printable ASCII");
+  check(unescape(text) == bytes, "unescape() must invert escaped()");
   if (const auto raw = unescape(bytes)) {
     check(raw->size() <= bytes.size(), "unescaping must not increase the length");
     check(unescape(escaped(*raw)) == raw, "unescaped bytes must round-trip");

@@ -60,7 +60,7 @@ bool same(const StateRecord& a, const StateRecord& b) {
   return a.seq == b.seq && a.time_us == b.time_us && a.change == b.change && a.request == b.request;
 }
 
-bool is_known(std::uint16_t type) {
+bool is_known_type(std::uint16_t type) {
   return (type >= 1 && type <= 3) || (type >= 10 && type <= 12) || (type >= 30 && type <= 34) ||
          type == 40 || type == 41;
 }
@@ -78,13 +78,13 @@ std::string encode(const Record& record) {
   RecordEncoder encoder;
   std::size_t size = 0;
   check(encoder.measure(record, size), "a decoded record must be encodable");
-  std::vector<char> exact(size);  // no spare capacity, so that ASan detects an overrun
-  encoder.write(record, exact.data());
-  return {exact.data(), size};
+  std::vector<char> buffer(size);  // no spare capacity, so that ASan detects an overrun
+  encoder.write(record, buffer.data());
+  return {buffer.data(), size};
 }
 
 /// Checks that a frame containing `payload` round-trips and that corruption is detected.
-void check_frame(std::uint16_t type, std::string_view payload, unsigned flip) {
+void check_frame(std::uint16_t type, std::string_view payload, unsigned flip_position) {
   std::string frame(frame_bytes(payload.size()), 'x');
   payload.copy(frame.data() + kFrameHeaderBytes, payload.size());
   put_frame_header(frame.data(), kSeq, type, kFrameMaySkip, payload.size());
@@ -96,22 +96,22 @@ void check_frame(std::uint16_t type, std::string_view payload, unsigned flip) {
   check(!parse_frame(std::string_view(frame).substr(0, frame.size() - 1), kSeed),
         "a truncated frame must be rejected");
   check(!parse_frame(frame, kSeed + 1), "a frame from another segment must be rejected");
-  const std::size_t at = flip % (kFrameHeaderBytes + payload.size());
-  frame[at] = static_cast<char>(frame[at] ^ 0x10);
+  const std::size_t offset = flip_position % (kFrameHeaderBytes + payload.size());
+  frame[offset] = static_cast<char>(frame[offset] ^ 0x10);
   check(!parse_frame(frame, kSeed), "a corrupt frame must be rejected");
 }
 
 /// Applies a commit as recovery does, and checks that an earlier snapshot is unaffected.
-void apply_to_tree(const CommitRecord& commit, vxs::fuzz::SmallTree& small) {
-  const Tree before = small.tree;
+void apply_to_tree(const CommitRecord& commit, vxs::fuzz::SmallTree& fixture) {
+  const Tree before = fixture.tree;
   const std::uint64_t hash = before.state_hash();
   for (const Change& change : commit.changes) {
-    const std::uint64_t last = small.tree.state_hash();
-    if (!small.tree.apply(change, commit.seq)) {
-      check(small.tree.state_hash() == last, "a rejected change must not modify the tree");
+    const std::uint64_t previous_hash = fixture.tree.state_hash();
+    if (!fixture.tree.apply(change, commit.seq)) {
+      check(fixture.tree.state_hash() == previous_hash, "a rejected change must not modify the tree");
     }
   }
-  vxs::fuzz::check_tree(small.tree);
+  vxs::fuzz::check_tree(fixture.tree);
   check(before.state_hash() == hash, "the snapshot must not change");
 }
 
@@ -125,23 +125,23 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   (void)parse_batch_header(payload, kSeed);
   check_frame(type, payload, data[1]);
 
-  vxs::fuzz::SmallTree small;
-  RecordDecoder decoder(small.perms);
+  vxs::fuzz::SmallTree fixture;
+  RecordDecoder decoder(fixture.perms);
   const auto record = decoder.decode(kSeq, type, payload);
   if (!record) {
-    check(is_known(type) == (record.error() == RecordDecoder::Failure::kMalformed),
+    check(is_known_type(type) == (record.error() == RecordDecoder::Failure::kMalformed),
           "the error must be kMalformed if and only if the type is known");
     return 0;
   }
-  check(is_known(type), "an unknown record type must be rejected");
+  check(is_known_type(type), "an unknown record type must be rejected");
   check(record_seq(**record) == kSeq, "the record must have the frame's sequence number");
   check(static_cast<std::uint16_t>(RecordEncoder::type_of(**record)) == type,
         "the record type must be preserved");
   const std::string encoded = encode(**record);
-  RecordDecoder other(small.perms);
-  const auto again = other.decode(kSeq, type, encoded);
-  check(again.has_value() && same(**record, **again), "the record must round-trip");
-  check(encode(**again) == encoded, "the encoding must be canonical");
-  if (const auto* commit = std::get_if<CommitRecord>(*record)) apply_to_tree(*commit, small);
+  RecordDecoder second_decoder(fixture.perms);
+  const auto decoded = second_decoder.decode(kSeq, type, encoded);
+  check(decoded.has_value() && same(**record, **decoded), "the record must round-trip");
+  check(encode(**decoded) == encoded, "the encoding must be canonical");
+  if (const auto* commit = std::get_if<CommitRecord>(*record)) apply_to_tree(*commit, fixture);
   return 0;
 }

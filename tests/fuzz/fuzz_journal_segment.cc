@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "store/journal/format.hh"
-#include "store/journal/scan.hh"
+#include "store/journal/segment_scan.hh"
 #include "tests/fuzz/check.hh"
 
 namespace {
@@ -26,14 +26,14 @@ enum : unsigned {
   kSameBootFlag = 2,
   kDiskFlag = 4,
   kFaultFlag = 8,
-  kCutFlag = 16,
-  kSwapFlag = 32
+  kTruncateFlag = 16,
+  kOverwriteFlag = 32
 };
 
 struct Extent {
   std::size_t begin = 0;
   std::size_t end = 0;
-  [[nodiscard]] bool touches(std::size_t from, std::size_t size) const {
+  [[nodiscard]] bool overlaps(std::size_t from, std::size_t size) const {
     return begin < from + size && from < end;
   }
 };
@@ -44,7 +44,7 @@ struct Segment {
   std::vector<std::string> payloads;
   std::vector<Extent> frames;
   struct Batch {
-    std::size_t at = 0;
+    std::size_t offset = 0;
     Seq durable_up_to = 0;
   };
   std::vector<Batch> batches;
@@ -53,19 +53,19 @@ struct Segment {
 };
 
 void append_frame(Segment& segment, unsigned char command) {
-  const std::size_t at = segment.file.size();
+  const std::size_t offset = segment.file.size();
   const std::string payload(command & 63U, static_cast<char>(segment.payloads.size() + command));
-  segment.file.resize(at + frame_bytes(payload.size()));
-  char* const frame = segment.file.data() + at;
+  segment.file.resize(offset + frame_bytes(payload.size()));
+  char* const frame = segment.file.data() + offset;
   payload.copy(frame + kFrameHeaderBytes, payload.size());
   put_frame_header(frame, kFirstSeq + segment.payloads.size(), kType, 0, payload.size());
   seal_frame(frame, segment.identity.seed());
   segment.payloads.push_back(payload);
-  segment.frames.push_back({.begin = at, .end = segment.file.size()});
+  segment.frames.push_back({.begin = offset, .end = segment.file.size()});
 }
 
 void append_batch(Segment& segment, std::string_view commands) {
-  const std::size_t at = segment.file.size();
+  const std::size_t offset = segment.file.size();
   BatchHeader header;
   header.first_seq = kFirstSeq + segment.payloads.size();
   // All earlier batches are durable, unless bit 0x80 is set, in which case the durable sequence
@@ -74,15 +74,15 @@ void append_batch(Segment& segment, std::string_view commands) {
   if (!segment.batches.empty()) {
     header.durable_up_to = lags ? segment.batches.back().durable_up_to : segment.last_seq();
   }
-  segment.batches.push_back({.at = at, .durable_up_to = header.durable_up_to});
-  segment.file.resize(at + kBatchHeaderBytes);
+  segment.batches.push_back({.offset = offset, .durable_up_to = header.durable_up_to});
+  segment.file.resize(offset + kBatchHeaderBytes);
   for (const char command : commands) append_frame(segment, static_cast<unsigned char>(command));
-  header.payload_bytes = segment.file.size() - at - kBatchHeaderBytes;
+  header.payload_bytes = segment.file.size() - offset - kBatchHeaderBytes;
   header.records = static_cast<std::uint32_t>(commands.size());
-  put_batch_header(segment.file.data() + at, header, segment.identity.seed());
+  put_batch_header(segment.file.data() + offset, header, segment.identity.seed());
   segment.file.resize(segment.file.size() + kBatchTrailerBytes);
   char* const trailer = segment.file.data() + segment.file.size() - kBatchTrailerBytes;
-  put_batch_trailer(trailer, segment.file.data() + at);
+  put_batch_trailer(trailer, segment.file.data() + offset);
 }
 
 Segment build(unsigned flags, std::string_view commands) {
@@ -97,8 +97,8 @@ Segment build(unsigned flags, std::string_view commands) {
     store_le<std::uint64_t>(segment.file.data() + kPublishedOffset, segment.file.size());
   }
   while ((flags & kWrittenFlag) != 0 && !commands.empty()) {
-    const auto begins_batch = [](char c) { return (static_cast<unsigned char>(c) & 64U) != 0; };
-    const auto next = std::find_if(commands.begin() + 1, commands.end(), begins_batch);
+    const auto starts_batch = [](char c) { return (static_cast<unsigned char>(c) & 64U) != 0; };
+    const auto next = std::find_if(commands.begin() + 1, commands.end(), starts_batch);
     const auto size = static_cast<std::size_t>(next - commands.begin());
     append_batch(segment, commands.substr(0, size));
     commands.remove_prefix(size);
@@ -108,7 +108,7 @@ Segment build(unsigned flags, std::string_view commands) {
 }
 
 /// Overwrites one frame with another frame of the same length. Returns the overwritten range.
-Extent swap_frame(Segment& segment, std::size_t from_index, std::size_t to_index) {
+Extent overwrite_frame(Segment& segment, std::size_t from_index, std::size_t to_index) {
   const Extent from = segment.frames[from_index % segment.frames.size()];
   const Extent to = segment.frames[to_index % segment.frames.size()];
   if (from.begin == to.begin || from.end - from.begin != to.end - to.begin) return {};
@@ -118,50 +118,50 @@ Extent swap_frame(Segment& segment, std::size_t from_index, std::size_t to_index
 }
 
 /// Injects the fault and returns the byte range that it may have changed.
-Extent put_fault(Segment& segment, unsigned flags, std::size_t position, std::size_t length,
+Extent inject_fault(Segment& segment, unsigned flags, std::size_t position, std::size_t length,
                  unsigned char pattern) {
   if ((flags & kFaultFlag) == 0) return {};
-  if ((flags & kSwapFlag) != 0) return swap_frame(segment, pattern, position);
+  if ((flags & kOverwriteFlag) != 0) return overwrite_frame(segment, pattern, position);
   std::string& file = segment.file;
   const std::size_t begin = std::min(kSegmentHeaderBytes + position, file.size());
-  if ((flags & kCutFlag) != 0) {
-    const Extent cut{.begin = begin, .end = file.size()};
+  if ((flags & kTruncateFlag) != 0) {
+    const Extent truncated{.begin = begin, .end = file.size()};
     file.resize(begin);
-    return cut;
+    return truncated;
   }
   const std::size_t end = std::min(begin + length, file.size());
   for (std::size_t i = begin; i < end; ++i) file[i] = static_cast<char>(file[i] ^ pattern);
   return pattern == 0 ? Extent{} : Extent{.begin = begin, .end = end};
 }
 
-void judge(const Segment& segment, unsigned flags, const Extent& fault, Seq read,
+void check_scan_result(const Segment& segment, unsigned flags, const Extent& fault, Seq last_read,
            SegmentScan::Step end) {
   using Step = SegmentScan::Step;
   const bool is_untouched = fault.begin == fault.end;
   if (is_untouched) {
-    check(read == segment.last_seq() && end == Step::kEnd,
+    check(last_read == segment.last_seq() && end == Step::kEnd,
           "an intact segment must be read completely");
   }
   const bool is_same_boot = (flags & kSameBootFlag) != 0;
   const bool is_disk = segment.identity.durability == Durability::kDisk;
   if (segment.identity.kind == SegmentKind::kMapped) {
-    if (read == segment.last_seq()) return;
+    if (last_read == segment.last_seq()) return;
     check(end == (is_same_boot ? Step::kDamaged : Step::kTorn),
           "the loss of a published record must be reported");
     return;
   }
-  Seq known_safe = 0;    // according to the batch headers that are intact
-  Seq perhaps_safe = 0;  // according to all batch headers
+  Seq certainly_durable = 0;    // according to the batch headers that are intact
+  Seq possibly_durable = 0;  // according to all batch headers
   for (const Segment::Batch& batch : segment.batches) {
-    perhaps_safe = std::max(perhaps_safe, batch.durable_up_to);
-    if (!fault.touches(batch.at, kBatchHeaderBytes)) {
-      known_safe = std::max(known_safe, batch.durable_up_to);
+    possibly_durable = std::max(possibly_durable, batch.durable_up_to);
+    if (!fault.overlaps(batch.offset, kBatchHeaderBytes)) {
+      certainly_durable = std::max(certainly_durable, batch.durable_up_to);
     }
   }
-  if (read < known_safe && (is_disk || is_same_boot)) {
+  if (last_read < certainly_durable && (is_disk || is_same_boot)) {
     check(end == Step::kDamaged, "the loss of a durable record must be reported as corruption");
   }
-  if (read >= perhaps_safe && is_disk) {
+  if (last_read >= possibly_durable && is_disk) {
     check(end != Step::kDamaged,
           "the loss of non-durable records must not be reported as corruption");
   }
@@ -176,20 +176,20 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   const std::string_view commands(reinterpret_cast<const char*>(data) + kPrefix, size - kPrefix);
   Segment segment = build(flags, commands);
   const std::size_t position = data[1] + 256U * data[2];
-  const Extent fault = put_fault(segment, flags, position, data[3], data[4]);
+  const Extent fault = inject_fault(segment, flags, position, data[3], data[4]);
 
   SegmentScan scan(segment.file, segment.identity, kFirstSeq, (flags & kSameBootFlag) != 0);
-  Seq read = kFirstSeq - 1;
+  Seq last_read = kFirstSeq - 1;
   SegmentScan::Step step = scan.next();
   for (; step == SegmentScan::Step::kRecord; step = scan.next()) {
-    ++read;
-    check(read <= segment.last_seq(), "the scan must not return more records than were written");
-    check(scan.frame().seq == read && scan.frame().type == kType &&
-              scan.frame().payload == segment.payloads[read - kFirstSeq],
+    ++last_read;
+    check(last_read <= segment.last_seq(), "the scan must not return more records than were written");
+    check(scan.frame().seq == last_read && scan.frame().type == kType &&
+              scan.frame().payload == segment.payloads[last_read - kFirstSeq],
           "each record must match the one that was written");
   }
   if (step != SegmentScan::Step::kEnd)
     check(!scan.reason().empty(), "a failed scan must report a reason");
-  judge(segment, flags, fault, read, step);
+  check_scan_result(segment, flags, fault, last_read, step);
   return 0;
 }

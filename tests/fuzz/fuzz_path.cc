@@ -7,19 +7,19 @@
 
 #include "protocol/path.hh"
 #include "tests/fuzz/check.hh"
-#include "tests/protocol/plain_path_rules.hh"
+#include "tests/protocol/reference_path_rules.hh"
 
 namespace {
 
 using vxs::fuzz::check;
-using vxs::fuzz::lies_in;
+using vxs::fuzz::points_into;
 using namespace vxs::protocol;
 
 void check_canonical(std::string_view path) {
   std::string joined;
   std::size_t count = 0;
   for (const std::string_view name : PathComponents(path)) {
-    check(!name.empty() && lies_in(name, path), "components must be non-empty views of the path");
+    check(!name.empty() && points_into(name, path), "components must be non-empty views of the path");
     if (!is_special(path) || count > 0) joined += '/';
     joined += name;
     ++count;
@@ -29,8 +29,8 @@ void check_canonical(std::string_view path) {
   check((joined.empty() ? std::string_view("/") : joined) == path,
         "the joined components must equal the path");
   std::size_t steps = 0;
-  for (std::string_view at = path; at != "/"; at = parent_path(at)) {
-    check(!at.empty() && ++steps <= count, "the chain of parents must end at the root");
+  for (std::string_view current = path; current != "/"; current = parent_path(current)) {
+    check(!current.empty() && ++steps <= count, "the chain of parents must end at the root");
   }
   check(steps == count, "the number of ancestors must equal the number of components");
   check(parent_path("/").empty(), "the root must have no parent");
@@ -49,19 +49,19 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
 
   std::string scratch = "old";
   const auto path = canonicalize_path(raw, context, scratch);
-  check(path.has_value() == is_valid_plainly(raw, context),
+  check(path.has_value() == reference_is_valid_path(raw, context),
         "the result must match the reference implementation");
   if (!path) {
     check(path.error() == Error::kInval, "the error must be EINVAL");
     return 0;
   }
   const bool is_relative = raw.front() != '/' && raw.front() != '@';
-  check(lies_in(*path, is_relative ? std::string_view(scratch) : raw),
+  check(points_into(*path, is_relative ? std::string_view(scratch) : raw),
         "the result must point into the documented buffer");
   check(path->ends_with(raw), "the canonical path must end with the input");
-  std::string other;
-  const auto again = canonicalize_path(*path, context, other);
-  check(again.has_value() && *again == *path, "canonicalisation must be idempotent");
+  std::string second_scratch;
+  const auto second_pass = canonicalize_path(*path, context, second_scratch);
+  check(second_pass.has_value() && *second_pass == *path, "canonicalisation must be idempotent");
   check_canonical(*path);
   return 0;
 }

@@ -10,7 +10,7 @@
 namespace {
 
 /// A reference parser for the domid of a valid entry. Values above 65535 saturate at 65536.
-unsigned plain_number(std::string_view entry) {
+unsigned reference_domid(std::string_view entry) {
   std::string_view digits = entry.substr(1);
   const bool is_hex = digits.starts_with("0x") || digits.starts_with("0X");
   if (is_hex) digits.remove_prefix(2);
@@ -39,12 +39,12 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   check(entries->front().domid != vxs::kDomIdAny, "the owner must not be kDomIdAny");
   std::string_view rest = text;
   for (const PermEntry& entry : *entries) {
-    const auto cut = split_first(rest);
-    check(cut.has_value() && !cut->first.empty(), "each entry must come from a non-empty string");
-    check(entry.domid == plain_number(cut->first), "the domid must match the input");
-    check(access_letter(entry.access) == cut->first.front(),
+    const auto split = split_first(rest);
+    check(split.has_value() && !split->first.empty(), "each entry must come from a non-empty string");
+    check(entry.domid == reference_domid(split->first), "the domid must match the input");
+    check(access_letter(entry.access) == split->first.front(),
           "the access letter must match the input");
-    rest = cut->rest;
+    rest = split->rest;
     check(entry.incarnation == 0, "the parser must not set an incarnation");
     check(access_from_letter(access_letter(entry.access)) == entry.access,
           "access letters must round-trip");
@@ -52,8 +52,8 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   std::string printed;
   append_perm_entries(*entries, printed);
   check(parse_perm_entries(printed) == *entries, "the list must round-trip");
-  std::string again;
-  append_perm_entries(*parse_perm_entries(printed), again);
-  check(again == printed, "the printed form must be canonical");
+  std::string reprinted;
+  append_perm_entries(*parse_perm_entries(printed), reprinted);
+  check(reprinted == printed, "the printed form must be canonical");
   return 0;
 }

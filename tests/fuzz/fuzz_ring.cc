@@ -22,15 +22,15 @@ using namespace vxs;
 using fuzz::check;
 using test::MemoryHypervisor;
 
-constexpr DomId kHostile = 3;
+constexpr DomId kHostileGuests = 3;
 constexpr DomId kVictim = 4;
 constexpr int kMaxSteps = 2000;
 // Simulated time per loop iteration. Longer than the maximum delay before a ring is polled again.
-constexpr std::int64_t kPassUs = 2'000'000;
+constexpr std::int64_t kIterationUs = 2'000'000;
 constexpr std::size_t kMaxOutbox = 256 * 1024 + 4112;
 
 // A clock that advances only once per loop iteration, so that runs are deterministic.
-class PassClock final : public daemon::Clock {
+class ManualClock final : public daemon::Clock {
  public:
   std::int64_t now_us = 1;
   std::int64_t wall_us() override { return now_us; }
@@ -63,15 +63,15 @@ class Input {
   std::size_t size_;
 };
 
-class World {
+class Harness {
  public:
-  explicit World(test::FakeJournal::Mode mode)
+  explicit Harness(test::FakeJournal::Mode mode)
       : journal_(mode),
-        head_(stats_, perms_, store::Tree(stats_, anybody(), anybody(), anybody()), 0),
+        head_(stats_, perms_, store::Tree(stats_, open_perms(), open_perms(), open_perms()), 0),
         domains_(0, {}),
         rings_(loop_, xen_),
         server_({}, journal_, clock_, head_, domains_, observer_) {
-    rings_.start(server_, {.sessions = *sessions_, .report = report_, .beginnings = beginnings_});
+    rings_.start(server_, {.sessions = *sessions_, .report = report_, .resets = resets_});
     for (DomId domid = 1; domid <= kVictim; ++domid) {
       Guest& guest = guests_[domid];
       auto& domain = xen_.add_domain(domid, 10U + domid);
@@ -81,7 +81,7 @@ class World {
       introduce(domid, true);
     }
   }
-  ~World() {
+  ~Harness() {
     for (DomId domid = 1; domid <= kVictim; ++domid) rings_.detach(domid);
     check(xen_.mapped == 0 && xen_.bound() == 0,
           "all pages must be unmapped and all ports unbound");
@@ -104,7 +104,7 @@ class World {
     daemon::Connection* connection = nullptr;
   };
 
-  store::PermRef anybody() {
+  store::PermRef open_perms() {
     const std::vector<protocol::PermEntry> entries{
         {.domid = 0}, {.domid = kDomIdAny, .access = protocol::Access::kBoth}};
     return perms_.intern(entries);
@@ -113,7 +113,7 @@ class World {
   static std::unique_ptr<daemon::Sessions> open_sessions() {
     auto area = daemon::SessionArea::create({.slots = 8, .output_limit = 1U << 20});
     check(area.has_value(), "creating the session area must succeed");
-    return daemon::Sessions::over(std::move(*area));
+    return daemon::Sessions::from_area(std::move(*area));
   }
 
   void introduce(DomId domid, bool fresh) {
@@ -126,7 +126,7 @@ class World {
     peer.ring = true;
     guests_[domid].connection = &server_.add_connection(std::move(peer));
     rings_.serve(domid, *guests_[domid].connection,
-                 fresh ? daemon::Rings::Begin::kFresh : daemon::Rings::Begin::kResumed);
+                 fresh ? daemon::Rings::StartMode::kFresh : daemon::Rings::StartMode::kResumed);
   }
   void release(DomId domid) {
     if (guests_[domid].connection == nullptr) return;
@@ -136,21 +136,21 @@ class World {
   void signal(DomId domid) {
     for (const auto& [port, local] : xen_.at(domid).channels) xen_.signal(domid, port);
   }
-  void pass() {
-    clock_.now_us += kPassUs;
+  void run_iteration() {
+    clock_.now_us += kIterationUs;
     loop_.run_once(true);
-    rings_.look_at_expected();  // called directly, because the loop's timer uses the real clock
+    rings_.poll_due_rings();  // called directly, because the loop's timer uses the real clock
     rings_.serve_backlog();
-    server_.end_of_pass();
+    server_.end_iteration();
     rings_.flush();
   }
 
   void step(Input& input) {
-    const std::uint8_t what = input.byte();
-    const DomId domid = static_cast<DomId>(1 + (what >> 4) % kHostile);
+    const std::uint8_t opcode = input.byte();
+    const DomId domid = static_cast<DomId>(1 + (opcode >> 4) % kHostileGuests);
     Guest& guest = guests_[domid];
     const auto page = guest.ring->page();
-    switch (what & 15) {
+    switch (opcode & 15) {
       case 0:
         page.store(std::size_t{input.byte()} * 8 % 2080 & ~std::size_t{3}, input.word());
         break;
@@ -159,10 +159,10 @@ class World {
         break;
       case 2: {  // set the indices to consistent values
         const bool requests = input.byte() % 2 == 0;
-        const std::uint32_t at = input.word();
-        page.store(requests ? protocol::kRingReqCons : protocol::kRingRspCons, at);
+        const std::uint32_t cons = input.word();
+        page.store(requests ? protocol::kRingReqCons : protocol::kRingRspCons, cons);
         page.store(requests ? protocol::kRingReqProd : protocol::kRingRspProd,
-                   at + input.byte() * 4U);
+                   cons + input.byte() * 4U);
         break;
       }
       case 3:
@@ -199,26 +199,26 @@ class World {
         rings_.reintroduce(domid, (input.byte() % 2 == 0 ? 10U : 20U) + domid);
         break;
       case 11:
-        rings_.pause(domid, input.byte() % 2 == 0);
+        rings_.set_throttled(domid, input.byte() % 2 == 0);
         break;
       case 12:
         rings_.scan(input.byte() % 5U);
         break;
       case 13:
         (void)guest.ring->take(input.byte() * 8U);
-        guest.ring->forget();
+        guest.ring->clear_buffer();
         signal(domid);
         break;
       case 14:
-        journal_.make_safe(journal_.last_seq());
+        journal_.mark_durable(journal_.last_seq());
         break;
       default:
-        pass();
+        run_iteration();
         break;
     }
-    if ((what & 15) < 14 && what % 3 == 0) {
+    if ((opcode & 15) < 14 && opcode % 3 == 0) {
       signal(domid);
-      pass();
+      run_iteration();
     }
   }
 
@@ -227,14 +227,14 @@ class World {
   void check_victim() {
     Guest& victim = guests_[kVictim];
     const std::string request = support::RingGuest::frame(2, std::string_view("/\0", 2), 0, 4711);
-    constexpr std::size_t kHalf = 7;
-    (void)victim.ring->put(request, kHalf);
+    constexpr std::size_t kSplitOffset = 7;
+    (void)victim.ring->put(request, kSplitOffset);
     signal(kVictim);
-    for (int i = 0; i < 5; ++i) pass();
-    (void)victim.ring->put(request.substr(kHalf));
+    for (int i = 0; i < 5; ++i) run_iteration();
+    (void)victim.ring->put(request.substr(kSplitOffset));
     for (int i = 0; i < 10; ++i) {
-      pass();
-      journal_.make_safe(journal_.last_seq());
+      run_iteration();
+      journal_.mark_durable(journal_.last_seq());
       while (victim.ring->take()) {
       }
       const auto frame = victim.ring->next();
@@ -248,8 +248,8 @@ class World {
   store::PermTable perms_;
   store::TreeStats stats_;
   test::FakeJournal journal_;
-  PassClock clock_;
-  daemon::SilentObserver observer_;
+  ManualClock clock_;
+  daemon::NullObserver observer_;
   transactions::Head head_;
   daemon::Domains domains_;
   MemoryHypervisor xen_;
@@ -257,7 +257,7 @@ class World {
   std::array<Guest, kVictim + 1> guests_;
   std::unique_ptr<daemon::Sessions> sessions_ = open_sessions();
   store::RecoveryReport report_;
-  daemon::RingBeginnings beginnings_;
+  daemon::RingResets resets_;
   daemon::RingServer rings_;
   daemon::Server server_;
 };
@@ -267,7 +267,7 @@ class World {
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size) {
   Input input(data, size);
   using Mode = test::FakeJournal::Mode;
-  World world(std::array{Mode::kImmediate, Mode::kOnFlush, Mode::kLater}[input.byte() % 3U]);
-  world.run(input);
+  Harness harness(std::array{Mode::kImmediate, Mode::kOnFlush, Mode::kDeferred}[input.byte() % 3U]);
+  harness.run(input);
   return 0;
 }

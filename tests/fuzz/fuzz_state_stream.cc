@@ -12,19 +12,19 @@
 #include "protocol/migration/stream_writer.hh"
 #include "store/migration/export_state.hh"
 #include "store/migration/import_state.hh"
-#include "store/migration/offline.hh"
+#include "store/migration/finalise_import.hh"
 #include "tests/fuzz/check.hh"
 #include "tests/fuzz/small_tree.hh"
 
 namespace {
 
 using vxs::fuzz::check;
-using vxs::fuzz::lies_in;
+using vxs::fuzz::points_into;
 using namespace vxs::protocol::migration;
 namespace migration = vxs::store::migration;
 
 /// A tree containing only "/" and the special nodes, together with its dependencies.
-struct FirstTree {
+struct InitialTree {
   vxs::store::PermTable perms;
   vxs::store::TreeStats stats;
   vxs::store::PermRef n0 = perms.intern(std::vector<vxs::protocol::PermEntry>{{}});
@@ -32,35 +32,35 @@ struct FirstTree {
 };
 
 // A visitor that checks the invariants of a decoded record.
-struct InStream {
+struct RecordChecker {
   std::string_view stream;
 
-  void operator()(const Connection& one) const {
-    check(lies_in(one.input, stream) && lies_in(one.output, stream),
+  void operator()(const Connection& record) const {
+    check(points_into(record.input, stream) && points_into(record.output, stream),
           "connection buffers must point into the stream");
-    check(one.id != 0 && one.partial <= one.output.size(),
+    check(record.id != 0 && record.partial <= record.output.size(),
           "a connection must have a valid id and partial length");
   }
-  void operator()(const Watch& one) const {
-    check(lies_in(one.path, stream) && lies_in(one.token, stream),
+  void operator()(const Watch& record) const {
+    check(points_into(record.path, stream) && points_into(record.token, stream),
           "strings must point into the stream");
-    check(one.token.find('\0') == std::string_view::npos, "a token must not contain a NUL");
+    check(record.token.find('\0') == std::string_view::npos, "a token must not contain a NUL");
   }
-  void operator()(const Node& one) const {
-    check(lies_in(one.path, stream) && lies_in(one.value, stream),
+  void operator()(const Node& record) const {
+    check(points_into(record.path, stream) && points_into(record.value, stream),
           "strings must point into the stream");
-    check(one.connection != 0 || !one.perms.empty(), "a committed node must have an owner");
+    check(record.connection != 0 || !record.perms.empty(), "a committed node must have an owner");
   }
-  void operator()(const Domain& one) const { quotas(one.quotas); }
-  void operator()(const GlobalQuota& one) const {
-    quotas(one.domain);
-    quotas(one.global);
+  void operator()(const Domain& record) const { check_quotas(record.quotas); }
+  void operator()(const GlobalQuota& record) const {
+    check_quotas(record.domain);
+    check_quotas(record.global);
   }
   void operator()(const auto&) const {}
 
-  void quotas(std::span<const QuotaValue> list) const {
+  void check_quotas(std::span<const QuotaValue> list) const {
     for (const auto& quota : list) {
-      check(lies_in(quota.name, stream) && !quota.name.empty(), "a quota must have a name");
+      check(points_into(quota.name, stream) && !quota.name.empty(), "a quota must have a name");
     }
   }
 };
@@ -75,10 +75,10 @@ void check_records(std::string_view stream) {
     check(!describe(reader.error()).empty(), "an error must have a message");
     return;
   }
-  std::string again;
-  StreamWriter writer(again, reader->version());
-  bool whole = false;
-  while (!whole) {
+  std::string first_copy;
+  StreamWriter writer(first_copy, reader->version());
+  bool at_end = false;
+  while (!at_end) {
     const auto record = reader->next();
     if (!record) {
       check(record.error().offset <= stream.size(), "the error offset must be within the stream");
@@ -87,35 +87,35 @@ void check_records(std::string_view stream) {
       check(!describe(record.error()).empty(), "an error must have a message");
       return;
     }
-    std::visit(InStream{stream}, *record);
+    std::visit(RecordChecker{stream}, *record);
     check(writer.put(*record) || std::holds_alternative<Unknown>(*record) ||
               std::holds_alternative<Watch>(*record) ||
               std::holds_alternative<Transaction>(*record),
           "a decoded record must be writable");
-    whole = std::holds_alternative<End>(*record);
+    at_end = std::holds_alternative<End>(*record);
   }
-  auto second = StreamReader::open(again);
-  check(second.has_value(), "the copy must have a valid header");
-  std::string third;
-  StreamWriter third_writer(third, second->version());
-  for (whole = false; !whole;) {
-    const auto record = second->next();
+  auto copy_reader = StreamReader::open(first_copy);
+  check(copy_reader.has_value(), "the copy must have a valid header");
+  std::string second_copy;
+  StreamWriter second_writer(second_copy, copy_reader->version());
+  for (at_end = false; !at_end;) {
+    const auto record = copy_reader->next();
     check(record.has_value(), "the copied record must be readable");
-    check(third_writer.put(*record), "the copied record must be writable");
-    whole = std::holds_alternative<End>(*record);
+    check(second_writer.put(*record), "the copied record must be writable");
+    at_end = std::holds_alternative<End>(*record);
   }
-  check(third == again, "both copies must be identical");
+  check(second_copy == first_copy, "both copies must be identical");
 }
 
-std::string exported(const vxs::store::Tree& tree, const vxs::store::SystemState& system,
+std::string export_stream(const vxs::store::Tree& tree, const vxs::store::SystemState& system,
                      const std::vector<migration::LiveConnection>& connections) {
-  auto done = migration::export_state(tree, system, connections, {});
-  check(done.has_value(), "an imported state must be exportable");
-  return std::move(done->stream);
+  auto result = migration::export_state(tree, system, connections, {});
+  check(result.has_value(), "an imported state must be exportable");
+  return std::move(result->stream);
 }
 
 void check_state(std::string_view stream) {
-  FirstTree first;
+  InitialTree first;
   const auto before = first.tree.state_hash();
   auto imported = migration::import_state(stream, {}, first.perms, first.tree);
   vxs::fuzz::check_tree(first.tree);
@@ -126,16 +126,16 @@ void check_state(std::string_view stream) {
   }
   // The first export adds the ring of the daemon's own domain if it is missing. Later exports must
   // be identical.
-  std::string once = exported(first.tree, imported->system, imported->connections);
+  std::string previous_export = export_stream(first.tree, imported->system, imported->connections);
   for (int i = 0; i < 2; ++i) {
-    FirstTree next;
-    const auto again = migration::import_state(once, {}, next.perms, next.tree);
-    check(again.has_value(), "an exported state must be importable");
-    std::string twice = exported(next.tree, again->system, again->connections);
-    check(i == 0 || twice == once, "repeated exports must be identical");
-    once = std::move(twice);
+    InitialTree next;
+    const auto reimported = migration::import_state(previous_export, {}, next.perms, next.tree);
+    check(reimported.has_value(), "an exported state must be importable");
+    std::string next_export = export_stream(next.tree, reimported->system, reimported->connections);
+    check(i == 0 || next_export == previous_export, "repeated exports must be identical");
+    previous_export = std::move(next_export);
   }
-  migration::settle_offline(first.tree, {}, *imported);
+  migration::finalise_offline_import(first.tree, {}, *imported);
 }
 
 }  // namespace

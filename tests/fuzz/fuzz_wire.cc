@@ -11,22 +11,22 @@
 namespace {
 
 using vxs::fuzz::check;
-using vxs::fuzz::lies_in;
+using vxs::fuzz::points_into;
 using namespace vxs::protocol;
 
 struct Decoded {
   std::vector<std::string> frames;  // re-encoded header and payload of each frame
   DecodeStatus end = DecodeStatus::kNeedMore;
-  std::string left;
+  std::string remainder;
   friend bool operator==(const Decoded&, const Decoded&) = default;
 };
 
-std::string encode_again(const DecodeResult& frame) {
+std::string reencode(const DecodeResult& frame) {
   const auto header = encode_header(frame.header);
   return std::string(header.data(), header.size()).append(frame.payload);
 }
 
-void check_one(const DecodeResult& result, std::string_view buffered) {
+void check_result(const DecodeResult& result, std::string_view buffered) {
   switch (result.status) {
     case DecodeStatus::kFrame:
       check(result.consumed == kHeaderSize + result.header.len,
@@ -34,8 +34,8 @@ void check_one(const DecodeResult& result, std::string_view buffered) {
       check(result.consumed <= buffered.size(), "consumed must not exceed the buffer");
       check(result.payload.size() == result.header.len, "the payload length must match the header");
       check(result.payload.size() <= kMaxPayload, "the payload must not exceed the limit");
-      check(lies_in(result.payload, buffered), "the payload must point into the buffer");
-      check(encode_again(result) == buffered.substr(0, result.consumed),
+      check(points_into(result.payload, buffered), "the payload must point into the buffer");
+      check(reencode(result) == buffered.substr(0, result.consumed),
             "the frame must round-trip");
       check(result.missing == 0, "a complete frame must have no missing bytes");
       break;
@@ -54,23 +54,23 @@ void check_one(const DecodeResult& result, std::string_view buffered) {
   }
 }
 
-Decoded decode(std::string_view stream, std::size_t piece) {
+Decoded decode(std::string_view stream, std::size_t fragment_size) {
   Decoded decoded;
-  std::size_t arrived = 0;
-  std::size_t taken = 0;
+  std::size_t received = 0;
+  std::size_t consumed_total = 0;
   do {
-    arrived = std::min(stream.size(), arrived + piece);
+    received = std::min(stream.size(), received + fragment_size);
     while (true) {
-      const std::string_view buffered = stream.substr(taken, arrived - taken);
+      const std::string_view buffered = stream.substr(consumed_total, received - consumed_total);
       const DecodeResult result = decode_frame(buffered);
-      check_one(result, buffered);
+      check_result(result, buffered);
       decoded.end = result.status;
       if (result.status != DecodeStatus::kFrame) break;
-      decoded.frames.push_back(encode_again(result));
-      taken += result.consumed;
+      decoded.frames.push_back(reencode(result));
+      consumed_total += result.consumed;
     }
-  } while (arrived < stream.size() && decoded.end != DecodeStatus::kTooLong);
-  decoded.left = stream.substr(taken);
+  } while (received < stream.size() && decoded.end != DecodeStatus::kTooLong);
+  decoded.remainder = stream.substr(consumed_total);
   return decoded;
 }
 
@@ -79,10 +79,10 @@ Decoded decode(std::string_view stream, std::size_t piece) {
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size) {
   if (size == 0) return 0;
   const std::string_view stream(reinterpret_cast<const char*>(data) + 1, size - 1);
-  const Decoded whole = decode(stream, stream.size() + 1);
-  check(whole == decode(stream, std::size_t{data[0]} + 1),
+  const Decoded unfragmented = decode(stream, stream.size() + 1);
+  check(unfragmented == decode(stream, std::size_t{data[0]} + 1),
         "fragmentation must not affect the result");
-  for (const std::string& frame : whole.frames) {
+  for (const std::string& frame : unfragmented.frames) {
     const DecodeResult result = decode_frame(frame);
     check(message_name(result.header.type) != "UNKNOWN" || !is_request_type(result.header.type),
           "every request type must have a name");

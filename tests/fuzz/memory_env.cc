@@ -40,7 +40,7 @@ class MemoryFile final : public store::EnvFile {
   std::shared_ptr<std::string> content_;
 };
 
-auto missing(std::string_view action, const std::string& path) {
+auto not_found_error(std::string_view action, const std::string& path) {
   return tl::unexpected(make_io_error(ENOENT, action, path));
 }
 
@@ -59,7 +59,7 @@ IoResult<std::unique_ptr<store::EnvFile>> MemoryEnv::create_file(const std::stri
 IoResult<std::unique_ptr<store::EnvFile>> MemoryEnv::open_file(const std::string& path,
                                                                bool /*writable*/) {
   const auto it = files_.find(path);
-  if (it == files_.end()) return missing("open", path);
+  if (it == files_.end()) return not_found_error("open", path);
   return std::make_unique<MemoryFile>(it->second);
 }
 
@@ -74,20 +74,20 @@ IoResult<std::unique_ptr<store::EnvMapping>> MemoryEnv::create_anonymous(std::si
 
 IoResult<std::string> MemoryEnv::read_file(const std::string& path) {
   const auto it = files_.find(path);
-  if (it == files_.end()) return missing("read", path);
+  if (it == files_.end()) return not_found_error("read", path);
   return *it->second;
 }
 
 IoResult<void> MemoryEnv::rename_file(const std::string& from, const std::string& to) {
   const auto it = files_.find(from);
-  if (it == files_.end()) return missing("rename", from);
+  if (it == files_.end()) return not_found_error("rename", from);
   files_[to] = std::exchange(it->second, nullptr);
   files_.erase(it);
   return {};
 }
 
 IoResult<void> MemoryEnv::remove_file(const std::string& path) {
-  if (files_.erase(path) == 0) return missing("remove", path);
+  if (files_.erase(path) == 0) return not_found_error("remove", path);
   return {};
 }
 

@@ -32,7 +32,7 @@ class MemoryEnv final : public store::Env {
   store::IoResult<void> sync_directory(const std::string& path) override;
   bool exists(const std::string& path) override;
   bool is_memory_file_system(const std::string& path) override;
-  store::Space space(const std::string&) override { return {}; }
+  store::DiskSpace space(const std::string&) override { return {}; }
   std::uint64_t random_bits() override { return ++random_; }
 
  private:

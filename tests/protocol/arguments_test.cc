@@ -26,10 +26,10 @@ TEST(Arguments, B0_7_OneArgumentRejectsMissingOrExtraNul) {
 }
 
 TEST(Arguments, B2_WriteSplitsAtFirstNulAndPreservesValue) {
-  const auto cut = split_first(bytes("/x\0a\0b\0\0"));
-  ASSERT_TRUE(cut.has_value());
-  EXPECT_EQ(cut->first, "/x");
-  EXPECT_EQ(cut->rest, bytes("a\0b\0\0"));
+  const auto split = split_first(bytes("/x\0a\0b\0\0"));
+  ASSERT_TRUE(split.has_value());
+  EXPECT_EQ(split->first, "/x");
+  EXPECT_EQ(split->rest, bytes("a\0b\0\0"));
   EXPECT_EQ(split_first(bytes("/x\0"))->rest, "");
   EXPECT_EQ(split_first(bytes("/x")).error(), Error::kInval);
   EXPECT_EQ(split_first("").error(), Error::kInval);
@@ -59,8 +59,8 @@ TEST(Arguments, B6_DirectoryPartNeedsExactlyTwoStrings) {
       split_strings<2>(bytes("/x\0"
                              "42\0"));
   EXPECT_EQ(good.count, 2U);
-  EXPECT_EQ(good.at[0], "/x");
-  EXPECT_EQ(good.at[1], "42");
+  EXPECT_EQ(good.items[0], "/x");
+  EXPECT_EQ(good.items[1], "42");
 }
 
 TEST(Arguments, B9_WatchSplitsUpToThreeStringsAndCountsExtras) {
@@ -69,7 +69,7 @@ TEST(Arguments, B9_WatchSplitsUpToThreeStringsAndCountsExtras) {
       split_strings<3>(bytes("/x\0tok\0"
                              "1\0"));
   EXPECT_EQ(three.count, 3U);
-  EXPECT_EQ(three.at[2], "1");
+  EXPECT_EQ(three.items[2], "1");
   EXPECT_EQ(split_strings<3>(bytes("/x\0tok\0"
                                    "1\0z\0"))
                 .count,
@@ -77,14 +77,14 @@ TEST(Arguments, B9_WatchSplitsUpToThreeStringsAndCountsExtras) {
 }
 
 TEST(Arguments, B9_TokenMayBeEmptyOrBinary) {
-  EXPECT_EQ(split_strings<3>(bytes("/x\0\0")).at[1], "");
-  EXPECT_EQ(split_strings<3>(bytes("/x\0\xff\x01\n\0")).at[1], "\xff\x01\n");
+  EXPECT_EQ(split_strings<3>(bytes("/x\0\0")).items[1], "");
+  EXPECT_EQ(split_strings<3>(bytes("/x\0\xff\x01\n\0")).items[1], "\xff\x01\n");
 }
 
 TEST(Arguments, B0_7_IgnoresBytesAfterLastNul) {
   const auto strings = split_strings<3>(bytes("/x\0tok\0rest"));
   EXPECT_EQ(strings.count, 2U);
-  EXPECT_EQ(strings.at[2], "");
+  EXPECT_EQ(strings.items[2], "");
 }
 
 TEST(Arguments, L17_IntroduceCountsExtraStrings) {
@@ -93,8 +93,8 @@ TEST(Arguments, L17_IntroduceCountsExtraStrings) {
                              "17\0"
                              "2\0more\0\0"));
   EXPECT_EQ(strings.count, 5U);
-  EXPECT_EQ(strings.at[0], "5");
-  EXPECT_EQ(strings.at[2], "2");
+  EXPECT_EQ(strings.items[0], "5");
+  EXPECT_EQ(strings.items[2], "2");
 }
 
 TEST(Arguments, B14_DomIdIsDecimalUpTo65535) {
@@ -124,10 +124,10 @@ TEST(Arguments, B18_IgnoresLeadingZeros) {
 }
 
 TEST(Arguments, L18_DecimalEnforcesMaximum) {
-  constexpr auto kTop = std::numeric_limits<std::uint64_t>::max();
-  EXPECT_EQ(parse_decimal("18446744073709551615", kTop), kTop);
-  EXPECT_FALSE(parse_decimal("18446744073709551616", kTop).has_value());
-  EXPECT_FALSE(parse_decimal("184467440737095516150", kTop).has_value());
+  constexpr auto kMax = std::numeric_limits<std::uint64_t>::max();
+  EXPECT_EQ(parse_decimal("18446744073709551615", kMax), kMax);
+  EXPECT_FALSE(parse_decimal("18446744073709551616", kMax).has_value());
+  EXPECT_FALSE(parse_decimal("184467440737095516150", kMax).has_value());
   EXPECT_EQ(parse_decimal("7", 7), 7U);
   EXPECT_FALSE(parse_decimal("8", 7).has_value());
   EXPECT_EQ(parse_decimal("0", 0), 0U);
@@ -151,13 +151,13 @@ TEST(Arguments, B6_NegativeOrHugeOffsetIsPastEnd) {
 }
 
 TEST(Arguments, B6_LenientParsingSaturates) {
-  constexpr auto kTop = std::numeric_limits<std::int64_t>::max();
-  constexpr auto kBottom = std::numeric_limits<std::int64_t>::min();
-  EXPECT_EQ(parse_lenient("9223372036854775807"), kTop);
-  EXPECT_EQ(parse_lenient("9223372036854775808"), kTop);
-  EXPECT_EQ(parse_lenient("-9223372036854775807"), -kTop);
-  EXPECT_EQ(parse_lenient("-9223372036854775808"), kBottom);
-  EXPECT_EQ(parse_lenient("-9223372036854775809"), kBottom);
+  constexpr auto kMax = std::numeric_limits<std::int64_t>::max();
+  constexpr auto kMin = std::numeric_limits<std::int64_t>::min();
+  EXPECT_EQ(parse_lenient("9223372036854775807"), kMax);
+  EXPECT_EQ(parse_lenient("9223372036854775808"), kMax);
+  EXPECT_EQ(parse_lenient("-9223372036854775807"), -kMax);
+  EXPECT_EQ(parse_lenient("-9223372036854775808"), kMin);
+  EXPECT_EQ(parse_lenient("-9223372036854775809"), kMin);
   EXPECT_EQ(parse_lenient("--1"), 0);
   EXPECT_EQ(parse_lenient("+ 1"), 0);
 }

@@ -92,9 +92,9 @@ TEST(Credentials, MasksEscapedTextTruncatedAtAnyByte) {
   for (const std::string& marked : kValuesWithCredentials) {
     const std::string plain = plain_and_masked(marked).first;
     for (std::size_t size = 1; size <= plain.size(); ++size) {
-      const std::string shown =
+      const std::string displayed =
           '"' + escaped(plain.substr(0, size)) + '"' + (size < plain.size() ? "…" : "");
-      const std::string line = mask_displayed_credentials("write /a " + shown + "→" + shown);
+      const std::string line = mask_displayed_credentials("write /a " + displayed + "→" + displayed);
       EXPECT_EQ(line.find('Z'), std::string::npos) << line;
       EXPECT_NE(line.find("→\""), std::string::npos) << line;
     }

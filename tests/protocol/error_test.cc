@@ -10,7 +10,7 @@
 namespace vxs::protocol {
 namespace {
 
-constexpr Error kAll[] = {Error::kInval,    Error::kAcces,  Error::kExist, Error::kIsdir,
+constexpr Error kAllErrors[] = {Error::kInval,    Error::kAcces,  Error::kExist, Error::kIsdir,
                           Error::kNoent,    Error::kNomem,  Error::kNospc, Error::kIo,
                           Error::kNotempty, Error::kNosys,  Error::kRofs,  Error::kBusy,
                           Error::kAgain,    Error::kIsconn, Error::k2big,  Error::kPerm};
@@ -20,7 +20,7 @@ TEST(Error, B0_4_NamesMatchXsWireHeader) {
       "EINVAL", "EACCES",    "EEXIST", "EISDIR", "ENOENT", "ENOMEM", "ENOSPC",  "EIO",
       "EAGAIN", "ENOTEMPTY", "ENOSYS", "EROFS",  "EBUSY",  "E2BIG",  "EISCONN", "EPERM"};
   std::set<std::string_view> names;
-  for (const Error error : kAll) names.insert(error_name(error));
+  for (const Error error : kAllErrors) names.insert(error_name(error));
   EXPECT_EQ(names, expected);
 }
 
@@ -32,15 +32,15 @@ TEST(Error, B0_4_MapsErrnoToErrorWithSameName) {
       {ENOTEMPTY, Error::kNotempty}, {ENOSYS, Error::kNosys}, {EROFS, Error::kRofs},
       {EBUSY, Error::kBusy},         {E2BIG, Error::k2big},   {EISCONN, Error::kIsconn},
       {EPERM, Error::kPerm}};
-  for (const auto& [host, error] : rows) {
-    EXPECT_EQ(error_from_errno(host), error) << std::strerror(host);
-    EXPECT_EQ(error_name(error), strerrorname_np(host));
+  for (const auto& [errno_value, error] : rows) {
+    EXPECT_EQ(error_from_errno(errno_value), error) << std::strerror(errno_value);
+    EXPECT_EQ(error_name(error), strerrorname_np(errno_value));
   }
 }
 
 TEST(Error, B0_4_OtherErrnosBecomeEinval) {
-  for (const int host : {EBADF, ESRCH, EDQUOT, ENOTSUP, 0, -1, 100000}) {
-    EXPECT_EQ(error_from_errno(host), Error::kInval) << host;
+  for (const int errno_value : {EBADF, ESRCH, EDQUOT, ENOTSUP, 0, -1, 100000}) {
+    EXPECT_EQ(error_from_errno(errno_value), Error::kInval) << errno_value;
   }
 }
 

@@ -28,11 +28,11 @@ TEST(Escape, EscapesTerminalAndBidiControlBytes) {
 
 TEST(Escape, EveryByteRoundTripsAsPrintableText) {
   for (int c = 0; c < 256; ++c) {
-    const std::string one(1, static_cast<char>(c));
-    const std::string shown = escaped(one);
-    EXPECT_LE(shown.size(), 4U);
-    for (const char out : shown) EXPECT_TRUE(out >= ' ' && out <= '~') << c;
-    EXPECT_EQ(unescape(shown), one) << c;
+    const std::string input(1, static_cast<char>(c));
+    const std::string text = escaped(input);
+    EXPECT_LE(text.size(), 4U);
+    for (const char out : text) EXPECT_TRUE(out >= ' ' && out <= '~') << c;
+    EXPECT_EQ(unescape(text), input) << c;
   }
 }
 

@@ -34,7 +34,7 @@ struct Exchange {
   std::vector<SampleFrame> frames;
 };
 
-Exchange call(MessageType type, std::string_view request, std::string_view reply,
+Exchange request_and_reply(MessageType type, std::string_view request, std::string_view reply,
               std::uint32_t tx_id = 0) {
   return {type, {{type, 0x01020304, tx_id, request}, {type, 0x01020304, tx_id, reply}}};
 }
@@ -43,51 +43,51 @@ std::vector<Exchange> exchanges() {
   using enum MessageType;
   const std::string_view ok = bytes("OK\0");
   return {
-      call(kControl,
+      request_and_reply(kControl,
            bytes("quota\0set\0nodes\0"
                  "2000\0"),
            ok),
-      call(kDirectory, bytes("/tool\0"), bytes("xenstored\0vxs\0")),
-      call(kRead, bytes("/x\0"), bytes("raw \xff value\0with NUL"), 7),
-      call(kGetPerms, bytes("@releaseDomain\0"), bytes("n0\0r32757\0")),
-      call(kWatch,
+      request_and_reply(kDirectory, bytes("/tool\0"), bytes("xenstored\0vxs\0")),
+      request_and_reply(kRead, bytes("/x\0"), bytes("raw \xff value\0with NUL"), 7),
+      request_and_reply(kGetPerms, bytes("@releaseDomain\0"), bytes("n0\0r32757\0")),
+      request_and_reply(kWatch,
            bytes("device\0token\0"
                  "2\0"),
            ok),
-      call(kUnwatch, bytes("device\0\0"), ok),
-      call(kTransactionStart, bytes("\0"), bytes("4294967295\0")),
-      call(kTransactionEnd, bytes("T\0"), ok, 0xffffffff),
-      call(kIntroduce,
+      request_and_reply(kUnwatch, bytes("device\0\0"), ok),
+      request_and_reply(kTransactionStart, bytes("\0"), bytes("4294967295\0")),
+      request_and_reply(kTransactionEnd, bytes("T\0"), ok, 0xffffffff),
+      request_and_reply(kIntroduce,
            bytes("5\0"
                  "1044476\0"
                  "2\0"),
            ok),
-      call(kRelease, bytes("5\0"), ok),
-      call(kGetDomainPath, bytes("007\0"), bytes("/local/domain/7\0")),
-      call(kWrite, bytes("/x\0value"), ok, 1),
-      call(kMkdir, bytes("/x/y\0"), ok),
-      call(kRm, bytes("/x\0"), ok),
-      call(kSetPerms, bytes("/x\0n5\0r0x7\0"), ok),
+      request_and_reply(kRelease, bytes("5\0"), ok),
+      request_and_reply(kGetDomainPath, bytes("007\0"), bytes("/local/domain/7\0")),
+      request_and_reply(kWrite, bytes("/x\0value"), ok, 1),
+      request_and_reply(kMkdir, bytes("/x/y\0"), ok),
+      request_and_reply(kRm, bytes("/x\0"), ok),
+      request_and_reply(kSetPerms, bytes("/x\0n5\0r0x7\0"), ok),
       {kWatchEvent, {{kWatchEvent, 0, 0, bytes("device/vif/0/state\0token\0")}}},
       {kError, {{kRead, 9, 3, bytes("/missing\0")}, {kError, 9, 3, bytes("ENOENT\0")}}},
-      call(kIsDomainIntroduced, bytes("32752\0"), bytes("T\0")),
-      call(kResume, bytes("5\0"), ok),
-      call(kSetTarget,
+      request_and_reply(kIsDomainIntroduced, bytes("32752\0"), bytes("T\0")),
+      request_and_reply(kResume, bytes("5\0"), ok),
+      request_and_reply(kSetTarget,
            bytes("6\0"
                  "5\0"),
            ok),
-      call(kResetWatches, bytes("\0"), ok),
-      call(kDirectoryPart,
+      request_and_reply(kResetWatches, bytes("\0"), ok),
+      request_and_reply(kDirectoryPart,
            bytes("/x\0"
                  "0\0"),
            bytes("42\0a\0b\0\0")),
-      call(kGetFeature, bytes(""), bytes("14\0")),
-      call(kSetFeature,
+      request_and_reply(kGetFeature, bytes(""), bytes("14\0")),
+      request_and_reply(kSetFeature,
            bytes("5\0"
                  "6\0"),
            ok),
-      call(kGetQuota, bytes("5\0nodes\0"), bytes("1000\0")),
-      call(kSetQuota,
+      request_and_reply(kGetQuota, bytes("5\0nodes\0"), bytes("1000\0")),
+      request_and_reply(kSetQuota,
            bytes("5\0nodes\0"
                  "0\0"),
            ok),
@@ -128,16 +128,16 @@ std::string describe(std::string_view encoded) {
   return out;
 }
 
-void store(const std::filesystem::path& file, std::string_view content) {
+void write_file(const std::filesystem::path& file, std::string_view content) {
   std::ofstream out(file, std::ios::binary | std::ios::trunc);
   out.write(content.data(), static_cast<std::streamsize>(content.size()));
   ASSERT_TRUE(out.flush()) << file;
 }
 
-const std::filesystem::path kGolden =
+const std::filesystem::path kGoldenDirectory =
     std::filesystem::path(std::getenv("VXS_SOURCE_DIR")) / "tests/protocol/golden";
 
-bool is_accepting() {
+bool should_update_golden_files() {
   const char* const accept = std::getenv("VXS_ACCEPT");
   return accept != nullptr && std::string_view(accept) == "1";
 }
@@ -149,13 +149,13 @@ TEST(GoldenFrames, A5_EveryMessageTypeMatchesGoldenFile) {
     const std::string name = file_name(exchange.type);
     SCOPED_TRACE(name);
     const std::string encoded = encode(exchange);
-    if (is_accepting()) {
-      store(kGolden / (name + ".bin"), encoded);
-      store(kGolden / (name + ".txt"), describe(encoded));
+    if (should_update_golden_files()) {
+      write_file(kGoldenDirectory / (name + ".bin"), encoded);
+      write_file(kGoldenDirectory / (name + ".txt"), describe(encoded));
     }
-    const std::string golden = support::contents(kGolden / (name + ".bin"));
+    const std::string golden = support::contents(kGoldenDirectory / (name + ".bin"));
     EXPECT_EQ(escaped(encoded), escaped(golden));
-    EXPECT_EQ(describe(golden), support::contents(kGolden / (name + ".txt")));
+    EXPECT_EQ(describe(golden), support::contents(kGoldenDirectory / (name + ".txt")));
   }
 }
 
@@ -167,7 +167,7 @@ TEST(GoldenFrames, A5_EveryMessageTypeHasGoldenFiles) {
     expected.insert(file_name(static_cast<MessageType>(type)) + ".txt");
   }
   std::set<std::string> found;
-  for (const auto& entry : std::filesystem::directory_iterator(kGolden)) {
+  for (const auto& entry : std::filesystem::directory_iterator(kGoldenDirectory)) {
     found.insert(entry.path().filename());
   }
   EXPECT_EQ(found, expected);

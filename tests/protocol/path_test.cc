@@ -106,9 +106,9 @@ TEST(Path, C5_GuestLimitIs2048Bytes) {
 
 TEST(Path, C5_DomainPrefixIsNotCounted) {
   for (const std::string prefix : {"/local/domain/1/", "/local/domain/65535/"}) {
-    const std::size_t most = prefix.size() + 2048;
-    EXPECT_EQ(canonical(path_of_length(prefix, most)).size(), most);
-    EXPECT_EQ(canonical(path_of_length(prefix, most + 1)), "EINVAL");
+    const std::size_t max_length = prefix.size() + 2048;
+    EXPECT_EQ(canonical(path_of_length(prefix, max_length)).size(), max_length);
+    EXPECT_EQ(canonical(path_of_length(prefix, max_length + 1)), "EINVAL");
   }
   EXPECT_EQ(canonical(path_of_length("a", 2048)).size(), 2048U + 16U);
   EXPECT_EQ(canonical(path_of_length("a", 2049)), "EINVAL");
@@ -117,10 +117,10 @@ TEST(Path, C5_DomainPrefixIsNotCounted) {
 TEST(Path, C5_DomainPrefixRequiresOneToFiveDigits) {
   EXPECT_EQ(guest_path_length("/local/domain/12345/a"), 1U);
   EXPECT_EQ(guest_path_length("/local/domain/99999/a/b"), 3U);
-  for (const std::string_view whole :
+  for (const std::string_view unprefixed :
        {"/local/domain/123456/a", "/local/domain/x/a", "/local/domain/5", "/local/domain/5x/a",
         "/local/domain//a", "/local/domain", "/local/domains/5/a", "/a/local/domain/5/a", "/"}) {
-    EXPECT_EQ(guest_path_length(whole), whole.size()) << whole;
+    EXPECT_EQ(guest_path_length(unprefixed), unprefixed.size()) << unprefixed;
   }
 }
 

@@ -9,7 +9,7 @@
 #include "protocol/path.hh"
 #include "protocol/permissions.hh"
 #include "protocol/wire.hh"
-#include "tests/protocol/plain_path_rules.hh"
+#include "tests/protocol/reference_path_rules.hh"
 
 namespace vxs::protocol {
 namespace {
@@ -37,9 +37,9 @@ rc::Gen<std::string> pathlike() {
        {1, rc::gen::just(std::string(1000, 'x'))}});
   return rc::gen::map(rc::gen::container<std::vector<std::string>>(piece),
                       [](const std::vector<std::string>& pieces) {
-                        std::string all;
-                        for (const std::string& one : pieces) all += one;
-                        return all;
+                        std::string joined;
+                        for (const std::string& part : pieces) joined += part;
+                        return joined;
                       });
 }
 
@@ -55,7 +55,7 @@ rc::Gen<PathContext> any_context() {
 
 /// Decodes a stream that arrives in fragments of the given sizes. Like a connection, it appends
 /// each fragment to a buffer, consumes the complete frames and retains the remainder.
-std::vector<OwnedFrame> decode_in_pieces(std::string_view stream, std::vector<std::size_t> sizes) {
+std::vector<OwnedFrame> decode_fragmented(std::string_view stream, std::vector<std::size_t> sizes) {
   std::vector<OwnedFrame> frames;
   std::string buffered;
   sizes.push_back(stream.size());
@@ -104,28 +104,28 @@ RC_GTEST_PROP(WireProperty, A10_FragmentationDoesNotAffectDecoding, ()) {
   }
   const auto sizes =
       *rc::gen::container<std::vector<std::size_t>>(rc::gen::inRange<std::size_t>(0, 30));
-  RC_ASSERT(decode_in_pieces(stream, sizes) == sent);
-  RC_ASSERT(decode_in_pieces(stream, {}) == sent);
+  RC_ASSERT(decode_fragmented(stream, sizes) == sent);
+  RC_ASSERT(decode_fragmented(stream, {}) == sent);
 }
 
 RC_GTEST_PROP(EscapeProperty, EscapingRoundTrips, ()) {
   const std::string raw = *any_bytes(200);
-  const std::string shown = escaped(raw);
-  for (const char c : shown) RC_ASSERT(c >= ' ' && c <= '~');
-  RC_ASSERT(unescape(shown) == raw);
+  const std::string text = escaped(raw);
+  for (const char c : text) RC_ASSERT(c >= ' ' && c <= '~');
+  RC_ASSERT(unescape(text) == raw);
 }
 
 RC_GTEST_PROP(PathProperty, C4_CanonicalisationIsIdempotent, ()) {
   const std::string raw = *pathlike();
   const PathContext context = *any_context();
   std::string scratch;
-  const auto once = canonicalize_path(raw, context, scratch);
-  RC_CLASSIFY(once.has_value());
-  if (!once) {
-    RC_ASSERT(once.error() == Error::kInval);
+  const auto canonical = canonicalize_path(raw, context, scratch);
+  RC_CLASSIFY(canonical.has_value());
+  if (!canonical) {
+    RC_ASSERT(canonical.error() == Error::kInval);
     return;
   }
-  const std::string first(*once);
+  const std::string first(*canonical);
   RC_ASSERT(canonicalize_path(first, context, scratch).value() == first);
 }
 
@@ -145,7 +145,7 @@ RC_GTEST_PROP(PathProperty, C2_ComponentsAndParentsAreConsistentWithPath, ()) {
   }
   RC_ASSERT((joined.empty() ? "/" : joined) == *path);
   std::size_t steps = 0;
-  for (std::string_view at = *path; at != "/"; at = parent_path(at)) ++steps;
+  for (std::string_view current = *path; current != "/"; current = parent_path(current)) ++steps;
   RC_ASSERT(steps == count);
 }
 
@@ -153,7 +153,7 @@ RC_GTEST_PROP(PathProperty, C5_MatchesReferenceImplementation, ()) {
   const std::string raw = *pathlike();
   const PathContext context = *any_context();
   std::string scratch;
-  RC_ASSERT(canonicalize_path(raw, context, scratch).has_value() == is_valid_plainly(raw, context));
+  RC_ASSERT(canonicalize_path(raw, context, scratch).has_value() == reference_is_valid_path(raw, context));
 }
 
 RC_GTEST_PROP(PermissionsProperty, B8_3_PermissionListRoundTrips, ()) {
@@ -175,7 +175,7 @@ RC_GTEST_PROP(ArgumentsProperty, B0_7_JoinedStringsMatchPayload, ()) {
   RC_ASSERT(strings.count == count_strings(payload));
   std::string joined;
   for (std::size_t i = 0; i < std::min<std::size_t>(strings.count, 4); ++i) {
-    joined.append(strings.at[i]).push_back('\0');
+    joined.append(strings.items[i]).push_back('\0');
   }
   RC_ASSERT(payload.starts_with(joined));
   RC_ASSERT(one_argument(payload).has_value() == (strings.count == 1 && payload.back() == '\0'));
@@ -187,8 +187,8 @@ RC_GTEST_PROP(ArgumentsProperty, B14_DecimalNumbersRoundTrip, ()) {
   RC_ASSERT(parse_decimal(text, ~std::uint64_t{0}) == value);
   RC_ASSERT(parse_decimal(text, value) == value);
   if (value > 0) RC_ASSERT(!parse_decimal(text, value - 1).has_value());
-  const auto small = *rc::gen::arbitrary<std::int64_t>();
-  RC_ASSERT(parse_lenient(std::to_string(small)) == small);
+  const auto signed_value = *rc::gen::arbitrary<std::int64_t>();
+  RC_ASSERT(parse_lenient(std::to_string(signed_value)) == signed_value);
 }
 
 }  // namespace

@@ -37,23 +37,23 @@ TEST(Wire, A5_AppendedFramePreservesIds) {
 }
 
 TEST(Wire, A6_PayloadLimitIs4096Bytes) {
-  const std::string most(kMaxPayload, 'x');
-  const std::string legal = frame(4096, most);
+  const std::string max_payload(kMaxPayload, 'x');
+  const std::string legal = frame(4096, max_payload);
   EXPECT_EQ(decode_frame(legal).status, DecodeStatus::kFrame);
-  EXPECT_EQ(decode_frame(legal).payload, most);
-  EXPECT_EQ(decode_frame(frame(4097, most + "x")).status, DecodeStatus::kTooLong);
+  EXPECT_EQ(decode_frame(legal).payload, max_payload);
+  EXPECT_EQ(decode_frame(frame(4097, max_payload + "x")).status, DecodeStatus::kTooLong);
 }
 
 // A large DIRECTORY reply, if the configuration allows it, must remain decodable in the output
 // queue, including by the next daemon process.
 TEST(Wire, B0_6_OutgoingFramesMayHoldLargeDirectoryReplies) {
-  const std::string payload(kMaxLongDirectory, 'x');
+  const std::string payload(kMaxLargeDirectoryReply, 'x');
   const auto header = encode_header({1, 2, 3, static_cast<std::uint32_t>(payload.size())});
   const std::string bytes = std::string(header.data(), header.size()) + payload;
-  EXPECT_EQ(decode_own_frame(bytes).payload, payload);
+  EXPECT_EQ(decode_outgoing_frame(bytes).payload, payload);
   EXPECT_EQ(decode_frame(bytes).status, DecodeStatus::kTooLong);
   const auto longer = encode_header({1, 2, 3, static_cast<std::uint32_t>(payload.size() + 1)});
-  EXPECT_EQ(decode_own_frame({longer.data(), longer.size()}).status, DecodeStatus::kTooLong);
+  EXPECT_EQ(decode_outgoing_frame({longer.data(), longer.size()}).status, DecodeStatus::kTooLong);
 }
 
 TEST(Wire, A7_DetectsOversizedFrameFromHeader) {
@@ -68,41 +68,41 @@ TEST(Wire, A7_DetectsOversizedFrameFromHeader) {
 }
 
 TEST(Wire, A6_ValidatesOnlyLength) {
-  std::string bytes_in = frame(0, "");
-  const std::uint32_t strange = 0xdeadbeef;
-  std::memcpy(bytes_in.data(), &strange, sizeof(strange));
-  const DecodeResult result = decode_frame(bytes_in);
+  std::string input = frame(0, "");
+  const std::uint32_t unknown_type = 0xdeadbeef;
+  std::memcpy(input.data(), &unknown_type, sizeof(unknown_type));
+  const DecodeResult result = decode_frame(input);
   EXPECT_EQ(result.status, DecodeStatus::kFrame);
-  EXPECT_EQ(result.header.type, strange);
+  EXPECT_EQ(result.header.type, unknown_type);
 }
 
 TEST(Wire, A9_HeaderWithEmptyPayloadIsCompleteFrame) {
-  const std::string whole = frame(0, "");
-  const DecodeResult result = decode_frame(whole);
+  const std::string encoded = frame(0, "");
+  const DecodeResult result = decode_frame(encoded);
   ASSERT_EQ(result.status, DecodeStatus::kFrame);
   EXPECT_TRUE(result.payload.empty());
   EXPECT_EQ(result.consumed, kHeaderSize);
 }
 
 TEST(Wire, A10_PartialFrameReportsMissingBytes) {
-  const std::string whole = frame(3, "abc");
-  for (std::size_t have = 0; have < whole.size(); ++have) {
-    const DecodeResult result = decode_frame(std::string_view(whole).substr(0, have));
-    EXPECT_EQ(result.status, DecodeStatus::kNeedMore) << have;
-    EXPECT_EQ(result.missing, (have < kHeaderSize ? kHeaderSize : whole.size()) - have);
+  const std::string encoded = frame(3, "abc");
+  for (std::size_t available = 0; available < encoded.size(); ++available) {
+    const DecodeResult result = decode_frame(std::string_view(encoded).substr(0, available));
+    EXPECT_EQ(result.status, DecodeStatus::kNeedMore) << available;
+    EXPECT_EQ(result.missing, (available < kHeaderSize ? kHeaderSize : encoded.size()) - available);
     EXPECT_EQ(result.consumed, 0U);
   }
 }
 
 TEST(Wire, A10_DoesNotConsumeBytesAfterFrame) {
-  const std::string whole = frame(3, "abc") + frame(1, "d");
-  const DecodeResult first = decode_frame(whole);
+  const std::string encoded = frame(3, "abc") + frame(1, "d");
+  const DecodeResult first = decode_frame(encoded);
   ASSERT_EQ(first.status, DecodeStatus::kFrame);
   EXPECT_EQ(first.payload, "abc");
-  const DecodeResult second = decode_frame(std::string_view(whole).substr(first.consumed));
+  const DecodeResult second = decode_frame(std::string_view(encoded).substr(first.consumed));
   ASSERT_EQ(second.status, DecodeStatus::kFrame);
   EXPECT_EQ(second.payload, "d");
-  EXPECT_EQ(first.consumed + second.consumed, whole.size());
+  EXPECT_EQ(first.consumed + second.consumed, encoded.size());
 }
 
 TEST(Wire, B0_6_RejectsOversizedReplyWithoutAppending) {

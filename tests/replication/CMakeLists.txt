@@ -1,14 +1,14 @@
 # In-memory tests of the replication logic and, if the etcd client is built, tests against real etcd
 # servers.
 vxs_test(replication_test
-  SOURCES copier_test.cc writer_test.cc
+  SOURCES journal_mirror_test.cc leader_test.cc
   LINK vxs_replication fuzz_support)
 
 vxs_library(vxs_simulation OPTIMISED SOURCES simulation.cc ../fuzz/memory_env.cc LINK vxs_replication)
 vxs_test(replication_simulation_test SOURCES simulation_test.cc LINK vxs_simulation PARTS 5)
 
 vxs_test(replication_vms_test
-  SOURCES host_domains_test.cc vm_list_test.cc
+  SOURCES domain_monitor_test.cc vm_list_test.cc
   LINK vxs_replication vxs_test_support
   TIMEOUT 60)
 add_dependencies(replication_vms_test fakexen vxenstored)
@@ -29,7 +29,7 @@ if(TARGET vxs_etcd)
     LINK vxs_etcd_test_support vxs_replication
     TIMEOUT 120 PARTS 2)
   vxs_test(replication_etcd_shared_test
-    SOURCES load.cc shared_host.cc shared_test.cc tcp_proxy.cc
+    SOURCES load_generator.cc ha_host.cc ha_store_test.cc tcp_proxy.cc
     LINK vxs_etcd_test_support vxs_replication
     TIMEOUT 120 PARTS 2)
   add_dependencies(replication_etcd_shared_test vxenstored vxenstored-supervise vxenstored-replicate vxs)
@@ -37,7 +37,7 @@ if(TARGET vxs_etcd)
   # This test checks timing thresholds, which are meaningless in a sanitizer build.
   if(VXS_SANITIZE STREQUAL "")
     vxs_test(replication_etcd_takeover_test
-      SOURCES large_store_test.cc load.cc shared_host.cc tcp_proxy.cc
+      SOURCES large_store_test.cc load_generator.cc ha_host.cc tcp_proxy.cc
       LINK vxs_etcd_test_support vxs_replication vxs_bench
       TIMEOUT 120)
     add_dependencies(replication_etcd_takeover_test vxenstored vxenstored-supervise vxenstored-replicate)

@@ -10,7 +10,7 @@
 #include "tests/replication/replicate.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -25,7 +25,7 @@ using testing::HasSubstr;
 class Archive : public testing::Test {
  protected:
   // Runs the script for the host's own history, as the systemd unit does.
-  Ended push(const VxenstoredProcess& host, const std::string& archive) {
+  CompletedProcess push(const VxenstoredProcess& host, const std::string& archive) {
     return run_program({"/usr/bin/env", "ARCHIVE=" + archive, "HISTORY=" + host.history_dir(),
                         required_env("VXS_SOURCE_DIR") + "/systemd/vxenstored-archive"});
   }
@@ -34,16 +34,16 @@ class Archive : public testing::Test {
     return run_program(arguments).out;
   }
   // Runs the script for the history of an HA store.
-  Ended share(const std::string& history) {
+  CompletedProcess sync_ha(const std::string& history) {
     return run_program({"/usr/bin/env", "HA_ARCHIVE=" + url_, "HA_HISTORY=" + history,
                         required_env("VXS_SOURCE_DIR") + "/systemd/vxenstored-archive"});
   }
   // Writes `value` to /a and waits until the change is in the history.
-  static void change(const VxenstoredProcess& host, const std::string& value) {
+  static void write_and_wait(const VxenstoredProcess& host, const std::string& value) {
     WireClient client(host.socket_path());
     ASSERT_EQ(write(client, "/a", value), "");
     ASSERT_TRUE(eventually([&] {
-      look(client);
+      request_history_publish(client);
       return git(host.history_dir(), {"show", "main:a"}) == value + "\n";
     }));
   }
@@ -55,23 +55,23 @@ class Archive : public testing::Test {
 TEST_F(Archive, PushesUnrelatedHistoryToNewBranch) {
   ASSERT_EQ(run_program({"/usr/bin/git", "init", "--quiet", "--bare", server_}).exit_code, 0);
   const VxenstoredProcess host, other;
-  change(host, "one");
+  write_and_wait(host, "one");
   ASSERT_EQ(push(host, url_).err, "");
-  change(host, "two");
+  write_and_wait(host, "two");
   ASSERT_EQ(push(host, url_).err, "");
-  const std::string ours = git(host.history_dir(), {"rev-parse", "main"});
-  EXPECT_EQ(git(server_, {"rev-parse", "main"}), ours);
+  const std::string host_head = git(host.history_dir(), {"rev-parse", "main"});
+  EXPECT_EQ(git(server_, {"rev-parse", "main"}), host_head);
   EXPECT_EQ(git(server_, {"fsck", "--strict"}), "");
 
   // A reinstalled host, or a second host with the same URL, must not overwrite the existing
   // history.
-  change(other, "three");
-  const Ended first = push(other, url_);
+  write_and_wait(other, "three");
+  const CompletedProcess first = push(other, url_);
   EXPECT_EQ(first.exit_code, 0);
   EXPECT_THAT(first.err, AllOf(HasSubstr("another history"), HasSubstr("new branch main-2")));
-  change(other, "four");
+  write_and_wait(other, "four");
   EXPECT_EQ(push(other, url_).err, "");
-  EXPECT_EQ(git(server_, {"rev-parse", "main"}), ours);
+  EXPECT_EQ(git(server_, {"rev-parse", "main"}), host_head);
   EXPECT_EQ(git(server_, {"for-each-ref", "--format=%(objectname)", "refs/heads/main-*"}),
             git(other.history_dir(), {"rev-parse", "main"}));
 }
@@ -79,52 +79,52 @@ TEST_F(Archive, PushesUnrelatedHistoryToNewBranch) {
 // Two hosts have served the store, and the second one never fetched the first one's last commits.
 TEST_F(Archive, HaArchiveKeepsBothHistoriesAndStandbyFetchesNewest) {
   ASSERT_EQ(run_program({"/usr/bin/git", "init", "--quiet", "--bare", server_}).exit_code, 0);
-  const auto share = [&](const VxenstoredProcess& host) {
-    return Archive::share(host.history_dir()).err;
+  const auto sync_ha = [&](const VxenstoredProcess& host) {
+    return Archive::sync_ha(host.history_dir()).err;
   };
-  const auto newest = [](const VxenstoredProcess& host) {
+  const auto head = [](const VxenstoredProcess& host) {
     return git(host.history_dir(), {"rev-parse", "main"});
   };
   VxenstoredProcess first;
   const VxenstoredProcess second;
-  change(first, "one");
-  EXPECT_EQ(share(first), "");
-  change(second, "two");
-  EXPECT_THAT(share(second), HasSubstr("pushing to new branch main-2"));
-  change(second, "three");
-  EXPECT_EQ(share(second), "");
-  EXPECT_EQ(git(server_, {"rev-parse", "main"}), newest(first));
+  write_and_wait(first, "one");
+  EXPECT_EQ(sync_ha(first), "");
+  write_and_wait(second, "two");
+  EXPECT_THAT(sync_ha(second), HasSubstr("pushing to new branch main-2"));
+  write_and_wait(second, "three");
+  EXPECT_EQ(sync_ha(second), "");
+  EXPECT_EQ(git(server_, {"rev-parse", "main"}), head(first));
   EXPECT_EQ(git(server_, {"for-each-ref", "--format=%(objectname)", "refs/heads/main-*"}),
-            newest(second));
+            head(second));
 
   // The history of a running daemon is never modified, and unpushed commits are pushed before
   // fetching.
-  change(first, "four");
-  const std::string last = newest(first);
-  EXPECT_EQ(share(first), "");
-  EXPECT_EQ(newest(first), last);
+  write_and_wait(first, "four");
+  const std::string last = head(first);
+  EXPECT_EQ(sync_ha(first), "");
+  EXPECT_EQ(head(first), last);
   first.kill9();
   std::this_thread::sleep_for(std::chrono::seconds(1));  // commit times have 1 s resolution
-  change(second, "five");
-  EXPECT_EQ(share(second), "");
-  EXPECT_EQ(share(first), "");
-  EXPECT_EQ(newest(first), newest(second));
+  write_and_wait(second, "five");
+  EXPECT_EQ(sync_ha(second), "");
+  EXPECT_EQ(sync_ha(first), "");
+  EXPECT_EQ(head(first), head(second));
   EXPECT_EQ(git(server_, {"rev-parse", "main"}), last);
 }
 
 TEST_F(Archive, ReportsConfigurationAndConnectionErrors) {
   const VxenstoredProcess host;
-  change(host, "one");
-  const auto fails = [&](const std::string& archive, int exit_code, const char* why) {
-    const Ended ended = push(host, archive);
-    EXPECT_EQ(ended.exit_code, exit_code) << archive;
-    EXPECT_THAT(ended.err, HasSubstr(why)) << archive;
+  write_and_wait(host, "one");
+  const auto expect_failure = [&](const std::string& archive, int exit_code, const char* message) {
+    const CompletedProcess result = push(host, archive);
+    EXPECT_EQ(result.exit_code, exit_code) << archive;
+    EXPECT_THAT(result.err, HasSubstr(message)) << archive;
   };
-  fails("", 2, "no Git server is configured: set ARCHIVE=URL");
-  fails("host-a", 2, "invalid ARCHIVE 'host-a': expected");
-  fails("--upload-pack=x", 2, "invalid ARCHIVE '--upload-pack=x': expected");
-  fails("https://me:secret@archive/a.git", 2, "the URL contains a password");
-  fails(url_, 1, ("cannot list the refs of " + url_ + ": ").c_str());
+  expect_failure("", 2, "no Git server is configured: set ARCHIVE=URL");
+  expect_failure("host-a", 2, "invalid ARCHIVE 'host-a': expected");
+  expect_failure("--upload-pack=x", 2, "invalid ARCHIVE '--upload-pack=x': expected");
+  expect_failure("https://me:secret@archive/a.git", 2, "the URL contains a password");
+  expect_failure(url_, 1, ("cannot list the refs of " + url_ + ": ").c_str());
 }
 
 TEST(ReplicationUnits, PassSystemdVerifyAndUseValidCommands) {
@@ -137,7 +137,7 @@ TEST(ReplicationUnits, PassSystemdVerifyAndUseValidCommands) {
     const std::string text = support::contents(required_env("VXS_SOURCE_DIR") + "/systemd/" + unit);
     ASSERT_THAT(text, HasSubstr("Description=")) << unit;
     if (std::smatch match; std::regex_search(text, match, command) && match[2].matched) {
-      const Ended help = run_program({match[1], match[2].str().substr(1), "--help"});
+      const CompletedProcess help = run_program({match[1], match[2].str().substr(1), "--help"});
       EXPECT_EQ(help.exit_code, 0) << help.err;
     }
     // Replace the command, because systemd-analyze checks that the executable exists.
@@ -146,9 +146,9 @@ TEST(ReplicationUnits, PassSystemdVerifyAndUseValidCommands) {
     verify.push_back(dir.path() + "/" + unit);
   }
   if (access(verify[0].c_str(), X_OK) != 0) GTEST_SKIP() << "systemd-analyze is not installed";
-  const Ended verified = run_program(verify);
-  EXPECT_EQ(verified.exit_code, 0) << verified.err;
-  EXPECT_EQ(verified.err, "");
+  const CompletedProcess result = run_program(verify);
+  EXPECT_EQ(result.exit_code, 0) << result.err;
+  EXPECT_EQ(result.err, "");
 }
 
 }  // namespace

@@ -13,7 +13,7 @@
 #include "tests/replication/replicate.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::test {
 namespace {
@@ -31,52 +31,52 @@ bool is_free(int port) {
   return free;
 }
 
-class PatientClient final : public replication::Etcd {
+class RetryingClient final : public replication::Etcd {
  public:
-  explicit PatientClient(std::unique_ptr<Etcd> client) : client_(std::move(client)) {}
+  explicit RetryingClient(std::unique_ptr<Etcd> client) : client_(std::move(client)) {}
 
-  tl::expected<replication::Page, std::string> read(const replication::Read& wanted) override {
+  tl::expected<replication::Page, std::string> read(const replication::ReadRequest& query) override {
     tl::expected<replication::Page, std::string> page;
     support::eventually([&] {
-      page = client_->read(wanted);
-      return page || !is_late(page.error());
+      page = client_->read(query);
+      return page || !is_etcd_timeout(page.error());
     });
     return page;
   }
 
-  replication::Committed commit(const replication::Transaction& transaction) override {
-    using Outcome = replication::Committed::Outcome;
-    replication::Committed committed;
-    int tries = 0;
+  replication::CommitResult commit(const replication::Transaction& transaction) override {
+    using Outcome = replication::CommitResult::Outcome;
+    replication::CommitResult result;
+    int attempts = 0;
     support::eventually([&] {
-      ++tries;
-      committed = client_->commit(transaction);
-      return !is_late(committed.error);
+      ++attempts;
+      result = client_->commit(transaction);
+      return !is_etcd_timeout(result.error);
     });
-    if (tries == 1 || committed.outcome != Outcome::kRefused) return committed;
+    if (attempts == 1 || result.outcome != Outcome::kGuardFailed) return result;
     // An attempt that timed out may have committed. If so, the guard key has the value that it
     // wrote.
     const auto guard = read({.from = transaction.guard});
-    if (!guard || guard->keys.empty()) return committed;
+    if (!guard || guard->keys.empty()) return result;
     const replication::KeyValue& found = guard->keys.front();
-    const bool is_done = std::ranges::any_of(transaction.puts, [&](const auto& put) {
+    const bool was_committed = std::ranges::any_of(transaction.puts, [&](const auto& put) {
       return put.key == found.key && put.value == found.value;
     });
-    if (is_done) committed = {.outcome = Outcome::kDone, .revision = found.revision};
-    return committed;
+    if (was_committed) result = {.outcome = Outcome::kCommitted, .revision = found.revision};
+    return result;
   }
 
   tl::expected<void, std::string> compact(std::int64_t revision) override {
-    tl::expected<void, std::string> done;
-    int tries = 0;
+    tl::expected<void, std::string> result;
+    int attempts = 0;
     support::eventually([&] {
-      ++tries;
-      done = client_->compact(revision);
-      return done || !is_late(done.error());
+      ++attempts;
+      result = client_->compact(revision);
+      return result || !is_etcd_timeout(result.error());
     });
     // An attempt that timed out may have succeeded.
-    if (tries > 1 && !done && done.error().find("compacted") != std::string::npos) return {};
-    return done;
+    if (attempts > 1 && !result && result.error().find("compacted") != std::string::npos) return {};
+    return result;
   }
 
  private:
@@ -98,12 +98,12 @@ EtcdCluster::EtcdCluster(int members, std::vector<std::string> arguments) : dir_
   support::require_program("/usr/bin/etcd", "apt install etcd-server");
   const bool tls =
       std::find(arguments.begin(), arguments.end(), "--client-cert-auth") != arguments.end();
-  std::string all;
+  std::string initial_cluster;
   std::vector<std::string> peers;
   for (int i = 0; i < members; ++i) {
     addresses_.push_back(fmt::format("{}://127.0.0.1:{}", tls ? "https" : "http", free_port()));
     peers.push_back(fmt::format("http://127.0.0.1:{}", free_port()));
-    all += fmt::format("{}m{}={}", i == 0 ? "" : ",", i, peers.back());
+    initial_cluster += fmt::format("{}m{}={}", i == 0 ? "" : ",", i, peers.back());
   }
   for (std::size_t i = 0; i < peers.size(); ++i) {
     const std::string name = fmt::format("m{}", i);
@@ -122,7 +122,7 @@ EtcdCluster::EtcdCluster(int members, std::vector<std::string> arguments) : dir_
                     "--initial-advertise-peer-urls",
                     peers[i],
                     "--initial-cluster",
-                    all,
+                    initial_cluster,
                     "--log-level",
                     "error"};
     command.argv.insert(command.argv.end(), arguments.begin(), arguments.end());
@@ -148,13 +148,13 @@ void EtcdCluster::restart(std::size_t member) {
 std::size_t EtcdCluster::leader() const {
   std::size_t found = addresses_.size();
   support::eventually([&] {
-    const std::string all = etcdctl({"endpoint", "status"});
+    const std::string status = etcdctl({"endpoint", "status"});
     for (std::size_t i = 0; i < addresses_.size(); ++i) {
       // Example line: "http://127.0.0.1:20001, 8e9e05c52164694d, 3.4.23, 20 kB, true, ..."
-      const std::size_t line = all.find(addresses_[i] + ",");
+      const std::size_t line = status.find(addresses_[i] + ",");
       if (line == std::string::npos) continue;
-      const std::string_view words = std::string_view(all).substr(line);
-      if (words.substr(0, words.find('\n')).find("B, true, ") != std::string::npos) found = i;
+      const std::string_view remainder = std::string_view(status).substr(line);
+      if (remainder.substr(0, remainder.find('\n')).find("B, true, ") != std::string::npos) found = i;
     }
     return found < addresses_.size();
   });
@@ -164,54 +164,54 @@ std::size_t EtcdCluster::leader() const {
 void EtcdCluster::fill() const {
   const auto client = connect();
   // On a loaded machine, writing a larger value would exceed the client's timeout.
-  const std::string much(1 << 18, 'x');
+  const std::string filler(1 << 18, 'x');
   const bool is_full = support::eventually(
       [&] {
-        const auto done = client->commit(
-            {.guard = "/none", .guard_revision = 0, .removed = {}, .puts = {{"/filler", much}}});
-        return done.error.find("space exceeded") != std::string::npos;
+        const auto result = client->commit(
+            {.guard = "/none", .guard_revision = 0, .deleted_prefixes = {}, .puts = {{"/filler", filler}}});
+        return result.error.find("space exceeded") != std::string::npos;
       },
-      3 * support::kPatience);
+      3 * support::kDefaultTimeout);
   if (!is_full) throw std::runtime_error("cannot fill the etcd database");
 }
 
-void EtcdCluster::make_room() const {
+void EtcdCluster::reclaim_space() const {
   const auto client = connect();
-  const std::uint64_t full = largest_database();
+  const std::uint64_t full_size = max_database_size();
   // Members apply a compaction at different times. A member that is defragmented before it has
   // compacted soon fills up again, so repeat until every database has shrunk.
-  const bool has_room = support::eventually([&] {
+  const bool has_space = support::eventually([&] {
     const auto page = client->read({.from = "ready"});
     if (!page) return false;
     (void)client->compact(page->revision);
     (void)etcdctl({"defrag"});  // defragments all members
     (void)etcdctl({"alarm", "disarm"});
-    const auto done = client->commit(
-        {.guard = "/none", .guard_revision = 0, .removed = {}, .puts = {{"/filler", ""}}});
-    return done.outcome == replication::Committed::Outcome::kDone &&
-           largest_database() <= full / 2 && etcdctl({"alarm", "list"}).empty();
+    const auto result = client->commit(
+        {.guard = "/none", .guard_revision = 0, .deleted_prefixes = {}, .puts = {{"/filler", ""}}});
+    return result.outcome == replication::CommitResult::Outcome::kCommitted &&
+           max_database_size() <= full_size / 2 && etcdctl({"alarm", "list"}).empty();
   });
-  if (!has_room) throw std::runtime_error("cannot reclaim space in the etcd database");
+  if (!has_space) throw std::runtime_error("cannot reclaim space in the etcd database");
 }
 
-std::uint64_t EtcdCluster::largest_database() const {
+std::uint64_t EtcdCluster::max_database_size() const {
   const std::string status = etcdctl({"endpoint", "status", "--write-out", "json"});
-  constexpr std::string_view kSize = "\"dbSize\":";
+  constexpr std::string_view kSizeField = "\"dbSize\":";
   std::uint64_t largest = 0;
   std::size_t members = 0;
-  for (std::size_t at = 0; (at = status.find(kSize, at)) != std::string::npos; ++members) {
-    at += kSize.size();
-    largest = std::max<std::uint64_t>(largest, std::strtoull(status.c_str() + at, nullptr, 10));
+  for (std::size_t pos = 0; (pos = status.find(kSizeField, pos)) != std::string::npos; ++members) {
+    pos += kSizeField.size();
+    largest = std::max<std::uint64_t>(largest, std::strtoull(status.c_str() + pos, nullptr, 10));
   }
   return members == addresses_.size() ? largest : UINT64_MAX;
 }
 
-std::string EtcdCluster::etcdctl(std::vector<std::string> words) const {
-  std::string all;
-  for (const std::string& each : addresses_) all += (all.empty() ? "" : ",") + each;
+std::string EtcdCluster::etcdctl(std::vector<std::string> arguments) const {
+  std::string endpoints;
+  for (const std::string& address : addresses_) endpoints += (endpoints.empty() ? "" : ",") + address;
   support::require_program("/usr/bin/etcdctl", "apt install etcd-client");
-  words.insert(words.begin(), {"env", "ETCDCTL_API=3", "ETCDCTL_ENDPOINTS=" + all, "etcdctl"});
-  return run_program(words).out;
+  arguments.insert(arguments.begin(), {"env", "ETCDCTL_API=3", "ETCDCTL_ENDPOINTS=" + endpoints, "etcdctl"});
+  return run_program(arguments).out;
 }
 
 std::unique_ptr<replication::Etcd> EtcdCluster::connect() const {
@@ -220,8 +220,8 @@ std::unique_ptr<replication::Etcd> EtcdCluster::connect() const {
   return *std::move(client);
 }
 
-std::unique_ptr<replication::Etcd> EtcdCluster::connect_patiently() const {
-  return std::make_unique<PatientClient>(connect());
+std::unique_ptr<replication::Etcd> EtcdCluster::connect_with_retries() const {
+  return std::make_unique<RetryingClient>(connect());
 }
 
 }  // namespace vxs::test

@@ -19,27 +19,27 @@ class EtcdCluster {
   explicit EtcdCluster(int members, std::vector<std::string> arguments = {});
 
   [[nodiscard]] const std::vector<std::string>& addresses() const { return addresses_; }
-  [[nodiscard]] support::ChildProcess& member(std::size_t at) { return *processes_.at(at); }
+  [[nodiscard]] support::ChildProcess& member(std::size_t index) { return *processes_.at(index); }
   [[nodiscard]] std::string output(std::size_t member) const;
   // Restarts a killed member with its existing data.
   void restart(std::size_t member);
   [[nodiscard]] std::unique_ptr<replication::Etcd> connect() const;
   // Like connect(), but the client retries calls that time out (see is_etcd_timeout() in
   // replicate.hh).
-  [[nodiscard]] std::unique_ptr<replication::Etcd> connect_patiently() const;
+  [[nodiscard]] std::unique_ptr<replication::Etcd> connect_with_retries() const;
   // Returns the index of etcd's leader. Throws if no leader is elected in time.
   [[nodiscard]] std::size_t leader() const;
   // Writes until etcd rejects writes for lack of space. REQUIRES: a small --quota-backend-bytes.
   void fill() const;
   // Recovers from a full database, following the procedure in docs/how-to/replication.md.
-  void make_room() const;
+  void reclaim_space() const;
 
  private:
   // Runs etcdctl against all members and returns its standard output.
-  std::string etcdctl(std::vector<std::string> words) const;
+  std::string etcdctl(std::vector<std::string> arguments) const;
   // Returns the size in bytes of the largest database among the members, or UINT64_MAX if a member
   // does not respond.
-  std::uint64_t largest_database() const;
+  std::uint64_t max_database_size() const;
 
   support::TempDir dir_;
   std::vector<std::string> addresses_;

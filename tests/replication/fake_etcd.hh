@@ -11,33 +11,33 @@ namespace vxs::test {
 
 class FakeEtcd final : public replication::Etcd {
  public:
-  tl::expected<replication::Page, std::string> read(const replication::Read& wanted) override {
+  tl::expected<replication::Page, std::string> read(const replication::ReadRequest& query) override {
     replication::Page page{.keys = {}, .more = false, .revision = revision_};
     const auto end =
-        wanted.to.empty() ? keys_.upper_bound(wanted.from) : keys_.lower_bound(wanted.to);
-    for (auto key = keys_.lower_bound(wanted.from); key != end; ++key) {
-      if (wanted.limit > 0 && page.keys.size() == static_cast<std::size_t>(wanted.limit)) {
+        query.to.empty() ? keys_.upper_bound(query.from) : keys_.lower_bound(query.to);
+    for (auto key = keys_.lower_bound(query.from); key != end; ++key) {
+      if (query.limit > 0 && page.keys.size() == static_cast<std::size_t>(query.limit)) {
         page.more = true;
         break;
       }
       page.keys.push_back(key->second);
-      if (wanted.keys_only) page.keys.back().value.clear();
+      if (query.keys_only) page.keys.back().value.clear();
     }
     return page;
   }
 
-  replication::Committed commit(const replication::Transaction& transaction) override {
-    using Outcome = replication::Committed::Outcome;
+  replication::CommitResult commit(const replication::Transaction& transaction) override {
+    using Outcome = replication::CommitResult::Outcome;
     const auto guard = keys_.find(transaction.guard);
     if ((guard == keys_.end() ? 0 : guard->second.revision) != transaction.guard_revision) {
-      return {.outcome = Outcome::kRefused};
+      return {.outcome = Outcome::kGuardFailed};
     }
     ++revision_;
-    for (const std::string& prefix : transaction.removed) {
+    for (const std::string& prefix : transaction.deleted_prefixes) {
       keys_.erase(keys_.lower_bound(prefix), keys_.lower_bound(replication::end_of_prefix(prefix)));
     }
     for (const auto& put : transaction.puts) keys_[put.key] = {put.key, put.value, revision_};
-    return {.outcome = Outcome::kDone, .revision = revision_};
+    return {.outcome = Outcome::kCommitted, .revision = revision_};
   }
 
   tl::expected<void, std::string> compact(std::int64_t) override { return {}; }

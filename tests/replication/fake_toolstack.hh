@@ -19,13 +19,13 @@ inline void start_vm(fakexen::Machine& machine, support::WireClient& toolstack, 
   fakexen::Uuid handle{};
   handle.fill(static_cast<std::uint8_t>(domid));
   if (!machine.create_domain(domid, handle)) throw std::runtime_error("cannot create the domain");
-  const std::string home = "/local/domain/" + std::to_string(domid);
+  const std::string domain_path = "/local/domain/" + std::to_string(domid);
   const support::FakeGuest guest(machine, domid);
-  const bool good = support::make_home(toolstack, domid).empty() &&
-                    support::write(toolstack, home + "/vm", "/vm/" + uuid).empty() &&
-                    support::write(toolstack, home + "/name", name).empty() &&
-                    !toolstack.call(support::kIntroduce, guest.introduction()).is_error();
-  if (!good) throw std::runtime_error("cannot start VM " + name);
+  const bool ok = support::create_domain_path(toolstack, domid).empty() &&
+                    support::write(toolstack, domain_path + "/vm", "/vm/" + uuid).empty() &&
+                    support::write(toolstack, domain_path + "/name", name).empty() &&
+                    !toolstack.call(support::kIntroduce, guest.introduce_payload()).is_error();
+  if (!ok) throw std::runtime_error("cannot start VM " + name);
 }
 
 }  // namespace vxs::test

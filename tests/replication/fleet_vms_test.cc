@@ -11,14 +11,14 @@
 
 #include "daemon/host/version.hh"
 #include "replication/vms/vm_entry.hh"
-#include "replication/writer/writer_key.hh"
+#include "replication/writer/leader_key.hh"
 #include "tests/replication/etcd_cluster.hh"
 #include "tests/replication/fake_toolstack.hh"
 #include "tests/replication/replicate.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/vxenstored_process.hh"
 
@@ -33,9 +33,9 @@ constexpr const char* kWeb = "11111111-2222-3333-4444-555555555555";
 constexpr const char* kDb = "99999999-2222-3333-4444-555555555555";
 // Heartbeat age, in seconds, for a reachable host. It lies in the future because a host is
 // considered unreachable after 10 s, and a test may run for longer than that.
-constexpr std::int64_t kLive = -120;
+constexpr std::int64_t kReachableAge = -120;
 
-std::string clock_before(std::int64_t seconds) {
+std::string timestamp_ago(std::int64_t seconds) {
   const std::time_t time = std::time(nullptr) - seconds;
   std::tm parts{};
   gmtime_r(&time, &parts);
@@ -45,46 +45,46 @@ std::string clock_before(std::int64_t seconds) {
 
 class FleetVms : public testing::Test {
  protected:
-  Ended fleet(std::vector<std::string> arguments) {
+  CompletedProcess fleet(std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), "fleet");
-    return run_fleet(replicate(etcd_.addresses(), "here", arguments));
+    return run_fleet(replicate_command(etcd_.addresses(), "here", arguments));
   }
   // Starts the mirror for `host`, whose Xenstore daemon listens on `socket`.
-  ChildProcess start_copy(const std::string& host, const std::string& socket) {
+  ChildProcess start_mirror(const std::string& host, const std::string& socket) {
     setenv("XENSTORED_PATH", socket.c_str(), 1);
-    auto copy = start_replicate(etcd_.addresses(), host, {"mirror", "--interval-ms", "100"},
+    auto mirror = start_replicate(etcd_.addresses(), host, {"mirror", "--interval-ms", "100"},
                                 dir_.path() + "/" + host);
     unsetenv("XENSTORED_PATH");
-    return copy;
+    return mirror;
   }
   std::string read_file(const std::string& name) const {
     return support::contents(dir_.path() + "/" + name);
   }
   // Writes the keys that the host's mirror would have written, with a last heartbeat
   // `heartbeat_age` seconds ago.
-  void put_host(const std::string& name, std::int64_t silent, const replication::VmEntry& vm) {
-    put_host(etcd_, name, silent, vm);
+  void put_host(const std::string& name, std::int64_t heartbeat_age, const replication::VmEntry& vm) {
+    put_host(etcd_, name, heartbeat_age, vm);
   }
-  static void put_host(const EtcdCluster& cluster, const std::string& name, std::int64_t silent,
+  static void put_host(const EtcdCluster& cluster, const std::string& name, std::int64_t heartbeat_age,
                        const replication::VmEntry& vm) {
-    const replication::WriterKey writer{
-        .host = name, .id = "1", .epoch = 1, .beat = 1, .time = clock_before(silent)};
-    const auto etcd = cluster.connect_patiently();
-    const std::string boot = support::contents("/proc/sys/kernel/random/boot_id");
-    const std::string list =
-        replication::last_boot_to_json({.boot = boot.substr(0, 36), .vms = {vm}});
-    const std::string vms = replication::vm_prefix(name);
-    ASSERT_EQ(etcd->commit({.guard = replication::writer_key_name(name),
+    const replication::LeaderKey leader_key{
+        .host = name, .id = "1", .term = 1, .heartbeat = 1, .time = timestamp_ago(heartbeat_age)};
+    const auto etcd = cluster.connect_with_retries();
+    const std::string boot_id = support::contents("/proc/sys/kernel/random/boot_id");
+    const std::string last_boot =
+        replication::last_boot_to_json({.boot_id = boot_id.substr(0, 36), .vms = {vm}});
+    const std::string prefix = replication::vm_prefix(name);
+    ASSERT_EQ(etcd->commit({.guard = replication::leader_key_name(name),
                             .guard_revision = 0,
-                            .removed = {},
-                            .puts = {{replication::writer_key_name(name), to_text(writer)},
-                                     {vms + vm.uuid, vm_to_json(vm)},
-                                     {vms + "last-boot", list}}})
+                            .deleted_prefixes = {},
+                            .puts = {{replication::leader_key_name(name), format_leader_key(leader_key)},
+                                     {prefix + vm.uuid, vm_to_json(vm)},
+                                     {prefix + "last-boot", last_boot}}})
                   .outcome,
-              replication::Committed::Outcome::kDone);
+              replication::CommitResult::Outcome::kCommitted);
   }
   static replication::VmEntry old_vm(const char* uuid, const std::string& name) {
-    return {.uuid = uuid, .domid = 7, .since = clock_before(1'000), .nodes = {{"name", name}}};
+    return {.uuid = uuid, .domid = 7, .since = timestamp_ago(1'000), .nodes = {{"name", name}}};
   }
 
   TempDir dir_;
@@ -98,15 +98,15 @@ TEST_F(FleetVms, ListsVmsOnVxenstoredAndStockHosts) {
   WireClient toolstack_a(host_a.socket_path()), toolstack_b(host_b.socket_path());
   start_vm(machine_a.machine(), toolstack_a, 5, kWeb, "web-1");
   start_vm(machine_b.machine(), toolstack_b, 6, kDb, "db\x1b");
-  auto copy_a = start_copy("host-a", host_a.socket_path());
-  const auto copy_b = start_copy("host-b", host_b.socket_path());
+  auto mirror_a = start_mirror("host-a", host_a.socket_path());
+  const auto mirror_b = start_mirror("host-b", host_b.socket_path());
   const auto watch =
       start_replicate(etcd_.addresses(), "here", {"fleet", "watch"}, dir_.path() + "/watch");
   ASSERT_TRUE(eventually([&] {
     return fleet({"vms", "web*"}).exit_code == 0 && fleet({"vms", kDb}).exit_code == 0;
   })) << read_file("host-a")
       << read_file("host-b");
-  const Ended all = fleet({"vms"});
+  const CompletedProcess all = fleet({"vms"});
   EXPECT_THAT(all.out, HasSubstr(fmt::format("web-1                    {} host-a", kWeb)));
   EXPECT_THAT(all.out, HasSubstr("db\\x1b"));
   EXPECT_THAT(fleet({"vms", "--host", "host-b", "--json"}).out,
@@ -120,23 +120,23 @@ TEST_F(FleetVms, ListsVmsOnVxenstoredAndStockHosts) {
   ASSERT_TRUE(eventually(
       [&] { return read_file("watch").find(R"("removed":true)") != std::string::npos; }));
   EXPECT_THAT(read_file("watch"), HasSubstr(kDb));
-  copy_a.signal(SIGTERM);
-  EXPECT_EQ(copy_a.wait(kPatience), 0) << read_file("host-a");
+  mirror_a.signal(SIGTERM);
+  EXPECT_EQ(mirror_a.wait(kDefaultTimeout), 0) << read_file("host-a");
 }
 
 TEST_F(FleetVms, WarnsAboutDuplicateVmsAndUnreachableHosts) {
-  put_host("host-a", kLive, old_vm(kWeb, "web"));
-  put_host("host-b", kLive, old_vm(kWeb, "web"));
+  put_host("host-a", kReachableAge, old_vm(kWeb, "web"));
+  put_host("host-b", kReachableAge, old_vm(kWeb, "web"));
   put_host("host-c", 300, old_vm(kDb, "db"));
-  const Ended twice = fleet({"vms"});
-  EXPECT_EQ(twice.exit_code, 1);
-  EXPECT_THAT(twice.err,
+  const CompletedProcess duplicate = fleet({"vms"});
+  EXPECT_EQ(duplicate.exit_code, 1);
+  EXPECT_THAT(duplicate.err,
               HasSubstr(fmt::format(
                   "duplicate VM {}: web (dom7) on host-a and web (dom7) on host-b", kWeb)));
   EXPECT_THAT(fleet({"vms", "--json", "web"}).out, HasSubstr(R"("duplicate_hosts":["host-b"])"));
-  const Ended silent = fleet({"vms", "--host", "host-c"});
-  EXPECT_EQ(silent.exit_code, 0);
-  EXPECT_THAT(silent.err,
+  const CompletedProcess unreachable = fleet({"vms", "--host", "host-c"});
+  EXPECT_EQ(unreachable.exit_code, 0);
+  EXPECT_THAT(unreachable.err,
               HasSubstr("host-c has been unreachable for 5 min. Make sure it is powered off"));
   EXPECT_THAT(fleet({"vms", "--host", "host-c", "--last-boot"}).out, HasSubstr(kDb));
 }
@@ -153,31 +153,31 @@ TEST_F(FleetVms, MigrationIsNeverReportedAsDuplicate) {
   start_vm(machine_a.machine(), sender, 7, kWeb, "web");
   start_vm(machine_b.machine(), receiver, 7, kWeb, "web--incoming");
   // A replicator that restarts within the same boot takes its VMs' start times from etcd.
-  put_host("host-a", kLive, old_vm(kWeb, "web"));
-  put_host("host-b", kLive, old_vm(kWeb, "web"));
+  put_host("host-a", kReachableAge, old_vm(kWeb, "web"));
+  put_host("host-b", kReachableAge, old_vm(kWeb, "web"));
   EXPECT_EQ(fleet({"vms"}).exit_code, 1);  // confirms that a duplicate would be detected
-  const auto copy_a = start_copy("host-a", host_a.socket_path());
-  const auto copy_b = start_copy("host-b", host_b.socket_path());
-  const auto names = [&](const std::string& a, const std::string& b) {
-    const auto is_at = [&](const std::string& host, const std::string& name) {
+  const auto mirror_a = start_mirror("host-a", host_a.socket_path());
+  const auto mirror_b = start_mirror("host-b", host_b.socket_path());
+  const auto wait_for_names = [&](const std::string& a, const std::string& b) {
+    const auto is_listed = [&](const std::string& host, const std::string& name) {
       return fleet({"vms", "--host", host, name}).out.find(kWeb) != std::string::npos;
     };
-    return eventually([&] { return is_at("host-a", a) && is_at("host-b", b); });
+    return eventually([&] { return is_listed("host-a", a) && is_listed("host-b", b); });
   };
   const auto rename = [](WireClient& toolstack, const std::string& name) {
     ASSERT_EQ(write(toolstack, "/local/domain/7/name", name), "");
   };
-  ASSERT_TRUE(names("web", "web--incoming")) << read_file("host-a") << read_file("host-b");
+  ASSERT_TRUE(wait_for_names("web", "web--incoming")) << read_file("host-a") << read_file("host-b");
   EXPECT_EQ(fleet({"vms"}).err, "");
   rename(sender, "web--migratedaway");
-  ASSERT_TRUE(names("web--migratedaway", "web--incoming"));
+  ASSERT_TRUE(wait_for_names("web--migratedaway", "web--incoming"));
   EXPECT_EQ(fleet({"vms"}).err, "");
   rename(receiver, "web");
-  ASSERT_TRUE(names("web--migratedaway", "web"));
+  ASSERT_TRUE(wait_for_names("web--migratedaway", "web"));
   EXPECT_EQ(fleet({"vms"}).err, "");
   // An administrator mistakes the sender's domain for the VM and resumes it.
   rename(sender, "web");
-  ASSERT_TRUE(names("web", "web"));
+  ASSERT_TRUE(wait_for_names("web", "web"));
   EXPECT_THAT(fleet({"vms"}).err,
               HasSubstr("on host-a and web (dom7) on host-b have been running at the same time"));
   machine_a.destroy(7);
@@ -187,19 +187,19 @@ TEST_F(FleetVms, MigrationIsNeverReportedAsDuplicate) {
 TEST_F(FleetVms, ShowsXenstoreVersionAndReachability) {
   VxenstoredProcess host_a;
   const StockDaemon host_b = StockDaemon::start_c(dir_.path());
-  const auto copy_a = start_copy("host-a", host_a.socket_path());
-  const auto copy_b = start_copy("host-b", host_b.socket_path());
+  const auto mirror_a = start_mirror("host-a", host_a.socket_path());
+  const auto mirror_b = start_mirror("host-b", host_b.socket_path());
   const std::string version{daemon::kVersion};
-  const auto shows = [&](const std::string& text) {
+  const auto wait_for_output = [&](const std::string& text) {
     return eventually([&] { return fleet({}).out.find(text) != std::string::npos; });
   };
-  ASSERT_TRUE(shows("  1 " + version + "\n")) << fleet({}).out << read_file("host-a");
-  ASSERT_TRUE(shows("  1 -\n")) << fleet({}).out << read_file("host-b");
+  ASSERT_TRUE(wait_for_output("  1 " + version + "\n")) << fleet({}).out << read_file("host-a");
+  ASSERT_TRUE(wait_for_output("  1 -\n")) << fleet({}).out << read_file("host-b");
   EXPECT_THAT(fleet({}).out, Not(HasSubstr("Xenstore unreachable")));
   // The daemon hangs: its connections stay open, but it sends no replies.
   host_a.process().signal(SIGSTOP);
-  const std::string now = clock_before(0);
-  ASSERT_TRUE(shows("Xenstore unreachable since " + now.substr(0, 10))) << read_file("host-a");
+  const std::string now = timestamp_ago(0);
+  ASSERT_TRUE(wait_for_output("Xenstore unreachable since " + now.substr(0, 10))) << read_file("host-a");
   EXPECT_TRUE(eventually([&] {
     return read_file("host-a").find("no reply from the Xenstore daemon at " +
                                     host_a.socket_path()) != std::string::npos;
@@ -210,86 +210,86 @@ TEST_F(FleetVms, ShowsXenstoreVersionAndReachability) {
     return fleet({}).out.find("Xenstore unreachable") == std::string::npos;
   })) << read_file("host-a");
   host_a.kill9();
-  EXPECT_TRUE(shows("Xenstore unreachable since ")) << read_file("host-a");
+  EXPECT_TRUE(wait_for_output("Xenstore unreachable since ")) << read_file("host-a");
 }
 
 TEST_F(FleetVms, WebUiListsVmsAndHostReachability) {
-  put_host("host-a", kLive, old_vm(kWeb, "web"));
+  put_host("host-a", kReachableAge, old_vm(kWeb, "web"));
   put_host("host-b", 300, old_vm(kDb, "db"));
-  const VxenstoredProcess here;
+  const VxenstoredProcess local_daemon;
   ASSERT_TRUE(
-      eventually([&] { return std::filesystem::exists(here.state_dir() + "/history.git/HEAD"); }));
+      eventually([&] { return std::filesystem::exists(local_daemon.state_dir() + "/history.git/HEAD"); }));
   const std::string config = dir_.path() + "/toml";
   std::ofstream(config) << fmt::format("[replication]\netcd = ['{}']\n", etcd_.addresses()[0]);
-  const auto page =
+  const auto web_server =
       start_program({required_env("VXS_BUILD_DIR") + "/tools/vxs", "--config", config,
-                     "--state-dir", here.state_dir(), "--json", "web", "--listen", "127.0.0.1:0"},
+                     "--state-dir", local_daemon.state_dir(), "--json", "web", "--listen", "127.0.0.1:0"},
                     dir_.path() + "/page");
   ASSERT_TRUE(eventually([&] { return read_file("page").find("token=") != std::string::npos; }))
       << read_file("page");
   // The output looks like {...,"url":"http://localhost:PORT/#host=...&token=...",...
-  const std::string said = read_file("page");
-  const std::size_t address = said.find("http://"), token = said.find("token=") + 6;
-  Ended answer;
+  const std::string output = read_file("page");
+  const std::size_t address = output.find("http://"), token = output.find("token=") + 6;
+  CompletedProcess response;
   // Retry, because the web UI lists no VMs if a call to etcd times out.
   eventually([&] {
-    answer =
+    response =
         run_program({"curl", "--silent", "--header",
-                     "Authorization: Bearer " + said.substr(token, said.find('"', token) - token),
-                     said.substr(address, said.find('#') - address) + "api/fleet"});
-    return answer.out.find("host-a") != std::string::npos;
+                     "Authorization: Bearer " + output.substr(token, output.find('"', token) - token),
+                     output.substr(address, output.find('#') - address) + "api/fleet"});
+    return response.out.find("host-a") != std::string::npos;
   });
-  EXPECT_THAT(answer.out, HasSubstr(R"("vm":"web","host":"host-a","host_reachable":true)"));
-  EXPECT_THAT(answer.out, HasSubstr(R"("vm":"db","host":"host-b","host_reachable":false)"));
+  EXPECT_THAT(response.out, HasSubstr(R"("vm":"web","host":"host-a","host_reachable":true)"));
+  EXPECT_THAT(response.out, HasSubstr(R"("vm":"db","host":"host-b","host_reachable":false)"));
 }
 
 TEST_F(FleetVms, QueriesAllPoolsAndReportsUnreachablePool) {
   const EtcdCluster rome(1);
-  put_host("host-a", kLive, old_vm(kWeb, "web"));
-  put_host(rome, "host-a", kLive, old_vm(kDb, "db"));
+  put_host("host-a", kReachableAge, old_vm(kWeb, "web"));
+  put_host(rome, "host-a", kReachableAge, old_vm(kDb, "db"));
   put_host(rome, "host-b", 300, old_vm(kWeb, "web"));
-  const auto ask = [&](const std::string& more, std::vector<std::string> words) {
+  const auto query = [&](const std::string& extra_config, std::vector<std::string> args) {
     std::ofstream(dir_.path() + "/toml")
         << fmt::format("[fleet.paris]\netcd = ['{}']\n[fleet.rome]\netcd = ['{}']\n{}",
-                       etcd_.addresses()[0], rome.addresses()[0], more);
-    words.insert(words.begin(),
+                       etcd_.addresses()[0], rome.addresses()[0], extra_config);
+    args.insert(args.begin(),
                  {"vxenstored-replicate", "--config", dir_.path() + "/toml", "fleet"});
-    return run_fleet(words);
+    return run_fleet(args);
   };
-  const Ended stores = ask("", {});
+  const CompletedProcess stores = query("", {});
   EXPECT_EQ(stores.exit_code, 0) << stores.err;
   EXPECT_THAT(stores.out, testing::AllOf(HasSubstr("paris/host-a"), HasSubstr("rome/host-a"),
                                          HasSubstr("rome/host-b")));
-  EXPECT_THAT(ask("", {"vms", "--host", "rome/host-a"}).out,
+  EXPECT_THAT(query("", {"vms", "--host", "rome/host-a"}).out,
               testing::AllOf(HasSubstr(kDb), Not(HasSubstr(kWeb))));
-  EXPECT_THAT(ask("", {"vms", "--host", "host-a"}).out,
+  EXPECT_THAT(query("", {"vms", "--host", "host-a"}).out,
               testing::AllOf(HasSubstr(kDb), HasSubstr(kWeb)));
-  EXPECT_THAT(ask("", {"open", "host-a"}).err, HasSubstr("add the pool, as in paris/host-a"));
-  EXPECT_THAT(ask("", {"open", "rome/host-b"}).err, HasSubstr("no journal records"));
+  EXPECT_THAT(query("", {"open", "host-a"}).err, HasSubstr("add the pool, as in paris/host-a"));
+  EXPECT_THAT(query("", {"open", "rome/host-b"}).err, HasSubstr("no journal records"));
 
   // Duplicate VMs are also detected across pools.
-  put_host(rome, "host-c", kLive, old_vm(kWeb, "web"));
-  EXPECT_THAT(ask("", {"vms"}).err, HasSubstr("on paris/host-a and web (dom7) on rome/host-c"));
+  put_host(rome, "host-c", kReachableAge, old_vm(kWeb, "web"));
+  EXPECT_THAT(query("", {"vms"}).err, HasSubstr("on paris/host-a and web (dom7) on rome/host-c"));
 
   const std::string oslo = fmt::format("[fleet.oslo]\netcd = ['http://127.0.0.1:{}']", free_port());
-  const Ended partly = ask(oslo, {});
-  EXPECT_EQ(partly.exit_code, 3);
-  EXPECT_THAT(partly.err, HasSubstr("cannot query pool oslo: etcd at 127.0.0.1:"));
-  EXPECT_EQ(partly.out.substr(0, partly.out.find('\n')),
+  const CompletedProcess partial = query(oslo, {});
+  EXPECT_EQ(partial.exit_code, 3);
+  EXPECT_THAT(partial.err, HasSubstr("cannot query pool oslo: etcd at 127.0.0.1:"));
+  EXPECT_EQ(partial.out.substr(0, partial.out.find('\n')),
             stores.out.substr(0, stores.out.find('\n')));
-  EXPECT_THAT(partly.out, HasSubstr("rome/host-b"));
-  const Ended db = ask(oslo, {"vms", "db"});
+  EXPECT_THAT(partial.out, HasSubstr("rome/host-b"));
+  const CompletedProcess db = query(oslo, {"vms", "db"});
   EXPECT_THAT(db.out, HasSubstr(kDb));
   EXPECT_EQ(db.exit_code, 3);
 
   // An explicit --etcd overrides the configured pools.
-  const Ended one = ask(oslo, {"--etcd", rome.addresses()[0]});
-  EXPECT_EQ(one.exit_code, 0) << one.err;
-  EXPECT_THAT(one.out, testing::AllOf(HasSubstr("host-a"), Not(HasSubstr("/"))));
-  EXPECT_THAT(ask("[fleet.oslo]\nmembers = 'x'", {}).err,
+  const CompletedProcess single_pool = query(oslo, {"--etcd", rome.addresses()[0]});
+  EXPECT_EQ(single_pool.exit_code, 0) << single_pool.err;
+  EXPECT_THAT(single_pool.out, testing::AllOf(HasSubstr("host-a"), Not(HasSubstr("/"))));
+  EXPECT_THAT(query("[fleet.oslo]\nmembers = 'x'", {}).err,
               HasSubstr("unknown key fleet.oslo.members"));
-  EXPECT_THAT(ask("[fleet.oslo]\nca = 'x'", {}).err, HasSubstr("in section [fleet.oslo]"));
-  EXPECT_THAT(ask("[fleet]\netcd = 'x'", {}).err, HasSubstr("such as [fleet.paris]"));
+  EXPECT_THAT(query("[fleet.oslo]\nca = 'x'", {}).err, HasSubstr("in section [fleet.oslo]"));
+  EXPECT_THAT(query("[fleet]\netcd = 'x'", {}).err, HasSubstr("such as [fleet.paris]"));
 }
 
 }  // namespace

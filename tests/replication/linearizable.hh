@@ -25,52 +25,52 @@ struct Operation {
 };
 
 // Returns a description of the first violation, or an empty string if there is none.
-inline std::string violation(const std::vector<Operation>& history) {
+inline std::string find_violation(const std::vector<Operation>& history) {
   struct Zone {  // the write of one value and the reads that returned it
-    std::int64_t written = kNever, first_end = kNever,
+    std::int64_t write_begin = kNever, first_end = kNever,
                  last_begin = std::numeric_limits<std::int64_t>::min();
-    bool is_seen = false;
+    bool is_observed = false;
   };
   std::map<std::pair<int, std::uint64_t>, Zone> zones;
-  for (const Operation& each : history) {
-    Zone& zone = zones[{each.key, each.value}];
-    if (each.value == 0) zone.written = zone.first_end = -1;
-    if (each.is_write) zone.written = each.begin;
-    zone.first_end = std::min(zone.first_end, each.end);
-    zone.last_begin = std::max(zone.last_begin, each.begin);
-    zone.is_seen = zone.is_seen || each.end != kNever;
+  for (const Operation& operation : history) {
+    Zone& zone = zones[{operation.key, operation.value}];
+    if (operation.value == 0) zone.write_begin = zone.first_end = -1;
+    if (operation.is_write) zone.write_begin = operation.begin;
+    zone.first_end = std::min(zone.first_end, operation.end);
+    zone.last_begin = std::max(zone.last_begin, operation.begin);
+    zone.is_observed = zone.is_observed || operation.end != kNever;
   }
-  const auto say = [](const char* what, const std::pair<int, std::uint64_t>& value) {
-    return std::string(what) + ": key " + std::to_string(value.first) + ", value " +
+  const auto describe = [](const char* problem, const std::pair<int, std::uint64_t>& value) {
+    return std::string(problem) + ": key " + std::to_string(value.first) + ", value " +
            std::to_string(value.second);
   };
   // If a zone's earliest end precedes its latest start (a forward zone), its value must be current
   // throughout that interval. Forward zones of the same key must not overlap.
-  std::map<std::pair<int, std::int64_t>, std::int64_t> current;
+  std::map<std::pair<int, std::int64_t>, std::int64_t> forward_zones;
   for (const auto& [value, zone] : zones) {
-    if (!zone.is_seen) continue;
-    if (zone.first_end < zone.written) return say("value read before it was written", value);
+    if (!zone.is_observed) continue;
+    if (zone.first_end < zone.write_begin) return describe("value read before it was written", value);
     if (zone.first_end >= zone.last_begin) continue;
-    if (!current.try_emplace({value.first, zone.first_end}, zone.last_begin).second) {
-      return say("two values current at the same time", value);
+    if (!forward_zones.try_emplace({value.first, zone.first_end}, zone.last_begin).second) {
+      return describe("two values current at the same time", value);
     }
   }
-  for (auto zone = current.begin(); zone != current.end(); ++zone) {
+  for (auto zone = forward_zones.begin(); zone != forward_zones.end(); ++zone) {
     const auto next = std::next(zone);
-    if (next != current.end() && next->first.first == zone->first.first &&
+    if (next != forward_zones.end() && next->first.first == zone->first.first &&
         next->first.second < zone->second) {
-      return say("stale read", {zone->first.first, 0});
+      return describe("stale read", {zone->first.first, 0});
     }
   }
   // Every other zone needs an instant that is not covered by a forward zone.
   for (const auto& [value, zone] : zones) {
-    if (!zone.is_seen || zone.first_end < zone.last_begin) continue;
-    const auto after = current.upper_bound({value.first, zone.last_begin});
-    if (after == current.begin()) continue;
-    const auto around = std::prev(after);
-    if (around->first.first == value.first && around->first.second < zone.last_begin &&
-        zone.first_end < around->second) {
-      return say("write has no valid linearization point", value);
+    if (!zone.is_observed || zone.first_end < zone.last_begin) continue;
+    const auto after = forward_zones.upper_bound({value.first, zone.last_begin});
+    if (after == forward_zones.begin()) continue;
+    const auto enclosing = std::prev(after);
+    if (enclosing->first.first == value.first && enclosing->first.second < zone.last_begin &&
+        zone.first_end < enclosing->second) {
+      return describe("write has no valid linearization point", value);
     }
   }
   return {};

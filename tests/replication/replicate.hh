@@ -9,19 +9,19 @@
 
 namespace vxs::test {
 
-struct Ended {
+struct CompletedProcess {
   int exit_code = -1;
   std::string out, err;
 };
 
 // Runs a program to completion, with the build tree's programs on PATH. The first argument is the
 // program. Throws std::runtime_error if the program does not exit in time.
-Ended run_program(const std::vector<std::string>& arguments);
+CompletedProcess run_program(const std::vector<std::string>& arguments);
 // Returns whether `error` reports that an etcd call exceeded its 0.3 s deadline, which can happen
 // on a loaded machine.
-bool is_late(const std::string& error);
+bool is_etcd_timeout(const std::string& error);
 // Like run_program(), for a `fleet` command. Retries the command if it fails with an etcd timeout.
-Ended run_fleet(const std::vector<std::string>& arguments);
+CompletedProcess run_fleet(const std::vector<std::string>& arguments);
 // Starts a program in the background with the same PATH. Its stdout and stderr go to the file
 // `output`.
 support::ChildProcess start_program(const std::vector<std::string>& arguments,
@@ -29,11 +29,11 @@ support::ChildProcess start_program(const std::vector<std::string>& arguments,
 
 // Returns the command line "vxenstored-replicate --config /dev/null --name HOST --etcd ...",
 // followed by `extra_args`.
-std::vector<std::string> replicate(const std::vector<std::string>& etcd, const std::string& host,
-                                   const std::vector<std::string>& more);
+std::vector<std::string> replicate_command(const std::vector<std::string>& etcd, const std::string& host,
+                                   const std::vector<std::string>& extra_args);
 // Starts that command in the background, logging to the file `output`.
 support::ChildProcess start_replicate(const std::vector<std::string>& etcd, const std::string& host,
-                                      const std::vector<std::string>& more,
+                                      const std::vector<std::string>& extra_args,
                                       const std::string& output);
 
 }  // namespace vxs::test

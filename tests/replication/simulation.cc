@@ -10,11 +10,11 @@
 #include <queue>
 #include <random>
 
-#include "replication/copy/journal_copy.hh"
-#include "replication/writer/writer.hh"
+#include "replication/copy/journal_chunks.hh"
+#include "replication/writer/leader.hh"
 #include "tests/fuzz/memory_env.hh"
 #include "tests/replication/fake_etcd.hh"
-#include "tests/replication/journal_maker.hh"
+#include "tests/replication/fake_journal.hh"
 
 namespace vxs::test {
 namespace {
@@ -23,95 +23,95 @@ using namespace vxs::replication;
 using std::chrono::milliseconds;
 
 constexpr int kHosts = 3, kKeys = 2;
-constexpr Time kSimulatedTtl = milliseconds(1000), kPatience = milliseconds(300);
+constexpr Time kSimulatedTtl = milliseconds(1000), kCallTimeout = milliseconds(300);
 constexpr Time kFaultsEnd = milliseconds(3500), kEnd = milliseconds(7000);
-constexpr std::size_t kRecordsOfSegment = 8;
+constexpr std::size_t kRecordsPerSegment = 8;
 
-struct World;
+struct Simulator;
 
 // A simulated daemon that stores two registers and writes a journal with the real file layout.
-class Daemon {
+class SimulatedDaemon {
  public:
-  Daemon(World& world, store::Env& env) : world_(world), env_(env), journal_(env, "/d") {
+  SimulatedDaemon(Simulator& simulator, store::Env& env) : simulator_(simulator), env_(env), journal_(env, "/d") {
     recover();
   }
 
   void request(int key, bool is_write);
-  void grant(const Grant& grant);
+  void set_lease(const Lease& lease);
   // Sends the held replies that the lease permits at `local_now`, the time on the host's clock.
-  void release(Time local);
-  void end();
-  [[nodiscard]] Seq last() const { return seq_; }
+  void release(Time local_now);
+  void stop();
+  [[nodiscard]] Seq last_record_seq() const { return seq_; }
 
  private:
-  struct Waiting {
+  struct HeldReply {
     Operation operation;
     Seq depends_on;
   };
   void recover();
   void checkpoint();
 
-  World& world_;
+  Simulator& simulator_;
   store::Env& env_;
-  JournalMaker journal_;
+  FakeJournal journal_;
   std::array<std::uint64_t, kKeys> values_{};
   Seq seq_ = 0, covered_ = 0;
   std::size_t records_ = 0;
   std::uint64_t segment_ = 0;
-  Grant grant_;
-  std::deque<Waiting> waiting_;
+  Lease lease_;
+  std::deque<HeldReply> held_;
 };
 
 struct SimulatedHost {
   int number = 0;
-  double rate = 1;
-  Time offset{};
+  double clock_rate = 1;
+  Time clock_offset{};
   fuzz::MemoryEnv env;
-  std::optional<WriterKey> note;
-  std::optional<Writer> writer;
-  std::unique_ptr<Daemon> daemon;
-  std::uint64_t life = 0;      // incremented on each kill, which cancels pending events
-  std::uint64_t question = 0;  // replies to earlier requests are ignored
-  Time cut_off_until{}, hangs_until{};
+  std::optional<LeaderKey> leader_marker;
+  std::optional<Leader> leader;
+  std::unique_ptr<SimulatedDaemon> daemon;
+  std::uint64_t generation = 0;      // incremented on each kill, which cancels pending events
+  std::uint64_t request_id = 0;  // replies to earlier requests are ignored
+  Time partitioned_until{}, hung_until{};
 };
 
-struct World {
-  explicit World(const Schedule& wanted) : schedule(wanted), random(wanted.seed) {}
+struct Simulator {
+  explicit Simulator(const Schedule& initial_schedule) : schedule(initial_schedule), random(initial_schedule.seed) {}
 
-  Outcome run();
-  void at(Time when, std::function<void()> what) { events.push({when, ++count, std::move(what)}); }
+  VxsResult run();
+  void schedule_at(Time when, std::function<void()> handler) { events.push({when, ++next_id, std::move(handler)}); }
   // Schedules an event on `host`. It is postponed while the host hangs, and cancelled if the
   // replicator is killed first.
-  void on(SimulatedHost& host, Time when, std::function<void()> what);
-  Time span(std::int64_t from_ms, std::int64_t to_ms) {
+  void schedule_on_host(SimulatedHost& host, Time when, std::function<void()> handler);
+  Time random_duration(std::int64_t from_ms, std::int64_t to_ms) {
     return Time(from_ms * 1000 +
                 static_cast<std::int64_t>(
                     random() % static_cast<std::uint64_t>((to_ms - from_ms) * 1000 + 1)));
   }
   bool chance(unsigned percent) { return random() % 100 < percent; }
-  Time local(const SimulatedHost& host) const {
-    return host.offset +
-           Time(static_cast<std::int64_t>(static_cast<double>(now.count()) * host.rate));
+  Time local_time(const SimulatedHost& host) const {
+    return host.clock_offset +
+           Time(static_cast<std::int64_t>(static_cast<double>(now.count()) * host.clock_rate));
   }
 
   void start(SimulatedHost& host);
   void kill(SimulatedHost& host);
   void step(SimulatedHost& host);
-  void progress(SimulatedHost& host);
-  void carry_out(SimulatedHost& host, const Wait& wait);
-  void carry_out(SimulatedHost& host, const Read& read);
-  void carry_out(SimulatedHost& host, const Commit& commit);
-  void carry_out(SimulatedHost& host, const Fence& fence);
-  void carry_out(SimulatedHost& host, const Install& install);
-  void carry_out(SimulatedHost& host, const Stop& stop);
-  void carry_out(SimulatedHost& host, const Refuse& refuse);
-  void carry_out(SimulatedHost& host, const End& end);
-  template <typename Answer>
-  void ask(SimulatedHost& host, std::function<Answer()> question, Answer lost);
-  void fault();
-  void client();
-  void fail(const std::string& what) {
-    if (outcome.violation.empty()) outcome.violation = what;
+  void update_daemon(SimulatedHost& host);
+  void handle_action(SimulatedHost& host, const Wait& wait);
+  void handle_action(SimulatedHost& host, const ReadRequest& read);
+  void handle_action(SimulatedHost& host, const Commit& commit);
+  void handle_action(SimulatedHost& host, const Fence& fence);
+  void handle_action(SimulatedHost& host, const Install& install);
+  void handle_action(SimulatedHost& host, const StepDown& stop);
+  void handle_action(SimulatedHost& host, const Fail& failure);
+  void handle_action(SimulatedHost& host, const Exit& action);
+  template <typename Reply>
+  void call_etcd(SimulatedHost& host, std::function<Reply()> execute, Reply timeout_reply);
+  void inject_fault();
+  void send_client_request();
+  void fail(const std::string& message) {
+    if (result.violation.empty()) result.violation = message;
   }
 
   const Schedule& schedule;
@@ -119,22 +119,22 @@ struct World {
   Time now{};
   struct Event {
     Time when;
-    std::uint64_t count;
-    std::function<void()> what;
+    std::uint64_t id;
+    std::function<void()> handler;
     bool operator<(const Event& other) const {
-      return std::tie(when, count) > std::tie(other.when, other.count);
+      return std::tie(when, id) > std::tie(other.when, other.id);
     }
   };
   std::priority_queue<Event> events;
-  std::uint64_t count = 0, next_value = 0;
+  std::uint64_t next_id = 0, next_value = 0;
   FakeEtcd etcd;
-  Time etcd_away_until{};
+  Time etcd_unavailable_until{};
   // Vary the share of writes. Every read waits behind a write that is not yet durable, so runs with
   // few writes have more reads that could be stale.
   unsigned write_percent = static_cast<unsigned>(5 + random() % 45);
   std::array<SimulatedHost, kHosts> hosts;
   std::vector<Operation> history;
-  Outcome outcome;
+  VxsResult result;
 };
 
 std::string encode(int key, std::uint64_t value) {
@@ -144,7 +144,7 @@ std::string encode(int key, std::uint64_t value) {
   return bytes;
 }
 
-std::vector<std::string> names_in(store::Env& env, const std::string& directory) {
+std::vector<std::string> list_sorted(store::Env& env, const std::string& directory) {
   auto names = *env.list_directory(directory);
   std::sort(names.begin(), names.end());
   return names;
@@ -152,12 +152,12 @@ std::vector<std::string> names_in(store::Env& env, const std::string& directory)
 
 constexpr std::size_t kCheckpointBytes = store::kIdentityBytes + kKeys * 8;
 
-void Daemon::recover() {
-  for (const std::string& name : names_in(env_, "/d")) {
+void SimulatedDaemon::recover() {
+  for (const std::string& name : list_sorted(env_, "/d")) {
     const auto covered = store::parse_checkpoint_name(name);
     const std::string file = *env_.read_file("/d/" + name);
     if (covered) {
-      if (file.size() != kCheckpointBytes) world_.fail("a checkpoint is corrupt");
+      if (file.size() != kCheckpointBytes) simulator_.fail("a checkpoint is corrupt");
       for (std::size_t key = 0; key < kKeys; ++key) {
         values_[key] = store::load_le<std::uint64_t>(file.data() + store::kIdentityBytes + key * 8);
       }
@@ -166,44 +166,44 @@ void Daemon::recover() {
     const auto number = store::parse_segment_name(name);
     if (!number) continue;
     segment_ = *number;
-    const std::uint64_t end = store::decode_published(file);
-    for (std::uint64_t at = store::kSegmentHeaderBytes; at < end;) {
-      const char* const frame = file.data() + at;
-      at += store::framed_bytes(frame);
+    const std::uint64_t published_end = store::decode_published(file);
+    for (std::uint64_t pos = store::kSegmentHeaderBytes; pos < published_end;) {
+      const char* const frame = file.data() + pos;
+      pos += store::stored_frame_bytes(frame);
       const Seq seq = store::load_le<Seq>(frame + 8);
       if (seq <= seq_) continue;
-      if (seq != seq_ + 1) world_.fail("the journal has a gap");
+      if (seq != seq_ + 1) simulator_.fail("the journal has a gap");
       seq_ = seq;
       values_.at(store::load_le<std::uint64_t>(frame + 24)) =
           store::load_le<std::uint64_t>(frame + 32);
     }
   }
-  records_ = kRecordsOfSegment;  // start a new segment after every restart
+  records_ = kRecordsPerSegment;  // start a new segment after every restart
 }
 
-void Daemon::request(int key, bool is_write) {
+void SimulatedDaemon::request(int key, bool is_write) {
   Operation operation{.key = key,
                       .value = values_[static_cast<std::size_t>(key)],
-                      .begin = world_.now.count(),
+                      .begin = simulator_.now.count(),
                       .end = kNever,
                       .is_write = is_write};
   if (is_write) {
-    if (records_++ >= kRecordsOfSegment) {
+    if (records_++ >= kRecordsPerSegment) {
       records_ = 1;
-      journal_.begin_segment(++segment_, world_.random() | 1, seq_ + 1);
-      if (world_.chance(50)) checkpoint();
+      journal_.begin_segment(++segment_, simulator_.random() | 1, seq_ + 1);
+      if (simulator_.chance(50)) checkpoint();
     }
-    operation.value = values_[static_cast<std::size_t>(key)] = ++world_.next_value;
+    operation.value = values_[static_cast<std::size_t>(key)] = ++simulator_.next_value;
     journal_.append(++seq_, encode(key, operation.value));
   }
-  waiting_.push_back({operation, seq_});
+  held_.push_back({operation, seq_});
 }
 
 // Like the real daemon, checkpoints only durable state, and deletes the segments that the previous
 // checkpoint covers.
-void Daemon::checkpoint() {
-  if (grant_.seq < seq_ || seq_ <= covered_) return;
-  for (const std::string& name : names_in(env_, "/d")) {
+void SimulatedDaemon::checkpoint() {
+  if (lease_.seq < seq_ || seq_ <= covered_) return;
+  for (const std::string& name : list_sorted(env_, "/d")) {
     const auto number = store::parse_segment_name(name);
     if (!number || *number >= segment_) continue;
     RecordCursor records;
@@ -216,222 +216,222 @@ void Daemon::checkpoint() {
     state.append(8, '\0');
     store::store_le(state.data() + state.size() - 8, value);
   }
-  journal_.checkpoint(seq_, static_cast<std::uint32_t>(world_.random() | 1), state);
+  journal_.checkpoint(seq_, static_cast<std::uint32_t>(simulator_.random() | 1), state);
   covered_ = seq_;
 }
 
-void Daemon::grant(const Grant& grant) {
-  if (grant.seq > seq_) world_.fail("the lease covers records that this daemon does not have");
-  grant_ = grant;
+void SimulatedDaemon::set_lease(const Lease& lease) {
+  if (lease.seq > seq_) simulator_.fail("the lease covers records that this daemon does not have");
+  lease_ = lease;
 }
 
-void Daemon::release(Time local) {
-  while (!waiting_.empty()) {
-    Waiting& first = waiting_.front();
-    if (!world_.schedule.ignores_until && local >= grant_.until) return;
-    if (!world_.schedule.ignores_seq && grant_.seq < first.depends_on) return;
-    first.operation.end = world_.now.count();
-    world_.history.push_back(first.operation);
-    ++world_.outcome.answered;
-    waiting_.pop_front();
+void SimulatedDaemon::release(Time local_now) {
+  while (!held_.empty()) {
+    HeldReply& oldest = held_.front();
+    if (!simulator_.schedule.ignores_lease_expiry && local_now >= lease_.expiry) return;
+    if (!simulator_.schedule.ignores_lease_seq && lease_.seq < oldest.depends_on) return;
+    oldest.operation.end = simulator_.now.count();
+    simulator_.history.push_back(oldest.operation);
+    ++simulator_.result.replies;
+    held_.pop_front();
   }
 }
 
-void Daemon::end() {
-  for (const Waiting& each : waiting_) {
-    if (each.operation.is_write) world_.history.push_back(each.operation);
+void SimulatedDaemon::stop() {
+  for (const HeldReply& reply : held_) {
+    if (reply.operation.is_write) simulator_.history.push_back(reply.operation);
   }
 }
 
-void World::on(SimulatedHost& host, Time when, std::function<void()> what) {
-  at(when, [this, &host, generation = host.life, callback = std::move(what)] {
-    if (host.life != generation) return;
-    if (now < host.hangs_until) return on(host, host.hangs_until, callback);
+void Simulator::schedule_on_host(SimulatedHost& host, Time when, std::function<void()> handler) {
+  schedule_at(when, [this, &host, generation = host.generation, callback = std::move(handler)] {
+    if (host.generation != generation) return;
+    if (now < host.hung_until) return schedule_on_host(host, host.hung_until, callback);
     callback();
   });
 }
 
-void World::start(SimulatedHost& host) {
-  host.writer.emplace(host.env, WriterOptions{.store = "s",
+void Simulator::start(SimulatedHost& host) {
+  host.leader.emplace(host.env, LeaderOptions{.store = "s",
                                               .host = fmt::format("h{}", host.number),
-                                              .id = fmt::format("{}", ++count),
-                                              .role = WriterOptions::Role::kServe,
+                                              .id = fmt::format("{}", ++next_id),
+                                              .role = LeaderOptions::Role::kServe,
                                               .ttl = kSimulatedTtl,
                                               .interval = kSimulatedTtl / 6,
                                               .journal_dir = "/d",
-                                              .last = host.note,
+                                              .last_written = host.leader_marker,
                                               .local_seq = *last_seq(host.env, "/d")});
   step(host);
 }
 
-void World::kill(SimulatedHost& host) {
-  if (host.daemon) host.daemon->end();
+void Simulator::kill(SimulatedHost& host) {
+  if (host.daemon) host.daemon->stop();
   host.daemon.reset();
-  host.writer.reset();
-  ++host.life;
+  host.leader.reset();
+  ++host.generation;
 }
 
-void World::step(SimulatedHost& host) {
-  Action action = host.writer->next(local(host), {});
-  std::visit([&](auto& each) { carry_out(host, each); }, action);
+void Simulator::step(SimulatedHost& host) {
+  Action action = host.leader->next_action(local_time(host), {});
+  std::visit([&](auto& alternative) { handle_action(host, alternative); }, action);
 }
 
 // Updates the daemon after each reply from etcd, as the real driver does.
-void World::progress(SimulatedHost& host) {
-  if (!host.writer->is_serving()) return;
+void Simulator::update_daemon(SimulatedHost& host) {
+  if (!host.leader->is_active()) return;
   if (!host.daemon) {
-    host.daemon = std::make_unique<Daemon>(*this, host.env);
-    host.note = host.writer->key();
-    ++outcome.takeovers;
+    host.daemon = std::make_unique<SimulatedDaemon>(*this, host.env);
+    host.leader_marker = host.leader->key();
+    ++result.failovers;
   }
-  host.daemon->grant(host.writer->grant());
-  host.daemon->release(local(host));
+  host.daemon->set_lease(host.leader->lease());
+  host.daemon->release(local_time(host));
 }
 
-void World::carry_out(SimulatedHost& host, const Wait& wait) {
-  const double left = static_cast<double>((wait.until - local(host)).count()) / host.rate;
+void Simulator::handle_action(SimulatedHost& host, const Wait& wait) {
+  const double remaining = static_cast<double>((wait.deadline - local_time(host)).count()) / host.clock_rate;
   const Time until =
-      now + std::clamp(Time(static_cast<std::int64_t>(left) + 1), Time(1), kSimulatedTtl);
-  on(host, until, [this, &host] { step(host); });
+      now + std::clamp(Time(static_cast<std::int64_t>(remaining) + 1), Time(1), kSimulatedTtl);
+  schedule_on_host(host, until, [this, &host] { step(host); });
 }
 
 // Simulates one call to etcd. `execute` runs when the request arrives, unless it is lost. If no
 // reply arrives before the client's timeout, the host receives `timeout_reply` instead.
-template <typename Answer>
-void World::ask(SimulatedHost& host, std::function<Answer()> question, Answer lost) {
-  const Time sent = local(host);
-  const std::uint64_t number = ++host.question;
-  const auto answer = [this, &host, sent, number](const Answer& what) {
-    if (number != host.question) return;
-    ++host.question;
-    host.writer->answer(sent, local(host), what);
-    progress(host);
+template <typename Reply>
+void Simulator::call_etcd(SimulatedHost& host, std::function<Reply()> execute, Reply timeout_reply) {
+  const Time sent_at = local_time(host);
+  const std::uint64_t id = ++host.request_id;
+  const auto deliver = [this, &host, sent_at, id](const Reply& reply) {
+    if (id != host.request_id) return;
+    ++host.request_id;
+    host.leader->on_reply(sent_at, local_time(host), reply);
+    update_daemon(host);
     step(host);
   };
-  const Time late = now + kPatience;
-  const auto miss = [this, &host, answer, lost, late] {
-    on(host, std::max(now, late), [answer, lost] { answer(lost); });
+  const Time deadline = now + kCallTimeout;
+  const auto time_out = [this, &host, deliver, timeout_reply, deadline] {
+    schedule_on_host(host, std::max(now, deadline), [deliver, timeout_reply] { deliver(timeout_reply); });
   };
-  if (now < host.cut_off_until || chance(1)) return miss();
-  const Time arrives =
-      std::max(now + (chance(3) ? span(100, 2000) : Time(200 + random() % 5000)), etcd_away_until);
-  if (arrives >= late) miss();
-  const bool is_doubled = chance(1);
-  at(arrives, [this, &host, execute = std::move(question), answer, miss, is_doubled,
-               timed_out = arrives >= late, generation = host.life] {
-    const Answer what = execute();
-    if (is_doubled) (void)execute();
-    if (generation != host.life || timed_out) return;
-    if (now < host.cut_off_until || chance(1)) return miss();
-    on(host, now + Time(200 + random() % 3000), [answer, what] { answer(what); });
+  if (now < host.partitioned_until || chance(1)) return time_out();
+  const Time arrival =
+      std::max(now + (chance(3) ? random_duration(100, 2000) : Time(200 + random() % 5000)), etcd_unavailable_until);
+  if (arrival >= deadline) time_out();
+  const bool is_duplicated = chance(1);
+  schedule_at(arrival, [this, &host, execute = std::move(execute), deliver, time_out, is_duplicated,
+               timed_out = arrival >= deadline, generation = host.generation] {
+    const Reply reply = execute();
+    if (is_duplicated) (void)execute();
+    if (generation != host.generation || timed_out) return;
+    if (now < host.partitioned_until || chance(1)) return time_out();
+    schedule_on_host(host, now + Time(200 + random() % 3000), [deliver, reply] { deliver(reply); });
   });
 }
 
-void World::carry_out(SimulatedHost& host, const Read& read) {
-  ask<tl::expected<Page, std::string>>(
+void Simulator::handle_action(SimulatedHost& host, const ReadRequest& read) {
+  call_etcd<tl::expected<Page, std::string>>(
       host, [this, read] { return etcd.read(read); }, tl::unexpected(std::string("late")));
 }
-void World::carry_out(SimulatedHost& host, const Commit& commit) {
-  ask<Committed>(
+void Simulator::handle_action(SimulatedHost& host, const Commit& commit) {
+  call_etcd<CommitResult>(
       host, [this, transaction = *commit.transaction] { return etcd.commit(transaction); }, {});
 }
-void World::carry_out(SimulatedHost& host, const Fence& /*fence*/) {
-  host.writer->fenced(local(host), !chance(5));
+void Simulator::handle_action(SimulatedHost& host, const Fence& /*fence*/) {
+  host.leader->on_fence_result(local_time(host), !chance(5));
   step(host);
 }
-void World::carry_out(SimulatedHost& host, const Install& /*install*/) {
-  for (const std::string& name : names_in(host.env, "/d")) {
+void Simulator::handle_action(SimulatedHost& host, const Install& /*install*/) {
+  for (const std::string& name : list_sorted(host.env, "/d")) {
     (void)host.env.remove_file("/d/" + name);
   }
-  for (const std::string& name : names_in(host.env, "/d.new")) {
+  for (const std::string& name : list_sorted(host.env, "/d.new")) {
     (void)host.env.rename_file("/d.new/" + name, "/d/" + name);
   }
-  host.note.reset();
-  host.writer->installed();
+  host.leader_marker.reset();
+  host.leader->on_installed();
   step(host);
 }
-void World::carry_out(SimulatedHost& host, const Stop& /*stop*/) {
-  if (host.daemon) host.daemon->end();
+void Simulator::handle_action(SimulatedHost& host, const StepDown& /*stop*/) {
+  if (host.daemon) host.daemon->stop();
   host.daemon.reset();
-  host.writer->stopped();
+  host.leader->on_stepped_down();
   step(host);
 }
-void World::carry_out(SimulatedHost& /*host*/, const Refuse& refuse) { fail(refuse.why); }
-void World::carry_out(SimulatedHost& /*host*/, const End& /*end*/) {
+void Simulator::handle_action(SimulatedHost& /*host*/, const Fail& failure) { fail(failure.reason); }
+void Simulator::handle_action(SimulatedHost& /*host*/, const Exit& /*end*/) {
   fail("a replicator exited unexpectedly");
 }
 
-void World::fault() {
+void Simulator::inject_fault() {
   std::size_t victim = random() % kHosts;
   for (std::size_t i = 0; i < kHosts; ++i) {  // prefer a host that is serving
     if (hosts.at(i).daemon && chance(60)) victim = i;
   }
   SimulatedHost& host = hosts.at(victim);
-  const Time until = now + span(50, 2500);
+  const Time until = now + random_duration(50, 2500);
   switch (random() % 6) {
     case 0:  // the replicator crashes, which also kills its daemon
       kill(host);
-      on(host, now + span(1, 1500), [this, &host] { start(host); });
+      schedule_on_host(host, now + random_duration(1, 1500), [this, &host] { start(host); });
       break;
     case 1:  // the host crashes and loses its journal
       kill(host);
       host.env = {};
-      host.note.reset();
-      on(host, until, [this, &host] { start(host); });
+      host.leader_marker.reset();
+      schedule_on_host(host, until, [this, &host] { start(host); });
       break;
     case 2:
-      host.hangs_until = until;
+      host.hung_until = until;
       break;
     case 3:
     case 4:
-      host.cut_off_until = until;
+      host.partitioned_until = until;
       break;
     default:  // etcd is unavailable during a leader election
-      etcd_away_until = now + span(50, 1500);
+      etcd_unavailable_until = now + random_duration(50, 1500);
   }
 }
 
 // Sends one request to the daemon of a random host, which may be a previous leader.
-void World::client() {
+void Simulator::send_client_request() {
   SimulatedHost& host = hosts.at(random() % kHosts);
-  if (host.daemon && now >= host.hangs_until) {
+  if (host.daemon && now >= host.hung_until) {
     host.daemon->request(static_cast<int>(random() % kKeys), chance(write_percent));
-    host.daemon->release(local(host));
-    host.writer->wake();
+    host.daemon->release(local_time(host));
+    host.leader->wake();
   }
 }
 
-Outcome World::run() {
+VxsResult Simulator::run() {
   for (int i = 0; i < kHosts; ++i) {
     SimulatedHost& host = hosts.at(static_cast<std::size_t>(i));
     host.number = i;
-    host.rate = 0.9 + static_cast<double>(random() % 200) / 1000;
-    host.offset = span(0, 1'000'000);
-    at(span(0, 20), [this, &host] { start(host); });
+    host.clock_rate = 0.9 + static_cast<double>(random() % 200) / 1000;
+    host.clock_offset = random_duration(0, 1'000'000);
+    schedule_at(random_duration(0, 20), [this, &host] { start(host); });
   }
-  for (Time when = milliseconds(30); when < kEnd; when += span(1, 90))
-    at(when, [this] { client(); });
-  for (Time when = span(100, 1200); when < kFaultsEnd; when += span(50, 1800)) {
-    at(when, [this] { fault(); });
+  for (Time when = milliseconds(30); when < kEnd; when += random_duration(1, 90))
+    schedule_at(when, [this] { send_client_request(); });
+  for (Time when = random_duration(100, 1200); when < kFaultsEnd; when += random_duration(50, 1800)) {
+    schedule_at(when, [this] { inject_fault(); });
   }
-  std::size_t answered_before = 0;
-  at(kEnd - milliseconds(1000), [&] { answered_before = outcome.answered; });
-  while (!events.empty() && events.top().when < kEnd && outcome.violation.empty()) {
+  std::size_t replies_before = 0;
+  schedule_at(kEnd - milliseconds(1000), [&] { replies_before = result.replies; });
+  while (!events.empty() && events.top().when < kEnd && result.violation.empty()) {
     now = events.top().when;
-    const std::function<void()> what = std::move(const_cast<Event&>(events.top()).what);
+    const std::function<void()> handler = std::move(const_cast<Event&>(events.top()).handler);
     events.pop();
-    what();
+    handler();
   }
-  outcome.is_served = outcome.answered > answered_before;
+  result.recovered = result.replies > replies_before;
   for (SimulatedHost& host : hosts) {
-    if (host.daemon) host.daemon->end();
+    if (host.daemon) host.daemon->stop();
   }
-  if (outcome.violation.empty()) outcome.violation = violation(history);
-  return outcome;
+  if (result.violation.empty()) result.violation = find_violation(history);
+  return result;
 }
 
 }  // namespace
 
-Outcome simulate(const Schedule& schedule) { return World(schedule).run(); }
+VxsResult simulate(const Schedule& schedule) { return Simulator(schedule).run(); }
 
 }  // namespace vxs::test

@@ -15,15 +15,15 @@ struct Schedule {
   std::uint64_t seed = 0;
   // Make the simulated daemon skip one of its lease checks, to verify that the checker detects the
   // resulting violations.
-  bool ignores_until = false, ignores_seq = false;
+  bool ignores_lease_expiry = false, ignores_lease_seq = false;
 };
 
-struct Outcome {
+struct VxsResult {
   std::string violation;  // a linearizability violation or journal inconsistency; empty if none
-  std::size_t answered = 0, takeovers = 0;
-  bool is_served = false;  // whether requests were being served again after the last fault
+  std::size_t replies = 0, failovers = 0;
+  bool recovered = false;  // whether requests were being served again after the last fault
 };
 
-Outcome simulate(const Schedule& schedule);
+VxsResult simulate(const Schedule& schedule);
 
 }  // namespace vxs::test

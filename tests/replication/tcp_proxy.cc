@@ -46,11 +46,11 @@ bool forward(int from, int to) {
 
 }  // namespace
 
-TcpProxy::TcpProxy(const std::string& to)
-    : target_port_(std::stoi(to.substr(to.rfind(':') + 1))), listener_(open_socket()) {
+TcpProxy::TcpProxy(const std::string& target)
+    : target_port_(std::stoi(target.substr(target.rfind(':') + 1))), listener_(open_socket()) {
   const int port = free_port();
-  const sockaddr_in here = loopback(port);
-  if (bind(listener_, reinterpret_cast<const sockaddr*>(&here), sizeof here) != 0 ||
+  const sockaddr_in listen_address = loopback(port);
+  if (bind(listener_, reinterpret_cast<const sockaddr*>(&listen_address), sizeof listen_address) != 0 ||
       listen(listener_, 16) != 0) {
     throw std::runtime_error("cannot listen on the proxy's port");
   }
@@ -59,42 +59,42 @@ TcpProxy::TcpProxy(const std::string& to)
 }
 
 TcpProxy::~TcpProxy() {
-  ends_ = true;
+  stopping_ = true;
   thread_.join();
   close(listener_);
 }
 
 void TcpProxy::run() {
   // Entry 0 is the listener. The two sockets of a connection are adjacent: 1 and 2, 3 and 4, etc.
-  std::vector<pollfd> ends{{.fd = listener_, .events = POLLIN, .revents = 0}};
-  while (!ends_) {
-    if (is_cut_) {
+  std::vector<pollfd> fds{{.fd = listener_, .events = POLLIN, .revents = 0}};
+  while (!stopping_) {
+    if (is_paused_) {
       std::this_thread::sleep_for(std::chrono::milliseconds(2));
       continue;
     }
-    if (poll(ends.data(), ends.size(), 20) <= 0) continue;
-    for (std::size_t i = 1; i < ends.size(); ++i) {
-      const std::size_t other = i % 2 == 1 ? i + 1 : i - 1;
-      if (ends[i].fd < 0 || ends[i].revents == 0 || forward(ends[i].fd, ends[other].fd)) continue;
-      for (const std::size_t end : {i, other}) {
-        close(ends[end].fd);
-        ends[end].fd = -1;  // poll() ignores negative descriptors
+    if (poll(fds.data(), fds.size(), 20) <= 0) continue;
+    for (std::size_t i = 1; i < fds.size(); ++i) {
+      const std::size_t peer = i % 2 == 1 ? i + 1 : i - 1;
+      if (fds[i].fd < 0 || fds[i].revents == 0 || forward(fds[i].fd, fds[peer].fd)) continue;
+      for (const std::size_t index : {i, peer}) {
+        close(fds[index].fd);
+        fds[index].fd = -1;  // poll() ignores negative descriptors
       }
     }
-    if (ends[0].revents == 0) continue;
-    const int near = accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC), far = open_socket();
+    if (fds[0].revents == 0) continue;
+    const int client_fd = accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC), server_fd = open_socket();
     const int on = 1;
-    setsockopt(near, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    const sockaddr_in there = loopback(target_port_);
-    if (connect(far, reinterpret_cast<const sockaddr*>(&there), sizeof there) != 0) {
-      close(near);
-      close(far);
+    setsockopt(client_fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    const sockaddr_in target_address = loopback(target_port_);
+    if (connect(server_fd, reinterpret_cast<const sockaddr*>(&target_address), sizeof target_address) != 0) {
+      close(client_fd);
+      close(server_fd);
       continue;
     }
-    for (const int fd : {near, far}) ends.push_back({.fd = fd, .events = POLLIN, .revents = 0});
+    for (const int fd : {client_fd, server_fd}) fds.push_back({.fd = fd, .events = POLLIN, .revents = 0});
   }
-  for (std::size_t i = 1; i < ends.size(); ++i) {
-    if (ends[i].fd >= 0) close(ends[i].fd);
+  for (std::size_t i = 1; i < fds.size(); ++i) {
+    if (fds[i].fd >= 0) close(fds[i].fd);
   }
 }
 

@@ -12,15 +12,15 @@ class TcpProxy {
  public:
   // Starts forwarding to `target`, which has the form "http://127.0.0.1:PORT". Throws
   // std::runtime_error.
-  explicit TcpProxy(const std::string& to);
+  explicit TcpProxy(const std::string& target);
   ~TcpProxy();
   TcpProxy(const TcpProxy&) = delete;
   TcpProxy& operator=(const TcpProxy&) = delete;
 
   // Returns the proxy's own address, in the same form.
   [[nodiscard]] const std::string& address() const { return address_; }
-  void cut() { is_cut_ = true; }
-  void mend() { is_cut_ = false; }
+  void pause() { is_paused_ = true; }
+  void resume() { is_paused_ = false; }
 
  private:
   void run();
@@ -28,7 +28,7 @@ class TcpProxy {
   std::string address_;
   int target_port_;
   int listener_;
-  std::atomic<bool> is_cut_{false}, ends_{false};
+  std::atomic<bool> is_paused_{false}, stopping_{false};
   std::thread thread_;
 };
 

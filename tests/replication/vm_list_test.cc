@@ -27,8 +27,8 @@ class VmListTest : public testing::Test {
   int commit(VmList& list) {
     int transactions = 0;
     for (Batch batch = list.next(); !batch.empty(); batch = list.next(), ++transactions) {
-      EXPECT_LE(batch.removed.size() + batch.puts.size(), 100u);
-      for (const std::string& key : batch.removed) EXPECT_EQ(etcd_.erase(key), 1u);
+      EXPECT_LE(batch.deleted_prefixes.size() + batch.puts.size(), 100u);
+      for (const std::string& key : batch.deleted_prefixes) EXPECT_EQ(etcd_.erase(key), 1u);
       for (const auto& put : batch.puts) etcd_[put.key] = put.value;
     }
     return transactions;
@@ -48,13 +48,13 @@ class VmListTest : public testing::Test {
 };
 
 TEST_F(VmListTest, PublishesAddedRenamedAndRemovedVms) {
-  list_.adopt({});
+  list_.load({});
   list_.update({{5, web(1)}, {6, web(2, "db")}}, "t1");
   commit(list_);
   EXPECT_EQ(value(uuid(1)), json("web", 5, "t1"));
   list_.update({{5, web(1, "www")}, {6, web(2, "db")}}, "t2");
   const Batch renamed = list_.next();
-  EXPECT_THAT(renamed.removed, IsEmpty());
+  EXPECT_THAT(renamed.deleted_prefixes, IsEmpty());
   ASSERT_THAT(renamed.puts, SizeIs(1));
   EXPECT_EQ(renamed.puts[0].key, "/vxs/vm/a/" + uuid(1));
   EXPECT_EQ(renamed.puts[0].value, json("www", 5, "t1"));
@@ -65,7 +65,7 @@ TEST_F(VmListTest, PublishesAddedRenamedAndRemovedVms) {
 }
 
 TEST_F(VmListTest, UuidChangeReplacesEntryAndKeepsStartTime) {
-  list_.adopt({});
+  list_.load({});
   list_.update({{5, web(1)}}, "t1");
   commit(list_);
   list_.update({{5, web(2)}}, "t2");
@@ -75,7 +75,7 @@ TEST_F(VmListTest, UuidChangeReplacesEntryAndKeepsStartTime) {
 }
 
 TEST_F(VmListTest, RestartResetsStartTimeAndNonVmDomainsAreIgnored) {
-  list_.adopt({});
+  list_.load({});
   list_.update({{5, web(1)}}, "t1");
   // The old and new domains exist together briefly.
   list_.update({{5, web(1)}, {7, web(1)}, {8, {.vm = "/vm/x", .nodes = {}}}, {9, {}}}, "t2");
@@ -86,35 +86,35 @@ TEST_F(VmListTest, RestartResetsStartTimeAndNonVmDomainsAreIgnored) {
 }
 
 TEST_F(VmListTest, ReplicatorRestartKeepsEntriesOfRunningVms) {
-  list_.adopt({});
+  list_.load({});
   list_.update({{5, web(1)}, {6, web(2)}}, "t1");
   commit(list_);
-  VmList next("a", "boot1");
-  next.adopt(keys());
-  EXPECT_EQ(commit(next), 0);  // the domains have not been read yet
-  next.update({{5, web(1)}}, "t2");
-  commit(next);
+  VmList restarted("a", "boot1");
+  restarted.load(keys());
+  EXPECT_EQ(commit(restarted), 0);  // the domains have not been read yet
+  restarted.update({{5, web(1)}}, "t2");
+  commit(restarted);
   EXPECT_EQ(value(uuid(1)), json("web", 5, "t1"));
   EXPECT_EQ(value(uuid(2)), "none");
 }
 
 TEST_F(VmListTest, RebootMovesPreviousVmsToLastBootKey) {
-  list_.adopt({});
+  list_.load({});
   list_.update({{5, web(1)}, {6, web(2, "db")}}, "t1");
   commit(list_);
-  VmList next("a", "boot2");
-  next.adopt(keys());
-  EXPECT_EQ(commit(next), 1);
-  const auto last = parse_last_boot(value("last-boot"));
-  ASSERT_TRUE(last);
-  EXPECT_EQ(last->boot, "boot2");
-  ASSERT_THAT(last->vms, SizeIs(2));
-  EXPECT_EQ(last->vms[1].name(), "db");
-  EXPECT_EQ(last->vms[1].since, "t1");
+  VmList restarted("a", "boot2");
+  restarted.load(keys());
+  EXPECT_EQ(commit(restarted), 1);
+  const auto last_boot = parse_last_boot(value("last-boot"));
+  ASSERT_TRUE(last_boot);
+  EXPECT_EQ(last_boot->boot_id, "boot2");
+  ASSERT_THAT(last_boot->vms, SizeIs(2));
+  EXPECT_EQ(last_boot->vms[1].name(), "db");
+  EXPECT_EQ(last_boot->vms[1].since, "t1");
   EXPECT_THAT(etcd_, SizeIs(1));
   const std::string list = value("last-boot");
   VmList third("a", "boot2");
-  third.adopt(keys());
+  third.load(keys());
   third.update({{1, web(2, "db")}}, "t5");
   commit(third);
   EXPECT_EQ(value("last-boot"), list);
@@ -122,36 +122,36 @@ TEST_F(VmListTest, RebootMovesPreviousVmsToLastBootKey) {
   third.update({}, "t6");
   commit(third);
   VmList fourth("a", "boot3");
-  fourth.adopt(keys());
+  fourth.load(keys());
   commit(fourth);
   EXPECT_THAT(parse_last_boot(value("last-boot"))->vms, IsEmpty());
 }
 
 TEST_F(VmListTest, PublishesXenstoreStatusOnlyWhenChanged) {
-  list_.adopt({});
-  const XenstoreNote silent{.version = "0.1.0", .silent_since = "t1"};
-  list_.update(silent);
+  list_.load({});
+  const XenstoreStatus unreachable{.version = "0.1.0", .unreachable_since = "t1"};
+  list_.update(unreachable);
   commit(list_);
-  EXPECT_EQ(parse_xenstore(value("xenstore")), silent);
-  list_.update(silent);
+  EXPECT_EQ(parse_xenstore_status(value("xenstore")), unreachable);
+  list_.update(unreachable);
   EXPECT_EQ(commit(list_), 0);
-  VmList next("a", "boot1");
-  next.adopt(keys());
-  next.update(XenstoreNote{});
-  EXPECT_EQ(commit(next), 1);
-  EXPECT_EQ(parse_xenstore(value("xenstore")), XenstoreNote{});
-  EXPECT_EQ(parse_xenstore("[7]"), XenstoreNote{});
+  VmList restarted("a", "boot1");
+  restarted.load(keys());
+  restarted.update(XenstoreStatus{});
+  EXPECT_EQ(commit(restarted), 1);
+  EXPECT_EQ(parse_xenstore_status(value("xenstore")), XenstoreStatus{});
+  EXPECT_EQ(parse_xenstore_status("[7]"), XenstoreStatus{});
 }
 
 TEST_F(VmListTest, RepublishesInBatchesAfterEtcdIsWiped) {
-  list_.adopt({});
+  list_.load({});
   Domains domains;
   for (int i = 1; i <= 250; ++i) domains[static_cast<std::uint32_t>(i)] = web(i);
   list_.update(domains, "t1");
   EXPECT_EQ(commit(list_), 3);
   const auto before = std::exchange(etcd_, {});
   EXPECT_THAT(before, SizeIs(251));
-  list_.adopt({});
+  list_.load({});
   EXPECT_EQ(commit(list_), 3);
   EXPECT_EQ(etcd_, before);
   list_.update({}, "t2");
@@ -164,7 +164,7 @@ TEST_F(VmListTest, ToleratesUnknownAndMalformedKeys) {
            {"/vxs/vm/a/" + uuid(2), "[1]"},
            {"/vxs/vm/a/last-boot", "{}"},
            {"/vxs/vm/a/of a later version", "x"}};
-  list_.adopt(keys());
+  list_.load(keys());
   list_.update({{5, web(2)}}, "t1");
   commit(list_);
   EXPECT_EQ(value(uuid(1)), "none");
@@ -175,22 +175,22 @@ TEST_F(VmListTest, ToleratesUnknownAndMalformedKeys) {
 TEST_F(VmListTest, EscapesGuestValuesAndLimitsLastBootSize) {
   VmEntry vm{.uuid = uuid(1), .domid = 5, .since = "t1", .nodes = {}};
   vm.nodes = {{"domid", "7"}, {"name", "a\"},\xff\x1b[31m\n"}};
-  const auto back = parse_vm(vm.uuid, vm_to_json(vm));
-  ASSERT_TRUE(back);
-  EXPECT_EQ(back->domid, 5u);
-  EXPECT_EQ(back->name(), "a\"},\xEF\xBF\xBD\x1b[31m\n");
+  const auto parsed = parse_vm(vm.uuid, vm_to_json(vm));
+  ASSERT_TRUE(parsed);
+  EXPECT_EQ(parsed->domid, 5u);
+  EXPECT_EQ(parsed->name(), "a\"},\xEF\xBF\xBD\x1b[31m\n");
   EXPECT_EQ(vm_to_json(vm).find('\n'), std::string::npos);
-  LastBoot last{.boot = "b", .vms = std::vector<VmEntry>(5'000, vm)};
-  for (int i = 0; i < 5'000; ++i) last.vms[static_cast<std::size_t>(i)].uuid = uuid(i);
-  const std::string text = last_boot_to_json(last);
+  LastBoot last_boot{.boot_id = "b", .vms = std::vector<VmEntry>(5'000, vm)};
+  for (int i = 0; i < 5'000; ++i) last_boot.vms[static_cast<std::size_t>(i)].uuid = uuid(i);
+  const std::string text = last_boot_to_json(last_boot);
   EXPECT_LT(text.size(), 600'000u);
   EXPECT_GT(parse_last_boot(text)->vms.size(), 2'000u);
 }
 
-FleetHost host(std::string name, std::int64_t silent, std::vector<VmEntry> vms) {
+FleetHost host(std::string name, std::int64_t heartbeat_age, std::vector<VmEntry> vms) {
   return {.store = std::move(name),
-          .silent = silent,
-          .heard = "2026-12-20T11:10:00Z",
+          .seconds_since_seen = heartbeat_age,
+          .last_seen = "2026-12-20T11:10:00Z",
           .vms = std::move(vms)};
 }
 VmEntry vm(int number, std::string name, std::string since) {
@@ -200,28 +200,28 @@ VmEntry vm(int number, std::string name, std::string since) {
 TEST(FleetVms, FindsDuplicateOnReachableHostsUnlessMigrating) {
   const VmEntry old = vm(1, "web", "2026-12-20T11:00:00Z");
   const VmEntry other = vm(1, "web", "2026-12-20T11:08:00Z");
-  const auto found = find_double_starts(
+  const auto duplicates = find_duplicate_vms(
       {host("a", 1, {old, vm(2, "db", old.since)}), host("b", 2, {other}), host("c", 3, {})});
-  ASSERT_THAT(found, SizeIs(1));
-  EXPECT_EQ(found[0].uuid, uuid(1));
-  EXPECT_THAT(found[0].hosts, ElementsAre("a", "b"));
-  EXPECT_EQ(found[0].seconds, 120);
-  const auto none = [&](const FleetHost& second) {
-    return find_double_starts({host("a", 1, {old}), second}).empty();
+  ASSERT_THAT(duplicates, SizeIs(1));
+  EXPECT_EQ(duplicates[0].uuid, uuid(1));
+  EXPECT_THAT(duplicates[0].hosts, ElementsAre("a", "b"));
+  EXPECT_EQ(duplicates[0].seconds, 120);
+  const auto has_no_duplicates = [&](const FleetHost& second) {
+    return find_duplicate_vms({host("a", 1, {old}), second}).empty();
   };
-  EXPECT_TRUE(none(host("b", 60, {other})));  // host b is unreachable
-  EXPECT_TRUE(none(host("b", 1, {vm(1, "web", "2026-12-20T11:09:30Z")})));
-  EXPECT_TRUE(none(host("b", 1, {vm(1, "web--incoming", other.since)})));
-  EXPECT_TRUE(none(host("b", 1, {vm(1, "web--migratedaway", other.since)})));
-  EXPECT_FALSE(none(host("b", 1, {other})));
+  EXPECT_TRUE(has_no_duplicates(host("b", 60, {other})));  // host b is unreachable
+  EXPECT_TRUE(has_no_duplicates(host("b", 1, {vm(1, "web", "2026-12-20T11:09:30Z")})));
+  EXPECT_TRUE(has_no_duplicates(host("b", 1, {vm(1, "web--incoming", other.since)})));
+  EXPECT_TRUE(has_no_duplicates(host("b", 1, {vm(1, "web--migratedaway", other.since)})));
+  EXPECT_FALSE(has_no_duplicates(host("b", 1, {other})));
 }
 
 TEST(FleetVms, PatternMatchesNameOrUuid) {
-  const VmEntry one = vm(1, "web-1", "");
+  const VmEntry entry = vm(1, "web-1", "");
   for (const std::string pattern : {"", "web-1", "web*", "*1", "00000000-*"}) {
-    EXPECT_TRUE(fits(one, pattern)) << pattern;
+    EXPECT_TRUE(matches_pattern(entry, pattern)) << pattern;
   }
-  EXPECT_FALSE(fits(one, "web"));
+  EXPECT_FALSE(matches_pattern(entry, "web"));
 }
 
 }  // namespace

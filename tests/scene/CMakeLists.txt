@@ -12,7 +12,7 @@ vxs_library(vxs_scenario
   LINK vxs_test_support util)
 
 vxs_test(scenario_test
-  SOURCES events.cc questions_test.cc recorded.cc starts.cc why_test.cc
+  SOURCES events.cc investigation_test.cc recorded.cc starts.cc why_test.cc
   LINK vxs_scenario nlohmann_json::nlohmann_json
   TIMEOUT 300)
 add_dependencies(scenario_test fakexen scenario_clock scenario-process vxenstored vxs)

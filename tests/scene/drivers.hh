@@ -11,14 +11,14 @@ namespace vxs::scene {
 /// A device of a VM, identified by its frontend and backend directories.
 struct Device {
   std::string kind, id;     ///< For example "vif" and "0".
-  std::string front, back;  ///< For example "/local/domain/5/device/vif/0".
+  std::string frontend, backend;  ///< For example "/local/domain/5/device/vif/0".
   std::string script;       ///< Hotplug script, such as "vif-bridge". Empty if there is none.
-  bool is_of_qemu = false;  ///< QEMU provides the backend, which does not wait for a script.
+  bool has_qemu_backend = false;  ///< QEMU provides the backend, which does not wait for a script.
 };
 
 /// Runs one step of xen-netback, xen-blkback or QEMU. Returns true if the state changed.
-bool play_back_end(support::FrameClient& kernel, const Device& device);
+bool step_backend(support::FrameClient& kernel, const Device& device);
 /// Runs one step of xen-netfront or xen-blkfront. Returns true if the state changed.
-bool play_front_end(support::FrameClient& guest, const Device& device);
+bool step_frontend(support::FrameClient& guest, const Device& device);
 
 }  // namespace vxs::scene

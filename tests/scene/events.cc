@@ -11,16 +11,16 @@ using support::read;
 using support::write;
 using support::zstrings;
 
-void expect(const std::string& got, const std::string& wanted, const std::string& what) {
-  if (got != wanted) throw std::runtime_error(what + ": " + got);
+void expect(const std::string& actual, const std::string& expected, const std::string& context) {
+  if (actual != expected) throw std::runtime_error(context + ": " + actual);
 }
 
 void change_bridge(Host& host, Vm& vm) {
   Process admin = host.start("netadmin");
-  expect(write(admin.client(), vm.device(1).back + "/bridge", "xenbr7"), "", "bridge");
+  expect(write(admin.client(), vm.device(1).backend + "/bridge", "xenbr7"), "", "bridge");
 }
 
-void conflict(Host& host) {
+void cause_conflict(Host& host) {
   Process xl = host.start("xl");
   Process xenopsd = host.start("xenopsd");
   expect(write(xl.client(), "/tool/pool/master", "host1"), "", "master");
@@ -31,16 +31,16 @@ void conflict(Host& host) {
   expect(support::end(xenopsd.client(), tx), "EAGAIN", "xenopsd's transaction");
 }
 
-void write_much(Host& host, Vm& vm) {
+void write_load_repeatedly(Host& host, Vm& vm) {
   for (int i = 0; i < 200; ++i) {
-    expect(write(vm.guest(), vm.home() + "/data/load", std::to_string(i)), "", "load");
-    host.pass(0.05);
+    expect(write(vm.guest(), vm.domain_path() + "/data/load", std::to_string(i)), "", "load");
+    host.advance_clock(0.05);
   }
 }
 
-void take_directory(Host& host, Vm& vm) {
+void revoke_data_directory(Host& host, Vm& vm) {
   Process tidy = host.start("tidy");
-  const auto reply = tidy.client().call(support::kSetPerms, zstrings({vm.home() + "/data", "n0"}));
+  const auto reply = tidy.client().call(support::kSetPerms, zstrings({vm.domain_path() + "/data", "n0"}));
   expect(reply.error(), "", "data");
 }
 
@@ -52,23 +52,23 @@ void remove_subtree(Host& host) {
   const auto reply =
       backup.client().call(support::kSetPerms, zstrings({"/tool/backup/next/day", "n0", "r1"}));
   expect(reply.error(), "", "permissions");
-  host.pass(60);
+  host.advance_clock(60);
   Process cleanup = host.start("cleanup");
   expect(cleanup.client().call(support::kRm, zstrings({"/tool/backup"})).error(), "", "cleanup");
 }
 
 }  // namespace
 
-void play_events(Host& host, const std::vector<std::unique_ptr<Vm>>& vms) {
+void simulate_events(Host& host, const std::vector<std::unique_ptr<Vm>>& vms) {
   Vm& web1 = *vms.at(0);
   Vm& web2 = *vms.at(2);
-  host.pass(60);
+  host.advance_clock(60);
   change_bridge(host, web1);
-  host.pass(60);
-  conflict(host);
-  host.pass(60);
-  write_much(host, web2);
-  take_directory(host, web2);
+  host.advance_clock(60);
+  cause_conflict(host);
+  host.advance_clock(60);
+  write_load_repeatedly(host, web2);
+  revoke_data_directory(host, web2);
   remove_subtree(host);
 }
 

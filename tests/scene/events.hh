@@ -17,6 +17,6 @@ namespace vxs::scene {
 ///   directory.
 ///
 /// `vms` contains the VMs from starts.hh, in start order.
-void play_events(Host& host, const std::vector<std::unique_ptr<Vm>>& vms);
+void simulate_events(Host& host, const std::vector<std::unique_ptr<Vm>>& vms);
 
 }  // namespace vxs::scene

@@ -24,7 +24,7 @@ class Process {
       : child_(std::move(child)), client_(std::move(client)) {}
   [[nodiscard]] support::FrameClient& client() { return *client_; }
   /// Kills the process abruptly, as the OOM killer would.
-  void die() { child_->kill9(); }
+  void kill() { child_->kill9(); }
 
  private:
   std::unique_ptr<support::ChildProcess> child_;
@@ -40,7 +40,7 @@ class Host {
   Host& operator=(const Host&) = delete;
 
   /// Advances the daemon's wall clock without sleeping.
-  void pass(double seconds);
+  void advance_clock(double seconds);
   /// Starts a client process whose command name is `name`.
   [[nodiscard]] Process start(const std::string& name);
   [[nodiscard]] support::FakeMachine& machine() { return machine_; }
@@ -51,17 +51,17 @@ class Host {
   [[nodiscard]] std::string history() const { return daemon_->history_dir(); }
 
   /// Waits until the history contains all earlier changes.
-  void settle();
-  [[nodiscard]] test::Outcome vxs(std::vector<std::string> arguments) const;
+  void wait_for_history();
+  [[nodiscard]] test::VxsResult vxs(std::vector<std::string> arguments) const;
 
  private:
   support::TempDir dir_;
   support::FakeMachine machine_;
-  std::int64_t* ahead_us_ = nullptr;
+  std::int64_t* clock_offset_us_ = nullptr;
   std::unique_ptr<support::VxenstoredProcess> daemon_;
   std::unique_ptr<support::FakeGuest> kernel_;
   std::unique_ptr<support::WireClient> admin_;
-  int started_ = 0;
+  int counter_ = 0;
 };
 
 }  // namespace vxs::scene

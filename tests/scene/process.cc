@@ -13,22 +13,22 @@
 
 namespace {
 
-sockaddr_un address_of(const char* path) {
+sockaddr_un unix_address(const char* path) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   std::strncpy(address.sun_path, path, sizeof address.sun_path - 1);
   return address;
 }
 
-bool pass_on(int from, int to) {
-  std::array<char, 65536> bytes;
-  const ssize_t got = read(from, bytes.data(), bytes.size());
-  for (ssize_t sent = 0; sent < got;) {
-    const ssize_t more = write(to, bytes.data() + sent, static_cast<size_t>(got - sent));
-    if (more <= 0) return false;
-    sent += more;
+bool forward(int from, int to) {
+  std::array<char, 65536> buffer;
+  const ssize_t received = read(from, buffer.data(), buffer.size());
+  for (ssize_t sent = 0; sent < received;) {
+    const ssize_t written = write(to, buffer.data() + sent, static_cast<size_t>(received - sent));
+    if (written <= 0) return false;
+    sent += written;
   }
-  return got > 0;
+  return received > 0;
 }
 
 }  // namespace
@@ -36,23 +36,23 @@ bool pass_on(int from, int to) {
 int main(int argc, char** argv) {
   if (argc != 3) return 2;
   const int daemon = socket(AF_UNIX, SOCK_STREAM, 0);
-  const sockaddr_un theirs = address_of(argv[1]);
-  if (connect(daemon, reinterpret_cast<const sockaddr*>(&theirs), sizeof theirs) != 0) {
+  const sockaddr_un daemon_address = unix_address(argv[1]);
+  if (connect(daemon, reinterpret_cast<const sockaddr*>(&daemon_address), sizeof daemon_address) != 0) {
     std::perror(argv[1]);
     return 1;
   }
   const int listener = socket(AF_UNIX, SOCK_STREAM, 0);
-  const sockaddr_un own = address_of(argv[2]);
-  if (bind(listener, reinterpret_cast<const sockaddr*>(&own), sizeof own) != 0 ||
+  const sockaddr_un listen_address = unix_address(argv[2]);
+  if (bind(listener, reinterpret_cast<const sockaddr*>(&listen_address), sizeof listen_address) != 0 ||
       listen(listener, 1) != 0) {
     std::perror(argv[2]);
     return 1;
   }
   const int test = accept(listener, nullptr, nullptr);
-  std::array<pollfd, 2> ends{{{test, POLLIN, 0}, {daemon, POLLIN, 0}}};
-  while (poll(ends.data(), ends.size(), -1) > 0) {
-    if (ends[0].revents != 0 && !pass_on(test, daemon)) break;
-    if (ends[1].revents != 0 && !pass_on(daemon, test)) break;
+  std::array<pollfd, 2> fds{{{test, POLLIN, 0}, {daemon, POLLIN, 0}}};
+  while (poll(fds.data(), fds.size(), -1) > 0) {
+    if (fds[0].revents != 0 && !forward(test, daemon)) break;
+    if (fds[1].revents != 0 && !forward(daemon, test)) break;
   }
   return 0;
 }

@@ -20,15 +20,15 @@ class Recording : public ::testing::Environment {
   void SetUp() override {
     host_ = std::make_unique<Host>();
     std::cout << "hotplug scripts: " << (has_real_scripts() ? "real" : "simulated") << '\n';
-    const std::vector<Start> failing = failing_starts();
-    const std::vector<Start> healthy = healthy_starts();
+    const std::vector<StartCase> failing = failing_starts();
+    const std::vector<StartCase> healthy = healthy_starts();
     for (std::size_t i = 0; i < std::max(failing.size(), healthy.size()); ++i) {
-      if (i < healthy.size()) play(healthy[i]);
-      if (i < failing.size()) play(failing[i]);
+      if (i < healthy.size()) run_start(healthy[i]);
+      if (i < failing.size()) run_start(failing[i]);
     }
-    play_events(*host_, vms_);
-    host_->pass(600);
-    host_->settle();
+    simulate_events(*host_, vms_);
+    host_->advance_clock(600);
+    host_->wait_for_history();
   }
   void TearDown() override {
     vms_.clear();
@@ -37,10 +37,10 @@ class Recording : public ::testing::Environment {
   [[nodiscard]] Host& host() { return *host_; }
 
  private:
-  void play(const Start& start) {
+  void run_start(const StartCase& start) {
     const auto domid = static_cast<std::uint32_t>(vms_.size() + 1);
-    vms_.push_back(start.play(*host_, domid));
-    host_->pass(3);
+    vms_.push_back(start.simulate(*host_, domid));
+    host_->advance_clock(3);
   }
 
   std::unique_ptr<Host> host_;
@@ -52,6 +52,6 @@ auto* const recording = static_cast<Recording*>(
 
 }  // namespace
 
-Host& scene() { return recording->host(); }
+Host& recorded_host() { return recording->host(); }
 
 }  // namespace vxs::scene

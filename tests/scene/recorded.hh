@@ -8,6 +8,6 @@ namespace vxs::scene {
 
 /// Returns the host after all VM starts (starts.hh) and events (events.hh). Its history is up to
 /// date.
-[[nodiscard]] Host& scene();
+[[nodiscard]] Host& recorded_host();
 
 }  // namespace vxs::scene

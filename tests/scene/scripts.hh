@@ -10,7 +10,7 @@ namespace vxs::scene {
 /// private network namespace that contains the bridge xenbr0. If `use_real_script` is false or the
 /// real scripts cannot run on this machine, a process with the script's name writes the same nodes
 /// instead.
-bool run_script(Host& host, const Device& device, bool own);
+bool run_script(Host& host, const Device& device, bool use_real_script);
 
 /// Returns true if the real scripts can run on this machine.
 [[nodiscard]] bool has_real_scripts();

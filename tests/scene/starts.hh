@@ -10,14 +10,14 @@
 
 namespace vxs::scene {
 
-struct Start {
+struct StartCase {
   std::string vm;                   ///< The VM's name.
-  std::string cause, device, text;  ///< Expected `vxs why` result; empty on success.
+  std::string cause, device, message_fragment;  ///< Expected `vxs why` result; empty on success.
   /// Simulates the start. The returned VM must stay alive until the scenario ends.
-  std::function<std::unique_ptr<Vm>(Host& host, std::uint32_t domid)> play;
+  std::function<std::unique_ptr<Vm>(Host& host, std::uint32_t domid)> simulate;
 };
 
-[[nodiscard]] std::vector<Start> failing_starts();
-[[nodiscard]] std::vector<Start> healthy_starts();
+[[nodiscard]] std::vector<StartCase> failing_starts();
+[[nodiscard]] std::vector<StartCase> healthy_starts();
 
 }  // namespace vxs::scene

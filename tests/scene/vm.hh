@@ -17,7 +17,7 @@ class Vm {
  public:
   /// Failures to inject. All are disabled by default.
   struct Faults {
-    bool no_back_end_driver = false;
+    bool no_backend_driver = false;
     bool script_hangs = false;
     std::set<std::string> guest_ignores{};  ///< Devices without a frontend driver, such as "vif/0".
   };
@@ -26,15 +26,15 @@ class Vm {
 
   /// Simulates `xl create` up to and including XS_INTRODUCE.
   void create();
-  void make_home();
+  void create_domain_nodes();
   void introduce();
   /// Writes a device's nodes without waiting for drivers or running scripts. `extra_keys` contains
   /// additional backend nodes as space-separated KEY=VALUE pairs.
-  Device& add_nodes(const std::string& kind, int id, const std::string& keys_of_back_end = {});
+  Device& write_device_nodes(const std::string& kind, int id, const std::string& extra_keys = {});
   /// Adds a device as libxl does. On failure, destroys the VM and returns false.
-  bool attach(const std::string& kind, int id, const std::string& extra = {});
+  bool attach(const std::string& kind, int id, const std::string& extra_keys = {});
   /// Runs the frontend and backend drivers until no state changes.
-  void run();
+  void run_drivers();
   void boot();  ///< Unpauses the guest. Its drivers start two seconds later.
   void crash();
   void shut_down();  ///< Shuts down cleanly, closing all devices.
@@ -45,21 +45,21 @@ class Vm {
   [[nodiscard]] support::FrameClient& xl() { return xl_.client(); }
   [[nodiscard]] Process& xl_process() { return xl_; }
   [[nodiscard]] support::FrameClient& guest() { return *guest_; }
-  [[nodiscard]] std::string home() const { return "/local/domain/" + number_; }
+  [[nodiscard]] std::string domain_path() const { return "/local/domain/" + domid_string_; }
   Faults faults;
   /// Runs Xen's real hotplug scripts, which are slow, instead of simulating them.
-  bool has_own_scripts = false;
+  bool use_real_scripts = false;
 
  private:
   void remove(const std::string& path);
 
   Host& host_;
   std::uint32_t domid_;
-  std::string number_, name_;
+  std::string domid_string_, name_;
   Process xl_;
   std::unique_ptr<support::FakeGuest> guest_;
   std::vector<Device> devices_;
-  bool runs_ = false;
+  bool running_ = false;
 };
 
 }  // namespace vxs::scene

@@ -19,11 +19,11 @@ using testing::StartsWith;
 
 class Why : public ::testing::Test {
  protected:
-  static void check(const Start& start) {
+  static void check(const StartCase& start) {
     SCOPED_TRACE(start.vm);
-    const test::Outcome text = scene().vxs({"why", start.vm});
+    const test::VxsResult text = recorded_host().vxs({"why", start.vm});
     SCOPED_TRACE(text.out + text.err);
-    const test::Outcome outcome = scene().vxs({"--json", "why", start.vm});
+    const test::VxsResult outcome = recorded_host().vxs({"--json", "why", start.vm});
     const bool is_healthy = start.cause.empty();
     EXPECT_EQ(outcome.exit_code, is_healthy ? 0 : 1);
     EXPECT_EQ(text.exit_code, outcome.exit_code);
@@ -44,7 +44,7 @@ class Why : public ::testing::Test {
     }
     EXPECT_EQ(json["cause"]["kind"], start.cause);
     EXPECT_EQ(json["cause"]["device"], start.device);
-    EXPECT_NE(json["cause"]["message"].get<std::string>().find(start.text), std::string::npos);
+    EXPECT_NE(json["cause"]["message"].get<std::string>().find(start.message_fragment), std::string::npos);
     EXPECT_THAT(verdict, HasSubstr(start.device));
     EXPECT_NE(failed, std::string::npos);
     EXPECT_EQ(text.out.rfind("FAILED"), failed) << "only one device is marked as failed";
@@ -52,26 +52,26 @@ class Why : public ::testing::Test {
 };
 
 TEST_F(Why, ReportsCauseOfEachFailedStart) {
-  for (const Start& start : failing_starts()) check(start);
+  for (const StartCase& start : failing_starts()) check(start);
 }
 
 TEST_F(Why, ReportsNoCauseForHealthyStart) {
-  for (const Start& start : healthy_starts()) check(start);
+  for (const StartCase& start : healthy_starts()) check(start);
 }
 
 TEST_F(Why, ShowsStepsOfRequestedDevice) {
-  const test::Outcome outcome = scene().vxs({"why", "slow1", "vif 0"});
+  const test::VxsResult outcome = recorded_host().vxs({"why", "slow1", "vif 0"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
   EXPECT_NE(outcome.out.find("frontend  Connected"), std::string::npos) << outcome.out;
   EXPECT_NE(outcome.out.find("slow: the median on this host is "), std::string::npos)
       << outcome.out;
   EXPECT_EQ(outcome.out.find("xvda"), std::string::npos) << outcome.out;
-  EXPECT_EQ(scene().vxs({"why", "slow1", "vif", "7"}).exit_code, 1);
+  EXPECT_EQ(recorded_host().vxs({"why", "slow1", "vif", "7"}).exit_code, 1);
 }
 
 TEST_F(Why, AcceptsXenDeviceNames) {
   const auto expect_only = [](const char* input, const char* shown, const char* hidden) {
-    const test::Outcome outcome = scene().vxs({"why", "web1 (dom1)", input});
+    const test::VxsResult outcome = recorded_host().vxs({"why", "web1 (dom1)", input});
     EXPECT_EQ(outcome.exit_code, 0) << input << outcome.err;
     EXPECT_THAT(outcome.out, HasSubstr(shown)) << input;
     EXPECT_THAT(outcome.out, Not(HasSubstr(hidden))) << input;
@@ -85,13 +85,13 @@ TEST_F(Why, AcceptsXenDeviceNames) {
 }
 
 TEST_F(Why, UnknownDeviceErrorListsDevices) {
-  const test::Outcome outcome = scene().vxs({"why", "web1", "xvdb"});
+  const test::VxsResult outcome = recorded_host().vxs({"why", "web1", "xvdb"});
   EXPECT_EQ(outcome.exit_code, 1);
   EXPECT_THAT(outcome.err, HasSubstr("cannot find device 'xvdb': web1 (dom1) has xvda, vif0\n"));
 }
 
 TEST_F(Why, ReportsCrashFirst) {
-  const test::Outcome outcome = scene().vxs({"why", "later1"});
+  const test::VxsResult outcome = recorded_host().vxs({"why", "later1"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
   EXPECT_THAT(outcome.out, ContainsRegex("^later1 \\(dom[0-9]+\\) crashed at "));
 }

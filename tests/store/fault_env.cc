@@ -19,14 +19,14 @@ struct Inode {
   std::set<std::size_t> bad;    ///< unreadable sectors
   bool mapped = false;
 
-  void touch(std::size_t from, std::size_t to) {
+  void mark_dirty(std::size_t from, std::size_t to) {
     for (std::size_t s = from / kSector; s * kSector < to; ++s) dirty.insert(s);
   }
   [[nodiscard]] bool can_read(std::size_t from, std::size_t size) const {
     const auto next = bad.lower_bound(from / kSector);
     return next == bad.end() || *next * kSector >= from + size;
   }
-  void carry(std::size_t sector) {
+  void persist_sector(std::size_t sector) {
     const std::size_t from = sector * kSector;
     if (from >= durable.size()) return;
     const std::size_t size = std::min(kSector, durable.size() - from);
@@ -39,7 +39,7 @@ struct Inode {
   void sync() {
     durable.resize(data.size());
     if (mapped) durable = data;
-    for (const std::size_t sector : dirty) carry(sector);
+    for (const std::size_t sector : dirty) persist_sector(sector);
     dirty.clear();
   }
 };
@@ -48,10 +48,10 @@ using Names = std::map<std::string, std::shared_ptr<Inode>>;
 
 struct Fault {
   unsigned ops = 0;
-  std::uint64_t left = 0;
+  std::uint64_t countdown = 0;
   int code = 0;
   bool sticky = false;
-  bool lands = false;
+  bool full_write = false;
 };
 
 static std::string parent_of(const std::string& path) { return path.substr(0, path.rfind('/')); }
@@ -63,28 +63,28 @@ struct FaultEnv::State {
   Names names;
   Names durable_names;
   std::vector<Fault> faults;
-  bool struck = false;
-  bool lands = false;  ///< copied from the most recently triggered fault
+  bool triggered = false;
+  bool full_write = false;  ///< copied from the most recently triggered fault
   bool frozen = false;
   bool memory = false;
-  std::uint64_t life = 0;  ///< incremented by a power cut to invalidate older handles
+  std::uint64_t boot_count = 0;  ///< incremented by a power cut to invalidate older handles
   std::uint64_t capacity = 0;
   std::uint64_t operations = 0;
   std::size_t largest_read = 0;
 
   // Returns the errno that the operation must fail with, or 0 if it may proceed.
-  int strike(Op op) {
+  int check_fault(Op op) {
     if (frozen) return EIO;
     if (op != kRead) ++operations;
     for (Fault& fault : faults) {
-      if ((fault.ops & op) == 0 || fault.left == 0) continue;
-      if (fault.left > 1) {
-        --fault.left;
+      if ((fault.ops & op) == 0 || fault.countdown == 0) continue;
+      if (fault.countdown > 1) {
+        --fault.countdown;
         continue;
       }
-      if (!fault.sticky) fault.left = 0;
-      struck = true;
-      lands = fault.lands;
+      if (!fault.sticky) fault.countdown = 0;
+      triggered = true;
+      full_write = fault.full_write;
       return fault.code;
     }
     return 0;
@@ -106,7 +106,7 @@ struct FaultEnv::State {
 
 namespace {
 
-tl::unexpected<IoError> failed(int code, const char* action, const std::string& path) {
+tl::unexpected<IoError> io_failure(int code, const char* action, const std::string& path) {
   return tl::unexpected(make_io_error(code, action, path));
 }
 
@@ -117,28 +117,28 @@ class MemoryFile final : public EnvFile {
       : state_(std::move(state)),
         inode_(std::move(inode)),
         path_(std::move(path)),
-        life_(state_->life),
+        boot_count_(state_->boot_count),
         writable_(writable) {}
 
   IoResult<void> write_at(std::uint64_t offset, std::string_view data) override {
     const std::scoped_lock lock(state_->mutex);
-    if (!writable_) return failed(EBADF, "write", path_);
-    if (const int code = strike(kWrite); code != 0) {
-      if (!state_->frozen && life_ == state_->life && state_->fits(*inode_, offset + data.size())) {
+    if (!writable_) return io_failure(EBADF, "write", path_);
+    if (const int code = check_fault(kWrite); code != 0) {
+      if (!state_->frozen && boot_count_ == state_->boot_count && state_->fits(*inode_, offset + data.size())) {
         const std::size_t prefix = state_->random() % (data.size() + 1);
-        put(offset, data.substr(0, state_->lands ? data.size() : prefix));
+        put(offset, data.substr(0, state_->full_write ? data.size() : prefix));
       }
-      return failed(code, "write", path_);
+      return io_failure(code, "write", path_);
     }
-    if (!state_->fits(*inode_, offset + data.size())) return failed(ENOSPC, "write", path_);
+    if (!state_->fits(*inode_, offset + data.size())) return io_failure(ENOSPC, "write", path_);
     put(offset, data);
     return {};
   }
 
   IoResult<void> read_at(std::uint64_t offset, std::size_t size, std::string& out) override {
     const std::scoped_lock lock(state_->mutex);
-    if (const int code = strike(kRead); code != 0) return failed(code, "read", path_);
-    if (!inode_->can_read(offset, size)) return failed(EIO, "read", path_);
+    if (const int code = check_fault(kRead); code != 0) return io_failure(code, "read", path_);
+    if (!inode_->can_read(offset, size)) return io_failure(EIO, "read", path_);
     state_->largest_read = std::max(state_->largest_read, size);
     out.clear();
     if (offset < inode_->data.size()) out = inode_->data.substr(offset, size);
@@ -147,10 +147,10 @@ class MemoryFile final : public EnvFile {
 
   IoResult<void> sync() override {
     const std::scoped_lock lock(state_->mutex);
-    if (const int code = strike(kSync); code != 0) {
+    if (const int code = check_fault(kSync); code != 0) {
       // Like the kernel, mark the pages clean even though they were not written.
       if (!state_->frozen) inode_->dirty.clear();
-      return failed(code, "fdatasync", path_);
+      return io_failure(code, "fdatasync", path_);
     }
     inode_->sync();
     return {};
@@ -158,16 +158,16 @@ class MemoryFile final : public EnvFile {
 
   IoResult<void> preallocate(std::uint64_t size) override {
     const std::scoped_lock lock(state_->mutex);
-    if (const int code = strike(kPreallocate); code != 0) return failed(code, "preallocate", path_);
-    if (!state_->fits(*inode_, size)) return failed(ENOSPC, "preallocate", path_);
+    if (const int code = check_fault(kPreallocate); code != 0) return io_failure(code, "preallocate", path_);
+    if (!state_->fits(*inode_, size)) return io_failure(ENOSPC, "preallocate", path_);
     if (size > inode_->data.size()) inode_->data.resize(size);
     return {};
   }
 
   IoResult<void> truncate(std::uint64_t size) override {
     const std::scoped_lock lock(state_->mutex);
-    if (const int code = strike(kTruncate); code != 0) return failed(code, "truncate", path_);
-    inode_->touch(size, inode_->data.size());
+    if (const int code = check_fault(kTruncate); code != 0) return io_failure(code, "truncate", path_);
+    inode_->mark_dirty(size, inode_->data.size());
     inode_->data.resize(size);
     return {};
   }
@@ -178,17 +178,17 @@ class MemoryFile final : public EnvFile {
   }
 
  private:
-  int strike(Op op) const { return life_ != state_->life ? EIO : state_->strike(op); }
+  int check_fault(Op op) const { return boot_count_ != state_->boot_count ? EIO : state_->check_fault(op); }
   void put(std::uint64_t offset, std::string_view data) {
     if (offset + data.size() > inode_->data.size()) inode_->data.resize(offset + data.size());
     inode_->data.replace(offset, data.size(), data);
-    inode_->touch(offset, offset + data.size());
+    inode_->mark_dirty(offset, offset + data.size());
   }
 
   std::shared_ptr<FaultEnv::State> state_;
   std::shared_ptr<Inode> inode_;
   std::string path_;
-  std::uint64_t life_;
+  std::uint64_t boot_count_;
   bool writable_;
 };
 
@@ -210,10 +210,10 @@ FaultEnv::FaultEnv(std::uint64_t seed) : state_(std::make_shared<State>()) {
 }
 FaultEnv::~FaultEnv() = default;
 
-void FaultEnv::fail(unsigned ops, std::uint64_t nth, int code, bool sticky, bool lands) {
+void FaultEnv::fail(unsigned ops, std::uint64_t nth, int code, bool sticky, bool full_write) {
   const std::scoped_lock lock(state_->mutex);
-  state_->faults.push_back({ops, nth, code, sticky, lands});
-  state_->struck = false;
+  state_->faults.push_back({ops, nth, code, sticky, full_write});
+  state_->triggered = false;
 }
 
 void FaultEnv::clear_faults() {
@@ -221,9 +221,9 @@ void FaultEnv::clear_faults() {
   state_->faults.clear();
 }
 
-bool FaultEnv::fault_struck() const {
+bool FaultEnv::fault_triggered() const {
   const std::scoped_lock lock(state_->mutex);
-  return state_->struck;
+  return state_->triggered;
 }
 
 std::uint64_t FaultEnv::operations() const {
@@ -251,31 +251,31 @@ void FaultEnv::thaw() {
   state_->frozen = false;
 }
 
-void FaultEnv::power_cut(bool keeps_some) {
+void FaultEnv::power_cut(bool keep_some) {
   const std::scoped_lock lock(state_->mutex);
   State& s = *state_;
-  ++s.life;
+  ++s.boot_count;
   if (s.memory) {
     s.names.clear();
     s.durable_names.clear();
     return;
   }
-  const auto coin = [&s, keeps_some] { return keeps_some && (s.random() & 1) != 0; };
-  Names survivors = s.durable_names;
+  const auto flip_coin = [&s, keep_some] { return keep_some && (s.random() & 1) != 0; };
+  Names surviving_names = s.durable_names;
   for (const auto& [name, inode] : s.names) {
     const auto it = s.durable_names.find(name);
-    if ((it == s.durable_names.end() || it->second != inode) && coin()) survivors[name] = inode;
+    if ((it == s.durable_names.end() || it->second != inode) && flip_coin()) surviving_names[name] = inode;
   }
   for (const auto& [name, inode] : s.durable_names) {
-    if (!s.names.contains(name) && coin()) survivors.erase(name);
+    if (!s.names.contains(name) && flip_coin()) surviving_names.erase(name);
   }
-  std::map<Inode*, std::shared_ptr<Inode>> reborn;
-  for (auto& [name, inode] : survivors) {
-    auto& copy = reborn[inode.get()];
+  std::map<Inode*, std::shared_ptr<Inode>> new_inodes;
+  for (auto& [name, inode] : surviving_names) {
+    auto& copy = new_inodes[inode.get()];
     if (!copy) {
-      if (coin()) inode->durable.resize(inode->data.size());
+      if (flip_coin()) inode->durable.resize(inode->data.size());
       for (const std::size_t sector : inode->dirty) {
-        if (coin()) inode->carry(sector);
+        if (flip_coin()) inode->persist_sector(sector);
       }
       copy = std::make_shared<Inode>();
       copy->data = inode->durable;
@@ -283,8 +283,8 @@ void FaultEnv::power_cut(bool keeps_some) {
     }
     inode = copy;
   }
-  s.names = survivors;
-  s.durable_names = survivors;
+  s.names = surviving_names;
+  s.durable_names = surviving_names;
 }
 
 void FaultEnv::damage(const std::string& path, std::uint64_t offset, unsigned char bits) {
@@ -292,7 +292,7 @@ void FaultEnv::damage(const std::string& path, std::uint64_t offset, unsigned ch
   const auto inode = state_->find(path);
   if (!inode || offset >= inode->data.size()) return;
   inode->data[offset] = static_cast<char>(static_cast<unsigned char>(inode->data[offset]) ^ bits);
-  inode->touch(offset, offset + 1);
+  inode->mark_dirty(offset, offset + 1);
   inode->sync();
 }
 
@@ -330,8 +330,8 @@ std::vector<std::string> FaultEnv::names() const {
 
 IoResult<std::unique_ptr<EnvFile>> FaultEnv::create_file(const std::string& path) {
   const std::scoped_lock lock(state_->mutex);
-  if (const int code = state_->strike(kCreate); code != 0) return failed(code, "create", path);
-  if (state_->find(path)) return failed(EEXIST, "create", path);
+  if (const int code = state_->check_fault(kCreate); code != 0) return io_failure(code, "create", path);
+  if (state_->find(path)) return io_failure(EEXIST, "create", path);
   auto inode = std::make_shared<Inode>();
   state_->names[path] = inode;
   return std::make_unique<MemoryFile>(state_, std::move(inode), path, true);
@@ -339,9 +339,9 @@ IoResult<std::unique_ptr<EnvFile>> FaultEnv::create_file(const std::string& path
 
 IoResult<std::unique_ptr<EnvFile>> FaultEnv::open_file(const std::string& path, bool writable) {
   const std::scoped_lock lock(state_->mutex);
-  if (const int code = state_->strike(kRead); code != 0) return failed(code, "open", path);
+  if (const int code = state_->check_fault(kRead); code != 0) return io_failure(code, "open", path);
   auto inode = state_->find(path);
-  if (!inode) return failed(ENOENT, "open", path);
+  if (!inode) return io_failure(ENOENT, "open", path);
   return std::make_unique<MemoryFile>(state_, std::move(inode), path, writable);
 }
 
@@ -349,11 +349,11 @@ IoResult<std::unique_ptr<EnvMapping>> FaultEnv::create_mapping(const std::string
                                                                std::size_t size) {
   const std::scoped_lock lock(state_->mutex);
   for (const Op op : {kCreate, kPreallocate, kMap}) {
-    if (const int code = state_->strike(op); code != 0) return failed(code, "map", path);
+    if (const int code = state_->check_fault(op); code != 0) return io_failure(code, "map", path);
   }
-  if (state_->find(path)) return failed(EEXIST, "create", path);
+  if (state_->find(path)) return io_failure(EEXIST, "create", path);
   auto inode = std::make_shared<Inode>();
-  if (!state_->fits(*inode, size)) return failed(ENOSPC, "preallocate", path);
+  if (!state_->fits(*inode, size)) return io_failure(ENOSPC, "preallocate", path);
   inode->data.resize(size);
   inode->mapped = true;
   state_->names[path] = inode;
@@ -362,7 +362,7 @@ IoResult<std::unique_ptr<EnvMapping>> FaultEnv::create_mapping(const std::string
 
 IoResult<std::unique_ptr<EnvMapping>> FaultEnv::create_anonymous(std::size_t size) {
   const std::scoped_lock lock(state_->mutex);
-  if (const int code = state_->strike(kMap); code != 0) return failed(code, "map", "memory");
+  if (const int code = state_->check_fault(kMap); code != 0) return io_failure(code, "map", "memory");
   auto inode = std::make_shared<Inode>();
   inode->data.resize(size);
   return std::make_unique<MemoryMapping>(std::move(inode));
@@ -370,18 +370,18 @@ IoResult<std::unique_ptr<EnvMapping>> FaultEnv::create_anonymous(std::size_t siz
 
 IoResult<std::string> FaultEnv::read_file(const std::string& path) {
   const std::scoped_lock lock(state_->mutex);
-  if (const int code = state_->strike(kRead); code != 0) return failed(code, "read", path);
+  if (const int code = state_->check_fault(kRead); code != 0) return io_failure(code, "read", path);
   const auto inode = state_->find(path);
-  if (!inode) return failed(ENOENT, "open", path);
-  if (!inode->can_read(0, inode->data.size())) return failed(EIO, "read", path);
+  if (!inode) return io_failure(ENOENT, "open", path);
+  if (!inode->can_read(0, inode->data.size())) return io_failure(EIO, "read", path);
   return inode->data;
 }
 
 IoResult<void> FaultEnv::rename_file(const std::string& from, const std::string& to) {
   const std::scoped_lock lock(state_->mutex);
-  if (const int code = state_->strike(kRename); code != 0) return failed(code, "rename", from);
+  if (const int code = state_->check_fault(kRename); code != 0) return io_failure(code, "rename", from);
   const auto inode = state_->find(from);
-  if (!inode) return failed(ENOENT, "rename", from);
+  if (!inode) return io_failure(ENOENT, "rename", from);
   state_->names.erase(from);
   state_->names[to] = inode;
   return {};
@@ -389,14 +389,14 @@ IoResult<void> FaultEnv::rename_file(const std::string& from, const std::string&
 
 IoResult<void> FaultEnv::remove_file(const std::string& path) {
   const std::scoped_lock lock(state_->mutex);
-  if (const int code = state_->strike(kRemove); code != 0) return failed(code, "remove", path);
-  if (state_->names.erase(path) == 0) return failed(ENOENT, "remove", path);
+  if (const int code = state_->check_fault(kRemove); code != 0) return io_failure(code, "remove", path);
+  if (state_->names.erase(path) == 0) return io_failure(ENOENT, "remove", path);
   return {};
 }
 
 IoResult<std::vector<std::string>> FaultEnv::list_directory(const std::string& path) {
   const std::scoped_lock lock(state_->mutex);
-  if (const int code = state_->strike(kRead); code != 0) return failed(code, "list", path);
+  if (const int code = state_->check_fault(kRead); code != 0) return io_failure(code, "list", path);
   std::vector<std::string> out;
   for (const auto& [name, inode] : state_->names) {
     if (parent_of(name) == path) out.push_back(name.substr(path.size() + 1));
@@ -409,8 +409,8 @@ IoResult<void> FaultEnv::make_directories(const std::string&) { return {}; }
 
 IoResult<void> FaultEnv::sync_directory(const std::string& path) {
   const std::scoped_lock lock(state_->mutex);
-  if (const int code = state_->strike(kSyncDirectory); code != 0) {
-    return failed(code, "fsync", path);
+  if (const int code = state_->check_fault(kSyncDirectory); code != 0) {
+    return io_failure(code, "fsync", path);
   }
   std::erase_if(state_->durable_names,
                 [&](const auto& entry) { return parent_of(entry.first) == path; });
@@ -430,7 +430,7 @@ bool FaultEnv::is_memory_file_system(const std::string&) {
   return state_->memory;
 }
 
-Space FaultEnv::space(const std::string&) {
+DiskSpace FaultEnv::space(const std::string&) {
   const std::scoped_lock lock(state_->mutex);
   if (state_->capacity == 0) return {};
   return {.free = state_->capacity - std::min(state_->capacity, state_->used()),

@@ -27,7 +27,7 @@ enum Op : unsigned {
   kSyncDirectory = 128,
   kTruncate = 256,
   kRead = 512,
-  kAnyChange = kCreate | kWrite | kSync | kPreallocate | kMap | kRename | kRemove | kSyncDirectory |
+  kAnyModification = kCreate | kWrite | kSync | kPreallocate | kMap | kRename | kRemove | kSyncDirectory |
                kTruncate,
 };
 
@@ -39,10 +39,10 @@ class FaultEnv final : public Env {
   /// Makes the `nth` operation of a type in `ops` fail with errno `code`, counting from 1 and
   /// starting now. If `sticky` is true, all later operations of these types fail too. A failing
   /// write stores a random prefix of its data, or all of it if `full_write` is true.
-  void fail(unsigned ops, std::uint64_t nth, int code, bool sticky, bool lands = false);
+  void fail(unsigned ops, std::uint64_t nth, int code, bool sticky, bool full_write = false);
   void clear_faults();
   /// Returns true if a fault has been triggered since the last call to fail().
-  [[nodiscard]] bool fault_struck() const;
+  [[nodiscard]] bool fault_triggered() const;
   /// Returns the number of modifying operations so far.
   [[nodiscard]] std::uint64_t operations() const;
 
@@ -55,9 +55,9 @@ class FaultEnv final : public Env {
   void freeze();
   void thaw();
   /// Simulates a power cut. Unsynced data (in 512-byte sectors), file sizes and directory entries
-  /// are each kept or lost at random. If `keep_some` is false, all of them are lost. A memory file
+  /// are each kept or lost at random. If `keep_warm` is false, all of them are lost. A memory file
   /// system is emptied. Existing file handles and mappings become invalid.
-  void power_cut(bool keeps_some = true);
+  void power_cut(bool keep_some = true);
 
   /// XORs one byte of a file with `bits`, in both the cached and the durable contents.
   void damage(const std::string& path, std::uint64_t offset, unsigned char bits = 0x40);
@@ -84,7 +84,7 @@ class FaultEnv final : public Env {
   bool exists(const std::string& path) override;
   bool is_memory_file_system(const std::string& path) override;
   /// Returns the free space within the limit given to set_capacity().
-  Space space(const std::string& path) override;
+  DiskSpace space(const std::string& path) override;
   std::uint64_t random_bits() override;
 
   struct State;

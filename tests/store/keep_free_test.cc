@@ -14,12 +14,12 @@ TEST(KeepFreeEnv, RejectsWritesThatWouldUseReservedSpace) {
   FaultEnv disk;
   disk.set_capacity(1000);
   KeepFreeEnv env(disk);
-  env.set({.percent = 10, .mib = 1});
+  env.set_limit({.percent = 10, .mib = 1});
   const auto file = env.create_file("/f");
   ASSERT_TRUE(file);
-  const auto too_much = (*file)->write_at(0, std::string(901, 'x'));
-  ASSERT_FALSE(too_much);
-  EXPECT_EQ(too_much.error().code, ENOSPC);
+  const auto oversized = (*file)->write_at(0, std::string(901, 'x'));
+  ASSERT_FALSE(oversized);
+  EXPECT_EQ(oversized.error().code, ENOSPC);
   EXPECT_EQ((*file)->preallocate(901).error().code, ENOSPC);
   EXPECT_EQ(disk.contents("/f"), "") << "a rejected write must not store any data";
   EXPECT_TRUE((*file)->write_at(0, std::string(900, 'x')));
@@ -27,8 +27,8 @@ TEST(KeepFreeEnv, RejectsWritesThatWouldUseReservedSpace) {
   EXPECT_EQ(env.space("/").free, 0U);
 
   // Other writers can still use the reserved space.
-  const auto theirs = disk.create_file("/theirs");
-  EXPECT_TRUE((*theirs)->write_at(0, std::string(100, 'x')));
+  const auto other_file = disk.create_file("/theirs");
+  EXPECT_TRUE((*other_file)->write_at(0, std::string(100, 'x')));
   EXPECT_TRUE(env.remove_file("/f")) << "removing a file must always be allowed";
   EXPECT_EQ(env.space("/").free, 800U);
   env.reserve([] { return 300; });

@@ -5,7 +5,7 @@
 namespace vxs::store::test {
 namespace {
 
-std::uint64_t some_u64(std::mt19937_64& random) {
+std::uint64_t random_u64(std::mt19937_64& random) {
   switch (random() % 4) {
     case 0:
       return 0;
@@ -17,10 +17,10 @@ std::uint64_t some_u64(std::mt19937_64& random) {
       return random() % 300;
   }
 }
-std::uint32_t some_u32(std::mt19937_64& random) {
-  return static_cast<std::uint32_t>(some_u64(random));
+std::uint32_t random_u32(std::mt19937_64& random) {
+  return static_cast<std::uint32_t>(random_u64(random));
 }
-DomId some_domid(std::mt19937_64& random) { return static_cast<DomId>(some_u64(random)); }
+DomId random_domid(std::mt19937_64& random) { return static_cast<DomId>(random_u64(random)); }
 
 template <typename Map>
 auto pick(std::mt19937_64& random, const Map& map) {
@@ -29,65 +29,65 @@ auto pick(std::mt19937_64& random, const Map& map) {
 
 }  // namespace
 
-void make_any_change(std::mt19937_64& random, OwnedStateChange& out) {
+void make_random_change(std::mt19937_64& random, OwnedStateChange& out) {
   out.path = random() % 5 == 0 ? "@releaseDomain" : "/" + std::string(random() % 200, 'p');
   out.token = std::string(random() % 40, static_cast<char>(random()));
-  const bool yes = random() % 2 == 0;
+  const bool flag = random() % 2 == 0;
   const std::optional<std::uint32_t> number =
-      yes ? std::optional<std::uint32_t>(some_u32(random)) : std::nullopt;
+      flag ? std::optional<std::uint32_t>(random_u32(random)) : std::nullopt;
   switch (random() % std::variant_size_v<StateChange>) {
     case 0:
-      out.change = WatchAdded{some_u64(random), out.path, out.token, number, random() % 2 == 0};
+      out.change = WatchAdded{random_u64(random), out.path, out.token, number, random() % 2 == 0};
       break;
     case 1:
-      out.change = WatchRemoved{some_u64(random), out.path, out.token};
+      out.change = WatchRemoved{random_u64(random), out.path, out.token};
       break;
     case 2:
-      out.change = ConnectionReset{some_u64(random), yes};
+      out.change = ConnectionReset{random_u64(random), flag};
       break;
     case 3: {
-      DomainKnown known{some_domid(random), some_u64(random), {}, some_u64(random)};
-      if (yes) {
+      DomainKnown known{random_domid(random), random_u64(random), {}, random_u64(random)};
+      if (flag) {
         for (auto& byte : known.handle) byte = static_cast<std::uint8_t>(random());
       }
       out.change = known;
       break;
     }
     case 4: {
-      DomainIntroduced ring{some_domid(random), some_u64(random), some_u64(random),
-                            some_u64(random), some_u32(random)};
-      if (yes) {
+      DomainIntroduced ring{random_domid(random), random_u64(random), random_u64(random),
+                            random_u64(random), random_u32(random)};
+      if (flag) {
         for (auto& byte : ring.handle) byte = static_cast<std::uint8_t>(random());
       }
       out.change = ring;
       break;
     }
     case 5:
-      out.change = DomainGone{some_domid(random)};
+      out.change = DomainGone{random_domid(random)};
       break;
     case 6:
       out.change = DomainShutdown{
-          some_domid(random), yes,
+          random_domid(random), flag,
           number ? std::optional(static_cast<std::uint8_t>(random() % 7)) : std::nullopt};
       break;
     case 7:
-      out.change = DomainTarget{some_domid(random), some_domid(random)};
+      out.change = DomainTarget{random_domid(random), random_domid(random)};
       break;
     case 8:
-      out.change = DomainFeatures{some_domid(random), some_u32(random)};
+      out.change = DomainFeatures{random_domid(random), random_u32(random)};
       break;
     default:
-      out.change = QuotaSet{number ? std::optional<DomId>(some_domid(random)) : std::nullopt,
-                            out.path, some_u32(random), random() % 2 == 0};
+      out.change = QuotaSet{number ? std::optional<DomId>(random_domid(random)) : std::nullopt,
+                            out.path, random_u32(random), random() % 2 == 0};
       break;
   }
 }
 
-void make_fitting_change(std::mt19937_64& random, const SystemState& state, OwnedStateChange& out) {
-  const auto dice = random() % 20;
-  const bool yes = random() % 2 == 0;
+void make_valid_change(std::mt19937_64& random, const SystemState& state, OwnedStateChange& out) {
+  const auto roll = random() % 20;
+  const bool flag = random() % 2 == 0;
   const ConnectionId connection = 1 + random() % 6;
-  if (dice < 6) {  // add a watch, or remove it if it already exists
+  if (roll < 6) {  // add a watch, or remove it if it already exists
     out.path = random() % 8 == 0 ? "@introduceDomain" : "/w" + std::to_string(random() % 4);
     out.token = std::string(random() % 2, 't');
     const auto watcher = state.connections.find(connection);
@@ -96,16 +96,16 @@ void make_fitting_change(std::mt19937_64& random, const SystemState& state, Owne
       out.change = WatchRemoved{connection, out.path, out.token};
     } else {
       WatchAdded added{connection, out.path, out.token, {}, random() % 3 == 0};
-      if (yes) added.depth = static_cast<std::uint32_t>(random() % 3);
+      if (flag) added.depth = static_cast<std::uint32_t>(random() % 3);
       out.change = added;
     }
     return;
   }
-  if (dice == 6) {
-    out.change = ConnectionReset{connection, yes};
+  if (roll == 6) {
+    out.change = ConnectionReset{connection, flag};
     return;
   }
-  if (dice < 9 || state.domains.empty()) {
+  if (roll < 9 || state.domains.empty()) {
     const auto domid = static_cast<DomId>(random() % 8);
     if (!state.domains.contains(domid)) {
       DomainKnown known{domid, random() % 100, {}, random()};
@@ -114,28 +114,28 @@ void make_fitting_change(std::mt19937_64& random, const SystemState& state, Owne
       return;
     }
   }
-  if (dice == 9 || state.domains.empty()) {
-    out.path = yes ? "nodes" : "watches";
+  if (roll == 9 || state.domains.empty()) {
+    out.path = flag ? "nodes" : "watches";
     out.change =
         QuotaSet{{}, out.path, static_cast<std::uint32_t>(random() % 5000), random() % 3 == 0};
     return;
   }
   const auto& [domid, domain] = *pick(random, state.domains);
-  if (dice < 13) {
+  if (roll < 13) {
     DomainIntroduced ring{domid, domain.incarnation, connection, random(),
                           static_cast<std::uint32_t>(random())};
     if (domain.introduced) ring.connection = domain.connection;
     out.change = ring;
-  } else if (dice < 14) {
+  } else if (roll < 14) {
     out.change = DomainGone{domid};
-  } else if (dice < 15) {
-    out.change = DomainShutdown{domid, yes};
-  } else if (dice < 16) {
-    out.change = DomainTarget{domid, yes ? DomId{0} : static_cast<DomId>(random())};
-  } else if (dice < 17) {
+  } else if (roll < 15) {
+    out.change = DomainShutdown{domid, flag};
+  } else if (roll < 16) {
+    out.change = DomainTarget{domid, flag ? DomId{0} : static_cast<DomId>(random())};
+  } else if (roll < 17) {
     out.change = DomainFeatures{domid, static_cast<std::uint32_t>(random() % 4)};
   } else {
-    out.path = yes ? "nodes" : "watches";
+    out.path = flag ? "nodes" : "watches";
     out.change = QuotaSet{domid, out.path, static_cast<std::uint32_t>(random() % 5000)};
   }
 }

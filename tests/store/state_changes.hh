@@ -20,10 +20,10 @@ struct OwnedStateChange {
 };
 
 /// Generates an arbitrary encodable change, occasionally with extreme values.
-void make_any_change(std::mt19937_64& random, OwnedStateChange& out);
+void make_random_change(std::mt19937_64& random, OwnedStateChange& out);
 
 /// Generates a change that can be applied to `state`. Uses only a few domains and connections, so
 /// that successive changes interact.
-void make_fitting_change(std::mt19937_64& random, const SystemState& state, OwnedStateChange& out);
+void make_valid_change(std::mt19937_64& random, const SystemState& state, OwnedStateChange& out);
 
 }  // namespace vxs::store::test

@@ -26,7 +26,7 @@ struct Model {
     bool relative;
   };
   std::vector<Watch> watches;  ///< in order of registration
-  std::set<ConnectionId> frozen;
+  std::set<ConnectionId> disabled_rings;
   std::vector<DomainKnown> known;
   std::vector<DomainIntroduced> rings;
   std::map<DomId, bool> shutdown;
@@ -36,7 +36,7 @@ struct Model {
 
   void drop(ConnectionId connection) {
     std::erase_if(watches, [=](const Watch& w) { return w.connection == connection; });
-    frozen.erase(connection);
+    disabled_rings.erase(connection);
   }
   void operator()(const WatchAdded& c) {
     watches.push_back(
@@ -49,7 +49,7 @@ struct Model {
   }
   void operator()(const ConnectionReset& c) {
     drop(c.connection);
-    if (c.frozen) frozen.insert(c.connection);
+    if (c.ring_disabled) disabled_rings.insert(c.connection);
   }
   void operator()(const DomainKnown& c) { known.push_back(c); }
   void operator()(const DomainIntroduced& c) {
@@ -82,12 +82,12 @@ struct Model {
 
 void expect_same_watches(const Model& model, const SystemState& state) {
   // A connection has an entry only if it has watches or its ring is disabled.
-  std::set<ConnectionId> expected = model.frozen;
+  std::set<ConnectionId> expected = model.disabled_rings;
   for (const auto& watch : model.watches) expected.insert(watch.connection);
   std::set<ConnectionId> found;
   for (const auto& [id, connection] : state.connections) {
     found.insert(id);
-    EXPECT_EQ(connection.frozen, model.frozen.contains(id));
+    EXPECT_EQ(connection.ring_disabled, model.disabled_rings.contains(id));
     using Row =
         std::tuple<std::uint64_t, std::string, std::string, std::optional<std::uint32_t>, bool>;
     std::vector<Row> rows;
@@ -97,15 +97,15 @@ void expect_same_watches(const Model& model, const SystemState& state) {
       EXPECT_LT(watch->number, connection.next_watch);
     }
     std::sort(rows.begin(), rows.end());
-    std::size_t at = 0;
+    std::size_t index = 0;
     for (const auto& watch : model.watches) {
       if (watch.connection != id) continue;
-      ASSERT_LT(at, rows.size());
-      EXPECT_EQ(rows[at],
-                Row(std::get<0>(rows[at]), watch.path, watch.token, watch.depth, watch.relative));
-      ++at;
+      ASSERT_LT(index, rows.size());
+      EXPECT_EQ(rows[index],
+                Row(std::get<0>(rows[index]), watch.path, watch.token, watch.depth, watch.relative));
+      ++index;
     }
-    EXPECT_EQ(at, rows.size());
+    EXPECT_EQ(index, rows.size());
   }
   EXPECT_EQ(found, expected);
 }
@@ -145,14 +145,14 @@ TEST(SystemState, MatchesModelAfterEncodeDecodeAndApply) {
   PermTable perms;
   RecordEncoder encoder;
   RecordDecoder decoder(perms);
-  OwnedStateChange made;
+  OwnedStateChange generated;
   for (std::uint64_t seed = 1; seed <= 20; ++seed) {
     std::mt19937_64 random(seed);
     SystemState state;
     Model model;
     for (Seq seq = 1; seq <= 300; ++seq) {
-      make_fitting_change(random, state, made);
-      const StateRecord record{seq, 5, made.change};
+      make_valid_change(random, state, generated);
+      const StateRecord record{seq, 5, generated.change};
       std::size_t size = 0;
       ASSERT_TRUE(encoder.measure(record, size));
       std::string bytes(size, '\0');
@@ -161,7 +161,7 @@ TEST(SystemState, MatchesModelAfterEncodeDecodeAndApply) {
       const auto decoded = decoder.decode(seq, type, bytes);
       ASSERT_TRUE(decoded.has_value());
       ASSERT_TRUE(state.apply(std::get<StateRecord>(**decoded).change));
-      std::visit(model, made.change);
+      std::visit(model, generated.change);
       expect_same_watches(model, state);
       expect_same_domains(model, state);
       ASSERT_FALSE(::testing::Test::HasFailure()) << "seed " << seed << ", change " << seq;
@@ -178,7 +178,7 @@ class SystemStateRules : public ::testing::Test {
     apply(WatchAdded{40, "/b", "t", 1, true});
   }
   void apply(const StateChange& change) { ASSERT_TRUE(state.apply(change)); }
-  void refuse(const StateChange& change) {
+  void expect_rejected(const StateChange& change) {
     const SystemState before = state;
     EXPECT_FALSE(state.apply(change));
     EXPECT_EQ(state, before);
@@ -187,17 +187,17 @@ class SystemStateRules : public ::testing::Test {
 };
 
 TEST_F(SystemStateRules, RejectsInvalidChangesWithoutSideEffects) {
-  refuse(WatchAdded{40, "/a", "t", 2, true});
-  refuse(WatchRemoved{40, "/a", "other"});
-  refuse(WatchRemoved{41, "/a", "t"});
-  refuse(DomainIntroduced{7, 3, 41, 0, 0});
-  refuse(DomainIntroduced{7, 4, 40, 0, 0});
-  refuse(DomainIntroduced{8, 3, 42, 0, 0});
-  refuse(DomainGone{8});
-  refuse(DomainShutdown{8, true});
-  refuse(DomainTarget{8, 7});
-  refuse(DomainFeatures{8, 1});
-  refuse(QuotaSet{8, "nodes", 1});
+  expect_rejected(WatchAdded{40, "/a", "t", 2, true});
+  expect_rejected(WatchRemoved{40, "/a", "other"});
+  expect_rejected(WatchRemoved{41, "/a", "t"});
+  expect_rejected(DomainIntroduced{7, 3, 41, 0, 0});
+  expect_rejected(DomainIntroduced{7, 4, 40, 0, 0});
+  expect_rejected(DomainIntroduced{8, 3, 42, 0, 0});
+  expect_rejected(DomainGone{8});
+  expect_rejected(DomainShutdown{8, true});
+  expect_rejected(DomainTarget{8, 7});
+  expect_rejected(DomainFeatures{8, 1});
+  expect_rejected(QuotaSet{8, "nodes", 1});
 }
 
 TEST_F(SystemStateRules, RemovingDomainRemovesItsConnectionAndWatches) {
@@ -239,7 +239,7 @@ TEST_F(SystemStateRules, QuotaResetToConfiguredValueIsRemoved) {
 
 TEST_F(SystemStateRules, ResetDropsWatchesAndDisablesOrEnablesRing) {
   apply(ConnectionReset{40, true});
-  EXPECT_TRUE(state.connections.at(40).frozen);
+  EXPECT_TRUE(state.connections.at(40).ring_disabled);
   EXPECT_TRUE(state.connections.at(40).watches.empty());
   EXPECT_TRUE(state.domains.at(7).introduced);
   apply(ConnectionReset{40, false});
@@ -266,13 +266,13 @@ TEST_F(SystemStateRules, WatchesKeepRegistrationOrder_D10) {
 
 // The checkpoint thread reads a copy while requests continue to modify the original.
 TEST(SystemState, CopyIsIsolatedAndWatchAddressesAreStable) {
-  OwnedStateChange made;
+  OwnedStateChange generated;
   std::mt19937_64 random(7);
   SystemState state;
   for (int round = 0; round < 100; ++round) {
     for (int i = 0; i < 30; ++i) {
-      make_fitting_change(random, state, made);
-      ASSERT_TRUE(state.apply(made.change));
+      make_valid_change(random, state, generated);
+      ASSERT_TRUE(state.apply(generated.change));
     }
     std::map<const Watch*, Watch> before;
     for (const auto& [id, session] : state.connections) {
@@ -281,8 +281,8 @@ TEST(SystemState, CopyIsIsolatedAndWatchAddressesAreStable) {
     const SystemState copy = state;
     const std::uint64_t hash = state_hash(state);
     for (int i = 0; i < 30; ++i) {
-      make_fitting_change(random, state, made);
-      ASSERT_TRUE(state.apply(made.change));
+      make_valid_change(random, state, generated);
+      ASSERT_TRUE(state.apply(generated.change));
     }
     EXPECT_EQ(state_hash(copy), hash);
     std::size_t found = 0;

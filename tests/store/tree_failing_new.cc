@@ -4,10 +4,10 @@
 #include <new>
 
 namespace {
-long g_left = -1;
+long g_countdown = -1;
 
 void* allocate(std::size_t size) noexcept {
-  if (g_left >= 0 && g_left-- == 0) return nullptr;
+  if (g_countdown >= 0 && g_countdown-- == 0) return nullptr;
   return std::malloc(size == 0 ? 1 : size);
 }
 }  // namespace
@@ -24,7 +24,7 @@ void operator delete(void* memory, const std::nothrow_t&) noexcept { std::free(m
 
 namespace vxs::store::test {
 
-void fail_allocation(long number) { g_left = number; }
-bool allocation_failed() { return g_left < 0; }
+void fail_allocation(long count) { g_countdown = count; }
+bool allocation_failed() { return g_countdown < 0; }
 
 }  // namespace vxs::store::test

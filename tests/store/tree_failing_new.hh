@@ -5,7 +5,7 @@ namespace vxs::store::test {
 
 /// Lets `count` more allocations succeed and makes the next one fail, once. A negative value
 /// disables the failure.
-void fail_allocation(long number);
+void fail_allocation(long count);
 /// Returns true if the requested failure has occurred, or if none was requested.
 [[nodiscard]] bool allocation_failed();
 

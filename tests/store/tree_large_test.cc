@@ -13,7 +13,7 @@
 namespace vxs::store::test {
 namespace {
 
-constexpr std::size_t kMany = VXS_TREE_HASH_BITS < 32 ? 3'000 : 100'000;
+constexpr std::size_t kChildCount = VXS_TREE_HASH_BITS < 32 ? 3'000 : 100'000;
 
 class TreeLarge : public ::testing::Test {
  protected:
@@ -32,10 +32,10 @@ class TreeLarge : public ::testing::Test {
   [[nodiscard]] bool remove(Tree& tree, const std::string& path) {
     return tree.apply({ChangeKind::kRemove, false, path, {}, {}}, ++seq_);
   }
-  static std::string names_of(const std::vector<std::string>& names) {
-    std::string whole;
-    for (const std::string& name : names) whole += name + '\0';
-    return whole;
+  static std::string join_names(const std::vector<std::string>& names) {
+    std::string joined;
+    for (const std::string& name : names) joined += name + '\0';
+    return joined;
   }
   static void expect_children(const Tree& tree, const std::vector<std::string>& names) {
     ASSERT_EQ(tree.root().child_count(), names.size());
@@ -58,7 +58,7 @@ class TreeLarge : public ::testing::Test {
 TEST_F(TreeLarge, LargeDirectorySupportsLookupListingAndRemoval) {
   std::mt19937 random(7);
   std::vector<std::string> names;
-  for (std::size_t i = 0; i < kMany; ++i) names.push_back("child" + std::to_string(i * 7));
+  for (std::size_t i = 0; i < kChildCount; ++i) names.push_back("child" + std::to_string(i * 7));
   std::ranges::shuffle(names, random);
   {
     Tree tree = empty_tree();
@@ -67,16 +67,16 @@ TEST_F(TreeLarge, LargeDirectorySupportsLookupListingAndRemoval) {
     expect_children(tree, names);
     EXPECT_EQ(stats_.total_bytes, tree.bytes());
 
-    const std::string whole = names_of(names);
-    EXPECT_EQ(tree.root().child_names_bytes(), whole.size());
+    const std::string joined = join_names(names);
+    EXPECT_EQ(tree.root().child_names_bytes(), joined.size());
     for (int i = 0; i < 2'000; ++i) {
-      const std::size_t offset = random() % (whole.size() + 10);
-      ASSERT_EQ(slice_difference(tree.root(), whole, offset, random() % 4096), "");
+      const std::size_t offset = random() % (joined.size() + 10);
+      ASSERT_EQ(slice_difference(tree.root(), joined, offset, random() % 4096), "");
     }
     // B6: read the list one page at a time.
     std::string pages;
     while (!tree.root().append_child_names(pages, pages.size(), 4094)) continue;
-    EXPECT_EQ(pages, whole);
+    EXPECT_EQ(pages, joined);
 
     const Tree snapshot = tree;
     const std::uint64_t hash = snapshot.state_hash();
@@ -84,18 +84,18 @@ TEST_F(TreeLarge, LargeDirectorySupportsLookupListingAndRemoval) {
     std::ranges::shuffle(order, random);
     const std::size_t half = order.size() / 2;
     for (std::size_t i = 0; i < half; ++i) ASSERT_TRUE(remove(tree, "/" + order[i]));
-    std::vector<std::string> left;
+    std::vector<std::string> remaining;
     const std::vector<std::string> removed = [&] {
       std::vector<std::string> sorted(order.begin(), order.begin() + static_cast<long>(half));
       std::ranges::sort(sorted);
       return sorted;
     }();
-    std::ranges::copy_if(names, std::back_inserter(left), [&removed](const std::string& name) {
+    std::ranges::copy_if(names, std::back_inserter(remaining), [&removed](const std::string& name) {
       return !std::ranges::binary_search(removed, name);
     });
-    expect_children(tree, left);
+    expect_children(tree, remaining);
     EXPECT_EQ(tree.find("/" + order[0]), nullptr);
-    EXPECT_EQ(slice_difference(tree.root(), names_of(left), 1'000, 4'000), "");
+    EXPECT_EQ(slice_difference(tree.root(), join_names(remaining), 1'000, 4'000), "");
     expect_children(snapshot, names);
     EXPECT_EQ(snapshot.state_hash(), hash);
 
@@ -110,22 +110,22 @@ TEST_F(TreeLarge, SlicesAreCorrectAcrossRepresentationChange) {
   Tree tree = empty_tree();
   std::vector<std::string> names;
   const auto check = [&] {
-    const std::string whole = names_of(names);
-    for (std::size_t offset = 0; offset <= whole.size() + 1; ++offset) {
-      for (const std::size_t limit : {0UL, 1UL, 5UL, 17UL, 100UL, whole.size()}) {
-        ASSERT_EQ(slice_difference(tree.root(), whole, offset, limit), "") << names.size();
+    const std::string joined = join_names(names);
+    for (std::size_t offset = 0; offset <= joined.size() + 1; ++offset) {
+      for (const std::size_t limit : {0UL, 1UL, 5UL, 17UL, 100UL, joined.size()}) {
+        ASSERT_EQ(slice_difference(tree.root(), joined, offset, limit), "") << names.size();
       }
     }
   };
-  for (std::size_t i = 0; i < 3 * kSmallMost; ++i) {
+  for (std::size_t i = 0; i < 3 * kMaxSmallCount; ++i) {
     names.push_back("n" + std::to_string(i * i));
     ASSERT_TRUE(create(tree, "/" + names.back()));
     check();
   }
   while (!names.empty()) {
-    const auto at = names.begin() + static_cast<long>(names.size() * 2 / 3);
-    ASSERT_TRUE(remove(tree, "/" + *at));
-    names.erase(at);
+    const auto it = names.begin() + static_cast<long>(names.size() * 2 / 3);
+    ASSERT_TRUE(remove(tree, "/" + *it));
+    names.erase(it);
     check();
     expect_children(tree, names);
   }
@@ -140,13 +140,13 @@ TEST_F(TreeLarge, OrderLeavesHoldNamesOfAnyLength) {
   }
   expect_children(tree, names);
   for (std::size_t offset = 0; offset < tree.root().child_names_bytes(); offset += 511) {
-    ASSERT_EQ(slice_difference(tree.root(), names_of(names), offset, 4'096), "");
+    ASSERT_EQ(slice_difference(tree.root(), join_names(names), offset, 4'096), "");
   }
 }
 
 TEST_F(TreeLarge, WriteInLargeDirectoryCopiesFewBytes) {
   Tree tree = empty_tree();
-  for (std::size_t i = 0; i < kMany; ++i) ASSERT_TRUE(create(tree, "/" + std::to_string(i)));
+  for (std::size_t i = 0; i < kChildCount; ++i) ASSERT_TRUE(create(tree, "/" + std::to_string(i)));
   const Tree snapshot = tree;
   const std::size_t before = stats_.total_bytes;
   ASSERT_TRUE(tree.apply({ChangeKind::kWrite, false, "/77", "new", {}}, ++seq_));

@@ -31,10 +31,10 @@ class TreeMemory : public ::testing::Test {
   }
   /// Applies `change` repeatedly, failing its first allocation, then its second, and so on until it
   /// succeeds. Checks that each failure leaves the tree unchanged.
-  void expect_strong(std::size_t children, bool shared, const Change& change) {
-    expect_strong(children, shared, std::span(&change, 1));
+  void expect_strong_guarantee(std::size_t children, bool shared, const Change& change) {
+    expect_strong_guarantee(children, shared, std::span(&change, 1));
   }
-  void expect_strong(std::size_t children, bool shared, std::span<const Change> run) {
+  void expect_strong_guarantee(std::size_t children, bool shared, std::span<const Change> run) {
     for (long fail_at = 0;; ++fail_at) {
       ASSERT_LT(fail_at, 1'000);
       Tree tree = make_tree(children);
@@ -80,25 +80,25 @@ class TreeMemory : public ::testing::Test {
   TreeStats stats_;
 };
 
-class TreeMemoryOfForms : public TreeMemory, public ::testing::WithParamInterface<std::size_t> {};
+class TreeMemoryByChildCount : public TreeMemory, public ::testing::WithParamInterface<std::size_t> {};
 
-TEST_P(TreeMemoryOfForms, FailedAllocationLeavesTreeUnchanged) {
+TEST_P(TreeMemoryByChildCount, FailedAllocationLeavesTreeUnchanged) {
   const std::size_t children = GetParam();
   const std::string last = "/dir/child" + std::to_string(children - 1);
   const std::string big(3'000, 'v');
   for (const bool shared : {false, true}) {
-    expect_strong(children, shared, {ChangeKind::kCreate, false, "/dir/new", "v", perms_});
-    expect_strong(children, shared, {ChangeKind::kCreate, false, last + "/new", big, perms_});
-    expect_strong(children, shared, {ChangeKind::kWrite, false, last + "/leaf", big, {}});
-    expect_strong(children, shared, {ChangeKind::kWrite, false, last, big, {}});
-    expect_strong(children, shared, {ChangeKind::kRemove, false, last, {}, {}});
-    expect_strong(children, shared, {ChangeKind::kRemove, false, "/dir", {}, {}});
-    expect_strong(children, shared, {ChangeKind::kSetPerms, false, last, {}, perms_});
-    expect_strong(children, shared, {ChangeKind::kSetPerms, false, "@releaseDomain", {}, perms_});
+    expect_strong_guarantee(children, shared, {ChangeKind::kCreate, false, "/dir/new", "v", perms_});
+    expect_strong_guarantee(children, shared, {ChangeKind::kCreate, false, last + "/new", big, perms_});
+    expect_strong_guarantee(children, shared, {ChangeKind::kWrite, false, last + "/leaf", big, {}});
+    expect_strong_guarantee(children, shared, {ChangeKind::kWrite, false, last, big, {}});
+    expect_strong_guarantee(children, shared, {ChangeKind::kRemove, false, last, {}, {}});
+    expect_strong_guarantee(children, shared, {ChangeKind::kRemove, false, "/dir", {}, {}});
+    expect_strong_guarantee(children, shared, {ChangeKind::kSetPerms, false, last, {}, perms_});
+    expect_strong_guarantee(children, shared, {ChangeKind::kSetPerms, false, "@releaseDomain", {}, perms_});
   }
 }
 
-TEST_P(TreeMemoryOfForms, FailedAllocationInRunCreatesNoNodes) {
+TEST_P(TreeMemoryByChildCount, FailedAllocationInRunCreatesNoNodes) {
   const std::size_t children = GetParam();
   const std::string big(3'000, 'v');
   const std::array<Change, 4> run{{{ChangeKind::kCreate, true, "/dir/new", "", perms_},
@@ -106,7 +106,7 @@ TEST_P(TreeMemoryOfForms, FailedAllocationInRunCreatesNoNodes) {
                                    {ChangeKind::kCreate, true, "/dir/new/a/b", "", perms_},
                                    {ChangeKind::kCreate, false, "/dir/new/a/b/c", "v", perms_}}};
   ASSERT_EQ(run_length(run), run.size());
-  for (const bool shared : {false, true}) expect_strong(children, shared, run);
+  for (const bool shared : {false, true}) expect_strong_guarantee(children, shared, run);
 }
 
 // Blocks that a large child set allocated for the new child may remain after the failure, and must
@@ -114,13 +114,13 @@ TEST_P(TreeMemoryOfForms, FailedAllocationInRunCreatesNoNodes) {
 TEST_F(TreeMemory, Bug_FailedRunKeepsParentByteCountAccurate) {
   const std::array<Change, 2> run{{{ChangeKind::kCreate, true, "/dir/new", "", perms_},
                                    {ChangeKind::kCreate, false, "/dir/new/a", "v", perms_}}};
-  for (std::size_t children = kSmallMost; children < kSmallMost + 120; ++children) {
-    expect_strong(children, false, run);
+  for (std::size_t children = kMaxSmallCount; children < kMaxSmallCount + 120; ++children) {
+    expect_strong_guarantee(children, false, run);
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(ChildCounts, TreeMemoryOfForms,
-                         ::testing::Values(1, 2, kLargeLeast + 1, kSmallMost, kSmallMost + 1, 64,
+INSTANTIATE_TEST_SUITE_P(ChildCounts, TreeMemoryByChildCount,
+                         ::testing::Values(1, 2, kDemoteCount + 1, kMaxSmallCount, kMaxSmallCount + 1, 64,
                                            1'100));
 
 }  // namespace

@@ -10,20 +10,20 @@ std::string parent_path(std::string_view path) {
   return slash == 0 ? "/" : std::string(path.substr(0, slash));
 }
 
-std::string names_of(const ModelNode& node) {
+std::string join_names(const ModelNode& node) {
   std::string names;
   for (const std::string& name : node.children) names += name + '\0';
   return names;
 }
 
 /// A straightforward implementation of the append_child_names() contract.
-std::pair<std::string, bool> expected_slice(const std::string& whole, std::size_t offset,
+std::pair<std::string, bool> expected_slice(const std::string& all_names, std::size_t offset,
                                             std::size_t limit) {
   std::string out;
-  while (offset < whole.size()) {
-    const std::size_t end = whole.find('\0', offset) + 1;
+  while (offset < all_names.size()) {
+    const std::size_t end = all_names.find('\0', offset) + 1;
     if (out.size() + end - offset > limit) return {out, false};
-    out += whole.substr(offset, end - offset);
+    out += all_names.substr(offset, end - offset);
     offset = end;
   }
   return {out, true};
@@ -34,7 +34,7 @@ std::string node_difference(const std::string& path, const ModelNode& want, cons
   if (!(node.perms() == want.perms)) return path + ": perms";
   if (node.generation() != want.generation) return path + ": generation";
   if (node.child_count() != want.children.size()) return path + ": child count";
-  const std::string names = names_of(want);
+  const std::string names = join_names(want);
   if (node.child_names_bytes() != names.size()) return path + ": size of child names";
   NodeCursor cursor(node);
   for (const std::string& name : want.children) {
@@ -47,8 +47,8 @@ std::string node_difference(const std::string& path, const ModelNode& want, cons
   for (const std::size_t limit : {std::size_t{0}, std::size_t{7}, std::size_t{64}, names.size()}) {
     const std::size_t step = names.size() < 100 ? 1 : names.size() / 41;
     for (std::size_t offset = 0; offset <= names.size(); offset += step) {
-      const std::string wrong = slice_difference(node, names, offset, limit);
-      if (!wrong.empty()) return path + ": " + wrong;
+      const std::string mismatch = slice_difference(node, names, offset, limit);
+      if (!mismatch.empty()) return path + ": " + mismatch;
     }
   }
   return "";
@@ -61,11 +61,11 @@ std::string child_path(std::string_view parent, std::string_view name) {
   return path.append("/").append(name);
 }
 
-std::string slice_difference(const Node& node, const std::string& whole, std::size_t offset,
+std::string slice_difference(const Node& node, const std::string& all_names, std::size_t offset,
                              std::size_t limit) {
   std::string out = "before";
   const bool end = node.append_child_names(out, offset, limit);
-  const auto [want, want_end] = expected_slice(whole, offset, limit);
+  const auto [want, want_end] = expected_slice(all_names, offset, limit);
   if (out == "before" + want && end == want_end) return "";
   return "child names at offset " + std::to_string(offset) + " with limit " + std::to_string(limit);
 }
@@ -120,14 +120,14 @@ bool TreeModel::apply(const Change& change, Seq seq) {
 
 std::vector<std::string> TreeModel::paths() const {
   std::vector<std::string> paths;
-  std::vector<std::string> left{"/"};
-  while (!left.empty()) {
-    const std::string path = left.back();
-    left.pop_back();
+  std::vector<std::string> stack{"/"};
+  while (!stack.empty()) {
+    const std::string path = stack.back();
+    stack.pop_back();
     paths.push_back(path);
     const auto& children = nodes_.at(path).children;
     for (auto name = children.rbegin(); name != children.rend(); ++name) {
-      left.push_back(child_path(path, *name));
+      stack.push_back(child_path(path, *name));
     }
   }
   return paths;
@@ -138,42 +138,42 @@ std::string TreeModel::difference(const Tree& tree) const {
   for (const auto& [path, want] : special_) {
     const Node* node = tree.find(path);
     if (node == nullptr || node->name() != path) return path + ": missing";
-    const std::string wrong = node_difference(path, want, *node);
-    if (!wrong.empty()) return wrong;
+    const std::string mismatch = node_difference(path, want, *node);
+    if (!mismatch.empty()) return mismatch;
   }
   const std::vector<std::string> order = paths();
-  std::size_t at = 0;
-  std::string wrong;
+  std::size_t index = 0;
+  std::string mismatch;
   tree.walk([&](std::string_view path, const Node& node) {
-    if (at == order.size() || path != order[at]) {
-      wrong = "walk visited unexpected path " + std::string(path);
+    if (index == order.size() || path != order[index]) {
+      mismatch = "walk visited unexpected path " + std::string(path);
     } else if (tree.find(path) != &node) {
-      wrong = std::string(path) + ": find";
+      mismatch = std::string(path) + ": find";
     } else if (tree.find(child_path(path, "missing")) != nullptr) {
-      wrong = std::string(path) + ": found a nonexistent child";
+      mismatch = std::string(path) + ": found a nonexistent child";
     } else {
-      wrong = node_difference(order[at], nodes_.at(order[at]), node);
+      mismatch = node_difference(order[index], nodes_.at(order[index]), node);
     }
-    ++at;
-    return wrong.empty();
+    ++index;
+    return mismatch.empty();
   });
-  if (wrong.empty() && at != order.size()) wrong = "walk ended early";
-  return wrong;
+  if (mismatch.empty() && index != order.size()) mismatch = "walk ended early";
+  return mismatch;
 }
 
-Tree TreeModel::loaded(TreeStats& stats) const {
+Tree TreeModel::build_tree(TreeStats& stats) const {
   const PermRef& perms = nodes_.at("/").perms;
   Tree tree(stats, perms, perms, perms);
-  bool fine = true;
+  bool ok = true;
   for (const auto& [path, node] : special_) {
-    fine = tree.load(path, node.value, node.perms, node.generation) && fine;
+    ok = tree.load(path, node.value, node.perms, node.generation) && ok;
   }
   for (const std::string& path : paths()) {
     const ModelNode& node = nodes_.at(path);
-    fine = tree.load(path, node.value, node.perms, node.generation) && fine;
+    ok = tree.load(path, node.value, node.perms, node.generation) && ok;
   }
   // If loading failed, return an empty tree so that the comparison fails.
-  if (!fine) tree = Tree(stats, perms, perms, perms);
+  if (!ok) tree = Tree(stats, perms, perms, perms);
   return tree;
 }
 

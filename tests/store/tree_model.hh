@@ -27,7 +27,7 @@ class TreeModel {
   /// first difference, or "" if there is none.
   [[nodiscard]] std::string difference(const Tree& tree) const;
   /// Builds an independent Tree with the same contents by calling load() in pre-order.
-  [[nodiscard]] Tree loaded(TreeStats& stats) const;
+  [[nodiscard]] Tree build_tree(TreeStats& stats) const;
 
   [[nodiscard]] const std::map<std::string, ModelNode>& nodes() const { return nodes_; }
   /// Returns all paths in pre-order, with children in creation order.
@@ -43,7 +43,7 @@ class TreeModel {
 
 /// Checks append_child_names(offset, limit) against `all_names`, the expected complete list.
 /// Returns a description of the mismatch, or "" if there is none.
-[[nodiscard]] std::string slice_difference(const Node& node, const std::string& whole,
+[[nodiscard]] std::string slice_difference(const Node& node, const std::string& all_names,
                                            std::size_t offset, std::size_t limit);
 
 }  // namespace vxs::store::test

@@ -22,25 +22,25 @@ enum class StepKind : std::uint8_t {
   kRemoveMany,
   kSetPerms,
   kSnapshot,
-  kForget,
-  kMisfit,
+  kDropSnapshot,
+  kInvalidChange,
 };
 
 /// The numbers are interpreted modulo the current state, so any subsequence of steps is also valid.
 struct Step {
   StepKind kind;
   unsigned handle;
-  unsigned place;
+  unsigned target;
   unsigned name;
   unsigned extra;
 };
 
 void showValue(const Step& step, std::ostream& os) {
-  os << "{" << int(step.kind) << "," << step.handle << "," << step.place << "," << step.name << ","
+  os << "{" << int(step.kind) << "," << step.handle << "," << step.target << "," << step.name << ","
      << step.extra << "}";
 }
 
-rc::Gen<Step> any_step() {
+rc::Gen<Step> random_step() {
   using K = StepKind;
   const auto kind = rc::gen::weightedElement<K>({{6, K::kCreate},
                                                  {2, K::kCreateMany},
@@ -50,12 +50,12 @@ rc::Gen<Step> any_step() {
                                                  {2, K::kRemoveMany},
                                                  {3, K::kSetPerms},
                                                  {3, K::kSnapshot},
-                                                 {2, K::kForget},
-                                                 {1, K::kMisfit}});
+                                                 {2, K::kDropSnapshot},
+                                                 {1, K::kInvalidChange}});
   const auto number = rc::gen::inRange<unsigned>(0, 10'000);
   return rc::gen::apply(
-      [](K k, unsigned handle, unsigned place, unsigned name, unsigned extra) {
-        return Step{k, handle, place, name, extra};
+      [](K k, unsigned handle, unsigned target, unsigned name, unsigned extra) {
+        return Step{k, handle, target, name, extra};
       },
       kind, number, number, number, number);
 }
@@ -67,9 +67,9 @@ std::string make_name(unsigned number) {
   return name;
 }
 
-class Family {
+class VersionSet {
  public:
-  Family() {
+  VersionSet() {
     for (DomId domid = 0; domid < 5; ++domid) {
       const std::array<protocol::PermEntry, 1> entries{{{domid, protocol::Access::kRead, 0}}};
       perms_.push_back(table_.intern(entries));
@@ -79,43 +79,43 @@ class Family {
 
   void run(const Step& step) {
     Handle& handle = handles_[step.handle % handles_.size()];
-    const std::string place = pick(handle.model, step.place);
+    const std::string target = pick(handle.model, step.target);
     switch (step.kind) {
       case StepKind::kCreate:
-        create(handle, place, step.name, step.extra);
+        create(handle, target, step.name, step.extra);
         break;
       case StepKind::kCreateMany:
-        for (unsigned i = 0; i < step.extra % 60; ++i) create(handle, place, step.name + i, i);
+        for (unsigned i = 0; i < step.extra % 60; ++i) create(handle, target, step.name + i, i);
         break;
       case StepKind::kCreateRun:
-        create_run(handle, place, step.name, step.extra);
+        create_run(handle, target, step.name, step.extra);
         break;
       case StepKind::kWrite:
-        change(handle, {ChangeKind::kWrite, false, place, make_value(step.extra), {}});
+        change(handle, {ChangeKind::kWrite, false, target, make_value(step.extra), {}});
         break;
       case StepKind::kRemove:
-        change(handle, {ChangeKind::kRemove, false, place, {}, {}});
+        change(handle, {ChangeKind::kRemove, false, target, {}, {}});
         break;
       case StepKind::kRemoveMany:
-        remove_many(handle, place, step.name, step.extra);
+        remove_many(handle, target, step.name, step.extra);
         break;
       case StepKind::kSetPerms:
         change(handle, {ChangeKind::kSetPerms,
                         false,
-                        step.extra % 9 == 0 ? "@releaseDomain" : place,
+                        step.extra % 9 == 0 ? "@releaseDomain" : target,
                         {},
                         perms_[step.name % perms_.size()]});
         break;
       case StepKind::kSnapshot:
         if (handles_.size() < 8) handles_.push_back(Handle(handle));
         break;
-      case StepKind::kForget:
+      case StepKind::kDropSnapshot:
         if (handles_.size() > 1) {
           handles_.erase(handles_.begin() + step.handle % static_cast<long>(handles_.size()));
         }
         break;
-      case StepKind::kMisfit:
-        misfit(handle, place, step.name);
+      case StepKind::kInvalidChange:
+        apply_invalid_changes(handle, target, step.name);
         break;
     }
   }
@@ -126,13 +126,13 @@ class Family {
 
   /// Checks that every version can be loaded into an equal, independent tree, that the last
   /// remaining version accounts for all memory, and that destroying it frees everything.
-  void check_end() {
+  void check_and_destroy() {
     check_all();
     while (!handles_.empty()) {
       Handle& last = handles_.back();
       TreeStats stats;
       {
-        const Tree loaded = last.model.loaded(stats);
+        const Tree loaded = last.model.build_tree(stats);
         RC_ASSERT(last.model.difference(loaded) == "");
         RC_ASSERT(loaded.state_hash() == last.tree.state_hash());
         RC_ASSERT(stats.total_bytes == loaded.bytes());
@@ -155,11 +155,11 @@ class Family {
     TreeModel model;
   };
 
-  static std::string pick(const TreeModel& model, unsigned place) {
-    if (place % 3 == 0) return "/";
-    auto at = model.nodes().begin();
-    std::advance(at, place % model.nodes().size());
-    return at->first;
+  static std::string pick(const TreeModel& model, unsigned target) {
+    if (target % 3 == 0) return "/";
+    auto it = model.nodes().begin();
+    std::advance(it, target % model.nodes().size());
+    return it->first;
   }
   static std::string make_value(unsigned number) {
     return std::string(number % 13 == 0 ? number % 4000 : number % 40, static_cast<char>(number));
@@ -169,17 +169,17 @@ class Family {
     ++seq_;
     const std::uint64_t before = handle.tree.state_hash();
     const Tree copy = seq_ % 2 == 0 ? handle.tree : Tree(stats_, perms_[0], perms_[0], perms_[0]);
-    const bool fits = handle.model.apply(change, seq_);
-    RC_ASSERT(handle.tree.apply(change, seq_) == fits);
-    if (!fits) {
+    const bool valid = handle.model.apply(change, seq_);
+    RC_ASSERT(handle.tree.apply(change, seq_) == valid);
+    if (!valid) {
       RC_ASSERT(handle.tree.state_hash() == before);
       if (seq_ % 2 == 0) RC_ASSERT(handle.tree.same_version(copy));
     } else if (seq_ % 2 == 0) {
       RC_ASSERT(copy.state_hash() == before);
     }
   }
-  void create(Handle& handle, const std::string& place, unsigned name, unsigned extra) {
-    const std::string path = child_path(place, make_name(name));
+  void create(Handle& handle, const std::string& target, unsigned name, unsigned extra) {
+    const std::string path = child_path(target, make_name(name));
     change(handle,
            {ChangeKind::kCreate, false, path, make_value(extra), perms_[extra % perms_.size()]});
   }
@@ -203,33 +203,33 @@ class Family {
     const Tree copy = name % 2 == 0 ? handle.tree : Tree(stats_, perms_[0], perms_[0], perms_[0]);
     const std::uint64_t before = handle.tree.state_hash();
     const Seq first = seq_ + 1;
-    bool fits = true;
+    bool valid = true;
     for (const Change& change : run) {
-      const Seq at = first + static_cast<Seq>(&change - run.data()) * step;
-      fits = fits && handle.model.apply(change, at);
+      const Seq generation = first + static_cast<Seq>(&change - run.data()) * step;
+      valid = valid && handle.model.apply(change, generation);
     }
-    RC_ASSERT(handle.tree.apply_run(run, first, step) == fits);
+    RC_ASSERT(handle.tree.apply_run(run, first, step) == valid);
     seq_ += count;
-    if (!fits) RC_ASSERT(handle.tree.state_hash() == before);
+    if (!valid) RC_ASSERT(handle.tree.state_hash() == before);
     if (name % 2 != 0) return;
     RC_ASSERT(copy.state_hash() == before);
   }
-  void remove_many(Handle& handle, const std::string& place, unsigned name, unsigned count) {
-    std::vector<std::string> children = handle.model.nodes().at(place).children;
+  void remove_many(Handle& handle, const std::string& target, unsigned name, unsigned count) {
+    std::vector<std::string> children = handle.model.nodes().at(target).children;
     for (unsigned i = 0; i < count % 60 && !children.empty(); ++i) {
-      const auto at = children.begin() + (name * (i + 1)) % static_cast<long>(children.size());
-      change(handle, {ChangeKind::kRemove, false, child_path(place, *at), {}, {}});
-      children.erase(at);
+      const auto it = children.begin() + (name * (i + 1)) % static_cast<long>(children.size());
+      change(handle, {ChangeKind::kRemove, false, child_path(target, *it), {}, {}});
+      children.erase(it);
     }
   }
-  void misfit(Handle& handle, const std::string& place, unsigned number) {
+  void apply_invalid_changes(Handle& handle, const std::string& target, unsigned number) {
     static const std::array<std::string, 8> kPaths{"",  "a",       "//n1", "/n1/",
                                                    "/", "/no/way", "@no",  "@introduceDomain"};
     const std::string& path = kPaths[number % kPaths.size()];
     const auto kind = static_cast<ChangeKind>(1 + number / 8 % 3);
     if (path == "/" && kind == ChangeKind::kWrite) return;  // this change would be valid
     change(handle, {kind, false, path, "v", perms_[0]});
-    change(handle, {ChangeKind::kCreate, false, child_path(place, "no-perms"), "v", {}});
+    change(handle, {ChangeKind::kCreate, false, child_path(target, "no-perms"), "v", {}});
   }
 
   PermTable table_;
@@ -240,21 +240,21 @@ class Family {
 };
 
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
-constexpr int kMostSteps = 100;
+constexpr int kMaxSteps = 100;
 #else
-constexpr int kMostSteps = 300;
+constexpr int kMaxSteps = 300;
 #endif
 
 RC_GTEST_PROP(TreeModel, EveryVersionKeepsItsContentUnderRandomChanges, ()) {
   const auto steps =
-      *rc::gen::resize(kMostSteps, rc::gen::container<std::vector<Step>>(any_step()));
-  Family family;
+      *rc::gen::resize(kMaxSteps, rc::gen::container<std::vector<Step>>(random_step()));
+  VersionSet versions;
   std::size_t done = 0;
   for (const Step& step : steps) {
-    family.run(step);
-    if (++done % 10 == 0) family.check_all();
+    versions.run(step);
+    if (++done % 10 == 0) versions.check_all();
   }
-  family.check_end();
+  versions.check_and_destroy();
 }
 
 }  // namespace

@@ -134,11 +134,11 @@ TEST_F(TreeTest, ScannedComponentHashesLikeStandaloneName) {
   while (from < path.size()) {
     const std::size_t end = std::min(path.find('/', from), path.size());
     const ChildName scanned = ChildName::scan(path, from);
-    const std::string alone = path.substr(from, end - from);
-    const ChildName whole = ChildName::whole(alone);
-    EXPECT_EQ(scanned.view(), alone);
-    EXPECT_EQ(scanned.hash, whole.hash);
-    EXPECT_EQ(scanned.first_word, whole.first_word);
+    const std::string component = path.substr(from, end - from);
+    const ChildName expected = ChildName::from_name(component);
+    EXPECT_EQ(scanned.view(), component);
+    EXPECT_EQ(scanned.hash, expected.hash);
+    EXPECT_EQ(scanned.first_word, expected.first_word);
     from = end + 1;
   }
 }
@@ -236,16 +236,16 @@ TEST_F(TreeTest, InPlaceWriteMatchesCopyOnWrite) {
   ASSERT_TRUE(create("/a"));
   ASSERT_TRUE(create("/a/b", "old"));
   Tree copied = tree_;
-  const Tree keep = tree_;
+  const Tree original = tree_;
   for (const std::size_t size : {0UL, 3UL, 100UL, 4096UL, 20UL, 1UL, 0UL}) {
     const std::string value(size, 'v');
-    const Tree pin = copied;
+    const Tree snapshot_copy = copied;
     ASSERT_TRUE(write(tree_, "/a/b", value, size));
     ASSERT_TRUE(write(copied, "/a/b", value, size));
     EXPECT_EQ(copied.find("/a/b")->value(), value);
     EXPECT_EQ(tree_.find("/a/b")->value(), value);
     EXPECT_EQ(tree_.state_hash(), copied.state_hash());
-    EXPECT_EQ(keep.find("/a/b")->value(), "old");
+    EXPECT_EQ(original.find("/a/b")->value(), "old");
   }
 }
 
@@ -275,7 +275,7 @@ TEST_F(TreeTest, NewValueMayAliasOldValue) {
   ASSERT_TRUE(create("/a", "0123456789"));
   ASSERT_TRUE(write(tree_, "/a", tree_.find("/a")->value().substr(2)));
   EXPECT_EQ(tree_.find("/a")->value(), "23456789");
-  const Tree pin = tree_;
+  const Tree snapshot_copy = tree_;
   ASSERT_TRUE(write(tree_, "/a", tree_.find("/a")->value().substr(2)));
   EXPECT_EQ(tree_.find("/a")->value(), "456789");
 }
@@ -317,21 +317,21 @@ TEST_F(TreeTest, WalkIsPreOrderInCreationOrderAndCanStopEarly) {
 
 TEST_F(TreeTest, StateHashCoversAllNodeProperties) {
   std::vector<std::uint64_t> hashes{tree_.state_hash()};
-  const auto differs = [this, &hashes] {
+  const auto expect_new_hash = [this, &hashes] {
     const std::uint64_t hash = tree_.state_hash();
     EXPECT_EQ(std::ranges::count(hashes, hash), 0) << hashes.size();
     hashes.push_back(hash);
   };
-  ASSERT_TRUE(create("/a", "v", 1)), differs();
-  ASSERT_TRUE(create("/b", "v", 1)), differs();
-  ASSERT_TRUE(write(tree_, "/a", "w", 1)), differs();
-  ASSERT_TRUE(write(tree_, "/a", "w", 2)), differs();
-  ASSERT_TRUE(tree_.apply({ChangeKind::kSetPerms, false, "/a", {}, other_perms_}, 2)), differs();
-  ASSERT_TRUE(create("/a/c", "", 2)), differs();
+  ASSERT_TRUE(create("/a", "v", 1)), expect_new_hash();
+  ASSERT_TRUE(create("/b", "v", 1)), expect_new_hash();
+  ASSERT_TRUE(write(tree_, "/a", "w", 1)), expect_new_hash();
+  ASSERT_TRUE(write(tree_, "/a", "w", 2)), expect_new_hash();
+  ASSERT_TRUE(tree_.apply({ChangeKind::kSetPerms, false, "/a", {}, other_perms_}, 2)), expect_new_hash();
+  ASSERT_TRUE(create("/a/c", "", 2)), expect_new_hash();
   // Change only the order of the children.
-  ASSERT_TRUE(remove(tree_, "/b", 3)), differs();
-  ASSERT_TRUE(create("/b", "v", 3)), differs();
-  const std::uint64_t order = tree_.state_hash();
+  ASSERT_TRUE(remove(tree_, "/b", 3)), expect_new_hash();
+  ASSERT_TRUE(create("/b", "v", 3)), expect_new_hash();
+  const std::uint64_t expected_hash = tree_.state_hash();
   ASSERT_TRUE(remove(tree_, "/a/c", 2));
   ASSERT_TRUE(remove(tree_, "/a", 3));
   ASSERT_TRUE(create("/a", "w", 2));
@@ -339,7 +339,7 @@ TEST_F(TreeTest, StateHashCoversAllNodeProperties) {
   ASSERT_TRUE(create("/a/c", "", 2));
   ASSERT_TRUE(remove(tree_, "/b", 3));
   ASSERT_TRUE(create("/b", "v", 3));
-  EXPECT_EQ(tree_.state_hash(), order);
+  EXPECT_EQ(tree_.state_hash(), expected_hash);
 }
 
 TEST_F(TreeTest, StateHashComparesPermissionsByContentAcrossTables) {
@@ -408,7 +408,7 @@ TEST_F(TreeTest, SnapshotIsReadableFromAnotherThreadDuringWrites) {
     }
   });
   for (int i = 0; i < 200; ++i) {
-    const Tree pin = tree_;
+    const Tree snapshot_copy = tree_;
     EXPECT_TRUE(write(tree_, "/" + std::to_string(i), "changed"));
     EXPECT_TRUE(create("/new" + std::to_string(i)));
     EXPECT_TRUE(remove(tree_, "/" + std::to_string(i)));

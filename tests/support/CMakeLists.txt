@@ -2,7 +2,7 @@ add_library(vxs_strings OBJECT strings.cc)
 target_compile_options(vxs_strings PRIVATE ${VXS_PRODUCT_CODE_OPTIONS})
 target_link_libraries(vxs_strings PRIVATE vxs_flags)
 
-add_library(vxs_places_object OBJECT places.c)
+add_library(vxs_places_object OBJECT default_paths.c)
 target_compile_definitions(vxs_places_object PRIVATE BUILD_DIR="${CMAKE_BINARY_DIR}" SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 add_library(vxs_places INTERFACE)
 target_link_libraries(vxs_places INTERFACE $<TARGET_OBJECTS:vxs_places_object>)

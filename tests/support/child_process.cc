@@ -20,7 +20,7 @@ using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
 // Returns the caller's environment with the command's changes applied, as "NAME=value" strings.
-std::vector<std::string> environment_of(const Command& command) {
+std::vector<std::string> build_environment(const Command& command) {
   std::map<std::string, std::string> merged;
   for (char** entry = environ; *entry != nullptr; ++entry) {
     const std::string_view text(*entry);
@@ -32,15 +32,15 @@ std::vector<std::string> environment_of(const Command& command) {
   for (const auto& [name, value] : command.env) {
     // Keep inherited LD_PRELOAD entries, which simulate properties of the machine such as a slow
     // disk.
-    std::string& present = merged[name];
-    present = name == "LD_PRELOAD" && !present.empty() ? value + ':' + present : value;
+    std::string& current = merged[name];
+    current = name == "LD_PRELOAD" && !current.empty() ? value + ':' + current : value;
   }
   std::vector<std::string> result;
   for (const auto& [name, value] : merged) result.push_back(name + "=" + value);
   return result;
 }
 
-std::vector<char*> pointers(std::vector<std::string>& strings) {
+std::vector<char*> to_c_array(std::vector<std::string>& strings) {
   std::vector<char*> result;
   for (std::string& text : strings) result.push_back(text.data());
   result.push_back(nullptr);
@@ -49,16 +49,16 @@ std::vector<char*> pointers(std::vector<std::string>& strings) {
 
 // Runs between fork() and exec in a multi-threaded process, so it may only make async-signal-safe
 // calls.
-[[noreturn]] void become(char** argv, char** envp, int output, pid_t parent) {
+[[noreturn]] void exec_child(char** argv, char** envp, int output, pid_t parent) {
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (getppid() != parent) _exit(127);
   if (output >= 0) {
     dup2(output, STDOUT_FILENO);
     dup2(output, STDERR_FILENO);
   }
-  sigset_t none;
-  sigemptyset(&none);
-  sigprocmask(SIG_SETMASK, &none, nullptr);
+  sigset_t empty_mask;
+  sigemptyset(&empty_mask);
+  sigprocmask(SIG_SETMASK, &empty_mask, nullptr);
   execve(argv[0], argv, envp);
   _exit(127);
 }
@@ -67,9 +67,9 @@ std::vector<char*> pointers(std::vector<std::string>& strings) {
 
 ChildProcess::ChildProcess(const Command& command) {
   std::vector<std::string> arguments = command.argv;
-  std::vector<std::string> environment = environment_of(command);
-  const std::vector<char*> argv = pointers(arguments);
-  const std::vector<char*> envp = pointers(environment);
+  std::vector<std::string> environment = build_environment(command);
+  const std::vector<char*> argv = to_c_array(arguments);
+  const std::vector<char*> envp = to_c_array(environment);
   int output = -1;
   if (!command.output.empty()) {
     output = open(command.output.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
@@ -78,7 +78,7 @@ ChildProcess::ChildProcess(const Command& command) {
   const pid_t parent = getpid();
   pid_ = fork();
   if (pid_ == 0)
-    become(const_cast<char**>(argv.data()), const_cast<char**>(envp.data()), output, parent);
+    exec_child(const_cast<char**>(argv.data()), const_cast<char**>(envp.data()), output, parent);
   const int error = errno;
   if (output >= 0) close(output);
   if (pid_ < 0) throw std::runtime_error(std::string("fork: ") + std::strerror(error));

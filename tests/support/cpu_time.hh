@@ -18,13 +18,13 @@ std::int64_t cpu_us(const Work& work) {
     ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
     return std::int64_t{time.tv_sec} * 1'000'000 + time.tv_nsec / 1000;
   };
-  auto least = std::numeric_limits<std::int64_t>::max();
+  auto min_us = std::numeric_limits<std::int64_t>::max();
   for (int i = 0; i < 3; ++i) {
     const std::int64_t before = now();
     work();
-    least = std::min(least, now() - before);
+    min_us = std::min(min_us, now() - before);
   }
-  return least;
+  return min_us;
 }
 
 }  // namespace vxs::test

@@ -13,7 +13,7 @@
 namespace vxs::support {
 namespace {
 
-bool answers(const std::string& socket_path) {
+bool is_ready(const std::string& socket_path) {
   try {
     WireClient client(socket_path);
     const Frame reply = client.call(kRead, zstrings({"/"}));
@@ -24,7 +24,7 @@ bool answers(const std::string& socket_path) {
   }
 }
 
-std::string ending(int status) {
+std::string describe_exit(int status) {
   return WIFSIGNALED(status) ? "was killed by signal " + std::to_string(WTERMSIG(status))
                              : "exited with status " + std::to_string(WEXITSTATUS(status));
 }
@@ -43,12 +43,12 @@ void require_program(const std::string& path, const std::string& remedy) {
   }
 }
 
-void wait_until_answering(ChildProcess& process, const std::string& socket_path,
+void wait_for_daemon_ready(ChildProcess& process, const std::string& socket_path,
                           const std::string& output, std::chrono::milliseconds timeout) {
   const auto deadline = std::chrono::steady_clock::now() + timeout;
-  while (!answers(socket_path)) {
+  while (!is_ready(socket_path)) {
     if (const auto status = process.wait(std::chrono::milliseconds(0))) {
-      throw std::runtime_error("the daemon " + ending(*status) + ":\n" + contents(output));
+      throw std::runtime_error("the daemon " + describe_exit(*status) + ":\n" + contents(output));
     }
     if (std::chrono::steady_clock::now() >= deadline) {
       throw std::runtime_error("timed out waiting for a reply on " + socket_path + ":\n" +

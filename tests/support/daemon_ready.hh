@@ -18,7 +18,7 @@ void require_program(const std::string& path, const std::string& remedy);
 
 // Waits until the daemon replies to READ / on the socket (I7). Throws std::runtime_error with the
 // contents of the file `output` if the process exits or the timeout expires.
-void wait_until_answering(ChildProcess& process, const std::string& socket_path,
+void wait_for_daemon_ready(ChildProcess& process, const std::string& socket_path,
                           const std::string& output, std::chrono::milliseconds timeout);
 
 }  // namespace vxs::support

@@ -11,7 +11,7 @@
 #include <stdexcept>
 #include <utility>
 
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::support {
 namespace {
@@ -22,9 +22,9 @@ void run(const std::string& command) {
 
 }  // namespace
 
-bool Ext4Disk::is_possible() { return ::access("/dev/loop-control", F_OK) == 0; }
+bool Ext4Disk::is_supported() { return ::access("/dev/loop-control", F_OK) == 0; }
 
-void Ext4Disk::make(const std::string& image, unsigned mib) {
+void Ext4Disk::create_image(const std::string& image, unsigned mib) {
   run("truncate -s " + std::to_string(mib) + "M '" + image +
       "' && mkfs.ext4 -q -E lazy_itable_init=0,lazy_journal_init=0 '" + image + "'");
 }
@@ -42,7 +42,7 @@ Ext4Disk::~Ext4Disk() {
   }
 }
 
-std::uint64_t Ext4Disk::written() const {
+std::uint64_t Ext4Disk::bytes_written() const {
   run("sync -f '" + directory_ + "'");
   struct stat info {};
   if (::stat(directory_.c_str(), &info) != 0) throw std::runtime_error("stat " + directory_);

@@ -10,9 +10,9 @@ namespace vxs::support {
 class Ext4Disk {
  public:
   // Returns false if the machine has no loop devices, in which case the test should be skipped.
-  static bool is_possible();
+  static bool is_supported();
   // Creates an image file of `mib` MiB and formats it.
-  static void make(const std::string& image, unsigned mib);
+  static void create_image(const std::string& image, unsigned mib);
 
   // Creates `directory` and mounts the image on it. Call test::unshare_mount_namespace() first.
   Ext4Disk(const std::string& image, std::string directory);
@@ -23,7 +23,7 @@ class Ext4Disk {
   Ext4Disk& operator=(const Ext4Disk&) = delete;
 
   // Syncs the file system and returns the total number of bytes written to the device.
-  [[nodiscard]] std::uint64_t written() const;
+  [[nodiscard]] std::uint64_t bytes_written() const;
 
  private:
   std::string directory_;

@@ -13,21 +13,21 @@ using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
 // Maximum delay between data appearing in the ring and its notification.
-constexpr milliseconds kLateEvent{1000};
+constexpr milliseconds kMaxNotifyDelay{1000};
 
-fakexen::Domain existing(fakexen::Machine& machine, uint32_t domid) {
+fakexen::Domain get_domain(fakexen::Machine& machine, uint32_t domid) {
   const auto domain = machine.domain(domid);
   if (!domain) throw std::system_error(ESRCH, std::generic_category(), "FakeGuest");
   return *domain;
 }
 
-void* mapped(fakexen::Machine& machine, uint32_t domid) {
+void* map_ring_page(fakexen::Machine& machine, uint32_t domid) {
   const auto page = machine.map_page(domid, false);
   if (!page) throw std::system_error(page.error(), std::generic_category(), "FakeGuest");
   return *page;
 }
 
-uint32_t used(uint32_t producer, uint32_t consumer) {
+uint32_t bytes_in_ring(uint32_t producer, uint32_t consumer) {
   const uint32_t bytes = producer - consumer;
   if (bytes > kRingSize) throw WireError("invalid ring indices");
   return bytes;
@@ -36,7 +36,7 @@ uint32_t used(uint32_t producer, uint32_t consumer) {
 }  // namespace
 
 FakeGuest::FakeGuest(fakexen::Machine& machine, uint32_t domid)
-    : machine_(&machine), domain_(existing(machine, domid)), page_(mapped(machine, domid)) {}
+    : machine_(&machine), domain_(get_domain(machine, domid)), page_(map_ring_page(machine, domid)) {}
 
 FakeGuest::FakeGuest(FakeGuest&& other) noexcept
     : FrameClient(std::move(other)),
@@ -48,7 +48,7 @@ FakeGuest::~FakeGuest() {
   if (machine_ != nullptr) machine_->unmap_page(page_.bytes(), std::nullopt);
 }
 
-std::string FakeGuest::introduction() const {
+std::string FakeGuest::introduce_payload() const {
   return zstrings({std::to_string(domain_.domid), std::to_string(fakexen::kStoreGfn),
                    std::to_string(domain_.store_port)});
 }
@@ -56,15 +56,15 @@ std::string FakeGuest::introduction() const {
 void FakeGuest::notify() { static_cast<void>(machine_->send(domain_.domid, domain_.store_port)); }
 
 void FakeGuest::check_alive() {
-  const auto now = machine_->domain(domain_.domid);
-  if (!now || now->life != domain_.life || now->dying)
+  const auto current = machine_->domain(domain_.domid);
+  if (!current || current->instance_id != domain_.instance_id || current->dying)
     throw WireError("the domain has been destroyed");
 }
 
 size_t FakeGuest::send_some(std::string_view bytes, bool silent) {
   const uint32_t producer = page_.get(GuestPage::kReqProd);
-  const uint32_t room = kRingSize - used(producer, page_.get(GuestPage::kReqCons));
-  const size_t count = std::min<size_t>(room, bytes.size());
+  const uint32_t space = kRingSize - bytes_in_ring(producer, page_.get(GuestPage::kReqCons));
+  const size_t count = std::min<size_t>(space, bytes.size());
   for (size_t i = 0; i < count; ++i) {
     page_.requests()[(producer + i) % kRingSize] = bytes[i];
   }
@@ -74,7 +74,7 @@ size_t FakeGuest::send_some(std::string_view bytes, bool silent) {
 }
 
 void FakeGuest::send_bytes(std::string_view bytes) {
-  const auto deadline = steady_clock::now() + kPatience;
+  const auto deadline = steady_clock::now() + kDefaultTimeout;
   for (;;) {
     const uint32_t seen = machine_->doorbell(domain_.domid);
     check_alive();
@@ -86,11 +86,11 @@ void FakeGuest::send_bytes(std::string_view bytes) {
 
 bool FakeGuest::read_some() {
   const uint32_t consumer = page_.get(GuestPage::kRspCons);
-  const uint32_t count = used(page_.get(GuestPage::kRspProd), consumer);
+  const uint32_t count = bytes_in_ring(page_.get(GuestPage::kRspProd), consumer);
   if (count == 0) return false;
   std::string bytes(count, '\0');
   for (uint32_t i = 0; i < count; ++i) bytes[i] = page_.responses()[(consumer + i) % kRingSize];
-  arrived(bytes);
+  append_input(bytes);
   page_.set(GuestPage::kRspCons, consumer + count);
   notify();
   return true;
@@ -103,7 +103,7 @@ bool FakeGuest::fill(Deadline deadline) {
     if (read_some()) return true;
     if (wait(seen, deadline)) continue;
     if (page_.get(GuestPage::kRspProd) == page_.get(GuestPage::kRspCons)) return false;
-    if (!wait(seen, steady_clock::now() + kLateEvent)) {
+    if (!wait(seen, steady_clock::now() + kMaxNotifyDelay)) {
       throw WireError("data arrived in the ring without a notification");
     }
   }
@@ -111,28 +111,28 @@ bool FakeGuest::fill(Deadline deadline) {
 
 bool FakeGuest::wait(uint32_t seen, Deadline deadline) {
   while (machine_->doorbell(domain_.domid) == seen) {
-    const auto left = std::chrono::ceil<milliseconds>(deadline - steady_clock::now());
-    if (left.count() <= 0) return false;
-    machine_->wait(domain_.domid, seen, left);
+    const auto remaining = std::chrono::ceil<milliseconds>(deadline - steady_clock::now());
+    if (remaining.count() <= 0) return false;
+    machine_->wait(domain_.domid, seen, remaining);
   }
   return true;
 }
 
-void FakeGuest::start_over() {
-  domain_ = existing(*machine_, domain_.domid);
-  forget_input();
+void FakeGuest::reinitialise() {
+  domain_ = get_domain(*machine_, domain_.domid);
+  clear_input();
 }
 
 void FakeGuest::move_page() {
-  if (const auto moved = machine_->move_page(domain_.domid); !moved) {
+  if (const auto moved = machine_->replace_page(domain_.domid); !moved) {
     throw std::system_error(moved.error(), std::generic_category(), "move_page");
   }
-  void* const page = mapped(*machine_, domain_.domid);
+  void* const page = map_ring_page(*machine_, domain_.domid);
   machine_->unmap_page(page_.bytes(), std::nullopt);
   page_ = GuestPage(page);
 }
 
-bool FakeGuest::becomes(GuestPage::Field field, uint32_t value, milliseconds timeout) {
+bool FakeGuest::wait_for_field(GuestPage::Field field, uint32_t value, milliseconds timeout) {
   const auto deadline = steady_clock::now() + timeout;
   while (page_.get(field) != value) {
     if (steady_clock::now() >= deadline) return false;

@@ -5,7 +5,7 @@
 #include "tests/fakexen/machine.hh"
 #include "tests/support/frame_client.hh"
 #include "tests/support/guest_page.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::support {
 
@@ -27,7 +27,7 @@ class FakeGuest : public FrameClient {
   [[nodiscard]] GuestPage& page() { return page_; }
   [[nodiscard]] fakexen::Port port() const { return domain_.store_port; }
   // Returns the payload of the INTRODUCE request for this domain.
-  [[nodiscard]] std::string introduction() const;
+  [[nodiscard]] std::string introduce_payload() const;
 
   // Notifies the daemon. Has no effect if the event channel is not bound.
   void notify();
@@ -39,15 +39,15 @@ class FakeGuest : public FrameClient {
 
   // Reloads the store port and discards buffered input. Call this after a reintroduction or a soft
   // reset.
-  void start_over();
+  void reinitialise();
 
   // Switches the guest and grant reference 1 to a new ring page. Existing mappings of the old page
   // no longer see the guest's writes. Throws std::system_error on failure.
   void move_page();
 
   // Waits until `field` equals `value`. Returns false on timeout.
-  bool becomes(GuestPage::Field field, uint32_t value,
-               std::chrono::milliseconds timeout = kPatience);
+  bool wait_for_field(GuestPage::Field field, uint32_t value,
+               std::chrono::milliseconds timeout = kDefaultTimeout);
 
  private:
   bool fill(Deadline deadline) override;

@@ -9,8 +9,8 @@ namespace vxs::support {
 namespace {
 
 template <typename Value>
-Value checked(fakexen::Result<Value> result, const char* what) {
-  if (!result) throw std::system_error(result.error(), std::generic_category(), what);
+Value checked(fakexen::Result<Value> result, const char* operation) {
+  if (!result) throw std::system_error(result.error(), std::generic_category(), operation);
   if constexpr (!std::is_void_v<Value>) return *result;
 }
 
@@ -30,7 +30,7 @@ FakeMachine::FakeMachine() { std::signal(SIGPIPE, SIG_IGN); }
 
 fakexen::Domain FakeMachine::create_domain(uint32_t domid) {
   fakexen::Uuid handle{};
-  handle.fill(++handles_);
+  handle.fill(++handle_counter_);
   return create_domain(domid, handle);
 }
 
@@ -53,15 +53,15 @@ void FakeMachine::destroy(const std::vector<uint32_t>& domids) {
   checked(machine_.destroy(domids), "destroy");
 }
 
-bool FakeMachine::gone(uint32_t domid, std::chrono::milliseconds timeout) {
+bool FakeMachine::wait_until_gone(uint32_t domid, std::chrono::milliseconds timeout) {
   return eventually(timeout, [&] {
     machine_.reap();
     return !machine_.domain(domid);
   });
 }
 
-bool FakeMachine::heard(std::chrono::milliseconds timeout) {
-  return eventually(timeout, [&] { return !machine_.virq_waits(fakexen::kVirqDomExc); });
+bool FakeMachine::wait_until_virq_handled(std::chrono::milliseconds timeout) {
+  return eventually(timeout, [&] { return !machine_.is_virq_pending(fakexen::kVirqDomExc); });
 }
 
 fakexen::Port FakeMachine::soft_reset(uint32_t domid) {

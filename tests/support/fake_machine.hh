@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "tests/fakexen/machine.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::support {
@@ -42,10 +42,10 @@ class FakeMachine {
   void destroy(const std::vector<uint32_t>& domids);
   void destroy(uint32_t domid) { destroy(std::vector<uint32_t>{domid}); }
   // Waits until the domain no longer exists in Xen. Returns false on timeout.
-  bool gone(uint32_t domid, std::chrono::milliseconds timeout = kPatience);
+  bool wait_until_gone(uint32_t domid, std::chrono::milliseconds timeout = kDefaultTimeout);
   // Waits until the process bound to VIRQ_DOM_EXC has consumed and unmasked it. Returns false on
   // timeout.
-  bool heard(std::chrono::milliseconds timeout = kPatience);
+  bool wait_until_virq_handled(std::chrono::milliseconds timeout = kDefaultTimeout);
   // Closes all ports, using a soft reset if the domain is shut down and EVTCHNOP_reset otherwise.
   // Then allocates a new store port and returns it.
   fakexen::Port soft_reset(uint32_t domid);
@@ -55,7 +55,7 @@ class FakeMachine {
  private:
   TempDir dir_{"/dev/shm"};
   fakexen::Machine machine_{dir_.path()};
-  uint8_t handles_ = 0;
+  uint8_t handle_counter_ = 0;
 };
 
 }  // namespace vxs::support

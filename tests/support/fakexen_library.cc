@@ -7,9 +7,9 @@
 namespace vxs::support {
 namespace {
 
-std::string variable(const Command& command, const std::string& name) {
-  const auto set = command.env.find(name);
-  if (set != command.env.end()) return set->second;
+std::string effective_env(const Command& command, const std::string& name) {
+  const auto it = command.env.find(name);
+  if (it != command.env.end()) return it->second;
   const char* inherited = std::getenv(name.c_str());
   return inherited == nullptr ? "" : inherited;
 }
@@ -17,13 +17,13 @@ std::string variable(const Command& command, const std::string& name) {
 }  // namespace
 
 std::string fakexen_library() {
-  const char* named = std::getenv("FAKEXEN_LIB");
-  if (named != nullptr) return named;
+  const char* from_env = std::getenv("FAKEXEN_LIB");
+  if (from_env != nullptr) return from_env;
   return required_env("VXS_BUILD_DIR") + "/tests/fakexen/libfakexen.so";
 }
 
-void expect_preloaded(Command& command) {
-  const std::string options = variable(command, "ASAN_OPTIONS");
+void disable_asan_link_order_check(Command& command) {
+  const std::string options = effective_env(command, "ASAN_OPTIONS");
   command.env["ASAN_OPTIONS"] = options + (options.empty() ? "" : ":") + "verify_asan_link_order=0";
 }
 
@@ -31,7 +31,7 @@ void preload_fakexen(const std::string& directory, Command& command) {
   command.env["FAKEXEN_DIR"] = directory;
   std::string& preloaded = command.env["LD_PRELOAD"];
   preloaded = fakexen_library() + (preloaded.empty() ? "" : ":") + preloaded;
-  expect_preloaded(command);
+  disable_asan_link_order_check(command);
 }
 
 }  // namespace vxs::support

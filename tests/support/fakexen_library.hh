@@ -13,7 +13,7 @@ std::string fakexen_library();
 
 // Disables ASan's link order check, which would reject a library that is preloaded ahead of the
 // ASan runtime.
-void expect_preloaded(Command& command);
+void disable_asan_link_order_check(Command& command);
 
 // Configures `command` to run on the fake machine in `directory`.
 void preload_fakexen(const std::string& directory, Command& command);

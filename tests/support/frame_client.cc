@@ -88,7 +88,7 @@ std::optional<Frame> FrameClient::receive(milliseconds timeout) {
   }
 }
 
-void FrameClient::keep_event(const Frame& frame) {
+void FrameClient::queue_event(const Frame& frame) {
   const size_t first = frame.payload.find('\0');
   const size_t second = first == std::string::npos ? first : frame.payload.find('\0', first + 1);
   if (second == std::string::npos || frame.req_id != 0 || frame.tx_id != 0) {
@@ -101,15 +101,15 @@ void FrameClient::keep_event(const Frame& frame) {
 Frame FrameClient::reply(milliseconds timeout) {
   const auto deadline = steady_clock::now() + timeout;
   for (;;) {
-    const auto left = std::chrono::ceil<milliseconds>(deadline - steady_clock::now());
-    auto frame = receive(std::max(left, milliseconds(0)));
+    const auto remaining = std::chrono::ceil<milliseconds>(deadline - steady_clock::now());
+    auto frame = receive(std::max(remaining, milliseconds(0)));
     if (!frame) throw WireError("timed out waiting for a reply");
     if (frame->type != kWatchEvent) return *std::move(frame);
-    keep_event(*frame);
+    queue_event(*frame);
   }
 }
 
-Frame FrameClient::matching(uint32_t req_id, uint32_t tx_id) {
+Frame FrameClient::receive_matching_reply(uint32_t req_id, uint32_t tx_id) {
   Frame frame = reply();
   if (frame.req_id != req_id || frame.tx_id != tx_id) {
     throw WireError("unexpected reply with req_id " + std::to_string(frame.req_id) + ", tx_id " +
@@ -122,7 +122,7 @@ Frame FrameClient::matching(uint32_t req_id, uint32_t tx_id) {
 Frame FrameClient::call(uint32_t type, std::string_view payload, uint32_t tx_id) {
   const uint32_t req_id = next_req_id_++;
   send({type, req_id, tx_id, std::string(payload)});
-  return matching(req_id, tx_id);
+  return receive_matching_reply(req_id, tx_id);
 }
 
 std::vector<Event> FrameClient::take_events() {
@@ -138,10 +138,10 @@ void FrameClient::drain_send() {
 }
 
 std::vector<Event> FrameClient::drain_receive(milliseconds linger) {
-  matching(drain_req_id_, 0);
+  receive_matching_reply(drain_req_id_, 0);
   while (const auto frame = receive(linger)) {
     if (frame->type != kWatchEvent) throw WireError("unexpected reply " + type_name(frame->type));
-    keep_event(*frame);
+    queue_event(*frame);
   }
   return take_events();
 }
@@ -151,7 +151,7 @@ std::vector<Event> FrameClient::drain(milliseconds linger) {
   return drain_receive(linger);
 }
 
-void FrameClient::forget_input() {
+void FrameClient::clear_input() {
   input_.clear();
   events_.clear();
 }

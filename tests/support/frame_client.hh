@@ -13,7 +13,7 @@
 #include <string_view>
 #include <vector>
 
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::support {
 
@@ -92,11 +92,11 @@ class FrameClient {
 
   // Returns the next frame of any type, or nullopt on timeout. Throws WireError at the end of the
   // stream. This bypasses the event queue, so do not mix it with call().
-  std::optional<Frame> receive(std::chrono::milliseconds timeout = kPatience);
+  std::optional<Frame> receive(std::chrono::milliseconds timeout = kDefaultTimeout);
 
   // Returns the next reply, and queues any preceding watch events for take_events(). Throws
   // WireError on timeout or at the end of the stream.
-  Frame reply(std::chrono::milliseconds timeout = kPatience);
+  Frame reply(std::chrono::milliseconds timeout = kDefaultTimeout);
 
   // Sends a request with a new req_id and returns its reply. Throws like reply(), and also if the
   // reply has the wrong req_id or tx_id.
@@ -122,14 +122,14 @@ class FrameClient {
   // Waits for more data and passes it to append_input(). Returns false on timeout. Throws WireError
   // at the end of the stream.
   virtual bool fill(Deadline deadline) = 0;
-  void arrived(std::string_view bytes) { input_.append(bytes); }
+  void append_input(std::string_view bytes) { input_.append(bytes); }
   // Discards any partial frame and all queued events.
-  void forget_input();
+  void clear_input();
 
  private:
   std::optional<Frame> take_frame();
-  void keep_event(const Frame& frame);
-  Frame matching(uint32_t req_id, uint32_t tx_id);
+  void queue_event(const Frame& frame);
+  Frame receive_matching_reply(uint32_t req_id, uint32_t tx_id);
 
   uint32_t next_req_id_ = 1;
   uint32_t drain_req_id_ = 0;

@@ -88,16 +88,16 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   // Simulates a notification from the guest. As on Xen, it is lost if the port is unbound.
   void signal(DomId domid, Port port) {
     const Port local = domains_.at(domid).channels.at(port);
-    if (local != 0) pend(local);
+    if (local != 0) set_pending(local);
   }
   void raise_domain_exception() {
-    if (virq_ != 0) pend(virq_);
+    if (virq_ != 0) set_pending(virq_);
   }
 
   // Simulates a daemon crash. If `descriptor_kept` is set, another process holds the event channel
   // descriptor open, so the ports stay bound.
-  void daemon_died(bool descriptor_kept) {
-    at_each_call = nullptr;
+  void simulate_daemon_crash(bool descriptor_kept) {
+    on_each_call = nullptr;
     for (auto& [domid, domain] : domains_) domain.mappings = std::make_shared<int>(0);
     std::vector<Port> all;
     for (const auto& [port, channel] : ports_) all.push_back(port);
@@ -123,13 +123,13 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   }
   // Called on entry to bind_interdomain(), unbind(), notify() and unmask(). A test can throw from
   // it to simulate a crash.
-  std::function<void()> at_each_call;
+  std::function<void()> on_each_call;
   // Called once, at the start of the next map_ring() of a guest.
   std::function<void()> before_map;
 
   int map_errno = 0;
   int bind_errno = 0;
-  Port own_port = 0;  // xsd_port, the port of dom0's ring.
+  Port host_port = 0;  // xsd_port, the port of dom0's ring.
   std::uint64_t unmasks = 0;
   std::uint64_t notifications = 0;
   int mapped = 0;  // Number of pages currently mapped.
@@ -153,7 +153,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     return std::nullopt;
   }
   void unmask(Port local) override {
-    if (at_each_call) at_each_call();
+    if (on_each_call) on_each_call();
     ++unmasks;
     const auto found = ports_.find(local);
     if (found == ports_.end()) return;
@@ -161,7 +161,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     if (found->second.pending) make_ready(local);
   }
   void notify(Port local) override {
-    if (at_each_call) at_each_call();
+    if (on_each_call) on_each_call();
     const auto found = ports_.find(local);
     if (found == ports_.end()) return;
     ++notifications;
@@ -169,13 +169,13 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     if (domain != domains_.end() && found->second.remote != 0) ++domain->second.notified;
   }
   daemon::HypervisorResult<Port> bind_interdomain(DomId domid, Port remote) override {
-    if (at_each_call) at_each_call();
+    if (on_each_call) on_each_call();
     if (bind_errno != 0) return tl::unexpected(bind_errno);
-    for (const Port kept : orphaned_) {
-      const Channel& channel = ports_.at(kept);
+    for (const Port orphan : orphaned_) {
+      const Channel& channel = ports_.at(orphan);
       if (channel.domid != domid || channel.remote != remote || remote == 0) continue;
-      const Port local = kept;
-      orphaned_.erase(kept);
+      const Port local = orphan;
+      orphaned_.erase(orphan);
       unmask(local);
       return local;
     }
@@ -188,7 +188,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     const Port local = next_port_++;
     ports_[local] = {.domid = domid, .remote = remote};
     channel->second = local;
-    pend(local);
+    set_pending(local);
     return local;
   }
   daemon::HypervisorResult<Port> bind_domain_exception() override {
@@ -217,7 +217,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     }
   }
   void unbind(Port local) override {
-    if (at_each_call) at_each_call();
+    if (on_each_call) on_each_call();
     const auto found = ports_.find(local);
     if (found == ports_.end()) return;
     if (local == virq_) virq_ = 0;
@@ -234,12 +234,12 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     if (domain == domains_.end() || !domain->second.page || domain->second.info.dying) {
       return tl::unexpected(EINVAL);
     }
-    return std::make_unique<Mapped>(domain->second, mapped);
+    return std::make_unique<MappedPage>(domain->second, mapped);
   }
-  daemon::HypervisorResult<daemon::OwnRing> map_own_ring() override {
+  daemon::HypervisorResult<daemon::LocalRing> map_local_ring() override {
     auto page = map_ring(0);
     if (!page) return tl::unexpected(page.error());
-    return daemon::OwnRing{.page = std::move(*page), .remote_port = own_port};
+    return daemon::LocalRing{.page = std::move(*page), .remote_port = host_port};
   }
   daemon::HypervisorResult<std::optional<daemon::DomainInfo>> domain(DomId domid) override {
     reap();
@@ -256,14 +256,14 @@ class MemoryHypervisor final : public daemon::Hypervisor {
 
  private:
   // Like a granted page, a mapped page remains valid after its domain is destroyed.
-  class Mapped final : public daemon::RingPage {
+  class MappedPage final : public daemon::RingPage {
    public:
-    Mapped(const Domain& domain, int& count)
+    MappedPage(const Domain& domain, int& count)
         : page_(domain.page), mappings_(domain.mappings), count_(count) {
       ++*mappings_;
       ++count_;
     }
-    ~Mapped() override {
+    ~MappedPage() override {
       --*mappings_;
       --count_;
     }
@@ -288,11 +288,11 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   };
 
   void reap() {
-    std::erase_if(domains_, [](const auto& one) {
-      return one.second.info.dying && *one.second.mappings == 0;
+    std::erase_if(domains_, [](const auto& entry) {
+      return entry.second.info.dying && *entry.second.mappings == 0;
     });
   }
-  void pend(Port local) {
+  void set_pending(Port local) {
     Channel& channel = ports_.at(local);
     if (channel.pending) return;
     channel.pending = true;

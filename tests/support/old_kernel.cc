@@ -18,16 +18,16 @@
 namespace {
 
 // pidfd_send_signal (Linux 5.1). From this call onwards, all architectures use the same numbers.
-constexpr unsigned kFirstNewer = 424;
+constexpr unsigned kFirstNewSyscall = 424;
 // MFD_NOEXEC_SEAL (Linux 6.3).
 constexpr unsigned kNoExecSeal = 8;
 // Offset of the low 32 bits of the second argument on a little-endian CPU.
 constexpr unsigned kSecondArgument = offsetof(seccomp_data, args) + sizeof(seccomp_data::args[0]);
 
-bool forget_newer_calls() {
-  std::array<sock_filter, 8> steps{{
+bool install_filter() {
+  std::array<sock_filter, 8> instructions{{
       BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr)),
-      BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, kFirstNewer, 0, 1),
+      BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, kFirstNewSyscall, 0, 1),
       BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | ENOSYS),
       BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_memfd_create, 0, 3),
       BPF_STMT(BPF_LD | BPF_W | BPF_ABS, kSecondArgument),
@@ -35,34 +35,34 @@ bool forget_newer_calls() {
       BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EINVAL),
       BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
   }};
-  const sock_fprog program{.len = steps.size(), .filter = steps.data()};
+  const sock_fprog program{.len = instructions.size(), .filter = instructions.data()};
   return ::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
          ::prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0;
 }
 
 /// Returns true if the filter is in effect.
-bool is_old() {
-  return ::syscall(kFirstNewer, -1, 0, nullptr, 0) == -1 && errno == ENOSYS &&
+bool filter_works() {
+  return ::syscall(kFirstNewSyscall, -1, 0, nullptr, 0) == -1 && errno == ENOSYS &&
          ::memfd_create("new", kNoExecSeal) == -1 && errno == EINVAL &&
          ::close(::memfd_create("old", MFD_CLOEXEC)) == 0;
 }
 
 }  // namespace
 
-int main(int count, char** arguments) {
-  if (count < 2) {
+int main(int argc, char** argv) {
+  if (argc < 2) {
     std::fputs("usage: old_kernel PROGRAM [ARGUMENT...]\n", stderr);
     return 2;
   }
-  if (!forget_newer_calls()) {
+  if (!install_filter()) {
     std::perror("old_kernel: seccomp");
     return 1;
   }
-  if (!is_old()) {
+  if (!filter_works()) {
     std::fputs("old_kernel: the seccomp filter has no effect\n", stderr);
     return 1;
   }
-  ::execvp(arguments[1], arguments + 1);
-  std::perror(arguments[1]);
+  ::execvp(argv[1], argv + 1);
+  std::perror(argv[1]);
   return 127;
 }

@@ -24,16 +24,16 @@ inline std::string read(FrameClient& client, std::string_view path, std::uint32_
 
 // Creates /local/domain/<domid> and makes the guest its owner. Returns "" on success, or the error
 // name.
-inline std::string make_home(FrameClient& toolstack, std::uint32_t domid) {
+inline std::string create_domain_path(FrameClient& toolstack, std::uint32_t domid) {
   const std::string number = std::to_string(domid);
-  const std::string home = "/local/domain/" + number;
-  const std::string made = toolstack.call(kMkdir, zstrings({home})).error();
-  return made.empty() ? toolstack.call(kSetPerms, zstrings({home, "n" + number})).error() : made;
+  const std::string domain_path = "/local/domain/" + number;
+  const std::string mkdir_error = toolstack.call(kMkdir, zstrings({domain_path})).error();
+  return mkdir_error.empty() ? toolstack.call(kSetPerms, zstrings({domain_path, "n" + number})).error() : mkdir_error;
 }
 
 // Makes the daemon publish its history now. Otherwise, a test that reads the repository with plain
 // git may have to wait ten seconds.
-inline void look(FrameClient& client) { (void)client.call(kControl, zstrings({"vxs-status"})); }
+inline void request_history_publish(FrameClient& client) { (void)client.call(kControl, zstrings({"vxs-status"})); }
 
 // Starts a transaction and returns its ID.
 inline std::uint32_t begin(FrameClient& client) {
@@ -42,8 +42,8 @@ inline std::uint32_t begin(FrameClient& client) {
 }
 
 // Ends a transaction: "T" commits and "F" aborts. Returns "" on success, or the error name.
-inline std::string end(FrameClient& client, std::uint32_t tx, std::string_view how = "T") {
-  return client.call(kTransactionEnd, zstrings({how}), tx).error();
+inline std::string end(FrameClient& client, std::uint32_t tx, std::string_view commit_flag = "T") {
+  return client.call(kTransactionEnd, zstrings({commit_flag}), tx).error();
 }
 
 }  // namespace vxs::support

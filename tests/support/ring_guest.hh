@@ -37,9 +37,9 @@ class RingGuest {
 
   // Writes up to `limit` bytes, as space in the ring allows. Returns the number of bytes written.
   std::size_t put(std::string_view bytes, std::size_t limit = protocol::kRingSize) {
-    auto writer = protocol::RingWriter::look(page_, protocol::RingDirection::kRequests);
+    auto writer = protocol::RingWriter::load(page_, protocol::RingDirection::kRequests);
     if (!writer) return 0;
-    const std::size_t count = std::min<std::size_t>({bytes.size(), limit, writer->room()});
+    const std::size_t count = std::min<std::size_t>({bytes.size(), limit, writer->free_space()});
     writer->write(bytes.substr(0, count));
     writer->publish();
     return count;
@@ -48,33 +48,33 @@ class RingGuest {
   // Moves up to `limit` bytes from the response ring to an internal buffer. Returns false if there
   // were none.
   bool take(std::size_t limit = protocol::kRingSize) {
-    auto reader = protocol::RingReader::look(page_, protocol::RingDirection::kReplies);
+    auto reader = protocol::RingReader::load(page_, protocol::RingDirection::kReplies);
     if (!reader) return false;
-    const std::size_t before = taken_.size();
+    const std::size_t before = buffer_.size();
     const std::size_t count = std::min<std::size_t>(limit, reader->available());
-    taken_.resize(before + count);
-    reader->read(std::span<char>(taken_).subspan(before));
+    buffer_.resize(before + count);
+    reader->read(std::span<char>(buffer_).subspan(before));
     reader->publish();
     return count > 0;
   }
 
   // Removes and returns the next complete frame in the buffer, if there is one.
   std::optional<Frame> next() {
-    const auto decoded = protocol::decode_frame(taken_);
+    const auto decoded = protocol::decode_frame(buffer_);
     if (decoded.status != protocol::DecodeStatus::kFrame) return std::nullopt;
     Frame frame{.header = decoded.header, .payload = std::string(decoded.payload)};
-    taken_.erase(0, decoded.consumed);
+    buffer_.erase(0, decoded.consumed);
     return frame;
   }
 
   // Returns the number of buffered bytes that next() has not yet returned as a frame.
-  [[nodiscard]] std::size_t half() const noexcept { return taken_.size(); }
+  [[nodiscard]] std::size_t buffered_bytes() const noexcept { return buffer_.size(); }
   // Discards the buffered bytes, as a guest does when it reconnects.
-  void forget() { taken_.clear(); }
+  void clear_buffer() { buffer_.clear(); }
 
  private:
   protocol::RingPageView page_;
-  std::string taken_;
+  std::string buffer_;
 };
 
 }  // namespace vxs::support

@@ -18,28 +18,28 @@ long long now_ms() {
   return now.tv_sec * 1000LL + now.tv_nsec / 1'000'000;
 }
 
-bool is_in_memory(int fd) {
-  struct statfs where {};
-  return fstatfs(fd, &where) == 0 && where.f_type == TMPFS_MAGIC;
+bool is_on_tmpfs(int fd) {
+  struct statfs fs_info {};
+  return fstatfs(fd, &fs_info) == 0 && fs_info.f_type == TMPFS_MAGIC;
 }
 
 void wait_for_disk() {
   const char* text = std::getenv("SLOW_DISK");
-  long long still = 0;
-  long long every = 0;
-  if (text == nullptr || std::sscanf(text, "%lld/%lld", &still, &every) != 2 || every <= 0) return;
-  const long long began = now_ms();
-  const long long until = began / every * every + still;
-  while (now_ms() < until) {
-    const timespec moment{.tv_sec = 0, .tv_nsec = 2'000'000};
-    (void)nanosleep(&moment, nullptr);
+  long long stall_ms = 0;
+  long long period_ms = 0;
+  if (text == nullptr || std::sscanf(text, "%lld/%lld", &stall_ms, &period_ms) != 2 || period_ms <= 0) return;
+  const long long start = now_ms();
+  const long long stall_end = start / period_ms * period_ms + stall_ms;
+  while (now_ms() < stall_end) {
+    const timespec interval{.tv_sec = 0, .tv_nsec = 2'000'000};
+    (void)nanosleep(&interval, nullptr);
   }
 }
 
-int sync_by(const char* name, int fd) {
+int delayed_sync(const char* name, int fd) {
   using Sync = int(int);
   auto* const next = reinterpret_cast<Sync*>(dlsym(RTLD_NEXT, name));
-  if (!is_in_memory(fd)) wait_for_disk();
+  if (!is_on_tmpfs(fd)) wait_for_disk();
   return next(fd);
 }
 
@@ -47,7 +47,7 @@ int sync_by(const char* name, int fd) {
 
 extern "C" {
 
-int fsync(int fd) { return sync_by("fsync", fd); }
-int fdatasync(int fd) { return sync_by("fdatasync", fd); }
+int fsync(int fd) { return delayed_sync("fsync", fd); }
+int fdatasync(int fd) { return delayed_sync("fdatasync", fd); }
 
 }  // extern "C"

@@ -15,19 +15,19 @@
 namespace vxs::test {
 namespace {
 
-[[noreturn]] void fail(const std::string& what) {
-  throw std::runtime_error(what + ": " + std::strerror(errno));
+[[noreturn]] void fail(const std::string& operation) {
+  throw std::runtime_error(operation + ": " + std::strerror(errno));
 }
 
 }  // namespace
 
-void leave_mount_namespace() {
-  static bool left = false;
-  if (left) return;
+void unshare_mount_namespace() {
+  static bool unshared = false;
+  if (unshared) return;
   if (::unshare(CLONE_NEWNS) != 0) fail("unshare(CLONE_NEWNS)");
   if (::mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0)
     fail("mount --make-rprivate");
-  left = true;
+  unshared = true;
 }
 
 SmallMount::SmallMount(std::string directory, std::uint64_t bytes)
@@ -41,21 +41,21 @@ SmallMount::SmallMount(std::string directory, std::uint64_t bytes)
 
 SmallMount::~SmallMount() { (void)::umount2(directory_.c_str(), MNT_DETACH); }
 
-void SmallMount::fill(std::uint64_t left) {
+void SmallMount::fill(std::uint64_t keep_free) {
   struct statvfs space {};
   if (::statvfs(directory_.c_str(), &space) != 0) fail("statvfs " + directory_);
   const std::uint64_t free = space.f_bavail * space.f_frsize;
-  if (free <= left) return;
+  if (free <= keep_free) return;
   const int fd = ::open((directory_ + "/ballast").c_str(), O_CREAT | O_RDWR | O_CLOEXEC, 0600);
   if (fd < 0) fail("open ballast");
   const auto begin = ::lseek(fd, 0, SEEK_END);
-  const int error = ::posix_fallocate(fd, begin, static_cast<off_t>(free - left));
+  const int error = ::posix_fallocate(fd, begin, static_cast<off_t>(free - keep_free));
   ::close(fd);
   errno = error;
   if (error != 0) fail("fallocate ballast");
 }
 
-void SmallMount::empty() { std::filesystem::remove(directory_ + "/ballast"); }
+void SmallMount::remove_ballast() { std::filesystem::remove(directory_ + "/ballast"); }
 
 void SmallMount::set_read_only(bool read_only) {
   const std::string options = "size=" + std::to_string(bytes_);
@@ -65,7 +65,7 @@ void SmallMount::set_read_only(bool read_only) {
   }
 }
 
-ReadOnlyCover::ReadOnlyCover(std::string directory) : directory_(std::move(directory)) {
+ReadOnlyBindMount::ReadOnlyBindMount(std::string directory) : directory_(std::move(directory)) {
   const char* path = directory_.c_str();
   if (::mount(path, path, nullptr, MS_BIND, nullptr) != 0) fail("mount --bind " + directory_);
   if (::mount("none", path, nullptr, MS_REMOUNT | MS_BIND | MS_RDONLY, nullptr) != 0) {
@@ -73,6 +73,6 @@ ReadOnlyCover::ReadOnlyCover(std::string directory) : directory_(std::move(direc
   }
 }
 
-ReadOnlyCover::~ReadOnlyCover() { (void)::umount2(directory_.c_str(), MNT_DETACH); }
+ReadOnlyBindMount::~ReadOnlyBindMount() { (void)::umount2(directory_.c_str(), MNT_DETACH); }
 
 }  // namespace vxs::test

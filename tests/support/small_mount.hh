@@ -9,7 +9,7 @@ namespace vxs::test {
 
 // Moves the process into a private mount namespace. Later calls have no effect. Requires root, and
 // must be called before any thread is started. Throws std::runtime_error on failure.
-void leave_mount_namespace();
+void unshare_mount_namespace();
 
 // Mounts a tmpfs of size `bytes` on `directory`, which is created if necessary. The destructor
 // unmounts it.
@@ -22,8 +22,8 @@ class SmallMount {
 
   // fill() allocates a ballast file so that only `keep_free` bytes remain. remove_ballast() deletes
   // it.
-  void fill(std::uint64_t left = 0);
-  void empty();
+  void fill(std::uint64_t keep_free = 0);
+  void remove_ballast();
   // Remounts the file system. Throws on failure, such as EBUSY if a file is open for writing.
   void set_read_only(bool read_only);
 
@@ -34,12 +34,12 @@ class SmallMount {
 
 // Bind-mounts a directory read-only over itself for the lifetime of the object. Unlike a remount,
 // this works while files are open for writing. It only affects files that are opened afterwards.
-class ReadOnlyCover {
+class ReadOnlyBindMount {
  public:
-  explicit ReadOnlyCover(std::string directory);
-  ~ReadOnlyCover();
-  ReadOnlyCover(const ReadOnlyCover&) = delete;
-  ReadOnlyCover& operator=(const ReadOnlyCover&) = delete;
+  explicit ReadOnlyBindMount(std::string directory);
+  ~ReadOnlyBindMount();
+  ReadOnlyBindMount(const ReadOnlyBindMount&) = delete;
+  ReadOnlyBindMount& operator=(const ReadOnlyBindMount&) = delete;
 
  private:
   std::string directory_;

@@ -7,7 +7,7 @@
 
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fakexen_library.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::support {
@@ -24,7 +24,7 @@ Command command_for(const std::string& kind, const std::string& rundir, const st
   command.argv.insert(command.argv.end(), options.begin(), options.end());
   command.env = {{"FAKEXEN_LIB", fakexen_library()}, {"FAKEXEN_DOMAINS", domains}};
   if (!machine.empty()) command.env["FAKEXEN_DIR"] = machine;
-  expect_preloaded(command);  // A hot swap may execute an ASan build of vxenstored in this process.
+  disable_asan_link_order_check(command);  // A hot swap may execute an ASan build of vxenstored in this process.
   command.output = rundir + "/output";
   return command;
 }
@@ -38,7 +38,7 @@ StockDaemon::StockDaemon(const std::string& kind, const std::string& rundir,
         std::filesystem::create_directories(rundir);
         return ChildProcess(command_for(kind, rundir, domains, machine, options));
       }()) {
-  wait_until_answering(process_, socket_path_, rundir + "/output", kPatience);
+  wait_for_daemon_ready(process_, socket_path_, rundir + "/output", kDefaultTimeout);
 }
 
 StockDaemon StockDaemon::start_c(const std::string& rundir, const std::string& domains,

@@ -38,15 +38,15 @@ TEST_F(StockDaemonTest, CDaemonSeesOnlyConfiguredDomains) {
   const StockDaemon daemon = StockDaemon::start_c(dir_.path(), "2,5-6");
   WireClient client(daemon.socket_path());
   ASSERT_FALSE(client.call(kWrite, std::string("/a\0v", 4)).is_error());
-  const auto give_to = [&](const char* perm) {
+  const auto set_owner = [&](const char* perm) {
     return client.call(kSetPerms, zstrings({"/a", perm})).error();
   };
-  EXPECT_EQ(give_to("n1"), "ENOENT");
-  EXPECT_EQ(give_to("n2"), "");
-  EXPECT_EQ(give_to("n4"), "ENOENT");
-  EXPECT_EQ(give_to("n5"), "");
-  EXPECT_EQ(give_to("n6"), "");
-  EXPECT_EQ(give_to("n7"), "ENOENT");
+  EXPECT_EQ(set_owner("n1"), "ENOENT");
+  EXPECT_EQ(set_owner("n2"), "");
+  EXPECT_EQ(set_owner("n4"), "ENOENT");
+  EXPECT_EQ(set_owner("n5"), "");
+  EXPECT_EQ(set_owner("n6"), "");
+  EXPECT_EQ(set_owner("n7"), "ENOENT");
 }
 
 TEST_F(StockDaemonTest, MultipleDaemonsRunIndependently) {

@@ -25,9 +25,9 @@ class StockRings : public ::testing::Test {
   FakeGuest guest(uint32_t domid) {
     machine_.create_domain(domid);
     WireClient dom0 = connect();
-    EXPECT_EQ(make_home(dom0, domid), "");
+    EXPECT_EQ(create_domain_path(dom0, domid), "");
     FakeGuest result(machine_.machine(), domid);
-    EXPECT_EQ(dom0.call(kIntroduce, result.introduction()).payload, zstrings({"OK"}));
+    EXPECT_EQ(dom0.call(kIntroduce, result.introduce_payload()).payload, zstrings({"OK"}));
     return result;
   }
 
@@ -43,34 +43,34 @@ class OxenstoredRings : public StockRings {
   }
 };
 
-std::string node(std::string path, std::string_view value) {
+std::string write_payload(std::string path, std::string_view value) {
   path.push_back('\0');
   return path.append(value);
 }
 
 TEST_F(StockRings, A24_ServesDom0KernelRing) {
   FakeGuest kernel(machine_.machine(), 0);
-  EXPECT_EQ(kernel.call(kWrite, node("/a", "v")).payload, zstrings({"OK"}));
+  EXPECT_EQ(kernel.call(kWrite, write_payload("/a", "v")).payload, zstrings({"OK"}));
   EXPECT_EQ(connect().call(kRead, zstrings({"/a"})).payload, "v");
 }
 
 TEST_F(StockRings, A10_TransfersMessagesLargerThanRing) {
   FakeGuest kernel(machine_.machine(), 0);
   const std::string value(4000, 'x');
-  EXPECT_EQ(kernel.call(kWrite, node("/a", value)).payload, zstrings({"OK"}));
+  EXPECT_EQ(kernel.call(kWrite, write_payload("/a", value)).payload, zstrings({"OK"}));
   for (int i = 0; i < 20; ++i) EXPECT_EQ(kernel.call(kRead, zstrings({"/a"})).payload, value);
 }
 
 TEST_F(StockRings, F2_ServesGuestOnlyAfterIntroduce) {
   machine_.create_domain(5);
-  FakeGuest early(machine_.machine(), 5);
-  early.send({kGetDomainPath, 1, 0, zstrings({"5"})});
-  EXPECT_EQ(early.receive(std::chrono::milliseconds(50)), std::nullopt);
+  FakeGuest unintroduced(machine_.machine(), 5);
+  unintroduced.send({kGetDomainPath, 1, 0, zstrings({"5"})});
+  EXPECT_EQ(unintroduced.receive(std::chrono::milliseconds(50)), std::nullopt);
   machine_.destroy(5);
-  ASSERT_TRUE(machine_.gone(5));
-  FakeGuest five = guest(5);
-  EXPECT_EQ(five.call(kWrite, node("name", "five")).payload, zstrings({"OK"}));
-  EXPECT_EQ(five.call(kRead, zstrings({"/local/domain/5/name"})).payload, "five");
+  ASSERT_TRUE(machine_.wait_until_gone(5));
+  FakeGuest guest5 = guest(5);
+  EXPECT_EQ(guest5.call(kWrite, write_payload("name", "five")).payload, zstrings({"OK"}));
+  EXPECT_EQ(guest5.call(kRead, zstrings({"/local/domain/5/name"})).payload, "five");
 }
 
 TEST_F(StockRings, B14_IntroduceFailsWithoutPageOrPort) {
@@ -78,48 +78,48 @@ TEST_F(StockRings, B14_IntroduceFailsWithoutPageOrPort) {
   WireClient dom0 = connect();
   EXPECT_EQ(dom0.call(kIntroduce, zstrings({"5", "1", "1"})).error(), "EINVAL");
   EXPECT_EQ(dom0.call(kIntroduce, zstrings({"6", "1", "1"})).error(), "EINVAL");
-  const auto six = machine_.create_domain(6);
-  EXPECT_EQ(dom0.call(kIntroduce, zstrings({"6", "1", std::to_string(six.store_port + 1)})).error(),
+  const auto guest6 = machine_.create_domain(6);
+  EXPECT_EQ(dom0.call(kIntroduce, zstrings({"6", "1", std::to_string(guest6.store_port + 1)})).error(),
             "EINVAL");
 }
 
 TEST_F(StockRings, C9_EnforcesGuestPermissions) {
-  FakeGuest five = guest(5);
-  FakeGuest six = guest(6);
-  five.call(kWrite, node("mine", "v"));
-  EXPECT_EQ(six.call(kRead, zstrings({"/local/domain/5/mine"})).error(), "EACCES");
-  EXPECT_EQ(five.call(kSetPerms, zstrings({"mine", "n5", "r6"})).payload, zstrings({"OK"}));
-  EXPECT_EQ(six.call(kRead, zstrings({"/local/domain/5/mine"})).payload, "v");
-  EXPECT_EQ(six.call(kWrite, node("/local/domain/5/mine", "w")).error(), "EACCES");
-  EXPECT_EQ(five.call(kIntroduce, five.introduction()).error(), "EACCES");
+  FakeGuest guest5 = guest(5);
+  FakeGuest guest6 = guest(6);
+  guest5.call(kWrite, write_payload("mine", "v"));
+  EXPECT_EQ(guest6.call(kRead, zstrings({"/local/domain/5/mine"})).error(), "EACCES");
+  EXPECT_EQ(guest5.call(kSetPerms, zstrings({"mine", "n5", "r6"})).payload, zstrings({"OK"}));
+  EXPECT_EQ(guest6.call(kRead, zstrings({"/local/domain/5/mine"})).payload, "v");
+  EXPECT_EQ(guest6.call(kWrite, write_payload("/local/domain/5/mine", "w")).error(), "EACCES");
+  EXPECT_EQ(guest5.call(kIntroduce, guest5.introduce_payload()).error(), "EACCES");
 }
 
 TEST_F(StockRings, D3_DeliversWatchEventsToIdleGuest) {
-  FakeGuest five = guest(5);
-  five.call(kWatch, zstrings({"x", "t"}));
-  EXPECT_EQ(five.drain(), (Events{{"x", "t"}}));
-  connect().call(kWrite, node("/local/domain/5/x/y", "v"));
-  const auto event = five.receive();
+  FakeGuest guest5 = guest(5);
+  guest5.call(kWatch, zstrings({"x", "t"}));
+  EXPECT_EQ(guest5.drain(), (Events{{"x", "t"}}));
+  connect().call(kWrite, write_payload("/local/domain/5/x/y", "v"));
+  const auto event = guest5.receive();
   ASSERT_TRUE(event);
   EXPECT_EQ(event->payload, zstrings({"x/y", "t"}));
 }
 
 TEST_F(StockRings, E5_GuestTransactionsCommitAndConflict) {
-  FakeGuest five = guest(5);
+  FakeGuest guest5 = guest(5);
   const auto start = [&] {
     return static_cast<uint32_t>(
-        std::stoul(five.call(kTransactionStart, zstrings({""})).payload.c_str()));
+        std::stoul(guest5.call(kTransactionStart, zstrings({""})).payload.c_str()));
   };
   const uint32_t first = start();
-  five.call(kWrite, node("x", "1"), first);
-  EXPECT_EQ(five.call(kRead, zstrings({"x"})).error(), "ENOENT");
-  EXPECT_EQ(five.call(kTransactionEnd, zstrings({"T"}), first).payload, zstrings({"OK"}));
-  EXPECT_EQ(five.call(kRead, zstrings({"x"})).payload, "1");
+  guest5.call(kWrite, write_payload("x", "1"), first);
+  EXPECT_EQ(guest5.call(kRead, zstrings({"x"})).error(), "ENOENT");
+  EXPECT_EQ(guest5.call(kTransactionEnd, zstrings({"T"}), first).payload, zstrings({"OK"}));
+  EXPECT_EQ(guest5.call(kRead, zstrings({"x"})).payload, "1");
   const uint32_t second = start();
-  five.call(kRead, zstrings({"x"}), second);
-  connect().call(kWrite, node("/local/domain/5/x", "2"));
-  five.call(kWrite, node("x", "3"), second);
-  EXPECT_EQ(five.call(kTransactionEnd, zstrings({"T"}), second).error(), "EAGAIN");
+  guest5.call(kRead, zstrings({"x"}), second);
+  connect().call(kWrite, write_payload("/local/domain/5/x", "2"));
+  guest5.call(kWrite, write_payload("x", "3"), second);
+  EXPECT_EQ(guest5.call(kTransactionEnd, zstrings({"T"}), second).error(), "EAGAIN");
 }
 
 TEST_F(StockRings, D17_ReportsIntroductionShutdownAndDestruction) {
@@ -127,21 +127,21 @@ TEST_F(StockRings, D17_ReportsIntroductionShutdownAndDestruction) {
   dom0.call(kWatch, zstrings({"@introduceDomain", "i"}));
   dom0.call(kWatch, zstrings({"@releaseDomain", "r"}));
   dom0.drain();
-  FakeGuest five = guest(5);
+  FakeGuest guest5 = guest(5);
   EXPECT_EQ(dom0.drain(), (Events{{"@introduceDomain", "i"}}));
   machine_.shutdown(5);
   EXPECT_EQ(dom0.receive()->payload, zstrings({"@releaseDomain", "r"}));
   EXPECT_EQ(dom0.call(kIsDomainIntroduced, zstrings({"5"})).payload, zstrings({"T"}));
   machine_.destroy(5);
-  EXPECT_TRUE(machine_.gone(5));
+  EXPECT_TRUE(machine_.wait_until_gone(5));
   EXPECT_EQ(dom0.receive()->payload, zstrings({"@releaseDomain", "r"}));
   EXPECT_EQ(dom0.call(kIsDomainIntroduced, zstrings({"5"})).payload, zstrings({"F"}));
-  EXPECT_THROW(five.call(kRead, zstrings({"x"})), WireError);
+  EXPECT_THROW(guest5.call(kRead, zstrings({"x"})), WireError);
 }
 
 TEST_F(StockRings, ReportsCrashAsShutdown) {
   WireClient dom0 = connect();
-  FakeGuest five = guest(5);
+  FakeGuest guest5 = guest(5);
   dom0.call(kWatch, zstrings({"@releaseDomain", "r"}));
   dom0.drain();
   machine_.shutdown(5, kCrash);
@@ -149,96 +149,96 @@ TEST_F(StockRings, ReportsCrashAsShutdown) {
 }
 
 TEST_F(StockRings, F7_DyingDomainRemainsUntilPageIsUnmapped) {
-  FakeGuest five = guest(5);
+  FakeGuest guest5 = guest(5);
   daemon_->process().signal(SIGSTOP);
   machine_.destroy(5);
-  EXPECT_FALSE(machine_.gone(5, std::chrono::milliseconds(50)));
+  EXPECT_FALSE(machine_.wait_until_gone(5, std::chrono::milliseconds(50)));
   EXPECT_THROW(machine_.create_domain(5), std::system_error);
   daemon_->process().signal(SIGCONT);
-  EXPECT_TRUE(machine_.gone(5));
+  EXPECT_TRUE(machine_.wait_until_gone(5));
 }
 
 TEST_F(StockRings, F8_ReusedDomidGetsNewHandleAndEmptyPage) {
-  FakeGuest old = guest(5);
-  old.call(kWrite, node("x", "old"));
+  FakeGuest old_guest = guest(5);
+  old_guest.call(kWrite, write_payload("x", "old"));
   machine_.destroy(5);
-  ASSERT_TRUE(machine_.gone(5));
-  FakeGuest again = guest(5);
-  EXPECT_EQ(again.call(kRead, zstrings({"x"})).error(), "ENOENT");
-  EXPECT_THROW(old.call(kRead, zstrings({"x"})), WireError);
+  ASSERT_TRUE(machine_.wait_until_gone(5));
+  FakeGuest new_guest = guest(5);
+  EXPECT_EQ(new_guest.call(kRead, zstrings({"x"})).error(), "ENOENT");
+  EXPECT_THROW(old_guest.call(kRead, zstrings({"x"})), WireError);
 }
 
 TEST_F(StockRings, F3_SoftResetAndReintroductionResetRing) {
-  FakeGuest five = guest(5);
-  five.call(kWrite, node("x", "v"));
+  FakeGuest guest5 = guest(5);
+  guest5.call(kWrite, write_payload("x", "v"));
   machine_.shutdown(5, kSoftReset);
   machine_.soft_reset(5);
-  five.start_over();
-  EXPECT_EQ(connect().call(kIntroduce, five.introduction()).payload, zstrings({"OK"}));
-  EXPECT_EQ(five.page().get(GuestPage::kReqProd), 0U);
-  EXPECT_EQ(five.call(kRead, zstrings({"x"})).payload, "v");
+  guest5.reinitialise();
+  EXPECT_EQ(connect().call(kIntroduce, guest5.introduce_payload()).payload, zstrings({"OK"}));
+  EXPECT_EQ(guest5.page().get(GuestPage::kReqProd), 0U);
+  EXPECT_EQ(guest5.call(kRead, zstrings({"x"})).payload, "v");
 }
 
 TEST_F(StockRings, A17_InvalidIndexDisablesRingAndKeepsDomain) {
-  FakeGuest five = guest(5);
-  five.page().set(GuestPage::kReqProd, five.page().get(GuestPage::kReqCons) + kRingSize + 1);
-  five.notify();
-  EXPECT_TRUE(five.becomes(GuestPage::kError, 2));
+  FakeGuest guest5 = guest(5);
+  guest5.page().set(GuestPage::kReqProd, guest5.page().get(GuestPage::kReqCons) + kRingSize + 1);
+  guest5.notify();
+  EXPECT_TRUE(guest5.wait_for_field(GuestPage::kError, 2));
   EXPECT_EQ(connect().call(kIsDomainIntroduced, zstrings({"5"})).payload, zstrings({"T"}));
 }
 
 TEST_F(StockRings, F11_DestroysGuestTogetherWithStubDomain) {
-  FakeGuest five = guest(5);
+  FakeGuest guest5 = guest(5);
   FakeGuest stub = guest(6);
   WireClient dom0 = connect();
   EXPECT_EQ(dom0.call(kSetTarget, zstrings({"6", "5"})).payload, zstrings({"OK"}));
-  EXPECT_EQ(stub.call(kWrite, node("/local/domain/5/x", "v")).payload, zstrings({"OK"}));
+  EXPECT_EQ(stub.call(kWrite, write_payload("/local/domain/5/x", "v")).payload, zstrings({"OK"}));
   machine_.destroy({5, 6});
-  EXPECT_TRUE(machine_.gone(5));
-  EXPECT_TRUE(machine_.gone(6));
+  EXPECT_TRUE(machine_.wait_until_gone(5));
+  EXPECT_TRUE(machine_.wait_until_gone(6));
   EXPECT_EQ(dom0.call(kIsDomainIntroduced, zstrings({"6"})).payload, zstrings({"F"}));
 }
 
 TEST_F(StockRings, PortsCanBeReboundAfterDaemonIsKilled) {
-  FakeGuest five = guest(5);
+  FakeGuest guest5 = guest(5);
   auto& machine = machine_.machine();
-  EXPECT_EQ(machine.port_status(5, five.port())->kind, fakexen::kInterdomain);
+  EXPECT_EQ(machine.port_status(5, guest5.port())->kind, fakexen::kInterdomain);
   daemon_->process().kill9();
-  EXPECT_EQ(machine.port_status(5, five.port())->kind, fakexen::kUnbound);
+  EXPECT_EQ(machine.port_status(5, guest5.port())->kind, fakexen::kUnbound);
   TempDir second;
   daemon_.emplace(StockDaemon::start_c(second.path(), "", machine_.dir()));
-  EXPECT_EQ(connect().call(kIntroduce, five.introduction()).payload, zstrings({"OK"}));
-  EXPECT_EQ(five.call(kRead, zstrings({"/tool"})).error(), "EACCES");
+  EXPECT_EQ(connect().call(kIntroduce, guest5.introduce_payload()).payload, zstrings({"OK"}));
+  EXPECT_EQ(guest5.call(kRead, zstrings({"/tool"})).error(), "EACCES");
   FakeGuest kernel(machine, 0);
   EXPECT_EQ(kernel.call(kRead, zstrings({"/tool"})).payload, "");
 }
 
 TEST_F(OxenstoredRings, ServesDom0AndGuests) {
   FakeGuest kernel(machine_.machine(), 0);
-  EXPECT_EQ(kernel.call(kWrite, node("/a", "v")).payload, zstrings({"OK"}));
-  FakeGuest five = guest(5);
-  EXPECT_EQ(five.page().get(GuestPage::kFeatures), 1U);  // A19
-  EXPECT_EQ(five.call(kWrite, node("x", "v")).payload, zstrings({"OK"}));
+  EXPECT_EQ(kernel.call(kWrite, write_payload("/a", "v")).payload, zstrings({"OK"}));
+  FakeGuest guest5 = guest(5);
+  EXPECT_EQ(guest5.page().get(GuestPage::kFeatures), 1U);  // A19
+  EXPECT_EQ(guest5.call(kWrite, write_payload("x", "v")).payload, zstrings({"OK"}));
   EXPECT_EQ(connect().call(kRead, zstrings({"/local/domain/5/x"})).payload, "v");
 }
 
 TEST_F(OxenstoredRings, F7_ReportsShutdownAndDestruction) {
   WireClient dom0 = connect();
-  FakeGuest five = guest(5);
+  FakeGuest guest5 = guest(5);
   dom0.call(kWatch, zstrings({"@releaseDomain", "r"}));
   dom0.drain();
   machine_.shutdown(5);
   EXPECT_EQ(dom0.receive()->payload, zstrings({"@releaseDomain", "r"}));
   machine_.destroy(5);
   EXPECT_EQ(dom0.receive()->payload, zstrings({"@releaseDomain", "r"}));
-  EXPECT_TRUE(machine_.gone(5));
+  EXPECT_TRUE(machine_.wait_until_gone(5));
 }
 
 // A22, F4: oxenstored maps the ring by frame number, whereas C xenstored uses the grant reference.
 TEST_F(OxenstoredRings, IntroduceFailsWithWrongFrameNumber) {
-  const auto five = machine_.create_domain(5);
+  const auto guest5 = machine_.create_domain(5);
   EXPECT_EQ(
-      connect().call(kIntroduce, zstrings({"5", "1", std::to_string(five.store_port)})).error(),
+      connect().call(kIntroduce, zstrings({"5", "1", std::to_string(guest5.store_port)})).error(),
       "EINVAL");
 }
 

@@ -12,16 +12,16 @@
 
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::support {
 namespace {
 
 using std::chrono::milliseconds;
 
-constexpr auto kLook = milliseconds(1);
+constexpr auto kPollInterval = milliseconds(1);
 
-VxenstoredOptions below_supervisor(VxenstoredOptions options, milliseconds backoff_max) {
+VxenstoredOptions with_supervisor(VxenstoredOptions options, milliseconds backoff_max) {
   const std::string program = required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise";
   require_program(program, "ninja vxenstored-supervise");
   std::vector<std::string> command{program, "--backoff-max", std::to_string(backoff_max.count())};
@@ -32,30 +32,30 @@ VxenstoredOptions below_supervisor(VxenstoredOptions options, milliseconds backo
 }
 
 /// Returns true if the process has exited, even if it has not been reaped yet.
-bool is_dead(pid_t pid) {
+bool has_exited(pid_t pid) {
   const std::string text = contents("/proc/" + std::to_string(pid) + "/stat");
-  const auto name = text.rfind(')');
-  return name == std::string::npos || text.compare(name, 3, ") Z") == 0;
+  const auto name_end = text.rfind(')');
+  return name_end == std::string::npos || text.compare(name_end, 3, ") Z") == 0;
 }
 
 }  // namespace
 
-std::string session_area_of(pid_t supervisor) {
+std::string session_area_path(pid_t supervisor) {
   std::error_code error;
-  for (std::filesystem::directory_iterator at("/proc/" + std::to_string(supervisor) + "/fd", error),
+  for (std::filesystem::directory_iterator it("/proc/" + std::to_string(supervisor) + "/fd", error),
        end;
-       !error && at != end; at.increment(error)) {
-    std::error_code gone;
-    const auto target = std::filesystem::read_symlink(at->path(), gone).string();
-    if (target.find("vxenstored-wire-area") != std::string::npos) return at->path().string();
+       !error && it != end; it.increment(error)) {
+    std::error_code ignored;
+    const auto target = std::filesystem::read_symlink(it->path(), ignored).string();
+    if (target.find("vxenstored-wire-area") != std::string::npos) return it->path().string();
   }
   return {};
 }
 
 SupervisedDaemon::SupervisedDaemon(VxenstoredOptions options, milliseconds backoff_max)
-    : VxenstoredProcess(below_supervisor(std::move(options), backoff_max)) {}
+    : VxenstoredProcess(with_supervisor(std::move(options), backoff_max)) {}
 
-SupervisedDaemon::~SupervisedDaemon() { end(); }
+SupervisedDaemon::~SupervisedDaemon() { shut_down(); }
 
 pid_t SupervisedDaemon::daemon() const {
   const std::string supervisor = std::to_string(pid());
@@ -65,7 +65,7 @@ pid_t SupervisedDaemon::daemon() const {
   return first;
 }
 
-pid_t SupervisedDaemon::strike_daemon() const {
+pid_t SupervisedDaemon::kill_daemon_nowait() const {
   pid_t pid = 0;
   const bool killed = eventually([&] {
     pid = daemon();
@@ -76,23 +76,23 @@ pid_t SupervisedDaemon::strike_daemon() const {
 }
 
 void SupervisedDaemon::kill_daemon() const {
-  const pid_t pid = strike_daemon();
-  while (::kill(pid, 0) == 0) std::this_thread::sleep_for(kLook);
+  const pid_t pid = kill_daemon_nowait();
+  while (::kill(pid, 0) == 0) std::this_thread::sleep_for(kPollInterval);
 }
 
-void SupervisedDaemon::hold_down() {
+void SupervisedDaemon::kill_and_hold() {
   process().signal(SIGSTOP);
-  const pid_t daemon = strike_daemon();
-  if (!eventually([&] { return is_dead(daemon); })) {
+  const pid_t daemon = kill_daemon_nowait();
+  if (!eventually([&] { return has_exited(daemon); })) {
     throw std::runtime_error("the daemon did not exit after SIGKILL");
   }
 }
 
-void SupervisedDaemon::go_on() { process().signal(SIGCONT); }
+void SupervisedDaemon::resume_supervisor() { process().signal(SIGCONT); }
 
-void SupervisedDaemon::end(milliseconds patience) {
-  go_on();
-  if (terminate(patience)) return;
+void SupervisedDaemon::shut_down(milliseconds timeout) {
+  resume_supervisor();
+  if (terminate(timeout)) return;
   for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
     const std::string name = entry.path().filename().string();
     if (name.find_first_not_of("0123456789") != std::string::npos) continue;

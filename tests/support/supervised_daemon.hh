@@ -12,7 +12,7 @@
 namespace vxs::support {
 
 // Returns the /proc path of the session area held by `supervisor`, or "" if it has none.
-std::string session_area_of(pid_t supervisor);
+std::string session_area_path(pid_t supervisor);
 
 // The inherited pid() and process() refer to the supervisor.
 class SupervisedDaemon : public VxenstoredProcess {
@@ -30,18 +30,18 @@ class SupervisedDaemon : public VxenstoredProcess {
   [[nodiscard]] pid_t daemon() const;
   // Waits until a daemon is running, sends it SIGKILL and returns its PID. Throws
   // std::runtime_error on timeout.
-  pid_t strike_daemon() const;
+  pid_t kill_daemon_nowait() const;
   // Kills the daemon and waits until it has exited. Does not wait for its replacement.
   void kill_daemon() const;
 
   // Stops the supervisor with SIGSTOP and kills the daemon. No new daemon starts until
   // resume_supervisor() is called.
-  void hold_down();
-  void go_on();
+  void kill_and_hold();
+  void resume_supervisor();
 
   // Shuts down the supervisor and the daemon cleanly. After `timeout`, kills all of their
   // processes, because a daemon whose supervisor is killed would start a new supervisor.
-  void end(std::chrono::milliseconds patience = kPatience);
+  void shut_down(std::chrono::milliseconds timeout = kDefaultTimeout);
 };
 
 }  // namespace vxs::support

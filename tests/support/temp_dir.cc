@@ -19,7 +19,7 @@ TempDir::~TempDir() {
   std::filesystem::remove_all(path_, ignored);
 }
 
-void remove_in_use(const std::string& directory) {
+void remove_busy_directory(const std::string& directory) {
   std::error_code error;
   do {
     std::filesystem::remove_all(directory, error);

@@ -23,6 +23,6 @@ class TempDir {
 
 // Recursively removes a directory in which a daemon may be creating files concurrently. Throws
 // std::filesystem::filesystem_error on failure.
-void remove_in_use(const std::string& directory);
+void remove_busy_directory(const std::string& directory);
 
 }  // namespace vxs::support

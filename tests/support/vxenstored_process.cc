@@ -40,7 +40,7 @@ void VxenstoredProcess::start() {
   command.unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"};
   command.output = output_path();
   process_.emplace(command);
-  wait_until_answering(*process_, socket_path(), output_path(), options_.start_timeout);
+  wait_for_daemon_ready(*process_, socket_path(), output_path(), options_.start_timeout);
 }
 
 std::string VxenstoredProcess::output() const {

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "tests/support/child_process.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::support {
@@ -19,7 +19,7 @@ struct VxenstoredOptions {
   std::vector<std::string> args{};           // Appended to the standard arguments.
   std::map<std::string, std::string> env{};  // Set in addition to XENSTORED_RUNDIR.
   std::string parent_dir = "/tmp";           // Parent of the private directory.
-  std::chrono::milliseconds start_timeout = kPatience;
+  std::chrono::milliseconds start_timeout = kDefaultTimeout;
   // Prepended to the command line, for example {"/usr/bin/strace", "-f"}.
   std::vector<std::string> wrapper{};
   // Directory of a fake machine (fake_machine.hh). If set, the daemon runs with `--xen on` and
@@ -58,7 +58,7 @@ class VxenstoredProcess {
 
   // Sends SIGTERM and returns the waitpid() status. After `timeout`, sends SIGKILL and returns
   // nullopt.
-  std::optional<int> terminate(std::chrono::milliseconds timeout = kPatience);
+  std::optional<int> terminate(std::chrono::milliseconds timeout = kDefaultTimeout);
 
  private:
   void start();

@@ -18,11 +18,11 @@ using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
 int milliseconds_left(steady_clock::time_point deadline) {
-  const auto left = std::chrono::ceil<milliseconds>(deadline - steady_clock::now());
-  return left.count() < 0 ? 0 : static_cast<int>(left.count());
+  const auto remaining = std::chrono::ceil<milliseconds>(deadline - steady_clock::now());
+  return remaining.count() < 0 ? 0 : static_cast<int>(remaining.count());
 }
 
-std::string errno_text(const char* what) { return std::string(what) + ": " + std::strerror(errno); }
+std::string errno_text(const char* operation) { return std::string(operation) + ": " + std::strerror(errno); }
 
 }  // namespace
 
@@ -57,7 +57,7 @@ WireClient& WireClient::operator=(WireClient&& other) noexcept {
 }
 
 void WireClient::send_bytes(std::string_view bytes) {
-  const auto deadline = steady_clock::now() + kPatience;
+  const auto deadline = steady_clock::now() + kDefaultTimeout;
   while (!bytes.empty()) {
     const ssize_t sent = ::send(fd_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
     if (sent > 0) {
@@ -65,23 +65,23 @@ void WireClient::send_bytes(std::string_view bytes) {
       continue;
     }
     if (errno != EAGAIN && errno != EINTR) throw WireError(errno_text("send"));
-    pollfd room{fd_, POLLOUT, 0};
-    if (poll(&room, 1, milliseconds_left(deadline)) == 0) throw WireError("send: timeout");
+    pollfd writable{fd_, POLLOUT, 0};
+    if (poll(&writable, 1, milliseconds_left(deadline)) == 0) throw WireError("send: timeout");
   }
 }
 
 bool WireClient::fill(Deadline deadline) {
   std::array<char, 65536> chunk;
   for (;;) {
-    const ssize_t got = recv(fd_, chunk.data(), chunk.size(), 0);
-    if (got > 0) {
-      arrived({chunk.data(), static_cast<size_t>(got)});
+    const ssize_t received = recv(fd_, chunk.data(), chunk.size(), 0);
+    if (received > 0) {
+      append_input({chunk.data(), static_cast<size_t>(received)});
       return true;
     }
-    if (got == 0) throw WireError("connection closed by the daemon");
+    if (received == 0) throw WireError("connection closed by the daemon");
     if (errno != EAGAIN && errno != EINTR) throw WireError(errno_text("recv"));
-    pollfd data{fd_, POLLIN, 0};
-    if (poll(&data, 1, milliseconds_left(deadline)) == 0) return false;
+    pollfd readable{fd_, POLLIN, 0};
+    if (poll(&readable, 1, milliseconds_left(deadline)) == 0) return false;
   }
 }
 

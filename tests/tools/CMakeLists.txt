@@ -5,7 +5,7 @@ vxs_library(vxs_tools_test_support
   LINK vxs_history vxs_test_support PkgConfig::libgit2 vxs_hashes)
 
 vxs_test(history_reader_test
-  SOURCES blame_test.cc linked_in_test.cc moment_test.cc tree_view_test.cc
+  SOURCES blame_test.cc static_libraries_test.cc revision_test.cc tree_view_test.cc
   LINK vxs_history_reader vxs_tools_test_support)
 
 if(TARGET vxs_history_test_support)
@@ -13,19 +13,19 @@ if(TARGET vxs_history_test_support)
     SOURCES writer_test.cc
     LINK vxs_history_reader vxs_history_test_support)
   vxs_test(vxs_squashed_test
-    SOURCES folded_test.cc retention_test.cc vm_test.cc
+    SOURCES squashed_test.cc retention_test.cc vm_test.cc
     LINK vxs_history_test_support vxs_tools_test_support nlohmann_json::nlohmann_json util)
   add_dependencies(vxs_squashed_test vxs)
   vxs_test(vxs_query_latency_test
-    SOURCES questions_test.cc
+    SOURCES query_latency_test.cc
     LINK vxs_history_test_support vxs_tools_test_support)
   add_dependencies(vxs_query_latency_test vxs)
 endif()
 
 vxs_test(vxs_test
-  SOURCES command_line_test.cc commands_test.cc daemon_test.cc fixture.cc follow_test.cc foreign_config_test.cc
+  SOURCES command_line_test.cc commands_test.cc daemon_test.cc fixture.cc follow_test.cc untrusted_config_test.cc
     fsck_test.cc live_test.cc log_test.cc manual_test.cc metrics_test.cc secrets_test.cc status_test.cc terminal_test.cc
-    usual_times_test.cc
+    baseline_latency_test.cc
   LINK vxs_tool vxs_tools_test_support nlohmann_json::nlohmann_json util PARTS 2)
 add_dependencies(vxs_test vxs)
 if(TARGET vxenstored)

@@ -16,25 +16,25 @@
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"
 #include "tools/vxs/metrics_text.hh"
-#include "tools/vxs/troubles.hh"
+#include "tools/vxs/problems.hh"
 
 namespace vxs::test {
 namespace {
 
 using testing::HasSubstr;
 using tools::DaemonStatus;
-using tools::Survey;
+using tools::HealthSnapshot;
 
 constexpr std::int64_t kNowUs = 1'700'000'000'000'000;
-constexpr std::int64_t kJustRecentUs = kNowUs - tools::kRecentUs + 1;
-constexpr std::int64_t kTooOldUs = kNowUs - tools::kRecentUs;
+constexpr std::int64_t kJustRecentUs = kNowUs - tools::kRecentWindowUs + 1;
+constexpr std::int64_t kTooOldUs = kNowUs - tools::kRecentWindowUs;
 
 /// Returns the snapshot of a healthy host, with `lines` overriding the daemon's status and `modify`
 /// applied to the result.
-Survey host_with(DaemonStatus lines, const std::function<void(Survey&)>& change = {}) {
+HealthSnapshot host_with(DaemonStatus lines, const std::function<void(HealthSnapshot&)>& modify = {}) {
   // The first occurrence of a key takes precedence, so append the defaults.
   lines.insert(lines.end(), {{"supervisor", "running"},
                              {"host-ring", "ok"},
@@ -44,67 +44,67 @@ Survey host_with(DaemonStatus lines, const std::function<void(Survey&)>& change 
                              {"history", "ok"},
                              {"history-min-free-bytes", "100"},
                              {"history-over-quota-domains", "none"}});
-  Survey survey;
-  survey.time_us = kNowUs;
-  survey.daemon = std::move(lines);
-  survey.history_space = survey.journal_space = {.free = 1000, .total = 2000};
-  if (change) change(survey);
-  return survey;
+  HealthSnapshot health;
+  health.time_us = kNowUs;
+  health.daemon = std::move(lines);
+  health.history_space = health.journal_space = {.free = 1000, .total = 2000};
+  if (modify) modify(health);
+  return health;
 }
 
-Survey crashed_at(std::int64_t time_us, bool down = false) {
-  return host_with({}, [&](Survey& survey) {
-    survey.crashes = {
+HealthSnapshot crashed_at(std::int64_t time_us, bool down = false) {
+  return host_with({}, [&](HealthSnapshot& health) {
+    health.crashes = {
         .total = 7, .series = 5, .first_us = time_us - 8, .last_us = time_us, .cause = "signal 11"};
-    if (down) survey.daemon = tl::make_unexpected(std::string("no reply"));
+    if (down) health.daemon = tl::make_unexpected(std::string("no reply"));
   });
 }
 
 /// Adds a missed-events incident to `health`, for a dom0 watcher or for guest `domid`.
-Survey missed_at(std::int64_t time_us, const std::string& watcher, int domid = 0,
-                 Survey survey = host_with({})) {
+HealthSnapshot missed_at(std::int64_t time_us, const std::string& watcher, int domid = 0,
+                 HealthSnapshot health = host_with({})) {
   const std::string key = domid == 0 ? "missed-events" : "guest-missed-events";
-  survey.daemon->insert(survey.daemon->end(), {{key, "3"},
+  health.daemon->insert(health.daemon->end(), {{key, "3"},
                                                {key + "-time-us", std::to_string(time_us)},
                                                {key + "-watcher", watcher},
                                                {key + "-domid", std::to_string(domid)}});
-  return survey;
+  return health;
 }
 
-Survey missed_by_both() { return missed_at(kNowUs, "dom4", 4, missed_at(kJustRecentUs, "dom0")); }
+HealthSnapshot missed_by_both() { return missed_at(kNowUs, "dom4", 4, missed_at(kJustRecentUs, "dom0")); }
 
-Survey with_ring_slots(int rings, int free) {
+HealthSnapshot with_ring_slots(int rings, int free) {
   return host_with({{"rings", std::to_string(rings)},
                     {"ring-limit", "100"},
                     {"free-ring-slots", std::to_string(free)}});
 }
 
-Survey flooded_at(std::int64_t time_us) {
+HealthSnapshot flooded_at(std::int64_t time_us) {
   return host_with({{"event-floods", "2"},
                     {"event-flood-time-us", std::to_string(time_us)},
                     {"event-flood-domid", "9"},
                     {"event-flood-watcher", "dom4"}});
 }
 
-Survey over_quota_at(std::int64_t time_us) {
-  return host_with({}, [&](Survey& survey) {
+HealthSnapshot over_quota_at(std::int64_t time_us) {
+  return host_with({}, [&](HealthSnapshot& health) {
     for (const std::uint64_t domid : {5U, 6U}) {
-      survey.stopped.push_back({.domid = domid,
+      health.over_quota.push_back({.domid = domid,
                                 .name = "web",
-                                .stopped = {{.name = "nodes",
-                                             .refused = 1,
-                                             .refused_us = static_cast<std::uint64_t>(time_us)}}});
+                                .exceeded = {{.name = "nodes",
+                                             .exceeded_count = 1,
+                                             .last_exceeded_us = static_cast<std::uint64_t>(time_us)}}});
     }
   });
 }
 
-Survey replicating(DaemonStatus lines) {
-  return host_with({}, [&](Survey& survey) { survey.replicator = lines; });
+HealthSnapshot replicating(DaemonStatus lines) {
+  return host_with({}, [&](HealthSnapshot& health) { health.replicator = lines; });
 }
 
 struct Scenario {
   std::string name;
-  Survey survey;
+  HealthSnapshot health;
   std::set<std::string> problems{};
 };
 
@@ -114,7 +114,7 @@ std::vector<Scenario> scenarios() {
       {"down",
        host_with(
            {},
-           [](Survey& survey) { survey.daemon = tl::make_unexpected(std::string("no reply")); }),
+           [](HealthSnapshot& health) { health.daemon = tl::make_unexpected(std::string("no reply")); }),
        {"daemon-down"}},
       {"crash", crashed_at(kJustRecentUs), {"daemon-crashed"}},
       {"crash loop", crashed_at(kNowUs, true), {"daemon-down", "daemon-crashed"}},
@@ -186,9 +186,9 @@ TEST(Alerts, ProblemsAndAlertsMatchOneToOneWithSameSeverity) {
     problems.emplace(kind.name, tools::to_string(kind.severity));
   }
   EXPECT_EQ(alerts, problems);
-  const std::string others = std::regex_replace(rules, problem_rule, "");
-  const auto other_alerts = matches(others, std::regex(R"(\balert: *(\S+))"));
-  ASSERT_EQ(other_alerts.size(), 1U) << others;
+  const std::string other_rules = std::regex_replace(rules, problem_rule, "");
+  const auto other_alerts = matches(other_rules, std::regex(R"(\balert: *(\S+))"));
+  ASSERT_EQ(other_alerts.size(), 1U) << other_rules;
   EXPECT_EQ(other_alerts[0][1], "XenstoreMetricsStale")
       << "only the self-monitoring alert may differ";
 }
@@ -198,10 +198,10 @@ TEST(Alerts, StatusAndMetricsReportTheSameProblemsInEachScenario) {
   std::set<std::string> covered;
   for (const Scenario& scenario : scenarios()) {
     std::set<std::string> reported, exported;
-    for (const auto& trouble : tools::find_troubles(scenario.survey)) {
-      reported.emplace(trouble.kind.name);
+    for (const auto& problem : tools::find_problems(scenario.health)) {
+      reported.emplace(problem.kind.name);
     }
-    const std::string metrics = tools::metrics_text(scenario.survey);
+    const std::string metrics = tools::format_metrics(scenario.health);
     for (const auto& sample : matches(metrics, exported_problem)) exported.insert(sample[1]);
     EXPECT_EQ(reported, scenario.problems) << scenario.name;
     EXPECT_EQ(exported, scenario.problems) << scenario.name;
@@ -223,7 +223,7 @@ TEST(Alerts, EveryProblemIsDocumentedInManPage) {
 nlohmann::json promtool_case(const Scenario& scenario) {
   using nlohmann::json;
   json series = json::array();
-  std::istringstream metrics(tools::metrics_text(scenario.survey));
+  std::istringstream metrics(tools::format_metrics(scenario.health));
   for (std::string line; std::getline(metrics, line);) {
     if (line.starts_with('#')) continue;
     const std::size_t space = line.rfind(' ');
@@ -231,9 +231,9 @@ nlohmann::json promtool_case(const Scenario& scenario) {
         {{"series", line.substr(0, space)}, {"values", line.substr(space + 1) + "x3"}});
   }
   std::map<std::string, int> firing;
-  for (const auto& trouble : tools::find_troubles(scenario.survey)) {
-    ++firing[fmt::format(R"({{problem="{}",severity="{}"}})", trouble.kind.name,
-                         tools::to_string(trouble.kind.severity))];
+  for (const auto& problem : tools::find_problems(scenario.health)) {
+    ++firing[fmt::format(R"({{problem="{}",severity="{}"}})", problem.kind.name,
+                         tools::to_string(problem.kind.severity))];
   }
   json samples = json::array();
   for (const auto& [labels, count] : firing) {
@@ -258,33 +258,33 @@ TEST(Alerts, PrometheusFiresForExactlyTheProblemsThatStatusReports) {
   support::Command command;
   command.argv = {promtool, "test", "rules", dir.path() + "/cases.yml"};
   command.output = dir.path() + "/output";
-  EXPECT_EQ(support::ChildProcess(command).wait(support::kPatience), 0)
+  EXPECT_EQ(support::ChildProcess(command).wait(support::kDefaultTimeout), 0)
       << support::contents(command.output);
 }
 
 TEST(WatchEventProblems, AdviceDependsOnWatcher) {
-  const auto problem = [](const Survey& survey) { return tools::find_troubles(survey).at(0); };
+  const auto problem = [](const HealthSnapshot& health) { return tools::find_problems(health).at(0); };
   const auto client = problem(missed_at(kNowUs, "dom0 connection 7 (pid 123 xl)"));
-  EXPECT_TRUE(client.urgent());
+  EXPECT_TRUE(client.is_critical());
   EXPECT_EQ(client.time_us, kNowUs);
-  EXPECT_THAT(client.what, testing::ContainsRegex("^3 watch events .* 2023-11-1.*pid 123 xl"));
+  EXPECT_THAT(client.message, testing::ContainsRegex("^3 watch events .* 2023-11-1.*pid 123 xl"));
   EXPECT_THAT(client.advice, HasSubstr("Restart that client"));
   EXPECT_THAT(problem(missed_at(kNowUs, "dom0 connection 1")).advice, HasSubstr("Re-attach"));
   EXPECT_THAT(problem(missed_at(kNowUs, "dom4", 4)).advice, HasSubstr("`vxs quota 4`, raise"));
 
   const auto flood = problem(flooded_at(kNowUs));
-  EXPECT_FALSE(flood.urgent());
-  EXPECT_THAT(flood.what, testing::ContainsRegex("^dom9 flooded dom4 .* 2023-11-1"));
+  EXPECT_FALSE(flood.is_critical());
+  EXPECT_THAT(flood.message, testing::ContainsRegex("^dom9 flooded dom4 .* 2023-11-1"));
   EXPECT_THAT(flood.advice, HasSubstr("vxs top"));
 }
 
 TEST(WatchEventProblems, HostAndGuestLossesAreSeparateProblemsAndBothAreCounted) {
-  const auto problems = tools::find_troubles(missed_by_both());
+  const auto problems = tools::find_problems(missed_by_both());
   ASSERT_EQ(problems.size(), 2U);
-  EXPECT_THAT(problems[0].what, HasSubstr("to dom0"));
-  EXPECT_THAT(problems[1].what, HasSubstr("to dom4"));
+  EXPECT_THAT(problems[0].message, HasSubstr("to dom0"));
+  EXPECT_THAT(problems[1].message, HasSubstr("to dom4"));
   // Prometheus rejects two samples with the same labels.
-  const std::string metrics = tools::metrics_text(missed_by_both());
+  const std::string metrics = tools::format_metrics(missed_by_both());
   EXPECT_THAT(metrics, HasSubstr(R"({problem="events-missed",watchers="host"} 1)"));
   EXPECT_THAT(metrics, HasSubstr(R"({problem="events-missed",watchers="guest"} 1)"));
   EXPECT_THAT(metrics, HasSubstr("\nvxenstored_missed_watch_events_total 6\n"));
@@ -292,18 +292,18 @@ TEST(WatchEventProblems, HostAndGuestLossesAreSeparateProblemsAndBothAreCounted)
 
 TEST(RingProblems, UnservedGuestIsOnlyAWarning) {
   const auto problem =
-      tools::find_troubles(host_with({{"unserved-rings", "1"}, {"unserved-rings-domains", "dom5"}}))
+      tools::find_problems(host_with({{"unserved-rings", "1"}, {"unserved-rings-domains", "dom5"}}))
           .at(0);
   EXPECT_EQ(problem.kind.severity, tools::Severity::kWarning);
-  EXPECT_THAT(problem.what, HasSubstr("(dom5) has been unable to use Xenstore since"));
+  EXPECT_THAT(problem.message, HasSubstr("(dom5) has been unable to use Xenstore since"));
 }
 
 TEST(DaemonDown, SuggestsStartingOnlyIfDaemonIsNotRunning) {
   const auto advice = [](const std::string& error) {
-    Survey survey = host_with({});
-    survey.location.socket = "/s";
-    survey.daemon = tl::make_unexpected(error);
-    return tools::find_troubles(survey).at(0).advice;
+    HealthSnapshot health = host_with({});
+    health.location.socket = "/s";
+    health.daemon = tl::make_unexpected(error);
+    return tools::find_problems(health).at(0).advice;
   };
   EXPECT_THAT(advice("cannot connect to /s: Connection refused"), HasSubstr("systemctl start"));
   EXPECT_THAT(advice("the daemon at /s did not reply within 5 s"),
@@ -311,7 +311,7 @@ TEST(DaemonDown, SuggestsStartingOnlyIfDaemonIsNotRunning) {
 }
 
 TEST(WatchEventProblems, AllCountersAreExportedAndMissingOnesAreZero) {
-  const std::string metrics = tools::metrics_text(host_with({{"expired-events", "1"},
+  const std::string metrics = tools::format_metrics(host_with({{"expired-events", "1"},
                                                              {"dropped-events", "2"},
                                                              {"coalesced-events", "3"},
                                                              {"event-floods", "4"}}));

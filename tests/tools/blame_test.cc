@@ -19,9 +19,9 @@ TEST(BlameTest, AttributesMergedValueToTransactionCommit) {
   ASSERT_TRUE(nodes) << nodes.error().message;
   ASSERT_EQ(nodes->size(), 1u);
   EXPECT_EQ(nodes->front().value, "merged");
-  EXPECT_EQ(nodes->front().value_by.commit.id, history.branch);
-  EXPECT_EQ(nodes->front().value_by.merge, history.merge);
-  EXPECT_EQ(nodes->front().perms_by.commit.id, history.domain);
+  EXPECT_EQ(nodes->front().value_change.commit.id, history.branch);
+  EXPECT_EQ(nodes->front().value_change.merge, history.merge);
+  EXPECT_EQ(nodes->front().perms_change.commit.id, history.domain);
 }
 
 TEST(BlameTest, FollowsLeafIntoDirectoryAndBucket) {
@@ -33,11 +33,11 @@ TEST(BlameTest, FollowsLeafIntoDirectoryAndBucket) {
   ASSERT_TRUE(nodes) << nodes.error().message;
   ASSERT_EQ(nodes->size(), 5u);
   EXPECT_EQ((*nodes)[2].path, "/tool/example");
-  EXPECT_EQ((*nodes)[2].value_by.commit.id, history.create);
+  EXPECT_EQ((*nodes)[2].value_change.commit.id, history.create);
   EXPECT_EQ((*nodes)[3].path, "/tool/example/child");
-  EXPECT_EQ((*nodes)[3].value_by.commit.id, history.becomes_dir);
-  EXPECT_EQ((*nodes)[3].perms_by.commit.id, history.perms);
-  EXPECT_EQ((*nodes)[4].value_by.commit.id, history.beside);
+  EXPECT_EQ((*nodes)[3].value_change.commit.id, history.becomes_dir);
+  EXPECT_EQ((*nodes)[3].perms_change.commit.id, history.perms);
+  EXPECT_EQ((*nodes)[4].value_change.commit.id, history.concurrent);
 }
 
 TEST(BlameTest, ReturnsNothingForMissingNode) {

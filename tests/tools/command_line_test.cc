@@ -12,11 +12,11 @@ using testing::HasSubstr;
 using CommandLineTest = SampleTest;
 
 TEST_F(CommandLineTest, HelpAndVersionSucceed) {
-  const Outcome help = vxs({"--help"});
+  const VxsResult help = vxs({"--help"});
   EXPECT_EQ(help.exit_code, 0);
   EXPECT_THAT(help.out, HasSubstr("blame"));
   EXPECT_EQ(vxs({"log", "--help"}).exit_code, 0);
-  const Outcome version = vxs({"--version"});
+  const VxsResult version = vxs({"--version"});
   EXPECT_EQ(version.exit_code, 0);
   EXPECT_THAT(version.out, testing::StartsWith("vxs 0."));
 }
@@ -36,7 +36,7 @@ TEST_F(CommandLineTest, UsageErrorsExitWithCode2) {
                                                                      {"log", "--domain", "x@"},
                                                                      {"log", "/a//b"},
                                                                      {"--color", "blue", "log"}}) {
-    const Outcome run = vxs(arguments);
+    const VxsResult run = vxs(arguments);
     EXPECT_EQ(run.exit_code, 2) << testing::PrintToString(arguments) << run.err;
     EXPECT_THAT(run.err, testing::StartsWith("vxs: "));
     EXPECT_THAT(run.err, HasSubstr("\nUsage: vxs "));
@@ -45,10 +45,10 @@ TEST_F(CommandLineTest, UsageErrorsExitWithCode2) {
 }
 
 TEST_F(CommandLineTest, HelpAndVersionAreAlsoCommands) {
-  const Outcome bare = run_vxs({});
-  EXPECT_EQ(bare.exit_code, 0);
-  EXPECT_EQ(bare.out, vxs({"--help"}).out);
-  EXPECT_EQ(bare.out, vxs({"help"}).out);
+  const VxsResult without_arguments = run_vxs({});
+  EXPECT_EQ(without_arguments.exit_code, 0);
+  EXPECT_EQ(without_arguments.out, vxs({"--help"}).out);
+  EXPECT_EQ(without_arguments.out, vxs({"help"}).out);
   EXPECT_EQ(vxs({"help", "log"}).out, vxs({"log", "--help"}).out);
   EXPECT_THAT(vxs({"help", "pin", "add"}).out,
               HasSubstr("Usage: vxs pin add [OPTIONS] NAME [REV]"));
@@ -84,7 +84,7 @@ TEST_F(CommandLineTest, UsageErrorsShowCauseAndUsageLine) {
        "wait"},
   };
   for (const auto& [arguments, message, usage] : cases) {
-    const Outcome run = vxs(arguments);
+    const VxsResult run = vxs(arguments);
     EXPECT_EQ(run.exit_code, 2) << message;
     EXPECT_THAT(run.err, testing::StartsWith("vxs: " + message + "\nUsage: vxs " + usage));
   }
@@ -98,7 +98,7 @@ TEST_F(CommandLineTest, WebListensOnLoopbackByDefault) {
 }
 
 TEST_F(CommandLineTest, GlobalOptionsWorkAfterTheCommand) {
-  const Outcome after =
+  const VxsResult after =
       run_vxs({"log", "--json", "--no-pager", "--state-dir", dir_.path()}, environment());
   EXPECT_EQ(after.exit_code, 0) << after.err;
   EXPECT_EQ(after.out, vxs({"--json", "log"}).out);
@@ -121,9 +121,9 @@ TEST_F(CommandLineTest, MissingRepositoryExitsWithCode3) {
                                                                      {"status"},
                                                                      {"quota"},
                                                                      {"fsck"}}) {
-    std::vector<std::string> all{"--state-dir", dir_.path() + "/none"};
-    all.insert(all.end(), arguments.begin(), arguments.end());
-    EXPECT_EQ(run_vxs(all, environment()).exit_code, 3) << arguments[0];
+    std::vector<std::string> full_arguments{"--state-dir", dir_.path() + "/none"};
+    full_arguments.insert(full_arguments.end(), arguments.begin(), arguments.end());
+    EXPECT_EQ(run_vxs(full_arguments, environment()).exit_code, 3) << arguments[0];
   }
 }
 

@@ -21,7 +21,7 @@ using ConflictsTest = SampleTest;
 using PathTest = SampleTest;
 
 TEST_F(ShowTest, PrintsHeaderAndChangesBySeqOrCommit) {
-  const Outcome by_seq = vxs({"show", "3"});
+  const VxsResult by_seq = vxs({"show", "3"});
   EXPECT_EQ(by_seq.exit_code, 0) << by_seq.err;
   EXPECT_THAT(by_seq.out, HasSubstr("commit " + history_.create.hex() + "\n"));
   EXPECT_THAT(by_seq.out, HasSubstr("Seq:            3\n"));
@@ -31,7 +31,7 @@ TEST_F(ShowTest, PrintsHeaderAndChangesBySeqOrCommit) {
 }
 
 TEST_F(ShowTest, ShowsMergeAsMergedTransaction) {
-  const Outcome run = vxs({"show", "9"});
+  const VxsResult run = vxs({"show", "9"});
   EXPECT_THAT(run.out, HasSubstr("commit " + history_.branch.hex()));
   EXPECT_THAT(run.out, HasSubstr("Merged-By:      " + history_.merge.hex()));
   EXPECT_THAT(run.out, HasSubstr("→ merged\n"));
@@ -39,11 +39,11 @@ TEST_F(ShowTest, ShowsMergeAsMergedTransaction) {
 }
 
 TEST_F(ShowTest, ShowsFailedTransactionWithCause) {
-  const Outcome run = vxs({"show", "10"});
+  const VxsResult run = vxs({"show", "10"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_THAT(run.out, HasSubstr("failed: DIRECTORY /tool conflicts with #8 by dom0"));
   EXPECT_THAT(run.out, HasSubstr("+ /tool/third = never"));
-  const auto json = objects(vxs({"show", "10", "--json"}).out).at(0);
+  const auto json = parse_json_lines(vxs({"show", "10", "--json"}).out).at(0);
   EXPECT_EQ(json["conflicts_with"]["seq"], 8);
   EXPECT_EQ(json["conflicts_with"]["path"], "/tool");
 }
@@ -56,19 +56,19 @@ TEST_F(ShowTest, ExitCodesForMissingAndInvalidRevisions) {
 }
 
 TEST_F(AtTest, ReadEscapesLikeXenstoreRead) {
-  const Outcome run = vxs({"at", "5", "read", "/local/domain/5/data"});
+  const VxsResult run = vxs({"at", "5", "read", "/local/domain/5/data"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out, "a\\x1b[31mred\\0\\n\"\\\\\\xff\n");
 }
 
 TEST_F(AtTest, ReadRawPrintsUnmodifiedBytes) {
-  EXPECT_EQ(vxs({"at", "5", "read", "--raw", "/local/domain/5/data"}).out, kNastyValue);
+  EXPECT_EQ(vxs({"at", "5", "read", "--raw", "/local/domain/5/data"}).out, kBinaryValue);
   EXPECT_EQ(vxs({"at", "5", "read", "--raw", "/tool"}).out, "");
 }
 
 TEST_F(AtTest, AcceptsEveryKindOfRevision) {
-  const auto value = [&](const std::string& moment) {
-    return vxs({"at", moment, "read", "/local/domain/5/data"}).out;
+  const auto value = [&](const std::string& revision) {
+    return vxs({"at", revision, "read", "/local/domain/5/data"}).out;
   };
   EXPECT_EQ(value("4"), "\n");
   EXPECT_EQ(value("10"), "merged\n");
@@ -86,7 +86,7 @@ TEST_F(AtTest, SeqWithoutCommitResolvesToPrecedingState) {
 }
 
 TEST_F(AtTest, ListPrintsTreeInCreationOrder) {
-  const Outcome run = vxs({"at", "8", "ls", "/tool"});
+  const VxsResult run = vxs({"at", "8", "ls", "/tool"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out, "xenstored = \"\"\nexample = \"hello\"\n child = \"1\"\nother = \"x\"\n");
   EXPECT_THAT(vxs({"at", "8", "ls", "-p", "/tool/example"}).out,
@@ -99,27 +99,27 @@ TEST_F(AtTest, RelativePathsResolveUnderDom0) {
 }
 
 TEST_F(AtTest, JsonHasPathValueAndPermissions) {
-  const auto entries = objects(vxs({"at", "8", "ls", "/tool", "--json"}).out);
+  const auto entries = parse_json_lines(vxs({"at", "8", "ls", "/tool", "--json"}).out);
   ASSERT_EQ(entries.size(), 4u);
   EXPECT_EQ(entries[2]["path"], "/tool/example/child");
   EXPECT_EQ(entries[2]["value"], "1");
   EXPECT_EQ(entries[2]["permissions"], "n0,r5#1");
-  const auto one = objects(vxs({"--json", "at", "5", "read", "/local/domain/5/data"}).out);
-  EXPECT_EQ(one.at(0)["value_base64"], "YRtbMzFtcmVkAAoiXP8=");
-  EXPECT_THAT(one.at(0)["value"].get<std::string>(), testing::EndsWith("\\\uFFFD"));
+  const auto single_node = parse_json_lines(vxs({"--json", "at", "5", "read", "/local/domain/5/data"}).out);
+  EXPECT_EQ(single_node.at(0)["value_base64"], "YRtbMzFtcmVkAAoiXP8=");
+  EXPECT_THAT(single_node.at(0)["value"].get<std::string>(), testing::EndsWith("\\\uFFFD"));
 }
 
 TEST_F(AtTest, RevisionsOutsideHistoryAreNotFound) {
-  const Outcome early = vxs({"at", "2001-01-01", "ls", "/"});
+  const VxsResult early = vxs({"at", "2001-01-01", "ls", "/"});
   EXPECT_EQ(early.exit_code, 1);
   EXPECT_THAT(early.err, HasSubstr("the history, which starts with #1 at 2023-11-14 22:13:30"));
-  const Outcome late = vxs({"at", "99", "ls", "/"});
+  const VxsResult late = vxs({"at", "99", "ls", "/"});
   EXPECT_EQ(late.exit_code, 1);
   EXPECT_THAT(late.err, HasSubstr("cannot find #99: the history ends at #11"));
 }
 
 TEST_F(DiffTest, ShowsValuesNodesAndPermissions) {
-  const Outcome run = vxs({"diff", "5", "9"});
+  const VxsResult run = vxs({"diff", "5", "9"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out,
             "    ~ /local/domain/5/data: \"a\\x1b[31mred\\0\\n\\\"\\\\\\xff\" → merged\n"
@@ -131,7 +131,7 @@ TEST_F(DiffTest, ShowsValuesNodesAndPermissions) {
 }
 
 TEST_F(DiffTest, JsonHasOneObjectPerNode) {
-  const auto entries = objects(vxs({"diff", "6", "7", "--json"}).out);
+  const auto entries = parse_json_lines(vxs({"diff", "6", "7", "--json"}).out);
   ASSERT_EQ(entries.size(), 1u);
   EXPECT_EQ(entries[0]["op"], "perms");
   EXPECT_EQ(entries[0]["path"], "/tool/example/child");
@@ -145,13 +145,13 @@ TEST_F(DiffTest, UnknownPathIsNotFound) {
 }
 
 TEST_F(BlameCommandTest, PrintsAuthorsOfValueAndPermissions) {
-  const Outcome run = vxs({"blame", "/local/domain/5/data"});
+  const VxsResult run = vxs({"blame", "/local/domain/5/data"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(
       run.out,
       "       9  2023-11-14 22:14:50  dom5           /local/domain/5/data = merged\n"
       "       4  2023-11-14 22:14:00  xenstore-write /local/domain/5/data permissions n5#1\n");
-  const auto entries = objects(vxs({"blame", "/local/domain/5/data", "--json"}).out);
+  const auto entries = parse_json_lines(vxs({"blame", "/local/domain/5/data", "--json"}).out);
   ASSERT_EQ(entries.size(), 1u);
   EXPECT_EQ(entries[0]["seq"], 9);
   EXPECT_EQ(entries[0]["commit"], history_.branch.hex());
@@ -159,13 +159,13 @@ TEST_F(BlameCommandTest, PrintsAuthorsOfValueAndPermissions) {
 }
 
 TEST_F(BlameCommandTest, RemovedNodeIsNotFoundAndSuggestsLog) {
-  const Outcome run = vxs({"blame", "/tool/example"});
+  const VxsResult run = vxs({"blame", "/tool/example"});
   EXPECT_EQ(run.exit_code, 1);
   EXPECT_THAT(run.err, HasSubstr("vxs log /tool/example"));
 }
 
 TEST_F(ConflictsTest, ReportsConflictingChangeAndPath) {
-  const Outcome run = vxs({"conflicts"});
+  const VxsResult run = vxs({"conflicts"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_THAT(run.out, HasSubstr("conflict dom5 transaction 8"));
   EXPECT_THAT(run.out, HasSubstr("DIRECTORY /tool conflicts with #8 by dom0: dom0 create "
@@ -179,7 +179,7 @@ TEST_F(ConflictsTest, SupportsFiltersAndJson) {
   EXPECT_NE(vxs({"conflicts", "--domain", "5"}).out, "");
   EXPECT_EQ(vxs({"conflicts", "--since", "10"}).out, "");
   EXPECT_EQ(vxs({"conflicts", "--since", "2023-11-14T22:15:01"}).out, "");
-  const auto entries = objects(vxs({"conflicts", "--json"}).out);
+  const auto entries = parse_json_lines(vxs({"conflicts", "--json"}).out);
   ASSERT_EQ(entries.size(), 1u);
   EXPECT_EQ(entries[0]["seq"], 10);
   EXPECT_EQ(entries[0]["domid"], 5);
@@ -198,10 +198,10 @@ TEST_F(PathTest, PrintsGitPathAtRevision) {
 }
 
 TEST_F(PathTest, MissingNodePrintsPathAndExitsWithCode1) {
-  const Outcome run = vxs({"path", "/local/domain/1234/name"});
+  const VxsResult run = vxs({"path", "/local/domain/1234/name"});
   EXPECT_EQ(run.exit_code, 1);
   EXPECT_EQ(run.out, "local/domain/~12xx/1234/name\n");
-  const auto json = objects(vxs({"path", "/vm", "--json"}).out).at(0);
+  const auto json = parse_json_lines(vxs({"path", "/vm", "--json"}).out).at(0);
   EXPECT_EQ(json["exists"], false);
   EXPECT_EQ(vxs({"path", "bad path"}).exit_code, 2);
 }
@@ -213,13 +213,13 @@ TEST_F(ShowTest, AcceptsGitRevisionSyntax) {
       {"HEAD", history_.remove},
       {"@", history_.remove},
       {"main~0", history_.remove},
-      {"#5", history_.nasty},
+      {"#5", history_.binary},
       {"5^", history_.domain},
       {"#5^^", history_.create},
-      {"HEAD~2", history_.beside},
+      {"HEAD~2", history_.concurrent},
       {"HEAD^^2~1", history_.perms},
       {"before", history_.perms},
-      {"before~2", history_.nasty},
+      {"before~2", history_.binary},
       {history_.merge.hex().substr(0, 10) + "^2", history_.branch}};
   for (const auto& [revision, commit] : cases) {
     EXPECT_THAT(vxs({"show", revision}).out, testing::StartsWith("commit " + commit.hex()))

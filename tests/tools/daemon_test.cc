@@ -11,7 +11,7 @@
 #include <thread>
 
 #include "tests/support/contents.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/tools/fixture.hh"
@@ -24,14 +24,14 @@ using testing::HasSubstr;
 
 /// Corrupts the first byte of `text` in the first file in `directory` that contains it. Returns
 /// false if no file does or the write fails.
-bool damage(const std::string& directory, const std::string& text) {
+bool corrupt_file_containing(const std::string& directory, const std::string& text) {
   for (const auto& entry : std::filesystem::directory_iterator(directory)) {
     std::fstream file(entry.path(), std::ios::in | std::ios::out | std::ios::binary);
     const std::string contents = support::contents(entry.path());
-    const auto at = contents.find(text);
-    if (at == std::string::npos) continue;
+    const auto offset = contents.find(text);
+    if (offset == std::string::npos) continue;
     file.clear();
-    file.seekp(static_cast<std::streamoff>(at));
+    file.seekp(static_cast<std::streamoff>(offset));
     file.put('#');
     return file.good();
   }
@@ -41,13 +41,13 @@ bool damage(const std::string& directory, const std::string& text) {
 class DaemonTest : public testing::Test {
  protected:
   void SetUp() override { daemon_.emplace(); }
-  [[nodiscard]] Outcome vxs(const std::vector<std::string>& arguments) const {
+  [[nodiscard]] VxsResult vxs(const std::vector<std::string>& arguments) const {
     return run_vxs(arguments, {{"XENSTORED_RUNDIR", daemon_->dir()}, {"XENSTORED_PATH", ""}});
   }
   /// Retries vxs until it succeeds and prints output. On a loaded machine, the history may lag for
   /// longer than vxs waits.
-  [[nodiscard]] Outcome eventually(const std::vector<std::string>& arguments) const {
-    Outcome outcome;
+  [[nodiscard]] VxsResult eventually(const std::vector<std::string>& arguments) const {
+    VxsResult outcome;
     (void)support::eventually([&] {
       outcome = vxs(arguments);
       return outcome.exit_code == 0 && !outcome.out.empty();
@@ -67,31 +67,31 @@ class DaemonTest : public testing::Test {
 
 TEST_F(DaemonTest, ShowsWritesAndConflicts) {
   support::WireClient first_client(daemon_->socket_path());
-  support::WireClient two(daemon_->socket_path());
+  support::WireClient second_client(daemon_->socket_path());
   ASSERT_FALSE(
       first_client.call(support::kWrite, std::string("/tool/example\0a\x1b[31m", 20)).is_error());
   const auto started = first_client.call(support::kTransactionStart, std::string(1, '\0'));
   const auto tx = static_cast<std::uint32_t>(std::stoul(started.payload));
   ASSERT_FALSE(first_client.call(support::kRead, zstrings({"/tool/example"}), tx).is_error());
   ASSERT_FALSE(first_client.call(support::kWrite, std::string("/tool/out\0x", 11), tx).is_error());
-  ASSERT_FALSE(two.call(support::kWrite, std::string("/tool/example\0b", 15)).is_error());
+  ASSERT_FALSE(second_client.call(support::kWrite, std::string("/tool/example\0b", 15)).is_error());
   ASSERT_EQ(first_client.call(support::kTransactionEnd, zstrings({"T"}), tx).error(), "EAGAIN");
 
   await_history();
-  const Outcome conflicts = vxs({"conflicts"});
+  const VxsResult conflicts = vxs({"conflicts"});
   EXPECT_THAT(conflicts.out,
               testing::ContainsRegex("READ /tool/example conflicts with #[0-9]+ by dom0"));
   EXPECT_THAT(conflicts.out, HasSubstr(" write /tool/example"));
   EXPECT_THAT(conflicts.out, HasSubstr("pid=" + std::to_string(getpid())));
 
-  const Outcome log = vxs({"log", "/tool/example"});
+  const VxsResult log = vxs({"log", "/tool/example"});
   EXPECT_EQ(SampleTest::lines(log.out).size(), 2u) << log.out << log.err;
   EXPECT_EQ(vxs({"at", "now", "read", "/tool/example"}).out, "b\n");
   const std::string create = SampleTest::seqs(log.out).back();
   EXPECT_EQ(vxs({"at", create, "read", "/tool/example"}).out, "a\\x1b[31m\n");
-  const Outcome json = vxs({"log", "--json", "-n", "1", "/tool/example"});
+  const VxsResult json = vxs({"log", "--json", "-n", "1", "/tool/example"});
   EXPECT_EQ(nlohmann::json::parse(json.out)["paths"], nlohmann::json({"/tool/example"}));
-  const Outcome fsck = vxs({"fsck"});
+  const VxsResult fsck = vxs({"fsck"});
   EXPECT_EQ(fsck.exit_code, 0) << fsck.out << fsck.err;
 }
 
@@ -103,7 +103,7 @@ TEST_F(DaemonTest, LogIncludesMostRecentChanges) {
     ASSERT_FALSE(dom0.call(support::kWrite, zstrings({"/tool/example"}) + value).is_error());
     // --state-dir does not locate the socket, so vxs must read its path from the history
     // repository.
-    const Outcome read =
+    const VxsResult read =
         run_vxs({"--state-dir", daemon_->state_dir(), "at", "now", "read", "/tool/example"},
                 {{"XENSTORED_RUNDIR", daemon_->dir() + "/none"}, {"XENSTORED_PATH", ""}});
     // On a loaded machine, vxs may time out waiting for the history. It then prints a warning.
@@ -119,16 +119,16 @@ TEST_F(DaemonTest, ShowsHistoryWithWarningIfDaemonHangsOrCrashes) {
   daemon_.emplace(support::VxenstoredOptions{.parent_dir = "/dev/shm"});
   (void)eventually({"log"});
   ASSERT_EQ(::kill(daemon_->pid(), SIGSTOP), 0);
-  const Outcome hangs = vxs({"log"});
-  EXPECT_EQ(hangs.exit_code, 0);
-  EXPECT_FALSE(hangs.out.empty());
-  EXPECT_THAT(hangs.err, HasSubstr("recent changes may be missing: the daemon at " +
+  const VxsResult while_hung = vxs({"log"});
+  EXPECT_EQ(while_hung.exit_code, 0);
+  EXPECT_FALSE(while_hung.out.empty());
+  EXPECT_THAT(while_hung.err, HasSubstr("recent changes may be missing: the daemon at " +
                                    daemon_->socket_path() + " did not reply within 2 s"));
   daemon_->kill9();
-  const Outcome died = vxs({"log"});
-  EXPECT_EQ(died.exit_code, 0);
-  EXPECT_FALSE(died.out.empty());
-  EXPECT_THAT(died.err, HasSubstr("recent changes may be missing: cannot connect to " +
+  const VxsResult after_kill = vxs({"log"});
+  EXPECT_EQ(after_kill.exit_code, 0);
+  EXPECT_FALSE(after_kill.out.empty());
+  EXPECT_THAT(after_kill.err, HasSubstr("recent changes may be missing: cannot connect to " +
                                   daemon_->socket_path()));
   daemon_->restart();
   EXPECT_EQ(daemon_->terminate(), 0);
@@ -136,7 +136,7 @@ TEST_F(DaemonTest, ShowsHistoryWithWarningIfDaemonHangsOrCrashes) {
 }
 
 TEST_F(DaemonTest, StatusQueriesDaemon) {
-  const Outcome status = vxs({"status", "--all"});
+  const VxsResult status = vxs({"status", "--all"});
   EXPECT_EQ(status.exit_code, 0) << status.out << status.err;
   for (const char* key :
        {"journal:", "seq:", "durable-seq:", "connections:", "nodes:", "history-seq:"}) {
@@ -164,12 +164,12 @@ TEST_F(DaemonTest, PinsRevisionAndResolvesItByName) {
   support::WireClient dom0(daemon_->socket_path());
   ASSERT_FALSE(dom0.call(support::kWrite, std::string("/tool/x\0before", 14)).is_error());
   ASSERT_EQ(eventually({"log", "/tool/x"}).exit_code, 0);
-  const Outcome pinned = vxs({"pin", "add", "before-upgrade"});
+  const VxsResult pinned = vxs({"pin", "add", "before-upgrade"});
   EXPECT_EQ(pinned.exit_code, 0) << pinned.err;
   ASSERT_FALSE(dom0.call(support::kWrite, std::string("/tool/x\0after", 13)).is_error());
   EXPECT_EQ(vxs({"at", "before-upgrade", "read", "/tool/x"}).out, "before\n");
   EXPECT_THAT(vxs({"log", "--pin", "before-upgrade", "/tool/x"}).out, HasSubstr("/tool/x before"));
-  const Outcome pins = vxs({"--json", "pin", "list"});
+  const VxsResult pins = vxs({"--json", "pin", "list"});
   EXPECT_EQ(nlohmann::json::parse(pins.out)["name"], "before-upgrade") << pins.out << pins.err;
   EXPECT_THAT(vxs({"pin"}).out, HasSubstr("before-upgrade"));
 
@@ -192,27 +192,27 @@ TEST_F(DaemonTest, RedactRemovesValuesFromEntireHistory) {
     write("/tool/pw", "hunter2-" + std::to_string(i));
     write("/tool/other", std::to_string(i));
   }
-  const auto objects_with_it = [this] {
+  const auto history_contains_secret = [this] {
     return std::system(("git -C " + daemon_->history_dir() +
                         " cat-file --batch-all-objects --batch | grep -aq hunter2")
                            .c_str()) == 0;
   };
-  ASSERT_TRUE(support::eventually([&] { return objects_with_it(); }));
+  ASSERT_TRUE(support::eventually([&] { return history_contains_secret(); }));
   EXPECT_EQ(vxs({"redact", "/tool/pw"}).exit_code, 2) << "--history is required";
-  const Outcome redacted = vxs({"redact", "--history", "/tool/pw"});
+  const VxsResult redacted = vxs({"redact", "--history", "/tool/pw"});
   EXPECT_EQ(redacted.exit_code, 0) << redacted.err;
   EXPECT_THAT(redacted.out, HasSubstr("delete the other branches"));
-  EXPECT_FALSE(objects_with_it());
+  EXPECT_FALSE(history_contains_secret());
   write("/tool/pw", "hunter2-again");
   write("/tool/other", "last");
   EXPECT_THAT(eventually({"log", "-n", "1", "--value", "last"}).out, HasSubstr("/tool/other"));
   daemon_->restart();
-  support::WireClient after(daemon_->socket_path());
-  EXPECT_EQ(after.call(support::kRead, zstrings({"/tool/pw"})).payload, "hunter2-again");
-  ASSERT_FALSE(after.call(support::kWrite, std::string("/tool/pw\0hunter2", 16)).is_error());
-  ASSERT_FALSE(after.call(support::kWrite, std::string("/tool/other\0end", 15)).is_error());
+  support::WireClient reconnected(daemon_->socket_path());
+  EXPECT_EQ(reconnected.call(support::kRead, zstrings({"/tool/pw"})).payload, "hunter2-again");
+  ASSERT_FALSE(reconnected.call(support::kWrite, std::string("/tool/pw\0hunter2", 16)).is_error());
+  ASSERT_FALSE(reconnected.call(support::kWrite, std::string("/tool/other\0end", 15)).is_error());
   EXPECT_THAT(eventually({"log", "-n", "1", "--value", "end"}).out, HasSubstr("/tool/other"));
-  EXPECT_FALSE(objects_with_it());
+  EXPECT_FALSE(history_contains_secret());
   EXPECT_EQ(std::system(("git -C " + daemon_->history_dir() + " fsck --full --strict").c_str()), 0);
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
@@ -225,9 +225,9 @@ TEST_F(DaemonTest, Bug_FsckChecksJournalOfGivenStateDirectory) {
     ASSERT_FALSE(dom0.call(support::kWrite, zstrings({"/tool/example"}) + value).is_error());
   }
   ASSERT_EQ(eventually({"log", "/tool/example"}).exit_code, 0);
-  const Outcome asked = vxs({"--state-dir", daemon_->state_dir(), "fsck"});
-  EXPECT_EQ(asked.exit_code, 0) << asked.out;
-  EXPECT_THAT(asked.out, HasSubstr("in " + daemon_->journal_dir() + "\n"));
+  const VxsResult original = vxs({"--state-dir", daemon_->state_dir(), "fsck"});
+  EXPECT_EQ(original.exit_code, 0) << original.out;
+  EXPECT_THAT(original.out, HasSubstr("in " + daemon_->journal_dir() + "\n"));
 
   const support::TempDir copy;
   copy_from_daemon(daemon_->pid(), daemon_->state_dir(), copy.path());
@@ -235,8 +235,8 @@ TEST_F(DaemonTest, Bug_FsckChecksJournalOfGivenStateDirectory) {
   EXPECT_THAT(vxs({"--state-dir", copy.path(), "fsck"}).out, HasSubstr("not found in " + journal));
   copy_from_daemon(daemon_->pid(), daemon_->journal_dir(), journal);
   EXPECT_EQ(vxs({"--state-dir", copy.path(), "fsck"}).exit_code, 0);
-  ASSERT_TRUE(damage(journal, "needle"));
-  const Outcome damaged = vxs({"--state-dir", copy.path(), "fsck"});
+  ASSERT_TRUE(corrupt_file_containing(journal, "needle"));
+  const VxsResult damaged = vxs({"--state-dir", copy.path(), "fsck"});
   EXPECT_EQ(damaged.exit_code, 1) << damaged.out;
   EXPECT_THAT(damaged.out, HasSubstr("journal: "));
   EXPECT_EQ(vxs({"fsck", "--journal-dir", journal}).exit_code, 1);
@@ -250,10 +250,10 @@ TEST_F(DaemonTest, QuotaReportsUsagePerDomain) {
     ASSERT_FALSE(
         dom0.call(support::kSetPerms, zstrings({path, "n" + std::to_string(i + 1)})).is_error());
   }
-  const Outcome all = vxs({"quota", "--json"});
+  const VxsResult all = vxs({"quota", "--json"});
   EXPECT_EQ(all.exit_code, 0) << all.err;
   EXPECT_EQ(SampleTest::lines(all.out).size(), 41u) << all.out;  // Includes dom0.
-  const Outcome single_domain = vxs({"quota", "7", "--json"});
+  const VxsResult single_domain = vxs({"quota", "7", "--json"});
   const auto json = nlohmann::json::parse(single_domain.out);
   EXPECT_EQ(json["domid"], 7);
   EXPECT_EQ(json["resources"][0]["name"], "nodes");

@@ -16,28 +16,28 @@ void copy_from_daemon(pid_t daemon, const std::string& from, const std::string& 
   ASSERT_EQ(::kill(daemon, SIGCONT), 0);
 }
 
-std::vector<nlohmann::json> SampleTest::objects(const std::string& text) {
-  std::vector<nlohmann::json> all;
-  for (const std::string& line : lines(text)) all.push_back(nlohmann::json::parse(line));
-  return all;
+std::vector<nlohmann::json> SampleTest::parse_json_lines(const std::string& text) {
+  std::vector<nlohmann::json> result;
+  for (const std::string& line : lines(text)) result.push_back(nlohmann::json::parse(line));
+  return result;
 }
 
 std::vector<std::string> SampleTest::lines(const std::string& text) {
-  std::vector<std::string> all;
+  std::vector<std::string> result;
   std::istringstream stream(text);
-  for (std::string line; std::getline(stream, line);) all.push_back(line);
-  return all;
+  for (std::string line; std::getline(stream, line);) result.push_back(line);
+  return result;
 }
 
 std::vector<std::string> SampleTest::seqs(const std::string& text) {
-  std::vector<std::string> all;
+  std::vector<std::string> result;
   for (const std::string& line : lines(text)) {
-    std::istringstream words(line);
-    std::string word;
-    words >> word;
-    all.push_back(word);
+    std::istringstream columns(line);
+    std::string first_column;
+    columns >> first_column;
+    result.push_back(first_column);
   }
-  return all;
+  return result;
 }
 
 }  // namespace vxs::test

@@ -27,7 +27,7 @@ class SampleTest : public testing::Test {
   }
 
   /// Runs vxs with `arguments` on the sample state directory. No daemon is reachable.
-  [[nodiscard]] Outcome vxs(std::vector<std::string> arguments) const {
+  [[nodiscard]] VxsResult vxs(std::vector<std::string> arguments) const {
     arguments.insert(arguments.begin(), {"--state-dir", dir_.path()});
     return run_vxs(arguments, environment());
   }
@@ -35,7 +35,7 @@ class SampleTest : public testing::Test {
     return {{"XENSTORED_RUNDIR", dir_.path() + "/run"}, {"XENSTORED_PATH", ""}};
   }
   /// Parses --json output, which has one object per line.
-  [[nodiscard]] static std::vector<nlohmann::json> objects(const std::string& text);
+  [[nodiscard]] static std::vector<nlohmann::json> parse_json_lines(const std::string& text);
   [[nodiscard]] static std::vector<std::string> lines(const std::string& text);
   /// Returns the first column of `vxs log` output: the sequence numbers.
   [[nodiscard]] static std::vector<std::string> seqs(const std::string& text);

@@ -7,7 +7,7 @@
 
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/tools/fixture.hh"
 
 namespace vxs::test {
@@ -18,19 +18,19 @@ class FollowTest : public SampleTest {
   /// Uses tmpfs so that disk load from other tests does not affect the measured latency.
   FollowTest() : SampleTest("/dev/shm") {}
 
-  [[nodiscard]] std::string printed() const { return support::contents(dir_.path() + "/out"); }
+  [[nodiscard]] std::string output() const { return support::contents(dir_.path() + "/out"); }
   /// Waits until `text` appears in the output and returns the elapsed time.
   std::chrono::milliseconds wait_for(const std::string& text) const {
-    const auto begin = std::chrono::steady_clock::now();
-    const auto is_printed = [&] { return printed().find(text) != std::string::npos; };
-    EXPECT_TRUE(support::eventually(is_printed)) << "not printed: " << text << "\n" << printed();
+    const auto start = std::chrono::steady_clock::now();
+    const auto is_printed = [&] { return output().find(text) != std::string::npos; };
+    EXPECT_TRUE(support::eventually(is_printed)) << "not printed: " << text << "\n" << output();
     return std::chrono::duration_cast<std::chrono::milliseconds>(std::chrono::steady_clock::now() -
-                                                                 begin);
+                                                                 start);
   }
-  support::ChildProcess follow(std::vector<std::string> more) const {
+  support::ChildProcess follow(std::vector<std::string> extra_arguments) const {
     support::Command command;
     command.argv = {vxs_binary(), "--state-dir", dir_.path(), "log", "--follow"};
-    command.argv.insert(command.argv.end(), more.begin(), more.end());
+    command.argv.insert(command.argv.end(), extra_arguments.begin(), extra_arguments.end());
     command.env = environment();
     command.output = dir_.path() + "/out";
     return support::ChildProcess(command);
@@ -51,14 +51,14 @@ class FollowTest : public SampleTest {
 TEST_F(FollowTest, PrintsNewCommitsPromptlyOldestFirst) {
   support::ChildProcess child = follow({});
   wait_for("dom0 rm /tool/example");
-  EXPECT_LT(printed().find("dom0 create /tool/other x"), printed().find("dom0 rm /tool/example"));
+  EXPECT_LT(output().find("dom0 create /tool/other x"), output().find("dom0 rm /tool/example"));
   const auto first = add_commit(12, "dom0 create /n12 v", history_.remove);
   // vxs should take at most one second. The margin allows for a loaded test machine.
   EXPECT_LT(wait_for("dom0 create /n12 v").count(), 3000);
   add_commit(13, "dom0 create /n13 v", first);
   wait_for("dom0 create /n13 v");
-  EXPECT_EQ(seqs(printed()).back(), "13");
-  EXPECT_EQ(lines(printed()).size(), 12u);
+  EXPECT_EQ(seqs(output()).back(), "13");
+  EXPECT_EQ(lines(output()).size(), 12u);
   child.kill9();
 }
 
@@ -67,9 +67,9 @@ TEST_F(FollowTest, FollowsPathSinceSeqAsJson) {
   const auto first = add_commit(12, "dom0 create /n12 v", history_.remove);
   add_commit(13, "dom0 create /n13 v", first);
   wait_for("dom0 create /n13 v");
-  const auto all = objects(printed());
-  ASSERT_EQ(all.size(), 1u);
-  EXPECT_EQ(all[0]["seq"], 13);
+  const auto entries = parse_json_lines(output());
+  ASSERT_EQ(entries.size(), 1u);
+  EXPECT_EQ(entries[0]["seq"], 13);
   child.kill9();
 }
 
@@ -81,7 +81,7 @@ TEST_F(FollowTest, Bug_SincePrintsAllLaterChanges) {
   }
   support::ChildProcess child = follow({"--since", "11"});
   wait_for("dom0 create /n29 v");
-  EXPECT_EQ(seqs(printed()).front(), "12");
+  EXPECT_EQ(seqs(output()).front(), "12");
   child.kill9();
 }
 

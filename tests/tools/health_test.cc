@@ -45,13 +45,13 @@ TEST(CrashRecordFile, CountsSeriesUntilGap) {
               testing::FieldsAre(3U, 1U, 9 + 2 * kGap, 9 + 2 * kGap, "signal 9"));
 }
 
-std::string built_daemon() { return support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored"; }
+std::string daemon_binary() { return support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored"; }
 
 void live_update(const std::string& socket) {
   support::WireClient dom0(socket);
-  for (const auto& words :
-       {zstrings({"live-update", "-f", built_daemon()}), zstrings({"live-update", "-s"})}) {
-    ASSERT_STREQ(dom0.call(support::kControl, words).payload.c_str(), "OK");
+  for (const auto& payload :
+       {zstrings({"live-update", "-f", daemon_binary()}), zstrings({"live-update", "-s"})}) {
+    ASSERT_STREQ(dom0.call(support::kControl, payload).payload.c_str(), "OK");
   }
 }
 
@@ -60,7 +60,7 @@ TEST(CrashRecordFile, SurvivesSupervisorReExec) {
   const std::string supervisor = dir.path() + "/vxenstored-supervise";
   const auto install = [&] {
     fs::remove(supervisor);
-    fs::copy_file(built_daemon() + "-supervise", supervisor);
+    fs::copy_file(daemon_binary() + "-supervise", supervisor);
   };
   install();
   support::VxenstoredProcess host({.args = {"-w", "update=60"}, .wrapper = {supervisor, "--"}});
@@ -97,23 +97,23 @@ class Health : public testing::Test {
                 {"TSAN_OPTIONS", std::string(tsan ? tsan : "") + ":handle_segv=0"}},
         .machine = machine_.dir()});
   }
-  [[nodiscard]] Outcome vxs(const std::vector<std::string>& arguments) const {
+  [[nodiscard]] VxsResult vxs(const std::vector<std::string>& arguments) const {
     return run_vxs(arguments, {{"XENSTORED_RUNDIR", host_->dir()}, {"XENSTORED_PATH", ""}});
   }
   /// Returns the problem of this kind from `vxs status --json`, or null. Also checks the exit
   /// status.
   [[nodiscard]] nlohmann::json problem(const std::string& kind) const {
-    const Outcome run = vxs({"status", "--json"});
+    const VxsResult run = vxs({"status", "--json"});
     const auto status = nlohmann::json::parse(run.out);
-    for (const auto& trouble : status.at("problems")) {
-      if (trouble.at("problem") != kind) continue;
+    for (const auto& entry : status.at("problems")) {
+      if (entry.at("problem") != kind) continue;
       EXPECT_EQ(run.exit_code, kind == "guest-rings-unserved" ? 0 : 1) << run.out;
-      EXPECT_TRUE(trouble.at("time").is_string()) << run.out;
-      return trouble;
+      EXPECT_TRUE(entry.at("time").is_string()) << run.out;
+      return entry;
     }
     return {};
   }
-  [[nodiscard]] std::string what(const std::string& kind) const {
+  [[nodiscard]] std::string problem_message(const std::string& kind) const {
     const auto found = problem(kind);
     return found.is_null() ? "" : found.at("message").get<std::string>();
   }
@@ -133,39 +133,39 @@ class Health : public testing::Test {
   }
   FakeGuest guest(std::uint32_t domid) {
     machine_.create_domain(domid);
-    FakeGuest made(machine_.machine(), domid);
+    FakeGuest new_guest(machine_.machine(), domid);
     auto dom0 = client();
-    const std::string home = "/local/domain/" + std::to_string(domid);
-    EXPECT_EQ(dom0.call(support::kMkdir, zstrings({home})).error(), "");
-    EXPECT_EQ(dom0.call(support::kSetPerms, zstrings({home, "n" + std::to_string(domid)})).error(),
+    const std::string domain_path = "/local/domain/" + std::to_string(domid);
+    EXPECT_EQ(dom0.call(support::kMkdir, zstrings({domain_path})).error(), "");
+    EXPECT_EQ(dom0.call(support::kSetPerms, zstrings({domain_path, "n" + std::to_string(domid)})).error(),
               "");
-    EXPECT_EQ(dom0.call(support::kIntroduce, made.introduction()).error(), "");
-    return made;
+    EXPECT_EQ(dom0.call(support::kIntroduce, new_guest.introduce_payload()).error(), "");
+    return new_guest;
   }
   static void corrupt_ring(FakeGuest& guest) {
     guest.page().set(GuestPage::kReqProd, guest.page().get(GuestPage::kReqCons) + 5000);
     guest.notify();
-    ASSERT_TRUE(guest.becomes(GuestPage::kError, 2));
+    ASSERT_TRUE(guest.wait_for_field(GuestPage::kError, 2));
   }
   /// Overflows the event queue of a new client and returns that client.
-  [[nodiscard]] support::WireClient overflow_a_client() const {
-    auto stopped = client();
-    EXPECT_EQ(stopped.call(support::kWatch, zstrings({"/busy", std::string(4000, 't')})).error(),
+  [[nodiscard]] support::WireClient overflow_client_queue() const {
+    auto stalled_client = client();
+    EXPECT_EQ(stalled_client.call(support::kWatch, zstrings({"/busy", std::string(4000, 't')})).error(),
               "");
     auto dom0 = client();
     for (int i = 0; i < 4500; ++i) {
       const std::string path = "/busy/" + std::to_string(i / 100) + "/" + std::to_string(i);
       EXPECT_EQ(dom0.call(support::kWrite, zstrings({path})).error(), "");
     }
-    return stopped;
+    return stalled_client;
   }
   /// Disk space depends on the test machine, so those warnings are ignored.
   void expect_healthy() const {
-    const Outcome run = vxs({"status", "--json"});
+    const VxsResult run = vxs({"status", "--json"});
     EXPECT_EQ(run.exit_code, 0) << run.out << run.err;
     const auto status = nlohmann::json::parse(run.out);
-    for (const auto& trouble : status.at("problems")) {
-      EXPECT_THAT(trouble.at("problem").get<std::string>(), testing::EndsWith("-disk-low"));
+    for (const auto& entry : status.at("problems")) {
+      EXPECT_THAT(entry.at("problem").get<std::string>(), testing::EndsWith("-disk-low"));
     }
   }
 
@@ -177,9 +177,9 @@ TEST_F(Health, CrashesAreReportedWithCountSignalAndTime) {
   start();
   expect_healthy();
   crash(SIGKILL);
-  EXPECT_THAT(what("daemon-crashed"), ContainsRegex("crashed at 2.*SIGKILL"));
+  EXPECT_THAT(problem_message("daemon-crashed"), ContainsRegex("crashed at 2.*SIGKILL"));
   for (int i = 0; i < 4; ++i) crash(SIGSEGV);
-  EXPECT_THAT(what("daemon-crashed"),
+  EXPECT_THAT(problem_message("daemon-crashed"),
               ContainsRegex("crashed 5 times since 2.*most recently at 2.*SIGSEGV"));
   EXPECT_THAT(vxs({"status"}).out, testing::StartsWith("! The daemon crashed 5 times"));
   EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_crashes_total 5\n"));
@@ -188,7 +188,7 @@ TEST_F(Health, CrashesAreReportedWithCountSignalAndTime) {
 TEST_F(Health, CrashesAreRecordedWithoutPreservedConnections) {
   start({"--preserve-connections", "off"});
   crash(SIGKILL);
-  EXPECT_THAT(what("daemon-crashed"), HasSubstr("SIGKILL"));
+  EXPECT_THAT(problem_message("daemon-crashed"), HasSubstr("SIGKILL"));
 }
 
 TEST_F(Health, UpdatesAndRestartsDoNotChangeCrashRecord) {
@@ -204,9 +204,9 @@ TEST_F(Health, UpdatesAndRestartsDoNotChangeCrashRecord) {
   expect_healthy();
   crash(SIGKILL);
   update_and_restart();
-  EXPECT_THAT(what("daemon-crashed"), HasSubstr("crashed at"));
+  EXPECT_THAT(problem_message("daemon-crashed"), HasSubstr("crashed at"));
   crash(SIGKILL);
-  EXPECT_THAT(what("daemon-crashed"), HasSubstr("crashed 2 times"));
+  EXPECT_THAT(problem_message("daemon-crashed"), HasSubstr("crashed 2 times"));
 }
 
 TEST_F(Health, CrashLoopIsReportedWhileDaemonIsDown) {
@@ -218,7 +218,7 @@ TEST_F(Health, CrashLoopIsReportedWhileDaemonIsDown) {
   host_->kill_daemon();
   const std::string record = process::crash_record_path(host_->socket_path());
   ASSERT_TRUE(eventually([&] { return process::read_crash_record(record)->total >= 3; }));
-  const Outcome run = vxs({"status", "--json"});
+  const VxsResult run = vxs({"status", "--json"});
   EXPECT_NE(run.exit_code, 0);
   EXPECT_THAT(run.out, HasSubstr("daemon-down"));
   EXPECT_THAT(run.out, ContainsRegex("crashed [0-9]+ times .*exit status 1.*do not stop it"));
@@ -228,21 +228,21 @@ TEST_F(Health, DisabledHostRingIsReportedUntilReset) {
   start();
   FakeGuest kernel(machine_.machine(), 0);
   corrupt_ring(kernel);
-  EXPECT_THAT(what("host-ring-unserved"), ContainsRegex("dom0 .* since 2.*request indices"));
+  EXPECT_THAT(problem_message("host-ring-unserved"), ContainsRegex("dom0 .* since 2.*request indices"));
   EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_host_ring_up 0\n"));
   ASSERT_EQ(host_->terminate(), 0);
   host_->restart();
-  EXPECT_THAT(what("host-ring-unserved"), HasSubstr("protocol violation"));
+  EXPECT_THAT(problem_message("host-ring-unserved"), HasSubstr("protocol violation"));
   kernel.page().set(GuestPage::kConnection, 1);
   kernel.notify();
-  ASSERT_TRUE(kernel.becomes(GuestPage::kConnection, 0));
+  ASSERT_TRUE(kernel.wait_for_field(GuestPage::kConnection, 0));
   expect_healthy();
   EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_host_ring_up 1\n"));
 }
 
 TEST_F(Health, HostRingAttachFailureIsReported) {
   start({"--event", "999"});
-  EXPECT_THAT(what("host-ring-unserved"),
+  EXPECT_THAT(problem_message("host-ring-unserved"),
               ContainsRegex("dom0 .* since 2.*cannot bind event channel 999"));
 }
 
@@ -255,47 +255,47 @@ TEST_F(Health, GuestRingAttachFailureIsReportedUntilAttachedOrDestroyed) {
   ASSERT_EQ(host_->terminate(), 0);
   host_->restart();
   EXPECT_THAT(
-      what("guest-rings-unserved"),
+      problem_message("guest-rings-unserved"),
       ContainsRegex(
           "^2 running guests .dom3 dom7. have been unable to use Xenstore since 2.*cannot map"));
   EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_unserved_guest_rings 2\n"));
   ASSERT_TRUE(machine_.machine().set_granted(3, true));
   machine_.destroy(7);
-  EXPECT_TRUE(eventually([&] { return what("guest-rings-unserved").empty(); }));
+  EXPECT_TRUE(eventually([&] { return problem_message("guest-rings-unserved").empty(); }));
   expect_healthy();
 }
 
 TEST_F(Health, ReportsDom0ClientAtQueueLimit) {
   start();
-  auto stopped = overflow_a_client();
+  auto stalled_client = overflow_client_queue();
   EXPECT_THAT(problem("events-missed").dump(), HasSubstr("pid " + std::to_string(::getpid())));
-  EXPECT_THAT(stopped.drain(), testing::Contains(testing::Field(&support::Event::path, "/busy")));
+  EXPECT_THAT(stalled_client.drain(), testing::Contains(testing::Field(&support::Event::path, "/busy")));
 }
 
 TEST_F(Health, MissedEventsSurviveUpdateRestartAndCrash) {
   start({"-w", "update=60"});
   std::string reported;
   const auto miss_more_events = [&] {
-    (void)overflow_a_client();
-    const std::string now = what("events-missed");
-    EXPECT_NE(now, reported);
-    reported = now;
+    (void)overflow_client_queue();
+    const std::string message = problem_message("events-missed");
+    EXPECT_NE(message, reported);
+    reported = message;
   };
   miss_more_events();
   live_update(host_->socket_path());
-  EXPECT_EQ(what("events-missed"), reported);
+  EXPECT_EQ(problem_message("events-missed"), reported);
 
   miss_more_events();
   ASSERT_EQ(host_->terminate(), 0);
   host_->restart();
-  EXPECT_EQ(what("events-missed"), reported);
+  EXPECT_EQ(problem_message("events-missed"), reported);
 
   miss_more_events();
   const std::string count = reported.substr(0, reported.find(' ') + 1);
   ASSERT_TRUE(eventually(
       [&] { return support::contents(host_->socket_path() + ".incidents").starts_with(count); }));
   crash(SIGKILL);
-  EXPECT_EQ(what("events-missed"), reported);
+  EXPECT_EQ(problem_message("events-missed"), reported);
 }
 
 // The sanitizers need more address space than the limit allows.
@@ -305,7 +305,7 @@ TEST(SlotHealth, ExhaustedRingAndClientSlotsAreReported) {
   support::FakeMachine machine;
   support::VxenstoredProcess host(
       {.parent_dir = "/dev/shm",
-       .wrapper = {"/usr/bin/prlimit", "--as=48000000000", built_daemon() + "-supervise", "--"},
+       .wrapper = {"/usr/bin/prlimit", "--as=48000000000", daemon_binary() + "-supervise", "--"},
        .machine = machine.dir()});
   const auto status = [&] {
     return run_vxs({"status", "--json"}, {{"XENSTORED_RUNDIR", host.dir()}, {"XENSTORED_PATH", ""}})
@@ -316,17 +316,17 @@ TEST(SlotHealth, ExhaustedRingAndClientSlotsAreReported) {
   for (std::uint32_t domid = 1; domid <= kGuests + 1; ++domid) {
     machine.create_domain(domid);
     const FakeGuest guest(machine.machine(), domid);
-    EXPECT_EQ(dom0.call(support::kIntroduce, guest.introduction()).error(),
+    EXPECT_EQ(dom0.call(support::kIntroduce, guest.introduce_payload()).error(),
               domid <= kGuests ? "" : "ENOSPC");
   }
   EXPECT_THAT(status(), ContainsRegex("No more domains .* 224 rings of at most 224"));
 
   std::vector<support::WireClient> idle;
   for (int i = 0; i < 32; ++i) idle.emplace_back(host.socket_path());
-  const std::string refused = status();
-  EXPECT_THAT(refused, ContainsRegex("closed the connection"));
-  EXPECT_THAT(refused, HasSubstr("close idle ones"));
-  EXPECT_THAT(refused, testing::Not(HasSubstr("systemctl")));
+  const std::string rejected_status = status();
+  EXPECT_THAT(rejected_status, ContainsRegex("closed the connection"));
+  EXPECT_THAT(rejected_status, HasSubstr("close idle ones"));
+  EXPECT_THAT(rejected_status, testing::Not(HasSubstr("systemctl")));
   EXPECT_THAT(host.output(), ContainsRegex("cannot accept a client .*: no free connection slot"));
   EXPECT_EQ(host.terminate(), 0);
 }
@@ -337,8 +337,8 @@ TEST_F(Health, MisbehavingGuestsAreNotAHostProblem) {
   FakeGuest broken = guest(3);
   corrupt_ring(broken);
 
-  FakeGuest deaf = guest(4);
-  ASSERT_EQ(deaf.call(support::kWatch, zstrings({"/local/domain/4", "token"})).error(), "");
+  FakeGuest stalled_guest = guest(4);
+  ASSERT_EQ(stalled_guest.call(support::kWatch, zstrings({"/local/domain/4", "token"})).error(), "");
   auto dom0 = client();
   for (int i = 0; i < 100; ++i) {
     const std::string path = "/local/domain/4/" + std::to_string(i);
@@ -354,7 +354,7 @@ TEST_F(Health, MisbehavingGuestsAreNotAHostProblem) {
   support::Frame request;
   request.type = support::kRead;
   request.payload = zstrings({"0"});
-  for (int i = 0; i < 30; ++i) deaf.send(request);
+  for (int i = 0; i < 30; ++i) stalled_guest.send(request);
   ASSERT_TRUE(eventually([&] {
     const std::string usage = dom0.call(support::kControl, zstrings({"vxs-quota", "4"})).payload;
     return usage.find("\nthrottled outstanding") != std::string::npos;

@@ -10,8 +10,8 @@
 namespace vxs::test {
 namespace {
 
-void check(int error, const char* what) {
-  if (error != 0) throw std::runtime_error(std::string(what) + ": " + git_error_last()->message);
+void check(int error, const char* operation) {
+  if (error != 0) throw std::runtime_error(std::string(operation) + ": " + git_error_last()->message);
 }
 
 std::string sha256_hex(const std::string& text) {
@@ -28,20 +28,20 @@ std::string sha256_hex(const std::string& text) {
   return hex;
 }
 
-std::string git_name_of(const std::string& name) {
+std::string git_entry_name(const std::string& name) {
   return name.size() <= 200 ? name : "~h" + sha256_hex(name);
 }
 
-std::string bucket_of(const std::string& name) {
-  const bool number =
+std::string bucket_name(const std::string& name) {
+  const bool is_number =
       name.size() <= 9 && (name[0] != '0' || name.size() == 1) &&
       std::all_of(name.begin(), name.end(), [](char c) { return c >= '0' && c <= '9'; });
-  if (!number) return "~" + sha256_hex(name).substr(0, 2);
+  if (!is_number) return "~" + sha256_hex(name).substr(0, 2);
   return "~" + (name.size() <= 2 ? "0" : name.substr(0, name.size() - 2)) + "xx";
 }
 
 /// Parses a creation order such as "118.3" into a sort key.
-std::pair<unsigned long, unsigned long> order_of(const std::string& created) {
+std::pair<unsigned long, unsigned long> parse_creation_order(const std::string& created) {
   const std::size_t dot = created.find('.');
   return {std::stoul(created.substr(0, dot)), std::stoul(created.substr(dot + 1))};
 }
@@ -49,7 +49,7 @@ std::pair<unsigned long, unsigned long> order_of(const std::string& created) {
 std::string meta_line(const std::string& git_name, const ModelNode& node,
                       const std::string& full_name) {
   std::string line = git_name + " " + node.created + " " + node.perms;
-  if (node.fanned) line += " fan";
+  if (node.has_buckets) line += " fan";
   if (git_name != full_name && git_name != ".") line += " name=" + full_name;
   return line + "\n";
 }
@@ -110,8 +110,8 @@ store::ObjectId LayoutRepo::write_directory(const Model& model, const std::strin
        child != model.end() && child->first.starts_with(prefix); ++child) {
     const std::string name = child->first.substr(prefix.size());
     if (name.empty() || name.find('/') != std::string::npos) continue;
-    const std::string bucket = self.fanned ? bucket_of(name) : "";
-    const std::string git_name = git_name_of(name);
+    const std::string bucket = self.has_buckets ? bucket_name(name) : "";
+    const std::string git_name = git_entry_name(name);
     if (child->second.directory) {
       containers[bucket].push_back({"40000", git_name, write_directory(model, child->first)});
       continue;
@@ -120,20 +120,20 @@ store::ObjectId LayoutRepo::write_directory(const Model& model, const std::strin
     const std::string text = (leaf.escaped_blob ? escape_octets(leaf.value) : leaf.value) + "\n";
     containers[bucket].push_back(
         {leaf.escaped_blob ? "100755" : "100644", git_name, write_object(GIT_OBJECT_BLOB, text)});
-    metas[bucket].emplace_back(order_of(leaf.created), meta_line(git_name, leaf, name));
+    metas[bucket].emplace_back(parse_creation_order(leaf.created), meta_line(git_name, leaf, name));
   }
   std::vector<Entry> entries = std::move(containers[""]);
   containers.erase("");
-  const std::string own_name = path.substr(path.rfind('/') + 1);
-  std::string own = meta_line(".", self, own_name);
-  if (git_name_of(own_name) != own_name) own.insert(own.size() - 1, " name=" + own_name);
-  if (path == "/") own.insert(own.size() - 1, " layout=2");
+  const std::string directory_name = path.substr(path.rfind('/') + 1);
+  std::string directory_meta = meta_line(".", self, directory_name);
+  if (git_entry_name(directory_name) != directory_name) directory_meta.insert(directory_meta.size() - 1, " name=" + directory_name);
+  if (path == "/") directory_meta.insert(directory_meta.size() - 1, " layout=2");
   const auto meta_file = [&](const std::string& bucket, std::string text) {
     std::sort(metas[bucket].begin(), metas[bucket].end());
     for (const auto& [order, line] : metas[bucket]) text += line;
     return text;
   };
-  entries.push_back({"100644", ".meta", write_object(GIT_OBJECT_BLOB, meta_file("", own))});
+  entries.push_back({"100644", ".meta", write_object(GIT_OBJECT_BLOB, meta_file("", directory_meta))});
   if (!self.value.empty()) {
     entries.push_back({"100644", ".value", write_object(GIT_OBJECT_BLOB, self.value + "\n")});
   }
@@ -161,9 +161,9 @@ store::ObjectId LayoutRepo::write_commit(const store::ObjectId& tree,
                                          const std::string& message) {
   std::string bytes = "tree " + tree.hex() + "\n";
   for (const auto& parent : parents) bytes += "parent " + parent.hex() + "\n";
-  const std::string when = " " + std::to_string(time) + " +0000\n";
-  bytes += "author " + author + " <" + author + "@host>" + when;
-  bytes += "committer vxenstored <vxenstored@host>" + when + "\n" + message;
+  const std::string timestamp = " " + std::to_string(time) + " +0000\n";
+  bytes += "author " + author + " <" + author + "@host>" + timestamp;
+  bytes += "committer vxenstored <vxenstored@host>" + timestamp + "\n" + message;
   return write_object(GIT_OBJECT_COMMIT, bytes);
 }
 

@@ -21,7 +21,7 @@ struct ModelNode {
   std::string created;     ///< Creation order: "<seq>.<n>".
   bool directory = false;  ///< The node has, or once had, children.
   /// The node's children are split into buckets.
-  bool fanned = false;
+  bool has_buckets = false;
   bool escaped_blob = false;  ///< The value is stored escaped, with mode 100755.
 };
 /// An in-memory Xenstore tree, keyed by path.

@@ -6,7 +6,7 @@
 #include <future>
 #include <nlohmann/json.hpp>
 
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -23,10 +23,10 @@ using testing::Not;
 
 class LiveTest : public testing::Test {
  protected:
-  [[nodiscard]] Outcome vxs(const std::vector<std::string>& arguments) const {
+  [[nodiscard]] VxsResult vxs(const std::vector<std::string>& arguments) const {
     return run_vxs(arguments, {{"XENSTORED_RUNDIR", daemon_.dir()}, {"XENSTORED_PATH", ""}});
   }
-  [[nodiscard]] std::future<Outcome> start(const std::vector<std::string>& arguments) const {
+  [[nodiscard]] std::future<VxsResult> start(const std::vector<std::string>& arguments) const {
     return std::async(std::launch::async, [this, arguments] { return vxs(arguments); });
   }
   /// Waits until a client has a watch on `path`.
@@ -39,8 +39,8 @@ class LiveTest : public testing::Test {
       return vxs({"at", "now", "read", path}).out == value + "\n";
     }));
   }
-  [[nodiscard]] std::string now() const {
-    return std::to_string(SampleTest::objects(vxs({"--json", "log", "-n", "1"}).out)
+  [[nodiscard]] std::string head_seq() const {
+    return std::to_string(SampleTest::parse_json_lines(vxs({"--json", "log", "-n", "1"}).out)
                               .at(0)["seq"]
                               .get<std::uint64_t>());
   }
@@ -57,7 +57,7 @@ TEST_F(LiveTest, WaitReturnsWhenNodeHasValue) {
   await_watch(state);
   ASSERT_EQ(write(client_, state, "2"), "");
   ASSERT_EQ(write(client_, state, "4"), "");
-  const Outcome outcome = waiting.get();
+  const VxsResult outcome = waiting.get();
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
   EXPECT_EQ(outcome.out, state + " = 4\n");
 }
@@ -67,14 +67,14 @@ TEST_F(LiveTest, WaitAcceptsVmThatDoesNotExistYet) {
   await_watch("/local/domain");
   ASSERT_EQ(write(client_, "/local/domain/8/name", "web2"), "");
   ASSERT_EQ(write(client_, "/local/domain/8/data/ready", "1"), "");
-  const Outcome outcome = waiting.get();
+  const VxsResult outcome = waiting.get();
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
-  EXPECT_EQ(SampleTest::objects(outcome.out).at(0)["path"], "/local/domain/8/data/ready");
+  EXPECT_EQ(SampleTest::parse_json_lines(outcome.out).at(0)["path"], "/local/domain/8/data/ready");
 }
 
 TEST_F(LiveTest, WaitTimesOut) {
   ASSERT_EQ(write(client_, "/tool/x", "1"), "");
-  Outcome outcome;
+  VxsResult outcome;
   // On a loaded machine, the timeout can expire before the daemon's first reply. Retry if vxs
   // reports that.
   (void)support::eventually([&] {
@@ -97,13 +97,13 @@ TEST_F(LiveTest, WatchesListsClientsAndEventCounts) {
     ASSERT_FALSE(client_.call(support::kWatch, zstrings({"/tool", token})).is_error());
   }
   ASSERT_EQ(write(client_, "/tool/x", "1"), "");
-  const auto watches = SampleTest::objects(vxs({"--json", "watches", "/tool/x"}).out);
+  const auto watches = SampleTest::parse_json_lines(vxs({"--json", "watches", "/tool/x"}).out);
   ASSERT_EQ(watches.size(), 200U) << "the list spans several replies";
   EXPECT_EQ(watches[0]["path"], "/tool");
   EXPECT_EQ(watches[0]["triggers_on"], "change");
   EXPECT_EQ(watches[0]["pid"], getpid());
   EXPECT_EQ(watches[0]["delivered"], 400);
-  EXPECT_EQ(SampleTest::objects(vxs({"--json", "watches", "/"}).out).at(0)["triggers_on"],
+  EXPECT_EQ(SampleTest::parse_json_lines(vxs({"--json", "watches", "/"}).out).at(0)["triggers_on"],
             "removal");
 }
 
@@ -111,32 +111,32 @@ TEST_F(LiveTest, RestoreRefusesNodesChangedByOtherClients) {
   ASSERT_EQ(write(client_, "/tool/a", "1"), "");
   ASSERT_EQ(write(client_, "/tool/b", "1"), "");
   await_history("/tool/b", "1");
-  const std::string then = now();
+  const std::string revision = head_seq();
   ASSERT_EQ(write(client_, "/tool/a", "2"), "");
   await_history("/tool/a", "2");
   // restore undoes the changes of whichever client made the first change after the revision.
-  Outcome outcome = vxs({"restore", "/tool/a", "--at", then, "--apply"});
+  VxsResult outcome = vxs({"restore", "/tool/a", "--at", revision, "--apply"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.out << outcome.err;
   EXPECT_EQ(read(client_, "/tool/a"), "1");
   await_history("/tool/a", "1");
 
   ASSERT_EQ(write(client_, "/tool/a", "3"), "");
   await_history("/tool/a", "3");
-  const std::string later = now();
+  const std::string later_revision = head_seq();
   ASSERT_EQ(write(client_, "/tool/b", "4"), "");
   await_history("/tool/b", "4");
-  const std::string unrestored = read(client_, "/tool/b");
-  EXPECT_THAT(vxs({"restore", "/tool/b", "--at", later, "--dry-run"}).err, HasSubstr("dry run"));
-  EXPECT_EQ(read(client_, "/tool/b"), unrestored);
+  const std::string value_before_dry_run = read(client_, "/tool/b");
+  EXPECT_THAT(vxs({"restore", "/tool/b", "--at", later_revision, "--dry-run"}).err, HasSubstr("dry run"));
+  EXPECT_EQ(read(client_, "/tool/b"), value_before_dry_run);
   // The history now records vxs as a writer.
-  outcome = vxs({"restore", "/tool/b", "--at", later, "--apply"});
+  outcome = vxs({"restore", "/tool/b", "--at", later_revision, "--apply"});
   EXPECT_EQ(read(client_, "/tool/b"), "1") << outcome.out << outcome.err;
   await_history("/tool/b", "1");
   ASSERT_EQ(write(client_, "/tool/b", "5"), "");
   await_history("/tool/b", "5");
   const std::string path = "/tool/b";
   const std::string before =
-      std::to_string(SampleTest::objects(vxs({"--json", "log", "--by", "vxs", "-n", "1", path}).out)
+      std::to_string(SampleTest::parse_json_lines(vxs({"--json", "log", "--by", "vxs", "-n", "1", path}).out)
                          .at(0)["seq"]
                          .get<std::uint64_t>() -
                      1);
@@ -153,15 +153,15 @@ TEST_F(LiveTest, RestoreRefusesNodesChangedByOtherClients) {
 TEST_F(LiveTest, Bug_RestoreRefusesNodesRemovedByOtherClients) {
   ASSERT_EQ(write(client_, "/tool/a/b", "1"), "");
   await_history("/tool/a/b", "1");
-  const std::string then = now();
+  const std::string revision = head_seq();
   ASSERT_EQ(write(client_, "/tool/a/b", "2"), "");
   await_history("/tool/a/b", "2");
-  const std::string remove = "XENSTORED_PATH=" + daemon_.socket_path() + " xenstore-rm /tool/a";
-  ASSERT_EQ(std::system(remove.c_str()), 0);
+  const std::string remove_command = "XENSTORED_PATH=" + daemon_.socket_path() + " xenstore-rm /tool/a";
+  ASSERT_EQ(std::system(remove_command.c_str()), 0);
   EXPECT_TRUE(support::eventually([&] {
     return vxs({"at", "now", "ls", "/tool/a"}).exit_code != 0;
   }));
-  const Outcome outcome = vxs({"restore", "/tool/a", "--at", then, "--apply"});
+  const VxsResult outcome = vxs({"restore", "/tool/a", "--at", revision, "--apply"});
   EXPECT_EQ(outcome.exit_code, 1) << outcome.out;
   EXPECT_THAT(outcome.out, HasSubstr("removed the node later, in #"));
   EXPECT_EQ(read(client_, "/tool/a/b"), "ENOENT");
@@ -172,12 +172,12 @@ TEST_F(LiveTest, Bug_RestoreRefusesNodesRemovedByOtherClients) {
 TEST_F(LiveTest, Bug_RestoreDoesNotOverwriteChangesNotYetInHistory) {
   ASSERT_EQ(write(client_, "/tool/a", "1"), "");
   await_history("/tool/a", "1");
-  const std::string then = now();
+  const std::string revision = head_seq();
   ASSERT_EQ(write(client_, "/tool/a", "2"), "");
   await_history("/tool/a", "2");
-  const std::string other = "XENSTORED_PATH=" + daemon_.socket_path() + " xenstore-write /tool/a 3";
-  ASSERT_EQ(std::system(other.c_str()), 0);
-  const Outcome outcome = vxs({"restore", "/tool/a", "--at", then, "--apply"});
+  const std::string write_command = "XENSTORED_PATH=" + daemon_.socket_path() + " xenstore-write /tool/a 3";
+  ASSERT_EQ(std::system(write_command.c_str()), 0);
+  const VxsResult outcome = vxs({"restore", "/tool/a", "--at", revision, "--apply"});
   EXPECT_EQ(outcome.exit_code, 1) << outcome.out;
   EXPECT_THAT(outcome.out, HasSubstr("refused: "));
   EXPECT_EQ(read(client_, "/tool/a"), "3");
@@ -190,7 +190,7 @@ TEST_F(LiveTest, RestoreRefusesForeignHistory) {
   const std::string copy = dir.path() + "/history.git";
   copy_from_daemon(daemon_.pid(), daemon_.history_dir(), copy);
   ASSERT_FALSE(client_.call(support::kRm, zstrings({"/tool/a"})).is_error());
-  const Outcome outcome =
+  const VxsResult outcome =
       vxs({"--repository", copy, "restore", "/tool/a", "--at", "now", "--apply"});
   EXPECT_EQ(outcome.exit_code, 1);
   EXPECT_THAT(outcome.err, HasSubstr("use --force to restore from another history"));
@@ -201,10 +201,10 @@ TEST_F(LiveTest, RestoreRefusesDeviceNodes) {
   const std::string state = "/local/domain/7/device/vif/0/state";
   ASSERT_EQ(write(client_, state, "1"), "");
   await_history(state, "1");
-  const std::string then = now();
+  const std::string revision = head_seq();
   ASSERT_EQ(write(client_, state, "4"), "");
   await_history(state, "4");
-  const Outcome outcome = vxs({"restore", state, "--at", then, "--apply"});
+  const VxsResult outcome = vxs({"restore", state, "--at", revision, "--apply"});
   EXPECT_EQ(outcome.exit_code, 1);
   EXPECT_THAT(outcome.out, HasSubstr("refused: a driver uses this node"));
   EXPECT_EQ(read(client_, state), "4");
@@ -213,13 +213,13 @@ TEST_F(LiveTest, RestoreRefusesDeviceNodes) {
 TEST_F(LiveTest, ReportHidesValues) {
   ASSERT_EQ(write(client_, "/tool/password", "secret1"), "");
   await_history("/tool/password", "secret1");
-  const Outcome outcome = vxs({"report"});
+  const VxsResult outcome = vxs({"report"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
   EXPECT_THAT(outcome.out, HasSubstr("create /tool/password (hidden)\n"));
   EXPECT_THAT(outcome.out, Not(HasSubstr("secret1")));
   EXPECT_THAT(vxs({"report", "--values"}).out, HasSubstr("secret1"));
-  for (const auto& part : SampleTest::objects(vxs({"--json", "report"}).out)) {
-    EXPECT_TRUE(part.is_object());
+  for (const auto& object : SampleTest::parse_json_lines(vxs({"--json", "report"}).out)) {
+    EXPECT_TRUE(object.is_object());
   }
 }
 

@@ -15,7 +15,7 @@ using testing::Not;
 using LogTest = SampleTest;
 
 TEST_F(LogTest, PrintsOneLinePerCommitNewestFirst) {
-  const Outcome run = vxs({"log"});
+  const VxsResult run = vxs({"log"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_THAT(seqs(run.out), ElementsAre("11", "9", "8", "-", "7", "6", "5", "4", "3", "1"));
   EXPECT_EQ(lines(run.out)[0], "      11  2023-11-14 22:15:10  " +
@@ -23,13 +23,13 @@ TEST_F(LogTest, PrintsOneLinePerCommitNewestFirst) {
 }
 
 TEST_F(LogTest, ShowsTransactionCommitInsteadOfMerge) {
-  const Outcome run = vxs({"log"});
+  const VxsResult run = vxs({"log"});
   EXPECT_THAT(run.out, HasSubstr(history_.branch.hex().substr(0, 10)));
   EXPECT_THAT(run.out, Not(HasSubstr("merge dom5")));
 }
 
 TEST_F(LogTest, FollowsLeafIntoDirectoryAndBucket) {
-  const Outcome run = vxs({"log", "/tool/example"});
+  const VxsResult run = vxs({"log", "/tool/example"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_THAT(seqs(run.out), ElementsAre("11", "7", "6", "3"));
   EXPECT_THAT(seqs(vxs({"log", "/tool/example/child"}).out), ElementsAre("11", "7", "6"));
@@ -46,7 +46,7 @@ TEST_F(LogTest, FindsLongNameByXenstorePath) {
 }
 
 TEST_F(LogTest, PatchShowsPermissionOnlyChange) {
-  const Outcome run = vxs({"log", "-p", "-n", "2", "/tool/example/child"});
+  const VxsResult run = vxs({"log", "-p", "-n", "2", "/tool/example/child"});
   EXPECT_THAT(run.out, HasSubstr("    p /tool/example/child: n0 → n0,r5#1\n"));
   EXPECT_THAT(run.out, HasSubstr("    - /tool/example/child = 1\n"));
 }
@@ -55,7 +55,7 @@ TEST_F(LogTest, FiltersByDomainTimeSeqAndCount) {
   EXPECT_THAT(seqs(vxs({"log", "--domain", "5"}).out), ElementsAre("9", "5"));
   EXPECT_THAT(seqs(vxs({"log", "--since", "8"}).out), ElementsAre("11", "9"));
   EXPECT_THAT(seqs(vxs({"log", "--since", "2023-11-14T22:14:50"}).out), ElementsAre("11", "9"));
-  EXPECT_THAT(seqs(vxs({"log", "--since", history_.beside.hex().substr(0, 12)}).out),
+  EXPECT_THAT(seqs(vxs({"log", "--since", history_.concurrent.hex().substr(0, 12)}).out),
               ElementsAre("11", "9"));
   EXPECT_THAT(seqs(vxs({"log", "-n", "1"}).out), ElementsAre("11"));
   EXPECT_THAT(seqs(vxs({"log", "/tool", "--domain", "0", "--limit", "2"}).out),
@@ -63,7 +63,7 @@ TEST_F(LogTest, FiltersByDomainTimeSeqAndCount) {
 }
 
 TEST_F(LogTest, NoMatchExitsWithCode1) {
-  const Outcome run = vxs({"log", "/no/such/path"});
+  const VxsResult run = vxs({"log", "/no/such/path"});
   EXPECT_EQ(run.exit_code, 1);
   EXPECT_EQ(run.out, "");
   EXPECT_THAT(run.err, HasSubstr("no matching changes under /no/such/path"));
@@ -71,15 +71,15 @@ TEST_F(LogTest, NoMatchExitsWithCode1) {
 }
 
 TEST_F(LogTest, JsonHasAllDocumentedFields) {
-  const auto all = objects(vxs({"log", "--json"}).out);
-  ASSERT_EQ(all.size(), 10u);
-  for (const auto& object : all) {
+  const auto entries = parse_json_lines(vxs({"log", "--json"}).out);
+  ASSERT_EQ(entries.size(), 10u);
+  for (const auto& object : entries) {
     for (const char* key : {"seq", "commit", "time", "domid", "connection", "op", "paths",
                             "transaction", "conflicts_with"}) {
       EXPECT_TRUE(object.contains(key)) << key << " in " << object;
     }
   }
-  const auto& merged = all[1];
+  const auto& merged = entries[1];
   EXPECT_EQ(merged["seq"], 9);
   EXPECT_EQ(merged["commit"], history_.branch.hex());
   EXPECT_EQ(merged["merge_commit"], history_.merge.hex());
@@ -90,17 +90,17 @@ TEST_F(LogTest, JsonHasAllDocumentedFields) {
   EXPECT_EQ(merged["paths"], nlohmann::json({"/local/domain/5/data"}));
   EXPECT_EQ(merged["transaction"], 7);
   EXPECT_EQ(merged["conflicts_with"], nullptr);
-  EXPECT_EQ(all[3]["op"], "split");
-  EXPECT_EQ(all[3]["seq"], nullptr);
-  EXPECT_EQ(all[9]["domid"], nullptr);
-  EXPECT_EQ(all[0]["process"]["pid"], 812);
-  EXPECT_EQ(all[0]["process"]["uid"], 0);
-  EXPECT_EQ(all[0]["process"]["command"], "xenstore-write");
+  EXPECT_EQ(entries[3]["op"], "split");
+  EXPECT_EQ(entries[3]["seq"], nullptr);
+  EXPECT_EQ(entries[9]["domid"], nullptr);
+  EXPECT_EQ(entries[0]["process"]["pid"], 812);
+  EXPECT_EQ(entries[0]["process"]["uid"], 0);
+  EXPECT_EQ(entries[0]["process"]["command"], "xenstore-write");
 }
 
 TEST_F(LogTest, JsonListsPathsOmittedFromCommitMessage) {
-  const auto all = objects(vxs({"log", "--json", "--since", "3", "-n", "9"}).out);
-  const auto& domain = all.back();
+  const auto entries = parse_json_lines(vxs({"log", "--json", "--since", "3", "-n", "9"}).out);
+  const auto& domain = entries.back();
   EXPECT_EQ(domain["seq"], 4);
   EXPECT_EQ(domain["paths"],
             nlohmann::json({"/local", "/local/domain", "/local/domain/5", "/local/domain/5/data",
@@ -108,12 +108,12 @@ TEST_F(LogTest, JsonListsPathsOmittedFromCommitMessage) {
 }
 
 TEST_F(LogTest, JsonPatchPreservesBinaryValues) {
-  const auto all =
-      objects(vxs({"log", "--json", "-p", "/local/domain/5/data", "--since", "4"}).out);
-  ASSERT_EQ(all.size(), 2u);
-  EXPECT_EQ(all[0]["changes"][0]["new_value"], "merged");
-  EXPECT_EQ(all[1]["changes"][0]["new_value_base64"], "YRtbMzFtcmVkAAoiXP8=");
-  EXPECT_EQ(all[1]["changes"][0]["old_value"], "");
+  const auto entries =
+      parse_json_lines(vxs({"log", "--json", "-p", "/local/domain/5/data", "--since", "4"}).out);
+  ASSERT_EQ(entries.size(), 2u);
+  EXPECT_EQ(entries[0]["changes"][0]["new_value"], "merged");
+  EXPECT_EQ(entries[1]["changes"][0]["new_value_base64"], "YRtbMzFtcmVkAAoiXP8=");
+  EXPECT_EQ(entries[1]["changes"][0]["old_value"], "");
 }
 
 TEST_F(LogTest, EscapesGuestControlledBytes) {
@@ -126,7 +126,7 @@ TEST_F(LogTest, EscapesGuestControlledBytes) {
                                              {"diff", "3", "9"},
                                              {"blame", "/"},
                                              {"conflicts"}}) {
-    const Outcome run = vxs(arguments);
+    const VxsResult run = vxs(arguments);
     EXPECT_EQ(run.exit_code, 0) << arguments[0] << run.err;
     EXPECT_EQ(run.out.find('\x1b'), std::string::npos) << arguments[0];
     EXPECT_EQ(run.out.find('\0'), std::string::npos) << arguments[0];
@@ -163,7 +163,7 @@ TEST_F(LogTest, GrepSearchesSubjectsPathsAndValues) {
 }
 
 TEST_F(LogTest, UnknownOperationIsUsageError) {
-  const Outcome run = vxs({"log", "--op", "delete"});
+  const VxsResult run = vxs({"log", "--op", "delete"});
   EXPECT_EQ(run.exit_code, 2);
   EXPECT_THAT(run.err, HasSubstr("expected one of create, write, rm, perms"));
   EXPECT_THAT(run.err, HasSubstr("did you mean 'rm'?"));

@@ -16,7 +16,7 @@
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/tools/run_vxs.hh"
@@ -28,7 +28,7 @@ namespace {
 using support::zstrings;
 using testing::HasSubstr;
 
-std::set<std::string> names_in(const std::string& text) {
+std::set<std::string> find_metric_names(const std::string& text) {
   static const std::regex kName("vxenstored_[a-z_]+");
   std::set<std::string> names;
   for (std::sregex_iterator name(text.begin(), text.end(), kName), end; name != end; ++name) {
@@ -39,35 +39,35 @@ std::set<std::string> names_in(const std::string& text) {
 
 /// Returns a health snapshot that makes vxs export every metric used by the alerts and the
 /// dashboard.
-tools::Survey full_survey() {
-  tools::Survey survey;
-  survey.daemon = tools::DaemonStatus{{"pid", std::to_string(::getpid())},
+tools::HealthSnapshot full_snapshot() {
+  tools::HealthSnapshot health;
+  health.daemon = tools::DaemonStatus{{"pid", std::to_string(::getpid())},
                                       {"supervisor", "none"},
                                       {"host-ring", "ok"},
                                       {"history", "crashed"}};
-  survey.replicator = tools::DaemonStatus{{"etcd", "ok"}, {"lag-seconds", "0.2"}};
-  survey.location.history_bytes = 1;
-  survey.history_space.total = survey.journal_space.total = 1;
-  survey.stopped.push_back({.domid = 5,
+  health.replicator = tools::DaemonStatus{{"etcd", "ok"}, {"lag-seconds", "0.2"}};
+  health.location.history_max_bytes = 1;
+  health.history_space.total = health.journal_space.total = 1;
+  health.over_quota.push_back({.domid = 5,
                             .name = "a\\b\"\n\xff",
-                            .stopped = {{.name = "nodes",
-                                         .now = 0,
+                            .exceeded = {{.name = "nodes",
+                                         .used = 0,
                                          .limit = 10,
-                                         .highest = 10,
-                                         .refused = 3,
-                                         .refused_us = 1'700'000'000'000'000}}});
-  return survey;
+                                         .peak = 10,
+                                         .exceeded_count = 3,
+                                         .last_exceeded_us = 1'700'000'000'000'000}}});
+  return health;
 }
 
 TEST(MetricsText, ExportsAllMetricsUsedByAlertsAndDashboard) {
-  const std::string text = tools::metrics_text(full_survey());
-  const auto said = names_in(text);
+  const std::string text = tools::format_metrics(full_snapshot());
+  const auto exported = find_metric_names(text);
   const std::string directory = support::required_env("VXS_SOURCE_DIR") + "/tools/monitoring/";
   const std::string dashboard = support::contents(directory + "dashboard.json");
   EXPECT_TRUE(nlohmann::json::accept(dashboard));
-  const auto names = names_in(support::contents(directory + "alerts.yml") + dashboard);
+  const auto names = find_metric_names(support::contents(directory + "alerts.yml") + dashboard);
   EXPECT_GT(names.size(), 10U);
-  for (const std::string& name : names) EXPECT_TRUE(said.contains(name)) << name;
+  for (const std::string& name : names) EXPECT_TRUE(exported.contains(name)) << name;
   EXPECT_THAT(text, HasSubstr("vxenstored_history_state{state=\"crashed\"} 1\n"));
   EXPECT_THAT(text, HasSubstr("vxenstored_supervised 0\n"));
   EXPECT_THAT(text, HasSubstr("vxenstored_quota_last_exceeded_timestamp_seconds{domid=\"5\","
@@ -87,23 +87,23 @@ std::uint16_t free_port() {
 }
 
 /// Sends an HTTP GET request and returns the complete response, or "" if the connection fails.
-std::string get(std::uint16_t port, const std::string& path) {
+std::string http_get(std::uint16_t port, const std::string& path) {
   const int client = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   sockaddr_in address{};
   address.sin_family = AF_INET;
   address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
   address.sin_port = htons(port);
-  std::string answer;
+  std::string response;
   if (::connect(client, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0) {
     const std::string request = "GET " + path + " HTTP/1.0\r\n\r\n";
     (void)!::send(client, request.data(), request.size(), MSG_NOSIGNAL);
-    std::array<char, 4096> part{};
-    for (ssize_t got = 0; (got = ::recv(client, part.data(), part.size(), 0)) > 0;) {
-      answer.append(part.data(), static_cast<std::size_t>(got));
+    std::array<char, 4096> buffer{};
+    for (ssize_t received = 0; (received = ::recv(client, buffer.data(), buffer.size(), 0)) > 0;) {
+      response.append(buffer.data(), static_cast<std::size_t>(received));
     }
   }
   ::close(client);
-  return answer;
+  return response;
 }
 
 class MetricsTest : public testing::Test {
@@ -118,7 +118,7 @@ TEST_F(MetricsTest, WritesTextfileForNodeExporter) {
   support::WireClient client(daemon_.socket_path());
   ASSERT_FALSE(client.call(support::kWrite, zstrings({"/a"}) + "1").is_error());
   const std::string file = daemon_.dir() + "/vxenstored.prom";
-  const Outcome run = run_vxs({"metrics", "--output", file}, environment());
+  const VxsResult run = run_vxs({"metrics", "--output", file}, environment());
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out, "");
   const std::string text = support::contents(file);
@@ -133,9 +133,9 @@ TEST_F(MetricsTest, WritesTextfileForNodeExporter) {
   daemon_.kill9();
   EXPECT_EQ(run_vxs({"metrics", "--output", file}, environment()).exit_code, 0);
   EXPECT_THAT(support::contents(file), HasSubstr("vxenstored_up 0\n"));
-  const Outcome lost = run_vxs({"metrics", "--output", "/nowhere/x.prom"}, environment());
-  EXPECT_EQ(lost.exit_code, 3);
-  EXPECT_THAT(lost.err, HasSubstr("/nowhere/x.prom"));
+  const VxsResult unwritable = run_vxs({"metrics", "--output", "/nowhere/x.prom"}, environment());
+  EXPECT_EQ(unwritable.exit_code, 3);
+  EXPECT_THAT(unwritable.err, HasSubstr("/nowhere/x.prom"));
 }
 
 TEST_F(MetricsTest, ServesMetricsOverHttp) {
@@ -144,22 +144,22 @@ TEST_F(MetricsTest, ServesMetricsOverHttp) {
   command.argv = {vxs_binary(), "metrics", "--listen", fmt::format("127.0.0.1:{}", port)};
   command.env = environment();
   support::ChildProcess server(command);
-  std::string answer;
-  ASSERT_TRUE(support::eventually([&] { return !(answer = get(port, "/metrics")).empty(); }));
-  EXPECT_THAT(answer, testing::StartsWith("HTTP/1.0 200 OK"));
-  EXPECT_THAT(answer, HasSubstr("Content-Type: text/plain; version=0.0.4"));
-  EXPECT_THAT(answer, HasSubstr("\nvxenstored_up 1\n"));
-  EXPECT_THAT(get(port, "/etc/passwd"), HasSubstr(" 404 Not Found\r\n"));
+  std::string response;
+  ASSERT_TRUE(support::eventually([&] { return !(response = http_get(port, "/metrics")).empty(); }));
+  EXPECT_THAT(response, testing::StartsWith("HTTP/1.0 200 OK"));
+  EXPECT_THAT(response, HasSubstr("Content-Type: text/plain; version=0.0.4"));
+  EXPECT_THAT(response, HasSubstr("\nvxenstored_up 1\n"));
+  EXPECT_THAT(http_get(port, "/etc/passwd"), HasSubstr(" 404 Not Found\r\n"));
   daemon_.kill9();
-  EXPECT_THAT(get(port, "/metrics"), HasSubstr("\nvxenstored_up 0\n"));
+  EXPECT_THAT(http_get(port, "/metrics"), HasSubstr("\nvxenstored_up 0\n"));
 
-  const Outcome second = run_vxs({"metrics", "--listen", fmt::format("127.0.0.1:{}", port)});
+  const VxsResult second = run_vxs({"metrics", "--listen", fmt::format("127.0.0.1:{}", port)});
   EXPECT_EQ(second.exit_code, 3);
   EXPECT_THAT(second.err, HasSubstr("Address already in use"));
   EXPECT_EQ(run_vxs({"metrics", "--listen", "127.0.0.1"}).exit_code, 2);
   // The short forms all mean the loopback address, where the first server holds the port.
   for (const char* const host : {"", ":", "localhost:"}) {
-    const Outcome run = run_vxs({"metrics", "--listen", fmt::format("{}{}", host, port)});
+    const VxsResult run = run_vxs({"metrics", "--listen", fmt::format("{}{}", host, port)});
     EXPECT_THAT(run.err, HasSubstr(fmt::format("127.0.0.1:{}: Address already in use", port)));
   }
 }

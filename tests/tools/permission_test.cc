@@ -38,7 +38,7 @@ class Unprivileged : public testing::Test {
     ASSERT_EQ(::chmod(path.c_str(), mode), 0) << path;
   }
   /// Runs vxs as uid 65534. The result's `out` contains both stdout and stderr.
-  [[nodiscard]] Outcome vxs(const Arguments& arguments) const {
+  [[nodiscard]] VxsResult vxs(const Arguments& arguments) const {
     support::Command command;
     command.argv = {"/usr/bin/setpriv", "--reuid=65534", "--regid=65534", "--clear-groups",
                     scratch_.path() + "/vxs"};
@@ -46,14 +46,14 @@ class Unprivileged : public testing::Test {
     command.env = {{"XENSTORED_RUNDIR", host_.dir()}, {"XENSTORED_PATH", ""}};
     command.output = scratch_.path() + "/output";
     std::filesystem::remove(command.output);
-    const auto status = support::ChildProcess(command).wait(support::kPatience);
+    const auto status = support::ChildProcess(command).wait(support::kDefaultTimeout);
     return {.exit_code = status && WIFEXITED(*status) ? WEXITSTATUS(*status) : -1,
             .out = support::contents(command.output),
             .err = {}};
   }
   void expect_denied(const Arguments& arguments) const {
     SCOPED_TRACE(testing::PrintToString(arguments));
-    const Outcome run = vxs(arguments);
+    const VxsResult run = vxs(arguments);
     EXPECT_EQ(run.exit_code, 3) << run.out;
     EXPECT_THAT(run.out, HasSubstr(kRunAsRoot));
     EXPECT_THAT(run.out,
@@ -117,7 +117,7 @@ TEST_F(Unprivileged, SocketAccessAloneGivesIncompleteStatus) {
   set_mode(host_.socket_path(), 0666);
   expect_denied({"status"});
   EXPECT_THAT(vxs({"status"}).out, Not(HasSubstr("No problems found.")));
-  const Outcome metrics = vxs({"metrics"});
+  const VxsResult metrics = vxs({"metrics"});
   EXPECT_THAT(metrics.out, HasSubstr("\nvxenstored_up 1\n"));
   EXPECT_THAT(metrics.out, HasSubstr(kRunAsRoot));
   EXPECT_THAT(metrics.out, Not(HasSubstr("vxenstored_history_bytes")));

@@ -22,7 +22,7 @@ std::string vxs_binary() {
   return path;
 }
 
-Outcome run_vxs(const std::vector<std::string>& arguments,
+VxsResult run_vxs(const std::vector<std::string>& arguments,
                 const std::map<std::string, std::string>& environment) {
   const support::TempDir dir;
   support::Command command;
@@ -34,18 +34,18 @@ Outcome run_vxs(const std::vector<std::string>& arguments,
   support::ChildProcess child(command);
   const auto status = child.wait(std::chrono::seconds(60));
   if (!status) throw std::runtime_error("vxs did not exit within 60 s");
-  Outcome run;
+  VxsResult run;
   run.exit_code = WIFEXITED(*status) ? WEXITSTATUS(*status) : 128 + WTERMSIG(*status);
   run.out = support::contents(dir.path() + "/out");
   run.err = support::contents(dir.path() + "/err");
   return run;
 }
 
-Outcome run_vxs_on_terminal(const std::vector<std::string>& arguments,
+VxsResult run_vxs_on_terminal(const std::vector<std::string>& arguments,
                             const std::map<std::string, std::string>& environment) {
   const std::string binary = vxs_binary();
   std::vector<char*> argv{const_cast<char*>(binary.c_str())};
-  for (const std::string& each : arguments) argv.push_back(const_cast<char*>(each.c_str()));
+  for (const std::string& argument : arguments) argv.push_back(const_cast<char*>(argument.c_str()));
   argv.push_back(nullptr);
   int terminal = -1;
   const pid_t child = forkpty(&terminal, nullptr, nullptr, nullptr);
@@ -60,10 +60,10 @@ Outcome run_vxs_on_terminal(const std::vector<std::string>& arguments,
     execv(binary.c_str(), argv.data());
     _exit(127);
   }
-  Outcome run;
+  VxsResult run;
   std::array<char, 4096> chunk{};
-  for (ssize_t got = 0; (got = read(terminal, chunk.data(), chunk.size())) > 0;) {
-    run.out.append(chunk.data(), static_cast<std::size_t>(got));
+  for (ssize_t bytes_read = 0; (bytes_read = read(terminal, chunk.data(), chunk.size())) > 0;) {
+    run.out.append(chunk.data(), static_cast<std::size_t>(bytes_read));
   }
   close(terminal);
   int status = 0;

@@ -7,7 +7,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -24,7 +24,7 @@ class SecretsTest : public testing::Test {
   static constexpr const char* kMasked = "aio:rbd:vms/db1:id=libvirt:key=<redacted>:mon_host=h";
   static constexpr const char* kParams = "/local/domain/0/backend/qdisk/5/768/params";
 
-  [[nodiscard]] Outcome vxs(const std::vector<std::string>& arguments) const {
+  [[nodiscard]] VxsResult vxs(const std::vector<std::string>& arguments) const {
     return run_vxs(arguments, {{"XENSTORED_RUNDIR", daemon_.dir()}, {"XENSTORED_PATH", ""}});
   }
   void put(const std::string& path, const std::string& value) const {
@@ -42,7 +42,7 @@ class SecretsTest : public testing::Test {
     EXPECT_TRUE(support::eventually([&] {
       return vxs({"at", "now", "read", "/sync"}).out == value + "\n";
     }));
-    return SampleTest::objects(vxs({"--json", "log", "-n", "1"}).out).at(0)["seq"].dump();
+    return SampleTest::parse_json_lines(vxs({"--json", "log", "-n", "1"}).out).at(0)["seq"].dump();
   }
   void disable_redaction() {
     const std::string file = daemon_.dir() + "/config.toml";
@@ -52,14 +52,14 @@ class SecretsTest : public testing::Test {
   }
   /// Adds a VM whose disk never connects, so that the diagnosis quotes `params`.
   void add_vm() {
-    const std::string front = "/local/domain/5/device/vbd/768";
-    const std::string back = "/local/domain/0/backend/qdisk/5/768";
+    const std::string frontend = "/local/domain/5/device/vbd/768";
+    const std::string backend = "/local/domain/0/backend/qdisk/5/768";
     put("/local/domain/5/name", "db1");
-    put(front + "/backend", back);
-    put(front + "/state", "1");
-    put(back + "/frontend", front);
+    put(frontend + "/backend", backend);
+    put(frontend + "/state", "1");
+    put(backend + "/frontend", frontend);
     put(kParams, kTarget);
-    put(back + "/state", "1");
+    put(backend + "/state", "1");
     put("/local/domain/0/backend/vbd/6/768/hotplug-error",
         "iscsi://u%hunter2-which-is-cut-off-in-the-commit-message@h/i/0 does not exist.");
     put("/local/domain/0/backend/vbd/7/768/params",
@@ -91,7 +91,7 @@ TEST_F(SecretsTest, ReportMasksUnredactedHistory) {
     EXPECT_THAT(out, testing::Not(testing::HasSubstr("hunter2")));
     EXPECT_THAT(out, testing::HasSubstr(kMasked));
     if (command[0] != "--json") continue;
-    for (const auto& object : SampleTest::objects(out)) EXPECT_TRUE(object.is_object());
+    for (const auto& object : SampleTest::parse_json_lines(out)) EXPECT_TRUE(object.is_object());
   }
 }
 
@@ -116,7 +116,7 @@ TEST_F(SecretsTest, RedactWithoutPathCleansExistingHistory) {
   disable_redaction();
   add_vm();
   ASSERT_TRUE(history_has_secret());
-  const Outcome outcome = vxs({"redact", "--history"});
+  const VxsResult outcome = vxs({"redact", "--history"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
   EXPECT_THAT(
       outcome.out,
@@ -130,14 +130,14 @@ TEST_F(SecretsTest, RestoreSkipsMaskedValuesEvenWithForce) {
   put("/tool/a/params", kTarget);
   put("/tool/b/params", kTarget);
   put("/tool/c/params", kMasked);  // The client wrote this text; it was not masked.
-  const std::string then = sync();
+  const std::string revision = sync();
   put("/tool/a/params", "newer");
   put("/tool/c/params", "newer");
   support::WireClient client(daemon_.socket_path());
   ASSERT_FALSE(client.call(support::kRm, support::zstrings({"/tool/b"})).is_error());
   sync();
-  EXPECT_EQ(vxs({"restore", "/tool", "--at", then, "--apply"}).exit_code, 1);
-  const Outcome outcome = vxs({"restore", "/tool", "--at", then, "--apply", "--force"});
+  EXPECT_EQ(vxs({"restore", "/tool", "--at", revision, "--apply"}).exit_code, 1);
+  const VxsResult outcome = vxs({"restore", "/tool", "--at", revision, "--apply", "--force"});
   EXPECT_THAT(outcome.err, testing::HasSubstr("skipped the value of /tool/a/params: it is masked"));
   EXPECT_THAT(outcome.err, testing::HasSubstr("skipped the value of /tool/b/params: it is masked"));
   EXPECT_THAT(outcome.out, testing::HasSubstr("forced: "));
@@ -152,15 +152,15 @@ TEST_F(SecretsTest, RestoreMasksItsOutputButWritesCompleteValues) {
   put("/tool/a/params", "/dev/plain");
   put("/tool/b/params", "rbd:a:key=hunter2-old");
   put("/tool/vncpasswd", "");
-  const std::string then = sync();
+  const std::string revision = sync();
   put("/tool/a/params", kTarget);
   put("/tool/b/params", "rbd:a:key=hunter2-new");
   put("/tool/vncpasswd", "hunter2");
   sync();
   for (const std::vector<std::string>& command :
-       {std::vector<std::string>{"restore", "/tool", "--at", then},
-        {"--json", "restore", "/tool", "--at", then},
-        {"restore", "/tool", "--at", then, "--apply", "--force"}}) {
+       {std::vector<std::string>{"restore", "/tool", "--at", revision},
+        {"--json", "restore", "/tool", "--at", revision},
+        {"restore", "/tool", "--at", revision, "--apply", "--force"}}) {
     const std::string out = vxs(command).out;
     EXPECT_THAT(out, testing::Not(testing::HasSubstr("hunter2")));
     EXPECT_THAT(out, testing::HasSubstr(kMasked));

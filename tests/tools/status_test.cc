@@ -50,7 +50,7 @@ class FakeDaemon {
   std::array<std::uint32_t, 4> header{};
   std::string payload;
   /// Replies that override the default, keyed by request payload. Set them before starting vxs.
-  std::map<std::string, std::string> others{};
+  std::map<std::string, std::string> reply_overrides{};
 
  private:
   void serve() {
@@ -58,11 +58,11 @@ class FakeDaemon {
       if (recv(peer, header.data(), 16, MSG_WAITALL) != 16) continue;
       payload.resize(header[3]);
       if (recv(peer, payload.data(), payload.size(), MSG_WAITALL) < 0) continue;
-      const auto other = others.find(payload);
-      const std::string& reply = other == others.end() ? reply_ : other->second;
-      const std::array<std::uint32_t, 4> answer{reply_type_, header[1], header[2],
+      const auto match = reply_overrides.find(payload);
+      const std::string& reply = match == reply_overrides.end() ? reply_ : match->second;
+      const std::array<std::uint32_t, 4> reply_header{reply_type_, header[1], header[2],
                                                 static_cast<std::uint32_t>(reply.size())};
-      if (send(peer, answer.data(), 16, MSG_NOSIGNAL) == 16) {
+      if (send(peer, reply_header.data(), 16, MSG_NOSIGNAL) == 16) {
         (void)!send(peer, reply.data(), reply.size(), MSG_NOSIGNAL);
       }
     }
@@ -81,28 +81,28 @@ class StatusTest : public SampleTest {
 };
 
 /// Undoes the line wrapping of `vxs status`.
-std::string unwrapped(std::string text) {
-  for (std::size_t at = 0; (at = text.find("\n  ", at)) != std::string::npos;) {
-    text.replace(at, 3, " ");
+std::string unwrap_lines(std::string text) {
+  for (std::size_t pos = 0; (pos = text.find("\n  ", pos)) != std::string::npos;) {
+    text.replace(pos, 3, " ");
   }
   return text;
 }
 
 TEST_F(StatusTest, ReportsMissingDaemonAndShowsHistory) {
-  const Outcome run = vxs({"status"});
+  const VxsResult run = vxs({"status"});
   EXPECT_EQ(run.exit_code, 1) << run.err;
-  EXPECT_THAT(unwrapped(run.out), HasSubstr("! cannot connect to " + socket_path()));
-  EXPECT_THAT(unwrapped(run.out),
+  EXPECT_THAT(unwrap_lines(run.out), HasSubstr("! cannot connect to " + socket_path()));
+  EXPECT_THAT(unwrap_lines(run.out),
               HasSubstr("If no daemon is running, run `systemctl start xenstored`"));
   EXPECT_THAT(run.out, HasSubstr("last change #11 at "));
-  const Outcome all = vxs({"status", "--all"});
+  const VxsResult all = vxs({"status", "--all"});
   EXPECT_THAT(all.out, HasSubstr("  seq:                         11\n"));
   EXPECT_THAT(all.out, HasSubstr("  failed-transactions:         1\n"));
 }
 
 TEST_F(StatusTest, AllPrintsEveryDaemonStatusLine) {
   FakeDaemon daemon(socket_path(), 0, "version: 1\nseq: 15\nlag: 0.2 s\nweird key: \x1b[31m\n\0"s);
-  const Outcome run = vxs({"status", "--all"});
+  const VxsResult run = vxs({"status", "--all"});
   EXPECT_EQ(run.exit_code, 0) << run.out;
   EXPECT_EQ(daemon.header[0], 0u);  // XS_CONTROL
   EXPECT_EQ(daemon.payload, std::string("vxs-status\0", 11));
@@ -113,7 +113,7 @@ TEST_F(StatusTest, AllPrintsEveryDaemonStatusLine) {
 
 TEST_F(StatusTest, JsonIsOneObjectWithAllSections) {
   FakeDaemon daemon(socket_path(), 0, "version: 1\nseq: 15\nhistory: suspended\n\0"s);
-  const auto entries = objects(vxs({"status", "--json"}).out);
+  const auto entries = parse_json_lines(vxs({"status", "--json"}).out);
   ASSERT_EQ(entries.size(), 1u);
   EXPECT_EQ(entries[0]["daemon"]["seq"], 15);
   EXPECT_EQ(entries[0]["history"]["seq"], 11);
@@ -128,7 +128,7 @@ TEST_F(StatusTest, JsonValuesAreTyped) {
       "version: 1\nnodes: many\ntrace: off\nevent-flood-time-us: 1700000000000000\n"
       "unserved-rings-domains: dom5 dom7 and 3 more\nquota-exceeded-domains: none\n\0"s);
   std::ofstream(dir_.path() + "/run/replicator-status") << "etcd: ok\nseq: 0\nlag-seconds: 0.2\n";
-  const auto status = objects(vxs({"status", "--json"}).out).at(0);
+  const auto status = parse_json_lines(vxs({"status", "--json"}).out).at(0);
   const auto& fields = status.at("daemon");
   EXPECT_EQ(fields.at("version"), "1");
   EXPECT_THAT(fields.at("event_flood_time").get<std::string>(),
@@ -144,7 +144,7 @@ TEST_F(StatusTest, JsonValuesAreTyped) {
 }
 
 TEST_F(StatusTest, JsonReportsMissingDaemonAsNull) {
-  const auto status = objects(vxs({"status", "--json"}).out).at(0);
+  const auto status = parse_json_lines(vxs({"status", "--json"}).out).at(0);
   EXPECT_TRUE(status.at("daemon").is_null());
   EXPECT_TRUE(status.at("replication").is_null());
   EXPECT_THAT(status.at("daemon_error").get<std::string>(), HasSubstr(socket_path()));
@@ -156,19 +156,19 @@ TEST_F(StatusTest, DetectsOtherXenstoreDaemons) {
        {std::pair{16U, "EINVAL\0"s}, {0U, "OK\0"s}, {0U, "error: unknown\n\0"s}}) {
     std::filesystem::remove(socket_path());
     FakeDaemon daemon(socket_path(), type, reply);
-    const Outcome run = vxs({"status"});
+    const VxsResult run = vxs({"status"});
     EXPECT_EQ(run.exit_code, 1) << reply;
-    EXPECT_THAT(unwrapped(run.out),
+    EXPECT_THAT(unwrap_lines(run.out),
                 HasSubstr("! the Xenstore daemon at " + socket_path() + " is not vxenstored"));
-    EXPECT_THAT(unwrapped(run.out), HasSubstr("vxenstored-enable"));
-    EXPECT_THAT(unwrapped(run.out), testing::Not(HasSubstr("systemctl")));
+    EXPECT_THAT(unwrap_lines(run.out), HasSubstr("vxenstored-enable"));
+    EXPECT_THAT(unwrap_lines(run.out), testing::Not(HasSubstr("systemctl")));
     EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_up 0\n")) << reply;
   }
 }
 
 TEST_F(StatusTest, QuotaDetectsOxenstoredOkReply) {
   FakeDaemon daemon(socket_path(), 0, "OK\0"s);
-  const Outcome run = vxs({"quota"});
+  const VxsResult run = vxs({"quota"});
   EXPECT_NE(run.exit_code, 0) << run.out;
   EXPECT_THAT(run.err, HasSubstr("is not vxenstored"));
 }
@@ -194,20 +194,20 @@ TEST_F(StatusTest, FitsOnScreenWithCriticalProblemsFirst) {
   FakeDaemon daemon(socket_path(), 0, "");
   for (int domid = 5; domid < 15; ++domid) {
     status += "dom" + std::to_string(domid) + ' ';
-    const std::string asked = "vxs-quota" + std::string(1, '\0') + std::to_string(domid) + '\0';
-    daemon.others[asked] = "domid " + std::to_string(domid) + "\nlimited 1\nnodes 1000 1000 1000 " +
+    const std::string request = "vxs-quota" + std::string(1, '\0') + std::to_string(domid) + '\0';
+    daemon.reply_overrides[request] = "domid " + std::to_string(domid) + "\nlimited 1\nnodes 1000 1000 1000 " +
                            "12 " + std::to_string(now_us) + "\n" + '\0';
   }
-  daemon.others[std::string("vxs-status\0", 11)] = status + "and 3 more\n" + '\0';
+  daemon.reply_overrides[std::string("vxs-status\0", 11)] = status + "and 3 more\n" + '\0';
 
-  const Outcome run = vxs({"status"});
+  const VxsResult run = vxs({"status"});
   EXPECT_EQ(run.exit_code, 1);
   EXPECT_THAT(run.out, testing::StartsWith("! The history is suspended: "));
   EXPECT_THAT(run.out, HasSubstr(" more problems not shown; run `vxs status --all`.\n"));
   EXPECT_LE(lines(run.out).size(), 23u) << "one row is reserved for the prompt\n" << run.out;
-  const Outcome all = vxs({"status", "--all"});
-  EXPECT_THAT(unwrapped(all.out), HasSubstr("! dom14 exceeded its 'nodes' quota (1000) 12 times"));
-  EXPECT_THAT(unwrapped(all.out), HasSubstr("! No supervisor is running"));
+  const VxsResult all = vxs({"status", "--all"});
+  EXPECT_THAT(unwrap_lines(all.out), HasSubstr("! dom14 exceeded its 'nodes' quota (1000) 12 times"));
+  EXPECT_THAT(unwrap_lines(all.out), HasSubstr("! No supervisor is running"));
 }
 
 }  // namespace

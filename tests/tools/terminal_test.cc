@@ -14,7 +14,7 @@ using testing::Not;
 
 class TerminalTest : public SampleTest {
  protected:
-  Outcome on_terminal(std::vector<std::string> arguments,
+  VxsResult on_terminal(std::vector<std::string> arguments,
                       std::map<std::string, std::string> variables = {}) {
     arguments.insert(arguments.begin(), {"--state-dir", dir_.path()});
     variables.merge(environment());
@@ -23,7 +23,7 @@ class TerminalTest : public SampleTest {
 };
 
 TEST_F(TerminalTest, UsesColoursOnTerminal) {
-  const Outcome run = on_terminal({"log"});
+  const VxsResult run = on_terminal({"log"});
   EXPECT_EQ(run.exit_code, 0);
   EXPECT_THAT(run.out, HasSubstr("\x1b[33m#11      \x1b[0m"));
 }
@@ -31,11 +31,11 @@ TEST_F(TerminalTest, UsesColoursOnTerminal) {
 constexpr const char* kMarkingPager = "sed 's/^/paged: /'";
 
 TEST_F(TerminalTest, LongOutputGoesThroughThePager) {
-  const Outcome run = on_terminal({"log"}, {{"PAGER", kMarkingPager}});
+  const VxsResult run = on_terminal({"log"}, {{"PAGER", kMarkingPager}});
   EXPECT_EQ(run.exit_code, 0);
   EXPECT_THAT(run.out, testing::StartsWith("paged: "));
   EXPECT_THAT(run.out, HasSubstr("\x1b[33m")) << "the pager must not disable colours";
-  const Outcome preferred =
+  const VxsResult preferred =
       on_terminal({"log"}, {{"PAGER", kMarkingPager}, {"VXS_PAGER", "echo LESS=$LESS"}});
   EXPECT_EQ(preferred.out, "LESS=FRX\r\n");
 }
@@ -61,14 +61,14 @@ TEST_F(TerminalTest, MissingPagerFallsBackToTheTerminal) {
 
 TEST_F(TerminalTest, PagerDoesNotChangeTheExitStatus) {
   EXPECT_EQ(on_terminal({"log"}, {{"PAGER", "false"}}).exit_code, 0) << "pager exits early";
-  const Outcome failed = on_terminal({"blame", "/missing"}, {{"PAGER", kMarkingPager}});
+  const VxsResult failed = on_terminal({"blame", "/missing"}, {{"PAGER", kMarkingPager}});
   EXPECT_EQ(failed.exit_code, 1);
   EXPECT_THAT(failed.out, testing::StartsWith("paged: vxs: "));
 }
 
 TEST_F(TerminalTest, WaitsForThePagerEvenWhenInterrupted) {
   const std::string pager = "cat >/dev/null; kill -INT $PPID; sleep 0.2; echo pager exits";
-  const Outcome run = on_terminal({"log"}, {{"PAGER", pager}});
+  const VxsResult run = on_terminal({"log"}, {{"PAGER", pager}});
   EXPECT_EQ(run.exit_code, 128 + SIGINT);
   EXPECT_EQ(run.out, "pager exits\r\n");
 }
@@ -91,7 +91,7 @@ TEST_F(TerminalTest, GuestEscapeSequencesNeverReachTerminal) {
                                                                      {"diff", "4", "5"},
                                                                      {"at", "5", "ls", "/"},
                                                                      {"blame", "/local"}}) {
-    const Outcome run = on_terminal(arguments, {{"NO_COLOR", "1"}});
+    const VxsResult run = on_terminal(arguments, {{"NO_COLOR", "1"}});
     EXPECT_EQ(run.exit_code, 0) << arguments[0];
     EXPECT_THAT(run.out, Not(HasSubstr("\x1b"))) << arguments[0];
   }

@@ -5,7 +5,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/tree_diff.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/tools/layout_repo.hh"
@@ -25,29 +25,29 @@ class TreeViewTest : public testing::Test {
   std::vector<std::string> names(const TreeView& tree, std::string_view path) {
     const auto node = tree.find(path);
     const auto children = tree.children_in_order(**node);
-    std::vector<std::string> all;
-    for (const auto& child : *children) all.push_back(child.name);
-    return all;
+    std::vector<std::string> result;
+    for (const auto& child : *children) result.push_back(child.name);
+    return result;
   }
 
   std::vector<std::string> changes(const ObjectId& from, const ObjectId& to,
                                    std::string_view path = "/") {
-    std::vector<std::string> all;
-    const auto done = diff_trees(TreeView(*repository_, from), TreeView(*repository_, to), path,
+    std::vector<std::string> result;
+    const auto status = diff_trees(TreeView(*repository_, from), TreeView(*repository_, to), path,
                                  [&](const NodeChange& change) {
                                    std::string text = change.path;
                                    if (change.created) text += " created";
                                    if (change.removed) text += " removed";
-                                   if (change.below_removed) text += " with its parent";
+                                   if (change.parent_removed) text += " with its parent";
                                    if (!change.created && !change.removed) {
                                      if (change.value_changed()) text += " value";
                                      if (change.perms_changed()) text += " perms";
                                    }
-                                   all.push_back(text);
+                                   result.push_back(text);
                                    return true;
                                  });
-    EXPECT_TRUE(done) << done.error().message;
-    return all;
+    EXPECT_TRUE(status) << status.error().message;
+    return result;
   }
 
   support::TempDir dir_;
@@ -84,7 +84,7 @@ TEST_F(TreeViewTest, FindsValuesPermissionsAndCreationOrder) {
 
 TEST_F(TreeViewTest, ReadsEscapedValuesBucketsAndLongNames) {
   test::Model model = small_model();
-  model["/d"].fanned = true;
+  model["/d"].has_buckets = true;
   model["/d/1234"] = {"n\xff", "n0", "5.0", false, false, true};
   model["/d/dir"] = {"", "n0", "6.0", true, false, false};
   model["/d/dir/leaf"] = {"deep", "n0", "6.1", false, false, false};
@@ -102,7 +102,7 @@ TEST_F(TreeViewTest, ReadsEscapedValuesBucketsAndLongNames) {
 
 TEST_F(TreeViewTest, TracesGitPathOfExistingAndMissingNodes) {
   test::Model model = small_model();
-  model["/d"].fanned = true;
+  model["/d"].has_buckets = true;
   const ObjectId root = writer_.write_tree(model);
   open();
   const auto git_path = [&](std::string_view path) {
@@ -140,7 +140,7 @@ TEST_F(TreeViewTest, DiffReportsXenstoreChanges) {
 TEST_F(TreeViewTest, DiffIgnoresBucketsAndLeafToDirectoryConversion) {
   test::Model before = small_model();
   test::Model after = before;
-  after["/"].fanned = true;
+  after["/"].has_buckets = true;
   after["/a"].directory = true;
   const ObjectId from = writer_.write_tree(before);
   const ObjectId to = writer_.write_tree(after);
@@ -150,19 +150,19 @@ TEST_F(TreeViewTest, DiffIgnoresBucketsAndLeafToDirectoryConversion) {
 
 TEST_F(TreeViewTest, DiffReportsCreatedRemovedAndRecreatedNodes) {
   test::Model before = small_model();
-  test::Model gone = before;
-  gone.erase("/d");
-  gone.erase("/d/x");
-  test::Model anew = before;
-  anew["/a"].created = "12.0";
+  test::Model without_subtree = before;
+  without_subtree.erase("/d");
+  without_subtree.erase("/d/x");
+  test::Model with_recreated_node = before;
+  with_recreated_node["/a"].created = "12.0";
   const ObjectId from = writer_.write_tree(before);
-  const ObjectId without = writer_.write_tree(gone);
-  const ObjectId again = writer_.write_tree(anew);
+  const ObjectId removed_root = writer_.write_tree(without_subtree);
+  const ObjectId recreated_root = writer_.write_tree(with_recreated_node);
   open();
-  EXPECT_THAT(changes(from, without), ElementsAre("/d removed", "/d/x removed with its parent"));
-  EXPECT_THAT(changes(without, from), ElementsAre("/d created", "/d/x created"));
-  EXPECT_THAT(changes(from, again), ElementsAre("/a created removed"));
-  EXPECT_THAT(changes(ObjectId{}, without),
+  EXPECT_THAT(changes(from, removed_root), ElementsAre("/d removed", "/d/x removed with its parent"));
+  EXPECT_THAT(changes(removed_root, from), ElementsAre("/d created", "/d/x created"));
+  EXPECT_THAT(changes(from, recreated_root), ElementsAre("/a created removed"));
+  EXPECT_THAT(changes(ObjectId{}, removed_root),
               ElementsAre("/ created", "/a created", "/b created", "@introduceDomain created",
                           "@releaseDomain created"));
 }

@@ -19,48 +19,48 @@ class VxsVmTest : public HistoryFixture {
  protected:
   VxsVmTest() {
     scenario.write("/local/domain/0/name", "Domain-0");                        // 1
-    start(1, "web1");                                                          // 2
+    create_vm(1, "web1");                                                          // 2
     scenario.write("/local/domain/1/data/x", "old", 1);                        // 3
-    by(scenario.write("/local/domain/1/device/vif/0/state", "1"), "xl", 812);  // 4
-    by(scenario.remove("/local/domain/1"), "xl", 812);                         // 5
-    start(1, "db");                                                            // 6
-    start(2, "web1");                                                          // 7
+    set_origin(scenario.write("/local/domain/1/device/vif/0/state", "1"), "xl", 812);  // 4
+    set_origin(scenario.remove("/local/domain/1"), "xl", 812);                         // 5
+    create_vm(1, "db");                                                            // 6
+    create_vm(2, "web1");                                                          // 7
     scenario.write("/local/domain/1/data/x", "other", 1);                      // 8
     scenario.write("/local/domain/2/data/x", "new", 2);                        // 9
-    by(scenario.write("/local/domain/2/device/vif/0/bridge", "xenbr7"), "xenstore-write", 900,
+    set_origin(scenario.write("/local/domain/2/device/vif/0/bridge", "xenbr7"), "xenstore-write", 900,
        "pid=790 command=vif-bridge");                              // 10
     scenario.write("/local/domain/2/device/vif/0/state", "4", 2);  // 11
     flush();
   }
-  void start(DomId domid, const std::string& name) {
-    const std::string home = "/local/domain/" + std::to_string(domid);
+  void create_vm(DomId domid, const std::string& name) {
+    const std::string domain_path = "/local/domain/" + std::to_string(domid);
     const auto perms = scenario.perms({{0, protocol::Access::kNone, 0}});
-    by(scenario.commit({{ChangeKind::kCreate, home, "", perms, false},
-                        {ChangeKind::kCreate, home + "/name", name, perms, false}},
+    set_origin(scenario.commit({{ChangeKind::kCreate, domain_path, "", perms, false},
+                        {ChangeKind::kCreate, domain_path + "/name", name, perms, false}},
                        CommitKind::kTransaction),
        "xl", 812);
   }
-  static void by(OwnedRecord& record, std::string_view command, int pid,
+  static void set_origin(OwnedRecord& record, std::string_view command, int pid,
                  std::string_view started_by = {}) {
     record.commit.origin.pid = pid;
     record.commit.origin.command = command;
     record.commit.origin.started_by = started_by;
   }
-  test::Outcome vxs(std::vector<std::string> arguments) {
+  test::VxsResult vxs(std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), {"--repository", repository});
     return test::run_vxs(arguments);
   }
   /// Runs `vxs log` with `arguments` and returns the sequence numbers that it prints.
   std::vector<Seq> seqs(std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), "log");
-    const test::Outcome run = vxs(arguments);
+    const test::VxsResult run = vxs(arguments);
     EXPECT_TRUE(run.exit_code == 0 || run.exit_code == 1) << run.err;
-    std::vector<Seq> found;
-    for (const std::string& line : lines(run.out)) found.push_back(std::stoul(line));
-    return found;
+    std::vector<Seq> result;
+    for (const std::string& line : lines(run.out)) result.push_back(std::stoul(line));
+    return result;
   }
-  std::string value(const std::string& path, const std::string& moment = "now") {
-    const test::Outcome run = vxs({"at", moment, "read", path});
+  std::string value(const std::string& path, const std::string& revision = "now") {
+    const test::VxsResult run = vxs({"at", revision, "read", path});
     return run.exit_code == 0 ? run.out : run.err;
   }
 };
@@ -91,14 +91,14 @@ TEST_F(VxsVmTest, SeparatesInstancesWithSameNameOrDomid) {
 
 TEST_F(VxsVmTest, DestroyedVmDoesNotResolveToReusedDomid) {
   scenario.remove("/local/domain/2");  // 12
-  start(2, "other");                   // 13
+  create_vm(2, "other");                   // 13
   flush();
   EXPECT_EQ(value("web1:name", "11"), "web1\n");
   EXPECT_THAT(value("web1:name"), HasSubstr("web1:name does not exist at revision now"));
   EXPECT_EQ(value("dom2:name"), "other\n");
   EXPECT_THAT(vxs({"blame", "web1:name"}).err, HasSubstr("web1:name: path does not exist"));
   EXPECT_THAT(vxs({"path", "web1:name"}).err, HasSubstr("web1:name: the VM does not exist"));
-  const test::Outcome diff = vxs({"diff", "11", "now", "web1:name"});
+  const test::VxsResult diff = vxs({"diff", "11", "now", "web1:name"});
   EXPECT_THAT(diff.out, HasSubstr("web1"));
   EXPECT_THAT(diff.out, Not(HasSubstr("other")));
   EXPECT_THAT(vxs({"quota", "web1"}).err, HasSubstr("web1: the VM no longer exists"));
@@ -106,23 +106,23 @@ TEST_F(VxsVmTest, DestroyedVmDoesNotResolveToReusedDomid) {
 
 TEST_F(VxsVmTest, TopCountsInstancesSeparatelyAndHonoursRange) {
   Seq before = 0;
-  for (const Incarnation life : {5U, 7U}) {
-    start(3, "life" + std::to_string(life));
+  for (const Incarnation incarnation : {5U, 7U}) {
+    create_vm(3, "life" + std::to_string(incarnation));
     scenario.state(
-        store::DomainIntroduced{.domid = 3, .incarnation = life, .connection = life, .handle = {}});
+        store::DomainIntroduced{.domid = 3, .incarnation = incarnation, .connection = incarnation, .handle = {}});
     before = scenario.last_seq();
-    for (Incarnation i = 0; i < 10 * life; ++i) {
-      scenario.write("/local/domain/3/x", std::to_string(i), 3).commit.origin.incarnation = life;
+    for (Incarnation i = 0; i < 10 * incarnation; ++i) {
+      scenario.write("/local/domain/3/x", std::to_string(i), 3).commit.origin.incarnation = incarnation;
     }
     scenario.remove("/local/domain/3");
     scenario.state(store::DomainGone{3});
   }
   flush();
-  const std::string all = vxs({"--json", "top"}).out;
+  const std::string output = vxs({"--json", "top"}).out;
   EXPECT_THAT(
-      all, HasSubstr(R"-("author":"life5 (dom3)","path":"/local/domain/3/x","change_count":50,)-"));
+      output, HasSubstr(R"-("author":"life5 (dom3)","path":"/local/domain/3/x","change_count":50,)-"));
   EXPECT_THAT(
-      all, HasSubstr(R"-("author":"life7 (dom3)","path":"/local/domain/3/x","change_count":70,)-"));
+      output, HasSubstr(R"-("author":"life7 (dom3)","path":"/local/domain/3/x","change_count":70,)-"));
   EXPECT_THAT(
       vxs({"top", "--since", std::to_string(before + 10), "--until", std::to_string(before + 40)})
           .out,
@@ -130,9 +130,9 @@ TEST_F(VxsVmTest, TopCountsInstancesSeparatelyAndHonoursRange) {
 }
 
 TEST_F(VxsVmTest, VmWithChangedUuidIsFoundByEitherUuid) {
-  const std::string temporary = "a1000000-0000-0000-0000-000000000000";
-  const std::string final = "A2000000-0000-0000-0000-000000000000";
-  start(3, "moved");
+  const std::string temporary_uuid = "a1000000-0000-0000-0000-000000000000";
+  const std::string final_uuid = "A2000000-0000-0000-0000-000000000000";
+  create_vm(3, "moved");
   scenario.state(
       store::DomainIntroduced{.domid = 3, .incarnation = 9, .connection = 9, .handle = {0xa1}});
   scenario.state(store::DomainKnown{.domid = 3, .incarnation = 9, .handle = {0xa2}});
@@ -141,7 +141,7 @@ TEST_F(VxsVmTest, VmWithChangedUuidIsFoundByEitherUuid) {
     const std::string listed = vxs({"vms", "moved"}).out;
     EXPECT_EQ(listed.find("moved (dom3)"), listed.rfind("moved (dom3)")) << listed;
     EXPECT_THAT(listed, HasSubstr("moved (dom3)"));
-    for (const std::string& uuid : {temporary, final}) {
+    for (const std::string& uuid : {temporary_uuid, final_uuid}) {
       EXPECT_EQ(vxs({"vms", uuid}).out, listed);
       EXPECT_THAT(vxs({"why", uuid}).out, HasSubstr("moved"));
       EXPECT_THAT(seqs({"--vm", uuid, "--op", "uuid-changed"}), ElementsAre(14));
@@ -150,38 +150,38 @@ TEST_F(VxsVmTest, VmWithChangedUuidIsFoundByEitherUuid) {
   expect_found();
   scenario.remove("/local/domain/3");
   scenario.state(store::DomainGone{3});
-  start(3, "successor");
+  create_vm(3, "successor");
   flush();
   expect_found();
   EXPECT_EQ(vxs({"why", "a3000000-0000-0000-0000-000000000000"}).exit_code, 1);
 }
 
 TEST_F(VxsVmTest, DistinguishesNamesWithLongCommonPrefix) {
-  const std::string same(40, 'v');  // Commit messages truncate names this long.
-  start(3, same + "-one");          // 12
-  start(4, same + "-two");          // 13
+  const std::string prefix(40, 'v');  // Commit messages truncate names this long.
+  create_vm(3, prefix + "-one");          // 12
+  create_vm(4, prefix + "-two");          // 13
   flush();
-  EXPECT_EQ(value(same + "-one:name"), same + "-one\n");
-  EXPECT_EQ(value(same + "-two:name"), same + "-two\n");
-  EXPECT_THAT(value(same + "-three:name"), HasSubstr("cannot find VM"));
+  EXPECT_EQ(value(prefix + "-one:name"), prefix + "-one\n");
+  EXPECT_EQ(value(prefix + "-two:name"), prefix + "-two\n");
+  EXPECT_THAT(value(prefix + "-three:name"), HasSubstr("cannot find VM"));
   scenario.remove("/local/domain/3");  // 14
   flush();
-  EXPECT_THAT(value(same + "-one:name"), HasSubstr("does not exist at revision"));
-  EXPECT_THAT(seqs({"--domain", same + "-two"}), ElementsAre());
-  EXPECT_THAT(seqs({same + "-one:"}), ElementsAre(14, 12));
+  EXPECT_THAT(value(prefix + "-one:name"), HasSubstr("does not exist at revision"));
+  EXPECT_THAT(seqs({"--domain", prefix + "-two"}), ElementsAre());
+  EXPECT_THAT(seqs({prefix + "-one:"}), ElementsAre(14, 12));
 }
 
 TEST_F(VxsVmTest, WhyEscapesGuestControlCharacters) {
   const std::string forged = "9\nall-is\twell";
   scenario.write("/local/domain/2/device/vif/0/state", forged, 2);
   flush();
-  const test::Outcome run = vxs({"why", "web1", "vif"});
+  const test::VxsResult run = vxs({"why", "web1", "vif"});
   EXPECT_THAT(run.out, HasSubstr("9\\nall-is\\twell")) << run.err;
   EXPECT_THAT(run.out, Not(HasSubstr("\nall-is")));
 }
 
 TEST_F(VxsVmTest, WhyFindsVmCreatedInSquashedCommit) {
-  writer->note_lag(600'000);
+  writer->set_lag(600'000);
   constexpr DomId kToolstack = 7;  // Not dom0, whose changes are not squashed immediately.
   scenario.write("/a", "1", kToolstack);
   scenario.write("/local/domain/3/name", "folded", kToolstack);
@@ -195,7 +195,7 @@ TEST_F(VxsVmTest, WhyFindsVmCreatedInSquashedCommit) {
 TEST_F(VxsVmTest, WhyAcceptsUnconnectedOptionalDevice) {
   scenario.write("/local/domain/2/device/vkbd/0/state", "1");
   flush();
-  const test::Outcome run = vxs({"why", "web1", "vkbd"});
+  const test::VxsResult run = vxs({"why", "web1", "vkbd"});
   EXPECT_THAT(run.out, HasSubstr("the guest can start without it")) << run.err;
   EXPECT_EQ(run.exit_code, 0);
 }
@@ -217,8 +217,8 @@ TEST_F(VxsVmTest, LogFiltersByAuthorOperationValueAndPath) {
 }
 
 TEST_F(VxsVmTest, LogAttributesOnlyXenstoreClientsToParentProcess) {
-  by(scenario.write("/a", "1"), "xl", 901, "pid=700 command=bash");  // 12
-  by(scenario.write("/a", "2"), "xenstore-write", 902,
+  set_origin(scenario.write("/a", "1"), "xl", 901, "pid=700 command=bash");  // 12
+  set_origin(scenario.write("/a", "2"), "xenstore-write", 902,
      "unit=command=xl.service pid=700 command=bash");  // 13
   flush();
   EXPECT_THAT(seqs({"--by", "bash"}), ElementsAre(13));
@@ -229,13 +229,13 @@ TEST_F(VxsVmTest, LogAttributesOnlyXenstoreClientsToParentProcess) {
 
 TEST_F(VxsVmTest, LogFindsValueTruncatedInCommitMessage) {
   scenario.write("/tool/long", std::string(100, 'a') + "needle");
-  std::vector<OwnedChange> many;
+  std::vector<OwnedChange> changes;
   for (int i = 0; i < 100; ++i) {
-    many.push_back({ChangeKind::kCreate, "/many" + std::to_string(i),
+    changes.push_back({ChangeKind::kCreate, "/many" + std::to_string(i),
                     i == 99 ? "hay needle" : "hay",
                     scenario.perms({{0, protocol::Access::kNone, 0}}), false});
   }
-  scenario.commit(std::move(many), CommitKind::kTransaction);
+  scenario.commit(std::move(changes), CommitKind::kTransaction);
   flush();
   EXPECT_THAT(seqs({"--value", "needle"}), ElementsAre(13, 12));
 }
@@ -279,7 +279,7 @@ TEST_F(VxsVmTest, LogListsTheKeysOfSmallCommitsAndMarksErrors) {
   const std::string message = "/etc/xen/scripts/vif-bridge failed: could not find bridge vmnet7";
   const auto perms = scenario.perms({{0, protocol::Access::kNone, 0}});
   scenario.write(backend + "state", "2");
-  by(scenario.commit({{ChangeKind::kCreate, backend + "hotplug-error", message, perms, false},
+  set_origin(scenario.commit({{ChangeKind::kCreate, backend + "hotplug-error", message, perms, false},
                       {ChangeKind::kCreate, backend + "hotplug-status", "error", perms, false}},
                      CommitKind::kTransaction),
      "xenstore-write", 901, "pid=791 command=vif-bridge");

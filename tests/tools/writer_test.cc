@@ -8,7 +8,7 @@
 
 #include "store/history_reader/change_log.hh"
 #include "store/history_reader/check.hh"
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/path_trace.hh"
 #include "store/history_reader/requests.hh"
 #include "store/history_reader/tree_view.hh"
@@ -22,7 +22,7 @@ namespace reader = store::reader;
 /// Maps each path to its value, its permissions and its children in creation order.
 using Image = std::map<std::string, std::string>;
 
-Image image_of_model(const store::Tree& tree) {
+Image model_image(const store::Tree& tree) {
   Image image;
   tree.walk([&](std::string_view path, const store::Node& node) {
     const auto entries = node.perms()->entries();
@@ -36,7 +36,7 @@ Image image_of_model(const store::Tree& tree) {
   return image;
 }
 
-Image image_of_history(const reader::TreeView& tree) {
+Image history_image(const reader::TreeView& tree) {
   Image image;
   std::vector<std::pair<std::string, reader::HistoryNode>> stack{{"/", **tree.find("/")}};
   while (!stack.empty()) {
@@ -54,19 +54,19 @@ Image image_of_history(const reader::TreeView& tree) {
   return image;
 }
 
-class ReaderOfWriterTest : public HistoryFixture {
+class WriterRoundTripTest : public HistoryFixture {
  protected:
   void write_random(int steps) {
     std::mt19937_64 random(7);
     for (int i = 0; i < steps; ++i) {
       scenario.random_step(random);
-      if (keep_images) images[scenario.last_seq()] = image_of_model(scenario.tree());
+      if (record_images) images[scenario.last_seq()] = model_image(scenario.tree());
       if (random() % 40 == 0) flush();
     }
     flush();
   }
 
-  bool keep_images = false;
+  bool record_images = false;
   std::map<Seq, Image> images;  ///< Filled only if `record_images` is set.
 
   /// Returns the commit IDs that stock Git lists for `git_path`, excluding split commits.
@@ -78,7 +78,7 @@ class ReaderOfWriterTest : public HistoryFixture {
 };
 
 // After the clock steps back, committer times stay at their previous maximum until it catches up.
-TEST_F(ReaderOfWriterTest, Bug_ResolvesTimesAfterClockStepsBack) {
+TEST_F(WriterRoundTripTest, Bug_ResolvesTimesAfterClockStepsBack) {
   constexpr std::int64_t kStart = 1'800'000'000;
   constexpr std::int64_t kMinute = 60;
   // The changes are one minute apart, except that the third is an hour ahead and the sixth is in
@@ -94,11 +94,11 @@ TEST_F(ReaderOfWriterTest, Bug_ResolvesTimesAfterClockStepsBack) {
     scenario.write("/a", std::to_string(scenario.last_seq() + 1)).commit.time_us = time * 1'000'000;
   }
   flush();
-  const auto opened = *reader::Repository::open(repository);
+  const auto repo = *reader::Repository::open(repository);
   const auto seq_at = [&](std::int64_t time) {
-    const auto id = reader::resolve_moment(
-        opened, {reader::Moment::Kind::kTime, 0, time * 1'000'000, time * 1'000'000 + 999'999, ""});
-    return id ? reader::read_commit(opened, *id)->seq() : 0;
+    const auto id = reader::resolve_revision(
+        repo, {reader::Revision::Kind::kTime, 0, time * 1'000'000, time * 1'000'000 + 999'999, ""});
+    return id ? reader::read_commit(repo, *id)->seq() : 0;
   };
   EXPECT_EQ(seq_at(kStart + 6 * kMinute), 7U);
   EXPECT_EQ(seq_at(kStart + 5 * kMinute), 5U);
@@ -107,32 +107,32 @@ TEST_F(ReaderOfWriterTest, Bug_ResolvesTimesAfterClockStepsBack) {
   std::vector<Seq> since;
   reader::LogFilter filter;
   filter.since_us = (kStart + 3 * kMinute) * 1'000'000;
-  const auto done = reader::walk_log(opened, *opened.main_head(), filter, [&](const auto& entry) {
+  const auto status = reader::walk_log(repo, *repo.main_head(), filter, [&](const auto& entry) {
     since.push_back(entry.commit.seq());
     return true;
   });
-  ASSERT_TRUE(done);
+  ASSERT_TRUE(status);
   EXPECT_EQ(since, (std::vector<Seq>{7, 5, 4, 3}));
 }
 
 // There are four records per second, as during a VM start.
-TEST_F(ReaderOfWriterTest, DistinguishesTimesWithinOneSecond) {
+TEST_F(WriterRoundTripTest, DistinguishesTimesWithinOneSecond) {
   for (int i = 0; i < 12; ++i) scenario.write("/a", std::to_string(i));
   flush();
-  const auto opened = *reader::Repository::open(repository);
+  const auto repo = *reader::Repository::open(repository);
   const std::int64_t second = scenario.records().front().commit.time_us / 1'000'000;
-  const auto moment = [](std::int64_t time_us) {
-    return *reader::parse_moment(reader::format_utc_time(time_us));
+  const auto revision = [](std::int64_t time_us) {
+    return *reader::parse_simple_revision(reader::format_utc_time(time_us));
   };
   for (const OwnedRecord& record : scenario.records()) {
-    const auto id = reader::resolve_moment(opened, moment(record.commit.time_us));
+    const auto id = reader::resolve_revision(repo, revision(record.commit.time_us));
     ASSERT_TRUE(id) << id.error().message;
-    const auto commit = *reader::read_commit(opened, *id);
+    const auto commit = *reader::read_commit(repo, *id);
     // A time without a fraction covers the whole second.
-    const bool is_whole = record.commit.time_us % 1'000'000 == 0;
+    const bool is_whole_second = record.commit.time_us % 1'000'000 == 0;
     EXPECT_EQ(commit.seq(),
-              is_whole ? std::min<Seq>(record.commit.seq + 3, 12) : record.commit.seq);
-    if (!is_whole) {
+              is_whole_second ? std::min<Seq>(record.commit.seq + 3, 12) : record.commit.seq);
+    if (!is_whole_second) {
       EXPECT_EQ(commit.time_us, record.commit.time_us);
     }
   }
@@ -140,16 +140,16 @@ TEST_F(ReaderOfWriterTest, DistinguishesTimesWithinOneSecond) {
   reader::LogFilter filter;
   filter.since_us = (second + 1) * 1'000'000 + 250'000;
   filter.until_us = (second + 1) * 1'000'000 + 750'000;
-  const auto done = reader::walk_log(opened, *opened.main_head(), filter, [&](const auto& entry) {
+  const auto status = reader::walk_log(repo, *repo.main_head(), filter, [&](const auto& entry) {
     found.push_back(entry.commit.time_us % 1'000'000);
     return true;
   });
-  ASSERT_TRUE(done);
+  ASSERT_TRUE(status);
   EXPECT_EQ(found, (std::vector<std::int64_t>{750'000, 500'000, 250'000}));
 }
 
 // Regression test: a revision inside a gap silently resolved to the tree before the gap.
-TEST_F(ReaderOfWriterTest, Bug_RevisionInsideGapIsNotFound) {
+TEST_F(WriterRoundTripTest, Bug_RevisionInsideGapIsNotFound) {
   for (int i = 0; i < 3; ++i) scenario.write("/a", std::to_string(i));
   flush();
   const Seq before = scenario.last_seq();
@@ -159,44 +159,44 @@ TEST_F(ReaderOfWriterTest, Bug_RevisionInsideGapIsNotFound) {
   ASSERT_TRUE(writer->add_snapshot(scenario.tree(), after, 1'700'000'100'000'000, before + 1, after,
                                    after - before, "disk full"));
   flush();
-  const auto opened = *reader::Repository::open(repository);
-  const auto at = [&](Seq seq) {
-    return reader::resolve_moment(opened, {reader::Moment::Kind::kSeq, seq, 0, 0, ""});
+  const auto repo = *reader::Repository::open(repository);
+  const auto resolve_seq = [&](Seq seq) {
+    return reader::resolve_revision(repo, {reader::Revision::Kind::kSeq, seq, 0, 0, ""});
   };
-  EXPECT_TRUE(at(before));
-  EXPECT_TRUE(at(after));
-  const auto within = at(before + 1);
-  ASSERT_FALSE(within);
-  EXPECT_EQ(within.error().kind, reader::ReadError::Kind::kNotFound);
-  EXPECT_NE(within.error().message.find("vxs show " + std::to_string(after)), std::string::npos)
-      << within.error().message;
+  EXPECT_TRUE(resolve_seq(before));
+  EXPECT_TRUE(resolve_seq(after));
+  const auto inside_gap = resolve_seq(before + 1);
+  ASSERT_FALSE(inside_gap);
+  EXPECT_EQ(inside_gap.error().kind, reader::ReadError::Kind::kNotFound);
+  EXPECT_NE(inside_gap.error().message.find("vxs show " + std::to_string(after)), std::string::npos)
+      << inside_gap.error().message;
 }
 
-TEST_F(ReaderOfWriterTest, EveryRevisionMatchesModel) {
-  keep_images = true;
+TEST_F(WriterRoundTripTest, EveryRevisionMatchesModel) {
+  record_images = true;
   write_random(300);
-  const auto opened = reader::Repository::open(repository);
-  ASSERT_TRUE(opened) << opened.error().message;
+  const auto repo = reader::Repository::open(repository);
+  ASSERT_TRUE(repo) << repo.error().message;
   std::size_t compared = 0;
   for (const auto& [seq, image] : images) {
-    reader::Moment moment;
-    moment.kind = reader::Moment::Kind::kSeq;
-    moment.seq = seq;
-    const auto commit = reader::resolve_moment(*opened, moment);
+    reader::Revision revision;
+    revision.kind = reader::Revision::Kind::kSeq;
+    revision.seq = seq;
+    const auto commit = reader::resolve_revision(*repo, revision);
     if (!commit) continue;  // Before the first commit, or a conflict after the last.
-    const auto head = reader::read_commit_head(*opened, *commit);
-    ASSERT_EQ(image_of_history(reader::TreeView(*opened, head->tree)), image) << seq;
+    const auto head = reader::read_commit_head(*repo, *commit);
+    ASSERT_EQ(history_image(reader::TreeView(*repo, head->tree)), image) << seq;
     ++compared;
   }
   EXPECT_GT(compared, 280u);
 }
 
-TEST_F(ReaderOfWriterTest, PathLogMatchesGitPlusPermissionChanges) {
+TEST_F(WriterRoundTripTest, PathLogMatchesGitPlusPermissionChanges) {
   write_random(600);
-  const auto opened = reader::Repository::open(repository);
-  ASSERT_TRUE(opened);
-  const auto head = opened->main_head();
-  const auto tree = reader::read_commit_head(*opened, *head)->tree;
+  const auto repo = reader::Repository::open(repository);
+  ASSERT_TRUE(repo);
+  const auto head = repo->main_head();
+  const auto tree = reader::read_commit_head(*repo, *head)->tree;
   std::set<std::string> paths;
   for (const auto& record : scenario.records()) {
     if (record.kind != OwnedRecord::Kind::kCommit) continue;
@@ -209,60 +209,60 @@ TEST_F(ReaderOfWriterTest, PathLogMatchesGitPlusPermissionChanges) {
   for (const std::string& path : paths) {
     if (path == "/") continue;
     const std::string git_path =
-        reader::trace_path(*opened, reader::TracedPath(path), tree)->git_path;
-    std::vector<std::string> ours;
-    std::vector<std::string> by_content;
-    const auto theirs = git_log(git_path);
-    const auto done = reader::walk_log(*opened, *head, {path, {}, 0, {}}, [&](const auto& entry) {
+        reader::trace_path(*repo, reader::TracedPath(path), tree)->git_path;
+    std::vector<std::string> reader_commits;
+    std::vector<std::string> common_commits;
+    const auto git_commits = git_log(git_path);
+    const auto status = reader::walk_log(*repo, *head, {path, {}, 0, {}}, [&](const auto& entry) {
       const std::string id = entry.commit.id.hex();
-      ours.push_back(id);
-      if (std::find(theirs.begin(), theirs.end(), id) != theirs.end()) {
-        by_content.push_back(id);
+      reader_commits.push_back(id);
+      if (std::find(git_commits.begin(), git_commits.end(), id) != git_commits.end()) {
+        common_commits.push_back(id);
         return true;
       }
       const auto requests = reader::requests_of(entry.commit).requests;
       EXPECT_TRUE(std::any_of(requests.begin(), requests.end(),
-                              [&](const auto& each) { return each.path == path; }))
+                              [&](const auto& request) { return request.path == path; }))
           << path << ' ' << entry.commit.subject;
       return true;
     });
-    ASSERT_TRUE(done) << done.error().message;
-    auto sorted_theirs = theirs;
-    std::sort(sorted_theirs.begin(), sorted_theirs.end());
-    std::sort(by_content.begin(), by_content.end());
-    EXPECT_EQ(by_content, sorted_theirs) << path << " at " << git_path;
-    EXPECT_EQ(std::set<std::string>(ours.begin(), ours.end()).size(), ours.size()) << path;
-    compared += ours.size();
+    ASSERT_TRUE(status) << status.error().message;
+    auto sorted_git_commits = git_commits;
+    std::sort(sorted_git_commits.begin(), sorted_git_commits.end());
+    std::sort(common_commits.begin(), common_commits.end());
+    EXPECT_EQ(common_commits, sorted_git_commits) << path << " at " << git_path;
+    EXPECT_EQ(std::set<std::string>(reader_commits.begin(), reader_commits.end()).size(), reader_commits.size()) << path;
+    compared += reader_commits.size();
   }
   EXPECT_GT(compared, 100u);
 }
 
-TEST_F(ReaderOfWriterTest, FsckFindsNoProblems) {
+TEST_F(WriterRoundTripTest, FsckFindsNoProblems) {
   write_random(500);
-  const auto opened = reader::Repository::open(repository);
-  ASSERT_TRUE(opened);
+  const auto repo = reader::Repository::open(repository);
+  ASSERT_TRUE(repo);
   const auto counts = reader::check_history(
-      *opened, [](const reader::Finding& finding) { ADD_FAILURE() << finding.what; });
+      *repo, [](const reader::Finding& finding) { ADD_FAILURE() << finding.message; });
   EXPECT_GT(counts.commits, 300u);
-  EXPECT_GT(counts.failed, 0u);
+  EXPECT_GT(counts.conflicts, 0u);
 }
 
-TEST_F(ReaderOfWriterTest, LogFollowsChildrenAcrossBucketSplit) {
+TEST_F(WriterRoundTripTest, LogFollowsChildrenAcrossBucketSplit) {
   for (int i = 0; i < 520; ++i) scenario.write("/many/n" + std::to_string(i), "v");
   scenario.write("/many/n3", "again");
   flush();
-  const auto opened = reader::Repository::open(repository);
-  ASSERT_TRUE(opened);
+  const auto repo = reader::Repository::open(repository);
+  ASSERT_TRUE(repo);
   std::vector<Seq> seqs;
-  const auto done = reader::walk_log(*opened, *opened->main_head(), {"/many/n3", {}, 0, {}},
+  const auto status = reader::walk_log(*repo, *repo->main_head(), {"/many/n3", {}, 0, {}},
                                      [&](const auto& entry) {
                                        seqs.push_back(entry.commit.seq());
                                        return true;
                                      });
-  ASSERT_TRUE(done);
+  ASSERT_TRUE(status);
   EXPECT_EQ(seqs, (std::vector<Seq>{521, 4}));
-  const reader::TreeView tree(*opened,
-                              reader::read_commit_head(*opened, *opened->main_head())->tree);
+  const reader::TreeView tree(*repo,
+                              reader::read_commit_head(*repo, *repo->main_head())->tree);
   EXPECT_EQ(tree.children_in_order(**tree.find("/many"))->size(), 520u);
 }
 

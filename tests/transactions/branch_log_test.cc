@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "protocol/wire.hh"
-#include "transactions/answer_hash.hh"
+#include "transactions/reply_hash.hh"
 
 namespace vxs::transactions {
 namespace {
@@ -32,27 +32,27 @@ bool same(const BranchLogEntry& a, const BranchLogEntry& b) {
   const Operation& x = a.operation;
   const Operation& y = b.operation;
   return a.tx_id == b.tx_id && a.kind == b.kind && a.poisoned == b.poisoned &&
-         a.ancestor_length == b.ancestor_length && a.answer == b.answer && x.kind == y.kind &&
+         a.ancestor_length == b.ancestor_length && a.reply_hash == b.reply_hash && x.kind == y.kind &&
          x.path == y.path && x.value == y.value && x.perms == y.perms && x.offset == y.offset &&
-         x.names_room == y.names_room;
+         x.names_capacity == y.names_capacity;
 }
 
 class BranchLogTest : public testing::Test {
  protected:
-  store::PermRef list(const std::vector<PermEntry>& entries) { return table_.intern(entries); }
-  BranchLogEntry write(TxId id, std::string_view path, std::string_view value) {
+  store::PermRef intern_perms(const std::vector<PermEntry>& entries) { return table_.intern(entries); }
+  BranchLogEntry write_entry(TxId id, std::string_view path, std::string_view value) {
     return {.tx_id = id,
             .kind = Kind::kExecuted,
             .operation = {.kind = OperationKind::kWrite, .path = path, .value = value, .perms = {}},
             .ancestor_length = 1,
-            .answer = 0x1122334455667788};
+            .reply_hash = 0x1122334455667788};
   }
-  std::string_view wrong(std::string bytes) {
+  std::string_view decode_error(std::string bytes) {
     std::string_view rest = bytes;
-    const auto entry = take_entry(rest, table_);
+    const auto entry = decode_entry(rest, table_);
     if (entry) return "no error";
     EXPECT_EQ(rest.size(), bytes.size());
-    return entry.error().what;
+    return entry.error().reason;
   }
 
   store::PermTable table_;
@@ -65,7 +65,7 @@ BranchLogEntry random_entry(std::mt19937_64& random, store::PermTable& table,
   entry.tx_id = static_cast<TxId>(1 + random() % 5);
   entry.kind = static_cast<Kind>(2 + random() % 3);
   entry.poisoned = entry.kind == Kind::kNotRun || random() % 4 == 0;
-  entry.answer = random();
+  entry.reply_hash = random();
   Operation& operation = entry.operation;
   operation.kind = static_cast<OperationKind>(random() % 8);
   strings.push_back("/" + std::string(random() % 30, 'p'));
@@ -88,12 +88,12 @@ BranchLogEntry random_entry(std::mt19937_64& random, store::PermTable& table,
   }
   if (operation.kind == OperationKind::kDirectoryPart) {
     operation.offset = random() % 2 == 0 ? random() : random() % 100;
-    operation.names_room = random() % (kMaxReply + 1);
+    operation.names_capacity = random() % (kMaxReply + 1);
   }
   return entry;
 }
 
-TEST(AnswerHash, MatchesSipHash24TestVectors) {
+TEST(ReplyHash, MatchesSipHash24TestVectors) {
   // Test vectors from the SipHash authors. The key is 00 01 … 0f, and the message is 00 01 … up to
   // the given length.
   const HashKey key{.low = 0x0706050403020100, .high = 0x0f0e0d0c0b0a0908};
@@ -107,31 +107,31 @@ TEST(AnswerHash, MatchesSipHash24TestVectors) {
   }
 }
 
-TEST(AnswerHash, DistinguishesRepliesButIgnoresDirectoryPartGeneration) {
+TEST(ReplyHash, DistinguishesRepliesButIgnoresDirectoryPartGeneration) {
   const HashKey key{1, 2};
-  const auto hash = [&](OperationKind kind, const Answer& answer) {
-    return hash_answer(key, kind, answer);
+  const auto hash = [&](OperationKind kind, const OperationReply& reply) {
+    return hash_reply(key, kind, reply);
   };
   const auto read = OperationKind::kRead;
-  const Answer value{.ok = true, .data = "ENOENT"};
-  const Answer failure{.ok = false, .error = protocol::Error::kNoent, .data = {}};
+  const OperationReply value{.ok = true, .data = "ENOENT"};
+  const OperationReply failure{.ok = false, .error = protocol::Error::kNoent, .data = {}};
   EXPECT_NE(hash(read, value), hash(read, failure));
   EXPECT_NE(hash(read, failure),
-            hash(read, Answer{.ok = false, .error = protocol::Error::kAcces, .data = {}}));
+            hash(read, OperationReply{.ok = false, .error = protocol::Error::kAcces, .data = {}}));
   EXPECT_NE(hash(read, value),
-            hash(read, Answer{.ok = true, .data = std::string_view("ENOENT\0", 7)}));
-  EXPECT_NE(hash(read, value), hash_answer(HashKey{1, 3}, read, value));
+            hash(read, OperationReply{.ok = true, .data = std::string_view("ENOENT\0", 7)}));
+  EXPECT_NE(hash(read, value), hash_reply(HashKey{1, 3}, read, value));
 
   const auto part = OperationKind::kDirectoryPart;
-  const Answer early{.ok = true, .data = std::string_view("9\0a\0", 4), .generation_length = 2};
-  const Answer late{.ok = true, .data = std::string_view("10\0a\0", 5), .generation_length = 3};
-  const Answer other{.ok = true, .data = std::string_view("9\0b\0", 4), .generation_length = 2};
+  const OperationReply early{.ok = true, .data = std::string_view("9\0a\0", 4), .generation_length = 2};
+  const OperationReply late{.ok = true, .data = std::string_view("10\0a\0", 5), .generation_length = 3};
+  const OperationReply other{.ok = true, .data = std::string_view("9\0b\0", 4), .generation_length = 2};
   EXPECT_EQ(hash(part, early), hash(part, late));
   EXPECT_NE(hash(part, early), hash(part, other));
 }
 
 TEST_F(BranchLogTest, EncodesExpectedBytes) {
-  EXPECT_EQ(encoded(write(7, "/a/b", "hi")), std::string("\x2e\0\0\0"
+  EXPECT_EQ(encoded(write_entry(7, "/a/b", "hi")), std::string("\x2e\0\0\0"
                                                          "\x07\0\0\0"
                                                          "\x02\0\x04\0"
                                                          "\x01\0"
@@ -158,9 +158,9 @@ TEST_F(BranchLogTest, RandomEntriesRoundTrip) {
     const BranchLogEntry entry = random_entry(random, table_, strings);
     const std::string bytes = encoded(entry) + "more";
     std::string_view rest = bytes;
-    const auto back = take_entry(rest, table_);
-    ASSERT_TRUE(back.has_value()) << back.error().what;
-    ASSERT_TRUE(same(*back, entry));
+    const auto decoded = decode_entry(rest, table_);
+    ASSERT_TRUE(decoded.has_value()) << decoded.error().reason;
+    ASSERT_TRUE(same(*decoded, entry));
     ASSERT_EQ(rest, "more");
   }
 }
@@ -170,10 +170,10 @@ TEST_F(BranchLogTest, ReturnsOnlyOpenTransactions) {
   const auto add = [&](const BranchLogEntry& entry) { bytes += encoded(entry); };
   add({.tx_id = 3, .kind = Kind::kStarted});
   add({.tx_id = 2, .kind = Kind::kStarted});
-  add(write(2, "/of2", "x"));
-  add(write(3, "/of3", "x"));
+  add(write_entry(2, "/of2", "x"));
+  add(write_entry(3, "/of3", "x"));
   add({.tx_id = 9, .kind = Kind::kStarted});
-  add(write(2, "/of2/again", "x"));
+  add(write_entry(2, "/of2/again", "x"));
   add({.tx_id = 3, .kind = Kind::kEnded});
   add({.tx_id = 3, .kind = Kind::kStarted});
   const auto open = read_branch_log(bytes, table_);
@@ -192,52 +192,52 @@ TEST_F(BranchLogTest, ReturnsOnlyOpenTransactions) {
 TEST_F(BranchLogTest, ReportsInconsistentEntrySequences) {
   const std::string started = encoded({.tx_id = 1, .kind = Kind::kStarted});
   const std::string ended = encoded({.tx_id = 1, .kind = Kind::kEnded});
-  const std::string one = encoded(write(1, "/a", "x"));
-  const std::string other = encoded(write(2, "/a", "x"));
-  for (const std::string& tail : {started, other, ended + ended, ended + one, one.substr(1)}) {
+  const std::string tx1_write = encoded(write_entry(1, "/a", "x"));
+  const std::string other = encoded(write_entry(2, "/a", "x"));
+  for (const std::string& tail : {started, other, ended + ended, ended + tx1_write, tx1_write.substr(1)}) {
     const auto open = read_branch_log(started + tail, table_);
     ASSERT_FALSE(open.has_value());
     EXPECT_GE(open.error().offset, started.size());
-    EXPECT_FALSE(open.error().what.empty());
+    EXPECT_FALSE(open.error().reason.empty());
   }
 }
 
 TEST_F(BranchLogTest, RejectsInvalidFields) {
-  const std::string good = encoded(write(1, "/a/b", "hi"));
-  ASSERT_EQ(wrong(good), "no error");
-  const auto with = [&](std::size_t at, char byte) {
+  const std::string good = encoded(write_entry(1, "/a/b", "hi"));
+  ASSERT_EQ(decode_error(good), "no error");
+  const auto error_with_byte = [&](std::size_t offset, char byte) {
     std::string bytes = good;
-    bytes[at] = byte;
-    return wrong(bytes);
+    bytes[offset] = byte;
+    return decode_error(bytes);
   };
-  EXPECT_NE(with(0, 45), "no error");
-  EXPECT_NE(with(0, 0), "no error");
-  EXPECT_NE(with(3, 1), "no error");
-  EXPECT_NE(with(4, 0), "no error") << "transaction 0";
-  EXPECT_NE(with(8, 0), "no error");
-  EXPECT_NE(with(8, 6), "no error");
-  EXPECT_NE(with(8, 4), "no error") << "kNotRun without the poisoned flag";
-  EXPECT_NE(with(8, 1), "no error") << "a start entry with an operation";
-  EXPECT_NE(with(9, 2), "no error");
-  EXPECT_NE(with(10, 8), "no error") << "an unknown operation";
-  EXPECT_NE(with(10, 0), "no error") << "a READ with a value";
-  EXPECT_NE(with(10, 7), "no error") << "SET_PERMS without permissions";
-  EXPECT_NE(with(11, 1), "no error");
-  EXPECT_NE(with(12, 5), "no error") << "an ancestor longer than the path";
-  EXPECT_NE(with(14, 1), "no error") << "a WRITE with a names capacity";
-  EXPECT_NE(with(24, 1), "no error");
-  EXPECT_NE(with(32, 3), "no error");
-  EXPECT_NE(with(35, 17), "no error");
-  EXPECT_NE(with(36, 1), "no error");
-  EXPECT_NE(with(38, 1), "no error");
-  EXPECT_NE(with(40, 'a'), "no error") << "a relative path";
-  EXPECT_NE(with(40, '@'), "no error") << "a WRITE to a special node";
-  EXPECT_NE(with(41, '/'), "no error");
-  EXPECT_NE(with(43, '/'), "no error");
-  EXPECT_NE(with(43, '\0'), "no error");
-  EXPECT_EQ(with(45, '\0'), "no error") << "values may contain any byte";
+  EXPECT_NE(error_with_byte(0, 45), "no error");
+  EXPECT_NE(error_with_byte(0, 0), "no error");
+  EXPECT_NE(error_with_byte(3, 1), "no error");
+  EXPECT_NE(error_with_byte(4, 0), "no error") << "transaction 0";
+  EXPECT_NE(error_with_byte(8, 0), "no error");
+  EXPECT_NE(error_with_byte(8, 6), "no error");
+  EXPECT_NE(error_with_byte(8, 4), "no error") << "kNotRun without the poisoned flag";
+  EXPECT_NE(error_with_byte(8, 1), "no error") << "a start entry with an operation";
+  EXPECT_NE(error_with_byte(9, 2), "no error");
+  EXPECT_NE(error_with_byte(10, 8), "no error") << "an unknown operation";
+  EXPECT_NE(error_with_byte(10, 0), "no error") << "a READ with a value";
+  EXPECT_NE(error_with_byte(10, 7), "no error") << "SET_PERMS without permissions";
+  EXPECT_NE(error_with_byte(11, 1), "no error");
+  EXPECT_NE(error_with_byte(12, 5), "no error") << "an ancestor longer than the path";
+  EXPECT_NE(error_with_byte(14, 1), "no error") << "a WRITE with a names capacity";
+  EXPECT_NE(error_with_byte(24, 1), "no error");
+  EXPECT_NE(error_with_byte(32, 3), "no error");
+  EXPECT_NE(error_with_byte(35, 17), "no error");
+  EXPECT_NE(error_with_byte(36, 1), "no error");
+  EXPECT_NE(error_with_byte(38, 1), "no error");
+  EXPECT_NE(error_with_byte(40, 'a'), "no error") << "a relative path";
+  EXPECT_NE(error_with_byte(40, '@'), "no error") << "a WRITE to a special node";
+  EXPECT_NE(error_with_byte(41, '/'), "no error");
+  EXPECT_NE(error_with_byte(43, '/'), "no error");
+  EXPECT_NE(error_with_byte(43, '\0'), "no error");
+  EXPECT_EQ(error_with_byte(45, '\0'), "no error") << "values may contain any byte";
 
-  BranchLogEntry big = write(1, "/a", {});
+  BranchLogEntry big = write_entry(1, "/a", {});
   const std::string value(protocol::kMaxPayload + 1, 'v');
   big.operation.value = value;
   EXPECT_EQ(encoded_size(big), 0U);
@@ -251,9 +251,9 @@ TEST_F(BranchLogTest, HandlesTruncationAndBitFlipsAtEveryOffset) {
   for (TxId id = 1; id <= 5; ++id) good += encoded({.tx_id = id, .kind = Kind::kStarted});
   for (int i = 0; i < 20; ++i) good += encoded(random_entry(random, table_, strings));
   ASSERT_TRUE(read_branch_log(good, table_).has_value());
-  std::size_t whole = 0;
+  std::size_t valid_prefixes = 0;
   for (std::size_t i = 0; i < good.size(); ++i) {
-    if (read_branch_log(good.substr(0, i), table_)) ++whole;
+    if (read_branch_log(good.substr(0, i), table_)) ++valid_prefixes;
     std::string flipped = good;
     flipped[i] = static_cast<char>(flipped[i] ^ (1 << random() % 8));
     const auto open = read_branch_log(flipped, table_);
@@ -265,7 +265,7 @@ TEST_F(BranchLogTest, HandlesTruncationAndBitFlipsAtEveryOffset) {
       }
     }
   }
-  EXPECT_EQ(whole, 25U) << "only truncation at an entry boundary leaves a valid log";
+  EXPECT_EQ(valid_prefixes, 25U) << "only truncation at an entry boundary leaves a valid log";
 }
 
 }  // namespace

@@ -18,24 +18,24 @@ class FiredTest : public ::testing::Test {
     const std::vector<protocol::PermEntry> dom0{{.domid = 0}};
     return table_.intern(dom0);
   }
-  void make(const std::string& path) {
+  void create_node(const std::string& path) {
     std::vector<store::Change> changes;
     const Operation mkdir{.kind = OperationKind::kMkdir, .path = path, .value = {}, .perms = {}};
     (void)evaluate(head_.tree(), table_, Caller{}, mkdir, changes, scratch_);
     ASSERT_TRUE(head_.commit(changes, ++seq_, 0));
   }
-  void in(Branch& branch, OperationKind kind, std::string path) {
+  void run_in(Branch& branch, OperationKind kind, std::string path) {
     Operation operation{.kind = kind, .path = path, .value = "v", .perms = {}};
     if (kind == OperationKind::kSetPerms) operation.perms = perms();
     (void)branch.execute(table_, operation, scratch_);
   }
   /// Returns the paths that fire watches, in order. A removal has the suffix "-".
-  std::vector<std::string> fired(Branch& branch) {
+  std::vector<std::string> fired_paths(Branch& branch) {
     const Decision decision = branch.decide(head_);
-    std::vector<Fired> out;
+    std::vector<FiredPath> out;
     fired_by_transaction(head_.tree(), decision.changes, branch.log(), out);
     std::vector<std::string> names;
-    for (const auto& one : out) names.push_back(std::string(one.path) + (one.removed ? "-" : ""));
+    for (const auto& event : out) names.push_back(std::string(event.path) + (event.removed ? "-" : ""));
     return names;
   }
 
@@ -49,74 +49,74 @@ class FiredTest : public ::testing::Test {
 using Names = std::vector<std::string>;
 
 TEST_F(FiredTest, Watch_D11_FiresOncePerNodeInOrderOfFirstAccess) {
-  make("/a");
-  make("/b");
+  create_node("/a");
+  create_node("/b");
   Branch branch(1, head_, Caller{});
-  in(branch, OperationKind::kRead, "/b");
-  in(branch, OperationKind::kWrite, "/a");
-  in(branch, OperationKind::kWrite, "/b");
-  in(branch, OperationKind::kWrite, "/a");
-  EXPECT_EQ(fired(branch), (Names{"/b", "/a"}));
+  run_in(branch, OperationKind::kRead, "/b");
+  run_in(branch, OperationKind::kWrite, "/a");
+  run_in(branch, OperationKind::kWrite, "/b");
+  run_in(branch, OperationKind::kWrite, "/a");
+  EXPECT_EQ(fired_paths(branch), (Names{"/b", "/a"}));
 }
 
 TEST_F(FiredTest, Watch_D12_ImplicitParentsAndRedundantMkdirDoNotFire) {
-  make("/a");
+  create_node("/a");
   Branch branch(1, head_, Caller{});
-  in(branch, OperationKind::kMkdir, "/a");
-  in(branch, OperationKind::kWrite, "/x/y/z");
-  EXPECT_EQ(fired(branch), (Names{"/x/y/z"}));
+  run_in(branch, OperationKind::kMkdir, "/a");
+  run_in(branch, OperationKind::kWrite, "/x/y/z");
+  EXPECT_EQ(fired_paths(branch), (Names{"/x/y/z"}));
 }
 
 TEST_F(FiredTest, Watch_D13_NodeCreatedAndRemovedInTransactionDoesNotFire) {
   Branch branch(1, head_, Caller{});
-  in(branch, OperationKind::kWrite, "/t/x");
-  in(branch, OperationKind::kRm, "/t/x");
-  in(branch, OperationKind::kWrite, "/t/y/z");
-  in(branch, OperationKind::kRm, "/t/y");
-  in(branch, OperationKind::kWrite, "/u");
-  EXPECT_EQ(fired(branch), (Names{"/u"}));
+  run_in(branch, OperationKind::kWrite, "/t/x");
+  run_in(branch, OperationKind::kRm, "/t/x");
+  run_in(branch, OperationKind::kWrite, "/t/y/z");
+  run_in(branch, OperationKind::kRm, "/t/y");
+  run_in(branch, OperationKind::kWrite, "/u");
+  EXPECT_EQ(fired_paths(branch), (Names{"/u"}));
 }
 
 TEST_F(FiredTest, Watch_D4_WriteThenAncestorRemovalFiresBoth) {
-  make("/a");
-  make("/a/n");
+  create_node("/a");
+  create_node("/a/n");
   Branch branch(1, head_, Caller{});
-  in(branch, OperationKind::kWrite, "/a/n");
-  in(branch, OperationKind::kRm, "/a");
-  EXPECT_EQ(fired(branch), (Names{"/a/n", "/a-"}));
+  run_in(branch, OperationKind::kWrite, "/a/n");
+  run_in(branch, OperationKind::kRm, "/a");
+  EXPECT_EQ(fired_paths(branch), (Names{"/a/n", "/a-"}));
 }
 
 TEST_F(FiredTest, Watch_D13_RemovalThenRecreationFiresBoth) {
-  make("/a");
+  create_node("/a");
   Branch branch(1, head_, Caller{});
-  in(branch, OperationKind::kRm, "/a");
-  in(branch, OperationKind::kWrite, "/a/n");
-  EXPECT_EQ(fired(branch), (Names{"/a-", "/a/n"}));
+  run_in(branch, OperationKind::kRm, "/a");
+  run_in(branch, OperationKind::kWrite, "/a/n");
+  EXPECT_EQ(fired_paths(branch), (Names{"/a-", "/a/n"}));
 }
 
 TEST_F(FiredTest, Watch_D11_ReadOfMissingNodeAccessesNearestExistingAncestor) {
-  make("/a");
-  make("/a/b");
-  make("/a/b/c");
-  make("/z");
+  create_node("/a");
+  create_node("/a/b");
+  create_node("/a/b/c");
+  create_node("/z");
   Branch branch(1, head_, Caller{});
-  in(branch, OperationKind::kRead, "/a/b/c/d");  // accesses /a/b/c, the nearest existing ancestor
-  in(branch, OperationKind::kRm, "/a/b");
-  in(branch, OperationKind::kRead, "/a/b/c/d");  // now accesses /a
-  in(branch, OperationKind::kWrite, "/z");
-  in(branch, OperationKind::kWrite, "/a");
-  EXPECT_EQ(fired(branch), (Names{"/a/b-", "/a", "/z"}));
+  run_in(branch, OperationKind::kRead, "/a/b/c/d");  // accesses /a/b/c, the nearest existing ancestor
+  run_in(branch, OperationKind::kRm, "/a/b");
+  run_in(branch, OperationKind::kRead, "/a/b/c/d");  // now accesses /a
+  run_in(branch, OperationKind::kWrite, "/z");
+  run_in(branch, OperationKind::kWrite, "/a");
+  EXPECT_EQ(fired_paths(branch), (Names{"/a/b-", "/a", "/z"}));
 }
 
 TEST_F(FiredTest, Watch_D7_ReportsPermissionsBeforeChange) {
-  make("/a");
+  create_node("/a");
   const store::PermRef before = head_.tree().find("/a")->perms();
   std::vector<store::Change> changes{store::Change{.kind = store::ChangeKind::kSetPerms,
                                                    .implicit = false,
                                                    .path = "/a",
                                                    .value = {},
                                                    .perms = perms()}};
-  std::vector<Fired> out;
+  std::vector<FiredPath> out;
   fired_by_request(head_.tree(), changes, out);
   ASSERT_EQ(out.size(), 1U);
   EXPECT_EQ(out[0].old_perms, before);

@@ -25,12 +25,12 @@ std::string path_of(std::uint32_t bits) {
 RC_GTEST_PROP(NodeUsageModel, G10_UsageMatchesRecountAfterRandomChanges, ()) {
   store::PermTable table;
   store::TreeStats stats;
-  const auto list = [&](DomId owner, Incarnation life, std::size_t more) {
-    std::vector<PermEntry> entries(1 + more, PermEntry{.domid = 9});
-    entries[0] = {.domid = owner, .access = protocol::Access::kBoth, .incarnation = life};
+  const auto make_perms = [&](DomId owner, Incarnation incarnation, std::size_t extra_entries) {
+    std::vector<PermEntry> entries(1 + extra_entries, PermEntry{.domid = 9});
+    entries[0] = {.domid = owner, .access = protocol::Access::kBoth, .incarnation = incarnation};
     return table.intern(entries);
   };
-  Head head(stats, table, store::Tree(stats, list(0, 0, 0), list(0, 0, 0), list(0, 0, 0)), 0);
+  Head head(stats, table, store::Tree(stats, make_perms(0, 0, 0), make_perms(0, 0, 0), make_perms(0, 0, 0)), 0);
   NodeUsage usage;
   usage.add_tree(head.tree());
   head.set_ledger(&usage);
@@ -50,63 +50,63 @@ RC_GTEST_PROP(NodeUsageModel, G10_UsageMatchesRecountAfterRandomChanges, ()) {
         Operation{.kind = kKinds[step[0] % 4],
                   .path = path,
                   .value = value,
-                  .perms = list(static_cast<DomId>(step[2] % 3), step[2] / 3 % 2, step[2] / 6 % 4)},
+                  .perms = make_perms(static_cast<DomId>(step[2] % 3), step[2] / 3 % 2, step[2] / 6 % 4)},
         changes, scratch);
     NodeUsage request;
-    request.changing_request(head.tree(), changes);
-    const auto before = usage.shares();
+    request.record_request(head.tree(), changes);
+    const auto before = usage.by_owner();
     RC_ASSERT(head.commit(changes, head.seq() + 1, caller.domid));
-    for (const auto& [owner, share] : request.shares()) {
-      const auto was = before.find(owner);
-      const auto now = usage.of(owner);
-      const auto old = was == before.end() ? NodeUsage::Share{} : was->second;
-      RC_ASSERT(now.nodes - old.nodes == share.nodes);
-      RC_ASSERT(now.bytes - old.bytes == share.bytes);
+    for (const auto& [owner, delta] : request.by_owner()) {
+      const auto found = before.find(owner);
+      const auto current = usage.totals_for(owner);
+      const auto previous = found == before.end() ? NodeUsage::Totals{} : found->second;
+      RC_ASSERT(current.nodes - previous.nodes == delta.nodes);
+      RC_ASSERT(current.bytes - previous.bytes == delta.bytes);
     }
   }
-  NodeUsage again;
-  again.add_tree(head.tree());
-  RC_ASSERT(again.shares() == usage.shares());
+  NodeUsage recount;
+  recount.add_tree(head.tree());
+  RC_ASSERT(recount.by_owner() == usage.by_owner());
 }
 
 TEST(NodeUsage, G3_G6_ComputesSizeOfSingleNode) {
   store::PermTable table;
   store::TreeStats stats;
-  const std::vector<PermEntry> two(2, PermEntry{.domid = 3});
-  const std::vector<PermEntry> one(1);
-  store::Tree tree(stats, table.intern(one), table.intern(one), table.intern(one));
+  const std::vector<PermEntry> two_entries(2, PermEntry{.domid = 3});
+  const std::vector<PermEntry> one_entry(1);
+  store::Tree tree(stats, table.intern(one_entry), table.intern(one_entry), table.intern(one_entry));
   const store::Change dir{.kind = store::ChangeKind::kCreate,
                           .path = "/dir",
                           .value = "abc",
-                          .perms = table.intern(two)};
+                          .perms = table.intern(two_entries)};
   const store::Change child{.kind = store::ChangeKind::kCreate,
                             .path = "/dir/child",
                             .value = {},
-                            .perms = table.intern(one)};
+                            .perms = table.intern(one_entry)};
   NodeUsage usage;
-  usage.changing(tree, dir);
+  usage.record_change(tree, dir);
   ASSERT_TRUE(tree.apply(dir, 1));
-  usage.changing(tree, child);
+  usage.record_change(tree, child);
   ASSERT_TRUE(tree.apply(child, 2));
-  EXPECT_EQ(usage.of({3, 0}).nodes, 1);
-  EXPECT_EQ(usage.of({3, 0}).bytes, 16 + 2 * 8 + 3 + 6 + 4);
+  EXPECT_EQ(usage.totals_for({3, 0}).nodes, 1);
+  EXPECT_EQ(usage.totals_for({3, 0}).bytes, 16 + 2 * 8 + 3 + 6 + 4);
   EXPECT_EQ(node_size(*tree.find("/dir")), 16U + 2 * 8 + 3 + 6);
 }
 
 TEST(NodeUsage, IgnoresInapplicableChanges) {
   store::PermTable table;
   store::TreeStats stats;
-  const std::vector<PermEntry> one(1);
-  const auto perms = table.intern(one);
+  const std::vector<PermEntry> one_entry(1);
+  const auto perms = table.intern(one_entry);
   const store::Tree tree(stats, perms, perms, perms);
   NodeUsage usage;
   for (const auto kind : {store::ChangeKind::kCreate, store::ChangeKind::kWrite,
                           store::ChangeKind::kRemove, store::ChangeKind::kSetPerms}) {
-    usage.changing(tree, {.kind = kind, .path = "/no/parent", .value = "v", .perms = perms});
-    usage.changing(tree, {.kind = kind, .path = "@releaseDomain", .value = "v", .perms = perms});
+    usage.record_change(tree, {.kind = kind, .path = "/no/parent", .value = "v", .perms = perms});
+    usage.record_change(tree, {.kind = kind, .path = "@releaseDomain", .value = "v", .perms = perms});
   }
-  usage.changing(tree, {.kind = store::ChangeKind::kRemove, .path = "/", .value = {}, .perms = {}});
-  EXPECT_TRUE(usage.shares().empty());
+  usage.record_change(tree, {.kind = store::ChangeKind::kRemove, .path = "/", .value = {}, .perms = {}});
+  EXPECT_TRUE(usage.by_owner().empty());
 }
 
 }  // namespace

@@ -34,18 +34,18 @@ class OperationTest : public ::testing::Test {
     Operation operation{.kind = kind, .path = path_, .value = value_, .perms = {}};
     operation.offset = offset;
     if (!perms.empty()) operation.perms = table_.intern(perms);
-    const Answer answer = evaluate(head_.tree(), table_, caller, operation, changes_, scratch_);
-    const std::string said =
-        answer.ok ? std::string(answer.data) : std::string(protocol::error_name(answer.error));
+    const OperationReply reply = evaluate(head_.tree(), table_, caller, operation, changes_, scratch_);
+    const std::string result =
+        reply.ok ? std::string(reply.data) : std::string(protocol::error_name(reply.error));
     if (!changes_.empty()) {
       EXPECT_TRUE(head_.commit(changes_, ++seq_, caller.domid));
     }
-    return said;
+    return result;
   }
   std::string perms(const std::string& path) {
     return run(Caller{}, OperationKind::kGetPerms, path);
   }
-  void give(const std::string& path, std::vector<PermEntry> entries) {
+  void set_perms(const std::string& path, std::vector<PermEntry> entries) {
     EXPECT_EQ(run(Caller{}, OperationKind::kSetPerms, path, {}, std::move(entries)), kOk);
   }
 
@@ -73,7 +73,7 @@ TEST_F(OperationTest, Write_B2_PrivilegedCallerMayWriteRoot) {
 
 TEST_F(OperationTest, Write_C10_CreatorBecomesOwnerOnlyIfUnprivileged) {
   (void)run(Caller{}, OperationKind::kMkdir, "/g");
-  give("/g", {{.domid = 5, .access = Access::kRead}, {.domid = 9, .access = Access::kWrite}});
+  set_perms("/g", {{.domid = 5, .access = Access::kRead}, {.domid = 9, .access = Access::kWrite}});
   EXPECT_EQ(run(guest(9), OperationKind::kWrite, "/g/n", "x"), kOk);
   EXPECT_EQ(perms("/g/n"), "r9\0w9\0"s);
   EXPECT_EQ(run(Caller{}, OperationKind::kWrite, "/g/m", "x"), kOk);
@@ -82,7 +82,7 @@ TEST_F(OperationTest, Write_C10_CreatorBecomesOwnerOnlyIfUnprivileged) {
 
 TEST_F(OperationTest, Write_C12_StubDomainOwnsNodesItCreates) {
   (void)run(Caller{}, OperationKind::kMkdir, "/t");
-  give("/t", {{.domid = 5}});
+  set_perms("/t", {{.domid = 5}});
   Caller stub = guest(6);
   stub.target = 5;
   EXPECT_EQ(run(stub, OperationKind::kWrite, "/t/n", ""), kOk);
@@ -115,7 +115,7 @@ TEST_F(OperationTest, Rm_B4_RootIsEinvalAfterPermissionCheck) {
 
 TEST_F(OperationTest, Rm_B4_RequiresNoPermissionOnParentOrChildren) {
   (void)run(Caller{}, OperationKind::kWrite, "/a/b/c", "");
-  give("/a/b", {{.domid = 5}});
+  set_perms("/a/b", {{.domid = 5}});
   EXPECT_EQ(run(guest(5), OperationKind::kRm, "/a/b"), kOk);
   EXPECT_EQ(run(Caller{}, OperationKind::kDirectory, "/a"), "");
 }
@@ -138,31 +138,31 @@ TEST_F(OperationTest, Directory_B5_MoreThan4096BytesIsE2big) {
 }
 
 TEST_F(OperationTest, DirectoryPart_B6_ReturnsCompleteNamesAndEndMarker) {
-  std::string all;
+  std::string expected;
   for (int i = 0; i < 420; ++i) {
     const std::string name = "child" + std::to_string(1000 + i);
     (void)run(Caller{}, OperationKind::kMkdir, "/big/" + name);
-    all += name + '\0';
+    expected += name + '\0';
   }
-  std::string got;
+  std::string received;
   std::size_t parts = 0;
   for (bool more = true; more; ++parts) {
-    const auto part = run(Caller{}, OperationKind::kDirectoryPart, "/big", {}, {}, got.size());
+    const auto part = run(Caller{}, OperationKind::kDirectoryPart, "/big", {}, {}, received.size());
     ASSERT_LE(part.size(), 4096U);
     std::string names = part.substr(part.find('\0') + 1);
     more = !names.ends_with("\0\0"s) && names != "\0"s;
     if (!more) names.pop_back();
-    got += names;
+    received += names;
   }
-  EXPECT_EQ(got, all);
+  EXPECT_EQ(received, expected);
   EXPECT_EQ(parts, 2U);
-  const auto beyond = run(Caller{}, OperationKind::kDirectoryPart, "/big", {}, {}, 1'000'000);
-  EXPECT_EQ(beyond.substr(beyond.find('\0')), "\0\0"s);
+  const auto past_end = run(Caller{}, OperationKind::kDirectoryPart, "/big", {}, {}, 1'000'000);
+  EXPECT_EQ(past_end.substr(past_end.find('\0')), "\0\0"s);
 }
 
 TEST_F(OperationTest, SetPerms_B8_RequiresOwnershipAndGuestCannotChangeOwner) {
   (void)run(Caller{}, OperationKind::kMkdir, "/o");
-  give("/o", {{.domid = 5, .access = Access::kBoth}});
+  set_perms("/o", {{.domid = 5, .access = Access::kBoth}});
   EXPECT_EQ(run(guest(6), OperationKind::kSetPerms, "/o", {}, {{.domid = 6}}), "EACCES");
   EXPECT_EQ(run(guest(5), OperationKind::kSetPerms, "/o", {}, {{.domid = 6}}), "EPERM");
   EXPECT_EQ(run(guest(5), OperationKind::kSetPerms, "/o", {}, {{.domid = 5}}), kOk);
@@ -174,9 +174,9 @@ TEST_F(OperationTest, SetPerms_B8_RequiresOwnershipAndGuestCannotChangeOwner) {
 TEST_F(OperationTest, Errors_C14_EnoentRequiresAccessToNearestAncestor) {
   (void)run(Caller{}, OperationKind::kMkdir, "/secret");
   (void)run(Caller{}, OperationKind::kMkdir, "/open");
-  give("/open", {{.domid = 0, .access = Access::kRead}});
+  set_perms("/open", {{.domid = 0, .access = Access::kRead}});
   (void)run(Caller{}, OperationKind::kMkdir, "/open/closed");
-  give("/open/closed", {{.domid = 0}});
+  set_perms("/open/closed", {{.domid = 0}});
   EXPECT_EQ(run(guest(5), OperationKind::kRead, "/secret/x"), "EACCES");
   EXPECT_EQ(run(guest(5), OperationKind::kRead, "/open/x"), "ENOENT");
   EXPECT_EQ(run(guest(5), OperationKind::kRead, "/open/closed"), "EACCES");
@@ -186,13 +186,13 @@ TEST_F(OperationTest, Errors_C14_EnoentRequiresAccessToNearestAncestor) {
 
 TEST_F(OperationTest, Read_C15_RequiresNoPermissionOnAncestors) {
   (void)run(Caller{}, OperationKind::kWrite, "/secret/readable", "v");
-  give("/secret/readable", {{.domid = 0}, {.domid = 5, .access = Access::kRead}});
+  set_perms("/secret/readable", {{.domid = 0}, {.domid = 5, .access = Access::kRead}});
   EXPECT_EQ(run(guest(5), OperationKind::kRead, "/secret/readable"), "v");
 }
 
 TEST_F(OperationTest, GetPerms_B7_StaleEntriesArePrinted) {
   (void)run(Caller{}, OperationKind::kMkdir, "/p");
-  give("/p",
+  set_perms("/p",
        {{.domid = 0}, {.domid = 77, .access = Access::kBoth, .incarnation = kIncarnationStale}});
   EXPECT_EQ(perms("/p"), "n0\0b77\0"s);
 }

@@ -18,16 +18,16 @@ std::string parent_of(const std::string& path) {
 /// An independent implementation of conformance rule C9, written from the specification.
 int rights(const Caller& caller, const std::vector<protocol::PermEntry>& perms) {
   if (caller.privileged) return kMayRead | kMayWrite | kOwner;
-  const auto is = [](const protocol::PermEntry& entry, DomId id, Incarnation life) {
-    return entry.domid == id && entry.incarnation == life;
+  const auto matches = [](const protocol::PermEntry& entry, DomId id, Incarnation incarnation) {
+    return entry.domid == id && entry.incarnation == incarnation;
   };
-  const auto mine = [&](const protocol::PermEntry& entry) {
-    return is(entry, caller.domid, caller.incarnation) ||
-           (caller.target != kDomIdInvalid && is(entry, caller.target, caller.target_incarnation));
+  const auto matches_caller = [&](const protocol::PermEntry& entry) {
+    return matches(entry, caller.domid, caller.incarnation) ||
+           (caller.target != kDomIdInvalid && matches(entry, caller.target, caller.target_incarnation));
   };
-  if (mine(perms[0])) return kMayRead | kMayWrite | kOwner;
+  if (matches_caller(perms[0])) return kMayRead | kMayWrite | kOwner;
   for (std::size_t i = 1; i < perms.size(); ++i) {
-    if (mine(perms[i]) || perms[i].domid == kDomIdAny) return static_cast<int>(perms[i].access);
+    if (matches_caller(perms[i]) || perms[i].domid == kDomIdAny) return static_cast<int>(perms[i].access);
   }
   return static_cast<int>(perms[0].access);
 }
@@ -47,13 +47,13 @@ std::string OracleTree::existing_ancestor(std::string path) const {
   return path;
 }
 
-OracleAnswer OracleTree::refusal(const Caller& caller, const std::string& path, int wanted) const {
+OracleReply OracleTree::access_error(const Caller& caller, const std::string& path, int required) const {
   if (nodes_.contains(path)) return "EACCES";
-  const int has = rights(caller, nodes_.at(existing_ancestor(path)).perms);
-  return (has & wanted) != 0 ? "ENOENT" : "EACCES";
+  const int granted = rights(caller, nodes_.at(existing_ancestor(path)).perms);
+  return (granted & required) != 0 ? "ENOENT" : "EACCES";
 }
 
-OracleAnswer OracleTree::write(const Caller& caller, const OracleRequest& request, bool& wrote) {
+OracleReply OracleTree::write(const Caller& caller, const OracleRequest& request, bool& wrote) {
   const std::string ancestor = existing_ancestor(request.path);
   if ((rights(caller, nodes_.at(ancestor).perms) & kMayWrite) == 0) return "EACCES";
   if (ancestor == request.path) {
@@ -81,7 +81,7 @@ OracleAnswer OracleTree::write(const Caller& caller, const OracleRequest& reques
   return std::string("=OK\0", 4);
 }
 
-OracleAnswer OracleTree::remove(const Caller& caller, const std::string& path, bool& wrote) {
+OracleReply OracleTree::remove(const Caller& caller, const std::string& path, bool& wrote) {
   const std::string ancestor = existing_ancestor(path);
   if ((rights(caller, nodes_.at(ancestor).perms) & kMayWrite) == 0) return "EACCES";
   if (ancestor != path) {
@@ -97,15 +97,15 @@ OracleAnswer OracleTree::remove(const Caller& caller, const std::string& path, b
   return std::string("=OK\0", 4);
 }
 
-OracleAnswer OracleTree::set_perms(const Caller& caller, const OracleRequest& request,
+OracleReply OracleTree::set_perms(const Caller& caller, const OracleRequest& request,
                                    bool& wrote) {
   const auto found = nodes_.find(request.path);
   if (found == nodes_.end() || (rights(caller, found->second.perms) & kOwner) == 0) {
-    return refusal(caller, request.path, kMayWrite | kOwner);
+    return access_error(caller, request.path, kMayWrite | kOwner);
   }
-  const auto& was = found->second.perms[0];
-  const auto& will = request.perms[0];
-  if (!caller.privileged && (was.domid != will.domid || was.incarnation != will.incarnation)) {
+  const auto& old_owner = found->second.perms[0];
+  const auto& new_owner = request.perms[0];
+  if (!caller.privileged && (old_owner.domid != new_owner.domid || old_owner.incarnation != new_owner.incarnation)) {
     return "EPERM";
   }
   found->second.perms = request.perms;
@@ -113,10 +113,10 @@ OracleAnswer OracleTree::set_perms(const Caller& caller, const OracleRequest& re
   return std::string("=OK\0", 4);
 }
 
-OracleAnswer OracleTree::look(const Caller& caller, const OracleRequest& request) const {
+OracleReply OracleTree::read(const Caller& caller, const OracleRequest& request) const {
   const auto found = nodes_.find(request.path);
   if (found == nodes_.end() || (rights(caller, found->second.perms) & kMayRead) == 0) {
-    return refusal(caller, request.path, kMayRead);
+    return access_error(caller, request.path, kMayRead);
   }
   const OracleNode& node = found->second;
   if (request.kind == OperationKind::kRead) return "=" + node.value;
@@ -136,7 +136,7 @@ OracleAnswer OracleTree::look(const Caller& caller, const OracleRequest& request
   return "=" + names + '\0';  // test directories always fit in one part
 }
 
-OracleAnswer OracleTree::run(const Caller& caller, const OracleRequest& request, bool& wrote) {
+OracleReply OracleTree::run(const Caller& caller, const OracleRequest& request, bool& wrote) {
   switch (request.kind) {
     case OperationKind::kWrite:
     case OperationKind::kMkdir:
@@ -146,14 +146,14 @@ OracleAnswer OracleTree::run(const Caller& caller, const OracleRequest& request,
     case OperationKind::kSetPerms:
       return set_perms(caller, request, wrote);
     default:
-      return look(caller, request);
+      return read(caller, request);
   }
 }
 
-OracleAnswer in_oracle_words(OperationKind kind, const Answer& answer) {
-  if (!answer.ok) return std::string(protocol::error_name(answer.error));
+OracleReply to_oracle_reply(OperationKind kind, const OperationReply& reply) {
+  if (!reply.ok) return std::string(protocol::error_name(reply.error));
   const bool part = kind == OperationKind::kDirectoryPart;
-  return "=" + std::string(answer.data.substr(part ? answer.generation_length : 0));
+  return "=" + std::string(reply.data.substr(part ? reply.generation_length : 0));
 }
 
 bool same_content(const store::Tree& tree, const OracleTree& oracle) {
@@ -162,12 +162,12 @@ bool same_content(const store::Tree& tree, const OracleTree& oracle) {
   const auto compare = [&](const std::string& path, const store::Node& node) {
     const auto found = oracle.nodes().find(path);
     if (found == oracle.nodes().end()) return false;
-    const OracleNode& want = found->second;
+    const OracleNode& expected = found->second;
     std::vector<std::string> children;
     for (store::NodeCursor child(node); child; child.next()) children.emplace_back(child->name());
     const auto entries = node.perms()->entries();
-    return node.value() == want.value && children == want.children &&
-           std::equal(entries.begin(), entries.end(), want.perms.begin(), want.perms.end());
+    return node.value() == expected.value && children == expected.children &&
+           std::equal(entries.begin(), entries.end(), expected.perms.begin(), expected.perms.end());
   };
   tree.walk([&](std::string_view path, const store::Node& node) {
     ++seen;

@@ -33,7 +33,7 @@ struct OracleRequest {
 
 /// An error name such as "EACCES", or "=" followed by the payload. For DIRECTORY_PART, the payload
 /// contains only the names.
-using OracleAnswer = std::string;
+using OracleReply = std::string;
 
 class OracleTree {
  public:
@@ -42,25 +42,25 @@ class OracleTree {
 
   /// Executes a request and returns its reply. Sets `wrote` to true if the request modified the
   /// tree.
-  OracleAnswer run(const Caller& caller, const OracleRequest& request, bool& wrote);
+  OracleReply run(const Caller& caller, const OracleRequest& request, bool& wrote);
 
   friend bool operator==(const OracleTree&, const OracleTree&) = default;
   [[nodiscard]] const std::map<std::string, OracleNode>& nodes() const { return nodes_; }
 
  private:
-  OracleAnswer write(const Caller& caller, const OracleRequest& request, bool& wrote);
-  OracleAnswer remove(const Caller& caller, const std::string& path, bool& wrote);
-  OracleAnswer set_perms(const Caller& caller, const OracleRequest& request, bool& wrote);
-  [[nodiscard]] OracleAnswer look(const Caller& caller, const OracleRequest& request) const;
+  OracleReply write(const Caller& caller, const OracleRequest& request, bool& wrote);
+  OracleReply remove(const Caller& caller, const std::string& path, bool& wrote);
+  OracleReply set_perms(const Caller& caller, const OracleRequest& request, bool& wrote);
+  [[nodiscard]] OracleReply read(const Caller& caller, const OracleRequest& request) const;
   [[nodiscard]] std::string existing_ancestor(std::string path) const;
-  [[nodiscard]] OracleAnswer refusal(const Caller& caller, const std::string& path,
-                                     int wanted) const;
+  [[nodiscard]] OracleReply access_error(const Caller& caller, const std::string& path,
+                                     int required) const;
 
   std::map<std::string, OracleNode> nodes_;
 };
 
 /// Converts a reply from the real implementation to the oracle's format.
-[[nodiscard]] OracleAnswer in_oracle_words(OperationKind kind, const Answer& answer);
+[[nodiscard]] OracleReply to_oracle_reply(OperationKind kind, const OperationReply& reply);
 
 /// Returns true if `tree` has the same contents as `oracle`, including the order of children.
 [[nodiscard]] bool same_content(const store::Tree& tree, const OracleTree& oracle);

@@ -29,17 +29,17 @@ struct Slot {
   Caller caller;
   OracleTree view;  ///< the base with `log` applied
   std::vector<OracleRequest> log;
-  std::vector<OracleAnswer> answers;
+  std::vector<OracleReply> replies;
   Seq base_seq = 0;
   bool wrote = false;
   bool doomed = false;
   std::optional<std::pair<OracleTree, Seq>> target{};  ///< the target of a rebase in progress
 };
 
-class World {
+class Harness {
  public:
-  World() : head_(stats_, table_, initial(), 0), oracle_(kRoot, kRoot, kRoot) {}
-  ~World() {
+  Harness() : head_(stats_, table_, initial_tree(), 0), oracle_(kRoot, kRoot, kRoot) {}
+  ~Harness() {
     for (auto& slot : slots_) slot.reset();
   }
 
@@ -55,10 +55,10 @@ class World {
       case 4:
       case 5:
       case 6:
-        return direct(step);
+        return run_outside(step);
       default:
-        if (slot) return inside(*slot, step);
-        return direct(step);
+        if (slot) return run_inside(*slot, step);
+        return run_outside(step);
     }
   }
 
@@ -67,21 +67,21 @@ class World {
  private:
   inline static const std::vector<PermEntry> kRoot{{.domid = 0, .access = protocol::Access::kRead}};
 
-  store::Tree initial() {
+  store::Tree initial_tree() {
     const auto perms = table_.intern(kRoot);
     return {stats_, perms, perms, perms};
   }
 
-  void direct(const Step& step) {
+  void run_outside(const Step& step) {
     const Caller& caller = callers()[step[7] % callers().size()];
     const OracleRequest request = request_of(step);
     std::vector<store::Change> changes;
     std::string scratch;
     const Operation operation = operation_of(request, table_);
-    const auto said = in_oracle_words(
+    const auto actual = to_oracle_reply(
         request.kind, evaluate(head_.tree(), table_, caller, operation, changes, scratch));
     bool wrote = false;
-    RC_ASSERT(said == oracle_.run(caller, request, wrote));
+    RC_ASSERT(actual == oracle_.run(caller, request, wrote));
     RC_ASSERT(wrote == !changes.empty());
     if (wrote) RC_ASSERT(head_.commit(changes, ++seq_, caller.domid));
   }
@@ -93,30 +93,30 @@ class World {
                       .caller = caller,
                       .view = oracle_,
                       .log = {},
-                      .answers = {},
+                      .replies = {},
                       .base_seq = seq_});
   }
 
-  void inside(Slot& slot, const Step& step) {
+  void run_inside(Slot& slot, const Step& step) {
     const OracleRequest request = request_of(step);
     std::string scratch;
     const Operation operation = operation_of(request, table_);
-    const auto said =
-        in_oracle_words(request.kind, slot.branch->execute(table_, operation, scratch));
+    const auto actual =
+        to_oracle_reply(request.kind, slot.branch->execute(table_, operation, scratch));
     bool wrote = false;
     const auto expected = slot.view.run(slot.caller, request, wrote);
-    RC_ASSERT(said == expected);
+    RC_ASSERT(actual == expected);
     slot.wrote = slot.wrote || wrote;
     slot.log.push_back(request);
-    slot.answers.push_back(expected);
+    slot.replies.push_back(expected);
   }
 
   /// Replays the slot's log on a copy of a tree. Returns the resulting tree and whether all replies
   /// were unchanged.
-  static std::pair<OracleTree, bool> replayed(const Slot& slot, OracleTree view, bool& wrote) {
+  static std::pair<OracleTree, bool> replay_log(const Slot& slot, OracleTree view, bool& wrote) {
     bool same = true;
     for (std::size_t i = 0; i < slot.log.size(); ++i) {
-      same = view.run(slot.caller, slot.log[i], wrote) == slot.answers[i] && same;
+      same = view.run(slot.caller, slot.log[i], wrote) == slot.replies[i] && same;
     }
     return {std::move(view), same};
   }
@@ -128,8 +128,8 @@ class World {
     if (!slot->target) slot->target.emplace(oracle_, seq_);
     slot->branch->rebase(head_, steps == 0 ? ~std::size_t{0} : steps);
     bool wrote = false;
-    auto [view, same] = replayed(*slot, slot->target->first, wrote);
-    if (slot->branch->is_moving()) {
+    auto [view, same] = replay_log(*slot, slot->target->first, wrote);
+    if (slot->branch->is_rebasing()) {
       // The branch may be doomed before the rebase finishes, as soon as a conflict is found.
       if (!slot->branch->doomed()) return;
       RC_ASSERT(slot->doomed || !same);
@@ -149,21 +149,21 @@ class World {
     if (slot->doomed) {
       RC_ASSERT(decision.kind == Decision::Kind::kConflict);
     } else if (!slot->wrote) {
-      RC_ASSERT(decision.kind == Decision::Kind::kNothing);
+      RC_ASSERT(decision.kind == Decision::Kind::kNoChanges);
     } else {
       bool wrote = false;
-      auto [after, same] = replayed(*slot, oracle_, wrote);
+      auto [after, same] = replay_log(*slot, oracle_, wrote);
       if (!same) {
         RC_ASSERT(decision.kind == Decision::Kind::kConflict);
         RC_ASSERT(!decision.conflict->path.empty());
         RC_ASSERT(decision.conflict->blocking_seq > decision.base_seq);
       } else {
         RC_ASSERT(decision.kind ==
-                  (wrote ? Decision::Kind::kCommit : Decision::Kind::kAlreadyThere));
+                  (wrote ? Decision::Kind::kCommit : Decision::Kind::kAlreadyApplied));
         oracle_ = std::move(after);
         if (wrote) {
-          const bool met_base = slot->base_seq == seq_;
-          RC_ASSERT((decision.commit == store::CommitKind::kTransaction) == met_base);
+          const bool base_is_head = slot->base_seq == seq_;
+          RC_ASSERT((decision.commit == store::CommitKind::kTransaction) == base_is_head);
           slot->branch->release_trees();
           RC_ASSERT(head_.commit(decision.changes, ++seq_, slot->caller.domid));
         }
@@ -191,16 +191,16 @@ TEST(Oracle, Transactions_Design4_CommitsIfAndOnlyIfReplayGivesSameReplies) {
   const char* text = std::getenv("VXS_ORACLE_STEPS");
   const std::size_t steps = text != nullptr ? std::strtoull(text, nullptr, 10) : kSteps;
   const auto cases = static_cast<int>(steps / kMeanSteps);
-  std::size_t done = 0;
+  std::size_t steps_run = 0;
   const std::string report = check_histories(cases, 4 * kMeanSteps, [&](const auto& history) {
-    World world;
-    for (const Step& step : history) world.run(step);
-    world.check_head();
-    done += history.size();
+    Harness harness;
+    for (const Step& step : history) harness.run(step);
+    harness.check_head();
+    steps_run += history.size();
   });
   EXPECT_EQ(report, "");
-  std::printf("%d cases, %zu steps\n", cases, done);
-  EXPECT_GE(done, steps / 4);
+  std::printf("%d cases, %zu steps\n", cases, steps_run);
+  EXPECT_GE(steps_run, steps / 4);
 }
 
 }  // namespace

@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "tests/transactions/kept_log.hh"
-#include "tests/transactions/some_limits.hh"
+#include "tests/transactions/resume_helpers.hh"
+#include "tests/transactions/fake_limits.hh"
 #include "transactions/branch.hh"
 #include "transactions/branch_log.hh"
 #include "transactions/head.hh"
@@ -25,29 +25,29 @@ using protocol::PermEntry;
 /// log alone.
 class ResumeTest : public testing::Test {
  protected:
-  ResumeTest() { begin(Caller{}); }
+  ResumeTest() { start_transaction(Caller{}); }
 
-  void begin(const Caller& caller, SomeLimits* limits = nullptr) {
+  void start_transaction(const Caller& caller, FakeLimits* limits = nullptr) {
     caller_ = caller;
     limits_ = limits;
     branch_ = std::make_unique<Branch>(kId, *head_, caller);
-    branch_->keep_log(kKey);
-    log_ = started();
+    branch_->enable_log(kKey);
+    log_ = start_entry();
   }
-  Answer in(OperationKind kind, std::string_view path, std::string_view value = {},
+  OperationReply run_in(OperationKind kind, std::string_view path, std::string_view value = {},
             std::uint64_t offset = 0) {
     const Operation operation{
         .kind = kind, .path = path, .value = value, .perms = {}, .offset = offset};
-    const Answer answer = branch_->execute(world_->table, operation, scratch_, limits_);
+    const OperationReply reply = branch_->execute(state_->table, operation, scratch_, limits_);
     if (const auto* entry = branch_->last_entry()) log_ += encoded(*entry);
-    return answer;
+    return reply;
   }
-  void outside(OperationKind kind, std::string_view path, std::string_view value = {},
+  void run_outside(OperationKind kind, std::string_view path, std::string_view value = {},
                const Caller& caller = {}) {
     std::vector<store::Change> changes;
     std::string scratch;
     const Operation operation{.kind = kind, .path = path, .value = value, .perms = {}};
-    ASSERT_TRUE(evaluate(head_->tree(), world_->table, caller, operation, changes, scratch).ok);
+    ASSERT_TRUE(evaluate(head_->tree(), state_->table, caller, operation, changes, scratch).ok);
     if (!changes.empty()) {
       ASSERT_TRUE(head_->commit(changes, head_->seq() + 1, 0));
     }
@@ -55,7 +55,7 @@ class ResumeTest : public testing::Test {
   /// Simulates a restart. The tree is rebuilt in new memory, as if it had been loaded from disk.
   void restart() {
     branch_.reset();
-    auto next = std::make_unique<World>();
+    auto next = std::make_unique<StoreState>();
     const auto copy = [&](std::string_view path, const store::Node& node) {
       EXPECT_TRUE(next->tree.load(path, node.value(), next->table.intern(node.perms()->entries()),
                                   node.generation()));
@@ -64,18 +64,18 @@ class ResumeTest : public testing::Test {
     head_->tree().walk(copy);
     const Seq seq = head_->seq();
     head_.reset();
-    world_ = std::move(next);
-    head_.emplace(world_->stats, world_->table, world_->tree, seq);
+    state_ = std::move(next);
+    head_.emplace(state_->stats, state_->table, state_->tree, seq);
     resume();
   }
   void resume() {
-    const auto open = read_branch_log(log_, world_->table);
-    ASSERT_TRUE(open.has_value()) << open.error().what;
+    const auto open = read_branch_log(log_, state_->table);
+    ASSERT_TRUE(open.has_value()) << open.error().reason;
     ASSERT_EQ(open->size(), 1U);
     branch_ =
         Branch::resume(*head_, caller_, open->front().id, open->front().entries, kKey, limits_);
   }
-  Decision end() {
+  Decision end_transaction() {
     const Decision decision = branch_->decide(*head_, limits_);
     if (decision.kind == Decision::Kind::kCommit) {
       branch_->release_trees();
@@ -88,16 +88,16 @@ class ResumeTest : public testing::Test {
     return node != nullptr ? node->value() : "missing";
   }
 
-  struct World {
+  struct StoreState {
     store::TreeStats stats;
     store::PermTable table;
-    store::Tree tree{stats, own(), own(), own()};
-    store::PermRef own() { return table.intern(std::vector<PermEntry>{{}}); }
+    store::Tree tree{stats, dom0_perms(), dom0_perms(), dom0_perms()};
+    store::PermRef dom0_perms() { return table.intern(std::vector<PermEntry>{{}}); }
   };
-  std::unique_ptr<World> world_ = std::make_unique<World>();
-  std::optional<Head> head_{std::in_place, world_->stats, world_->table, world_->tree, 0};
+  std::unique_ptr<StoreState> state_ = std::make_unique<StoreState>();
+  std::optional<Head> head_{std::in_place, state_->stats, state_->table, state_->tree, 0};
   Caller caller_;
-  SomeLimits* limits_ = nullptr;
+  FakeLimits* limits_ = nullptr;
   std::unique_ptr<Branch> branch_;
   std::string log_;
   std::string scratch_;
@@ -111,20 +111,20 @@ constexpr auto kDirectory = OperationKind::kDirectory;
 constexpr auto kDirectoryPart = OperationKind::kDirectoryPart;
 
 TEST_F(ResumeTest, RestoresReadsAndWritesAndCommits) {
-  outside(kWrite, "/a", "old");
-  begin({});
-  EXPECT_EQ(text(in(kRead, "/a")), "=old");
-  EXPECT_TRUE(in(kWrite, "/a", "new").ok);
-  EXPECT_TRUE(in(kWrite, "/b/c", "made").ok);
-  outside(kWrite, "/elsewhere", "x");
+  run_outside(kWrite, "/a", "old");
+  start_transaction({});
+  EXPECT_EQ(format_reply(run_in(kRead, "/a")), "=old");
+  EXPECT_TRUE(run_in(kWrite, "/a", "new").ok);
+  EXPECT_TRUE(run_in(kWrite, "/b/c", "made").ok);
+  run_outside(kWrite, "/elsewhere", "x");
   restart();
   EXPECT_FALSE(branch_->doomed());
   EXPECT_EQ(branch_->base_seq(), head_->seq());
   EXPECT_EQ(branch_->id(), kId);
-  EXPECT_EQ(text(in(kRead, "/a")), "=new");
-  EXPECT_TRUE(in(kWrite, "/b/d", "more").ok);
+  EXPECT_EQ(format_reply(run_in(kRead, "/a")), "=new");
+  EXPECT_TRUE(run_in(kWrite, "/b/d", "more").ok);
   restart();
-  EXPECT_EQ(end().kind, Decision::Kind::kCommit);
+  EXPECT_EQ(end_transaction().kind, Decision::Kind::kCommit);
   EXPECT_EQ(value("/a"), "new");
   EXPECT_EQ(value("/b/c"), "made");
   EXPECT_EQ(value("/b/d"), "more");
@@ -132,29 +132,29 @@ TEST_F(ResumeTest, RestoresReadsAndWritesAndCommits) {
 
 TEST_F(ResumeTest, RestoresEmptyTransaction) {
   restart();
-  EXPECT_FALSE(branch_->wrote());
-  EXPECT_TRUE(in(kWrite, "/a", "x").ok);
-  EXPECT_EQ(end().kind, Decision::Kind::kCommit);
+  EXPECT_FALSE(branch_->has_changes());
+  EXPECT_TRUE(run_in(kWrite, "/a", "x").ok);
+  EXPECT_EQ(end_transaction().kind, Decision::Kind::kCommit);
   EXPECT_EQ(value("/a"), "x");
 }
 
 TEST_F(ResumeTest, ChangedReplyDoomsBranchAndReportsFirstMismatch) {
-  outside(kWrite, "/a", "1");
-  outside(kWrite, "/b", "1");
-  begin({});
-  (void)in(kRead, "/b");
-  (void)in(kWrite, "/mine", "m");
-  (void)in(kRead, "/a");
-  (void)in(kDirectory, "/");
-  outside(kWrite, "/a", "2");
-  outside(kMkdir, "/new");
+  run_outside(kWrite, "/a", "1");
+  run_outside(kWrite, "/b", "1");
+  start_transaction({});
+  (void)run_in(kRead, "/b");
+  (void)run_in(kWrite, "/mine", "m");
+  (void)run_in(kRead, "/a");
+  (void)run_in(kDirectory, "/");
+  run_outside(kWrite, "/a", "2");
+  run_outside(kMkdir, "/new");
   restart();
   EXPECT_TRUE(branch_->doomed());
   // The branch now sees the head with its own writes applied.
-  EXPECT_EQ(text(in(kRead, "/a")), "=2");
-  EXPECT_EQ(text(in(kRead, "/mine")), "=m");
-  EXPECT_TRUE(in(kWrite, "/mine/too", "t").ok);
-  const Decision decision = end();
+  EXPECT_EQ(format_reply(run_in(kRead, "/a")), "=2");
+  EXPECT_EQ(format_reply(run_in(kRead, "/mine")), "=m");
+  EXPECT_TRUE(run_in(kWrite, "/mine/too", "t").ok);
+  const Decision decision = end_transaction();
   ASSERT_EQ(decision.kind, Decision::Kind::kConflict);
   EXPECT_EQ(decision.conflict->path, "/a");
   EXPECT_EQ(decision.conflict->request, kRead);
@@ -169,40 +169,40 @@ TEST_F(ResumeTest, ChangedReplyDoomsBranchAndReportsFirstMismatch) {
 }
 
 TEST_F(ResumeTest, DoomedStateAndLaterWritesSurviveSecondRestart) {
-  outside(kWrite, "/a", "1");
-  begin({});
-  (void)in(kRead, "/a");
-  outside(kWrite, "/a", "2");
+  run_outside(kWrite, "/a", "1");
+  start_transaction({});
+  (void)run_in(kRead, "/a");
+  run_outside(kWrite, "/a", "2");
   restart();
-  EXPECT_TRUE(in(kWrite, "/late", "l").ok);
-  EXPECT_EQ(text(in(kRead, "/a")), "=2");
+  EXPECT_TRUE(run_in(kWrite, "/late", "l").ok);
+  EXPECT_EQ(format_reply(run_in(kRead, "/a")), "=2");
   restart();
   EXPECT_TRUE(branch_->doomed());
-  EXPECT_EQ(text(in(kRead, "/late")), "=l");
-  outside(kWrite, "/a", "3");
+  EXPECT_EQ(format_reply(run_in(kRead, "/late")), "=l");
+  run_outside(kWrite, "/a", "3");
   branch_->rebase(*head_);
-  EXPECT_EQ(text(in(kRead, "/a")), "=3");
-  EXPECT_EQ(text(in(kRead, "/late")), "=l");
-  EXPECT_EQ(end().kind, Decision::Kind::kConflict);
+  EXPECT_EQ(format_reply(run_in(kRead, "/a")), "=3");
+  EXPECT_EQ(format_reply(run_in(kRead, "/late")), "=l");
+  EXPECT_EQ(end_transaction().kind, Decision::Kind::kConflict);
 }
 
 TEST_F(ResumeTest, B6_LongerGenerationDoesNotChangeDirectoryPartReply) {
   // Create names that fill a DIRECTORY_PART reply exactly when the generation has one digit.
-  const std::size_t room = kMaxReply - 2 - 1;
+  const std::size_t capacity = kMaxReply - 2 - 1;
   std::string name(200, 'n');
-  for (std::size_t left = room; left > 0;) {
-    const std::size_t size = std::min<std::size_t>(left, 201);
-    name[0] = static_cast<char>('a' + left % 26);
-    name[1] = static_cast<char>('a' + left / 26 % 26);
+  for (std::size_t remaining = capacity; remaining > 0;) {
+    const std::size_t size = std::min<std::size_t>(remaining, 201);
+    name[0] = static_cast<char>('a' + remaining % 26);
+    name[1] = static_cast<char>('a' + remaining / 26 % 26);
     std::vector<store::Change> changes;
     const std::string path = "/" + name.substr(0, size - 1);
     const Operation mkdir{.kind = kMkdir, .path = path, .value = {}, .perms = {}};
-    ASSERT_TRUE(evaluate(head_->tree(), world_->table, Caller{}, mkdir, changes, scratch_).ok);
+    ASSERT_TRUE(evaluate(head_->tree(), state_->table, Caller{}, mkdir, changes, scratch_).ok);
     ASSERT_TRUE(head_->commit(changes, 8, 0));
-    left -= size;
+    remaining -= size;
   }
-  begin({});
-  const Answer part = in(kDirectoryPart, "/");
+  start_transaction({});
+  const OperationReply part = run_in(kDirectoryPart, "/");
   ASSERT_TRUE(part.ok);
   EXPECT_EQ(part.generation_length, 2U);
   EXPECT_EQ(part.data.size(), kMaxReply);
@@ -212,7 +212,7 @@ TEST_F(ResumeTest, B6_LongerGenerationDoesNotChangeDirectoryPartReply) {
     std::vector<store::Change> changes;
     const Operation change{
         .kind = seq == 1000 ? kMkdir : kRm, .path = "/x", .value = {}, .perms = {}};
-    ASSERT_TRUE(evaluate(head_->tree(), world_->table, Caller{}, change, changes, scratch_).ok);
+    ASSERT_TRUE(evaluate(head_->tree(), state_->table, Caller{}, change, changes, scratch_).ok);
     ASSERT_TRUE(head_->commit(changes, seq, 0));
   }
   restart();
@@ -220,17 +220,17 @@ TEST_F(ResumeTest, B6_LongerGenerationDoesNotChangeDirectoryPartReply) {
 }
 
 TEST_F(ResumeTest, DifferentHashKeyDoomsBranch) {
-  (void)in(kRead, "/");
-  const auto open = read_branch_log(log_, world_->table);
+  (void)run_in(kRead, "/");
+  const auto open = read_branch_log(log_, state_->table);
   ASSERT_TRUE(open.has_value());
   EXPECT_TRUE(Branch::resume(*head_, caller_, kId, open->front().entries, HashKey{})->doomed());
 }
 
 TEST_F(ResumeTest, ProducesNoEntriesWhenLoggingIsDisabled) {
-  Branch plain(kId, *head_, Caller{});
-  (void)plain.execute(world_->table,
+  Branch unlogged(kId, *head_, Caller{});
+  (void)unlogged.execute(state_->table,
                       Operation{.kind = kRead, .path = "/", .value = {}, .perms = {}}, scratch_);
-  EXPECT_EQ(plain.last_entry(), nullptr);
+  EXPECT_EQ(unlogged.last_entry(), nullptr);
 }
 
 // --- Guests with quotas ---
@@ -238,85 +238,85 @@ TEST_F(ResumeTest, ProducesNoEntriesWhenLoggingIsDisabled) {
 class ResumeLimitsTest : public ResumeTest {
  protected:
   ResumeLimitsTest() {
-    outside(kMkdir, "/g");
+    run_outside(kMkdir, "/g");
     std::vector<store::Change> changes;
     const Operation own{
         .kind = OperationKind::kSetPerms,
         .path = "/g",
         .value = {},
-        .perms = world_->table.intern(std::vector<PermEntry>{{.domid = 5, .incarnation = 7}})};
-    EXPECT_TRUE(evaluate(head_->tree(), world_->table, Caller{}, own, changes, scratch_).ok);
+        .perms = state_->table.intern(std::vector<PermEntry>{{.domid = 5, .incarnation = 7}})};
+    EXPECT_TRUE(evaluate(head_->tree(), state_->table, Caller{}, own, changes, scratch_).ok);
     EXPECT_TRUE(head_->commit(changes, head_->seq() + 1, 0));
-    owned_.owned = 1;
-    begin({.domid = 5, .incarnation = 7, .privileged = false}, &owned_);
+    guest_limits_.owned_nodes = 1;
+    start_transaction({.domid = 5, .incarnation = 7, .privileged = false}, &guest_limits_);
   }
-  SomeLimits owned_;
+  FakeLimits guest_limits_;
 };
 
 TEST_F(ResumeLimitsTest, E10_DeniedOperationIsNotAppliedAndCausesNoConflict) {
-  owned_.most_nodes = 2;
-  EXPECT_TRUE(in(kWrite, "/g/a", "x").ok);
-  EXPECT_EQ(text(in(kWrite, "/g/b", "x")), "ENOSPC");
-  EXPECT_EQ(text(in(kRead, "/g/b")), "ENOENT");
+  guest_limits_.max_nodes = 2;
+  EXPECT_TRUE(run_in(kWrite, "/g/a", "x").ok);
+  EXPECT_EQ(format_reply(run_in(kWrite, "/g/b", "x")), "ENOSPC");
+  EXPECT_EQ(format_reply(run_in(kRead, "/g/b")), "ENOENT");
   restart();
   EXPECT_FALSE(branch_->doomed());
-  EXPECT_EQ(text(in(kRead, "/g/b")), "ENOENT");
-  EXPECT_EQ(text(in(kWrite, "/g/c", "x")), "ENOSPC")
+  EXPECT_EQ(format_reply(run_in(kRead, "/g/b")), "ENOENT");
+  EXPECT_EQ(format_reply(run_in(kWrite, "/g/c", "x")), "ENOSPC")
       << "nodes created before the restart must count";
-  EXPECT_EQ(end().kind, Decision::Kind::kCommit);
+  EXPECT_EQ(end_transaction().kind, Decision::Kind::kCommit);
   EXPECT_EQ(value("/g/a"), "x");
   EXPECT_EQ(value("/g/b"), "missing");
 }
 
 TEST_F(ResumeLimitsTest, DeniedOperationConflictsIfReplyWithoutQuotasChanges) {
-  owned_.size = 100;
-  EXPECT_EQ(text(in(kWrite, "/g", std::string(200, 'v'))), "ENOSPC");
-  EXPECT_TRUE(in(kWrite, "/g/a", "x").ok);
-  outside(kRm, "/g");
+  guest_limits_.max_node_size = 100;
+  EXPECT_EQ(format_reply(run_in(kWrite, "/g", std::string(200, 'v'))), "ENOSPC");
+  EXPECT_TRUE(run_in(kWrite, "/g/a", "x").ok);
+  run_outside(kRm, "/g");
   restart();
   EXPECT_TRUE(branch_->doomed());
 }
 
 TEST_F(ResumeLimitsTest, E10_AccessedNodeCountAndPoisonSurviveRestart) {
-  owned_.touched = 4;
-  EXPECT_TRUE(in(kWrite, "/g/a", "x").ok);
-  EXPECT_TRUE(in(kRm, "/g/a").ok);
+  guest_limits_.max_transaction_nodes = 4;
+  EXPECT_TRUE(run_in(kWrite, "/g/a", "x").ok);
+  EXPECT_TRUE(run_in(kRm, "/g/a").ok);
   const std::size_t touched = branch_->touched_nodes();
   restart();
   EXPECT_EQ(branch_->touched_nodes(), touched);
   EXPECT_FALSE(branch_->poisoned());
-  (void)in(kRead, "/g/b");
-  (void)in(kRead, "/g/c");
-  EXPECT_EQ(text(in(kRead, "/g/d")), "ENOSPC");
+  (void)run_in(kRead, "/g/b");
+  (void)run_in(kRead, "/g/c");
+  EXPECT_EQ(format_reply(run_in(kRead, "/g/d")), "ENOSPC");
   EXPECT_TRUE(branch_->poisoned());
   restart();
   EXPECT_TRUE(branch_->poisoned());
   EXPECT_EQ(branch_->touched_nodes(), 4U);
-  EXPECT_EQ(text(in(kRead, "/g/e")), "ENOSPC");
+  EXPECT_EQ(format_reply(run_in(kRead, "/g/e")), "ENOSPC");
   EXPECT_EQ(branch_->last_entry(), nullptr) << "the transaction is already poisoned";
-  EXPECT_TRUE(in(kRead, "/g").ok) << "/g was already accessed";
-  const Decision decision = end();
+  EXPECT_TRUE(run_in(kRead, "/g").ok) << "/g was already accessed";
+  const Decision decision = end_transaction();
   EXPECT_EQ(decision.kind, Decision::Kind::kRefused);
   EXPECT_EQ(decision.error, Error::kNomem);
 }
 
 TEST_F(ResumeLimitsTest, E10_PoisonFromOversizedRemovalSurvivesRestart) {
-  for (const char* path : {"/g/a", "/g/a/1", "/g/a/2", "/g/a/3"}) outside(kWrite, path, "x");
-  owned_.touched = 3;
-  begin(caller_, &owned_);
-  EXPECT_EQ(text(in(kRm, "/g/a")), "ENOSPC");
+  for (const char* path : {"/g/a", "/g/a/1", "/g/a/2", "/g/a/3"}) run_outside(kWrite, path, "x");
+  guest_limits_.max_transaction_nodes = 3;
+  start_transaction(caller_, &guest_limits_);
+  EXPECT_EQ(format_reply(run_in(kRm, "/g/a")), "ENOSPC");
   EXPECT_TRUE(branch_->poisoned());
   const std::size_t touched = branch_->touched_nodes();
   restart();
   EXPECT_TRUE(branch_->poisoned());
   EXPECT_FALSE(branch_->doomed());
   EXPECT_EQ(branch_->touched_nodes(), touched);
-  EXPECT_EQ(text(in(kRead, "/g/a")), "=x");
+  EXPECT_EQ(format_reply(run_in(kRead, "/g/a")), "=x");
 }
 
 TEST_F(ResumeLimitsTest, G6_MemoryChargeSurvivesRestart) {
-  EXPECT_TRUE(in(kWrite, "/g/a/b", std::string(100, 'v')).ok);
-  (void)in(kRead, "/g");
+  EXPECT_TRUE(run_in(kWrite, "/g/a/b", std::string(100, 'v')).ok);
+  (void)run_in(kRead, "/g");
   const std::size_t bytes = branch_->log_bytes();
   restart();
   EXPECT_EQ(branch_->log_bytes(), bytes);

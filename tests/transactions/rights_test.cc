@@ -12,7 +12,7 @@ using protocol::PermEntry;
 
 class Rights : public ::testing::Test {
  protected:
-  vxs::transactions::Rights of(const Caller& caller, std::vector<PermEntry> entries) {
+  vxs::transactions::Rights rights_for(const Caller& caller, std::vector<PermEntry> entries) {
     return rights_of(caller, *table_.intern(entries));
   }
   static Caller guest(DomId domid) { return Caller{.domid = domid, .privileged = false}; }
@@ -21,51 +21,51 @@ class Rights : public ::testing::Test {
 };
 
 TEST_F(Rights, Permissions_C9_PrivilegedCallerHasAllRights) {
-  EXPECT_EQ(of(Caller{}, {{.domid = 7, .access = Access::kNone}}), kRightAll);
+  EXPECT_EQ(rights_for(Caller{}, {{.domid = 7, .access = Access::kNone}}), kRightAll);
 }
 
 TEST_F(Rights, Permissions_C17_OwnerHasAllRightsRegardlessOfAccessLetter) {
-  EXPECT_EQ(of(guest(7), {{.domid = 7, .access = Access::kNone}}), kRightAll);
+  EXPECT_EQ(rights_for(guest(7), {{.domid = 7, .access = Access::kNone}}), kRightAll);
 }
 
 TEST_F(Rights, Permissions_C9_StubDomainHasRightsOfTarget) {
   Caller stub = guest(8);
   stub.target = 7;
-  EXPECT_EQ(of(stub, {{.domid = 7}}), kRightAll);
-  EXPECT_EQ(of(stub, {{.domid = 0}, {.domid = 7, .access = Access::kRead}}), kRightRead);
+  EXPECT_EQ(rights_for(stub, {{.domid = 7}}), kRightAll);
+  EXPECT_EQ(rights_for(stub, {{.domid = 0}, {.domid = 7, .access = Access::kRead}}), kRightRead);
 }
 
 TEST_F(Rights, Permissions_C9_OnlyFirstMatchingEntryApplies) {
-  EXPECT_EQ(of(guest(7), {{.domid = 0},
+  EXPECT_EQ(rights_for(guest(7), {{.domid = 0},
                           {.domid = 7, .access = Access::kRead},
                           {.domid = 7, .access = Access::kWrite}}),
             kRightRead);
   EXPECT_EQ(
-      of(guest(7), {{.domid = 0, .access = Access::kBoth}, {.domid = 7, .access = Access::kNone}}),
+      rights_for(guest(7), {{.domid = 0, .access = Access::kBoth}, {.domid = 7, .access = Access::kNone}}),
       kRightNone);
 }
 
 TEST_F(Rights, Permissions_C9_DomIdAnyMatchesEveryGuest) {
-  EXPECT_EQ(of(guest(7), {{.domid = 0}, {.domid = kDomIdAny, .access = Access::kRead}}),
+  EXPECT_EQ(rights_for(guest(7), {{.domid = 0}, {.domid = kDomIdAny, .access = Access::kRead}}),
             kRightRead);
 }
 
 TEST_F(Rights, Permissions_C9_UnlistedDomainGetsDefaultAccess) {
-  EXPECT_EQ(of(guest(7), {{.domid = 0, .access = Access::kWrite}}), kRightWrite);
+  EXPECT_EQ(rights_for(guest(7), {{.domid = 0, .access = Access::kWrite}}), kRightWrite);
 }
 
 TEST_F(Rights, Permissions_C13_EntryForEarlierIncarnationNeverMatches) {
   Caller second = guest(7);
   second.incarnation = 2;
-  EXPECT_EQ(of(second, {{.domid = 7, .access = Access::kNone, .incarnation = 1}}), kRightNone);
-  EXPECT_EQ(of(second, {{.domid = 0}, {.domid = 7, .access = Access::kBoth, .incarnation = 1}}),
+  EXPECT_EQ(rights_for(second, {{.domid = 7, .access = Access::kNone, .incarnation = 1}}), kRightNone);
+  EXPECT_EQ(rights_for(second, {{.domid = 0}, {.domid = 7, .access = Access::kBoth, .incarnation = 1}}),
             kRightNone);
-  EXPECT_EQ(of(second, {{.domid = 0}, {.domid = 7, .access = Access::kBoth, .incarnation = 2}}),
+  EXPECT_EQ(rights_for(second, {{.domid = 0}, {.domid = 7, .access = Access::kBoth, .incarnation = 2}}),
             kRightRead | kRightWrite);
 }
 
 TEST_F(Rights, Permissions_XSA417_StaleEntryNeverMatches) {
-  EXPECT_EQ(of(guest(7), {{.domid = 0},
+  EXPECT_EQ(rights_for(guest(7), {{.domid = 0},
                           {.domid = 7, .access = Access::kBoth, .incarnation = kIncarnationStale}}),
             kRightNone);
 }
@@ -74,7 +74,7 @@ TEST_F(Rights, Permissions_XSA322_StaleTargetGrantsNoRights) {
   Caller stub = guest(8);
   stub.target = 7;
   stub.target_incarnation = 1;
-  EXPECT_EQ(of(stub, {{.domid = 7, .access = Access::kNone, .incarnation = 2}}), kRightNone);
+  EXPECT_EQ(rights_for(stub, {{.domid = 7, .access = Access::kNone, .incarnation = 2}}), kRightNone);
 }
 
 }  // namespace

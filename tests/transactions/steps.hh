@@ -77,10 +77,10 @@ inline Operation operation_of(const OracleRequest& request, store::PermTable& ta
 /// with instructions to reproduce it, or an empty string on success. Histories grow from 0 to
 /// `max_length` steps, so that failures shrink to a few steps. Set RC_PARAMS to choose the seed.
 template <typename Property>
-std::string check_histories(int cases, int longest, const Property& property) {
+std::string check_histories(int cases, int max_length, const Property& property) {
   rc::detail::TestParams params = rc::detail::configuration().testParams;
   params.maxSuccess = cases;
-  params.maxSize = longest;
+  params.maxSize = max_length;
   const auto generator = rc::gen::container<std::vector<Step>>(
       rc::gen::container<Step>(rc::gen::resize(100, rc::gen::arbitrary<std::uint8_t>())));
   const auto result =

@@ -1,6 +1,6 @@
 # The web UI. The server's rules are unit-tested; everything else is tested in a real browser.
 vxs_test(web_server_test
-  SOURCES rules_test.cc
+  SOURCES server_test.cc
   LINK vxs_tool vxs_test_support)
 
 if(TARGET vxenstored AND VXS_SANITIZE STREQUAL "")

@@ -10,19 +10,19 @@
 #include "tests/store/history/busy_history.hh"
 
 int main(int argc, char** argv) {
-  using vxs::history_test::BusyHistory;
+  using vxs::history_test::BusyHistoryOptions;
   if (argc != 3 || std::atoi(argv[2]) <= 0) {
     std::cerr << "usage: web_make_history REPOSITORY CHANGES\n";
     return 2;
   }
-  BusyHistory wanted{.changes = std::atoi(argv[2])};
+  BusyHistoryOptions options{.changes = std::atoi(argv[2])};
   const auto now = std::chrono::duration_cast<std::chrono::microseconds>(
       std::chrono::system_clock::now().time_since_epoch());
   // Allow for the records of VM starts and stops in addition to the guest writes.
-  wanted.begin_us =
-      now.count() - (wanted.changes + wanted.changes / 20 + 100) * BusyHistory::kStepUs;
+  options.start_us =
+      now.count() - (options.changes + options.changes / 20 + 100) * BusyHistoryOptions::kStepUs;
   try {
-    vxs::history_test::write_busy_history(argv[1], wanted);
+    vxs::history_test::write_busy_history(argv[1], options);
   } catch (const std::exception& error) {
     std::cerr << "web_make_history: " << error.what() << '\n';
     return 1;

@@ -21,7 +21,7 @@ endforeach()
 # sort the unwind table. The linker's warnings about NSS functions are harmless: see nss_config.cc.
 foreach(program vxenstored vxenstored-supervise vxs)
   add_executable(${program}-static EXCLUDE_FROM_ALL
-    ${CMAKE_CURRENT_LIST_DIR}/linked_in/own_names.cc $<TARGET_OBJECTS:${program}>)
+    ${CMAKE_CURRENT_LIST_DIR}/linked_in/nss_config.cc $<TARGET_OBJECTS:${program}>)
   get_target_property(libraries ${program} LINK_LIBRARIES)
   target_link_libraries(${program}-static PRIVATE ${libraries})
   target_link_options(${program}-static PRIVATE -static-pie)

@@ -9,13 +9,13 @@
 namespace vxs::tools {
 namespace {
 
-class At {
+class NodePrinter {
  public:
-  At(Context& context, const AtOptions& options, const reader::TreeView& tree)
+  NodePrinter(Context& context, const AtOptions& options, const reader::TreeView& tree)
       : context_(context), options_(options), tree_(tree) {}
 
-  reader::ReadResult<void> read(const std::string& path, const reader::HistoryNode& node) {
-    if (context_.json()) return node_json(path, node);
+  reader::ReadResult<void> print_value(const std::string& path, const reader::HistoryNode& node) {
+    if (context_.json()) return print_json(path, node);
     const auto value = tree_.value(node);
     if (!value) return tl::make_unexpected(value.error());
     if (options_.raw) {
@@ -27,17 +27,17 @@ class At {
   }
 
   /// Prints the descendants of `path`, indented in the style of xenstore-ls.
-  reader::ReadResult<void> list(const std::string& path, const reader::HistoryNode& node) {
-    if (const auto done = push_children(path, node, 0); !done) return done;
-    while (!stack_.empty() && context_.out.open()) {
+  reader::ReadResult<void> print_subtree(const std::string& path, const reader::HistoryNode& node) {
+    if (const auto result = push_children(path, node, 0); !result) return result;
+    while (!stack_.empty() && context_.out.is_open()) {
       const Item item = std::move(stack_.back());
       stack_.pop_back();
-      const auto printed = context_.json() ? node_json(item.path, item.child.node) : line(item);
+      const auto printed = context_.json() ? print_json(item.path, item.child.node) : print_line(item);
       if (!printed) return printed;
       context_.out.end_of_item();
       if (item.depth + 1 == options_.depth) continue;
-      if (const auto done = push_children(item.path, item.child.node, item.depth + 1); !done) {
-        return done;
+      if (const auto result = push_children(item.path, item.child.node, item.depth + 1); !result) {
+        return result;
       }
     }
     return {};
@@ -62,7 +62,7 @@ class At {
     return {};
   }
 
-  reader::ReadResult<void> line(const Item& item) {
+  reader::ReadResult<void> print_line(const Item& item) {
     const auto value = tree_.value(item.child.node);
     if (!value) return tl::make_unexpected(value.error());
     context_.out.write(std::string(item.depth, ' '));
@@ -77,7 +77,7 @@ class At {
     return {};
   }
 
-  reader::ReadResult<void> node_json(const std::string& path, const reader::HistoryNode& node) {
+  reader::ReadResult<void> print_json(const std::string& path, const reader::HistoryNode& node) {
     const auto value = tree_.value(node);
     if (!value) return tl::make_unexpected(value.error());
     const auto meta = tree_.meta(node);
@@ -103,25 +103,25 @@ class At {
 int run(Context& context, const AtOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto commit = find_moment(*repository, options.moment);
+  const auto commit = find_revision(*repository, options.revision);
   if (!commit) return report(context, commit.error());
-  if (const auto done = say_if_folded(*repository, *commit, options.moment); !done) {
-    return report(context, done.error());
+  if (const auto result = warn_if_squashed(*repository, *commit, options.revision); !result) {
+    return report(context, result.error());
   }
-  const auto place = find_place(*repository, *commit, options.path);
-  if (!place) return report(context, place.error());
-  const auto tree = tree_at(*repository, *commit, *place);
+  const auto resolved = resolve_path(*repository, *commit, options.path);
+  if (!resolved) return report(context, resolved.error());
+  const auto tree = tree_at(*repository, *commit, *resolved);
   if (!tree) return report(context, tree.error());
-  const std::string& path = place->path;
+  const std::string& path = resolved->path;
   const auto node = tree->find(path);
   if (!node) return report(context, node.error());
   if (!*node) {
     return report(context, {reader::ReadError::Kind::kNotFound,
-                            options.path + " does not exist at revision " + options.moment});
+                            options.path + " does not exist at revision " + options.revision});
   }
-  At at(context, options, *tree);
-  const auto done = options.list ? at.list(path, **node) : at.read(path, **node);
-  return done ? kExitOk : report(context, done.error());
+  NodePrinter printer(context, options, *tree);
+  const auto result = options.list ? printer.print_subtree(path, **node) : printer.print_value(path, **node);
+  return result ? kExitOk : report(context, result.error());
 }
 
 }  // namespace vxs::tools

@@ -16,7 +16,7 @@ void write_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabe
                 const std::string& text) {
   out.write(Colour::kYellow, fmt::format("{:>8}", commit.seq()));
   out.write(Colour::kDim, fmt::format("  {}  ", reader::format_local_time(commit.time_us)));
-  out.write(Colour::kCyan, fmt::format("{:<14}", who_did(commit, labels)));
+  out.write(Colour::kCyan, fmt::format("{:<14}", commit_author(commit, labels)));
   out.write(" " + text + "\n");
 }
 
@@ -25,7 +25,7 @@ void add_commit(Json& json, const std::string& prefix, const reader::HistoryComm
   json[prefix + "seq"] = commit.seq();
   json[prefix + "commit"] = commit.id.hex();
   json[prefix + "time"] = reader::format_utc_time(commit.time_us);
-  json[prefix + "author"] = who_did(commit, labels);
+  json[prefix + "author"] = commit_author(commit, labels);
   json[prefix + "domid"] = or_null(reader::domain_of(commit));
 }
 
@@ -34,16 +34,16 @@ void print(Context& context, reader::VmLabels& labels, const reader::BlamedNode&
   if (context.json()) {
     Json json{{"path", node.path}};
     add_bytes(json, "value", node.value);
-    add_commit(json, "", node.value_by.commit, labels);
+    add_commit(json, "", node.value_change.commit, labels);
     json["permissions"] = perms;
-    add_commit(json, "permissions_", node.perms_by.commit, labels);
+    add_commit(json, "permissions_", node.perms_change.commit, labels);
     context.out.write(json_line("blame", std::move(json)));
     return;
   }
-  write_line(context.out, node.value_by.commit, labels,
+  write_line(context.out, node.value_change.commit, labels,
              node.path + " = " + display_value(node.value));
-  if (node.perms_by.commit.id != node.value_by.commit.id) {
-    write_line(context.out, node.perms_by.commit, labels, node.path + " permissions " + perms);
+  if (node.perms_change.commit.id != node.value_change.commit.id) {
+    write_line(context.out, node.perms_change.commit, labels, node.path + " permissions " + perms);
   }
 }
 
@@ -54,11 +54,11 @@ int run(Context& context, const BlameOptions& options) {
   if (!repository) return report(context, repository.error());
   const auto head = repository->main_head();
   if (!head) return report(context, head.error());
-  const auto place = find_place(*repository, *head, options.path);
-  if (!place) return report(context, place.error());
-  const auto tree = tree_at(*repository, *head, *place);
+  const auto resolved = resolve_path(*repository, *head, options.path);
+  if (!resolved) return report(context, resolved.error());
+  const auto tree = tree_at(*repository, *head, *resolved);
   if (!tree) return report(context, tree.error());
-  const auto node = tree->find(place->path);
+  const auto node = tree->find(resolved->path);
   if (!node) return report(context, node.error());
   if (!*node) {
     return report(context,
@@ -66,7 +66,7 @@ int run(Context& context, const BlameOptions& options) {
                    "cannot blame " + options.path + ": path does not exist; run 'vxs log " +
                        options.path + "' to see whether it was removed"});
   }
-  const auto nodes = reader::blame(*repository, *head, place->path);
+  const auto nodes = reader::blame(*repository, *head, resolved->path);
   if (!nodes) return report(context, nodes.error());
   reader::VmLabels labels(*repository);
   for (const reader::BlamedNode& node : *nodes) print(context, labels, node);

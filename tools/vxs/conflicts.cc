@@ -3,8 +3,8 @@
 
 #include <algorithm>
 
-#include "store/history_reader/fold.hh"
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/commit_records.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/requests.hh"
 #include "store/history_reader/vm.hh"
 #include "tools/vxs/commands.hh"
@@ -32,7 +32,7 @@ reader::ReadResult<std::vector<reader::HistoryCommit>> failed_transactions(
 }
 
 bool matches(const reader::HistoryCommit& commit, const Since& since,
-             const std::optional<reader::VmLife>& vm) {
+             const std::optional<reader::DomainInstance>& vm) {
   if (commit.seq() <= since.seq) return false;
   if (since.time_us && commit.time_us < *since.time_us) return false;
   if (!vm) return true;
@@ -44,7 +44,7 @@ bool matches(const reader::HistoryCommit& commit, const Since& since,
 
 /// Returns the subject of the conflicting change, or "" if the change is unknown or no longer in
 /// the history.
-reader::ReadResult<std::string> subject_of(const reader::Repository& repository,
+reader::ReadResult<std::string> conflicting_subject(const reader::Repository& repository,
                                            const reader::ConflictCause& cause) {
   if (!cause.seq) return std::string();
   const auto id = reader::find_seq(repository, *cause.seq);
@@ -78,7 +78,7 @@ int run(Context& context, const ConflictsOptions& options) {
   if (!repository) return report(context, repository.error());
   const auto since = parse_since(*repository, options.since);
   if (!since) return report(context, since.error());
-  std::optional<reader::VmLife> vm;
+  std::optional<reader::DomainInstance> vm;
   if (!options.domain.empty()) {
     const auto found = find_vm(*repository, options.domain);
     if (!found) return report(context, found.error());
@@ -88,14 +88,14 @@ int run(Context& context, const ConflictsOptions& options) {
   if (!failed) return report(context, failed.error());
   reader::VmLabels labels(*repository);
   for (const auto& commit : *failed) {
-    if (!matches(commit, *since, vm) || !context.out.open()) continue;
+    if (!matches(commit, *since, vm) || !context.out.is_open()) continue;
     if (context.json()) {
       const auto json = entry_json(*repository, {commit, {}}, labels, false);
       if (!json) return report(context, json.error());
       context.out.write(json_line("commit", *json));
     } else {
       const auto cause = reader::conflict_cause(commit);
-      const auto subject = subject_of(*repository, cause.value_or(reader::ConflictCause{}));
+      const auto subject = conflicting_subject(*repository, cause.value_or(reader::ConflictCause{}));
       if (!subject) return report(context, subject.error());
       write_conflict(context.out, commit, *subject, labels);
     }

@@ -12,20 +12,20 @@
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
 #include "store/env.hh"
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/permission.hh"
-#include "tools/vxs/up_to_date.hh"
+#include "tools/vxs/history_sync.hh"
 
 namespace vxs::tools {
 
-reader::ReadResult<Location> locate(const CommonOptions& common) {
-  const auto options = [&](config::Config& config) {
+reader::ReadResult<Location> resolve_location(const CommonOptions& common) {
+  const auto apply_overrides = [&](config::Config& config) {
     if (!common.state_dir.empty()) config.state_dir = common.state_dir;
   };
   std::optional<std::string> file;
   if (!common.config.empty()) file = common.config;
-  const auto config = config::resolve(options, file, config::process_environment());
+  const auto config = config::resolve(apply_overrides, file, config::process_environment());
   if (!config) {
     const std::string& text = config.error().text;
     return is_permission_error(text) ? reader::unreadable(text) : reader::bad_request(text);
@@ -33,8 +33,8 @@ reader::ReadResult<Location> locate(const CommonOptions& common) {
   Location location;
   location.state_dir = config->state_dir;
   location.history_dir = common.repository.empty() ? config->history_dir() : common.repository;
-  location.history_bytes =
-      config->history_bytes(store::make_posix_env()->space(location.history_dir));
+  location.history_max_bytes =
+      config->history_max_bytes(store::make_posix_env()->space(location.history_dir));
   location.journal_dir = config->journal_dir;
   location.run_dir = config->run_dir;
   location.socket = config->socket_path;
@@ -44,60 +44,60 @@ reader::ReadResult<Location> locate(const CommonOptions& common) {
 }
 
 reader::ReadResult<reader::Repository> open_history(const Context& context) {
-  const auto location = locate(context.common);
+  const auto location = resolve_location(context.common);
   if (!location) return tl::make_unexpected(location.error());
-  if (const auto done = bring_up_to_date(location->history_dir); !done) {
-    print_error("warning: recent changes may be missing: " + done.error());
+  if (const auto result = sync_history(location->history_dir); !result) {
+    print_error("warning: recent changes may be missing: " + result.error());
   }
   // Rehashing every object is too slow for a walk over 100,000 commits. `vxs fsck` verifies the
   // hashes.
   git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
   // Consecutive commits share nearly all their objects, but libgit2 does not cache blobs by
   // default.
-  constexpr std::size_t kLargestKept = 16 << 10;
-  constexpr ssize_t kKept = 32 << 20;
-  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_BLOB, kLargestKept);
-  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_TREE, kLargestKept);
-  git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kKept);
+  constexpr std::size_t kMaxCachedObjectBytes = 16 << 10;
+  constexpr ssize_t kCacheBytes = 32 << 20;
+  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_BLOB, kMaxCachedObjectBytes);
+  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_TREE, kMaxCachedObjectBytes);
+  git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes);
   return reader::Repository::open(location->history_dir);
 }
 
-std::int64_t known_until(const CommonOptions& common, const reader::CommitHead& head) {
+std::int64_t history_as_of_us(const CommonOptions& common, const reader::CommitHead& head) {
   if (!common.repository.empty()) return head.time_us;
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   return std::max<std::int64_t>(head.time_us,
                                 std::chrono::duration_cast<std::chrono::microseconds>(now).count());
 }
 
-reader::ReadResult<store::ObjectId> find_moment(const reader::Repository& repository,
-                                                std::string_view moment) {
-  const auto parsed = reader::parse_revision(repository, moment);
+reader::ReadResult<store::ObjectId> find_revision(const reader::Repository& repository,
+                                                std::string_view revision) {
+  const auto parsed = reader::parse_revision(repository, revision);
   if (!parsed) return tl::make_unexpected(parsed.error());
-  return reader::resolve_moment(repository, *parsed);
+  return reader::resolve_revision(repository, *parsed);
 }
 
-reader::ReadResult<void> say_if_folded(const reader::Repository& repository,
+reader::ReadResult<void> warn_if_squashed(const reader::Repository& repository,
                                        const store::ObjectId& commit, std::string_view text) {
-  const auto moment = reader::parse_moment(text);
-  if (!moment || moment->kind != reader::Moment::Kind::kSeq) return {};
+  const auto revision = reader::parse_simple_revision(text);
+  if (!revision || revision->kind != reader::Revision::Kind::kSeq) return {};
   const auto head = reader::read_commit_head(repository, commit);
   if (!head) return tl::make_unexpected(head.error());
-  if (head->folded && moment->seq < head->seq) {
+  if (head->is_squashed && revision->seq < head->seq) {
     print_error(
         fmt::format("note: #{} to #{} are squashed into one commit, so this is the tree at #{}; "
                     "run 'vxs show {}' to see the individual change",
-                    head->first_seq, head->seq, head->seq, moment->seq));
+                    head->first_seq, head->seq, head->seq, revision->seq));
   }
   return {};
 }
 
 reader::ReadResult<reader::TreeView> tree_at(const reader::Repository& repository,
-                                             const store::ObjectId& commit, const Place& place) {
+                                             const store::ObjectId& commit, const ResolvedPath& resolved) {
   const auto head = reader::read_commit_head(repository, commit);
   if (!head) return tl::make_unexpected(head.error());
   const reader::TreeView tree(repository, head->tree);
-  return reader::is_there(tree, place.vm).map([&](bool is_there) {
-    return is_there ? tree : reader::TreeView(repository, {});
+  return reader::instance_exists(tree, resolved.vm).map([&](bool exists) {
+    return exists ? tree : reader::TreeView(repository, {});
   });
 }
 
@@ -116,33 +116,33 @@ reader::ReadResult<std::string> canonical_path(std::string_view path) {
   return std::string(*canonical);
 }
 
-reader::ReadResult<reader::VmLife> find_vm(const reader::Repository& repository,
-                                           std::string_view text, bool ever) {
+reader::ReadResult<reader::DomainInstance> find_vm(const reader::Repository& repository,
+                                           std::string_view text, bool search_history) {
   const auto head = repository.main_head();
   if (!head) return tl::make_unexpected(head.error());
-  return reader::find_vm(repository, *head, text, ever);
+  return reader::find_vm(repository, *head, text, search_history);
 }
 
-reader::ReadResult<Place> find_place(const reader::Repository& repository,
-                                     const store::ObjectId& now, std::string_view text) {
+reader::ReadResult<ResolvedPath> resolve_path(const reader::Repository& repository,
+                                     const store::ObjectId& head, std::string_view text) {
   std::size_t colon = text.rfind(':');
   if (colon == std::string_view::npos) {
     auto path = canonical_path(text);
     if (!path) return tl::make_unexpected(path.error());
-    return Place{.path = *std::move(path)};
+    return ResolvedPath{.path = *std::move(path)};
   }
   // In "web1@22:35" the colon belongs to the time and does not start a path.
   const std::string_view rest = text.substr(colon + 1);
   const bool is_time = !rest.empty() && text.find('@') < colon &&
                        rest.find_first_not_of("0123456789.") == std::string_view::npos;
   if (is_time) colon = text.size();
-  const auto vm = reader::find_vm(repository, now, text.substr(0, colon));
+  const auto vm = reader::find_vm(repository, head, text.substr(0, colon));
   if (!vm) return tl::make_unexpected(vm.error());
-  std::string home = fmt::format("/local/domain/{}", vm->domid);
-  if (!is_time && !rest.empty()) home += (rest.starts_with('/') ? "" : "/") + std::string(rest);
-  auto path = canonical_path(home);
+  std::string full_path = fmt::format("/local/domain/{}", vm->domid);
+  if (!is_time && !rest.empty()) full_path += (rest.starts_with('/') ? "" : "/") + std::string(rest);
+  auto path = canonical_path(full_path);
   if (!path) return tl::make_unexpected(path.error());
-  return Place{.path = *std::move(path), .vm = *vm};
+  return ResolvedPath{.path = *std::move(path), .vm = *vm};
 }
 
 void print_error(const std::string& message) {

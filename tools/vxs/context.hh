@@ -9,7 +9,7 @@
 #include "protocol/ids.hh"
 #include "store/history_reader/commit.hh"
 #include "store/history_reader/error.hh"
-#include "store/history_reader/moment.hh"
+#include "store/history_reader/revision.hh"
 #include "store/history_reader/repository.hh"
 #include "store/history_reader/tree_view.hh"
 #include "store/history_reader/vm.hh"
@@ -30,52 +30,52 @@ struct Context {
 /// The daemon's paths and the settings that vxs needs from its configuration.
 struct Location {
   std::string state_dir, history_dir, journal_dir, run_dir, socket;
-  std::uint64_t history_bytes = 0;  ///< Size limit of the history; 0 means unlimited.
+  std::uint64_t history_max_bytes = 0;  ///< Size limit of the history; 0 means unlimited.
   DomId store_domid = 0, control_domid = 0;
 };
 /// Resolves --state-dir, --config and --repository in the same way as the daemon. Errors: kUsage
 /// (invalid configuration file), kUnreadable (permission denied).
-[[nodiscard]] reader::ReadResult<Location> locate(const CommonOptions& common);
+[[nodiscard]] reader::ReadResult<Location> resolve_location(const CommonOptions& common);
 
 /// Opens the history repository after waiting for the daemon to publish all acknowledged changes
-/// (see up_to_date.hh). Prints a warning on stderr if recent changes may be missing.
+/// (see history_sync.hh). Prints a warning on stderr if recent changes may be missing.
 [[nodiscard]] reader::ReadResult<reader::Repository> open_history(const Context& context);
 
 /// Returns the time up to which the history is complete, in microseconds since 1970, given its
 /// newest commit `head`. This is normally the current time. With --repository it is the time of
 /// `head`, because a clone may be stale.
-[[nodiscard]] std::int64_t known_until(const CommonOptions& common, const reader::CommitHead& head);
+[[nodiscard]] std::int64_t history_as_of_us(const CommonOptions& common, const reader::CommitHead& head);
 
 /// Resolves a revision (REV), including a pin name, to a commit.
-[[nodiscard]] reader::ReadResult<store::ObjectId> find_moment(const reader::Repository& repository,
-                                                              std::string_view moment);
+[[nodiscard]] reader::ReadResult<store::ObjectId> find_revision(const reader::Repository& repository,
+                                                              std::string_view revision);
 /// Prints a note on stderr if the revision `text`, which resolved to `commit`, is a sequence number
 /// inside a squashed commit. Such a record has no tree of its own, so the caller shows the tree of
 /// a later record.
-[[nodiscard]] reader::ReadResult<void> say_if_folded(const reader::Repository& repository,
+[[nodiscard]] reader::ReadResult<void> warn_if_squashed(const reader::Repository& repository,
                                                      const store::ObjectId& commit,
                                                      std::string_view text);
 /// Resolves a VM argument at HEAD. See store/history_reader/vm.hh for the syntax and the errors.
-[[nodiscard]] reader::ReadResult<reader::VmLife> find_vm(const reader::Repository& repository,
-                                                         std::string_view text, bool ever = true);
+[[nodiscard]] reader::ReadResult<reader::DomainInstance> find_vm(const reader::Repository& repository,
+                                                         std::string_view text, bool search_history = true);
 
 /// A resolved PATH argument. If the argument named a VM, `vm` is that domain instance. It is needed
 /// because domids are reused, so the same path may belong to another VM at another revision.
-struct Place {
+struct ResolvedPath {
   std::string path;
-  reader::VmLife vm{};
+  reader::DomainInstance vm{};
 };
 /// Resolves a PATH argument: either a form that canonical_path() accepts, or a path relative to a
 /// VM's domain path, such as "web1:device/vif/0/state". The VM is looked up at the commit `head`.
 /// Returns the errors of canonical_path() and find_vm().
-[[nodiscard]] reader::ReadResult<Place> find_place(const reader::Repository& repository,
-                                                   const store::ObjectId& now,
+[[nodiscard]] reader::ReadResult<ResolvedPath> resolve_path(const reader::Repository& repository,
+                                                   const store::ObjectId& head,
                                                    std::string_view text);
 /// Returns the tree of `commit`, or an empty tree if `resolved` names a domain instance that does
 /// not exist in that commit.
 [[nodiscard]] reader::ReadResult<reader::TreeView> tree_at(const reader::Repository& repository,
                                                            const store::ObjectId& commit,
-                                                           const Place& place = {});
+                                                           const ResolvedPath& resolved = {});
 
 /// Canonicalises a Xenstore path that is absolute or relative to /local/domain/0. A trailing slash
 /// is ignored. Errors: kUsage.

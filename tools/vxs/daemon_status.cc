@@ -24,9 +24,9 @@ extern "C" {  // xenstore.h has no C++ linkage guard.
 namespace vxs::tools {
 namespace {
 
-using Answer = tl::expected<std::string, std::string>;
+using QueryResult = tl::expected<std::string, std::string>;
 
-DaemonStatus parse(std::string_view text) {
+DaemonStatus parse_status(std::string_view text) {
   DaemonStatus status;
   while (!text.empty()) {
     const std::size_t end = std::min(text.find('\n'), text.size());
@@ -40,16 +40,16 @@ DaemonStatus parse(std::string_view text) {
 }
 
 /// Returns the common prefix of the errors that is_unresponsive_error() recognises.
-std::string listening_daemon(const std::string& socket) {
+std::string unresponsive_error_prefix(const std::string& socket) {
   return fmt::format("the daemon at {} ", socket);
 }
 
-std::string silence(const std::string& socket, std::chrono::milliseconds patience) {
-  const auto grant = std::filesystem::path(socket).replace_filename("lease");
-  std::error_code unseen;
-  return fmt::format("{}did not reply within {} s{}", listening_daemon(socket),
-                     std::chrono::duration_cast<std::chrono::seconds>(patience).count(),
-                     std::filesystem::exists(grant, unseen)
+std::string timeout_error(const std::string& socket, std::chrono::milliseconds timeout) {
+  const auto lease_socket = std::filesystem::path(socket).replace_filename("lease");
+  std::error_code ignored;
+  return fmt::format("{}did not reply within {} s{}", unresponsive_error_prefix(socket),
+                     std::chrono::duration_cast<std::chrono::seconds>(timeout).count(),
+                     std::filesystem::exists(lease_socket, ignored)
                          ? ": an HA store does not reply while etcd has no quorum; "
                            "see the log of vxenstored-replicate"
                          : "");
@@ -57,16 +57,16 @@ std::string silence(const std::string& socket, std::chrono::milliseconds patienc
 
 /// Runs `query` on a detached thread, because libxenstore has no timeouts. After a timeout the
 /// thread lives on until the reply arrives or the program exits.
-Answer ask(const std::string& socket, std::chrono::milliseconds patience,
-           std::function<Answer(xs_handle*)> question) {
-  std::promise<Answer> promise;
-  std::future<Answer> answer = promise.get_future();
-  std::thread([promise = std::move(promise), socket, question = std::move(question)]() mutable {
+QueryResult query_with_timeout(const std::string& socket, std::chrono::milliseconds timeout,
+           std::function<QueryResult(xs_handle*)> query) {
+  std::promise<QueryResult> promise;
+  std::future<QueryResult> reply = promise.get_future();
+  std::thread([promise = std::move(promise), socket, query = std::move(query)]() mutable {
     const auto handle = open_store(socket);
-    promise.set_value(handle ? question(handle->get()) : tl::make_unexpected(handle.error()));
+    promise.set_value(handle ? query(handle->get()) : tl::make_unexpected(handle.error()));
   }).detach();
-  if (answer.wait_for(patience) == std::future_status::ready) return answer.get();
-  return tl::make_unexpected(silence(socket, patience));
+  if (reply.wait_for(timeout) == std::future_status::ready) return reply.get();
+  return tl::make_unexpected(timeout_error(socket, timeout));
 }
 
 }  // namespace
@@ -85,17 +85,17 @@ std::vector<DomId> parse_domain_list(std::string_view text) {
   return domids;
 }
 
-std::string another_daemon_at(const std::string& socket) {
+std::string not_vxenstored_error(const std::string& socket) {
   return fmt::format("the Xenstore daemon at {} is not vxenstored", socket);
 }
 
 bool is_unresponsive_error(const std::string& error, const std::string& socket) {
-  return error.starts_with(listening_daemon(socket));
+  return error.starts_with(unresponsive_error_prefix(socket));
 }
 
-Answer ask_daemon_text(const std::string& socket, const std::string& command,
-                       const std::string& arguments, std::chrono::milliseconds patience) {
-  return ask(socket, patience, [socket, command, arguments](xs_handle* handle) -> Answer {
+QueryResult send_control_command(const std::string& socket, const std::string& command,
+                       const std::string& arguments, std::chrono::milliseconds timeout) {
+  return query_with_timeout(socket, timeout, [socket, command, arguments](xs_handle* handle) -> QueryResult {
     std::string name = command;  // libxenstore takes non-const pointers but does not write to them.
     std::string data = arguments;
     const Freed<char> text(xs_control_command(handle, name.data(), data.data(),
@@ -103,20 +103,20 @@ Answer ask_daemon_text(const std::string& socket, const std::string& command,
     // oxenstored replies "OK" to an unknown command; C xenstored returns an error.
     const bool unknown =
         text ? std::string_view(text.get()) == "OK" : errno == EINVAL || errno == ENOSYS;
-    if (unknown) return tl::make_unexpected(another_daemon_at(socket));
+    if (unknown) return tl::make_unexpected(not_vxenstored_error(socket));
     if (text) return std::string(text.get());
     const int error = errno;
     // libxenstore reports the end of the stream as EBADF.
     if (error == EBADF || error == EPIPE || error == ECONNRESET) {
-      return tl::make_unexpected(listening_daemon(socket) + "closed the connection");
+      return tl::make_unexpected(unresponsive_error_prefix(socket) + "closed the connection");
     }
     return tl::make_unexpected(
-        fmt::format("{}rejected {}: {}", listening_daemon(socket), command, std::strerror(error)));
+        fmt::format("{}rejected {}: {}", unresponsive_error_prefix(socket), command, std::strerror(error)));
   });
 }
 
-std::string ask_domain_name(const std::string& socket, std::uint64_t domid) {
-  const auto name = ask(socket, kAnswerPatience, [domid](xs_handle* handle) -> Answer {
+std::string query_domain_name(const std::string& socket, std::uint64_t domid) {
+  const auto name = query_with_timeout(socket, kReplyTimeout, [domid](xs_handle* handle) -> QueryResult {
     return read_domain_name(handle, domid);
   });
   return name.value_or("");
@@ -129,27 +129,27 @@ std::string read_domain_name(xs_handle* store, std::uint64_t domid) {
 
 std::optional<DaemonStatus> read_replicator_status(const std::string& socket) {
   namespace fs = std::filesystem;
-  constexpr std::chrono::seconds kSilent{10};  // The replicator writes it every second.
+  constexpr std::chrono::seconds kStaleAfter{10};  // The replicator writes it every second.
   const fs::path path = fs::path(socket).replace_filename(kReplicatorStatusName);
   const auto text = store::read_text(path);
   std::error_code error;
-  const auto written = fs::last_write_time(path, error);
+  const auto modified = fs::last_write_time(path, error);
   if (!text || error) return std::nullopt;
   const auto age =
-      std::chrono::duration_cast<std::chrono::seconds>(fs::file_time_type::clock::now() - written);
-  if (age < kSilent) return parse(*text);
+      std::chrono::duration_cast<std::chrono::seconds>(fs::file_time_type::clock::now() - modified);
+  if (age < kStaleAfter) return parse_status(*text);
   return DaemonStatus{{"error", fmt::format("vxenstored-replicate has not updated its status "
                                             "for {} s",
                                             age.count())}};
 }
 
-tl::expected<DaemonStatus, std::string> ask_daemon(const std::string& socket,
-                                                   std::chrono::milliseconds patience) {
-  const auto text = ask_daemon_text(socket, "vxs-status", {}, patience);
+tl::expected<DaemonStatus, std::string> query_daemon_status(const std::string& socket,
+                                                   std::chrono::milliseconds timeout) {
+  const auto text = send_control_command(socket, "vxs-status", {}, timeout);
   if (!text) return tl::make_unexpected(text.error());
-  DaemonStatus status = parse(*text);
+  DaemonStatus status = parse_status(*text);
   if (std::ranges::none_of(status, [](const auto& line) { return line.first == "version"; })) {
-    return tl::make_unexpected(another_daemon_at(socket));
+    return tl::make_unexpected(not_vxenstored_error(socket));
   }
   return status;
 }

@@ -32,11 +32,11 @@ inline constexpr const char* kReplicatorStatusName = "replicator-status";
 [[nodiscard]] std::optional<DaemonStatus> read_replicator_status(const std::string& socket);
 
 /// Default query timeout. vxs must remain usable for diagnosing a daemon that hangs.
-inline constexpr std::chrono::milliseconds kAnswerPatience{5000};
+inline constexpr std::chrono::milliseconds kReplyTimeout{5000};
 
 /// Returns the error message that the queries below produce if the daemon at `socket` is a stock
 /// daemon.
-[[nodiscard]] std::string another_daemon_at(const std::string& socket);
+[[nodiscard]] std::string not_vxenstored_error(const std::string& socket);
 
 /// Whether `error`, from one of the queries below, shows that a process listens on `socket` but
 /// refused the request, closed the connection or did not reply.
@@ -44,18 +44,18 @@ inline constexpr std::chrono::milliseconds kAnswerPatience{5000};
 
 /// Sends CONTROL vxs-status to the daemon at `socket` and waits up to `timeout` for the reply. On
 /// failure, returns a message for the user.
-[[nodiscard]] tl::expected<DaemonStatus, std::string> ask_daemon(
-    const std::string& socket, std::chrono::milliseconds patience = kAnswerPatience);
+[[nodiscard]] tl::expected<DaemonStatus, std::string> query_daemon_status(
+    const std::string& socket, std::chrono::milliseconds timeout = kReplyTimeout);
 
 /// Sends a vxenstored-specific CONTROL command and returns the text of the reply. Each argument in
 /// `arguments` must be NUL-terminated. Timeouts and errors are as for query_daemon_status().
-[[nodiscard]] tl::expected<std::string, std::string> ask_daemon_text(
+[[nodiscard]] tl::expected<std::string, std::string> send_control_command(
     const std::string& socket, const std::string& command, const std::string& arguments,
-    std::chrono::milliseconds patience = kAnswerPatience);
+    std::chrono::milliseconds timeout = kReplyTimeout);
 
 /// Returns the unescaped name of a running VM, which may contain arbitrary bytes. Returns "" if the
 /// VM has no name or the query fails.
-[[nodiscard]] std::string ask_domain_name(const std::string& socket, std::uint64_t domid);
+[[nodiscard]] std::string query_domain_name(const std::string& socket, std::uint64_t domid);
 /// Like query_domain_name(), but uses an open connection and has no timeout.
 [[nodiscard]] std::string read_domain_name(xs_handle* store, std::uint64_t domid);
 

@@ -3,7 +3,7 @@
 
 #include <utility>
 
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"
@@ -12,10 +12,10 @@ namespace vxs::tools {
 namespace {
 
 reader::ReadResult<store::ObjectId> commit_at(const reader::Repository& repository,
-                                              const std::string& moment) {
-  const auto commit = find_moment(repository, moment);
+                                              const std::string& revision) {
+  const auto commit = find_revision(repository, revision);
   if (!commit) return commit;
-  return say_if_folded(repository, *commit, moment).map([&] { return *commit; });
+  return warn_if_squashed(repository, *commit, revision).map([&] { return *commit; });
 }
 
 /// Rewrites the operands "A", "A PATH", "A..B" and "A..B PATH" as "A B PATH". An omitted revision
@@ -44,42 +44,42 @@ reader::ReadResult<DiffOptions> expand_operands(const reader::Repository& reposi
 
 }  // namespace
 
-int run(Context& context, const DiffOptions& given) {
-  if (given.starts) return diff_starts(context, given);
+int run(Context& context, const DiffOptions& raw_options) {
+  if (raw_options.starts) return diff_starts(context, raw_options);
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto expanded = expand_operands(*repository, given);
+  const auto expanded = expand_operands(*repository, raw_options);
   if (!expanded) return report(context, expanded.error());
   const DiffOptions& options = *expanded;
   const auto older = commit_at(*repository, options.from);
   if (!older) return report(context, older.error());
   const auto newer = commit_at(*repository, options.to);
   if (!newer) return report(context, newer.error());
-  const auto place = find_place(*repository, *newer, options.path.empty() ? "/" : options.path);
-  if (!place) return report(context, place.error());
-  const std::string& path = place->path;
-  const auto from = tree_at(*repository, *older, *place);
+  const auto resolved = resolve_path(*repository, *newer, options.path.empty() ? "/" : options.path);
+  if (!resolved) return report(context, resolved.error());
+  const std::string& path = resolved->path;
+  const auto from = tree_at(*repository, *older, *resolved);
   if (!from) return report(context, from.error());
-  const auto to = tree_at(*repository, *newer, *place);
+  const auto to = tree_at(*repository, *newer, *resolved);
   if (!to) return report(context, to.error());
-  const auto in_from = from->find(path);
-  if (!in_from) return report(context, in_from.error());
-  const auto in_to = to->find(path);
-  if (!in_to) return report(context, in_to.error());
-  if (!*in_from && !*in_to) {
+  const auto from_node = from->find(path);
+  if (!from_node) return report(context, from_node.error());
+  const auto to_node = to->find(path);
+  if (!to_node) return report(context, to_node.error());
+  if (!*from_node && !*to_node) {
     return report(context, {reader::ReadError::Kind::kNotFound,
                             options.path + " does not exist at either revision"});
   }
-  const auto done = reader::diff_trees(*from, *to, path, [&](const reader::NodeChange& change) {
+  const auto result = reader::diff_trees(*from, *to, path, [&](const reader::NodeChange& change) {
     if (context.json()) {
       context.out.write(json_line("diff", change_json(change)));
     } else {
       write_change(context.out, change);
     }
     context.out.end_of_item();
-    return context.out.open();
+    return context.out.is_open();
   });
-  return done ? kExitOk : report(context, done.error());
+  return result ? kExitOk : report(context, result.error());
 }
 
 }  // namespace vxs::tools

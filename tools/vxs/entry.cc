@@ -4,15 +4,15 @@
 
 #include "protocol/escape.hh"
 #include "store/history/subject.hh"
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/requests.hh"
-#include "store/history_reader/whole_number.hh"
-#include "tools/vxs/entry_words.hh"
+#include "store/history_reader/parse_integer.hh"
+#include "tools/vxs/entry_summary.hh"
 
 namespace vxs::tools {
 namespace {
 
-constexpr std::size_t kShortId = 10;
+constexpr std::size_t kShortIdLength = 10;
 
 /// Adds the value and permissions of the old or new side of a change.
 void add_side(Json& json, const std::string& prefix, const std::optional<std::string>& value,
@@ -25,7 +25,7 @@ void add_side(Json& json, const std::string& prefix, const std::optional<std::st
 Json process_json(std::string_view process) {
   if (process.empty()) return {};
   const auto number = [&](std::string_view key) {
-    return or_null(reader::whole_number<std::uint64_t>(store::process_field(process, key)));
+    return or_null(reader::parse_integer<std::uint64_t>(store::process_field(process, key)));
   };
   return {{"pid", number("pid")},
           {"uid", number("uid")},
@@ -54,19 +54,19 @@ std::string describe_cause(const reader::HistoryCommit& failed, const reader::Co
   const std::string text = fmt::format("{} {} conflicts with ", cause.request, cause.path);
   if (!cause.seq) return text + "an unknown change from before a daemon restart";
   return text + fmt::format("#{} by {}", *cause.seq,
-                            cause.domid ? labels.of(failed, *cause.domid) : "an unknown domain");
+                            cause.domid ? labels.label(failed, *cause.domid) : "an unknown domain");
 }
 
-std::string who_did(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
+std::string commit_author(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
   if (!reader::domain_of(commit)) return "daemon";
-  const reader::Retold retold(commit);
-  const store::MessageParts& parts = retold.parts();
+  const reader::CommitView view(commit);
+  const store::MessageParts& parts = view.parts();
   if (parts.by_daemon || !parts.origin.command.empty()) return store::actor_of(parts);
-  return parts.origin.domid == 0 ? "dom0 kernel" : labels.of(commit, parts.origin.domid);
+  return parts.origin.domid == 0 ? "dom0 kernel" : labels.label(commit, parts.origin.domid);
 }
 
-std::string process_of(const reader::CommitConnection& connection, std::string_view starter) {
-  const std::string_view caller = store::caller_of(connection.command, starter);
+std::string format_process(const reader::CommitConnection& connection, std::string_view started_by) {
+  const std::string_view caller = store::tool_caller(connection.command, started_by);
   const std::string_view process = caller.empty() ? connection.peer : caller;
   const std::string command(store::process_field(process, "command"));
   const std::string_view pid = store::process_field(process, "pid");
@@ -76,10 +76,10 @@ std::string process_of(const reader::CommitConnection& connection, std::string_v
 
 void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels) {
   if (lists_keys(commit)) {
-    const EntryWords words = entry_words(commit, labels);
-    out.write(Colour::kCyan, words.who);
-    out.write(words.vm.empty() ? ": " : ": " + words.vm + ' ');
-    out.write(words.is_error ? Colour::kRed : Colour::kNone, words.what);
+    const EntrySummary summary = summarise_entry(commit, labels);
+    out.write(Colour::kCyan, summary.author);
+    out.write(summary.vm.empty() ? ": " : ": " + summary.vm + ' ');
+    out.write(summary.is_error ? Colour::kRed : Colour::kNone, summary.description);
     return;
   }
   const std::size_t space = std::min(commit.subject.find(' '), commit.subject.size());
@@ -91,11 +91,11 @@ void write_entry_line(Output& out, const reader::HistoryCommit& commit, reader::
   const Seq seq = commit.seq();
   out.write(Colour::kYellow, fmt::format("{:>8}", seq == 0 ? "-" : std::to_string(seq)));
   out.write(Colour::kDim, fmt::format("  {}  {}  ", reader::format_local_time(commit.time_us),
-                                      commit.id.hex().substr(0, kShortId)));
+                                      commit.id.hex().substr(0, kShortIdLength)));
   write_subject(out, commit, labels);
 }
 
-void write_listed(Output& out, const reader::HistoryCommit& commit) {
+void write_requests(Output& out, const reader::HistoryCommit& commit) {
   for (const auto& [key, value] : commit.trailers) {
     if (key == "Request") out.write("    " + value + "\n");
   }
@@ -110,27 +110,27 @@ std::string change_op(const reader::NodeChange& change) {
 }
 
 void write_change(Output& out, const reader::NodeChange& change) {
-  const auto line = [&](Colour colour, char mark, const std::string& text) {
-    out.write(colour, fmt::format("    {} {}", mark, change.path) + text);
+  const auto write_line = [&](Colour colour, char marker, const std::string& text) {
+    out.write(colour, fmt::format("    {} {}", marker, change.path) + text);
     out.write("\n");
   };
   if (change.removed) {
-    line(Colour::kRed, '-', " = " + display_value(*change.old_value));
+    write_line(Colour::kRed, '-', " = " + display_value(*change.old_value));
   }
   if (change.created) {
-    line(Colour::kGreen, '+',
+    write_line(Colour::kGreen, '+',
          fmt::format(" = {} ({})", display_value(*change.new_value),
                      store::format_permissions(change.new_perms)));
     return;
   }
   if (change.removed) return;
   if (change.value_changed()) {
-    line(Colour::kYellow, '~',
+    write_line(Colour::kYellow, '~',
          fmt::format(": {} → {}", display_value(*change.old_value),
                      display_value(*change.new_value)));
   }
   if (change.perms_changed()) {
-    line(Colour::kMagenta, 'p',
+    write_line(Colour::kMagenta, 'p',
          fmt::format(": {} → {}", store::format_permissions(change.old_perms),
                      store::format_permissions(change.new_perms)));
   }
@@ -143,16 +143,16 @@ Json change_json(const reader::NodeChange& change) {
   return json;
 }
 
-reader::ReadResult<void> commit_changes(
+reader::ReadResult<void> for_each_change(
     const reader::Repository& repository, const reader::HistoryCommit& commit,
     std::string_view path, const std::function<bool(const reader::NodeChange&)>& visit) {
-  store::ObjectId before;  // A null ID stands for the empty tree.
+  store::ObjectId parent_tree;  // A null ID stands for the empty tree.
   if (!commit.parents.empty()) {
     const auto parent = reader::read_commit_head(repository, commit.parents.front());
     if (!parent) return tl::make_unexpected(parent.error());
-    before = parent->tree;
+    parent_tree = parent->tree;
   }
-  return reader::diff_trees(reader::TreeView(repository, before),
+  return reader::diff_trees(reader::TreeView(repository, parent_tree),
                             reader::TreeView(repository, commit.tree), path, visit);
 }
 
@@ -161,31 +161,31 @@ reader::ReadResult<Json> entry_json(const reader::Repository& repository,
                                     bool with_changes) {
   const reader::HistoryCommit& commit = entry.commit;
   reader::CommitRequests requests = reader::requests_of(commit);
-  const bool by_store = requests.summary == "split" || commit.fold.has_value();
+  const bool is_split_or_squashed = requests.summary == "split" || commit.enclosing_range.has_value();
   Json changes = Json::array();
-  if ((with_changes && !commit.fold) ||
-      (!by_store && (!requests.complete || requests.requests.empty()))) {
+  if ((with_changes && !commit.enclosing_range) ||
+      (!is_split_or_squashed && (!requests.complete || requests.requests.empty()))) {
     const bool collect_paths = !requests.complete || requests.requests.empty();
     if (collect_paths) requests.requests.clear();
-    const auto done =
-        commit_changes(repository, commit, "/", [&](const reader::NodeChange& change) {
+    const auto result =
+        for_each_change(repository, commit, "/", [&](const reader::NodeChange& change) {
           if (collect_paths)
             requests.requests.push_back({change_op(change), false, change.path, {}});
           if (with_changes) changes.push_back(change_json(change));
           return true;
         });
-    if (!done) return tl::make_unexpected(done.error());
+    if (!result) return tl::make_unexpected(result.error());
   }
   const reader::CommitConnection connection = reader::connection_of(commit);
   Json paths = Json::array();
   for (const auto& request : requests.requests) paths.push_back(request.path);
-  const EntryWords words = entry_words(commit, labels);
+  const EntrySummary summary = summarise_entry(commit, labels);
   Json json{{"seq", or_null(commit.number("Seq"))},
             {"commit", commit.id.hex()},
             {"time", reader::format_utc_time(commit.time_us)},
-            {"author", or_null(words.who)},
-            {"vm_label", or_null(words.vm)},
-            {"description", words.what},
+            {"author", or_null(summary.author)},
+            {"vm_label", or_null(summary.vm)},
+            {"description", summary.description},
             {"domid", or_null(reader::domain_of(commit))},
             {"connection", or_null(connection.id)},
             {"op", op_json(requests.summary)},
@@ -201,9 +201,9 @@ reader::ReadResult<Json> entry_json(const reader::Repository& repository,
             {"aggregated", nullptr},
             {"requests", nullptr},
             {"changes", nullptr}};
-  if (commit.fold) {  // "changes" stays null: the tree diff would cover all records of the commit.
-    json[commit.fold->is_summary ? "aggregated" : "squashed"] = {{"first_seq", commit.fold->first},
-                                                                 {"last_seq", commit.fold->last}};
+  if (commit.enclosing_range) {  // "changes" stays null: the tree diff would cover all records of the commit.
+    json[commit.enclosing_range->is_aggregate ? "aggregated" : "squashed"] = {{"first_seq", commit.enclosing_range->first},
+                                                                 {"last_seq", commit.enclosing_range->last}};
     json["requests"] = Json::array();
     for (const auto& [key, value] : commit.trailers) {
       if (key == "Request") json["requests"].push_back(value);

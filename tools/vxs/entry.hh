@@ -15,13 +15,13 @@ namespace vxs::tools {
 
 /// Returns the author of a commit for display: "xl", "web1 (dom7)", "dom0 kernel" or "daemon". A
 /// change made through xenstore-write is attributed to the calling script, such as "vif-bridge".
-[[nodiscard]] std::string who_did(const reader::HistoryCommit& commit, reader::VmLabels& labels);
+[[nodiscard]] std::string commit_author(const reader::HistoryCommit& commit, reader::VmLabels& labels);
 
 /// Formats the client process as "xl[7963]". For a helper such as xenstore-write, returns the
 /// calling script instead if `started_by` (the Started-By trailer) identifies it. The result is
 /// unescaped and may contain arbitrary bytes.
-[[nodiscard]] std::string process_of(const reader::CommitConnection& connection,
-                                     std::string_view starter);
+[[nodiscard]] std::string format_process(const reader::CommitConnection& connection,
+                                     std::string_view started_by);
 
 /// Writes the sequence number, time, abbreviated commit ID and subject, without a newline.
 void write_entry_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels);
@@ -40,7 +40,7 @@ void write_change(Output& out, const reader::NodeChange& change);
 
 /// Writes one line for each request in a record of a squashed or aggregate commit. A tree diff
 /// cannot be used, because it would include the changes of the other records.
-void write_listed(Output& out, const reader::HistoryCommit& commit);
+void write_requests(Output& out, const reader::HistoryCommit& commit);
 
 /// The op of a change: create, write, rm, perms, write_perms or replace.
 [[nodiscard]] std::string change_op(const reader::NodeChange& change);
@@ -55,7 +55,7 @@ void write_listed(Output& out, const reader::HistoryCommit& commit);
 
 /// Calls `visit` for each change at or below `path` between the commit and its first parent, until
 /// `visit` returns false. Errors: kUnreadable.
-[[nodiscard]] reader::ReadResult<void> commit_changes(
+[[nodiscard]] reader::ReadResult<void> for_each_change(
     const reader::Repository& repository, const reader::HistoryCommit& commit,
     std::string_view path, const std::function<bool(const reader::NodeChange&)>& visit);
 

@@ -10,7 +10,7 @@
 #include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
-#include "tools/vxs/state_place.hh"
+#include "tools/vxs/daemon_state.hh"
 
 namespace vxs::tools {
 namespace {
@@ -18,8 +18,8 @@ namespace {
 namespace migration = store::migration;
 
 /// Returns the newest sequence number that the daemon reports as durable, or 0 if it reports none.
-Seq safe_seq(const DaemonStatus& daemon) {
-  const std::string_view value = told(daemon, "durable-seq");
+Seq parse_durable_seq(const DaemonStatus& daemon) {
+  const std::string_view value = status_value(daemon, "durable-seq");
   Seq seq = 0;
   (void)std::from_chars(value.data(), value.data() + value.size(), seq);
   return seq;
@@ -28,12 +28,12 @@ Seq safe_seq(const DaemonStatus& daemon) {
 /// Replaces `path` atomically by writing a temporary file and renaming it.
 reader::ReadResult<void> write_stream(const std::string& path, std::string_view stream) {
   const auto env = store::make_posix_env();
-  const std::string unfinished = path + ".tmp";
-  if (const auto written = store::write_file(*env, unfinished, stream); !written) {
+  const std::string temp_path = path + ".tmp";
+  if (const auto written = store::write_file(*env, temp_path, stream); !written) {
     return reader::unreadable(written.error().what);
   }
-  if (const auto renamed = env->rename_file(unfinished, path); !renamed) {
-    (void)env->remove_file(unfinished);
+  if (const auto renamed = env->rename_file(temp_path, path); !renamed) {
+    (void)env->remove_file(temp_path);
     return reader::unreadable(renamed.error().what);
   }
   return {};
@@ -56,7 +56,7 @@ Json loss_json(const migration::Loss& loss) {
 }
 
 void print(Context& context, const ExportOptions& options, Seq seq,
-           const migration::Exported& exported) {
+           const migration::ExportResult& exported) {
   if (context.json()) {
     Json losses = Json::array();
     for (const auto& loss : exported.losses) losses.push_back(loss_json(loss));
@@ -92,50 +92,50 @@ int run(Context& context, const ExportOptions& options) {
         {reader::ReadError::Kind::kUsage,
          "cannot write a binary stream to a terminal: redirect standard output or name a file"});
   }
-  const auto location = locate(context.common);
+  const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
   std::string directory = options.journal_dir;
-  Seq running = 0;
+  Seq daemon_seq = 0;
   if (directory.empty()) {
-    const auto daemon = ask_daemon(location->socket);
+    const auto daemon = query_daemon_status(location->socket);
     directory = journal_directory(context.common, *location, daemon ? &*daemon : nullptr);
-    if (daemon && told(*daemon, "journal-dir") == directory) running = safe_seq(*daemon);
+    if (daemon && status_value(*daemon, "journal-dir") == directory) daemon_seq = parse_durable_seq(*daemon);
   }
   StateTree state(location->control_domid);
   const auto loaded = load_state(directory, state);
   if (!loaded) return report(context, loaded.error());
-  if (loaded->last_seq < running) {
+  if (loaded->last_seq < daemon_seq) {
     return report(
         context,
         {reader::ReadError::Kind::kUnreadable,
          fmt::format(
              "cannot export: the running daemon is at #{}, but the journal in {} ends at #{} "
              "(--durability memory?); stop the daemon first, so that it saves its state",
-             running, directory, loaded->last_seq)});
+             daemon_seq, directory, loaded->last_seq)});
   }
   if (loaded->fresh) {
     return report(context, {reader::ReadError::Kind::kNotFound,
                             fmt::format("cannot export: no journal in {}", directory)});
   }
-  migration::ExportOptions wanted;
-  wanted.version =
+  migration::ExportOptions export_options;
+  export_options.version =
       options.version == 1 ? protocol::migration::Version::k1 : protocol::migration::Version::k2;
-  wanted.store_domid = location->store_domid;
-  wanted.offered_features = daemon::kOfferedFeatures;
+  export_options.store_domid = location->store_domid;
+  export_options.offered_features = daemon::kOfferedFeatures;
   const auto exported = migration::export_state(state.tree(), loaded->system,
-                                                migration::rings_of(loaded->system), wanted);
+                                                migration::rings_from_state(loaded->system), export_options);
   if (!exported) return report(context, {reader::ReadError::Kind::kUnreadable, exported.error()});
   if (to_stdout) {
     context.out.write_raw(exported->stream);
     context.out.flush();
-    if (!context.out.open()) {
+    if (!context.out.is_open()) {
       return report(context, {reader::ReadError::Kind::kUnreadable,
                               fmt::format("cannot write to standard output: {}",
                                           std::strerror(context.out.error()))});
     }
-    Output errors(context.common.colour, STDERR_FILENO);
-    Context on_stderr{context.common, errors};
-    print(on_stderr, options, loaded->last_seq, *exported);
+    Output stderr_output(context.common.colour, STDERR_FILENO);
+    Context stderr_context{context.common, stderr_output};
+    print(stderr_context, options, loaded->last_seq, *exported);
     return kExitOk;
   }
   if (const auto written = write_stream(options.file, exported->stream); !written) {

@@ -17,15 +17,15 @@ constexpr const char* kProgram = "vxenstored-replicate";
 }  // namespace
 
 int run(Context& context, const FleetOptions& options) {
-  std::vector<std::string> words{kProgram};
+  std::vector<std::string> args{kProgram};
   if (!context.common.config.empty()) {
-    words.insert(words.end(), {"--config", context.common.config});
+    args.insert(args.end(), {"--config", context.common.config});
   }
-  words.emplace_back("fleet");
-  if (context.json()) words.emplace_back("--json");
-  words.insert(words.end(), options.arguments.begin(), options.arguments.end());
+  args.emplace_back("fleet");
+  if (context.json()) args.emplace_back("--json");
+  args.insert(args.end(), options.arguments.begin(), options.arguments.end());
   std::vector<char*> argv;
-  for (std::string& word : words) argv.push_back(word.data());
+  for (std::string& arg : args) argv.push_back(arg.data());
   argv.push_back(nullptr);
   // /usr/sbin is usually not in an unprivileged user's PATH.
   const char* const path = std::getenv("PATH");

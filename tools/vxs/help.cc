@@ -85,7 +85,7 @@ std::vector<const CLI::App*> subcommands_of(const CLI::App& command) {
 }
 
 std::vector<const CLI::Option*> visible_options(const CLI::App& command) {
-  return command.get_options([](const CLI::Option* each) { return !each->get_group().empty(); });
+  return command.get_options([](const CLI::Option* candidate) { return !candidate->get_group().empty(); });
 }
 
 /// Returns the full name of a command, such as "vxs pin add".
@@ -135,14 +135,14 @@ std::string command_synopsis(const CLI::App& command) {
 std::string command_list(const CLI::App& command) {
   if (command.get_parent() != nullptr) {
     HelpRows rows;
-    for (const CLI::App* const each : subcommands_of(command)) {
-      rows.emplace_back(each->get_name(), command_summary(*each));
+    for (const CLI::App* const subcommand : subcommands_of(command)) {
+      rows.emplace_back(subcommand->get_name(), command_summary(*subcommand));
     }
     return help_section("Commands", rows);
   }
   std::size_t width = 0;
-  for (const CLI::App* const each : subcommands_of(command)) {
-    width = std::max(width, each->get_name().size());
+  for (const CLI::App* const subcommand : subcommands_of(command)) {
+    width = std::max(width, subcommand->get_name().size());
   }
   std::string out;
   for (const CommandGroup& group : kCommandGroups) {
@@ -195,8 +195,8 @@ std::string describe_unknown_option(const CLI::App& command, const std::string& 
     return fmt::format("option '{}' must follow '{}'", name, command.get_name());
   }
   std::vector<std::string> names;
-  for (const CLI::App* each = &command; each != nullptr; each = each->get_parent()) {
-    for (const CLI::Option* const option : visible_options(*each)) {
+  for (const CLI::App* ancestor = &command; ancestor != nullptr; ancestor = ancestor->get_parent()) {
+    for (const CLI::Option* const option : visible_options(*ancestor)) {
       names.insert(names.end(), option->get_lnames().begin(), option->get_lnames().end());
     }
   }
@@ -219,9 +219,9 @@ std::optional<std::string> describe_extra_argument(const CLI::App& root) {
 /// Splits `text` at the first `separator`.
 std::optional<std::pair<std::string, std::string>> split_message(const std::string& text,
                                                                  std::string_view separator) {
-  const std::size_t at = text.find(separator);
-  if (at == std::string::npos) return std::nullopt;
-  return std::pair(text.substr(0, at), text.substr(at + separator.size()));
+  const std::size_t pos = text.find(separator);
+  if (pos == std::string::npos) return std::nullopt;
+  return std::pair(text.substr(0, pos), text.substr(pos + separator.size()));
 }
 
 /// CLI11 exposes the details of an error only as text. Unrecognised messages pass unchanged.
@@ -259,8 +259,8 @@ const CLI::App& selected_command(const CLI::App& root) {
 }
 
 const CLI::App* find_subcommand(const CLI::App& parent, const std::string& name) {
-  for (const CLI::App* const each : subcommands_of(parent)) {
-    if (each->get_name() == name) return each;
+  for (const CLI::App* const subcommand : subcommands_of(parent)) {
+    if (subcommand->get_name() == name) return subcommand;
   }
   return nullptr;
 }
@@ -313,7 +313,7 @@ std::string describe_unknown_command(const CLI::App& parent, const std::string& 
   const bool is_root = parent.get_parent() == nullptr;
   const std::string prefix = is_root ? "" : parent.get_name() + ' ';
   std::vector<std::string> names;
-  for (const CLI::App* const each : subcommands_of(parent)) names.push_back(each->get_name());
+  for (const CLI::App* const subcommand : subcommands_of(parent)) names.push_back(subcommand->get_name());
   // `xl list` and `docker ps` correspond to `vxs vms`.
   const bool lists_vms = is_root && (name == "list" || name == "ps");
   return fmt::format("unknown command '{}{}'{}", prefix, name,

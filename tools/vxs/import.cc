@@ -17,12 +17,12 @@
 #include "daemon/server/connection.hh"
 #include "store/journal/checkpoint.hh"
 #include "store/migration/import_state.hh"
-#include "store/migration/offline.hh"
+#include "store/migration/finalise_import.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
 #include "tools/vxs/permission.hh"
-#include "tools/vxs/state_place.hh"
+#include "tools/vxs/daemon_state.hh"
 
 namespace vxs::tools {
 namespace {
@@ -31,7 +31,7 @@ namespace migration = store::migration;
 
 /// Whether the directory contains anything other than the lock file. A failed hot swap leaves only
 /// the lock file behind, and importing the stream that it could not read must remain possible.
-bool holds_anything(const std::string& directory) {
+bool has_contents(const std::string& directory) {
   std::error_code error;
   const auto entries = std::filesystem::directory_iterator(directory, error);
   return !error && std::any_of(begin(entries), end(entries), [](const auto& entry) {
@@ -41,10 +41,10 @@ bool holds_anything(const std::string& directory) {
 
 /// Fails unless both directories are empty or missing. Otherwise the daemon could mistake the old
 /// journal or history for a newer state than the imported one.
-reader::ReadResult<void> check_fresh(const std::string& journal, const std::string& history) {
+reader::ReadResult<void> check_directories_empty(const std::string& journal, const std::string& history) {
   for (const std::string& directory : {journal, history}) {
     if (const auto denied = read_denied(directory)) return reader::unreadable(*denied);
-    if (!holds_anything(directory)) continue;
+    if (!has_contents(directory)) continue;
     return reader::not_found(
         fmt::format("cannot import: {} is not empty; stop the daemon and move the directory away, "
                     "or use --journal-dir and --state-dir to import elsewhere",
@@ -55,11 +55,11 @@ reader::ReadResult<void> check_fresh(const std::string& journal, const std::stri
 
 /// Acquires the journal directory's lock if the lock file exists. A daemon may be running even
 /// though it has not yet written anything to the directory.
-reader::ReadResult<std::optional<process::FileLock>> keep_daemons_away(
+reader::ReadResult<std::optional<process::FileLock>> lock_journal_directory(
     const std::string& directory) {
   const std::string path = directory + "/" + process::kLockName;
-  std::error_code unseen;  // If the directory is inaccessible, writing to it reports the error.
-  if (!std::filesystem::exists(path, unseen)) return std::nullopt;
+  std::error_code ignored;  // If the directory is inaccessible, writing to it reports the error.
+  if (!std::filesystem::exists(path, ignored)) return std::nullopt;
   auto lock = process::FileLock::acquire(path, "journal directory lock");
   if (!lock) return reader::not_found(lock.error().text);
   return std::optional(*std::move(lock));
@@ -90,7 +90,7 @@ reader::ReadResult<std::string> read_import_input(const std::string& path) {
   }
 }
 
-reader::ReadResult<migration::Imported> read_stream(const std::string& path, StateTree& state,
+reader::ReadResult<migration::ImportResult> read_stream(const std::string& path, StateTree& state,
                                                     const migration::ImportOptions& options) {
   const auto bytes = read_import_input(path);
   if (!bytes) return tl::make_unexpected(bytes.error());
@@ -99,22 +99,22 @@ reader::ReadResult<migration::Imported> read_stream(const std::string& path, Sta
     return reader::unreadable(fmt::format(
         "cannot import {}: {}", path == "-" ? "standard input" : path, imported.error().message));
   }
-  migration::settle_offline(state.tree(), options, *imported);
+  migration::finalise_offline_import(state.tree(), options, *imported);
   return std::move(*imported);
 }
 
 reader::ReadResult<void> write_state(const std::string& directory, StateTree& state,
                                      const migration::ImportOptions& options,
-                                     const migration::Imported& imported,
+                                     const migration::ImportResult& imported,
                                      ConnectionId last_connection) {
   const auto env = store::make_posix_env();
-  if (const auto made = env->make_directories(directory); !made) {
-    return reader::unreadable(made.error().what);
+  if (const auto created = env->make_directories(directory); !created) {
+    return reader::unreadable(created.error().what);
   }
   store::CheckpointMeta meta;
   meta.seq = options.seq;
   meta.time_us = std::int64_t{std::time(nullptr)} * 1'000'000;
-  meta.boot_id = running_boot();
+  meta.boot_id = current_boot_id();
   meta.last_connection = last_connection;
   meta.clean_shutdown = true;
   const auto written =
@@ -123,7 +123,7 @@ reader::ReadResult<void> write_state(const std::string& directory, StateTree& st
   return {};
 }
 
-void print(Context& context, const std::string& directory, const migration::Imported& imported) {
+void print(Context& context, const std::string& directory, const migration::ImportResult& imported) {
   const auto version = static_cast<unsigned>(imported.version);
   if (context.json()) {
     context.out.write(json_line("import", {{"journal_dir", directory},
@@ -148,28 +148,28 @@ void print(Context& context, const std::string& directory, const migration::Impo
 }  // namespace
 
 int run(Context& context, const ImportOptions& options) {
-  const auto location = locate(context.common);
+  const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
   const std::string& directory =
       options.journal_dir.empty() ? location->journal_dir : options.journal_dir;
-  if (const auto fresh = check_fresh(directory, location->history_dir); !fresh) {
-    return report(context, fresh.error());
+  if (const auto checked = check_directories_empty(directory, location->history_dir); !checked) {
+    return report(context, checked.error());
   }
-  const auto lock = keep_daemons_away(directory);
+  const auto lock = lock_journal_directory(directory);
   if (!lock) return report(context, lock.error());
-  migration::ImportOptions wanted;
-  wanted.store_domid = location->store_domid;
-  wanted.control_domid = location->control_domid;
-  wanted.offered_features = daemon::kOfferedFeatures;
+  migration::ImportOptions import_options;
+  import_options.store_domid = location->store_domid;
+  import_options.control_domid = location->control_domid;
+  import_options.offered_features = daemon::kOfferedFeatures;
   for (const auto& info : config::quota_infos()) {
-    wanted.unset_quotas.push_back({.name = info.name, .value = info.default_value});
+    import_options.default_quotas.push_back({.name = info.name, .value = info.default_value});
   }
   StateTree state(location->control_domid);
-  const auto imported = read_stream(options.file, state, wanted);
+  const auto imported = read_stream(options.file, state, import_options);
   if (!imported) return report(context, imported.error());
   ConnectionId last_connection = 0;
-  for (const auto& one : imported->connections) last_connection = std::max(last_connection, one.id);
-  const auto written = write_state(directory, state, wanted, *imported, last_connection);
+  for (const auto& connection : imported->connections) last_connection = std::max(last_connection, connection.id);
+  const auto written = write_state(directory, state, import_options, *imported, last_connection);
   if (!written) return report(context, written.error());
   print(context, directory, *imported);
   return kExitOk;

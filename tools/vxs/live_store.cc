@@ -25,32 +25,32 @@ reader::ReadResult<LivePath> parse_live_path(std::string_view text) {
     return reader::bad_request("invalid VM '" + vm +
                                "': expected the name, UUID or domid of a running VM");
   }
-  constexpr std::string_view kAnyHome = "/local/domain/0";
+  constexpr std::string_view kPlaceholderDomainPath = "/local/domain/0";
   const std::string_view rest = text.substr(colon + 1);
   const bool has_slash = rest.empty() || rest.starts_with('/');
-  return canonical_path(fmt::format("{}{}{}", kAnyHome, has_slash ? "" : "/", rest))
+  return canonical_path(fmt::format("{}{}{}", kPlaceholderDomainPath, has_slash ? "" : "/", rest))
       .map([&](const std::string& path) {
-        return LivePath{.vm = vm, .path = path.substr(kAnyHome.size())};
+        return LivePath{.vm = vm, .path = path.substr(kPlaceholderDomainPath.size())};
       });
 }
 
-std::string find_home(xs_handle* store, const std::string& vm) {
-  const std::string homes = "/local/domain";
+std::string find_domain_path(xs_handle* store, const std::string& vm) {
+  const std::string domains_dir = "/local/domain";
   unsigned int count = 0;
-  const Freed<char*> domids(xs_directory(store, XBT_NULL, homes.c_str(), &count));
+  const Freed<char*> domids(xs_directory(store, XBT_NULL, domains_dir.c_str(), &count));
   for (unsigned int i = 0; domids && i < count; ++i) {
     const std::string domid = domids.get()[i];
-    std::string home = homes + '/' + domid;
-    if (vm == domid || vm == "dom" + domid) return home;
+    std::string domain_path = domains_dir + '/' + domid;
+    if (vm == domid || vm == "dom" + domid) return domain_path;
     if (reader::looks_like_uuid(vm)) {
-      const auto link = read_node(store, home + "/vm");
-      if (link && *link && strcasecmp((**link).c_str(), ("/vm/" + vm).c_str()) == 0) return home;
+      const auto link = read_node(store, domain_path + "/vm");
+      if (link && *link && strcasecmp((**link).c_str(), ("/vm/" + vm).c_str()) == 0) return domain_path;
     }
-    const auto name = read_node(store, home + "/name");
+    const auto name = read_node(store, domain_path + "/name");
     if (name && *name &&
         (vm == **name || vm == **name + '/' + domid ||
          vm == fmt::format("{} (dom{})", **name, domid)))
-      return home;
+      return domain_path;
   }
   return {};
 }

@@ -24,6 +24,6 @@ struct LivePath {
 /// Parses a PATH argument without looking up the VM. Errors: kUsage.
 [[nodiscard]] store::reader::ReadResult<LivePath> parse_live_path(std::string_view text);
 /// Returns the domain path of `vm` (see LivePath::vm), or "" if no such VM exists.
-[[nodiscard]] std::string find_home(xs_handle* store, const std::string& vm);
+[[nodiscard]] std::string find_domain_path(xs_handle* store, const std::string& vm);
 
 }  // namespace vxs::tools

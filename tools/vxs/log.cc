@@ -9,15 +9,15 @@
 #include "protocol/path_glob.hh"
 #include "store/history/history_epochs.hh"
 #include "store/history_reader/change_log.hh"
-#include "store/history_reader/main_line.hh"
-#include "store/history_reader/whole_number.hh"
+#include "store/history_reader/revision_lookup.hh"
+#include "store/history_reader/parse_integer.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"
-#include "tools/vxs/log_match.hh"
+#include "tools/vxs/log_matcher.hh"
 #include "tools/vxs/since.hh"
 #include "tools/vxs/terminal_log.hh"
-#include "tools/vxs/up_to_date.hh"
+#include "tools/vxs/history_sync.hh"
 
 namespace vxs::tools {
 namespace {
@@ -25,15 +25,15 @@ namespace {
 /// Number of past entries that --follow prints if no limit or start is given, as in tail(1).
 constexpr std::uint64_t kFollowBacklog = 10;
 
-class Log {
+class LogPrinter {
  public:
-  Log(Context& context, const LogOptions& options, const reader::Repository& repository,
-      const reader::LogFilter& filter, const LogMatch& match)
+  LogPrinter(Context& context, const LogOptions& options, const reader::Repository& repository,
+      const reader::LogFilter& filter, const LogMatcher& matcher)
       : context_(context),
         options_(options),
         repository_(repository),
         filter_(filter),
-        match_(match),
+        matcher_(matcher),
         terminal_(context.out, repository, options.commits),
         labels_(repository) {}
 
@@ -41,59 +41,59 @@ class Log {
     const auto head = options_.pin.empty() ? repository_.main_head()
                                            : repository_.ref(store::pin_ref(options_.pin));
     if (!head) return report(context_, head.error());
-    const auto shown = options_.reverse ? print_oldest_first(*head, filter_, options_.limit)
+    const auto printed = options_.reverse ? print_oldest_first(*head, filter_, options_.limit)
                                         : print_newest_first(*head);
-    if (!shown) return report(context_, shown.error());
+    if (!printed) return report(context_, printed.error());
     if (error_) return report(context_, *error_);
-    return *shown == 0 ? nothing() : kExitOk;
+    return *printed == 0 ? report_no_matches() : kExitOk;
   }
 
   int follow() {
     const bool bounded = options_.limit != 0 || filter_.since_us || filter_.after_seq != 0;
     std::uint64_t limit = bounded ? options_.limit : kFollowBacklog;
     reader::LogFilter filter = filter_;
-    store::ObjectId seen;
-    HistoryWatch watch(repository_.path());
-    while (going()) {
+    store::ObjectId last_head;
+    HistoryWatcher watch(repository_.path());
+    while (should_continue()) {
       const auto head = repository_.main_head();
       if (!head && head.error().kind != reader::ReadError::Kind::kNotFound) {
         return report(context_, head.error());
       }
-      if (head && *head != seen) {
+      if (head && *head != last_head) {
         if (!catch_up(*head, filter, limit)) return report(context_, *error_);
-        seen = *head;
+        last_head = *head;
         limit = 0;
       }
-      if (going()) watch.wait();
+      if (should_continue()) watch.wait();
     }
     return kExitOk;
   }
 
  private:
-  [[nodiscard]] bool going() const { return context_.out.open() && !error_; }
+  [[nodiscard]] bool should_continue() const { return context_.out.is_open() && !error_; }
 
   /// Visits the entries that satisfy both `filter` and the matcher.
   reader::ReadResult<void> walk(const store::ObjectId& head, const reader::LogFilter& filter,
                                 const std::function<bool(const reader::LogEntry&)>& visit) {
     reader::ReadResult<bool> matches;
-    const auto done = reader::walk_log(repository_, head, filter, [&](const auto& entry) {
-      matches = match_.matches(entry.commit);
+    const auto result = reader::walk_log(repository_, head, filter, [&](const auto& entry) {
+      matches = matcher_.matches(entry.commit);
       if (!matches) return false;
-      return *matches ? visit(entry) : context_.out.open();
+      return *matches ? visit(entry) : context_.out.is_open();
     });
-    if (done && !matches) return tl::make_unexpected(matches.error());
-    return done;
+    if (result && !matches) return tl::make_unexpected(matches.error());
+    return result;
   }
 
   /// Returns the number of entries printed.
   reader::ReadResult<std::uint64_t> print_newest_first(const store::ObjectId& head) {
-    std::uint64_t shown = 0;
-    const auto done = walk(head, filter_, [&](const auto& entry) {
+    std::uint64_t printed = 0;
+    const auto result = walk(head, filter_, [&](const auto& entry) {
       print(entry);
-      ++shown;
-      return going() && (options_.limit == 0 || shown < options_.limit);
+      ++printed;
+      return should_continue() && (options_.limit == 0 || printed < options_.limit);
     });
-    return done.map([&] { return shown; });
+    return result.map([&] { return printed; });
   }
 
   /// Prints the newest `limit` entries (0: all) in chronological order and returns their number.
@@ -107,18 +107,18 @@ class Log {
       std::unique_ptr<reader::HistoryCommit> record;
     };
     std::vector<Match> matches;
-    const auto done = walk(head, filter, [&](const reader::LogEntry& entry) {
+    const auto result = walk(head, filter, [&](const reader::LogEntry& entry) {
       const reader::HistoryCommit& commit = entry.commit;
       matches.push_back({commit.id, entry.merge,
-                         commit.fold ? std::make_unique<reader::HistoryCommit>(commit) : nullptr});
+                         commit.enclosing_range ? std::make_unique<reader::HistoryCommit>(commit) : nullptr});
       return limit == 0 || matches.size() < limit;
     });
-    if (!done) return tl::make_unexpected(done.error());
-    for (auto match = matches.rbegin(); match != matches.rend() && going(); ++match) {
-      auto commit = match->record ? reader::ReadResult<reader::HistoryCommit>(*match->record)
-                                  : reader::read_commit(repository_, match->id);
+    if (!result) return tl::make_unexpected(result.error());
+    for (auto it = matches.rbegin(); it != matches.rend() && should_continue(); ++it) {
+      auto commit = it->record ? reader::ReadResult<reader::HistoryCommit>(*it->record)
+                                  : reader::read_commit(repository_, it->id);
       if (!commit) return tl::make_unexpected(commit.error());
-      print({*std::move(commit), match->merge});
+      print({*std::move(commit), it->merge});
     }
     return matches.size();
   }
@@ -126,10 +126,10 @@ class Log {
   /// Prints the new entries up to `head`, oldest first, and advances `filter` past them. If `limit`
   /// is not 0, only the last `limit` entries are printed. Returns false on error.
   bool catch_up(const store::ObjectId& head, reader::LogFilter& filter, std::uint64_t limit) {
-    const auto shown = print_oldest_first(head, filter, limit);
+    const auto printed = print_oldest_first(head, filter, limit);
     const auto newest = reader::read_commit_head(repository_, head);
-    if (!shown || !newest) {
-      error_ = shown ? newest.error() : shown.error();
+    if (!printed || !newest) {
+      error_ = printed ? newest.error() : printed.error();
       return false;
     }
     filter.after_seq = newest->seq;
@@ -165,22 +165,22 @@ class Log {
 
   void print_changes(const reader::LogEntry& entry) {
     if (entry.commit.seq() == 0) return;  // A split commit moves files but changes no node.
-    if (entry.commit.fold) return write_listed(context_.out, entry.commit);
-    const auto done =
-        commit_changes(repository_, entry.commit, filter_.path.empty() ? "/" : filter_.path,
+    if (entry.commit.enclosing_range) return write_requests(context_.out, entry.commit);
+    const auto result =
+        for_each_change(repository_, entry.commit, filter_.path.empty() ? "/" : filter_.path,
                        [&](const reader::NodeChange& change) {
                          write_change(context_.out, change);
-                         return context_.out.open();
+                         return context_.out.is_open();
                        });
-    if (!done) error_ = done.error();
+    if (!result) error_ = result.error();
   }
 
-  int nothing() {
+  int report_no_matches() {
     std::string text = "no matching changes";
     if (!filter_.path.empty()) text += " under " + filter_.path;
-    const bool is_word = options_.paths.size() == 1 &&
+    const bool is_bare_word = options_.paths.size() == 1 &&
                          options_.paths.front().find_first_of("/:@") == std::string::npos;
-    if (is_word) text += ", and no VM or pin is named '" + options_.paths.front() + "'";
+    if (is_bare_word) text += ", and no VM or pin is named '" + options_.paths.front() + "'";
     return report(context_, {reader::ReadError::Kind::kNotFound, text});
   }
 
@@ -188,67 +188,67 @@ class Log {
   const LogOptions& options_;
   const reader::Repository& repository_;
   const reader::LogFilter& filter_;
-  const LogMatch& match_;
+  const LogMatcher& matcher_;
   TerminalLog terminal_;
   reader::VmLabels labels_;
   std::optional<reader::ReadError> error_;
 };
 
 /// Resolves a glob pattern, which may be relative to a VM's domain path: "web1:device/*/0/state".
-reader::ReadResult<Place> find_pattern(const reader::Repository& repository,
+reader::ReadResult<ResolvedPath> resolve_glob(const reader::Repository& repository,
                                        const store::ObjectId& head, const std::string& text) {
   const std::size_t colon = text.rfind(':');
-  Place place;
-  place.path = text;
+  ResolvedPath resolved;
+  resolved.path = text;
   if (colon != std::string::npos) {
-    auto home = find_place(repository, head, text.substr(0, colon + 1));
-    if (!home) return home;
-    place = *std::move(home);
-    place.path += '/' + text.substr(colon + 1);
+    auto domain_path = resolve_path(repository, head, text.substr(0, colon + 1));
+    if (!domain_path) return domain_path;
+    resolved = *std::move(domain_path);
+    resolved.path += '/' + text.substr(colon + 1);
   }
-  if (protocol::is_path_glob(place.path)) return place;
+  if (protocol::is_path_glob(resolved.path)) return resolved;
   return reader::bad_request("invalid pattern '" + text +
                              "': expected /PATH or VM:PATH, where * matches within one path "
                              "component and ** matches any number of components");
 }
 
-reader::ReadResult<std::vector<Place>> find_places(const reader::Repository& repository,
-                                                   const std::vector<std::string>& texts) {
-  std::vector<Place> places;
-  if (texts.empty()) return places;
+reader::ReadResult<std::vector<ResolvedPath>> resolve_paths(const reader::Repository& repository,
+                                                   const std::vector<std::string>& arguments) {
+  std::vector<ResolvedPath> resolved_paths;
+  if (arguments.empty()) return resolved_paths;
   const auto head = repository.main_head();
   if (!head) return tl::make_unexpected(head.error());
-  for (const std::string& text : texts) {
-    auto place = text.find('*') == std::string::npos ? find_place(repository, *head, text)
-                                                     : find_pattern(repository, *head, text);
-    if (!place) return tl::make_unexpected(place.error());
-    places.push_back(*std::move(place));
+  for (const std::string& text : arguments) {
+    auto resolved = text.find('*') == std::string::npos ? resolve_path(repository, *head, text)
+                                                     : resolve_glob(repository, *head, text);
+    if (!resolved) return tl::make_unexpected(resolved.error());
+    resolved_paths.push_back(*std::move(resolved));
   }
-  return places;
+  return resolved_paths;
 }
 
 /// With --pin, limits the log to the ten minutes before the pin. Otherwise a pin that has no
 /// commits of its own yet would show the entire earlier history.
-reader::ReadResult<void> begin_with_pin(const reader::Repository& repository,
+reader::ReadResult<void> limit_to_pin_window(const reader::Repository& repository,
                                         const std::string& pin, reader::LogFilter& filter) {
-  constexpr std::int64_t kBeforePinUs = 600'000'000;
+  constexpr std::int64_t kPinWindowUs = 600'000'000;
   if (pin.empty()) return {};
   const auto commit = repository.ref(store::pin_ref(pin));
   if (!commit)
     return reader::not_found("cannot find pin '" + pin + "'; run 'vxs pin list' to see all pins");
-  const auto moment = reader::read_commit(repository, *commit);
-  if (!moment) return tl::make_unexpected(moment.error());
-  filter.since_us = std::max(filter.since_us.value_or(0), moment->time_us - kBeforePinUs);
+  const auto pinned = reader::read_commit(repository, *commit);
+  if (!pinned) return tl::make_unexpected(pinned.error());
+  filter.since_us = std::max(filter.since_us.value_or(0), pinned->time_us - kPinWindowUs);
   return {};
 }
 
 /// Sets `option` from an operand, unless an option or another operand has already set it.
 reader::ReadResult<void> set_once(std::string& option, const std::string& value,
-                                  std::string_view what, const std::string& operand) {
+                                  std::string_view description, const std::string& operand) {
   if (value.empty()) return {};
   if (!option.empty()) {
     return reader::bad_request(
-        fmt::format("unexpected argument '{}': the {} is already '{}'", operand, what, option));
+        fmt::format("unexpected argument '{}': the {} is already '{}'", operand, description, option));
   }
   option = value;
   return {};
@@ -260,7 +260,7 @@ reader::ReadResult<void> apply_operand(const reader::Repository& repository,
                                        const std::string& text, LogOptions& options) {
   using Kind = reader::ReadError::Kind;
   if (text.starts_with('-')) {
-    if (const auto count = reader::whole_number<std::uint64_t>(std::string_view(text).substr(1))) {
+    if (const auto count = reader::parse_integer<std::uint64_t>(std::string_view(text).substr(1))) {
       options.limit = *count;
       return {};
     }
@@ -273,8 +273,8 @@ reader::ReadResult<void> apply_operand(const reader::Repository& repository,
       return set_end(range->to);
     });
   }
-  const auto plain = reader::parse_moment(text);
-  if (plain && plain->kind != reader::Moment::Kind::kCommit) return set_end(text);
+  const auto simple_revision = reader::parse_simple_revision(text);
+  if (simple_revision && simple_revision->kind != reader::Revision::Kind::kCommit) return set_end(text);
   // A "^" or "~" after the "@" of VM@REV belongs to the VM argument.
   const bool has_ancestry = text.find_first_of("^~") < text.find('@', 1);
   if (!text.starts_with('/') && !has_ancestry && text.find_first_of(":*") == std::string::npos) {
@@ -296,43 +296,43 @@ reader::ReadResult<void> apply_operand(const reader::Repository& repository,
 
 }  // namespace
 
-int run(Context& context, const LogOptions& given) {
-  if (const auto valid = check_op(given.op); !valid) return report(context, valid.error());
+int run(Context& context, const LogOptions& raw_options) {
+  if (const auto valid = check_op(raw_options.op); !valid) return report(context, valid.error());
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  LogOptions options = given;
+  LogOptions options = raw_options;
   options.paths.clear();
-  for (const std::string& operand : given.paths) {
+  for (const std::string& operand : raw_options.paths) {
     const auto applied = apply_operand(*repository, operand, options);
     if (!applied) return report(context, applied.error());
   }
   reader::LogFilter filter;
-  if (const auto set = set_range(*repository, options.since, options.until, filter); !set) {
-    return report(context, set.error());
+  if (const auto result = set_range(*repository, options.since, options.until, filter); !result) {
+    return report(context, result.error());
   }
-  if (const auto set = begin_with_pin(*repository, options.pin, filter); !set) {
-    return report(context, set.error());
+  if (const auto result = limit_to_pin_window(*repository, options.pin, filter); !result) {
+    return report(context, result.error());
   }
   if (!options.domain.empty()) {
     const auto vm = find_vm(*repository, options.domain);
     if (!vm) return report(context, vm.error());
     filter.domain = vm->domid;
-    narrow(filter, vm->from, vm->to);
+    restrict_range(filter, vm->from, vm->to);
   }
-  auto places = find_places(*repository, options.paths);
-  if (!places) return report(context, places.error());
-  if (places->size() == 1 && places->front().path.find('*') == std::string::npos) {
+  auto resolved_paths = resolve_paths(*repository, options.paths);
+  if (!resolved_paths) return report(context, resolved_paths.error());
+  if (resolved_paths->size() == 1 && resolved_paths->front().path.find('*') == std::string::npos) {
     // Changes to a single path can be found by comparing trees, without parsing every commit.
-    filter.path = places->front().path;
-    narrow(filter, places->front().vm.from, places->front().vm.to);
-    if (options.op.empty() && options.value.empty()) places->clear();
+    filter.path = resolved_paths->front().path;
+    restrict_range(filter, resolved_paths->front().vm.from, resolved_paths->front().vm.to);
+    if (options.op.empty() && options.value.empty()) resolved_paths->clear();
   }
-  const auto match = LogMatch::make(*repository, options, *std::move(places));
-  if (!match) return report(context, match.error());
-  filter.wants = match->keys();
-  if (match->about()) narrow(filter, match->about()->from, match->about()->to);
-  Log log(context, options, *repository, filter, *match);
-  return options.follow ? log.follow() : log.list();
+  const auto matcher = LogMatcher::create(*repository, options, *std::move(resolved_paths));
+  if (!matcher) return report(context, matcher.error());
+  filter.key_filters = matcher->index_predicates();
+  if (matcher->selected_vm()) restrict_range(filter, matcher->selected_vm()->from, matcher->selected_vm()->to);
+  LogPrinter printer(context, options, *repository, filter, *matcher);
+  return options.follow ? printer.follow() : printer.list();
 }
 
 }  // namespace vxs::tools

@@ -24,7 +24,7 @@ bool uses_pager(const CommandOptions& command) {
   if (const auto* const at = std::get_if<AtOptions>(&command)) return at->list;
   if (const auto* const status = std::get_if<StatusOptions>(&command)) return status->all;
   return is_one_of<ShowOptions, DiffOptions, BlameOptions, ConflictsOptions, QuotaOptions,
-                   WhyOptions, PinsOptions, LivesOptions, TopOptions, WatchesOptions,
+                   WhyOptions, PinListOptions, VmsOptions, TopOptions, WatchesOptions,
                    ReportOptions>(command);
 }
 
@@ -44,7 +44,7 @@ int main(int argc, char** argv) {
     exit_code =
         std::visit([&](const auto& command) { return run(context, command); }, options->command);
     // Omit the usage line for JSON consumers and for errors in the configuration file.
-    if (exit_code == kExitUsage && !context.json() && locate(context.common)) {
+    if (exit_code == kExitUsage && !context.json() && resolve_location(context.common)) {
       std::cerr << options->usage;
     }
     return exit_code;

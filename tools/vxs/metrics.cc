@@ -10,7 +10,7 @@
 #include "tools/vxs/metrics_server.hh"
 #include "tools/vxs/metrics_text.hh"
 #include "tools/vxs/open_store.hh"
-#include "tools/vxs/survey.hh"
+#include "tools/vxs/health_snapshot.hh"
 
 namespace vxs::tools {
 namespace {
@@ -20,20 +20,20 @@ namespace {
 store::IoResult<void> replace_file(const std::string& path, std::string_view text) {
   using std::filesystem::perms;
   const auto env = store::make_posix_env();
-  const std::string unfinished = path + ".tmp";
-  if (env->exists(unfinished)) (void)env->remove_file(unfinished);
-  const auto file = env->create_file(unfinished);
+  const std::string temp_path = path + ".tmp";
+  if (env->exists(temp_path)) (void)env->remove_file(temp_path);
+  const auto file = env->create_file(temp_path);
   if (!file) return tl::unexpected(file.error());
-  auto done = (*file)->write_at(0, text);
+  auto result = (*file)->write_at(0, text);
   std::error_code error;
   std::filesystem::permissions(
-      unfinished, perms::owner_read | perms::owner_write | perms::group_read | perms::others_read,
+      temp_path, perms::owner_read | perms::owner_write | perms::group_read | perms::others_read,
       error);
-  if (done && error)
-    done = tl::unexpected(store::make_io_error(error.value(), "chmod", unfinished));
-  if (done) done = env->rename_file(unfinished, path);
-  if (!done) (void)env->remove_file(unfinished);
-  return done;
+  if (result && error)
+    result = tl::unexpected(store::make_io_error(error.value(), "chmod", temp_path));
+  if (result) result = env->rename_file(temp_path, path);
+  if (!result) (void)env->remove_file(temp_path);
+  return result;
 }
 
 }  // namespace
@@ -41,26 +41,26 @@ store::IoResult<void> replace_file(const std::string& path, std::string_view tex
 int run(Context& context, const MetricsOptions& options) {
   if (!options.listen.empty()) {
     // Fail at startup rather than at every scrape.
-    const auto location = locate(context.common);
+    const auto location = resolve_location(context.common);
     if (!location) return report(context, location.error());
     if (const auto denied = connect_denied(location->socket)) {
       return report(context, {reader::ReadError::Kind::kUnreadable, *denied});
     }
-    const auto text = [&context] {
-      const auto survey = make_survey(context.common);
-      if (!survey) print_error(survey.error().message);
-      return survey ? metrics_text(*survey) : std::string();
+    const auto render = [&context] {
+      const auto health = take_health_snapshot(context.common);
+      if (!health) print_error(health.error().message);
+      return health ? format_metrics(*health) : std::string();
     };
-    return report(context, serve_metrics(options.listen, text).error());
+    return report(context, serve_metrics(options.listen, render).error());
   }
-  const auto survey = make_survey(context.common);
-  if (!survey) return report(context, survey.error());
-  for (const std::string& denied : survey->denied) print_error(denied);
+  const auto health = take_health_snapshot(context.common);
+  if (!health) return report(context, health.error());
+  for (const std::string& denied : health->permission_errors) print_error(denied);
   if (options.output.empty()) {
-    context.out.write(metrics_text(*survey));
+    context.out.write(format_metrics(*health));
     return kExitOk;
   }
-  const auto written = replace_file(options.output, metrics_text(*survey));
+  const auto written = replace_file(options.output, format_metrics(*health));
   if (written) return kExitOk;
   return report(context, {reader::ReadError::Kind::kUnreadable, written.error().what});
 }

@@ -15,6 +15,6 @@ namespace vxs::tools {
 ///
 /// Errors: kUsage if `address` is invalid; kUnreadable if the server cannot listen on it.
 [[nodiscard]] store::reader::ReadResult<void> serve_metrics(
-    const std::string& address, const std::function<std::string()>& text);
+    const std::string& address, const std::function<std::string()>& render);
 
 }  // namespace vxs::tools

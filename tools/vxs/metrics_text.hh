@@ -3,12 +3,12 @@
 
 #include <string>
 
-#include "tools/vxs/survey.hh"
+#include "tools/vxs/health_snapshot.hh"
 
 namespace vxs::tools {
 
 /// Returns all metrics as ASCII text. The manual page describes them, and tools/monitoring contains
 /// alert rules and a dashboard that use them.
-[[nodiscard]] std::string metrics_text(const Survey& survey);
+[[nodiscard]] std::string format_metrics(const HealthSnapshot& health);
 
 }  // namespace vxs::tools

@@ -22,22 +22,22 @@ namespace {
 
 /// Points libxenstore at `socket` for the lifetime of this object. The previous value is restored
 /// because later code may need to connect to a different daemon.
-class SocketInEnvironment {
+class ScopedSocketPath {
  public:
-  explicit SocketInEnvironment(const std::string& socket) {
-    if (const char* const before = std::getenv(kName)) before_ = before;
+  explicit ScopedSocketPath(const std::string& socket) {
+    if (const char* const previous = std::getenv(kName)) previous_ = previous;
     setenv(kName, socket.c_str(), 1);
   }
-  ~SocketInEnvironment() { before_ ? setenv(kName, before_->c_str(), 1) : unsetenv(kName); }
-  SocketInEnvironment(const SocketInEnvironment&) = delete;
-  SocketInEnvironment& operator=(const SocketInEnvironment&) = delete;
+  ~ScopedSocketPath() { previous_ ? setenv(kName, previous_->c_str(), 1) : unsetenv(kName); }
+  ScopedSocketPath(const ScopedSocketPath&) = delete;
+  ScopedSocketPath& operator=(const ScopedSocketPath&) = delete;
 
  private:
   static constexpr const char* kName = "XENSTORED_PATH";
-  std::optional<std::string> before_;
+  std::optional<std::string> previous_;
 };
 
-bool is_denial(int error) { return error == EACCES || error == EPERM; }
+bool is_access_denied(int error) { return error == EACCES || error == EPERM; }
 
 std::string connect_error(const std::string& socket, int error) {
   return fmt::format("cannot connect to {}: {}", socket, std::strerror(error));
@@ -57,17 +57,17 @@ int probe_socket(const std::string& socket) {
 }  // namespace
 
 std::optional<std::string> connect_denied(const std::string& socket) {
-  if (::faccessat(AT_FDCWD, socket.c_str(), W_OK, AT_EACCESS) == 0 || !is_denial(errno)) {
+  if (::faccessat(AT_FDCWD, socket.c_str(), W_OK, AT_EACCESS) == 0 || !is_access_denied(errno)) {
     return std::nullopt;
   }
   return connect_error(socket, errno);
 }
 
-void CloseStore::operator()(xs_handle* handle) const noexcept { xs_close(handle); }
+void StoreCloser::operator()(xs_handle* handle) const noexcept { xs_close(handle); }
 
 tl::expected<StoreHandle, std::string> open_store(const std::string& socket) {
   if (auto denied = connect_denied(socket)) return tl::make_unexpected(*std::move(denied));
-  const SocketInEnvironment environment(socket);
+  const ScopedSocketPath environment(socket);
   struct stat info {};
   // If the socket is missing, libxenstore would fall back to the kernel's xenbus device, which may
   // lead to a different store.

@@ -12,17 +12,17 @@ struct xs_handle;
 
 namespace vxs::tools {
 
-struct CloseStore {
+struct StoreCloser {
   void operator()(xs_handle* handle) const noexcept;
 };
-using StoreHandle = std::unique_ptr<xs_handle, CloseStore>;
+using StoreHandle = std::unique_ptr<xs_handle, StoreCloser>;
 
 /// Deleter for the buffers that libxenstore allocates with malloc().
-struct FreeMemory {
+struct FreeDeleter {
   void operator()(void* memory) const noexcept { std::free(memory); }
 };
 template <typename T>
-using Freed = std::unique_ptr<T, FreeMemory>;
+using MallocPtr = std::unique_ptr<T, FreeDeleter>;
 
 /// Returns an error message if the file permissions do not allow this user to connect to `socket`.
 [[nodiscard]] std::optional<std::string> connect_denied(const std::string& socket);

@@ -25,7 +25,7 @@ std::string with_loopback_host(std::string address) {
   return address;
 }
 
-void add_common(CLI::App& app, CommonOptions& common, std::string& colour) {
+void add_common_options(CLI::App& app, CommonOptions& common, std::string& colour) {
   app.add_option("--state-dir", common.state_dir,
                  "Use this state directory (default: from the configuration)")
       ->type_name("DIR");
@@ -51,7 +51,7 @@ void add_common(CLI::App& app, CommonOptions& common, std::string& colour) {
 
 /// Storage that CLI11 fills in while parsing. Only the options of the selected subcommand are
 /// returned to the caller.
-struct Parsed {
+struct ParsedArguments {
   Options options;
   std::string colour = "auto";
   LogOptions log;
@@ -71,7 +71,7 @@ struct Parsed {
   WhyOptions why;
   PinOptions pin;
   RedactOptions redact;
-  LivesOptions lives;
+  VmsOptions vms;
   RestoreOptions restore;
   WaitOptions wait;
   TopOptions top;
@@ -81,7 +81,7 @@ struct Parsed {
   std::vector<std::string> help_topic;
 };
 
-void add_log(CLI::App& app, Parsed& parsed) {
+void add_log(CLI::App& app, ParsedArguments& parsed) {
   CLI::App* log = app.add_subcommand("log", "List changes, newest first");
   log->add_option("FILTER", parsed.log.paths,
                   "Select a path, glob, VM, range (A..B) or last revision to show");
@@ -124,9 +124,9 @@ void add_log(CLI::App& app, Parsed& parsed) {
       "  vxs log -f 'web1:device/*/*/state'");
 }
 
-void add_moment_commands(CLI::App& app, Parsed& parsed) {
+void add_revision_commands(CLI::App& app, ParsedArguments& parsed) {
   CLI::App* show = app.add_subcommand("show", "Show a commit and its changes");
-  show->add_option("REV", parsed.show.commit, "Revision to show (default: HEAD)");
+  show->add_option("REV", parsed.show.revision, "Revision to show (default: HEAD)");
   show->footer(
       "Examples:\n"
       "  vxs show\n"
@@ -134,7 +134,7 @@ void add_moment_commands(CLI::App& app, Parsed& parsed) {
       "  vxs show HEAD~2");
 
   CLI::App* at = app.add_subcommand("at", "Read or list nodes at a past revision");
-  at->add_option("REV", parsed.at.moment, "Sequence number, commit, pin or time")->required();
+  at->add_option("REV", parsed.at.revision, "Sequence number, commit, pin or time")->required();
   at->add_option("ACTION", parsed.at_action, "ls or read")
       ->required()
       ->check(CLI::IsMember({"ls", "read"}));
@@ -171,7 +171,7 @@ void add_moment_commands(CLI::App& app, Parsed& parsed) {
       "  vxs blame web1:memory/target");
 }
 
-void add_other_commands(CLI::App& app, Parsed& parsed) {
+void add_other_commands(CLI::App& app, ParsedArguments& parsed) {
   CLI::App* conflicts = app.add_subcommand(
       "conflicts",
       "List failed transactions and the changes they conflicted with\n\n"
@@ -194,7 +194,7 @@ void add_other_commands(CLI::App& app, Parsed& parsed) {
       "A node with children is a directory, and its value is in the file .value. If the node does "
       "not exist, prints the location that it would have and exits with status 1.");
   path->add_option("PATH", parsed.path.path, "Node to locate")->required();
-  path->add_option("--at", parsed.path.moment, "Use this revision (default: HEAD)")
+  path->add_option("--at", parsed.path.revision, "Use this revision (default: HEAD)")
       ->type_name("REV");
   path->footer(
       "Examples:\n"
@@ -265,7 +265,7 @@ void add_other_commands(CLI::App& app, Parsed& parsed) {
       "  vxs fsck --repository /backup/history.git");
 }
 
-void add_why(CLI::App& app, Parsed& parsed) {
+void add_why(CLI::App& app, ParsedArguments& parsed) {
   CLI::App* why = app.add_subcommand(
       "why",
       "Explain why a VM or one of its devices failed to start\n\n"
@@ -283,7 +283,7 @@ void add_why(CLI::App& app, Parsed& parsed) {
       "  vxs why web1@07:24");
 }
 
-void add_pin(CLI::App& app, Parsed& parsed) {
+void add_pin(CLI::App& app, ParsedArguments& parsed) {
   CLI::App* pin = app.add_subcommand(
       "pin",
       "Name revisions and protect them from expiry\n\n"
@@ -305,7 +305,7 @@ void add_pin(CLI::App& app, Parsed& parsed) {
   add->add_option("NAME", parsed.pin.name,
                   "Name of the pin: a letter, followed by letters, digits, '-', '_' or '.'")
       ->required();
-  add->add_option("REV", parsed.pin.moment, "Revision to pin (default: HEAD)");
+  add->add_option("REV", parsed.pin.revision, "Revision to pin (default: HEAD)");
   add->footer(
       "Examples:\n"
       "  vxs pin add before-upgrade\n"
@@ -325,7 +325,7 @@ void add_pin(CLI::App& app, Parsed& parsed) {
 }
 
 /// Adds the commands that modify the history. The daemon executes them on behalf of vxs.
-void add_orders(CLI::App& app, Parsed& parsed) {
+void add_history_admin_commands(CLI::App& app, ParsedArguments& parsed) {
   add_pin(app, parsed);
 
   CLI::App* redact = app.add_subcommand(
@@ -346,26 +346,26 @@ void add_orders(CLI::App& app, Parsed& parsed) {
       "  vxs redact --history '/local/domain/*/data/password'");
 }
 
-void add_lives(CLI::App& app, Parsed& parsed) {
-  CLI::App* lives = app.add_subcommand(
+void add_vms(CLI::App& app, ParsedArguments& parsed) {
+  CLI::App* vms = app.add_subcommand(
       "vms",
       "List current and past VMs\n\n"
       "Prints one line per domain instance, newest first, with its start time, duration, devices "
       "and state.");
-  lives->add_option("VM", parsed.lives.vm, "List only the instances of this VM");
-  lives->add_option("--since", parsed.lives.since, "List only VMs that existed after this revision")
+  vms->add_option("VM", parsed.vms.vm, "List only the instances of this VM");
+  vms->add_option("--since", parsed.vms.since, "List only VMs that existed after this revision")
       ->type_name("REV");
-  lives->add_option("-n,--limit", parsed.lives.limit, "List at most COUNT VMs")->type_name("COUNT");
-  lives->add_flag("--orphans", parsed.lives.left,
+  vms->add_option("-n,--limit", parsed.vms.limit, "List at most COUNT VMs")->type_name("COUNT");
+  vms->add_flag("--orphans", parsed.vms.orphans,
                   "List only destroyed VMs with orphaned nodes, and those nodes");
-  lives->footer(
+  vms->footer(
       "Examples:\n"
       "  vxs vms --since today\n"
       "  vxs vms web1\n"
       "  vxs vms --orphans");
 }
 
-void add_top(CLI::App& app, Parsed& parsed) {
+void add_top(CLI::App& app, ParsedArguments& parsed) {
   CLI::App* top = app.add_subcommand(
       "top",
       "Rank clients or paths by number of changes\n\n"
@@ -387,7 +387,7 @@ void add_top(CLI::App& app, Parsed& parsed) {
       "  vxs top --by path -n 5");
 }
 
-void add_live_commands(CLI::App& app, Parsed& parsed) {
+void add_live_commands(CLI::App& app, ParsedArguments& parsed) {
   CLI::App* restore = app.add_subcommand(
       "restore",
       "Restore nodes and their permissions from the history\n\n"
@@ -398,7 +398,7 @@ void add_live_commands(CLI::App& app, Parsed& parsed) {
       "destroyed domain, or whose value is not in the history. If any node is refused, changes "
       "nothing and exits with status 1.");
   restore->add_option("PATH", parsed.restore.path, "Subtree to restore")->required();
-  restore->add_option("--at", parsed.restore.moment, "Restore from this revision")
+  restore->add_option("--at", parsed.restore.revision, "Restore from this revision")
       ->type_name("REV")
       ->required();
   CLI::Option* const apply =
@@ -473,47 +473,47 @@ void add_live_commands(CLI::App& app, Parsed& parsed) {
       "  vxs web --listen 8080");
 }
 
-void add_stream_commands(CLI::App& app, Parsed& parsed) {
-  CLI::App* out = app.add_subcommand(
+void add_stream_commands(CLI::App& app, ParsedArguments& parsed) {
+  CLI::App* export_command = app.add_subcommand(
       "export",
       "Write the store to a Xenstore migration stream\n\n"
       "Reads nodes, domains, guest watches and quotas from the journal, and reports anything that "
       "the stream cannot represent. The daemon may be running, unless it uses --durability "
       "memory.");
-  out->add_option("FILE", parsed.export_.file,
+  export_command->add_option("FILE", parsed.export_.file,
                   "File to replace atomically, or - for standard output")
       ->required();
-  out->add_option("--stream-version", parsed.export_.version,
+  export_command->add_option("--stream-version", parsed.export_.version,
                   "Write version 1 (for C xenstored) or 2 (default; for 'vxs import'). C xenstored "
                   "4.22 also reads version 2, unless a watch has a depth")
       ->type_name("VERSION")
       ->check(CLI::IsMember({"1", "2"}));
-  out->add_option("--journal-dir", parsed.export_.journal_dir,
+  export_command->add_option("--journal-dir", parsed.export_.journal_dir,
                   "Read this journal (default: the daemon's)")
       ->type_name("DIR");
-  out->footer(
+  export_command->footer(
       "Examples:\n"
       "  vxs export --stream-version 1 state.dump\n"
       "  vxs export - | gzip > state.dump.gz");
 
-  CLI::App* in = app.add_subcommand(
+  CLI::App* import_command = app.add_subcommand(
       "import",
       "Create a new store from a migration stream\n\n"
       "Reads a version 1 or 2 stream, or an oxenstored database, and writes a journal that "
       "vxenstored loads at its next start. Fails if a journal or history already exists. Import on "
       "the host that wrote the stream, without rebooting in between.");
-  in->add_option("FILE", parsed.import_.file, "File to read, or - for standard input")->required();
-  in->add_option("--journal-dir", parsed.import_.journal_dir,
+  import_command->add_option("FILE", parsed.import_.file, "File to read, or - for standard input")->required();
+  import_command->add_option("--journal-dir", parsed.import_.journal_dir,
                  "Create the journal here (default: from the configuration)")
       ->type_name("DIR");
-  in->footer(
+  import_command->footer(
       "Examples:\n"
       "  vxs import state.dump\n"
       "  zcat state.dump.gz | vxs import -");
 }
 
 /// Adds `vxs fleet`, which passes its remaining arguments to vxenstored-replicate.
-void add_fleet(CLI::App& app, Parsed& parsed) {
+void add_fleet(CLI::App& app, ParsedArguments& parsed) {
   CLI::App* fleet = app.add_subcommand(
       "fleet",
       "Inspect the hosts, VMs and stores in etcd\n\n"
@@ -522,7 +522,7 @@ void add_fleet(CLI::App& app, Parsed& parsed) {
   fleet->prefix_command()->fallthrough(false);
   // Without fallthrough, the global options must be declared again.
   fleet->option_defaults()->group("");
-  add_common(*fleet, parsed.options.common, parsed.colour);
+  add_common_options(*fleet, parsed.options.common, parsed.colour);
   fleet->footer(
       "Commands:\n"
       "  vms [PATTERN]        List VMs and the hosts they run on\n"
@@ -535,7 +535,7 @@ void add_fleet(CLI::App& app, Parsed& parsed) {
       "  vxs fleet open host-a -- vxs log -n 3");
 }
 
-void add_help_commands(CLI::App& app, Parsed& parsed) {
+void add_help_commands(CLI::App& app, ParsedArguments& parsed) {
   CLI::App* help = app.add_subcommand("help", "Show help for vxs or for a command");
   help->add_option("COMMAND", parsed.help_topic, "Command to describe");
   help->footer(
@@ -568,7 +568,7 @@ int print_help_topic(const CLI::App& app, const std::vector<std::string>& topic)
   return kExitOk;
 }
 
-CommandOptions chosen(const CLI::App& app, const Parsed& parsed) {
+CommandOptions selected_options(const CLI::App& app, const ParsedArguments& parsed) {
   if (app.got_subcommand("log")) return parsed.log;
   if (app.got_subcommand("show")) return parsed.show;
   if (app.got_subcommand("at")) {
@@ -590,10 +590,10 @@ CommandOptions chosen(const CLI::App& app, const Parsed& parsed) {
   if (app.got_subcommand("pin")) {
     const CLI::App& pin = *app.get_subcommand("pin");
     if (pin.got_subcommand("add") || pin.got_subcommand("rm")) return parsed.pin;
-    return PinsOptions{};
+    return PinListOptions{};
   }
   if (app.got_subcommand("redact")) return parsed.redact;
-  if (app.got_subcommand("vms")) return parsed.lives;
+  if (app.got_subcommand("vms")) return parsed.vms;
   if (app.got_subcommand("restore")) return parsed.restore;
   if (app.got_subcommand("wait")) return parsed.wait;
   if (app.got_subcommand("top")) return parsed.top;
@@ -614,17 +614,17 @@ std::optional<Options> parse_command_line(int argc, const char* const* argv, int
   app.set_help_flag("-h,--help", "Show help");
   app.require_subcommand(1);
   app.fallthrough();
-  Parsed parsed;
-  add_common(app, parsed.options.common, parsed.colour);
+  ParsedArguments parsed;
+  add_common_options(app, parsed.options.common, parsed.colour);
   app.set_version_flag("--version", version, "Print the version");
   add_why(app, parsed);
-  add_lives(app, parsed);
+  add_vms(app, parsed);
   add_top(app, parsed);
   add_live_commands(app, parsed);
   add_log(app, parsed);
-  add_moment_commands(app, parsed);
+  add_revision_commands(app, parsed);
   add_other_commands(app, parsed);
-  add_orders(app, parsed);
+  add_history_admin_commands(app, parsed);
   add_stream_commands(app, parsed);
   add_fleet(app, parsed);
   add_help_commands(app, parsed);
@@ -667,7 +667,7 @@ std::optional<Options> parse_command_line(int argc, const char* const* argv, int
   parsed.options.common.colour = parsed.colour == "always"  ? ColourMode::kAlways
                                  : parsed.colour == "never" ? ColourMode::kNever
                                                             : ColourMode::kAuto;
-  parsed.options.command = chosen(app, parsed);
+  parsed.options.command = selected_options(app, parsed);
   return std::move(parsed.options);
 }
 

@@ -36,10 +36,10 @@ struct LogOptions {
   bool ignore_case = false, reverse = false, oneline = false;
 };
 struct ShowOptions {
-  std::string commit = "HEAD";
+  std::string revision = "HEAD";
 };
 struct AtOptions {
-  std::string moment, path;
+  std::string revision, path;
   bool list = false;  ///< true for `ls`, false for `read`
   bool raw = false;
   bool permissions = false;  ///< ls: also print the permissions
@@ -57,7 +57,7 @@ struct ConflictsOptions {
   std::string domain;  ///< a VM; default: all domains
 };
 struct PathOptions {
-  std::string path, moment;
+  std::string path, revision;
 };
 struct StatusOptions {
   bool all = false;  ///< print every problem and every status field
@@ -94,24 +94,24 @@ struct WhyOptions {
 
 struct RetentionOptions {};
 struct PinOptions {
-  std::string name, moment;  ///< the default revision is HEAD
+  std::string name, revision;  ///< the default revision is HEAD
   bool remove = false;
 };
-struct PinsOptions {};
+struct PinListOptions {};
 struct RedactOptions {
   std::optional<std::string> path;  ///< a path or a glob pattern
   bool history = false;             ///< mandatory flag that confirms the rewrite
 };
 
-struct LivesOptions {
+struct VmsOptions {
   std::string vm;  ///< default: all VMs
   std::string since;
   std::uint64_t limit = 0;  ///< 0: no limit
-  bool left = false;        ///< list only VMs with orphaned nodes
+  bool orphans = false;        ///< list only VMs with orphaned nodes
 };
 
 struct RestoreOptions {
-  std::string path, moment;
+  std::string path, revision;
   bool apply = false, force = false;
 };
 struct WaitOptions {
@@ -140,7 +140,7 @@ using CommandOptions =
     std::variant<LogOptions, ShowOptions, AtOptions, DiffOptions, BlameOptions, ConflictsOptions,
                  PathOptions, StatusOptions, MetricsOptions, QuotaOptions, FsckOptions,
                  ExportOptions, ImportOptions, FleetOptions, WhyOptions, RetentionOptions,
-                 PinOptions, PinsOptions, RedactOptions, LivesOptions, RestoreOptions, WaitOptions,
+                 PinOptions, PinListOptions, RedactOptions, VmsOptions, RestoreOptions, WaitOptions,
                  TopOptions, WatchesOptions, ReportOptions, WebOptions>;
 
 struct Options {

@@ -16,9 +16,9 @@ constexpr std::size_t kBufferBytes = 64 << 10;
 /// end_of_item() flushes the buffer if this much time has passed since the last flush.
 constexpr std::chrono::milliseconds kFlushInterval{50};
 /// The only non-ASCII characters that are not escaped: the arrow and ellipsis of commit subjects.
-constexpr std::array<std::string_view, 2> kOurs{"\xe2\x86\x92", "\xe2\x80\xa6"};
+constexpr std::array<std::string_view, 2> kAllowedUtf8{"\xe2\x86\x92", "\xe2\x80\xa6"};
 
-std::string_view sequence(Colour colour) {
+std::string_view escape_sequence(Colour colour) {
   switch (colour) {
     case Colour::kRed:
       return "\x1b[31m";
@@ -48,7 +48,7 @@ void append_printable(std::string& out, std::string_view text) {
     const auto byte = static_cast<unsigned char>(text[i]);
     if ((byte >= 0x20 && byte < 0x7f) || byte == '\n' || byte == '\t') {
       out += text[i];
-    } else if (std::find(kOurs.begin(), kOurs.end(), text.substr(i, 3)) != kOurs.end()) {
+    } else if (std::find(kAllowedUtf8.begin(), kAllowedUtf8.end(), text.substr(i, 3)) != kAllowedUtf8.end()) {
       out += text.substr(i, 3);
       i += 2;
     } else {
@@ -74,7 +74,7 @@ std::string quantity(std::uint64_t count, std::string_view noun, std::string_vie
 }
 
 Output::Output(ColourMode mode, int fd) : fd_(fd), last_flush_(std::chrono::steady_clock::now()) {
-  const char* const none = std::getenv("NO_COLOR");
+  const char* const no_color = std::getenv("NO_COLOR");
   is_terminal_ = isatty(fd_) == 1;
   winsize size{};
   if (is_terminal_ && ioctl(fd_, TIOCGWINSZ, &size) == 0) width_ = size.ws_col;
@@ -82,8 +82,8 @@ Output::Output(ColourMode mode, int fd) : fd_(fd), last_flush_(std::chrono::stea
   if (is_terminal_ && columns != nullptr && std::atoi(columns) > 0) {
     width_ = static_cast<std::size_t>(std::atoi(columns));
   }
-  const bool wanted = is_terminal_ && (none == nullptr || *none == '\0');
-  colours_ = mode == ColourMode::kAlways || (mode == ColourMode::kAuto && wanted);
+  const bool auto_colours = is_terminal_ && (no_color == nullptr || *no_color == '\0');
+  colours_ = mode == ColourMode::kAlways || (mode == ColourMode::kAuto && auto_colours);
 }
 
 Output::~Output() {
@@ -110,34 +110,34 @@ void Output::write(std::string_view text) {
 
 void Output::write(Colour colour, std::string_view text) {
   if (!colours_ || colour == Colour::kNone) return write(text);
-  buffer_ += sequence(colour);
+  buffer_ += escape_sequence(colour);
   append_printable(buffer_, text);
   buffer_ += "\x1b[0m";
   if (buffer_.size() >= kBufferBytes) flush();
 }
 
-void Line::write(Colour colour, std::string_view text) {
+void TerminalLine::write(Colour colour, std::string_view text) {
   if (out_.width() == 0) return out_.write(colour, text);
-  const std::string shown = printable(text);
-  const auto begins = [](char c) { return (static_cast<unsigned char>(c) & 0xc0) != 0x80; };
+  const std::string escaped = printable(text);
+  const auto starts_character = [](char c) { return (static_cast<unsigned char>(c) & 0xc0) != 0x80; };
   // `end` is the number of bytes that fit. `ellipsis_start` leaves one column for an ellipsis.
   std::size_t end = 0;
-  std::size_t short_end = 0;
+  std::size_t ellipsis_start = 0;
   std::size_t columns = 0;
-  for (; end < shown.size(); ++end) {
-    if (!begins(shown[end])) continue;
-    if (columns + 1 == left_) short_end = end;
-    if (columns == left_) break;
+  for (; end < escaped.size(); ++end) {
+    if (!starts_character(escaped[end])) continue;
+    if (columns + 1 == columns_left_) ellipsis_start = end;
+    if (columns == columns_left_) break;
     ++columns;
   }
-  if (left_ == 0) return;
-  if (end == shown.size()) {
-    out_.write(colour, shown);
-    left_ -= columns;
+  if (columns_left_ == 0) return;
+  if (end == escaped.size()) {
+    out_.write(colour, escaped);
+    columns_left_ -= columns;
     return;
   }
-  out_.write(colour, shown.substr(0, short_end) + "…");
-  left_ = 0;
+  out_.write(colour, escaped.substr(0, ellipsis_start) + "…");
+  columns_left_ = 0;
 }
 
 void Output::write_raw(std::string_view bytes) {
@@ -152,20 +152,20 @@ void Output::end_of_item() {
 void Output::flush() {
   // With a filter, an incomplete line stays in the buffer.
   const std::size_t ready = filter_ ? buffer_.rfind('\n') + 1 : buffer_.size();
-  std::string_view rest = std::string_view(buffer_).substr(0, ready);
+  std::string_view remaining = std::string_view(buffer_).substr(0, ready);
   std::string filtered;
   if (filter_) {
-    while (!rest.empty()) {
-      const std::size_t end = rest.find('\n');
-      filtered.append(filter_(rest.substr(0, end))).push_back('\n');
-      rest.remove_prefix(end + 1);
+    while (!remaining.empty()) {
+      const std::size_t end = remaining.find('\n');
+      filtered.append(filter_(remaining.substr(0, end))).push_back('\n');
+      remaining.remove_prefix(end + 1);
     }
-    rest = filtered;
+    remaining = filtered;
   }
-  while (!rest.empty() && open()) {
-    const ssize_t written = ::write(fd_, rest.data(), rest.size());
+  while (!remaining.empty() && is_open()) {
+    const ssize_t written = ::write(fd_, remaining.data(), remaining.size());
     if (written >= 0) {
-      rest.remove_prefix(static_cast<std::size_t>(written));
+      remaining.remove_prefix(static_cast<std::size_t>(written));
     } else if (errno != EINTR) {
       error_ = errno;
     }

@@ -66,7 +66,7 @@ class Output {
   [[nodiscard]] std::size_t width() const noexcept { return width_; }
   /// Returns false after a write has failed, typically because the reader closed the pipe. Commands
   /// should then stop without reporting an error.
-  [[nodiscard]] bool open() const noexcept { return error_ == 0; }
+  [[nodiscard]] bool is_open() const noexcept { return error_ == 0; }
   /// Returns the errno of the failed write, or 0.
   [[nodiscard]] int error() const noexcept { return error_; }
 
@@ -84,14 +84,14 @@ class Output {
 
 /// Writes one line in several parts, and truncates it with an ellipsis at the terminal's width. The
 /// caller writes the newline.
-class Line {
+class TerminalLine {
  public:
-  explicit Line(Output& out) : out_(out), left_(out.width()) {}
+  explicit TerminalLine(Output& out) : out_(out), columns_left_(out.width()) {}
   void write(Colour colour, std::string_view text);
 
  private:
   Output& out_;
-  std::size_t left_;  ///< 0 if the line is full or `out_` has no width
+  std::size_t columns_left_;  ///< 0 if the line is full or `out_` has no width
 };
 
 /// Escapes `text` as Output::write() does. Use it for other streams, such as standard error.

@@ -1,7 +1,7 @@
 // `vxs path`: prints the location of a node in the Git repository.
 #include "store/history_reader/path_trace.hh"
 
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
@@ -11,12 +11,12 @@ namespace vxs::tools {
 int run(Context& context, const PathOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto commit = find_moment(*repository, options.moment.empty() ? "now" : options.moment);
+  const auto commit = find_revision(*repository, options.revision.empty() ? "now" : options.revision);
   if (!commit) return report(context, commit.error());
-  const auto place = find_place(*repository, *commit, options.path);
-  if (!place) return report(context, place.error());
-  const std::string& path = place->path;
-  const auto tree = tree_at(*repository, *commit, *place);
+  const auto target = resolve_path(*repository, *commit, options.path);
+  if (!target) return report(context, target.error());
+  const std::string& path = target->path;
+  const auto tree = tree_at(*repository, *commit, *target);
   if (!tree) return report(context, tree.error());
   if (tree->root().is_null()) {
     return report(context,
@@ -25,12 +25,12 @@ int run(Context& context, const PathOptions& options) {
   }
   const auto trace = reader::trace_path(*repository, reader::TracedPath(path), tree->root());
   if (!trace) return report(context, trace.error());
-  const bool directory = trace->node && trace->node->kind == reader::HistoryNode::Kind::kDirectory;
+  const bool is_directory = trace->node && trace->node->kind == reader::HistoryNode::Kind::kDirectory;
   if (context.json()) {
     context.out.write(json_line("git_path", {{"path", path},
                                              {"git_path", trace->git_path},
                                              {"exists", trace->node.has_value()},
-                                             {"is_directory", directory},
+                                             {"is_directory", is_directory},
                                              {"commit", commit->hex()}}));
   } else {
     context.out.write(trace->git_path + "\n");

@@ -16,8 +16,8 @@ namespace {
 std::string_view find_denial(std::string_view message) {
   for (const int error : std::array{EACCES, EPERM}) {
     const std::string text = fmt::format(": {}", std::strerror(error));
-    if (const auto at = message.rfind(text); at != std::string_view::npos) {
-      return message.substr(at, text.size());
+    if (const auto pos = message.rfind(text); pos != std::string_view::npos) {
+      return message.substr(pos, text.size());
     }
   }
   return {};

@@ -5,52 +5,52 @@
 #include <iostream>
 
 #include "store/history/history_epochs.hh"
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
-#include "tools/vxs/history_order.hh"
+#include "tools/vxs/history_command.hh"
 #include "tools/vxs/json.hh"
 
 namespace vxs::tools {
 namespace {
 
 // Asks the daemon to execute a history command. Returns the exit code.
-int obey(const Location& location, const std::vector<std::string>& words) {
-  const auto done = order_of_daemon(location, words, [](auto, auto) {});
-  if (done) return kExitOk;
-  print_error(done.error());
+int execute_in_daemon(const Location& location, const std::vector<std::string>& args) {
+  const auto result = run_history_command(location, args, [](auto, auto) {});
+  if (result) return kExitOk;
+  print_error(result.error());
   return kExitUnreadable;
 }
 
 }  // namespace
 
 int run(Context& context, const PinOptions& options) {
-  const auto location = locate(context.common);
+  const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
-  if (options.remove) return obey(*location, {"unpin", options.name});
-  if (reader::parse_moment(options.name)) {
+  if (options.remove) return execute_in_daemon(*location, {"unpin", options.name});
+  if (reader::parse_simple_revision(options.name)) {
     return report(context, {reader::ReadError::Kind::kUsage,
                             "invalid pin name '" + options.name +
                                 "': expected a name that is not itself a revision"});
   }
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto commit = find_moment(*repository, options.moment.empty() ? "now" : options.moment);
+  const auto commit = find_revision(*repository, options.revision.empty() ? "now" : options.revision);
   if (!commit) return report(context, commit.error());
-  return obey(*location, {"pin", options.name, commit->hex()});
+  return execute_in_daemon(*location, {"pin", options.name, commit->hex()});
 }
 
-int run(Context& context, const PinsOptions&) {
+int run(Context& context, const PinListOptions&) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto refs = repository->refs(store::kPins);
+  const auto refs = repository->refs(store::kPinRefPrefix);
   if (!refs) return report(context, refs.error());
   std::vector<std::pair<std::string, reader::HistoryCommit>> pins;
   std::size_t width = 0;
   for (const auto& [name, target] : *refs) {
     auto commit = reader::read_commit(*repository, target);
     if (!commit) return report(context, commit.error());
-    pins.emplace_back(name.substr(store::kPins.size()), *std::move(commit));
+    pins.emplace_back(name.substr(store::kPinRefPrefix.size()), *std::move(commit));
     width = std::max(width, pins.back().first.size());
   }
   std::ranges::stable_sort(pins, std::ranges::greater{},
@@ -65,7 +65,7 @@ int run(Context& context, const PinsOptions&) {
                                           {"subject", commit.subject}}));
       continue;
     }
-    Line line(context.out);
+    TerminalLine line(context.out);
     line.write(Colour::kBold, fmt::format("{:<{}}", name, width));
     line.write(Colour::kDim, fmt::format("  {}", reader::format_local_time(commit.time_us)));
     line.write(Colour::kYellow, fmt::format("  #{:<8}", seq));

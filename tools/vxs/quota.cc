@@ -9,7 +9,7 @@
 
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_status.hh"
-#include "tools/vxs/domain_use.hh"
+#include "tools/vxs/domain_usage.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
 #include "tools/vxs/open_store.hh"
@@ -18,42 +18,42 @@ namespace vxs::tools {
 namespace {
 
 /// Returns advice if the domain exceeded the quota or reached 90% of it, otherwise "".
-std::string advice(const std::string& label, const Resource& resource) {
+std::string quota_advice(const std::string& label, const ResourceUsage& resource) {
   if (resource.limit == 0) return {};
   const std::uint64_t suggested = resource.limit * 2;
-  if (resource.refused != 0) {
+  if (resource.exceeded_count != 0) {
     return fmt::format("{}. If you trust this guest, raise the quota to {}.",
                        format_quota_exceeded(label, resource), suggested);
   }
-  if (resource.highest * 10 < resource.limit * 9) return {};
+  if (resource.peak * 10 < resource.limit * 9) return {};
   return fmt::format("{} came close to its '{}' quota: {} of {}. Consider raising it to {}.", label,
-                     resource.name, format_amount(resource, resource.highest),
+                     resource.name, format_amount(resource, resource.peak),
                      format_amount(resource, resource.limit), suggested);
 }
 
-std::vector<std::string> all_advice(const DomainUse& domain, const std::string& name) {
-  std::vector<std::string> sentences;
-  for (const Resource& resource : domain.resources) {
-    if (auto sentence = advice(domain_label(domain.domid, name), resource); !sentence.empty()) {
-      sentences.push_back(std::move(sentence));
+std::vector<std::string> collect_advice(const DomainUsage& domain, const std::string& name) {
+  std::vector<std::string> messages;
+  for (const ResourceUsage& resource : domain.resources) {
+    if (auto message = quota_advice(domain_label(domain.domid, name), resource); !message.empty()) {
+      messages.push_back(std::move(message));
     }
   }
-  return sentences;
+  return messages;
 }
 
-Json json_of(const DomainUse& domain, const std::string& name) {
+Json quota_json(const DomainUsage& domain, const std::string& name) {
   Json resources = Json::array();
-  for (const Resource& resource : domain.resources) {
+  for (const ResourceUsage& resource : domain.resources) {
     resources.push_back(
         {{"name", resource.name},
-         {"used", resource.now},
+         {"used", resource.used},
          {"limit", resource.limit == 0 ? Json() : Json(resource.limit)},
-         {"peak", resource.highest},
-         {"exceeded", resource.refused},
+         {"peak", resource.peak},
+         {"exceeded", resource.exceeded_count},
          {"last_exceeded_time",
-          resource.refused == 0
+          resource.exceeded_count == 0
               ? Json()
-              : Json(reader::format_utc_time(static_cast<std::int64_t>(resource.refused_us)))}});
+              : Json(reader::format_utc_time(static_cast<std::int64_t>(resource.last_exceeded_us)))}});
   }
   Json json{{"domid", domain.domid}};
   if (name.empty()) {
@@ -62,29 +62,29 @@ Json json_of(const DomainUse& domain, const std::string& name) {
     add_bytes(json, "vm", name);
   }
   json["limited"] = domain.limited;
-  json["throttled"] = domain.paused;
+  json["throttled"] = domain.throttle_reasons;
   json["resources"] = std::move(resources);
-  json["advice"] = all_advice(domain, name);
+  json["advice"] = collect_advice(domain, name);
   return json;
 }
 
-void write_table(Output& out, const DomainUse& domain, const std::string& name) {
+void write_table(Output& out, const DomainUsage& domain, const std::string& name) {
   out.write(Colour::kBold, domain_label(domain.domid, name));
   if (!domain.limited) out.write("  (no quotas: not a connected guest)");
-  for (const auto& reason : domain.paused) {
+  for (const auto& reason : domain.throttle_reasons) {
     out.write(Colour::kRed, fmt::format("  throttled: {}", printable(reason)));
   }
   out.write(fmt::format("\n  {:<18} {:>10} {:>10} {:>10} {:>8}\n", "QUOTA", "USED", "LIMIT", "PEAK",
                         "EXCEEDED"));
-  for (const Resource& resource : domain.resources) {
+  for (const ResourceUsage& resource : domain.resources) {
     const std::string limit = resource.limit == 0 ? "-" : format_amount(resource, resource.limit);
-    out.write(resource.refused == 0 ? Colour::kNone : Colour::kRed,
+    out.write(resource.exceeded_count == 0 ? Colour::kNone : Colour::kRed,
               fmt::format("  {:<18} {:>10} {:>10} {:>10} {:>8}\n", printable(resource.name),
-                          format_amount(resource, resource.now), limit,
-                          format_amount(resource, resource.highest), resource.refused));
+                          format_amount(resource, resource.used), limit,
+                          format_amount(resource, resource.peak), resource.exceeded_count));
   }
-  for (const auto& sentence : all_advice(domain, name))
-    out.write("  " + printable(sentence) + "\n");
+  for (const auto& message : collect_advice(domain, name))
+    out.write("  " + printable(message) + "\n");
 }
 
 /// Resolves a VM argument to a domid. Names are looked up in the history; a numeric domid works
@@ -97,9 +97,9 @@ reader::ReadResult<DomId> find_domid(const Context& context, const std::string& 
   if (!repository) return tl::make_unexpected(repository.error());
   const auto vm = find_vm(*repository, text);
   if (!vm) return tl::make_unexpected(vm.error());
-  const auto now = repository->main_head();
-  if (!now) return tl::make_unexpected(now.error());
-  const auto tree = tree_at(*repository, *now, Place{.path = "/", .vm = *vm});
+  const auto head = repository->main_head();
+  if (!head) return tl::make_unexpected(head.error());
+  const auto tree = tree_at(*repository, *head, ResolvedPath{.path = "/", .vm = *vm});
   if (!tree) return tl::make_unexpected(tree.error());
   if (!tree->root().is_null()) return vm->domid;
   return reader::not_found(
@@ -109,7 +109,7 @@ reader::ReadResult<DomId> find_domid(const Context& context, const std::string& 
 }  // namespace
 
 int run(Context& context, const QuotaOptions& options) {
-  const auto location = locate(context.common);
+  const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
   std::optional<DomId> domid;
   if (!options.domain.empty()) {
@@ -117,7 +117,7 @@ int run(Context& context, const QuotaOptions& options) {
     if (!found) return report(context, found.error());
     domid = *found;
   }
-  const auto domains = ask_domain_uses(location->socket, domid);
+  const auto domains = query_domain_usage(location->socket, domid);
   if (!domains) return report(context, {reader::ReadError::Kind::kUnreadable, domains.error()});
   if (domains->empty()) {
     print_error(fmt::format("no quota usage for dom{}: it owns no nodes and is not connected",
@@ -125,12 +125,12 @@ int run(Context& context, const QuotaOptions& options) {
     return kExitFinding;
   }
   const auto store = open_store(location->socket);
-  for (const DomainUse& domain : *domains) {
+  for (const DomainUsage& domain : *domains) {
     // An entry without a ring may belong to an earlier instance, which had a different name.
     const std::string name =
         store && domain.limited ? read_domain_name(store->get(), domain.domid) : "";
     if (context.json()) {
-      context.out.write(json_line("quota", json_of(domain, name)));
+      context.out.write(json_line("quota", quota_json(domain, name)));
     } else {
       write_table(context.out, domain, name);
     }

@@ -10,12 +10,12 @@
 #include "store/byte_size.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
-#include "tools/vxs/history_order.hh"
+#include "tools/vxs/history_command.hh"
 
 namespace vxs::tools {
 namespace {
 
-constexpr const char* kAfterwards =
+constexpr const char* kCompletionMessage =
     "Removed {0} from the history in {1}. New commits are redacted too.\n"
     "All commit IDs have changed. Existing clones still contain the old values: clone again.\n"
     "An archive also keeps them. New commits go to new branches there: delete the other branches\n"
@@ -25,49 +25,49 @@ constexpr const char* kAfterwards =
 
 /// Converts the argument to a redaction pattern. A glob is passed on unchanged, and the daemon
 /// validates it.
-reader::ReadResult<std::string> pattern_of(const Context& context, const std::string& text) {
+reader::ReadResult<std::string> resolve_pattern(const Context& context, const std::string& text) {
   if (text.find('*') != std::string::npos) return text;
   if (text.find(':') == std::string::npos) return canonical_path(text);
   const auto repository = open_history(context);
   if (!repository) return tl::make_unexpected(repository.error());
   const auto head = repository->main_head();
   if (!head) return tl::make_unexpected(head.error());
-  return find_place(*repository, *head, text).map([](const Place& place) { return place.path; });
+  return resolve_path(*repository, *head, text).map([](const ResolvedPath& target) { return target.path; });
 }
 
 // Prints the progress in steps of 10%. `last_tenths` holds the step that was printed last.
-void show_progress(std::uint64_t done, std::uint64_t all, std::uint64_t& shown) {
-  const std::uint64_t tenths = 10 * done / std::max<std::uint64_t>(1, all);
-  if (std::exchange(shown, tenths) == tenths) return;
+void show_progress(std::uint64_t done, std::uint64_t total, std::uint64_t& last_tenths) {
+  const std::uint64_t tenths = 10 * done / std::max<std::uint64_t>(1, total);
+  if (std::exchange(last_tenths, tenths) == tenths) return;
   std::cerr << fmt::format("vxs: rewriting the history: {} of about {}\n", store::format_size(done),
-                           store::format_size(all));
+                           store::format_size(total));
 }
 
 }  // namespace
 
 int run(Context& context, const RedactOptions& options) {
-  const auto location = locate(context.common);
+  const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
   // Without a path, apply the rules of the default configuration.
-  std::vector<std::string> words = config::Config().redacted();
+  std::vector<std::string> args = config::Config().redaction_rules();
   std::string subject = "VNC passwords, clipboard contents and disk credentials";
   if (options.path) {
-    const auto pattern = pattern_of(context, *options.path);
+    const auto pattern = resolve_pattern(context, *options.path);
     if (!pattern) return report(context, pattern.error());
     subject = "the values of " + *pattern;
-    words = {*pattern};
+    args = {*pattern};
   }
-  words.insert(words.begin(), "redact");
-  std::uint64_t shown = ~std::uint64_t{0};
-  const auto done = order_of_daemon(
-      *location, words,
-      [&shown](std::uint64_t bytes, std::uint64_t all) { show_progress(bytes, all, shown); });
-  if (!done) {
-    print_error(done.error());
+  args.insert(args.begin(), "redact");
+  std::uint64_t last_tenths = ~std::uint64_t{0};
+  const auto result = run_history_command(
+      *location, args,
+      [&last_tenths](std::uint64_t bytes, std::uint64_t total) { show_progress(bytes, total, last_tenths); });
+  if (!result) {
+    print_error(result.error());
     return kExitUnreadable;
   }
   if (!context.json()) {
-    context.out.write(fmt::format(kAfterwards, subject, location->history_dir));
+    context.out.write(fmt::format(kCompletionMessage, subject, location->history_dir));
   }
   return kExitOk;
 }

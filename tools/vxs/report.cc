@@ -16,22 +16,22 @@
 #include "daemon/host/version.hh"
 #include "store/history/redaction.hh"
 #include "store/history_reader/change_log.hh"
-#include "store/history_reader/moment.hh"
+#include "store/history_reader/revision.hh"
 #include "store/history_reader/requests.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"
-#include "tools/vxs/life_text.hh"
+#include "tools/vxs/instance_format.hh"
 #include "tools/vxs/report_filter.hh"
 #include "tools/vxs/since.hh"
-#include "tools/vxs/state_place.hh"
+#include "tools/vxs/daemon_state.hh"
 
 namespace vxs::tools {
 namespace {
 
-constexpr std::uint64_t kLives = 30;
-constexpr std::uint64_t kCommits = 500;
-constexpr const char* kDaemonsLog =
+constexpr std::uint64_t kMaxVms = 30;
+constexpr std::uint64_t kDefaultMaxCommits = 500;
+constexpr const char* kDaemonLogCommand =
     "journalctl --no-pager --output=short-iso --lines=300 SYSLOG_IDENTIFIER=xenstored + "
     "_SYSTEMD_UNIT=vxenstored.service _SYSTEMD_UNIT=vxenstored-replicate.service "
     "_SYSTEMD_UNIT=vxenstored-ha.service _SYSTEMD_UNIT=vxenstored-archive.service 2>/dev/null";
@@ -43,7 +43,7 @@ std::string first_line(const std::string& file) {
   return line;
 }
 
-std::vector<std::pair<std::string, std::string>> about() {
+std::vector<std::pair<std::string, std::string>> host_details() {
   utsname host{};
   uname(&host);
   const auto now = std::chrono::system_clock::now().time_since_epoch();
@@ -56,7 +56,7 @@ std::vector<std::pair<std::string, std::string>> about() {
           {"system", first_line("/etc/os-release")},
           {"kernel", fmt::format("{} {} {}", host.sysname, host.release, host.machine)},
           {"xen", version.empty() ? "none" : version},
-          {"boot", running_boot()}};
+          {"boot", current_boot_id()}};
 }
 
 /// Converts the labelled strings of host_details() to the fields of a "report_host" object.
@@ -72,7 +72,7 @@ Json host_json(const Json& labelled) {
 
 /// Returns true if the node's value only describes the interaction of drivers and the toolstack,
 /// and so contains no private data.
-bool is_harmless(std::string_view path) {
+bool is_safe_to_show(std::string_view path) {
   constexpr std::array<std::string_view, 11> kNames{
       "state",       "online",  "hotplug-status", "hotplug-error", "error",   "frontend",
       "frontend-id", "backend", "backend-id",     "domid",         "shutdown"};
@@ -84,39 +84,39 @@ class Report {
   Report(Context& context, const ReportOptions& options) : context_(context), options_(options) {}
 
   void write() {
-    begin("host");
+    begin_section("host");
     Json json;
-    for (const auto& [key, value] : about()) {
+    for (const auto& [key, value] : host_details()) {
       json[key] = value;
       if (!context_.json()) context_.out.write(fmt::format("{:<8} {}\n", key + ':', value));
     }
     if (context_.json()) context_.out.write(json_line("report_host", host_json(json)));
-    begin("vxs status --all");
+    begin_section("vxs status --all");
     (void)run(context_, StatusOptions{.all = true});
-    begin("vxs quota");
+    begin_section("vxs quota");
     (void)run(context_, QuotaOptions{});
     if (!options_.vm.empty()) {
-      begin("vxs why " + options_.vm);
+      begin_section("vxs why " + options_.vm);
       WhyOptions why;
       why.vm = options_.vm;
       (void)run(context_, why);
     }
-    begin("vxs vms");
-    LivesOptions lives;
-    lives.limit = kLives;
-    (void)run(context_, lives);
-    begin(options_.values ? "vxs log -p" : "vxs log -p (most values hidden)");
-    if (const auto done = write_log(); !done) (void)report(context_, done.error());
-    begin("daemon log");
-    write_daemons_log();
+    begin_section("vxs vms");
+    VmsOptions vms;
+    vms.limit = kMaxVms;
+    (void)run(context_, vms);
+    begin_section(options_.values ? "vxs log -p" : "vxs log -p (most values hidden)");
+    if (const auto result = write_log(); !result) (void)report(context_, result.error());
+    begin_section("daemon log");
+    write_daemon_log();
   }
 
  private:
-  void begin(const std::string& title) {
+  void begin_section(const std::string& title) {
     if (context_.json()) {
       context_.out.write(json_line("report_section", {{"title", title}}));
     } else {
-      context_.out.write(std::exchange(is_first_, false) ? "" : "\n");
+      context_.out.write(std::exchange(is_first_section_, false) ? "" : "\n");
       context_.out.write(Colour::kBold, "=== " + title);
       context_.out.write("\n");
     }
@@ -128,32 +128,32 @@ class Report {
     const auto head = repository->main_head();
     if (!head) return tl::make_unexpected(head.error());
     reader::LogFilter filter;
-    if (const auto set = set_range(*repository, options_.since, "", filter); !set) return set;
+    if (const auto result = set_range(*repository, options_.since, "", filter); !result) return result;
     reader::VmLabels labels(*repository);
     std::uint64_t commits = 0;
     return reader::walk_log(*repository, *head, filter, [&](const auto& entry) {
       write_commit(entry.commit, labels);
-      return !options_.since.empty() || ++commits < kCommits;
+      return !options_.since.empty() || ++commits < kDefaultMaxCommits;
     });
   }
 
   void write_commit(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
     Json requests = Json::array();
     for (const auto& [key, value] : commit.trailers) {
-      if (key == "Request") requests.push_back(without_value(value));
+      if (key == "Request") requests.push_back(hide_value(value));
       if (key == "Domain-Event" || key == "Conflicts-With") requests.push_back(key + ": " + value);
     }
-    const std::string who = who_did(commit, labels);
+    const std::string author = commit_author(commit, labels);
     if (context_.json()) {
       context_.out.write(
           json_line("report_commit", {{"seq", commit.seq()},
                                       {"time", reader::format_utc_time(commit.time_us)},
-                                      {"author", who},
+                                      {"author", author},
                                       {"details", std::move(requests)}}));
       return;
     }
     context_.out.write(
-        fmt::format("#{}  {}  {}\n", commit.seq(), to_millisecond(commit.time_us), who));
+        fmt::format("#{}  {}  {}\n", commit.seq(), format_timestamp_ms(commit.time_us), author));
     for (const auto& request : requests) {
       context_.out.write("    " + request.get<std::string>() + "\n");
     }
@@ -161,20 +161,20 @@ class Report {
 
   /// Returns a Request trailer with its value replaced by "(hidden)", unless the value may be
   /// shown.
-  [[nodiscard]] std::string without_value(const std::string& request) const {
+  [[nodiscard]] std::string hide_value(const std::string& request) const {
     std::string_view rest = request;
     const std::string_view op = reader::take_word(rest);
     const std::string_view path = reader::take_word(rest);
     if (rest.empty() || op == "perms" || !path.starts_with('/')) return request;
-    if ((options_.values || is_harmless(path)) && !secrets_.hides(path, rest)) return request;
+    if ((options_.values || is_safe_to_show(path)) && !secrets_.hides(path, rest)) return request;
     return fmt::format("{} {} (hidden)", op, path);
   }
 
-  void write_daemons_log() {
-    struct Close {
+  void write_daemon_log() {
+    struct PipeCloser {
       void operator()(std::FILE* pipe) const noexcept { pclose(pipe); }
     };
-    const std::unique_ptr<std::FILE, Close> pipe(popen(kDaemonsLog, "r"));
+    const std::unique_ptr<std::FILE, PipeCloser> pipe(popen(kDaemonLogCommand, "r"));
     if (!pipe) return;
     // The filter needs whole lines, however long.
     std::string line;
@@ -195,8 +195,8 @@ class Report {
   const ReportOptions& options_;
   /// The history contains these secrets if it was written with `redact-secrets` disabled.
   const store::Redaction secrets_{
-      std::vector<std::string>(config::kSecrets.begin(), config::kSecrets.end())};
-  bool is_first_ = true;
+      std::vector<std::string>(config::kSecretPatterns.begin(), config::kSecretPatterns.end())};
+  bool is_first_section_ = true;
 };
 
 }  // namespace

@@ -12,21 +12,21 @@
 #include <vector>
 
 #include "daemon/host/config/config.hh"
-#include "store/history/domain_life.hh"
+#include "store/history/domain_file.hh"
 #include "store/history/redaction.hh"
-#include "store/history/tree_text.hh"
+#include "store/history/tree_object.hh"
 #include "store/history/xen_path.hh"
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/requests.hh"
 #include "store/history_reader/vm.hh"
-#include "store/history_reader/whole_number.hh"
+#include "store/history_reader/parse_integer.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"
-#include "tools/vxs/life_text.hh"
+#include "tools/vxs/instance_format.hh"
 #include "tools/vxs/live_store.hh"
-#include "tools/vxs/state_place.hh"
-#include "tools/vxs/writers_since.hh"
+#include "tools/vxs/daemon_state.hh"
+#include "tools/vxs/later_writers.hh"
 
 extern "C" {  // xenstore.h does not declare C linkage
 #include <xenstore.h>
@@ -38,7 +38,7 @@ namespace {
 using Perms = std::vector<protocol::PermEntry>;
 
 /// A node in the running store or in the latest commit.
-struct NewNode {
+struct CurrentNode {
   std::optional<std::string> value;  ///< nullopt if the value is not in the history
   Perms perms;                       ///< without incarnations, as in the wire protocol
 };
@@ -47,57 +47,57 @@ struct NewNode {
 struct OldNode {
   std::string path, value;
   bool has_value = true;          ///< false if the value is not in the history
-  Perms shown;                    ///< the original permissions, without incarnations
+  Perms wire_perms;                    ///< the original permissions, without incarnations
   Perms perms;                    ///< the permissions to restore, which exclude destroyed domains
-  std::optional<NewNode> newest;  ///< the same node in the latest commit, if it exists
+  std::optional<CurrentNode> at_head;  ///< the same node in the latest commit, if it exists
 };
 
-Perms as_shown(Perms perms) {
+Perms without_incarnations(Perms perms) {
   for (protocol::PermEntry& entry : perms) entry.incarnation = 0;
   return perms;
 }
 
 /// Returns the incarnation of `domid` in the tree `root`, or nullopt if the domain does not exist.
-std::optional<Incarnation> incarnation_in(const reader::Repository& repository,
+std::optional<Incarnation> read_incarnation(const reader::Repository& repository,
                                           const store::ObjectId& root, DomId domid) {
   const std::string text = reader::domain_file(repository, root, domid);
-  return reader::whole_number<Incarnation>(store::life_value(text, "incarnation"));
+  return reader::parse_integer<Incarnation>(store::domain_file_value(text, "incarnation"));
 }
 
 /// Reads a subtree at a past revision and determines which values and permissions can be restored.
-class OldTree {
+class OldTreeReader {
  public:
-  OldTree(const reader::Repository& repository, const store::ObjectId& now,
+  OldTreeReader(const reader::Repository& repository, const store::ObjectId& head_root,
           const reader::TreeView& tree)
-      : repository_(repository), now_(repository, now), tree_(tree) {}
+      : repository_(repository), head_tree_(repository, head_root), tree_(tree) {}
 
   reader::ReadResult<std::vector<OldNode>> read(const std::string& path) {
     // Read the ancestors too. They are restored only if they no longer exist.
     for (std::size_t slash = path.find('/', 1); slash != std::string::npos;
          slash = path.find('/', slash + 1)) {
-      if (const auto done = add(path.substr(0, slash)); !done) {
-        return tl::make_unexpected(done.error());
+      if (const auto result = add(path.substr(0, slash)); !result) {
+        return tl::make_unexpected(result.error());
       }
     }
-    above_ = nodes_.size();
-    const auto top = add(path);
-    if (!top) return tl::make_unexpected(top.error());
-    for (std::vector<Item> rest{{path, *top}}; !rest.empty();) {
-      const Item item = std::move(rest.back());
-      rest.pop_back();
+    ancestor_count_ = nodes_.size();
+    const auto subtree_root = add(path);
+    if (!subtree_root) return tl::make_unexpected(subtree_root.error());
+    for (std::vector<Item> stack{{path, *subtree_root}}; !stack.empty();) {
+      const Item item = std::move(stack.back());
+      stack.pop_back();
       const auto children = tree_.children_in_order(item.node);
       if (!children) return tl::make_unexpected(children.error());
       const std::string prefix = item.path == "/" ? item.path : item.path + '/';
       for (const reader::HistoryChild& child : *children) {
-        const auto done = add(prefix + child.name, child.node);
-        if (!done) return tl::make_unexpected(done.error());
-        rest.push_back({prefix + child.name, child.node});
+        const auto result = add(prefix + child.name, child.node);
+        if (!result) return tl::make_unexpected(result.error());
+        stack.push_back({prefix + child.name, child.node});
       }
     }
     return std::move(nodes_);
   }
   /// Returns how many of the leading nodes from read() are ancestors of the path.
-  [[nodiscard]] std::size_t above() const noexcept { return above_; }
+  [[nodiscard]] std::size_t ancestor_count() const noexcept { return ancestor_count_; }
 
  private:
   struct Item {
@@ -117,66 +117,66 @@ class OldTree {
   reader::ReadResult<void> add(const std::string& path, const reader::HistoryNode& node) {
     OldNode old;
     old.path = path;
-    bool is_left_out = false;
-    const auto value = tree_.value(node, &is_left_out);
+    bool is_omitted = false;
+    const auto value = tree_.value(node, &is_omitted);
     if (!value) return tl::make_unexpected(value.error());
     const auto meta = tree_.meta(node);
     if (!meta) return tl::make_unexpected(meta.error());
-    old.has_value = !is_left_out;
+    old.has_value = !is_omitted;
     if (old.has_value) old.value = *value;
-    old.perms = present(meta->perms);
-    old.shown = as_shown(meta->perms);
-    auto newest = read_newest(path);
-    if (!newest) return tl::make_unexpected(newest.error());
-    old.newest = *std::move(newest);
+    old.perms = without_destroyed_domains(meta->perms);
+    old.wire_perms = without_incarnations(meta->perms);
+    auto at_head = read_at_head(path);
+    if (!at_head) return tl::make_unexpected(at_head.error());
+    old.at_head = *std::move(at_head);
     nodes_.push_back(std::move(old));
     return {};
   }
 
-  reader::ReadResult<std::optional<NewNode>> read_newest(const std::string& path) {
-    const auto node = now_.find(path);
+  reader::ReadResult<std::optional<CurrentNode>> read_at_head(const std::string& path) {
+    const auto node = head_tree_.find(path);
     if (!node) return tl::make_unexpected(node.error());
     if (!*node) return std::nullopt;
-    bool is_left_out = false;
-    auto value = now_.value(**node, &is_left_out);
+    bool is_omitted = false;
+    auto value = head_tree_.value(**node, &is_omitted);
     if (!value) return tl::make_unexpected(value.error());
-    const auto meta = now_.meta(**node);
+    const auto meta = head_tree_.meta(**node);
     if (!meta) return tl::make_unexpected(meta.error());
-    NewNode newest{.value = {}, .perms = as_shown(meta->perms)};
-    if (!is_left_out) newest.value = *std::move(value);
-    return newest;
+    CurrentNode at_head{.value = {}, .perms = without_incarnations(meta->perms)};
+    if (!is_omitted) at_head.value = *std::move(value);
+    return at_head;
   }
 
   /// Removes the entries of destroyed domains, so that a new domain with the same domid does not
   /// inherit their access.
-  Perms present(const Perms& perms) {
+  Perms without_destroyed_domains(const Perms& perms) {
     Perms filtered;
     for (protocol::PermEntry entry : perms) {
-      const bool is_gone = entry.incarnation != 0 && life_of(entry.domid) != entry.incarnation;
-      if (is_gone && !filtered.empty()) continue;
-      if (is_gone) entry = {};  // every node needs an owner, so use dom0
+      const bool is_destroyed = entry.incarnation != 0 && current_incarnation(entry.domid) != entry.incarnation;
+      if (is_destroyed && !filtered.empty()) continue;
+      if (is_destroyed) entry = {};  // every node needs an owner, so use dom0
       entry.incarnation = 0;
       filtered.push_back(entry);
     }
     return filtered;
   }
 
-  std::optional<Incarnation> life_of(DomId domid) {
-    const auto [life, is_new] = lives_.try_emplace(domid);
-    if (is_new) life->second = incarnation_in(repository_, now_.root(), domid);
-    return life->second;
+  std::optional<Incarnation> current_incarnation(DomId domid) {
+    const auto [it, inserted] = incarnations_.try_emplace(domid);
+    if (inserted) it->second = read_incarnation(repository_, head_tree_.root(), domid);
+    return it->second;
   }
 
   const reader::Repository& repository_;
-  reader::TreeView now_;  ///< the tree of the latest commit
+  reader::TreeView head_tree_;  ///< the tree of the latest commit
   const reader::TreeView& tree_;
-  std::map<DomId, std::optional<Incarnation>> lives_;
+  std::map<DomId, std::optional<Incarnation>> incarnations_;
   std::vector<OldNode> nodes_;
-  std::size_t above_ = 0;
+  std::size_t ancestor_count_ = 0;
 };
 
-std::string system_error(std::string_view what, const std::string& path) {
-  return fmt::format("cannot {} {}: {}", what, path, std::strerror(errno));
+std::string errno_message(std::string_view action, const std::string& path) {
+  return fmt::format("cannot {} {}: {}", action, path, std::strerror(errno));
 }
 
 /// A transaction on the running daemon. The destructor aborts it unless commit() was called.
@@ -192,14 +192,14 @@ class Transaction {
   [[nodiscard]] bool is_open() const noexcept { return id_ != 0; }
 
   /// Returns nullopt if the node does not exist.
-  reader::ReadResult<std::optional<NewNode>> read(const std::string& path) {
+  reader::ReadResult<std::optional<CurrentNode>> read(const std::string& path) {
     unsigned int size = 0;
     const Freed<void> value(xs_read(store_, id_, path.c_str(), &size));
     if (!value && errno == ENOENT) return std::nullopt;
-    if (!value) return reader::unreadable(system_error("read", path));
-    NewNode node{.value = std::string(static_cast<const char*>(value.get()), size), .perms = {}};
+    if (!value) return reader::unreadable(errno_message("read", path));
+    CurrentNode node{.value = std::string(static_cast<const char*>(value.get()), size), .perms = {}};
     const Freed<xs_permissions> perms(xs_get_permissions(store_, id_, path.c_str(), &size));
-    if (!perms) return reader::unreadable(system_error("read", path));
+    if (!perms) return reader::unreadable(errno_message("read", path));
     for (unsigned int i = 0; i < size; ++i) {
       const xs_permissions& entry = perms.get()[i];
       node.perms.push_back({.domid = static_cast<DomId>(entry.id),
@@ -214,7 +214,7 @@ class Transaction {
     const std::string& value = *change.new_value;
     if (change.value_changed() && !xs_write(store_, id_, path.c_str(), value.data(),
                                             static_cast<unsigned int>(value.size()))) {
-      return reader::unreadable(system_error("write", path));
+      return reader::unreadable(errno_message("write", path));
     }
     if (!change.perms_changed()) return {};
     std::vector<xs_permissions> perms;
@@ -225,7 +225,7 @@ class Transaction {
                            static_cast<unsigned int>(perms.size()))) {
       return {};
     }
-    return reader::unreadable(system_error("set the permissions of", path));
+    return reader::unreadable(errno_message("set the permissions of", path));
   }
 
   /// Returns false if the transaction conflicted with another change and must be retried.
@@ -241,69 +241,69 @@ class Transaction {
   xs_transaction_t id_;
 };
 
-struct Restoration {
+struct RestoreStep {
   reader::NodeChange change;
   std::string refusal;
 };
 
-bool is_of_driver(std::string_view path) {
+bool is_driver_node(std::string_view path) {
   const store::XenPath xen = store::parse_xen_path(path);
-  const bool is_of_device =
-      xen.side == store::XenPath::Side::kFront || xen.side == store::XenPath::Side::kBack;
-  return (is_of_device && !xen.rest.empty()) || xen.rest.starts_with("store/") ||
-         xen.rest.starts_with("console/");
+  const bool is_device_node =
+      xen.side == store::XenPath::Side::kFrontend || xen.side == store::XenPath::Side::kBackend;
+  return (is_device_node && !xen.subpath.empty()) || xen.subpath.starts_with("store/") ||
+         xen.subpath.starts_with("console/");
 }
 
 /// Returns true if the latest commit matches the node in the running store.
-bool is_up_to_date(const std::optional<NewNode>& newest, const std::optional<NewNode>& now) {
-  if (!newest || !now) return newest.has_value() == now.has_value();
-  return newest->perms == now->perms && (!newest->value || newest->value == now->value);
+bool is_up_to_date(const std::optional<CurrentNode>& at_head, const std::optional<CurrentNode>& current) {
+  if (!at_head || !current) return at_head.has_value() == current.has_value();
+  return at_head->perms == current->perms && (!at_head->value || at_head->value == current->value);
 }
 
 /// Returns the reason to refuse the change, or "" if it is allowed.
-std::string refusal_of(const reader::NodeChange& change, const OldNode& old,
-                       const Writers& writers) {
-  if (is_of_driver(change.path))
+std::string refusal_reason(const reader::NodeChange& change, const OldNode& old,
+                       const LaterWriters& writers) {
+  if (is_driver_node(change.path))
     return "a driver uses this node and does not expect an older value";
   if (change.created && !old.has_value) return "the value is not in the history";
-  if (change.perms_changed() && old.perms != old.shown)
+  if (change.perms_changed() && old.perms != old.wire_perms)
     return "the permissions refer to a destroyed domain";
-  return change.created ? writers.objection_to_return(change.path) : writers.objection(change.path);
+  return change.created ? writers.recreate_conflict(change.path) : writers.describe_conflict(change.path);
 }
 
 /// Compares `nodes` with the running store and returns the changes that restore them. Adds one
 /// message to `skipped` for each value that cannot be restored.
-reader::ReadResult<std::vector<Restoration>> plan(Transaction& transaction,
+reader::ReadResult<std::vector<RestoreStep>> plan_restore(Transaction& transaction,
                                                   const std::vector<OldNode>& nodes,
-                                                  std::size_t above, const Writers& writers,
+                                                  std::size_t ancestor_count, const LaterWriters& writers,
                                                   std::vector<std::string>& skipped) {
-  std::vector<Restoration> steps;
+  std::vector<RestoreStep> steps;
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     const OldNode& old = nodes[i];
-    const auto now = transaction.read(old.path);
-    if (!now) return tl::make_unexpected(now.error());
-    if (*now && i < above) continue;
+    const auto current = transaction.read(old.path);
+    if (!current) return tl::make_unexpected(current.error());
+    if (*current && i < ancestor_count) continue;
     if (!old.has_value) {
       skipped.push_back(fmt::format(
           "skipped the value of {}: it is masked or omitted in the history; {}", old.path,
-          *now ? "the node keeps its current value"
+          *current ? "the node keeps its current value"
                : "--force creates the node with an empty value"));
     }
-    Restoration step;
+    RestoreStep step;
     reader::NodeChange& change = step.change;
     change.path = old.path;
     change.new_value = old.value;
     change.new_perms = old.perms;
-    change.created = !*now;
-    if (*now) {
-      change.old_value = (*now)->value;
-      change.old_perms = (*now)->perms;
+    change.created = !*current;
+    if (*current) {
+      change.old_value = (*current)->value;
+      change.old_perms = (*current)->perms;
       if (!old.has_value) change.new_value = change.old_value;
-      if (change.old_perms == old.shown) change.new_perms = old.shown;
+      if (change.old_perms == old.wire_perms) change.new_perms = old.wire_perms;
       if (!change.value_changed() && !change.perms_changed()) continue;
     }
-    step.refusal = is_up_to_date(old.newest, *now)
-                       ? refusal_of(change, old, writers)
+    step.refusal = is_up_to_date(old.at_head, *current)
+                       ? refusal_reason(change, old, writers)
                        : "the node has a recent change that is not in the history yet";
     steps.push_back(std::move(step));
   }
@@ -323,24 +323,24 @@ reader::NodeChange without_secrets(reader::NodeChange change, const store::Redac
   return change;
 }
 
-void print(Context& context, const std::vector<Restoration>& steps, bool is_applied) {
-  const store::Redaction secrets(config::Config().redacted());
-  for (const Restoration& step : steps) {
-    const reader::NodeChange shown = without_secrets(step.change, secrets);
+void print_steps(Context& context, const std::vector<RestoreStep>& steps, bool is_applied) {
+  const store::Redaction secrets(config::Config().redaction_rules());
+  for (const RestoreStep& step : steps) {
+    const reader::NodeChange displayed = without_secrets(step.change, secrets);
     if (context.json()) {
-      Json json = change_json(shown);
+      Json json = change_json(displayed);
       json["op"] = change_json(step.change)["op"];  // masking can make the two values equal
       json["refusal_reason"] = or_null(step.refusal);
       json["applied"] = is_applied;
       context.out.write(json_line("restore", json));
       continue;
     }
-    if (step.change.value_changed() && !shown.value_changed()) {
+    if (step.change.value_changed() && !displayed.value_changed()) {
       context.out.write(Colour::kYellow,
-                        fmt::format("    ~ {}: only a masked secret differs", shown.path));
+                        fmt::format("    ~ {}: only a masked secret differs", displayed.path));
       context.out.write("\n");
     }
-    write_change(context.out, shown);
+    write_change(context.out, displayed);
     if (!step.refusal.empty()) {
       context.out.write(Colour::kRed,
                         (is_applied ? "      forced: " : "      refused: ") + step.refusal);
@@ -351,69 +351,69 @@ void print(Context& context, const std::vector<Restoration>& steps, bool is_appl
 }
 
 /// The nodes to restore, and the clients that have changed them since the revision.
-struct Past {
+struct RestoreSource {
   std::vector<OldNode> nodes;
-  std::size_t above = 0;
-  Writers writers;
+  std::size_t ancestor_count = 0;
+  LaterWriters writers;
 };
 
-reader::ReadResult<Past> read_past(const Context& context, const RestoreOptions& options,
-                                   bool is_first) {
+reader::ReadResult<RestoreSource> read_source(const Context& context, const RestoreOptions& options,
+                                   bool is_first_attempt) {
   const auto repository = open_history(context);
   if (!repository) return tl::make_unexpected(repository.error());
   const auto head = repository->main_head();
   if (!head) return tl::make_unexpected(head.error());
-  const auto now = reader::read_commit_head(*repository, *head);
-  if (!now) return tl::make_unexpected(now.error());
-  const auto place = find_place(*repository, *head, options.path);
-  if (!place) return tl::make_unexpected(place.error());
-  const auto commit = find_moment(*repository, options.moment);
+  const auto head_commit = reader::read_commit_head(*repository, *head);
+  if (!head_commit) return tl::make_unexpected(head_commit.error());
+  const auto target = resolve_path(*repository, *head, options.path);
+  if (!target) return tl::make_unexpected(target.error());
+  const auto commit = find_revision(*repository, options.revision);
   if (!commit) return tl::make_unexpected(commit.error());
-  if (is_first) {
-    const auto said = say_if_folded(*repository, *commit, options.moment);
-    if (!said) return tl::make_unexpected(said.error());
+  if (is_first_attempt) {
+    const auto warned = warn_if_squashed(*repository, *commit, options.revision);
+    if (!warned) return tl::make_unexpected(warned.error());
   }
-  const auto then = reader::read_commit_head(*repository, *commit);
-  if (!then) return tl::make_unexpected(then.error());
-  const auto tree = tree_at(*repository, *commit, *place);
+  const auto old_commit = reader::read_commit_head(*repository, *commit);
+  if (!old_commit) return tl::make_unexpected(old_commit.error());
+  const auto tree = tree_at(*repository, *commit, *target);
   if (!tree) return tl::make_unexpected(tree.error());
-  if (place->path.starts_with('@')) {
+  if (target->path.starts_with('@')) {
     return reader::bad_request(
-        "cannot restore " + place->path +
+        "cannot restore " + target->path +
         ": special nodes have no value; use xenstore-chmod to set their watch permissions");
   }
-  OldTree old(*repository, now->tree, *tree);
-  auto nodes = old.read(place->path);
+  OldTreeReader old(*repository, head_commit->tree, *tree);
+  auto nodes = old.read(target->path);
   if (!nodes) return tl::make_unexpected(nodes.error());
-  auto writers = Writers::read(*repository, *head, place->path, then->seq);
+  auto writers = LaterWriters::read(*repository, *head, target->path, old_commit->seq);
   if (!writers) return tl::make_unexpected(writers.error());
-  return Past{*std::move(nodes), old.above(), *std::move(writers)};
+  return RestoreSource{*std::move(nodes), old.ancestor_count(), *std::move(writers)};
 }
 
 /// Makes one attempt to restore the nodes. Returns the exit code, or nullopt after a conflict.
-reader::ReadResult<std::optional<int>> try_once(Context& context, const RestoreOptions& options,
-                                                const Past& past, xs_handle* store) {
+reader::ReadResult<std::optional<int>> try_restore(Context& context, const RestoreOptions& options,
+                                                const RestoreSource& source, xs_handle* store) {
   Transaction transaction(store);
   if (!transaction.is_open()) {
     return reader::unreadable(fmt::format("cannot start a transaction: {}", std::strerror(errno)));
   }
   std::vector<std::string> skipped;
-  const auto steps = plan(transaction, past.nodes, past.above, past.writers, skipped);
+  const auto steps = plan_restore(transaction, source.nodes, source.ancestor_count, source.writers, skipped);
   if (!steps) return tl::make_unexpected(steps.error());
   const auto refused =
-      std::ranges::count_if(*steps, [](const Restoration& step) { return !step.refusal.empty(); });
-  const bool applies = options.apply && (refused == 0 || options.force);
-  if (applies) {
-    for (const Restoration& step : *steps) {
-      if (const auto done = transaction.write(step.change); !done) {
-        return tl::make_unexpected(done.error());
+      std::ranges::count_if(*steps, [](const RestoreStep& step) { return !step.refusal.empty(); });
+  const bool should_apply = options.apply && (refused == 0 || options.force);
+  if (should_apply) {
+    for (const RestoreStep& step : *steps) {
+      if (const auto result = transaction.write(step.change); !result) {
+        return tl::make_unexpected(result.error());
       }
     }
-    const auto done = transaction.commit();
-    if (!done) return tl::make_unexpected(done.error());
-    if (!*done) return std::nullopt;
+    const auto result = transaction.commit();
+    if (!result) return tl::make_unexpected(result.error());
+    if (!*result) return std::nullopt;
   }
-  print(context, *steps, applies);
+  print_steps(context, *steps, should_apply);
   for (const std::string& message : skipped) std::cerr << "vxs: " << printable(message) << '\n';
   if (steps->empty()) {
     std::cerr << (skipped.empty()
@@ -432,42 +432,42 @@ reader::ReadResult<std::optional<int>> try_once(Context& context, const RestoreO
 
 /// Returns an error message if the history is not the one that the daemon writes (for example, a
 /// clone of another host's history), otherwise "".
-std::string foreign_history(const Location& location) {
-  const auto status = ask_daemon(location.socket);
-  const std::string own(status ? told(*status, "history-repository") : "");
+std::string foreign_history_error(const Location& location) {
+  const auto status = query_daemon_status(location.socket);
+  const std::string daemon_repository(status ? status_value(*status, "history-repository") : "");
   std::error_code error;
-  if (own.empty() || std::filesystem::equivalent(own, location.history_dir, error)) return {};
+  if (daemon_repository.empty() || std::filesystem::equivalent(daemon_repository, location.history_dir, error)) return {};
   return fmt::format(
       "cannot restore from {}: the daemon at {} writes its history to {}; use --force to restore "
       "from another history",
-      location.history_dir, location.socket, own);
+      location.history_dir, location.socket, daemon_repository);
 }
 
 }  // namespace
 
 int run(Context& context, const RestoreOptions& options) {
-  const auto location = locate(context.common);
+  const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
-  if (const std::string why = foreign_history(*location); !why.empty() && !options.force) {
-    return report(context, {reader::ReadError::Kind::kNotFound, why});
+  if (const std::string message = foreign_history_error(*location); !message.empty() && !options.force) {
+    return report(context, {reader::ReadError::Kind::kNotFound, message});
   }
-  constexpr int kTries = 20;
-  for (int i = 0; i < kTries; ++i) {
+  constexpr int kMaxAttempts = 20;
+  for (int i = 0; i < kMaxAttempts; ++i) {
     // Read the history again for each attempt, because the conflicting change may have affected the
     // nodes to restore.
-    const auto past = read_past(context, options, i == 0);
-    if (!past) return report(context, past.error());
+    const auto source = read_source(context, options, i == 0);
+    if (!source) return report(context, source.error());
     const auto store = open_store(location->socket);
     if (!store) return report(context, {reader::ReadError::Kind::kUnreadable, store.error()});
-    const auto code = try_once(context, options, *past, store->get());
-    if (!code) return report(context, code.error());
-    if (*code) return **code;
+    const auto exit_code = try_restore(context, options, *source, store->get());
+    if (!exit_code) return report(context, exit_code.error());
+    if (*exit_code) return **exit_code;
   }
   return report(context,
                 {reader::ReadError::Kind::kUnreadable,
                  fmt::format("cannot restore {0}: the transaction conflicted {1} times and nothing "
                              "was changed; run 'vxs log --follow {0}' to see the other writers",
-                             options.path, kTries)});
+                             options.path, kMaxAttempts)});
 }
 
 }  // namespace vxs::tools

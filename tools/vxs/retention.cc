@@ -7,7 +7,7 @@
 #include "store/byte_size.hh"
 #include "store/history/history_epochs.hh"
 #include "store/history/time_text.hh"
-#include "store/history_reader/stretches.hh"
+#include "store/history_reader/disk_usage.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
@@ -15,68 +15,68 @@
 namespace vxs::tools {
 namespace {
 
-struct SizeRow {
+struct RetentionRow {
   const char* key;
   const char* name;
-  reader::LineSize line;
-  double share;  // fraction of max-size that this tier is guaranteed
+  reader::TierSize tier;
+  double fraction;  // fraction of max-size that this tier is guaranteed
 
   /// Returns the projected retention in days for the size limit `max_size`, or 0 if it is unknown.
-  [[nodiscard]] double days(std::uint64_t size) const {
-    return line.bytes_a_day == 0 ? 0 : static_cast<double>(size) * share / line.bytes_a_day;
+  [[nodiscard]] double projected_days(std::uint64_t max_size) const {
+    return tier.bytes_per_day == 0 ? 0 : static_cast<double>(max_size) * fraction / tier.bytes_per_day;
   }
 };
 
 /// A rollup uses 1.5 times its allocation just before trimming deletes its older half, and retains
 /// only half of its allocation afterwards. The space that remains at that peak, minus the reserve,
 /// is available to the full-resolution history.
-std::array<SizeRow, 3> rows_of(const reader::HistorySize& size) {
-  constexpr double kMinutes = 1.0 / store::kMinutesPart;
-  constexpr double kHours = 1.0 / store::kHoursPart;
-  constexpr double kChanges = 1 - 1.0 / store::kReservePart - 1.5 * (kMinutes + kHours);
-  return {SizeRow{"full", "every change", size.changes, kChanges},
-          SizeRow{"rollup_1m", "1-minute rollup", size.minutes, kMinutes / 2},
-          SizeRow{"rollup_1h", "1-hour rollup", size.hours, kHours / 2}};
+std::array<RetentionRow, 3> make_rows(const reader::HistorySize& size) {
+  constexpr double kMinuteFraction = 1.0 / store::kMinuteRollupDivisor;
+  constexpr double kHourFraction = 1.0 / store::kHourRollupDivisor;
+  constexpr double kFullFraction = 1 - 1.0 / store::kReserveDivisor - 1.5 * (kMinuteFraction + kHourFraction);
+  return {RetentionRow{"full", "every change", size.changes, kFullFraction},
+          RetentionRow{"rollup_1m", "1-minute rollup", size.minutes, kMinuteFraction / 2},
+          RetentionRow{"rollup_1h", "1-hour rollup", size.hours, kHourFraction / 2}};
 }
 
-std::string readable_days(double days) {
+std::string format_days(double days) {
   if (days == 0) return "not yet known";
   if (days * 24 < 1.5) return days * 24 < 1 ? "under 1 hour" : "1 hour";
   if (days < 2) return fmt::format("{:.0f} hours", days * 24);
   return days < 730 ? fmt::format("{:.0f} days", days) : fmt::format("{:.0f} years", days / 365);
 }
 
-Json row_json(const SizeRow& row, std::uint64_t size) {
-  const double days = row.days(size);
-  const auto known = [](double number) { return number == 0 ? Json() : Json(number); };
+Json row_json(const RetentionRow& row, std::uint64_t max_size) {
+  const double days = row.projected_days(max_size);
+  const auto null_if_zero = [](double number) { return number == 0 ? Json() : Json(number); };
   return {
       {"since",
-       row.line.since ? Json(reader::format_utc_time(*row.line.since * store::kSecondUs)) : Json()},
-      {"size_bytes", row.line.bytes},
-      {"growth_bytes_per_day", known(row.line.bytes_a_day)},
-      {"projected_days", known(days)}};
+       row.tier.since ? Json(reader::format_utc_time(*row.tier.since * store::kSecondUs)) : Json()},
+      {"size_bytes", row.tier.bytes},
+      {"growth_bytes_per_day", null_if_zero(row.tier.bytes_per_day)},
+      {"projected_days", null_if_zero(days)}};
 }
 
-void write_rows(Output& out, const std::array<SizeRow, 3>& rows, std::uint64_t size) {
+void write_rows(Output& out, const std::array<RetentionRow, 3>& rows, std::uint64_t max_size) {
   out.write(Colour::kBold, fmt::format("{:<18} {:<20} {:>10} {:>10}  {}\n", "RESOLUTION", "SINCE",
                                        "SIZE", "GROWTH/DAY", "MIN RETENTION"));
-  for (const SizeRow& row : rows) {
+  for (const RetentionRow& row : rows) {
     const std::string since =
-        row.line.since ? reader::format_local_time(*row.line.since * store::kSecondUs) : "-";
+        row.tier.since ? reader::format_local_time(*row.tier.since * store::kSecondUs) : "-";
     const std::string rate =
-        row.line.bytes_a_day == 0
+        row.tier.bytes_per_day == 0
             ? "-"
-            : store::format_size(static_cast<std::uint64_t>(row.line.bytes_a_day));
+            : store::format_size(static_cast<std::uint64_t>(row.tier.bytes_per_day));
     out.write(fmt::format("{:<18} {:<20} {:>10} {:>10}  {}\n", row.name, since,
-                          store::format_size(row.line.bytes), rate,
-                          size == 0 ? "unlimited" : readable_days(row.days(size))));
+                          store::format_size(row.tier.bytes), rate,
+                          max_size == 0 ? "unlimited" : format_days(row.projected_days(max_size))));
   }
 }
 
 }  // namespace
 
 int run(Context& context, const RetentionOptions&) {
-  const auto location = locate(context.common);
+  const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
@@ -84,20 +84,20 @@ int run(Context& context, const RetentionOptions&) {
   const auto measured = reader::measure_history(
       *repository, std::chrono::duration_cast<std::chrono::seconds>(now).count());
   if (!measured) return report(context, measured.error());
-  const std::uint64_t size = location->history_bytes;
-  const auto rows = rows_of(*measured);
+  const std::uint64_t max_size = location->history_max_bytes;
+  const auto rows = make_rows(*measured);
   if (context.json()) {
-    Json json{{"max_size_bytes", size == 0 ? Json() : Json(size)}};
-    for (const SizeRow& row : rows) json[row.key] = row_json(row, size);
+    Json json{{"max_size_bytes", max_size == 0 ? Json() : Json(max_size)}};
+    for (const RetentionRow& row : rows) json[row.key] = row_json(row, max_size);
     context.out.write(json_line("retention", json));
     return kExitOk;
   }
-  write_rows(context.out, rows, size);
-  context.out.write(size == 0
+  write_rows(context.out, rows, max_size);
+  context.out.write(max_size == 0
                         ? std::string("The history has no size limit and grows indefinitely.\n")
                         : fmt::format("The history is limited to {} (max-size in "
                                       "[history]).\n",
-                                      store::format_size(size)));
+                                      store::format_size(max_size)));
   return kExitOk;
 }
 

@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <array>
 
-#include "store/history_reader/fold.hh"
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/commit_records.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/requests.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
@@ -16,30 +16,30 @@ namespace {
 
 using namespace std::string_view_literals;
 
-struct Wanted {
+struct Selection {
   store::ObjectId commit;
   Seq seq = 0;  // selects one record of the commit; 0 selects the whole commit
 };
 
-reader::ReadResult<Wanted> find_commit(const reader::Repository& repository,
+reader::ReadResult<Selection> find_commit(const reader::Repository& repository,
                                        const std::string& text) {
-  const auto moment = reader::parse_revision(repository, text);
-  if (!moment) return tl::make_unexpected(moment.error());
-  const bool by_seq = moment->kind == reader::Moment::Kind::kSeq;
-  const auto id = by_seq ? reader::find_seq(repository, moment->seq)
-                         : reader::resolve_moment(repository, *moment);
+  const auto revision = reader::parse_revision(repository, text);
+  if (!revision) return tl::make_unexpected(revision.error());
+  const bool by_seq = revision->kind == reader::Revision::Kind::kSeq;
+  const auto id = by_seq ? reader::find_seq(repository, revision->seq)
+                         : reader::resolve_revision(repository, *revision);
   if (!id) return tl::make_unexpected(id.error());
-  return Wanted{*id, by_seq ? moment->seq : 0};
+  return Selection{*id, by_seq ? revision->seq : 0};
 }
 
 /// Reads the entry to show. For a merge commit, this is the transaction that was merged.
 reader::ReadResult<reader::LogEntry> read_entry(const reader::Repository& repository,
-                                                const Wanted& wanted) {
-  const store::ObjectId& id = wanted.commit;
+                                                const Selection& selection) {
+  const store::ObjectId& id = selection.commit;
   auto commit = reader::read_commit(repository, id);
   if (!commit) return tl::make_unexpected(commit.error());
-  if (commit->fold_range() && wanted.seq != 0) {
-    if (auto record = reader::find_record(*commit, wanted.seq)) {
+  if (commit->record_range() && selection.seq != 0) {
+    if (auto record = reader::find_record(*commit, selection.seq)) {
       return reader::LogEntry{*std::move(record), {}};
     }
   }
@@ -51,19 +51,19 @@ reader::ReadResult<reader::LogEntry> read_entry(const reader::Repository& reposi
 
 /// Copies the Started-By trailer into `commit`. Only the first commit of a connection records which
 /// process started the client.
-reader::ReadResult<void> add_starter(const reader::Repository& repository,
+reader::ReadResult<void> add_started_by(const reader::Repository& repository,
                                      reader::HistoryCommit& commit) {
-  const Seq first = reader::connection_of(commit).first_seq;
-  if (first == 0) return {};
-  const auto id = reader::find_seq(repository, first);
+  const Seq first_seq = reader::connection_of(commit).first_seq;
+  if (first_seq == 0) return {};
+  const auto id = reader::find_seq(repository, first_seq);
   if (!id && id.error().kind == reader::ReadError::Kind::kNotFound) return {};
   if (!id) return tl::make_unexpected(id.error());
-  auto said = read_entry(repository, {*id, first});
-  if (!said) return tl::make_unexpected(said.error());
-  const std::string_view starter = said->commit.trailer("Started-By");
+  auto first_entry = read_entry(repository, {*id, first_seq});
+  if (!first_entry) return tl::make_unexpected(first_entry.error());
+  const std::string_view started_by = first_entry->commit.trailer("Started-By");
   const auto connection =
       std::ranges::find(commit.trailers, "Connection", &std::pair<std::string, std::string>::first);
-  if (!starter.empty()) commit.trailers.emplace(connection + 1, "Started-By", starter);
+  if (!started_by.empty()) commit.trailers.emplace(connection + 1, "Started-By", started_by);
   return {};
 }
 
@@ -76,11 +76,11 @@ void write_header(Output& out, const reader::LogEntry& entry, reader::VmLabels& 
     out.write(Colour::kDim, fmt::format("{:<16}", fmt::format("{}:", name)));
     out.write(std::string(value) + "\n");
   };
-  if (commit.fold) {
-    const std::string range = fmt::format("#{} to #{}", commit.fold->first, commit.fold->last);
-    if (commit.fold->is_summary) {
+  if (commit.enclosing_range) {
+    const std::string range = fmt::format("#{} to #{}", commit.enclosing_range->first, commit.enclosing_range->last);
+    if (commit.enclosing_range->is_aggregate) {
       field("Aggregated",
-            "last change to this node by " + who_did(commit, labels) + " from " + range);
+            "last change to this node by " + commit_author(commit, labels) + " from " + range);
     } else {
       field("Squashed", "this commit contains " + range);
     }
@@ -88,8 +88,8 @@ void write_header(Output& out, const reader::LogEntry& entry, reader::VmLabels& 
   field("Time", reader::format_local_time(commit.time_us));
   if (!entry.merge.is_null()) field("Merged-By", entry.merge.hex());
   for (const auto& [key, value] : commit.trailers) {
-    constexpr std::array kElsewhere{"Request"sv, "Became-Directory"sv, "Record"sv, "Time"sv};
-    if (std::ranges::find(kElsewhere, key) == kElsewhere.end()) field(key, value);
+    constexpr std::array kShownSeparately{"Request"sv, "Became-Directory"sv, "Record"sv, "Time"sv};
+    if (std::ranges::find(kShownSeparately, key) == kShownSeparately.end()) field(key, value);
   }
   out.write("\n    ");
   out.write(Colour::kBold, commit.subject);
@@ -105,11 +105,11 @@ void write_header(Output& out, const reader::LogEntry& entry, reader::VmLabels& 
 int run(Context& context, const ShowOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto id = find_commit(*repository, options.commit);
-  if (!id) return report(context, id.error());
-  auto entry = read_entry(*repository, *id);
+  const auto selection = find_commit(*repository, options.revision);
+  if (!selection) return report(context, selection.error());
+  auto entry = read_entry(*repository, *selection);
   if (!entry) return report(context, entry.error());
-  if (const auto added = add_starter(*repository, entry->commit); !added) {
+  if (const auto added = add_started_by(*repository, entry->commit); !added) {
     return report(context, added.error());
   }
   reader::VmLabels labels(*repository);
@@ -120,16 +120,16 @@ int run(Context& context, const ShowOptions& options) {
     return kExitOk;
   }
   write_header(context.out, *entry, labels);
-  if (entry->commit.fold) {
-    write_listed(context.out, entry->commit);
+  if (entry->commit.enclosing_range) {
+    write_requests(context.out, entry->commit);
     return kExitOk;
   }
-  const auto done =
-      commit_changes(*repository, entry->commit, "/", [&](const reader::NodeChange& change) {
+  const auto result =
+      for_each_change(*repository, entry->commit, "/", [&](const reader::NodeChange& change) {
         write_change(context.out, change);
-        return context.out.open();
+        return context.out.is_open();
       });
-  return done ? kExitOk : report(context, done.error());
+  return result ? kExitOk : report(context, result.error());
 }
 
 }  // namespace vxs::tools

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/revision_lookup.hh"
 
 namespace vxs::tools {
 
@@ -10,14 +10,14 @@ reader::ReadResult<Since> parse_since(const reader::Repository& repository,
                                       const std::string& text) {
   Since since;
   if (text.empty()) return since;
-  const auto moment = reader::parse_revision(repository, text);
-  if (!moment) return tl::make_unexpected(moment.error());
-  if (moment->kind == reader::Moment::Kind::kTime) {
-    since.time_us = moment->from_us;
-  } else if (moment->kind == reader::Moment::Kind::kSeq) {
-    since.seq = moment->seq;
+  const auto revision = reader::parse_revision(repository, text);
+  if (!revision) return tl::make_unexpected(revision.error());
+  if (revision->kind == reader::Revision::Kind::kTime) {
+    since.time_us = revision->from_us;
+  } else if (revision->kind == reader::Revision::Kind::kSeq) {
+    since.seq = revision->seq;
   } else {
-    const auto commit = reader::resolve_moment(repository, *moment);
+    const auto commit = reader::resolve_revision(repository, *revision);
     if (!commit) return tl::make_unexpected(commit.error());
     const auto head = reader::read_commit_head(repository, *commit);
     if (!head) return tl::make_unexpected(head.error());
@@ -33,10 +33,10 @@ reader::ReadResult<void> set_range(const reader::Repository& repository, const s
   filter.since_us = begin->time_us;
   filter.after_seq = begin->seq;
   if (until.empty()) return {};
-  const auto moment = reader::parse_revision(repository, until);
-  if (!moment) return tl::make_unexpected(moment.error());
-  if (moment->kind == reader::Moment::Kind::kTime) {
-    filter.until_us = moment->to_us;
+  const auto revision = reader::parse_revision(repository, until);
+  if (!revision) return tl::make_unexpected(revision.error());
+  if (revision->kind == reader::Revision::Kind::kTime) {
+    filter.until_us = revision->to_us;
     return {};
   }
   const auto end = parse_since(repository, until);
@@ -45,7 +45,7 @@ reader::ReadResult<void> set_range(const reader::Repository& repository, const s
   return {};
 }
 
-void narrow(reader::LogFilter& filter, Seq from, Seq to) {
+void restrict_range(reader::LogFilter& filter, Seq from, Seq to) {
   if (from != 0) filter.after_seq = std::max(filter.after_seq, from - 1);
   if (to != ~Seq{0}) filter.up_to_seq = std::min(filter.up_to_seq.value_or(to), to);
 }

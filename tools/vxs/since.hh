@@ -16,7 +16,7 @@ struct Since {
   Seq seq = 0;                          ///< select changes with a higher sequence number
 };
 /// Parses the argument of --since. An empty `text` selects all changes. Fails with the same errors
-/// as find_moment().
+/// as find_revision().
 [[nodiscard]] reader::ReadResult<Since> parse_since(const reader::Repository& repository,
                                                     const std::string& text);
 
@@ -27,6 +27,6 @@ struct Since {
                                                  reader::LogFilter& filter);
 /// Restricts `filter` to the sequence numbers `from` to `to` inclusive, such as the lifetime of a
 /// domain instance. A `from` of 0 or a `to` of ~0 leaves that bound unchanged.
-void narrow(reader::LogFilter& filter, Seq from, Seq to);
+void restrict_range(reader::LogFilter& filter, Seq from, Seq to);
 
 }  // namespace vxs::tools

@@ -7,16 +7,16 @@
 #include <vector>
 
 #include "store/byte_size.hh"
-#include "store/history_reader/main_line.hh"
-#include "store/history_reader/whole_number.hh"
+#include "store/history_reader/revision_lookup.hh"
+#include "store/history_reader/parse_integer.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
 #include "tools/vxs/permission.hh"
-#include "tools/vxs/state_place.hh"
+#include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/status_json.hh"
-#include "tools/vxs/survey.hh"
-#include "tools/vxs/troubles.hh"
+#include "tools/vxs/health_snapshot.hh"
+#include "tools/vxs/problems.hh"
 
 namespace vxs::tools {
 namespace {
@@ -44,15 +44,15 @@ reader::ReadResult<Lines> history_lines(const Location& location) {
   if (!failed) return tl::make_unexpected(failed.error());
   lines.emplace_back("failed-transactions", std::to_string(failed->size()));
   const std::string pack_directory = location.history_dir + "/objects/pack";
-  const Files packs = count_files(pack_directory, "pack-", ".pack");
+  const FileTotals packs = count_files(pack_directory, "pack-", ".pack");
   lines.emplace_back("packs", std::to_string(packs.count));
-  lines.emplace_back("size-bytes", std::to_string(bytes_of_history(location.history_dir)));
+  lines.emplace_back("size-bytes", std::to_string(history_disk_usage(location.history_dir)));
   return lines;
 }
 
 Lines journal_lines(const std::string& directory) {
-  const Files segments = count_files(directory, "segment-", "");
-  const Files checkpoints = count_files(directory, "checkpoint-", "");
+  const FileTotals segments = count_files(directory, "segment-", "");
+  const FileTotals checkpoints = count_files(directory, "checkpoint-", "");
   return {{"directory", directory},
           {"segments", std::to_string(segments.count)},
           {"checkpoints", std::to_string(checkpoints.count)},
@@ -60,20 +60,20 @@ Lines journal_lines(const std::string& directory) {
 }
 
 /// Returns a size or timestamp in human-readable form, or "" for any other value.
-std::string readable_value(std::string_view key, std::string_view value) {
-  const auto number = reader::whole_number<std::int64_t>(value);
+std::string format_value(std::string_view key, std::string_view value) {
+  const auto number = reader::parse_integer<std::int64_t>(value);
   if (!number || *number < 1024) return {};
   if (key.ends_with("bytes")) return store::format_size(static_cast<std::uint64_t>(*number));
   return key.ends_with("time-us") ? reader::format_local_time(*number) : "";
 }
 
-void write_part(Output& out, std::string_view name, const Lines& lines) {
+void write_section(Output& out, std::string_view name, const Lines& lines) {
   out.write(Colour::kBold, name);
   out.write("\n");
   for (const auto& [key, value] : lines) {
     out.write(fmt::format("  {:<28} ", fmt::format("{}:", key)));
     out.write(value);
-    if (const auto readable = readable_value(key, value); !readable.empty()) {
+    if (const auto readable = format_value(key, value); !readable.empty()) {
       out.write(" (" + readable + ")");
     }
     out.write("\n");
@@ -82,22 +82,22 @@ void write_part(Output& out, std::string_view name, const Lines& lines) {
 
 /// Rows available for problems on a 24-row terminal. The rest are left for the summary and the
 /// shell prompt.
-constexpr std::size_t kRowsForTroubles = 14;
+constexpr std::size_t kMaxProblemRows = 14;
 constexpr std::size_t kColumns = 79;
 
 /// Wraps `text` into lines of at most kColumns bytes. The first line starts with `prefix`, and the
 /// others are indented.
-std::vector<std::string> wrapped(std::string_view mark, std::string_view text) {
-  std::vector<std::string> lines{std::string(mark)};
-  bool is_begun = false;
+std::vector<std::string> wrap_text(std::string_view prefix, std::string_view text) {
+  std::vector<std::string> lines{std::string(prefix)};
+  bool line_has_words = false;
   while (!text.empty()) {
     const std::size_t end = std::min(text.find(' '), text.size());
     const std::string_view word = text.substr(0, end);
-    if (is_begun && lines.back().size() + 1 + word.size() > kColumns) {
+    if (line_has_words && lines.back().size() + 1 + word.size() > kColumns) {
       lines.emplace_back("  ");
-      is_begun = false;
+      line_has_words = false;
     }
-    if (std::exchange(is_begun, true)) lines.back() += ' ';
+    if (std::exchange(line_has_words, true)) lines.back() += ' ';
     lines.back() += word;
     text.remove_prefix(std::min(end + 1, text.size()));
   }
@@ -106,24 +106,24 @@ std::vector<std::string> wrapped(std::string_view mark, std::string_view text) {
 
 /// Prints as many problems as fit into `rows` lines. `complete` is false if some checks were
 /// skipped.
-void write_troubles(Output& out, const std::vector<Trouble>& troubles, bool complete,
+void write_problems(Output& out, const std::vector<Problem>& problems, bool complete,
                     std::size_t rows) {
-  if (troubles.empty() && complete) out.write(Colour::kGreen, "No problems found.\n");
-  if (troubles.empty() && !complete)
+  if (problems.empty() && complete) out.write(Colour::kGreen, "No problems found.\n");
+  if (problems.empty() && !complete)
     out.write("No problems found, but some checks were skipped.\n");
-  for (std::size_t i = 0; i < troubles.size(); ++i) {
-    const Trouble& trouble = troubles[i];
-    const auto what = wrapped("! ", printable(trouble.what));
-    const auto advice = wrapped("  ", printable(trouble.advice));
-    const std::size_t needed = what.size() + advice.size();
-    if (needed + (i + 1 < troubles.size() ? 1 : 0) > rows) {
+  for (std::size_t i = 0; i < problems.size(); ++i) {
+    const Problem& problem = problems[i];
+    const auto message = wrap_text("! ", printable(problem.message));
+    const auto advice = wrap_text("  ", printable(problem.advice));
+    const std::size_t needed = message.size() + advice.size();
+    if (needed + (i + 1 < problems.size() ? 1 : 0) > rows) {
       out.write(fmt::format("! {} not shown; run `vxs status --all`.\n",
-                            quantity(troubles.size() - i, "more problem")));
+                            quantity(problems.size() - i, "more problem")));
       break;
     }
     rows -= needed;
-    for (const auto& line : what) {
-      out.write(trouble.urgent() ? Colour::kRed : Colour::kYellow, line);
+    for (const auto& line : message) {
+      out.write(problem.is_critical() ? Colour::kRed : Colour::kYellow, line);
       out.write("\n");
     }
     for (const auto& line : advice) out.write(line + "\n");
@@ -132,48 +132,48 @@ void write_troubles(Output& out, const std::vector<Trouble>& troubles, bool comp
 }
 
 /// Prints one row for each component, truncated at the terminal's width.
-class Summary {
+class SummaryWriter {
  public:
-  Summary(Output& out, const Survey& survey) : out_(out), survey_(survey) {}
+  SummaryWriter(Output& out, const HealthSnapshot& health) : out_(out), health_(health) {}
 
   void write(const reader::ReadResult<Lines>& history) {
-    if (survey_.daemon) {
-      write_daemon(*survey_.daemon);
+    if (health_.daemon) {
+      write_daemon(*health_.daemon);
     } else {
-      const Files segments = count_files(survey_.journal_dir, "segment-", "");
+      const FileTotals segments = count_files(health_.journal_dir, "segment-", "");
       row("journal", fmt::format("{}, {} in {}", quantity(segments.count, "segment"),
-                                 store::format_size(segments.bytes), survey_.journal_dir));
+                                 store::format_size(segments.bytes), health_.journal_dir));
       row("history", history ? describe_history(*history) : history.error().message);
     }
-    if (survey_.replicator) write_replicator(*survey_.replicator);
+    if (health_.replicator) write_replicator(*health_.replicator);
     row("", "Run `vxs status --all` for details.");
   }
 
  private:
   void row(std::string_view name, const std::string& text) {
-    Line line(out_);
+    TerminalLine line(out_);
     line.write(Colour::kBold, fmt::format("{:<13}", name));
     line.write(Colour::kNone, text);
     out_.write("\n");
   }
 
   [[nodiscard]] std::string describe_history(const Lines& history) const {
-    const std::string& directory = survey_.location.history_dir;
-    if (told(history, "commit").empty()) return fmt::format("no commits in {}", directory);
-    const auto time_us = static_cast<std::int64_t>(told_number(history, "time-us"));
-    return fmt::format("last change #{} at {} in {}", told(history, "seq"),
+    const std::string& directory = health_.location.history_dir;
+    if (status_value(history, "commit").empty()) return fmt::format("no commits in {}", directory);
+    const auto time_us = static_cast<std::int64_t>(status_number(history, "time-us"));
+    return fmt::format("last change #{} at {} in {}", status_value(history, "seq"),
                        reader::format_local_time(time_us), directory);
   }
 
   void write_daemon(const DaemonStatus& daemon) {
-    const auto text = [&](std::string_view key) { return told(daemon, key); };
+    const auto text = [&](std::string_view key) { return status_value(daemon, key); };
     const auto size = [&](std::string_view key) {
-      return store::format_size(told_number(daemon, key));
+      return store::format_size(status_number(daemon, key));
     };
     const auto count = [&](std::string_view key, std::string_view noun) {
-      return quantity(told_number(daemon, key), noun);
+      return quantity(status_number(daemon, key), noun);
     };
-    const std::uint64_t watches = told_number(daemon, "watches");
+    const std::uint64_t watches = status_number(daemon, "watches");
     row("store", fmt::format("{}, {}, last change #{}", count("nodes", "node"), size("tree-bytes"),
                              text("seq")));
     row("clients",
@@ -183,40 +183,40 @@ class Summary {
         fmt::format("{}, {}, {}, {}", count("requests", "request"), count("commits", "change"),
                     count("conflicts", "conflict"), count("rejected-writes", "rejected write")));
     row("journal", fmt::format("{} of {} in {}", size("journal-bytes"), size("journal-limit-bytes"),
-                               survey_.journal_dir));
+                               health_.journal_dir));
     row("history",
         text("history-repository").empty()
             ? std::string(text("history"))
             : fmt::format("{}, {} behind, {} in {}", text("history"),
                           count("history-lag", "change"),
-                          store::format_size(bytes_of_history(survey_.location.history_dir)),
+                          store::format_size(history_disk_usage(health_.location.history_dir)),
                           text("history-repository")));
     row("daemon", fmt::format("version {}, pid {}, supervisor {}, {}", text("version"), text("pid"),
                               text("supervisor"), count("restarts", "restart")));
   }
 
   void write_replicator(const DaemonStatus& replicator) {
-    const std::string_view error = told(replicator, "error"), lag = told(replicator, "lag-seconds");
+    const std::string_view error = status_value(replicator, "error"), lag = status_value(replicator, "lag-seconds");
     row("replication",
         !error.empty()
             ? std::string(error)
-            : fmt::format("{}, etcd {}{}", told(replicator, "role"), told(replicator, "etcd"),
+            : fmt::format("{}, etcd {}{}", status_value(replicator, "role"), status_value(replicator, "etcd"),
                           lag.empty() ? "" : fmt::format(", lag {} s", lag)));
   }
 
   Output& out_;
-  const Survey& survey_;
+  const HealthSnapshot& health_;
 };
 
-Json json_of(const std::vector<Trouble>& troubles) {
+Json problems_json(const std::vector<Problem>& problems) {
   Json list = Json::array();
-  for (const Trouble& trouble : troubles) {
+  for (const Problem& problem : problems) {
     list.push_back(
-        {{"problem", trouble.kind.name},
-         {"severity", to_string(trouble.kind.severity)},
-         {"time", trouble.time_us == 0 ? Json() : Json(reader::format_utc_time(trouble.time_us))},
-         {"message", trouble.what},
-         {"advice", trouble.advice}});
+        {{"problem", problem.kind.name},
+         {"severity", to_string(problem.kind.severity)},
+         {"time", problem.time_us == 0 ? Json() : Json(reader::format_utc_time(problem.time_us))},
+         {"message", problem.message},
+         {"advice", problem.advice}});
   }
   return list;
 }
@@ -224,46 +224,46 @@ Json json_of(const std::vector<Trouble>& troubles) {
 }  // namespace
 
 int run(Context& context, const StatusOptions& options) {
-  const auto survey = make_survey(context.common);
-  if (!survey) return report(context, survey.error());
-  const auto& daemon = survey->daemon;
-  const auto history = history_lines(survey->location).map_error([](reader::ReadError error) {
+  const auto health = take_health_snapshot(context.common);
+  if (!health) return report(context, health.error());
+  const auto& daemon = health->daemon;
+  const auto history = history_lines(health->location).map_error([](reader::ReadError error) {
     error.message = with_permission_hint(std::move(error.message));
     return error;
   });
-  const auto troubles = find_troubles(*survey);
-  const Lines no_daemon{{"error", daemon ? "" : daemon.error()}};
-  const Lines no_history{{"error", history ? "" : history.error().message}};
-  const auto parts = [&] {
-    std::vector<std::pair<std::string, Lines>> all{{"daemon", daemon ? *daemon : no_daemon},
-                                                   {"journal", journal_lines(survey->journal_dir)},
-                                                   {"history", history ? *history : no_history}};
-    if (survey->replicator) all.emplace_back("replication", *survey->replicator);
-    return all;
+  const auto problems = find_problems(*health);
+  const Lines daemon_error{{"error", daemon ? "" : daemon.error()}};
+  const Lines history_error{{"error", history ? "" : history.error().message}};
+  const auto sections = [&] {
+    std::vector<std::pair<std::string, Lines>> result{{"daemon", daemon ? *daemon : daemon_error},
+                                                   {"journal", journal_lines(health->journal_dir)},
+                                                   {"history", history ? *history : history_error}};
+    if (health->replicator) result.emplace_back("replication", *health->replicator);
+    return result;
   };
   if (context.json()) {
-    const auto& replicator = survey->replicator;
+    const auto& replicator = health->replicator;
     Json json;
-    json["problems"] = json_of(troubles);
+    json["problems"] = problems_json(problems);
     json["daemon"] = daemon ? daemon_status_json(*daemon) : Json();
     json["daemon_error"] = daemon ? Json() : Json(daemon.error());
-    json["journal"] = journal_status_json(journal_lines(survey->journal_dir));
+    json["journal"] = journal_status_json(journal_lines(health->journal_dir));
     json["history"] = history ? history_status_json(*history) : Json();
     json["history_error"] = history ? Json() : Json(history.error().message);
     json["replication"] = replicator ? replication_status_json(*replicator) : Json();
     context.out.write(json_line("status", json));
   } else if (options.all) {
-    write_troubles(context.out, troubles, survey->denied.empty(), ~std::size_t{0});
-    for (const auto& [name, lines] : parts()) write_part(context.out, name, lines);
+    write_problems(context.out, problems, health->permission_errors.empty(), ~std::size_t{0});
+    for (const auto& [name, lines] : sections()) write_section(context.out, name, lines);
   } else {
-    write_troubles(context.out, troubles, survey->denied.empty(), kRowsForTroubles);
-    Summary(context.out, *survey).write(history);
+    write_problems(context.out, problems, health->permission_errors.empty(), kMaxProblemRows);
+    SummaryWriter(context.out, *health).write(history);
   }
   context.out.flush();
-  for (const std::string& denied : survey->denied) print_error(denied);
+  for (const std::string& denied : health->permission_errors) print_error(denied);
   if (!daemon && !history) return kExitUnreadable;
-  if (std::ranges::any_of(troubles, &Trouble::urgent)) return kExitFinding;
-  return survey->denied.empty() ? kExitOk : kExitUnreadable;
+  if (std::ranges::any_of(problems, &Problem::is_critical)) return kExitFinding;
+  return health->permission_errors.empty() ? kExitOk : kExitUnreadable;
 }
 
 }  // namespace vxs::tools

@@ -6,9 +6,9 @@
 #include <span>
 #include <string_view>
 
-#include "store/history_reader/moment.hh"
-#include "store/history_reader/whole_number.hh"
-#include "tools/vxs/state_place.hh"
+#include "store/history_reader/revision.hh"
+#include "store/history_reader/parse_integer.hh"
+#include "tools/vxs/daemon_state.hh"
 
 namespace vxs::tools {
 namespace {
@@ -137,14 +137,14 @@ Json typed_value(const Field& field, std::string_view text) {
   if (text.empty() || text == field.null_value) return nullptr;
   switch (field.type) {
     case Type::kInteger:
-      return or_null(store::reader::whole_number<std::uint64_t>(text));
+      return or_null(store::reader::parse_integer<std::uint64_t>(text));
     case Type::kDecimal: {
       double value = 0;
       const auto parsed = std::from_chars(text.data(), text.data() + text.size(), value);
       return parsed.ec == std::errc() ? Json(value) : Json();
     }
     case Type::kTime: {
-      const auto time_us = store::reader::whole_number<std::int64_t>(text);
+      const auto time_us = store::reader::parse_integer<std::int64_t>(text);
       return time_us ? Json(store::reader::format_utc_time(*time_us)) : Json();
     }
     case Type::kDomains:
@@ -158,7 +158,7 @@ Json typed_value(const Field& field, std::string_view text) {
 Json typed_object(std::span<const Field> fields, const DaemonStatus& status) {
   Json json;
   for (const Field& field : fields) {
-    json[std::string(field.name)] = typed_value(field, told(status, field.key));
+    json[std::string(field.name)] = typed_value(field, status_value(status, field.key));
   }
   return json;
 }

@@ -15,8 +15,8 @@ namespace vxs::tools {
 class TerminalLog {
  public:
   /// `out` and `repository` must outlive this object.
-  TerminalLog(Output& out, const reader::Repository& repository, bool with_commits)
-      : out_(out), labels_(repository), with_commits_(with_commits) {}
+  TerminalLog(Output& out, const reader::Repository& repository, bool show_commit_ids)
+      : out_(out), labels_(repository), show_commit_ids_(show_commit_ids) {}
 
   /// Prints the time, sequence number, author, VM and description of an entry, preceded by a date
   /// heading if the date differs from that of the previous entry.
@@ -24,11 +24,11 @@ class TerminalLog {
 
  private:
   /// Returns the time of day, without the leading fields that equal those of the previous entry.
-  [[nodiscard]] std::string time_text(const std::string& time);
+  [[nodiscard]] std::string abbreviate_time(const std::string& time);
 
   Output& out_;
   reader::VmLabels labels_;
-  bool with_commits_;
+  bool show_commit_ids_;
   std::string last_time_;  ///< time of the previous entry, such as "2026-12-19 22:35:32.237"
 };
 

@@ -14,7 +14,7 @@
 #include <thread>
 #include <utility>
 
-#include "store/history_reader/moment.hh"
+#include "store/history_reader/revision.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
@@ -31,26 +31,26 @@ constexpr const char* kDomains = "/local/domain";
 
 /// A parsed condition, such as "web1:device/vif/0/state = 4".
 struct Condition {
-  enum class Kind : std::uint8_t { kThere, kGone, kEquals, kDiffers } kind = Kind::kThere;
-  LivePath place;
+  enum class Kind : std::uint8_t { kExists, kAbsent, kEquals, kNotEquals } kind = Kind::kExists;
+  LivePath target;
   std::string value;
 
-  [[nodiscard]] bool holds(const std::optional<std::string>& now) const {
+  [[nodiscard]] bool holds(const std::optional<std::string>& current) const {
     switch (kind) {
-      case Kind::kThere:
-        return now.has_value();
-      case Kind::kGone:
-        return !now.has_value();
+      case Kind::kExists:
+        return current.has_value();
+      case Kind::kAbsent:
+        return !current.has_value();
       case Kind::kEquals:
-        return now == value;
-      case Kind::kDiffers:
+        return current == value;
+      case Kind::kNotEquals:
         break;
     }
-    return now != value;
+    return current != value;
   }
 };
 
-std::string_view trimmed(std::string_view text) {
+std::string_view trim(std::string_view text) {
   while (text.starts_with(' ')) text.remove_prefix(1);
   while (text.ends_with(' ')) text.remove_suffix(1);
   return text;
@@ -58,28 +58,28 @@ std::string_view trimmed(std::string_view text) {
 
 reader::ReadResult<Condition> parse_condition(std::string_view text) {
   Condition condition;
-  std::string_view place = trimmed(text);
-  if (const std::size_t equals = place.find('='); equals != std::string_view::npos) {
-    condition.value = trimmed(place.substr(equals + 1));
-    place = place.substr(0, equals);
-    const bool is_not = place.ends_with('!');
-    condition.kind = is_not ? Condition::Kind::kDiffers : Condition::Kind::kEquals;
-    place = trimmed(place.substr(0, place.size() - (is_not ? 1 : 0)));
-  } else if (place.starts_with('!')) {
-    condition.kind = Condition::Kind::kGone;
-    place = trimmed(place.substr(1));
+  std::string_view target = trim(text);
+  if (const std::size_t equals = target.find('='); equals != std::string_view::npos) {
+    condition.value = trim(target.substr(equals + 1));
+    target = target.substr(0, equals);
+    const bool is_negated = target.ends_with('!');
+    condition.kind = is_negated ? Condition::Kind::kNotEquals : Condition::Kind::kEquals;
+    target = trim(target.substr(0, target.size() - (is_negated ? 1 : 0)));
+  } else if (target.starts_with('!')) {
+    condition.kind = Condition::Kind::kAbsent;
+    target = trim(target.substr(1));
   }
-  auto parsed = parse_live_path(place);
+  auto parsed = parse_live_path(target);
   if (!parsed) return tl::make_unexpected(parsed.error());
-  condition.place = *std::move(parsed);
+  condition.target = *std::move(parsed);
   return condition;
 }
 
 /// The most recently observed state of the node. Shared with the main thread, which prints it on
 /// success or timeout.
-struct Seen {
+struct Observation {
   std::mutex mutex;
-  bool has_answer = false;  ///< the daemon has replied at least once
+  bool has_reply = false;  ///< the daemon has replied at least once
   std::string path;         ///< empty if the VM does not exist
   std::optional<std::string> value;
 };
@@ -87,19 +87,19 @@ struct Seen {
 /// Watches one node until the condition holds.
 class Waiter {
  public:
-  Waiter(StoreHandle store, Condition condition, Seen& seen)
-      : store_(std::move(store)), condition_(std::move(condition)), seen_(seen) {}
+  Waiter(StoreHandle store, Condition condition, Observation& observation)
+      : store_(std::move(store)), condition_(std::move(condition)), observation_(observation) {}
 
   /// Blocks until the condition holds. Returns an error message if a request fails or the
   /// connection is closed.
   tl::expected<void, std::string> run() {
-    while (!look()) {
+    while (!check_condition()) {
       if (!error_.empty()) return tl::make_unexpected(error_);
       while (true) {
         unsigned int count = 0;
         const Freed<char*> event(xs_read_watch(store_.get(), &count));
         if (!event) return tl::make_unexpected("cannot wait: the daemon closed the connection");
-        if (matters(*event)) break;
+        if (is_relevant(*event)) break;
       }
     }
     return {};
@@ -108,82 +108,82 @@ class Waiter {
  private:
   /// Filters watch events. While waiting for the VM to appear, only changes to a domain path itself
   /// or to a name node are relevant.
-  [[nodiscard]] bool matters(std::string_view path) const {
-    const bool is_home = std::ranges::count(path, '/') <= 3;
-    return !watched_.contains(kDomains) || is_home || path.ends_with("/name");
+  [[nodiscard]] bool is_relevant(std::string_view path) const {
+    const bool is_domain_path = std::ranges::count(path, '/') <= 3;
+    return !watched_.contains(kDomains) || is_domain_path || path.ends_with("/name");
   }
 
   /// Replaces the set of watched paths.
-  void watch(const std::set<std::string>& wanted) {
-    for (const std::string& path : wanted) {
+  void set_watches(const std::set<std::string>& paths) {
+    for (const std::string& path : paths) {
       if (watched_.contains(path)) continue;
       if (!xs_watch(store_.get(), path.c_str(), "vxs")) {
         error_ = fmt::format("cannot watch {}: {}", path, std::strerror(errno));
       }
     }
     for (const std::string& path : watched_) {
-      if (!wanted.contains(path)) xs_unwatch(store_.get(), path.c_str(), "vxs");
+      if (!paths.contains(path)) xs_unwatch(store_.get(), path.c_str(), "vxs");
     }
-    watched_ = wanted;
+    watched_ = paths;
   }
 
   /// Returns true if the condition holds. Sets the watches before reading, so that no change is
   /// missed.
-  bool look() {
-    const LivePath& place = condition_.place;
-    std::string path = place.path;
-    if (!place.vm.empty()) {
-      std::string home = find_home(store_.get(), place.vm);
-      if (home.empty()) {
-        watch({kDomains});
-        home = find_home(store_.get(), place.vm);
+  bool check_condition() {
+    const LivePath& target = condition_.target;
+    std::string path = target.path;
+    if (!target.vm.empty()) {
+      std::string domain_path = find_domain_path(store_.get(), target.vm);
+      if (domain_path.empty()) {
+        set_watches({kDomains});
+        domain_path = find_domain_path(store_.get(), target.vm);
       }
-      path = home.empty() ? "" : home + place.path;
-      if (!home.empty()) watch({path, home + "/name"});
+      path = domain_path.empty() ? "" : domain_path + target.path;
+      if (!domain_path.empty()) set_watches({path, domain_path + "/name"});
     } else {
-      watch({path});
+      set_watches({path});
     }
     std::optional<std::string> value;
     if (!path.empty()) {
-      auto read = read_node(store_.get(), path);
-      if (!read) error_ = read.error();
-      if (read) value = *std::move(read);
+      auto result = read_node(store_.get(), path);
+      if (!result) error_ = result.error();
+      if (result) value = *std::move(result);
     }
-    const std::lock_guard lock(seen_.mutex);
-    seen_.has_answer = true;
-    seen_.path = path;
-    seen_.value = value;
+    const std::lock_guard lock(observation_.mutex);
+    observation_.has_reply = true;
+    observation_.path = path;
+    observation_.value = value;
     return error_.empty() && condition_.holds(value);
   }
 
   StoreHandle store_;
   Condition condition_;
-  Seen& seen_;
+  Observation& observation_;
   std::set<std::string> watched_;
   std::string error_;
 };
 
-using Waited = tl::expected<void, std::string>;
+using WaitResult = tl::expected<void, std::string>;
 
-void print(Context& context, const WaitOptions& options, Seen& seen, bool holds) {
+void print_result(Context& context, const WaitOptions& options, Observation& observation, bool satisfied) {
   const std::string& condition = options.condition;
-  const std::lock_guard lock(seen.mutex);
+  const std::lock_guard lock(observation.mutex);
   if (context.json()) {
-    Json json{{"condition", condition}, {"satisfied", holds}};
-    json["path"] = seen.path.empty() ? Json() : Json(seen.path);
-    add_bytes(json, "value", seen.value);
+    Json json{{"condition", condition}, {"satisfied", satisfied}};
+    json["path"] = observation.path.empty() ? Json() : Json(observation.path);
+    add_bytes(json, "value", observation.value);
     context.out.write(json_line("wait", json));
     return;
   }
-  std::string state = seen.has_answer ? "the VM does not exist" : "the daemon is not responding";
-  if (!seen.path.empty()) {
-    state = seen.path + (seen.value ? " = " + display_value(*seen.value) : " does not exist");
+  std::string state = observation.has_reply ? "the VM does not exist" : "the daemon is not responding";
+  if (!observation.path.empty()) {
+    state = observation.path + (observation.value ? " = " + display_value(*observation.value) : " does not exist");
   }
-  if (holds) {
+  if (satisfied) {
     context.out.write(state + "\n");
   } else {
     print_error(fmt::format("timed out after {} waiting for '{}': {}{}", options.timeout, condition,
-                            seen.value ? "currently " : "", state));
+                            observation.value ? "currently " : "", state));
   }
 }
 
@@ -198,25 +198,25 @@ int run(Context& context, const WaitOptions& options) {
                             "invalid timeout '" + options.timeout +
                                 "': expected a duration such as 10s or 2m30s"});
   }
-  const auto location = locate(context.common);
+  const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
   // Wait in a separate thread, because libxenstore has no timeout and blocks if the daemon hangs.
-  const auto seen = std::make_shared<Seen>();
-  std::promise<Waited> promise;
-  std::future<Waited> answer = promise.get_future();
-  std::thread([promise = std::move(promise), seen, condition = *condition,
+  const auto observation = std::make_shared<Observation>();
+  std::promise<WaitResult> promise;
+  std::future<WaitResult> future = promise.get_future();
+  std::thread([promise = std::move(promise), observation, condition = *condition,
                socket = location->socket]() mutable {
     auto store = open_store(socket);
-    promise.set_value(store ? Waiter(*std::move(store), std::move(condition), *seen).run()
+    promise.set_value(store ? Waiter(*std::move(store), std::move(condition), *observation).run()
                             : tl::make_unexpected(store.error()));
   }).detach();
-  if (timeout && answer.wait_for(std::chrono::seconds(*timeout)) != std::future_status::ready) {
-    print(context, options, *seen, false);
+  if (timeout && future.wait_for(std::chrono::seconds(*timeout)) != std::future_status::ready) {
+    print_result(context, options, *observation, false);
     return kExitFinding;
   }
-  const Waited done = answer.get();
-  if (!done) return report(context, {reader::ReadError::Kind::kUnreadable, done.error()});
-  print(context, options, *seen, true);
+  const WaitResult result = future.get();
+  if (!result) return report(context, {reader::ReadError::Kind::kUnreadable, result.error()});
+  print_result(context, options, *observation, true);
   return kExitOk;
 }
 

@@ -10,12 +10,12 @@
 
 #include "protocol/escape.hh"
 #include "store/history_reader/vm.hh"
-#include "store/history_reader/whole_number.hh"
+#include "store/history_reader/parse_integer.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
-#include "tools/vxs/life_text.hh"
+#include "tools/vxs/instance_format.hh"
 #include "tools/vxs/live_store.hh"
 
 namespace vxs::tools {
@@ -26,19 +26,19 @@ struct Watcher {
   std::uint64_t connection = 0, pid = 0, sent = 0, merged = 0, coalesced = 0, dropped = 0,
                 unread = 0;
   DomId domid = 0;
-  bool is_below = false;
+  bool is_descendant = false;
   std::string path, token, command;
-  std::string who{};
+  std::string client{};
 };
 
-std::uint64_t number_in(std::string_view field) {
-  return reader::whole_number<std::uint64_t>(field).value_or(0);
+std::uint64_t parse_number(std::string_view field) {
+  return reader::parse_integer<std::uint64_t>(field).value_or(0);
 }
 
-std::vector<std::string_view> split(std::string_view text, char at) {
+std::vector<std::string_view> split(std::string_view text, char separator) {
   std::vector<std::string_view> parts;
   while (!text.empty()) {
-    const std::size_t end = std::min(text.find(at), text.size());
+    const std::size_t end = std::min(text.find(separator), text.size());
     parts.push_back(text.substr(0, end));
     text.remove_prefix(std::min(end + 1, text.size()));
   }
@@ -49,35 +49,35 @@ Watcher parse_watcher(const std::vector<std::string_view>& fields) {
   const auto text = [&](std::size_t i) {
     return i < fields.size() ? std::string(fields[i]) : std::string();
   };
-  return {.connection = number_in(text(0)),
-          .pid = number_in(text(2)),
-          .sent = number_in(text(3)),
-          .merged = number_in(text(4)),
-          .coalesced = number_in(text(11)),
-          .dropped = number_in(text(5)),
-          .unread = number_in(text(6)),
-          .domid = reader::whole_number<DomId>(text(1)).value_or(0),
-          .is_below = text(7) == "below",
+  return {.connection = parse_number(text(0)),
+          .pid = parse_number(text(2)),
+          .sent = parse_number(text(3)),
+          .merged = parse_number(text(4)),
+          .coalesced = parse_number(text(11)),
+          .dropped = parse_number(text(5)),
+          .unread = parse_number(text(6)),
+          .domid = reader::parse_integer<DomId>(text(1)).value_or(0),
+          .is_descendant = text(7) == "below",
           .path = text(8),
           .token = protocol::unescape(text(9)).value_or(text(9)),
           .command = protocol::unescape(text(10)).value_or(text(10))};
 }
 
 /// Returns all watches that a change to `path` can trigger. Fetches them page by page.
-tl::expected<std::vector<Watcher>, std::string> ask_watchers(const std::string& socket,
+tl::expected<std::vector<Watcher>, std::string> query_watchers(const std::string& socket,
                                                              const std::string& path) {
   std::vector<Watcher> watchers;
   for (std::optional<std::uint64_t> next = 0; next;) {
     const std::uint64_t first = *std::exchange(next, std::nullopt);
     const std::string arguments = path + '\0' + std::to_string(first) + '\0';
-    const auto text = ask_daemon_text(socket, "vxs-watches", arguments);
+    const auto text = send_control_command(socket, "vxs-watches", arguments);
     if (!text) return tl::make_unexpected(text.error());
     for (const std::string_view line : split(*text, '\n')) {
       constexpr std::string_view kMore = "more ";
       if (line.starts_with(kMore)) {
         // If a line does not fit into a reply, the daemon returns the same index again. Skip that
         // watch.
-        next = std::max(number_in(line.substr(kMore.size())), first + 1);
+        next = std::max(parse_number(line.substr(kMore.size())), first + 1);
       } else {
         watchers.push_back(parse_watcher(split(line, '\t')));
       }
@@ -91,25 +91,25 @@ void add_names(std::vector<Watcher>& watchers, xs_handle* store) {
   std::map<DomId, std::string> names;
   for (Watcher& watcher : watchers) {
     if (watcher.pid != 0) {
-      watcher.who = fmt::format("{}[{}]", watcher.command, watcher.pid);
+      watcher.client = fmt::format("{}[{}]", watcher.command, watcher.pid);
       continue;
     }
     if (watcher.domid == 0) {
-      watcher.who = "dom0 kernel";
+      watcher.client = "dom0 kernel";
       continue;
     }
-    const auto [name, is_new] = names.try_emplace(watcher.domid);
-    if (is_new) {
-      const auto said = read_node(store, fmt::format("/local/domain/{}/name", watcher.domid));
-      name->second = reader::vm_label(said && *said ? display_value(**said) : "", watcher.domid);
+    const auto [name, inserted] = names.try_emplace(watcher.domid);
+    if (inserted) {
+      const auto value = read_node(store, fmt::format("/local/domain/{}/name", watcher.domid));
+      name->second = reader::vm_label(value && *value ? display_value(**value) : "", watcher.domid);
     }
-    watcher.who = name->second;
+    watcher.client = name->second;
   }
 }
 
 void print_line(Output& out, const Watcher& watcher) {
-  Line line(out);
-  line.write(Colour::kCyan, fmt::format("{:<20} ", on_one_line(watcher.who)));
+  TerminalLine line(out);
+  line.write(Colour::kCyan, fmt::format("{:<20} ", escape_line_breaks(watcher.client)));
   line.write(watcher.dropped == 0 ? Colour::kNone : Colour::kRed,
              fmt::format("{:>8} {:>7} {:>9} {:>7} {:>7}  ", watcher.sent, watcher.merged,
                          watcher.coalesced, watcher.dropped, watcher.unread));
@@ -120,13 +120,13 @@ void print_line(Output& out, const Watcher& watcher) {
 
 Json watcher_json(const Watcher& watcher) {
   Json json;
-  add_bytes(json, "client", watcher.who);
+  add_bytes(json, "client", watcher.client);
   json["connection"] = watcher.connection;
   json["domid"] = watcher.domid;
   json["pid"] = watcher.pid == 0 ? Json() : Json(watcher.pid);
   json["path"] = watcher.path;
   add_bytes(json, "token", watcher.token);
-  json["triggers_on"] = watcher.is_below ? "removal" : "change";
+  json["triggers_on"] = watcher.is_descendant ? "removal" : "change";
   json["delivered"] = watcher.sent;
   json["merged"] = watcher.merged;
   json["coalesced"] = watcher.coalesced;
@@ -138,45 +138,45 @@ Json watcher_json(const Watcher& watcher) {
 }  // namespace
 
 int run(Context& context, const WatchesOptions& options) {
-  const auto location = locate(context.common);
+  const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
-  const auto place = parse_live_path(options.path);
-  if (!place) return report(context, place.error());
-  const auto fail = [&](const std::string& why) {
-    return report(context, {reader::ReadError::Kind::kUnreadable, why});
+  const auto target = parse_live_path(options.path);
+  if (!target) return report(context, target.error());
+  const auto fail = [&](const std::string& message) {
+    return report(context, {reader::ReadError::Kind::kUnreadable, message});
   };
   const auto store = open_store(location->socket);
   if (!store) return fail(store.error());
-  std::string path = place->path;
-  if (!place->vm.empty()) {
-    const std::string home = find_home(store->get(), place->vm);
-    if (home.empty()) {
+  std::string path = target->path;
+  if (!target->vm.empty()) {
+    const std::string domain_path = find_domain_path(store->get(), target->vm);
+    if (domain_path.empty()) {
       return report(context, {reader::ReadError::Kind::kNotFound,
-                              fmt::format("no running VM matches '{}'", place->vm)});
+                              fmt::format("no running VM matches '{}'", target->vm)});
     }
-    path = home + place->path;
+    path = domain_path + target->path;
   }
-  auto watchers = ask_watchers(location->socket, path);
+  auto watchers = query_watchers(location->socket, path);
   if (!watchers) return fail(watchers.error());
   if (watchers->empty()) {
     return report(context, {reader::ReadError::Kind::kNotFound, "no watches match " + path});
   }
   add_names(*watchers, store->get());
   if (!context.json()) {
-    Line(context.out)
+    TerminalLine(context.out)
         .write(Colour::kBold,
                "CLIENT                 EVENTS  MERGED COALESCED DROPPED  UNREAD  PATH  TOKEN");
     context.out.write("\n");
   }
-  bool is_below = false;
+  bool in_descendants = false;
   for (const Watcher& watcher : *watchers) {
     if (context.json()) {
       context.out.write(json_line("watch", watcher_json(watcher)));
       continue;
     }
-    if (watcher.is_below && !is_below)
+    if (watcher.is_descendant && !in_descendants)
       context.out.write("Watches on descendants (fire only if the node is removed):\n");
-    is_below = watcher.is_below;
+    in_descendants = watcher.is_descendant;
     print_line(context.out, watcher);
   }
   return kExitOk;

@@ -19,9 +19,9 @@ namespace vxs::tools {
 namespace {
 
 /// Local port of the suggested SSH tunnel if the server listens on a Unix socket.
-constexpr int kUsualPort = 8642;
+constexpr int kDefaultTunnelPort = 8642;
 
-std::string this_host() {
+std::string local_hostname() {
   std::array<char, 256> name{};
   ::gethostname(name.data(), name.size() - 1);
   return name.data();
@@ -29,27 +29,27 @@ std::string this_host() {
 
 /// Returns the start of the command line for the vxs subprocesses that serve API requests. They
 /// inherit the global options of this process.
-std::vector<std::string> answering_vxs(const CommonOptions& common) {
-  std::vector<std::string> words{"vxs", "--json", "--color=never"};
-  if (!common.state_dir.empty()) words.push_back("--state-dir=" + common.state_dir);
-  if (!common.config.empty()) words.push_back("--config=" + common.config);
-  if (!common.repository.empty()) words.push_back("--repository=" + common.repository);
-  return words;
+std::vector<std::string> subprocess_args(const CommonOptions& common) {
+  std::vector<std::string> args{"vxs", "--json", "--color=never"};
+  if (!common.state_dir.empty()) args.push_back("--state-dir=" + common.state_dir);
+  if (!common.config.empty()) args.push_back("--config=" + common.config);
+  if (!common.repository.empty()) args.push_back("--repository=" + common.repository);
+  return args;
 }
 
-void tell(Context& context, const web::Listener& listener, const std::string& token) {
-  const int port = listener.port == 0 ? kUsualPort : listener.port;
+void print_instructions(Context& context, const web::Listener& listener, const std::string& token) {
+  const int port = listener.port == 0 ? kDefaultTunnelPort : listener.port;
   // The token goes in the URL fragment, which browsers do not send to the server.
-  const std::string address =
-      fmt::format("http://localhost:{}/#host={}{}&token={}", port, this_host(),
+  const std::string url =
+      fmt::format("http://localhost:{}/#host={}{}&token={}", port, local_hostname(),
                   context.common.repository.empty() ? "" : "&copy=1", token);
   const passwd* const user = ::getpwuid(::geteuid());
   const std::string ssh =
       fmt::format("ssh -CN -L {}:{} {}@{}", port,
                   listener.port == 0 ? listener.path : fmt::format("localhost:{}", port),
-                  user == nullptr ? "root" : user->pw_name, this_host());
+                  user == nullptr ? "root" : user->pw_name, local_hostname());
   if (context.json()) {
-    context.out.write(json_line("web", {{"url", address}, {"ssh_command", ssh}}));
+    context.out.write(json_line("web", {{"url", url}, {"ssh_command", ssh}}));
   } else {
     context.out.write(fmt::format(
         "{}\n    {}\n",
@@ -57,7 +57,7 @@ void tell(Context& context, const web::Listener& listener, const std::string& to
                            : "If your browser is on another machine, first run this there:",
         ssh));
     context.out.write(
-        fmt::format("Then open:\n    {}\nPress Ctrl-C to stop the server.\n", address));
+        fmt::format("Then open:\n    {}\nPress Ctrl-C to stop the server.\n", url));
   }
   context.out.flush();
 }
@@ -65,23 +65,23 @@ void tell(Context& context, const web::Listener& listener, const std::string& to
 }  // namespace
 
 int run(Context& context, const WebOptions& options) {
-  const auto location = locate(context.common);
+  const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
   // Fail before printing the URL if the history is unreadable, because the web UI could only show
   // that error.
   if (const auto history = open_history(context); !history) return report(context, history.error());
-  const std::string place =
+  const std::string listen_address =
       options.listen.empty() ? location->run_dir + "/web.socket" : options.listen;
-  auto listener = web::listen_at(place);
+  auto listener = web::listen_on(listen_address);
   if (!listener) {
     return report(context, {reader::ReadError::Kind::kUsage, std::move(listener.error())});
   }
   const std::string token = web::make_token();
   // Lower the priority, so that the web UI does not take CPU time from the daemon and the guests.
-  constexpr int kNicer = 10;
-  (void)!::nice(kNicer);
-  web::Server server(std::move(listener->socket), token, answering_vxs(context.common));
-  tell(context, *listener, token);
+  constexpr int kNiceIncrement = 10;
+  (void)!::nice(kNiceIncrement);
+  web::Server server(std::move(listener->socket), token, subprocess_args(context.common));
+  print_instructions(context, *listener, token);
   server.run();
   if (!listener->path.empty()) ::unlink(listener->path.c_str());
   return kExitOk;

@@ -13,18 +13,18 @@
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
-#include "tools/vxs/life_reader.hh"
-#include "tools/vxs/life_text.hh"
+#include "tools/vxs/instance_reader.hh"
+#include "tools/vxs/instance_format.hh"
 
 namespace vxs::tools {
 namespace {
 
 using diagnosis::Device;
 using diagnosis::Diagnosis;
-using diagnosis::Life;
+using diagnosis::InstanceHistory;
 using diagnosis::Step;
 
-constexpr std::int64_t kSecondInUs = 1'000'000;
+constexpr std::int64_t kMicrosPerSecond = 1'000'000;
 
 constexpr std::size_t kLineWidth = 80;
 /// Width of a step's indentation, time and delta: "  15:51:30.061   +83 ms  ".
@@ -49,12 +49,12 @@ std::vector<const Device*> select_devices(const Diagnosis& diagnosis, DomId domi
   return selected;
 }
 
-std::string unknown_device_error(const Life& life, const Diagnosis& diagnosis,
+std::string unknown_device_error(const InstanceHistory& instance, const Diagnosis& diagnosis,
                                  std::string_view input) {
   std::vector<std::string> names;
   names.reserve(diagnosis.devices.size());
-  for (const Device& device : diagnosis.devices) names.push_back(on_one_line(device.name()));
-  return fmt::format("cannot find device '{}': {} has {}", input, label_of(life),
+  for (const Device& device : diagnosis.devices) names.push_back(escape_line_breaks(device.name()));
+  return fmt::format("cannot find device '{}': {} has {}", input, instance_label(instance),
                      names.empty() ? "no devices" : fmt::format("{}", fmt::join(names, ", ")));
 }
 
@@ -65,8 +65,8 @@ std::size_t first_line_length(std::string_view text, std::size_t width) {
   const std::string_view head = text.substr(0, width + 1);
   std::size_t clause = 0;
   for (const std::string_view separator : {": ", ". ", "; "}) {
-    const std::size_t at = head.rfind(separator);
-    if (at != std::string_view::npos) clause = std::max(clause, at + 1);
+    const std::size_t pos = head.rfind(separator);
+    if (pos != std::string_view::npos) clause = std::max(clause, pos + 1);
   }
   if (clause > width / 2) return clause;
   const std::size_t space = head.rfind(' ');
@@ -74,7 +74,7 @@ std::size_t first_line_length(std::string_view text, std::size_t width) {
 }
 
 /// Pads or truncates printable `text` to `width` columns.
-std::string fit(const std::string& text, std::size_t width) {
+std::string fit_to_width(const std::string& text, std::size_t width) {
   if (text.size() <= width) return fmt::format("{:<{}}", text, width);
   // The only multi-byte characters are the arrow and the ellipsis; do not split them.
   std::size_t length = width - 1;
@@ -85,12 +85,12 @@ std::string fit(const std::string& text, std::size_t width) {
 class Explanation {
  public:
   /// `devices` are the ones to report; `is_selection` is true if the user named them.
-  Explanation(Context& context, const Life& life, const Diagnosis& diagnosis,
-              const UsualTimes& usual, std::vector<const Device*> devices, bool is_selection)
+  Explanation(Context& context, const InstanceHistory& instance, const Diagnosis& diagnosis,
+              const BaselineLatency& baseline, std::vector<const Device*> devices, bool is_selection)
       : out_(context.out),
-        life_(life),
+        instance_(instance),
         diagnosis_(diagnosis),
-        usual_(usual),
+        baseline_(baseline),
         devices_(std::move(devices)),
         is_selection_(is_selection) {}
 
@@ -109,11 +109,11 @@ class Explanation {
   }
 
   [[nodiscard]] Json json() const {
-    Json json = life_json(life_);
+    Json json = instance_json(instance_);
     json["healthy"] = is_connected();
     json["cause"] = cause_json(diagnosis_);
     json["devices"] = Json::array();
-    for (const Device* device : devices_) json["devices"].push_back(with_steps(*device));
+    for (const Device* device : devices_) json["devices"].push_back(device_json_with_steps(*device));
     return json;
   }
 
@@ -123,16 +123,16 @@ class Explanation {
            diagnosis_.cause->device == device.name();
   }
 
-  [[nodiscard]] Json with_steps(const Device& device) const {
+  [[nodiscard]] Json device_json_with_steps(const Device& device) const {
     Json json = device_json(device, diagnosis_);
     json["steps"] = Json::array();
     for (const Step& step : device.steps) {
-      Json line{{"time", reader::format_utc_time(step.mark.time_us)},
-                {"seq", step.mark.seq},
-                {"duration_us", step.took_us},
-                {"median_us", or_null(usual_.of(device.device_class, step.what))}};
-      add_bytes(line, "description", step.what);
-      add_bytes(line, "author", step.mark.by.name);
+      Json line{{"time", reader::format_utc_time(step.stamp.time_us)},
+                {"seq", step.stamp.seq},
+                {"duration_us", step.duration_us},
+                {"median_us", or_null(baseline_.median_us(device.device_class, step.description))}};
+      add_bytes(line, "description", step.description);
+      add_bytes(line, "author", step.stamp.actor.name);
       json["steps"].push_back(std::move(line));
     }
     return json;
@@ -142,7 +142,7 @@ class Explanation {
   /// and the following lines by two more.
   void write_wrapped(Colour colour, std::string_view paragraph, std::size_t indent = 0) const {
     const std::size_t width = std::min(out_.width() == 0 ? kLineWidth : out_.width(), kLineWidth);
-    const std::string escaped = printable(on_one_line(paragraph));
+    const std::string escaped = printable(escape_line_breaks(paragraph));
     std::size_t margin = indent;
     for (std::string_view rest = escaped; !rest.empty(); margin = indent + 2) {
       const std::size_t length = out_.is_filtered() || width <= margin
@@ -156,43 +156,43 @@ class Explanation {
   }
 
   [[nodiscard]] std::string failure_text(const diagnosis::Finding& cause) const {
-    const std::string vm = label_of(life_);
+    const std::string vm = instance_label(instance_);
     const auto device = std::ranges::find_if(diagnosis_.devices,
-                                             [&](const Device& each) { return is_cause(each); });
+                                             [&](const Device& candidate) { return is_cause(candidate); });
     if (device == diagnosis_.devices.end()) {
       return fmt::format("{} failed to start: {}", vm, cause.text);
     }
-    if (cause.patience_us) {
+    if (cause.deadline_us) {
       return fmt::format("{}: {} has not connected yet: {} (waiting for {}, timeout {})", vm,
-                         cause.device, cause.text, duration(life_.until_us - cause.since_us),
-                         duration(*cause.patience_us - cause.since_us));
+                         cause.device, cause.text, format_elapsed(instance_.until_us - cause.since_us),
+                         format_elapsed(*cause.deadline_us - cause.since_us));
     }
     return fmt::format("{}: {} {}: {}", vm, cause.device,
-                       device->connected_us ? "failed after connecting" : "did not connect",
+                       device->connect_duration_us ? "failed after connecting" : "did not connect",
                        cause.text);
   }
 
   void write_verdict() const {
-    const std::string vm = label_of(life_);
+    const std::string vm = instance_label(instance_);
     if (diagnosis_.cause) {
       write_wrapped(Colour::kRed, failure_text(*diagnosis_.cause));
-    } else if (life_.shut_down && life_.shutdown == diagnosis::Shutdown::kCrash) {
-      write_wrapped(Colour::kRed, vm + " crashed at " + to_millisecond(life_.shut_down->time_us));
+    } else if (instance_.shut_down && instance_.shutdown == diagnosis::Shutdown::kCrash) {
+      write_wrapped(Colour::kRed, vm + " crashed at " + format_timestamp_ms(instance_.shut_down->time_us));
     } else if (diagnosis_.devices.empty()) {
       write_wrapped(Colour::kBold, vm + " has no devices");
     } else {
-      const bool all = std::ranges::all_of(diagnosis_.devices, [](const Device& device) {
+      const bool all_connected = std::ranges::all_of(diagnosis_.devices, [](const Device& device) {
         return device.outcome == Device::Outcome::kConnected;
       });
       write_wrapped(Colour::kGreen,
-                    vm + (all ? ": all devices connected" : ": all required devices connected"));
+                    vm + (all_connected ? ": all devices connected" : ": all required devices connected"));
     }
   }
 
   void write_times() const {
-    std::string text = "Started " + to_millisecond(begin_of(life_));
-    if (const auto end = end_of(life_)) text += ", destroyed " + clock_time(*end);
-    if (life_.shut_down) text += "; shutdown reason: " + life_.shutdown_reason;
+    std::string text = "Started " + format_timestamp_ms(instance_start_us(instance_));
+    if (const auto end = instance_end_us(instance_)) text += ", destroyed " + format_time_of_day(*end);
+    if (instance_.shut_down) text += "; shutdown reason: " + instance_.shutdown_reason;
     write_wrapped(Colour::kNone, text);
   }
 
@@ -202,10 +202,10 @@ class Explanation {
     switch (device.outcome) {
       case Device::Outcome::kConnected:
         colour = Colour::kGreen;
-        status = "connected after " + duration(device.connected_us.value_or(0));
+        status = "connected after " + format_elapsed(device.connect_duration_us.value_or(0));
         break;
       case Device::Outcome::kRemoved:
-        status = "connected, then removed by " + device.steps.back().mark.by.name;
+        status = "connected, then removed by " + device.steps.back().stamp.actor.name;
         break;
       case Device::Outcome::kNotNeeded:
         status = "not connected (optional: the guest can start without it)";
@@ -213,7 +213,7 @@ class Explanation {
       case Device::Outcome::kFailed:
         if (is_cause(device)) {
           colour = Colour::kRed;
-          status = diagnosis_.cause->patience_us ? "waiting" : "FAILED";
+          status = diagnosis_.cause->deadline_us ? "waiting" : "FAILED";
         } else {
           status = "not reached";
         }
@@ -225,40 +225,40 @@ class Explanation {
   void write_steps(const Device& device) const {
     if (device.steps.empty()) return;
     // The actor column gets the width that remains after the longest sequence number.
-    const std::size_t seq_width = fmt::formatted_size("  #{}", device.steps.back().mark.seq);
+    const std::size_t seq_width = fmt::formatted_size("  #{}", device.steps.back().stamp.seq);
     const std::size_t max_actor_width =
         kLineWidth - kStepIndent - (kSideWidth + 2) - (kStateWidth + 1) - seq_width;
-    const auto actor = [](const Step& step) { return printable(on_one_line(step.mark.by.name)); };
+    const auto actor = [](const Step& step) { return printable(escape_line_breaks(step.stamp.actor.name)); };
     std::size_t actor_width = 0;
     for (const Step& step : device.steps) actor_width = std::max(actor_width, actor(step).size());
     if (!out_.is_filtered()) actor_width = std::min(actor_width, max_actor_width);
 
     for (const Step& step : device.steps) {
       // A step is "<side> <state>", or the single word "removed".
-      const std::size_t space = step.what.find(' ');
+      const std::size_t space = step.description.find(' ');
       const bool has_side = space != std::string::npos;
-      const std::string side = has_side ? step.what.substr(0, space) : "device";
-      const std::string state = has_side ? step.what.substr(space + 1) : step.what;
-      const std::string cell = printable(on_one_line(state));
+      const std::string side = has_side ? step.description.substr(0, space) : "device";
+      const std::string state = has_side ? step.description.substr(space + 1) : step.description;
+      const std::string cell = printable(escape_line_breaks(state));
       // Error messages and invalid states do not fit the column and get their own line.
       const bool is_long = cell.size() > kStateWidth;
-      out_.write(fmt::format("  {} {:>8}  {:<{}}  {:<{}} {}  #{}\n", clock_time(step.mark.time_us),
-                             &step == &device.steps.front() ? "" : '+' + duration(step.took_us),
+      out_.write(fmt::format("  {} {:>8}  {:<{}}  {:<{}} {}  #{}\n", format_time_of_day(step.stamp.time_us),
+                             &step == &device.steps.front() ? "" : '+' + format_elapsed(step.duration_us),
                              side, kSideWidth, is_long ? "(see below)" : cell, kStateWidth,
-                             fit(actor(step), actor_width), step.mark.seq));
+                             fit_to_width(actor(step), actor_width), step.stamp.seq));
       if (is_long) write_wrapped(Colour::kRed, state, kStepIndent);
-      const auto median = usual_.of(device.device_class, step.what);
-      if (median && step.took_us > 3 * *median && step.took_us > *median + kSecondInUs / 2) {
-        write_wrapped(Colour::kYellow, "slow: the median on this host is " + duration(*median),
+      const auto median = baseline_.median_us(device.device_class, step.description);
+      if (median && step.duration_us > 3 * *median && step.duration_us > *median + kMicrosPerSecond / 2) {
+        write_wrapped(Colour::kYellow, "slow: the median on this host is " + format_elapsed(*median),
                       kStepIndent);
       }
     }
   }
 
   Output& out_;
-  const Life& life_;
+  const InstanceHistory& instance_;
   const Diagnosis& diagnosis_;
-  const UsualTimes& usual_;
+  const BaselineLatency& baseline_;
   std::vector<const Device*> devices_;
   bool is_selection_;
 };
@@ -268,18 +268,18 @@ class Explanation {
 int run(Context& context, const WhyOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  std::optional<UsualTimes> usual;
-  const auto life = find_life(context.common, *repository, options.vm, &usual);
-  if (!life) return report(context, life.error());
-  const Diagnosis diagnosis = diagnosis::diagnose(*life);
-  const std::string wanted = fmt::format("{}", fmt::join(options.device, " "));
-  std::vector<const Device*> devices = select_devices(diagnosis, life->domid, wanted);
-  if (!wanted.empty() && devices.empty()) {
+  std::optional<BaselineLatency> baseline;
+  const auto instance = load_instance(context.common, *repository, options.vm, &baseline);
+  if (!instance) return report(context, instance.error());
+  const Diagnosis diagnosis = diagnosis::diagnose(*instance);
+  const std::string device_name = fmt::format("{}", fmt::join(options.device, " "));
+  std::vector<const Device*> devices = select_devices(diagnosis, instance->domid, device_name);
+  if (!device_name.empty() && devices.empty()) {
     return report(context, reader::ReadError{reader::ReadError::Kind::kNotFound,
-                                             unknown_device_error(*life, diagnosis, wanted)});
+                                             unknown_device_error(*instance, diagnosis, device_name)});
   }
-  const Explanation explanation(context, *life, diagnosis, *usual, std::move(devices),
-                                !wanted.empty());
+  const Explanation explanation(context, *instance, diagnosis, *baseline, std::move(devices),
+                                !device_name.empty());
   if (context.json()) {
     context.out.write(json_line("diagnosis", explanation.json()));
   } else {

@@ -11,7 +11,7 @@
 namespace vxs::web {
 namespace {
 
-bool is_same_word(std::string_view a, std::string_view b) {
+bool equals_ignore_case(std::string_view a, std::string_view b) {
   return a.size() == b.size() && ::strncasecmp(a.data(), b.data(), a.size()) == 0;
 }
 
@@ -20,7 +20,7 @@ bool is_same_word(std::string_view a, std::string_view b) {
 bool is_loopback(std::string_view host) {
   constexpr std::array<std::string_view, 3> kNames{"localhost", "127.0.0.1", "[::1]"};
   return std::ranges::any_of(kNames, [&](std::string_view name) {
-    if (!is_same_word(host.substr(0, name.size()), name)) return false;
+    if (!equals_ignore_case(host.substr(0, name.size()), name)) return false;
     const std::string_view port = host.substr(name.size());
     return port.empty() ||
            (port.starts_with(':') && port.find_first_not_of("0123456789", 1) == port.npos);
@@ -28,7 +28,7 @@ bool is_loopback(std::string_view host) {
 }
 
 /// Compares in constant time, so that timing does not reveal the position of a mismatch.
-bool is_same_secret(std::string_view a, std::string_view b) {
+bool constant_time_equals(std::string_view a, std::string_view b) {
   if (a.size() != b.size()) return false;
   unsigned char difference = 0;
   for (std::size_t i = 0; i < a.size(); ++i) {
@@ -39,20 +39,20 @@ bool is_same_secret(std::string_view a, std::string_view b) {
 
 }  // namespace
 
-std::optional<Refusal> refuse(const Caller& caller) {
-  if (!caller.only_reads)
-    return Refusal{405,
+std::optional<AccessError> check_access(const RequestInfo& request) {
+  if (!request.is_read_only)
+    return AccessError{405,
                    "method not allowed: the web UI is read-only and accepts only GET and HEAD"};
-  if (!is_loopback(caller.host)) {
-    return Refusal{
+  if (!is_loopback(request.host)) {
+    return AccessError{
         421, "invalid Host header: open the http://localhost:PORT/ URL that 'vxs web' printed"};
   }
-  const bool is_own_page =
-      caller.site.empty() || caller.site == "same-origin" || caller.site == "none";
-  const bool is_own_origin =
-      caller.origin.empty() || is_same_word(caller.origin, "http://" + std::string(caller.host));
-  if (!is_own_page || !is_own_origin) {
-    return Refusal{403, "cross-origin request denied: enter the URL in the address bar"};
+  const bool fetch_site_allowed =
+      request.site.empty() || request.site == "same-origin" || request.site == "none";
+  const bool origin_allowed =
+      request.origin.empty() || equals_ignore_case(request.origin, "http://" + std::string(request.host));
+  if (!fetch_site_allowed || !origin_allowed) {
+    return AccessError{403, "cross-origin request denied: enter the URL in the address bar"};
   }
   return std::nullopt;
 }
@@ -60,7 +60,7 @@ std::optional<Refusal> refuse(const Caller& caller) {
 bool has_token(std::string_view authorization, std::string_view token) {
   constexpr std::string_view kBearer = "Bearer ";
   return authorization.starts_with(kBearer) &&
-         is_same_secret(authorization.substr(kBearer.size()), token);
+         constant_time_equals(authorization.substr(kBearer.size()), token);
 }
 
 std::string make_token() {

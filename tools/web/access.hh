@@ -11,22 +11,22 @@ namespace vxs::web {
 
 /// The parts of an HTTP request that access control uses. A missing header is an empty string. The
 /// views must not outlive the request.
-struct Caller {
-  bool only_reads = false;  ///< The method is GET or HEAD.
+struct RequestInfo {
+  bool is_read_only = false;  ///< The method is GET or HEAD.
   std::string_view host;    ///< Host
   std::string_view site;    ///< Sec-Fetch-Site
   std::string_view origin;  ///< Origin
 };
 
-struct Refusal {
+struct AccessError {
   int status = 0;  ///< HTTP status code.
-  const char* text = "";
+  const char* message = "";
 };
 
 /// Applies the checks that every request must pass, and returns nullopt if the request is allowed.
 /// The method must be read-only, the Host header must be a loopback name (to prevent DNS
 /// rebinding), and the request must not be cross-origin.
-[[nodiscard]] std::optional<Refusal> refuse(const Caller& caller);
+[[nodiscard]] std::optional<AccessError> check_access(const RequestInfo& request);
 
 /// Whether an Authorization header contains the bearer token. The token is required for every
 /// request that returns data about the host.

@@ -11,7 +11,7 @@ namespace vxs::web {
 
 struct EventDeleter {
   void operator()(event_base* base) const noexcept { event_base_free(base); }
-  void operator()(event* each) const noexcept { event_free(each); }
+  void operator()(event* ev) const noexcept { event_free(ev); }
   void operator()(evbuffer* buffer) const noexcept { evbuffer_free(buffer); }
   void operator()(evhttp* server) const noexcept { evhttp_free(server); }
 };

@@ -13,30 +13,30 @@
 #include <optional>
 #include <string_view>
 
-#include "store/history_reader/whole_number.hh"
+#include "store/history_reader/parse_integer.hh"
 
 namespace vxs::web {
 namespace {
 
 using Result = tl::expected<Listener, std::string>;
 
-Result cannot_listen(const std::string& address) {
+Result listen_error(const std::string& address) {
   return tl::make_unexpected(
       fmt::format("cannot listen on {}: {}; use --listen to choose another address", address,
                   std::strerror(errno)));
 }
 
-Result listen_at_path(const std::string& path) {
-  sockaddr_un name{};
-  name.sun_family = AF_UNIX;
-  if (path.size() >= sizeof name.sun_path) {
+Result listen_on_path(const std::string& path) {
+  sockaddr_un addr{};
+  addr.sun_family = AF_UNIX;
+  if (path.size() >= sizeof addr.sun_path) {
     return tl::make_unexpected("cannot listen on " + path + ": the socket path is too long");
   }
-  path.copy(name.sun_path, path.size());
-  const auto* const address = reinterpret_cast<const sockaddr*>(&name);
+  path.copy(addr.sun_path, path.size());
+  const auto* const address = reinterpret_cast<const sockaddr*>(&addr);
   constexpr int kType = SOCK_STREAM | SOCK_CLOEXEC;
   const process::Descriptor probe(::socket(AF_UNIX, kType, 0));
-  if (::connect(probe.get(), address, sizeof name) == 0) {
+  if (::connect(probe.get(), address, sizeof addr) == 0) {
     return tl::make_unexpected("cannot listen on " + path +
                                ": another 'vxs web' is using this socket; use that server, or "
                                "choose another address with --listen");
@@ -44,44 +44,44 @@ Result listen_at_path(const std::string& path) {
   struct stat file {};
   if (::lstat(path.c_str(), &file) == 0 && S_ISSOCK(file.st_mode)) ::unlink(path.c_str());
   process::Descriptor socket(::socket(AF_UNIX, kType, 0));
-  const mode_t before = ::umask(0177);
-  const bool is_bound = ::bind(socket.get(), address, sizeof name) == 0;
+  const mode_t old_umask = ::umask(0177);
+  const bool is_bound = ::bind(socket.get(), address, sizeof addr) == 0;
   const int error = errno;
-  ::umask(before);
+  ::umask(old_umask);
   errno = error;
-  if (!is_bound || ::listen(socket.get(), SOMAXCONN) != 0) return cannot_listen(path);
+  if (!is_bound || ::listen(socket.get(), SOMAXCONN) != 0) return listen_error(path);
   return Listener{std::move(socket), path, 0};
 }
 
-Result listen_at_port(const std::string& address, std::uint16_t port) {
-  sockaddr_in name{};
-  name.sin_family = AF_INET;
-  name.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  name.sin_port = htons(port);
+Result listen_on_port(const std::string& address, std::uint16_t port) {
+  sockaddr_in addr{};
+  addr.sin_family = AF_INET;
+  addr.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  addr.sin_port = htons(port);
   process::Descriptor socket(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
-  const int yes = 1;
-  ::setsockopt(socket.get(), SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes);
+  const int enable = 1;
+  ::setsockopt(socket.get(), SOL_SOCKET, SO_REUSEADDR, &enable, sizeof enable);
   // Accepted connections inherit TCP_NODELAY. Without it, the end of each response waits 40 ms for
   // a delayed ACK.
-  ::setsockopt(socket.get(), IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
-  socklen_t size = sizeof name;
-  auto* const bytes = reinterpret_cast<sockaddr*>(&name);
-  if (::bind(socket.get(), bytes, size) != 0 || ::listen(socket.get(), SOMAXCONN) != 0 ||
-      ::getsockname(socket.get(), bytes, &size) != 0) {
-    return cannot_listen(address);
+  ::setsockopt(socket.get(), IPPROTO_TCP, TCP_NODELAY, &enable, sizeof enable);
+  socklen_t size = sizeof addr;
+  auto* const generic_addr = reinterpret_cast<sockaddr*>(&addr);
+  if (::bind(socket.get(), generic_addr, size) != 0 || ::listen(socket.get(), SOMAXCONN) != 0 ||
+      ::getsockname(socket.get(), generic_addr, &size) != 0) {
+    return listen_error(address);
   }
-  return Listener{std::move(socket), {}, ntohs(name.sin_port)};
+  return Listener{std::move(socket), {}, ntohs(addr.sin_port)};
 }
 
 }  // namespace
 
-Result listen_at(const std::string& address) {
-  if (address.starts_with('/')) return listen_at_path(address);
+Result listen_on(const std::string& address) {
+  if (address.starts_with('/')) return listen_on_path(address);
   for (const std::string_view host : {"127.0.0.1:", "localhost:"}) {
     if (!address.starts_with(host)) continue;
     const auto port =
-        store::reader::whole_number<std::uint16_t>(std::string_view(address).substr(host.size()));
-    if (port) return listen_at_port(address, *port);
+        store::reader::parse_integer<std::uint16_t>(std::string_view(address).substr(host.size()));
+    if (port) return listen_on_port(address, *port);
   }
   return tl::make_unexpected(
       fmt::format("invalid listen address '{}': expected PORT, 127.0.0.1:PORT or an absolute "

@@ -19,6 +19,6 @@ struct Listener {
 /// Listens on `address`, which is an absolute socket path, "127.0.0.1:PORT" or "localhost:PORT".
 /// Port 0 selects any free port. A stale socket left by a previous server is replaced. On failure,
 /// returns a message for the user.
-[[nodiscard]] tl::expected<Listener, std::string> listen_at(const std::string& address);
+[[nodiscard]] tl::expected<Listener, std::string> listen_on(const std::string& address);
 
 }  // namespace vxs::web

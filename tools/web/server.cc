@@ -12,22 +12,22 @@
 
 #include "tools/web/access.hh"
 #include "tools/web/assets.hh"
-#include "tools/web/question.hh"
+#include "tools/web/query.hh"
 
 namespace vxs::web {
 namespace {
 
 /// Limit on concurrent API requests, each of which runs a process. A browser makes up to six at a
 /// time.
-constexpr std::size_t kMostAnswers = 24;
+constexpr std::size_t kMaxConcurrentRequests = 24;
 /// A Xenstore path can be 3 KiB long, and percent-encoding can triple its length.
-constexpr ev_ssize_t kMostHeaders = 32 << 10;
-constexpr ev_ssize_t kMostBody = 4 << 10;  // No valid request has a body.
-constexpr std::string_view kApi = "/api/";
+constexpr ev_ssize_t kMaxHeaderBytes = 32 << 10;
+constexpr ev_ssize_t kMaxBodyBytes = 4 << 10;  // No valid request has a body.
+constexpr std::string_view kApiPrefix = "/api/";
 
 /// Guests control much of the displayed text. This policy ensures that even text injected into the
 /// page cannot run scripts or exfiltrate data.
-constexpr const char* kPolicy =
+constexpr const char* kContentSecurityPolicy =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
     "require-trusted-types-for 'script'; trusted-types 'none'";
@@ -36,7 +36,7 @@ void add_headers(evhttp_request* request, const char* type) {
   evkeyvalq* const headers = evhttp_request_get_output_headers(request);
   for (const auto& [name, value] : std::initializer_list<std::pair<const char*, const char*>>{
            {"Content-Type", type},
-           {"Content-Security-Policy", kPolicy},
+           {"Content-Security-Policy", kContentSecurityPolicy},
            {"X-Content-Type-Options", "nosniff"},
            {"Referrer-Policy", "no-referrer"},
            {"Cross-Origin-Resource-Policy", "same-origin"},
@@ -47,26 +47,26 @@ void add_headers(evhttp_request* request, const char* type) {
   }
 }
 
-const char* type_of(std::string_view name) {
+const char* content_type(std::string_view name) {
   if (name.ends_with(".js")) return "text/javascript; charset=utf-8";
   if (name.ends_with(".css")) return "text/css; charset=utf-8";
   if (name.ends_with(".svg")) return "image/svg+xml";
   return "text/html; charset=utf-8";
 }
 
-void reply(evhttp_request* request, int status, std::string_view body) {
+void send_response(evhttp_request* request, int status, std::string_view body) {
   const Buffer buffer(evbuffer_new());
   const bool is_head = evhttp_request_get_command(request) == EVHTTP_REQ_HEAD;
   if (!is_head) evbuffer_add(buffer.get(), body.data(), body.size());
   evhttp_send_reply(request, status, nullptr, buffer.get());
 }
 
-void refuse_with(evhttp_request* request, int status, const std::string& text) {
+void send_error(evhttp_request* request, int status, const std::string& message) {
   add_headers(request, "application/json");
   if (status == 405) {
     evhttp_add_header(evhttp_request_get_output_headers(request), "Allow", "GET, HEAD");
   }
-  reply(request, status, nlohmann::json{{"error", text}}.dump() + '\n');
+  send_response(request, status, nlohmann::json{{"error", message}}.dump() + '\n');
 }
 
 std::string_view header(evhttp_request* request, const char* name) {
@@ -74,38 +74,38 @@ std::string_view header(evhttp_request* request, const char* name) {
   return value == nullptr ? std::string_view() : value;
 }
 
-Caller caller_of(evhttp_request* request) {
+RequestInfo request_info(evhttp_request* request) {
   const evhttp_cmd_type method = evhttp_request_get_command(request);
-  return {.only_reads = method == EVHTTP_REQ_GET || method == EVHTTP_REQ_HEAD,
+  return {.is_read_only = method == EVHTTP_REQ_GET || method == EVHTTP_REQ_HEAD,
           .host = header(request, "Host"),
           .site = header(request, "Sec-Fetch-Site"),
           .origin = header(request, "Origin")};
 }
 
-Fields fields_of(evhttp_request* request) {
-  Fields fields;
+QueryParams parse_query_params(evhttp_request* request) {
+  QueryParams params;
   const char* const query = evhttp_uri_get_query(evhttp_request_get_evhttp_uri(request));
   evkeyvalq parsed{};
-  if (query == nullptr || evhttp_parse_query_str(query, &parsed) != 0) return fields;
-  for (const evkeyval* each = parsed.tqh_first; each != nullptr; each = each->next.tqe_next) {
-    fields.emplace_back(each->key, each->value);
+  if (query == nullptr || evhttp_parse_query_str(query, &parsed) != 0) return params;
+  for (const evkeyval* param = parsed.tqh_first; param != nullptr; param = param->next.tqe_next) {
+    params.emplace_back(param->key, param->value);
   }
   evhttp_clear_headers(&parsed);
-  return fields;
+  return params;
 }
 
 }  // namespace
 
-Server::Server(process::Descriptor listener, std::string token, std::vector<std::string> vxs)
-    : token_(std::move(token)), vxs_(std::move(vxs)), base_(event_base_new()) {
+Server::Server(process::Descriptor listener, std::string token, std::vector<std::string> base_args)
+    : token_(std::move(token)), base_args_(std::move(base_args)), base_(event_base_new()) {
   if (base_) http_.reset(evhttp_new(base_.get()));
   if (!http_)
     throw std::runtime_error("cannot start the web server: libevent initialisation failed");
-  evhttp_set_max_headers_size(http_.get(), kMostHeaders);
-  evhttp_set_max_body_size(http_.get(), kMostBody);
+  evhttp_set_max_headers_size(http_.get(), kMaxHeaderBytes);
+  evhttp_set_max_body_size(http_.get(), kMaxBodyBytes);
   evhttp_set_gencb(
       http_.get(),
-      [](evhttp_request* request, void* self) { static_cast<Server*>(self)->serve(request); },
+      [](evhttp_request* request, void* self) { static_cast<Server*>(self)->handle_request(request); },
       this);
   evutil_make_socket_nonblocking(listener.get());
   if (evhttp_accept_socket(http_.get(), listener.get()) != 0) {
@@ -128,45 +128,45 @@ void Server::run() {
   event_base_dispatch(base_.get());
 }
 
-void Server::serve(evhttp_request* request) {
-  if (const auto refusal = refuse(caller_of(request))) {
-    return refuse_with(request, refusal->status, refusal->text);
+void Server::handle_request(evhttp_request* request) {
+  if (const auto error = check_access(request_info(request))) {
+    return send_error(request, error->status, error->message);
   }
-  const char* const said = evhttp_uri_get_path(evhttp_request_get_evhttp_uri(request));
-  const std::string_view path = said == nullptr ? "" : said;
-  if (path.starts_with(kApi)) return answer(request, path.substr(kApi.size()));
+  const char* const raw_path = evhttp_uri_get_path(evhttp_request_get_evhttp_uri(request));
+  const std::string_view path = raw_path == nullptr ? "" : raw_path;
+  if (path.starts_with(kApiPrefix)) return handle_api_request(request, path.substr(kApiPrefix.size()));
   const std::string_view name =
       path == "/" ? "index.html" : path.substr(std::min<std::size_t>(1, path.size()));
   const auto found = std::ranges::find(assets(), name, &Asset::name);
-  if (found == assets().end()) return refuse_with(request, 404, "file not found");
-  add_headers(request, type_of(name));
-  reply(request, HTTP_OK, found->bytes);
+  if (found == assets().end()) return send_error(request, 404, "file not found");
+  add_headers(request, content_type(name));
+  send_response(request, HTTP_OK, found->bytes);
 }
 
-void Server::answer(evhttp_request* request, std::string_view command) {
+void Server::handle_api_request(evhttp_request* request, std::string_view command) {
   if (!has_token(header(request, "Authorization"), token_)) {
-    return refuse_with(request, 401,
+    return send_error(request, 401,
                        "missing or invalid token: open the URL that 'vxs web' printed");
   }
-  const auto words = words_of(command, fields_of(request));
-  if (!words)
-    return refuse_with(request, 400,
+  const auto args = query_to_args(command, parse_query_params(request));
+  if (!args)
+    return send_error(request, 400,
                        "unknown API endpoint or parameter: see 'web' in vxs-history(1)");
-  if (answers_.size() >= kMostAnswers) {
-    return refuse_with(request, 503, "too many concurrent requests: close some browser tabs");
+  if (responses_.size() >= kMaxConcurrentRequests) {
+    return send_error(request, 503, "too many concurrent requests: close some browser tabs");
   }
-  std::vector<std::string> line = vxs_;
-  line.insert(line.end(), words->begin(), words->end());
+  std::vector<std::string> command_line = base_args_;
+  command_line.insert(command_line.end(), args->begin(), args->end());
   if (evhttp_request_get_command(request) == EVHTTP_REQ_HEAD) {
     add_headers(request, "application/json");
-    return reply(request, HTTP_OK, "");
+    return send_response(request, HTTP_OK, "");
   }
   try {
-    answers_.try_emplace(request, base_.get(), request, std::move(line),
-                         [this, request] { answers_.erase(request); });
+    responses_.try_emplace(request, base_.get(), request, std::move(command_line),
+                         [this, request] { responses_.erase(request); });
     add_headers(request, "application/json");
   } catch (const std::system_error& error) {
-    refuse_with(request, 500, error.what());
+    send_error(request, 500, error.what());
   }
 }
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "daemon/host/process/descriptor.hh"
-#include "tools/web/answer.hh"
+#include "tools/web/command_response.hh"
 #include "tools/web/event_handles.hh"
 
 namespace vxs::web {
@@ -17,7 +17,7 @@ class Server {
   /// Takes ownership of the listening socket `listener`. API requests must present `token` (see
   /// access.hh). `base_args` is the start of each child's command line: the program name and the
   /// global options. Throws std::runtime_error if libevent cannot be set up.
-  Server(process::Descriptor listener, std::string token, std::vector<std::string> vxs);
+  Server(process::Descriptor listener, std::string token, std::vector<std::string> base_args);
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;
 
@@ -25,16 +25,16 @@ class Server {
   void run();
 
  private:
-  void serve(evhttp_request* request);
-  void answer(evhttp_request* request, std::string_view command);
+  void handle_request(evhttp_request* request);
+  void handle_api_request(evhttp_request* request, std::string_view command);
 
   std::string token_;
-  std::vector<std::string> vxs_;
+  std::vector<std::string> base_args_;
   EventBase base_;
   HttpServer http_;
   /// Requests in progress. Declared last, so that they are destroyed before the libevent objects
   /// that they use.
-  std::map<const evhttp_request*, Answer> answers_;
+  std::map<const evhttp_request*, CommandResponse> responses_;
 };
 
 }  // namespace vxs::web

@@ -4,22 +4,22 @@
 
 namespace vxs::config {
 
-std::vector<std::string> Config::redacted() const {
+std::vector<std::string> Config::redaction_rules() const {
   std::vector<std::string> globs = redact;
   if (redact_secrets) {
-    globs.insert(globs.end(), kSecrets.begin(), kSecrets.end());
+    globs.insert(globs.end(), kSecretPatterns.begin(), kSecretPatterns.end());
     globs.emplace_back(protocol::kCredentialsRule);
   }
   return globs;
 }
 
-bool Config::keep_after_reboot(bool xen_present) const noexcept {
-  switch (after_reboot) {
-    case AfterReboot::kEmpty:
+bool Config::restore_on_reboot(bool xen_present) const noexcept {
+  switch (on_reboot) {
+    case OnReboot::kReset:
       return false;
-    case AfterReboot::kKeep:
+    case OnReboot::kRestore:
       return true;
-    case AfterReboot::kAuto:
+    case OnReboot::kAuto:
       break;
   }
   return !xen_present;

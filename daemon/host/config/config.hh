@@ -17,19 +17,19 @@
 namespace vxs::config {
 
 /// What to do with the state from a previous boot (--on-reboot).
-enum class AfterReboot : std::uint8_t {
+enum class OnReboot : std::uint8_t {
   kAuto,   ///< kReset if Xen is present, otherwise kRestore (default)
-  kEmpty,  ///< start with an empty store; the old state remains only in the history
-  kKeep,   ///< continue with the old state
+  kReset,  ///< start with an empty store; the old state remains only in the history
+  kRestore,   ///< continue with the old state
 };
 
 /// Maximum number of patterns in Config::redact. Every change is matched against each pattern.
-inline constexpr std::size_t kMaxRedact = 100;
+inline constexpr std::size_t kMaxRedactPatterns = 100;
 
 /// Patterns for nodes in which toolstacks and guest tools store secrets: VNC passwords (libxl
 /// stores each one in the backend, in its own copy of the backend and under /vm) and the clipboard
 /// contents of guest desktops.
-inline constexpr std::array<std::string_view, 3> kSecrets{
+inline constexpr std::array<std::string_view, 3> kSecretPatterns{
     "/**/vncpasswd", "/local/domain/*/data/report_clipboard", "/local/domain/*/data/set_clipboard"};
 
 /// Whether to serve Xen guests (--xen).
@@ -52,8 +52,8 @@ struct Config {
   std::string config_text;
   /// Name and contents of the file that supplied the settings that require a restart. After a
   /// crash, this can be an earlier version of the file (see merge_after_crash()).
-  std::string start_file;
-  std::string start_text;
+  std::string startup_config_file;
+  std::string startup_config_text;
   /// Run directory: $XENSTORED_RUNDIR, then `run-dir` in the file, then /var/run/xenstored (A1).
   std::string run_dir;
   /// Listening socket: $XENSTORED_PATH, then `socket` in the file, then <run_dir>/socket (A1).
@@ -83,11 +83,11 @@ struct Config {
   /// -K: keep the nodes of destroyed domains.
   bool keep_orphans = false;
   /// Record changes in the Git history.
-  bool history = true;
+  bool history_enabled = true;
   /// Space that the history must leave free on its file system.
   store::KeepFree keep_free;
   /// Maximum size of the history, relative to its file system. 0 MiB means unlimited.
-  store::KeepFree history_size{.percent = 10, .mib = 8192};
+  store::KeepFree history_max_size{.percent = 10, .mib = 8192};
   /// Patterns (protocol/path_glob.hh) for paths whose values are not written to the history. At
   /// most kMaxRedactPatterns.
   std::vector<std::string> redact;
@@ -98,26 +98,26 @@ struct Config {
   std::uint64_t guest_bytes_per_day = std::uint64_t{100} << 20U;
   /// Which failures a write must be able to survive before it is acknowledged.
   store::Durability durability = store::Durability::kProcess;
-  AfterReboot after_reboot = AfterReboot::kAuto;
+  OnReboot on_reboot = OnReboot::kAuto;
   XenMode xen = XenMode::kAuto;
   /// Keep clients connected when the daemon crashes and is restarted. Always false with durability
   /// memory, because the state that they were using does not survive the crash.
-  bool keep_connections = true;
+  bool preserve_connections = true;
   /// Send socket clients a whole directory listing in one reply even if it exceeds 4,096 bytes.
-  bool long_directories = false;
+  bool large_directory_replies = false;
   /// Maximum total size of the journal segments. resolve() defaults it to a tenth of the host's
   /// memory, clamped to between 64 MiB and 256 MiB, and reduces that on a small file system.
-  std::uint64_t journal_budget_bytes = 256U << 20;
+  std::uint64_t journal_max_bytes = 256U << 20;
   /// The journal is replicated to other hosts (`journal` in [replication]), which calls for small
   /// segments. Always true with durability quorum.
-  bool journal_is_copied = false;
+  bool replicate_journal = false;
   /// -m: the domain in which the daemon runs.
   DomId store_domid = 0;
   /// -p: the privileged control domain.
   DomId control_domid = 0;
   /// -e: the remote event channel port of the store domain's own ring. If 0, the daemon queries the
   /// kernel.
-  std::uint32_t own_event = 0;
+  std::uint32_t event_port = 0;
   /// -w watch-event: how long a watch event stays queued for a guest that is not reading its ring.
   /// 0 means indefinitely.
   std::chrono::seconds watch_event_timeout{20};
@@ -130,18 +130,18 @@ struct Config {
   std::vector<std::string> warnings;
 
   /// Returns all redaction rules: `redact`, plus the built-in ones if `redact_secrets` is set.
-  [[nodiscard]] std::vector<std::string> redacted() const;
+  [[nodiscard]] std::vector<std::string> redaction_rules() const;
   /// Returns the path of the bare Git repository.
   [[nodiscard]] std::string history_dir() const { return state_dir + "/history.git"; }
   /// Returns `history_max_size` in bytes for a file system of the given size, or 0 if unlimited.
   /// The minimum is 64 MiB, which is about one day of history on a quiet host.
-  [[nodiscard]] std::uint64_t history_bytes(const store::Space& space) const noexcept {
-    const std::uint64_t bytes = history_size.bytes(space);
+  [[nodiscard]] std::uint64_t history_max_bytes(const store::DiskSpace& space) const noexcept {
+    const std::uint64_t bytes = history_max_size.bytes(space);
     return bytes == 0 ? 0 : std::max(bytes, std::uint64_t{64} << 20U);
   }
   /// Returns whether to restore the state of a previous boot. `xen_present`, the result of probing
   /// for the event channel device, resolves OnReboot::kAuto.
-  [[nodiscard]] bool keep_after_reboot(bool xen_present) const noexcept;
+  [[nodiscard]] bool restore_on_reboot(bool xen_present) const noexcept;
 };
 
 }  // namespace vxs::config

@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/host/config/words.hh"
+#include "daemon/host/config/values.hh"
 #include "daemon/host/version.hh"
 
 namespace vxs::config {
@@ -34,7 +34,7 @@ CLI::ValidationError invalid_value(const std::string& option, const std::string&
 
 /// Adds an option with one argument. `on_value` runs as soon as the option is parsed, so that later
 /// options override earlier ones as they do with getopt (-E 5 -Q nodes=7).
-void add_value(CLI::App& app, const char* names, const char* argument, const char* help,
+void add_value_option(CLI::App& app, const char* names, const char* argument, const char* help,
                OnValue on_value) {
   app.add_option_function<std::string>(names, std::move(on_value), help)
       ->type_name(argument)
@@ -43,12 +43,12 @@ void add_value(CLI::App& app, const char* names, const char* argument, const cha
 }
 
 template <typename T>
-void add_word(CLI::App& app, const std::string& name, const char* argument, const char* help,
-              std::optional<T> (*parse)(std::string_view) noexcept, std::string_view words,
+void add_enum_option(CLI::App& app, const std::string& name, const char* argument, const char* help,
+              std::optional<T> (*parse)(std::string_view) noexcept, std::string_view expected,
               T& target) {
-  add_value(app, name.c_str(), argument, help, [=, &target](const std::string& word) {
-    const auto value = parse(word);
-    if (!value) throw invalid_value(name, word, words);
+  add_value_option(app, name.c_str(), argument, help, [=, &target](const std::string& text) {
+    const auto value = parse(text);
+    if (!value) throw invalid_value(name, text, expected);
     target = *value;
   });
 }
@@ -83,18 +83,18 @@ std::string quota_names(bool soft) {
   return names;
 }
 
-void add_quota(CLI::App& app, const char* names, const std::string& help, Quota quota,
+void add_quota_option(CLI::App& app, const char* names, const std::string& help, Quota quota,
                Config& config) {
   const std::string with_default =
       help + " (default " + std::to_string(quota_info(quota).default_value) + ")";
-  add_value(app, names, "N", with_default.c_str(), [=, &config](const std::string& text) {
+  add_value_option(app, names, "N", with_default.c_str(), [=, &config](const std::string& text) {
     config.quotas[quota] = number_or_throw(names, text, kQuotaValueMax);
   });
 }
 
-void add_named_quota(CLI::App& app, const char* names, const std::string& help, bool soft,
+void add_named_quota_option(CLI::App& app, const char* names, const std::string& help, bool soft,
                      Config& config) {
-  add_value(app, names, "NAME=N", help.c_str(), [=, &config](const std::string& text) {
+  add_value_option(app, names, "NAME=N", help.c_str(), [=, &config](const std::string& text) {
     const auto [name, value] = assignment_or_throw(names, text, kQuotaValueMax);
     const auto quota = soft ? soft_quota_from_name(name) : quota_from_name(name);
     if (!quota || quota_info(*quota).soft != soft) {
@@ -105,8 +105,8 @@ void add_named_quota(CLI::App& app, const char* names, const std::string& help, 
   });
 }
 
-void add_files_and_form(CLI::App& app, std::optional<std::string>& config_file, Config& config) {
-  add_value(app, "-F,--pid-file", "FILE",
+void add_general_options(CLI::App& app, std::optional<std::string>& config_file, Config& config) {
+  add_value_option(app, "-F,--pid-file", "FILE",
             "Write the pid to FILE (the supervisor's pid if connections are preserved)",
             [&](const std::string& file) { config.pid_file = file; });
   app.add_flag_callback(
@@ -115,60 +115,60 @@ void add_files_and_form(CLI::App& app, std::optional<std::string>& config_file, 
   app.add_flag_callback(
       "-U,--live-update", [&] { config.live_update = true; },
       "Resume the state of the previous daemon (added by `xenstore-control live-update`)");
-  add_value(app, "--config", "FILE",
+  add_value_option(app, "--config", "FILE",
             "Read the configuration from FILE (default /etc/vxenstored/vxenstored.toml)",
             [&](const std::string& file) { config_file = file; });
   // This flag is handled by check_config().
   app.add_flag_callback(
       kCheckOption, [] {}, "Validate the command line and the configuration file, then exit");
-  add_word(app, "--log-level", "LEVEL",
+  add_enum_option(app, "--log-level", "LEVEL",
            "Set the log level: error, warning, info (default) or debug", &parse_log_level,
            kLogLevelNames, config.log_level);
-  add_value(app, "--state-dir", "DIR",
+  add_value_option(app, "--state-dir", "DIR",
             "Store persistent state in DIR (default $XENSTORED_RUNDIR/state if that variable is "
             "set, otherwise /var/lib/vxenstored)",
             [&](const std::string& dir) { config.state_dir = dir; });
-  add_value(app, "--journal-dir", "DIR",
+  add_value_option(app, "--journal-dir", "DIR",
             "Store the journal and checkpoints in DIR (default RUN-DIR/journal, or "
             "STATE-DIR/journal with --durability disk)",
             [&](const std::string& dir) { config.journal_dir = dir; });
-  add_word(app, "--durability", "POLICY",
+  add_enum_option(app, "--durability", "POLICY",
            "Choose which failures an acknowledged write survives: memory (none), process (daemon "
            "crash; default), disk (power loss; each write waits for a sync) or quorum (host loss; "
            "set by vxenstored-replicate)",
-           &durability_from_word, kDurabilityWords, config.durability);
-  add_word(
+           &parse_durability, kDurabilityNames, config.durability);
+  add_enum_option(
       app, "--on-reboot", "reset|restore",
       "Reset or restore the state of the previous boot (default reset with Xen, restore without)",
-      &after_reboot_from_word, kAfterRebootWords, config.after_reboot);
-  add_word(app, "--preserve-connections", "on|off",
+      &parse_on_reboot, kOnRebootNames, config.on_reboot);
+  add_enum_option(app, "--preserve-connections", "on|off",
            "Keep clients connected across a daemon crash (default on; always off with --durability "
            "memory)",
-           &on_off_from_word, kOnOffWords, config.keep_connections);
-  add_word(app, "--history", "on|off",
+           &parse_on_off, kOnOffNames, config.preserve_connections);
+  add_enum_option(app, "--history", "on|off",
            "Record changes in the Git history (default on); without it, the state cannot be "
            "restored if the journal is lost, for example on reboot",
-           &on_off_from_word, kOnOffWords, config.history);
-  add_word(app, "--large-directory-replies", "on|off",
+           &parse_on_off, kOnOffNames, config.history_enabled);
+  add_enum_option(app, "--large-directory-replies", "on|off",
            "Allow DIRECTORY replies larger than 4,096 bytes on the socket, as xapi clients require "
            "(default off)",
-           &on_off_from_word, kOnOffWords, config.long_directories);
-  add_word(app, "--xen", "auto|on|off",
+           &parse_on_off, kOnOffNames, config.large_directory_replies);
+  add_enum_option(app, "--xen", "auto|on|off",
            "Serve the Xen guests on this host (default auto: if Xen is detected)",
-           &xen_mode_from_word, kXenWords, config.xen);
-  const auto domid = [&app](const char* names, const char* help, DomId& setting) {
-    add_value(app, names, "DOMID", help, [=, &setting](const std::string& text) {
+           &parse_xen_mode, kXenModeNames, config.xen);
+  const auto add_domid_option = [&app](const char* names, const char* help, DomId& setting) {
+    add_value_option(app, names, "DOMID", help, [=, &setting](const std::string& text) {
       setting = static_cast<DomId>(number_or_throw(names, text, kDomIdFirstReserved - 1));
     });
   };
-  domid("-m,--master-domid", "Set the domain that the daemon runs in (default 0)",
+  add_domid_option("-m,--master-domid", "Set the domain that the daemon runs in (default 0)",
         config.store_domid);
-  domid("-p,--priv-domid", "Set the privileged control domain (default 0)", config.control_domid);
-  add_value(
+  add_domid_option("-p,--priv-domid", "Set the privileged control domain (default 0)", config.control_domid);
+  add_value_option(
       app, "-e,--event", "PORT",
       "Set the event channel for the ring of the daemon's own domain (default: query the kernel)",
       [&](const std::string& text) {
-        config.own_event = number_or_throw("-e,--event", text, ~std::uint32_t{0});
+        config.event_port = number_or_throw("-e,--event", text, ~std::uint32_t{0});
       });
   app.add_flag_callback(
       "-K,--keep-orphans", [&] { config.keep_orphans = true; },
@@ -176,12 +176,12 @@ void add_files_and_form(CLI::App& app, std::optional<std::string>& config_file, 
       "without limit");
 }
 
-void add_tracing(CLI::App& app, Config& config) {
-  add_value(app, "-T,--trace-file", "FILE",
+void add_trace_options(CLI::App& app, Config& config) {
+  add_value_option(app, "-T,--trace-file", "FILE",
             "Append a trace of all requests and replies to FILE (in Wireshark format if FILE ends "
             "in .pcapng)",
             [&](const std::string& file) { config.trace_file = file; });
-  add_value(app, "--trace-control", "+SWITCH|-SWITCH",
+  add_value_option(app, "--trace-control", "+SWITCH|-SWITCH",
             "Enable or disable a trace category: io, obj (both on by default), wrl, acc or tdb "
             "(repeatable)",
             [&](const std::string& text) {
@@ -192,27 +192,27 @@ void add_tracing(CLI::App& app, Config& config) {
             });
 }
 
-void add_quotas(CLI::App& app, Config& config) {
-  add_quota(app, "-E,--entry-nb", "Limit the nodes per domain", Quota::kNodes, config);
-  add_quota(app, "-S,--entry-size", "Limit the node size in bytes", Quota::kNodeSize, config);
-  add_quota(app, "-W,--watch-nb", "Limit the watches per domain", Quota::kWatches, config);
-  add_quota(app, "-t,--transaction", "Limit the open transactions per domain", Quota::kTransactions,
+void add_quota_options(CLI::App& app, Config& config) {
+  add_quota_option(app, "-E,--entry-nb", "Limit the nodes per domain", Quota::kNodes, config);
+  add_quota_option(app, "-S,--entry-size", "Limit the node size in bytes", Quota::kNodeSize, config);
+  add_quota_option(app, "-W,--watch-nb", "Limit the watches per domain", Quota::kWatches, config);
+  add_quota_option(app, "-t,--transaction", "Limit the open transactions per domain", Quota::kTransactions,
             config);
-  add_quota(app, "-A,--perm-nb", "Limit the permission entries per node", Quota::kNodePermissions,
+  add_quota_option(app, "-A,--perm-nb", "Limit the permission entries per node", Quota::kNodePermissions,
             config);
-  add_quota(app, "-M,--path-max", "Limit the length of a relative path, up to 2048 bytes",
+  add_quota_option(app, "-M,--path-max", "Limit the length of a relative path, up to 2048 bytes",
             Quota::kPathMax, config);
-  add_named_quota(app, "-Q,--quota",
+  add_named_quota_option(app, "-Q,--quota",
                   "Set a quota (0: unlimited; repeatable): " + quota_names(false), false, config);
-  add_named_quota(app, "-q,--quota-soft",
+  add_named_quota_option(app, "-q,--quota-soft",
                   "Set a soft quota, which only logs a warning: " + quota_names(true), true,
                   config);
-  add_value(
+  add_value_option(
       app, "-w,--timeout", "NAME=SECONDS",
       "Set a timeout: watch-event (drop unread watch events of a guest that has stopped reading; "
       "default 20, 0: never) or update (start-up of the new binary in a live update; default 10)",
       [&](const std::string& text) {
-        const auto [name, value] = assignment_or_throw("-w,--timeout", text, kSecondsMax);
+        const auto [name, value] = assignment_or_throw("-w,--timeout", text, kMaxTimeoutSeconds);
         if (name == "watch-event") {
           config.watch_event_timeout = std::chrono::seconds(value);
         } else if (name == "update") {
@@ -225,7 +225,7 @@ void add_quotas(CLI::App& app, Config& config) {
 }
 
 /// Accepts options that C xenstored has removed but that site configurations still pass (I2).
-void add_removed(CLI::App& app, std::vector<std::string>& warnings) {
+void add_obsolete_options(CLI::App& app, std::vector<std::string>& warnings) {
   const auto warn = [&warnings](const std::string& names) {
     warnings.push_back("option " + names + " is obsolete and ignored");
   };
@@ -245,22 +245,22 @@ void add_removed(CLI::App& app, std::vector<std::string>& warnings) {
 
 std::string working_directory() {
   std::error_code error;
-  const std::filesystem::path here = std::filesystem::current_path(error);
-  return error ? "/" : here.string();
+  const std::filesystem::path path = std::filesystem::current_path(error);
+  return error ? "/" : path.string();
 }
 
-std::optional<std::string> variable(const char* name) {
+std::optional<std::string> get_env(const char* name) {
   const char* value = std::getenv(name);
   return value ? std::optional<std::string>(value) : std::nullopt;
 }
 
-std::uint64_t disk_bytes(const std::string& directory) {
+std::uint64_t file_system_size(const std::string& directory) {
   std::error_code error;
-  std::filesystem::path there = directory;
-  while (!std::filesystem::exists(there, error) && there != there.parent_path()) {
-    there = there.parent_path();
+  std::filesystem::path existing = directory;
+  while (!std::filesystem::exists(existing, error) && existing != existing.parent_path()) {
+    existing = existing.parent_path();
   }
-  const auto space = std::filesystem::space(there, error);
+  const auto space = std::filesystem::space(existing, error);
   return error ? 0 : space.capacity;
 }
 
@@ -278,27 +278,27 @@ class CommandLine {
     app_.footer("See vxenstored(8) and vxenstored.toml(5) for details.");
     app_.set_version_flag("--version", std::string(kProgram) + " " + std::string(daemon::kVersion),
                           "Print the version and exit");
-    add_files_and_form(app_, config_file_, config_);
-    add_tracing(app_, config_);
-    add_quotas(app_, config_);
-    add_removed(app_, config_.warnings);
+    add_general_options(app_, config_file_, config_);
+    add_trace_options(app_, config_);
+    add_quota_options(app_, config_);
+    add_obsolete_options(app_, config_.warnings);
   }
 
-  tl::expected<void, EarlyExit> read() {
+  tl::expected<void, EarlyExit> parse() {
     try {
       app_.parse(argc_, argv_);
     } catch (const CLI::CallForHelp&) {
       // oxenstored probes a live update candidate by running it with its own options plus --help,
       // and executes it if that succeeds. Reject invalid options even with --help, or this binary
       // could be executed without being able to load oxenstored's state.
-      const auto asks_for_help = [](std::string_view word) {
-        return word == "-H" || word == "--help";
+      const auto is_help_flag = [](std::string_view argument) {
+        return argument == "-H" || argument == "--help";
       };
-      std::vector<const char*> others;
-      std::remove_copy_if(argv_, argv_ + argc_, std::back_inserter(others), asks_for_help);
-      if (others.size() < static_cast<std::size_t>(argc_)) {
-        const auto read = CommandLine(static_cast<int>(others.size()), others.data()).read();
-        if (!read && read.error().exit_code != 0) return read;
+      std::vector<const char*> other_arguments;
+      std::remove_copy_if(argv_, argv_ + argc_, std::back_inserter(other_arguments), is_help_flag);
+      if (other_arguments.size() < static_cast<std::size_t>(argc_)) {
+        const auto result = CommandLine(static_cast<int>(other_arguments.size()), other_arguments.data()).parse();
+        if (!result && result.error().exit_code != 0) return result;
       }
       return tl::make_unexpected(EarlyExit{app_.help(), 0});
     } catch (const CLI::CallForVersion& version) {
@@ -310,15 +310,15 @@ class CommandLine {
   }
 
   /// Builds the Config. A non-empty `file` overrides --config. REQUIRES: parse() has succeeded.
-  tl::expected<Config, ConfigError> configure(const Environment& environment,
+  tl::expected<Config, ConfigError> build_config(const Environment& environment,
                                               const std::string& file = {}) {
     assert(app_.parsed());
-    const auto say = [this](Config& config) {
+    const auto apply_options = [this](Config& config) {
       config_ = std::move(config);
       app_.parse(argc_, argv_);
       config = std::move(config_);
     };
-    return resolve(say, file.empty() ? config_file_ : file, environment);
+    return resolve(apply_options, file.empty() ? config_file_ : file, environment);
   }
 
  private:
@@ -336,10 +336,10 @@ class CommandLine {
 
 Environment process_environment() {
   Environment environment;
-  environment.xenstored_path = variable("XENSTORED_PATH");
-  environment.xenstored_rundir = variable("XENSTORED_RUNDIR");
-  environment.working_directory = variable(kDirectoryVariable).value_or(working_directory());
-  environment.disk_bytes = disk_bytes;
+  environment.xenstored_path = get_env("XENSTORED_PATH");
+  environment.xenstored_rundir = get_env("XENSTORED_RUNDIR");
+  environment.working_directory = get_env(kWorkingDirectoryVariable).value_or(working_directory());
+  environment.disk_bytes = file_system_size;
   const long pages = ::sysconf(_SC_PHYS_PAGES);
   const long page_bytes = ::sysconf(_SC_PAGESIZE);
   if (pages > 0 && page_bytes > 0) {
@@ -351,9 +351,9 @@ Environment process_environment() {
 
 tl::expected<Config, EarlyExit> parse_config(int argc, const char* const* argv,
                                              const Environment& environment) {
-  CommandLine line(argc, argv);
-  if (auto read = line.read(); !read) return tl::make_unexpected(read.error());
-  auto config = line.configure(environment);
+  CommandLine command_line(argc, argv);
+  if (auto result = command_line.parse(); !result) return tl::make_unexpected(result.error());
+  auto config = command_line.build_config(environment);
   if (!config) return tl::make_unexpected(usage_error(config.error().text));
   return *std::move(config);
 }
@@ -361,7 +361,7 @@ tl::expected<Config, EarlyExit> parse_config(int argc, const char* const* argv,
 std::optional<EarlyExit> check_config(int argc, const char* const* argv,
                                       const Environment& environment) {
   // Search for the flag directly, because the command line may be too invalid to parse.
-  const auto is_check = [](std::string_view word) { return word.starts_with(kCheckOption); };
+  const auto is_check = [](std::string_view argument) { return argument.starts_with(kCheckOption); };
   if (std::none_of(argv, argv + argc, is_check)) return std::nullopt;
   const auto config = parse_config(argc, argv, environment);
   if (!config) return config.error();
@@ -373,18 +373,18 @@ std::optional<EarlyExit> check_config(int argc, const char* const* argv,
   return EarlyExit{text, 0};
 }
 
-tl::expected<Config, ConfigError> parse_config_again(int argc, const char* const* argv,
+tl::expected<Config, ConfigError> reparse_config(int argc, const char* const* argv,
                                                      const Environment& environment,
                                                      const std::string& config_file) {
-  CommandLine line(argc, argv);
-  if (auto read = line.read(); !read) {
-    return tl::make_unexpected(ConfigError{std::move(read.error().text)});
+  CommandLine command_line(argc, argv);
+  if (auto result = command_line.parse(); !result) {
+    return tl::make_unexpected(ConfigError{std::move(result.error().text)});
   }
   std::error_code ignored;
   if (!environment.config_text && std::filesystem::is_fifo(config_file, ignored)) {
     return tl::make_unexpected(ConfigError{"cannot reload " + config_file + ": it is a pipe"});
   }
-  return line.configure(environment, config_file);
+  return command_line.build_config(environment, config_file);
 }
 
 }  // namespace vxs::config

@@ -21,7 +21,7 @@ struct EarlyExit {
 
 /// Environment variable that holds the original working directory, so that a daemon restarted from
 /// another directory resolves relative paths on its command line in the same way.
-inline constexpr const char* kDirectoryVariable = "VXENSTORED_WORKING_DIRECTORY";
+inline constexpr const char* kWorkingDirectoryVariable = "VXENSTORED_WORKING_DIRECTORY";
 
 /// Reads this process's environment variables and working directory, and the host's memory size.
 [[nodiscard]] Environment process_environment();
@@ -41,7 +41,7 @@ inline constexpr const char* kDirectoryVariable = "VXENSTORED_WORKING_DIRECTORY"
 /// was read before (Config::config_file), and it must still exist. If it is empty, the default file
 /// is read if that exists now. The command line was already validated, so only the errors of
 /// resolve() are expected.
-[[nodiscard]] tl::expected<Config, ConfigError> parse_config_again(int argc,
+[[nodiscard]] tl::expected<Config, ConfigError> reparse_config(int argc,
                                                                    const char* const* argv,
                                                                    const Environment& environment,
                                                                    const std::string& config_file);

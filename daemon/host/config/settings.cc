@@ -12,10 +12,10 @@
 namespace vxs::config {
 namespace {
 
-constexpr std::uint64_t kJournalBudgetMax = 256ULL << 20;
-constexpr std::uint64_t kJournalBudgetMin = 64ULL << 20;
+constexpr std::uint64_t kDefaultJournalSizeMax = 256ULL << 20;
+constexpr std::uint64_t kDefaultJournalSizeMin = 64ULL << 20;
 /// Lower bound of the default, however small the file system is.
-constexpr std::uint64_t kJournalBudgetLeast = 4ULL << 20;
+constexpr std::uint64_t kSmallDiskJournalSizeMin = 4ULL << 20;
 // C xenstored caps -M at the protocol limit, so "unlimited" also means this value.
 constexpr std::uint32_t kPathLimit = 2048;
 
@@ -31,43 +31,43 @@ void make_absolute(Config& config, const std::string& base) {
   }
 }
 
-void fill_in_locations(const Environment& environment, Config& config) {
-  const auto unless_said = [](std::string& path, const std::string& fallback) {
+void set_default_paths(const Environment& environment, Config& config) {
+  const auto set_if_empty = [](std::string& path, const std::string& fallback) {
     if (path.empty()) path = fallback;
   };
-  unless_said(config.run_dir, "/var/run/xenstored");
-  unless_said(config.socket_path, config.run_dir + "/socket");
+  set_if_empty(config.run_dir, "/var/run/xenstored");
+  set_if_empty(config.socket_path, config.run_dir + "/socket");
   const std::string rundir = environment.xenstored_rundir.value_or("");
-  unless_said(config.state_dir, rundir.empty()
+  set_if_empty(config.state_dir, rundir.empty()
                                     ? "/var/lib/vxenstored"
                                     : absolute(rundir, environment.working_directory) + "/state");
   const bool on_disk = config.durability == store::Durability::kDisk;
-  unless_said(config.journal_dir, (on_disk ? config.state_dir : config.run_dir) + "/journal");
-  unless_said(config.log_dir, "/var/lib/xen/xenstore");
+  set_if_empty(config.journal_dir, (on_disk ? config.state_dir : config.run_dir) + "/journal");
+  set_if_empty(config.log_dir, "/var/lib/xen/xenstore");
   // Unlike the other paths, a relative trace file is resolved against the log directory (I12).
   if (!config.trace_file.empty()) config.trace_file = absolute(config.trace_file, config.log_dir);
 }
 
-std::uint64_t default_journal_budget(const Environment& environment, const std::string& journal) {
-  std::uint64_t budget = kJournalBudgetMax;
+std::uint64_t default_journal_max_bytes(const Environment& environment, const std::string& journal_dir) {
+  std::uint64_t max_bytes = kDefaultJournalSizeMax;
   if (environment.memory_bytes != 0) {
-    budget = std::clamp(environment.memory_bytes / 10, kJournalBudgetMin, kJournalBudgetMax);
+    max_bytes = std::clamp(environment.memory_bytes / 10, kDefaultJournalSizeMin, kDefaultJournalSizeMax);
   }
   // /run is typically also a tenth of memory and is shared with other services, so use at most a
   // quarter of the file system.
-  const std::uint64_t disk = environment.disk_bytes(journal);
-  return disk == 0 ? budget : std::clamp(disk / 4, kJournalBudgetLeast, budget);
+  const std::uint64_t disk = environment.disk_bytes(journal_dir);
+  return disk == 0 ? max_bytes : std::clamp(disk / 4, kSmallDiskJournalSizeMin, max_bytes);
 }
 
 /// Validates and adjusts the settings for durability quorum. An HA store has no guests, and its
 /// state is independent of this host, so a reboot must not reset it.
-tl::expected<void, ConfigError> fit_to_quorum(Config& config) {
+tl::expected<void, ConfigError> apply_quorum_constraints(Config& config) {
   if (config.xen == XenMode::kOn) {
     return tl::make_unexpected(
         ConfigError{"cannot combine durability 'quorum' with xen 'on': an HA store cannot serve "
                     "guests, because their rings cannot wait for other hosts"});
   }
-  if (config.after_reboot == AfterReboot::kEmpty) {
+  if (config.on_reboot == OnReboot::kReset) {
     return tl::make_unexpected(
         ConfigError{"cannot combine durability 'quorum' with on-reboot 'reset': the state of an HA "
                     "store outlives any single host"});
@@ -78,38 +78,38 @@ tl::expected<void, ConfigError> fit_to_quorum(Config& config) {
                     "previous daemon is not replicated"});
   }
   config.xen = XenMode::kOff;
-  config.after_reboot = AfterReboot::kKeep;
-  config.journal_is_copied = true;
+  config.on_reboot = OnReboot::kRestore;
+  config.replicate_journal = true;
   return {};
 }
 
 }  // namespace
 
-Config after_crash(Config now, const Config& started) {
-  now.run_dir = started.run_dir;
-  now.socket_path = started.socket_path;
-  now.pid_file = started.pid_file;
-  now.state_dir = started.state_dir;
-  now.journal_dir = started.journal_dir;
-  now.durability = started.durability;
-  now.after_reboot = started.after_reboot;
-  now.keep_connections = started.keep_connections;
-  now.xen = started.xen;
-  now.journal_is_copied = started.journal_is_copied;
-  now.history = started.history;
-  now.history_size = started.history_size;
-  now.guest_burst_bytes = started.guest_burst_bytes;
-  now.guest_bytes_per_day = started.guest_bytes_per_day;
-  now.start_file = started.start_file;
-  now.start_text = started.start_text;
-  return now;
+Config merge_after_crash(Config current, const Config& startup) {
+  current.run_dir = startup.run_dir;
+  current.socket_path = startup.socket_path;
+  current.pid_file = startup.pid_file;
+  current.state_dir = startup.state_dir;
+  current.journal_dir = startup.journal_dir;
+  current.durability = startup.durability;
+  current.on_reboot = startup.on_reboot;
+  current.preserve_connections = startup.preserve_connections;
+  current.xen = startup.xen;
+  current.replicate_journal = startup.replicate_journal;
+  current.history_enabled = startup.history_enabled;
+  current.history_max_size = startup.history_max_size;
+  current.guest_burst_bytes = startup.guest_burst_bytes;
+  current.guest_bytes_per_day = startup.guest_bytes_per_day;
+  current.startup_config_file = startup.startup_config_file;
+  current.startup_config_text = startup.startup_config_text;
+  return current;
 }
 
 tl::expected<Config, ConfigError> resolve(const Options& options,
                                           const std::optional<std::string>& config_file,
                                           const Environment& environment) {
   Config config;
-  config.journal_budget_bytes = 0;  // 0 means not set; the default is computed below
+  config.journal_max_bytes = 0;  // 0 means not set; the default is computed below
   std::error_code ignored;
   if (config_file) {
     config.config_file = absolute(*config_file, environment.working_directory);
@@ -123,25 +123,25 @@ tl::expected<Config, ConfigError> resolve(const Options& options,
       return tl::make_unexpected(
           ConfigError{"cannot read " + config.config_file + ": " + std::strerror(text.error())});
     }
-    const auto read = parse_text(config.config_file, *text, config);
-    if (!read) return tl::make_unexpected(read.error());
+    const auto parsed = parse_text(config.config_file, *text, config);
+    if (!parsed) return tl::make_unexpected(parsed.error());
     config.config_text = *std::move(text);
-    config.start_file = config.config_file;
-    config.start_text = config.config_text;
+    config.startup_config_file = config.config_file;
+    config.startup_config_text = config.config_text;
   }
   make_absolute(config, "/");
-  const auto say = [](const std::optional<std::string>& variable, std::string& path) {
+  const auto override_from_env = [](const std::optional<std::string>& variable, std::string& path) {
     if (variable && !variable->empty()) path = *variable;
   };
-  say(environment.xenstored_rundir, config.run_dir);
-  say(environment.xenstored_path, config.socket_path);
+  override_from_env(environment.xenstored_rundir, config.run_dir);
+  override_from_env(environment.xenstored_path, config.socket_path);
   if (options) options(config);
   make_absolute(config, environment.working_directory);
 
-  fill_in_locations(environment, config);
-  if (config.durability == store::Durability::kMemory) config.keep_connections = false;
-  if (config.journal_budget_bytes == 0) {
-    config.journal_budget_bytes = default_journal_budget(environment, config.journal_dir);
+  set_default_paths(environment, config);
+  if (config.durability == store::Durability::kMemory) config.preserve_connections = false;
+  if (config.journal_max_bytes == 0) {
+    config.journal_max_bytes = default_journal_max_bytes(environment, config.journal_dir);
   }
   std::uint32_t& path = config.quotas[Quota::kPathMax];
   path = path == 0 ? kPathLimit : std::min(path, kPathLimit);
@@ -150,7 +150,7 @@ tl::expected<Config, ConfigError> resolve(const Options& options,
                                            config.state_dir + "; they must differ"});
   }
   if (config.durability == store::Durability::kQuorum) {
-    if (auto fits = fit_to_quorum(config); !fits) return tl::make_unexpected(fits.error());
+    if (auto result = apply_quorum_constraints(config); !result) return tl::make_unexpected(result.error());
   }
   return config;
 }

@@ -15,7 +15,7 @@
 namespace vxs::config {
 
 /// The maximum value of a timeout, in seconds.
-inline constexpr std::uint32_t kSecondsMax = 1'000'000;
+inline constexpr std::uint32_t kMaxTimeoutSeconds = 1'000'000;
 
 /// The properties of the process and host that affect the configuration. Tests supply their own
 /// values; process_environment() (options.hh) returns the real ones.
@@ -46,7 +46,7 @@ struct ConfigError {
 
 /// Returns the configuration for a daemon that is restarted after a crash: `current`, except that
 /// the settings that require a clean restart are taken from `startup`.
-[[nodiscard]] Config after_crash(Config now, const Config& started);
+[[nodiscard]] Config merge_after_crash(Config current, const Config& startup);
 
 /// Applies command-line options to a Config; may be empty. Relative paths are resolved against the
 /// working directory.

@@ -16,38 +16,38 @@ constexpr std::uint16_t kInterfaceName = 2;
 constexpr std::uint16_t kPacketFlags = 2;
 
 /// The type and length fields precede the block body, and the length is repeated after it.
-constexpr std::size_t kAroundContent = 12;
+constexpr std::size_t kBlockOverhead = 12;
 
 /// Appends an integer in host byte order, which readers detect from the section's byte-order magic.
 template <typename Number>
-void add(std::string& out, Number value) {
+void append_integer(std::string& out, Number value) {
   static_assert(std::is_integral_v<Number>);
   out.append(reinterpret_cast<const char*>(&value), sizeof value);
 }
 
 void pad(std::string& out) { out.resize((out.size() + 3) / 4 * 4); }
 
-void add_option(std::string& out, std::uint16_t code, std::string_view value) {
-  add(out, code);
-  add(out, static_cast<std::uint16_t>(value.size()));
+void append_option(std::string& out, std::uint16_t code, std::string_view value) {
+  append_integer(out, code);
+  append_integer(out, static_cast<std::uint16_t>(value.size()));
   out += value;
   pad(out);
 }
 
 std::string block(std::uint32_t type, std::string_view content) {
-  const auto length = static_cast<std::uint32_t>(content.size() + kAroundContent);
+  const auto length = static_cast<std::uint32_t>(content.size() + kBlockOverhead);
   std::string out;
   out.reserve(length);
-  add(out, type);
-  add(out, length);
+  append_integer(out, type);
+  append_integer(out, length);
   out += content;
-  add(out, length);
+  append_integer(out, length);
   return out;
 }
 
-std::uint32_t number_at(std::string_view bytes, std::size_t at) noexcept {
+std::uint32_t read_u32(std::string_view bytes, std::size_t offset) noexcept {
   std::uint32_t value = 0;
-  std::memcpy(&value, bytes.data() + at, sizeof value);
+  std::memcpy(&value, bytes.data() + offset, sizeof value);
   return value;
 }
 
@@ -55,20 +55,20 @@ std::uint32_t number_at(std::string_view bytes, std::size_t at) noexcept {
 
 std::string section_block() {
   std::string content;
-  add(content, std::uint32_t{0x1A2B3C4D});  // byte-order magic
-  add(content, std::uint16_t{1});           // version 1.0
-  add(content, std::uint16_t{0});
-  add(content, std::int64_t{-1});  // section length: unspecified
+  append_integer(content, std::uint32_t{0x1A2B3C4D});  // byte-order magic
+  append_integer(content, std::uint16_t{1});           // version 1.0
+  append_integer(content, std::uint16_t{0});
+  append_integer(content, std::int64_t{-1});  // section length: unspecified
   return block(kSection, content);
 }
 
 std::string interface_block(std::string_view name) {
   std::string content;
-  add(content, kXenstoreLink);
-  add(content, std::uint16_t{0});
-  add(content, static_cast<std::uint32_t>(kLongestPacket));
-  add_option(content, kInterfaceName, name);
-  add_option(content, kEndOfOptions, {});
+  append_integer(content, kXenstoreLinkType);
+  append_integer(content, std::uint16_t{0});
+  append_integer(content, static_cast<std::uint32_t>(kMaxPacketBytes));
+  append_option(content, kInterfaceName, name);
+  append_option(content, kEndOfOptions, {});
   return block(kInterface, content);
 }
 
@@ -78,33 +78,33 @@ std::string packet_block(const Packet& packet) {
   bytes.append(packet.client).push_back('\0');
   const auto header = protocol::encode_header(packet.header);
   bytes.append(header.data(), header.size()).append(packet.payload);
-  const std::size_t whole = bytes.size();
-  bytes.resize(std::min(whole, kLongestPacket));
+  const std::size_t original_size = bytes.size();
+  bytes.resize(std::min(original_size, kMaxPacketBytes));
 
   const auto time = static_cast<std::uint64_t>(packet.time_us);
   std::string content;
   content.reserve(bytes.size() + 64);
-  add(content, packet.interface);
-  add(content, static_cast<std::uint32_t>(time >> 32U));
-  add(content, static_cast<std::uint32_t>(time));
-  add(content, static_cast<std::uint32_t>(bytes.size()));
-  add(content, static_cast<std::uint32_t>(whole));
+  append_integer(content, packet.interface);
+  append_integer(content, static_cast<std::uint32_t>(time >> 32U));
+  append_integer(content, static_cast<std::uint32_t>(time));
+  append_integer(content, static_cast<std::uint32_t>(bytes.size()));
+  append_integer(content, static_cast<std::uint32_t>(original_size));
   content += bytes;
   pad(content);
   std::string flags;
-  add(flags, std::uint32_t{packet.inbound ? 1U : 2U});
-  add_option(content, kPacketFlags, flags);
-  add_option(content, kEndOfOptions, {});
+  append_integer(flags, std::uint32_t{packet.inbound ? 1U : 2U});
+  append_option(content, kPacketFlags, flags);
+  append_option(content, kEndOfOptions, {});
   return block(kPacket, content);
 }
 
-bool ends_with_block(std::string_view end) noexcept {
-  if (end.size() < kAroundContent) return false;
-  const std::size_t length = number_at(end, end.size() - 4);
-  if (length < kAroundContent || length > end.size()) return false;
-  const std::size_t begin = end.size() - length;
-  const std::uint32_t type = number_at(end, begin);
-  return number_at(end, begin + 4) == length &&
+bool ends_with_block(std::string_view tail) noexcept {
+  if (tail.size() < kBlockOverhead) return false;
+  const std::size_t length = read_u32(tail, tail.size() - 4);
+  if (length < kBlockOverhead || length > tail.size()) return false;
+  const std::size_t begin = tail.size() - length;
+  const std::uint32_t type = read_u32(tail, begin);
+  return read_u32(tail, begin + 4) == length &&
          (type == kSection || type == kInterface || type == kPacket);
 }
 

@@ -15,13 +15,13 @@ namespace vxs::logging {
 /// A packet consists of the client name, a NUL, and a Xenstore message including its header. The
 /// name is repeated in every packet because a dissector does not always have access to the
 /// interface. The dissector is tools/wireshark/xenstore.lua.
-inline constexpr std::uint16_t kXenstoreLink = 159;
+inline constexpr std::uint16_t kXenstoreLinkType = 159;
 
 /// Wireshark rejects a file that contains a longer packet. Only large directory replies exceed this
 /// size, and they are truncated.
-inline constexpr std::size_t kLongestPacket = 262'144;
+inline constexpr std::size_t kMaxPacketBytes = 262'144;
 /// Upper bound on the size of any block, in bytes.
-inline constexpr std::size_t kLongestBlock = kLongestPacket + 64;
+inline constexpr std::size_t kMaxBlockBytes = kMaxPacketBytes + 64;
 
 /// Returns a Section Header Block. It starts a file, or a new section with its own set of
 /// interfaces.
@@ -45,6 +45,6 @@ struct Packet {
 /// Returns true if a file ends with a complete block. `tail` holds the last kMaxBlockBytes bytes of
 /// the file, or the whole file if it is shorter. Readers cannot parse anything that follows a
 /// partial block.
-[[nodiscard]] bool ends_with_block(std::string_view end) noexcept;
+[[nodiscard]] bool ends_with_block(std::string_view tail) noexcept;
 
 }  // namespace vxs::logging

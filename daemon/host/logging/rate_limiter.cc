@@ -11,31 +11,31 @@ RateLimiter::RateLimiter() : RateLimiter(Options{}) {}
 RateLimiter::RateLimiter(const Options& options) : options_(options) {}
 
 std::optional<std::uint64_t> RateLimiter::admit(std::uint64_t key, Clock::time_point now) {
-  Budget& budget = budget_of(key, now);
+  Budget& budget = budget_for(key, now);
   if (budget.written == 0 || now - budget.window_start >= options_.interval) {
     budget.window_start = now;
     budget.written = 0;
   }
   if (budget.written >= options_.burst) {
-    ++budget.swallowed;
+    ++budget.suppressed;
     return std::nullopt;
   }
   ++budget.written;
-  return std::exchange(budget.swallowed, 0);
+  return std::exchange(budget.suppressed, 0);
 }
 
-std::optional<std::string> RateLimiter::line(std::uint64_t key, Clock::time_point now,
-                                             std::string_view sentence) {
-  const auto swallowed = admit(key, now);
-  if (!swallowed) return std::nullopt;
-  if (*swallowed == 0) return std::string(sentence);
-  return fmt::format("{} ({} similar {} suppressed)", sentence, *swallowed,
-                     *swallowed == 1 ? "message" : "messages");
+std::optional<std::string> RateLimiter::filter(std::uint64_t key, Clock::time_point now,
+                                             std::string_view message) {
+  const auto suppressed = admit(key, now);
+  if (!suppressed) return std::nullopt;
+  if (*suppressed == 0) return std::string(message);
+  return fmt::format("{} ({} similar {} suppressed)", message, *suppressed,
+                     *suppressed == 1 ? "message" : "messages");
 }
 
-void RateLimiter::forget(std::uint64_t key) { budgets_.erase(key); }
+void RateLimiter::remove(std::uint64_t key) { budgets_.erase(key); }
 
-RateLimiter::Budget& RateLimiter::budget_of(std::uint64_t key, Clock::time_point now) {
+RateLimiter::Budget& RateLimiter::budget_for(std::uint64_t key, Clock::time_point now) {
   if (const auto found = budgets_.find(key); found != budgets_.end()) return found->second;
   if (budgets_.size() >= options_.max_keys) drop_idle(now);
   if (budgets_.size() >= options_.max_keys) return overflow_;

@@ -36,24 +36,24 @@ class RateLimiter {
 
   /// Like admit(), but returns the text to log: `message`, followed by the number of suppressed
   /// lines if there were any.
-  [[nodiscard]] std::optional<std::string> line(std::uint64_t key, Clock::time_point now,
-                                                std::string_view sentence);
+  [[nodiscard]] std::optional<std::string> filter(std::uint64_t key, Clock::time_point now,
+                                                std::string_view message);
   /// Converts the server's monotonic time in microseconds to a Clock::time_point.
-  [[nodiscard]] static Clock::time_point at(std::int64_t monotonic_us) noexcept {
+  [[nodiscard]] static Clock::time_point to_time_point(std::int64_t monotonic_us) noexcept {
     return Clock::time_point(std::chrono::microseconds(monotonic_us));
   }
 
   /// Stops tracking a key, for example after its connection has closed.
-  void forget(std::uint64_t key);
+  void remove(std::uint64_t key);
 
  private:
   struct Budget {
     Clock::time_point window_start{};
     std::uint32_t written = 0;
-    std::uint64_t swallowed = 0;
+    std::uint64_t suppressed = 0;
   };
 
-  [[nodiscard]] Budget& budget_of(std::uint64_t key, Clock::time_point now);
+  [[nodiscard]] Budget& budget_for(std::uint64_t key, Clock::time_point now);
   void drop_idle(Clock::time_point now);
 
   Options options_;

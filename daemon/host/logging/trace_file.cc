@@ -24,8 +24,8 @@ namespace {
 
 constexpr std::string_view kOpeningLine = "\n***\n";
 /// Number of bytes written between checks of the free disk space.
-constexpr std::uint64_t kBytesPerLook = 1U << 20;
-constexpr std::uint32_t kPacketMib = 64;
+constexpr std::uint64_t kSpaceCheckInterval = 1U << 20;
+constexpr std::uint32_t kDefaultPcapngMib = 64;
 
 /// Uses O_NONBLOCK so that a FIFO without a reader cannot block the daemon.
 int open_for_append(const std::string& file) {
@@ -33,7 +33,7 @@ int open_for_append(const std::string& file) {
   return ::open(file.c_str(), kFlags, 0600);
 }
 
-std::string last_bytes(const std::string& file, std::uint64_t size, std::uint64_t count) {
+std::string read_tail(const std::string& file, std::uint64_t size, std::uint64_t count) {
   std::ifstream stream(file, std::ios::binary);
   stream.seekg(static_cast<std::streamoff>(size - std::min(size, count)));
   std::string bytes(count, '\0');
@@ -59,7 +59,7 @@ TraceFile::~TraceFile() { close(); }
 void TraceFile::io(const TraceMessage& message, const std::function<std::string()>& describe) {
   if (!wants(TraceSwitch::kIo)) return;
   if (limits_.domid && *limits_.domid != message.domid) return;
-  if (packets_) {
+  if (is_pcapng_) {
     write_packet(message, describe);
     return;
   }
@@ -93,13 +93,13 @@ void TraceFile::write_packet(const TraceMessage& message,
   --next_interface_;
 }
 
-void TraceFile::created(std::string_view what, const void* object) {
-  if (wants(TraceSwitch::kObj)) write(trace_object_line(true, what, object));
+void TraceFile::created(std::string_view kind, const void* object) {
+  if (wants(TraceSwitch::kObj)) write(trace_object_line(true, kind, object));
 }
 
-void TraceFile::destroyed(std::string_view what, const void* object) {
-  if (packets_) interfaces_.erase(object);  // a later connection may reuse the address
-  if (wants(TraceSwitch::kObj)) write(trace_object_line(false, what, object));
+void TraceFile::destroyed(std::string_view kind, const void* object) {
+  if (is_pcapng_) interfaces_.erase(object);  // a later connection may reuse the address
+  if (wants(TraceSwitch::kObj)) write(trace_object_line(false, kind, object));
 }
 
 void TraceFile::text(TraceSwitch which, std::string_view text) {
@@ -111,7 +111,7 @@ tl::expected<void, protocol::Error> TraceFile::set_file(std::string_view name, T
     return tl::make_unexpected(protocol::Error::kInval);
   }
   file_ = (std::filesystem::path(log_dir_) / name).string();
-  packets_ = name.ends_with(".pcapng");
+  is_pcapng_ = name.ends_with(".pcapng");
   limits_ = limits;
   if (std::filesystem::path(file_).parent_path() == log_dir_) make_log_directory(log_dir_);
   return control("on");
@@ -129,8 +129,8 @@ tl::expected<void, protocol::Error> TraceFile::control(std::string_view argument
   const auto which = trace_switch_from_name(argument.substr(1));
   if (!which) return tl::make_unexpected(protocol::Error::kInval);
   const auto bit = static_cast<unsigned>(*which);
-  const unsigned now = argument.front() == '+' ? switches_ | bit : switches_ & ~bit;
-  switches_ = static_cast<std::uint8_t>(now);
+  const unsigned new_switches = argument.front() == '+' ? switches_ | bit : switches_ & ~bit;
+  switches_ = static_cast<std::uint8_t>(new_switches);
   update_active();
   return {};
 }
@@ -138,37 +138,37 @@ tl::expected<void, protocol::Error> TraceFile::control(std::string_view argument
 tl::expected<void, protocol::Error> TraceFile::open() {
   close();
   if (file_.empty()) return tl::make_unexpected(protocol::Error::kInval);
-  if (is_finished() && std::rename(file_.c_str(), (file_ + ".old").c_str()) != 0) {
+  if (needs_rotation() && std::rename(file_.c_str(), (file_ + ".old").c_str()) != 0) {
     return tl::make_unexpected(protocol::error_from_errno(errno));
   }
   fd_ = open_for_append(file_);
   if (fd_ < 0) return tl::make_unexpected(protocol::error_from_errno(errno));
   struct stat file {};
-  const bool grows = ::fstat(fd_, &file) == 0 && S_ISREG(file.st_mode);
-  left_ = std::numeric_limits<std::uint64_t>::max();
-  if (grows && size_limit() != 0) {
-    left_ = size_limit() - std::min(size_limit(), static_cast<std::uint64_t>(file.st_size));
+  const bool is_regular = ::fstat(fd_, &file) == 0 && S_ISREG(file.st_mode);
+  bytes_until_rotation_ = std::numeric_limits<std::uint64_t>::max();
+  if (is_regular && size_limit() != 0) {
+    bytes_until_rotation_ = size_limit() - std::min(size_limit(), static_cast<std::uint64_t>(file.st_size));
   }
-  room_ = 0;
+  bytes_until_space_check_ = 0;
   interfaces_.clear();
   next_interface_ = 0;
   update_active();
-  write(packets_ ? section_block() : kOpeningLine);
+  write(is_pcapng_ ? section_block() : kOpeningLine);
   return {};
 }
 
 std::uint64_t TraceFile::size_limit() const noexcept {
-  return std::uint64_t{limits_.mib.value_or(packets_ ? kPacketMib : 0)} << 20U;
+  return std::uint64_t{limits_.max_size_mib.value_or(is_pcapng_ ? kDefaultPcapngMib : 0)} << 20U;
 }
 
-bool TraceFile::is_finished() const {
+bool TraceFile::needs_rotation() const {
   struct stat file {};
   if (::stat(file_.c_str(), &file) != 0 || !S_ISREG(file.st_mode) || file.st_size == 0) {
     return false;
   }
   const auto size = static_cast<std::uint64_t>(file.st_size);
   if (size_limit() != 0 && size >= size_limit()) return true;
-  return packets_ && !ends_with_block(last_bytes(file_, size, kLongestBlock));
+  return is_pcapng_ && !ends_with_block(read_tail(file_, size, kMaxBlockBytes));
 }
 
 std::string TraceFile::settings_text() const {
@@ -186,14 +186,14 @@ tl::expected<void, protocol::Error> TraceFile::reopen() {
 }
 
 tl::expected<void, protocol::Error> TraceFile::append(std::string_view text) {
-  if (!is_open() || packets_) return tl::make_unexpected(protocol::Error::kInval);
+  if (!is_open() || is_pcapng_) return tl::make_unexpected(protocol::Error::kInval);
   write(text);
   return {};
 }
 
-bool TraceFile::has_room(std::size_t bytes) noexcept {
-  if (bytes > room_) {
-    store::Space space;
+bool TraceFile::reserve_space(std::size_t bytes) noexcept {
+  if (bytes > bytes_until_space_check_) {
+    store::DiskSpace space;
     struct stat file {};
     struct statvfs disk {};
     if (::fstat(fd_, &file) == 0 && S_ISREG(file.st_mode) && ::fstatvfs(fd_, &disk) == 0 &&
@@ -201,41 +201,41 @@ bool TraceFile::has_room(std::size_t bytes) noexcept {
       space = {.free = std::uint64_t{disk.f_bavail} * disk.f_frsize,
                .total = std::uint64_t{disk.f_blocks} * disk.f_frsize};
     }
-    const std::uint64_t kept = store::KeepFree{}.bytes(space);
-    const std::uint64_t room = space.free - std::min(space.free, kept);
-    if (bytes > room) return false;
-    room_ = std::min(room, bytes + kBytesPerLook);
+    const std::uint64_t reserved = store::KeepFree{}.bytes(space);
+    const std::uint64_t available = space.free - std::min(space.free, reserved);
+    if (bytes > available) return false;
+    bytes_until_space_check_ = std::min(available, bytes + kSpaceCheckInterval);
   }
-  room_ -= bytes;
+  bytes_until_space_check_ -= bytes;
   return true;
 }
 
 bool TraceFile::write(std::string_view line) {
   ssize_t written = -1;
-  if (has_room(line.size())) {
+  if (reserve_space(line.size())) {
     do {
       written = ::write(fd_, line.data(), line.size());
     } while (written < 0 && errno == EINTR);
   }
   if (written != static_cast<ssize_t>(line.size())) {
     ++lost_lines_;
-    if (written > 0) take_back(static_cast<std::size_t>(written));
+    if (written > 0) undo_partial_write(static_cast<std::size_t>(written));
     return false;
   }
-  left_ -= std::min<std::uint64_t>(left_, line.size());
-  if (left_ == 0 && !open()) {
+  bytes_until_rotation_ -= std::min<std::uint64_t>(bytes_until_rotation_, line.size());
+  if (bytes_until_rotation_ == 0 && !open()) {
     spdlog::warn("cannot rotate trace file {}; tracing is disabled", file_);
   }
   return true;
 }
 
-void TraceFile::take_back(std::size_t bytes) noexcept {
+void TraceFile::undo_partial_write(std::size_t bytes) noexcept {
   struct stat file {};
-  const bool taken = ::fstat(fd_, &file) == 0 && S_ISREG(file.st_mode) &&
+  const bool truncated = ::fstat(fd_, &file) == 0 && S_ISREG(file.st_mode) &&
                      ::ftruncate(fd_, file.st_size - static_cast<off_t>(bytes)) == 0;
   // If the partial block cannot be removed, as with a pipe, the reader cannot parse anything after
   // it.
-  if (!taken && packets_) close();
+  if (!truncated && is_pcapng_) close();
 }
 
 void TraceFile::close() noexcept {
@@ -245,7 +245,7 @@ void TraceFile::close() noexcept {
 
 void TraceFile::update_active() noexcept {
   active_ = fd_ >= 0 ? switches_ : std::uint8_t{0};
-  if (packets_) active_ &= static_cast<std::uint8_t>(TraceSwitch::kIo);
+  if (is_pcapng_) active_ &= static_cast<std::uint8_t>(TraceSwitch::kIo);
 }
 
 }  // namespace vxs::logging

@@ -24,7 +24,7 @@ struct TraceLimits {
   /// Size at which the file is rotated: it is renamed to FILE.old, replacing any previous one, and
   /// a new file is started. 0 disables rotation. The default is 64 MiB for a packet capture and no
   /// rotation for a text trace.
-  std::optional<std::uint32_t> mib{};
+  std::optional<std::uint32_t> max_size_mib{};
 };
 
 /// A received or sent message.
@@ -59,13 +59,13 @@ class TraceFile {
     return (active_ & static_cast<std::uint8_t>(which)) != 0;
   }
   /// Returns a bit mask of the switches for which wants() is true.
-  [[nodiscard]] std::uint8_t wanted() const noexcept { return active_; }
+  [[nodiscard]] std::uint8_t active_switches() const noexcept { return active_; }
 
   /// Each of these functions writes one line if the corresponding switch is active. `describe`
   /// returns the connection's name in ASCII; a packet capture calls it once per connection.
   void io(const TraceMessage& message, const std::function<std::string()>& describe);
-  void created(std::string_view what, const void* object);
-  void destroyed(std::string_view what, const void* object);
+  void created(std::string_view kind, const void* object);
+  void destroyed(std::string_view kind, const void* object);
   void text(TraceSwitch which, std::string_view text);
 
   /// Closes the current file, opens `name` for appending with mode 0600, and writes a "***" line
@@ -108,20 +108,20 @@ class TraceFile {
   [[nodiscard]] std::uint64_t size_limit() const noexcept;
   /// Returns true if the existing file has reached the size limit or ends with a partial pcapng
   /// block.
-  [[nodiscard]] bool is_finished() const;
+  [[nodiscard]] bool needs_rotation() const;
   void write_packet(const TraceMessage& message, const std::function<std::string()>& describe);
   /// Returns false if the data was dropped.
   bool write(std::string_view line);
   /// Truncates the last `bytes` bytes, which are a partially written line or packet.
-  void take_back(std::size_t bytes) noexcept;
-  [[nodiscard]] bool has_room(std::size_t bytes) noexcept;
+  void undo_partial_write(std::size_t bytes) noexcept;
+  [[nodiscard]] bool reserve_space(std::size_t bytes) noexcept;
   void close() noexcept;
   void update_active() noexcept;
 
   std::string log_dir_;
   std::string file_;
   TraceLimits limits_;
-  bool packets_ = false;  ///< true if the file name ends in ".pcapng"
+  bool is_pcapng_ = false;  ///< true if the file name ends in ".pcapng"
   struct Interface {
     std::uint32_t number;
     std::string name;
@@ -133,8 +133,8 @@ class TraceFile {
   std::uint8_t switches_ = kDefaultTraceSwitches;
   std::uint8_t active_ = 0;  ///< the switches in effect; 0 unless a file is open
   std::uint64_t lost_lines_ = 0;
-  std::uint64_t room_ = 0;  ///< bytes that may be written before free space is checked again
-  std::uint64_t left_ = 0;  ///< bytes that may be written before the file is rotated
+  std::uint64_t bytes_until_space_check_ = 0;  ///< bytes that may be written before free space is checked again
+  std::uint64_t bytes_until_rotation_ = 0;  ///< bytes that may be written before the file is rotated
 };
 
 }  // namespace vxs::logging

@@ -72,8 +72,8 @@ std::string trace_io_line(TraceDirection direction, const void* connection, DomI
   return line;
 }
 
-std::string trace_object_line(bool created, std::string_view what, const void* object) {
-  return fmt::format("obj: {} {} {}\n", created ? "CREATE" : "DESTROY", what, fmt::ptr(object));
+std::string trace_object_line(bool created, std::string_view kind, const void* object) {
+  return fmt::format("obj: {} {} {}\n", created ? "CREATE" : "DESTROY", kind, fmt::ptr(object));
 }
 
 std::string trace_text_line(TraceSwitch which, std::string_view text) {

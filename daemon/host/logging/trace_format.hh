@@ -40,7 +40,7 @@ enum class TraceDirection : std::uint8_t { kIn, kOut, kOutStart, kOutEnd, kOutEr
 
 /// Returns a line such as "obj: CREATE connection 0x55…\n". `kind` is "connection", "watch" or
 /// "transaction".
-[[nodiscard]] std::string trace_object_line(bool created, std::string_view what,
+[[nodiscard]] std::string trace_object_line(bool created, std::string_view kind,
                                             const void* object);
 
 /// Returns a line such as "wrl: <text>\n". The text is escaped in the same way as a payload.

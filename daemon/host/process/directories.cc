@@ -12,7 +12,7 @@
 namespace vxs::process {
 namespace {
 
-constexpr mode_t kPublic = 0755;
+constexpr mode_t kPublicDirectoryMode = 0755;
 
 bool is_directory(const std::string& path) {
   struct stat status {};
@@ -26,7 +26,7 @@ std::string parent_of(const std::string& path) {
 /// Syncs the parent of a new directory, so that a power failure cannot lose the directory together
 /// with the files that were synced in it. Errors are ignored because a failing disk is detected
 /// when the first record is written.
-void sync_name(const std::string& directory) {
+void sync_parent(const std::string& directory) {
   const Descriptor parent(::open((directory + "/..").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (parent) (void)::fsync(parent.get());
 }
@@ -34,16 +34,16 @@ void sync_name(const std::string& directory) {
 }  // namespace
 
 StartResult<void> make_directory(const std::string& path, mode_t mode) {
-  std::filesystem::path so_far;
+  std::filesystem::path prefix;
   for (const auto& component : std::filesystem::path(path)) {
-    so_far /= component;
-    const std::string name = so_far.string();
+    prefix /= component;
+    const std::string name = prefix.string();
     if (is_directory(name)) continue;
     if (::mkdir(name.c_str(), mode) == 0) {
       // mkdir() applies the umask, but the run directory must be accessible to all users.
       if (::chmod(name.c_str(), mode) != 0)
         return start_error("cannot set the permissions of " + name, errno);
-      sync_name(name);
+      sync_parent(name);
     } else if (const int error = errno; error != EEXIST || !is_directory(name)) {
       return start_error("cannot create directory " + name, error == EEXIST ? ENOTDIR : error);
     }
@@ -52,10 +52,10 @@ StartResult<void> make_directory(const std::string& path, mode_t mode) {
 }
 
 StartResult<void> prepare_directories(const config::Config& config) {
-  if (auto made = make_directory(config.run_dir, kPublic); !made) return made;
-  if (auto made = make_directory(parent_of(config.socket_path), kPublic); !made) return made;
+  if (auto created = make_directory(config.run_dir, kPublicDirectoryMode); !created) return created;
+  if (auto created = make_directory(parent_of(config.socket_path), kPublicDirectoryMode); !created) return created;
   if (config.pid_file.empty()) return {};
-  return make_directory(parent_of(config.pid_file), kPublic);
+  return make_directory(parent_of(config.pid_file), kPublicDirectoryMode);
 }
 
 }  // namespace vxs::process

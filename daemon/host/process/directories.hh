@@ -11,7 +11,7 @@
 namespace vxs::process {
 
 /// Mode of the state and journal directories.
-inline constexpr mode_t kPrivateDirectory = 0700;
+inline constexpr mode_t kPrivateDirectoryMode = 0700;
 
 /// Like mkdir -p. New directories get exactly `mode`, regardless of the umask; existing ones are
 /// not modified. Fails if a directory cannot be created or a component exists but is not a

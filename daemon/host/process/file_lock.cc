@@ -5,13 +5,13 @@
 
 #include <cerrno>
 
-#include "daemon/host/process/holder.hh"
+#include "daemon/host/process/lock_holder.hh"
 
 namespace vxs::process {
 namespace {
 
 /// Describes a write lock on the whole file, or a read lock if `fd` is read-only.
-struct flock whole_file(int fd) {
+struct flock whole_file_lock(int fd) {
   struct flock lock {};
   lock.l_type = (::fcntl(fd, F_GETFL) & O_ACCMODE) == O_RDONLY ? F_RDLCK : F_WRLCK;
   lock.l_whence = SEEK_SET;
@@ -21,7 +21,7 @@ struct flock whole_file(int fd) {
 /// Returns true if `path` still refers to the open file. The previous holder may have unlinked the
 /// file between our open() and fcntl() calls, and a lock on an unlinked file excludes no other
 /// process.
-bool still_named(int fd, const std::string& path) {
+bool is_same_file(int fd, const std::string& path) {
   struct stat opened {};
   struct stat named {};
   return ::fstat(fd, &opened) == 0 && ::stat(path.c_str(), &named) == 0 &&
@@ -49,37 +49,37 @@ void FileLock::release(int fd) noexcept {
 }
 
 bool FileLock::is_at(const std::string& path) const noexcept {
-  return still_named(file_.get(), path);
+  return is_same_file(file_.get(), path);
 }
 
 StartResult<FileLock> FileLock::acquire(const std::string& path, const std::string& resource,
-                                        Descriptor kept) {
-  HolderPatience patience;
-  return acquire(path, resource, std::move(kept), &patience);
+                                        Descriptor inherited) {
+  HolderWaiter waiter;
+  return acquire(path, resource, std::move(inherited), &waiter);
 }
 
-StartResult<FileLock> FileLock::acquire_now(const std::string& path, const std::string& resource) {
+StartResult<FileLock> FileLock::try_acquire(const std::string& path, const std::string& resource) {
   return acquire(path, resource, {}, nullptr);
 }
 
 StartResult<FileLock> FileLock::acquire(const std::string& path, const std::string& resource,
-                                        Descriptor kept, HolderPatience* patience) {
+                                        Descriptor inherited, HolderWaiter* waiter) {
   for (;;) {
-    Descriptor file = kept && still_named(kept.get(), path) ? std::move(kept) : open_file(path);
+    Descriptor file = inherited && is_same_file(inherited.get(), path) ? std::move(inherited) : open_file(path);
     if (!file) return start_error("cannot open " + resource + " " + path, errno);
-    struct flock lock = whole_file(file.get());
+    struct flock lock = whole_file_lock(file.get());
     if (::fcntl(file.get(), F_OFD_SETLK, &lock) == 0) {
-      if (still_named(file.get(), path)) return FileLock(std::move(file));
+      if (is_same_file(file.get(), path)) return FileLock(std::move(file));
     } else if (errno != EACCES && errno != EAGAIN) {
       return start_error("cannot lock " + resource + " " + path, errno);
     }
     // Either the lock is held or the file was replaced. If there is no holder any more,
     // lock_holder() returns 0, which is treated as an unknown holder.
-    if (patience == nullptr) {  // identifying the holder would be too slow
+    if (waiter == nullptr) {  // identifying the holder would be too slow
       return start_error(resource + " " + path + " is in use by another process");
     }
     const pid_t holder = lock_holder(path);
-    if (!patience->wait_for(holder)) {
+    if (!waiter->wait_for(holder)) {
       return start_error(resource + " " + path + " is in use by " + describe_process(holder));
     }
   }

@@ -8,7 +8,7 @@
 
 namespace vxs::process {
 
-class HolderPatience;
+class HolderWaiter;
 
 /// A write lock on a whole file. The lock belongs to the open file description (F_OFD_SETLK), so it
 /// is held for as long as any process has the descriptor open. This lets the supervisor exclude
@@ -24,9 +24,9 @@ class FileLock {
   /// code is 0 and the message is "<resource> <path> is in use by pid …".
   [[nodiscard]] static StartResult<FileLock> acquire(const std::string& path,
                                                      const std::string& resource,
-                                                     Descriptor kept = {});
+                                                     Descriptor inherited = {});
   /// Like acquire(), but never waits.
-  [[nodiscard]] static StartResult<FileLock> acquire_now(const std::string& path,
+  [[nodiscard]] static StartResult<FileLock> try_acquire(const std::string& path,
                                                          const std::string& resource);
 
   /// Returns true if `path` still refers to the locked file. The file may have been deleted, and
@@ -40,8 +40,8 @@ class FileLock {
 
  private:
   [[nodiscard]] static StartResult<FileLock> acquire(const std::string& path,
-                                                     const std::string& resource, Descriptor kept,
-                                                     HolderPatience* patience);
+                                                     const std::string& resource, Descriptor inherited,
+                                                     HolderWaiter* waiter);
   explicit FileLock(Descriptor file) : file_(std::move(file)) {}
   Descriptor file_;
 };

@@ -10,7 +10,7 @@ namespace vxs::process {
 /// MiB of free memory is retained at the top of a heap. By default malloc raises these thresholds,
 /// up to 64 MiB, whenever a large block is freed, so a single peak would determine the idle memory
 /// usage. Call this at the start of main().
-void bound_heaps() noexcept;
+void limit_heaps() noexcept;
 
 /// Returns free pages to the kernel, including those between allocated blocks. Thread-safe. Other
 /// threads that allocate block during the call, which is slow after a peak in memory usage and fast
@@ -25,15 +25,15 @@ void trim_heaps() noexcept;
 /// The destructor restores the settings of limit_heaps(). The heap keeps its memory, including a
 /// gap of up to 3 MiB before the first huge page, which stays untouched until a later allocation
 /// uses it. Has no effect if the system does not provide huge pages.
-class LargePages {
+class ScopedHugePages {
  public:
-  LargePages() noexcept;
-  ~LargePages();
-  LargePages(const LargePages&) = delete;
-  LargePages& operator=(const LargePages&) = delete;
+  ScopedHugePages() noexcept;
+  ~ScopedHugePages();
+  ScopedHugePages(const ScopedHugePages&) = delete;
+  ScopedHugePages& operator=(const ScopedHugePages&) = delete;
 
  private:
-  void* before_ = nullptr;  // untouched allocation from the top of the heap to begin_
+  void* padding_ = nullptr;  // untouched allocation from the top of the heap to begin_
   void* begin_ = nullptr;
   std::size_t size_ = 0;
 };

@@ -8,48 +8,48 @@ namespace vxs::process {
 namespace {
 
 StartResult<FileLock> lock_directory(const std::string& directory, const std::string& resource,
-                                     Descriptor kept) {
-  if (auto made = make_directory(directory, kPrivateDirectory); !made) {
-    return tl::make_unexpected(std::move(made).error());
+                                     Descriptor inherited) {
+  if (auto created = make_directory(directory, kPrivateDirectoryMode); !created) {
+    return tl::make_unexpected(std::move(created).error());
   }
-  return FileLock::acquire(directory + "/" + kLockName, resource + " lock", std::move(kept));
+  return FileLock::acquire(directory + "/" + kLockName, resource + " lock", std::move(inherited));
 }
 
 }  // namespace
 
-StartResult<DirectoryLocks> DirectoryLocks::acquire(const config::Config& config, KeptLocks& kept) {
-  const bool follows = static_cast<bool>(kept[kJournalLock]);
-  auto state = lock_directory(config.state_dir, "state directory", std::move(kept[kStateLock]));
+StartResult<DirectoryLocks> DirectoryLocks::acquire(const config::Config& config, InheritedLocks& inherited) {
+  const bool restarted = static_cast<bool>(inherited[kJournalLock]);
+  auto state = lock_directory(config.state_dir, "state directory", std::move(inherited[kStateLock]));
   // A code of 0 means that another process holds the lock, as opposed to an I/O error.
-  if (!state && state.error().code == 0 && !follows) {
+  if (!state && state.error().code == 0 && !restarted) {
     return tl::make_unexpected(std::move(state).error());
   }
   auto journal =
-      lock_directory(config.journal_dir, "journal directory", std::move(kept[kJournalLock]));
+      lock_directory(config.journal_dir, "journal directory", std::move(inherited[kJournalLock]));
   if (!journal) return tl::make_unexpected(std::move(journal).error());
   return DirectoryLocks{.state = std::move(state), .journal = *std::move(journal)};
 }
 
-StartResult<Instance> Instance::acquire(const config::Config& config, KeptSocket kept,
-                                        KeptLocks locks) {
-  if (auto made = prepare_directories(config); !made) {
-    return tl::make_unexpected(std::move(made).error());
+StartResult<Instance> Instance::acquire(const config::Config& config, BoundSocket inherited,
+                                        InheritedLocks locks) {
+  if (auto created = prepare_directories(config); !created) {
+    return tl::make_unexpected(std::move(created).error());
   }
   auto directories = DirectoryLocks::acquire(config, locks);
   if (!directories) return tl::make_unexpected(std::move(directories).error());
-  const bool restarted = static_cast<bool>(kept.fd);
-  std::vector<std::string> lost;
+  const bool restarted = static_cast<bool>(inherited.fd);
+  std::vector<std::string> lock_errors;
   std::optional<PidFile> pid_file;
   if (!config.pid_file.empty()) {
     auto opened = PidFile::open(config.pid_file, std::move(locks[kPidFileLock]));
     if (!opened && !restarted) return tl::make_unexpected(std::move(opened).error());
-    opened ? void(pid_file = *std::move(opened)) : lost.push_back(opened.error().text);
+    opened ? void(pid_file = *std::move(opened)) : lock_errors.push_back(opened.error().text);
   }
-  auto socket = restarted ? ListenSocket::adopt(config.socket_path, std::move(kept),
+  auto socket = restarted ? ListenSocket::adopt(config.socket_path, std::move(inherited),
                                                 std::move(locks[kSocketLock]))
                           : ListenSocket::open(config.socket_path);
   if (!socket) {
-    if (pid_file) pid_file->leave();
+    if (pid_file) pid_file->remove_if_empty();
     return tl::make_unexpected(std::move(socket).error());
   }
   // After a crash the pid file contains the supervisor's pid. Preserve it, so that an administrator
@@ -59,9 +59,9 @@ StartResult<Instance> Instance::acquire(const config::Config& config, KeptSocket
       return tl::make_unexpected(std::move(cleared).error());
     }
   }
-  if (!socket->lock()) lost.push_back(socket->lock().error().text);
+  if (!socket->lock()) lock_errors.push_back(socket->lock().error().text);
   return Instance(*std::move(directories), std::move(pid_file), *std::move(socket),
-                  std::move(lost));
+                  std::move(lock_errors));
 }
 
 std::map<std::string, int> Instance::locks() const {
@@ -75,11 +75,11 @@ StartResult<void> Instance::publish_pid(pid_t pid) {
   return pid_file_ ? pid_file_->publish(pid) : StartResult<void>{};
 }
 
-void Instance::leave() noexcept {
-  if (pid_file_) pid_file_->leave();
+void Instance::abort_start() noexcept {
+  if (pid_file_) pid_file_->remove_if_empty();
 }
 
-void Instance::retire() noexcept {
+void Instance::remove_pid_file() noexcept {
   if (pid_file_) pid_file_->remove();
 }
 

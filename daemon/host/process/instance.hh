@@ -26,7 +26,7 @@ inline constexpr const char* kPidFileLock = "lock-pid-file";
 inline constexpr const char* kSocketLock = "lock-socket";
 
 /// Lock descriptors received from the supervisor, keyed by the names above.
-using KeptLocks = std::map<std::string, Descriptor>;
+using InheritedLocks = std::map<std::string, Descriptor>;
 
 /// Locks on the state and journal directories.
 struct DirectoryLocks {
@@ -38,7 +38,7 @@ struct DirectoryLocks {
   /// the journal lock, a state directory locked by another process is not fatal and the daemon
   /// continues without it.
   [[nodiscard]] static StartResult<DirectoryLocks> acquire(const config::Config& config,
-                                                           KeptLocks& kept);
+                                                           InheritedLocks& inherited);
 };
 
 /// Owns the daemon's exclusive resources. Acquire it before opening the journal. Clients can
@@ -52,7 +52,7 @@ class Instance {
   /// If the socket is inherited, clients are already waiting, so only a problem with the journal
   /// directory is fatal. Other problems are reported by state_lock() and lock_errors().
   [[nodiscard]] static StartResult<Instance> acquire(const config::Config& config,
-                                                     KeptSocket kept = {}, KeptLocks locks = {});
+                                                     BoundSocket inherited = {}, InheritedLocks locks = {});
 
   /// The listening socket. It is non-blocking and remains owned by this object.
   [[nodiscard]] int listen_fd() const noexcept { return socket_.fd(); }
@@ -69,7 +69,7 @@ class Instance {
 
   /// Error messages for the pid file and socket locks that could not be reacquired after a crash.
   /// This happens if the file was deleted and another process created and locked a new one.
-  [[nodiscard]] const std::vector<std::string>& lost() const noexcept { return lost_; }
+  [[nodiscard]] const std::vector<std::string>& lock_errors() const noexcept { return lock_errors_; }
 
   /// Writes `pid`, the process that should receive signals, to the pid file if one is configured.
   /// Call this once the daemon is ready to serve requests.
@@ -77,22 +77,22 @@ class Instance {
 
   /// Cleans up after a failed start: removes the pid file unless it contains the pid of another
   /// process.
-  void leave() noexcept;
+  void abort_start() noexcept;
 
   /// Removes the pid file on a clean shutdown.
-  void retire() noexcept;
+  void remove_pid_file() noexcept;
 
  private:
   Instance(DirectoryLocks directories, std::optional<PidFile> pid_file, ListenSocket socket,
-           std::vector<std::string> lost)
+           std::vector<std::string> lock_errors)
       : directories_(std::move(directories)),
         pid_file_(std::move(pid_file)),
         socket_(std::move(socket)),
-        lost_(std::move(lost)) {}
+        lock_errors_(std::move(lock_errors)) {}
   DirectoryLocks directories_;
   std::optional<PidFile> pid_file_;
   ListenSocket socket_;
-  std::vector<std::string> lost_;
+  std::vector<std::string> lock_errors_;
 };
 
 }  // namespace vxs::process

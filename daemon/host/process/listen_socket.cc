@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "daemon/host/process/directories.hh"
-#include "daemon/host/process/holder.hh"
+#include "daemon/host/process/lock_holder.hh"
 
 namespace vxs::process {
 namespace {
@@ -42,29 +42,29 @@ Descriptor stream_socket() {
 }
 
 /// Returns the pid of the socket's peer, or 0 if it is unknown.
-pid_t peer_of(int fd) {
+pid_t peer_pid(int fd) {
   ucred peer{};
   socklen_t size = sizeof(peer);
   return ::getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 ? peer.pid : 0;
 }
 
 bool hung_up(int fd) {
-  pollfd watched{fd, 0, 0};
-  return ::poll(&watched, 1, 0) > 0 && (watched.revents & POLLHUP) != 0;
+  pollfd poll_fd{fd, 0, 0};
+  return ::poll(&poll_fd, 1, 0) > 0 && (poll_fd.revents & POLLHUP) != 0;
 }
 
 /// Connects repeatedly until connect() fails, and returns its errno. Returns an error if a process
 /// is listening and does not exit in time. If `waiter` is null, does not wait for the process to
 /// exit.
 StartResult<int> connect_until_refused(const std::string& path, const Address& address,
-                                       HolderPatience* patience) {
+                                       HolderWaiter* waiter) {
   for (;;) {
     const Descriptor probe = stream_socket();
     if (!probe) return start_error("cannot create a socket", errno);
     if (::connect(probe.get(), address.get(), sizeof(address.un)) != 0) return errno;
-    const pid_t peer = peer_of(probe.get());
+    const pid_t peer = peer_pid(probe.get());
     do {
-      if (patience == nullptr || !patience->wait_for(peer)) {
+      if (waiter == nullptr || !waiter->wait_for(peer)) {
         return start_error("socket " + path + " is in use by " + describe_process(peer));
       }
     } while (!hung_up(probe.get()));
@@ -73,8 +73,8 @@ StartResult<int> connect_until_refused(const std::string& path, const Address& a
 
 /// Removes a stale socket file. Fails if a process is listening, if the file is not a socket, or if
 /// it cannot be removed.
-StartResult<void> clear_name(const std::string& path, const Address& address,
-                             HolderPatience* patience) {
+StartResult<void> remove_stale_socket(const std::string& path, const Address& address,
+                             HolderWaiter* waiter) {
   struct stat status {};
   if (::lstat(path.c_str(), &status) != 0) {
     if (errno == ENOENT) return {};
@@ -83,15 +83,15 @@ StartResult<void> clear_name(const std::string& path, const Address& address,
   if (!S_ISSOCK(status.st_mode)) {
     return start_error("cannot listen on " + path + ": the file exists and is not a socket");
   }
-  const auto answer = connect_until_refused(path, address, patience);
-  if (!answer) return tl::make_unexpected(answer.error());
+  const auto connect_errno = connect_until_refused(path, address, waiter);
+  if (!connect_errno) return tl::make_unexpected(connect_errno.error());
   // EAGAIN means that the listen queue is full, so there is a listener.
-  if (*answer == EAGAIN)
+  if (*connect_errno == EAGAIN)
     return start_error("socket " + path + " is in use by a process whose listen queue is full");
-  if (*answer == EPROTOTYPE)
+  if (*connect_errno == EPROTOTYPE)
     return start_error("cannot listen on " + path + ": the existing socket has a different type");
-  if (*answer != ECONNREFUSED && *answer != ENOENT) {
-    return start_error("cannot determine whether " + path + " is in use", *answer);
+  if (*connect_errno != ECONNREFUSED && *connect_errno != ENOENT) {
+    return start_error("cannot determine whether " + path + " is in use", *connect_errno);
   }
   if (::unlink(path.c_str()) != 0 && errno != ENOENT) {
     return start_error("cannot remove the stale socket " + path, errno);
@@ -102,21 +102,21 @@ StartResult<void> clear_name(const std::string& path, const Address& address,
 /// Binds with a umask that creates the file with mode 0600. With chmod() alone, any user could
 /// connect between the two calls.
 int bind_private(int fd, const std::string& path, const Address& address) {
-  const mode_t old = ::umask(0177);
+  const mode_t old_umask = ::umask(0177);
   const int bound = ::bind(fd, address.get(), sizeof(address.un));
   const int error = errno;
-  ::umask(old);
+  ::umask(old_umask);
   if (bound != 0) return error;
   return ::chmod(path.c_str(), 0600) == 0 ? 0 : errno;
 }
 
 /// Creates a socket that listens at `path`, provided that no other process does. If a concurrently
 /// starting daemon wins the race, bind() fails, so the path is never taken from a live listener.
-StartResult<KeptSocket> listen_at(const std::string& path, HolderPatience* patience) {
+StartResult<BoundSocket> listen_at(const std::string& path, HolderWaiter* waiter) {
   const auto address = make_address(path);
   if (!address) return tl::make_unexpected(address.error());
-  if (auto cleared = clear_name(path, *address, patience); !cleared) {
-    return tl::make_unexpected(std::move(cleared).error());
+  if (auto removed = remove_stale_socket(path, *address, waiter); !removed) {
+    return tl::make_unexpected(std::move(removed).error());
   }
   Descriptor socket = stream_socket();
   if (!socket) return start_error("cannot create a socket", errno);
@@ -127,7 +127,7 @@ StartResult<KeptSocket> listen_at(const std::string& path, HolderPatience* patie
   if (::listen(socket.get(), kListenBacklog) != 0) {
     return start_error("cannot listen on " + path, errno);
   }
-  return KeptSocket{.fd = std::move(socket), .file = file};
+  return BoundSocket{.fd = std::move(socket), .file = file};
 }
 
 }  // namespace
@@ -138,33 +138,33 @@ SocketFile SocketFile::at(const std::string& path) noexcept {
   return {.device = status.st_dev, .inode = status.st_ino};
 }
 
-bool leads_to(const std::string& path, int fd) {
+bool is_reachable_at(const std::string& path, int fd) {
   const auto address = make_address(path);
   const Descriptor probe = stream_socket();
   return address && ::connect(probe.get(), address->get(), sizeof(address->un)) == 0 &&
-         peer_of(probe.get()) == peer_of(fd);
+         peer_pid(probe.get()) == peer_pid(fd);
 }
 
 StartResult<ListenSocket> ListenSocket::open(const std::string& path) {
   auto lock = FileLock::acquire(path + ".lock", "socket lock");
   if (!lock) return tl::make_unexpected(std::move(lock).error());
-  HolderPatience patience;
-  auto socket = listen_at(path, &patience);
+  HolderWaiter waiter;
+  auto socket = listen_at(path, &waiter);
   if (!socket) return tl::make_unexpected(std::move(socket).error());
   return ListenSocket(path, *std::move(lock), *std::move(socket));
 }
 
-ListenSocket ListenSocket::adopt(const std::string& path, KeptSocket kept, Descriptor lock) {
+ListenSocket ListenSocket::adopt(const std::string& path, BoundSocket inherited, Descriptor lock) {
   return ListenSocket(path, FileLock::acquire(path + ".lock", "socket lock", std::move(lock)),
-                      std::move(kept));
+                      std::move(inherited));
 }
 
-StartResult<Descriptor> ListenSocket::renew() {
-  const SocketFile now = SocketFile::at(path_);
-  if (now == socket_.file && now.inode != 0) return Descriptor();
+StartResult<Descriptor> ListenSocket::rebind_if_needed() {
+  const SocketFile current = SocketFile::at(path_);
+  if (current == socket_.file && current.inode != 0) return Descriptor();
   const auto directory = std::filesystem::path(path_).parent_path().string();
-  if (auto made = make_directory(directory, kDirectoryMode); !made) {
-    return tl::make_unexpected(std::move(made).error());
+  if (auto created = make_directory(directory, kDirectoryMode); !created) {
+    return tl::make_unexpected(std::move(created).error());
   }
   auto next = listen_at(path_, nullptr);
   if (!next) return tl::make_unexpected(std::move(next).error());

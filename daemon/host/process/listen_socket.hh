@@ -27,11 +27,11 @@ struct SocketFile {
 
 /// Returns true if connecting to `path` reaches the listening socket `fd`. Makes one test
 /// connection and compares the pids of the processes that called listen().
-[[nodiscard]] bool leads_to(const std::string& path, int fd);
+[[nodiscard]] bool is_reachable_at(const std::string& path, int fd);
 
 /// A listening socket and the file to which it is bound. The supervisor preserves it across
 /// restarts.
-struct KeptSocket {
+struct BoundSocket {
   Descriptor fd;
   SocketFile file;
 };
@@ -50,7 +50,7 @@ class ListenSocket {
   /// Adopts the socket that a previous daemon bound at `path`, and its lock, both received from the
   /// supervisor. Clients are already waiting, so the socket is used even if the lock cannot be
   /// acquired.
-  [[nodiscard]] static ListenSocket adopt(const std::string& path, KeptSocket kept,
+  [[nodiscard]] static ListenSocket adopt(const std::string& path, BoundSocket inherited,
                                           Descriptor lock);
 
   [[nodiscard]] int fd() const noexcept { return socket_.fd.get(); }
@@ -65,14 +65,14 @@ class ListenSocket {
   ///
   /// Never blocks, and makes one system call in the common case. Fails as open() does, in which
   /// case new clients cannot reach the daemon.
-  [[nodiscard]] StartResult<Descriptor> renew();
+  [[nodiscard]] StartResult<Descriptor> rebind_if_needed();
 
  private:
-  ListenSocket(std::string path, StartResult<FileLock> lock, KeptSocket socket)
+  ListenSocket(std::string path, StartResult<FileLock> lock, BoundSocket socket)
       : path_(std::move(path)), lock_(std::move(lock)), socket_(std::move(socket)) {}
   std::string path_;
   StartResult<FileLock> lock_;  ///< lock on "<path>.lock", which is never removed
-  KeptSocket socket_;
+  BoundSocket socket_;
 };
 
 }  // namespace vxs::process

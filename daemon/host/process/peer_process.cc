@@ -17,54 +17,54 @@ namespace vxs::process {
 namespace {
 
 /// Returns up to 1,024 bytes of /proc/PID/NAME, without the trailing newline.
-std::string read_of(pid_t pid, std::string_view name) {
+std::string read_proc_file(pid_t pid, std::string_view name) {
   const std::string path = fmt::format("/proc/{}/{}", pid, name);
   const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   std::array<char, 1024> text{};
   const ssize_t length = file ? ::read(file.get(), text.data(), text.size()) : 0;
   if (length <= 0) return {};
-  std::string read(text.data(), static_cast<std::size_t>(length));
-  if (read.ends_with('\n')) read.pop_back();
-  return read;
+  std::string content(text.data(), static_cast<std::size_t>(length));
+  if (content.ends_with('\n')) content.pop_back();
+  return content;
 }
 
 /// Returns the last service or scope in the process's cgroup path, for example "ssh.service" for
 /// "0::/system.slice/ssh.service".
 std::string unit_of(pid_t pid) {
-  const std::string groups = read_of(pid, "cgroup");
+  const std::string groups = read_proc_file(pid, "cgroup");
   std::string_view unit;
   for (std::string_view rest = groups; !rest.empty();) {
     const std::string_view name = rest.substr(0, rest.find_first_of("/\n"));
     rest.remove_prefix(std::min(rest.size(), name.size() + 1));
     if (name.ends_with(".service") || name.ends_with(".scope")) unit = name;
   }
-  constexpr std::size_t kMost = 64;
-  return std::string(unit.substr(0, std::min(unit.find(' '), kMost)));
+  constexpr std::size_t kMaxLength = 64;
+  return std::string(unit.substr(0, std::min(unit.find(' '), kMaxLength)));
 }
 
 }  // namespace
 
-std::string command_of(pid_t pid) { return read_of(pid, "comm"); }
+std::string command_of(pid_t pid) { return read_proc_file(pid, "comm"); }
 
 /// /proc/PID/stat has the form "812 (name) S 790 …", where the name can contain any character.
 pid_t parent_pid_of(pid_t pid) {
-  const std::string stat = read_of(pid, "stat");
-  constexpr std::size_t kToParent = 4;  // length of ") S "
-  const std::size_t at = stat.rfind(')');
+  const std::string stat = read_proc_file(pid, "stat");
+  constexpr std::size_t kPpidOffset = 4;  // length of ") S "
+  const std::size_t name_end = stat.rfind(')');
   pid_t parent = 0;
-  if (at == std::string::npos || at + kToParent > stat.size()) return 0;
-  std::from_chars(stat.data() + at + kToParent, stat.data() + stat.size(), parent);
+  if (name_end == std::string::npos || name_end + kPpidOffset > stat.size()) return 0;
+  std::from_chars(stat.data() + name_end + kPpidOffset, stat.data() + stat.size(), parent);
   return parent;
 }
 
-std::string starter_of(pid_t pid, uid_t uid) {
+std::string describe_parent(pid_t pid, uid_t uid) {
   struct stat process {};
   if (::stat(fmt::format("/proc/{}", pid).c_str(), &process) != 0 || process.st_uid != uid) {
     return {};
   }
-  constexpr std::string_view kNobody = "4294967295";  // (uid_t)-1: no login session
+  constexpr std::string_view kUnsetLoginUid = "4294967295";  // (uid_t)-1: no login session
   std::string text;
-  if (const std::string login = read_of(pid, "loginuid"); !login.empty() && login != kNobody) {
+  if (const std::string login = read_proc_file(pid, "loginuid"); !login.empty() && login != kUnsetLoginUid) {
     text += "login=" + login + ' ';
   }
   if (const std::string unit = unit_of(pid); !unit.empty()) {

@@ -21,6 +21,6 @@ namespace vxs::process {
 ///
 /// Fields that are not available in /proc are omitted. Returns "" if the process has exited or its
 /// pid has been reused by a user other than `uid`.
-[[nodiscard]] std::string starter_of(pid_t pid, uid_t uid);
+[[nodiscard]] std::string describe_parent(pid_t pid, uid_t uid);
 
 }  // namespace vxs::process

@@ -9,16 +9,16 @@
 namespace vxs::process {
 namespace {
 
-bool contains(int fd, std::string_view text) {
-  std::array<char, 32> found{};
-  const ssize_t size = ::pread(fd, found.data(), found.size(), 0);
-  return size >= 0 && std::string_view(found.data(), static_cast<std::size_t>(size)) == text;
+bool content_equals(int fd, std::string_view text) {
+  std::array<char, 32> buffer{};
+  const ssize_t size = ::pread(fd, buffer.data(), buffer.size(), 0);
+  return size >= 0 && std::string_view(buffer.data(), static_cast<std::size_t>(size)) == text;
 }
 
 }  // namespace
 
-StartResult<PidFile> PidFile::open(const std::string& path, Descriptor kept) {
-  auto lock = FileLock::acquire(path, "pid file", std::move(kept));
+StartResult<PidFile> PidFile::open(const std::string& path, Descriptor inherited) {
+  auto lock = FileLock::acquire(path, "pid file", std::move(inherited));
   if (!lock) return tl::make_unexpected(std::move(lock).error());
   return PidFile(path, *std::move(lock));
 }
@@ -30,12 +30,12 @@ StartResult<void> PidFile::clear() {
 
 StartResult<void> PidFile::publish(pid_t pid) {
   if (!lock_.is_at(path_)) {
-    auto lock = FileLock::acquire_now(path_, "pid file");
+    auto lock = FileLock::try_acquire(path_, "pid file");
     if (!lock) return {};  // another daemon owns the file, or its directory was removed
     lock_ = *std::move(lock);
   }
   const std::string text = std::to_string(pid) + "\n";
-  if (contains(lock_.fd(), text)) return {};
+  if (content_equals(lock_.fd(), text)) return {};
   if (auto cleared = clear(); !cleared) return cleared;
   const ssize_t written = ::pwrite(lock_.fd(), text.data(), text.size(), 0);
   if (written != static_cast<ssize_t>(text.size())) {
@@ -44,8 +44,8 @@ StartResult<void> PidFile::publish(pid_t pid) {
   return {};
 }
 
-void PidFile::leave() noexcept {
-  if (contains(lock_.fd(), "")) remove();
+void PidFile::remove_if_empty() noexcept {
+  if (content_equals(lock_.fd(), "")) remove();
 }
 
 void PidFile::remove() noexcept {

@@ -17,14 +17,14 @@ class PidFile {
   /// preserved because they may be the pid of a running daemon that does not hold the lock, such as
   /// a stock daemon. See FileLock::acquire() for `inherited`. Fails if another process holds the
   /// lock or a system call fails.
-  [[nodiscard]] static StartResult<PidFile> open(const std::string& path, Descriptor kept = {});
+  [[nodiscard]] static StartResult<PidFile> open(const std::string& path, Descriptor inherited = {});
 
   /// Truncates the file, which stays empty until publish(). Call this once it is certain that no
   /// other daemon is running.
   [[nodiscard]] StartResult<void> clear();
 
   /// Undoes open() by removing the file if it is empty. Call this if another daemon is running.
-  void leave() noexcept;
+  void remove_if_empty() noexcept;
 
   /// Writes `pid` in decimal, followed by a newline. Uses a single write, so that the launcher
   /// never reads a partial pid. Call this once the socket is listening.

@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "daemon/host/process/descriptor.hh"
-#include "daemon/host/process/holder.hh"
+#include "daemon/host/process/lock_holder.hh"
 #include "protocol/wire.hh"
 
 namespace vxs::process {
@@ -24,15 +24,15 @@ using Clock = std::chrono::steady_clock;
 
 /// Allows for a clean shutdown, which waits up to five seconds for the history and then writes a
 /// checkpoint.
-constexpr std::chrono::seconds kPatience{20};
-constexpr int kPauseMs = 20;
+constexpr std::chrono::seconds kTimeout{20};
+constexpr int kPollIntervalMs = 20;
 /// A daemon that has been signalled to stop may still send one or two replies.
-constexpr int kReplies = 3;
+constexpr int kRequiredReplies = 3;
 
 /// A liveness check that sends requests over the socket. A successful connect() is not enough: the
 /// supervisor accepts connections while the daemon is down, and the kernel queues connections that
 /// no process accepts.
-struct Question {
+struct Probe {
   Descriptor connection;  ///< empty if no process is listening
   pid_t listener = 0;
   int replies = 0;
@@ -45,7 +45,7 @@ bool send_request(int connection) {
              static_cast<ssize_t>(request.size());
 }
 
-Question ask(const std::string& path) {
+Probe start_probe(const std::string& path) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof(address.sun_path)) return {};
@@ -53,30 +53,30 @@ Question ask(const std::string& path) {
   Descriptor socket(::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
   ucred peer{};
   socklen_t size = sizeof(peer);
-  const bool asked =
+  const bool sent =
       ::connect(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof(address)) == 0 &&
       ::getsockopt(socket.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
       send_request(socket.get());
-  return asked ? Question{.connection = std::move(socket), .listener = peer.pid} : Question();
+  return sent ? Probe{.connection = std::move(socket), .listener = peer.pid} : Probe();
 }
 
 /// Waits briefly for a reply and sends the next request. Returns true once kRequiredReplies replies
 /// have arrived. Resets the probe if the connection fails.
-bool is_answered(Question& question) {
-  pollfd watched{question.connection.get(), POLLIN, 0};
-  if (::poll(&watched, 1, kPauseMs) <= 0) return false;
+bool poll_probe(Probe& probe) {
+  pollfd poll_fd{probe.connection.get(), POLLIN, 0};
+  if (::poll(&poll_fd, 1, kPollIntervalMs) <= 0) return false;
   char reply[protocol::kHeaderSize + protocol::kMaxPayload];
-  if (::recv(question.connection.get(), reply, sizeof(reply), 0) > 0) {
-    if (++question.replies == kReplies) return true;
-    if (send_request(question.connection.get())) return false;
+  if (::recv(probe.connection.get(), reply, sizeof(reply), 0) > 0) {
+    if (++probe.replies == kRequiredReplies) return true;
+    if (send_request(probe.connection.get())) return false;
   }
-  question = {};
-  (void)::poll(nullptr, 0, kPauseMs);
+  probe = {};
+  (void)::poll(nullptr, 0, kPollIntervalMs);
   return false;
 }
 
-std::string lock_in(const std::string& directory) { return directory + "/" + kLockName; }
-std::string lock_of(const std::string& socket) { return socket + ".lock"; }
+std::string directory_lock_path(const std::string& directory) { return directory + "/" + kLockName; }
+std::string socket_lock_path(const std::string& socket) { return socket + ".lock"; }
 
 bool contains(const std::vector<std::string>& locked, const std::string& file) {
   std::error_code error;
@@ -85,54 +85,54 @@ bool contains(const std::vector<std::string>& locked, const std::string& file) {
 }
 
 /// Returns true if the process has locked the directories and pid file that `config` specifies.
-bool is_for(pid_t pid, const config::Config& config) {
+bool matches_config(pid_t pid, const config::Config& config) {
   if (pid <= 0) return false;
   auto locked = locked_files(pid);
-  if (!contains(locked, lock_in(config.journal_dir))) return false;
+  if (!contains(locked, directory_lock_path(config.journal_dir))) return false;
   if (!config.pid_file.empty() && !contains(locked, config.pid_file)) return false;
-  if (contains(locked, lock_in(config.state_dir))) return true;
+  if (contains(locked, directory_lock_path(config.state_dir))) return true;
   // A daemon whose state directory is not writable holds no lock on it. That still matches,
   // provided that it has not locked a different directory.
   std::erase_if(locked, [&](const std::string& file) {
-    return !file.ends_with(lock_in("")) || contains({file}, lock_in(config.journal_dir));
+    return !file.ends_with(directory_lock_path("")) || contains({file}, directory_lock_path(config.journal_dir));
   });
   return locked.empty();
 }
 
 /// Tries every lock file, because some of them may have been deleted.
 pid_t find_holder(const config::Config& config) {
-  for (const auto& file : {lock_in(config.journal_dir), lock_in(config.state_dir), config.pid_file,
-                           lock_of(config.socket_path)}) {
+  for (const auto& file : {directory_lock_path(config.journal_dir), directory_lock_path(config.state_dir), config.pid_file,
+                           socket_lock_path(config.socket_path)}) {
     if (const pid_t holder = lock_holder(file); holder > 0) return holder;
   }
-  return ask(config.socket_path).listener;
+  return start_probe(config.socket_path).listener;
 }
 
-std::string served_by(const std::string& socket_path, pid_t pid) {
+std::string already_served_message(const std::string& socket_path, pid_t pid) {
   return socket_path + " is already served by " + describe_process(pid);
 }
 
 /// Waits until `holder` replies or exits. Returns the "already served" message, or an empty string
 /// if it has exited. Fails if the deadline passes or a different process replies.
-StartResult<std::string> wait_for_answer(const config::Config& config, pid_t holder,
-                                         Clock::time_point until, const std::string& refusal) {
+StartResult<std::string> wait_for_reply(const config::Config& config, pid_t holder,
+                                         Clock::time_point deadline, const std::string& acquire_error) {
   const std::string& path = config.socket_path;
-  Question question;
-  bool told = false;
-  while (is_for(holder, config)) {
-    if (!question.connection) question = ask(path);
-    if (is_answered(question)) {
-      if (is_for(question.listener, config)) return served_by(path, question.listener);
-      return start_error(refusal + "; socket " + path + " is in use by " +
-                         describe_process(question.listener));
+  Probe probe;
+  bool signalled = false;
+  while (matches_config(holder, config)) {
+    if (!probe.connection) probe = start_probe(path);
+    if (poll_probe(probe)) {
+      if (matches_config(probe.listener, config)) return already_served_message(path, probe.listener);
+      return start_error(acquire_error + "; socket " + path + " is in use by " +
+                         describe_process(probe.listener));
     }
     // Never signal the service manager (pid 1), which only stores descriptors on behalf of
     // services.
-    if (!question.connection && !told && holder != 1) {
-      told = handles(holder, SIGHUP) && ::kill(holder, SIGHUP) == 0;
+    if (!probe.connection && !signalled && holder != 1) {
+      signalled = handles_signal(holder, SIGHUP) && ::kill(holder, SIGHUP) == 0;
     }
-    if (Clock::now() >= until) {
-      return start_error(refusal + "; no reply on socket " + path);
+    if (Clock::now() >= deadline) {
+      return start_error(acquire_error + "; no reply on socket " + path);
     }
   }
   return std::string();
@@ -140,32 +140,32 @@ StartResult<std::string> wait_for_answer(const config::Config& config, pid_t hol
 
 }  // namespace
 
-StartResult<InstanceOrServed> start_beside(const config::Config& config, StartError refusal) {
-  const auto until = Clock::now() + kPatience;
-  bool again = false;
+StartResult<InstanceOrMessage> resolve_start_conflict(const config::Config& config, StartError acquire_error) {
+  const auto deadline = Clock::now() + kTimeout;
+  bool retried = false;
   for (;;) {
     const pid_t holder = find_holder(config);
-    if (is_for(holder, config)) {
-      auto served = wait_for_answer(config, holder, until, refusal.text);
-      if (!served) return tl::make_unexpected(std::move(served).error());
-      if (!served->empty()) return InstanceOrServed(*std::move(served));
-    } else if (std::exchange(again, true)) {
+    if (matches_config(holder, config)) {
+      auto message = wait_for_reply(config, holder, deadline, acquire_error.text);
+      if (!message) return tl::make_unexpected(std::move(message).error());
+      if (!message->empty()) return InstanceOrMessage(*std::move(message));
+    } else if (std::exchange(retried, true)) {
       // Give up after one retry, which covers an exiting daemon that had released only some locks.
-      return tl::make_unexpected(std::move(refusal));
+      return tl::make_unexpected(std::move(acquire_error));
     }
     auto instance = Instance::acquire(config);
-    if (instance) return InstanceOrServed(*std::move(instance));
-    refusal = std::move(instance).error();
+    if (instance) return InstanceOrMessage(*std::move(instance));
+    acquire_error = std::move(instance).error();
   }
 }
 
-std::optional<std::string> served_at(const std::string& socket_path) {
-  const auto until = Clock::now() + kPatience;
-  Question question = ask(socket_path);
-  while (question.connection && Clock::now() < until) {
-    if (!is_answered(question)) continue;
-    if (!contains(locked_files(question.listener), lock_of(socket_path))) return std::nullopt;
-    return served_by(socket_path, question.listener);
+std::optional<std::string> check_already_served(const std::string& socket_path) {
+  const auto deadline = Clock::now() + kTimeout;
+  Probe probe = start_probe(socket_path);
+  while (probe.connection && Clock::now() < deadline) {
+    if (!poll_probe(probe)) continue;
+    if (!contains(locked_files(probe.listener), socket_lock_path(socket_path))) return std::nullopt;
+    return already_served_message(socket_path, probe.listener);
   }
   return std::nullopt;
 }

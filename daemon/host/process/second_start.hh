@@ -14,7 +14,7 @@ namespace vxs::process {
 /// Either the resources that this process needs in order to serve, or a message that identifies the
 /// daemon that is already serving. In the latter case the process exits with status 0, as launchers
 /// expect from a redundant start.
-using InstanceOrServed = std::variant<Instance, std::string>;
+using InstanceOrMessage = std::variant<Instance, std::string>;
 
 /// Call this after Instance::acquire() has failed with `acquire_error`. Returns the "already
 /// served" message if the running daemon matches `config` and replies to a request on the socket.
@@ -27,11 +27,11 @@ using InstanceOrServed = std::variant<Instance, std::string>;
 ///
 /// Otherwise returns `acquire_error`. If a matching daemon holds all the locks, the error also
 /// identifies the process that replies on the socket instead.
-[[nodiscard]] StartResult<InstanceOrServed> start_beside(const config::Config& config,
-                                                         StartError refusal);
+[[nodiscard]] StartResult<InstanceOrMessage> resolve_start_conflict(const config::Config& config,
+                                                         StartError acquire_error);
 
 /// Returns the "already served" message if a vxenstored replies at `socket_path`. Used when the
 /// configuration file is invalid, so that only the socket path is known.
-[[nodiscard]] std::optional<std::string> served_at(const std::string& socket_path);
+[[nodiscard]] std::optional<std::string> check_already_served(const std::string& socket_path);
 
 }  // namespace vxs::process

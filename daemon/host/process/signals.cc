@@ -13,26 +13,26 @@ void prepare_signals() {
   for (const int signal : {SIGHUP, SIGTERM, SIGINT, SIGCHLD}) ::sigaction(signal, &action, nullptr);
   action.sa_handler = SIG_IGN;
   for (const int signal : {SIGPIPE, SIGXFSZ}) ::sigaction(signal, &action, nullptr);
-  sigset_t none;
-  ::sigemptyset(&none);
-  ::pthread_sigmask(SIG_SETMASK, &none, nullptr);
+  sigset_t empty_set;
+  ::sigemptyset(&empty_set);
+  ::pthread_sigmask(SIG_SETMASK, &empty_set, nullptr);
 }
 
-SignalsBlocked::SignalsBlocked() noexcept {
+ScopedSignalBlock::ScopedSignalBlock() noexcept {
   sigset_t all;
   ::sigfillset(&all);
-  ::sigemptyset(&before_);
-  ::pthread_sigmask(SIG_SETMASK, &all, &before_);
+  ::sigemptyset(&old_mask_);
+  ::pthread_sigmask(SIG_SETMASK, &all, &old_mask_);
 }
 
-SignalsBlocked::~SignalsBlocked() { ::pthread_sigmask(SIG_SETMASK, &before_, nullptr); }
+ScopedSignalBlock::~ScopedSignalBlock() { ::pthread_sigmask(SIG_SETMASK, &old_mask_, nullptr); }
 
 std::uint64_t raise_descriptor_limit() {
   rlimit limit{};
   if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return 0;
-  const rlim_t before = limit.rlim_cur;
+  const rlim_t old_limit = limit.rlim_cur;
   limit.rlim_cur = limit.rlim_max;
-  return ::setrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : before;
+  return ::setrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : old_limit;
 }
 
 }  // namespace vxs::process

@@ -14,15 +14,15 @@ void prepare_signals();
 
 /// Blocks all signals in the calling thread for the lifetime of this object. Threads started in
 /// that time inherit the mask, so that signals are only delivered to the main thread.
-class SignalsBlocked {
+class ScopedSignalBlock {
  public:
-  SignalsBlocked() noexcept;
-  ~SignalsBlocked();
-  SignalsBlocked(const SignalsBlocked&) = delete;
-  SignalsBlocked& operator=(const SignalsBlocked&) = delete;
+  ScopedSignalBlock() noexcept;
+  ~ScopedSignalBlock();
+  ScopedSignalBlock(const ScopedSignalBlock&) = delete;
+  ScopedSignalBlock& operator=(const ScopedSignalBlock&) = delete;
 
  private:
-  sigset_t before_;
+  sigset_t old_mask_;
 };
 
 /// Raises the soft limit on open file descriptors to the hard limit and returns the limit now in

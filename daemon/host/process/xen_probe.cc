@@ -9,7 +9,7 @@ namespace vxs::process {
 namespace {
 
 /// Returns the first device that can be opened, or an empty string.
-std::string first_that_opens(const std::vector<std::string>& devices) {
+std::string find_usable_device(const std::vector<std::string>& devices) {
   for (const std::string& device : devices) {
     if (const Descriptor opened(::open(device.c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK)); opened) {
       return device;
@@ -20,7 +20,7 @@ std::string first_that_opens(const std::vector<std::string>& devices) {
 
 /// Returns true in dom0 or another control domain. The hypervisor type is not sufficient, because
 /// it is also "xen" in guests.
-bool controls_xen(const XenFiles& files) {
+bool is_control_domain(const XenFiles& files) {
   const auto type = store::read_text(files.hypervisor + "/type");
   if (!type || !type->starts_with("xen")) return false;
   if (const auto capabilities = store::read_text(files.capabilities)) {
@@ -34,21 +34,21 @@ bool controls_xen(const XenFiles& files) {
 
 }  // namespace
 
-XenPresence find_xen(config::XenMode mode, const XenFiles& files) {
-  if (mode == config::XenMode::kOff) return {.sentence = "--xen off: serving sockets only"};
+XenPresence detect_xen(config::XenMode mode, const XenFiles& files) {
+  if (mode == config::XenMode::kOff) return {.message = "--xen off: serving sockets only"};
   if (mode == config::XenMode::kOn) {
-    return {.present = true, .required = true, .sentence = "--xen on: serving guests"};
+    return {.present = true, .required = true, .message = "--xen on: serving guests"};
   }
-  if (controls_xen(files)) {
+  if (is_control_domain(files)) {
     return {.present = true,
             .required = true,
-            .sentence = "running in the Xen control domain: serving guests"};
+            .message = "running in the Xen control domain: serving guests"};
   }
-  const std::string device = first_that_opens(files.devices);
+  const std::string device = find_usable_device(files.devices);
   if (!device.empty()) {
-    return {.present = true, .sentence = "Xen detected (" + device + "): serving guests"};
+    return {.present = true, .message = "Xen detected (" + device + "): serving guests"};
   }
-  return {.sentence =
+  return {.message =
               "Xen not detected (cannot open an event channel device): serving sockets only"};
 }
 

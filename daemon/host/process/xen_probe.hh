@@ -14,7 +14,7 @@ namespace vxs::process {
 struct XenPresence {
   bool present = false;   ///< the daemon should serve guests
   bool required = false;  ///< start-up must fail if guests cannot be served
-  std::string sentence;   ///< a single line for the log; never empty
+  std::string message;   ///< a single line for the log; never empty
 };
 
 /// The paths to check. The defaults are those of a real host.
@@ -29,6 +29,6 @@ struct XenFiles {
 /// even if no device can be opened, because the guests have no other Xenstore. Elsewhere kAuto
 /// depends on whether a device can be opened. Permission to serve guests is only checked later,
 /// when the daemon opens the hypervisor interfaces.
-[[nodiscard]] XenPresence find_xen(config::XenMode mode, const XenFiles& files = {});
+[[nodiscard]] XenPresence detect_xen(config::XenMode mode, const XenFiles& files = {});
 
 }  // namespace vxs::process

@@ -1,12 +1,12 @@
 # Tests that connections survive a daemon crash: self-checking clients, and a soak test that kills
 # the daemon while they run.
 vxs_library(vxs_kept_clients
-  SOURCES board.cc client.cc conversation.cc crowd.cc judges.cc link.cc own_tree.cc pair_work.cc
-          pauses.cc resources.cc ring_link.cc toolstack.cc watching.cc
+  SOURCES shared_state.cc client.cc request_tracker.cc client_pool.cc reply_checks.cc link.cc private_tree.cc counter_workload.cc
+          pause_recorder.cc resources.cc ring_link.cc toolstack.cc watch_workload.cc
   LINK vxs_crash_support Threads::Threads)
 
 vxs_executable(kept_soak
-  SOURCES crash_points.cc host.cc killer.cc main.cc options.cc point_plan.cc soak.cc standstill.cc
+  SOURCES crash_points.cc host.cc killer.cc main.cc options.cc crash_point_plan.cc soak.cc crash_point_tracer.cc
   LINK vxs_kept_clients CLI11::CLI11 Threads::Threads)
 # Put the binary next to kill_soak.
 set_target_properties(kept_soak PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests/crash)
@@ -14,7 +14,7 @@ add_dependencies(kept_soak vxenstored vxenstored-supervise fakexen)
 
 # Runs between the supervisor and the daemon, and sets a crash point before the daemon starts.
 vxs_executable(crash_runner
-  SOURCES crash_points.cc crash_runner.cc ${CMAKE_SOURCE_DIR}/daemon/app/own_note.cc
+  SOURCES crash_points.cc crash_runner.cc ${CMAKE_SOURCE_DIR}/daemon/app/embedded_elf_note.cc
   LINK vxs_process vxs_journal)
 set_target_properties(crash_runner PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests/crash)
 add_dependencies(kept_soak crash_runner slow_disk)
@@ -41,10 +41,10 @@ vxs_kept_soak(kept_soak_points --crash-points 1 --clients 8 --guests 8)
 vxs_kept_soak(kept_soak_points_disk
   --crash-points 1 --clients 8 --guests 8 --durability disk --journal /tmp --slow-disk)
 vxs_test(crash_points_test
-  SOURCES crash_points.cc crash_points_test.cc standstill.cc LABELS crash)
+  SOURCES crash_points.cc crash_points_test.cc crash_point_tracer.cc LABELS crash)
 add_dependencies(crash_points_test vxenstored vxenstored-supervise)
 
 vxs_test(kept_checkers_test
   SOURCES checkers_test.cc guests_checkers_test.cc scripted_ring.cc scripted_server.cc
-          scripted_world.cc units_test.cc
+          simulation.cc units_test.cc
   LINK vxs_kept_clients TIMEOUT 300 LABELS crash PARTS 2)

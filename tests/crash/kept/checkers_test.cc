@@ -5,83 +5,83 @@
 #include <ostream>
 #include <string>
 
-#include "tests/crash/kept/broken.hh"
+#include "tests/crash/kept/fault_case.hh"
 
 namespace vxs::test::kept {
 namespace {
 
 using std::chrono::milliseconds;
 
-struct Allowed {
+struct AllowedCase {
   const char* name;
   Fault fault;
-  bool kept;
+  bool preserve_connections;
 };
-std::ostream& operator<<(std::ostream& out, const Allowed& allowed) { return out << allowed.name; }
+std::ostream& operator<<(std::ostream& out, const AllowedCase& allowed) { return out << allowed.name; }
 
-class KeptClientsAllow : public testing::TestWithParam<Allowed> {};
+class SoakClientsAccept : public testing::TestWithParam<AllowedCase> {};
 
-TEST_P(KeptClientsAllow, PermittedBehaviour) {
+TEST_P(SoakClientsAccept, PermittedBehaviour) {
   for (const std::uint64_t seed : {1U, 2U}) {
-    ScriptedWorld world(GetParam().fault, 3, GetParam().kept, seed);
-    EXPECT_EQ(world.run(milliseconds(700)), "");
-    const Client::Counts sum = world.crowd().counts();
+    Simulation simulation(GetParam().fault, 3, GetParam().preserve_connections, seed);
+    EXPECT_EQ(simulation.run(milliseconds(700)), "");
+    const Client::Counts total = simulation.pool().counts();
     // Check that the run exercised every kind of operation.
-    EXPECT_GT(sum.answers, 200U);
-    EXPECT_GT(sum.events, 20U);
-    EXPECT_GT(sum.visits, 8U);
-    EXPECT_GT(sum.tree.changes, 20U);
-    EXPECT_GT(sum.pair.commits, 0U);
-    EXPECT_EQ(sum.tree.continued + sum.tree.doomed > 0, GetParam().kept);
-    EXPECT_EQ(sum.tree.doomed > 0, GetParam().fault == Fault::kDoomTransactions);
-    EXPECT_EQ(sum.lost > 0, !GetParam().kept);
+    EXPECT_GT(total.replies, 200U);
+    EXPECT_GT(total.events, 20U);
+    EXPECT_GT(total.connections, 8U);
+    EXPECT_GT(total.tree.changes, 20U);
+    EXPECT_GT(total.pair.commits, 0U);
+    EXPECT_EQ(total.tree.commits_across_kill + total.tree.doomed > 0, GetParam().preserve_connections);
+    EXPECT_EQ(total.tree.doomed > 0, GetParam().fault == Fault::kDoomTransactions);
+    EXPECT_EQ(total.lost_connections > 0, !GetParam().preserve_connections);
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(All, KeptClientsAllow,
-                         testing::Values(Allowed{"NoFault", Fault::kNone, true},
-                                         Allowed{"CloseWhenNotPreserved", Fault::kNone, false},
-                                         Allowed{"DuplicateEvents", Fault::kDoubleEvents, true},
-                                         Allowed{"DoomedTransactionsAfterKill",
+INSTANTIATE_TEST_SUITE_P(All, SoakClientsAccept,
+                         testing::Values(AllowedCase{"NoFault", Fault::kNone, true},
+                                         AllowedCase{"CloseWhenNotPreserved", Fault::kNone, false},
+                                         AllowedCase{"DuplicateEvents", Fault::kDuplicateEvents, true},
+                                         AllowedCase{"DoomedTransactionsAfterKill",
                                                  Fault::kDoomTransactions, true}),
                          [](const auto& info) { return std::string(info.param.name); });
 
-class KeptClientsSee : public testing::TestWithParam<Broken> {};
+class SoakClientsDetect : public testing::TestWithParam<FaultCase> {};
 
-TEST_P(KeptClientsSee, InjectedFault) {
+TEST_P(SoakClientsDetect, InjectedFault) {
   for (const std::uint64_t seed : {1U, 2U}) {
-    ASSERT_NO_FATAL_FAILURE(expect_seen(GetParam(), seed));
+    ASSERT_NO_FATAL_FAILURE(expect_detected(GetParam(), seed));
   }
 }
 
 INSTANTIATE_TEST_SUITE_P(
-    All, KeptClientsSee,
-    testing::Values(Broken{"LostReply", Fault::kLoseReply, 150},
-                    Broken{"DuplicateReply", Fault::kDoubleReply, 150},
-                    Broken{"SwappedReplies", Fault::kSwapReplies, 20},
-                    Broken{"WrongRequestId", Fault::kWrongRequestId, 150},
-                    Broken{"LostByte", Fault::kLoseByte, 150},
-                    Broken{"Hang", Fault::kHang, 150, "no reply for"},
-                    Broken{"Close", Fault::kClose, 150, "closed the connection"},
-                    Broken{"CloseWithoutKill", Fault::kClose, 50, "", false},
-                    Broken{"LostInitialEvent", Fault::kDropFirstEvent, 10,
+    All, SoakClientsDetect,
+    testing::Values(FaultCase{"LostReply", Fault::kLoseReply, 150},
+                    FaultCase{"DuplicateReply", Fault::kDuplicateReply, 150},
+                    FaultCase{"SwappedReplies", Fault::kSwapReplies, 20},
+                    FaultCase{"WrongRequestId", Fault::kWrongRequestId, 150},
+                    FaultCase{"LostByte", Fault::kLoseByte, 150},
+                    FaultCase{"Hang", Fault::kHang, 150, "no reply for"},
+                    FaultCase{"Close", Fault::kClose, 150, "closed the connection"},
+                    FaultCase{"CloseWithoutKill", Fault::kClose, 50, "", false},
+                    FaultCase{"LostInitialEvent", Fault::kDropInitialEvent, 10,
                            "initial event did not arrive|no event arrived"},
-                    Broken{"LostEvent", Fault::kDropEvent, 20, "but not change"},
-                    Broken{"SpuriousEvent", Fault::kStrangeEvent, 30, "never registered"},
-                    Broken{"LostWrite", Fault::kLoseWrite, 10},
-                    Broken{"LostWriteWhenNotPreserved", Fault::kLoseWrite, 10, "", false},
-                    Broken{"StaleCounter", Fault::kStaleCounter, 10},
-                    Broken{"DirtyRead", Fault::kDirtyRead, 10},
-                    Broken{"PartialCommit", Fault::kHalfCommit, 2},
-                    Broken{"PartialCommitWhenNotPreserved", Fault::kHalfCommit, 2, "", false},
-                    Broken{"PartialPairCommit", Fault::kHalfPair, 5},
-                    Broken{"CommitDespiteEagain", Fault::kCommitAndRefuse, 5},
-                    Broken{"MissedConflict", Fault::kNoConflicts, 1, "two commits"},
-                    Broken{"RepeatedCommit", Fault::kRepeatCommit, 3},
-                    Broken{"LostWatches", Fault::kForgetWatches, 3},
-                    Broken{"LostWatchDepths", Fault::kForgetDepths, 1, "watch.s depth is"},
-                    Broken{"LostTransactions", Fault::kForgetTransactions, 3, "ENOENT"}),
-    name_of);
+                    FaultCase{"LostEvent", Fault::kDropEvent, 20, "but not change"},
+                    FaultCase{"SpuriousEvent", Fault::kSpuriousEvent, 30, "never registered"},
+                    FaultCase{"LostWrite", Fault::kLoseWrite, 10},
+                    FaultCase{"LostWriteWhenNotPreserved", Fault::kLoseWrite, 10, "", false},
+                    FaultCase{"StaleCounter", Fault::kStaleCounter, 10},
+                    FaultCase{"DirtyRead", Fault::kDirtyRead, 10},
+                    FaultCase{"PartialCommit", Fault::kPartialCommit, 2},
+                    FaultCase{"PartialCommitWhenNotPreserved", Fault::kPartialCommit, 2, "", false},
+                    FaultCase{"PartialPairCommit", Fault::kPartialPairCommit, 5},
+                    FaultCase{"CommitDespiteEagain", Fault::kCommitDespiteEagain, 5},
+                    FaultCase{"MissedConflict", Fault::kNoConflicts, 1, "two commits"},
+                    FaultCase{"RepeatedCommit", Fault::kRepeatCommit, 3},
+                    FaultCase{"LostWatches", Fault::kLoseWatches, 3},
+                    FaultCase{"LostWatchDepths", Fault::kLoseWatchDepths, 1, "watch.s depth is"},
+                    FaultCase{"LostTransactions", Fault::kLoseTransactions, 3, "ENOENT"}),
+    fault_case_name);
 
 }  // namespace
 }  // namespace vxs::test::kept

@@ -7,33 +7,33 @@
 #include <random>
 #include <string>
 
-#include "tests/crash/kept/board.hh"
-#include "tests/crash/kept/conversation.hh"
+#include "tests/crash/kept/shared_state.hh"
+#include "tests/crash/kept/request_tracker.hh"
 #include "tests/crash/kept/link.hh"
-#include "tests/crash/kept/own_tree.hh"
-#include "tests/crash/kept/pair_work.hh"
-#include "tests/crash/kept/pauses.hh"
-#include "tests/crash/kept/watching.hh"
+#include "tests/crash/kept/private_tree.hh"
+#include "tests/crash/kept/counter_workload.hh"
+#include "tests/crash/kept/pause_recorder.hh"
+#include "tests/crash/kept/watch_workload.hh"
 
 namespace vxs::test::kept {
 
-enum class Manner : std::uint8_t {
+enum class ClientProfile : std::uint8_t {
   kBusy,     // Always has several requests in flight.
-  kCalm,     // Sends one request at a time, with pauses.
-  kVisitor,  // Disconnects and reconnects frequently.
-  kSlow,     // Requests a lot of data and delays reading the replies.
-  kHalting,  // Pauses in the middle of requests.
+  kLight,     // Sends one request at a time, with pauses.
+  kTransient,  // Disconnects and reconnects frequently.
+  kSlowReader,     // Requests a lot of data and delays reading the replies.
+  kStalling,  // Pauses in the middle of requests.
 };
 
-struct ClientSetting {
-  std::size_t number = 0;
-  Manner manner = Manner::kBusy;
-  bool numbered = true;      // If false, every request has req_id 0.
-  bool depths = true;        // The daemon supports the depth argument of WATCH.
-  bool lone_starts = false;  // Send nothing after a TRANSACTION_START until its reply arrives.
-  bool kept = true;          // A closed connection is a violation.
+struct ClientConfig {
+  std::size_t index = 0;
+  ClientProfile profile = ClientProfile::kBusy;
+  bool unique_req_ids = true;      // If false, every request has req_id 0.
+  bool use_watch_depth = true;        // The daemon supports the depth argument of WATCH.
+  bool wait_for_tx_start = false;  // Send nothing after a TRANSACTION_START until its reply arrives.
+  bool preserve_connections = true;          // A closed connection is a violation.
   bool guest = false;        // The client uses a ring, and its domain may be destroyed.
-  bool reconnects = true;    // A guest may also reconnect its ring (A20).
+  bool allow_reconnect = true;    // A guest may also reconnect its ring (A20).
   std::uint64_t seed = 1;
   std::string root_perms;
 };
@@ -44,90 +44,90 @@ class Client {
   using Dump = std::function<std::optional<StoreDump>(const std::string& root)>;
 
   /// `shared` and `pauses` must outlive the client.
-  Client(ClientSetting setting, Board& board, Pauses& pauses, Connect connect, Dump dump);
+  Client(ClientConfig config, SharedState& shared, PauseRecorder& pauses, Connect connect, Dump dump);
 
-  [[nodiscard]] std::size_t number() const { return setting_.number; }
-  [[nodiscard]] bool is_guest() const { return setting_.guest; }
-  [[nodiscard]] const OwnTree& tree() const { return tree_; }
+  [[nodiscard]] std::size_t index() const { return config_.index; }
+  [[nodiscard]] bool is_guest() const { return config_.guest; }
+  [[nodiscard]] const PrivateTree& tree() const { return tree_; }
 
   // Receives replies, generates requests and sends them, without blocking. Throws Violation.
   void step(Time now);
   // Returns -1 if the client is not connected.
   [[nodiscard]] int fd() const { return link_ ? link_->fd() : -1; }
   // Entries for poll(). The descriptor is -1 if the client is not waiting in that direction.
-  [[nodiscard]] pollfd for_input(Time now) const;
-  [[nodiscard]] pollfd for_output(Time now) const;
+  [[nodiscard]] pollfd input_pollfd(Time now) const;
+  [[nodiscard]] pollfd output_pollfd(Time now) const;
   // Time at which step() must be called even if no descriptor is ready.
-  [[nodiscard]] Time due() const { return due_; }
+  [[nodiscard]] Time next_wakeup() const { return next_wakeup_; }
 
   // Returns an error message if a reply or event is overdue, otherwise "". Time before `from` does
   // not count.
-  [[nodiscard]] std::string late(Time from, Time now) const;
+  [[nodiscard]] std::string check_overdue(Time from, Time now) const;
   // True if the client has been waiting for a reply since before `time`.
-  [[nodiscard]] bool waits_since(Time time) const {
-    return talk_ && talk_->waiting_since().value_or(Time::max()) < time;
+  [[nodiscard]] bool is_waiting_since(Time time) const {
+    return tracker_ && tracker_->waiting_since().value_or(Time::max()) < time;
   }
   // Records a kill of the daemon in the transcript.
-  void killed(Time now);
+  void on_killed(Time now);
 
   // While quiescing, the client ends its open transactions and generates no new load, but stays
   // connected.
-  void set_quiet(bool quiet);
-  [[nodiscard]] bool is_quiet() const;
+  void set_quiescing(bool quiescing);
+  [[nodiscard]] bool is_quiesced() const;
 
   [[nodiscard]] std::string name() const;
-  [[nodiscard]] std::string history() const;
+  [[nodiscard]] std::string transcript() const;
 
   struct Counts {
-    std::uint64_t answers = 0, events = 0, visits = 0, lost = 0;
-    std::uint64_t deaths = 0;
-    OwnTree::Counts tree;
-    PairWork::Counts pair;
-    Watching::Counts watches;
+    std::uint64_t replies = 0, events = 0, connections = 0, lost_connections = 0;
+    std::uint64_t domain_deaths = 0;
+    PrivateTree::Counts tree;
+    CounterWorkload::Counts pair;
+    WatchWorkload::Counts watches;
     Counts& operator+=(const Counts& other);
   };
   [[nodiscard]] Counts counts() const;
-  [[nodiscard]] std::size_t watches() const { return watching_.count(); }
+  [[nodiscard]] std::size_t watches() const { return watches_.count(); }
 
  private:
   void connect(Time now);
   void disconnect(Time now);
-  void lost(Time now);
+  void on_connection_lost(Time now);
   void receive(Time now);
   void send(Time now);
-  void plan(Time now);
-  void ask_one(Time now);
-  void ask_in_transaction(Time now);
-  void read_late(Time now);
-  void end_what_is_open(Time now);
+  void generate_requests(Time now);
+  void queue_random_request(Time now);
+  void queue_transaction_request(Time now);
+  void flood_and_stall(Time now);
+  void end_open_transactions(Time now);
   void ping();
-  void begin_to_leave();
-  void leave(Time now);
-  void set_due(Time now);
-  [[nodiscard]] std::size_t most_unanswered() const;
-  [[nodiscard]] bool may_leave() const;
-  Time in(std::uint64_t shortest_us, std::uint64_t longest_us, Time now);
-  std::uint64_t below(std::uint64_t n) { return random_() % n; }
+  void begin_disconnect();
+  void finish_disconnect(Time now);
+  void update_wakeup(Time now);
+  [[nodiscard]] std::size_t max_in_flight() const;
+  [[nodiscard]] bool can_disconnect() const;
+  Time random_time(std::uint64_t min_us, std::uint64_t max_us, Time now);
+  std::uint64_t random_below(std::uint64_t n) { return random_() % n; }
 
-  ClientSetting setting_;
-  Board& board_;
-  Pauses& pauses_;
+  ClientConfig config_;
+  SharedState& shared_;
+  PauseRecorder& pauses_;
   Connect connect_;
   Dump dump_;
   std::mt19937_64 random_;
-  OwnTree tree_;
-  PairWork pair_;
-  Watching watching_;
+  PrivateTree tree_;
+  CounterWorkload counters_;
+  WatchWorkload watches_;
   std::unique_ptr<Link> link_;
-  std::optional<Conversation> talk_;
-  std::string past_;  // Transcript of the previous connection, for failure reports.
-  bool quiet_ = false, leaving_ = false, abandons_ = false;
-  bool dies_ = false;  // The coming disconnect destroys the domain.
-  bool dead_ = false;  // The guest has no domain yet, or its domain was destroyed.
+  std::optional<RequestTracker> tracker_;
+  std::string previous_transcript_;  // Transcript of the previous connection, for failure reports.
+  bool quiescing_ = false, disconnecting_ = false, abandon_transactions_ = false;
+  bool domain_dies_ = false;  // The coming disconnect destroys the domain.
+  bool domain_dead_ = false;  // The guest has no domain yet, or its domain was destroyed.
   // Number of kills before the daemon that accepted this connection.
-  std::uint64_t kills_survived_ = 0;
-  std::size_t transaction_left_ = 0;  // Operations left in the current transaction.
-  Time connect_at_{}, leave_at_{}, next_ask_{}, deaf_until_{}, due_{}, end_transaction_at_{};
+  std::uint64_t kills_at_connect_ = 0;
+  std::size_t operations_left_ = 0;  // Operations left in the current transaction.
+  Time connect_at_{}, disconnect_at_{}, next_request_at_{}, stall_reads_until_{}, next_wakeup_{}, end_transaction_at_{};
   Counts counts_;
 };
 

@@ -4,7 +4,7 @@
 #include <chrono>
 #include <optional>
 
-namespace vxs::test::kept {
+namespace vxs::test::preserve_connections {
 
 class Clock {
  public:
@@ -12,16 +12,16 @@ class Clock {
   using time_point = std::chrono::steady_clock::time_point;
 
   [[nodiscard]] static time_point now() {
-    return told_ ? *told_ : std::chrono::steady_clock::now();
+    return simulated_ ? *simulated_ : std::chrono::steady_clock::now();
   }
   // Makes now() return `time` in the calling thread until the next call. nullopt restores the real
   // clock.
-  static void tell(std::optional<time_point> time) { told_ = time; }
-  [[nodiscard]] static bool is_told() { return told_.has_value(); }
+  static void set_simulated(std::optional<time_point> time) { simulated_ = time; }
+  [[nodiscard]] static bool is_simulated() { return simulated_.has_value(); }
 
  private:
-  inline static thread_local std::optional<time_point> told_;
+  inline static thread_local std::optional<time_point> simulated_;
 };
 using Time = Clock::time_point;
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserve_connections

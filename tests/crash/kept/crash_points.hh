@@ -9,26 +9,26 @@
 #include <string>
 #include <vector>
 
-namespace vxs::test::kept {
+namespace vxs::test::preserve_connections {
 
 // Maps the name of each crash point to its offsets from the binary's load address. A point has
 // several offsets if its function was inlined.
-using PointPlaces = std::map<std::string, std::vector<std::uint64_t>>;
+using CrashPointOffsets = std::map<std::string, std::vector<std::uint64_t>>;
 /// Reads the crash points from a binary. Throws std::runtime_error if it is not a readable ELF
 /// file.
-PointPlaces crash_points_of(const std::string& program);
+CrashPointOffsets read_crash_points(const std::string& program);
 
 // Writes a breakpoint at each offset, so that the process dies of SIGTRAP when it reaches one.
 // Returns false if the process has exited or its memory cannot be written.
 bool set_crash_point(pid_t pid, const std::string& program,
-                     const std::vector<std::uint64_t>& places);
+                     const std::vector<std::uint64_t>& offsets);
 // Reverts set_crash_point(). The process must be stopped.
 bool clear_crash_point(pid_t pid, const std::string& program,
-                       const std::vector<std::uint64_t>& places);
+                       const std::vector<std::uint64_t>& offsets);
 
 // One row of the tables in docs/internals/crash-points.md.
-struct ListedPoint {
-  enum class When : std::uint8_t {
+struct DocumentedCrashPoint {
+  enum class Phase : std::uint8_t {
     kServing,
     kCheckpoint,
     kStart,
@@ -39,23 +39,23 @@ struct ListedPoint {
     kTrial,      // Live update: in the new daemon, until it has taken over.
     kOutcome,    // Live update: in the daemon that reports the outcome.
     // Hot swap (tests/daemon/swap).
-    kGiveBack,  // In the daemon that hands over to C xenstored.
-    kTakeOver,  // In the process that was C xenstored.
+    kHandover,  // In the daemon that hands over to C xenstored.
+    kTakeover,  // In the process that was C xenstored.
     // Points in the supervisor. These must come last.
     kSupervisorServing,
     kSupervisorStart,    // The daemon is starting.
     kSupervisorUpdate,   // The old daemon is waiting for its successor in a live update.
     kSupervisorTrial,    // The new daemon of a live update is running.
-    kSupervisorAlone,    // No daemon is running. Used to crash the supervisor itself.
+    kSupervisorNoDaemon,    // No daemon is running. Used to crash the supervisor itself.
     kSupervisorManaged,  // Under a service manager. Used to crash the supervisor itself.
     kSupervisorSwap,     // During a hot swap. Used to crash the supervisor itself.
     kChild,              // In the forked child, before it executes the daemon.
   };
   std::string name;
-  When when = When::kServing;
+  Phase phase = Phase::kServing;
   std::string journal;  // "any", "mapped" or "disk".
 };
 // Parses the tables in `file`. Throws std::runtime_error if the file is unreadable or malformed.
-std::vector<ListedPoint> listed_crash_points(const std::string& file);
+std::vector<DocumentedCrashPoint> parse_crash_point_list(const std::string& file);
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserve_connections

@@ -24,11 +24,11 @@
 
 namespace {
 
-using vxs::test::kept::crash_points_of;
-using vxs::test::kept::set_crash_point;
+using vxs::test::preserve_connections::read_crash_points;
+using vxs::test::preserve_connections::set_crash_point;
 
 // Reads the crash point's name and deletes the file, so that the point is armed only once.
-std::string take_point(const std::string& control) {
+std::string consume_control_file(const std::string& control) {
   std::ifstream file(control);
   std::string name;
   file >> name;
@@ -37,8 +37,8 @@ std::string take_point(const std::string& control) {
 }
 
 // Runs in the tracer. Writes a byte to `ready` once it has attached and the runner may exec.
-int set_at_exec(pid_t runner, const std::string& program, const std::string& name, int ready) {
-  const auto points = crash_points_of(program);
+int arm_at_exec(pid_t runner, const std::string& program, const std::string& name, int ready) {
+  const auto points = read_crash_points(program);
   const auto found = points.find(name);
   if (found == points.end()) {
     (void)std::fprintf(stderr, "crash_runner: unknown crash point %s\n", name.c_str());
@@ -51,11 +51,11 @@ int set_at_exec(pid_t runner, const std::string& program, const std::string& nam
   if (write(ready, "g", 1) != 1) return 1;
   for (int status = 0; waitpid(runner, &status, __WALL) == runner && WIFSTOPPED(status);) {
     if (status >> 8 == (SIGTRAP | (PTRACE_EVENT_EXEC << 8))) {
-      const bool set = set_crash_point(runner, program, found->second);
-      if (!set)
+      const bool armed = set_crash_point(runner, program, found->second);
+      if (!armed)
         (void)std::fprintf(stderr, "crash_runner: cannot arm crash point %s\n", name.c_str());
       (void)ptrace(PTRACE_DETACH, runner, nullptr, nullptr);
-      return set ? 0 : 1;
+      return armed ? 0 : 1;
     }
     (void)ptrace(PTRACE_CONT, runner, nullptr, WSTOPSIG(status));
   }
@@ -63,9 +63,9 @@ int set_at_exec(pid_t runner, const std::string& program, const std::string& nam
 }
 
 // Starts the tracer. Returns once it has attached or failed.
-void be_traced(const std::string& program, const std::string& name) {
-  int pair[2];
-  if (pipe2(pair, O_CLOEXEC) != 0) return;
+void start_tracer(const std::string& program, const std::string& name) {
+  int ready_pipe[2];
+  if (pipe2(ready_pipe, O_CLOEXEC) != 0) return;
   const pid_t runner = getpid();
   (void)prctl(PR_SET_PTRACER, PR_SET_PTRACER_ANY);
   const pid_t child = fork();
@@ -74,21 +74,21 @@ void be_traced(const std::string& program, const std::string& name) {
     if (fork() != 0) _exit(0);
     // Close the descriptors inherited from the supervisor.
     for (int fd = 3; fd < 1024; ++fd) {
-      if (fd != pair[1]) (void)close(fd);
+      if (fd != ready_pipe[1]) (void)close(fd);
     }
     int code = 1;
     try {
-      code = set_at_exec(runner, program, name, pair[1]);
+      code = arm_at_exec(runner, program, name, ready_pipe[1]);
     } catch (const std::exception& error) {
       (void)std::fprintf(stderr, "crash_runner: %s\n", error.what());
     }
     _exit(code);
   }
-  close(pair[1]);
+  close(ready_pipe[1]);
   (void)waitpid(child, nullptr, 0);
   char byte = 0;
-  (void)!read(pair[0], &byte, 1);
-  close(pair[0]);
+  (void)!read(ready_pipe[0], &byte, 1);
+  close(ready_pipe[0]);
 }
 
 }  // namespace
@@ -102,8 +102,8 @@ int main(int argc, char** argv) {
     (void)std::fprintf(stderr, "usage: crash_runner CONTROL PROGRAM ARGUMENTS...\n");
     return 2;
   }
-  const std::string point = take_point(argv[1]);
-  if (!point.empty()) be_traced(argv[2], point);
+  const std::string point = consume_control_file(argv[1]);
+  if (!point.empty()) start_tracer(argv[2], point);
   execv(argv[2], argv + 2);
   std::perror("crash_runner: exec");
   return 127;

@@ -1,7 +1,7 @@
 // Tests that the soak's guests and toolstack detect each fault that the scripted server can inject.
 #include <gtest/gtest.h>
 
-#include "tests/crash/kept/broken.hh"
+#include "tests/crash/kept/fault_case.hh"
 
 namespace vxs::test::kept {
 namespace {
@@ -10,21 +10,21 @@ using std::chrono::milliseconds;
 
 constexpr std::size_t kGuests = 8;
 
-TEST(KeptGuestsAllow, CorrectServer) {
+TEST(SoakGuestsAccept, CorrectServer) {
   for (const std::uint64_t seed : {1U, 2U}) {
-    ScriptedWorld world(Fault::kNone, 3, true, seed, kGuests);
-    ASSERT_EQ(world.run(milliseconds(6000)), "");
-    const Client::Counts sum = world.crowd().guest_counts();
+    Simulation simulation(Fault::kNone, 3, true, seed, kGuests);
+    ASSERT_EQ(simulation.run(milliseconds(6000)), "");
+    const Client::Counts total = simulation.pool().guest_counts();
     // Check that the run exercised every kind of operation.
-    EXPECT_GT(sum.answers, 500U);
-    EXPECT_GT(sum.events, 20U);
-    EXPECT_GT(sum.deaths, 3U);
-    EXPECT_GT(sum.tree.changes, 50U);
-    EXPECT_GT(sum.tree.continued, 0U);
-    EXPECT_GT(sum.pair.commits, 0U);
-    EXPECT_GT(sum.watches.survived, 0U);
-    const Toolstack::Counts& counts = world.toolstack().counts();
-    EXPECT_GT(counts.lives, kGuests);
+    EXPECT_GT(total.replies, 500U);
+    EXPECT_GT(total.events, 20U);
+    EXPECT_GT(total.domain_deaths, 3U);
+    EXPECT_GT(total.tree.changes, 50U);
+    EXPECT_GT(total.tree.commits_across_kill, 0U);
+    EXPECT_GT(total.pair.commits, 0U);
+    EXPECT_GT(total.watches.survived, 0U);
+    const Toolstack::Counts& counts = simulation.toolstack().counts();
+    EXPECT_GT(counts.created, kGuests);
     EXPECT_GT(counts.reused, 0U);
     EXPECT_GT(counts.destroyed, 0U);
     EXPECT_GT(counts.released + counts.shut_down, 0U);
@@ -33,29 +33,29 @@ TEST(KeptGuestsAllow, CorrectServer) {
   }
 }
 
-class KeptGuestsSee : public testing::TestWithParam<Broken> {};
+class SoakGuestsDetect : public testing::TestWithParam<FaultCase> {};
 
-TEST_P(KeptGuestsSee, InjectedFault) { expect_seen(GetParam(), 1, kGuests); }
+TEST_P(SoakGuestsDetect, InjectedFault) { expect_detected(GetParam(), 1, kGuests); }
 
 INSTANTIATE_TEST_SUITE_P(
-    All, KeptGuestsSee,
-    testing::Values(Broken{"MissingNotification", Fault::kNoSignal, 100,
+    All, SoakGuestsDetect,
+    testing::Values(FaultCase{"MissingNotification", Fault::kNoNotification, 100,
                            "no reply for|initial event|but not change|no event arrived"},
-                    Broken{"DisabledRing", Fault::kFreezeRing, 500, "disabled with error 2"},
-                    Broken{"InvalidIndices", Fault::kBadIndices, 500, "invalid indices"},
-                    Broken{"OrphanedNodes", Fault::kKeepNodes, 2, "nodes of a dead domain"},
-                    Broken{"MissedDomainDeath", Fault::kKeepDomain, 1,
+                    FaultCase{"DisabledRing", Fault::kDisableRing, 500, "disabled with error 2"},
+                    FaultCase{"InvalidIndices", Fault::kBadIndices, 500, "invalid indices"},
+                    FaultCase{"OrphanedNodes", Fault::kKeepNodes, 2, "nodes of a dead domain"},
+                    FaultCase{"MissedDomainDeath", Fault::kKeepDomain, 1,
                            "dead but still introduced|still mapped"},
-                    Broken{"PageStillMapped", Fault::kKeepPage, 1, "still mapped"},
-                    Broken{"NoIntroduceEvent", Fault::kNoIntroduceEvent, 3, "no @introduceDomain"},
-                    Broken{"NoReleaseEvent", Fault::kNoReleaseEvent, 3, "no @releaseDomain"},
-                    Broken{"ReconnectIgnored", Fault::kIgnoreReconnect, 1, "A20"},
-                    Broken{"StaleWatchesAfterRingReset", Fault::kKeepWatches, 1,
+                    FaultCase{"PageStillMapped", Fault::kKeepPage, 1, "still mapped"},
+                    FaultCase{"NoIntroduceEvent", Fault::kNoIntroduceEvent, 3, "no @introduceDomain"},
+                    FaultCase{"NoReleaseEvent", Fault::kNoReleaseEvent, 3, "no @releaseDomain"},
+                    FaultCase{"ReconnectIgnored", Fault::kIgnoreReconnect, 1, "A20"},
+                    FaultCase{"StaleWatchesAfterRingReset", Fault::kKeepWatches, 1,
                            "never registered"},
-                    Broken{"StaleInputAfterRingReset", Fault::kKeepInput, 1},
-                    Broken{"LostWatches", Fault::kForgetWatches, 3},
-                    Broken{"LostTransactions", Fault::kForgetTransactions, 3, "ENOENT"}),
-    name_of);
+                    FaultCase{"StaleInputAfterRingReset", Fault::kKeepInput, 1},
+                    FaultCase{"LostWatches", Fault::kLoseWatches, 3},
+                    FaultCase{"LostTransactions", Fault::kLoseTransactions, 3, "ENOENT"}),
+    fault_case_name);
 
 }  // namespace
 }  // namespace vxs::test::kept

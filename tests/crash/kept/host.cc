@@ -16,13 +16,13 @@
 namespace vxs::test::kept {
 namespace {
 
-constexpr std::size_t kShownOutput = 4000;
+constexpr std::size_t kMaxOutputBytes = 4000;
 
 support::VxenstoredOptions process_options(const Options& options, const std::string& machine) {
   support::VxenstoredOptions process;
   // Use a long update timeout: a slow start of the new binary is not a failure.
   process.args = {"--durability", options.durability, "--timeout",
-                  "update=" + std::to_string(options.patience_s)};
+                  "update=" + std::to_string(options.timeout_s)};
   process.parent_dir = options.journal;
   process.machine = machine;
   if (options.slow_disk) {
@@ -39,10 +39,10 @@ support::VxenstoredOptions process_options(const Options& options, const std::st
     if (options.crash_points != 0) {
       process.wrapper.push_back(support::required_env("VXS_BUILD_DIR") +
                                 "/tests/crash/crash_runner");
-      process.wrapper.push_back(options.control);
+      process.wrapper.push_back(options.control_file);
     }
     process.args.insert(process.args.end(),
-                        {"--preserve-connections", options.kept ? "on" : "off"});
+                        {"--preserve-connections", options.preserve_connections ? "on" : "off"});
   }
   return process;
 }
@@ -54,7 +54,7 @@ std::ifstream children_of(pid_t parent) {
 }
 
 // Returns the first child of `parent` that is running vxenstored.
-std::optional<pid_t> daemon_below(pid_t parent) {
+std::optional<pid_t> find_daemon_child(pid_t parent) {
   std::ifstream children = children_of(parent);
   for (pid_t child = 0; children >> child;) {
     std::error_code error;
@@ -84,9 +84,9 @@ Pidfd& Pidfd::operator=(Pidfd&& other) noexcept {
   return *this;
 }
 
-bool Pidfd::ended() const {
-  pollfd end{fd_, POLLIN, 0};
-  return poll(&end, 1, 0) == 1;
+bool Pidfd::has_exited() const {
+  pollfd entry{fd_, POLLIN, 0};
+  return poll(&entry, 1, 0) == 1;
 }
 
 void Pidfd::kill9() const { (void)syscall(SYS_pidfd_send_signal, fd_, SIGKILL, nullptr, 0); }
@@ -95,22 +95,22 @@ Host::Host(const Options& options, const std::string& machine)
     : supervised_(options.supervised), process_(process_options(options, machine)) {}
 
 Host::~Host() {
-  const Pidfd last = daemon();
+  const Pidfd process = daemon();
   (void)process_.terminate(std::chrono::seconds(10));
-  if (last && !last.ended()) last.kill9();
+  if (process && !process.has_exited()) process.kill9();
 }
 
 Pidfd Host::daemon() const {
   if (!supervised_) return Pidfd(process_.pid());
-  const auto pid = daemon_below(process_.pid());
+  const auto pid = find_daemon_child(process_.pid());
   return pid ? Pidfd(*pid) : Pidfd();
 }
 
-Pidfd Host::youngest() const {
+Pidfd Host::newest_child() const {
   std::ifstream children = children_of(process_.pid());
-  pid_t last = -1;
-  for (pid_t child = 0; children >> child;) last = child;
-  return last > 0 ? Pidfd(last) : Pidfd();
+  pid_t newest = -1;
+  for (pid_t child = 0; children >> child;) newest = child;
+  return newest > 0 ? Pidfd(newest) : Pidfd();
 }
 
 std::optional<pid_t> Host::supervisor() const {
@@ -123,16 +123,16 @@ void Host::check_supervisor() {
   }
 }
 
-std::size_t Host::count_in_output(const std::string& words) const {
+std::size_t Host::count_in_output(const std::string& needle) const {
   const std::string text = process_.output();
   std::size_t count = 0;
-  for (std::size_t at = 0; (at = text.find(words, at)) != std::string::npos; ++at) ++count;
+  for (std::size_t pos = 0; (pos = text.find(needle, pos)) != std::string::npos; ++pos) ++count;
   return count;
 }
 
 std::string Host::output() const {
   const std::string text = process_.output();
-  return text.size() <= kShownOutput ? text : "…" + text.substr(text.size() - kShownOutput);
+  return text.size() <= kMaxOutputBytes ? text : "…" + text.substr(text.size() - kMaxOutputBytes);
 }
 
 }  // namespace vxs::test::kept

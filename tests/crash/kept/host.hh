@@ -26,7 +26,7 @@ class Pidfd {
   // Becomes readable when the process exits.
   [[nodiscard]] int fd() const { return fd_; }
   [[nodiscard]] pid_t pid() const { return pid_; }
-  [[nodiscard]] bool ended() const;
+  [[nodiscard]] bool has_exited() const;
   void kill9() const;
 
  private:
@@ -49,13 +49,13 @@ class Host {
   [[nodiscard]] Pidfd daemon() const;
   [[nodiscard]] std::optional<pid_t> supervisor() const;
   // Returns the supervisor's most recent child, whichever binary it is running.
-  [[nodiscard]] Pidfd youngest() const;
+  [[nodiscard]] Pidfd newest_child() const;
   // Restarts an unsupervised daemon that has exited, and waits until it serves requests.
   void restart() { process_.restart(); }
   // Throws std::runtime_error if the supervisor has exited.
   void check_supervisor();
   // Counts the occurrences of `needle` in the output of the daemon and the supervisor.
-  [[nodiscard]] std::size_t count_in_output(const std::string& words) const;
+  [[nodiscard]] std::size_t count_in_output(const std::string& needle) const;
   // Returns the tail of the output of the daemon and the supervisor.
   [[nodiscard]] std::string output() const;
 

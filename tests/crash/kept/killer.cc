@@ -11,27 +11,27 @@ using support::zstrings;
 
 }  // namespace
 
-Killer::Killer(const Options& options, Host& host, Crowd& crowd, Connect connect)
+Killer::Killer(const Options& options, Host& host, ClientPool& pool, Connect connect)
     : options_(options),
       host_(host),
-      crowd_(crowd),
+      pool_(pool),
       connect_(std::move(connect)),
       random_(options.seed ^ 0x5eed) {
   if (options.crash_points != 0) plan_.emplace(options, host);
-  rest(Clock::now());
+  schedule_kill(Clock::now());
 }
 
-Time Killer::soon(Time now) {
-  return now + std::chrono::microseconds(random_() % (options_.longest_ms * 1000 + 1));
+Time Killer::random_kill_time(Time now) {
+  return now + std::chrono::microseconds(random_() % (options_.max_delay_ms * 1000 + 1));
 }
 
-void Killer::rest(Time now) { kill_at_ = soon(now); }
+void Killer::schedule_kill(Time now) { kill_at_ = random_kill_time(now); }
 
 // A request that is executing during two consecutive crashes is rejected as poison. On a busy
 // machine, a request pending since the last crash could hit the next crash point, so wait for its
 // reply first.
-bool Killer::may_strike() const {
-  return !crowd_.is_suspicious() && !(plan_ && crowd_.waits_since(died_at_));
+bool Killer::can_kill() const {
+  return !pool_.has_overdue() && !(plan_ && pool_.is_waiting_since(exited_at_));
 }
 
 std::vector<int> Killer::descriptors() const {
@@ -41,39 +41,39 @@ std::vector<int> Killer::descriptors() const {
   return result;
 }
 
-milliseconds Killer::idle(Time now) const {
+milliseconds Killer::max_wait(Time now) const {
   if (phase_ != Phase::kServing) return milliseconds(1);
-  if (!may_strike()) return milliseconds(50);
-  const auto left = std::chrono::duration_cast<milliseconds>(kill_at_ - now);
-  return std::clamp(left, milliseconds(0), milliseconds(50));
+  if (!can_kill()) return milliseconds(50);
+  const auto remaining = std::chrono::duration_cast<milliseconds>(kill_at_ - now);
+  return std::clamp(remaining, milliseconds(0), milliseconds(50));
 }
 
-void Killer::turn(Time now) {
+void Killer::run_once(Time now) {
   if (link_) {
     try {
-      listen(now);
+      receive(now);
     } catch (const Violation& violation) {
       throw Violation("probe connection: " + std::string(violation.what()) +
-                      "\nRecent messages:\n" + talk_->history());
+                      "\nRecent messages:\n" + tracker_->transcript());
     }
   }
-  if (plan_ && plan_->watch_supervisor(victim_, now) && phase_ == Phase::kDown) {
-    crowd_.killed(now);
-    ask();  // The earlier probe may have been answered by the daemon that was just killed.
+  if (plan_ && plan_->poll_supervisor(victim_, now) && phase_ == Phase::kDown) {
+    pool_.on_killed(now);
+    send_probe();  // The earlier probe may have been answered by the daemon that was just killed.
   }
   switch (phase_) {
     case Phase::kServing:
-      if (now >= kill_at_ && may_strike()) kill(now);
+      if (now >= kill_at_ && can_kill()) kill(now);
       break;
     case Phase::kDying:
-      if (victim_.ended()) {
-        on_death(now);
+      if (victim_.has_exited()) {
+        on_daemon_exit(now);
       } else if (plan_) {
-        plan_->check_patience(now);
+        plan_->check_timeout(now);
       }
       break;
     case Phase::kDown:
-      watch_recovery(now);
+      poll_recovery(now);
       break;
   }
 }
@@ -83,88 +83,88 @@ void Killer::kill(Time now) {
   if (!victim_) throw Violation("the daemon exited without being killed");
   if (!plan_) {
     victim_.kill9();
-  } else if (plan_->strike(victim_, now)) {
-    ask_for_update();
+  } else if (plan_->arm_next(victim_, now)) {
+    request_live_update();
   }
   killed_at_ = now;
-  crowd_.killed(now);
+  pool_.on_killed(now);
   phase_ = Phase::kDying;
 }
 
 // Each request must get exactly one reply, from whichever daemon is running at the time.
-void Killer::ask_for_update() {
+void Killer::request_live_update() {
   connect();
   if (!link_) throw Violation("cannot open the probe connection");
   const auto expect_ok = [](const support::Frame& reply) {
     return reply.payload == zstrings({"OK"}) ? ""
                                              : "unexpected live-update reply: " + reply.payload;
   };
-  talk_->ask(support::kControl, zstrings({"live-update", "-f", plan_->update_file()}), 0,
+  tracker_->queue_request(support::kControl, zstrings({"live-update", "-f", plan_->update_file()}), 0,
              expect_ok);
-  talk_->ask(support::kControl, zstrings({"live-update", "-c", plan_->update_line()}), 0,
+  tracker_->queue_request(support::kControl, zstrings({"live-update", "-c", plan_->update_command_line()}), 0,
              expect_ok);
-  talk_->ask(support::kControl, zstrings({"live-update", "-s"}), 0,
-             [this](const support::Frame& reply) { return plan_->judge_update(reply.payload); });
+  tracker_->queue_request(support::kControl, zstrings({"live-update", "-s"}), 0,
+             [this](const support::Frame& reply) { return plan_->check_update_reply(reply.payload); });
   send();
 }
 
-void Killer::on_death(Time now) {
-  died_at_ = now;
-  if (plan_) plan_->died();
+void Killer::on_daemon_exit(Time now) {
+  exited_at_ = now;
+  if (plan_) plan_->on_daemon_exit();
   if (options_.supervised) {
     phase_ = Phase::kDown;
-    again_ = !plan_ && random_() % 6 == 0;
+    kill_during_recovery_ = !plan_ && random_() % 6 == 0;
     kill_again_at_.reset();
-    ask();
+    send_probe();
   } else {
     host_.restart();
-    on_served(Clock::now());
+    on_recovered(Clock::now());
   }
 }
 
-void Killer::on_served(Time now) {
+void Killer::on_recovered(Time now) {
   phase_ = Phase::kServing;
-  if (plan_) plan_->served();
-  crowd_.served(now);
-  rest(now);
+  if (plan_) plan_->on_recovered();
+  pool_.on_recovered(now);
+  schedule_kill(now);
 }
 
-void Killer::watch_recovery(Time now) {
-  if (!plan_ || !plan_->watches_supervisor()) host_.check_supervisor();
-  if (now - killed_at_ > crowd_.board().patience) {
+void Killer::poll_recovery(Time now) {
+  if (!plan_ || !plan_->is_tracing_supervisor()) host_.check_supervisor();
+  if (now - killed_at_ > pool_.shared_state().timeout) {
     throw Violation("timed out waiting for the daemon to recover from a kill");
   }
-  if (!link_ && now >= try_at_) ask();
-  if (!again_) return;
+  if (!link_ && now >= retry_at_) send_probe();
+  if (!kill_during_recovery_) return;
   if (!kill_again_at_) {
-    Pidfd young = host_.daemon();
-    if (!young || young.pid() == victim_.pid()) return;
-    victim_ = std::move(young);
-    kill_again_at_ = soon(now);
+    Pidfd successor = host_.daemon();
+    if (!successor || successor.pid() == victim_.pid()) return;
+    victim_ = std::move(successor);
+    kill_again_at_ = random_kill_time(now);
   }
   if (now < *kill_again_at_) return;
-  ++in_recovery_;
+  ++kills_in_recovery_;
   victim_.kill9();
-  crowd_.killed(now);
+  pool_.on_killed(now);
   phase_ = Phase::kDying;
 }
 
 void Killer::connect() {
   if (link_) return;
-  try_at_ = Clock::now() + milliseconds(2);
+  retry_at_ = Clock::now() + milliseconds(2);
   link_ = connect_();
   if (!link_) return;
-  talk_.emplace(
+  tracker_.emplace(
       false, [](const support::Event&) { throw Violation("unexpected watch event"); },
-      Conversation::OnAnswer());
+      RequestTracker::OnReply());
 }
 
-void Killer::ask() {
+void Killer::send_probe() {
   connect();
   if (!link_) return;
-  const std::string number = std::to_string(random_() % 60'000);
-  talk_->ask(support::kGetDomainPath, zstrings({number}), 0, [number](const support::Frame& reply) {
-    return reply.payload == zstrings({"/local/domain/" + number})
+  const std::string domid = std::to_string(random_() % 60'000);
+  tracker_->queue_request(support::kGetDomainPath, zstrings({domid}), 0, [domid](const support::Frame& reply) {
+    return reply.payload == zstrings({"/local/domain/" + domid})
                ? ""
                : "reply belongs to a different request";
   });
@@ -173,43 +173,43 @@ void Killer::ask() {
 
 void Killer::send() {
   const auto now = Clock::now();
-  const long sent = link_->send(talk_->leaving(now));
-  if (sent < 0) return lost(now);
-  talk_->left(static_cast<std::size_t>(sent), now);
+  const long sent = link_->send(tracker_->sendable_bytes(now));
+  if (sent < 0) return on_connection_lost(now);
+  tracker_->on_sent(static_cast<std::size_t>(sent), now);
 }
 
-void Killer::listen(Time now) {
+void Killer::receive(Time now) {
   std::string bytes;
   const bool open = link_->receive(bytes);
-  talk_->arrived(bytes, now);
+  tracker_->on_received(bytes, now);
   // Kills during recovery can leave several probes in flight. Only the last one shows that the
   // daemon is serving.
-  const bool all = !bytes.empty() && talk_->unanswered() == 0;
-  if (all && plan_ && plan_->asks_again()) return ask_for_update();
-  const bool waits = plan_ && plan_->watches_supervisor();
-  if (phase_ == Phase::kDown && all && !waits) on_served(now);
-  if (!open) lost(now);
+  const bool all_replied = !bytes.empty() && tracker_->unanswered() == 0;
+  if (all_replied && plan_ && plan_->take_update_retry()) return request_live_update();
+  const bool awaiting_supervisor = plan_ && plan_->is_tracing_supervisor();
+  if (phase_ == Phase::kDown && all_replied && !awaiting_supervisor) on_recovered(now);
+  if (!open) on_connection_lost(now);
 }
 
 bool Killer::is_done() const {
-  return (plan_ ? plan_->strikes() : crowd_.board().kills) >= options_.kills;
+  return (plan_ ? plan_->steps_started() : pool_.shared_state().kills) >= options_.kills;
 }
 
-std::string Killer::points() const {
+std::string Killer::verify_crash_points() const {
   if (!plan_) return "";
   // The supervisor logs a crash at a crash point as signal 5 (SIGTRAP).
-  const std::size_t deaths = host_.count_in_output("exited unexpectedly (signal 5)") +
+  const std::size_t crashes = host_.count_in_output("exited unexpectedly (signal 5)") +
                              host_.count_in_output("live update failed (signal 5)");
-  if (deaths != plan_->told()) {
-    throw Violation(std::to_string(deaths) + " crashes were logged at crash points; expected " +
-                    std::to_string(plan_->told()));
+  if (crashes != plan_->expected_logged_crashes()) {
+    throw Violation(std::to_string(crashes) + " crashes were logged at crash points; expected " +
+                    std::to_string(plan_->expected_logged_crashes()));
   }
   return plan_->summary();
 }
 
-void Killer::lost(Time /*now*/) {
-  if (options_.kept) throw Violation("the daemon closed the probe connection");
-  talk_.reset();
+void Killer::on_connection_lost(Time /*now*/) {
+  if (options_.preserve_connections) throw Violation("the daemon closed the probe connection");
+  tracker_.reset();
   link_.reset();
 }
 

@@ -10,7 +10,7 @@
 #include <cstring>
 #include <utility>
 
-#include "tests/crash/kept/conversation.hh"
+#include "tests/crash/kept/request_tracker.hh"
 
 namespace vxs::test::kept {
 namespace {
@@ -34,11 +34,11 @@ class SocketLink : public Link {
     std::array<char, 65536> chunk;
     // Bounded, because the daemon may send faster than the client reads.
     for (int n = 0; n < 16; ++n) {
-      const ssize_t got = recv(fd_, chunk.data(), chunk.size(), 0);
-      if (got < 0) return errno == EAGAIN || errno == EINTR;
-      if (got == 0) return false;
-      bytes.append(chunk.data(), static_cast<std::size_t>(got));
-      if (static_cast<std::size_t>(got) < chunk.size()) return true;
+      const ssize_t received = recv(fd_, chunk.data(), chunk.size(), 0);
+      if (received < 0) return errno == EAGAIN || errno == EINTR;
+      if (received == 0) return false;
+      bytes.append(chunk.data(), static_cast<std::size_t>(received));
+      if (static_cast<std::size_t>(received) < chunk.size()) return true;
     }
     return true;
   }
@@ -51,8 +51,8 @@ class SocketLink : public Link {
 
 std::unique_ptr<Link> make_socket_link(int fd) { return std::make_unique<SocketLink>(fd); }
 
-Connect socket_connector(std::string path, bool always) {
-  return [path = std::move(path), always]() -> std::unique_ptr<Link> {
+Connect socket_connector(std::string path, bool must_listen) {
+  return [path = std::move(path), must_listen]() -> std::unique_ptr<Link> {
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
     if (path.size() >= sizeof address.sun_path) throw Violation("socket name too long: " + path);
@@ -64,7 +64,7 @@ Connect socket_connector(std::string path, bool always) {
     }
     const int error = errno;
     close(fd);
-    if (error == EAGAIN || error == EINTR || !always) return nullptr;
+    if (error == EAGAIN || error == EINTR || !must_listen) return nullptr;
     throw Violation("cannot connect: " + std::string(std::strerror(error)));
   };
 }

@@ -17,7 +17,7 @@ class Link {
   // Descriptor to poll for incoming data.
   [[nodiscard]] virtual int fd() const = 0;
   // Entry to poll for space to send.
-  [[nodiscard]] virtual pollfd room() const { return {fd(), POLLOUT, 0}; }
+  [[nodiscard]] virtual pollfd output_pollfd() const { return {fd(), POLLOUT, 0}; }
   // Returns the number of bytes accepted, or -1 if the peer has closed the connection.
   virtual long send(std::string_view bytes) = 0;
   // Appends the available data. Returns false once the peer has closed the connection and all data
@@ -25,7 +25,7 @@ class Link {
   virtual bool receive(std::string& bytes) = 0;
   // Called before the client disconnects voluntarily. If `domain_dies`, the guest is destroyed
   // along with the nodes that it owns. Otherwise it will reconnect and expects its nodes to remain.
-  virtual void depart(bool /*domain_dies*/) {}
+  virtual void before_disconnect(bool /*domain_dies*/) {}
   // The guest's domid, or 0 for a socket.
   [[nodiscard]] virtual std::uint32_t domid() const { return 0; }
 
@@ -44,6 +44,6 @@ std::unique_ptr<Link> make_socket_link(int fd);
 
 // Returns a connector for the Unix socket at `path`. If `must_listen` is true, a refused connection
 // is a Violation.
-Connect socket_connector(std::string path, bool always);
+Connect socket_connector(std::string path, bool must_listen);
 
 }  // namespace vxs::test::kept

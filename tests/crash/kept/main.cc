@@ -4,27 +4,27 @@
 #include <exception>
 #include <optional>
 
-#include "tests/crash/kept/point_plan.hh"
+#include "tests/crash/kept/crash_point_plan.hh"
 #include "tests/crash/kept/soak.hh"
 #include "tests/support/temp_dir.hh"
 
 int main(int argc, char** argv) {
-  vxs::test::kept::Options options;
-  if (const int code = vxs::test::kept::parse_options(argc, argv, options); code >= 0) return code;
+  vxs::test::preserve_connections::Options options;
+  if (const int code = vxs::test::preserve_connections::parse_options(argc, argv, options); code >= 0) return code;
   std::printf("kept_soak: seed %llu, durability %s, directory %s, connections %s\n",
               static_cast<unsigned long long>(options.seed), options.durability.c_str(),
-              options.journal.c_str(), options.kept ? "preserved" : "not preserved");
+              options.journal.c_str(), options.preserve_connections ? "preserved" : "not preserved");
   (void)std::fflush(stdout);
-  std::optional<vxs::test::kept::Soak> soak;
+  std::optional<vxs::test::preserve_connections::Soak> soak;
   const vxs::support::TempDir directory;
   try {
     if (options.crash_points != 0) {
-      options.control = directory.path() + "/point";
-      options.kills = options.crash_points * vxs::test::kept::steps_for(options).size();
+      options.control_file = directory.path() + "/point";
+      options.kills = options.crash_points * vxs::test::preserve_connections::crash_steps(options).size();
     }
     soak.emplace(options);
     soak->run();
-    if (const auto points = soak->points(); !points.empty()) std::printf("%s\n", points.c_str());
+    if (const auto points = soak->verify_crash_points(); !points.empty()) std::printf("%s\n", points.c_str());
     std::printf("%s\n", soak->summary().c_str());
     return 0;
   } catch (const std::exception& error) {

@@ -31,12 +31,12 @@ int parse_options(int argc, char** argv, Options& options) {
   app.add_option("--supervisor", supervisor,
                  "Use the supervisor (off: the test starts and restarts the daemon itself)")
       ->check(CLI::IsMember({"on", "off"}));
-  app.add_option("--max-delay-ms", options.longest_ms,
+  app.add_option("--max-delay-ms", options.max_delay_ms,
                  "Kill each daemon at most this long after its first reply")
       ->check(CLI::Range(0, 600'000));
-  app.add_option("--check-interval", options.census, "Run a full check after this many kills")
+  app.add_option("--check-interval", options.check_interval, "Run a full check after this many kills")
       ->check(CLI::Range(1, 1'000'000));
-  app.add_option("--timeout", options.patience_s, "Treat a reply as lost after this many seconds")
+  app.add_option("--timeout", options.timeout_s, "Treat a reply as lost after this many seconds")
       ->check(CLI::Range(1, 3600));
   app.add_flag("--slow-disk", options.slow_disk, "Block disk syncs for 3 s out of every 10 s");
   app.add_option("--crash-points", options.crash_points,
@@ -47,9 +47,9 @@ int parse_options(int argc, char** argv, Options& options) {
   } catch (const CLI::ParseError& error) {
     return app.exit(error);
   }
-  options.kept = connections == "on";
+  options.preserve_connections = connections == "on";
   options.supervised = supervisor == "on";
-  if (options.crash_points != 0 && !(options.kept && options.supervised)) {
+  if (options.crash_points != 0 && !(options.preserve_connections && options.supervised)) {
     (void)std::fprintf(stderr,
                        "--crash-points requires --supervisor on and --preserve-connections on\n");
     return 2;
@@ -58,11 +58,11 @@ int parse_options(int argc, char** argv, Options& options) {
     (void)std::fprintf(stderr, "--kills 0 requires --seconds\n");
     return 2;
   }
-  if (options.kept && !options.supervised && options.kills != 0) {
+  if (options.preserve_connections && !options.supervised && options.kills != 0) {
     (void)std::fprintf(stderr, "cannot preserve connections across kills without a supervisor\n");
     return 2;
   }
-  if (options.guests != 0 && !options.kept && options.kills != 0) {
+  if (options.guests != 0 && !options.preserve_connections && options.kills != 0) {
     (void)std::fprintf(stderr, "--guests requires --preserve-connections on unless --kills is 0\n");
     return 2;
   }

@@ -17,15 +17,15 @@ struct Options {
   // Parent directory of the state and the journal. The journal uses mmap on a tmpfs and pwrite
   // elsewhere.
   std::string journal = "/dev/shm";
-  bool kept = true;
+  bool preserve_connections = true;
   bool supervised = true;          // If false, the soak test restarts the daemon itself.
-  std::uint64_t longest_ms = 30;   // Maximum time from recovery to the next kill.
-  std::uint64_t census = 50;       // Number of kills between full checks.
-  std::uint64_t patience_s = 120;  // Generous, because one sync can take 12 s on a busy disk.
+  std::uint64_t max_delay_ms = 30;   // Maximum time from recovery to the next kill.
+  std::uint64_t check_interval = 50;       // Number of kills between full checks.
+  std::uint64_t timeout_s = 120;  // Generous, because one sync can take 12 s on a busy disk.
   bool slow_disk = false;          // Stall the disk for 3 s out of every 10 s.
   std::uint64_t crash_points = 0;  // Rounds through all crash points; replaces random kills.
   // File that names the crash point for the next daemon (see crash_runner.cc).
-  std::string control;
+  std::string control_file;
 };
 
 // Returns the exit status if the program should exit now, otherwise -1.

@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "tests/crash/kept/clock.hh"
-#include "tests/crash/kept/conversation.hh"
+#include "tests/crash/kept/request_tracker.hh"
 
 namespace vxs::test::kept {
 namespace {
@@ -20,7 +20,7 @@ using support::GuestPage;
 using support::kRingSize;
 
 // Bounds the wait, in case the notifying process is killed before it wakes the futex.
-constexpr std::chrono::milliseconds kLongestWait{50};
+constexpr std::chrono::milliseconds kMaxWait{50};
 
 class EventFd {
  public:
@@ -49,22 +49,22 @@ class EventFd {
 class Interrupts {
  public:
   Interrupts(fakexen::Machine& machine, std::uint32_t domid) : machine_(machine), domid_(domid) {
-    if (!Clock::is_told()) thread_ = std::thread([this] { run(); });
+    if (!Clock::is_simulated()) thread_ = std::thread([this] { run(); });
   }
   ~Interrupts() {
     if (!thread_.joinable()) return;
     stop_ = true;
-    machine_.nudge(domid_);
+    machine_.wake(domid_);
     thread_.join();
   }
   Interrupts(const Interrupts&) = delete;
   Interrupts& operator=(const Interrupts&) = delete;
 
   // Checks for new notifications. Does nothing if the thread is handling them.
-  void look() const {
+  void poll_doorbell() const {
     if (thread_.joinable()) return;
-    const std::uint32_t rung = machine_.doorbell(domid_);
-    if (std::exchange(looked_at_, rung) == rung) return;
+    const std::uint32_t doorbell = machine_.doorbell(domid_);
+    if (std::exchange(last_doorbell_, doorbell) == doorbell) return;
     readable.set();
     writable.set();
   }
@@ -74,43 +74,43 @@ class Interrupts {
 
  private:
   void run() {
-    const auto born = machine_.domain(domid_);
+    const auto initial = machine_.domain(domid_);
     std::uint32_t seen = machine_.doorbell(domid_);
-    while (born && !stop_) {
+    while (initial && !stop_) {
       readable.set();
       writable.set();
-      std::uint32_t rung = seen;
-      while (rung == seen && !stop_) {
-        rung = machine_.wait(domid_, seen, kLongestWait);
-        const auto now = machine_.domain(domid_);
-        if (now && now->life == born->life && !now->dying) continue;
+      std::uint32_t doorbell = seen;
+      while (doorbell == seen && !stop_) {
+        doorbell = machine_.wait(domid_, seen, kMaxWait);
+        const auto current = machine_.domain(domid_);
+        if (current && current->instance_id == initial->instance_id && !current->dying) continue;
         readable.set();
         return;
       }
-      seen = rung;
+      seen = doorbell;
     }
   }
 
   fakexen::Machine& machine_;
   std::uint32_t domid_;
-  mutable std::optional<std::uint32_t> looked_at_;
+  mutable std::optional<std::uint32_t> last_doorbell_;
   std::atomic<bool> stop_ = false;
   std::thread thread_;
 };
 
 class RingLink : public Link {
  public:
-  RingLink(fakexen::Machine& machine, support::FakeGuest& guest, OnDepart on_depart)
-      : machine_(machine), guest_(guest), on_depart_(std::move(on_depart)) {
+  RingLink(fakexen::Machine& machine, support::FakeGuest& guest, OnDisconnect on_disconnect)
+      : machine_(machine), guest_(guest), on_disconnect_(std::move(on_disconnect)) {
     interrupts_.emplace(machine, guest.domid());
   }
 
   [[nodiscard]] int fd() const override {
-    interrupts_->look();
+    interrupts_->poll_doorbell();
     return interrupts_->readable.fd();
   }
-  [[nodiscard]] pollfd room() const override {
-    interrupts_->look();
+  [[nodiscard]] pollfd output_pollfd() const override {
+    interrupts_->poll_doorbell();
     return {interrupts_->writable.fd(), POLLIN, 0};
   }
   [[nodiscard]] std::uint32_t domid() const override { return guest_.domid(); }
@@ -146,9 +146,9 @@ class RingLink : public Link {
     return true;
   }
 
-  void depart(bool dies) override {
+  void before_disconnect(bool domain_dies) override {
     interrupts_.reset();
-    on_depart_(dies);
+    on_disconnect_(domain_dies);
   }
 
  private:
@@ -159,7 +159,7 @@ class RingLink : public Link {
 
   fakexen::Machine& machine_;
   support::FakeGuest& guest_;
-  OnDepart on_depart_;
+  OnDisconnect on_disconnect_;
   std::optional<Interrupts> interrupts_;
   bool full_ = false;
 };
@@ -167,8 +167,8 @@ class RingLink : public Link {
 }  // namespace
 
 std::unique_ptr<Link> make_ring_link(fakexen::Machine& machine, support::FakeGuest& guest,
-                                     OnDepart on_depart) {
-  return std::make_unique<RingLink>(machine, guest, std::move(on_depart));
+                                     OnDisconnect on_disconnect) {
+  return std::make_unique<RingLink>(machine, guest, std::move(on_disconnect));
 }
 
 }  // namespace vxs::test::kept

@@ -11,12 +11,12 @@
 namespace vxs::test::kept {
 
 // Called when the client disconnects voluntarily; see Link::before_disconnect().
-using OnDepart = std::function<void(bool dies)>;
+using OnDisconnect = std::function<void(bool domain_dies)>;
 
 // The ring must be ready for use, that is, introduced or reconnected. `machine` and `guest` must
 // outlive the link. The link throws Violation if the daemon leaves the ring page in an invalid
 // state.
 std::unique_ptr<Link> make_ring_link(fakexen::Machine& machine, support::FakeGuest& guest,
-                                     OnDepart on_depart);
+                                     OnDisconnect on_disconnect);
 
 }  // namespace vxs::test::kept

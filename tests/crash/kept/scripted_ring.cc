@@ -18,7 +18,7 @@ T checked(const fakexen::Result<T>& result, const char* what) {
   return *result;
 }
 
-fakexen::Domain existing(fakexen::Machine& machine, std::uint32_t domid) {
+fakexen::Domain require_domain(fakexen::Machine& machine, std::uint32_t domid) {
   const auto domain = machine.domain(domid);
   if (!domain) throw std::runtime_error("no such domain");
   return *domain;
@@ -30,29 +30,29 @@ ScriptedRing::ScriptedRing(fakexen::Machine& machine, std::uint32_t handle, std:
                            fakexen::Port remote)
     : machine_(machine),
       handle_(handle),
-      domain_(existing(machine, domid)),
+      domain_(require_domain(machine, domid)),
       page_(checked(machine.map_page(domid, true), "map_page")) {
   rebind(remote);
 }
 
 ScriptedRing::~ScriptedRing() {
   (void)machine_.unbind(handle_, port_);
-  if (!keeps_) machine_.unmap_page(page_.bytes(), domid());
+  if (!leak_mapping_) machine_.unmap_page(page_.bytes(), domid());
 }
 
-bool ScriptedRing::lives() const {
-  const auto now = machine_.domain(domid());
-  return now && now->life == domain_.life && !now->dying;
+bool ScriptedRing::is_domain_alive() const {
+  const auto current = machine_.domain(domid());
+  return current && current->instance_id == domain_.instance_id && !current->dying;
 }
 
-bool ScriptedRing::is_of_another_life() const {
-  const auto now = machine_.domain(domid());
-  return !now || now->life != domain_.life;
+bool ScriptedRing::is_stale() const {
+  const auto current = machine_.domain(domid());
+  return !current || current->instance_id != domain_.instance_id;
 }
 
-bool ScriptedRing::wants_anew() const { return page_.get(GuestPage::kConnection) == 1; }
+bool ScriptedRing::reconnect_requested() const { return page_.get(GuestPage::kConnection) == 1; }
 
-void ScriptedRing::begin_anew() {
+void ScriptedRing::reset_ring() {
   for (const auto index : {GuestPage::kReqCons, GuestPage::kReqProd, GuestPage::kRspCons,
                            GuestPage::kRspProd, GuestPage::kError}) {
     page_.set(index, 0);

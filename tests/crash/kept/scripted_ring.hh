@@ -21,14 +21,14 @@ class ScriptedRing {
 
   [[nodiscard]] std::uint32_t domid() const { return domain_.domid; }
   // True if the original domain still exists and is not dying.
-  [[nodiscard]] bool lives() const;
+  [[nodiscard]] bool is_domain_alive() const;
   // True if the original domain no longer exists, even if its domid has been reused.
-  [[nodiscard]] bool is_of_another_life() const;
+  [[nodiscard]] bool is_stale() const;
 
   // True if the guest has requested a reconnection (A20).
-  [[nodiscard]] bool wants_anew() const;
+  [[nodiscard]] bool reconnect_requested() const;
   // Resets the indices and the error, feature and connection fields, as INTRODUCE does.
-  void begin_anew();
+  void reset_ring();
   void rebind(fakexen::Port remote);
 
   // Appends the available request bytes. If `silent`, does not notify the guest.
@@ -38,7 +38,7 @@ class ScriptedRing {
 
   [[nodiscard]] support::GuestPage& page() { return page_; }
   // Makes the destructor leave the page mapped.
-  void keep_mapped() { keeps_ = true; }
+  void leak_mapping() { leak_mapping_ = true; }
 
  private:
   fakexen::Machine& machine_;
@@ -46,7 +46,7 @@ class ScriptedRing {
   fakexen::Domain domain_;
   support::GuestPage page_;
   fakexen::Port port_ = 0;
-  bool keeps_ = false;
+  bool leak_mapping_ = false;
 };
 
 }  // namespace vxs::test::kept

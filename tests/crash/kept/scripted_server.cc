@@ -10,7 +10,7 @@
 #include <stdexcept>
 #include <utility>
 
-#include "tests/crash/kept/board.hh"
+#include "tests/crash/kept/shared_state.hh"
 
 namespace vxs::test::kept {
 namespace {
@@ -20,16 +20,16 @@ using support::zstrings;
 
 const std::string kPerms("b0\0", 3);  // Guests have read and write access.
 
-std::vector<std::string> strings_of(const std::string& payload) {
+std::vector<std::string> split_strings(const std::string& payload) {
   std::vector<std::string> result;
-  std::size_t at = 0;
-  for (std::size_t nul = 0; (nul = payload.find('\0', at)) != std::string::npos; at = nul + 1) {
-    result.push_back(payload.substr(at, nul - at));
+  std::size_t start = 0;
+  for (std::size_t nul = 0; (nul = payload.find('\0', start)) != std::string::npos; start = nul + 1) {
+    result.push_back(payload.substr(start, nul - start));
   }
   return result;
 }
 
-bool of_pairs(const std::vector<ModelRequest>& changes) {
+bool modifies_pairs(const std::vector<ModelRequest>& changes) {
   return !changes.empty() && changes.front().path.starts_with("/soak/pair/");
 }
 
@@ -37,27 +37,27 @@ bool matches(const std::string& path, const std::optional<std::uint32_t>& depth,
              const std::string& changed) {
   if (changed == path) return true;
   if (!changed.starts_with(path + '/')) return false;
-  const auto below = changed.begin() + static_cast<std::ptrdiff_t>(path.size());
-  return !depth || std::count(below, changed.end(), '/') <= static_cast<std::ptrdiff_t>(*depth);
+  const auto suffix = changed.begin() + static_cast<std::ptrdiff_t>(path.size());
+  return !depth || std::count(suffix, changed.end(), '/') <= static_cast<std::ptrdiff_t>(*depth);
 }
 
 }  // namespace
 
-ScriptedServer::ScriptedServer(Fault fault, std::uint64_t every)
-    : fault_(fault), every_(every), store_("/soak", kPerms) {}
+ScriptedServer::ScriptedServer(Fault fault, std::uint64_t period)
+    : fault_(fault), period_(period), store_("/soak", kPerms) {}
 
 ScriptedServer::~ScriptedServer() {
   for (const auto& peer : peers_) close(*peer);
   peers_.clear();
-  if (events_fd_ >= 0) ::close(events_fd_);
+  if (evtchn_fd_ >= 0) ::close(evtchn_fd_);
 }
 
 void ScriptedServer::serve_guests(fakexen::Machine& machine) {
   machine_ = &machine;
   const auto fd = machine.open_handle(true);
   if (!fd) throw std::runtime_error("open_handle");
-  events_fd_ = *fd;
-  events_ = machine.handle_of(events_fd_).value();
+  evtchn_fd_ = *fd;
+  evtchn_handle_ = machine.find_handle(evtchn_fd_).value();
 }
 
 void ScriptedServer::close(Peer& peer) {
@@ -65,18 +65,18 @@ void ScriptedServer::close(Peer& peer) {
 }
 
 std::unique_ptr<Link> ScriptedServer::connect() {
-  std::array<int, 2> ends{};
-  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends.data()) != 0) {
+  std::array<int, 2> fds{};
+  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds.data()) != 0) {
     throw std::runtime_error("socketpair");
   }
   peers_.push_back(std::make_unique<Peer>());
-  peers_.back()->fd = ends[0];
-  return make_socket_link(ends[1]);
+  peers_.back()->fd = fds[0];
+  return make_socket_link(fds[1]);
 }
 
-bool ScriptedServer::breaks(Fault fault) {
-  if (!began_ || fault != fault_ || ++opportunities_ % every_ != 0) return false;
-  ++broken_;
+bool ScriptedServer::should_inject(Fault fault) {
+  if (!fault_enabled_ || fault != fault_ || ++opportunities_ % period_ != 0) return false;
+  ++faults_injected_;
   return true;
 }
 
@@ -88,22 +88,22 @@ StoreDump ScriptedServer::dump(const std::string& root) const {
   return all;
 }
 
-void ScriptedServer::kill(bool closing) {
+void ScriptedServer::kill(bool close_sockets) {
   for (const auto& peer : peers_) {
-    if (closing && !peer->ring) close(*peer);
-    if (breaks(Fault::kForgetWatches)) peer->watches.clear();
-    if (breaks(Fault::kForgetTransactions)) peer->transactions.clear();
-    if (breaks(Fault::kForgetDepths)) {
+    if (close_sockets && !peer->ring) close(*peer);
+    if (should_inject(Fault::kLoseWatches)) peer->watches.clear();
+    if (should_inject(Fault::kLoseTransactions)) peer->transactions.clear();
+    if (should_inject(Fault::kLoseWatchDepths)) {
       for (auto& [token, watch] : peer->watches) watch.depth.reset();
     }
-    if (breaks(Fault::kDoomTransactions)) {
+    if (should_inject(Fault::kDoomTransactions)) {
       for (auto& [id, transaction] : peer->transactions) transaction.doomed = true;
     }
   }
 }
 
 void ScriptedServer::serve() {
-  look_at_guests();
+  poll_guests();
   for (const auto& peer : peers_) {
     if (peer->fd >= 0 || peer->ring) serve(*peer);
   }
@@ -113,26 +113,26 @@ void ScriptedServer::serve() {
 }
 
 void ScriptedServer::serve(Peer& peer) {
-  if (peer.hangs) return;
+  if (peer.hung) return;
   std::array<char, 16384> chunk;
-  ssize_t got = -1;
+  ssize_t received = -1;
   if (peer.ring) peer.ring->receive(peer.in, peer.silent);
-  while (peer.fd >= 0 && (got = recv(peer.fd, chunk.data(), chunk.size(), 0)) > 0) {
-    peer.in.append(chunk.data(), static_cast<std::size_t>(got));
+  while (peer.fd >= 0 && (received = recv(peer.fd, chunk.data(), chunk.size(), 0)) > 0) {
+    peer.in.append(chunk.data(), static_cast<std::size_t>(received));
   }
-  while ((peer.fd >= 0 || peer.ring) && !peer.hangs && peer.in.size() >= 16) {
+  while ((peer.fd >= 0 || peer.ring) && !peer.hung && peer.in.size() >= 16) {
     std::array<std::uint32_t, 4> header{};
     std::memcpy(header.data(), peer.in.data(), 16);
     if (peer.in.size() < 16 + header[3]) break;
-    const Frame asked{header[0], header[1], header[2], peer.in.substr(16, header[3])};
+    const Frame frame{header[0], header[1], header[2], peer.in.substr(16, header[3])};
     peer.in.erase(0, 16 + header[3]);
-    handle(peer, asked);
+    handle(peer, frame);
   }
   if (peer.ring) {
-    if (!peer.silent && !peer.out.empty() && breaks(Fault::kNoSignal)) peer.silent = true;
+    if (!peer.silent && !peer.out.empty() && should_inject(Fault::kNoNotification)) peer.silent = true;
     peer.out.erase(0, peer.ring->send(peer.out, peer.silent));
-    if (breaks(Fault::kFreezeRing)) peer.ring->page().set(support::GuestPage::kError, 2);
-    if (breaks(Fault::kBadIndices)) {
+    if (should_inject(Fault::kDisableRing)) peer.ring->page().set(support::GuestPage::kError, 2);
+    if (should_inject(Fault::kBadIndices)) {
       peer.ring->page().set(support::GuestPage::kRspProd,
                             peer.ring->page().get(support::GuestPage::kRspCons) + 5000);
     }
@@ -141,17 +141,17 @@ void ScriptedServer::serve(Peer& peer) {
   if (peer.fd < 0) return;
   const ssize_t sent = send(peer.fd, peer.out.data(), peer.out.size(), MSG_NOSIGNAL);
   if (sent > 0) peer.out.erase(0, static_cast<std::size_t>(sent));
-  if (got == 0) close(peer);
+  if (received == 0) close(peer);
 }
 
-void ScriptedServer::handle(Peer& peer, const Frame& asked) {
-  if (breaks(Fault::kHang)) peer.hangs = true;
-  if (breaks(Fault::kClose)) return close(peer);
-  first_event_.clear();
-  Frame reply{asked.type, asked.req_id, asked.tx_id, std::string("OK\0", 3)};
+void ScriptedServer::handle(Peer& peer, const Frame& frame) {
+  if (should_inject(Fault::kHang)) peer.hung = true;
+  if (should_inject(Fault::kClose)) return close(peer);
+  new_watch_token_.clear();
+  Frame reply{frame.type, frame.req_id, frame.tx_id, std::string("OK\0", 3)};
   std::string error;
   try {
-    error = outcome(peer, asked, reply);
+    error = execute(peer, frame, reply);
   } catch (const std::logic_error&) {
     error = "EINVAL";  // A malformed request, such as one parsed from corrupted input.
   }
@@ -159,41 +159,41 @@ void ScriptedServer::handle(Peer& peer, const Frame& asked) {
     reply.type = support::kError;
     reply.payload = zstrings({error});
   }
-  put(peer, std::move(reply));
-  if (!first_event_.empty() && !breaks(Fault::kDropFirstEvent)) {
-    put_event(peer, peer.watches.at(first_event_).path, first_event_);
+  queue_reply(peer, std::move(reply));
+  if (!new_watch_token_.empty() && !should_inject(Fault::kDropInitialEvent)) {
+    queue_event(peer, peer.watches.at(new_watch_token_).path, new_watch_token_);
   }
 }
 
-std::string ScriptedServer::outcome(Peer& peer, const Frame& asked, Frame& reply) {
-  const auto strings = strings_of(asked.payload);
-  if (asked.tx_id != 0 && !peer.transactions.contains(asked.tx_id)) return "ENOENT";
-  switch (asked.type) {
+std::string ScriptedServer::execute(Peer& peer, const Frame& frame, Frame& reply) {
+  const auto strings = split_strings(frame.payload);
+  if (frame.tx_id != 0 && !peer.transactions.contains(frame.tx_id)) return "ENOENT";
+  switch (frame.type) {
     case support::kGetDomainPath:
       reply.payload = zstrings({"/local/domain/" + strings.at(0)});
       return "";
     case support::kRead:
-      return read(peer, asked, reply);
+      return read(peer, frame, reply);
     case support::kTransactionStart:
       reply.payload = zstrings({std::to_string(peer.next_tx)});
       peer.transactions.emplace(peer.next_tx++, Transaction{store_, {}, {}, false});
       return "";
     case support::kTransactionEnd:
-      return end(peer, asked);
+      return end_transaction(peer, frame);
     case support::kWatch:
-      return watch(peer, asked);
+      return watch(peer, frame);
     case support::kUnwatch:
-      return unwatch(peer, asked);
+      return unwatch(peer, frame);
     case support::kResetWatches:
       peer.watches.clear();
       return "";
     case support::kIntroduce:
-      return introduce(asked);
+      return introduce(frame);
     case support::kRelease:
-      return release(asked);
+      return release(frame);
     case support::kIsDomainIntroduced:
       reply.payload =
-          zstrings({guest(static_cast<std::uint32_t>(std::stoul(strings.at(0)))) ? "T" : "F"});
+          zstrings({find_guest(static_cast<std::uint32_t>(std::stoul(strings.at(0)))) ? "T" : "F"});
       return "";
     case support::kDirectory:
       reply.payload.clear();
@@ -202,23 +202,23 @@ std::string ScriptedServer::outcome(Peer& peer, const Frame& asked, Frame& reply
       }
       return "";
     default:
-      return change(peer, asked);
+      return modify(peer, frame);
   }
 }
 
-std::string ScriptedServer::read(Peer& peer, const Frame& asked, Frame& reply) {
-  const std::string path = strings_of(asked.payload).at(0);
-  const Model& view = asked.tx_id == 0 ? store_ : peer.transactions.at(asked.tx_id).view;
+std::string ScriptedServer::read(Peer& peer, const Frame& frame, Frame& reply) {
+  const std::string path = split_strings(frame.payload).at(0);
+  const Model& view = frame.tx_id == 0 ? store_ : peer.transactions.at(frame.tx_id).view;
   const std::string* value = view.value(path);
-  if (asked.tx_id != 0) {
-    Transaction& transaction = peer.transactions.at(asked.tx_id);
+  if (frame.tx_id != 0) {
+    Transaction& transaction = peer.transactions.at(frame.tx_id);
     // Only the counter pairs have several writers, and every transaction reads them before writing,
     // so tracking these reads finds all conflicts.
     if (value != nullptr && path.starts_with("/soak/pair/")) transaction.reads[path] = *value;
   }
   if (value == nullptr) return "ENOENT";
   reply.payload = *value;
-  if (const auto number = number_of(*value); number > 0 && breaks(Fault::kStaleCounter)) {
+  if (const auto number = parse_decimal(*value); number > 0 && should_inject(Fault::kStaleCounter)) {
     reply.payload = std::to_string(number - 1);
   }
   return "";
@@ -228,61 +228,61 @@ void ScriptedServer::apply(const ModelRequest& request, std::uint32_t creator) {
   if (store_.apply(request, creator).empty()) fire(request.path);
 }
 
-std::string ScriptedServer::change(Peer& peer, const Frame& asked) {
-  const std::size_t nul = asked.payload.find('\0');
-  const ModelRequest request{.type = static_cast<support::Type>(asked.type),
-                             .path = asked.payload.substr(0, nul),
-                             .argument = asked.payload.substr(nul + 1)};
+std::string ScriptedServer::modify(Peer& peer, const Frame& frame) {
+  const std::size_t nul = frame.payload.find('\0');
+  const ModelRequest request{.type = static_cast<support::Type>(frame.type),
+                             .path = frame.payload.substr(0, nul),
+                             .argument = frame.payload.substr(nul + 1)};
   const std::uint32_t creator = peer.ring ? peer.ring->domid() : 0;
-  if (asked.tx_id != 0) {
-    Transaction& transaction = peer.transactions.at(asked.tx_id);
+  if (frame.tx_id != 0) {
+    Transaction& transaction = peer.transactions.at(frame.tx_id);
     transaction.changes.push_back(request);
-    if (breaks(Fault::kDirtyRead)) apply(request, creator);
+    if (should_inject(Fault::kDirtyRead)) apply(request, creator);
     return transaction.view.apply(request, creator);
   }
-  if (request.type == support::kWrite && breaks(Fault::kLoseWrite)) return "";
+  if (request.type == support::kWrite && should_inject(Fault::kLoseWrite)) return "";
   const std::string error = store_.apply(request, creator);
   if (error.empty()) fire(request.path);
   return error;
 }
 
-std::string ScriptedServer::end(Peer& peer, const Frame& asked) {
-  Transaction transaction = std::move(peer.transactions.at(asked.tx_id));
-  peer.transactions.erase(asked.tx_id);
-  if (strings_of(asked.payload).at(0) != "T") return "";
+std::string ScriptedServer::end_transaction(Peer& peer, const Frame& frame) {
+  Transaction transaction = std::move(peer.transactions.at(frame.tx_id));
+  peer.transactions.erase(frame.tx_id);
+  if (split_strings(frame.payload).at(0) != "T") return "";
   if (transaction.doomed) return "EAGAIN";
-  const bool pairs = of_pairs(transaction.changes);
+  const bool is_pair_commit = modifies_pairs(transaction.changes);
   bool conflict = false;
   for (const auto& [path, value] : transaction.reads) {
-    const std::string* now = store_.value(path);
-    if (now == nullptr || *now != value) conflict = true;
+    const std::string* current = store_.value(path);
+    if (current == nullptr || *current != value) conflict = true;
   }
-  if (conflict && !(pairs && breaks(Fault::kNoConflicts))) return "EAGAIN";
+  if (conflict && !(is_pair_commit && should_inject(Fault::kNoConflicts))) return "EAGAIN";
   std::vector<ModelRequest>& changes = transaction.changes;
-  if (pairs && breaks(Fault::kRepeatCommit)) again_ = changes;
-  if (changes.size() > 1 && breaks(pairs ? Fault::kHalfPair : Fault::kHalfCommit)) {
+  if (is_pair_commit && should_inject(Fault::kRepeatCommit)) repeated_commit_ = changes;
+  if (changes.size() > 1 && should_inject(is_pair_commit ? Fault::kPartialPairCommit : Fault::kPartialCommit)) {
     changes.resize(changes.size() / 2);
   }
-  for (const ModelRequest& one : changes) apply(one, peer.ring ? peer.ring->domid() : 0);
-  return pairs && breaks(Fault::kCommitAndRefuse) ? "EAGAIN" : "";
+  for (const ModelRequest& operation : changes) apply(operation, peer.ring ? peer.ring->domid() : 0);
+  return is_pair_commit && should_inject(Fault::kCommitDespiteEagain) ? "EAGAIN" : "";
 }
 
-std::string ScriptedServer::watch(Peer& peer, const Frame& asked) {
-  const auto strings = strings_of(asked.payload);
+std::string ScriptedServer::watch(Peer& peer, const Frame& frame) {
+  const auto strings = split_strings(frame.payload);
   Watch watch{.path = strings.at(0), .depth = std::nullopt};
   if (strings.size() > 2) watch.depth = static_cast<std::uint32_t>(std::stoul(strings[2]));
   if (!peer.watches.emplace(strings.at(1), std::move(watch)).second) return "EEXIST";
-  first_event_ = strings[1];
+  new_watch_token_ = strings[1];
   return "";
 }
 
-std::string ScriptedServer::unwatch(Peer& peer, const Frame& asked) {
-  return peer.watches.erase(strings_of(asked.payload).at(1)) == 1 ? "" : "ENOENT";
+std::string ScriptedServer::unwatch(Peer& peer, const Frame& frame) {
+  return peer.watches.erase(split_strings(frame.payload).at(1)) == 1 ? "" : "ENOENT";
 }
 
 // Guests.
 
-ScriptedServer::Peer* ScriptedServer::guest(std::uint32_t domid) {
+ScriptedServer::Peer* ScriptedServer::find_guest(std::uint32_t domid) {
   for (const auto* peers : {&peers_, &new_peers_}) {
     for (const auto& peer : *peers) {
       if (peer->ring && peer->ring->domid() == domid) return peer.get();
@@ -291,81 +291,81 @@ ScriptedServer::Peer* ScriptedServer::guest(std::uint32_t domid) {
   return nullptr;
 }
 
-std::string ScriptedServer::introduce(const Frame& asked) {
-  const auto strings = strings_of(asked.payload);
+std::string ScriptedServer::introduce(const Frame& frame) {
+  const auto strings = split_strings(frame.payload);
   const auto domid = static_cast<std::uint32_t>(std::stoul(strings.at(0)));
   const auto port = static_cast<fakexen::Port>(std::stoul(strings.at(2)));
-  Peer* known = guest(domid);
-  if (known != nullptr && known->ring->is_of_another_life()) {
-    bury(*known);
-    known = nullptr;
+  Peer* existing = find_guest(domid);
+  if (existing != nullptr && existing->ring->is_stale()) {
+    remove_domain(*existing);
+    existing = nullptr;
   }
-  if (known != nullptr) {
-    known->ring->rebind(port);
-    begin_anew(*known);
+  if (existing != nullptr) {
+    existing->ring->rebind(port);
+    reset_ring(*existing);
     return "";
   }
   new_peers_.push_back(std::make_unique<Peer>());
-  new_peers_.back()->ring = std::make_unique<ScriptedRing>(*machine_, events_, domid, port);
-  new_peers_.back()->ring->begin_anew();
-  if (!breaks(Fault::kNoIntroduceEvent)) fire_special("@introduceDomain", domid);
+  new_peers_.back()->ring = std::make_unique<ScriptedRing>(*machine_, evtchn_handle_, domid, port);
+  new_peers_.back()->ring->reset_ring();
+  if (!should_inject(Fault::kNoIntroduceEvent)) fire_special("@introduceDomain", domid);
   return "";
 }
 
-std::string ScriptedServer::release(const Frame& asked) {
-  Peer* const known =
-      guest(static_cast<std::uint32_t>(std::stoul(strings_of(asked.payload).at(0))));
-  if (known == nullptr) return "ENOENT";
-  bury(*known);
+std::string ScriptedServer::release(const Frame& frame) {
+  Peer* const existing =
+      find_guest(static_cast<std::uint32_t>(std::stoul(split_strings(frame.payload).at(0))));
+  if (existing == nullptr) return "ENOENT";
+  remove_domain(*existing);
   return "";
 }
 
-void ScriptedServer::look_at_guests() {
+void ScriptedServer::poll_guests() {
   for (const auto& peer : peers_) {
     if (!peer->ring) continue;
-    if (!peer->ring->lives()) {
-      peer->kept = peer->kept || breaks(Fault::kKeepDomain);
-      if (!peer->kept) bury(*peer);
-    } else if (peer->ring->wants_anew() && !breaks(Fault::kIgnoreReconnect)) {
-      begin_anew(*peer);
+    if (!peer->ring->is_domain_alive()) {
+      peer->death_ignored = peer->death_ignored || should_inject(Fault::kKeepDomain);
+      if (!peer->death_ignored) remove_domain(*peer);
+    } else if (peer->ring->reconnect_requested() && !should_inject(Fault::kIgnoreReconnect)) {
+      reset_ring(*peer);
     }
   }
 }
 
-void ScriptedServer::begin_anew(Peer& peer) {
-  if (!breaks(Fault::kKeepWatches)) peer.watches.clear();
-  if (!breaks(Fault::kKeepInput)) peer.in.clear();
+void ScriptedServer::reset_ring(Peer& peer) {
+  if (!should_inject(Fault::kKeepWatches)) peer.watches.clear();
+  if (!should_inject(Fault::kKeepInput)) peer.in.clear();
   peer.transactions.clear();
   peer.next_tx = 1;
   peer.out.clear();
   peer.held.clear();
-  peer.ring->begin_anew();
+  peer.ring->reset_ring();
 }
 
-void ScriptedServer::bury(Peer& peer) {
+void ScriptedServer::remove_domain(Peer& peer) {
   const std::uint32_t domid = peer.ring->domid();
   const std::string owner = std::to_string(domid) + '\0';
-  if (breaks(Fault::kKeepPage)) peer.ring->keep_mapped();
+  if (should_inject(Fault::kKeepPage)) peer.ring->leak_mapping();
   peer.ring.reset();
-  if (!breaks(Fault::kKeepNodes)) {
+  if (!should_inject(Fault::kKeepNodes)) {
     for (const auto& [path, node] : store_.dump()) {
       if (node.perms.compare(1, owner.size(), owner) == 0) {
         apply({.type = support::kRm, .path = path, .argument = {}}, 0);
       }
     }
   }
-  if (!breaks(Fault::kNoReleaseEvent)) fire_special("@releaseDomain", domid);
+  if (!should_inject(Fault::kNoReleaseEvent)) fire_special("@releaseDomain", domid);
 }
 
 void ScriptedServer::fire_special(const std::string& name, std::uint32_t domid) {
   for (const auto& peer : peers_) {
     for (const auto& [token, watch] : peer->watches) {
-      if (watch.path == name) put_event(*peer, name + '/' + std::to_string(domid), token);
+      if (watch.path == name) queue_event(*peer, name + '/' + std::to_string(domid), token);
     }
   }
 }
 
-void ScriptedServer::put_event(Peer& peer, const std::string& path, const std::string& token) {
+void ScriptedServer::queue_event(Peer& peer, const std::string& path, const std::string& token) {
   peer.out += support::encode({support::kWatchEvent, 0, 0, zstrings({path, token})});
 }
 
@@ -373,32 +373,32 @@ void ScriptedServer::fire(const std::string& path) {
   for (const auto& peer : peers_) {
     for (const auto& [token, watch] : peer->watches) {
       if (!matches(watch.path, watch.depth, path)) continue;
-      if (path.ends_with("/beat") && breaks(Fault::kDropEvent)) continue;
-      put_event(*peer, path, breaks(Fault::kStrangeEvent) ? "nobody" : token);
-      if (breaks(Fault::kDoubleEvents)) put_event(*peer, path, token);
+      if (path.ends_with("/beat") && should_inject(Fault::kDropEvent)) continue;
+      queue_event(*peer, path, should_inject(Fault::kSpuriousEvent) ? "nobody" : token);
+      if (should_inject(Fault::kDuplicateEvents)) queue_event(*peer, path, token);
     }
   }
-  if (!again_.empty() && path == again_.front().path) {
+  if (!repeated_commit_.empty() && path == repeated_commit_.front().path) {
     // Wait for other commits to advance the counter, so that repeating this one undoes them.
-    if (number_of(*store_.value(path)) > number_of(again_.front().argument) + 1) {
-      for (const ModelRequest& one : std::exchange(again_, {})) (void)store_.apply(one);
+    if (parse_decimal(*store_.value(path)) > parse_decimal(repeated_commit_.front().argument) + 1) {
+      for (const ModelRequest& operation : std::exchange(repeated_commit_, {})) (void)store_.apply(operation);
     }
   }
 }
 
-void ScriptedServer::put(Peer& peer, Frame reply) {
-  const bool last = !peer.held.empty();
-  if (breaks(Fault::kWrongRequestId)) reply.req_id += 1;
+void ScriptedServer::queue_reply(Peer& peer, Frame reply) {
+  const bool has_held_reply = !peer.held.empty();
+  if (should_inject(Fault::kWrongRequestId)) reply.req_id += 1;
   std::string bytes = support::encode(reply);
-  if (breaks(Fault::kLoseByte)) bytes.pop_back();
-  if (breaks(Fault::kLoseReply)) return;
-  if (!last && reply.type == support::kGetDomainPath && breaks(Fault::kSwapReplies)) {
+  if (should_inject(Fault::kLoseByte)) bytes.pop_back();
+  if (should_inject(Fault::kLoseReply)) return;
+  if (!has_held_reply && reply.type == support::kGetDomainPath && should_inject(Fault::kSwapReplies)) {
     peer.held = bytes;
     return;
   }
   peer.out += bytes;
-  if (breaks(Fault::kDoubleReply)) peer.out += bytes;
-  if (last) peer.out += std::exchange(peer.held, {});
+  if (should_inject(Fault::kDuplicateReply)) peer.out += bytes;
+  if (has_held_reply) peer.out += std::exchange(peer.held, {});
 }
 
 }  // namespace vxs::test::kept

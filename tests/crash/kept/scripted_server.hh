@@ -18,29 +18,29 @@ enum class Fault : std::uint8_t {
   kNone,
   // Faults that the checkers must detect.
   kLoseReply,
-  kDoubleReply,
+  kDuplicateReply,
   kSwapReplies,
   kWrongRequestId,
   kLoseByte,
   kHang,   // Stop serving one client.
   kClose,  // Close one connection.
-  kDropFirstEvent,
+  kDropInitialEvent,
   kDropEvent,
-  kStrangeEvent,        // Send an event for a watch that was never registered.
+  kSpuriousEvent,        // Send an event for a watch that was never registered.
   kLoseWrite,           // Acknowledge a write without applying it.
   kStaleCounter,        // Return the previous value of a counter.
   kDirtyRead,           // Expose a transaction's writes before it commits.
-  kHalfCommit,          // Apply half of a commit to a private subtree.
-  kHalfPair,            // Apply half of a commit to a counter pair.
-  kCommitAndRefuse,     // Apply a commit but return EAGAIN.
+  kPartialCommit,          // Apply half of a commit to a private subtree.
+  kPartialPairCommit,            // Apply half of a commit to a counter pair.
+  kCommitDespiteEagain,     // Apply a commit but return EAGAIN.
   kNoConflicts,         // Let two commits write the same counter value.
   kRepeatCommit,        // Apply a commit again later.
-  kForgetWatches,       // Drop watches on a kill.
-  kForgetDepths,        // Drop watch depths on a kill.
-  kForgetTransactions,  // Drop open transactions on a kill.
+  kLoseWatches,       // Drop watches on a kill.
+  kLoseWatchDepths,        // Drop watch depths on a kill.
+  kLoseTransactions,  // Drop open transactions on a kill.
   // Faults that affect guests.
-  kNoSignal,    // Stop notifying a guest of new data in its ring.
-  kFreezeRing,  // Disable a ring for no reason.
+  kNoNotification,    // Stop notifying a guest of new data in its ring.
+  kDisableRing,  // Disable a ring for no reason.
   kBadIndices,  // Corrupt a ring's indices.
   kKeepNodes,   // Keep the nodes of a dead domain.
   kKeepDomain,  // Miss the death of a domain.
@@ -51,14 +51,14 @@ enum class Fault : std::uint8_t {
   kKeepWatches,  // Keep watches across a ring reset.
   kKeepInput,    // Keep partial input across a ring reset.
   // Permitted behaviour that the checkers must accept.
-  kDoubleEvents,
+  kDuplicateEvents,
   kDoomTransactions,  // Doom open transactions on a kill.
 };
 
 class ScriptedServer {
  public:
   // Injects `fault` at one in every `period` opportunities.
-  ScriptedServer(Fault fault, std::uint64_t every);
+  ScriptedServer(Fault fault, std::uint64_t period);
   ~ScriptedServer();
   ScriptedServer(const ScriptedServer&) = delete;
   ScriptedServer& operator=(const ScriptedServer&) = delete;
@@ -67,18 +67,18 @@ class ScriptedServer {
   void serve_guests(fakexen::Machine& machine);
 
   // Starts injecting the fault. The server behaves correctly until then.
-  void begin() { began_ = true; }
+  void enable_fault() { fault_enabled_ = true; }
   // Returns the client end of a new connection.
   std::unique_ptr<Link> connect();
   // Processes all requests received so far.
   void serve();
   // Simulates a kill and a restart. If `close_sockets`, connections are not preserved and their
   // unprocessed requests are lost.
-  void kill(bool closing);
+  void kill(bool close_sockets);
 
   // Returns the nodes of a subtree.
   [[nodiscard]] StoreDump dump(const std::string& root) const;
-  [[nodiscard]] std::uint64_t broken() const { return broken_; }
+  [[nodiscard]] std::uint64_t faults_injected() const { return faults_injected_; }
 
  private:
   struct Watch {
@@ -95,45 +95,45 @@ class ScriptedServer {
     int fd = -1;
     std::unique_ptr<ScriptedRing> ring;  // Null for a socket client.
     bool silent = false;                 // Set by Fault::kNoNotification.
-    bool kept = false;                   // Set by Fault::kKeepDomain.
-    bool hangs = false;
+    bool death_ignored = false;                   // Set by Fault::kKeepDomain.
+    bool hung = false;
     std::string in, out, held;
     std::map<std::string, Watch> watches;  // Keyed by token.
     std::map<std::uint32_t, Transaction> transactions;
     std::uint32_t next_tx = 1;
   };
-  bool breaks(Fault fault);
+  bool should_inject(Fault fault);
   void serve(Peer& peer);
-  void handle(Peer& peer, const support::Frame& asked);
-  std::string outcome(Peer& peer, const support::Frame& asked, support::Frame& reply);
-  std::string read(Peer& peer, const support::Frame& asked, support::Frame& reply);
-  std::string change(Peer& peer, const support::Frame& asked);
-  std::string end(Peer& peer, const support::Frame& asked);
-  std::string watch(Peer& peer, const support::Frame& asked);
-  std::string unwatch(Peer& peer, const support::Frame& asked);
-  std::string introduce(const support::Frame& asked);
-  std::string release(const support::Frame& asked);
-  [[nodiscard]] Peer* guest(std::uint32_t domid);
-  void look_at_guests();
-  void begin_anew(Peer& peer);
-  void bury(Peer& peer);
+  void handle(Peer& peer, const support::Frame& frame);
+  std::string execute(Peer& peer, const support::Frame& frame, support::Frame& reply);
+  std::string read(Peer& peer, const support::Frame& frame, support::Frame& reply);
+  std::string modify(Peer& peer, const support::Frame& frame);
+  std::string end_transaction(Peer& peer, const support::Frame& frame);
+  std::string watch(Peer& peer, const support::Frame& frame);
+  std::string unwatch(Peer& peer, const support::Frame& frame);
+  std::string introduce(const support::Frame& frame);
+  std::string release(const support::Frame& frame);
+  [[nodiscard]] Peer* find_guest(std::uint32_t domid);
+  void poll_guests();
+  void reset_ring(Peer& peer);
+  void remove_domain(Peer& peer);
   void fire_special(const std::string& name, std::uint32_t domid);
   void apply(const ModelRequest& request, std::uint32_t creator);
   void fire(const std::string& path);
-  static void put_event(Peer& peer, const std::string& path, const std::string& token);
-  void put(Peer& peer, support::Frame reply);
+  static void queue_event(Peer& peer, const std::string& path, const std::string& token);
+  void queue_reply(Peer& peer, support::Frame reply);
   static void close(Peer& peer);
 
   Fault fault_;
-  bool began_ = false;
-  std::uint64_t every_, opportunities_ = 0, broken_ = 0;
+  bool fault_enabled_ = false;
+  std::uint64_t period_, opportunities_ = 0, faults_injected_ = 0;
   Model store_;
   fakexen::Machine* machine_ = nullptr;
-  int events_fd_ = -1;
-  std::uint32_t events_ = 0;  // Handle of the event channel device.
+  int evtchn_fd_ = -1;
+  std::uint32_t evtchn_handle_ = 0;  // Handle of the event channel device.
   std::vector<std::unique_ptr<Peer>> peers_, new_peers_;
-  std::vector<ModelRequest> again_;  // The commit to repeat for Fault::kRepeatCommit.
-  std::string first_event_;          // Token of the watch that the current request added.
+  std::vector<ModelRequest> repeated_commit_;  // The commit to repeat for Fault::kRepeatCommit.
+  std::string new_watch_token_;          // Token of the watch that the current request added.
 };
 
 }  // namespace vxs::test::kept

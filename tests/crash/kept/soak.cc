@@ -15,21 +15,21 @@ using support::zstrings;
 
 // Each full check samples a recently started daemon. Once its history writer has caught up and
 // freed its buffers, it must use about the same resources as the first daemon.
-constexpr milliseconds kHistoryRests{1500};
-constexpr Held kDaemonSlack{.descriptors = 4, .mappings = 16, .resident_kb = 12 << 10};
-constexpr Held kSupervisorSlack{.descriptors = 4, .mappings = 8, .resident_kb = 2 << 10};
+constexpr milliseconds kHistorySettleTime{1500};
+constexpr ResourceUsage kDaemonSlack{.descriptors = 4, .mappings = 16, .resident_kb = 12 << 10};
+constexpr ResourceUsage kSupervisorSlack{.descriptors = 4, .mappings = 8, .resident_kb = 2 << 10};
 
-std::string ask(WireClient& client, std::uint32_t type, const std::string& payload) {
+std::string call_or_throw(WireClient& client, std::uint32_t type, const std::string& payload) {
   const auto reply = client.call(type, payload);
   if (reply.is_error()) {
-    throw std::runtime_error(support::type_name(type) + " " + shown(payload) + ": " +
+    throw std::runtime_error(support::type_name(type) + " " + quote_bytes(payload) + ": " +
                              reply.error());
   }
   return reply.payload;
 }
 
 void write(WireClient& client, const std::string& path, const std::string& value) {
-  (void)ask(client, support::kWrite, zstrings({path}) + value);
+  (void)call_or_throw(client, support::kWrite, zstrings({path}) + value);
 }
 
 }  // namespace
@@ -38,168 +38,168 @@ Soak::Soak(const Options& options)
     : options_(options),
       machine_(options.guests == 0 ? nullptr : std::make_unique<support::FakeMachine>()),
       host_(options, machine_ ? machine_->dir() : ""),
-      daemon_growth_("the daemon", kDaemonSlack),
-      supervisor_growth_("the supervisor", kSupervisorSlack) {
+      daemon_leaks_("the daemon", kDaemonSlack),
+      supervisor_leaks_("the supervisor", kSupervisorSlack) {
   WireClient client(host_.socket_path());
-  CrowdSetting setting;
-  setting.clients = options.clients;
-  setting.guests = options.guests;
-  setting.kept = options.kept;
-  setting.seed = options.seed;
-  setting.patience = std::chrono::seconds(options.patience_s);
-  own_connections_ = status_number(client, "connections") - 1;
+  ClientPoolConfig config;
+  config.clients = options.clients;
+  config.guests = options.guests;
+  config.preserve_connections = options.preserve_connections;
+  config.seed = options.seed;
+  config.timeout = std::chrono::seconds(options.timeout_s);
+  baseline_connections_ = status_number(client, "connections") - 1;
   // Guests need access to /soak, which holds the counters and their private subtrees.
   write(client, "/soak", "");
   if (options.guests != 0) {
-    (void)ask(client, support::kSetPerms, zstrings({"/soak", "b0"}));
+    (void)call_or_throw(client, support::kSetPerms, zstrings({"/soak", "b0"}));
   }
   for (std::size_t n = 0; n < options.clients + options.guests; ++n) {
-    write(client, root_of(n), "");
-    write(client, beat_path(n), "0");
+    write(client, client_root(n), "");
+    write(client, heartbeat_path(n), "0");
   }
-  setting.root_perms = ask(client, support::kGetPerms, zstrings({root_of(0)}));
-  const std::string features = ask(client, support::kGetFeature, "");
-  setting.depths = (number_of(features.substr(0, features.find('\0'))) & 4) != 0;  // A19
-  const bool always = options.supervised || options.kills == 0;
-  const Connect connect = socket_connector(host_.socket_path(), always);
+  config.root_perms = call_or_throw(client, support::kGetPerms, zstrings({client_root(0)}));
+  const std::string features = call_or_throw(client, support::kGetFeature, "");
+  config.use_watch_depth = (parse_decimal(features.substr(0, features.find('\0'))) & 4) != 0;  // A19
+  const bool must_listen = options.supervised || options.kills == 0;
+  const Connect connect = socket_connector(host_.socket_path(), must_listen);
   const Client::Dump dump = [this](const std::string& root) -> std::optional<StoreDump> {
     try {
-      WireClient once(host_.socket_path());
-      return dump_store(once, root);
+      WireClient dump_client(host_.socket_path());
+      return dump_store(dump_client, root);
     } catch (const support::WireError&) {
       return std::nullopt;
     }
   };
-  crowd_ = std::make_unique<Crowd>(
-      setting, connect, dump, [this](std::size_t number) { return toolstack_->connect(number); });
-  for (std::size_t n = 0; n < crowd_->board().pairs.size(); ++n) {
+  pool_ = std::make_unique<ClientPool>(
+      config, connect, dump, [this](std::size_t index) { return toolstack_->connect(index); });
+  for (std::size_t n = 0; n < pool_->shared_state().pairs.size(); ++n) {
     for (const char half : {'a', 'b'}) write(client, pair_path(n, half), "0");
   }
-  killer_ = std::make_unique<Killer>(options_, host_, *crowd_, connect);
+  killer_ = std::make_unique<Killer>(options_, host_, *pool_, connect);
   if (!machine_) return;
   toolstack_ = std::make_unique<Toolstack>(
-      ToolstackSetting{.first = options.clients, .guests = options.guests, .seed = options.seed},
-      machine_->machine(), crowd_->board(), connect);
+      ToolstackConfig{.first_index = options.clients, .guests = options.guests, .seed = options.seed},
+      machine_->machine(), pool_->shared_state(), connect);
 }
 
-void Soak::turn(milliseconds longest, std::vector<int> others) {
+void Soak::run_once(milliseconds max_wait_time, std::vector<int> extra_fds) {
   if (toolstack_) {
-    toolstack_->turn(Clock::now());
-    others.push_back(toolstack_->fd());
-    longest = std::min(longest, toolstack_->idle());
+    toolstack_->run_once(Clock::now());
+    extra_fds.push_back(toolstack_->fd());
+    max_wait_time = std::min(max_wait_time, toolstack_->max_wait());
   }
-  crowd_->turn(longest, others);
+  pool_->run_once(max_wait_time, extra_fds);
 }
 
 void Soak::run() {
   const Time begin = Clock::now();
-  std::uint64_t next_census = options_.census;
-  while (options_.kills == 0 || !killer_->is_done() || !killer_->serves()) {
+  std::uint64_t next_check = options_.check_interval;
+  while (options_.kills == 0 || !killer_->is_done() || !killer_->is_serving()) {
     const Time now = Clock::now();
     duration_ = now - begin;
     if (options_.seconds != 0 && duration_ > std::chrono::seconds(options_.seconds) &&
-        killer_->serves()) {
+        killer_->is_serving()) {
       break;
     }
     if (options_.kills == 0) {
-      turn(milliseconds(100), {});
+      run_once(milliseconds(100), {});
       continue;
     }
-    killer_->turn(now);
-    if (crowd_->board().kills >= next_census && killer_->serves()) {
-      census();
-      next_census = crowd_->board().kills + options_.census;
+    killer_->run_once(now);
+    if (pool_->shared_state().kills >= next_check && killer_->is_serving()) {
+      run_full_check();
+      next_check = pool_->shared_state().kills + options_.check_interval;
     }
-    turn(killer_->idle(now), killer_->descriptors());
+    run_once(killer_->max_wait(now), killer_->descriptors());
   }
-  census();
-  crowd_->pauses().finish();
-  crowd_->guest_pauses().finish();
+  run_full_check();
+  pool_->pauses().finish();
+  pool_->guest_pauses().finish();
 }
 
-void Soak::census() {
-  become_quiet();
+void Soak::run_full_check() {
+  quiesce();
   {
     WireClient client(host_.socket_path());
-    for (const auto& one : crowd_->clients()) {
-      const auto text = one->tree().compare(dump_store(client, one->tree().root()));
-      if (!text.empty()) throw Violation(one->name() + ": " + text + '\n' + one->history());
+    for (const auto& soak_client : pool_->clients()) {
+      const auto error = soak_client->tree().compare(dump_store(client, soak_client->tree().root()));
+      if (!error.empty()) throw Violation(soak_client->name() + ": " + error + '\n' + soak_client->transcript());
     }
-    compare_pairs(client);
-    compare_status(client);
+    check_pairs(client);
+    check_daemon_counts(client);
   }
-  let_history_rest();
+  wait_for_history_idle();
   sample_resources();
-  ++censuses_;
-  crowd_->set_quiet(false);
-  killer_->rest(Clock::now());
+  ++full_checks_;
+  pool_->set_quiescing(false);
+  killer_->schedule_kill(Clock::now());
 }
 
-void Soak::become_quiet() {
-  crowd_->set_quiet(true);
+void Soak::quiesce() {
+  pool_->set_quiescing(true);
   const Time begin = Clock::now();
-  while (!is_quiet()) {
-    turn(milliseconds(10), {});
-    if (Clock::now() - begin > 2 * crowd_->board().patience) {
+  while (!is_quiesced()) {
+    run_once(milliseconds(10), {});
+    if (Clock::now() - begin > 2 * pool_->shared_state().timeout) {
       throw Violation(
           "timed out waiting for clients to quiesce: " +
-          (crowd_->is_quiet() ? toolstack_->who_is_not_quiet() : crowd_->who_is_not_quiet()));
+          (pool_->is_quiesced() ? toolstack_->describe_busy() : pool_->describe_busy()));
     }
   }
 }
 
-bool Soak::is_quiet() const {
-  return crowd_->is_quiet() && (!toolstack_ || toolstack_->is_quiet());
+bool Soak::is_quiesced() const {
+  return pool_->is_quiesced() && (!toolstack_ || toolstack_->is_quiesced());
 }
 
-void Soak::compare_pairs(WireClient& client) {
-  for (std::size_t n = 0; n < crowd_->board().pairs.size(); ++n) {
-    const std::string a = ask(client, support::kRead, zstrings({pair_path(n, 'a')}));
-    const std::string b = ask(client, support::kRead, zstrings({pair_path(n, 'b')}));
+void Soak::check_pairs(WireClient& client) {
+  for (std::size_t n = 0; n < pool_->shared_state().pairs.size(); ++n) {
+    const std::string a = call_or_throw(client, support::kRead, zstrings({pair_path(n, 'a')}));
+    const std::string b = call_or_throw(client, support::kRead, zstrings({pair_path(n, 'b')}));
     if (a != b) throw Violation("pair " + std::to_string(n) + " is torn: " + a + " and " + b);
-    const Pair& pair = crowd_->board().pairs[n];
-    if (const auto text = pair.judge(a, pair.acknowledged()); !text.empty()) {
-      throw Violation("pair " + std::to_string(n) + ": " + text);
+    const CounterPair& pair = pool_->shared_state().pairs[n];
+    if (const auto error = pair.check_value(a, pair.acknowledged()); !error.empty()) {
+      throw Violation("pair " + std::to_string(n) + ": " + error);
     }
   }
 }
 
 // Checks that the daemon has not leaked any connections, watches or transactions.
-void Soak::compare_status(WireClient& client) {
+void Soak::check_daemon_counts(WireClient& client) {
   const Time begin = Clock::now();
   const auto expect = [&](const char* key, std::uint64_t expected) {
     while (true) {
-      const auto number = status_number(client, key);
-      if (number == expected) return;
-      if (Clock::now() - begin > crowd_->board().patience) {
-        throw Violation("the daemon has " + std::to_string(number) + ' ' + key + "; expected " +
+      const auto actual = status_number(client, key);
+      if (actual == expected) return;
+      if (Clock::now() - begin > pool_->shared_state().timeout) {
+        throw Violation("the daemon has " + std::to_string(actual) + ' ' + key + "; expected " +
                         std::to_string(expected));
       }
       std::this_thread::sleep_for(milliseconds(5));
     }
   };
-  expect("connections", own_connections_ + crowd_->connected() + crowd_->guests_connected() +
+  expect("connections", baseline_connections_ + pool_->connected() + pool_->guests_connected() +
                             (killer_->connected() ? 1 : 0) + (toolstack_ ? 1 : 0) + 1);
-  expect("watches", crowd_->watches() + (toolstack_ ? Toolstack::kWatches : 0));
+  expect("watches", pool_->watches() + (toolstack_ ? Toolstack::kWatches : 0));
   expect("transactions", 0);
 }
 
-void Soak::let_history_rest() {
+void Soak::wait_for_history_idle() {
   const Time begin = Clock::now();
   while (true) {
     WireClient client(host_.socket_path());
     if (status_number(client, "history-lag") == 0) break;
-    if (Clock::now() - begin > 2 * crowd_->board().patience) {
+    if (Clock::now() - begin > 2 * pool_->shared_state().timeout) {
       throw Violation("timed out waiting for the history to catch up");
     }
     std::this_thread::sleep_for(milliseconds(50));
   }
-  std::this_thread::sleep_for(kHistoryRests);
+  std::this_thread::sleep_for(kHistorySettleTime);
   // On a busy machine the history thread may still be compacting packs, or may have closed them but
   // not yet freed its memory.
   const pid_t pid = host_.daemon().pid();
-  while (files_of(pid, "/history.git/objects/") != 0 || !sleeps(pid, "vxs-history")) {
-    if (Clock::now() - begin > 2 * crowd_->board().patience) {
+  while (count_open_files(pid, "/history.git/objects/") != 0 || !is_thread_sleeping(pid, "vxs-history")) {
+    if (Clock::now() - begin > 2 * pool_->shared_state().timeout) {
       throw Violation("timed out waiting for the history thread to become idle");
     }
     std::this_thread::sleep_for(milliseconds(50));
@@ -208,31 +208,31 @@ void Soak::let_history_rest() {
 
 void Soak::sample_resources() {
   const std::size_t clients =
-      crowd_->connected() + (killer_->connected() ? 1 : 0) + (toolstack_ ? 1 : 0);
-  const auto add = [clients](Growth& growth, pid_t pid) {
-    const auto held = held_by(pid);
-    if (!held)
+      pool_->connected() + (killer_->connected() ? 1 : 0) + (toolstack_ ? 1 : 0);
+  const auto add = [clients](LeakDetector& detector, pid_t pid) {
+    const auto usage = read_resource_usage(pid);
+    if (!usage)
       throw std::runtime_error("cannot read the resource usage of pid " + std::to_string(pid));
-    if (const auto text = growth.add(*held, clients); !text.empty()) throw Violation(text);
+    if (const auto error = detector.add(*usage, clients); !error.empty()) throw Violation(error);
   };
-  add(daemon_growth_, host_.daemon().pid());
-  if (const auto supervisor = host_.supervisor()) add(supervisor_growth_, *supervisor);
+  add(daemon_leaks_, host_.daemon().pid());
+  if (const auto supervisor = host_.supervisor()) add(supervisor_leaks_, *supervisor);
 }
 
 std::string Soak::summary() const {
-  const auto& pauses = crowd_->pauses();
+  const auto& pauses = pool_->pauses();
   std::string text =
-      std::to_string(crowd_->board().kills) + " kills (" + std::to_string(killer_->in_recovery()) +
+      std::to_string(pool_->shared_state().kills) + " kills (" + std::to_string(killer_->kills_in_recovery()) +
       " during recovery) in " +
       std::to_string(std::chrono::duration_cast<std::chrono::seconds>(duration_).count()) + " s, " +
       std::to_string(options_.clients) + " clients and " + std::to_string(options_.guests) +
-      " guests, " + std::to_string(censuses_) + " full checks\n" + crowd_->statistics() +
-      "\nlongest wait for a reply per kill: " + distribution(pauses.longest()) +
-      (toolstack_ ? "; guests: " + distribution(crowd_->guest_pauses().longest()) : "") +
-      "\ntime from kill to recovery: " + distribution(pauses.restarts()) + '\n' +
-      daemon_growth_.summary();
-  if (toolstack_) text += '\n' + toolstack_->statistics();
-  if (options_.supervised) text += '\n' + supervisor_growth_.summary();
+      " guests, " + std::to_string(full_checks_) + " full checks\n" + pool_->format_statistics() +
+      "\nlongest wait for a reply per kill: " + format_distribution(pauses.max_waits()) +
+      (toolstack_ ? "; guests: " + format_distribution(pool_->guest_pauses().max_waits()) : "") +
+      "\ntime from kill to recovery: " + format_distribution(pauses.recovery_times()) + '\n' +
+      daemon_leaks_.summary();
+  if (toolstack_) text += '\n' + toolstack_->format_statistics();
+  if (options_.supervised) text += '\n' + supervisor_leaks_.summary();
   return text;
 }
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/crash/kept/crowd.hh"
+#include "tests/crash/kept/client_pool.hh"
 #include "tests/crash/kept/host.hh"
 #include "tests/crash/kept/killer.hh"
 #include "tests/crash/kept/options.hh"
@@ -27,30 +27,30 @@ class Soak {
   void run();
 
   // See Killer::verify_crash_points().
-  [[nodiscard]] std::string points() const { return killer_->points(); }
+  [[nodiscard]] std::string verify_crash_points() const { return killer_->verify_crash_points(); }
   // Returns a multi-line report.
   [[nodiscard]] std::string summary() const;
   [[nodiscard]] std::string output() const { return host_.output(); }
 
  private:
-  void turn(std::chrono::milliseconds longest, std::vector<int> others);
-  void census();
-  void become_quiet();
-  [[nodiscard]] bool is_quiet() const;
-  void compare_pairs(support::WireClient& client);
-  void compare_status(support::WireClient& client);
-  void let_history_rest();
+  void run_once(std::chrono::milliseconds max_wait_time, std::vector<int> extra_fds);
+  void run_full_check();
+  void quiesce();
+  [[nodiscard]] bool is_quiesced() const;
+  void check_pairs(support::WireClient& client);
+  void check_daemon_counts(support::WireClient& client);
+  void wait_for_history_idle();
   void sample_resources();
 
   Options options_;
   std::unique_ptr<support::FakeMachine> machine_;
   Host host_;
-  std::uint64_t own_connections_ = 0;  // Connections that the daemon starts with (the dom0 kernel).
+  std::uint64_t baseline_connections_ = 0;  // Connections that the daemon starts with (the dom0 kernel).
   std::unique_ptr<Toolstack> toolstack_;
-  std::unique_ptr<Crowd> crowd_;
+  std::unique_ptr<ClientPool> pool_;
   std::unique_ptr<Killer> killer_;
-  Growth daemon_growth_, supervisor_growth_;
-  std::uint64_t censuses_ = 0;
+  LeakDetector daemon_leaks_, supervisor_leaks_;
+  std::uint64_t full_checks_ = 0;
   Clock::duration duration_{};
 };
 

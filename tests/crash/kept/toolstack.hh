@@ -12,21 +12,21 @@
 #include <string>
 #include <vector>
 
-#include "tests/crash/kept/board.hh"
-#include "tests/crash/kept/conversation.hh"
+#include "tests/crash/kept/shared_state.hh"
+#include "tests/crash/kept/request_tracker.hh"
 #include "tests/crash/kept/link.hh"
 #include "tests/support/fake_guest.hh"
 
 namespace vxs::test::kept {
 
-struct ToolstackSetting {
-  std::size_t first = 0;  // Client index of the first guest.
+struct ToolstackConfig {
+  std::size_t first_index = 0;  // Client index of the first guest.
   std::size_t guests = 0;
   std::uint64_t seed = 1;
   // Use only what C xenstored 4.17 supports: special watch events carry no domid, ring pages have
   // no feature bits, INTRODUCE is not repeated, and a domid is reused only after the daemon has
   // noticed that the domain died.
-  bool basic = false;
+  bool stock_compatible = false;
 };
 
 class Toolstack {
@@ -37,7 +37,7 @@ class Toolstack {
   // `connect` must return a privileged connection that survives kills. The caller must create each
   // guest's root and heartbeat node. `machine` and `shared` must outlive the toolstack, which must
   // outlive the links that it returns.
-  Toolstack(const ToolstackSetting& setting, fakexen::Machine& machine, Board& board,
+  Toolstack(const ToolstackConfig& config, fakexen::Machine& machine, SharedState& shared,
             const Connect& connect);
   ~Toolstack();
 
@@ -46,33 +46,33 @@ class Toolstack {
   std::unique_ptr<Link> connect(std::size_t client);
 
   // Performs any work that is due. Throws Violation with the toolstack's transcript.
-  void turn(Time now);
+  void run_once(Time now);
   [[nodiscard]] int fd() const { return link_->fd(); }
   // How long the caller may wait before the next call to run_once().
-  [[nodiscard]] std::chrono::milliseconds idle() const;
+  [[nodiscard]] std::chrono::milliseconds max_wait() const;
 
   // True if every guest is connected and all expected special watch events have arrived.
-  [[nodiscard]] bool is_quiet() const;
+  [[nodiscard]] bool is_quiesced() const;
   // Describes a guest that has not quiesced, with the toolstack's transcript.
-  [[nodiscard]] std::string who_is_not_quiet() const;
+  [[nodiscard]] std::string describe_busy() const;
 
   struct Counts {
     // Domains created, and how many reused their predecessor's domid.
-    std::uint64_t lives = 0, reused = 0;
+    std::uint64_t created = 0, reused = 0;
     std::uint64_t destroyed = 0, shut_down = 0, released = 0;
     std::uint64_t reconnected = 0, reintroduced = 0;  // Ring resets.
     std::uint64_t while_down = 0;  // Operations performed while the daemon was down.
   };
   [[nodiscard]] const Counts& counts() const { return counts_; }
-  [[nodiscard]] std::string statistics() const;
+  [[nodiscard]] std::string format_statistics() const;
 
  private:
   enum class Phase : std::uint8_t {
-    kForgetting,   // Waiting for the daemon to notice that the old domain is gone.
+    kAwaitingRemoval,   // Waiting for the daemon to notice that the old domain is gone.
     kAbsent,       // The domain has not been created yet.
     kIntroducing,  // INTRODUCE or its follow-up requests are in flight.
-    kUsable,       // The ring is ready, but the client has not connected yet.
-    kUsed,
+    kReady,       // The ring is ready, but the client has not connected yet.
+    kConnected,
     kReconnecting,  // The guest has requested a reconnection.
     kShutDown,      // Shut down but not yet destroyed.
     kReleasing,
@@ -83,47 +83,47 @@ class Toolstack {
     Time since{};  // Time at which the guest entered this phase.
     Time due{};
     std::uint32_t domid = 0;
-    std::uint32_t past_domid = 0;  // Domid of the most recently destroyed or released domain.
+    std::uint32_t previous_domid = 0;  // Domid of the most recently destroyed or released domain.
     std::unique_ptr<support::FakeGuest> ring;
     // Set while a special watch event is expected, to the time at which the wait began.
-    std::optional<Time> owes_introduction, owes_release;
-    bool asks = false;  // IS_DOMAIN_INTRODUCED is in flight.
+    std::optional<Time> awaiting_introduce_event, awaiting_release_event;
+    bool query_in_flight = false;  // IS_DOMAIN_INTRODUCED is in flight.
   };
 
-  void talk(Time now);
-  void act(Guest& guest, Time now);
+  void exchange_messages(Time now);
+  void advance(Guest& guest, Time now);
   // Returns an error message if an operation or event is overdue, otherwise "". Time before `from`
   // does not count.
-  [[nodiscard]] std::string late(const Guest& guest, Time from, Time now) const;
-  void enter(Guest& guest, Phase phase, Time now, std::uint64_t longest_ms = 0);
-  void depart(Guest& guest, bool dies);
-  void forget(Guest& guest, Time now);
-  void make(Guest& guest, Time now);
-  void introduce(Guest& guest, bool anew);
-  void tidy_up(Guest& guest);
-  void look_around(Guest& guest);
+  [[nodiscard]] std::string check_overdue(const Guest& guest, Time from, Time now) const;
+  void set_phase(Guest& guest, Phase phase, Time now, std::uint64_t max_delay_ms = 0);
+  void on_guest_disconnect(Guest& guest, bool domain_dies);
+  void poll_removal(Guest& guest, Time now);
+  void create_domain(Guest& guest, Time now);
+  void introduce(Guest& guest, bool is_new_domain);
+  void clear_subtree(Guest& guest);
+  void verify_subtree(Guest& guest);
   void reconnect(Guest& guest, Time now);
   void soft_reset(Guest& guest, Time now);
   void destroy(Guest& guest, Time now);
   void release(Guest& guest, Time now);
-  void ask_ok(std::uint32_t type, std::string payload, std::function<void()> then);
+  void queue_expecting_ok(std::uint32_t type, std::string payload, std::function<void()> on_success);
   void on_event(const support::Event& event);
-  void on_basic_event(const std::string& special);
-  void count(std::uint64_t& what);
-  [[nodiscard]] Guest* of_domid(std::uint32_t domid);
-  std::uint64_t below(std::uint64_t n) { return random_() % n; }
+  void on_event_without_domid(const std::string& special);
+  void count(std::uint64_t& counter);
+  [[nodiscard]] Guest* find_guest(std::uint32_t domid);
+  std::uint64_t random_below(std::uint64_t n) { return random_() % n; }
 
   fakexen::Machine& machine_;
-  Board& board_;
+  SharedState& shared_;
   std::mt19937_64 random_;
-  std::size_t first_;
-  bool basic_;
+  std::size_t first_index_;
+  bool stock_compatible_;
   std::vector<Guest> guests_;
   std::uint64_t handles_ = 0;
   std::unique_ptr<Link> link_;
   // Tokens of the toolstack's watches whose initial event has arrived.
-  std::vector<std::string> first_events_;
-  Conversation talk_;
+  std::vector<std::string> initial_events_;
+  RequestTracker tracker_;
   Counts counts_;
 };
 

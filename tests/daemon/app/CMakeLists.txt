@@ -3,7 +3,7 @@ vxs_test(daemon_checkpointer_test
   LINK vxs_app vxs_journal_test_support)
 
 vxs_test(daemon_history_line_test
-  SOURCES history_line_test.cc live_updater_test.cc
+  SOURCES history_continuity_test.cc live_updater_test.cc
   LINK vxs_app vxs_test_support)
 add_dependencies(daemon_history_line_test vxenstored)
 
@@ -13,7 +13,7 @@ vxs_test(daemon_split_store_test
 add_dependencies(daemon_split_store_test fakexen vxenstored)
 
 vxs_test(daemon_poison_bundles_test
-  SOURCES poison_bundles_test.cc
+  SOURCES poison_reports_test.cc
   LINK vxs_app vxs_test_support)
 
 vxs_test(daemon_incident_file_test

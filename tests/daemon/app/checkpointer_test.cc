@@ -16,18 +16,18 @@
 
 #include "tests/store/fault_env.hh"
 #include "tests/store/journal/workload.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace {
 thread_local std::size_t freed = 0;    // number of blocks freed by this thread
-thread_local bool has_memory = false;  // if set, allocations on this thread never fail
+thread_local bool exempt_from_faults = false;  // if set, allocations on this thread never fail
 // Number of allocations that succeed before one throws std::bad_alloc. Negative values disable the
 // fault.
-std::atomic<int> others_get = -1;
+std::atomic<int> allocations_until_failure = -1;
 }  // namespace
 
 void* operator new(std::size_t size) {
-  if (!has_memory && others_get.load() >= 0 && others_get.fetch_sub(1) == 0) throw std::bad_alloc();
+  if (!exempt_from_faults && allocations_until_failure.load() >= 0 && allocations_until_failure.fetch_sub(1) == 0) throw std::bad_alloc();
   if (void* p = std::malloc(size)) return p;
   throw std::bad_alloc();
 }
@@ -42,7 +42,7 @@ namespace {
 
 using store::test::FaultEnv;
 using store::test::kDirectory;
-using store::test::World;
+using store::test::TestStore;
 
 class CheckpointerTest : public ::testing::Test {
  protected:
@@ -62,12 +62,12 @@ class CheckpointerTest : public ::testing::Test {
   void start(Seq seq) {
     checkpointer.start(store::CheckpointMeta{.seq = seq, .boot_id = "b"}, world.tree, system);
   }
-  bool wait_posted(std::chrono::milliseconds patience) {
+  bool wait_posted(std::chrono::milliseconds timeout) {
     std::unique_lock lock(mutex);
-    return posted.wait_for(lock, patience, [this] { return !tasks.empty(); });
+    return posted.wait_for(lock, timeout, [this] { return !tasks.empty(); });
   }
   void wait_done() {
-    ASSERT_TRUE(wait_posted(support::kPatience));
+    ASSERT_TRUE(wait_posted(support::kDefaultTimeout));
     for (const auto& task : tasks) task();
     tasks.clear();
     ASSERT_TRUE(result.has_value());
@@ -81,7 +81,7 @@ class CheckpointerTest : public ::testing::Test {
   }
 
   FaultEnv env;
-  World world;
+  TestStore world;
   store::SystemState system;
   std::int64_t now_us = 1'000'000;
   std::mutex mutex;
@@ -93,11 +93,11 @@ class CheckpointerTest : public ::testing::Test {
 
 TEST_F(CheckpointerTest, CompletesOnlyOnceItsSeqIsDurable) {
   start(42);
-  checkpointer.progressed(41);
+  checkpointer.set_durable_seq(41);
   EXPECT_FALSE(wait_posted(std::chrono::milliseconds(100)));
   EXPECT_FALSE(env.exists(path(42)));
   system = {};  // the checkpoint must contain the state captured by start()
-  checkpointer.progressed(42);
+  checkpointer.set_durable_seq(42);
   wait_done();
   EXPECT_TRUE(result->has_value());
   store::SystemState loaded;
@@ -115,45 +115,45 @@ TEST_F(CheckpointerTest, FinalCheckpointDoesNotWaitForPendingOne) {
 // Regression test: on a full disk, the daemon captured the state, started a thread and logged an
 // error every 250 ms.
 TEST_F(CheckpointerTest, Bug_BacksOffAfterFailure) {
-  EXPECT_FALSE(checkpointer.resting());
-  env.fail(store::test::kAnyChange, 1, ENOSPC, true);
+  EXPECT_FALSE(checkpointer.backing_off());
+  env.fail(store::test::kAnyModification, 1, ENOSPC, true);
   start(42);
-  checkpointer.progressed(42);
+  checkpointer.set_durable_seq(42);
   wait_done();
   ASSERT_FALSE(result->has_value());
-  now_us += Checkpointer::kRestUs - 1;
-  EXPECT_TRUE(checkpointer.resting());
+  now_us += Checkpointer::kBackoffUs - 1;
+  EXPECT_TRUE(checkpointer.backing_off());
   ++now_us;
-  EXPECT_FALSE(checkpointer.resting());
+  EXPECT_FALSE(checkpointer.backing_off());
   env.clear_faults();
   start(43);
-  checkpointer.progressed(43);
+  checkpointer.set_durable_seq(43);
   wait_done();
   EXPECT_TRUE(result->has_value());
-  EXPECT_FALSE(checkpointer.resting());
+  EXPECT_FALSE(checkpointer.backing_off());
 }
 
 // Regression test: failure to create the thread threw an uncaught std::system_error on the event
 // loop.
 TEST_F(CheckpointerTest, Bug_ReportsThreadCreationFailureAsError) {
-  pthread_attr_t usual;
-  ASSERT_EQ(pthread_getattr_default_np(&usual), 0);
-  pthread_attr_t impossible;
-  ASSERT_EQ(pthread_attr_init(&impossible), 0);
-  ASSERT_EQ(pthread_attr_setstacksize(&impossible, std::size_t{1} << 46), 0);
-  ASSERT_EQ(pthread_setattr_default_np(&impossible), 0);
+  pthread_attr_t default_attr;
+  ASSERT_EQ(pthread_getattr_default_np(&default_attr), 0);
+  pthread_attr_t huge_stack_attr;
+  ASSERT_EQ(pthread_attr_init(&huge_stack_attr), 0);
+  ASSERT_EQ(pthread_attr_setstacksize(&huge_stack_attr, std::size_t{1} << 46), 0);
+  ASSERT_EQ(pthread_setattr_default_np(&huge_stack_attr), 0);
   start(42);
-  ASSERT_EQ(pthread_setattr_default_np(&usual), 0);
-  (void)pthread_attr_destroy(&impossible);
-  (void)pthread_attr_destroy(&usual);
+  ASSERT_EQ(pthread_setattr_default_np(&default_attr), 0);
+  (void)pthread_attr_destroy(&huge_stack_attr);
+  (void)pthread_attr_destroy(&default_attr);
   ASSERT_TRUE(result.has_value());
   ASSERT_FALSE(result->has_value());
   EXPECT_EQ(result->error().code, EAGAIN);
   EXPECT_FALSE(checkpointer.busy());
-  EXPECT_TRUE(checkpointer.resting());
+  EXPECT_TRUE(checkpointer.backing_off());
   result.reset();
   start(43);
-  checkpointer.progressed(43);
+  checkpointer.set_durable_seq(43);
   wait_done();
   EXPECT_TRUE(result->has_value());
 }
@@ -165,23 +165,23 @@ TEST_F(CheckpointerTest, Bug_ReportsAllocationFailureAsError) {
   GTEST_SKIP() << "clang's TSan runtime overrides this test's operator new";
 #endif
   tasks.reserve(10);  // so that posting to the event loop does not allocate
-  has_memory = true;
+  exempt_from_faults = true;
   int failed = 0;
   for (int blocks = 0; blocks < 1'000'000; blocks += 1 + blocks / 8) {
     const Seq seq = 10 + static_cast<Seq>(blocks);
     result.reset();
-    others_get = blocks;
+    allocations_until_failure = blocks;
     start(seq);
-    checkpointer.progressed(seq);
+    checkpointer.set_durable_seq(seq);
     wait_done();
-    others_get = -1;
+    allocations_until_failure = -1;
     if (result->has_value()) break;
     ++failed;
     EXPECT_EQ(result->error().code, ENOMEM);
-    EXPECT_TRUE(checkpointer.resting());
+    EXPECT_TRUE(checkpointer.backing_off());
     for (const auto& name : env.names()) EXPECT_EQ(name.find(".tmp"), std::string::npos) << name;
   }
-  has_memory = false;
+  exempt_from_faults = false;
   EXPECT_GT(failed, 5);
   EXPECT_TRUE(result->has_value()) << "must succeed once no allocation fails";
 }
@@ -193,8 +193,8 @@ TEST_F(CheckpointerTest, Bug_CompletionDoesNotFreeWatchesOnEventLoop) {
     ASSERT_TRUE(system.apply(store::WatchAdded{.connection = 5, .path = path, .token = "t"}));
   }
   start(42);
-  checkpointer.progressed(42);
-  ASSERT_TRUE(wait_posted(support::kPatience));
+  checkpointer.set_durable_seq(42);
+  ASSERT_TRUE(wait_posted(support::kDefaultTimeout));
   freed = 0;
   wait_done();
   EXPECT_LT(freed, 100U);

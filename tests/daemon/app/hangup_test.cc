@@ -20,7 +20,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
@@ -56,10 +56,10 @@ class Hangup : public testing::Test {
 
   /// Sends SIGHUP and returns the log lines about the reload. Waits until they contain `last`,
   /// which should be part of the last expected line.
-  std::string hang_up(const std::string& last) {
+  std::string reload(const std::string& last) {
     const auto before = daemon_->output().size();
     daemon_->process().signal(SIGHUP);
-    const auto said = [&] {
+    const auto reload_messages = [&] {
       std::string lines;
       std::istringstream output(daemon_->output().substr(before));
       for (std::string line; std::getline(output, line);) {
@@ -67,34 +67,34 @@ class Hangup : public testing::Test {
       }
       return lines;
     };
-    EXPECT_TRUE(eventually([&] { return said().find(last) != std::string::npos; }))
+    EXPECT_TRUE(eventually([&] { return reload_messages().find(last) != std::string::npos; }))
         << daemon_->output().substr(before);
-    return said();
+    return reload_messages();
   }
-  std::string hang_up(const std::string& text, const std::string& last) {
+  std::string reload(const std::string& text, const std::string& last) {
     write_file(text);
-    return hang_up(last);
+    return reload(last);
   }
 
   /// Waits until the log contains `text` at or after offset `from`. The log is written
   /// asynchronously.
-  [[nodiscard]] bool says(const std::string& text, std::size_t from = 0) const {
+  [[nodiscard]] bool wait_for_log(const std::string& text, std::size_t from = 0) const {
     return eventually([&] { return daemon_->output().find(text, from) != std::string::npos; });
   }
 
   std::string global(std::string_view name) const {
     return global_quota(daemon_->socket_path(), name);
   }
-  std::string set_quota(std::initializer_list<std::string_view> words) const {
-    return WireClient(daemon_->socket_path()).call(kSetQuota, zstrings(words)).error();
+  std::string set_quota(std::initializer_list<std::string_view> args) const {
+    return WireClient(daemon_->socket_path()).call(kSetQuota, zstrings(args)).error();
   }
   FakeGuest guest(std::uint32_t domid) {
     machine_.create_domain(domid);
     WireClient dom0(daemon_->socket_path());
-    EXPECT_EQ(make_home(dom0, domid), "");
-    FakeGuest made(machine_.machine(), domid);
-    EXPECT_EQ(dom0.call(kIntroduce, made.introduction()).error(), "");
-    return made;
+    EXPECT_EQ(create_domain_path(dom0, domid), "");
+    FakeGuest created(machine_.machine(), domid);
+    EXPECT_EQ(dom0.call(kIntroduce, created.introduce_payload()).error(), "");
+    return created;
   }
   static std::string watch(FakeGuest& guest, std::string_view token) {
     return guest.call(kWatch, zstrings({"w", token})).error();
@@ -108,20 +108,20 @@ class Hangup : public testing::Test {
 
 TEST_F(Hangup, I9_ReloadedQuotasApplyImmediatelyAndSurviveCrash) {
   start("[quota]\nwatches = 1\n");
-  FakeGuest one = guest(1);
-  FakeGuest other = guest(2);
+  FakeGuest guest1 = guest(1);
+  FakeGuest guest2 = guest(2);
   EXPECT_EQ(set_quota({"2", "watches", "1"}), "");
-  EXPECT_EQ(watch(one, "1"), "");
-  EXPECT_EQ(watch(one, "2"), "ENOSPC");
-  EXPECT_EQ(watch(other, "1"), "");
-  const std::string said =
-      hang_up("[quota]\nwatches = 2\n[quota-soft]\nmemory = 9\n", "quota-soft.memory");
-  EXPECT_THAT(said, HasSubstr("quota.watches: 1 -> 2\n"));
-  EXPECT_THAT(said, HasSubstr("quota-soft.memory: 2097152 -> 9\n"));
-  EXPECT_EQ(watch(one, "2"), "");
+  EXPECT_EQ(watch(guest1, "1"), "");
+  EXPECT_EQ(watch(guest1, "2"), "ENOSPC");
+  EXPECT_EQ(watch(guest2, "1"), "");
+  const std::string messages =
+      reload("[quota]\nwatches = 2\n[quota-soft]\nmemory = 9\n", "quota-soft.memory");
+  EXPECT_THAT(messages, HasSubstr("quota.watches: 1 -> 2\n"));
+  EXPECT_THAT(messages, HasSubstr("quota-soft.memory: 2097152 -> 9\n"));
+  EXPECT_EQ(watch(guest1, "2"), "");
   for (int i = 0; i < 2; ++i) {
-    EXPECT_EQ(watch(one, "3"), "ENOSPC");
-    EXPECT_EQ(watch(other, "2"), "ENOSPC") << "the per-domain override still applies";
+    EXPECT_EQ(watch(guest1, "3"), "ENOSPC");
+    EXPECT_EQ(watch(guest2, "2"), "ENOSPC") << "the per-domain override still applies";
     EXPECT_EQ(global("watches"), "2");
     EXPECT_EQ(global("soft-memory"), "9");
     daemon_->kill_daemon();
@@ -132,9 +132,9 @@ TEST_F(Hangup, I9_ReloadedQuotasApplyImmediatelyAndSurviveCrash) {
 TEST_F(Hangup, I9_RuntimeQuotaPersistsUntilFileValueChanges) {
   start("[quota]\nnodes = 100\n");
   EXPECT_EQ(set_quota({"nodes", "150"}), "");
-  EXPECT_THAT(hang_up("no changes in"), HasSubstr(file_));
+  EXPECT_THAT(reload("no changes in"), HasSubstr(file_));
   EXPECT_EQ(global("nodes"), "150");
-  (void)hang_up("[quota]\nnodes = 200\n", "quota.nodes: 100 -> 200");
+  (void)reload("[quota]\nnodes = 200\n", "quota.nodes: 100 -> 200");
   EXPECT_EQ(global("nodes"), "200");
   daemon_->kill_daemon();
   EXPECT_EQ(global("nodes"), "200");
@@ -147,50 +147,50 @@ TEST_F(Hangup, I9_RuntimeQuotaPersistsUntilFileValueChanges) {
 TEST_F(Hangup, I9_CommandLineOverridesReloadedFile) {
   start("[quota]\nnodes = 100\nwatches = 10\n", {"-E", "50"});
   EXPECT_EQ(global("nodes"), "50");
-  const std::string said = hang_up("[quota]\nnodes = 200\nwatches = 20\n", "quota.watches");
-  EXPECT_THAT(said, Not(HasSubstr("quota.nodes")));
+  const std::string messages = reload("[quota]\nnodes = 200\nwatches = 20\n", "quota.watches");
+  EXPECT_THAT(messages, Not(HasSubstr("quota.nodes")));
   EXPECT_EQ(global("nodes"), "50");
   EXPECT_EQ(global("watches"), "20");
 }
 
 TEST_F(Hangup, I9_InvalidFileChangesNothingAndReportsLine) {
   start("[quota]\nnodes = 100\n");
-  const std::string said = hang_up("[quota]\nnodes = 200\n\nsheep = 3\n", ": " + file_ + ":4: ");
-  EXPECT_THAT(said, HasSubstr("error: configuration: reload failed"));
-  EXPECT_THAT(said, HasSubstr("unknown key 'quota.sheep'"));
-  EXPECT_EQ(std::count(said.begin(), said.end(), '\n'), 1) << said;
+  const std::string messages = reload("[quota]\nnodes = 200\n\nsheep = 3\n", ": " + file_ + ":4: ");
+  EXPECT_THAT(messages, HasSubstr("error: configuration: reload failed"));
+  EXPECT_THAT(messages, HasSubstr("unknown key 'quota.sheep'"));
+  EXPECT_EQ(std::count(messages.begin(), messages.end(), '\n'), 1) << messages;
   EXPECT_EQ(global("nodes"), "100");
-  (void)hang_up("[quota]\nnodes = 200\n", "quota.nodes: 100 -> 200");
+  (void)reload("[quota]\nnodes = 200\n", "quota.nodes: 100 -> 200");
   EXPECT_EQ(global("nodes"), "200");
 }
 
 TEST_F(Hangup, ReloadChangesLogLevel) {
   start("");
-  ASSERT_TRUE(says(" ready: ")) << daemon_->output();
+  ASSERT_TRUE(wait_for_log(" ready: ")) << daemon_->output();
   EXPECT_THAT(daemon_->output(),
               testing::ContainsRegex(
                   "info: vxenstored [0-9.]+ ready: [0-9]+ nodes, [0-9]+ domains?, socket " +
                   daemon_->socket_path() + "\n"));
   // The quota change would be logged at info level.
-  (void)hang_up("log-level = 'warning'\n[quota]\nnodes = 7\n", "");
+  (void)reload("log-level = 'warning'\n[quota]\nnodes = 7\n", "");
   ASSERT_TRUE(eventually([&] { return global("nodes") == "7"; }));
-  (void)hang_up("log-level = 'debug'\n[quota]\nnodes = 7\n", "log-level: warning -> debug");
+  (void)reload("log-level = 'debug'\n[quota]\nnodes = 7\n", "log-level: warning -> debug");
   EXPECT_THAT(daemon_->output(), Not(HasSubstr("quota.nodes")));
   EXPECT_THAT(daemon_->output(), Not(HasSubstr("start-up took")));
   daemon_->kill_daemon();
-  EXPECT_TRUE(says("debug: start-up took")) << daemon_->output();
+  EXPECT_TRUE(wait_for_log("debug: start-up took")) << daemon_->output();
 }
 
 TEST_F(Hangup, I9_ReportsSettingsThatRequireRestart) {
   start("");
-  const std::string elsewhere = dir_.path() + "/socket";
-  const std::string said =
-      hang_up("socket = '" + elsewhere + "'\ndurability = 'disk'\n[quota]\nnodes = 7\n",
+  const std::string other_socket = dir_.path() + "/socket";
+  const std::string messages =
+      reload("socket = '" + other_socket + "'\ndurability = 'disk'\n[quota]\nnodes = 7\n",
               "quota.nodes: 1000 -> 7");
-  EXPECT_THAT(said, HasSubstr("socket: \"" + daemon_->socket_path() + "\" -> \"" + elsewhere +
+  EXPECT_THAT(messages, HasSubstr("socket: \"" + daemon_->socket_path() + "\" -> \"" + other_socket +
                               "\" requires a restart\n"));
-  EXPECT_THAT(said, HasSubstr("durability: process -> disk requires a restart\n"));
-  EXPECT_NE(::access(elsewhere.c_str(), F_OK), 0);
+  EXPECT_THAT(messages, HasSubstr("durability: process -> disk requires a restart\n"));
+  EXPECT_NE(::access(other_socket.c_str(), F_OK), 0);
   EXPECT_EQ(global("nodes"), "7");
 }
 
@@ -200,15 +200,15 @@ TEST_F(Hangup, I9_ReportsSettingsThatRequireRestart) {
 // and never came up.
 TEST_F(Hangup, Bug_CrashWithInvalidFileRestartsWithPreviousConfiguration) {
   start("[quota]\nwatches = 7\n");
-  (void)hang_up("[quota]\nwatches = 8\n", "quota.watches: 7 -> 8");
+  (void)reload("[quota]\nwatches = 8\n", "quota.watches: 7 -> 8");
   const auto before = daemon_->output().size();
   write_file("sheep = 3\n");
   for (int i = 0; i < 2; ++i) {
     daemon_->kill_daemon();
     EXPECT_EQ(global("watches"), "8") << daemon_->output();
-    EXPECT_TRUE(says(file_ + ":1: unknown key 'sheep'", before)) << daemon_->output();
+    EXPECT_TRUE(wait_for_log(file_ + ":1: unknown key 'sheep'", before)) << daemon_->output();
   }
-  (void)hang_up("[quota]\nwatches = 9\n", "quota.watches: 8 -> 9");
+  (void)reload("[quota]\nwatches = 9\n", "quota.watches: 8 -> 9");
   std::filesystem::remove(file_);
   daemon_->kill_daemon();
   EXPECT_EQ(global("watches"), "9") << daemon_->output();
@@ -218,22 +218,22 @@ TEST_F(Hangup, Bug_CrashWithInvalidFileRestartsWithPreviousConfiguration) {
 // left the daemon with a different socket or an empty state.
 TEST_F(Hangup, Bug_CrashDoesNotApplyRestartOnlySettings) {
   start("");
-  const std::string elsewhere = dir_.path() + "/socket";
+  const std::string other_socket = dir_.path() + "/socket";
   WireClient client(daemon_->socket_path());
   EXPECT_EQ(write(client, "/a", "v"), "");
-  write_file("socket = '" + elsewhere + "'\n[quota]\nnodes = 7\n");
+  write_file("socket = '" + other_socket + "'\n[quota]\nnodes = 7\n");
   for (int i = 0; i < 2; ++i) {
     daemon_->kill_daemon();
     EXPECT_EQ(read(client, "/a"), "v");
     EXPECT_EQ(global("nodes"), "7");
-    EXPECT_NE(::access(elsewhere.c_str(), F_OK), 0);
-    EXPECT_TRUE(says("socket: ") && says("requires a restart")) << daemon_->output();
+    EXPECT_NE(::access(other_socket.c_str(), F_OK), 0);
+    EXPECT_TRUE(wait_for_log("socket: ") && wait_for_log("requires a restart")) << daemon_->output();
   }
 }
 
 TEST_F(Hangup, Bug_ReloadedValuesSurviveCrashDespitePendingRestartOnlySetting) {
   start("");
-  (void)hang_up("on-reboot = 'reset'\n[quota]\nnodes = 5000\n", "quota.nodes: 1000 -> 5000");
+  (void)reload("on-reboot = 'reset'\n[quota]\nnodes = 5000\n", "quota.nodes: 1000 -> 5000");
   write_file("sheep = 3\n");
   for (int i = 0; i < 2; ++i) {
     daemon_->kill_daemon();
@@ -270,7 +270,7 @@ TEST_F(Hangup, I9_ReloadSwitchesTraceFile) {
   const std::string first = dir_.path() + "/first";
   const std::string second = dir_.path() + "/second";
   start("[trace]\nfile = '" + first + "'\n");
-  (void)hang_up("[trace]\nfile = '" + second + "'\n", "trace.file");
+  (void)reload("[trace]\nfile = '" + second + "'\n", "trace.file");
   WireClient client(daemon_->socket_path());
   EXPECT_EQ(write(client, "/after", "v"), "");
   EXPECT_THAT(contents(second), HasSubstr("/after v"));
@@ -278,7 +278,7 @@ TEST_F(Hangup, I9_ReloadSwitchesTraceFile) {
 }
 
 // In daemon mode the log goes to syslog, so this test checks only the effect of the reload.
-TEST(HangupOfTheDaemonForm, I9_ReloadsConfigurationFile) {
+TEST(HangupInDaemonMode, I9_ReloadsConfigurationFile) {
   const TempDir dir("/dev/shm");
   const std::string file = dir.path() + "/vxenstored.toml";
   const std::string socket = dir.path() + "/socket";
@@ -288,7 +288,7 @@ TEST(HangupOfTheDaemonForm, I9_ReloadsConfigurationFile) {
                        .env = {{"XENSTORED_RUNDIR", dir.path()}},
                        .unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"},
                        .output = dir.path() + "/output"});
-  ASSERT_EQ(parent.wait(kPatience), 0) << contents(dir.path() + "/output");
+  ASSERT_EQ(parent.wait(kDefaultTimeout), 0) << contents(dir.path() + "/output");
   const pid_t pid = std::stoi(contents(dir.path() + "/pid"));
   EXPECT_EQ(global_quota(socket, "nodes"), "100");
   std::ofstream(file) << "[quota]\nnodes = 200\n";

@@ -36,9 +36,9 @@ using namespace support;
 using namespace std::chrono_literals;
 using testing::HasSubstr;
 
-bool eventually(const std::function<bool()>& holds) {
-  for (int i = 0; i < 3000 && !holds(); ++i) std::this_thread::sleep_for(10ms);
-  return holds();
+bool eventually(const std::function<bool()>& condition) {
+  for (int i = 0; i < 3000 && !condition(); ++i) std::this_thread::sleep_for(10ms);
+  return condition();
 }
 
 int count(const std::string& text, const std::string& part) {
@@ -47,36 +47,36 @@ int count(const std::string& text, const std::string& part) {
   return found;
 }
 
-struct Form {
+struct DaemonMode {
   const char* name;
   bool supervised;
   std::vector<std::string> args;
 };
 
-class Socket : public testing::Test {
+class SocketPath : public testing::Test {
  protected:
-  ~Socket() override {
+  ~SocketPath() override {
     if (HasFailure() && daemon_) std::printf("daemon log:\n%s\n", daemon_->output().c_str());
   }
 
-  void start(const Form& form) {
-    VxenstoredOptions options{.args = form.args, .parent_dir = "/dev/shm"};
+  void start(const DaemonMode& mode) {
+    VxenstoredOptions options{.args = mode.args, .parent_dir = "/dev/shm"};
     options.args.insert(options.args.end(), {"--history", "off"});
-    if (form.supervised) {
+    if (mode.supervised) {
       supervised_ = std::make_shared<SupervisedDaemon>(options);
       daemon_ = supervised_;
     } else {
       daemon_ = std::make_shared<VxenstoredProcess>(options);
     }
-    old_.emplace(socket());
-    ASSERT_EQ(write(*old_, "/a", "ours"), "");
+    existing_client_.emplace(socket());
+    ASSERT_EQ(write(*existing_client_, "/a", "ours"), "");
   }
 
   [[nodiscard]] std::string socket() const { return daemon_->socket_path(); }
 
   /// Reads /a over a new connection. Returns "ours" from the daemon under test, "ENOENT" from an
   /// empty store, or "" if the connection fails.
-  [[nodiscard]] std::string read_anew() const {
+  [[nodiscard]] std::string read_as_new_client() const {
     try {
       WireClient client(socket());
       return read(client, "/a");
@@ -84,32 +84,32 @@ class Socket : public testing::Test {
       return "";
     }
   }
-  [[nodiscard]] bool is_ours_again() const {
-    return eventually([&] { return read_anew() == "ours"; });
+  [[nodiscard]] bool wait_until_rebound() const {
+    return eventually([&] { return read_as_new_client() == "ours"; });
   }
-  void remove() const { ASSERT_TRUE(std::filesystem::remove(socket())); }
+  void remove_socket() const { ASSERT_TRUE(std::filesystem::remove(socket())); }
 
   std::shared_ptr<VxenstoredProcess> daemon_;
   std::shared_ptr<SupervisedDaemon> supervised_;  ///< same object as daemon_, if supervised
-  std::optional<WireClient> old_;
+  std::optional<WireClient> existing_client_;
 };
 
-const Form kKept{"Preserved", true, {}};
-constexpr const char* kBoundAgain = "listening on it again";
-constexpr const char* kNotReached = "new clients cannot connect";
+const DaemonMode kPreserved{"Preserved", true, {}};
+constexpr const char* kReboundMessage = "listening on it again";
+constexpr const char* kUnreachableMessage = "new clients cannot connect";
 
-class EachSocket : public Socket, public testing::WithParamInterface<Form> {
+class SocketPathInEachMode : public SocketPath, public testing::WithParamInterface<DaemonMode> {
  protected:
   void SetUp() override { start(GetParam()); }
 };
 
-TEST_P(EachSocket, A1_RebindsRemovedSocket) {
+TEST_P(SocketPathInEachMode, A1_RebindsRemovedSocket) {
   for (int times = 1; times <= 2; ++times) {
-    remove();
-    ASSERT_TRUE(is_ours_again());
-    EXPECT_EQ(read(*old_, "/a"), "ours") << "existing clients stay connected";
-    EXPECT_TRUE(eventually([&] { return count(daemon_->output(), kBoundAgain) >= times; }));
-    EXPECT_EQ(count(daemon_->output(), kBoundAgain), times) << "one log line per rebind";
+    remove_socket();
+    ASSERT_TRUE(wait_until_rebound());
+    EXPECT_EQ(read(*existing_client_, "/a"), "ours") << "existing clients stay connected";
+    EXPECT_TRUE(eventually([&] { return count(daemon_->output(), kReboundMessage) >= times; }));
+    EXPECT_EQ(count(daemon_->output(), kReboundMessage), times) << "one log line per rebind";
   }
   struct stat status {};
   ASSERT_EQ(::stat(socket().c_str(), &status), 0);
@@ -117,20 +117,20 @@ TEST_P(EachSocket, A1_RebindsRemovedSocket) {
 }
 
 // Without SIGHUP, each round would wait up to two seconds for the periodic check.
-TEST_P(EachSocket, A1_SighupChecksSocketImmediately) {
+TEST_P(SocketPathInEachMode, A1_SighupChecksSocketImmediately) {
   const auto begin = std::chrono::steady_clock::now();
   for (int i = 0; i < 8; ++i) {
-    remove();
+    remove_socket();
     daemon_->process().signal(SIGHUP);
-    ASSERT_TRUE(is_ours_again());
+    ASSERT_TRUE(wait_until_rebound());
   }
   EXPECT_LT(std::chrono::steady_clock::now() - begin, 12s);
 }
 
 /// Runs a stock daemon in the same run directory, as Debian's init script would.
-class Stock {
+class StockProcess {
  public:
-  Stock(const std::string& kind, const std::string& rundir)
+  StockProcess(const std::string& kind, const std::string& rundir)
       : process_([&] {
           Command command;
           command.argv = {required_env("VXS_SOURCE_DIR") + "/tests/fakexen/run-stock", kind,
@@ -145,46 +145,46 @@ class Stock {
   ChildProcess process_;
 };
 
-TEST_P(EachSocket, A1_RebindsOnlyAfterStockDaemonExits) {
+TEST_P(SocketPathInEachMode, A1_RebindsOnlyAfterStockDaemonExits) {
   int events = 0;
   for (const std::string kind : {"c", "ocaml"}) {
     SCOPED_TRACE(kind);
-    Stock stock(kind, daemon_->dir());
-    ASSERT_TRUE(eventually([&] { return read_anew() == "ENOENT"; })) << "the stock daemon serves";
+    StockProcess stock(kind, daemon_->dir());
+    ASSERT_TRUE(eventually([&] { return read_as_new_client() == "ENOENT"; })) << "the stock daemon serves";
     ++events;
-    ASSERT_TRUE(eventually([&] { return count(daemon_->output(), kNotReached) == events; }));
+    ASSERT_TRUE(eventually([&] { return count(daemon_->output(), kUnreachableMessage) == events; }));
     EXPECT_THAT(daemon_->output(),
                 HasSubstr("in use by pid " + std::to_string(stock.process().pid()) + " ("));
-    EXPECT_EQ(read(*old_, "/a"), "ours");
+    EXPECT_EQ(read(*existing_client_, "/a"), "ours");
     std::this_thread::sleep_for(4500ms);  // two more periodic checks
-    EXPECT_EQ(read_anew(), "ENOENT") << "must not steal a running daemon's socket";
-    EXPECT_EQ(count(daemon_->output(), kNotReached), events) << "one log line per replacement";
+    EXPECT_EQ(read_as_new_client(), "ENOENT") << "must not steal a running daemon's socket";
+    EXPECT_EQ(count(daemon_->output(), kUnreachableMessage), events) << "one log line per replacement";
     stock.process().kill9();
-    EXPECT_TRUE(is_ours_again());
-    EXPECT_EQ(read(*old_, "/a"), "ours");
+    EXPECT_TRUE(wait_until_rebound());
+    EXPECT_EQ(read(*existing_client_, "/a"), "ours");
   }
 }
 
 INSTANTIATE_TEST_SUITE_P(
-    A1, EachSocket,
-    testing::Values(kKept, Form{"NotPreserved", true, {"--preserve-connections", "off"}},
-                    Form{"Unsupervised", false, {}}),
+    A1, SocketPathInEachMode,
+    testing::Values(kPreserved, DaemonMode{"NotPreserved", true, {"--preserve-connections", "off"}},
+                    DaemonMode{"Unsupervised", false, {}}),
     [](const auto& info) { return info.param.name; });
 
 // A restarted daemon inherits the socket from the supervisor, and must not assume that clients can
 // still reach it.
-TEST_F(Socket, A1_RebindsRemovedSocketAfterDaemonOrSupervisorCrash) {
-  start(kKept);
-  supervised_->hold_down();
-  remove();
-  supervised_->go_on();
-  EXPECT_TRUE(is_ours_again());
-  EXPECT_EQ(read(*old_, "/a"), "ours");
+TEST_F(SocketPath, A1_RebindsRemovedSocketAfterDaemonOrSupervisorCrash) {
+  start(kPreserved);
+  supervised_->kill_and_hold();
+  remove_socket();
+  supervised_->resume_supervisor();
+  EXPECT_TRUE(wait_until_rebound());
+  EXPECT_EQ(read(*existing_client_, "/a"), "ours");
 
-  remove();
+  remove_socket();
   ASSERT_EQ(::kill(supervised_->pid(), SIGKILL), 0);
-  EXPECT_TRUE(is_ours_again());
-  EXPECT_EQ(read(*old_, "/a"), "ours");
+  EXPECT_TRUE(wait_until_rebound());
+  EXPECT_EQ(read(*existing_client_, "/a"), "ours");
   // The replacement supervisor is not a child of this test, so terminate it through the pid file.
   pid_t next = 0;
   ASSERT_TRUE(eventually([&] {
@@ -195,17 +195,17 @@ TEST_F(Socket, A1_RebindsRemovedSocketAfterDaemonOrSupervisorCrash) {
   EXPECT_TRUE(eventually([&] { return ::kill(next, 0) != 0; }));
 }
 
-TEST_F(Socket, A1_RestartDoesNotStealReplacedSocket) {
-  start(kKept);
-  Stock stock("c", daemon_->dir());
-  ASSERT_TRUE(eventually([&] { return read_anew() == "ENOENT"; }));
+TEST_F(SocketPath, A1_RestartDoesNotStealReplacedSocket) {
+  start(kPreserved);
+  StockProcess stock("c", daemon_->dir());
+  ASSERT_TRUE(eventually([&] { return read_as_new_client() == "ENOENT"; }));
   for (int i = 0; i < 2; ++i) {
     supervised_->kill_daemon();
-    EXPECT_EQ(read(*old_, "/a"), "ours");
-    EXPECT_EQ(read_anew(), "ENOENT");
+    EXPECT_EQ(read(*existing_client_, "/a"), "ours");
+    EXPECT_EQ(read_as_new_client(), "ENOENT");
   }
   stock.process().kill9();
-  EXPECT_TRUE(is_ours_again());
+  EXPECT_TRUE(wait_until_rebound());
 }
 
 // If a daemon is killed while replacing the supervisor's listening socket, its successor inherits
@@ -214,7 +214,7 @@ TEST(Listener, SelectsInheritedSocketBoundToPath) {
   const TempDir dir;
   config::Config config;
   config.socket_path = dir.path() + "/socket";
-  const auto left = [&](const std::string& name) {
+  const auto make_descriptor = [&](const std::string& name) {
     return supervisor::KeptDescriptor{name, process::Descriptor(::dup(0))};
   };
   auto socket = process::ListenSocket::open(config.socket_path);
@@ -222,18 +222,18 @@ TEST(Listener, SelectsInheritedSocketBoundToPath) {
   const auto file = socket->file();
   const std::string name = fmt::format("listen-{:x}-{:x}", file.device, file.inode);
   for (const bool first : {true, false}) {
-    supervisor::Inheritance inheritance;
-    inheritance.descriptors.push_back(left(first ? name : "listen-1-2"));
-    inheritance.descriptors.push_back(left(first ? "listen-1-2" : name));
-    inheritance.descriptors.push_back(left("wire-area"));
-    const int wanted = inheritance.descriptors[first ? 0 : 1].fd.get();
-    const auto taken = daemon::Listener(config, nullptr).take(inheritance);
-    EXPECT_EQ(taken.fd.get(), wanted);
+    supervisor::InheritedState inherited;
+    inherited.descriptors.push_back(make_descriptor(first ? name : "listen-1-2"));
+    inherited.descriptors.push_back(make_descriptor(first ? "listen-1-2" : name));
+    inherited.descriptors.push_back(make_descriptor("wire-area"));
+    const int expected_fd = inherited.descriptors[first ? 0 : 1].fd.get();
+    const auto taken = daemon::Listener(config, nullptr).take_inherited(inherited);
+    EXPECT_EQ(taken.fd.get(), expected_fd);
     EXPECT_EQ(taken.file, file);
   }
-  supervisor::Inheritance inheritance;
-  inheritance.descriptors.push_back(left("listen-1-2"));
-  const auto taken = daemon::Listener(config, nullptr).take(inheritance);
+  supervisor::InheritedState inherited;
+  inherited.descriptors.push_back(make_descriptor("listen-1-2"));
+  const auto taken = daemon::Listener(config, nullptr).take_inherited(inherited);
   EXPECT_TRUE(taken.fd);
   EXPECT_EQ(taken.file, process::SocketFile()) << "clients cannot reach this socket";
 }
@@ -246,9 +246,9 @@ TEST(Listener, Bug_UnidentifiedSocketIsReachableOnlyIfListeningAtPath) {
   auto socket = process::ListenSocket::open(config.socket_path);
   ASSERT_TRUE(socket);
   const auto take = [&] {
-    supervisor::Inheritance inheritance;
-    inheritance.descriptors.push_back({"listen", process::Descriptor(::dup(socket->fd()))});
-    return daemon::Listener(config, nullptr).take(inheritance);
+    supervisor::InheritedState inherited;
+    inherited.descriptors.push_back({"listen", process::Descriptor(::dup(socket->fd()))});
+    return daemon::Listener(config, nullptr).take_inherited(inherited);
   };
   EXPECT_EQ(take().file, socket->file());
   const process::Descriptor other(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));

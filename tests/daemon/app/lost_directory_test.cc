@@ -16,7 +16,7 @@
 
 #include "daemon/host/process/file_lock.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/temp_dir.hh"
@@ -29,13 +29,13 @@ using namespace support;
 using testing::HasSubstr;
 namespace fs = std::filesystem;
 
-struct Place {
+struct JournalSetup {
   const char* name;
   const char* parent;
   const char* durability;
 };
 
-class LostDirectory : public testing::TestWithParam<Place> {
+class LostDirectory : public testing::TestWithParam<JournalSetup> {
  protected:
   ~LostDirectory() override {
     if (HasFailure() && daemon_) std::printf("daemon log:\n%s\n", daemon_->output().c_str());
@@ -48,7 +48,7 @@ class LostDirectory : public testing::TestWithParam<Place> {
     client_.emplace(daemon_->socket_path());
     ASSERT_EQ(write(*client_, "/before", "1"), "");
   }
-  [[nodiscard]] bool says(const std::string& text, std::size_t times = 1) const {
+  [[nodiscard]] bool wait_for_log(const std::string& text, std::size_t times = 1) const {
     return eventually([&] {
       const std::string log = daemon_->output();
       std::size_t found = 0;
@@ -57,7 +57,7 @@ class LostDirectory : public testing::TestWithParam<Place> {
     });
   }
   /// Simulates another daemon by atomically replacing `directory` with a new, locked one.
-  [[nodiscard]] static process::FileLock take(const std::string& directory) {
+  [[nodiscard]] static process::FileLock take_over(const std::string& directory) {
     const std::string other = directory + ".other";
     fs::create_directory(other);
     auto lock = process::FileLock::acquire(other + "/.lock", "test");
@@ -71,20 +71,20 @@ class LostDirectory : public testing::TestWithParam<Place> {
   std::optional<WireClient> client_;
 };
 
-constexpr const char* kAgain = "with the state at #";
+constexpr const char* kRecreatedMessage = "with the state at #";
 
 TEST_P(LostDirectory, RecreatesJournalWithCurrentState) {
   start("off");
   std::size_t times = 0;
-  for (const bool whole : {true, false, true}) {
-    SCOPED_TRACE(whole ? "remove the directory" : "remove all files except the lock");
-    if (whole) support::remove_in_use(daemon_->journal_dir());
+  for (const bool remove_directory : {true, false, true}) {
+    SCOPED_TRACE(remove_directory ? "remove the directory" : "remove all files except the lock");
+    if (remove_directory) support::remove_busy_directory(daemon_->journal_dir());
     for (const auto& entry :
-         whole ? fs::directory_iterator() : fs::directory_iterator(daemon_->journal_dir())) {
-      if (entry.path().filename() != ".lock") support::remove_in_use(entry.path());
+         remove_directory ? fs::directory_iterator() : fs::directory_iterator(daemon_->journal_dir())) {
+      if (entry.path().filename() != ".lock") support::remove_busy_directory(entry.path());
     }
     ASSERT_EQ(write(*client_, "/meanwhile", std::to_string(times)), "");
-    ASSERT_TRUE(says(kAgain, ++times));
+    ASSERT_TRUE(wait_for_log(kRecreatedMessage, ++times));
     ASSERT_EQ(write(*client_, "/after", std::to_string(times)), "");
     daemon_->kill_daemon();
     EXPECT_EQ(read(*client_, "/before"), "1");
@@ -98,7 +98,7 @@ TEST_P(LostDirectory, RecreatesStateDirectoryAndPidFile) {
   start("on");
   const std::string pid_file = daemon_->dir() + "/pid";
   fs::remove(pid_file);
-  support::remove_in_use(daemon_->state_dir());
+  support::remove_busy_directory(daemon_->state_dir());
   ASSERT_TRUE(eventually([&] {
     return fs::exists(pid_file) && fs::file_size(pid_file) > 0 &&
            fs::exists(daemon_->state_dir() + "/.lock");
@@ -114,7 +114,7 @@ TEST_P(LostDirectory, RecoversFromHistoryIfKilledBeforeJournalIsRecreated) {
     return client_->call(kControl, zstrings({"vxs-status"})).payload.find("history-lag: 0\n") !=
            std::string::npos;
   }));
-  support::remove_in_use(daemon_->journal_dir());
+  support::remove_busy_directory(daemon_->journal_dir());
   daemon_->kill_daemon();
   ASSERT_TRUE(eventually([&] {
     try {
@@ -129,7 +129,7 @@ TEST_P(LostDirectory, RecoversFromHistoryIfKilledBeforeJournalIsRecreated) {
 TEST_P(LostDirectory, RefusesLiveUpdateWhileJournalIsLost) {
   start("off");
   {
-    const process::FileLock other = take(daemon_->journal_dir());
+    const process::FileLock other = take_over(daemon_->journal_dir());
     ASSERT_EQ(client_
                   ->call(kControl, zstrings({"live-update", "-f",
                                              required_env("VXS_BUILD_DIR") + "/daemon/vxenstored"}))
@@ -139,7 +139,7 @@ TEST_P(LostDirectory, RefusesLiveUpdateWhileJournalIsLost) {
                 HasSubstr("The journal was removed"));
     EXPECT_EQ(write(*client_, "/after", "1"), "");
   }
-  ASSERT_TRUE(says(kAgain));
+  ASSERT_TRUE(wait_for_log(kRecreatedMessage));
   daemon_->kill_daemon();
   EXPECT_EQ(read(*client_, "/after"), "1");
 }
@@ -147,13 +147,13 @@ TEST_P(LostDirectory, RefusesLiveUpdateWhileJournalIsLost) {
 TEST_P(LostDirectory, ShutdownLeavesFilesOfNewOwnerUntouched) {
   start("on");
   ASSERT_TRUE(eventually([&] { return fs::exists(daemon_->history_dir() + "/refs/heads/main"); }));
-  const process::FileLock journal = take(daemon_->journal_dir());
-  const process::FileLock state = take(daemon_->state_dir());
+  const process::FileLock journal = take_over(daemon_->journal_dir());
+  const process::FileLock state = take_over(daemon_->state_dir());
   const std::string pid_file = daemon_->dir() + "/pid";
   fs::remove(pid_file);
   std::ofstream(pid_file) << "1\n";
   (void)write(*client_, "/after", "1");
-  ASSERT_TRUE(daemon_->terminate(kPatience));
+  ASSERT_TRUE(daemon_->terminate(kDefaultTimeout));
   for (const auto& directory : {daemon_->journal_dir(), daemon_->state_dir()}) {
     for (const auto& entry : fs::directory_iterator(directory)) {
       EXPECT_EQ(entry.path().filename(), ".lock");
@@ -163,9 +163,9 @@ TEST_P(LostDirectory, ShutdownLeavesFilesOfNewOwnerUntouched) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Journal, LostDirectory,
-                         testing::Values(Place{"Mapped", "/dev/shm", "process"},
-                                         Place{"Written", "/tmp", "process"},
-                                         Place{"Disk", "/tmp", "disk"}),
+                         testing::Values(JournalSetup{"Mapped", "/dev/shm", "process"},
+                                         JournalSetup{"Written", "/tmp", "process"},
+                                         JournalSetup{"Disk", "/tmp", "disk"}),
                          [](const auto& info) { return info.param.name; });
 
 }  // namespace

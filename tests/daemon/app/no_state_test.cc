@@ -23,20 +23,20 @@ using testing::HasSubstr;
 /// Uses a private mount namespace and therefore requires root.
 class NoStateDirectory : public testing::Test {
  protected:
-  static void SetUpTestSuite() { test::leave_mount_namespace(); }
+  static void SetUpTestSuite() { test::unshare_mount_namespace(); }
 
-  void expect_serves(const std::string& state, const std::vector<std::string>& more = {}) {
+  void expect_serves(const std::string& state, const std::vector<std::string>& extra_args = {}) {
     support::VxenstoredOptions options{.args = {"--state-dir", state}, .parent_dir = "/dev/shm"};
-    options.args.insert(options.args.end(), more.begin(), more.end());
+    options.args.insert(options.args.end(), extra_args.begin(), extra_args.end());
     support::VxenstoredProcess daemon(std::move(options));
     WireClient client(daemon.socket_path());
     EXPECT_EQ(client.call(support::kWrite, zstrings({"/a"}) + "1").error(), "");
     // The journal is not in the state directory, so the data survives a restart.
     daemon.restart();
-    WireClient again(daemon.socket_path());
-    EXPECT_EQ(again.call(support::kRead, zstrings({"/a"})).payload, "1");
+    WireClient new_client(daemon.socket_path());
+    EXPECT_EQ(new_client.call(support::kRead, zstrings({"/a"})).payload, "1");
     EXPECT_EQ(daemon.terminate(), 0);  // also flushes the asynchronous log
-    if (more.empty()) {
+    if (extra_args.empty()) {
       EXPECT_THAT(daemon.output(), AllOf(HasSubstr(state), HasSubstr("history is disabled")));
     }
   }
@@ -45,14 +45,14 @@ class NoStateDirectory : public testing::Test {
 };
 
 TEST_F(NoStateDirectory, Bug_ServesOnReadOnlyDisk) {
-  const test::ReadOnlyCover cover(dir_.path());
+  const test::ReadOnlyBindMount cover(dir_.path());
   expect_serves(dir_.path() + "/state");
   expect_serves(dir_.path() + "/state", {"--history", "off"});
 }
 
 TEST_F(NoStateDirectory, Bug_ServesIfDirectoryIsNotWritable) {
   std::filesystem::create_directory(dir_.path() + "/state");
-  const test::ReadOnlyCover cover(dir_.path());
+  const test::ReadOnlyBindMount cover(dir_.path());
   expect_serves(dir_.path() + "/state");
 }
 
@@ -64,7 +64,7 @@ TEST_F(NoStateDirectory, Bug_ServesOnFullDisk) {
 }
 
 TEST_F(NoStateDirectory, Bug_ServesIfTraceFileCannotBeCreated) {
-  const test::ReadOnlyCover cover(dir_.path());
+  const test::ReadOnlyBindMount cover(dir_.path());
   expect_serves(dir_.path() + "/state", {"--trace-file", dir_.path() + "/trace"});
 }
 

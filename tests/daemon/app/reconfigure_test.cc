@@ -37,7 +37,7 @@ class Reconfigure : public QuotaTest {
     if (!config) ADD_FAILURE() << config.error().text;
     return config.value_or(Config());
   }
-  void take(const std::string& text) {
+  void reload(const std::string& text) {
     daemon::reconfigure({.config = config_,
                          .server = server,
                          .journal = journal,
@@ -87,9 +87,9 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
     if (std::regex_match(line, match, std::regex("\\[([a-z-]+)\\]"))) table = match[1].str() + ".";
     if (!std::regex_search(line, match, std::regex("^#([a-z-]+) = "))) continue;
     const std::string name = table + match[1].str();
-    const bool is_replicators =
+    const bool is_replicator_key =
         table == "replication." || table == "ha-store." || table == "fleet.";
-    if (is_replicators && name != "replication.journal") continue;
+    if (is_replicator_key && name != "replication.journal") continue;
     in_example.insert(name);
     const auto value = changed.find(name);
     const Config next =
@@ -97,12 +97,12 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
              match[1].str() + " = " + (value == changed.end() ? "7" : value->second) + "\n");
     std::set<std::string> found;
     for (const auto& setting : daemon::settings()) {
-      if (setting.text(config_) != setting.text(next)) found.insert(setting.name);
+      if (setting.format(config_) != setting.format(next)) found.insert(setting.name);
     }
     EXPECT_THAT(found, Contains(name));
-    const Config after = config::after_crash(next, config_);
+    const Config after = config::merge_after_crash(next, config_);
     for (const auto& setting : daemon::settings()) {
-      EXPECT_EQ(setting.text(after), setting.text(setting.take ? next : config_)) << setting.name;
+      EXPECT_EQ(setting.format(after), setting.format(setting.apply ? next : config_)) << setting.name;
     }
     // These two keys also change the defaults of other paths.
     if (name != "run-dir" && name != "durability") {
@@ -129,80 +129,80 @@ TEST_F(Reconfigure, ManPageListsSettingsThatRequireRestart) {
       in_manual.insert(at->str());
     }
   }
-  std::set<std::string> fixed;
+  std::set<std::string> restart_only;
   for (const auto& setting : daemon::settings()) {
-    if (!setting.take) fixed.insert(setting.name);
+    if (!setting.apply) restart_only.insert(setting.name);
   }
-  EXPECT_EQ(in_manual, fixed);
+  EXPECT_EQ(in_manual, restart_only);
 }
 
 TEST_F(Reconfigure, QuotaChangeRejectedByJournalAppliesOnNextReload) {
   const std::string file = "[quota]\nwatches = 1\n";
   journal.append_errno = ENOSPC;
-  take(file);
+  reload(file);
   EXPECT_EQ(config_.quotas[Quota::kWatches], 128U);
   EXPECT_EQ(domains.globals()[Quota::kWatches], 128U);
   journal.append_errno = 0;
   (void)server.tick();
-  take(file);
+  reload(file);
   EXPECT_EQ(config_.quotas[Quota::kWatches], 1U);
   EXPECT_EQ(watch(guest, "w", "1"), "OK");
   EXPECT_EQ(watch(guest, "w", "2"), "ENOSPC");
 }
 
 TEST_F(Reconfigure, RaisingLimitUnthrottlesGuest) {
-  take("[quota]\noutstanding = 1\n");
-  begin(guest, wire::kRead, zstrings({"none"}));
-  server.apply_pauses();
+  reload("[quota]\noutstanding = 1\n");
+  send_request(guest, wire::kRead, zstrings({"none"}));
+  server.apply_throttling();
   EXPECT_TRUE(rings.paused[5]);
-  take("[quota]\noutstanding = 2\n");
-  server.apply_pauses();
+  reload("[quota]\noutstanding = 2\n");
+  server.apply_throttling();
   EXPECT_FALSE(rings.paused[5]);
 }
 
 TEST_F(Reconfigure, D15_EventsExpireAfterNewTimeout) {
   ASSERT_EQ(watch(guest, "w", "t"), "OK");
-  take("[timeout]\nwatch-event = 0\n");
+  reload("[timeout]\nwatch-event = 0\n");
   ASSERT_EQ(write(dom0, "/local/domain/5/w", ""), "OK");
   clock.now_us += 60'000'000;
   std::vector<daemon::Connection*> dirty;
   server.delivery().take_dirty_rings(dirty);  // simulates a full ring
   (void)server.tick();
   EXPECT_EQ(server.delivery().backpressure().losses().expired, 0U);
-  take("[timeout]\nwatch-event = 5\n");
+  reload("[timeout]\nwatch-event = 5\n");
   (void)server.tick();
   EXPECT_EQ(server.delivery().backpressure().losses().expired, 1U);
 }
 
 TEST_F(Reconfigure, JournalMaxSizeCanOnlyGrow) {
-  take("journal-max-size = '300M'\n");
-  EXPECT_EQ(config_.journal_budget_bytes, 300U << 20);
-  take("journal-max-size = '200M'\n");
-  EXPECT_EQ(config_.journal_budget_bytes, 300U << 20);
+  reload("journal-max-size = '300M'\n");
+  EXPECT_EQ(config_.journal_max_bytes, 300U << 20);
+  reload("journal-max-size = '200M'\n");
+  EXPECT_EQ(config_.journal_max_bytes, 300U << 20);
 }
 
 TEST_F(Reconfigure, AppliesOnlyTraceSwitchesChangedInFile) {
-  take("[trace]\ncontrol = ['+acc']\n");
+  reload("[trace]\ncontrol = ['+acc']\n");
   EXPECT_THAT(trace_.settings_text(), HasSubstr("acc: on"));
   ASSERT_TRUE(trace_.control("+tdb"));  // as if set by `CONTROL log`
   ASSERT_TRUE(trace_.control("-io"));
-  take("[trace]\ncontrol = ['+wrl']\n");
+  reload("[trace]\ncontrol = ['+wrl']\n");
   EXPECT_EQ(trace_.settings_text(),
             "Log switch settings:\nobj: on\nio: off\nwrl: on\nacc: off\ntdb: on\n");
 }
 
 TEST_F(Reconfigure, KeepsPreviousTraceFileIfNewOneCannotBeOpened) {
   const std::string good = dir_.path() + "/trace";
-  take("[trace]\nfile = '" + good + "'\n");
+  reload("[trace]\nfile = '" + good + "'\n");
   EXPECT_EQ(trace_.file(), good);
-  take("[trace]\nfile = '/nowhere/at/all'\n");
+  reload("[trace]\nfile = '/nowhere/at/all'\n");
   ASSERT_TRUE(trace_.is_open());
   ASSERT_TRUE(trace_.append("goes on\n"));
   EXPECT_THAT(support::contents(good), HasSubstr("goes on"));
   EXPECT_EQ(config_.trace_file, good) << "so that the next reload retries";
-  take("");
+  reload("");
   EXPECT_FALSE(trace_.is_open());
-  take("log-dir = '" + dir_.path() + "/logs'\n[trace]\nfile = 'new'\n");
+  reload("log-dir = '" + dir_.path() + "/logs'\n[trace]\nfile = 'new'\n");
   EXPECT_THAT(support::contents(dir_.path() + "/logs/new"), HasSubstr("***"));
 }
 

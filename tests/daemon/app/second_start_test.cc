@@ -21,7 +21,7 @@
 
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
@@ -36,7 +36,7 @@ using testing::HasSubstr;
 
 using support::contents;
 
-std::string named(pid_t pid) { return "pid " + std::to_string(pid) + " ("; }
+std::string format_pid(pid_t pid) { return "pid " + std::to_string(pid) + " ("; }
 
 struct Outcome {
   int status = -1;  ///< exit status, or -1 if the process did not exit normally
@@ -45,8 +45,8 @@ struct Outcome {
 
 /// Returns a command line that starts an unsupervised daemon with the same paths as `first`,
 /// followed by `args`. If an option is repeated, the last value wins.
-support::Command command_beside(const support::VxenstoredProcess& first,
-                                const std::vector<std::string>& words, const std::string& output,
+support::Command second_daemon_command(const support::VxenstoredProcess& first,
+                                const std::vector<std::string>& args, const std::string& output,
                                 const std::string& run_dir = "") {
   support::Command command;
   command.argv = {support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored",
@@ -58,17 +58,17 @@ support::Command command_beside(const support::VxenstoredProcess& first,
                   first.journal_dir(),
                   "--pid-file",
                   first.dir() + "/pid"};
-  command.argv.insert(command.argv.end(), words.begin(), words.end());
+  command.argv.insert(command.argv.end(), args.begin(), args.end());
   command.env = {{"XENSTORED_RUNDIR", run_dir.empty() ? first.dir() : run_dir}};
   command.unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"};
   command.output = output;
   return command;
 }
 
-Outcome start_beside(const support::VxenstoredProcess& first, const std::vector<std::string>& words,
+Outcome start_second_daemon(const support::VxenstoredProcess& first, const std::vector<std::string>& args,
                      const std::string& run_dir = "") {
   const support::TempDir files;
-  const auto command = command_beside(first, words, files.path() + "/output", run_dir);
+  const auto command = second_daemon_command(first, args, files.path() + "/output", run_dir);
   support::ChildProcess second(command);
   const auto status = second.wait(std::chrono::seconds(60));
   return {.status = status && WIFEXITED(*status) ? WEXITSTATUS(*status) : -1,
@@ -76,10 +76,10 @@ Outcome start_beside(const support::VxenstoredProcess& first, const std::vector<
 }
 
 /// Runs `action` on another thread after one second, while the second start is waiting.
-std::future<void> later(std::function<void()> what) {
-  return std::async(std::launch::async, [what = std::move(what)] {
+std::future<void> run_after_delay(std::function<void()> action) {
+  return std::async(std::launch::async, [action = std::move(action)] {
     std::this_thread::sleep_for(std::chrono::seconds(1));
-    what();
+    action();
   });
 }
 
@@ -99,25 +99,25 @@ class SecondStart : public testing::Test {
 };
 
 TEST_F(SecondStart, Bug_I8_SucceedsIfStoreIsAlreadyServed) {
-  const std::vector<std::vector<std::string>> forms{
+  const std::vector<std::vector<std::string>> variants{
       {}, {"--no-fork"}, {"--preserve-connections", "off"}};
-  for (const auto& words : forms) {
-    const auto second = start_beside(first_, words);
+  for (const auto& args : variants) {
+    const auto second = start_second_daemon(first_, args);
     EXPECT_EQ(second.status, 0) << second.text;
-    EXPECT_THAT(second.text, AllOf(HasSubstr("already served"), HasSubstr(named(first_.pid()))));
+    EXPECT_THAT(second.text, AllOf(HasSubstr("already served"), HasSubstr(format_pid(first_.pid()))));
     expect_served();
   }
 }
 
 TEST_F(SecondStart, Bug_I8_SucceedsWhileDaemonIsRestarting) {
-  first_.hold_down();
-  std::atomic<bool> goes_on = false;
-  auto mended = later([&] {
-    goes_on = true;
-    first_.go_on();
+  first_.kill_and_hold();
+  std::atomic<bool> resumed = false;
+  auto resume_task = run_after_delay([&] {
+    resumed = true;
+    first_.resume_supervisor();
   });
-  const auto second = start_beside(first_, {});
-  EXPECT_TRUE(goes_on) << "the second start must wait for the daemon to reply";
+  const auto second = start_second_daemon(first_, {});
+  EXPECT_TRUE(resumed) << "the second start must wait for the daemon to reply";
   EXPECT_EQ(second.status, 0) << second.text;
   expect_served();
 }
@@ -126,7 +126,7 @@ TEST_F(SecondStart, Bug_I8_SucceedsWhileDaemonIsRestarting) {
 TEST_F(SecondStart, Bug_I8_FailsIfDaemonIsUnresponsive) {
   const pid_t daemon = first_.daemon();
   ASSERT_EQ(::kill(daemon, SIGSTOP), 0);
-  const auto second = start_beside(first_, {});
+  const auto second = start_second_daemon(first_, {});
   ASSERT_EQ(::kill(daemon, SIGCONT), 0);
   EXPECT_EQ(second.status, 1) << second.text;
   EXPECT_THAT(second.text, HasSubstr("no reply on socket"));
@@ -141,15 +141,15 @@ TEST_F(SecondStart, Bug_I8_TakesOverFromDaemonThatIsShuttingDown) {
   first_.process().signal(SIGTERM);
   const support::TempDir files;
   const std::string output = files.path() + "/output";
-  support::ChildProcess second(command_beside(first_, {"--no-fork"}, output));
-  auto stopping = later([&] { (void)::kill(daemon, SIGCONT); });
-  EXPECT_EQ(first_.process().wait(support::kPatience), 0);
+  support::ChildProcess second(second_daemon_command(first_, {"--no-fork"}, output));
+  auto continue_task = run_after_delay([&] { (void)::kill(daemon, SIGCONT); });
+  EXPECT_EQ(first_.process().wait(support::kDefaultTimeout), 0);
   ASSERT_NO_THROW(
-      support::wait_until_answering(second, first_.socket_path(), output, support::kPatience));
+      support::wait_for_daemon_ready(second, first_.socket_path(), output, support::kDefaultTimeout));
   WireClient client(first_.socket_path());
   EXPECT_EQ(client.call(support::kRead, zstrings({"/kept"})).payload, "1");
   second.signal(SIGTERM);
-  EXPECT_EQ(second.wait(support::kPatience), 0);
+  EXPECT_EQ(second.wait(support::kDefaultTimeout), 0);
 }
 
 // A clean-up job can delete the files of a running daemon.
@@ -158,32 +158,32 @@ TEST_F(SecondStart, Bug_I8_SucceedsAfterDaemonFilesWereRemoved) {
       {"pid"}, {"journal", "socket", "socket.lock"}, {"state"}};
   for (const auto& files : removed) {
     SCOPED_TRACE(files.front());
-    for (const auto& file : files) support::remove_in_use(first_.dir() + "/" + file);
-    const auto second = start_beside(first_, {});
+    for (const auto& file : files) support::remove_busy_directory(first_.dir() + "/" + file);
+    const auto second = start_second_daemon(first_, {});
     EXPECT_EQ(second.status, 0) << second.text;
     // A rebound socket reports the daemon's pid until it has been passed to the supervisor.
     EXPECT_THAT(second.text,
-                testing::AnyOf(HasSubstr(named(first_.pid())), HasSubstr(named(first_.daemon()))));
+                testing::AnyOf(HasSubstr(format_pid(first_.pid())), HasSubstr(format_pid(first_.daemon()))));
     EXPECT_EQ(client_.call(support::kRead, zstrings({"/"})).error(), "");
   }
 }
 
 // The socket was bound by the daemon that crashed.
-TEST(SecondStartOfAVolatileDaemon, Bug_I8_SucceedsAfterDaemonCrash) {
+TEST(SecondStartWithoutPreservedConnections, Bug_I8_SucceedsAfterDaemonCrash) {
   const support::SupervisedDaemon first(
       {.args = {"--preserve-connections", "off"}, .parent_dir = "/dev/shm"});
   first.kill_daemon();
-  const auto second = start_beside(first, {"--preserve-connections", "off"});
+  const auto second = start_second_daemon(first, {"--preserve-connections", "off"});
   EXPECT_EQ(second.status, 0) << second.text;
 }
 
-TEST(SecondStartOfADaemonWithoutState, Bug_I8_SucceedsOnceStateDirectoryCanBeCreated) {
-  const support::TempDir own("/dev/shm");
-  const std::string state = own.path() + "/state";
+TEST(SecondStartWithoutStateDirectory, Bug_I8_SucceedsOnceStateDirectoryCanBeCreated) {
+  const support::TempDir scratch("/dev/shm");
+  const std::string state = scratch.path() + "/state";
   std::ofstream(state) << "in the way";
   const support::SupervisedDaemon first({.args = {"--state-dir", state}, .parent_dir = "/dev/shm"});
   std::filesystem::remove(state);
-  const auto second = start_beside(first, {"--state-dir", state});
+  const auto second = start_second_daemon(first, {"--state-dir", state});
   EXPECT_EQ(second.status, 0) << second.text;
 }
 
@@ -191,81 +191,81 @@ TEST(SecondStartOfADaemonWithoutState, Bug_I8_SucceedsOnceStateDirectoryCanBeCre
 TEST_F(SecondStart, Bug_I8_SucceedsWithInvalidConfigurationIfAlreadyServed) {
   const std::string file = first_.dir() + "/faulty.toml";
   std::ofstream(file) << "no-such-key = 1\n";
-  const std::vector<std::vector<std::string>> forms{{"--config", file},
+  const std::vector<std::vector<std::string>> variants{{"--config", file},
                                                     {"--config", file, "--no-fork"}};
-  for (const auto& words : forms) {
-    const auto second = start_beside(first_, words);
+  for (const auto& args : variants) {
+    const auto second = start_second_daemon(first_, args);
     EXPECT_EQ(second.status, 0) << second.text;
     EXPECT_THAT(second.text, AllOf(HasSubstr("no-such-key"), HasSubstr("already served")));
-    EXPECT_EQ(start_beside(first_, words, first_.dir() + "/elsewhere").status, 1);
+    EXPECT_EQ(start_second_daemon(first_, args, first_.dir() + "/elsewhere").status, 1);
   }
 }
 
 TEST_F(SecondStart, FailsWithDifferentDirectoryOrPidFile) {
   for (const std::string option : {"--state-dir", "--journal-dir", "--pid-file"}) {
-    const auto second = start_beside(first_, {option, first_.dir() + "/other"});
+    const auto second = start_second_daemon(first_, {option, first_.dir() + "/other"});
     EXPECT_EQ(second.status, 1) << option;
-    EXPECT_THAT(second.text, AllOf(HasSubstr("in use by"), HasSubstr(named(first_.pid()))));
+    EXPECT_THAT(second.text, AllOf(HasSubstr("in use by"), HasSubstr(format_pid(first_.pid()))));
     expect_served();
   }
 }
 
 // Another daemon has replaced the first daemon's socket.
 TEST_F(SecondStart, FailsIfAnotherDaemonOwnsSocket) {
-  const support::TempDir elsewhere("/dev/shm");
-  auto stock = support::StockDaemon::start_c(elsewhere.path());
+  const support::TempDir stock_dir("/dev/shm");
+  auto stock = support::StockDaemon::start_c(stock_dir.path());
   ASSERT_EQ(::rename(stock.socket_path().c_str(), first_.socket_path().c_str()), 0);
-  const auto second = start_beside(first_, {});
+  const auto second = start_second_daemon(first_, {});
   EXPECT_EQ(second.status, 1);
-  EXPECT_THAT(second.text, AllOf(HasSubstr(named(first_.pid())), HasSubstr(named(stock.pid()))));
+  EXPECT_THAT(second.text, AllOf(HasSubstr(format_pid(first_.pid())), HasSubstr(format_pid(stock.pid()))));
 }
 
 // The first daemon needs each of these paths again once its supervisor has restarted it.
 TEST_F(SecondStart, Bug_CannotTakeLocksOfRestartingDaemon) {
   ASSERT_EQ(client_.call(support::kWrite, zstrings({"/kept"}) + "1").error(), "");
-  const support::TempDir own("/dev/shm");
-  const std::vector<std::string> apart{
-      "--no-fork",        "--state-dir",           own.path() + "/state",
-      "--journal-dir",    own.path() + "/journal", "--pid-file",
-      own.path() + "/pid"};
+  const support::TempDir scratch("/dev/shm");
+  const std::vector<std::string> separate_args{
+      "--no-fork",        "--state-dir",           scratch.path() + "/state",
+      "--journal-dir",    scratch.path() + "/journal", "--pid-file",
+      scratch.path() + "/pid"};
   const std::pair<std::string, std::string> shared[] = {{"--state-dir", first_.state_dir()},
                                                         {"--journal-dir", first_.journal_dir()},
                                                         {"--pid-file", first_.dir() + "/pid"}};
   for (const auto& [option, file] : shared) {
     SCOPED_TRACE(option);
-    first_.hold_down();
-    auto words = apart;
-    words.insert(words.end(), {option, file});
-    const auto second = start_beside(first_, words, own.path());
+    first_.kill_and_hold();
+    auto args = separate_args;
+    args.insert(args.end(), {option, file});
+    const auto second = start_second_daemon(first_, args, scratch.path());
     EXPECT_EQ(second.status, 1) << second.text;
-    EXPECT_THAT(second.text, AllOf(HasSubstr(file), HasSubstr(named(first_.pid()))));
-    first_.go_on();
+    EXPECT_THAT(second.text, AllOf(HasSubstr(file), HasSubstr(format_pid(first_.pid()))));
+    first_.resume_supervisor();
     EXPECT_EQ(client_.call(support::kRead, zstrings({"/kept"})).payload, "1");
     expect_served();
   }
-  first_.hold_down();
+  first_.kill_and_hold();
   std::filesystem::remove(first_.socket_path());
-  const auto second = start_beside(first_, apart);
+  const auto second = start_second_daemon(first_, separate_args);
   EXPECT_EQ(second.status, 1) << second.text;
-  EXPECT_THAT(second.text, AllOf(HasSubstr("socket lock"), HasSubstr(named(first_.pid()))));
-  first_.go_on();
+  EXPECT_THAT(second.text, AllOf(HasSubstr("socket lock"), HasSubstr(format_pid(first_.pid()))));
+  first_.resume_supervisor();
   EXPECT_EQ(client_.call(support::kRead, zstrings({"/kept"})).payload, "1");
 }
 
 // The first daemon must restart regardless, because its clients are waiting for it.
 TEST_F(SecondStart, Bug_TakingOverRemovedFilesDoesNotBlockRestart) {
   ASSERT_EQ(client_.call(support::kWrite, zstrings({"/kept"}) + "1").error(), "");
-  first_.hold_down();
+  first_.kill_and_hold();
   for (const char* file : {"/pid", "/state", "/socket", "/socket.lock"}) {
     std::filesystem::remove_all(first_.dir() + file);
   }
-  const support::TempDir own("/dev/shm");
-  const std::string output = own.path() + "/output";
+  const support::TempDir scratch("/dev/shm");
+  const std::string output = scratch.path() + "/output";
   support::ChildProcess other(
-      command_beside(first_, {"--no-fork", "--journal-dir", own.path() + "/journal"}, output));
+      second_daemon_command(first_, {"--no-fork", "--journal-dir", scratch.path() + "/journal"}, output));
   ASSERT_NO_THROW(
-      support::wait_until_answering(other, first_.socket_path(), output, support::kPatience));
-  first_.go_on();
+      support::wait_for_daemon_ready(other, first_.socket_path(), output, support::kDefaultTimeout));
+  first_.resume_supervisor();
   EXPECT_EQ(client_.call(support::kRead, zstrings({"/kept"})).payload, "1");
   for (const char* lost : {"pid file", "socket lock", "state directory lock"}) {
     const std::string line = std::string(lost) + " " + first_.dir();
@@ -280,14 +280,14 @@ TEST_F(SecondStart, Bug_TakingOverRemovedFilesDoesNotBlockRestart) {
 
 // A stale pid file would prevent Xen's launch script from starting the daemon again.
 TEST_F(SecondStart, Bug_I5_FailedStartLeavesNoPidFile) {
-  const support::TempDir own("/dev/shm");
+  const support::TempDir scratch("/dev/shm");
   const auto failed =
-      start_beside(first_,
-                   {"--no-fork", "--xen", "on", "--state-dir", own.path() + "/state",
-                    "--journal-dir", own.path() + "/journal", "--pid-file", own.path() + "/pid"},
-                   own.path());
+      start_second_daemon(first_,
+                   {"--no-fork", "--xen", "on", "--state-dir", scratch.path() + "/state",
+                    "--journal-dir", scratch.path() + "/journal", "--pid-file", scratch.path() + "/pid"},
+                   scratch.path());
   EXPECT_EQ(failed.status, 1) << failed.text;
-  EXPECT_FALSE(std::filesystem::exists(own.path() + "/pid"));
+  EXPECT_FALSE(std::filesystem::exists(scratch.path() + "/pid"));
 }
 
 // A clean shutdown releases all locks.
@@ -311,12 +311,12 @@ TEST(CheckConfig, IgnoresRunningDaemonAndCreatesNoFiles) {
   const std::string file = dir.path() + "/vxenstored.toml";
   const std::string unused = dir.path() + "/unused";
   std::ofstream(file) << "\ndurabilty = 'disk'\n";
-  const auto invalid = start_beside(running, {"--check-config", "--config", file});
+  const auto invalid = start_second_daemon(running, {"--check-config", "--config", file});
   EXPECT_EQ(invalid.status, 1);
   EXPECT_THAT(invalid.text, HasSubstr(file + ":2: unknown key 'durabilty'"));
 
   std::ofstream(file) << "durability = 'disk'\n";
-  const auto valid = start_beside(
+  const auto valid = start_second_daemon(
       running, {"--check-config", "--config", file, "--state-dir", unused, "--journal-dir",
                 unused + "/journal", "--pid-file", unused, "--trace-file", unused});
   EXPECT_EQ(valid.status, 0);

@@ -9,7 +9,7 @@
 
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -22,17 +22,17 @@ using testing::Not;
 
 constexpr std::uint32_t kStore = 3;
 
-std::string ask(FrameClient& client, std::uint32_t type, std::string_view payload,
+std::string request(FrameClient& client, std::uint32_t type, std::string_view payload,
                 std::uint32_t tx = 0) {
   const Frame frame = client.call(type, payload, tx);
   return frame.is_error() ? frame.error() : std::string(frame.payload.c_str());
 }
-std::string ask(FrameClient& client, std::uint32_t type,
+std::string request(FrameClient& client, std::uint32_t type,
                 std::initializer_list<std::string_view> strings) {
-  return ask(client, type, std::string_view(zstrings(strings)));
+  return request(client, type, std::string_view(zstrings(strings)));
 }
 std::string write(FrameClient& client, std::string_view path, std::string_view value = "v") {
-  return ask(client, kWrite, std::string_view(zstrings({path}) + std::string(value)));
+  return request(client, kWrite, std::string_view(zstrings({path}) + std::string(value)));
 }
 /// Waits for a watch event. Returns an empty Event on timeout.
 Event next_event(FrameClient& client) {
@@ -61,15 +61,15 @@ class SplitStore : public testing::Test {
   /// Creates a guest and its domain path, and introduces it through `control`.
   FakeGuest guest(FrameClient& control, std::uint32_t domid) {
     machine_.create_domain(domid);
-    FakeGuest made(machine_.machine(), domid);
-    make_home(control, domid);
-    EXPECT_EQ(ask(control, kIntroduce, std::string_view(made.introduction())), "OK");
-    return made;
+    FakeGuest created(machine_.machine(), domid);
+    make_domain_path(control, domid);
+    EXPECT_EQ(request(control, kIntroduce, std::string_view(created.introduce_payload())), "OK");
+    return created;
   }
-  void make_home(FrameClient& control, std::uint32_t domid) {
-    const std::string home = "/local/domain/" + std::to_string(domid);
-    EXPECT_EQ(ask(control, kMkdir, {home}), "OK");
-    EXPECT_EQ(ask(control, kSetPerms, {home, "n" + std::to_string(domid)}), "OK");
+  void make_domain_path(FrameClient& control, std::uint32_t domid) {
+    const std::string domain_path = "/local/domain/" + std::to_string(domid);
+    EXPECT_EQ(request(control, kMkdir, {domain_path}), "OK");
+    EXPECT_EQ(request(control, kSetPerms, {domain_path, "n" + std::to_string(domid)}), "OK");
   }
 
   FakeMachine machine_;
@@ -78,120 +78,120 @@ class SplitStore : public testing::Test {
 
 /// dom0 is the control domain. The daemon is given its event channel port, as by
 /// init-xenstore-domain.
-class BesideDom0 : public SplitStore {
+class SplitStoreWithDom0 : public SplitStore {
  protected:
-  BesideDom0() { start({"--priv-domid", "0", "--event", "1"}); }
+  SplitStoreWithDom0() { start({"--priv-domid", "0", "--event", "1"}); }
   FakeGuest dom0_ = kernel_of(0);
 };
 
 /// Checks that `client` is denied all privileged operations (B0.3).
 void expect_no_privilege(FrameClient& client) {
-  EXPECT_EQ(ask(client, kControl, {"check"}), "EACCES");
-  EXPECT_EQ(ask(client, kIntroduce, {"7", "1", "1"}), "EACCES");
-  EXPECT_EQ(ask(client, kRelease, {"7"}), "EACCES");
-  EXPECT_EQ(ask(client, kResume, {"7"}), "EACCES");
-  EXPECT_EQ(ask(client, kSetTarget, {"7", "8"}), "EACCES");
-  EXPECT_EQ(ask(client, kIsDomainIntroduced, {"0"}), "EACCES");
-  EXPECT_EQ(ask(client, kSetFeature, {"7", "1"}), "EACCES");
-  EXPECT_EQ(ask(client, kGetFeature, {"7"}), "EACCES");
-  EXPECT_EQ(ask(client, kGetQuota, ""), "EACCES");
-  EXPECT_EQ(ask(client, kSetQuota, {"nodes", "1"}), "EACCES");
-  EXPECT_EQ(ask(client, kRead, {"/"}), "EACCES");
+  EXPECT_EQ(request(client, kControl, {"check"}), "EACCES");
+  EXPECT_EQ(request(client, kIntroduce, {"7", "1", "1"}), "EACCES");
+  EXPECT_EQ(request(client, kRelease, {"7"}), "EACCES");
+  EXPECT_EQ(request(client, kResume, {"7"}), "EACCES");
+  EXPECT_EQ(request(client, kSetTarget, {"7", "8"}), "EACCES");
+  EXPECT_EQ(request(client, kIsDomainIntroduced, {"0"}), "EACCES");
+  EXPECT_EQ(request(client, kSetFeature, {"7", "1"}), "EACCES");
+  EXPECT_EQ(request(client, kGetFeature, {"7"}), "EACCES");
+  EXPECT_EQ(request(client, kGetQuota, ""), "EACCES");
+  EXPECT_EQ(request(client, kSetQuota, {"nodes", "1"}), "EACCES");
+  EXPECT_EQ(request(client, kRead, {"/"}), "EACCES");
   EXPECT_EQ(write(client, "/of-the-store"), "EACCES");
-  EXPECT_EQ(ask(client, kSetPerms, {"@releaseDomain", "b0"}), "EACCES");
+  EXPECT_EQ(request(client, kSetPerms, {"@releaseDomain", "b0"}), "EACCES");
 }
 
 /// Checks that `client` can exceed the guest quotas of 128 watches and 2,000-byte values (G1).
 void expect_no_quota(FrameClient& client) {
   for (int i = 0; i < 130; ++i) {
-    ASSERT_EQ(ask(client, kWatch, {"w/" + std::to_string(i), "t"}), "OK") << i;
+    ASSERT_EQ(request(client, kWatch, {"w/" + std::to_string(i), "t"}), "OK") << i;
   }
   EXPECT_EQ(write(client, "large", std::string(3000, 'x')), "OK");
 }
 
-TEST_F(BesideDom0, A4_ControlDomainRingIsPrivilegedAndServedFromStartup) {
+TEST_F(SplitStoreWithDom0, A4_ControlDomainRingIsPrivilegedAndServedFromStartup) {
   EXPECT_EQ(write(dom0_, "/a"), "OK");
-  EXPECT_EQ(ask(dom0_, kGetPerms, {"/"}), "n0");
-  EXPECT_THAT(ask(dom0_, kControl, {"check"}), HasSubstr("OK"));
-  EXPECT_EQ(ask(dom0_, kIsDomainIntroduced, {"0"}), "T");
-  EXPECT_EQ(ask(dom0_, kIsDomainIntroduced, {"3"}), "T");
-  EXPECT_EQ(ask(dom0_, kSetQuota, {"watches", "7"}), "OK");
+  EXPECT_EQ(request(dom0_, kGetPerms, {"/"}), "n0");
+  EXPECT_THAT(request(dom0_, kControl, {"check"}), HasSubstr("OK"));
+  EXPECT_EQ(request(dom0_, kIsDomainIntroduced, {"0"}), "T");
+  EXPECT_EQ(request(dom0_, kIsDomainIntroduced, {"3"}), "T");
+  EXPECT_EQ(request(dom0_, kSetQuota, {"watches", "7"}), "OK");
   auto guest5 = guest(dom0_, 5);
   EXPECT_EQ(write(guest5, "data"), "OK");
-  EXPECT_EQ(ask(dom0_, kRead, {"/local/domain/5/data"}), "v");
+  EXPECT_EQ(request(dom0_, kRead, {"/local/domain/5/data"}), "v");
   for (int i = 0; i < 130; ++i) {
-    ASSERT_EQ(ask(dom0_, kWatch, {"/w/" + std::to_string(i), "t"}), "OK") << "G1: no quota";
+    ASSERT_EQ(request(dom0_, kWatch, {"/w/" + std::to_string(i), "t"}), "OK") << "G1: no quota";
   }
 }
 
-TEST_F(BesideDom0, A4_SocketsActAsStoreDomainWithoutPrivilegeOrQuotas) {
+TEST_F(SplitStoreWithDom0, A4_SocketsActAsStoreDomainWithoutPrivilegeOrQuotas) {
   auto client = socket();
   expect_no_privilege(client);
-  make_home(dom0_, kStore);
+  make_domain_path(dom0_, kStore);
   EXPECT_EQ(write(client, "mine"), "OK") << "C4: relative to the store domain's path";
-  EXPECT_EQ(ask(dom0_, kGetPerms, {"/local/domain/3/mine"}), "n3");
-  EXPECT_EQ(ask(client, kGetDomainPath, {"9"}), "/local/domain/9");
-  EXPECT_EQ(ask(client, kGetFeature, ""), "14");
+  EXPECT_EQ(request(dom0_, kGetPerms, {"/local/domain/3/mine"}), "n3");
+  EXPECT_EQ(request(client, kGetDomainPath, {"9"}), "/local/domain/9");
+  EXPECT_EQ(request(client, kGetFeature, ""), "14");
   expect_no_quota(client);
-  EXPECT_EQ(ask(client, kRead, {"/tool/xenstored"}), "EACCES");
+  EXPECT_EQ(request(client, kRead, {"/tool/xenstored"}), "EACCES");
 }
 
-TEST_F(BesideDom0, A24_StoreDomainRingHasSameRightsAsSockets) {
+TEST_F(SplitStoreWithDom0, A24_StoreDomainRingHasSameRightsAsSockets) {
   auto kernel = kernel_of(kStore);
   expect_no_privilege(kernel);
-  make_home(dom0_, kStore);
+  make_domain_path(dom0_, kStore);
   EXPECT_EQ(write(kernel, "mine"), "OK");
   auto client = socket();
-  EXPECT_EQ(ask(client, kRead, {"mine"}), "v");
-  EXPECT_EQ(ask(dom0_, kGetPerms, {"/local/domain/3/mine"}), "n3");
+  EXPECT_EQ(request(client, kRead, {"mine"}), "v");
+  EXPECT_EQ(request(dom0_, kGetPerms, {"/local/domain/3/mine"}), "n3");
   expect_no_quota(kernel);
 }
 
-TEST_F(BesideDom0, B15_B16_F5_StoreAndControlDomainsCannotBeReleasedOrTargeted) {
+TEST_F(SplitStoreWithDom0, B15_B16_F5_StoreAndControlDomainsCannotBeReleasedOrTargeted) {
   auto guest5 = guest(dom0_, 5);
   for (const char* domid : {"0", "3"}) {
-    EXPECT_EQ(ask(dom0_, kRelease, {domid}), "EINVAL") << domid;
-    EXPECT_EQ(ask(dom0_, kResume, {domid}), "EINVAL") << domid;
-    EXPECT_EQ(ask(dom0_, kSetTarget, {"5", domid}), "EINVAL") << domid;
-    EXPECT_EQ(ask(dom0_, kSetTarget, {domid, "5"}), "EINVAL") << domid;
-    EXPECT_EQ(ask(dom0_, kIntroduce, {domid, "1", "9"}), "EINVAL") << domid;
-    EXPECT_EQ(ask(dom0_, kIsDomainIntroduced, {domid}), "T") << domid;
+    EXPECT_EQ(request(dom0_, kRelease, {domid}), "EINVAL") << domid;
+    EXPECT_EQ(request(dom0_, kResume, {domid}), "EINVAL") << domid;
+    EXPECT_EQ(request(dom0_, kSetTarget, {"5", domid}), "EINVAL") << domid;
+    EXPECT_EQ(request(dom0_, kSetTarget, {domid, "5"}), "EINVAL") << domid;
+    EXPECT_EQ(request(dom0_, kIntroduce, {domid, "1", "9"}), "EINVAL") << domid;
+    EXPECT_EQ(request(dom0_, kIsDomainIntroduced, {domid}), "T") << domid;
   }
-  EXPECT_EQ(ask(dom0_, kIntroduce, std::string_view(dom0_.introduction())), "OK") << "unchanged";
-  EXPECT_EQ(ask(dom0_, kRelease, {"7"}), "ENOENT");
-  EXPECT_EQ(ask(dom0_, kSetTarget, {"5", "7"}), "ENOENT");
-  EXPECT_EQ(ask(dom0_, kRelease, {"5"}), "OK");
+  EXPECT_EQ(request(dom0_, kIntroduce, std::string_view(dom0_.introduce_payload())), "OK") << "unchanged";
+  EXPECT_EQ(request(dom0_, kRelease, {"7"}), "ENOENT");
+  EXPECT_EQ(request(dom0_, kSetTarget, {"5", "7"}), "ENOENT");
+  EXPECT_EQ(request(dom0_, kRelease, {"5"}), "OK");
   EXPECT_EQ(write(dom0_, "/still-here"), "OK");
 }
 
-TEST_F(BesideDom0, F7_F9_StoreDomainDetectsDomainDestruction) {
+TEST_F(SplitStoreWithDom0, F7_F9_StoreDomainDetectsDomainDestruction) {
   std::optional<FakeGuest> guest5(guest(dom0_, 5));
   EXPECT_EQ(write(*guest5, "data"), "OK");
-  EXPECT_EQ(ask(dom0_, kWatch, {"@releaseDomain", "gone"}), "OK");
+  EXPECT_EQ(request(dom0_, kWatch, {"@releaseDomain", "gone"}), "OK");
   (void)dom0_.drain();
   guest5.reset();
   machine_.destroy(5);
-  EXPECT_TRUE(machine_.gone(5)) << "the ring page must be unmapped";
+  EXPECT_TRUE(machine_.wait_until_gone(5)) << "the ring page must be unmapped";
   EXPECT_EQ(next_event(dom0_).path, "@releaseDomain");
-  EXPECT_EQ(ask(dom0_, kRead, {"/local/domain/5/data"}), "ENOENT");
+  EXPECT_EQ(request(dom0_, kRead, {"/local/domain/5/data"}), "ENOENT");
 }
 
-TEST_F(BesideDom0, A25_BothRingsKeepWatchesAcrossCrash) {
+TEST_F(SplitStoreWithDom0, A25_BothRingsKeepWatchesAcrossCrash) {
   auto kernel = kernel_of(kStore);
-  make_home(dom0_, kStore);
+  make_domain_path(dom0_, kStore);
   auto guest5 = guest(dom0_, 5);
-  EXPECT_EQ(ask(dom0_, kWatch, {"/local/domain/5/data", "of dom0"}), "OK");
-  EXPECT_EQ(ask(kernel, kWatch, {"mine", "of the store domain"}), "OK");
+  EXPECT_EQ(request(dom0_, kWatch, {"/local/domain/5/data", "of dom0"}), "OK");
+  EXPECT_EQ(request(kernel, kWatch, {"mine", "of the store domain"}), "OK");
   (void)dom0_.drain();
   (void)kernel.drain();
   daemon_->restart();
   EXPECT_EQ(write(guest5, "data", "new"), "OK");
   EXPECT_EQ(next_event(dom0_).token, "of dom0");
-  EXPECT_EQ(ask(dom0_, kRead, {"/local/domain/5/data"}), "new");
+  EXPECT_EQ(request(dom0_, kRead, {"/local/domain/5/data"}), "new");
   EXPECT_EQ(write(dom0_, "/local/domain/3/mine"), "OK");
   EXPECT_EQ(next_event(kernel).token, "of the store domain");
   expect_no_privilege(kernel);
-  EXPECT_THAT(ask(dom0_, kControl, {"check"}), HasSubstr("OK"));
+  EXPECT_THAT(request(dom0_, kControl, {"check"}), HasSubstr("OK"));
 }
 
 TEST_F(SplitStore, A23_UsesPortFromRingPageOfControlDomainOtherThanDom0) {
@@ -200,39 +200,39 @@ TEST_F(SplitStore, A23_UsesPortFromRingPageOfControlDomainOtherThanDom0) {
   control.page().set(GuestPage::kEvtchnPort, control.port());
   start({"--priv-domid", "5", "--keep-orphans"});
   EXPECT_EQ(write(control, "/a"), "OK");
-  EXPECT_EQ(ask(control, kGetPerms, {"/"}), "n5");
-  EXPECT_EQ(ask(control, kGetPerms, {"@introduceDomain"}), "n5");
+  EXPECT_EQ(request(control, kGetPerms, {"/"}), "n5");
+  EXPECT_EQ(request(control, kGetPerms, {"@introduceDomain"}), "n5");
 
   // In this configuration dom0 is an ordinary domain, except that it cannot be released (F12).
   auto dom0 = kernel_of(0);
-  EXPECT_EQ(ask(control, kIntroduce, std::string_view(dom0.introduction())), "OK");
+  EXPECT_EQ(request(control, kIntroduce, std::string_view(dom0.introduce_payload())), "OK");
   expect_no_privilege(dom0);
-  EXPECT_EQ(ask(control, kRelease, {"0"}), "EINVAL");
-  EXPECT_EQ(ask(control, kRelease, {"5"}), "EINVAL");
+  EXPECT_EQ(request(control, kRelease, {"0"}), "EINVAL");
+  EXPECT_EQ(request(control, kRelease, {"5"}), "EINVAL");
 
   std::optional<FakeGuest> guest6(guest(control, 6));
   EXPECT_EQ(write(*guest6, "data"), "OK");
   guest6.reset();
   machine_.destroy(6);
-  EXPECT_TRUE(eventually([&] { return ask(control, kIsDomainIntroduced, {"6"}) == "F"; }));
-  EXPECT_EQ(ask(control, kGetPerms, {"/local/domain/6/data"}), "n5")
+  EXPECT_TRUE(eventually([&] { return request(control, kIsDomainIntroduced, {"6"}) == "F"; }));
+  EXPECT_EQ(request(control, kGetPerms, {"/local/domain/6/data"}), "n5")
       << "F9: the control domain inherits the node";
 
   // The control domain's handle differs from dom0's, but it must still be recognised after a crash.
   daemon_->restart();
-  EXPECT_EQ(ask(control, kRead, {"/a"}), "v");
-  EXPECT_EQ(ask(control, kGetPerms, {"/a"}), "n5");
+  EXPECT_EQ(request(control, kRead, {"/a"}), "v");
+  EXPECT_EQ(request(control, kGetPerms, {"/a"}), "n5");
 }
 
 TEST_F(SplitStore, A4_ServesAndLogsErrorWithoutControlDomainRing) {
   start({});
   auto client = socket();
-  EXPECT_EQ(ask(client, kRead, {"/"}), "EACCES");
+  EXPECT_EQ(request(client, kRead, {"/"}), "EACCES");
   // The log is written asynchronously.
   EXPECT_TRUE(eventually([&] {
-    const std::string said = daemon_->output();
-    const auto at = said.find("cannot attach the ring of dom0:");
-    return at != std::string::npos && said.find("--event", at) != std::string::npos;
+    const std::string log = daemon_->output();
+    const auto at = log.find("cannot attach the ring of dom0:");
+    return at != std::string::npos && log.find("--event", at) != std::string::npos;
   })) << daemon_->output();
   EXPECT_THAT(daemon_->output(), Not(HasSubstr("cannot attach the ring of dom3:")));
 }

@@ -19,7 +19,7 @@ using testing::ThrowsMessage;
 /// Uses a private mount namespace and therefore requires root.
 class HostWithoutModules : public testing::Test {
  protected:
-  static void SetUpTestSuite() { test::leave_mount_namespace(); }
+  static void SetUpTestSuite() { test::unshare_mount_namespace(); }
 
   void write(const std::string& name, const std::string& text) const {
     std::filesystem::create_directories("/sys/hypervisor");

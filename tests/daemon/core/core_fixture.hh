@@ -1,5 +1,5 @@
 // Fixture that runs a Server in-process, without a transport. Send requests with call() or
-// send_request(), and collect replies and watch events with take_output().
+// send_request(), and collect replies and watch events with read_stdout().
 #pragma once
 
 #include <fmt/format.h>
@@ -30,24 +30,24 @@ class ManualClock final : public daemon::Clock {
 class CollectingObserver final : public daemon::Observer {
  public:
   std::vector<std::string> warnings, infos, errors;
-  std::vector<int> lost;            // errno of each journal loss (fatal in a real daemon)
+  std::vector<int> lost_errnos;            // errno of each journal loss (fatal in a real daemon)
   std::vector<std::string> traced;  // "acc" and "wrl" trace events, if enabled by enable_trace()
-  void listen(logging::TraceSwitch which) { wanted_ |= static_cast<std::uint8_t>(which); }
+  void enable_trace(logging::TraceSwitch which) { enabled_switches_ |= static_cast<std::uint8_t>(which); }
   void request_in(const daemon::Connection&, const protocol::Header&, std::string_view) override {}
   void message_out(logging::TraceDirection, const daemon::Connection&, const protocol::Header&,
                    std::string_view) override {}
-  void object(bool, std::string_view, const void*) override {}
-  void usage(DomId domid, std::string_view resource, std::uint64_t now,
-             std::int64_t difference) override {
-    traced.push_back(fmt::format("{} {} {} ({:+})", domid, resource, now, difference));
+  void object_event(bool, std::string_view, const void*) override {}
+  void usage_changed(DomId domid, std::string_view resource, std::uint64_t current,
+             std::int64_t delta) override {
+    traced.push_back(fmt::format("{} {} {} ({:+})", domid, resource, current, delta));
   }
-  void limited(DomId domid, std::string_view how) override {
-    traced.push_back(fmt::format("{} {}", domid, how));
+  void rate_limited(DomId domid, std::string_view message) override {
+    traced.push_back(fmt::format("{} {}", domid, message));
   }
-  void records_lost(const store::IoError& cause) override { lost.push_back(cause.code); }
-  void warn(std::string_view sentence) override { warnings.emplace_back(sentence); }
-  void info(std::string_view sentence) override { infos.emplace_back(sentence); }
-  void error(std::string_view sentence) override { errors.emplace_back(sentence); }
+  void records_lost(const store::IoError& cause) override { lost_errnos.push_back(cause.code); }
+  void warn(std::string_view message) override { warnings.emplace_back(message); }
+  void info(std::string_view message) override { infos.emplace_back(message); }
+  void error(std::string_view message) override { errors.emplace_back(message); }
 };
 
 class CoreTest : public testing::Test {
@@ -55,16 +55,16 @@ class CoreTest : public testing::Test {
   explicit CoreTest(FakeJournal::Mode mode = FakeJournal::Mode::kImmediate,
                     daemon::ServerOptions options = {}, daemon::Rings* rings = nullptr)
       : journal(mode),
-        head(stats, perms, store::Tree(stats, list({{0}}), list({{0}}), list({{0}, any_reads()})),
+        head(stats, perms, store::Tree(stats, make_perms({{0}}), make_perms({{0}}), make_perms({{0}, world_readable()})),
              0),
         domains(0, {}),
         server(options, journal, clock, head, domains, observer,
                daemon::Xen{.hypervisor = nullptr, .rings = rings}) {}
 
-  static protocol::PermEntry any_reads() {
+  static protocol::PermEntry world_readable() {
     return {.domid = kDomIdAny, .access = protocol::Access::kRead};
   }
-  store::PermRef list(const std::vector<protocol::PermEntry>& entries) {
+  store::PermRef make_perms(const std::vector<protocol::PermEntry>& entries) {
     return perms.intern(entries);
   }
 
@@ -79,8 +79,8 @@ class CoreTest : public testing::Test {
     return with_output(server.add_connection(std::move(peer)));
   }
 
-  // Submits a request. Its reply appears in take_output() once it has been released.
-  void begin(daemon::Connection& connection, std::uint32_t type, std::string_view payload,
+  // Submits a request. Its reply appears in read_stdout() once it has been released.
+  void send_request(daemon::Connection& connection, std::uint32_t type, std::string_view payload,
              std::uint32_t tx_id = 0) {
     ASSERT_TRUE(connection.ready());
     server.handle(connection,
@@ -93,7 +93,7 @@ class CoreTest : public testing::Test {
 
   // Removes all released messages from the outbox and returns them as text. A reply is "OK", an
   // error name such as "ENOENT", or a value. A watch event is "event PATH TOKEN".
-  static std::vector<std::string> take(daemon::Connection& connection) {
+  static std::vector<std::string> take_output(daemon::Connection& connection) {
     std::vector<std::string> texts;
     while (true) {
       const auto frame = protocol::decode_frame(connection.outbox.sendable());
@@ -114,13 +114,13 @@ class CoreTest : public testing::Test {
   // events queued on the connection.
   std::string call(daemon::Connection& connection, std::uint32_t type, std::string_view payload,
                    std::uint32_t tx_id = 0) {
-    (void)take(connection);
-    begin(connection, type, payload, tx_id);
-    std::string answer = "no reply";
-    for (const auto& text : take(connection)) {
-      if (!text.starts_with("event ")) answer = text;
+    (void)take_output(connection);
+    send_request(connection, type, payload, tx_id);
+    std::string reply = "no reply";
+    for (const auto& text : take_output(connection)) {
+      if (!text.starts_with("event ")) reply = text;
     }
-    return answer;
+    return reply;
   }
   std::string write(daemon::Connection& connection, const std::string& path,
                     const std::string& value, std::uint32_t tx_id = 0) {
@@ -136,8 +136,8 @@ class CoreTest : public testing::Test {
         std::stoul(call(connection, wire::kTransactionStart, zstrings({""}))));
   }
   // Commits ("T") or aborts ("F") a transaction.
-  std::string end(daemon::Connection& connection, std::uint32_t tx_id, const char* how = "T") {
-    return call(connection, wire::kTransactionEnd, zstrings({how}), tx_id);
+  std::string end(daemon::Connection& connection, std::uint32_t tx_id, const char* commit = "T") {
+    return call(connection, wire::kTransactionEnd, zstrings({commit}), tx_id);
   }
 
   store::PermTable perms;

@@ -18,7 +18,7 @@ class FakeJournal final : public store::Journal {
   enum class Mode {
     kImmediate,  // durable when append() returns
     kOnFlush,    // durable when flush() returns, as with pwrite segments
-    kLater,      // durable when the test calls mark_durable(), as with a sync thread
+    kDeferred,      // durable when the test calls mark_durable(), as with a sync thread
   };
   explicit FakeJournal(Mode mode) : mode_(mode) {}
 
@@ -33,16 +33,16 @@ class FakeJournal final : public store::Journal {
   std::vector<store::RequestId> requests;  // the request that each record completes
 
   // For kDeferred: marks all records up to `seq` as durable.
-  void make_safe(Seq seq) { safe_ = seq; }
+  void mark_durable(Seq seq) { durable_ = seq; }
 
   Seq last_seq() const noexcept override { return last_; }
   // For kDeferred: the next query of the durable sequence number still returns the old value, and
   // then all records become durable.
-  bool safe_after_next_look = false;
-  Seq safe_seq() const noexcept override {
-    const Seq seen = safe_;
-    if (safe_after_next_look) safe_ = last_;
-    return seen;
+  bool durable_after_next_query = false;
+  Seq durable_seq() const noexcept override {
+    const Seq previous = durable_;
+    if (durable_after_next_query) durable_ = last_;
+    return previous;
   }
   bool append_is_durable() const noexcept override { return mode_ == Mode::kImmediate; }
   store::IoResult<void> append(const store::Record& record) override {
@@ -58,14 +58,14 @@ class FakeJournal final : public store::Journal {
     ++last_;
     kinds.push_back(record.index());
     requests.push_back(request_of(record));
-    if (append_is_durable()) safe_ = last_;
+    if (append_is_durable()) durable_ = last_;
     return {};
   }
   store::IoResult<void> flush() override {
     if (flush_errno != 0) {
       return tl::unexpected(store::make_io_error(flush_errno, "write", "the fake journal"));
     }
-    if (mode_ != Mode::kLater) safe_ = last_;
+    if (mode_ != Mode::kDeferred) durable_ = last_;
     return {};
   }
   bool failing() const noexcept override { return failing_; }
@@ -95,7 +95,7 @@ class FakeJournal final : public store::Journal {
 
   Mode mode_;
   Seq last_ = 0;
-  mutable Seq safe_ = 0;
+  mutable Seq durable_ = 0;
   bool failing_ = false;
   store::RecordEncoder encoder_;
 };

@@ -24,7 +24,7 @@ class Guest : public CoreTest {
   }
   void watch(daemon::Connection& connection, const std::string& path) {
     ASSERT_EQ(call(connection, wire::kWatch, zstrings({path, "t"})), "OK");
-    (void)take(connection);
+    (void)take_output(connection);
   }
 
   daemon::Connection& dom0 = connect();
@@ -58,23 +58,23 @@ TEST_F(Guest, Bug_D8_ChecksPermissionOncePerConnection) {
   auto& other = connect(6);
   for (int i = 0; i < 50; ++i) {
     for (const auto* path : {"/", "/a/secret"}) {
-      for (auto* who : {&guest, &other}) {
-        ASSERT_EQ(call(*who, wire::kWatch, zstrings({path, std::to_string(i)})), "OK");
+      for (auto* watcher : {&guest, &other}) {
+        ASSERT_EQ(call(*watcher, wire::kWatch, zstrings({path, std::to_string(i)})), "OK");
       }
     }
   }
-  const auto asked = [&](const auto& action) {
-    const auto before = server.watches().questions();
-    for (auto* who : {&guest, &other}) (void)take(*who);
+  const auto count_checks = [&](const auto& action) {
+    const auto before = server.watches().permission_checks();
+    for (auto* watcher : {&guest, &other}) (void)take_output(*watcher);
     action();
-    return server.watches().questions() - before;
+    return server.watches().permission_checks() - before;
   };
-  EXPECT_EQ(asked([&] { EXPECT_EQ(write(dom0, "/a", "1"), "OK"); }), 2U);
-  EXPECT_EQ(take(guest).size(), 50U);
-  EXPECT_THAT(take(other), IsEmpty());
-  EXPECT_EQ(asked([&] { EXPECT_EQ(call(dom0, wire::kRm, zstrings({"/a"})), "OK"); }), 4U);
-  EXPECT_EQ(take(guest).size(), 100U) << "read access to /a also covers its child";
-  EXPECT_THAT(take(other), IsEmpty());
+  EXPECT_EQ(count_checks([&] { EXPECT_EQ(write(dom0, "/a", "1"), "OK"); }), 2U);
+  EXPECT_EQ(take_output(guest).size(), 50U);
+  EXPECT_THAT(take_output(other), IsEmpty());
+  EXPECT_EQ(count_checks([&] { EXPECT_EQ(call(dom0, wire::kRm, zstrings({"/a"})), "OK"); }), 4U);
+  EXPECT_EQ(take_output(guest).size(), 100U) << "read access to /a also covers its child";
+  EXPECT_THAT(take_output(other), IsEmpty());
 }
 
 TEST_F(Guest, Path_C4_RelativePathsResolveUnderDomainPath) {
@@ -87,27 +87,27 @@ TEST_F(Guest, Path_C4_RelativePathsResolveUnderDomainPath) {
 TEST_F(Guest, Path_C5_LimitIs2048BytesExcludingDomainPath) {
   put("/local/domain/5", {"n5"});
   set_perms("/", {"b0"});
-  const auto of_length = [](const std::string& start, std::size_t rest) {
+  const auto path_of_length = [](const std::string& start, std::size_t remaining) {
     std::string path = start;
-    while (rest > 0) {
-      const std::size_t name = rest > 200 ? 199 : rest;
+    while (remaining > 0) {
+      const std::size_t name = remaining > 200 ? 199 : remaining;
       path += std::string(name, 'x');
-      rest -= name;
-      if (rest > 0) {
+      remaining -= name;
+      if (remaining > 0) {
         path += '/';
-        --rest;
+        --remaining;
       }
     }
     return path;
   };
-  const std::string home = "/local/domain/5/";
-  EXPECT_EQ(write(guest, of_length(home, 2048), "1"), "OK");
-  EXPECT_EQ(write(guest, of_length(home, 2049), "1"), "EINVAL");
-  EXPECT_EQ(write(guest, of_length("/", 2047), "1"), "OK");
-  EXPECT_EQ(write(guest, of_length("/", 2048), "1"), "EINVAL");
-  EXPECT_EQ(call(guest, wire::kWatch, zstrings({of_length(home, 2049), "t"})), "EINVAL");
-  EXPECT_EQ(write(dom0, of_length("/", 3071), "1"), "OK");
-  EXPECT_EQ(write(dom0, of_length("/", 3072), "1"), "EINVAL");
+  const std::string domain_path = "/local/domain/5/";
+  EXPECT_EQ(write(guest, path_of_length(domain_path, 2048), "1"), "OK");
+  EXPECT_EQ(write(guest, path_of_length(domain_path, 2049), "1"), "EINVAL");
+  EXPECT_EQ(write(guest, path_of_length("/", 2047), "1"), "OK");
+  EXPECT_EQ(write(guest, path_of_length("/", 2048), "1"), "EINVAL");
+  EXPECT_EQ(call(guest, wire::kWatch, zstrings({path_of_length(domain_path, 2049), "t"})), "EINVAL");
+  EXPECT_EQ(write(dom0, path_of_length("/", 3071), "1"), "OK");
+  EXPECT_EQ(write(dom0, path_of_length("/", 3072), "1"), "EINVAL");
 }
 
 TEST_F(Guest, Perms_C14_ErrorDependsOnNearestAncestor) {
@@ -192,18 +192,18 @@ TEST_F(Guest, Watch_D8_FiresOnlyForReadableNodes) {
   watch(guest, "/");
   EXPECT_EQ(write(dom0, "/secret", "1"), "OK");
   EXPECT_EQ(write(dom0, "/secret/below", "1"), "OK");
-  EXPECT_THAT(take(guest), IsEmpty());
+  EXPECT_THAT(take_output(guest), IsEmpty());
   EXPECT_EQ(write(dom0, "/public", "1"), "OK");
-  EXPECT_THAT(take(guest), ElementsAre("event /public t"));
+  EXPECT_THAT(take_output(guest), ElementsAre("event /public t"));
 }
 
 TEST_F(Guest, Watch_D9_ReadAccessToParentIsSufficient) {
   put("/pub", {"n0", "r5"});
   watch(guest, "/pub");
   put("/pub/priv", {"n0"});
-  EXPECT_THAT(take(guest), ElementsAre("event /pub/priv t"));
+  EXPECT_THAT(take_output(guest), ElementsAre("event /pub/priv t"));
   EXPECT_EQ(write(dom0, "/pub/priv/deep", "1"), "OK");  // the guest cannot read its parent
-  EXPECT_THAT(take(guest), IsEmpty());
+  EXPECT_THAT(take_output(guest), IsEmpty());
 }
 
 TEST_F(Guest, Watch_D7_PreviousReaderIsNotifiedOfPermissionChange) {
@@ -211,9 +211,9 @@ TEST_F(Guest, Watch_D7_PreviousReaderIsNotifiedOfPermissionChange) {
   put("/dir/a", {"n0", "r5"});
   watch(guest, "/dir/a");
   set_perms("/dir/a", {"n0"});
-  EXPECT_THAT(take(guest), ElementsAre("event /dir/a t"));
+  EXPECT_THAT(take_output(guest), ElementsAre("event /dir/a t"));
   EXPECT_EQ(write(dom0, "/dir/a", "1"), "OK");
-  EXPECT_THAT(take(guest), IsEmpty());
+  EXPECT_THAT(take_output(guest), IsEmpty());
 }
 
 TEST_F(Guest, Watch_D7_RemovalUsesPermissionsOfRemovedNode) {
@@ -223,7 +223,7 @@ TEST_F(Guest, Watch_D7_RemovalUsesPermissionsOfRemovedNode) {
   watch(guest, "/dir/a");
   watch(guest, "/dir/b");
   EXPECT_EQ(call(dom0, wire::kRm, zstrings({"/dir"})), "OK");
-  EXPECT_THAT(take(guest), ElementsAre("event /dir/a t"));
+  EXPECT_THAT(take_output(guest), ElementsAre("event /dir/a t"));
 }
 
 TEST_F(Guest, Watch_D13_RemovalInTransactionIgnoresParentPermissions) {
@@ -235,48 +235,48 @@ TEST_F(Guest, Watch_D13_RemovalInTransactionIgnoresParentPermissions) {
   EXPECT_EQ(call(dom0, wire::kRm, zstrings({"/pub/priv"}), id), "OK");
   EXPECT_EQ(call(dom0, wire::kRm, zstrings({"/pub/open"}), id), "OK");
   EXPECT_EQ(end(dom0, id), "OK");
-  EXPECT_THAT(take(guest), ElementsAre("event /pub/open t"));
+  EXPECT_THAT(take_output(guest), ElementsAre("event /pub/open t"));
 }
 
 TEST_F(Guest, Watch_B9_InitialEventSkipsPermissionCheck) {
   put("/secret", {"n0"});
-  begin(guest, wire::kWatch, zstrings({"/secret", "tok"}));
-  EXPECT_THAT(take(guest), ElementsAre("OK", "event /secret tok"));
-  begin(guest, wire::kWatch, zstrings({"device", "rel"}));
-  EXPECT_THAT(take(guest), ElementsAre("OK", "event device rel"));
+  send_request(guest, wire::kWatch, zstrings({"/secret", "tok"}));
+  EXPECT_THAT(take_output(guest), ElementsAre("OK", "event /secret tok"));
+  send_request(guest, wire::kWatch, zstrings({"device", "rel"}));
+  EXPECT_THAT(take_output(guest), ElementsAre("OK", "event device rel"));
 }
 
 TEST_F(Guest, Watch_D3_RelativeWatchReportsRelativePaths) {
   put("/local/domain/5", {"n5"});
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"device", "rel"})), "OK");
-  (void)take(guest);
+  (void)take_output(guest);
   EXPECT_EQ(write(dom0, "/local/domain/5/device/vif", "1"), "OK");
-  EXPECT_THAT(take(guest), ElementsAre("event device/vif rel"));
+  EXPECT_THAT(take_output(guest), ElementsAre("event device/vif rel"));
 }
 
 TEST_F(Guest, Watch_D14_IdenticalQueuedEventsMerge) {
   put("/a", {"n0", "r5"});
   watch(guest, "/a");
   for (int i = 0; i < 200; ++i) EXPECT_EQ(write(dom0, "/a", std::to_string(i)), "OK");
-  EXPECT_THAT(take(guest), ElementsAre("event /a t"));
+  EXPECT_THAT(take_output(guest), ElementsAre("event /a t"));
   EXPECT_EQ(write(dom0, "/a", "once more"), "OK");
-  EXPECT_THAT(take(guest), ElementsAre("event /a t"));
+  EXPECT_THAT(take_output(guest), ElementsAre("event /a t"));
 }
 
 TEST_F(Guest, Watch_D14_SpecialEventsAreNotMerged) {
   auto& watcher = connect();
   ASSERT_EQ(call(watcher, wire::kWatch, zstrings({"@releaseDomain", "t"})), "OK");
-  (void)take(watcher);
+  (void)take_output(watcher);
   const store::Watch& registered = *domains.watches_in_order(watcher.id()).front();
   server.delivery().send_event(watcher, registered, "@releaseDomain", 0);
   server.delivery().send_event(watcher, registered, "@releaseDomain", 0);
-  EXPECT_THAT(take(watcher), ElementsAre("event @releaseDomain t", "event @releaseDomain t"));
+  EXPECT_THAT(take_output(watcher), ElementsAre("event @releaseDomain t", "event @releaseDomain t"));
 }
 
 TEST_F(Guest, Watch_D19_SetPermsOnSpecialNodeFiresNothingAndUnknownNameIsEnoent) {
   watch(guest, "@releaseDomain");
   set_perms("@releaseDomain", {"n0", "r5"});
-  EXPECT_THAT(take(guest), IsEmpty());
+  EXPECT_THAT(take_output(guest), IsEmpty());
   EXPECT_EQ(call(dom0, wire::kSetPerms, zstrings({"@foo", "n0"})), "ENOENT");
   EXPECT_EQ(call(guest, wire::kGetPerms, zstrings({"@introduceDomain"})), "EACCES");
 }
@@ -292,7 +292,7 @@ TEST_F(Guest, ResetWatches_J25_InsideTransactionEndsItWithoutCrashing) {
   EXPECT_EQ(server.branch_count(), 0U);
   EXPECT_EQ(server.watches().size(), 0U);
   EXPECT_EQ(write(dom0, "/a", "2"), "OK");
-  EXPECT_THAT(take(guest), IsEmpty());
+  EXPECT_THAT(take_output(guest), IsEmpty());
   EXPECT_EQ(read(guest, "/a"), "2");
 }
 
@@ -320,21 +320,21 @@ TEST_F(Guest, Events_A14_StalledClientStaysConnectedAndQueueIsCoalescedAtLimit) 
     ASSERT_LE(idle.outbox.unsent_event_bytes(), 16U << 20);
   }
   EXPECT_TRUE(idle.ready());
-  const Texts events = take(idle);
+  const Texts events = take_output(idle);
   EXPECT_EQ(events.front(), "event /big " + token);
   EXPECT_EQ(events.back(), "event /big/n7999 " + token);
   EXPECT_EQ(write(dom0, "/big/n1", "x"), "OK");
-  EXPECT_THAT(take(idle), ElementsAre("event /big/n1 " + token)) << "normal delivery has resumed";
+  EXPECT_THAT(take_output(idle), ElementsAre("event /big/n1 " + token)) << "normal delivery has resumed";
 }
 
 TEST_F(Guest, Watch_J9_DropsEventThatExceedsMaxPayload) {
   const std::string token(4080, 't');
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/a", token})), "OK");
-  (void)take(guest);
+  (void)take_output(guest);
   put("/a", {"n0", "r5"});
-  (void)take(guest);
+  (void)take_output(guest);
   EXPECT_EQ(write(dom0, "/a/" + std::string(30, 'x'), "1"), "OK");  // XSA-324
-  EXPECT_THAT(take(guest), IsEmpty());
+  EXPECT_THAT(take_output(guest), IsEmpty());
   EXPECT_FALSE(guest.is_closing());
 }
 

@@ -15,7 +15,7 @@ namespace {
 using protocol::Header;
 
 // Removes the released messages and returns their payloads, with NUL shown as '|'.
-std::vector<std::string> take(Outbox& outbox) {
+std::vector<std::string> take_payloads(Outbox& outbox) {
   std::vector<std::string> payloads;
   while (true) {
     const auto frame = protocol::decode_frame(outbox.sendable());
@@ -26,16 +26,16 @@ std::vector<std::string> take(Outbox& outbox) {
     outbox.sent(frame.consumed);
   }
 }
-void reply(Outbox& outbox, const std::string& payload, Seq required, Seq safe) {
+void reply(Outbox& outbox, const std::string& payload, Seq required, Seq durable) {
   outbox.append_reply(Header{.type = 2, .len = static_cast<std::uint32_t>(payload.size())}, payload,
-                      required > safe ? required : 0);
+                      required > durable ? required : 0);
 }
 using Payloads = std::vector<std::string>;
 
 /// Returns tokens that, appended to the path "/abcdef", all have the same hash in libstdc++
 /// (MurmurHash64A with a fixed seed). The second eight bytes of each token cancel the effect of the
 /// first eight on the hash state.
-std::vector<std::string> tokens_of_one_hash(std::size_t count) {
+std::vector<std::string> colliding_tokens(std::size_t count) {
   constexpr std::uint64_t kMultiplier = 0xc6a4a7935bd1e995;
   std::uint64_t inverse = kMultiplier;
   for (int i = 0; i < 6; ++i) inverse *= 2 - kMultiplier * inverse;
@@ -45,13 +45,13 @@ std::vector<std::string> tokens_of_one_hash(std::size_t count) {
   };
   std::vector<std::string> tokens;
   const std::string path("/abcdef", 8);
-  std::uint64_t begun = 0;
-  std::memcpy(&begun, path.data(), sizeof begun);
-  begun = (0xc70f6907 ^ (32 * kMultiplier) ^ (shift(begun * kMultiplier) * kMultiplier));
-  begun *= kMultiplier;
+  std::uint64_t path_state = 0;
+  std::memcpy(&path_state, path.data(), sizeof path_state);
+  path_state = (0xc70f6907 ^ (32 * kMultiplier) ^ (shift(path_state * kMultiplier) * kMultiplier));
+  path_state *= kMultiplier;
   for (std::uint64_t first = 0x0101'0101'0101'0101; tokens.size() < count; ++first) {
-    const std::uint64_t led_to = (begun ^ (shift(first * kMultiplier) * kMultiplier)) * kMultiplier;
-    const std::string token = bytes(first) + bytes(shift(led_to * inverse) * inverse) + "1234567";
+    const std::uint64_t state = (path_state ^ (shift(first * kMultiplier) * kMultiplier)) * kMultiplier;
+    const std::string token = bytes(first) + bytes(shift(state * inverse) * inverse) + "1234567";
     if (token.find('\0') == std::string::npos) tokens.push_back(token);
   }
   return tokens;
@@ -68,10 +68,10 @@ TEST(Outbox, Bug_HashCollisionsDoNotSlowDownEvents) {
       EXPECT_EQ(outbox.expire(1), tokens.size());
     });
   };
-  const auto colliding = tokens_of_one_hash(kEvents);
-  auto others = colliding;
-  for (auto& token : others) token.replace(8, 8, "any bits");
-  EXPECT_LT(queue_and_expire(colliding), 10 * queue_and_expire(others));
+  const auto colliding = colliding_tokens(kEvents);
+  auto non_colliding = colliding;
+  for (auto& token : non_colliding) token.replace(8, 8, "any bits");
+  EXPECT_LT(queue_and_expire(colliding), 10 * queue_and_expire(non_colliding));
 }
 
 TEST(Outbox, ReleasesRepliesWithDurableDependenciesImmediately) {
@@ -79,7 +79,7 @@ TEST(Outbox, ReleasesRepliesWithDurableDependenciesImmediately) {
   EXPECT_TRUE(outbox.empty());
   reply(outbox, "a", 0, 5);
   reply(outbox, "b", 5, 5);
-  EXPECT_EQ(take(outbox), (Payloads{"a", "b"}));
+  EXPECT_EQ(take_payloads(outbox), (Payloads{"a", "b"}));
   EXPECT_TRUE(outbox.empty());
 }
 
@@ -89,13 +89,13 @@ TEST(Outbox, ReleasesInOrderOnceDurable) {
   reply(outbox, "six", 6, 5);
   reply(outbox, "none, but behind six", 0, 5);
   reply(outbox, "eight", 8, 5);
-  EXPECT_EQ(take(outbox), Payloads{"safe"});
+  EXPECT_EQ(take_payloads(outbox), Payloads{"safe"});
   outbox.release(5);
-  EXPECT_EQ(take(outbox), Payloads{});
+  EXPECT_EQ(take_payloads(outbox), Payloads{});
   outbox.release(7);
-  EXPECT_EQ(take(outbox), (Payloads{"six", "none, but behind six"}));
+  EXPECT_EQ(take_payloads(outbox), (Payloads{"six", "none, but behind six"}));
   outbox.release(8);
-  EXPECT_EQ(take(outbox), Payloads{"eight"});
+  EXPECT_EQ(take_payloads(outbox), Payloads{"eight"});
   EXPECT_TRUE(outbox.empty());
 }
 
@@ -105,7 +105,7 @@ TEST(Outbox, Watch_D14_MergesWithQueuedEventButNotWithSentEvent) {
   EXPECT_FALSE(outbox.append_event("/a", "t", true, 0, 0));
   EXPECT_TRUE(outbox.append_event("/a", "u", true, 0, 0));
   EXPECT_TRUE(outbox.append_event("/a", "t", false, 0, 0));
-  EXPECT_EQ(take(outbox), (Payloads{"/a|t|", "/a|u|", "/a|t|"}));
+  EXPECT_EQ(take_payloads(outbox), (Payloads{"/a|t|", "/a|u|", "/a|t|"}));
   EXPECT_TRUE(outbox.append_event("/a", "t", true, 0, 0));
 }
 
@@ -120,12 +120,12 @@ TEST(Outbox, CompactionPreservesHeldMessages) {
   for (int i = 0; i < 100; ++i) reply(outbox, std::string(1000, 's'), 1, 1);
   EXPECT_TRUE(outbox.append_event("/waits", "t", true, 2, 1));
   reply(outbox, "and so does this", 3, 1);
-  EXPECT_EQ(take(outbox).size(), 100U);  // triggers compaction; the held messages must stay intact
+  EXPECT_EQ(take_payloads(outbox).size(), 100U);  // triggers compaction; the held messages must stay intact
   EXPECT_EQ(outbox.unsent(), 2 * protocol::kHeaderSize + 9 + 16);
   outbox.release(2);
-  EXPECT_EQ(take(outbox), Payloads{"/waits|t|"});
+  EXPECT_EQ(take_payloads(outbox), Payloads{"/waits|t|"});
   outbox.release(3);
-  EXPECT_EQ(take(outbox), Payloads{"and so does this"});
+  EXPECT_EQ(take_payloads(outbox), Payloads{"and so does this"});
 }
 
 TEST(Outbox, PartialSendsOfAnySizePreserveStream) {
@@ -160,7 +160,7 @@ TEST(Outbox, Bug_A18_A20_ClearRecoversFromOverflow) {
   EXPECT_FALSE(outbox.overflowed());
   reply(outbox, "anew", 0, 0);
   EXPECT_TRUE(outbox.append_event("/a", "t", true, 0, 0));
-  EXPECT_EQ(take(outbox), (Payloads{"anew", "/a|t|"}));
+  EXPECT_EQ(take_payloads(outbox), (Payloads{"anew", "/a|t|"}));
 }
 
 }  // namespace

@@ -25,8 +25,8 @@ class AttachedOutbox final : public daemon::Outbox {
   // Appends an event that depends on record `required`, given that all records up to `durable` are
   // durable.
   bool append_event(std::string_view path, std::string_view token, bool merge, Seq required,
-                    Seq safe) {
-    return append_event(path, token, {.merge = merge, .required = required > safe ? required : 0});
+                    Seq durable) {
+    return append_event(path, token, {.merge = merge, .required = required > durable ? required : 0});
   }
 };
 

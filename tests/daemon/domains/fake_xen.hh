@@ -19,30 +19,30 @@ namespace vxs::test {
 
 class FakeHypervisor final : public daemon::Hypervisor {
  public:
-  std::map<DomId, daemon::DomainInfo> exist;
-  int fails = 0;      // if non-zero, domain queries fail with this errno
-  int questions = 0;  // number of calls to domain()
+  std::map<DomId, daemon::DomainInfo> domain_table;
+  int query_errno = 0;      // if non-zero, domain queries fail with this errno
+  int query_count = 0;  // number of calls to domain()
 
   std::function<bool(DomId)> is_mapped = [](DomId) { return false; };
 
   // Creates a domain whose handle starts with `handle_byte`. As in Xen, a domid is not reused while
   // the previous domain's ring is still mapped. Until then, that domain is listed as dying.
-  void make(DomId domid, std::uint8_t life, std::uint64_t unique_id = 0) {
+  void create_domain(DomId domid, std::uint8_t handle_byte, std::uint64_t unique_id = 0) {
     daemon::DomainInfo info;
     info.domid = domid;
-    info.handle[0] = life;
+    info.handle[0] = handle_byte;
     info.unique_id = unique_id;
     successors_[domid] = info;
-    exist[domid].domid = domid;
-    exist[domid].dying = true;
+    domain_table[domid].domid = domid;
+    domain_table[domid].dying = true;
     reuse_domids();
   }
   // Simulates XEN_DOMCTL_setdomainhandle.
-  void set_handle(DomId domid, std::uint8_t first_byte) { exist.at(domid).handle = {first_byte}; }
+  void set_handle(DomId domid, std::uint8_t first_byte) { domain_table.at(domid).handle = {first_byte}; }
   std::vector<daemon::DomainInfo> list() {
     reuse_domids();
     std::vector<daemon::DomainInfo> all;
-    for (const auto& [domid, info] : exist) all.emplace_back(info).unique_id = 0;
+    for (const auto& [domid, info] : domain_table) all.emplace_back(info).unique_id = 0;
     return all;
   }
 
@@ -58,27 +58,27 @@ class FakeHypervisor final : public daemon::Hypervisor {
   daemon::HypervisorResult<std::unique_ptr<daemon::RingPage>> map_ring(DomId) override {
     return tl::unexpected(ENOSYS);
   }
-  daemon::HypervisorResult<daemon::OwnRing> map_own_ring() override {
+  daemon::HypervisorResult<daemon::LocalRing> map_local_ring() override {
     return tl::unexpected(ENOSYS);
   }
   daemon::HypervisorResult<std::optional<daemon::DomainInfo>> domain(DomId domid) override {
-    ++questions;
-    if (fails != 0) return tl::unexpected(fails);
+    ++query_count;
+    if (query_errno != 0) return tl::unexpected(query_errno);
     reuse_domids();
-    const auto found = exist.find(domid);
-    if (found == exist.end()) return std::nullopt;
+    const auto found = domain_table.find(domid);
+    if (found == domain_table.end()) return std::nullopt;
     return found->second;
   }
   daemon::HypervisorResult<std::vector<daemon::DomainInfo>> domains() override {
-    if (fails != 0) return tl::unexpected(fails);
+    if (query_errno != 0) return tl::unexpected(query_errno);
     return list();
   }
 
  private:
   void reuse_domids() {
-    std::erase_if(successors_, [this](const auto& one) {
-      if (is_mapped(one.first)) return false;
-      exist[one.first] = one.second;
+    std::erase_if(successors_, [this](const auto& entry) {
+      if (is_mapped(entry.first)) return false;
+      domain_table[entry.first] = entry.second;
       return true;
     });
   }
@@ -96,30 +96,30 @@ class FakeRings final : public daemon::Rings {
   std::map<DomId, Ring> rings;
   std::set<DomId> broken;               // attach() fails with EINVAL: no such port
   std::set<DomId> replaced;             // the page and port belong to a new domain
-  std::set<DomId> short_of;             // attach() fails with ENOMEM
+  std::set<DomId> out_of_memory;             // attach() fails with ENOMEM
   std::set<daemon::Port> unbindable;    // attach() fails with EINVAL for these ports
-  std::map<DomId, daemon::Port> pages;  // evtchn_port field of each ring page (A23)
+  std::map<DomId, daemon::Port> page_ports;  // evtchn_port field of each ring page (A23)
   std::vector<std::string> log;
 
   tl::expected<daemon::Port, daemon::AttachError> attach(DomId domid, daemon::Port port,
-                                                         bool honour) override {
-    if (short_of.contains(domid)) return tl::unexpected(daemon::AttachError{.code = ENOMEM});
+                                                         bool use_page_port) override {
+    if (out_of_memory.contains(domid)) return tl::unexpected(daemon::AttachError{.code = ENOMEM});
     if (rings.contains(domid)) return tl::unexpected(daemon::AttachError{.code = EBUSY});
     if (broken.contains(domid) || unbindable.contains(port)) {
       return tl::unexpected(daemon::AttachError{.code = EINVAL});
     }
-    if (honour && pages.contains(domid)) port = pages[domid];
+    if (use_page_port && page_ports.contains(domid)) port = page_ports[domid];
     rings[domid] = Ring{.port = port};
     log.push_back("attach " + std::to_string(domid) + " " + std::to_string(port));
     return port;
   }
   bool was_replaced(DomId domid, daemon::Port) override { return replaced.contains(domid); }
-  void serve(DomId domid, daemon::Connection& connection, Begin begin) override {
+  void serve(DomId domid, daemon::Connection& connection, StartMode mode) override {
     rings.at(domid).connection = &connection;
     if (connection.outbox.end() == 0) with_output(connection);
-    log.push_back((begin == Begin::kFresh ? "fresh " : "resumed ") + std::to_string(domid));
+    log.push_back((mode == StartMode::kFresh ? "fresh " : "resumed ") + std::to_string(domid));
   }
-  void keep_waiting(DomId, daemon::Connection& connection) override {
+  void buffer_output(DomId, daemon::Connection& connection) override {
     if (connection.outbox.end() == 0) with_output(connection);
   }
   void reintroduce(DomId domid, daemon::Port port) override {
@@ -129,7 +129,7 @@ class FakeRings final : public daemon::Rings {
   void detach(DomId domid) override {
     if (rings.erase(domid) != 0) log.push_back("detach " + std::to_string(domid));
   }
-  void pause(DomId, bool) override {}
+  void set_throttled(DomId, bool) override {}
   std::vector<std::string> take_log() { return std::exchange(log, {}); }
 };
 

@@ -1,5 +1,5 @@
 // Tests for INTRODUCE, RELEASE, RESUME, SET_TARGET and the feature requests (B14..B20, F1..F6).
-#include "tests/daemon/domains/life_fixture.hh"
+#include "tests/daemon/domains/lifecycle_fixture.hh"
 
 namespace vxs::test {
 namespace {
@@ -7,7 +7,7 @@ namespace {
 using testing::ElementsAre;
 using testing::IsEmpty;
 
-class Introduce : public LifeTest {};
+class Introduce : public LifecycleTest {};
 
 TEST_F(Introduce, A24_Dom0RingIsServedFromStartup) {
   ASSERT_TRUE(rings.rings.contains(0));
@@ -17,11 +17,11 @@ TEST_F(Introduce, A24_Dom0RingIsServedFromStartup) {
 
 TEST_F(Introduce, F2_FirstIntroductionAttachesRingAndFiresEvent) {
   EXPECT_EQ(watch(*dom0, "@introduceDomain", "i"), "OK");
-  hypervisor.make(5, 1);
+  hypervisor.create_domain(5, 1);
   EXPECT_EQ(is_introduced(5), "F");
   EXPECT_EQ(introduce(5, 9), "OK");
   EXPECT_THAT(rings.take_log(), ElementsAre("attach 5 9", "fresh 5"));
-  EXPECT_THAT(heard(*dom0), ElementsAre("@introduceDomain i"));
+  EXPECT_THAT(take_events(*dom0), ElementsAre("@introduceDomain i"));
   EXPECT_EQ(is_introduced(5), "T");
   auto& guest = *rings.rings.at(5).connection;
   EXPECT_FALSE(guest.caller().privileged);
@@ -30,14 +30,14 @@ TEST_F(Introduce, F2_FirstIntroductionAttachesRingAndFiresEvent) {
 }
 
 TEST_F(Introduce, A23_RecordsPortFromRingPage) {
-  hypervisor.make(5, 1);
-  rings.pages[5] = 44;
+  hypervisor.create_domain(5, 1);
+  rings.page_ports[5] = 44;
   EXPECT_EQ(introduce(5, 9), "OK");
-  EXPECT_EQ(run->domains.find(5)->remote_port, 44U);
+  EXPECT_EQ(core->domains.find(5)->remote_port, 44U);
 }
 
 TEST_F(Introduce, B14_InvalidArgumentsReturnEinval) {
-  hypervisor.make(5, 1);
+  hypervisor.create_domain(5, 1);
   EXPECT_EQ(call(*dom0, wire::kIntroduce, {"5", "1"}), "EINVAL");
   EXPECT_EQ(introduce(5, 0), "EINVAL");
   EXPECT_EQ(call(*dom0, wire::kIntroduce, {"99999", "1", "2"}), "EINVAL");
@@ -48,17 +48,17 @@ TEST_F(Introduce, B14_InvalidArgumentsReturnEinval) {
 
 TEST_F(Introduce, B14_MissingDomainPageOrPortReturnsEinvalWithoutSideEffects) {
   EXPECT_EQ(introduce(5), "EINVAL");
-  hypervisor.make(5, 1);
+  hypervisor.create_domain(5, 1);
   rings.broken.insert(5);
   EXPECT_EQ(introduce(5), "EINVAL");
   EXPECT_EQ(is_introduced(5), "F");
-  hypervisor.exist[5].dying = true;
+  hypervisor.domain_table[5].dying = true;
   rings.broken.clear();
   EXPECT_EQ(introduce(5), "EINVAL");
 }
 
 TEST_F(Introduce, JournalErrorLeavesDomainUnintroduced) {
-  hypervisor.make(5, 1);
+  hypervisor.create_domain(5, 1);
   journal.append_errno = ENOSPC;
   EXPECT_EQ(introduce(5), "ENOSPC");
   EXPECT_FALSE(rings.rings.contains(5));
@@ -67,51 +67,51 @@ TEST_F(Introduce, JournalErrorLeavesDomainUnintroduced) {
 }
 
 TEST_F(Introduce, F3_SecondIntroductionResetsSessionWithoutEvent) {
-  auto& one = guest(5);
+  auto& guest5 = guest(5);
   EXPECT_EQ(watch(*dom0, "@introduceDomain", "i"), "OK");
-  EXPECT_EQ(watch(one, "/a", "t"), "OK");
-  const auto tx = call(one, wire::kTransactionStart, {""});
+  EXPECT_EQ(watch(guest5, "/a", "t"), "OK");
+  const auto tx = call(guest5, wire::kTransactionStart, {""});
   EXPECT_EQ(tx, "1");
   (void)rings.take_log();
   EXPECT_EQ(introduce(5, 8), "OK");
   EXPECT_THAT(rings.take_log(), ElementsAre("again 5 8"));
-  EXPECT_THAT(heard(*dom0), IsEmpty());
-  EXPECT_EQ(rings.rings.at(5).connection, &one);
+  EXPECT_THAT(take_events(*dom0), IsEmpty());
+  EXPECT_EQ(rings.rings.at(5).connection, &guest5);
   EXPECT_EQ(server().branch_count(), 0U);
   EXPECT_EQ(write(*dom0, "/a", "1"), "OK");
-  EXPECT_THAT(heard(one), IsEmpty());
+  EXPECT_THAT(take_events(guest5), IsEmpty());
 }
 
 TEST_F(Introduce, A18_SecondIntroductionReenablesDisabledRing) {
-  auto& one = guest(5);
-  server().freeze(one);
+  auto& guest5 = guest(5);
+  server().disable_ring(guest5);
   EXPECT_EQ(is_introduced(5), "T");
   EXPECT_EQ(introduce(5), "OK");
-  EXPECT_TRUE(one.ready());
+  EXPECT_TRUE(guest5.ready());
 }
 
 TEST_F(Introduce, F5_StoreDomainKeepsItsRing) {
-  auto& own = *rings.rings.at(0).connection;
-  EXPECT_EQ(watch(own, "/a", "t"), "OK");
+  auto& dom0_ring = *rings.rings.at(0).connection;
+  EXPECT_EQ(watch(dom0_ring, "/a", "t"), "OK");
   EXPECT_EQ(introduce(0, 7), "EINVAL");
-  EXPECT_EQ(introduce(0, own_port), "OK");
+  EXPECT_EQ(introduce(0, dom0_port), "OK");
   EXPECT_THAT(rings.take_log(), IsEmpty());
   EXPECT_EQ(write(*dom0, "/a", "1"), "OK");
-  EXPECT_THAT(heard(own), ElementsAre("/a t"));
+  EXPECT_THAT(take_events(dom0_ring), ElementsAre("/a t"));
 }
 
 TEST_F(Introduce, F6_ReleaseRemovesDomainAndNotifiesOnlyOthers) {
-  auto& one = guest(5);
+  auto& guest5 = guest(5);
   auto& other = guest(6, 2);
   EXPECT_EQ(put("/local/domain/5", {"n5"}), "OK");
-  EXPECT_EQ(watch(one, "/local/domain/5", "own"), "OK");
+  EXPECT_EQ(watch(guest5, "/local/domain/5", "own"), "OK");
   EXPECT_EQ(watch(other, "@releaseDomain", "r"), "OK");
   EXPECT_EQ(watch(*dom0, "/local", "l"), "OK");
   (void)rings.take_log();
   EXPECT_EQ(release(5), "OK");
   EXPECT_THAT(rings.take_log(), ElementsAre("detach 5"));
-  EXPECT_THAT(heard(other), ElementsAre("@releaseDomain r"));
-  EXPECT_THAT(heard(*dom0), ElementsAre("/local/domain/5 l"));
+  EXPECT_THAT(take_events(other), ElementsAre("@releaseDomain r"));
+  EXPECT_THAT(take_events(*dom0), ElementsAre("/local/domain/5 l"));
   EXPECT_EQ(is_introduced(5), "F");
   EXPECT_EQ(release(5), "ENOENT");
   EXPECT_EQ(introduce(5), "OK");
@@ -129,14 +129,14 @@ TEST_F(Introduce, B15_ReleaseAndResumeRejectDom0AndUnknownDomains) {
 TEST_F(Introduce, F13_ResumeAllowsShutdownToBeAnnouncedAgain) {
   (void)guest(5);
   EXPECT_EQ(watch(*dom0, "@releaseDomain", "r"), "OK");
-  hypervisor.exist[5].shutdown = true;
+  hypervisor.domain_table[5].shutdown = true;
   scan();
   scan();
-  EXPECT_THAT(heard(*dom0), ElementsAre("@releaseDomain r"));
+  EXPECT_THAT(take_events(*dom0), ElementsAre("@releaseDomain r"));
   EXPECT_EQ(call(*dom0, wire::kResume, {"5"}), "OK");
   EXPECT_EQ(is_introduced(5), "T");
   scan();
-  EXPECT_THAT(heard(*dom0), ElementsAre("@releaseDomain r"));
+  EXPECT_THAT(take_events(*dom0), ElementsAre("@releaseDomain r"));
 }
 
 class Resumption : public Introduce {
@@ -149,12 +149,12 @@ class Resumption : public Introduce {
   }
   /// Shuts down dom5 and returns the number of watch events that this causes.
   std::size_t shut_down(std::uint8_t reason) {
-    hypervisor.exist[5].shutdown = true;
-    hypervisor.exist[5].shutdown_reason = reason;
+    hypervisor.domain_table[5].shutdown = true;
+    hypervisor.domain_table[5].shutdown_reason = reason;
     scan();
-    return heard(*dom0).size();
+    return take_events(*dom0).size();
   }
-  void resume_in_xen() { hypervisor.exist[5].shutdown = false; }
+  void resume_in_xen() { hypervisor.domain_table[5].shutdown = false; }
 };
 
 TEST_F(Resumption, F13_SecondIntroduceClearsShutdown) {
@@ -162,8 +162,8 @@ TEST_F(Resumption, F13_SecondIntroduceClearsShutdown) {
     EXPECT_EQ(shut_down(reason), 1U);
     resume_in_xen();
     EXPECT_EQ(introduce(5), "OK");
-    EXPECT_FALSE(run->domains.find(5)->shutdown_seen);
-    EXPECT_THAT(heard(*dom0), IsEmpty());
+    EXPECT_FALSE(core->domains.find(5)->shutdown_seen);
+    EXPECT_THAT(take_events(*dom0), IsEmpty());
   }
 }
 
@@ -171,7 +171,7 @@ TEST_F(Resumption, F13_ScanClearsShutdownOfRunningDomain) {
   EXPECT_EQ(shut_down(kSuspend), 1U);
   resume_in_xen();
   scan();
-  EXPECT_THAT(heard(*dom0), IsEmpty());
+  EXPECT_THAT(take_events(*dom0), IsEmpty());
   EXPECT_EQ(shut_down(kSuspend), 1U);
 }
 
@@ -181,9 +181,9 @@ TEST_F(Resumption, F13_CrashBeforeResumeOrIntroduceIsAnnouncedOnce) {
     resume_in_xen();
     EXPECT_EQ(shut_down(kCrash), 0U);
     EXPECT_EQ(xenopsd ? introduce(5) : call(*dom0, wire::kResume, {"5"}), "OK");
-    EXPECT_THAT(heard(*dom0), ElementsAre("@releaseDomain r"));
+    EXPECT_THAT(take_events(*dom0), ElementsAre("@releaseDomain r"));
     scan();
-    EXPECT_THAT(heard(*dom0), IsEmpty());
+    EXPECT_THAT(take_events(*dom0), IsEmpty());
     resume_in_xen();
     scan();
   }
@@ -193,10 +193,10 @@ TEST_F(Resumption, F13_IntroducingShutDownDomainAnnouncesNothing) {
   EXPECT_EQ(shut_down(kCrash), 1U);
   for (int i = 0; i < 3; ++i) {
     EXPECT_EQ(introduce(5), "OK");
-    EXPECT_TRUE(run->domains.find(5)->shutdown_seen);
+    EXPECT_TRUE(core->domains.find(5)->shutdown_seen);
     scan();
   }
-  EXPECT_THAT(heard(*dom0), IsEmpty());
+  EXPECT_THAT(take_events(*dom0), IsEmpty());
 }
 
 TEST_F(Introduce, B16_SetTargetGivesStubDomainRightsOfTarget) {
@@ -224,19 +224,19 @@ TEST_F(Introduce, F11_TargetDoesNotCarryOverToReusedDomid) {
   auto& stub = guest(7);
   (void)guest(5, 2);
   EXPECT_EQ(call(*dom0, wire::kSetTarget, {"7", "5"}), "OK");
-  kill(5);
+  destroy_domain(5);
   (void)guest(5, 3);
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
   EXPECT_EQ(read(stub, "/mine"), "EACCES");
-  EXPECT_EQ(run->domains.find(7)->target, kDomIdInvalid);
+  EXPECT_EQ(core->domains.find(7)->target, kDomIdInvalid);
 }
 
 TEST_F(Introduce, J4_HandlesStubDomainAndTargetDestroyedTogether) {
   (void)guest(7);
   (void)guest(5, 2);
   EXPECT_EQ(call(*dom0, wire::kSetTarget, {"7", "5"}), "OK");
-  hypervisor.exist.erase(5);
-  hypervisor.exist.erase(7);
+  hypervisor.domain_table.erase(5);
+  hypervisor.domain_table.erase(7);
   scan();
   EXPECT_EQ(is_introduced(5), "F");
   EXPECT_EQ(is_introduced(7), "F");
@@ -244,22 +244,22 @@ TEST_F(Introduce, J4_HandlesStubDomainAndTargetDestroyedTogether) {
 }
 
 TEST_F(Introduce, B19_B20_FeaturesApplyToDomainIntroducedLater) {
-  hypervisor.make(5, 1);
+  hypervisor.create_domain(5, 1);
   EXPECT_EQ(call(*dom0, wire::kSetFeature, {"6", "0"}), "ENOENT");
   EXPECT_EQ(call(*dom0, wire::kGetFeature, {"6"}), "ENOENT");
   EXPECT_EQ(call(*dom0, wire::kSetFeature, {"5", "2"}), "OK");
   EXPECT_EQ(call(*dom0, wire::kGetFeature, {"5"}), "2");
-  auto& one = guest(5);
+  auto& guest5 = guest(5);
   EXPECT_EQ(call(*dom0, wire::kSetFeature, {"5", "15"}), "EBUSY");
-  EXPECT_EQ(call(one, wire::kGetFeature, ""), "2");
-  EXPECT_EQ(call(one, wire::kWatch, {"/a", "t", "1"}), "EINVAL");
-  kill(5);
-  hypervisor.make(5, 2);
+  EXPECT_EQ(call(guest5, wire::kGetFeature, ""), "2");
+  EXPECT_EQ(call(guest5, wire::kWatch, {"/a", "t", "1"}), "EINVAL");
+  destroy_domain(5);
+  hypervisor.create_domain(5, 2);
   EXPECT_EQ(call(*dom0, wire::kGetFeature, {"5"}), "15");
 }
 
 TEST_F(Introduce, B23_IntroduceInTransactionTakesEffectImmediately) {
-  hypervisor.make(5, 1);
+  hypervisor.create_domain(5, 1);
   const auto tx =
       static_cast<std::uint32_t>(std::stoul(call(*dom0, wire::kTransactionStart, {""})));
   EXPECT_EQ(call(*dom0, wire::kIntroduce, {"5", "1", "3"}, tx), "OK");
@@ -269,26 +269,26 @@ TEST_F(Introduce, B23_IntroduceInTransactionTakesEffectImmediately) {
 }
 
 TEST_F(Introduce, C13_J7_PermissionsBindToInstanceThatExistsWhenSet) {
-  hypervisor.make(5, 1);
+  hypervisor.create_domain(5, 1);
   EXPECT_EQ(put("/a", {"n0", "r5"}), "OK");  // before INTRODUCE, as libxl does
-  auto& one = guest(5);
-  EXPECT_EQ(read(one, "/a"), "v");
+  auto& guest5 = guest(5);
+  EXPECT_EQ(read(guest5, "/a"), "v");
 }
 
 TEST_F(Introduce, B8_4_J17_EntriesForUnknownDomainsStayStale) {
   EXPECT_EQ(put("/a", {"n0", "r5"}), "OK");
   EXPECT_EQ(put("/b", {"n5"}), "ENOENT");
-  auto& one = guest(5);
-  EXPECT_EQ(read(one, "/a"), "EACCES");
+  auto& guest5 = guest(5);
+  EXPECT_EQ(read(guest5, "/a"), "EACCES");
   EXPECT_EQ(perms_of("/a"), "n0 r5");
   EXPECT_EQ(set_perms(*dom0, "/a", {"n0", "r5"}), "OK");
-  EXPECT_EQ(read(one, "/a"), "v");
+  EXPECT_EQ(read(guest5, "/a"), "v");
 }
 
 TEST_F(Introduce, C13_PermissionsSetAfterUndetectedDomidReuseBindToNewInstance) {
-  hypervisor.make(5, 1);  // not introduced: a mapped ring would prevent domid reuse
+  hypervisor.create_domain(5, 1);  // not introduced: a mapped ring would prevent domid reuse
   EXPECT_EQ(put("/old", {"n5"}), "OK");
-  hypervisor.make(5, 2);  // the daemon has not scanned yet
+  hypervisor.create_domain(5, 2);  // the daemon has not scanned yet
   EXPECT_EQ(put("/new", {"n0", "r5"}), "OK");
   EXPECT_EQ(read(*dom0, "/old"), "ENOENT");
   EXPECT_EQ(is_introduced(5), "F");
@@ -297,8 +297,8 @@ TEST_F(Introduce, C13_PermissionsSetAfterUndetectedDomidReuseBindToNewInstance) 
 }
 
 TEST_F(Introduce, HypervisorErrorIsTreatedAsMissingDomain) {
-  hypervisor.make(5, 1);
-  hypervisor.fails = EIO;
+  hypervisor.create_domain(5, 1);
+  hypervisor.query_errno = EIO;
   EXPECT_EQ(put("/b", {"n5"}), "ENOENT");
   EXPECT_EQ(introduce(5), "EINVAL");
 }
@@ -306,18 +306,18 @@ TEST_F(Introduce, HypervisorErrorIsTreatedAsMissingDomain) {
 // Regression test: a warning was logged for every permission entry of every request, at a rate that
 // the guest controlled.
 TEST_F(Introduce, Bug_SetPermsDoesNotFloodLogOnHypervisorErrors) {
-  auto& one = guest(5);
+  auto& guest5 = guest(5);
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
-  hypervisor.fails = EBUSY;
-  run->observer.warnings.clear();
+  hypervisor.query_errno = EBUSY;
+  core->observer.warnings.clear();
   for (int i = 0; i < 20; ++i) {
-    EXPECT_EQ(set_perms(one, "/mine", {"n5", "r100", "r101", "r" + std::to_string(200 + i)}), "OK");
+    EXPECT_EQ(set_perms(guest5, "/mine", {"n5", "r100", "r101", "r" + std::to_string(200 + i)}), "OK");
   }
-  EXPECT_EQ(run->observer.warnings.size(), 1U);
-  run->clock.now_us += 10'000'000;
-  EXPECT_EQ(set_perms(one, "/mine", {"n5", "r100"}), "OK");
-  ASSERT_EQ(run->observer.warnings.size(), 2U);
-  EXPECT_THAT(run->observer.warnings.back(), testing::HasSubstr("59 similar messages suppressed"));
+  EXPECT_EQ(core->observer.warnings.size(), 1U);
+  core->clock.now_us += 10'000'000;
+  EXPECT_EQ(set_perms(guest5, "/mine", {"n5", "r100"}), "OK");
+  ASSERT_EQ(core->observer.warnings.size(), 2U);
+  EXPECT_THAT(core->observer.warnings.back(), testing::HasSubstr("59 similar messages suppressed"));
 }
 
 }  // namespace

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/daemon/domains/named_nodes.hh"
+#include "tests/daemon/domains/referring_nodes.hh"
 
 namespace vxs::test {
 namespace {
@@ -31,7 +31,7 @@ class Index : public testing::Test {
     index_.apply(std::span(&change, 1));
   }
   // Applies a random change that is valid for the current tree.
-  void change_anything() {
+  void apply_random_change() {
     std::vector<std::string> paths;
     tree_.walk([&](std::string_view path, const store::Node&) {
       paths.emplace_back(path);
@@ -53,9 +53,9 @@ class Index : public testing::Test {
     }
   }
 
-  void expect_whole() {
+  void expect_index_matches_tree() {
     for (DomId domid = 1; domid < 7; ++domid) {
-      EXPECT_EQ(named_by(index_, domid), named_in(tree_, domid)) << domid;
+      EXPECT_EQ(nodes_from_index(index_, domid), nodes_from_tree(tree_, domid)) << domid;
     }
   }
 
@@ -70,35 +70,35 @@ class Index : public testing::Test {
 
 TEST_F(Index, MatchesTreeWhenBuiltDuringChanges) {
   for (int round = 0; round < 200; ++round) {
-    for (int i = 0; i < 40; ++i) change_anything();
-    index_.begin(tree_);
+    for (int i = 0; i < 40; ++i) apply_random_change();
+    index_.start_build(tree_);
     EXPECT_FALSE(index_.complete());
-    for (int turns = 0; !index_.build(tree_, 3); ++turns) {
-      ASSERT_LT(turns, 10'000);
-      change_anything();
+    for (int steps = 0; !index_.build(tree_, 3); ++steps) {
+      ASSERT_LT(steps, 10'000);
+      apply_random_change();
     }
     EXPECT_TRUE(index_.complete());
-    for (int i = 0; i < 10; ++i) change_anything();
-    expect_whole();
+    for (int i = 0; i < 10; ++i) apply_random_change();
+    expect_index_matches_tree();
     if (HasFailure()) return;
   }
 }
 
 TEST_F(Index, FinishCompletesPartialBuild) {
-  for (int i = 0; i < 300; ++i) change_anything();
-  index_.begin(tree_);
+  for (int i = 0; i < 300; ++i) apply_random_change();
+  index_.start_build(tree_);
   (void)index_.build(tree_, 2);
   index_.finish(tree_);
-  expect_whole();
+  expect_index_matches_tree();
 }
 
 TEST_F(Index, RestartingBuildDiscardsPartialIndex) {
-  for (int i = 0; i < 300; ++i) change_anything();
-  index_.begin(tree_);
+  for (int i = 0; i < 300; ++i) apply_random_change();
+  index_.start_build(tree_);
   (void)index_.build(tree_, 20);
-  index_.begin(tree_);
+  index_.start_build(tree_);
   index_.finish(tree_);
-  expect_whole();
+  expect_index_matches_tree();
 }
 
 }  // namespace

@@ -8,7 +8,7 @@
 
 #include "store/env.hh"
 #include "store/journal/journal.hh"
-#include "tests/daemon/domains/life_fixture.hh"
+#include "tests/daemon/domains/lifecycle_fixture.hh"
 
 namespace vxs::test {
 namespace {
@@ -17,49 +17,49 @@ using testing::ElementsAre;
 using testing::IsEmpty;
 
 // Runs the server on a real journal. The journal files and the hypervisor survive a restart.
-class Restart : public LifeTest {
+class Restart : public LifecycleTest {
  protected:
   Restart() {
     char name[] = "/dev/shm/vxs-domains-XXXXXX";
     directory_ = ::mkdtemp(name);
-    run.reset();
+    core.reset();
     rings.rings.clear();
     open({});
   }
   ~Restart() override {
-    run.reset();
-    real_.reset();
+    core.reset();
+    real_journal_.reset();
     std::error_code ignored;
     std::filesystem::remove_all(directory_, ignored);
   }
 
   // Simulates `kill -9` followed by a start. Only the journal is left of the old process.
   void restart() {
-    before_ = run->domains.state();
-    run.reset();
-    real_.reset();
+    before_ = core->domains.state();
+    core.reset();
+    real_journal_.reset();
     rings.rings.clear();
     (void)rings.take_log();
     open({});
     log_ = rings.take_log();
   }
   void open(daemon::ServerOptions options) {
-    store::JournalOptions where;
-    where.directory = directory_ + "/journal";
-    where.segment_bytes = 1U << 20;
-    where.budget_bytes = 64U << 20;
-    where.boot_id = "boot";
+    store::JournalOptions journal_options;
+    journal_options.directory = directory_ + "/journal";
+    journal_options.segment_bytes = 1U << 20;
+    journal_options.budget_bytes = 64U << 20;
+    journal_options.boot_id = "boot";
     report_ = {};
-    store::Tree tree = first_tree();
-    auto opened = store::open_journal(*env_, where, perms, tree, report_, [] {});
+    store::Tree tree = initial_tree();
+    auto opened = store::open_journal(*env_, journal_options, perms, tree, report_, [] {});
     ASSERT_TRUE(opened.has_value()) << opened.error().message;
-    real_ = std::move(*opened);
-    ASSERT_TRUE(real_->append_is_durable());
+    real_journal_ = std::move(*opened);
+    ASSERT_TRUE(real_journal_->append_is_durable());
     options.first_connection = report_.last_connection + 1;
-    run = std::make_unique<CoreRun>(*real_, &hypervisor, rings, perms, stats, std::move(tree),
-                                    real_->last_seq(), options);
+    core = std::make_unique<DaemonCore>(*real_journal_, &hypervisor, rings, perms, stats, std::move(tree),
+                                    real_journal_->last_seq(), options);
     replayed_ = report_.system;
-    server().recover(report_.system, hypervisor.list(), [this] { return attach_own(); });
+    server().recover(report_.system, hypervisor.list(), [this] { return attach_dom0_ring(); });
     server().clean_up_dead_domains();
     dom0 = &socket();
   }
@@ -67,7 +67,7 @@ class Restart : public LifeTest {
 
   std::unique_ptr<store::Env> env_ = store::make_posix_env();
   std::string directory_;
-  std::unique_ptr<store::Journal> real_;
+  std::unique_ptr<store::Journal> real_journal_;
   store::RecoveryReport report_;
   store::SystemState before_;
   store::SystemState replayed_;
@@ -75,30 +75,30 @@ class Restart : public LifeTest {
 };
 
 TEST_F(Restart, A25_RestoresRingsWatchesAndTargets) {
-  auto& one = guest(5);
+  auto& guest5 = guest(5);
   (void)guest(6, 2);
   EXPECT_EQ(call(*dom0, wire::kSetTarget, {"6", "5"}), "OK");
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
   EXPECT_EQ(put("/local/domain/5", {"n5"}), "OK");
-  EXPECT_EQ(watch(one, "data", "relative"), "OK");
-  EXPECT_EQ(watch(one, "/local/domain/5/data", "absolute"), "OK");
-  EXPECT_EQ(watch(one, "/", "deep", 4), "OK");
-  EXPECT_EQ(watch(one, "/", "flat", 1), "OK");
+  EXPECT_EQ(watch(guest5, "data", "relative"), "OK");
+  EXPECT_EQ(watch(guest5, "/local/domain/5/data", "absolute"), "OK");
+  EXPECT_EQ(watch(guest5, "/", "deep", 4), "OK");
+  EXPECT_EQ(watch(guest5, "/", "flat", 1), "OK");
   EXPECT_EQ(call(*dom0, wire::kSetQuota, {"5", "watches", "7"}), "OK");
   EXPECT_EQ(call(*dom0, wire::kSetQuota, {"nodes", "55"}), "OK");
-  const auto life = one.caller().incarnation;
-  const auto id = one.id();
+  const auto incarnation = guest5.caller().incarnation;
+  const auto id = guest5.id();
   restart();
   EXPECT_TRUE(replayed_ == before_);
   EXPECT_THAT(log_, ElementsAre("attach 0 1", "resumed 0", "attach 5 3", "resumed 5", "attach 6 3",
                                 "resumed 6"));
   EXPECT_EQ(ring(5).id(), id);
-  EXPECT_EQ(ring(5).caller().incarnation, life);
+  EXPECT_EQ(ring(5).caller().incarnation, incarnation);
   EXPECT_GT(dom0->id(), ring(6).id());
   EXPECT_EQ(read(ring(5), "/mine"), "v");
   EXPECT_EQ(read(ring(6), "/mine"), "v");
   EXPECT_EQ(write(*dom0, "/local/domain/5/data", "x"), "OK");
-  EXPECT_THAT(heard(ring(5)), ElementsAre("data relative", "/local/domain/5/data absolute",
+  EXPECT_THAT(take_events(ring(5)), ElementsAre("data relative", "/local/domain/5/data absolute",
                                           "/local/domain/5/data deep"));
   EXPECT_EQ(call(*dom0, wire::kGetQuota, {"5", "watches"}), "7");
   EXPECT_EQ(call(*dom0, wire::kGetQuota, {"5", "nodes"}), "1000");
@@ -137,7 +137,7 @@ TEST_F(Restart, Dom0KernelKeepsBackendWatch) {
   EXPECT_EQ(watch(kernel, "/local/domain/0/backend", "k"), "OK");
   restart();
   EXPECT_EQ(write(*dom0, "/local/domain/0/backend/vbd/1/0/state", "1"), "OK");
-  EXPECT_THAT(heard(ring(0)), ElementsAre("/local/domain/0/backend/vbd/1/0/state k"));
+  EXPECT_THAT(take_events(ring(0)), ElementsAre("/local/domain/0/backend/vbd/1/0/state k"));
 }
 
 TEST_F(Restart, F8_CleansUpAndAnnouncesDomainDestroyedDuringRestart) {
@@ -146,12 +146,12 @@ TEST_F(Restart, F8_CleansUpAndAnnouncesDomainDestroyedDuringRestart) {
   EXPECT_EQ(watch(other, "@releaseDomain", "r"), "OK");
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
   EXPECT_EQ(put("/list", {"n0", "r5", "r6"}), "OK");
-  hypervisor.exist.erase(5);
+  hypervisor.domain_table.erase(5);
   restart();
   EXPECT_EQ(is_introduced(5), "F");
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
   EXPECT_EQ(perms_of("/list"), "n0 r6");
-  EXPECT_THAT(heard(ring(6)), ElementsAre("@releaseDomain r"));
+  EXPECT_THAT(take_events(ring(6)), ElementsAre("@releaseDomain r"));
   restart();
   EXPECT_TRUE(replayed_ == before_);
   EXPECT_FALSE(replayed_.domains.contains(5));
@@ -162,7 +162,7 @@ TEST_F(Restart, F8_J7_ChangedHandleOrReplacedRingMeansNewDomain) {
   (void)guest(6, 2);
   EXPECT_EQ(put("/five", {"n5"}), "OK");
   EXPECT_EQ(put("/six", {"n6"}), "OK");
-  hypervisor.make(5, 9);
+  hypervisor.create_domain(5, 9);
   rings.replaced.insert(6);
   restart();
   EXPECT_EQ(is_introduced(5), "F");
@@ -171,125 +171,125 @@ TEST_F(Restart, F8_J7_ChangedHandleOrReplacedRingMeansNewDomain) {
   EXPECT_EQ(read(*dom0, "/six"), "ENOENT");
 }
 
-class Waiting : public Restart {
+class UnattachedRing : public Restart {
  protected:
   // Creates a guest with a node and a watch, then restarts the daemon so that attaching the guest's
   // ring fails with ENOMEM.
-  void restart_short_of_memory() {
+  void restart_out_of_memory() {
     EXPECT_EQ(watch(guest(5), "/mine", "w"), "OK");
     EXPECT_EQ(put("/mine", {"n5"}), "OK");
-    rings.short_of.insert(5);
+    rings.out_of_memory.insert(5);
     restart();
   }
-  void second() {
-    run->clock.now_us += 1'000'000;
+  void advance_one_second() {
+    core->clock.now_us += 1'000'000;
     (void)server().tick();
   }
 };
 
 // Regression test: any failure to attach a ring at start-up (out of memory or descriptors) was
 // treated as the domain's destruction, and all nodes of a running guest were removed.
-TEST_F(Waiting, Bug_OutOfMemoryAtStartupDoesNotRemoveDomain) {
-  restart_short_of_memory();
+TEST_F(UnattachedRing, Bug_OutOfMemoryAtStartupDoesNotRemoveDomain) {
+  restart_out_of_memory();
   EXPECT_EQ(is_introduced(5), "T");
   EXPECT_EQ(read(*dom0, "/mine"), "v");
-  EXPECT_EQ(run->observer.errors.size(), 1U);
+  EXPECT_EQ(core->observer.errors.size(), 1U);
   restart();  // the watch must also survive a second restart
   EXPECT_TRUE(replayed_ == before_);
-  EXPECT_TRUE(run->domains.state() == before_);
-  second();
+  EXPECT_TRUE(core->domains.state() == before_);
+  advance_one_second();
   EXPECT_FALSE(rings.rings.contains(5));
   EXPECT_EQ(write(*dom0, "/mine/new", "x"), "OK");
-  rings.short_of.clear();
-  second();
+  rings.out_of_memory.clear();
+  advance_one_second();
   ASSERT_TRUE(rings.rings.contains(5));
-  EXPECT_THAT(heard(ring(5)), ElementsAre("/mine/new w"));
+  EXPECT_THAT(take_events(ring(5)), ElementsAre("/mine/new w"));
   EXPECT_EQ(write(ring(5), "/mine", "x"), "OK");
-  EXPECT_THAT(heard(ring(5)), ElementsAre("/mine w"));
-  EXPECT_TRUE(run->domains.state() == before_);
+  EXPECT_THAT(take_events(ring(5)), ElementsAre("/mine w"));
+  EXPECT_TRUE(core->domains.state() == before_);
 }
 
 // Regression test: dom0's session was discarded, including the watch that its kernel uses to detect
 // new devices.
-TEST_F(Waiting, Bug_Dom0KeepsSessionUntilRingIsAttached) {
+TEST_F(UnattachedRing, Bug_Dom0KeepsSessionUntilRingIsAttached) {
   EXPECT_EQ(watch(ring(0), "/backend", "k"), "OK");
   const auto id = ring(0).id();
-  rings.short_of.insert(0);
+  rings.out_of_memory.insert(0);
   for (int i = 0; i < 2; ++i) {
     restart();
     EXPECT_TRUE(replayed_ == before_);
-    server().forget_lost_sessions();
-    EXPECT_TRUE(run->domains.state() == before_);
-    EXPECT_EQ(run->observer.errors.size(), 1U);
+    server().close_lost_sessions();
+    EXPECT_TRUE(core->domains.state() == before_);
+    EXPECT_EQ(core->observer.errors.size(), 1U);
   }
   EXPECT_EQ(write(*dom0, "/backend/vbd", "1"), "OK");
-  second();
+  advance_one_second();
   EXPECT_FALSE(rings.rings.contains(0));
-  rings.short_of.clear();
-  second();
+  rings.out_of_memory.clear();
+  advance_one_second();
   ASSERT_TRUE(rings.rings.contains(0));
   EXPECT_EQ(ring(0).id(), id);
   EXPECT_TRUE(ring(0).caller().privileged);
-  EXPECT_THAT(heard(ring(0)), ElementsAre("/backend/vbd k"));
+  EXPECT_THAT(take_events(ring(0)), ElementsAre("/backend/vbd k"));
   EXPECT_EQ(write(*dom0, "/backend/vbd", "2"), "OK");
-  EXPECT_THAT(heard(ring(0)), ElementsAre("/backend/vbd k"));
+  EXPECT_THAT(take_events(ring(0)), ElementsAre("/backend/vbd k"));
   restart();
   EXPECT_TRUE(replayed_ == before_);
 }
 
-TEST_F(Waiting, Dom0RingIsServedOnceAvailable) {
-  run.reset();
+TEST_F(UnattachedRing, Dom0RingIsServedOnceAvailable) {
+  core.reset();
   rings.rings.clear();
   std::filesystem::remove_all(directory_);
   std::filesystem::create_directory(directory_);
   rings.broken.insert(0);
   open({});
-  second();
+  advance_one_second();
   EXPECT_EQ(is_introduced(0), "T");
   EXPECT_FALSE(rings.rings.contains(0));
   rings.broken.clear();
-  second();
+  advance_one_second();
   ASSERT_TRUE(rings.rings.contains(0));
   EXPECT_EQ(watch(ring(0), "/backend", "k"), "OK");
   restart();
   EXPECT_TRUE(replayed_ == before_);
   EXPECT_EQ(write(*dom0, "/backend", "1"), "OK");
-  EXPECT_THAT(heard(ring(0)), ElementsAre("/backend k"));
+  EXPECT_THAT(take_events(ring(0)), ElementsAre("/backend k"));
 }
 
-TEST_F(Waiting, F3_ReintroductionResetsSession) {
-  restart_short_of_memory();
+TEST_F(UnattachedRing, F3_ReintroductionResetsSession) {
+  restart_out_of_memory();
   EXPECT_EQ(introduce(5, 4), "EINVAL");
-  rings.short_of.clear();
+  rings.out_of_memory.clear();
   EXPECT_EQ(introduce(5, 4), "OK");
   EXPECT_EQ(rings.rings.at(5).port, 4U);
   EXPECT_EQ(write(ring(5), "/mine", "x"), "OK");
-  EXPECT_THAT(heard(ring(5)), IsEmpty()) << "the session was reset";
-  second();
+  EXPECT_THAT(take_events(ring(5)), IsEmpty()) << "the session was reset";
+  advance_one_second();
   restart();
   EXPECT_TRUE(replayed_ == before_);
   EXPECT_EQ(is_introduced(5), "T");
   EXPECT_EQ(server().watches().size(), 0U);
 }
 
-TEST_F(Waiting, F8_RemovesDomainIfDestroyedOrRingIsReplaced) {
-  restart_short_of_memory();
-  rings.short_of = {};
+TEST_F(UnattachedRing, F8_RemovesDomainIfDestroyedOrRingIsReplaced) {
+  restart_out_of_memory();
+  rings.out_of_memory = {};
   rings.replaced.insert(5);
-  second();
+  advance_one_second();
   EXPECT_EQ(is_introduced(5), "F");
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
   rings.replaced = {};
-  restart_short_of_memory();
-  kill(5);
+  restart_out_of_memory();
+  destroy_domain(5);
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
-  rings.short_of = {};
-  second();
+  rings.out_of_memory = {};
+  advance_one_second();
   EXPECT_FALSE(rings.rings.contains(5));
 }
 
 TEST_F(Restart, F8_UniqueIdTakesPrecedenceOverPort) {
-  hypervisor.make(5, 1, 77);
+  hypervisor.create_domain(5, 1, 77);
   EXPECT_EQ(introduce(5), "OK");
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
   rings.broken.insert(5);
@@ -302,40 +302,40 @@ TEST_F(Restart, F8_UniqueIdTakesPrecedenceOverPort) {
 // Regression test: a unique id known to only one side was treated as a different domain. The state
 // stream of C xenstored contains unique ids, but libxenctrl does not report them.
 TEST_F(Restart, Bug_F8_IgnoresUniqueIdKnownToOnlyOneSide) {
-  hypervisor.make(5, 1, 77);
+  hypervisor.create_domain(5, 1, 77);
   EXPECT_EQ(introduce(5), "OK");
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
-  for (const std::uint64_t told : {0U, 77U, 0U}) {
-    hypervisor.make(5, 1, told);
+  for (const std::uint64_t reported_id : {0U, 77U, 0U}) {
+    hypervisor.create_domain(5, 1, reported_id);
     restart();
     scan();
-    EXPECT_EQ(is_introduced(5), "T") << told;
-    EXPECT_EQ(read(*dom0, "/mine"), "v") << told;
+    EXPECT_EQ(is_introduced(5), "T") << reported_id;
+    EXPECT_EQ(read(*dom0, "/mine"), "v") << reported_id;
     EXPECT_TRUE(replayed_ == before_);
   }
-  hypervisor.make(5, 1, 78);
+  hypervisor.create_domain(5, 1, 78);
   restart();
   EXPECT_EQ(is_introduced(5), "F") << "the recorded unique id is still compared";
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
 }
 
 TEST_F(Restart, F8_FallsBackOnRingIfXenReportsNoUniqueId) {
-  hypervisor.make(5, 1, 77);
-  hypervisor.make(6, 2, 78);
+  hypervisor.create_domain(5, 1, 77);
+  hypervisor.create_domain(6, 2, 78);
   for (const DomId domid : {DomId{5}, DomId{6}}) EXPECT_EQ(introduce(domid), "OK");
   EXPECT_EQ(put("/five", {"n5"}), "OK");
   EXPECT_EQ(put("/six", {"n6"}), "OK");
-  hypervisor.make(5, 1);
-  hypervisor.make(6, 2);
+  hypervisor.create_domain(5, 1);
+  hypervisor.create_domain(6, 2);
   rings.replaced.insert(5);
-  rings.short_of.insert(6);
+  rings.out_of_memory.insert(6);
   restart();
   EXPECT_EQ(is_introduced(5), "F");
   EXPECT_EQ(read(*dom0, "/five"), "ENOENT");
   EXPECT_EQ(is_introduced(6), "T");
-  rings.short_of = {};
+  rings.out_of_memory = {};
   rings.replaced.insert(6);
-  run->clock.now_us += 1'000'000;
+  core->clock.now_us += 1'000'000;
   (void)server().tick();
   EXPECT_EQ(is_introduced(6), "F");
   EXPECT_EQ(read(*dom0, "/six"), "ENOENT");
@@ -344,14 +344,14 @@ TEST_F(Restart, F8_FallsBackOnRingIfXenReportsNoUniqueId) {
 TEST_F(Restart, F8_RecordsUniqueIdWhenFirstReported) {
   (void)guest(5);
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
-  hypervisor.make(5, 1, 77);
+  hypervisor.create_domain(5, 1, 77);
   restart();
   EXPECT_EQ(read(*dom0, "/mine"), "v");
   restart();
   EXPECT_TRUE(replayed_ == before_);
   EXPECT_EQ(replayed_.domains.at(5).unique_id, 77U);
   EXPECT_EQ(read(*dom0, "/mine"), "v");
-  hypervisor.make(5, 1, 78);
+  hypervisor.create_domain(5, 1, 78);
   restart();
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
 }
@@ -372,7 +372,7 @@ TEST_F(Restart, Bug_NeverBoundPortDoesNotRemoveDomain) {
 }
 
 TEST_F(Restart, A17_DisabledRingStaysDisabledUntilReintroduced) {
-  server().freeze(guest(5));
+  server().disable_ring(guest(5));
   restart();
   EXPECT_TRUE(replayed_ == before_);
   EXPECT_EQ(is_introduced(5), "T");
@@ -383,7 +383,7 @@ TEST_F(Restart, A17_DisabledRingStaysDisabledUntilReintroduced) {
 }
 
 TEST_F(Restart, F1_NotYetIntroducedDomainKeepsPermissionsAndFeatures) {
-  hypervisor.make(5, 1);
+  hypervisor.create_domain(5, 1);
   EXPECT_EQ(put("/a", {"n0", "r5"}), "OK");
   EXPECT_EQ(call(*dom0, wire::kSetFeature, {"5", "2"}), "OK");
   restart();
@@ -395,23 +395,23 @@ TEST_F(Restart, F1_NotYetIntroducedDomainKeepsPermissionsAndFeatures) {
 
 TEST_F(Restart, F13_DoesNotAnnounceShutdownTwice) {
   (void)guest(5);
-  hypervisor.exist[5].shutdown = true;
+  hypervisor.domain_table[5].shutdown = true;
   scan();
   restart();
   EXPECT_EQ(watch(*dom0, "@releaseDomain", "r"), "OK");
   scan();
-  EXPECT_THAT(heard(*dom0), IsEmpty());
+  EXPECT_THAT(take_events(*dom0), IsEmpty());
 }
 
 TEST_F(Restart, RemovesNodesOfUnknownDomains) {
   (void)guest(5);
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
   EXPECT_EQ(put("/list", {"n0", "r5"}), "OK");
-  const store::Tree tree = run->head.tree();
-  run =
-      std::make_unique<CoreRun>(*real_, &hypervisor, rings, perms, stats, tree, real_->last_seq());
+  const store::Tree tree = core->head.tree();
+  core =
+      std::make_unique<DaemonCore>(*real_journal_, &hypervisor, rings, perms, stats, tree, real_journal_->last_seq());
   rings.rings.clear();
-  server().recover({}, hypervisor.list(), [this] { return attach_own(); });
+  server().recover({}, hypervisor.list(), [this] { return attach_dom0_ring(); });
   server().clean_up_dead_domains();
   dom0 = &socket();
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
@@ -422,71 +422,71 @@ TEST_F(Restart, RemovesNodesOfUnknownDomains) {
 TEST_F(Restart, RandomLifecyclesReplayToSameState) {
   for (unsigned seed = 1; seed <= 6; ++seed) {
     std::mt19937 random(seed);
-    const auto any = [&](unsigned n) { return static_cast<unsigned>(random() % n); };
-    std::uint8_t life = 0;
+    const auto random_below = [&](unsigned n) { return static_cast<unsigned>(random() % n); };
+    std::uint8_t incarnation = 0;
     for (int step = 0; step < 400; ++step) {
-      const auto domid = static_cast<DomId>(1 + any(6));
+      const auto domid = static_cast<DomId>(1 + random_below(6));
       const std::string text = std::to_string(domid);
-      const std::string path = fmt::format("/d{}/{}", any(6), any(5));
+      const std::string path = fmt::format("/d{}/{}", random_below(6), random_below(5));
       const auto served = rings.rings.find(domid);
-      daemon::Connection* who = served != rings.rings.end() &&
+      daemon::Connection* client = served != rings.rings.end() &&
                                         served->second.connection != nullptr &&
                                         served->second.connection->ready()
                                     ? served->second.connection
                                     : nullptr;
-      switch (any(16)) {
+      switch (random_below(16)) {
         case 0:
-          hypervisor.make(domid, ++life);  // a new instance, not yet seen by the daemon
+          hypervisor.create_domain(domid, ++incarnation);  // a new instance, not yet seen by the daemon
           break;
         case 1:
-          hypervisor.exist.erase(domid);
-          if (any(2) == 0) scan();
+          hypervisor.domain_table.erase(domid);
+          if (random_below(2) == 0) scan();
           break;
         case 2:
         case 3:
-          (void)introduce(domid, 1 + any(9));
+          (void)introduce(domid, 1 + random_below(9));
           break;
         case 4:
           (void)release(domid);
           break;
         case 5:
-          (void)put(path, {any(2) == 0 ? "n0" : "b" + text, "r" + std::to_string(1 + any(6))});
+          (void)put(path, {random_below(2) == 0 ? "n0" : "b" + text, "r" + std::to_string(1 + random_below(6))});
           break;
         case 6:
-          if (hypervisor.exist.contains(domid)) hypervisor.exist[domid].shutdown = any(2) == 0;
+          if (hypervisor.domain_table.contains(domid)) hypervisor.domain_table[domid].shutdown = random_below(2) == 0;
           scan();
           break;
         case 7:
-          if (hypervisor.exist.contains(domid)) hypervisor.set_handle(domid, ++life);
+          if (hypervisor.domain_table.contains(domid)) hypervisor.set_handle(domid, ++incarnation);
           server().lifecycle().refresh_handles();
           (void)call(*dom0, wire::kResume, {text});
           break;
         case 8:
-          (void)call(*dom0, wire::kSetTarget, {text, std::to_string(1 + any(6))});
+          (void)call(*dom0, wire::kSetTarget, {text, std::to_string(1 + random_below(6))});
           break;
         case 9:
-          (void)call(*dom0, any(2) == 0 ? wire::kSetFeature : wire::kResume, {text, "14"});
+          (void)call(*dom0, random_below(2) == 0 ? wire::kSetFeature : wire::kResume, {text, "14"});
           break;
         case 10:
-          (void)call(*dom0, wire::kSetQuota, {text, "watches", std::to_string(any(99))});
-          if (any(4) == 0) (void)call(*dom0, wire::kSetQuota, {"nodes", std::to_string(any(99))});
+          (void)call(*dom0, wire::kSetQuota, {text, "watches", std::to_string(random_below(99))});
+          if (random_below(4) == 0) (void)call(*dom0, wire::kSetQuota, {"nodes", std::to_string(random_below(99))});
           break;
         case 11:
-          if (who != nullptr) (void)watch(*who, path, std::to_string(any(3)));
+          if (client != nullptr) (void)watch(*client, path, std::to_string(random_below(3)));
           break;
         case 12:
-          if (who != nullptr) (void)call(*who, wire::kUnwatch, {path, std::to_string(any(3))});
+          if (client != nullptr) (void)call(*client, wire::kUnwatch, {path, std::to_string(random_below(3))});
           break;
         case 13:
-          if (who != nullptr && any(3) == 0) (void)call(*who, wire::kResetWatches, {""});
-          if (who != nullptr) (void)write(*who, path + "/x", "y");
+          if (client != nullptr && random_below(3) == 0) (void)call(*client, wire::kResetWatches, {""});
+          if (client != nullptr) (void)write(*client, path + "/x", "y");
           break;
         case 14:
-          if (who != nullptr && any(3) == 0) server().freeze(*who);
-          if (any(3) == 0) (void)call(*dom0, wire::kRm, {path});
+          if (client != nullptr && random_below(3) == 0) server().disable_ring(*client);
+          if (random_below(3) == 0) (void)call(*dom0, wire::kRm, {path});
           break;
         default:
-          if (any(4) == 0) {
+          if (random_below(4) == 0) {
             restart();
             ASSERT_TRUE(replayed_ == before_) << "seed " << seed << " step " << step;
           }

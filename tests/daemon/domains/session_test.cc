@@ -48,21 +48,21 @@ TEST_F(Session, A17_DisablingRingDropsWatchesTransactionsAndOutput) {
   EXPECT_EQ(call(guest, wire::kWatch, zstrings({"/a", "t"})), "OK");
   (void)start(guest);
   (void)start(guest);
-  begin(guest, wire::kGetDomainPath, zstrings({"5"}));
+  send_request(guest, wire::kGetDomainPath, zstrings({"5"}));
   (void)dirty_rings();
-  server.freeze(guest);
+  server.disable_ring(guest);
   EXPECT_EQ(server.branch_count(), 0U);
   EXPECT_EQ(server.watches().size(), 0U);
   EXPECT_TRUE(guest.outbox.empty());
   EXPECT_FALSE(guest.ready());
   EXPECT_THAT(dirty_rings(), ElementsAre(&guest));
   EXPECT_EQ(write(dom0, "/a", "1"), "OK");
-  EXPECT_THAT(take(guest), IsEmpty());
+  EXPECT_THAT(take_output(guest), IsEmpty());
   EXPECT_FALSE(guest.is_closing());
 }
 
 TEST_F(Session, A18_ResetReenablesDisabledRing) {
-  server.freeze(guest);
+  server.disable_ring(guest);
   server.reset_ring(guest);
   EXPECT_TRUE(guest.ready());
   EXPECT_EQ(call(guest, wire::kWatch, zstrings({"@releaseDomain", "t"})), "OK");
@@ -72,7 +72,7 @@ TEST_F(Session, F3_ResetDropsSessionState) {
   EXPECT_EQ(call(guest, wire::kWatch, zstrings({"/a", "t"})), "OK");
   const auto id = start(guest);
   server.reset_ring(guest);
-  EXPECT_THAT(take(guest), IsEmpty());
+  EXPECT_THAT(take_output(guest), IsEmpty());
   EXPECT_EQ(end(guest, id), "ENOENT");
   EXPECT_EQ(call(guest, wire::kWatch, zstrings({"/a", "t"})), "OK");
 }
@@ -86,32 +86,32 @@ TEST_F(Session, A14_StalledRingHasBoundedQueueAndStaysConnected) {
     const std::string path = "/" + std::string(1990, 'x') + std::to_string(i);
     ASSERT_EQ(write(fast, path, ""), "OK");
     ASSERT_EQ(call(fast, wire::kRm, zstrings({path})), "OK");
-    (void)take(dom0);
+    (void)take_output(dom0);
     ASSERT_LE(guest.outbox.unsent_event_bytes(), 100'000U);
   }
-  EXPECT_EQ(take(guest).front(), "event / t");
+  EXPECT_EQ(take_output(guest).front(), "event / t");
   EXPECT_FALSE(guest.is_closing());
 }
 
-class LaterSession : public Session {
+class DeferredJournalSession : public Session {
  protected:
-  LaterSession() : Session(FakeJournal::Mode::kLater) {}
+  DeferredJournalSession() : Session(FakeJournal::Mode::kDeferred) {}
 };
 
 // J22: a request whose reply was held leaves no state behind.
-TEST_F(LaterSession, A17_DisablingRingDropsHeldReply) {
-  begin(dom0, wire::kWrite, zstrings({"/a"}) + "1");
-  begin(guest, wire::kRead, zstrings({"@x"}));
-  begin(guest, wire::kGetPerms, zstrings({"/"}));
+TEST_F(DeferredJournalSession, A17_DisablingRingDropsHeldReply) {
+  send_request(dom0, wire::kWrite, zstrings({"/a"}) + "1");
+  send_request(guest, wire::kRead, zstrings({"@x"}));
+  send_request(guest, wire::kGetPerms, zstrings({"/"}));
   EXPECT_FALSE(guest.ready());
-  server.freeze(guest);
+  server.disable_ring(guest);
   server.reset_ring(guest);
   EXPECT_TRUE(guest.ready());
-  server.end_of_pass();
-  journal.make_safe(journal.last_seq());
-  server.end_of_pass();
-  EXPECT_THAT(take(guest), IsEmpty());
-  EXPECT_THAT(take(dom0), Contains("OK"));
+  server.end_iteration();
+  journal.mark_durable(journal.last_seq());
+  server.end_iteration();
+  EXPECT_THAT(take_output(guest), IsEmpty());
+  EXPECT_THAT(take_output(dom0), Contains("OK"));
 }
 
 }  // namespace

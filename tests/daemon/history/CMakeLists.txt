@@ -1,6 +1,6 @@
 # Tests the thread that converts the journal to Git history, using a standalone journal.
 vxs_test(daemon_history_test
-  SOURCES history_deaths_test.cc history_thread_test.cc
+  SOURCES history_crash_counter_test.cc history_thread_test.cc
   LINK vxs_history_thread vxs_journal vxs_history_test_support vxs_test_support TIMEOUT 120)
 
 vxs_test(daemon_history_boots_test
@@ -9,7 +9,7 @@ vxs_test(daemon_history_boots_test
   LABELS history)
 
 vxs_test(daemon_history_lives_test
-  SOURCES layout_version_test.cc lives_test.cc who_test.cc
+  SOURCES layout_version_test.cc domain_events_test.cc attribution_test.cc
   LINK vxs_history_test_support vxs_test_support
   LABELS history)
 add_dependencies(daemon_history_lives_test vxenstored fakexen)
@@ -23,7 +23,7 @@ add_dependencies(daemon_history_cost_test vxenstored slow_disk)
 
 # VXS_THRESHOLDS=1 enforces the latency threshold. Otherwise, a change only has to appear eventually.
 vxs_test(daemon_history_visible_test
-  SOURCES visible_test.cc
+  SOURCES publish_latency_test.cc
   LINK vxs_history_reader vxs_test_support
   LABELS history)
 add_dependencies(daemon_history_visible_test vxenstored)

@@ -8,7 +8,7 @@
 #include "daemon/history/history_thread.hh"
 #include "tests/store/history/history_fixture.hh"
 #include "tests/support/contents.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -17,25 +17,25 @@ class BootsTest : public ::testing::Test {
  protected:
   BootsTest() {
     options_.directory = dir_.path() + "/journal";
-    options_.keep_after_reboot = false;
+    options_.restore_on_reboot = false;
   }
 
   // Simulates a boot in which the daemon starts with an empty tree and creates `node`. With
   // `crash_immediately`, the daemon crashes before it writes any record.
-  void boot(const std::string& id, const std::string& node, bool dies_at_once = false) {
+  void boot(const std::string& id, const std::string& node, bool crash_immediately = false) {
     options_.boot_id = id;
     journal_.reset();
-    tree_.emplace(stats_, list_, list_, list_);
+    tree_.emplace(stats_, default_perms_, default_perms_, default_perms_);
     store::RecoveryReport report;
     journal_ = store::open_journal(*env_, options_, perms_, *tree_, report, [] {}).value();
-    if (dies_at_once) return;
+    if (crash_immediately) return;
     EXPECT_EQ(tree_->node_count(), 1U);
     append(store::StartRecord{.seq = next(), .boot_id = id, .version = "0"});
     const std::vector<store::Change> changes = {{.kind = store::ChangeKind::kCreate,
                                                  .implicit = false,
                                                  .path = node,
                                                  .value = "v",
-                                                 .perms = list_}};
+                                                 .perms = default_perms_}};
     append(store::CommitRecord{.seq = next(), .changes = changes});
   }
   [[nodiscard]] Seq next() const { return journal_->last_seq() + 1; }
@@ -45,18 +45,18 @@ class BootsTest : public ::testing::Test {
   }
 
   // Leaves the marker of a history writer that was killed with an aggregate commit still pending.
-  void lose_summary() {
+  void lose_aggregate() {
     std::ofstream(repository_ + "/vxenstored/over-quota") << "aggregate-pending\n";
-    lost_summary_ = true;
+    lost_aggregate_ = true;
   }
-  [[nodiscard]] bool lacks_summary() const {
+  [[nodiscard]] bool aggregate_pending() const {
     const std::string text = support::contents(repository_ + "/vxenstored/over-quota");
     return text.find("aggregate-pending") != std::string::npos;
   }
 
   // Runs a history thread until it has caught up. With `stop_immediately`, a clean shutdown is
   // requested right after the thread starts.
-  void let_history_follow(bool orderly = false) {
+  void run_history_thread(bool stop_immediately = false) {
     daemon::HistoryThread thread(
         *env_,
         {.repository = repository_, .host = "host", .boot_id = options_.boot_id, .version = "0"},
@@ -64,17 +64,17 @@ class BootsTest : public ::testing::Test {
         {.post = [](const auto& task) { task(); },
          .pin =
              [this] {
-               EXPECT_TRUE(lost_summary_) << "the journal is complete, so no snapshot is needed";
+               EXPECT_TRUE(lost_aggregate_) << "the journal is complete, so no snapshot is needed";
                ++pinned_;
                return daemon::HistorySnapshot{.tree = &*tree_, .seq = journal_->last_seq()};
              },
          .unpin = [this] { --pinned_; },
-         .durable = [this](Seq seq) { journal_->history_done(seq); },
-         .say = [](bool error, const std::string& said) { EXPECT_FALSE(error) << said; }});
+         .on_durable = [this](Seq seq) { journal_->history_done(seq); },
+         .log = [](bool error, const std::string& message) { EXPECT_FALSE(error) << message; }});
     thread.start();
-    if (orderly) return thread.stop(60'000, [] {});
+    if (stop_immediately) return thread.stop(60'000, [] {});
     EXPECT_TRUE(support::eventually([&] {
-      return thread.durable_seq() == journal_->last_seq() && !lacks_summary() && pinned_ == 0;
+      return thread.durable_seq() == journal_->last_seq() && !aggregate_pending() && pinned_ == 0;
     })) << pinned_
         << " trees are pinned";
   }
@@ -83,12 +83,12 @@ class BootsTest : public ::testing::Test {
   std::string repository_ = dir_.path() + "/history.git";
   std::unique_ptr<store::Env> env_ = store::make_posix_env();
   store::PermTable perms_;
-  store::PermRef list_ = perms_.intern(std::vector<protocol::PermEntry>{{}});
+  store::PermRef default_perms_ = perms_.intern(std::vector<protocol::PermEntry>{{}});
   store::TreeStats stats_;
   std::optional<store::Tree> tree_;
   store::JournalOptions options_;
   std::unique_ptr<store::Journal> journal_;
-  std::atomic<bool> lost_summary_ = false;
+  std::atomic<bool> lost_aggregate_ = false;
   std::atomic<int> pinned_ = 0;
 };
 
@@ -97,12 +97,12 @@ class BootsTest : public ::testing::Test {
 // to the history's tree.
 TEST_F(BootsTest, Bug_RecordsEveryRebootEvenIfItsDaemonCrashed) {
   boot("one", "/a");
-  let_history_follow();
+  run_history_thread();
   boot("two", "/a");
   boot("three", "/dead", true);
   boot("three", "/b");
   boot("four", "/a");
-  let_history_follow();
+  run_history_thread();
   EXPECT_EQ(git_ok(repository_, "log --reverse --format='%s|%(trailers:key=Boot,valueonly)' main"),
             "dom0: create /a v|one\n\n"
             "reset: empty tree at #3: host rebooted|two\n\n"
@@ -112,19 +112,19 @@ TEST_F(BootsTest, Bug_RecordsEveryRebootEvenIfItsDaemonCrashed) {
             "reset: empty tree at #7: host rebooted|four\n\n"
             "dom0: create /a v|four\n\n");
   EXPECT_EQ(git_ok(repository_, "ls-tree --name-only main~2"), ".meta\n.special\nb\n");
-  EXPECT_EQ(complaints(repository_), "");
+  EXPECT_EQ(repository_errors(repository_), "");
 }
 
 // The sequence numbers continue from the history, and only the first journal segment records this.
 TEST_F(BootsTest, KeepsEmptyFirstSegmentUntilHistoryHasRecordedReset) {
-  options_.begin_above = 1000;
+  options_.reset_above = 1000;
   boot("one", "", true);
-  options_.begin_above = 0;
+  options_.reset_above = 0;
   boot("one", "", true);
   journal_->history_done(10);
   boot("one", "/a");
   EXPECT_EQ(journal_->last_seq(), 1002U);
-  let_history_follow();
+  run_history_thread();
   EXPECT_EQ(git_ok(repository_, "log --reverse --format=%s main"),
             "reset: empty tree at #1001: earlier history is unavailable\ndom0: create /a v\n");
 }
@@ -132,18 +132,18 @@ TEST_F(BootsTest, KeepsEmptyFirstSegmentUntilHistoryHasRecordedReset) {
 // The recovery commit must be published even though no further record arrives.
 TEST_F(BootsTest, RecoversLostAggregateWithoutNewRecord) {
   boot("one", "/a");
-  let_history_follow();
-  for (const bool orderly : {false, true}) {
-    const std::string path = orderly ? "/c" : "/b";
+  run_history_thread();
+  for (const bool stop_immediately : {false, true}) {
+    const std::string path = stop_immediately ? "/c" : "/b";
     ASSERT_TRUE(tree_->apply({.kind = store::ChangeKind::kCreate,
                               .implicit = false,
                               .path = path,
                               .value = "held back",
-                              .perms = list_},
+                              .perms = default_perms_},
                              journal_->last_seq()));
-    lose_summary();
-    let_history_follow(orderly);
-    EXPECT_FALSE(lacks_summary());
+    lose_aggregate();
+    run_history_thread(stop_immediately);
+    EXPECT_FALSE(aggregate_pending());
     EXPECT_EQ(git_ok(repository_, "cat-file blob main:" + path.substr(1)), "held back\n");
   }
 }
@@ -151,10 +151,10 @@ TEST_F(BootsTest, RecoversLostAggregateWithoutNewRecord) {
 // A snapshot that was pinned to recover the aggregate commit is obsolete after the reboot.
 TEST_F(BootsTest, RebootWithLostAggregateLeavesNoTreePinned) {
   boot("one", "/a");
-  let_history_follow();
-  lose_summary();
+  run_history_thread();
+  lose_aggregate();
   boot("two", "/b");
-  let_history_follow();
+  run_history_thread();
   EXPECT_EQ(git_ok(repository_, "ls-tree --name-only main"), ".meta\n.special\nb\n");
 }
 

@@ -20,12 +20,12 @@ class CommitGraphUnit : public HistoryFixture {
   int run() {
     const std::string unit = support::contents(std::string(std::getenv("VXS_SOURCE_DIR")) +
                                                "/systemd/vxenstored-commit-graph.service");
-    const std::string key = "ExecStart=", place = "/var/lib/vxenstored/history.git";
+    const std::string key = "ExecStart=", default_path = "/var/lib/vxenstored/history.git";
     const std::size_t begin = unit.find(key) + key.size();
     std::string command = unit.substr(begin, unit.find('\n', begin) - begin);
-    const std::size_t at = command.find(place);
+    const std::size_t at = command.find(default_path);
     if (at == std::string::npos) return -1;
-    return shell(command.replace(at, place.size(), "'" + repository + "'")).status;
+    return shell(command.replace(at, default_path.size(), "'" + repository + "'")).status;
   }
 };
 
@@ -36,15 +36,15 @@ TEST_F(CommitGraphUnit, LetsGitLogSkipCommitsThatDoNotTouchPath) {
   const Output log = shell("GIT_TRACE2_PERF='" + trace + "' git -C '" + repository +
                            "' log --format=%H main -- tool/key1");
   EXPECT_EQ(lines(log.text).size(), 10U);
-  const std::string used = shell("grep -o 'statistics:.*' '" + trace + "'").text;
-  EXPECT_NE(used.find("\"filter_not_present\":0"), std::string::npos) << used;
-  EXPECT_EQ(used.find("\"definitely_not\":0"), std::string::npos) << used;
+  const std::string statistics = shell("grep -o 'statistics:.*' '" + trace + "'").text;
+  EXPECT_NE(statistics.find("\"filter_not_present\":0"), std::string::npos) << statistics;
+  EXPECT_EQ(statistics.find("\"definitely_not\":0"), std::string::npos) << statistics;
 
   scenario.write("/tool/key1", "more");
   flush();
   ASSERT_EQ(run(), 0);
   EXPECT_EQ(git(repository, "commit-graph verify").status, 0);
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
 }
 
 }  // namespace

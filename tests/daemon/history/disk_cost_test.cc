@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "tests/support/ext4_disk.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -23,8 +23,8 @@ using std::chrono::steady_clock;
 using support::WireClient;
 using support::zstrings;
 
-constexpr std::uint64_t kMostBytes = 10'000;
-constexpr int kChangesOfTenSeconds = 50;
+constexpr std::uint64_t kMaxBytesPerChange = 10'000;
+constexpr int kChangesPerTenSeconds = 50;
 
 // The nodes of 50 VMs, each with 24 device keys.
 class Nodes {
@@ -55,27 +55,27 @@ class Nodes {
                              std::to_string(key / 6) + "/key" + std::to_string(key % 6);
     client_.send(
         {.type = support::kWrite, .req_id = 1, .tx_id = 0, .payload = zstrings({path}) + value});
-    ++waiting_;
+    ++pending_;
   }
   void take_replies() {
-    for (; waiting_ > 0; --waiting_) {
+    for (; pending_ > 0; --pending_) {
       if (client_.reply().is_error()) ADD_FAILURE() << "write failed";
     }
   }
 
   WireClient client_;
-  int next_ = 0, waiting_ = 0, values_ = 0;
+  int next_ = 0, pending_ = 0, values_ = 0;
 };
 
 // With VXS_COST_SECONDS=1640, the test runs in real time for that many seconds. By default it sends
 // ten seconds' worth of changes in a burst and triggers publication with a status request, which
 // writes the same data.
 TEST(DiskCost, AtMostTenKilobytesPerChangeAtFiveChangesPerSecond) {
-  if (!support::Ext4Disk::is_possible()) GTEST_SKIP() << "loop devices are not available";
-  test::leave_mount_namespace();
+  if (!support::Ext4Disk::is_supported()) GTEST_SKIP() << "loop devices are not available";
+  test::unshare_mount_namespace();
   const support::TempDir dir{"/dev/shm"};
   const std::string image = dir.path() + "/disk", mounted = dir.path() + "/mounted";
-  support::Ext4Disk::make(image, 4096);
+  support::Ext4Disk::create_image(image, 4096);
   const support::Ext4Disk disk(image, mounted);
   // The journal and the sockets are on tmpfs, as on a real host.
   const support::VxenstoredProcess daemon(
@@ -86,26 +86,26 @@ TEST(DiskCost, AtMostTenKilobytesPerChangeAtFiveChangesPerSecond) {
     ASSERT_TRUE(support::eventually([&] { return nodes.status("history-seq") >= seq; }));
   };
   publish();
-  const std::uint64_t before = disk.written();
+  const std::uint64_t before = disk.bytes_written();
   int changes = 0;
-  const char* const wanted = std::getenv("VXS_COST_SECONDS");
-  if (wanted == nullptr) {
-    for (int i = 0; i < 40 && !HasFatalFailure(); ++i, changes += kChangesOfTenSeconds) {
-      nodes.change(kChangesOfTenSeconds);
+  const char* const env_seconds = std::getenv("VXS_COST_SECONDS");
+  if (env_seconds == nullptr) {
+    for (int i = 0; i < 40 && !HasFatalFailure(); ++i, changes += kChangesPerTenSeconds) {
+      nodes.change(kChangesPerTenSeconds);
       publish();
     }
   } else {
     const auto begin = steady_clock::now();
-    for (; changes < 5 * std::atoi(wanted); ++changes) {
+    for (; changes < 5 * std::atoi(env_seconds); ++changes) {
       std::this_thread::sleep_until(begin + changes * std::chrono::milliseconds(200));
       nodes.change(1);
     }
     publish();
   }
-  const std::uint64_t each = (disk.written() - before) / static_cast<std::uint64_t>(changes);
+  const std::uint64_t bytes_per_change = (disk.bytes_written() - before) / static_cast<std::uint64_t>(changes);
   std::printf("%d changes, %llu bytes written to disk per change\n", changes,
-              static_cast<unsigned long long>(each));
-  EXPECT_LE(each, kMostBytes);
+              static_cast<unsigned long long>(bytes_per_change));
+  EXPECT_LE(bytes_per_change, kMaxBytesPerChange);
 }
 
 }  // namespace

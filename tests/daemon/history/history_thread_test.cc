@@ -21,7 +21,7 @@
 #include "daemon/host/process/heap.hh"
 #include "tests/store/history/failing_env.hh"
 #include "tests/store/history/git_tool.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::daemon {
@@ -31,7 +31,7 @@ using support::eventually;
 
 class HistoryThreadTest : public testing::Test {
  protected:
-  HistoryThreadTest() : tree_(stats_, list_, list_, list_) {
+  HistoryThreadTest() : tree_(stats_, default_perms_, default_perms_, default_perms_) {
     store::JournalOptions options;
     options.directory = dir_.path() + "/journal";
     options.durability = store::Durability::kProcess;
@@ -48,7 +48,7 @@ class HistoryThreadTest : public testing::Test {
                                                    .implicit = false,
                                                    .path = path,
                                                    .value = "v",
-                                                   .perms = list_}};
+                                                   .perms = default_perms_}};
       ASSERT_TRUE(journal_->append(store::CommitRecord{
           .seq = journal_->last_seq() + 1, .time_us = 1'700'000'000'000'000, .changes = changes}));
       appended_ = journal_->last_seq();
@@ -87,7 +87,7 @@ class HistoryThreadTest : public testing::Test {
     options.version = "0";
     options.sync = false;
     return std::make_unique<HistoryThread>(
-        failing_, options, *journal_,
+        failing_env_, options, *journal_,
         HistoryThread::Hooks{.post = std::move(post),
                              .pin =
                                  [this] {
@@ -96,12 +96,12 @@ class HistoryThreadTest : public testing::Test {
                                                           .time_us = 1'700'000'000'000'000};
                                  },
                              .unpin = [] {},
-                             .durable = [this](Seq seq) { durable_ = seq; },
-                             .say =
-                                 [this](bool error, const std::string& sentence) {
-                                   EXPECT_TRUE(!error || errors_expected_) << sentence;
+                             .on_durable = [this](Seq seq) { durable_ = seq; },
+                             .log =
+                                 [this](bool error, const std::string& message) {
+                                   EXPECT_TRUE(!error || errors_expected_) << message;
                                    const std::lock_guard lock(mutex_);
-                                   said_.push_back((error ? "error: " : "info: ") + sentence);
+                                   log_.push_back((error ? "error: " : "info: ") + message);
                                  }});
   }
 
@@ -125,7 +125,7 @@ class HistoryThreadTest : public testing::Test {
   }
 
   // Suspends all threads of this process for `time`, which must be less than a second.
-  static void stand_still(std::chrono::milliseconds time) {
+  static void suspend_process(std::chrono::milliseconds time) {
     const pid_t self = ::getpid();
     const pid_t child = ::fork();
     if (child == 0) {
@@ -146,15 +146,15 @@ class HistoryThreadTest : public testing::Test {
   std::unique_ptr<store::Env> env_ = store::make_posix_env();
   store::PermTable perms_;
   store::TreeStats stats_;
-  store::PermRef list_ = perms_.intern(std::vector<protocol::PermEntry>{{}});
+  store::PermRef default_perms_ = perms_.intern(std::vector<protocol::PermEntry>{{}});
   store::Tree tree_;
   std::unique_ptr<store::Journal> journal_;
   std::atomic<Seq> durable_ = 0;
   std::atomic<Seq> appended_ = 0;  // last seq; the history thread reads it while the test appends
-  history_test::FailingEnv failing_{*env_};
+  history_test::FailingEnv failing_env_{*env_};
   std::atomic<bool> errors_expected_ = false;
   std::mutex mutex_;
-  std::vector<std::string> said_;  // guarded by mutex_
+  std::vector<std::string> log_;  // guarded by mutex_
 };
 
 TEST_F(HistoryThreadTest, StopPublishesAllRecordsWithinTimeout) {
@@ -176,14 +176,14 @@ TEST_F(HistoryThreadTest, Bug_CleanShutdownWaitsForRequestedSnapshot) {
     const std::lock_guard lock(mutex_);
     tasks.push_back(std::move(task));
   });
-  thread->start({.anew_from = 1, .missing_records = 5});
+  thread->start({.resync_from = 1, .missing_records = 5});
   thread->stop(60'000, [&] {
-    std::vector<std::function<void()>> now;
+    std::vector<std::function<void()>> ready;
     {
       const std::lock_guard lock(mutex_);
-      now.swap(tasks);
+      ready.swap(tasks);
     }
-    for (const auto& task : now) task();
+    for (const auto& task : ready) task();
   });
   EXPECT_EQ(thread->durable_seq(), 5U);
   thread.reset();
@@ -194,7 +194,7 @@ TEST_F(HistoryThreadTest, RedactionRuleAppliesToAllLaterRecords) {
   auto thread = make();
   thread->start();
   ASSERT_TRUE(eventually([&] { return durable_ == journal_->last_seq(); }));
-  const std::string known = std::to_string(journal_->last_seq() - 1) + "x";
+  const std::string old_value = std::to_string(journal_->last_seq() - 1) + "x";
   write(1, 1000);  // the thread reads these concurrently
   const Seq last = journal_->last_seq();
   thread->redact({"/*"});
@@ -203,7 +203,7 @@ TEST_F(HistoryThreadTest, RedactionRuleAppliesToAllLaterRecords) {
   EXPECT_EQ(thread->durable_seq(), last + 100);
   const std::string objects = history_test::git_ok(
       dir_.path() + "/history.git", "cat-file --batch --batch-all-objects --unordered");
-  EXPECT_NE(objects.find("\n" + known), std::string::npos) << "existing objects are not redacted";
+  EXPECT_NE(objects.find("\n" + old_value), std::string::npos) << "existing objects are not redacted";
   for (Seq value = last; value < last + 100; ++value) {
     EXPECT_EQ(objects.find("\n" + std::to_string(value) + "x"), std::string::npos) << value;
   }
@@ -217,10 +217,10 @@ TEST_F(HistoryThreadTest, Bug_StallDoesNotCauseSquashing) {
   thread->start();
   ASSERT_TRUE(eventually([&] { return thread->stats().commits == 1; }));
   commit(20);
-  stand_still(std::chrono::milliseconds(700));
+  suspend_process(std::chrono::milliseconds(700));
   thread->stop(60'000, [] {});
   EXPECT_EQ(thread->durable_seq(), 21U);
-  EXPECT_EQ(thread->stats().folded, 0U);
+  EXPECT_EQ(thread->stats().squashed, 0U);
 }
 
 // As above, but the stall (pack compaction, for example) leaves more records than fit in one batch.
@@ -230,10 +230,10 @@ TEST_F(HistoryThreadTest, Bug_StallWithSeveralBatchesDoesNotCauseSquashing) {
   thread->start();
   ASSERT_TRUE(eventually([&] { return thread->stats().commits == 1; }));
   commit(600);  // a batch is 512 records
-  stand_still(std::chrono::milliseconds(700));
+  suspend_process(std::chrono::milliseconds(700));
   thread->stop(60'000, [] {});
   EXPECT_EQ(thread->durable_seq(), 601U);
-  EXPECT_EQ(thread->stats().folded, 0U);
+  EXPECT_EQ(thread->stats().squashed, 0U);
 }
 
 // Regression test: tens of megabytes of pack mappings and delta bases stayed in memory until the
@@ -260,7 +260,7 @@ TEST_F(HistoryThreadTest, Bug_UnmapsPacksWhenIdle) {
 // bound after 4,500 kills, because later daemons inherited a larger backlog than earlier ones.
 TEST_F(HistoryThreadTest, Bug_ReleasesCatchUpMemoryWhenIdle) {
   constexpr std::int64_t kSlackKb = 2 << 10;
-  process::bound_heaps();
+  process::limit_heaps();
   const auto catch_up = [&] {
     auto thread = make();
     thread->start();
@@ -285,16 +285,16 @@ TEST_F(HistoryThreadTest, PublishesOnRequestOrEveryTenSeconds) {
   thread->start();
   commit(1);
   ASSERT_TRUE(eventually([&] { return durable_ == 1; })) << "the first commit is not delayed";
-  const auto began = std::chrono::steady_clock::now();
+  const auto start_time = std::chrono::steady_clock::now();
   commit(1);
   std::this_thread::sleep_for(std::chrono::seconds(1));
   EXPECT_EQ(durable_, 1U);
   thread->publish_soon();
   EXPECT_TRUE(eventually([&] { return durable_ == 2; }));
-  EXPECT_LT(std::chrono::steady_clock::now() - began, std::chrono::seconds(9));
+  EXPECT_LT(std::chrono::steady_clock::now() - start_time, std::chrono::seconds(9));
   commit(1);
   EXPECT_TRUE(eventually([&] { return durable_ == 3; }));
-  EXPECT_GT(std::chrono::steady_clock::now() - began, std::chrono::seconds(10));
+  EXPECT_GT(std::chrono::steady_clock::now() - start_time, std::chrono::seconds(10));
   thread->stop(60'000, [] {});
 }
 
@@ -339,64 +339,64 @@ TEST_F(HistoryThreadTest, Bug_LogsFullDiskOnceAndResumeOnlyAfterSuccessfulWrite)
   thread->stop(60'000, [] {});
   thread.reset();
   ASSERT_EQ(durable_, 5U);
-  said_.clear();
+  log_.clear();
 
   commit(5);
   errors_expected_ = true;
-  failing_.be_full(true);
+  failing_env_.set_disk_full(true);
   thread = make();
   thread->start();
-  EXPECT_TRUE(eventually([&] { return failing_.refused() >= 2; }));
+  EXPECT_TRUE(eventually([&] { return failing_env_.rejected_creates() >= 2; }));
   EXPECT_TRUE(thread->failing());
-  failing_.be_full(false);
+  failing_env_.set_disk_full(false);
   EXPECT_TRUE(eventually([&] { return thread->durable_seq() == 10; }));
   thread->stop(60'000, [] {});
   EXPECT_EQ(thread->durable_seq(), 10U);
   EXPECT_FALSE(thread->failing());
   thread.reset();
-  ASSERT_EQ(said_.size(), 2U);
-  EXPECT_TRUE(said_[0].starts_with("error: cannot write history"));
-  EXPECT_EQ(said_[1], "info: history resumed");
+  ASSERT_EQ(log_.size(), 2U);
+  EXPECT_TRUE(log_[0].starts_with("error: cannot write history"));
+  EXPECT_EQ(log_[1], "info: history resumed");
 }
 
 // The history must leave disk space for other programs. While it is suspended, the journal must not
 // retain records that may never be written.
 TEST_F(HistoryThreadTest, SuspendsBelowKeepFreeAndResumesAtTwiceThatSpace) {
   constexpr std::uint64_t kMib = 1U << 20;
-  const store::Space nearly_full{.free = 500 * kMib, .total = 10'000 * kMib};
+  const store::DiskSpace nearly_full{.free = 500 * kMib, .total = 10'000 * kMib};
   errors_expected_ = true;
-  failing_.set_space(nearly_full);
+  failing_env_.set_space(nearly_full);
   commit(5);
   auto thread = make();
   thread->start();
-  ASSERT_TRUE(eventually([&] { return thread->resting(); }));
+  ASSERT_TRUE(eventually([&] { return thread->suspended(); }));
   EXPECT_TRUE(eventually([&] { return durable_ == 5; }))
       << "the journal must be free to drop the records";
   EXPECT_EQ(thread->durable_seq(), 0U);
   const std::string packs = dir_.path() + "/history.git/objects/pack";
   EXPECT_TRUE(std::filesystem::is_empty(packs));
 
-  failing_.set_space({.free = 999 * kMib, .total = nearly_full.total});
+  failing_env_.set_space({.free = 999 * kMib, .total = nearly_full.total});
   // free space is checked every two seconds
   std::this_thread::sleep_for(std::chrono::milliseconds(2500));
-  EXPECT_TRUE(thread->resting());
-  failing_.set_space({.free = 1002 * kMib, .total = nearly_full.total});
+  EXPECT_TRUE(thread->suspended());
+  failing_env_.set_space({.free = 1002 * kMib, .total = nearly_full.total});
   EXPECT_TRUE(eventually([&] { return thread->durable_seq() == 5; }));
-  EXPECT_FALSE(thread->resting());
+  EXPECT_FALSE(thread->suspended());
   EXPECT_FALSE(thread->failing());
 
   // Lowering keep-free also resumes the history.
-  failing_.set_space(nearly_full);
+  failing_env_.set_space(nearly_full);
   commit(5);
-  ASSERT_TRUE(eventually([&] { return thread->resting(); }));
-  thread->keep_free({.percent = 1, .mib = 1024});
+  ASSERT_TRUE(eventually([&] { return thread->suspended(); }));
+  thread->set_keep_free({.percent = 1, .mib = 1024});
   EXPECT_TRUE(eventually([&] { return thread->durable_seq() == 10; }));
   thread->stop(60'000, [] {});
   thread.reset();
-  ASSERT_EQ(said_.size(), 4U);
-  for (const std::size_t rest : {0U, 2U}) {
-    EXPECT_TRUE(said_[rest].starts_with("error: history suspended")) << said_[rest];
-    EXPECT_EQ(said_[rest + 1], "info: history resumed");
+  ASSERT_EQ(log_.size(), 4U);
+  for (const std::size_t index : {0U, 2U}) {
+    EXPECT_TRUE(log_[index].starts_with("error: history suspended")) << log_[index];
+    EXPECT_EQ(log_[index + 1], "info: history resumed");
   }
 }
 
@@ -404,13 +404,13 @@ TEST_F(HistoryThreadTest, SuspendsBelowKeepFreeAndResumesAtTwiceThatSpace) {
 TEST_F(HistoryThreadTest, Bug_ResumesWhenKeepFreeIsHalfTheDisk) {
   constexpr std::uint64_t kMib = 1U << 20;
   errors_expected_ = true;
-  failing_.set_space({.free = 4'000 * kMib, .total = 10'000 * kMib});
+  failing_env_.set_space({.free = 4'000 * kMib, .total = 10'000 * kMib});
   commit(5);
   auto thread = make();
-  thread->keep_free({.percent = 50, .mib = 1U << 20});
+  thread->set_keep_free({.percent = 50, .mib = 1U << 20});
   thread->start();
-  ASSERT_TRUE(eventually([&] { return thread->resting(); }));
-  failing_.set_space({.free = 7'000 * kMib, .total = 10'000 * kMib});
+  ASSERT_TRUE(eventually([&] { return thread->suspended(); }));
+  failing_env_.set_space({.free = 7'000 * kMib, .total = 10'000 * kMib});
   EXPECT_TRUE(eventually([&] { return thread->durable_seq() == 5; }));
   thread->stop(60'000, [] {});
 }

@@ -4,7 +4,7 @@
 #include <filesystem>
 
 #include "tests/store/history/layout1_repository.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -37,7 +37,7 @@ void expect_old_history_is_refused(bool journal_survives) {
   daemon.restart();
   support::WireClient next(daemon.socket_path());
   EXPECT_TRUE(support::eventually([&] {
-    support::look(next);
+    support::request_history_publish(next);
     return history_test::git(daemon.history_dir(), "show main:a").text == "1\n";
   })) << daemon.output();
 }

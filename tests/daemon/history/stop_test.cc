@@ -13,7 +13,7 @@
 #include <thread>
 
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -29,7 +29,7 @@ using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
 
-bool measures() { return std::getenv("VXS_THRESHOLDS") != nullptr; }
+bool enforce_thresholds() { return std::getenv("VXS_THRESHOLDS") != nullptr; }
 
 // Sends writes as fast as the daemon replies, until the daemon exits or stop() is called.
 class Flood {
@@ -45,21 +45,21 @@ class Flood {
   }
 
  private:
-  static constexpr int kTogether = 500;
+  static constexpr int kBatchSize = 500;
 
   void run(const std::string& socket) {
     try {
       WireClient client(socket);
       while (!stop_) {
-        for (int i = 0; i < kTogether; ++i) {
+        for (int i = 0; i < kBatchSize; ++i) {
           const std::string path = "/flood/" + std::to_string((written_ + i) % 1000);
           client.send({.type = support::kWrite,
                        .req_id = 1,
                        .tx_id = 0,
                        .payload = zstrings({path}) + std::to_string(written_)});
         }
-        for (int i = 0; i < kTogether; ++i) (void)client.reply();
-        written_ += kTogether;
+        for (int i = 0; i < kBatchSize; ++i) (void)client.reply();
+        written_ += kBatchSize;
       }
     } catch (const support::WireError&) {  // the daemon has exited
     }
@@ -73,19 +73,19 @@ class Flood {
 // Shutdown once took 7.5 s after a million commits, because it waited for unread records and for
 // pack compaction. Set VXS_STOP_COMMITS=1000000 to test at that scale.
 TEST(Stop, TakesAtMostOneSecondUnderLoadAndRestartCatchesUp) {
-  const char* const wanted = std::getenv("VXS_STOP_COMMITS");
-  const long commits = wanted != nullptr ? std::atol(wanted) : 30'000;
+  const char* const env_commits = std::getenv("VXS_STOP_COMMITS");
+  const long commits = env_commits != nullptr ? std::atol(env_commits) : 30'000;
   VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
   Flood flood(daemon.socket_path());
   ASSERT_TRUE(
       support::eventually([&] { return flood.written() >= commits; }, std::chrono::minutes(30)));
   const auto begin = steady_clock::now();
   EXPECT_EQ(daemon.terminate(), 0);
-  const auto took = duration_cast<milliseconds>(steady_clock::now() - begin);
+  const auto elapsed = duration_cast<milliseconds>(steady_clock::now() - begin);
   flood.stop();
-  std::printf("stopped in %ld ms after %ld writes\n", static_cast<long>(took.count()),
+  std::printf("stopped in %ld ms after %ld writes\n", static_cast<long>(elapsed.count()),
               flood.written());
-  EXPECT_LE(took, measures() ? milliseconds(1000) : milliseconds(support::kPatience));
+  EXPECT_LE(elapsed, enforce_thresholds() ? milliseconds(1000) : milliseconds(support::kDefaultTimeout));
 
   daemon.restart();
   WireClient client(daemon.socket_path());
@@ -111,23 +111,23 @@ TEST(Rotation, DoesNotDelayRequests) {
   Flood flood(daemon.socket_path());
   WireClient client(daemon.socket_path());
   milliseconds longest{0};
-  long asked = 0;
+  long requests = 0;
   const auto begin = steady_clock::now();
   ASSERT_TRUE(support::eventually([&] {
     const auto sent = steady_clock::now();
-    EXPECT_EQ(support::write(client, "/request", std::to_string(++asked)), "");
+    EXPECT_EQ(support::write(client, "/request", std::to_string(++requests)), "");
     longest = std::max(longest, duration_cast<milliseconds>(steady_clock::now() - sent));
-    std::error_code none;
+    std::error_code ignored;
     // Once the second epoch has ended, main has moved past the first one.
-    return std::distance(std::filesystem::directory_iterator(epochs, none), {}) > 1;
+    return std::distance(std::filesystem::directory_iterator(epochs, ignored), {}) > 1;
   })) << daemon.output();
-  const auto took = duration_cast<milliseconds>(steady_clock::now() - begin);
-  std::printf("%ld requests in %ld ms, maximum latency %ld ms\n", asked,
-              static_cast<long>(took.count()), static_cast<long>(longest.count()));
-  EXPECT_GT(took, milliseconds(1000)) << "the disk was not slow";
+  const auto elapsed = duration_cast<milliseconds>(steady_clock::now() - begin);
+  std::printf("%ld requests in %ld ms, maximum latency %ld ms\n", requests,
+              static_cast<long>(elapsed.count()), static_cast<long>(longest.count()));
+  EXPECT_GT(elapsed, milliseconds(1000)) << "the disk was not slow";
   // If requests waited for syncs, each would take most of a second.
-  EXPECT_GT(asked, 20 * took / milliseconds(1000));
-  if (measures()) {
+  EXPECT_GT(requests, 20 * elapsed / milliseconds(1000));
+  if (enforce_thresholds()) {
     EXPECT_LT(longest, milliseconds(100));
   }
 }

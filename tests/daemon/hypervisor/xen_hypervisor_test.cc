@@ -21,8 +21,8 @@ using support::FakeMachine;
 
 // All tests share one simulated machine, because fakexen reads FAKEXEN_DIR only on its first call.
 FakeMachine& machine() {
-  static FakeMachine one;
-  return one;
+  static FakeMachine instance;
+  return instance;
 }
 
 class XenHypervisorTest : public testing::Test {
@@ -36,7 +36,7 @@ class XenHypervisorTest : public testing::Test {
     ASSERT_TRUE(opened) << opened.error();
     xen = std::move(*opened);
   }
-  std::string file(const std::string& name, const std::string& content) {
+  std::string write_file(const std::string& name, const std::string& content) {
     std::string path = directory.path() + "/" + name;
     std::ofstream(path) << content;
     return path;
@@ -48,9 +48,9 @@ class XenHypervisorTest : public testing::Test {
 
   // Simulates a daemon restart in which the supervisor keeps the event-channel descriptor open and
   // passes it to the new daemon.
-  void die_and_come_back() {
-    process::Descriptor kept(::fcntl(xen->event_fd(), F_DUPFD_CLOEXEC, 0));
-    open({}, std::move(kept));
+  void restart_with_inherited_fd() {
+    process::Descriptor inherited(::fcntl(xen->event_fd(), F_DUPFD_CLOEXEC, 0));
+    open({}, std::move(inherited));
   }
 
   support::TempDir directory;
@@ -63,15 +63,15 @@ TEST_F(XenHypervisorTest, ListsDomainsWithTheirState) {
   machine().create_domain(7, handle);
   machine().create_domain(9);
   machine().shutdown(9);
-  const auto all = xen->domains();
-  ASSERT_TRUE(all);
-  ASSERT_EQ(all->size(), 3U);
-  EXPECT_EQ(all->at(0).domid, 0);
-  EXPECT_EQ(all->at(1).domid, 7);
-  EXPECT_EQ(all->at(1).handle[0], 0xab);
-  EXPECT_FALSE(all->at(1).shutdown);
-  EXPECT_EQ(all->at(2).domid, 9);
-  EXPECT_TRUE(all->at(2).shutdown);
+  const auto domain_list = xen->domains();
+  ASSERT_TRUE(domain_list);
+  ASSERT_EQ(domain_list->size(), 3U);
+  EXPECT_EQ(domain_list->at(0).domid, 0);
+  EXPECT_EQ(domain_list->at(1).domid, 7);
+  EXPECT_EQ(domain_list->at(1).handle[0], 0xab);
+  EXPECT_FALSE(domain_list->at(1).shutdown);
+  EXPECT_EQ(domain_list->at(2).domid, 9);
+  EXPECT_TRUE(domain_list->at(2).shutdown);
 
   EXPECT_EQ(xen->domain(7)->value().domid, 7);
   EXPECT_FALSE(xen->domain(8)->has_value()) << "must not return the next higher domid";
@@ -97,10 +97,10 @@ TEST_F(XenHypervisorTest, SupportsKnownSysctlVersionsOnly) {
     EXPECT_EQ(xen->domain(7)->value().domid, 7) << version;
   }
   ::setenv("FAKEXEN_SYSCTL", "0x17", 1);
-  const auto later = XenHypervisor::open({});
+  const auto unsupported = XenHypervisor::open({});
   ::unsetenv("FAKEXEN_SYSCTL");
-  ASSERT_FALSE(later);
-  EXPECT_NE(later.error().find("Xen 4.17 to 4.22"), std::string::npos) << later.error();
+  ASSERT_FALSE(unsupported);
+  EXPECT_NE(unsupported.error().find("Xen 4.17 to 4.22"), std::string::npos) << unsupported.error();
   machine().destroy(7);
 }
 
@@ -137,10 +137,10 @@ TEST_F(XenHypervisorTest, ListsMoreDomainsThanOneHypercallReturns) {
   std::vector<std::uint32_t> domids;
   for (std::uint32_t domid = 1; domid <= 256; ++domid) domids.push_back(domid);
   for (const std::uint32_t domid : domids) machine().create_domain(domid);
-  const auto all = xen->domains();
-  ASSERT_TRUE(all);
-  EXPECT_EQ(all->size(), 257U);
-  EXPECT_EQ(all->back().domid, 256);
+  const auto domain_list = xen->domains();
+  ASSERT_TRUE(domain_list);
+  EXPECT_EQ(domain_list->size(), 257U);
+  EXPECT_EQ(domain_list->back().domid, 256);
   machine().destroy(domids);
 }
 
@@ -148,19 +148,19 @@ TEST_F(XenHypervisorTest, A22_MapsRingFromGrant1UntilPageIsDestroyed) {
   const auto domain = machine().create_domain(7);
   auto page = xen->map_ring(7);
   ASSERT_TRUE(page);
-  const protocol::RingPageView ours((*page)->bytes());
-  ours.set_features(15);
-  const auto theirs = machine().machine().map_page(7, false);
-  ASSERT_TRUE(theirs);
-  EXPECT_EQ(protocol::RingPageView(static_cast<std::byte*>(*theirs)).features(), 15U);
-  machine().machine().unmap_page(*theirs, std::nullopt);
+  const protocol::RingPageView daemon_view((*page)->bytes());
+  daemon_view.set_features(15);
+  const auto guest_view = machine().machine().map_page(7, false);
+  ASSERT_TRUE(guest_view);
+  EXPECT_EQ(protocol::RingPageView(static_cast<std::byte*>(*guest_view)).features(), 15U);
+  machine().machine().unmap_page(*guest_view, std::nullopt);
   EXPECT_EQ(xen->map_ring(8).error(), EINVAL);
   EXPECT_EQ(xen->bind_interdomain(8, 1).has_value(), false);
   xen.reset();  // the mapping stays valid without the XenHypervisor
-  ours.set_features(7);
+  daemon_view.set_features(7);
   page->reset();
   machine().destroy(7);
-  EXPECT_TRUE(machine().gone(7));
+  EXPECT_TRUE(machine().wait_until_gone(7));
   (void)domain;
 }
 
@@ -178,9 +178,9 @@ TEST_F(XenHypervisorTest, A27_DeliversOneEventPerUnmaskWithoutBlocking) {
   xen->unmask(*port);
   EXPECT_FALSE(readable());
 
-  (void)machine().machine().take_event(7, domain.store_port);
+  (void)machine().machine().consume_event(7, domain.store_port);
   xen->notify(*port);
-  EXPECT_TRUE(machine().machine().take_event(7, domain.store_port));
+  EXPECT_TRUE(machine().machine().consume_event(7, domain.store_port));
   xen->unbind(*port);
   xen->notify(*port);  // notifying an unbound port is harmless
   EXPECT_TRUE(xen->bind_interdomain(7, domain.store_port))
@@ -208,7 +208,7 @@ TEST_F(XenHypervisorTest, InheritedDescriptorKeepsItsPorts) {
   EXPECT_EQ(xen->next_pending(), *virq);
   // Both ports are now masked. Another event arrives while the daemon is down.
   ASSERT_TRUE(machine().machine().send(7, domain.store_port));
-  die_and_come_back();
+  restart_with_inherited_fd();
   EXPECT_EQ(xen->next_pending(), std::nullopt);
   EXPECT_EQ(xen->bind_interdomain(7, domain.store_port), *ring)
       << "should reuse the inherited port";
@@ -251,7 +251,7 @@ TEST_F(XenHypervisorTest, UnbindsUnclaimedInheritedPorts) {
   const auto domain = machine().create_domain(7);
   ASSERT_TRUE(xen->bind_interdomain(7, domain.store_port));
   ASSERT_TRUE(xen->bind_domain_exception());
-  die_and_come_back();
+  restart_with_inherited_fd();
   xen->drop_unclaimed();
   EXPECT_EQ(machine().machine().port_status(7, domain.store_port)->kind, fakexen::kUnbound);
   EXPECT_TRUE(xen->bind_interdomain(7, domain.store_port));
@@ -265,7 +265,7 @@ TEST_F(XenHypervisorTest, IgnoresPortsBoundByOtherDescriptors) {
   auto other = XenHypervisor::open({});
   ASSERT_TRUE(other);
   ASSERT_TRUE((*other)->bind_interdomain(7, domain.store_port));
-  die_and_come_back();
+  restart_with_inherited_fd();
   EXPECT_EQ(xen->bind_interdomain(7, domain.store_port).error(), EINVAL);
   xen->drop_unclaimed();
   EXPECT_EQ(machine().machine().port_status(7, domain.store_port)->kind, fakexen::kInterdomain);
@@ -279,7 +279,7 @@ TEST_F(XenHypervisorTest, RebindsPortThatClosedDuringRestart) {
   const auto before = xen->bind_interdomain(7, domain.store_port);
   ASSERT_TRUE(before);
   ASSERT_EQ(machine().soft_reset(7), domain.store_port);
-  die_and_come_back();
+  restart_with_inherited_fd();
   const auto after = xen->bind_interdomain(7, domain.store_port);
   ASSERT_TRUE(after);
   EXPECT_NE(*after, *before);
@@ -291,33 +291,33 @@ TEST_F(XenHypervisorTest, RebindsPortThatClosedDuringRestart) {
 }
 
 TEST_F(XenHypervisorTest, A24_MapsStoreDomainRingFromConfiguredPaths) {
-  const auto own = xen->map_own_ring();
-  ASSERT_TRUE(own) << std::strerror(own.error());
-  EXPECT_EQ(own->remote_port, fakexen::kDom0StorePort);
-  EXPECT_TRUE(xen->bind_interdomain(0, own->remote_port));
+  const auto store_ring = xen->map_local_ring();
+  ASSERT_TRUE(store_ring) << std::strerror(store_ring.error());
+  EXPECT_EQ(store_ring->remote_port, fakexen::kDom0StorePort);
+  EXPECT_TRUE(xen->bind_interdomain(0, store_ring->remote_port));
 
-  const std::string page = file("kva", std::string(protocol::kRingPageSize, '\0'));
-  open({.own_page = page, .own_port = file("port", "42\n")});
-  auto elsewhere = xen->map_own_ring();
-  ASSERT_TRUE(elsewhere) << std::strerror(elsewhere.error());
-  EXPECT_EQ(elsewhere->remote_port, 42U);
-  protocol::RingPageView(elsewhere->page->bytes()).set_features(15);
+  const std::string page = write_file("kva", std::string(protocol::kRingPageSize, '\0'));
+  open({.page_file = page, .port_file = write_file("port", "42\n")});
+  auto custom_ring = xen->map_local_ring();
+  ASSERT_TRUE(custom_ring) << std::strerror(custom_ring.error());
+  EXPECT_EQ(custom_ring->remote_port, 42U);
+  protocol::RingPageView(custom_ring->page->bytes()).set_features(15);
   std::ifstream in(page);
   in.seekg(static_cast<std::streamoff>(protocol::kRingFeatures));
   EXPECT_EQ(in.get(), 15) << "the page should be a shared mapping";
 }
 
 TEST_F(XenHypervisorTest, A24_RejectsInvalidOrMissingStoreRingFiles) {
-  const std::string page = file("kva", std::string(protocol::kRingPageSize, '\0'));
+  const std::string page = write_file("kva", std::string(protocol::kRingPageSize, '\0'));
   for (const std::string text : {"", "0", "-1", "seven", "7x", "7 8", "4294967296", "\n7",
                                  "99999999999999999999999999999999"}) {
-    open({.own_page = page, .own_port = file("port", text)});
-    EXPECT_EQ(xen->map_own_ring().error(), EINVAL) << "'" << text << "'";
+    open({.page_file = page, .port_file = write_file("port", text)});
+    EXPECT_EQ(xen->map_local_ring().error(), EINVAL) << "'" << text << "'";
   }
-  open({.own_page = page, .own_port = directory.path() + "/none"});
-  EXPECT_EQ(xen->map_own_ring().error(), ENOENT);
-  open({.own_page = directory.path() + "/none", .own_port = file("port", "7")});
-  EXPECT_EQ(xen->map_own_ring().error(), ENOENT);
+  open({.page_file = page, .port_file = directory.path() + "/none"});
+  EXPECT_EQ(xen->map_local_ring().error(), ENOENT);
+  open({.page_file = directory.path() + "/none", .port_file = write_file("port", "7")});
+  EXPECT_EQ(xen->map_local_ring().error(), ENOENT);
 }
 
 TEST_F(XenHypervisorTest, A26_EventDescriptorIsCloseOnExec) {

@@ -13,7 +13,7 @@
 #include <string>
 
 #include "daemon/host/process/descriptor.hh"
-#include "daemon/update/own_elf_note.hh"
+#include "daemon/update/build_elf_note.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::process {
@@ -23,16 +23,16 @@ Descriptor open_file(const std::string& path) {
   return Descriptor(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
 }
 
-std::string built(const char* path) { return std::string(std::getenv("VXS_BUILD_DIR")) + path; }
+std::string build_path(const char* path) { return std::string(std::getenv("VXS_BUILD_DIR")) + path; }
 
-Descriptor file_of(const std::string& bytes) {
+Descriptor make_memfd(const std::string& bytes) {
   Descriptor fd(::memfd_create("elf", MFD_CLOEXEC));
   EXPECT_EQ(::write(fd.get(), bytes.data(), bytes.size()), static_cast<ssize_t>(bytes.size()));
   return fd;
 }
 
-std::string bytes_of(const void* from, std::size_t size) {
-  return {static_cast<const char*>(from), size};
+std::string bytes_of(const void* data, std::size_t size) {
+  return {static_cast<const char*>(data), size};
 }
 
 std::string note(std::string name, std::uint32_t type, std::string content) {
@@ -43,8 +43,8 @@ std::string note(std::string name, std::uint32_t type, std::string content) {
   return bytes_of(&header, sizeof header) + name + content;
 }
 
-std::string ours(ElfNote what) {
-  return note({kElfNoteName, sizeof kElfNoteName}, kElfNoteType, bytes_of(&what, sizeof what));
+std::string vxenstored_note(ElfNote contents) {
+  return note({kElfNoteName, sizeof kElfNoteName}, kElfNoteType, bytes_of(&contents, sizeof contents));
 }
 
 /// Builds an ELF file that contains only a note segment.
@@ -66,10 +66,10 @@ std::string elf(const std::string& notes) {
 }
 
 TEST(ElfNote, H4_PresentOnlyInVxenstored) {
-  const auto daemon = open_file(built("/daemon/vxenstored"));
+  const auto daemon = open_file(build_path("/daemon/vxenstored"));
   ASSERT_TRUE(daemon) << "vxenstored has not been built: run 'ninja vxenstored'";
-  EXPECT_EQ(read_elf_note(daemon.get()), daemon::kOwnElfNote);
-  EXPECT_FALSE(read_elf_note(open_file(built("/daemon/vxenstored-supervise")).get()).has_value());
+  EXPECT_EQ(read_elf_note(daemon.get()), daemon::kBuildElfNote);
+  EXPECT_FALSE(read_elf_note(open_file(build_path("/daemon/vxenstored-supervise")).get()).has_value());
   EXPECT_FALSE(read_elf_note(open_file("/bin/sh").get()).has_value());
   EXPECT_FALSE(read_elf_note(open_file(support::xen_program("xenstored")).get()).has_value());
   EXPECT_FALSE(read_elf_note(open_file("/etc/passwd").get()).has_value());
@@ -78,40 +78,40 @@ TEST(ElfNote, H4_PresentOnlyInVxenstored) {
 }
 
 TEST(ElfNote, SkipsOtherNotesAndIgnoresExtraBytes) {
-  const ElfNote later{2, 7, 8, 9, 8};
-  std::string longer = bytes_of(&later, sizeof later) + "and more";
+  const ElfNote future_note{2, 7, 8, 9, 8};
+  std::string longer = bytes_of(&future_note, sizeof future_note) + "and more";
   const std::string notes = note({"GNU\0", 4}, 3, "some build id") + note("", 1, "") +
                             note({kElfNoteName, sizeof kElfNoteName}, 2, std::string(20, '\0')) +
                             note({kElfNoteName, sizeof kElfNoteName}, kElfNoteType, longer);
-  EXPECT_EQ(read_elf_note(file_of(elf(notes)).get()), later);
+  EXPECT_EQ(read_elf_note(make_memfd(elf(notes)).get()), future_note);
 }
 
 TEST(ElfNote, RejectsTruncatedNote) {
-  const std::string whole = elf(ours({}));
-  ASSERT_TRUE(read_elf_note(file_of(whole).get()).has_value());
-  for (std::size_t size = 0; size < whole.size(); ++size) {
-    EXPECT_FALSE(read_elf_note(file_of(whole.substr(0, size)).get()).has_value()) << size;
+  const std::string intact = elf(vxenstored_note({}));
+  ASSERT_TRUE(read_elf_note(make_memfd(intact).get()).has_value());
+  for (std::size_t size = 0; size < intact.size(); ++size) {
+    EXPECT_FALSE(read_elf_note(make_memfd(intact.substr(0, size)).get()).has_value()) << size;
   }
   EXPECT_FALSE(
       read_elf_note(
-          file_of(elf(note({kElfNoteName, sizeof kElfNoteName}, kElfNoteType, "short"))).get())
+          make_memfd(elf(note({kElfNoteName, sizeof kElfNoteName}, kElfNoteType, "short"))).get())
           .has_value());
   EXPECT_FALSE(
-      read_elf_note(file_of(elf(note("vxenstored", kElfNoteType, std::string(20, '\1'))))  // no NUL
+      read_elf_note(make_memfd(elf(note("vxenstored", kElfNoteType, std::string(20, '\1'))))  // no NUL
                         .get())
           .has_value());
 }
 
 // The reader must terminate and stay within bounds on any input.
 TEST(ElfNote, HandlesRandomlyCorruptedFiles) {
-  const std::string whole = elf(note({"GNU\0", 4}, 3, "id") + ours({}));
+  const std::string intact = elf(note({"GNU\0", 4}, 3, "id") + vxenstored_note({}));
   std::mt19937 random(7);
   for (int i = 0; i < 20'000; ++i) {
-    std::string wild = whole;
+    std::string corrupted = intact;
     for (int flips = 1 + static_cast<int>(random() % 4); flips > 0; --flips) {
-      wild[random() % wild.size()] = static_cast<char>(random() % 4 == 0 ? 0xFF : random());
+      corrupted[random() % corrupted.size()] = static_cast<char>(random() % 4 == 0 ? 0xFF : random());
     }
-    (void)read_elf_note(file_of(wild).get());
+    (void)read_elf_note(make_memfd(corrupted).get());
   }
 }
 

@@ -24,16 +24,16 @@ using testing::HasSubstr;
 
 class LiveUpdateGuests : public WithMachine, public LiveUpdate {
  protected:
-  explicit LiveUpdateGuests(std::vector<std::string> more = {},
+  explicit LiveUpdateGuests(std::vector<std::string> extra_args = {},
                             const std::string& parent = "/dev/shm")
-      : LiveUpdate(std::move(more), parent, machine_.dir()), dom0_(supervisor.socket_path()) {}
+      : LiveUpdate(std::move(extra_args), parent, machine_.dir()), dom0_(supervisor.socket_path()) {}
 
   FakeGuest& add(std::uint32_t domid) {
     machine_.create_domain(domid);
-    EXPECT_EQ(support::make_home(dom0_, domid), "");
+    EXPECT_EQ(support::create_domain_path(dom0_, domid), "");
     EXPECT_EQ(write(dom0_, "/local/domain/" + std::to_string(domid) + "/large", large_), "");
     auto guest = std::make_unique<FakeGuest>(machine_.machine(), domid);
-    EXPECT_EQ(dom0_.call(support::kIntroduce, guest->introduction()).error(), "");
+    EXPECT_EQ(dom0_.call(support::kIntroduce, guest->introduce_payload()).error(), "");
     EXPECT_EQ(guest->call(support::kWatch, zstrings({"watched", "token"})).error(), "");
     (void)guest->drain();
     return *(guests_[domid] = std::move(guest));
@@ -41,21 +41,21 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
 
   /// Puts the rings into every possible in-flight state. The caller replaces the daemon and then
   /// calls finish_in_flight().
-  void begin_all(const std::string& name) {
+  void start_in_flight(const std::string& name) {
     name_ = name;
     // dom1 has sent part of a request that is larger than the ring, and the daemon has read that
     // part.
-    FakeGuest& half = *guests_.at(1);
-    half_tx_ = begin(half);
-    ASSERT_EQ(write(half, "in/" + name, "one", half_tx_), "");
-    frame_ = support::encode({support::kWrite, 70, 0, zstrings({"half"}) + name + most_});
-    sent_ = half.send_some(std::string_view(frame_).substr(0, 900));
+    FakeGuest& partial = *guests_.at(1);
+    partial_tx_ = start_tx(partial);
+    ASSERT_EQ(write(partial, "in/" + name, "one", partial_tx_), "");
+    frame_ = support::encode({support::kWrite, 70, 0, zstrings({"half"}) + name + long_value_});
+    sent_ = partial.send_some(std::string_view(frame_).substr(0, 900));
     ASSERT_TRUE(eventually([&] {
-      return half.page().get(GuestPage::kReqCons) == half.page().get(GuestPage::kReqProd);
+      return partial.page().get(GuestPage::kReqCons) == partial.page().get(GuestPage::kReqProd);
     }));
     // dom2 has pipelined requests whose replies it has not read, with an event queued behind them.
     FakeGuest& full = *guests_.at(2);
-    full_tx_ = begin(full);
+    full_tx_ = start_tx(full);
     ASSERT_EQ(write(full, "in/" + name, "two", full_tx_), "");
     for (std::uint32_t id = 81; id <= 83; ++id) {
       full.send({.type = support::kRead, .req_id = id, .tx_id = 0, .payload = zstrings({"large"})});
@@ -67,11 +67,11 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
     // dom3 has an unread event.
     ASSERT_EQ(write(dom0_, "/local/domain/3/watched/" + name, "v"), "");
   }
-  void finish_all() {
-    FakeGuest& half = *guests_.at(1);
-    half.send_bytes(std::string_view(frame_).substr(sent_));
-    EXPECT_EQ(half.reply().req_id, 70U);
-    EXPECT_TRUE(read(half, "half") == name_ + most_);
+  void finish_in_flight() {
+    FakeGuest& partial = *guests_.at(1);
+    partial.send_bytes(std::string_view(frame_).substr(sent_));
+    EXPECT_EQ(partial.reply().req_id, 70U);
+    EXPECT_TRUE(read(partial, "half") == name_ + long_value_);
     FakeGuest& full = *guests_.at(2);
     for (std::uint32_t id = 81; id <= 83; ++id) {
       const Frame reply = full.reply();
@@ -79,10 +79,10 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
       EXPECT_TRUE(reply.payload == large_);
     }
     for (const std::uint32_t domid : {2U, 3U}) expect_event(domid);
-    EXPECT_EQ(read(half, "in/" + name_), "ENOENT");
-    EXPECT_EQ(read(half, "in/" + name_, half_tx_), "one");
-    EXPECT_EQ(commit(half, half_tx_), "");
-    EXPECT_EQ(read(half, "in/" + name_), "one");
+    EXPECT_EQ(read(partial, "in/" + name_), "ENOENT");
+    EXPECT_EQ(read(partial, "in/" + name_, partial_tx_), "one");
+    EXPECT_EQ(commit(partial, partial_tx_), "");
+    EXPECT_EQ(read(partial, "in/" + name_), "one");
     EXPECT_EQ(commit(full, full_tx_), "");
     EXPECT_EQ(read(full, "in/" + name_), "two");
     // The watches are still registered.
@@ -105,7 +105,7 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
   }
 
   const std::string large_ = std::string(4000, 'l');
-  const std::string most_ = std::string(1900, 'm');  // close to a guest's node size limit
+  const std::string long_value_ = std::string(1900, 'm');  // close to a guest's node size limit
   WireClient dom0_;
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;
 
@@ -113,28 +113,28 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
   std::string name_;
   std::string frame_;
   std::size_t sent_ = 0;
-  std::uint32_t half_tx_ = 0;
+  std::uint32_t partial_tx_ = 0;
   std::uint32_t full_tx_ = 0;
 };
 
 TEST_F(LiveUpdateGuests, F8_KeepsGuestWhoseHandleChanged) {
   FakeGuest& guest = add(1);
   machine_.set_handle(1, {0xa1});
-  ASSERT_EQ(update({copy_of_ours("new")}).code, 0);
+  ASSERT_EQ(update({copy_vxenstored("new")}).code, 0);
   EXPECT_TRUE(read(guest, "large") == large_);
 }
 
 TEST_F(LiveUpdateGuests, H5_PreservesInFlightGuestState) {
-  const std::string copies[] = {copy_of_ours("even"), copy_of_ours("odd")};
+  const std::string copies[] = {copy_vxenstored("even"), copy_vxenstored("odd")};
   for (const std::uint32_t domid : {1U, 2U, 3U}) add(domid);
   for (int round = 0; round < 3; ++round) {
     SCOPED_TRACE(round);
     const std::string next = copies[round % 2];
-    begin_all(std::to_string(round));
+    start_in_flight(std::to_string(round));
     const Result result = update({next});
     EXPECT_EQ(result.code, 0) << result.output;
-    EXPECT_EQ(program(), next);
-    finish_all();
+    EXPECT_EQ(daemon_binary(), next);
+    finish_in_flight();
   }
 }
 
@@ -144,10 +144,10 @@ TEST_F(LiveUpdateGuests, H5_PreservesInFlightGuestStateOnRollback) {
   int round = 0;
   for (const char* const mode : {"inherited exit 7", "taken-over signal 9", "at-once exit 1"}) {
     SCOPED_TRACE(mode);
-    let_dummy(mode);
-    begin_all(std::to_string(round++));
+    set_dummy_mode(mode);
+    start_in_flight(std::to_string(round++));
     EXPECT_EQ(update({dummy()}).code, 3);
-    finish_all();
+    finish_in_flight();
   }
 }
 
@@ -155,19 +155,19 @@ TEST_F(LiveUpdateGuests, H5_PreservesInFlightGuestStateOnRollback) {
 TEST_F(LiveUpdateGuests, H4_A24_CanBeRequestedOverDom0KernelRing) {
   add(1);
   FakeGuest kernel(machine_.machine(), 0);
-  const auto ask = [&kernel](const std::string& file) {
+  const auto request_update = [&kernel](const std::string& file) {
     EXPECT_EQ(kernel.call(support::kControl, zstrings({"live-update", "-f", file})).payload,
               zstrings({"OK"}));
     return kernel.call(support::kControl, zstrings({"live-update", "-s"})).payload;
   };
-  const std::uint32_t tx = begin(kernel);
+  const std::uint32_t tx = start_tx(kernel);
   ASSERT_EQ(write(kernel, "/kernel", "1", tx), "");
-  const std::string next = copy_of_ours("next");
-  EXPECT_EQ(ask(next), zstrings({"OK"}));
-  EXPECT_EQ(program(), next);
-  let_dummy("inherited exit 7");
-  EXPECT_THAT(ask(dummy()), HasSubstr("The update failed and was rolled back"));
-  EXPECT_EQ(program(), next);
+  const std::string next = copy_vxenstored("next");
+  EXPECT_EQ(request_update(next), zstrings({"OK"}));
+  EXPECT_EQ(daemon_binary(), next);
+  set_dummy_mode("inherited exit 7");
+  EXPECT_THAT(request_update(dummy()), HasSubstr("The update failed and was rolled back"));
+  EXPECT_EQ(daemon_binary(), next);
   EXPECT_EQ(commit(kernel, tx), "");
   EXPECT_EQ(read(kernel, "/kernel"), "1");
   EXPECT_FALSE(kernel.receive(20ms).has_value()) << "unexpected extra reply";
@@ -176,15 +176,15 @@ TEST_F(LiveUpdateGuests, H4_A24_CanBeRequestedOverDom0KernelRing) {
 
 class LiveUpdateGuestsDisk : public LiveUpdateGuests {
  protected:
-  LiveUpdateGuestsDisk() : LiveUpdateGuests(on_slow_disk(), "/tmp") {}
+  LiveUpdateGuestsDisk() : LiveUpdateGuests(slow_disk_options(), "/tmp") {}
 };
 
 TEST_F(LiveUpdateGuestsDisk, H5_PreservesInFlightGuestState) {
   for (const std::uint32_t domid : {1U, 2U, 3U}) add(domid);
-  begin_all("one");
-  const Result result = update({copy_of_ours("next")});
+  start_in_flight("one");
+  const Result result = update({copy_vxenstored("next")});
   EXPECT_EQ(result.code, 0) << result.output;
-  finish_all();
+  finish_in_flight();
 }
 
 // The guest receives its events and replies once its ring can be mapped again.
@@ -193,7 +193,7 @@ TEST_F(LiveUpdateGuests, H12_UnmappableRingIsRetriedAndDomainIsKept) {
   ASSERT_EQ(write(*guests_.at(1), "watched", "before"), "");
   ASSERT_THAT(guests_.at(1)->drain(), testing::SizeIs(1));
   ASSERT_TRUE(machine_.machine().set_granted(1, false));
-  const Result result = update({copy_of_ours("next")});
+  const Result result = update({copy_vxenstored("next")});
   EXPECT_EQ(result.code, 0) << result.output;
   const auto is_introduced = [&](const char* domid) {
     return dom0_.call(support::kIsDomainIntroduced, zstrings({domid})).payload;
@@ -224,42 +224,42 @@ TEST_F(LiveUpdateGuests, H12_UnmappableRingIsRetriedAndDomainIsKept) {
 }
 
 TEST_F(LiveUpdateGuests, H5_BusyGuestsGetCorrectRepliesAcrossManyUpdates) {
-  const std::string copies[] = {copy_of_ours("even"), copy_of_ours("odd")};
+  const std::string copies[] = {copy_vxenstored("even"), copy_vxenstored("odd")};
   constexpr std::uint32_t kGuests = 3;
   for (std::uint32_t domid = 1; domid <= kGuests; ++domid) add(domid);
-  std::atomic<bool> over = false;
-  std::atomic<std::uint64_t> pieces = 0;
-  std::vector<std::string> wrong(kGuests + 1);
+  std::atomic<bool> stop = false;
+  std::atomic<std::uint64_t> iterations = 0;
+  std::vector<std::string> errors(kGuests + 1);
   std::vector<std::thread> threads;
   for (std::uint32_t domid = 1; domid <= kGuests; ++domid) {
     threads.emplace_back([&, domid] {
       fakexen::BusyGuest busy(*guests_.at(domid), domid);
       try {
-        while (!over) {
-          busy.work();
-          ++pieces;
+        while (!stop) {
+          busy.step();
+          ++iterations;
         }
       } catch (const support::WireError& error) {
-        wrong[domid] = error.what();
+        errors[domid] = error.what();
       }
     });
   }
   for (int i = 0; i < 8; ++i) {
-    const std::uint64_t before = pieces;
-    EXPECT_TRUE(eventually([&] { return pieces > before + 3; }));
+    const std::uint64_t before = iterations;
+    EXPECT_TRUE(eventually([&] { return iterations > before + 3; }));
     const Result result = update({copies[i % 2]});
     EXPECT_EQ(result.code, 0) << result.output;
   }
-  over = true;
+  stop = true;
   for (auto& thread : threads) thread.join();
-  for (const auto& error : wrong) EXPECT_EQ(error, "");
+  for (const auto& error : errors) EXPECT_EQ(error, "");
 }
 
 // Each new daemon must end up with the same number of bound event channels as the old one.
 TEST_F(LiveUpdateGuests, H5_ManyUpdatesLeakNoEventChannels) {
-  const std::string copies[] = {copy_of_ours("even"), copy_of_ours("odd")};
+  const std::string copies[] = {copy_vxenstored("even"), copy_vxenstored("odd")};
   FakeGuest& guest = add(1);
-  const auto bound = [&] {
+  const auto count_bound_ports = [&] {
     int count = 0;
     for (fakexen::Port port = 1; port < 128; ++port) {
       const auto status = machine_.machine().port_status(0, port);
@@ -267,12 +267,12 @@ TEST_F(LiveUpdateGuests, H5_ManyUpdatesLeakNoEventChannels) {
     }
     return count;
   };
-  const int before = bound();
+  const int before = count_bound_ports();
   for (int i = 0; i < 5; ++i) {
     ASSERT_EQ(update({copies[i % 2]}).code, 0);
     ASSERT_EQ(write(guest, "a", std::to_string(i)), "");
   }
-  EXPECT_EQ(bound(), before);
+  EXPECT_EQ(count_bound_ports(), before);
 }
 
 }  // namespace

@@ -10,25 +10,25 @@ namespace {
 
 /// A client that increments a counter in its own node and checks its own watch events. Each round
 /// runs with a transaction open.
-class Counting {
+class CountingClient {
  public:
-  Counting(const std::string& socket, int number)
+  CountingClient(const std::string& socket, int number)
       : path_("/load/" + std::to_string(number)), client_(socket) {}
 
   void run(const std::atomic<bool>& stop) {
     try {
       work(stop);
     } catch (const std::exception& error) {
-      problem = error.what();
+      error_message = error.what();
     }
   }
-  std::string problem;
+  std::string error_message;
   std::atomic<int> rounds = 0;
 
  private:
-  void check(bool holds, const std::string& what) {
-    if (!holds && problem.empty())
-      problem = path_ + ", round " + std::to_string(rounds) + ": " + what;
+  void check(bool condition, const std::string& description) {
+    if (!condition && error_message.empty())
+      error_message = path_ + ", round " + std::to_string(rounds) + ": " + description;
   }
   std::string call(std::uint32_t type, const std::string& payload, std::uint32_t tx = 0) {
     const auto reply = client_.call(type, payload, tx);
@@ -38,7 +38,7 @@ class Counting {
     const std::string ok("OK\0", 3);
     check(call(support::kWatch, zstrings({path_, "t"})) == ok, "WATCH");
     check(call(support::kWrite, zstrings({path_})) == ok, "initial WRITE");
-    while (!stop && problem.empty()) {
+    while (!stop && error_message.empty()) {
       ++rounds;
       const std::string value = std::to_string(rounds);
       const auto tx =
@@ -52,8 +52,8 @@ class Counting {
       check(seen, "no event");
       check(call(support::kRead, zstrings({path_})) == value, "READ");
       check(call(support::kRead, zstrings({path_ + "/tx"}), tx) == value, "READ in transaction");
-      const std::string ended = call(support::kTransactionEnd, zstrings({"T"}), tx);
-      check(ended == ok, "TRANSACTION_END: " + ended);
+      const std::string end_reply = call(support::kTransactionEnd, zstrings({"T"}), tx);
+      check(end_reply == ok, "TRANSACTION_END: " + end_reply);
       check(call(support::kRead, zstrings({path_ + "/tx"})) == value, "READ after commit");
     }
   }
@@ -63,30 +63,30 @@ class Counting {
 };
 
 TEST_F(LiveUpdate, H5_LosesNothingUnderLoad) {
-  const std::string even = copy_of_ours("even");
-  const std::string odd = copy_of_ours("odd");
-  std::vector<std::unique_ptr<Counting>> clients;
+  const std::string even = copy_vxenstored("even");
+  const std::string odd = copy_vxenstored("odd");
+  std::vector<std::unique_ptr<CountingClient>> clients;
   std::vector<std::thread> threads;
   std::atomic<bool> stop = false;
   for (int i = 0; i < 6; ++i) {
-    clients.push_back(std::make_unique<Counting>(supervisor.socket_path(), i));
+    clients.push_back(std::make_unique<CountingClient>(supervisor.socket_path(), i));
     threads.emplace_back([&stop, client = clients.back().get()] { client->run(stop); });
   }
   constexpr int kUpdates = 8;
   for (int i = 0; i < kUpdates; ++i) {
     std::this_thread::sleep_for(100ms);
     EXPECT_TRUE(eventually([&] {
-      return std::ranges::all_of(clients, [i](const auto& one) { return one->rounds > i + 1; });
+      return std::ranges::all_of(clients, [i](const auto& counter) { return counter->rounds > i + 1; });
     }));
     const std::string next = i % 2 == 0 ? even : odd;
     const Result result = update({next});
     EXPECT_EQ(result.code, 0) << result.output;
-    EXPECT_EQ(program(), next);
+    EXPECT_EQ(daemon_binary(), next);
   }
   stop = true;
   for (auto& thread : threads) thread.join();
   for (const auto& client : clients) {
-    EXPECT_EQ(client->problem, "");
+    EXPECT_EQ(client->error_message, "");
     EXPECT_GT(client->rounds, kUpdates);
   }
 }

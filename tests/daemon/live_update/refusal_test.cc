@@ -52,25 +52,25 @@ std::map<std::string, std::string> contents(const std::string& directory) {
 
 class LiveUpdateRefused : public LiveUpdate {
  protected:
-  explicit LiveUpdateRefused(std::vector<std::string> more = {}) : LiveUpdate(std::move(more)) {}
+  explicit LiveUpdateRefused(std::vector<std::string> extra_args = {}) : LiveUpdate(std::move(extra_args)) {}
   /// Runs an update whose new binary never becomes ready, and checks that it is rolled back.
-  void expect_fall_back(std::vector<std::string> words, const std::string& why) {
+  void expect_rollback(std::vector<std::string> args, const std::string& reason) {
     Session session(client());
     const pid_t before = daemon();
-    const Result result = update(std::move(words));
+    const Result result = update(std::move(args));
     EXPECT_EQ(result.code, 3);
     EXPECT_THAT(result.output, HasSubstr("The update failed and was rolled back"));
-    EXPECT_THAT(result.output, HasSubstr(why));
-    expect_the_old_one_goes_on(before);
+    EXPECT_THAT(result.output, HasSubstr(reason));
+    expect_old_binary_restarted(before);
     session.expect_nothing_lost();
   }
   /// Runs an update that must be refused without stopping the daemon.
-  void expect_refusal(std::vector<std::string> words, const std::string& why) {
+  void expect_refusal(std::vector<std::string> args, const std::string& reason) {
     Session session(client());
     const pid_t before = daemon();
-    const Result result = update(std::move(words));
+    const Result result = update(std::move(args));
     EXPECT_EQ(result.code, 3);
-    EXPECT_THAT(result.output, HasSubstr(why));
+    EXPECT_THAT(result.output, HasSubstr(reason));
     EXPECT_EQ(daemon(), before);
     session.expect_nothing_lost();
   }
@@ -99,12 +99,12 @@ TEST_F(LiveUpdateRefused, H4_RejectsConcurrentSession) {
 TEST_F(LiveUpdateRefused, Bug_H5_RollsBackIfBinaryExitsBeforeServing) {
   for (const std::string when : {"at-once", "inherited", "taken-over"}) {
     SCOPED_TRACE(when);
-    let_dummy(when + " exit 7");
-    expect_fall_back({dummy()}, "the new binary exited with status 7");
-    let_dummy(when + " exit 0");
-    expect_fall_back({dummy()}, "the new binary exited with status 0");
-    let_dummy(when + " signal 9");
-    expect_fall_back({dummy()}, "the new binary was killed by signal 9");
+    set_dummy_mode(when + " exit 7");
+    expect_rollback({dummy()}, "the new binary exited with status 7");
+    set_dummy_mode(when + " exit 0");
+    expect_rollback({dummy()}, "the new binary exited with status 0");
+    set_dummy_mode(when + " signal 9");
+    expect_rollback({dummy()}, "the new binary was killed by signal 9");
   }
 }
 
@@ -112,12 +112,12 @@ TEST_F(LiveUpdateRefused, Bug_H5_RollsBackIfBinaryExitsBeforeServing) {
 // in the journal.
 TEST_F(LiveUpdateRefused, Bug_H5_RollsBackIfVxenstoredFailsAfterTakeover) {
   // The pid file is written only when the daemon can serve, so a FIFO there causes a late failure.
-  const std::string not_written = supervisor.dir() + "/fifo";
-  ASSERT_EQ(::mkfifo(not_written.c_str(), 0600), 0);
-  expect_fall_back({"-c",
+  const std::string fifo_path = supervisor.dir() + "/fifo";
+  ASSERT_EQ(::mkfifo(fifo_path.c_str(), 0600), 0);
+  expect_rollback({"-c",
                     "--xen off --state-dir " + supervisor.state_dir() + " --journal-dir " +
-                        supervisor.journal_dir() + " --pid-file " + not_written,
-                    copy_of_ours("next")},
+                        supervisor.journal_dir() + " --pid-file " + fifo_path,
+                    copy_vxenstored("next")},
                    "the new binary exited with status 1.");
 }
 
@@ -126,17 +126,17 @@ TEST_F(LiveUpdateRefused, Bug_H5_RollsBackIfVxenstoredFailsAfterTakeover) {
 TEST_F(LiveUpdateRefused, H5_RejectsIncompatibleVersions) {
   using Note = process::ElfNote;
   const auto copy_with = [&](const std::string& name, const std::function<void(Note&)>& change) {
-    const std::string path = copy_of_ours(name);
+    const std::string path = copy_vxenstored(name);
     std::fstream file(path, std::ios::in | std::ios::out | std::ios::binary);
     std::string program(64 * 1024, '\0');  // the daemon searches only this far for the note
     file.read(program.data(), std::ssize(program));
-    const std::string head("\x0b\0\0\0\x14\0\0\0\1\0\0\0vxenstored\0\0", 24);
-    const std::size_t at = program.find(head);
-    EXPECT_NE(at, std::string::npos);
+    const std::string note_header("\x0b\0\0\0\x14\0\0\0\1\0\0\0vxenstored\0\0", 24);
+    const std::size_t pos = program.find(note_header);
+    EXPECT_NE(pos, std::string::npos);
     Note note;
-    std::memcpy(&note, program.data() + at + head.size(), sizeof note);
+    std::memcpy(&note, program.data() + pos + note_header.size(), sizeof note);
     change(note);
-    file.seekp(static_cast<std::streamoff>(at + head.size()));
+    file.seekp(static_cast<std::streamoff>(pos + note_header.size()));
     file.write(reinterpret_cast<const char*>(&note), sizeof note);
     return path;
   };
@@ -153,29 +153,29 @@ TEST_F(LiveUpdateRefused, H5_RejectsIncompatibleVersions) {
 }
 
 TEST_F(LiveUpdateRefused, H5_RollsBackTruncatedBinary) {
-  const std::string cut = copy_of_ours("cut");
-  std::filesystem::resize_file(cut, 256 * 1024);  // keeps the ELF note and part of the code
-  expect_fall_back({cut}, "the new binary ");
+  const std::string truncated = copy_vxenstored("cut");
+  std::filesystem::resize_file(truncated, 256 * 1024);  // keeps the ELF note and part of the code
+  expect_rollback({truncated}, "the new binary ");
 }
 
 TEST_F(LiveUpdateRefused, H5_RollsBackIfJournalDiffers) {
-  expect_fall_back({"-c",
+  expect_rollback({"-c",
                     "--xen off --state-dir " + supervisor.state_dir() + " --journal-dir " +
                         supervisor.dir() + "/other",
-                    copy_of_ours("next")},
+                    copy_vxenstored("next")},
                    "recovered the state at #0");
 }
 
 TEST_F(LiveUpdateRefused, H5_RollsBackIfOptionsWouldDropConnections) {
-  expect_fall_back({"-c",
+  expect_rollback({"-c",
                     "--preserve-connections off --xen off --state-dir " + supervisor.state_dir() +
                         " --journal-dir " + supervisor.journal_dir(),
-                    copy_of_ours("next")},
+                    copy_vxenstored("next")},
                    "these options disable preserve-connections");
 }
 
 TEST_F(LiveUpdateRefused, H5_RollsBackOnInvalidOptions) {
-  expect_fall_back({"-c", "--nonsense", copy_of_ours("next")},
+  expect_rollback({"-c", "--nonsense", copy_vxenstored("next")},
                    "the new binary exited with status 1: ");
 }
 
@@ -188,25 +188,25 @@ TEST_F(LiveUpdateRefused, H5_RollsBackIfTreeDiffersAtSameSeq) {
     const std::string text = client.call(support::kControl, zstrings({"vxs-status"})).payload;
     return std::stoul(text.substr(text.find("seq: ") + 5));
   };
-  WireClient here = client();
-  WireClient there(other.socket_path());
+  WireClient live_client = client();
+  WireClient other_client(other.socket_path());
   for (int i = 0; i < 20; ++i) {
-    ASSERT_EQ(write(here, "/value", "one"), "");
-    ASSERT_EQ(write(there, "/value", "two"), "");
+    ASSERT_EQ(write(live_client, "/value", "one"), "");
+    ASSERT_EQ(write(other_client, "/value", "two"), "");
   }
-  while (seq(here) < seq(there)) ASSERT_EQ(write(here, "/value", "one"), "");
-  while (seq(there) < seq(here)) ASSERT_EQ(write(there, "/value", "two"), "");
+  while (seq(live_client) < seq(other_client)) ASSERT_EQ(write(live_client, "/value", "one"), "");
+  while (seq(other_client) < seq(live_client)) ASSERT_EQ(write(other_client, "/value", "two"), "");
   other.kill9();
   const auto journal = contents(other.journal_dir());
   const pid_t before = daemon();
   const Result result = update(
       {"-c",
        "--xen off --state-dir " + supervisor.state_dir() + " --journal-dir " + other.journal_dir(),
-       copy_of_ours("next")});
+       copy_vxenstored("next")});
   EXPECT_EQ(result.code, 3);
   EXPECT_THAT(result.output, HasSubstr("the recovered tree differs from the old daemon's"));
-  expect_the_old_one_goes_on(before);
-  EXPECT_EQ(read(here, "/value"), "one");
+  expect_old_binary_restarted(before);
+  EXPECT_EQ(read(live_client, "/value"), "one");
   EXPECT_TRUE(contents(other.journal_dir()) == journal)
       << "the new binary must not write before it takes over";
 }
@@ -218,16 +218,16 @@ TEST(Oxenstored, Bug_H13_HandsOverOnlyIfVxenstoredCanStart) {
   auto oxenstored = support::StockDaemon::start_oxenstored(dir.path());
   WireClient client(oxenstored.socket_path());
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/a"}) + "1").error(), "");
-  const std::string ours = support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored";
-  Asking refused(dir.path(), {"-c", "--no-such-option", ours});
-  EXPECT_EQ(refused.end(), 3);
+  const std::string vxenstored = support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored";
+  UpdateCommand refused(dir.path(), {"-c", "--no-such-option", vxenstored});
+  EXPECT_EQ(refused.wait(), 3);
   EXPECT_THAT(refused.output(), HasSubstr("exited with code 1"));
   EXPECT_EQ(client.call(support::kRead, zstrings({"/a"})).payload, "1");
-  Asking asking(dir.path(), {ours});
-  EXPECT_EQ(asking.end(), 0) << asking.output();
+  UpdateCommand accepted(dir.path(), {vxenstored});
+  EXPECT_EQ(accepted.wait(), 0) << accepted.output();
   EXPECT_EQ(client.call(support::kRead, zstrings({"/a"})).payload, "1");
   oxenstored.process().signal(SIGTERM);
-  EXPECT_TRUE(oxenstored.process().wait(support::kPatience).has_value());
+  EXPECT_TRUE(oxenstored.process().wait(support::kDefaultTimeout).has_value());
 }
 
 class LiveUpdateHangs : public LiveUpdateRefused {
@@ -238,18 +238,18 @@ class LiveUpdateHangs : public LiveUpdateRefused {
 TEST_F(LiveUpdateHangs, Bug_H5_KillsHungBinary) {
   for (const std::string when : {"at-once", "inherited", "taken-over"}) {
     SCOPED_TRACE(when);
-    let_dummy(when + " hang");
-    expect_fall_back({dummy()}, "the new binary was not ready in time");
+    set_dummy_mode(when + " hang");
+    expect_rollback({dummy()}, "the new binary was not ready in time");
   }
 }
 
-class LiveUpdateVolatile : public LiveUpdateRefused {
+class LiveUpdateUnpreserved : public LiveUpdateRefused {
  protected:
-  LiveUpdateVolatile() : LiveUpdateRefused({"--preserve-connections", "off"}) {}
+  LiveUpdateUnpreserved() : LiveUpdateRefused({"--preserve-connections", "off"}) {}
 };
 
-TEST_F(LiveUpdateVolatile, H5_RefusesUpdateIfConnectionsAreNotPreserved) {
-  expect_refusal({copy_of_ours("next")}, "Connections are not preserved");
+TEST_F(LiveUpdateUnpreserved, H5_RefusesUpdateIfConnectionsAreNotPreserved) {
+  expect_refusal({copy_vxenstored("next")}, "Connections are not preserved");
 }
 
 }  // namespace

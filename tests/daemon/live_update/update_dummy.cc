@@ -14,11 +14,11 @@ namespace {
 
 // Connects to the supervisor and, if `take_over` is set, reports the takeover. Returns false if
 // that fails or if the supervisor did not start this process for a live update.
-bool begin(bool takes_over) {
-  vxs::supervisor::Inheritance inheritance;
-  auto supervisor = vxs::supervisor::Client::adopt(inheritance);
-  return supervisor && *supervisor && inheritance.update == vxs::supervisor::UpdateRole::kTrial &&
-         (!takes_over || (*supervisor)->taken_over());
+bool connect_to_supervisor(bool take_over) {
+  vxs::supervisor::InheritedState inherited;
+  auto supervisor = vxs::supervisor::Client::adopt(inherited);
+  return supervisor && *supervisor && inherited.update == vxs::supervisor::UpdateRole::kTrial &&
+         (!take_over || (*supervisor)->taken_over());
 }
 
 }  // namespace
@@ -30,7 +30,7 @@ int main() {
   std::string mode;
   int number = 0;
   file >> when >> mode >> number;
-  if (when != "at-once" && !begin(when == "taken-over")) return 99;
+  if (when != "at-once" && !connect_to_supervisor(when == "taken-over")) return 99;
   if (mode == "hang") {
     for (;;) ::pause();
   }

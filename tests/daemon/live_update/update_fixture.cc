@@ -18,45 +18,45 @@ namespace {
 
 std::string build_dir() { return std::getenv("VXS_BUILD_DIR"); }
 
-support::Command control(const std::string& rundir, const std::vector<std::string>& words,
+support::Command control_command(const std::string& rundir, const std::vector<std::string>& args,
                          const std::string& output) {
   support::Command command;
   command.argv = {support::xen_program("xenstore-control"), "live-update"};
-  command.argv.insert(command.argv.end(), words.begin(), words.end());
+  command.argv.insert(command.argv.end(), args.begin(), args.end());
   command.env["XENSTORED_RUNDIR"] = rundir;
   command.unset = {"XENSTORED_PATH"};
   command.output = output;
   return command;
 }
 
-support::VxenstoredOptions supervised(std::vector<std::string> more, const std::string& parent,
+support::VxenstoredOptions supervised_options(std::vector<std::string> extra_args, const std::string& parent,
                                       const std::string& machine) {
   support::VxenstoredOptions options;
   options.wrapper = {build_dir() + "/daemon/vxenstored-supervise", "--backoff-max", "20", "--"};
   options.parent_dir = parent;
-  options.args = std::move(more);
+  options.args = std::move(extra_args);
   options.machine = machine;
   return options;
 }
 
 }  // namespace
 
-Asking::Asking(const std::string& rundir, const std::vector<std::string>& words)
-    : output_(rundir + "/control-output"), process_(control(rundir, words, output_)) {}
+UpdateCommand::UpdateCommand(const std::string& rundir, const std::vector<std::string>& args)
+    : output_(rundir + "/control-output"), process_(control_command(rundir, args, output_)) {}
 
-int Asking::end(std::chrono::milliseconds patience) {
-  const auto status = process_.wait(patience);
+int UpdateCommand::wait(std::chrono::milliseconds timeout) {
+  const auto status = process_.wait(timeout);
   return status && WIFEXITED(*status) ? WEXITSTATUS(*status) : -1;
 }
 
-std::string Asking::output() const { return support::contents(output_); }
+std::string UpdateCommand::output() const { return support::contents(output_); }
 
-LiveUpdate::LiveUpdate(std::vector<std::string> more, const std::string& parent,
+LiveUpdate::LiveUpdate(std::vector<std::string> extra_args, const std::string& parent,
                        const std::string& machine)
-    : supervisor(supervised(std::move(more), parent, machine)) {}
+    : supervisor(supervised_options(std::move(extra_args), parent, machine)) {}
 
 LiveUpdate::~LiveUpdate() {
-  if (supervisor.terminate(kPatience)) return;
+  if (supervisor.terminate(kDefaultTimeout)) return;
   // A daemon whose supervisor is killed starts a new one, so kill every process of this test.
   for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
     const std::string pid = entry.path().filename().string();
@@ -88,7 +88,7 @@ std::vector<pid_t> LiveUpdate::children() const {
   return {std::istream_iterator<pid_t>(file), std::istream_iterator<pid_t>()};
 }
 
-std::string LiveUpdate::program() const {
+std::string LiveUpdate::daemon_binary() const {
   std::error_code ignored;
   return std::filesystem::read_symlink("/proc/" + std::to_string(daemon()) + "/exe", ignored);
 }
@@ -99,32 +99,32 @@ void LiveUpdate::kill_daemon() const {
   while (::kill(pid, 0) == 0) std::this_thread::sleep_for(1ms);
 }
 
-std::string LiveUpdate::copy_of_ours(const std::string& name) const {
+std::string LiveUpdate::copy_vxenstored(const std::string& name) const {
   const std::string copy = supervisor.dir() + "/" + name;
-  const char* const other = std::getenv("VXS_UPDATE_TO");
-  std::filesystem::copy_file(other ? other : build_dir() + "/daemon/vxenstored", copy);
+  const char* const override_path = std::getenv("VXS_UPDATE_TO");
+  std::filesystem::copy_file(override_path ? override_path : build_dir() + "/daemon/vxenstored", copy);
   return copy;
 }
 
-void LiveUpdate::let_dummy(const std::string& mode) const {
+void LiveUpdate::set_dummy_mode(const std::string& mode) const {
   std::ofstream(supervisor.dir() + "/update-mode") << mode << "\n";
 }
 
 std::string LiveUpdate::dummy() { return build_dir() + "/tests/daemon/live_update/update_dummy"; }
 
-LiveUpdate::Result LiveUpdate::update(std::vector<std::string> words) const {
-  Asking asking(supervisor.dir(), words);
+LiveUpdate::Result LiveUpdate::update(std::vector<std::string> args) const {
+  UpdateCommand command(supervisor.dir(), args);
   Result result;
-  result.code = asking.end();
-  result.output = asking.output();
+  result.code = command.wait();
+  result.output = command.output();
   return result;
 }
 
-void LiveUpdate::expect_the_old_one_goes_on(pid_t before) {
-  EXPECT_NE(program().find("/daemon/vxenstored"), std::string::npos) << program();
+void LiveUpdate::expect_old_binary_restarted(pid_t before) {
+  EXPECT_NE(daemon_binary().find("/daemon/vxenstored"), std::string::npos) << daemon_binary();
   EXPECT_NE(daemon(), before) << "the daemon should have been restarted";
-  WireClient later = client();
-  EXPECT_EQ(write(later, "/after", "1"), "");
+  WireClient new_client = client();
+  EXPECT_EQ(write(new_client, "/after", "1"), "");
 }
 
 std::string LiveUpdate::write(FrameClient& client, std::string_view path, std::string_view value,
@@ -137,7 +137,7 @@ std::string LiveUpdate::read(FrameClient& client, std::string_view path, std::ui
   return reply.is_error() ? reply.error() : reply.payload;
 }
 
-std::uint32_t LiveUpdate::begin(FrameClient& client) {
+std::uint32_t LiveUpdate::start_tx(FrameClient& client) {
   return static_cast<std::uint32_t>(
       std::stoul(client.call(support::kTransactionStart, zstrings({""})).payload));
 }

@@ -16,7 +16,7 @@
 
 #include "tests/support/child_process.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -25,23 +25,23 @@ namespace vxs::test {
 using namespace std::chrono_literals;
 using support::eventually;
 using support::FrameClient;
-using support::kPatience;
+using support::kDefaultTimeout;
 using support::WireClient;
 using support::zstrings;
 
 /// Returns the daemon options for a journal on disk. The timeouts are long because a single sync
 /// can exceed the default update timeout, and guests read no events in the meantime.
-inline std::vector<std::string> on_slow_disk() {
+inline std::vector<std::string> slow_disk_options() {
   return {"--durability", "disk", "-w", "update=60", "-w", "watch-event=120"};
 }
 
 /// A running `xenstore-control live-update`.
-class Asking {
+class UpdateCommand {
  public:
-  Asking(const std::string& rundir, const std::vector<std::string>& words);
+  UpdateCommand(const std::string& rundir, const std::vector<std::string>& args);
   /// Waits for the command and returns its exit code: 0 if the update succeeded, or 3 if it failed
   /// (see output() for the reason). Returns -1 on a timeout or if a signal killed the command.
-  int end(std::chrono::milliseconds patience = kPatience);
+  int wait(std::chrono::milliseconds timeout = kDefaultTimeout);
   [[nodiscard]] std::string output() const;
 
  private:
@@ -52,7 +52,7 @@ class Asking {
 class LiveUpdate : public testing::Test {
  protected:
   /// `machine` is the directory of a support::FakeMachine, for tests that need guests.
-  explicit LiveUpdate(std::vector<std::string> more = {}, const std::string& parent = "/dev/shm",
+  explicit LiveUpdate(std::vector<std::string> extra_args = {}, const std::string& parent = "/dev/shm",
                       const std::string& machine = "");
   ~LiveUpdate() override;
   void TearDown() override;
@@ -62,30 +62,30 @@ class LiveUpdate : public testing::Test {
   /// Returns the supervisor's child processes. The daemon comes first.
   [[nodiscard]] std::vector<pid_t> children() const;
   /// Returns the path of the binary that the daemon is running.
-  [[nodiscard]] std::string program() const;
+  [[nodiscard]] std::string daemon_binary() const;
   /// Sends SIGKILL to the daemon and waits until the process is gone.
   void kill_daemon() const;
 
   /// Copies the vxenstored binary into the test's directory and returns the new path.
-  std::string copy_of_ours(const std::string& name) const;
+  std::string copy_vxenstored(const std::string& name) const;
   /// Sets how the dummy binary fails. See update_dummy.cc.
-  void let_dummy(const std::string& mode) const;
+  void set_dummy_mode(const std::string& mode) const;
   [[nodiscard]] static std::string dummy();
 
   struct Result {
     int code = -1;
     std::string output;
   };
-  [[nodiscard]] Result update(std::vector<std::string> words) const;
+  [[nodiscard]] Result update(std::vector<std::string> args) const;
   /// Checks that the old binary was restarted after a failed update and is serving clients.
   /// `before` is the daemon's pid before the update.
-  void expect_the_old_one_goes_on(pid_t before);
+  void expect_old_binary_restarted(pid_t before);
 
   [[nodiscard]] WireClient client() const { return WireClient(supervisor.socket_path()); }
   static std::string write(FrameClient& client, std::string_view path, std::string_view value,
                            std::uint32_t tx = 0);
   static std::string read(FrameClient& client, std::string_view path, std::uint32_t tx = 0);
-  static std::uint32_t begin(FrameClient& client);
+  static std::uint32_t start_tx(FrameClient& client);
   static std::string commit(FrameClient& client, std::uint32_t tx);
 
   support::VxenstoredProcess supervisor;

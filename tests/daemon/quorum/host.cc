@@ -11,19 +11,19 @@
 
 namespace vxs::test {
 
-void Host::take_over() {
-  kept_.take_from_writer();
+void Host::become_leader() {
+  remote_.revoke_leader();
   std::filesystem::remove_all(journal());
-  kept_.restore(journal());
+  remote_.restore(journal());
   start();
-  wait_until_answering();
+  wait_until_ready();
 }
 
 /// Waits for the state lock, which a previous daemon on this host may hold until it has exited.
 void Host::await_lock() const {
   const std::string lock = dir() + "/state/.lock";
   const bool is_free = !std::filesystem::exists(lock) || support::eventually([&] {
-    return process::FileLock::acquire_now(lock, "state").has_value();
+    return process::FileLock::try_acquire(lock, "state").has_value();
   });
   if (!is_free) throw std::runtime_error("another process still holds " + lock);
 }
@@ -31,17 +31,17 @@ void Host::await_lock() const {
 void Host::start() {
   replicator_.reset();
   await_lock();
-  replicator_ = std::make_unique<Replicator>(kept_, dir());
-  const std::string programs = support::required_env("VXS_BUILD_DIR") + "/daemon/";
+  replicator_ = std::make_unique<Replicator>(remote_, dir());
+  const std::string bin_dir = support::required_env("VXS_BUILD_DIR") + "/daemon/";
   support::Command command;
-  const std::string limit = std::to_string(kStartLimit.count());
-  command.argv = {programs + "vxenstored-supervise",
+  const std::string timeout_ms = std::to_string(kStartTimeout.count());
+  command.argv = {bin_dir + "vxenstored-supervise",
                   "--backoff-max",
                   "20",
                   "--start-timeout",
-                  limit,
+                  timeout_ms,
                   "--",
-                  programs + "vxenstored",
+                  bin_dir + "vxenstored",
                   "-N",
                   "--durability",
                   "quorum"};
@@ -51,16 +51,16 @@ void Host::start() {
   supervisor_.emplace(command);
 }
 
-void Host::wait_until_answering() {
-  support::wait_until_answering(*supervisor_, socket(), dir() + "/output", support::kPatience);
+void Host::wait_until_ready() {
+  support::wait_for_daemon_ready(*supervisor_, socket(), dir() + "/output", support::kDefaultTimeout);
 }
 
 pid_t Host::daemon() const {
   const std::string supervisor = std::to_string(supervisor_->pid());
   std::ifstream children("/proc/" + supervisor + "/task/" + supervisor + "/children");
-  pid_t first = 0;
-  children >> first;
-  return first;
+  pid_t first_child = 0;
+  children >> first_child;
+  return first_child;
 }
 
 void Host::kill_daemon() const {
@@ -71,12 +71,12 @@ void Host::kill_daemon() const {
   if (!killed) throw std::runtime_error("cannot kill the daemon: it is not running");
 }
 
-void Host::signal_all(int number) const {
-  supervisor_->signal(number);
-  if (const pid_t pid = daemon(); pid > 0) ::kill(pid, number);
+void Host::signal_all(int signal_number) const {
+  supervisor_->signal(signal_number);
+  if (const pid_t pid = daemon(); pid > 0) ::kill(pid, signal_number);
 }
 
-void Host::lose() {
+void Host::crash() {
   if (!supervisor_) return;
   supervisor_->signal(SIGSTOP);  // so that it cannot restart the daemon
   if (const pid_t pid = daemon(); pid > 0) ::kill(pid, SIGKILL);

@@ -18,35 +18,35 @@
 namespace vxs::test {
 
 /// The supervisor kills a restarted daemon that sends no message within this time.
-inline constexpr std::chrono::milliseconds kStartLimit{3000};
+inline constexpr std::chrono::milliseconds kStartTimeout{3000};
 
 class Host {
  public:
   /// `remote` must outlive the host. `args` are extra arguments for vxenstored.
-  explicit Host(Kept& kept, std::vector<std::string> args = {})
-      : kept_(kept), args_(std::move(args)) {}
-  ~Host() { lose(); }
+  explicit Host(RemoteStore& remote, std::vector<std::string> args = {})
+      : remote_(remote), args_(std::move(args)) {}
+  ~Host() { crash(); }
   Host(const Host&) = delete;
   Host& operator=(const Host&) = delete;
 
   /// Fails over to this host: replaces the local journal with the replicated one, starts the store,
   /// and waits until the daemon replies to requests.
-  void take_over();
+  void become_leader();
   /// Starts a replicator and the supervisor with the existing local journal. Does not wait for the
   /// daemon.
   void start();
-  void wait_until_answering();
+  void wait_until_ready();
 
   [[nodiscard]] Replicator& replicator() { return *replicator_; }
-  void end_replicator() { replicator_.reset(); }
+  void stop_replicator() { replicator_.reset(); }
   [[nodiscard]] support::ChildProcess& supervisor() { return *supervisor_; }
   /// Returns the pid of the current daemon, or 0 if no daemon is running.
   [[nodiscard]] pid_t daemon() const;
   void kill_daemon() const;
   /// Sends a signal, such as SIGSTOP or SIGCONT, to both the supervisor and the daemon.
-  void signal_all(int number) const;
+  void signal_all(int signal_number) const;
   /// Simulates a host crash by killing the supervisor, the daemon and the replicator.
-  void lose();
+  void crash();
 
   [[nodiscard]] support::WireClient client() const { return support::WireClient(socket()); }
   [[nodiscard]] std::string socket() const { return dir() + "/socket"; }
@@ -58,7 +58,7 @@ class Host {
  private:
   void await_lock() const;
 
-  Kept& kept_;
+  RemoteStore& remote_;
   std::vector<std::string> args_;
   support::TempDir dir_{"/dev/shm"};
   std::unique_ptr<Replicator> replicator_;

@@ -8,7 +8,7 @@
 #include <thread>
 
 #include "tests/daemon/quorum/host.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 
 namespace vxs::test {
@@ -22,7 +22,7 @@ using support::zstrings;
 using testing::HasSubstr;
 
 /// How long to wait before concluding that a reply or event is being held.
-constexpr auto kAWhile = 150ms;
+constexpr auto kShortWait = 150ms;
 
 class Quorum : public testing::Test {
  protected:
@@ -30,32 +30,32 @@ class Quorum : public testing::Test {
     if (HasFailure()) std::printf("daemon output:\n%s\n", host_.output().c_str());
   }
 
-  static void ask_read(WireClient& client, std::string_view path) {
+  static void send_read(WireClient& client, std::string_view path) {
     client.send({.type = support::kRead, .req_id = 1, .payload = zstrings({path})});
   }
-  static void ask_write(WireClient& client, std::string_view path, std::string_view value) {
+  static void send_write(WireClient& client, std::string_view path, std::string_view value) {
     client.send(
         {.type = support::kWrite, .req_id = 1, .payload = zstrings({path}) + std::string(value)});
   }
   /// Sends a write and waits until it is in the local journal, without waiting for the reply.
-  void write_without_answer(WireClient& client, std::string_view path, std::string_view value) {
-    const Seq before = host_.replicator().asked();
-    ask_write(client, path, value);
-    ASSERT_TRUE(eventually([&] { return host_.replicator().asked() > before; }));
+  void write_without_reply(WireClient& client, std::string_view path, std::string_view value) {
+    const Seq before = host_.replicator().requested_seq();
+    send_write(client, path, value);
+    ASSERT_TRUE(eventually([&] { return host_.replicator().requested_seq() > before; }));
   }
-  void expect_end(int status) {
-    const auto ended = host_.supervisor().wait(support::kPatience);
-    ASSERT_TRUE(ended.has_value());
-    ASSERT_TRUE(WIFEXITED(*ended)) << *ended;
-    EXPECT_EQ(WEXITSTATUS(*ended), status);
+  void expect_exit(int status) {
+    const auto wait_status = host_.supervisor().wait(support::kDefaultTimeout);
+    ASSERT_TRUE(wait_status.has_value());
+    ASSERT_TRUE(WIFEXITED(*wait_status)) << *wait_status;
+    EXPECT_EQ(WEXITSTATUS(*wait_status), status);
   }
 
-  Kept kept_;
+  RemoteStore kept_;
   Host host_{kept_};
 };
 
 TEST_F(Quorum, RepliesAndEventsWaitForReplication) {
-  host_.take_over();
+  host_.become_leader();
   WireClient writer = host_.client();
   WireClient reader = host_.client();
   WireClient watcher = host_.client();
@@ -63,20 +63,20 @@ TEST_F(Quorum, RepliesAndEventsWaitForReplication) {
   ASSERT_EQ(watcher.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
   ASSERT_EQ(watcher.drain().size(), 1U);
 
-  host_.replicator().copy_nothing();
-  ask_write(writer, "/a", "new");
-  EXPECT_FALSE(writer.receive(kAWhile).has_value()) << "the write is not replicated yet";
-  ask_read(reader, "/a");
-  EXPECT_FALSE(reader.receive(kAWhile).has_value()) << "the new value could still be lost";
-  EXPECT_FALSE(watcher.receive(kAWhile).has_value());
-  host_.replicator().copy_again();
+  host_.replicator().pause_copying();
+  send_write(writer, "/a", "new");
+  EXPECT_FALSE(writer.receive(kShortWait).has_value()) << "the write is not replicated yet";
+  send_read(reader, "/a");
+  EXPECT_FALSE(reader.receive(kShortWait).has_value()) << "the new value could still be lost";
+  EXPECT_FALSE(watcher.receive(kShortWait).has_value());
+  host_.replicator().resume_copying();
   EXPECT_EQ(writer.reply().error(), "");
   EXPECT_EQ(reader.reply().payload, "new");
   EXPECT_EQ(watcher.receive()->type, support::kWatchEvent);
 }
 
 TEST_F(Quorum, EachWriteWaitsForSlowReplication) {
-  host_.take_over();
+  host_.become_leader();
   WireClient client = host_.client();
   host_.replicator().set_lag(100ms);
   for (int i = 0; i < 3; ++i) {
@@ -90,68 +90,68 @@ TEST_F(Quorum, EachWriteWaitsForSlowReplication) {
 // After the restart, the local journal contains a record that has not been replicated. No client
 // may see that record until it is.
 TEST_F(Quorum, RestartedDaemonDoesNotExposeUnreplicatedRecords) {
-  host_.take_over();
+  host_.become_leader();
   WireClient writer = host_.client();
   WireClient reader = host_.client();
   ASSERT_EQ(write(writer, "/a", "old"), "");
-  host_.replicator().copy_nothing();
-  write_without_answer(writer, "/a", "new");
+  host_.replicator().pause_copying();
+  write_without_reply(writer, "/a", "new");
   host_.kill_daemon();
-  ask_read(reader, "/a");
+  send_read(reader, "/a");
   ASSERT_TRUE(eventually(
       [&] { return host_.output().find("waiting for an etcd quorum") != std::string::npos; }));
-  EXPECT_FALSE(reader.receive(kStartLimit).has_value());
+  EXPECT_FALSE(reader.receive(kStartTimeout).has_value());
   EXPECT_FALSE(writer.receive(0ms).has_value());
   EXPECT_THAT(host_.output(), testing::Not(HasSubstr("the daemon is not responding")));
-  host_.replicator().copy_again();
+  host_.replicator().resume_copying();
   EXPECT_EQ(reader.reply().payload, "new");
   EXPECT_EQ(writer.reply().error(), "");
 }
 
 TEST_F(Quorum, StalledDaemonDoesNotReplyAfterLeaseExpires) {
-  host_.take_over();
+  host_.become_leader();
   WireClient client = host_.client();
   ASSERT_EQ(write(client, "/a", "1"), "");
   host_.signal_all(SIGSTOP);
-  host_.replicator().cut_off();
-  ask_read(client, "/a");
-  std::this_thread::sleep_for(kHold + 50ms);
+  host_.replicator().disconnect();
+  send_read(client, "/a");
+  std::this_thread::sleep_for(kLeaseDuration + 50ms);
   host_.signal_all(SIGCONT);
-  EXPECT_FALSE(client.receive(2 * kAWhile).has_value()) << "another host may be the leader by now";
+  EXPECT_FALSE(client.receive(2 * kShortWait).has_value()) << "another host may be the leader by now";
   EXPECT_TRUE(host_.supervisor().running());
   // No other host took over, so the lease is renewed.
-  host_.replicator().connect();
+  host_.replicator().reconnect();
   EXPECT_EQ(client.reply().payload, "1");
   EXPECT_EQ(write(client, "/a", "2"), "");
 }
 
 TEST_F(Quorum, PartitionedHostDoesNotServeStaleReads) {
-  host_.take_over();
-  WireClient here = host_.client();
-  ASSERT_EQ(write(here, "/a", "old"), "");
-  host_.replicator().cut_off();
-  std::this_thread::sleep_for(kHold + 10ms);
+  host_.become_leader();
+  WireClient old_client = host_.client();
+  ASSERT_EQ(write(old_client, "/a", "old"), "");
+  host_.replicator().disconnect();
+  std::this_thread::sleep_for(kLeaseDuration + 10ms);
   Host other(kept_);
-  other.take_over();
-  WireClient there = other.client();
-  ASSERT_EQ(write(there, "/a", "new"), "");
-  ask_read(here, "/a");
-  EXPECT_FALSE(here.receive(kAWhile).has_value());
-  host_.end_replicator();
-  EXPECT_TRUE(here.closed_by_peer(support::kPatience));
+  other.become_leader();
+  WireClient new_client = other.client();
+  ASSERT_EQ(write(new_client, "/a", "new"), "");
+  send_read(old_client, "/a");
+  EXPECT_FALSE(old_client.receive(kShortWait).has_value());
+  host_.stop_replicator();
+  EXPECT_TRUE(old_client.closed_by_peer(support::kDefaultTimeout));
 }
 
 TEST_F(Quorum, DaemonAndSupervisorExitWhenReplicatorIsLost) {
-  host_.take_over();
+  host_.become_leader();
   WireClient client = host_.client();
   ASSERT_EQ(write(client, "/a", "1"), "");
-  host_.end_replicator();
-  expect_end(1);
-  EXPECT_TRUE(client.closed_by_peer(support::kPatience));
+  host_.stop_replicator();
+  expect_exit(1);
+  EXPECT_TRUE(client.closed_by_peer(support::kDefaultTimeout));
   EXPECT_THAT(host_.output(),
               HasSubstr("lost the connection to vxenstored-replicate; exiting immediately"));
   host_.start();
-  host_.wait_until_answering();
+  host_.wait_until_ready();
   WireClient next = host_.client();
   EXPECT_EQ(read(next, "/a"), "1");
 }
@@ -159,66 +159,66 @@ TEST_F(Quorum, DaemonAndSupervisorExitWhenReplicatorIsLost) {
 // Regression test: the daemon started a replacement supervisor, and the two processes kept holding
 // the state lock.
 TEST_F(Quorum, SupervisorAndReplicatorCrashLeavesNoLockHolder) {
-  host_.take_over();
+  host_.become_leader();
   for (int i = 0; i < 3; ++i) {
     host_.supervisor().kill9();
     if (i > 0) std::this_thread::sleep_for(i * 20ms);
-    host_.end_replicator();
+    host_.stop_replicator();
     host_.start();
-    host_.wait_until_answering();
+    host_.wait_until_ready();
   }
 }
 
 TEST_F(Quorum, DaemonDoesNotStartWithoutReplicator) {
-  host_.take_over();
+  host_.become_leader();
   host_.supervisor().signal(SIGSTOP);
   host_.kill_daemon();
-  host_.end_replicator();
+  host_.stop_replicator();
   host_.supervisor().signal(SIGCONT);
-  expect_end(1);
+  expect_exit(1);
   EXPECT_THAT(host_.output(), HasSubstr("cannot connect to " + host_.dir() + "/lease"));
 }
 
 TEST_F(Quorum, DaemonExitsIfReplicatorHasDifferentStore) {
-  host_.take_over();
-  host_.replicator().lie();
-  expect_end(1);
+  host_.become_leader();
+  host_.replicator().report_bogus_seq();
+  expect_exit(1);
   EXPECT_THAT(host_.output(), HasSubstr("they belong to different stores"));
 }
 
 TEST_F(Quorum, RefusesToServeCorruptJournal) {
-  host_.take_over();
+  host_.become_leader();
   WireClient client = host_.client();
   ASSERT_EQ(write(client, "/a", "a value that is damaged"), "");
-  host_.lose();
+  host_.crash();
   for (auto& [name, bytes] : kept_.files) {
-    if (const auto at = bytes.find("that is damaged"); at != std::string::npos) bytes[at] = 'T';
+    if (const auto offset = bytes.find("that is damaged"); offset != std::string::npos) bytes[offset] = 'T';
   }
-  EXPECT_THROW(host_.take_over(), std::runtime_error);
-  expect_end(1);
+  EXPECT_THROW(host_.become_leader(), std::runtime_error);
+  expect_exit(1);
   EXPECT_THAT(host_.output(), HasSubstr("is damaged"));
 }
 
 TEST_F(Quorum, CleanShutdownReplicatesPendingWrites) {
-  host_.take_over();
+  host_.become_leader();
   WireClient client = host_.client();
-  host_.replicator().copy_nothing();
-  write_without_answer(client, "/a", "the last one");
+  host_.replicator().pause_copying();
+  write_without_reply(client, "/a", "the last one");
   host_.supervisor().signal(SIGTERM);
   std::this_thread::sleep_for(50ms);
-  host_.replicator().copy_again();
+  host_.replicator().resume_copying();
   EXPECT_EQ(client.reply().error(), "");
-  expect_end(0);
+  expect_exit(0);
   Host other(kept_);
-  other.take_over();
-  WireClient there = other.client();
-  EXPECT_EQ(read(there, "/a"), "the last one");
+  other.become_leader();
+  WireClient new_client = other.client();
+  EXPECT_EQ(read(new_client, "/a"), "the last one");
 }
 
 // Regression test: after the replicated store was recreated, this host replaced it with the state
 // from its old Git history.
 TEST_F(Quorum, Bug_DoesNotRestoreStateFromHistoryOfEarlierTerm) {
-  host_.take_over();
+  host_.become_leader();
   {
     WireClient client = host_.client();
     for (int i = 0; i < 30; ++i) ASSERT_EQ(write(client, "/a", std::to_string(i)), "");
@@ -227,10 +227,10 @@ TEST_F(Quorum, Bug_DoesNotRestoreStateFromHistoryOfEarlierTerm) {
       return status.find("history-lag: 0\n") != std::string::npos;
     }));
   }
-  host_.lose();
+  host_.crash();
   kept_.files.clear();
   kept_.seq = 0;
-  host_.take_over();
+  host_.become_leader();
   WireClient client = host_.client();
   EXPECT_EQ(client.call(support::kRead, zstrings({"/a"})).error(), "ENOENT");
   EXPECT_EQ(write(client, "/a", "new"), "");
@@ -239,7 +239,7 @@ TEST_F(Quorum, Bug_DoesNotRestoreStateFromHistoryOfEarlierTerm) {
 }
 
 TEST_F(Quorum, StatusReportsRemainingLeaseTime) {
-  host_.take_over();
+  host_.become_leader();
   WireClient client = host_.client();
   std::string status;
   // On a busy machine, the lease may expire before it is renewed.
@@ -251,19 +251,19 @@ TEST_F(Quorum, StatusReportsRemainingLeaseTime) {
 }
 
 TEST_F(Quorum, LiveUpdateKeepsUsingReplicator) {
-  host_.take_over();
+  host_.become_leader();
   WireClient client = host_.client();
   ASSERT_EQ(write(client, "/a", "1"), "");
   const pid_t before = host_.daemon();
   const std::string program = std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored";
-  std::string answer;
-  for (const auto& word : {std::vector<std::string>{"-f", program}, {"-s"}}) {
+  std::string response;
+  for (const auto& args : {std::vector<std::string>{"-f", program}, {"-s"}}) {
     std::string payload = zstrings({"live-update"});
-    for (const auto& text : word) payload += text + '\0';
+    for (const auto& arg : args) payload += arg + '\0';
     do {
-      answer = client.call(support::kControl, payload).payload;
-    } while (answer == std::string("BUSY") + '\0' || answer == "BUSY");
-    EXPECT_THAT(answer, HasSubstr("OK"));
+      response = client.call(support::kControl, payload).payload;
+    } while (response == std::string("BUSY") + '\0' || response == "BUSY");
+    EXPECT_THAT(response, HasSubstr("OK"));
   }
   EXPECT_NE(host_.daemon(), before);
   EXPECT_EQ(read(client, "/a"), "1");

@@ -15,13 +15,13 @@
 #include <stdexcept>
 #include <vector>
 
-#include "daemon/transport/grant.hh"
+#include "daemon/transport/lease.hh"
 #include "store/journal/format.hh"
 
 namespace vxs::test {
 namespace {
 
-constexpr int kBeatMs = 40;
+constexpr int kHeartbeatMs = 40;
 
 std::int64_t boot_us() {
   timespec now{};
@@ -45,7 +45,7 @@ process::Descriptor listen_at(const std::string& path) {
 bool is_segment(const std::string& name) { return name.starts_with("segment-"); }
 
 /// Reads the byte range [from, to) of a file. Returns nullopt if the file no longer exists.
-std::optional<std::string> read_from(const std::string& path, std::uint64_t from,
+std::optional<std::string> read_range(const std::string& path, std::uint64_t from,
                                      std::uint64_t to) {
   std::ifstream file(path, std::ios::binary);
   if (!file) return std::nullopt;
@@ -58,22 +58,22 @@ std::optional<std::string> read_from(const std::string& path, std::uint64_t from
 
 /// Returns the number of bytes to replicate: the published length of a segment, or the size of a
 /// checkpoint. Returns 0 if the file no longer exists.
-std::uint64_t length_of(const std::string& directory, const std::string& name) {
-  std::error_code gone;
-  const std::uint64_t size = std::filesystem::file_size(directory + "/" + name, gone);
-  if (gone) return 0;
+std::uint64_t replicated_length(const std::string& directory, const std::string& name) {
+  std::error_code error;
+  const std::uint64_t size = std::filesystem::file_size(directory + "/" + name, error);
+  if (error) return 0;
   if (!is_segment(name)) return size;
-  const auto page = read_from(directory + "/" + name, 0, store::kSegmentHeaderBytes);
+  const auto page = read_range(directory + "/" + name, 0, store::kSegmentHeaderBytes);
   return page ? std::min<std::uint64_t>(size, store::decode_published(*page)) : 0;
 }
 
-std::vector<std::string> names_in(const std::string& directory) {
+std::vector<std::string> list_journal_files(const std::string& directory) {
   std::vector<std::string> names;
-  std::error_code none;
-  for (const auto& entry : std::filesystem::directory_iterator(directory, none)) {
+  std::error_code ignored;
+  for (const auto& entry : std::filesystem::directory_iterator(directory, ignored)) {
     const std::string name = entry.path().filename().string();
-    const bool counts = is_segment(name) || name.starts_with("checkpoint-");
-    if (counts && !name.ends_with(".tmp")) names.push_back(name);
+    const bool is_journal_file = is_segment(name) || name.starts_with("checkpoint-");
+    if (is_journal_file && !name.ends_with(".tmp")) names.push_back(name);
   }
   std::sort(names.begin(), names.end());
   return names;
@@ -81,12 +81,12 @@ std::vector<std::string> names_in(const std::string& directory) {
 
 }  // namespace
 
-void Kept::take_from_writer() {
+void RemoteStore::revoke_leader() {
   const std::scoped_lock lock(mutex);
-  writer = nullptr;
+  leader = nullptr;
 }
 
-void Kept::restore(const std::string& directory) {
+void RemoteStore::restore(const std::string& directory) {
   const std::scoped_lock lock(mutex);
   std::filesystem::create_directories(directory);
   for (auto& [name, bytes] : files) {
@@ -96,46 +96,46 @@ void Kept::restore(const std::string& directory) {
   }
 }
 
-Replicator::Replicator(Kept& kept, const std::string& run_dir)
-    : kept_(kept), journal_(run_dir + "/journal"), listener_(listen_at(run_dir + "/lease")) {
+Replicator::Replicator(RemoteStore& remote, const std::string& run_dir)
+    : remote_(remote), journal_(run_dir + "/journal"), listener_(listen_at(run_dir + "/lease")) {
   {
-    const std::scoped_lock lock(kept_.mutex);
-    kept_.writer = this;
+    const std::scoped_lock lock(remote_.mutex);
+    remote_.leader = this;
   }
   thread_ = std::thread([this] { run(); });
 }
 
 Replicator::~Replicator() {
-  ends_ = true;
+  stopping_ = true;
   thread_.join();
 }
 
 void Replicator::run() {
-  while (!ends_) {
-    pollfd watched[]{{listener_.get(), POLLIN, 0}, {daemon_.get(), POLLIN, 0}};
-    (void)::poll(watched, daemon_ ? 2 : 1, kBeatMs);
-    if ((watched[0].revents & POLLIN) != 0) {
+  while (!stopping_) {
+    pollfd fds[]{{listener_.get(), POLLIN, 0}, {daemon_.get(), POLLIN, 0}};
+    (void)::poll(fds, daemon_ ? 2 : 1, kHeartbeatMs);
+    if ((fds[0].revents & POLLIN) != 0) {
       daemon_.reset(::accept4(listener_.get(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
     }
     if (!daemon_) continue;
-    if (!hear()) {
+    if (!receive_requests()) {
       daemon_.reset();
       continue;
     }
     const std::int64_t sent = boot_us();
     std::this_thread::sleep_for(lag_.load());
-    if (copy()) grant(sent);
+    if (copy()) send_lease(sent);
   }
 }
 
 /// Reads all pending requests from the daemon. Returns false if the daemon has exited.
-bool Replicator::hear() {
+bool Replicator::receive_requests() {
   for (;;) {
-    Seq asked = 0;
-    const auto size = ::recv(daemon_.get(), &asked, sizeof asked, 0);
+    Seq requested = 0;
+    const auto size = ::recv(daemon_.get(), &requested, sizeof requested, 0);
     if (size < 0) return true;
     if (size == 0) return false;
-    asked_ = asked;
+    requested_seq_ = requested;
   }
 }
 
@@ -143,33 +143,33 @@ bool Replicator::hear() {
 /// daemon publishes a record before it requests replication, so the copy includes the requested
 /// record.
 bool Replicator::copy() {
-  const Seq asked = asked_;
-  const std::scoped_lock lock(kept_.mutex);
-  if (!reaches_ || kept_.writer != this) return false;
-  if (!copies_) return true;
-  const auto names = names_in(journal_);
+  const Seq requested = requested_seq_;
+  const std::scoped_lock lock(remote_.mutex);
+  if (!connected_ || remote_.leader != this) return false;
+  if (!copying_) return true;
+  const auto names = list_journal_files(journal_);
   // Read the lengths newest first: once a segment has records, the previous segment is complete.
   std::map<std::string, std::uint64_t> lengths;
   for (auto name = names.rbegin(); name != names.rend(); ++name) {
-    lengths[*name] = length_of(journal_, *name);
+    lengths[*name] = replicated_length(journal_, *name);
   }
   for (const auto& [name, length] : lengths) {
     if (length == 0) continue;
-    std::string& file = kept_.files[name];
+    std::string& file = remote_.files[name];
     if (length <= file.size()) continue;
-    const auto more = read_from(journal_ + "/" + name, file.size(), length);
-    if (!more) return false;  // the file has just been deleted
-    file += *more;
+    const auto new_bytes = read_range(journal_ + "/" + name, file.size(), length);
+    if (!new_bytes) return false;  // the file has just been deleted
+    file += *new_bytes;
   }
-  std::erase_if(kept_.files, [&](const auto& file) { return !lengths.contains(file.first); });
-  kept_.seq = asked;
+  std::erase_if(remote_.files, [&](const auto& file) { return !lengths.contains(file.first); });
+  remote_.seq = requested;
   return true;
 }
 
-void Replicator::grant(std::int64_t sent_us) {
-  const std::int64_t hold = std::chrono::duration_cast<std::chrono::microseconds>(kHold).count();
-  daemon::GrantMessage message{.seq = lies_ ? kept_.seq + 1000 : kept_.seq,
-                               .until_us = sent_us + hold};
+void Replicator::send_lease(std::int64_t sent_us) {
+  const std::int64_t duration_us = std::chrono::duration_cast<std::chrono::microseconds>(kLeaseDuration).count();
+  daemon::LeaseMessage message{.seq = bogus_seq_ ? remote_.seq + 1000 : remote_.seq,
+                               .expiry_us = sent_us + duration_us};
   (void)::send(daemon_.get(), &message, sizeof message, MSG_NOSIGNAL);
 }
 

@@ -17,20 +17,20 @@
 namespace vxs::test {
 
 /// The length of a lease, measured from the start of the copy that it confirms.
-inline constexpr std::chrono::milliseconds kHold{400};
+inline constexpr std::chrono::milliseconds kLeaseDuration{400};
 
 class Replicator;
 
 /// The replicated copy of one store, which stands in for etcd. `mutex` guards the other members.
-struct Kept {
+struct RemoteStore {
   std::mutex mutex;
-  const Replicator* writer = nullptr;  ///< only this replicator may update the copy
+  const Replicator* leader = nullptr;  ///< only this replicator may update the copy
   /// Journal files by name.
   std::map<std::string, std::string> files;
   Seq seq = 0;
 
   /// Rejects all further updates from the current leader.
-  void take_from_writer();
+  void revoke_leader();
   /// Writes the replicated files to `directory`, which must be empty or not exist.
   void restore(const std::string& directory);
 };
@@ -39,38 +39,38 @@ struct Kept {
 /// destroyed. The public methods may be called while that thread runs.
 class Replicator {
  public:
-  Replicator(Kept& kept, const std::string& run_dir);
+  Replicator(RemoteStore& remote, const std::string& run_dir);
   ~Replicator();
 
   /// Simulates a network partition: nothing is copied and no lease is sent until reconnect().
-  void cut_off() { reaches_ = false; }
-  void connect() { reaches_ = true; }
+  void disconnect() { connected_ = false; }
+  void reconnect() { connected_ = true; }
   /// Keeps renewing the lease, but replicates no new records until resume_copying().
-  void copy_nothing() { copies_ = false; }
-  void copy_again() { copies_ = true; }
+  void pause_copying() { copying_ = false; }
+  void resume_copying() { copying_ = true; }
   /// Delays each copy by `lag`.
   void set_lag(std::chrono::milliseconds lag) { lag_ = lag; }
   /// Makes leases report a sequence number beyond the end of the journal.
-  void lie() { lies_ = true; }
+  void report_bogus_seq() { bogus_seq_ = true; }
   /// Returns the latest sequence number that the daemon has requested to be replicated.
-  [[nodiscard]] Seq asked() const { return asked_; }
+  [[nodiscard]] Seq requested_seq() const { return requested_seq_; }
 
  private:
   void run();
-  [[nodiscard]] bool hear();
+  [[nodiscard]] bool receive_requests();
   [[nodiscard]] bool copy();
-  void grant(std::int64_t sent_us);
+  void send_lease(std::int64_t sent_us);
 
-  Kept& kept_;
+  RemoteStore& remote_;
   const std::string journal_;
   process::Descriptor listener_;
   process::Descriptor daemon_;
-  std::atomic<bool> reaches_{true};
-  std::atomic<bool> copies_{true};
-  std::atomic<bool> lies_{false};
+  std::atomic<bool> connected_{true};
+  std::atomic<bool> copying_{true};
+  std::atomic<bool> bogus_seq_{false};
   std::atomic<std::chrono::milliseconds> lag_{std::chrono::milliseconds(0)};
-  std::atomic<Seq> asked_{0};
-  std::atomic<bool> ends_{false};
+  std::atomic<Seq> requested_seq_{0};
+  std::atomic<bool> stopping_{false};
   std::thread thread_;
 };
 

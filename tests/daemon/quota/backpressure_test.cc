@@ -37,7 +37,7 @@ class SlowWatcher : public QuotaTest {
     peer.ring = true;
     return with_output(server.add_connection(std::move(peer)));
   }
-  Connection& watching(Connection& watcher, const std::string& path = "/shared") {
+  Connection& add_watch(Connection& watcher, const std::string& path = "/shared") {
     EXPECT_EQ(watch(watcher, path, "t"), "OK");
     return watcher;
   }
@@ -52,9 +52,9 @@ class SlowWatcher : public QuotaTest {
       const auto path = fmt::format("{}/{}/{}/{}", directory, i % 10, i / 10 % 10, long_name(i));
       ASSERT_EQ(write(writer, path, "", id), "OK");
     }
-    begin(writer, wire::kTransactionEnd, zstrings({"T"}), id);
+    send_request(writer, wire::kTransactionEnd, zstrings({"T"}), id);
     server.delivery().finish_events();
-    ASSERT_THAT(take(writer), Contains("OK"));
+    ASSERT_THAT(take_output(writer), Contains("OK"));
   }
   void advance(std::int64_t time_us) {
     clock.now_us += time_us;
@@ -68,32 +68,32 @@ class SlowWatcher : public QuotaTest {
 
 TEST_F(SlowWatcher, D15_EventsForDom0NeverExpire) {
   for (Connection* watcher : {&dom0_ring(), &connect()}) {
-    watching(*watcher);
+    add_watch(*watcher);
     ASSERT_EQ(write(dom0, "/shared/device", ""), "OK");
     ASSERT_EQ(write(guest, "/shared/state", "4"), "OK");
     for (int i = 0; i < 100; ++i) advance(kSecond);
-    EXPECT_THAT(take(*watcher), ElementsAre("event /shared/device t", "event /shared/state t"));
+    EXPECT_THAT(take_output(*watcher), ElementsAre("event /shared/device t", "event /shared/state t"));
     ASSERT_EQ(call(*watcher, wire::kResetWatches, ""), "OK");
   }
   EXPECT_EQ(losses().expired, 0U);
 }
 
 TEST_F(SlowWatcher, D15_EventsDoNotExpireWhileTheGuestKeepsReading) {
-  auto& driver = watching(make_guest(7));
+  auto& driver = add_watch(make_guest(7));
   flood(guest, "/shared/front", 100);
   ASSERT_EQ(write(dom0, "/shared/device", ""), "OK");
   for (int i = 0; i < 100; ++i) {
     advance(kSecond);
     read_one(driver);
   }
-  EXPECT_THAT(take(driver), ElementsAre("event /shared/device t"));
+  EXPECT_THAT(take_output(driver), ElementsAre("event /shared/device t"));
 }
 
 TEST_F(SlowWatcher, D15_ExpiryIsLoggedButIsNotHostProblem) {
-  auto& stalled = watching(make_guest(7));
+  auto& stalled = add_watch(make_guest(7));
   ASSERT_EQ(write(dom0, "/shared/a", ""), "OK");
   advance(21 * kSecond);
-  EXPECT_THAT(take(stalled), IsEmpty());
+  EXPECT_THAT(take_output(stalled), IsEmpty());
   EXPECT_EQ(losses().expired, 1U);
   EXPECT_EQ(losses().missed_by_guests.count, 0U);
   EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("has not read its ring for 20 s")));
@@ -103,7 +103,7 @@ TEST_F(SlowWatcher, G5_CoalescesFloodIntoDeepestCommonAncestorAndKeepsOtherEvent
   auto& neighbour = make_guest(6);
   int round = 0;
   for (Connection* watcher : {&dom0_ring(), &connect(), &make_guest(7)}) {
-    watching(*watcher);
+    add_watch(*watcher);
     // dom0's first event is identical to one of the flood's.
     const std::string contested = "/shared/5/state/0/0/" + long_name(0);
     flood(guest, "/shared/5/state", 2);
@@ -114,7 +114,7 @@ TEST_F(SlowWatcher, G5_CoalescesFloodIntoDeepestCommonAncestorAndKeepsOtherEvent
     ASSERT_EQ(write(neighbour, "/shared/6/b", ""), "OK");
     EXPECT_LT(watcher->outbox.unsent(), 70U * 1024);
 
-    Texts events = take(*watcher);
+    Texts events = take_output(*watcher);
     EXPECT_EQ(events.front(), "event /shared/5/state t");
     EXPECT_EQ(events[1], "event " + contested + " t");
     std::erase_if(events,
@@ -134,50 +134,50 @@ TEST_F(SlowWatcher, G5_CoalescesFloodIntoDeepestCommonAncestorAndKeepsOtherEvent
 TEST_F(SlowWatcher, G5_WatchesWithSameTokenAreCoalescedSeparatelyAndStayRelative) {
   auto& driver = make_guest(7);
   ASSERT_EQ(set_perms(dom0, "/local/domain/7", {"b7"}), "OK");
-  watching(watching(driver, "a"), "b");
+  add_watch(add_watch(driver, "a"), "b");
   flood(guest, "/local/domain/7/a/deep", 200);
   flood(guest, "/local/domain/7/b", 200);
-  const Texts events = take(driver);
+  const Texts events = take_output(driver);
   EXPECT_THAT(events, IsSupersetOf({"event a/deep t", "event b t"}));
   EXPECT_THAT(events, Each(testing::AnyOf(StartsWith("event a/deep"), StartsWith("event b"))));
 }
 
 TEST_F(SlowWatcher, G5_SustainedFloodIsCoalescedEvenIfTheWatcherKeepsUp) {
-  auto& watcher = watching(dom0_ring());
-  const auto events_of_a_burst = [&] {
+  auto& watcher = add_watch(dom0_ring());
+  const auto count_burst_events = [&] {
     flood(guest, "/shared/front", 200);
-    return take(watcher).size();
+    return take_output(watcher).size();
   };
-  for (int i = 0; i < 20; ++i) ASSERT_EQ(events_of_a_burst(), 200U);
-  EXPECT_LT(events_of_a_burst(), 10U);
+  for (int i = 0; i < 20; ++i) ASSERT_EQ(count_burst_events(), 200U);
+  EXPECT_LT(count_burst_events(), 10U);
   advance(2 * kSecond);
-  EXPECT_EQ(events_of_a_burst(), 200U);
+  EXPECT_EQ(count_burst_events(), 200U);
 }
 
 TEST_F(SlowWatcher, G5_QueuedCoalescedEventAbsorbsRestOfFlood) {
-  auto& watcher = watching(connect());
+  auto& watcher = add_watch(connect());
   for (int i = 0; i < 5; ++i) flood(guest, "/shared/front", 300);
-  EXPECT_EQ(level(guest, Quota::kOutstanding).now, 1U) << "coalescing does not release the request";
+  EXPECT_EQ(level(guest, Quota::kOutstanding).used, 1U) << "coalescing does not release the request";
   ASSERT_EQ(write(guest, "/shared/frontier", ""), "OK");
   ASSERT_EQ(write(dom0, "/shared/front/dom0", ""), "OK");
-  Texts events = take(watcher);
+  Texts events = take_output(watcher);
   events.erase(events.begin() + 1);  // the event that triggered the coalescing
   EXPECT_THAT(events, ElementsAre("event /shared/front t", "event /shared/frontier t",
                                   "event /shared/front/dom0 t"));
   EXPECT_EQ(losses().coalesced + watcher.outbox.event_counts().merged, 5 * 300U - 1);
   ASSERT_EQ(write(guest, "/shared/front/later", ""), "OK");
-  EXPECT_THAT(take(watcher), ElementsAre("event /shared/front/later t"));
+  EXPECT_THAT(take_output(watcher), ElementsAre("event /shared/front/later t"));
 }
 
 TEST_F(SlowWatcher, G6_OtherClientsEventsDoNotBlockTheWatchersRequests) {
-  auto& kernel = watching(dom0_ring());
+  auto& kernel = add_watch(dom0_ring());
   flood(dom0, "/shared/devices", 1500);
   EXPECT_GT(kernel.outbox.unsent(), daemon::kMaxUnsent);
   EXPECT_FALSE(kernel.is_backed_up());
 }
 
 TEST_F(SlowWatcher, D16_CoalescesFloodsToFitOtherEventsInSmallQuota) {
-  auto& driver = watching(make_guest(7));
+  auto& driver = add_watch(make_guest(7));
   set_quota(7, "memory", 20'000);
   Texts expected;
   for (DomId domid = 10; domid < 20; ++domid) {
@@ -189,26 +189,26 @@ TEST_F(SlowWatcher, D16_CoalescesFloodsToFitOtherEventsInSmallQuota) {
     expected.push_back(fmt::format("event /shared/5/{} t", domid));
     EXPECT_TRUE(driver.account->fits(Quota::kMemory, 5000)) << "the driver domain can still write";
   }
-  EXPECT_THAT(take(driver), IsSupersetOf(expected));
+  EXPECT_THAT(take_output(driver), IsSupersetOf(expected));
   EXPECT_EQ(losses().dropped, 0U);
   check();
 }
 
 TEST_F(SlowWatcher, D16_DropsAreAHostProblemOnlyIfTheGuestReadsItsRing) {
-  auto& driver = watching(make_guest(7));
+  auto& driver = add_watch(make_guest(7));
   set_quota(7, "memory", 20'000);
   flood(dom0, "/shared/first", 100);
   const std::uint64_t unread = losses().dropped;
   EXPECT_GT(unread, 0U);
-  EXPECT_LE(level(driver, Quota::kMemory).highest, 20'000U);
+  EXPECT_LE(level(driver, Quota::kMemory).peak, 20'000U);
   advance(2 * kSecond);
-  (void)take(driver);
+  (void)take_output(driver);
   advance(kSecond);
   EXPECT_EQ(losses().missed_by_guests.count, 0U);
-  EXPECT_EQ(level(driver, Quota::kMemory).refused, 0U);
+  EXPECT_EQ(level(driver, Quota::kMemory).exceeded, 0U);
 
   flood(dom0, "/shared/second", 100);
-  (void)take(driver);
+  (void)take_output(driver);
   advance(kSecond / 4);
   EXPECT_EQ(losses().missed_by_guests.count, losses().dropped - unread);
   EXPECT_EQ(losses().missed_by_guests.domid, 7);
@@ -217,23 +217,23 @@ TEST_F(SlowWatcher, D16_DropsAreAHostProblemOnlyIfTheGuestReadsItsRing) {
 }
 
 TEST_F(SlowWatcher, A14_SlowDom0WatcherThrottlesDom0WritersAndLosesNoEvents) {
-  auto& watcher = watching(connect());
+  auto& watcher = add_watch(connect());
   std::size_t read = 0;
   for (int i = 0; i < 10'000; ++i) {
     for (; dom0.is_backed_up(); ++read) {
       read_one(watcher);
       advance(kSecond / 4);
-      server.end_of_pass();
+      server.end_iteration();
     }
     ASSERT_EQ(write(dom0, fmt::format("/shared/{}/{}", i % 100, long_name(i)), ""), "OK");
   }
   EXPECT_GT(read, 0U);
-  EXPECT_EQ(read + take(watcher).size(), 10'000U);
+  EXPECT_EQ(read + take_output(watcher).size(), 10'000U);
   EXPECT_EQ(losses().coalesced + losses().dropped, 0U);
 }
 
 TEST_F(SlowWatcher, A14_StalledDom0WatcherReleasesWritersAndIsReportedAtTheLimit) {
-  auto& kernel = watching(dom0_ring());
+  auto& kernel = add_watch(dom0_ring());
   flood(dom0, "/shared/devices/a", 3000);
   EXPECT_TRUE(dom0.is_backed_up());
   advance(kSecond);
@@ -241,14 +241,14 @@ TEST_F(SlowWatcher, A14_StalledDom0WatcherReleasesWritersAndIsReportedAtTheLimit
   flood(dom0, "/shared/devices/b", 3000);
   EXPECT_FALSE(dom0.is_backed_up());
   EXPECT_LE(kernel.outbox.unsent(), kQueueLimit);
-  EXPECT_EQ(take(kernel).front(), "event /shared/devices t");
+  EXPECT_EQ(take_output(kernel).front(), "event /shared/devices t");
   EXPECT_GT(losses().missed.count, 3000U);
   EXPECT_THAT(control({"vxs-status"}), HasSubstr("missed-events-watcher: dom0 connection 77\n"));
   EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("reached the limit of 1 MiB")));
 }
 
 TEST_F(SlowWatcher, A14_CongestedWatcherThrottlesNewClientsOnlyBriefly) {
-  auto& watcher = watching(connect());
+  auto& watcher = add_watch(connect());
   flood(dom0, "/shared/devices", 3000);
   auto& newcomer = connect();
   for (int i = 0; i < 4; ++i) {
@@ -261,14 +261,14 @@ TEST_F(SlowWatcher, A14_CongestedWatcherThrottlesNewClientsOnlyBriefly) {
 }
 
 TEST_F(SlowWatcher, G5_GuestThatReadsJustInTimeStopsThrottlingItsDriverDomain) {
-  auto& frontend = watching(make_guest(6));
+  auto& frontend = add_watch(make_guest(6));
   int written = 0;
   const auto writes_until_throttled = [&] {
     int count = 0;
     while (count < 200 && write_if_ready(guest, fmt::format("/shared/{}", written++ % 200), ""))
       ++count;
     for (int tick = 0; tick < 3; ++tick) advance(kSecond / 4);
-    (void)take(frontend);
+    (void)take_output(frontend);
     return count;
   };
   EXPECT_EQ(writes_until_throttled(), 20);
@@ -285,8 +285,8 @@ TEST_F(SlowWatcher, G5_GuestCannotRaiseAnAlertWithItsOwnWatches) {
   EXPECT_GT(losses().coalesced, 0U);
   EXPECT_EQ(losses().floods.count, 0U) << "the writer must not be reported as flooding";
 
-  (void)take(hostile);
-  set_quota(6, "memory", level(hostile, Quota::kMemory).now + 10'000);
+  (void)take_output(hostile);
+  set_quota(6, "memory", level(hostile, Quota::kMemory).used + 10'000);
   ASSERT_EQ(write(hostile, "/shared/own", ""), "OK");
   advance(kSecond / 4);
   EXPECT_GT(losses().dropped, 0U);
@@ -309,7 +309,7 @@ TEST_F(SlowWatcher, D15_EventsFromBeforeARestartExpire) {
 }
 
 TEST_F(SlowWatcher, A14_ClosingTheWatcherReleasesWriters) {
-  auto& watcher = watching(connect());
+  auto& watcher = add_watch(connect());
   flood(dom0, "/shared/devices", 3000);
   ASSERT_TRUE(dom0.is_backed_up());
   server.remove_connection(watcher);
@@ -317,36 +317,36 @@ TEST_F(SlowWatcher, A14_ClosingTheWatcherReleasesWriters) {
 }
 
 TEST_F(SlowWatcher, G5_GuestsNeverThrottleDom0) {
-  watching(make_guest(7));
+  add_watch(make_guest(7));
   flood(dom0, "/shared/devices", 3000);
   EXPECT_FALSE(dom0.is_backed_up());
 }
 
 // A queue that coalescing cannot shrink must not be rewritten for each event.
 TEST_F(SlowWatcher, G7_FloodCostIsIndependentOfQueueLength) {
-  auto& watcher = watching(make_guest(7));
+  auto& watcher = add_watch(make_guest(7));
   const auto cost = [&] {
     return cpu_us([&] {
       for (int i = 0; i < 5; ++i) flood(guest, "/shared/front");
     });
   };
-  const auto behind_nothing = cost();
-  (void)take(watcher);
+  const auto empty_queue_cost = cost();
+  (void)take_output(watcher);
   set_quota(7, "memory", 800'000);
   flood(dom0, "/shared/devices", 4000);
-  EXPECT_LT(cost(), 10 * behind_nothing);
+  EXPECT_LT(cost(), 10 * empty_queue_cost);
 }
 
 // With --durability disk, output waits until its record is durable.
 class SlowJournal : public CoreTest {
  protected:
-  SlowJournal() : CoreTest(FakeJournal::Mode::kLater) {}
+  SlowJournal() : CoreTest(FakeJournal::Mode::kDeferred) {}
 
-  void durable(Connection& client, std::uint32_t type, std::string_view payload) {
-    begin(client, type, payload);
-    journal.make_safe(journal.last_seq());
-    server.end_of_pass();
-    (void)take(client);
+  void call_durably(Connection& client, std::uint32_t type, std::string_view payload) {
+    send_request(client, type, payload);
+    journal.mark_durable(journal.last_seq());
+    server.end_iteration();
+    (void)take_output(client);
   }
 };
 
@@ -356,22 +356,22 @@ TEST_F(SlowJournal, G7_RecordIsUndeliveredWhileItsEventsWaitBehindLaterRecord) {
   domains.apply(store::DomainKnown{.domid = 5});
   auto& guest = with_output(server.add_connection(
       {.id = 99, .caller = {.domid = 5, .privileged = false}, .command = {}, .ring = true}));
-  durable(dom0, wire::kSetPerms, zstrings({"/", "b0"}));
-  durable(watcher, wire::kWatch, zstrings({"/", "t"}));
+  call_durably(dom0, wire::kSetPerms, zstrings({"/", "b0"}));
+  call_durably(watcher, wire::kWatch, zstrings({"/", "t"}));
   const auto id = start(guest);
   for (int i = 0; i < 250; ++i) ASSERT_EQ(write(guest, fmt::format("/n/{}", i), "", id), "OK");
-  begin(guest, wire::kTransactionEnd, zstrings({"T"}), id);
+  send_request(guest, wire::kTransactionEnd, zstrings({"T"}), id);
   const Seq transaction = journal.last_seq();
-  journal.make_safe(transaction);
-  server.end_of_pass();
-  ASSERT_TRUE(server.delivery().has_unreported());
+  journal.mark_durable(transaction);
+  server.end_iteration();
+  ASSERT_TRUE(server.delivery().has_deferred_events());
 
-  begin(dom0, wire::kWrite, zstrings({"/later"}));
+  send_request(dom0, wire::kWrite, zstrings({"/later"}));
   server.delivery().finish_events();
-  EXPECT_LT(server.end_of_pass(), transaction) << "a crash now must fire its events again";
-  journal.make_safe(journal.last_seq());
-  EXPECT_EQ(server.end_of_pass(), journal.last_seq());
-  EXPECT_EQ(take(watcher).size(), 251U);
+  EXPECT_LT(server.end_iteration(), transaction) << "a crash now must fire its events again";
+  journal.mark_durable(journal.last_seq());
+  EXPECT_EQ(server.end_iteration(), journal.last_seq());
+  EXPECT_EQ(take_output(watcher).size(), 251U);
 }
 
 }  // namespace

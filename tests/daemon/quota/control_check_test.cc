@@ -16,7 +16,7 @@ class ControlCheck : public QuotaTest {
     check();
   }
   /// Expects `finding` in both the reply and the error log.
-  void expect_found(const std::string& finding) {
+  void expect_finding(const std::string& finding) {
     observer.errors.clear();
     EXPECT_EQ(control({"check"}), finding + "\n");
     EXPECT_THAT(observer.errors, ElementsAre("control check: " + finding));
@@ -28,7 +28,7 @@ TEST_F(ControlCheck, H2_ReportsGenerationAboveLatestSeq) {
   ASSERT_EQ(write(dom0, "/new", "2"), "OK");
   const Seq newest = head.seq();
   ASSERT_TRUE(head.commit({}, newest - 1, 0));
-  expect_found(fmt::format("/new: generation {} is greater than the latest sequence number {}",
+  expect_finding(fmt::format("/new: generation {} is greater than the latest sequence number {}",
                            newest, newest - 1));
   ASSERT_TRUE(head.commit({}, newest, 0));
   check();
@@ -46,7 +46,7 @@ TEST_F(ControlCheck, H2_ReportsNodeAccountingMismatch) {
 
 TEST_F(ControlCheck, H2_ReportsWatchAccountingMismatch) {
   guest.account->add_watches(1, 10);
-  expect_found(
+  expect_finding(
       "domain 5: accounting mismatch: recorded watches 2 (26 bytes), transactions 0 (0 bytes), "
       "queue 0 bytes; actual 1 (16 bytes), 0 (0 bytes), 0 bytes");
   guest.account->add_watches(-1, -10);
@@ -55,7 +55,7 @@ TEST_F(ControlCheck, H2_ReportsWatchAccountingMismatch) {
 
 TEST_F(ControlCheck, H2_ReportsTransactionAccountingMismatch) {
   guest.account->add_transactions(1, 100);
-  expect_found(
+  expect_finding(
       "domain 5: accounting mismatch: recorded watches 1 (16 bytes), transactions 1 (100 bytes), "
       "queue 0 bytes; actual 1 (16 bytes), 0 (0 bytes), 0 bytes");
   guest.account->add_transactions(-1, -100);
@@ -64,7 +64,7 @@ TEST_F(ControlCheck, H2_ReportsTransactionAccountingMismatch) {
 
 TEST_F(ControlCheck, H2_ReportsQueueAccountingMismatch) {
   guest.account->add_queued(10);
-  expect_found(
+  expect_finding(
       "domain 5: accounting mismatch: recorded watches 1 (16 bytes), transactions 0 (0 bytes), "
       "queue 10 bytes; actual 1 (16 bytes), 0 (0 bytes), 0 bytes");
   guest.account->add_queued(-10);

@@ -9,7 +9,7 @@ namespace vxs::test {
 namespace {
 
 using config::Quota;
-using daemon::Cause;
+using daemon::RequestRef;
 using daemon::RequestInFlight;
 
 class OutboxQuota : public testing::Test {
@@ -19,27 +19,27 @@ class OutboxQuota : public testing::Test {
   static protocol::Header reply_header(std::size_t size) {
     return {.type = 2, .req_id = 1, .tx_id = 0, .len = static_cast<std::uint32_t>(size)};
   }
-  void reply(std::string_view payload, Cause cause = {}, Seq required = 0) {
+  void reply(std::string_view payload, RequestRef cause = {}, Seq required = 0) {
     outbox.append_reply(reply_header(payload.size()), payload, required, std::move(cause));
   }
-  bool event(std::string_view path, std::int64_t at, const Cause& cause = {}, Seq required = 0) {
-    const bool added = outbox.append_event(path, "t", {.required = required, .queued_us = at});
-    if (added && cause) outbox.hold(cause, at);
+  bool event(std::string_view path, std::int64_t time_us, const RequestRef& cause = {}, Seq required = 0) {
+    const bool added = outbox.append_event(path, "t", {.required = required, .queued_us = time_us});
+    if (added && cause) outbox.hold(cause, time_us);
     return added;
   }
-  Cause request() { return std::make_shared<RequestInFlight>(other); }
-  std::vector<std::string> texts() {
-    std::vector<std::string> found;
+  RequestRef request() { return std::make_shared<RequestInFlight>(other); }
+  std::vector<std::string> sendable_payloads() {
+    std::vector<std::string> payloads;
     for (std::string_view bytes = outbox.sendable(); !bytes.empty();) {
       const auto frame = protocol::decode_frame(bytes);
       EXPECT_EQ(frame.status, protocol::DecodeStatus::kFrame);
-      found.emplace_back(frame.payload.substr(0, frame.payload.find('\0')));
+      payloads.emplace_back(frame.payload.substr(0, frame.payload.find('\0')));
       bytes.remove_prefix(frame.consumed);
     }
-    return found;
+    return payloads;
   }
-  std::uint64_t charged() { return guest->level(Quota::kMemory).now; }
-  std::uint64_t outstanding() { return other->level(Quota::kOutstanding).now; }
+  std::uint64_t charged() { return guest->usage(Quota::kMemory).used; }
+  std::uint64_t outstanding() { return other->usage(Quota::kOutstanding).used; }
 
   ManualClock clock;
   CollectingObserver observer;
@@ -65,7 +65,7 @@ TEST_F(OutboxQuota, G6_ChargesPayloadPlus16BytesUntilWritten) {
 }
 
 TEST_F(OutboxQuota, G5_RequestIsOutstandingUntilLastMessageIsWritten) {
-  Cause cause = request();
+  RequestRef cause = request();
   reply("OK", cause);
   event("/a", 1, cause);
   cause.reset();
@@ -86,10 +86,10 @@ TEST_F(OutboxQuota, D15_ExpiresEventsButNotReplies) {
   EXPECT_EQ(outbox.oldest_event_us(), 100);
   EXPECT_EQ(outbox.expire(99), 0U);
   EXPECT_EQ(outbox.expire(100), 1U);
-  EXPECT_EQ(texts(), (Texts{"first", "/young", "second"}));
+  EXPECT_EQ(sendable_payloads(), (Texts{"first", "/young", "second"}));
   EXPECT_EQ(charged(), outbox.unsent());
   EXPECT_EQ(outbox.expire(1000), 1U);
-  EXPECT_EQ(texts(), (Texts{"first", "second"}));
+  EXPECT_EQ(sendable_payloads(), (Texts{"first", "second"}));
   EXPECT_EQ(outbox.oldest_event_us(), std::nullopt);
   EXPECT_EQ(outbox.unsent_event_bytes(), 0U);
   EXPECT_EQ(charged(), outbox.unsent());
@@ -101,13 +101,13 @@ TEST_F(OutboxQuota, D15_ExpiresEventsButNotReplies) {
 TEST_F(OutboxQuota, D15_PartlySentEventDoesNotExpire) {
   event("/begun", 1);
   event("/waiting", 1);
-  const std::size_t whole = outbox.sendable().size();
+  const std::size_t total_size = outbox.sendable().size();
   outbox.sent(1);
   EXPECT_EQ(outbox.expire(1000), 1U);
-  const std::size_t begun = 16 + 6 + 1 + 2;
-  EXPECT_EQ(outbox.sendable().size(), begun - 1);
-  EXPECT_LT(outbox.sendable().size(), whole);
-  outbox.sent(begun - 1);
+  const std::size_t first_size = 16 + 6 + 1 + 2;
+  EXPECT_EQ(outbox.sendable().size(), first_size - 1);
+  EXPECT_LT(outbox.sendable().size(), total_size);
+  outbox.sent(first_size - 1);
   EXPECT_TRUE(outbox.empty());
   EXPECT_EQ(charged(), 0U);
 }
@@ -118,14 +118,14 @@ TEST_F(OutboxQuota, D15_PartlySentEventDoesNotExpire) {
 TEST_F(OutboxQuota, D15_PartlySentEventDoesNotExpireAfterBufferCompaction) {
   const std::string path = "/" + std::string(2990, 'x');
   const std::size_t frame = 16 + path.size() + 1 + 2;
-  for (const std::size_t into : {std::size_t{1}, std::size_t{15}, std::size_t{16}, frame - 1}) {
+  for (const std::size_t sent_bytes : {std::size_t{1}, std::size_t{15}, std::size_t{16}, frame - 1}) {
     for (int i = 0; i < 10; ++i) (void)event(path + std::to_string(i), 1);
-    const std::size_t each = frame + 1;
-    for (int i = 0; i < 7; ++i) outbox.sent(each);
-    outbox.sent(into);
-    EXPECT_EQ(outbox.expire(1000), 2U) << into;
-    EXPECT_EQ(outbox.sendable().size(), each - into);
-    outbox.sent(each - into);
+    const std::size_t event_size = frame + 1;
+    for (int i = 0; i < 7; ++i) outbox.sent(event_size);
+    outbox.sent(sent_bytes);
+    EXPECT_EQ(outbox.expire(1000), 2U) << sent_bytes;
+    EXPECT_EQ(outbox.sendable().size(), event_size - sent_bytes);
+    outbox.sent(event_size - sent_bytes);
     EXPECT_TRUE(outbox.empty());
     EXPECT_EQ(charged(), 0U);
   }
@@ -137,16 +137,16 @@ TEST_F(OutboxQuota, D15_PartlySentEventDoesNotExpireAfterBufferCompaction) {
 TEST_F(OutboxQuota, Bug_D15_PartlySentEventCanReleaseItsRequest) {
   event("/begun", 1, request());
   event("/young", 500, request());
-  const std::size_t whole = outbox.sendable().size();
+  const std::size_t total_size = outbox.sendable().size();
   outbox.sent(1);
   EXPECT_EQ(outbox.expire(0), 0U);
   EXPECT_EQ(outstanding(), 2U);
   EXPECT_EQ(outbox.held_since(), 1);
   outbox.release_holds();
   EXPECT_EQ(outstanding(), 0U);
-  EXPECT_EQ(outbox.sendable().size(), whole - 1) << "the unsent bytes must stay queued";
-  EXPECT_EQ(charged(), whole);
-  outbox.sent(whole - 1);
+  EXPECT_EQ(outbox.sendable().size(), total_size - 1) << "the unsent bytes must stay queued";
+  EXPECT_EQ(charged(), total_size);
+  outbox.sent(total_size - 1);
   EXPECT_EQ(outstanding(), 0U);
   EXPECT_EQ(charged(), 0U);
 }
@@ -157,7 +157,7 @@ TEST_F(OutboxQuota, D14_ExpiredEventCanBeQueuedAgain) {
   EXPECT_EQ(outbox.expire(1), 0U) << "merging should update the event's timestamp";
   EXPECT_EQ(outbox.expire(2), 1U);
   EXPECT_TRUE(event("/a", 3));
-  EXPECT_EQ(texts(), (Texts{"/a"}));
+  EXPECT_EQ(sendable_payloads(), (Texts{"/a"}));
 }
 
 TEST_F(OutboxQuota, D15_ExpiryPreservesOrderOfHeldMessages) {
@@ -167,11 +167,11 @@ TEST_F(OutboxQuota, D15_ExpiryPreservesOrderOfHeldMessages) {
   event("/at5late", 50, {}, 5);
   reply("at 6", {}, 6);
   EXPECT_EQ(outbox.expire(10), 2U);
-  EXPECT_EQ(texts(), Texts{});
+  EXPECT_EQ(sendable_payloads(), Texts{});
   outbox.release(5);
-  EXPECT_EQ(texts(), (Texts{"at 5", "/at5late"}));
+  EXPECT_EQ(sendable_payloads(), (Texts{"at 5", "/at5late"}));
   outbox.release(6);
-  EXPECT_EQ(texts(), (Texts{"at 5", "/at5late", "at 6"}));
+  EXPECT_EQ(sendable_payloads(), (Texts{"at 5", "/at5late", "at 6"}));
   EXPECT_EQ(charged(), outbox.unsent());
 }
 

@@ -10,39 +10,39 @@
 
 namespace vxs::test {
 
-class PausingRings final : public daemon::Rings {
+class FakeRings final : public daemon::Rings {
  public:
   std::map<DomId, bool> paused;
   tl::expected<daemon::Port, daemon::AttachError> attach(DomId, daemon::Port, bool) override {
     return tl::unexpected(daemon::AttachError{.code = EINVAL});
   }
-  void serve(DomId, daemon::Connection&, Begin) override {}
+  void serve(DomId, daemon::Connection&, StartMode) override {}
   void reintroduce(DomId, daemon::Port) override {}
   void detach(DomId) override {}
-  void pause(DomId domid, bool rests) override { paused[domid] = rests; }
+  void set_throttled(DomId domid, bool throttled) override { paused[domid] = throttled; }
 };
 
 // A base class of QuotaTest, so that `rings` is constructed before CoreTest's Server, which keeps a
 // pointer to it.
-class HasRings {
+class RingsHolder {
  protected:
-  PausingRings rings;
+  FakeRings rings;
 };
 
-class QuotaTest : private HasRings, public CoreTest {
+class QuotaTest : private RingsHolder, public CoreTest {
  protected:
   explicit QuotaTest(FakeJournal::Mode mode = FakeJournal::Mode::kImmediate,
                      daemon::ServerOptions options = {})
       : CoreTest(mode, options, &rings) {}
 
-  using HasRings::rings;
+  using RingsHolder::rings;
 
   // Creates a guest with a ring connection and a domain path that it owns.
   daemon::Connection& make_guest(DomId domid) {
     domains.apply(store::DomainKnown{.domid = domid});
-    const std::string home = "/local/domain/" + std::to_string(domid);
-    EXPECT_EQ(write(dom0, home, ""), "OK");
-    EXPECT_EQ(call(dom0, wire::kSetPerms, zstrings({home, "n" + std::to_string(domid)})), "OK");
+    const std::string domain_path = "/local/domain/" + std::to_string(domid);
+    EXPECT_EQ(write(dom0, domain_path, ""), "OK");
+    EXPECT_EQ(call(dom0, wire::kSetPerms, zstrings({domain_path, "n" + std::to_string(domid)})), "OK");
     daemon::Connection::Peer peer;
     peer.id = 1000 + domid;
     peer.caller.domid = domid;
@@ -61,7 +61,7 @@ class QuotaTest : private HasRings, public CoreTest {
   bool write_if_ready(daemon::Connection& connection, const std::string& path,
                       const std::string& value) {
     if (!connection.ready()) return false;
-    begin(connection, wire::kWrite, zstrings({path}) + value);
+    send_request(connection, wire::kWrite, zstrings({path}) + value);
     connection.outbox.sent(connection.outbox.sendable().size());
     return true;
   }
@@ -79,13 +79,13 @@ class QuotaTest : private HasRings, public CoreTest {
     for (const auto entry : entries) payload += zstrings({entry});
     return call(connection, wire::kSetPerms, payload);
   }
-  std::string control(std::initializer_list<std::string_view> words) {
+  std::string control(std::initializer_list<std::string_view> args) {
     std::string payload;
-    for (const auto word : words) payload += zstrings({word});
+    for (const auto arg : args) payload += zstrings({arg});
     return call(dom0, wire::kControl, payload);
   }
-  const daemon::Account::Level& level(const daemon::Connection& guest, config::Quota quota) {
-    return guest.account->level(quota);
+  const daemon::Account::Usage& level(const daemon::Connection& guest, config::Quota quota) {
+    return guest.account->usage(quota);
   }
   // Checks that the accounted usage matches the actual usage.
   void check() { EXPECT_EQ(control({"check"}), "OK"); }

@@ -5,11 +5,11 @@ vxs_test(daemon_rings_test
 
 # Ring state in the session area, across daemon crashes.
 vxs_test(daemon_kept_rings_test
-  SOURCES host_ring_test.cc identity_test.cc kept_ring_test.cc saved_rings_test.cc session_test.cc
+  SOURCES host_ring_test.cc identity_test.cc preserved_ring_test.cc saved_rings_test.cc session_test.cc
     slots_test.cc waiting_ring_test.cc
   LINK vxs_transport vxs_session_area_support vxs_test_support TIMEOUT 300)
 vxs_test(daemon_kept_rings_step_test
-  SOURCES kept_step_test.cc
+  SOURCES single_step_test.cc
   LINK vxs_transport vxs_session_area_support vxs_test_support TIMEOUT 600 LABELS crash)
 
 # Checks watch event delivery against a reference model.

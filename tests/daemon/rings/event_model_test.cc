@@ -9,7 +9,7 @@
 
 #include <random>
 
-#include "tests/daemon/rings/kept_fixture.hh"
+#include "tests/daemon/rings/preserved_ring_fixture.hh"
 
 namespace vxs::test {
 namespace {
@@ -17,15 +17,15 @@ namespace {
 using support::RingGuest;
 
 constexpr std::size_t kQueueLimit = 1U << 20;
-constexpr std::int64_t kTimeoutUs = daemon::ServerOptions().watch_event_us;
+constexpr std::int64_t kTimeoutUs = daemon::ServerOptions().watch_event_timeout_us;
 constexpr std::int64_t kTickUs = 250'000;
 constexpr int kRounds = 24;
 constexpr DomId kDriver = 7;
 constexpr DomId kShortLived = 9;
 
-bool is_at_or_below(std::string_view path, std::string_view top) {
-  return path.starts_with(top) &&
-         (top == "/" || path.size() == top.size() || path[top.size()] == '/');
+bool is_at_or_below(std::string_view path, std::string_view ancestor) {
+  return path.starts_with(ancestor) &&
+         (ancestor == "/" || path.size() == ancestor.size() || path[ancestor.size()] == '/');
 }
 
 /// A non-blocking client on a ring or a socket.
@@ -57,7 +57,7 @@ struct Client {
   std::deque<Request> requests{};
   std::string unsent{};
   std::string input{};
-  int unanswered = 0;
+  int pending_replies = 0;
   std::uint32_t next_tx = 1;
   std::string last_batch{};
   bool floods = false;  ///< whether the client floods in this round
@@ -66,14 +66,14 @@ struct Client {
   std::vector<Expected> expected{};
   std::vector<std::pair<std::string, std::string>> received{};  ///< path and token
 
-  [[nodiscard]] bool busy() const { return !requests.empty() || unanswered != 0; }
-  [[nodiscard]] std::string home() const { return fmt::format("/local/domain/{}/", domid); }
+  [[nodiscard]] bool busy() const { return !requests.empty() || pending_replies != 0; }
+  [[nodiscard]] std::string domain_path() const { return fmt::format("/local/domain/{}/", domid); }
 };
 
-class EventModel : public KeptRingTest, public testing::WithParamInterface<unsigned> {
+class EventModel : public PreservedRingTest, public testing::WithParamInterface<unsigned> {
  protected:
   EventModel()
-      : KeptRingTest({.slots = 32, .output_limit = 2 * kQueueLimit, .log_limit = 1U << 20},
+      : PreservedRingTest({.slots = 32, .output_limit = 2 * kQueueLimit, .log_limit = 1U << 20},
                      kQueueLimit) {}
 
   void SetUp() override {
@@ -104,7 +104,7 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
     verify();
   }
 
-  void play_round(int round) {
+  void run_round(int round) {
     const bool bulk = round % 6 == 2;
     const bool small_quota = round % 6 == 4;
     // Events that survive a restart are not coalesced, so at the queue limit they displace others.
@@ -114,23 +114,23 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
     bulk_ = bulk;
     ASSERT_TRUE(run->server.lifecycle().set_quota(kDriver, config::Quota::kMemory,
                                                   small_quota ? 60'000 : 2'621'440));
-    for (Client* watcher : watchers_) watcher->speed = static_cast<Client::Speed>(below(3));
+    for (Client* watcher : watchers_) watcher->speed = static_cast<Client::Speed>(random_below(3));
     if (expiry) guest_.speed = Client::Speed::kStalled;
     for (Client* writer : {&flooder_, &other_flooder_}) writer->floods = !bulk && chance(75);
     for (int i = 0; i < (bulk ? 20 : 3); ++i) {
-      for (Client* writer : clients_) plan(*writer);
+      for (Client* writer : clients_) queue_workload(*writer);
     }
 
     for (int i = 0; i < 20'000 && writers_busy(); ++i) {
-      if (kills && !death.due() && below(150) == 0) death.in(static_cast<int>(below(300)));
-      if (kills && below(300) == 0) kill();
-      if (below(200) == 0) introduce_and_release();
-      if (time_jumps && below(200) == 0) pass_timeout();
+      if (kills && !injector.armed() && random_below(150) == 0) injector.crash_after(static_cast<int>(random_below(300)));
+      if (kills && random_below(300) == 0) kill();
+      if (random_below(200) == 0) introduce_and_release();
+      if (time_jumps && random_below(200) == 0) advance_past_timeout();
       step(bulk ? 5000 : 10'000);
     }
     ASSERT_FALSE(writers_busy()) << "a writer is throttled indefinitely";
-    death.in(-1);
-    if (time_jumps) pass_timeout();
+    injector.crash_after(-1);
+    if (time_jumps) advance_past_timeout();
     stalled_until_us_ = clock.now_us;
     settle();
     verify();
@@ -145,8 +145,8 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
   static constexpr std::array kAreas = {"/front", "/local/domain/0/backend",
                                         "/local/domain/7/backend"};
 
-  unsigned below(std::size_t limit) { return static_cast<unsigned>(random_() % limit); }
-  bool chance(unsigned percent) { return below(100) < percent; }
+  unsigned random_below(std::size_t limit) { return static_cast<unsigned>(random_() % limit); }
+  bool chance(unsigned percent) { return random_below(100) < percent; }
 
   // --- the workload --------------------------------------------------------------
 
@@ -156,14 +156,14 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
   }
 
   /// Queues a few single writes and one transaction that replaces the writer's previous batch.
-  void plan(Client& writer) {
+  void queue_workload(Client& writer) {
     if (!writer.watches.empty() && &writer != &driver_) return;
     const bool large = writer.floods || (bulk_ && &writer == &toolstack_);
     if (bulk_ && !large && chance(85)) return;
-    const std::string directory = fmt::format("{}/{}", kAreas[below(kAreas.size())], writer.domid);
+    const std::string directory = fmt::format("{}/{}", kAreas[random_below(kAreas.size())], writer.domid);
     const std::string batch = fmt::format("{}/{}", directory, ++batches_);
     // Several writers cause these identical events.
-    for (const auto& path : {fmt::format("/front/shared/{}", below(3)), directory + "/state"}) {
+    for (const auto& path : {fmt::format("/front/shared/{}", random_below(3)), directory + "/state"}) {
       queue(writer, wire::kWrite, zstrings({path}), 0, {path});
     }
 
@@ -174,7 +174,7 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
       queue(writer, wire::kRm, zstrings({writer.last_batch}), tx);
       fires.push_back(writer.last_batch);
     }
-    const unsigned count = large ? 150 + below(200) : 1 + below(4);
+    const unsigned count = large ? 150 + random_below(200) : 1 + random_below(4);
     const std::string padding(large ? 300 : 0, 'p');
     for (unsigned i = 0; i < count; ++i) {
       fires.push_back(fmt::format("{}/{}/{}{}", batch, i / 4, i, padding));
@@ -185,19 +185,19 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
   }
 
   void introduce_and_release() {
-    death.in(-1);
+    injector.crash_after(-1);
     expect_events("@introduceDomain", toolstack_);
     introduce(kShortLived);
     ASSERT_TRUE(run->server.lifecycle().release(kShortLived));
   }
 
-  void pass_timeout() {
+  void advance_past_timeout() {
     for (std::int64_t time_us = 0; time_us < kTimeoutUs + 2'000'000; time_us += kTickUs)
       step(kTickUs);
   }
 
   void kill() {
-    ++deaths;
+    ++crash_count;
     restart();
   }
 
@@ -208,18 +208,18 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
     const bool tick = clock.now_us / kTickUs != (clock.now_us + time_us) / kTickUs;
     clock.now_us += time_us;
     // An exception must not unwind through libevent.
-    const Death armed = std::exchange(death, {});
+    const CrashInjector armed = std::exchange(injector, {});
     run->loop.run_once(true);
-    death = armed;
+    injector = armed;
     try {
-      run->rings.look_at_expected();
+      run->rings.poll_due_rings();
       if (tick) (void)run->server.tick();
       run->sockets->serve_backlog();
       run->rings.serve_backlog();
-      run->server.end_of_pass();
+      run->server.end_iteration();
       flush();
-      run->server.apply_pauses();
-    } catch (const Killed&) {
+      run->server.apply_throttling();
+    } catch (const SimulatedCrash&) {
       kill();
     }
     for (const auto& [id, connection] : run->server.connections()) {
@@ -232,11 +232,11 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
   void send(Client& client) {
     // A request that fires events is sent alone, so that the model knows when it takes effect.
     while (!client.requests.empty() && client.unsent.size() < 8192 &&
-           (client.requests.front().fires.empty() || client.unanswered == 0)) {
+           (client.requests.front().fires.empty() || client.pending_replies == 0)) {
       for (const auto& path : client.requests.front().fires) expect_events(path, client);
       client.unsent += client.requests.front().bytes;
       client.requests.pop_front();
-      ++client.unanswered;
+      ++client.pending_replies;
     }
     if (client.unsent.empty()) return;
     if (client.ring != nullptr) {
@@ -269,7 +269,7 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
   static void handle(Client& client, const protocol::Header& header, std::string_view payload) {
     ASSERT_NE(header.type, wire::kError) << client.name << ": " << payload;
     if (header.type != wire::kWatchEvent) {
-      ASSERT_GT(client.unanswered--, 0) << client.name << " received a reply twice";
+      ASSERT_GT(client.pending_replies--, 0) << client.name << " received a reply twice";
       return;
     }
     const std::size_t nul = payload.find('\0');
@@ -310,7 +310,7 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
     for (Client* watcher : watchers_) {
       for (const auto& watch : watcher->watches) {
         const bool relative = watch.path.front() != '/' && watch.path.front() != '@';
-        const std::string base = relative ? watcher->home() : "";
+        const std::string base = relative ? watcher->domain_path() : "";
         if (!is_at_or_below(path, base + watch.path)) continue;
         watcher->expected.push_back(
             {&watch, path.substr(base.size()), &writer, clock.now_us, watcher->received.size()});
@@ -328,7 +328,7 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
     for (Client* watcher : watchers_) {
       SCOPED_TRACE(watcher->name);
       verify_none_lost(*watcher);
-      verify_none_invented(*watcher);
+      verify_none_spurious(*watcher);
       watcher->expected.clear();
       watcher->received.clear();
     }
@@ -370,7 +370,7 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
   }
 
   /// Any other event must be the deepest common ancestor of two events that may be coalesced.
-  void verify_none_invented(const Client& watcher) {
+  void verify_none_spurious(const Client& watcher) {
     std::set<std::pair<std::string, std::string>> others(watcher.received.begin(),
                                                          watcher.received.end());
     for (const auto& event : watcher.expected) others.erase({event.path, event.watch->token});
@@ -384,7 +384,7 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
         }
       }
       ASSERT_TRUE(
-          std::ranges::any_of(children, [](const auto& one) { return one.second.size() > 1; }))
+          std::ranges::any_of(children, [](const auto& entry) { return entry.second.size() > 1; }))
           << "unexpected event " << path << " " << token;
     }
   }
@@ -415,14 +415,14 @@ INSTANTIATE_TEST_SUITE_P(Seeds, EventModel, testing::Values(1U, 2U, 3U),
 TEST_P(EventModel, D14_D15_D16_G5_WatchersReceiveEventsPredictedByModel) {
   for (int round = 0; round < kRounds && !HasFailure(); ++round) {
     SCOPED_TRACE(fmt::format("round {}", round));
-    play_round(round);
+    run_round(round);
   }
   std::printf("  %d exact, %d coalesced, %d expired; %d kills\n", exact_, coalesced_, expired_,
-              deaths);
+              crash_count);
   EXPECT_GT(exact_, 0);
   EXPECT_GT(coalesced_, 0);
   EXPECT_GT(expired_, 0);
-  EXPECT_GT(deaths, 0);
+  EXPECT_GT(crash_count, 0);
 }
 
 }  // namespace

@@ -19,19 +19,19 @@ class RingFlowTest : public RingTest {
   // returns the messages. The periodic scan (A27) would take longer than that.
   Texts take_unsignalled(Guest& guest) {
     using std::chrono::steady_clock;
-    const auto end = steady_clock::now() + std::chrono::milliseconds(500);
-    while (guest.got.empty() && steady_clock::now() < end) {
+    const auto deadline = steady_clock::now() + std::chrono::milliseconds(500);
+    while (guest.received.empty() && steady_clock::now() < deadline) {
       clock.now_us += 1000;
-      passes();
+      run_until_idle();
       drain(guest);
     }
-    return std::exchange(guest.got, {});
+    return std::exchange(guest.received, {});
   }
   // Fills the guest's request ring with copies of `message`.
-  void fill(Guest& guest, const std::string& one) {
-    auto writer = protocol::RingWriter::look(page(guest), protocol::RingDirection::kRequests);
-    while (writer && writer->room() >= one.size()) {
-      writer->write(one);
+  void fill(Guest& guest, const std::string& message) {
+    auto writer = protocol::RingWriter::load(page(guest), protocol::RingDirection::kRequests);
+    while (writer && writer->free_space() >= message.size()) {
+      writer->write(message);
       writer->publish();
     }
     signal(guest);
@@ -44,13 +44,13 @@ TEST_F(RingFlowTest, A10_Transfers4096ByteMessageOneByteAtATime) {
   const std::string message = request(wire::kWrite, zstrings({"/a"}) + value);
   ASSERT_EQ(message.size(), 4112U);
   send(guest, message, 1);
-  passes();
+  run_until_idle();
   EXPECT_EQ(take(guest), Texts{"OK"});
   // Read the value back, also one byte at a time.
   guest.ring->put(request(wire::kRead, zstrings({"/a"})));
   signal(guest);
-  for (int i = 0; i < 10'000 && guest.ring->half() < 4093 + 16; ++i) {
-    pass();
+  for (int i = 0; i < 10'000 && guest.ring->buffered_bytes() < 4093 + 16; ++i) {
+    iterate();
     guest.ring->take(1);
     signal(guest);
   }
@@ -61,14 +61,14 @@ TEST_F(RingFlowTest, A10_MessagesOfAnySizeArriveIntactAndInOrder) {
   Guest& guest = introduce(1);
   for (const std::size_t size :
        {0U, 1U, 990U, 1004U, 1005U, 1006U, 1007U, 1008U, 1009U, 1010U, 2048U, 4093U}) {
-    for (const std::size_t piece : {1U, 15U, 16U, 17U, 1024U}) {
+    for (const std::size_t chunk_size : {1U, 15U, 16U, 17U, 1024U}) {
       std::string value(size, '\0');
       for (std::size_t i = 0; i < size; ++i) value[i] = static_cast<char>('a' + i % 23);
       (void)take(guest);
-      send(guest, request(wire::kWrite, zstrings({"/a"}) + value), piece);
-      passes();
-      ASSERT_EQ(take(guest), Texts{"OK"}) << size << " " << piece;
-      ASSERT_EQ(read(guest, "/a"), value) << size << " " << piece;
+      send(guest, request(wire::kWrite, zstrings({"/a"}) + value), chunk_size);
+      run_until_idle();
+      ASSERT_EQ(take(guest), Texts{"OK"}) << size << " " << chunk_size;
+      ASSERT_EQ(read(guest, "/a"), value) << size << " " << chunk_size;
     }
   }
 }
@@ -93,25 +93,25 @@ TEST_F(RingFlowTest, A16_SignalsGuestOnlyAfterConsumingOrWriting) {
   auto before = signals();
   guest.ring->put(request(wire::kRead, zstrings({"/"})));
   signal(guest);
-  pass();
+  iterate();
   EXPECT_EQ(signals(), before + 1) << "one signal should cover the read and the write";
   before = signals();
   guest.ring->put(request(wire::kWrite, std::string(3000, 'x')));  // only part of the request fits
   signal(guest);
-  pass();
+  iterate();
   EXPECT_EQ(signals(), before + 1) << "the guest is waiting for space in the ring";
   before = signals();
-  passes();
+  run_until_idle();
   EXPECT_EQ(signals(), before);
 }
 
 TEST_F(RingFlowTest, A11_RepliesAreInRequestOrder) {
   Guest& guest = introduce(1);
-  std::string all;
-  for (int i = 0; i < 40; ++i) all += request(wire::kGetDomainPath, zstrings({std::to_string(i)}));
-  send(guest, all);
+  std::string requests;
+  for (int i = 0; i < 40; ++i) requests += request(wire::kGetDomainPath, zstrings({std::to_string(i)}));
+  send(guest, requests);
   for (int i = 0; i < 20; ++i) {
-    passes();
+    run_until_idle();
     drain(guest);
   }
   Texts expected;
@@ -123,12 +123,12 @@ TEST_F(RingFlowTest, A10_GuestThatNeverReadsIsThrottledAt256KiBWithoutBlockingOt
   Guest& stuck = introduce(1);
   Guest& other = introduce(2);
   ASSERT_EQ(write(other, "/big", std::string(4000, 'b')), "OK");
-  const std::string ask = request(wire::kRead, zstrings({"/big"}));
+  const std::string request_bytes = request(wire::kRead, zstrings({"/big"}));
   std::size_t accepted = 0;
   for (int i = 0; i < 1000; ++i) {
-    accepted += stuck.ring->put(ask);
+    accepted += stuck.ring->put(request_bytes);
     signal(stuck);
-    pass();
+    iterate();
   }
   const std::size_t unsent = stuck.connection->outbox.unsent();
   EXPECT_GE(unsent, 256U * 1024);
@@ -136,12 +136,12 @@ TEST_F(RingFlowTest, A10_GuestThatNeverReadsIsThrottledAt256KiBWithoutBlockingOt
   EXPECT_FALSE(rings.has_backlog()) << "the daemon must not busy-loop";
   EXPECT_EQ(read(other, "/").size(), 0U);
   // When the guest finally reads its ring, it receives every reply.
-  std::size_t answers = 0;
+  std::size_t reply_count = 0;
   for (int i = 0; i < 10'000; ++i) {
-    pass();
-    answers += take(stuck).size();
+    iterate();
+    reply_count += take(stuck).size();
   }
-  EXPECT_EQ(answers, accepted / ask.size());
+  EXPECT_EQ(reply_count, accepted / request_bytes.size());
 }
 
 TEST_F(RingFlowTest, ReplyThatFitsRingIsWrittenAtomically) {
@@ -149,17 +149,17 @@ TEST_F(RingFlowTest, ReplyThatFitsRingIsWrittenAtomically) {
   ASSERT_EQ(write(guest, "/a", std::string(700, 'a')), "OK");
   guest.ring->put(request(wire::kRead, zstrings({"/a"})) + request(wire::kRead, zstrings({"/a"})));
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(page(guest).load(protocol::kRingRspProd) - page(guest).load(protocol::kRingRspCons),
             716U);
   guest.ring->take(100);
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(page(guest).load(protocol::kRingRspProd) - page(guest).load(protocol::kRingRspCons),
             616U);
   guest.ring->take(400);
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(take(guest), (Texts{std::string(700, 'a'), std::string(700, 'a')}));
 }
 
@@ -167,54 +167,54 @@ TEST_F(RingFlowTest, G5_ThrottledRingIsWrittenButNotRead) {
   Guest& guest = introduce(1);
   Guest& other = introduce(2);
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/w", "t"})), "OK");
-  passes();
+  run_until_idle();
   (void)take(guest);
-  rings.pause(1, true);
+  rings.set_throttled(1, true);
   guest.ring->put(request(wire::kRead, zstrings({"/w"})));
   signal(guest);
   ASSERT_EQ(write(other, "/w", "1"), "OK");
-  passes();
+  run_until_idle();
   EXPECT_EQ(take(guest), Texts{"event /w t"});
   EXPECT_FALSE(rings.has_backlog());
-  rings.pause(1, false);
-  passes();
+  rings.set_throttled(1, false);
+  run_until_idle();
   EXPECT_EQ(take(guest), Texts{"1"});
 }
 
 TEST_F(RingFlowTest, A20_ThrottledGuestCanReconnect) {
   Guest& guest = introduce(1);
-  rings.pause(1, true);
+  rings.set_throttled(1, true);
   page(guest).set_connection(1);
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(page(guest).connection(), 0U);
   EXPECT_EQ(read(guest, "/"), "no reply") << "the ring should still be throttled";
 }
 
 TEST_F(RingFlowTest, A27_RequestArrivingDuringAnotherNeedsNoEvent) {
   Guest& guest = introduce(1);
-  const std::string ask = request(wire::kTransactionStart, zstrings({""}));
+  const std::string request_bytes = request(wire::kTransactionStart, zstrings({""}));
   // The second request arrives while the first is executing and the port is still masked. The
   // daemon receives no event for it.
-  observer.interrupt([&] { guest.ring->put(ask); });
-  guest.ring->put(ask);
+  observer.interrupt([&] { guest.ring->put(request_bytes); });
+  guest.ring->put(request_bytes);
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(take(guest).size(), 2U);
 }
 
 TEST_F(RingFlowTest, A27_PeriodicScanFindsRequestsWithLostEvents) {
   for (DomId domid = 1; domid <= 40; ++domid) introduce(domid);
-  passes();
+  run_until_idle();
   for (auto& [domid, guest] : guests) guest.ring->put(request(wire::kRead, zstrings({"/"})));
-  passes();
+  run_until_idle();
   EXPECT_EQ(server.counters().requests, 0U);
   rings.scan(2);
-  passes();
+  run_until_idle();
   EXPECT_EQ(server.counters().requests, 2U) << "each scan should check only two rings";
   for (int tick = 1; tick < 20; ++tick) {
     rings.scan(2);
-    passes();
+    run_until_idle();
   }
   EXPECT_EQ(server.counters().requests, 40U) << "20 scans should cover every ring";
 }
@@ -224,7 +224,7 @@ TEST_F(RingFlowTest, A27_UnmasksPortAfterEachTurn) {
   for (int i = 0; i < 3; ++i) {
     guest.ring->put(request(wire::kRead, zstrings({"/"})));
     signal(guest);
-    passes();
+    run_until_idle();
     EXPECT_EQ(take(guest).size(), 1U) << i;
     EXPECT_FALSE(xen.masked(xen.at(1).channels.at(guest.port)));
   }
@@ -234,7 +234,7 @@ TEST_F(RingFlowTest, StopReadingStillWritesPendingOutput) {
   Guest& guest = introduce(1);
   Guest& other = introduce(2);
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/w", "t"})), "OK");
-  passes();
+  run_until_idle();
   (void)take(guest);
   other.ring->put(request(wire::kWrite, zstrings({"/w"})));
   signal(other);
@@ -243,7 +243,7 @@ TEST_F(RingFlowTest, StopReadingStillWritesPendingOutput) {
   rings.stop_reading();
   guest.ring->put(request(wire::kRead, zstrings({"/"})));
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(take(guest), Texts{"event /w t"});
   EXPECT_FALSE(rings.has_backlog());
 }
@@ -253,41 +253,41 @@ TEST_F(RingFlowTest, StopReadingStillWritesPendingOutput) {
 TEST_F(RingFlowTest, Bug_StopReadingCompletesPartlyConsumedRequest) {
   Guest& guest = introduce(1);
   ASSERT_EQ(write(guest, "/a", std::string(600, 'a')), "OK");
-  passes();
+  run_until_idle();
   const std::string bytes = request(wire::kWrite, zstrings({"/long"}) + std::string(3000, 'x'));
-  const std::size_t put = guest.ring->put(bytes);
+  const std::size_t written = guest.ring->put(bytes);
   signal(guest);
-  passes();
+  run_until_idle();
   ASSERT_EQ(page(guest).load(protocol::kRingReqCons), page(guest).load(protocol::kRingReqProd));
   rings.stop_reading();
-  EXPECT_TRUE(rings.unfinished());
-  send(guest, std::string_view(bytes).substr(put));
-  passes();
+  EXPECT_TRUE(rings.has_pending_io());
+  send(guest, std::string_view(bytes).substr(written));
+  run_until_idle();
   EXPECT_EQ(take(guest), Texts{"OK"});
-  EXPECT_FALSE(rings.unfinished());
+  EXPECT_FALSE(rings.has_pending_io());
   EXPECT_EQ(head.tree().find("/long")->value().size(), 3000U);
   guest.ring->put(request(wire::kRead, zstrings({"/a"})));
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(take(guest), Texts{}) << "a new request must stay in the ring";
 }
 
 TEST_F(RingFlowTest, UnwrittenRepliesCountAsUnfinished) {
   Guest& guest = introduce(1);
   ASSERT_EQ(write(guest, "/a", std::string(600, 'a')), "OK");
-  passes();
+  run_until_idle();
   for (int i = 0; i < 2; ++i) guest.ring->put(request(wire::kRead, zstrings({"/a"})));
   signal(guest);
-  passes();
+  run_until_idle();
   rings.stop_reading();
-  EXPECT_TRUE(rings.unfinished()) << "the second reply should not fit in the ring";
+  EXPECT_TRUE(rings.has_pending_io()) << "the second reply should not fit in the ring";
   drain(guest);
-  passes();
-  EXPECT_FALSE(rings.unfinished());
+  run_until_idle();
+  EXPECT_FALSE(rings.has_pending_io());
   EXPECT_EQ(take(guest).size(), 2U);
   (void)introduce(2);
-  server.freeze(*guest.connection);
-  EXPECT_FALSE(rings.unfinished());
+  server.disable_ring(*guest.connection);
+  EXPECT_FALSE(rings.has_pending_io());
 }
 
 // Measures how many loop iterations a quiet guest waits for a reply while other guests keep their
@@ -296,25 +296,25 @@ TEST_F(RingFlowTest, A11_QuietGuestHasBoundedLatencyUnderFlood) {
   constexpr DomId kFlooders = 32;
   Guest& quiet = introduce(100);
   for (DomId domid = 1; domid <= kFlooders; ++domid) introduce(domid);
-  const std::string ask = request(wire::kRead, zstrings({"/"}));
+  const std::string request_bytes = request(wire::kRead, zstrings({"/"}));
   std::vector<int> waits;
   for (int round = 0; round < 200; ++round) {
-    quiet.ring->put(ask);
+    quiet.ring->put(request_bytes);
     signal(quiet);
     int waited = 0;
     while (waited < 100) {
       for (auto& [domid, guest] : guests) {
         if (domid == 100) continue;
-        fill(guest, ask);
+        fill(guest, request_bytes);
         drain(guest);
-        guest.got.clear();
+        guest.received.clear();
       }
-      pass();
+      iterate();
       ++waited;
       drain(quiet);
-      if (!quiet.got.empty()) break;
+      if (!quiet.received.empty()) break;
     }
-    quiet.got.clear();
+    quiet.received.clear();
     waits.push_back(waited);
   }
   std::sort(waits.begin(), waits.end());
@@ -323,51 +323,51 @@ TEST_F(RingFlowTest, A11_QuietGuestHasBoundedLatencyUnderFlood) {
   EXPECT_LE(waits[198], 6) << "p99";
   // An iteration executes no more than one request for each of its 8 turns.
   const auto before = server.counters().requests;
-  pass();
+  iterate();
   EXPECT_LE(server.counters().requests - before, 8U);
 }
 
 TEST_F(RingFlowTest, A27_HandlesSignalStormInBoundedBatches) {
   for (DomId domid = 1; domid <= 200; ++domid) introduce(domid);
-  passes();
+  run_until_idle();
   for (const auto& [domid, guest] : guests) signal(guest);
-  std::size_t taken = 0;
+  std::size_t still_pending = 0;
   loop.run_once(true);
-  while (xen.next_pending()) ++taken;
-  EXPECT_EQ(taken, 200U - 64U);
+  while (xen.next_pending()) ++still_pending;
+  EXPECT_EQ(still_pending, 200U - 64U);
 }
 
-class LateRingTest : public RingFlowTest {
+class HeldReplyRingTest : public RingFlowTest {
  protected:
-  LateRingTest() : RingFlowTest(FakeJournal::Mode::kLater) {}
+  HeldReplyRingTest() : RingFlowTest(FakeJournal::Mode::kDeferred) {}
 };
 
-TEST_F(LateRingTest, ReplyAndNextRequestWaitUntilRecordIsDurable) {
+TEST_F(HeldReplyRingTest, ReplyAndNextRequestWaitUntilRecordIsDurable) {
   Guest& guest = introduce(1);
   guest.ring->put(request(wire::kWrite, zstrings({"/a"})) +
                   request(wire::kRead, zstrings({"/none"})));
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(take(guest), Texts{});
   EXPECT_EQ(server.counters().requests, 1U);
-  journal.make_safe(journal.last_seq());
-  server.end_of_pass();
-  passes();
+  journal.mark_durable(journal.last_seq());
+  server.end_iteration();
+  run_until_idle();
   EXPECT_EQ(take(guest), (Texts{"OK", "ENOENT"}));
 }
 
-TEST_F(LateRingTest, A20_ReconnectDiscardsHeldReply) {
+TEST_F(HeldReplyRingTest, A20_ReconnectDiscardsHeldReply) {
   Guest& guest = introduce(1);
   guest.ring->put(request(wire::kWrite, zstrings({"/a"})));
   signal(guest);
-  passes();
+  run_until_idle();
   page(guest).set_connection(1);
   signal(guest);
-  passes();
+  run_until_idle();
   ASSERT_EQ(page(guest).connection(), 0U);
-  journal.make_safe(journal.last_seq());
-  server.end_of_pass();
-  passes();
+  journal.mark_durable(journal.last_seq());
+  server.end_iteration();
+  run_until_idle();
   EXPECT_EQ(take(guest), Texts{});
   EXPECT_EQ(read(guest, "/a"), "");
 }
@@ -379,7 +379,7 @@ TEST_F(RingFlowTest, A15_FindsRestOfRequestWithoutSignal) {
   const std::string message = request(wire::kWrite, zstrings({"/a"}) + "value");
   guest.ring->put(message.substr(0, protocol::kHeaderSize));
   signal(guest);
-  passes();
+  run_until_idle();
   guest.ring->put(message.substr(protocol::kHeaderSize));
   EXPECT_EQ(take_unsignalled(guest), Texts{"OK"});
 }
@@ -390,10 +390,10 @@ TEST_F(RingFlowTest, A15_FindsSpaceForReplyWithoutSignal) {
   Guest& guest = introduce(1);
   const std::string value(600, 'v');
   ASSERT_EQ(write(guest, "/a", value), "OK");
-  passes();
+  run_until_idle();
   for (int i = 0; i < 2; ++i) guest.ring->put(request(wire::kRead, zstrings({"/a"})));
   signal(guest);
-  passes();
+  run_until_idle();
   ASSERT_TRUE(guest.ring->take());
   ASSERT_EQ(guest.ring->next()->payload, value);
   ASSERT_FALSE(guest.ring->next().has_value()) << "the second reply should not fit in the ring";
@@ -403,42 +403,42 @@ TEST_F(RingFlowTest, A15_FindsSpaceForReplyWithoutSignal) {
 // Regression test: whenever one ring was polled without a signal, all rings were. A fast guest
 // therefore set the polling rate for every stalled guest.
 TEST_F(RingFlowTest, Bug_PollingFastGuestDoesNotPollStalledGuests) {
-  const auto later = [this](std::int64_t microseconds) {
+  const auto advance = [this](std::int64_t microseconds) {
     clock.now_us += microseconds;
     // let the real timer expire
     std::this_thread::sleep_for(std::chrono::microseconds(microseconds + 1000));
-    for (int i = 0; i < 3; ++i) passes();
+    for (int i = 0; i < 3; ++i) run_until_idle();
   };
   const std::string message = request(wire::kWrite, zstrings({"/a"}) + "value");
-  const std::string_view half = std::string_view(message).substr(0, protocol::kHeaderSize);
-  const std::string_view rest = std::string_view(message).substr(protocol::kHeaderSize);
-  Guest& parked = introduce(1);
-  parked.ring->put(half);
-  signal(parked);
-  passes();
-  for (int looks = 0; looks < 8; ++looks) later(250 << looks);
-  parked.ring->put(rest);  // the next poll is due 64 ms after the previous one
+  const std::string_view first_part = std::string_view(message).substr(0, protocol::kHeaderSize);
+  const std::string_view remainder = std::string_view(message).substr(protocol::kHeaderSize);
+  Guest& stalled = introduce(1);
+  stalled.ring->put(first_part);
+  signal(stalled);
+  run_until_idle();
+  for (int polls = 0; polls < 8; ++polls) advance(250 << polls);
+  stalled.ring->put(remainder);  // the next poll is due 64 ms after the previous one
   Guest& fast = introduce(2);
-  fast.ring->put(half);
+  fast.ring->put(first_part);
   signal(fast);
-  passes();
-  fast.ring->put(rest);
-  later(300);
+  run_until_idle();
+  fast.ring->put(remainder);
+  advance(300);
   // The simulated clock that schedules the polls is stopped here, so a slow machine cannot affect
   // the result.
-  for (int i = 0; i < 500 && fast.got.empty(); ++i) {
-    later(0);
+  for (int i = 0; i < 500 && fast.received.empty(); ++i) {
+    advance(0);
     drain(fast);
   }
   EXPECT_EQ(take(fast), Texts{"OK"});
-  drain(parked);
-  EXPECT_EQ(parked.got, Texts{});
-  later(64'000);
-  for (int i = 0; i < 500 && parked.got.empty(); ++i) {
-    later(0);
-    drain(parked);
+  drain(stalled);
+  EXPECT_EQ(stalled.received, Texts{});
+  advance(64'000);
+  for (int i = 0; i < 500 && stalled.received.empty(); ++i) {
+    advance(0);
+    drain(stalled);
   }
-  EXPECT_EQ(take(parked), Texts{"OK"});
+  EXPECT_EQ(take(stalled), Texts{"OK"});
 }
 
 }  // namespace

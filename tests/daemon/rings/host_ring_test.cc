@@ -2,7 +2,7 @@
 // failure, such as a crash or a lack of memory.
 #include <gmock/gmock.h>
 
-#include "tests/daemon/rings/kept_fixture.hh"
+#include "tests/daemon/rings/preserved_ring_fixture.hh"
 
 namespace vxs::test {
 namespace {
@@ -11,19 +11,19 @@ using testing::Contains;
 using testing::ElementsAre;
 using testing::HasSubstr;
 
-class HostRingPoison : public KeptRingTest {
+class HostRingPoison : public PreservedRingTest {
  protected:
   /// Sends a request from dom0 that crashes the daemon twice. Returns the reply.
   std::string call_poison(std::uint32_t type, std::string_view payload, std::uint32_t tx = 0) {
     guest(0).put(support::RingGuest::frame(type, payload, tx, 66));
-    for (const int until = deaths + 2; deaths < until;) {
-      const int before = deaths;
-      death.in_request();
+    for (const int target_count = crash_count + 2; crash_count < target_count;) {
+      const int before = crash_count;
+      injector.crash_in_next_request();
       signal(0);
-      for (int i = 0; i < 5 && deaths == before; ++i) pass_or_restart();
-      if (deaths == before) return "not executed";
+      for (int i = 0; i < 5 && crash_count == before; ++i) iterate_or_restart();
+      if (crash_count == before) return "not executed";
     }
-    for (int i = 0; i < 5; ++i) pass();
+    for (int i = 0; i < 5; ++i) iterate();
     guest(0).take();
     const auto reply = guest(0).next();
     return reply ? reply->payload.c_str() : "no reply";
@@ -57,11 +57,11 @@ TEST_F(HostRingPoison, RejectedCommitEndsTransaction) {
 
 // The session's output buffer is smaller than the event limits, so appending fails as it does when
 // the host is out of memory. The test parameter is the watcher's domid.
-class RingOutOfMemory : public KeptRingTest, public testing::WithParamInterface<DomId> {
+class RingOutOfMemory : public PreservedRingTest, public testing::WithParamInterface<DomId> {
  protected:
   static constexpr std::size_t kWrites = 100;
 
-  RingOutOfMemory() : KeptRingTest({.slots = 8, .output_limit = 65536, .log_limit = 1U << 18}) {
+  RingOutOfMemory() : PreservedRingTest({.slots = 8, .output_limit = 65536, .log_limit = 1U << 18}) {
     introduce(1);
     introduce(2);
     EXPECT_EQ(write(2, "/large", large), "OK");
@@ -80,7 +80,7 @@ class RingOutOfMemory : public KeptRingTest, public testing::WithParamInterface<
     guest(watcher).put(support::RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, 66));
     guest(watcher).put(support::RingGuest::frame(wire::kRead, zstrings({"/a/0"}), 0, 67));
     signal(watcher);
-    for (int i = 0; i < 5; ++i) pass();
+    for (int i = 0; i < 5; ++i) iterate();
     ASSERT_TRUE(connection(watcher)->outbox.has_deferred_reply());
   }
   std::vector<std::string> replies() {
@@ -88,7 +88,7 @@ class RingOutOfMemory : public KeptRingTest, public testing::WithParamInterface<
     for (int i = 0; i < 200; ++i) {
       guest(watcher).take();
       signal(watcher);
-      pass();
+      iterate();
       while (const auto frame = guest(watcher).next()) {
         if (frame->header.type != wire::kWatchEvent) payloads.push_back(frame->payload);
       }
@@ -107,7 +107,7 @@ TEST_P(RingOutOfMemory, EventsAreDroppedAndCounted) {
   EXPECT_GT(losses.dropped, 0U);
   EXPECT_EQ(losses.dropped + events[watcher].size(), kWrites);
   EXPECT_EQ((GetParam() == 0 ? losses.missed : losses.missed_by_guests).count, losses.dropped);
-  EXPECT_THAT(run->observer.said, Contains(HasSubstr("no memory")));
+  EXPECT_THAT(run->observer.messages, Contains(HasSubstr("no memory")));
   events.clear();
   EXPECT_EQ(write(2, "/a/later", "1"), "OK");
   EXPECT_EQ(read(watcher, "/a/later"), "1");

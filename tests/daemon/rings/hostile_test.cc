@@ -15,17 +15,17 @@ using Random = std::independent_bits_engine<std::mt19937, 32, std::uint32_t>;
 class HostileRingTest : public RingTest {
  protected:
   // Overwrites a ring index, signals the daemon and runs the loop.
-  void set(const Guest& guest, std::size_t offset, std::uint32_t value) {
+  void set_index(const Guest& guest, std::size_t offset, std::uint32_t value) {
     page(guest).store(offset, value);
     signal(guest);
-    passes();
+    run_until_idle();
   }
-  std::string too_long() {
+  std::string oversized_header() {
     return support::RingGuest::frame(wire::kRead, "").replace(12, 4, "\x01\x10\0\0", 4);  // 4097
   }
-  void expect_frozen(Guest& guest, std::uint32_t error) {
+  void expect_disabled(Guest& guest, std::uint32_t error) {
     EXPECT_EQ(page(guest).error(), error);
-    EXPECT_TRUE(guest.connection->is_frozen());
+    EXPECT_TRUE(guest.connection->is_disabled());
     // The daemon must ignore further requests and must not modify the page.
     (void)take(guest);
     page(guest).zero_indices();
@@ -34,7 +34,7 @@ class HostileRingTest : public RingTest {
     const auto requests = server.counters().requests;
     signal(guest);
     rings.scan(100);
-    passes();
+    run_until_idle();
     EXPECT_EQ(server.counters().requests, requests);
     EXPECT_TRUE(guest.memory->bytes == before);
   }
@@ -43,8 +43,8 @@ class HostileRingTest : public RingTest {
 TEST_F(HostileRingTest, A17_InvalidRequestIndexDisablesRing) {
   for (const std::uint32_t distance : {1025U, 4096U, 0x80000000U, 0xffffffffU}) {
     Guest& guest = introduce(1);
-    set(guest, protocol::kRingReqProd, page(guest).load(protocol::kRingReqCons) + distance);
-    expect_frozen(guest, 2);
+    set_index(guest, protocol::kRingReqProd, page(guest).load(protocol::kRingReqCons) + distance);
+    expect_disabled(guest, 2);
     release(guest);
     guests.clear();
     xen.destroy_domain(1);
@@ -53,29 +53,29 @@ TEST_F(HostileRingTest, A17_InvalidRequestIndexDisablesRing) {
 
 TEST_F(HostileRingTest, A17_InvalidReplyIndexDisablesRingOnNextWrite) {
   Guest& guest = introduce(1);
-  set(guest, protocol::kRingRspCons, 5);  // not checked until there is a reply to write
-  EXPECT_FALSE(guest.connection->is_frozen());
+  set_index(guest, protocol::kRingRspCons, 5);  // not checked until there is a reply to write
+  EXPECT_FALSE(guest.connection->is_disabled());
   guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/"})));
   signal(guest);
-  passes();
-  expect_frozen(guest, 2);
+  run_until_idle();
+  expect_disabled(guest, 2);
 }
 
 TEST_F(HostileRingTest, A7_OversizedMessageDisablesRing) {
   Guest& guest = introduce(1);
-  guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/x"})) + too_long());
+  guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/x"})) + oversized_header());
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(server.counters().requests, 1U) << "the preceding request should be executed";
-  expect_frozen(guest, 3);
+  expect_disabled(guest, 3);
 }
 
 TEST_F(HostileRingTest, A6_MaximumSizeMessageIsNotViolation) {
   Guest& guest = introduce(1);
   send(guest, support::RingGuest::frame(wire::kWrite, std::string(4096, 'x')));
-  passes();
+  run_until_idle();
   EXPECT_EQ(take(guest), Texts{"EINVAL"});
-  EXPECT_FALSE(guest.connection->is_frozen());
+  EXPECT_FALSE(guest.connection->is_disabled());
 }
 
 TEST_F(HostileRingTest, A17_DisablingRingDropsWatchesTransactionsAndOutput) {
@@ -84,7 +84,7 @@ TEST_F(HostileRingTest, A17_DisablingRingDropsWatchesTransactionsAndOutput) {
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/w", "t"})), "OK");
   ASSERT_EQ(call(guest, wire::kTransactionStart, zstrings({""})), "1");
   ASSERT_EQ(server.watches().size(), 1U);
-  set(guest, protocol::kRingReqProd, 0x40000000);
+  set_index(guest, protocol::kRingReqProd, 0x40000000);
   EXPECT_EQ(server.watches().size(), 0U);
   EXPECT_EQ(server.branch_count(), 0U);
   EXPECT_TRUE(guest.connection->outbox.empty());
@@ -95,13 +95,13 @@ TEST_F(HostileRingTest, A17_DisablingRingDropsWatchesTransactionsAndOutput) {
 
 TEST_F(HostileRingTest, A17_DoesNotWriteErrorCodeWithoutErrorFeature) {
   Guest& guest = introduce(1, Begin::kFresh, kFeatureReconnect);
-  set(guest, protocol::kRingReqProd, 0x40000000);
-  expect_frozen(guest, 0);
+  set_index(guest, protocol::kRingReqProd, 0x40000000);
+  expect_disabled(guest, 0);
 }
 
 TEST_F(HostileRingTest, A18_ReintroductionReenablesRing) {
   Guest& guest = introduce(1);
-  set(guest, protocol::kRingReqProd, 0x40000000);
+  set_index(guest, protocol::kRingReqProd, 0x40000000);
   ASSERT_EQ(page(guest).error(), 2U);
   xen.at(1).channels[50] = 0;
   server.reset_ring(*guest.connection);
@@ -113,13 +113,13 @@ TEST_F(HostileRingTest, A18_ReintroductionReenablesRing) {
 
 TEST_F(HostileRingTest, A18_ReconnectReenablesRing) {
   Guest& guest = introduce(1);
-  guest.ring->put(too_long());
+  guest.ring->put(oversized_header());
   signal(guest);
-  passes();
+  run_until_idle();
   ASSERT_EQ(page(guest).error(), 3U);
   page(guest).set_connection(1);
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(page(guest).connection(), 0U);
   EXPECT_EQ(page(guest).error(), 0U);
   EXPECT_EQ(read(guest, "/"), "");
@@ -127,34 +127,34 @@ TEST_F(HostileRingTest, A18_ReconnectReenablesRing) {
 
 TEST_F(HostileRingTest, A17_RingStaysDisabledAcrossRestart) {
   Guest& guest = introduce(1);
-  guest.ring->put(too_long());
+  guest.ring->put(oversized_header());
   signal(guest);
-  passes();
+  run_until_idle();
   release(guest);
   introduce(1, Begin::kResumed);
-  expect_frozen(guest, 3);
+  expect_disabled(guest, 3);
 }
 
 TEST_F(HostileRingTest, A17_RepeatedViolationsDoNotFloodLog) {
   Guest& guest = introduce(1);
   for (int i = 0; i < 100; ++i) {
-    set(guest, protocol::kRingReqProd, 0x40000000);
-    ASSERT_TRUE(guest.connection->is_frozen());
+    set_index(guest, protocol::kRingReqProd, 0x40000000);
+    ASSERT_TRUE(guest.connection->is_disabled());
     page(guest).set_connection(1);
     signal(guest);
-    passes();
-    ASSERT_FALSE(guest.connection->is_frozen());
+    run_until_idle();
+    ASSERT_FALSE(guest.connection->is_disabled());
   }
   EXPECT_EQ(observer.warnings.size(), 1U);
   clock.now_us += 11'000'000;
-  set(guest, protocol::kRingReqProd, 0x40000000);
+  set_index(guest, protocol::kRingReqProd, 0x40000000);
   ASSERT_EQ(observer.warnings.size(), 2U);
   EXPECT_NE(observer.warnings[1].find("99 similar messages"), std::string::npos);
 }
 
-class ShortJournalRingTest : public RingTest {
+class LowJournalSpaceRingTest : public RingTest {
  protected:
-  ShortJournalRingTest() : RingTest(FakeJournal::Mode::kImmediate, options()) {}
+  LowJournalSpaceRingTest() : RingTest(FakeJournal::Mode::kImmediate, options()) {}
   static daemon::ServerOptions options() {
     daemon::ServerOptions options;
     options.journal_budget_bytes = 1'000'000;
@@ -164,24 +164,24 @@ class ShortJournalRingTest : public RingTest {
 
 // Regression test: the record for a reconnect was not charged to the guest, so a guest that had
 // used up its journal share could keep reconnecting indefinitely.
-TEST_F(ShortJournalRingTest, Bug_RepeatedReconnectsDoNotFillJournal) {
+TEST_F(LowJournalSpaceRingTest, Bug_RepeatedReconnectsDoNotFillJournal) {
   domains.apply(store::DomainKnown{.domid = 1});
   domains.apply(store::DomainKnown{.domid = 2});
   Guest& guest = introduce(1);
   Guest& other = introduce(2);
   journal.journal_bytes = 620'000;
   const std::uint64_t before = journal.appended_bytes;
-  bool answered = true;
-  for (int i = 0; answered && i < 5000; ++i) {
+  bool reconnected = true;
+  for (int i = 0; reconnected && i < 5000; ++i) {
     page(guest).set_connection(1);
     signal(guest);
-    pass();
-    server.apply_pauses();
-    answered = page(guest).connection() == 0;
+    iterate();
+    server.apply_throttling();
+    reconnected = page(guest).connection() == 0;
   }
-  EXPECT_FALSE(answered);
+  EXPECT_FALSE(reconnected);
   EXPECT_LE(journal.appended_bytes - before, 5'000U / 2 + 100);
-  EXPECT_LT(passes(), 10) << "the waiting ring must not keep the loop busy";
+  EXPECT_LT(run_until_idle(), 10) << "the waiting ring must not keep the loop busy";
   guest.ring->put(support::RingGuest::frame(wire::kWrite, zstrings({"/late"})));
   signal(guest);
   EXPECT_EQ(write(other, "/w", "1"), "OK");
@@ -189,10 +189,10 @@ TEST_F(ShortJournalRingTest, Bug_RepeatedReconnectsDoNotFillJournal) {
   journal.journal_bytes = 100'000;  // a checkpoint freed segments
   (void)server.tick();
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(page(guest).connection(), 0U);
-  guest.ring->forget();
-  guest.got.clear();
+  guest.ring->clear_buffer();
+  guest.received.clear();
   EXPECT_EQ(read(guest, "/w"), "1");
 }
 
@@ -202,11 +202,11 @@ TEST_F(HostileRingTest, A16_ToleratesGuestOverwritingConsumerIndex) {
   ASSERT_EQ(read(guest, "/"), "");
   page(guest).store(protocol::kRingReqCons, page(guest).load(protocol::kRingReqProd) - 1024);
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_LE(server.counters().requests, 1U + 1024 / 16)
       << "at most one ring of stale data may be replayed";
-  set(guest, protocol::kRingReqCons, page(guest).load(protocol::kRingReqProd) - 1025);
-  EXPECT_TRUE(guest.connection->is_frozen());
+  set_index(guest, protocol::kRingReqCons, page(guest).load(protocol::kRingReqProd) - 1025);
+  EXPECT_TRUE(guest.connection->is_disabled());
 }
 
 TEST_F(HostileRingTest, A27_IgnoresSpuriousSignals) {
@@ -214,7 +214,7 @@ TEST_F(HostileRingTest, A27_IgnoresSpuriousSignals) {
   const auto before = guest.memory->bytes;
   for (int i = 0; i < 100; ++i) {
     signal(guest);
-    pass();
+    iterate();
   }
   EXPECT_TRUE(guest.memory->bytes == before);
   EXPECT_FALSE(rings.has_backlog());
@@ -222,7 +222,7 @@ TEST_F(HostileRingTest, A27_IgnoresSpuriousSignals) {
 
 // Returns the amount of random data to test with: VXS_RING_BYTES, or a default that takes one or
 // two seconds.
-std::uint64_t random_bytes_wanted() {
+std::uint64_t random_byte_count() {
   const char* const text = std::getenv("VXS_RING_BYTES");
   return text == nullptr ? 8'000'000 : std::strtoull(text, nullptr, 10);
 }
@@ -233,17 +233,17 @@ TEST_F(HostileRingTest, Bug_IgnoresSpuriousSignalsDuringLargeRequest) {
   Guest& guest = introduce(1);
   const std::string bytes =
       support::RingGuest::frame(wire::kWrite, zstrings({"/long"}) + std::string(3000, 'x'));
-  const std::size_t put = guest.ring->put(bytes);
+  const std::size_t written = guest.ring->put(bytes);
   signal(guest);
-  passes();
+  run_until_idle();
   const auto notified = xen.at(1).notified;
   for (int i = 0; i < 10; ++i) {
     signal(guest);
-    passes();
+    run_until_idle();
   }
   EXPECT_EQ(xen.at(1).notified, notified);
-  send(guest, std::string_view(bytes).substr(put));
-  passes();
+  send(guest, std::string_view(bytes).substr(written));
+  run_until_idle();
   EXPECT_EQ(take(guest), Texts{"OK"});
 }
 
@@ -254,34 +254,34 @@ TEST_F(HostileRingTest, A16_RandomPageContentsDoNotAffectOtherGuests) {
   Guest& victim = introduce(kVictim);
   for (DomId domid = 1; domid <= kAttackers; ++domid) introduce(domid);
   Random random(7);
-  const std::uint64_t wanted = random_bytes_wanted();
-  std::uint64_t done = 0;
-  for (int round = 0; done < wanted; ++round) {
+  const std::uint64_t total_bytes = random_byte_count();
+  std::uint64_t bytes_done = 0;
+  for (int round = 0; bytes_done < total_bytes; ++round) {
     Guest& attacker = guests.at(static_cast<DomId>(1 + random() % kAttackers));
-    if (attacker.connection->is_frozen()) {
+    if (attacker.connection->is_disabled()) {
       page(attacker).set_connection(1);
       signal(attacker);
-      passes();
+      run_until_idle();
     }
     for (std::size_t offset = 0; offset < 2080; offset += 4) {
       if (offset < 2048 || random() % 2 == 0) page(attacker).store(offset, random());
     }
-    done += 2080;
+    bytes_done += 2080;
     if (random() % 4 != 0) {  // usually make the indices valid
-      const std::uint32_t at = random();
-      page(attacker).store(protocol::kRingReqCons, at);
-      page(attacker).store(protocol::kRingReqProd, at + random() % 1025);
-      page(attacker).store(protocol::kRingRspCons, at);
-      page(attacker).store(protocol::kRingRspProd, at + random() % 1025);
+      const std::uint32_t index = random();
+      page(attacker).store(protocol::kRingReqCons, index);
+      page(attacker).store(protocol::kRingReqProd, index + random() % 1025);
+      page(attacker).store(protocol::kRingRspCons, index);
+      page(attacker).store(protocol::kRingRspProd, index + random() % 1025);
       // Also write a plausible header at the consumer index.
       const auto header = protocol::encode_header({.type = random() % 30, .len = random() % 64});
       for (std::uint32_t i = 0; i < 16 && random() % 16 != 0; ++i) {
-        attacker.memory->bytes[(at + i) % 1024] = static_cast<std::byte>(header[i]);
+        attacker.memory->bytes[(index + i) % 1024] = static_cast<std::byte>(header[i]);
       }
     }
     page(attacker).set_connection(random() % 8 == 0 ? 1 : 0);
     signal(attacker);
-    pass();
+    iterate();
     if (round % 256 == 0) {
       ASSERT_EQ(write(victim, "/victim", std::to_string(round)), "OK");
       ASSERT_EQ(rings.ring_count(), kAttackers + 1U);
@@ -290,8 +290,8 @@ TEST_F(HostileRingTest, A16_RandomPageContentsDoNotAffectOtherGuests) {
       }
     }
   }
-  EXPECT_FALSE(victim.connection->is_frozen());
-  EXPECT_GT(server.counters().requests, wanted / 10'000)
+  EXPECT_FALSE(victim.connection->is_disabled());
+  EXPECT_GT(server.counters().requests, total_bytes / 10'000)
       << "some of the random data should parse as requests";
 }
 
@@ -305,27 +305,27 @@ TEST_F(HostileRingTest, A16_ConcurrentPageChangesDoNotAffectOtherGuests) {
     Random random(3);
     while (!stop.load(std::memory_order_relaxed)) {
       for (int i = 0; i < 64; ++i) view.store(random() % 512 * 4, random());
-      const std::uint32_t at = random();
-      view.store(protocol::kRingReqCons, at);
-      view.store(at % 1024 & ~3U, random() % 27);
-      view.store(((at % 1024 & ~3U) + 12) % 1024, random() % 100);
-      view.store(protocol::kRingReqProd, at + random() % 1100);
-      view.store(protocol::kRingRspCons, at);
-      view.store(protocol::kRingRspProd, at + random() % 1100);
+      const std::uint32_t index = random();
+      view.store(protocol::kRingReqCons, index);
+      view.store(index % 1024 & ~3U, random() % 27);
+      view.store(((index % 1024 & ~3U) + 12) % 1024, random() % 100);
+      view.store(protocol::kRingReqProd, index + random() % 1100);
+      view.store(protocol::kRingRspCons, index);
+      view.store(protocol::kRingRspProd, index + random() % 1100);
       view.set_connection(random() % 4);
       view.set_error(random());
     }
   });
   for (int round = 0; round < 3000; ++round) {
     signal(attacker);
-    pass();
+    iterate();
     if (round % 100 == 0) {
       EXPECT_EQ(write(victim, "/victim", std::to_string(round)), "OK");
     }
   }
   stop = true;
   hammer.join();
-  EXPECT_FALSE(victim.connection->is_frozen());
+  EXPECT_FALSE(victim.connection->is_disabled());
   EXPECT_EQ(read(victim, "/victim"), "2900");
 }
 

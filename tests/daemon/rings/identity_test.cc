@@ -2,7 +2,7 @@
 // domain that reuses a domid is a new one.
 #include <gmock/gmock.h>
 
-#include "tests/daemon/rings/kept_fixture.hh"
+#include "tests/daemon/rings/preserved_ring_fixture.hh"
 
 namespace vxs::test {
 namespace {
@@ -15,7 +15,7 @@ using testing::IsEmpty;
 constexpr std::uint8_t kCrash = 3;
 constexpr std::uint8_t kSoftReset = 5;
 
-class Identity : public KeptRingTest {
+class Identity : public PreservedRingTest {
  protected:
   static constexpr std::uint8_t kNewHandle = 0x77;
 
@@ -23,7 +23,7 @@ class Identity : public KeptRingTest {
     introduce(1);
     introduce(2);
     EXPECT_EQ(write(1, "/mine", "1"), "OK");
-    first_ = incarnation(1);
+    original_incarnation_ = incarnation(1);
   }
 
   Lifecycle& lifecycle() { return run->server.lifecycle(); }
@@ -35,10 +35,10 @@ class Identity : public KeptRingTest {
   void advance(std::int64_t seconds) {
     clock.now_us += seconds * 1'000'000;
     (void)run->server.tick();
-    pass();
+    iterate();
   }
   void watch_domains() {
-    ASSERT_TRUE(run->rings.watch_domains([this] { lifecycle().scan_now(); }));
+    ASSERT_TRUE(run->rings.watch_domains([this] { lifecycle().rescan(); }));
   }
   /// Replaces a domain with a new one that has the same domid, handle and port number.
   void reuse_domid(DomId domid) {
@@ -48,39 +48,39 @@ class Identity : public KeptRingTest {
   void hide_page() { page_ = std::exchange(xen.at(1).page, nullptr); }
   void show_page() { xen.at(1).page = std::exchange(page_, nullptr); }
 
-  void expect_kept() {
-    EXPECT_EQ(incarnation(1), first_);
+  void expect_same_domain() {
+    EXPECT_EQ(incarnation(1), original_incarnation_);
     ASSERT_NE(connection(1), nullptr);
     EXPECT_EQ(read(1, "/mine"), "1");
     EXPECT_EQ(run->domains.find(1)->handle, xen.at(1).info.handle);
   }
   void expect_replaced(const std::string& reason) {
-    EXPECT_NE(incarnation(1), first_);
+    EXPECT_NE(incarnation(1), original_incarnation_);
     EXPECT_FALSE(run->domains.introduced(1));
     EXPECT_EQ(run->head.tree().find("/mine"), nullptr);
-    EXPECT_THAT(run->observer.said,
+    EXPECT_THAT(run->observer.messages,
                 Contains(HasSubstr("dom1 is treated as a new domain: " + reason)));
   }
 
  private:
-  Incarnation first_ = 0;
+  Incarnation original_incarnation_ = 0;
   std::shared_ptr<MemoryHypervisor::Page> page_;
 };
 
 TEST_F(Identity, F8_MappedRingProvesIdentity) {
   xen.set_handle(1, kNewHandle);
-  lifecycle().scan_now();
-  expect_kept();
+  lifecycle().rescan();
+  expect_same_domain();
   xen.set_handle(1, kNewHandle + 1);
-  ASSERT_TRUE(lifecycle().know(1, Lifecycle::Check::kYes));
-  expect_kept();
-  EXPECT_THAT(run->observer.said, IsEmpty());
+  ASSERT_TRUE(lifecycle().ensure_known(1, Lifecycle::VerifyIdentity::kYes));
+  expect_same_domain();
+  EXPECT_THAT(run->observer.messages, IsEmpty());
 }
 
 TEST_F(Identity, DisabledRingProvesIdentity) {
-  run->server.freeze(*connection(1));
+  run->server.disable_ring(*connection(1));
   xen.set_handle(1, kNewHandle);
-  lifecycle().scan_now();
+  lifecycle().rescan();
   xen.set_handle(1, kNewHandle + 1);
   restart();
   ASSERT_TRUE(lifecycle().introduce(1, 0, port_of(1)));
@@ -90,25 +90,25 @@ TEST_F(Identity, DisabledRingProvesIdentity) {
 TEST_F(Identity, StubDomainKeepsTarget) {
   ASSERT_TRUE(lifecycle().set_target(2, 1));
   for (const DomId domid : {DomId{1}, DomId{2}}) xen.set_handle(domid, kNewHandle);
-  lifecycle().scan_now();
+  lifecycle().rescan();
   EXPECT_EQ(run->domains.find(2)->target, 1);
   for (const DomId domid : {DomId{1}, DomId{2}}) xen.set_handle(domid, kNewHandle + 1);
   restart();
-  expect_kept();
+  expect_same_domain();
   EXPECT_EQ(connection(2)->caller().target, 1);
 }
 
 TEST_F(Identity, F8_InheritedChannelProvesIdentity) {
-  die();
+  crash();
   xen.set_handle(1, kNewHandle);
   start();
-  expect_kept();
+  expect_same_domain();
   restart(false);  // the new handle was recorded
-  expect_kept();
+  expect_same_domain();
 }
 
 TEST_F(Identity, GuestThatReconnectedFromAnotherPortKeepsIdentity) {
-  die();
+  crash();
   xen.move_channel(1, port_of(1), 40);
   start();
   ASSERT_NE(connection(1), nullptr);
@@ -120,18 +120,18 @@ TEST_F(Identity, TimerRecordsNewHandle) {
   xen.set_handle(1, kNewHandle);
   advance(2);
   restart(false);
-  expect_kept();
+  expect_same_domain();
 }
 
 TEST_F(Identity, F8_J7_RebindingPortDoesNotProveIdentity) {
-  die(false);
+  crash(false);
   xen.set_handle(1, kNewHandle);
   start();
   expect_replaced("its handle changed from 01000000-0000-0000-0000-000000000000 to 77000000-");
 }
 
 TEST_F(Identity, F8_J7_DetectsDomidReuseBetweenCheckAndMapping) {
-  die();
+  crash();
   xen.before_map = [this] {
     reuse_domid(1);
     xen.set_handle(1, kNewHandle);
@@ -141,15 +141,15 @@ TEST_F(Identity, F8_J7_DetectsDomidReuseBetweenCheckAndMapping) {
 }
 
 TEST_F(Identity, HandleChangeBetweenCheckAndMappingKeepsIdentity) {
-  die();
+  crash();
   xen.before_map = [this] { xen.set_handle(1, kNewHandle); };
   start();
-  lifecycle().scan_now();
-  expect_kept();
+  lifecycle().rescan();
+  expect_same_domain();
 }
 
 TEST_F(Identity, F8_J7_DetectsDomidReuseWithSameHandleAfterCrash) {
-  die();
+  crash();
   reuse_domid(1);
   start();
   expect_replaced("its ring page");
@@ -158,12 +158,12 @@ TEST_F(Identity, F8_J7_DetectsDomidReuseWithSameHandleAfterCrash) {
 TEST_F(Identity, F8_J7_DetectsDomidReuseWithSameHandleAfterCleanShutdown) {
   stop();
   reuse_domid(1);
-  start_anew();
+  cold_start();
   expect_replaced("its ring page");
 }
 
 TEST_F(Identity, F8_J7_DetectsDomidReuseByDomainUnderConstruction) {
-  die(false);
+  crash(false);
   reuse_domid(1);
   hide_page();
   xen.at(1).channels.clear();
@@ -174,8 +174,8 @@ TEST_F(Identity, F8_J7_DetectsDomidReuseByDomainUnderConstruction) {
 TEST_F(Identity, GuestWithClearedFeaturesSurvivesCleanShutdown) {
   guest(1).page().set_features(0);
   stop();
-  start_anew();
-  expect_kept();
+  cold_start();
+  expect_same_domain();
 }
 
 TEST_F(Identity, ChannelOfWaitingRingProvesIdentity) {
@@ -183,13 +183,13 @@ TEST_F(Identity, ChannelOfWaitingRingProvesIdentity) {
   for (std::uint8_t round = 0; round < 2; ++round) {
     restart();
     xen.set_handle(1, kNewHandle + round);
-    lifecycle().scan_now();
+    lifecycle().rescan();
     advance(1);
   }
   xen.set_handle(1, kNewHandle + 2);
   show_page();
   advance(1);
-  expect_kept();
+  expect_same_domain();
 }
 
 TEST_F(Identity, F8_J7_WaitingRingIsNotAttachedToNewDomain) {
@@ -215,21 +215,21 @@ TEST_F(Identity, F8_J7_IntroducingReusedDomidOfWaitingRingStartsNewDomain) {
 TEST_F(Identity, DomainWithoutRingKeepsIdentityIfNoDomainWasDestroyed) {
   watch_domains();
   create(3);
-  const Incarnation before = lifecycle().life_of(3, Lifecycle::Check::kYes).value();
+  const Incarnation before = lifecycle().incarnation_of(3, Lifecycle::VerifyIdentity::kYes).value();
   xen.set_handle(3, kNewHandle);
-  EXPECT_EQ(lifecycle().life_of(3, Lifecycle::Check::kYes), before);
+  EXPECT_EQ(lifecycle().incarnation_of(3, Lifecycle::VerifyIdentity::kYes), before);
 }
 
 TEST_F(Identity, F8_J7_DomainWithoutRingLosesIdentityIfVirqIsPending) {
   watch_domains();
   create(3);
-  const Incarnation before = lifecycle().life_of(3, Lifecycle::Check::kYes).value();
+  const Incarnation before = lifecycle().incarnation_of(3, Lifecycle::VerifyIdentity::kYes).value();
   reuse_domid(3);
   xen.set_handle(3, kNewHandle);
   xen.destroy_domain(2);
   lifecycle().refresh_handles();
-  EXPECT_NE(lifecycle().life_of(3, Lifecycle::Check::kYes), before);
-  pass();
+  EXPECT_NE(lifecycle().incarnation_of(3, Lifecycle::VerifyIdentity::kYes), before);
+  iterate();
   EXPECT_EQ(incarnation(2), 0U) << "the VIRQ that the check consumed must still be handled";
 }
 
@@ -238,15 +238,15 @@ class SoftReset : public Identity {
  protected:
   SoftReset() {
     xen.shutdown(1, kSoftReset);
-    lifecycle().scan_now();
+    lifecycle().rescan();
     xen.soft_reset(1);
   }
   void finish() {
     advance(2);
     xen.at(1).channels[port_of(1)] = 0;
     ASSERT_TRUE(lifecycle().introduce(1, 0, port_of(1)));
-    guest(1).forget();
-    expect_kept();
+    guest(1).clear_buffer();
+    expect_same_domain();
   }
 };
 
@@ -258,7 +258,7 @@ TEST_F(SoftReset, F3_DomainSurvivesDaemonCrashes) {
 
 TEST_F(SoftReset, F3_DomainSurvivesCleanShutdown) {
   stop();
-  start_anew();
+  cold_start();
   finish();
 }
 
@@ -283,7 +283,7 @@ TEST_F(SoftReset, F8_J7_NewDomainWithSameHandleInheritsNothing) {
 }
 
 TEST_F(SoftReset, F8_J7_ZeroedPageWithoutPortImpliesNewDomain) {
-  die(false);
+  crash(false);
   reuse_domid(1);
   xen.at(1).channels.clear();
   start();
@@ -294,7 +294,7 @@ TEST_F(SoftReset, GuestThatClearsItsPageDoesNotAffectOthers) {
   const Incarnation other = incarnation(2);
   ASSERT_EQ(write(2, "/other", "2"), "OK");
   ASSERT_EQ(call(2, wire::kWatch, zstrings({"/other", "t"})), "OK");
-  die();
+  crash();
   xen.at(1).page->bytes = {};
   start();
   expect_replaced("its ring page");
@@ -304,7 +304,7 @@ TEST_F(SoftReset, GuestThatClearsItsPageDoesNotAffectOthers) {
 }
 
 TEST_F(Identity, GuestThatClearsPageButKeepsChannelKeepsIdentity) {
-  die();
+  crash();
   xen.at(1).page->bytes = {};
   start();
   EXPECT_NE(run->head.tree().find("/mine"), nullptr);
@@ -320,19 +320,19 @@ class CancelledSuspend : public Identity {
   std::string watch() { return call(1, wire::kWatch, zstrings({"/w", "t"})); }
   void shut_down(std::uint8_t reason = daemon::kShutdownSuspend) {
     xen.shutdown(1, reason);
-    lifecycle().scan_now();
+    lifecycle().rescan();
   }
   void introduce_again() { ASSERT_TRUE(lifecycle().introduce(1, 0, port_of(1))); }
-  void expect_session_kept() {
-    EXPECT_NE(word(guest(1), protocol::kRingReqCons), 0U);
+  void expect_session_preserved() {
+    EXPECT_NE(load_word(guest(1), protocol::kRingReqCons), 0U);
     EXPECT_EQ(watch(), "EEXIST");
     EXPECT_EQ(call(1, wire::kTransactionEnd, zstrings({"T"}), tx_), "OK");
     EXPECT_FALSE(run->domains.find(1)->shutdown_seen);
   }
   void expect_reset() {
     introduce_again();
-    EXPECT_EQ(word(guest(1), protocol::kRingReqCons), 0U);
-    guest(1).forget();
+    EXPECT_EQ(load_word(guest(1), protocol::kRingReqCons), 0U);
+    guest(1).clear_buffer();
     EXPECT_EQ(watch(), "OK");
   }
 
@@ -344,26 +344,26 @@ TEST_F(CancelledSuspend, F3_PreservesSessionOnFirstIntroduceOnly) {
   shut_down();
   xen.resume(1);
   introduce_again();
-  expect_session_kept();
+  expect_session_preserved();
   expect_reset();
 }
 
 TEST_F(CancelledSuspend, F3_PreservesSessionIfScanRunsFirst) {
   shut_down();
   xen.resume(1);
-  lifecycle().scan_now();
+  lifecycle().rescan();
   introduce_again();
-  expect_session_kept();
+  expect_session_preserved();
 }
 
 TEST_F(CancelledSuspend, F3_PreservesSessionAcrossRestart) {
   shut_down();
-  die();
+  crash();
   xen.resume(1);
   start();
-  lifecycle().scan_now();
+  lifecycle().rescan();
   introduce_again();
-  expect_session_kept();
+  expect_session_preserved();
 }
 
 TEST_F(CancelledSuspend, F3_PreservesSessionOfWaitingRing) {
@@ -374,7 +374,7 @@ TEST_F(CancelledSuspend, F3_PreservesSessionOfWaitingRing) {
   show_page();
   introduce_again();
   advance(1);
-  expect_session_kept();
+  expect_session_preserved();
 }
 
 TEST_F(CancelledSuspend, F3_OtherShutdownReasonsResetRing) {
@@ -396,7 +396,7 @@ TEST_F(CancelledSuspend, F3_ClosedChannelResetsRing) {
 }
 
 TEST_F(CancelledSuspend, A18_ReenablesDisabledRing) {
-  run->server.freeze(*connection(1));
+  run->server.disable_ring(*connection(1));
   shut_down();
   xen.resume(1);
   expect_reset();

@@ -24,14 +24,14 @@ class InterruptingObserver final : public daemon::Observer {
   std::vector<std::string> warnings;
   /// Calls `callback` once, while the next TRANSACTION_START is executing. At that point the
   /// request no longer needs its payload, as is the case when RELEASE detaches a ring.
-  void interrupt(std::function<void()> what) { interruption_ = std::move(what); }
-  void object(bool created, std::string_view kind, const void*) override {
+  void interrupt(std::function<void()> callback) { interruption_ = std::move(callback); }
+  void object_event(bool created, std::string_view kind, const void*) override {
     if (created && kind == "transaction" && interruption_) std::exchange(interruption_, nullptr)();
   }
   void request_in(const daemon::Connection&, const protocol::Header&, std::string_view) override {}
   void message_out(logging::TraceDirection, const daemon::Connection&, const protocol::Header&,
                    std::string_view) override {}
-  void warn(std::string_view sentence) override { warnings.emplace_back(sentence); }
+  void warn(std::string_view message) override { warnings.emplace_back(message); }
   void info(std::string_view) override {}
   void error(std::string_view) override {}
 
@@ -45,19 +45,19 @@ class RingTest : public testing::Test {
                     const daemon::ServerOptions& options = {})
       : journal(mode),
         head(stats, perms,
-             store::Tree(stats, list({{.domid = 0}, anything_goes()}), list({{.domid = 0}}),
+             store::Tree(stats, list({{.domid = 0}, any_domain_read_write()}), list({{.domid = 0}}),
                          list({{.domid = 0}})),
              0),
         domains(0, {}),
         rings(loop, xen),
         server(options, journal, clock, head, domains, observer) {
-    rings.start(server, {.sessions = *sessions, .report = report, .beginnings = beginnings});
+    rings.start(server, {.sessions = *sessions, .report = report, .resets = resets});
   }
   ~RingTest() override {
     for (auto& [domid, guest] : guests) rings.detach(domid);
   }
 
-  static protocol::PermEntry anything_goes() {
+  static protocol::PermEntry any_domain_read_write() {
     return {.domid = kDomIdAny, .access = protocol::Access::kBoth};
   }
   store::PermRef list(const std::vector<protocol::PermEntry>& entries) {
@@ -71,7 +71,7 @@ class RingTest : public testing::Test {
     std::shared_ptr<MemoryHypervisor::Page> memory;
     std::unique_ptr<support::RingGuest> ring;
     daemon::Connection* connection = nullptr;
-    std::vector<std::string> got;  // messages, formatted as in CoreTest::take()
+    std::vector<std::string> received;  // messages, formatted as in CoreTest::take()
   };
 
   // Creates a domain with a ring page, but does not attach the ring.
@@ -93,7 +93,7 @@ class RingTest : public testing::Test {
     peer.ring = true;
     return server.add_connection(std::move(peer));
   }
-  using Begin = daemon::Rings::Begin;
+  using Begin = daemon::Rings::StartMode;
   // Introduces a domain, creating it if necessary, and runs one loop iteration.
   Guest& introduce(DomId domid, Begin begin = Begin::kFresh,
                    std::uint32_t features = daemon::kOfferedFeatures) {
@@ -101,7 +101,7 @@ class RingTest : public testing::Test {
     EXPECT_TRUE(rings.attach(domid, guest.port, true));
     guest.connection = &connect(domid, features);
     rings.serve(domid, *guest.connection, begin);
-    pass();
+    iterate();
     return guest;
   }
   // Detaches the ring and removes the connection, as RELEASE and domain destruction do.
@@ -112,18 +112,18 @@ class RingTest : public testing::Test {
   }
 
   /// Runs one loop iteration.
-  void pass() {
+  void iterate() {
     loop.run_once(true);
     rings.serve_backlog();
-    server.end_of_pass();
+    server.end_iteration();
     rings.flush();
   }
   // Runs loop iterations until no work is left, but at most `limit`. Returns the number of
   // iterations.
-  int passes(int limit = 1000) {
+  int run_until_idle(int limit = 1000) {
     int count = 0;
     do {
-      pass();
+      iterate();
       ++count;
     } while (rings.has_backlog() && count < limit);
     return count;
@@ -133,9 +133,9 @@ class RingTest : public testing::Test {
 
   // Reads all available replies and events from the ring into `guest.received`.
   void drain(Guest& guest) {
-    bool any = false;
-    while (guest.ring->take()) any = true;
-    if (any) signal(guest);
+    bool read_any = false;
+    while (guest.ring->take()) read_any = true;
+    if (read_any) signal(guest);
     while (const auto frame = guest.ring->next()) {
       std::string text = frame->payload;
       if (frame->header.type == wire::kWatchEvent) {
@@ -143,21 +143,21 @@ class RingTest : public testing::Test {
         std::replace(text.begin(), text.end(), '\0', ' ');
       }
       while (!text.empty() && (text.back() == '\0' || text.back() == ' ')) text.pop_back();
-      guest.got.push_back(std::move(text));
+      guest.received.push_back(std::move(text));
     }
   }
   std::vector<std::string> take(Guest& guest) {
     drain(guest);
-    return std::exchange(guest.got, {});
+    return std::exchange(guest.received, {});
   }
 
   // Writes `bytes` to the ring in chunks of at most `chunk_size`, running the loop and reading
   // replies after each chunk.
-  void send(Guest& guest, std::string_view bytes, std::size_t piece = protocol::kRingSize) {
+  void send(Guest& guest, std::string_view bytes, std::size_t chunk_size = protocol::kRingSize) {
     for (int i = 0; i < 100'000 && !bytes.empty(); ++i) {
-      bytes.remove_prefix(guest.ring->put(bytes, piece));
+      bytes.remove_prefix(guest.ring->put(bytes, chunk_size));
       signal(guest);
-      pass();
+      iterate();
       drain(guest);
     }
     EXPECT_TRUE(bytes.empty()) << "the daemon stopped consuming the request";
@@ -167,14 +167,14 @@ class RingTest : public testing::Test {
                    std::uint32_t tx_id = 0) {
     (void)take(guest);
     send(guest, support::RingGuest::frame(type, payload, tx_id));
-    for (int i = 0; i < 1000 && guest.got.empty(); ++i) {
-      pass();
+    for (int i = 0; i < 1000 && guest.received.empty(); ++i) {
+      iterate();
       drain(guest);
     }
-    if (guest.got.empty()) return "no reply";
-    const std::string answer = guest.got.front();
-    guest.got.erase(guest.got.begin());
-    return answer;
+    if (guest.received.empty()) return "no reply";
+    const std::string reply = guest.received.front();
+    guest.received.erase(guest.received.begin());
+    return reply;
   }
   std::string write(Guest& guest, const std::string& path, std::string_view value) {
     return call(guest, wire::kWrite, zstrings({path}).append(value));
@@ -194,9 +194,9 @@ class RingTest : public testing::Test {
   daemon::EventLoop loop;
   std::map<DomId, Guest> guests;
   std::unique_ptr<daemon::Sessions> sessions =
-      daemon::Sessions::over(daemon::test::make_area({.slots = 256}));
+      daemon::Sessions::from_area(daemon::test::make_area({.slots = 256}));
   store::RecoveryReport report;
-  daemon::RingBeginnings beginnings;
+  daemon::RingResets resets;
   daemon::RingServer rings;
   daemon::Server server;
 };

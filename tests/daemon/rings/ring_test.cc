@@ -47,7 +47,7 @@ TEST_F(RingTest, AttachDoesNotModifyPage) {
   Guest& guest = create(1);
   for (auto& byte : guest.memory->bytes) byte = std::byte{0xa5};
   ASSERT_TRUE(rings.attach(1, guest.port, false));
-  passes();  // the new binding's initial event arrives before serve() is called
+  run_until_idle();  // the new binding's initial event arrives before serve() is called
   for (const auto byte : guest.memory->bytes) ASSERT_EQ(byte, std::byte{0xa5});
 }
 
@@ -91,9 +91,9 @@ TEST_F(RingTest, A21_IntroductionCompletesPendingReconnect) {
 
 TEST_F(RingTest, A24_StoreDomainRingIsServedAsPrivilegedRing) {
   Guest& kernel = create(0);
-  xen.own_port = kernel.port;
-  ASSERT_TRUE(rings.attach_own(0));
-  EXPECT_EQ(rings.attach_own(0).error(), EBUSY);
+  xen.host_port = kernel.port;
+  ASSERT_TRUE(rings.attach_store_ring(0));
+  EXPECT_EQ(rings.attach_store_ring(0).error(), EBUSY);
   kernel.connection = &connect(0);
   rings.serve(0, *kernel.connection, Begin::kFresh);
   EXPECT_EQ(xen.at(0).notified, 1U) << "the kernel waits for the first event";
@@ -107,16 +107,16 @@ TEST_F(RingTest, A20_ReconnectResetsSession) {
   Guest& other = introduce(2);
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/w", "t"})), "OK");
   ASSERT_EQ(call(guest, wire::kTransactionStart, zstrings({""})), "1");
-  passes();
+  run_until_idle();
   // Leave a partial request and unread replies in the ring, with non-zero indices.
   guest.ring->put(support::RingGuest::frame(wire::kWrite, std::string(2000, 'x')));
   signal(guest);
-  passes();
+  run_until_idle();
   ASSERT_EQ(server.branch_count(), 1U);
   const auto before = xen.at(1).notified;
   page(guest).set_connection(1);
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(page(guest).connection(), 0U);
   EXPECT_GT(xen.at(1).notified, before);
   for (const auto offset : {protocol::kRingReqCons, protocol::kRingReqProd, protocol::kRingRspCons,
@@ -125,8 +125,8 @@ TEST_F(RingTest, A20_ReconnectResetsSession) {
   }
   EXPECT_EQ(server.watches().size(), 0U);
   EXPECT_EQ(server.branch_count(), 0U);
-  guest.ring->forget();
-  guest.got.clear();
+  guest.ring->clear_buffer();
+  guest.received.clear();
   EXPECT_EQ(write(guest, "/w", "1"), "OK");
   EXPECT_EQ(write(other, "/w", "2"), "OK");
   EXPECT_EQ(take(guest), Texts{}) << "the watch should have been removed";
@@ -136,7 +136,7 @@ TEST_F(RingTest, A20_ChecksForReconnectBeforeReadingOrWriting) {
   Guest& guest = introduce(1);
   Guest& other = introduce(2);
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/w", "t"})), "OK");
-  passes();
+  run_until_idle();
   drain(guest);
   // The ring still contains a request from before the reconnect, and an event is about to be sent
   // to it.
@@ -147,7 +147,7 @@ TEST_F(RingTest, A20_ChecksForReconnectBeforeReadingOrWriting) {
   };
   const std::string before = replies();
   ASSERT_EQ(write(other, "/w", "1"), "OK");
-  passes();
+  run_until_idle();
   EXPECT_EQ(page(guest).load(protocol::kRingRspProd), 0U);
   EXPECT_TRUE(replies() == before);
   EXPECT_EQ(page(guest).connection(), 0U)
@@ -166,13 +166,13 @@ TEST_F(RingTest, F3_ReintroductionResetsRingAndUsesNewPort) {
   Guest& guest = introduce(1);
   guest.ring->put(support::RingGuest::frame(wire::kWrite, std::string(2000, 'x')));
   signal(guest);
-  passes();
+  run_until_idle();
   xen.at(1).channels[50] = 0;
   server.reset_ring(*guest.connection);
   rings.reintroduce(1, 50);
   EXPECT_EQ(xen.at(1).channels[guest.port], 0U) << "the old port should be unbound";
   guest.port = 50;
-  guest.ring->forget();
+  guest.ring->clear_buffer();
   EXPECT_EQ(page(guest).load(protocol::kRingReqCons), 0U);
   EXPECT_EQ(read(guest, "/"), "") << "the partial request should be discarded";
   EXPECT_EQ(page(guest).features(), 15U);
@@ -183,12 +183,12 @@ TEST_F(RingTest, F3_PeriodicScanServesRingAfterBindFailure) {
   server.reset_ring(*guest.connection);
   rings.reintroduce(1, 4711);
   EXPECT_EQ(observer.warnings.size(), 1U);
-  passes();
+  run_until_idle();
   guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/"})));
-  passes();
+  run_until_idle();
   EXPECT_EQ(take(guest), Texts{}) << "the request cannot be signalled without a port";
   rings.scan(1);
-  passes();
+  run_until_idle();
   EXPECT_EQ(take(guest).size(), 1U);
 }
 
@@ -200,7 +200,7 @@ TEST_F(RingTest, A25_RestartResumesAtCurrentIndices) {
   guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/a"})));
   signal(guest);
   introduce(1, Begin::kResumed);
-  passes();
+  run_until_idle();
   EXPECT_EQ(take(guest), Texts{"1"});
 }
 
@@ -209,12 +209,12 @@ TEST_F(RingTest, A25_PartlyWrittenRequestSurvivesRestart) {
   const std::string request = support::RingGuest::frame(wire::kRead, zstrings({"/none"}));
   guest.ring->put(request.substr(0, request.size() - 2));
   signal(guest);
-  passes();
+  run_until_idle();
   release(guest);
   introduce(1, Begin::kResumed);
   guest.ring->put(request.substr(request.size() - 2));
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(take(guest), Texts{"ENOENT"});
 }
 
@@ -224,9 +224,9 @@ TEST_F(RingTest, DetachUnbindsAndUnmaps) {
   EXPECT_EQ(xen.mapped, 0);
   EXPECT_EQ(xen.bound(), 0U);
   rings.detach(1);  // these calls have no effect on a detached ring
-  rings.pause(1, true);
+  rings.set_throttled(1, true);
   rings.reintroduce(1, 5);
-  passes();
+  run_until_idle();
   introduce(1);
   EXPECT_EQ(read(guests.at(1), "/"), "");
 }
@@ -236,14 +236,14 @@ TEST_F(RingTest, F7_ReportsDomainExceptionOncePerIteration) {
   ASSERT_TRUE(rings.watch_domains([&] { ++calls; }));
   EXPECT_EQ(rings.watch_domains([] {}).error(), EEXIST);
   calls = 0;
-  pass();
+  iterate();
   EXPECT_EQ(calls, 0);
   for (int i = 1; i <= 3; ++i) {
     xen.raise_domain_exception();
     xen.raise_domain_exception();
-    pass();
+    iterate();
     EXPECT_EQ(calls, i);
-    pass();
+    iterate();
     EXPECT_EQ(calls, i);
   }
 }
@@ -264,7 +264,7 @@ TEST_F(RingTest, J22_RequestMayDetachItsOwnRing) {
   guest.ring->put(support::RingGuest::frame(wire::kTransactionStart, zstrings({""})) +
                   support::RingGuest::frame(wire::kTransactionStart, zstrings({""})));
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(server.counters().requests, 1U);
   EXPECT_EQ(rings.ring_count(), 0U);
   EXPECT_EQ(xen.mapped, 0) << "the page must be unmapped immediately, not at the end of the turn";
@@ -274,26 +274,26 @@ TEST_F(RingTest, J22_RequestMayDetachRingThatAwaitsItsTurn) {
   Guest& guest = introduce(1);
   Guest& other = introduce(2);
   observer.interrupt([&] { rings.detach(2); });
-  for (Guest* one : {&guest, &other}) {
-    one->ring->put(support::RingGuest::frame(wire::kTransactionStart, zstrings({""})));
-    signal(*one);
+  for (Guest* sender : {&guest, &other}) {
+    sender->ring->put(support::RingGuest::frame(wire::kTransactionStart, zstrings({""})));
+    signal(*sender);
   }
-  passes();
+  run_until_idle();
   EXPECT_EQ(server.counters().requests, 1U);
   EXPECT_EQ(take(guest).size(), 1U);
 }
 
 TEST_F(RingTest, J22_RequestMayReplaceItsOwnRing) {
   Guest& guest = introduce(1);
-  daemon::Connection& later = connect(1);
+  daemon::Connection& new_connection = connect(1);
   observer.interrupt([&] {
     rings.detach(1);
     ASSERT_TRUE(rings.attach(1, guest.port, false));
-    rings.serve(1, later, Begin::kFresh);
+    rings.serve(1, new_connection, Begin::kFresh);
   });
   guest.ring->put(support::RingGuest::frame(wire::kTransactionStart, zstrings({""})));
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(rings.ring_count(), 1U);
   EXPECT_EQ(take(guest), Texts{}) << "the reply must not be sent to the new ring";
   server.remove_connection(*guest.connection);
@@ -307,7 +307,7 @@ TEST_F(RingTest, J22_RequestMayReintroduceItsOwnDomain) {
   guest.ring->put(support::RingGuest::frame(wire::kTransactionStart, zstrings({""})) +
                   support::RingGuest::frame(wire::kRead, zstrings({"/b"})));
   signal(guest);
-  passes();
+  run_until_idle();
   EXPECT_EQ(server.counters().requests, 1U) << "requests from before the reset should be discarded";
   guest.port = 50;
   (void)take(guest);

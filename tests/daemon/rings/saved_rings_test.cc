@@ -5,7 +5,7 @@
 #include <random>
 
 #include "store/journal/checkpoint_format.hh"
-#include "tests/daemon/rings/kept_fixture.hh"
+#include "tests/daemon/rings/preserved_ring_fixture.hh"
 
 namespace vxs::test {
 namespace {
@@ -16,7 +16,7 @@ using support::RingGuest;
 
 // --- clean shutdown and restart --------------------------------------------------
 
-class SavedRings : public KeptRingTest {
+class SavedRings : public PreservedRingTest {
  protected:
   std::uint32_t begin(DomId domid) {
     return static_cast<std::uint32_t>(
@@ -26,7 +26,7 @@ class SavedRings : public KeptRingTest {
     return call(domid, wire::kTransactionEnd, zstrings({"T"}), tx);
   }
   // Makes domain 1 cause a conflict in a transaction of domain 2, which costs it a credit (E13).
-  void cost_a_credit() {
+  void cause_conflict() {
     const auto tx = begin(2);
     (void)read(2, "/hot", tx);
     EXPECT_EQ(write(1, "/hot", std::to_string(clock.now_us)), "OK");
@@ -41,45 +41,45 @@ TEST_F(SavedRings, WholeSessionSurvivesCleanShutdown) {
   introduce(2);
   const std::string large(1900, 'z');
   ASSERT_EQ(write(2, "/large", large), "OK");
-  std::string half;
+  std::string large_write;
   for (int round = 0; round < 3; ++round) {
     const std::string name = std::to_string(round);
     ASSERT_EQ(call(1, wire::kWatch, zstrings({"/w" + name, "t"})), "OK");
     const auto tx = begin(1);
     ASSERT_EQ(write(1, "/made" + name, "in it", tx), "OK");
-    std::string asked;
+    std::string requests;
     for (std::uint32_t id = 1; id <= 3; ++id) {
-      asked += RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, id);
+      requests += RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, id);
     }
-    half = RingGuest::frame(wire::kWrite, zstrings({"/half" + name}) + large, 0, 4);
-    guest.put(asked);
+    large_write = RingGuest::frame(wire::kWrite, zstrings({"/half" + name}) + large, 0, 4);
+    guest.put(requests);
     signal(1);
-    for (int i = 0; i < 10; ++i) pass();
-    guest.put(half, 700);
+    for (int i = 0; i < 10; ++i) iterate();
+    guest.put(large_write, 700);
     signal(1);
-    for (int i = 0; i < 3; ++i) pass();
-    ASSERT_EQ(word(guest, protocol::kRingReqCons), word(guest, protocol::kRingReqProd));
+    for (int i = 0; i < 3; ++i) iterate();
+    ASSERT_EQ(load_word(guest, protocol::kRingReqCons), load_word(guest, protocol::kRingReqProd));
     ASSERT_EQ(write(2, "/w" + name, "1"), "OK");
     stop();
     guest.take(300);  // the guest keeps reading while the daemon is down
-    start_anew();
+    cold_start();
     ASSERT_EQ(restored, 3U) << "expected the rings of dom0 and both guests";
-    std::string rest = half.substr(700);
-    std::string got;
-    for (int i = 0; i < 200 && !got.ends_with('4'); ++i) {
-      rest.erase(0, guest.put(rest));
+    std::string remainder = large_write.substr(700);
+    std::string received;
+    for (int i = 0; i < 200 && !received.ends_with('4'); ++i) {
+      remainder.erase(0, guest.put(remainder));
       guest.take(300);
       signal(1);
-      pass();
+      iterate();
       while (const auto frame = guest.next()) {
         const bool event = frame->header.type == wire::kWatchEvent;
-        got += event ? "e" : std::to_string(frame->header.req_id);
+        received += event ? "e" : std::to_string(frame->header.req_id);
         if (!event && frame->header.req_id < 4) {
           EXPECT_TRUE(frame->payload == large);
         }
       }
     }
-    EXPECT_EQ(got, "123e4");
+    EXPECT_EQ(received, "123e4");
     EXPECT_TRUE(read(1, "/half" + name) == large);
     EXPECT_EQ(end(1, tx), "OK");
     EXPECT_EQ(read(2, "/made" + name), "in it");
@@ -96,11 +96,11 @@ TEST_F(SavedRings, DiscardsSavedSessionIfRingHasAdvanced) {
   ASSERT_EQ(write(1, "/a", "1", tx), "OK");
   guest.put(RingGuest::frame(wire::kWrite, zstrings({"/half"}) + std::string(2000, 'h')), 900);
   signal(1);
-  for (int i = 0; i < 3; ++i) pass();
+  for (int i = 0; i < 3; ++i) iterate();
   stop();
-  guest.page().store(protocol::kRingRspProd, word(guest, protocol::kRingRspProd) + 19);
-  guest.page().store(protocol::kRingRspCons, word(guest, protocol::kRingRspProd));
-  start_anew();
+  guest.page().store(protocol::kRingRspProd, load_word(guest, protocol::kRingRspProd) + 19);
+  guest.page().store(protocol::kRingRspCons, load_word(guest, protocol::kRingRspProd));
+  cold_start();
   EXPECT_EQ(read(1, "/a", tx), "ENOENT");
   EXPECT_EQ(write(1, "/a", "2"), "OK");
   EXPECT_EQ(read(1, "/a"), "2");
@@ -112,19 +112,19 @@ TEST_F(SavedRings, DiscardsSavedSessionIfRingHasAdvanced) {
 // transaction.
 TEST_F(SavedRings, Bug_TransactionIdsOfLostSessionAreNotReused) {
   introduce(1);
-  std::set<std::uint32_t> known{begin(1)};
+  std::set<std::uint32_t> used_ids{begin(1)};
   for (int round = 0; round < 20; ++round) {
-    die(false);
-    start_anew();
+    crash(false);
+    cold_start();
     const auto next = begin(1);
-    for (const auto old : known) {
+    for (const auto old : used_ids) {
       EXPECT_EQ(write(1, "/of-the-old-one", "v", old), "ENOENT");
       EXPECT_EQ(end(1, old), "ENOENT");
     }
     EXPECT_LT(next, 1U << 31) << "some clients would parse the id as negative";
-    EXPECT_TRUE(known.insert(next).second);
+    EXPECT_TRUE(used_ids.insert(next).second);
     EXPECT_EQ(end(1, next), "OK");
-    if (round % 3 == 0) known.insert(begin(1));
+    if (round % 3 == 0) used_ids.insert(begin(1));
     // Also test a crash before the next request.
     if (round % 4 == 0) restart();
   }
@@ -151,24 +151,24 @@ TEST_F(SavedRings, E13_RestartDoesNotRefillCredits) {
   introduce(2);
   ASSERT_EQ(write(2, "/hot", "0"), "OK");
   ASSERT_EQ(credits(1), 5);
-  for (int i = 0; i < 3; ++i) cost_a_credit();
+  for (int i = 0; i < 3; ++i) cause_conflict();
   ASSERT_LT(credits(1), 5);
-  const auto left = credits(1);
+  const auto remaining = credits(1);
   restart();
-  EXPECT_EQ(credits(1), left);
+  EXPECT_EQ(credits(1), remaining);
   restart();
-  EXPECT_EQ(credits(1), left) << "a second restart must not change the credits";
+  EXPECT_EQ(credits(1), remaining) << "a second restart must not change the credits";
   stop();
-  start_anew();
-  EXPECT_EQ(credits(1), left);
+  cold_start();
+  EXPECT_EQ(credits(1), remaining);
   EXPECT_EQ(credits(2), 5);
   stop();
   auto page = guest(1).page();
   for (const auto index : {protocol::kRingReqCons, protocol::kRingReqProd}) {
     page.store(index, page.load(index) + 8);
   }
-  start_anew();
-  EXPECT_EQ(credits(1), left) << "invalidating the saved session must not refill the credits";
+  cold_start();
+  EXPECT_EQ(credits(1), remaining) << "invalidating the saved session must not refill the credits";
   // Credits still refill over time.
   clock.now_us += 1'000'000;
   run->server.wake();
@@ -184,9 +184,9 @@ class SavedRingBytes : public testing::Test {
   static daemon::SessionSlot& add(daemon::SessionArea& area, ConnectionId connection,
                                   std::size_t input, std::size_t output, std::size_t log) {
     auto& slot = daemon::test::open_slot(area, connection, daemon::SessionKind::kRing);
-    const auto room = slot.input_room(input);
-    const std::string asked = pattern(connection, input);
-    std::copy(asked.begin(), asked.end(), room.begin());
+    const auto buffer = slot.input_buffer(input);
+    const std::string requests = pattern(connection, input);
+    std::copy(requests.begin(), requests.end(), buffer.begin());
     slot.add_input(input);
     EXPECT_TRUE(slot.output().append(pattern(connection + 1, output)));
     EXPECT_TRUE(slot.log().append(pattern(connection + 2, log)));
@@ -199,46 +199,46 @@ class SavedRingBytes : public testing::Test {
     slot.finish_send(output / 4);
     slot.set_next_tx(static_cast<TxId>(7 * connection));
     slot.set_ring_indices(0xFFFF'FFF0U, static_cast<std::uint32_t>(connection));
-    slot.set_ring_begun(connection + 5);
-    slot.set_credits_back(99);
+    slot.set_ring_reset_seq(connection + 5);
+    slot.set_credit_refill_time(99);
     return slot;
   }
 };
 
 TEST_F(SavedRingBytes, RoundTrips) {
   const auto area = make_area();
-  area->set_tag(0xABCD'EF01'2345'6789);
+  area->set_hash_seed(0xABCD'EF01'2345'6789);
   const auto& full = add(*area, 3, 4000, 100'000, 9000);
   const auto& idle = add(*area, 4, 0, 0, 0);
   (void)daemon::test::open_slot(*area, 5);  // socket sessions are not saved
   const auto saved = daemon::save_rings(*area, store::kMaxRingsBytes);
-  EXPECT_EQ(saved.left_out, 0U);
+  EXPECT_EQ(saved.omitted, 0U);
 
-  const auto again = make_area();
-  ASSERT_EQ(daemon::restore_rings(saved.bytes, *again), 2U);
-  EXPECT_EQ(again->tag(), area->tag());
-  EXPECT_EQ(again->open_count(), 2U);
+  const auto restored_area = make_area();
+  ASSERT_EQ(daemon::restore_rings(saved.bytes, *restored_area), 2U);
+  EXPECT_EQ(restored_area->hash_seed(), area->hash_seed());
+  EXPECT_EQ(restored_area->open_count(), 2U);
   for (const auto* before : {&full, &idle}) {
-    const auto* after = daemon::test::find_slot(*again, before->connection());
+    const auto* after = daemon::test::find_slot(*restored_area, before->connection());
     ASSERT_NE(after, nullptr);
-    const auto is = after->progress();
-    const auto was = before->progress();
+    const auto new_progress = after->progress();
+    const auto old_progress = before->progress();
     EXPECT_EQ(after->kind(), daemon::SessionKind::kRing);
-    EXPECT_EQ(after->input(is.in_begin), before->input(was.in_begin));
+    EXPECT_EQ(after->input(new_progress.in_begin), before->input(old_progress.in_begin));
     EXPECT_EQ(after->sendable(), before->sendable());
-    EXPECT_EQ(after->output().view(is.out_begin, after->sent()),
-              before->output().view(was.out_begin, before->sent()));
-    EXPECT_EQ(after->log().view(is.log_begin, is.log_end),
-              before->log().view(was.log_begin, was.log_end));
-    EXPECT_EQ(is.handled, was.handled);
+    EXPECT_EQ(after->output().view(new_progress.out_begin, after->sent()),
+              before->output().view(old_progress.out_begin, before->sent()));
+    EXPECT_EQ(after->log().view(new_progress.log_begin, new_progress.log_end),
+              before->log().view(old_progress.log_begin, old_progress.log_end));
+    EXPECT_EQ(new_progress.handled, old_progress.handled);
     EXPECT_EQ(after->next_tx(), before->next_tx());
     EXPECT_EQ(after->req_cons(), before->req_cons());
     EXPECT_EQ(after->rsp_prod(), before->rsp_prod());
-    EXPECT_EQ(after->ring_begun(), before->ring_begun());
-    EXPECT_EQ(after->credits_back(), before->credits_back());
+    EXPECT_EQ(after->ring_reset_seq(), before->ring_reset_seq());
+    EXPECT_EQ(after->credit_refill_time(), before->credit_refill_time());
   }
   // If the daemon crashes right after the restore, the next daemon must accept the slots.
-  const auto adopted = daemon::test::adopt(again->fd());
+  const auto adopted = daemon::test::adopt(restored_area->fd());
   EXPECT_TRUE(adopted->damage().empty());
   EXPECT_EQ(adopted->open_count(), 2U);
 }
@@ -250,10 +250,10 @@ TEST_F(SavedRingBytes, OmitsLargestRingFirst) {
   }
   const auto saved = daemon::save_rings(*area, 10'000);
   EXPECT_LE(saved.bytes.size(), 10'000U);
-  EXPECT_EQ(saved.left_out, 1U);
-  const auto again = make_area();
-  EXPECT_EQ(daemon::restore_rings(saved.bytes, *again), 5U);
-  EXPECT_EQ(daemon::test::find_slot(*again, 2), nullptr);
+  EXPECT_EQ(saved.omitted, 1U);
+  const auto restored_area = make_area();
+  EXPECT_EQ(daemon::restore_rings(saved.bytes, *restored_area), 5U);
+  EXPECT_EQ(daemon::test::find_slot(*restored_area, 2), nullptr);
 }
 
 TEST_F(SavedRingBytes, DropsUnreadEventsBeforeOmittingRings) {
@@ -267,9 +267,9 @@ TEST_F(SavedRingBytes, DropsUnreadEventsBeforeOmittingRings) {
   slot.finish_send(1024);
   const auto saved = daemon::save_rings(*area, 10'000);
   EXPECT_EQ(saved.lost_events, 1U);
-  const auto again = make_area();
-  ASSERT_EQ(daemon::restore_rings(saved.bytes, *again), 1U);
-  EXPECT_EQ(daemon::test::find_slot(*again, 1)->sendable(), event.substr(1024) + reply);
+  const auto restored_area = make_area();
+  ASSERT_EQ(daemon::restore_rings(saved.bytes, *restored_area), 1U);
+  EXPECT_EQ(daemon::test::find_slot(*restored_area, 1)->sendable(), event.substr(1024) + reply);
 }
 
 TEST_F(SavedRingBytes, GuestsCannotDisplaceDom0) {
@@ -282,21 +282,21 @@ TEST_F(SavedRingBytes, GuestsCannotDisplaceDom0) {
   ASSERT_TRUE(dom0.output().append(pattern(7, 8000)));
   dom0.publish({.out_end = 8000});
   const auto saved = daemon::save_rings(*area, 10'000);
-  EXPECT_GT(saved.left_out, 0U);
-  const auto again = make_area();
-  ASSERT_TRUE(daemon::restore_rings(saved.bytes, *again));
-  EXPECT_NE(daemon::test::find_slot(*again, 7), nullptr);
+  EXPECT_GT(saved.omitted, 0U);
+  const auto restored_area = make_area();
+  ASSERT_TRUE(daemon::restore_rings(saved.bytes, *restored_area));
+  EXPECT_NE(daemon::test::find_slot(*restored_area, 7), nullptr);
 }
 
 // The checkpoint's checksum protects the saved rings, but even arbitrary bytes must not cause an
 // invalid memory access.
 TEST_F(SavedRingBytes, CorruptInputIsRejectedOrHarmless) {
   const auto area = make_area();
-  area->set_tag(77);
+  area->set_hash_seed(77);
   (void)add(*area, 3, 50, 60, 40);
   (void)add(*area, 4, 10, 10, 10);
   const std::string good = daemon::save_rings(*area, store::kMaxRingsBytes).bytes;
-  const auto look = [](std::string_view bytes) {
+  const auto try_restore = [](std::string_view bytes) {
     const auto other = make_area();
     const auto count = daemon::restore_rings(bytes, *other);
     EXPECT_EQ(other->open_count(), count.value_or(0));
@@ -304,21 +304,21 @@ TEST_F(SavedRingBytes, CorruptInputIsRejectedOrHarmless) {
     EXPECT_TRUE(daemon::test::adopt(other->fd())->damage().empty());
     return count.has_value();
   };
-  ASSERT_TRUE(look(good));
-  EXPECT_FALSE(look(""));
+  ASSERT_TRUE(try_restore(good));
+  EXPECT_FALSE(try_restore(""));
   for (std::size_t size = 2; size < good.size(); ++size) {
     // The result is ignored, because a prefix that ends after the tag or the first ring is valid.
-    (void)look(std::string_view(good).substr(0, size));
+    (void)try_restore(std::string_view(good).substr(0, size));
   }
-  EXPECT_FALSE(look(good.substr(0, good.size() - 1)));
-  EXPECT_FALSE(look(good + good.substr(1))) << "duplicate connections must be rejected";
+  EXPECT_FALSE(try_restore(good.substr(0, good.size() - 1)));
+  EXPECT_FALSE(try_restore(good + good.substr(1))) << "duplicate connections must be rejected";
   std::mt19937 random(5);
   for (int i = 0; i < 500; ++i) {
     std::string bad = good;
     for (auto flips = random() % 3 + 1; flips > 0; --flips) {
       bad[random() % bad.size()] = static_cast<char>(random());
     }
-    (void)look(bad);
+    (void)try_restore(bad);
   }
   // A ring whose data exceeds the capacity of a slot is skipped, and the restore still succeeds.
   std::string large;

@@ -6,25 +6,25 @@
 
 #include <algorithm>
 
-#include "tests/daemon/core/late_fixture.hh"
+#include "tests/daemon/core/deferred_journal_fixture.hh"
 #include "tests/daemon/session/support.hh"
 
 namespace vxs::test {
 namespace {
 
-class SessionLater : public Later {
+class HeldReplySession : public DeferredJournalTest {
  protected:
-  SessionLater() { session.attach(client, 0); }
-  ~SessionLater() override { session.detach(); }
+  HeldReplySession() { session.attach(client, 0); }
+  ~HeldReplySession() override { session.detach(); }
 
-  void ask(std::uint32_t type, std::string_view payload) {
+  void execute(std::uint32_t type, std::string_view payload) {
     const auto header =
         protocol::encode_header({.type = type, .len = static_cast<std::uint32_t>(payload.size())});
     const std::string bytes = std::string(header.data(), header.size()) + std::string(payload);
-    const auto room = session.slot().input_room(bytes.size());
-    std::copy(bytes.begin(), bytes.end(), room.begin());
+    const auto buffer = session.slot().input_buffer(bytes.size());
+    std::copy(bytes.begin(), bytes.end(), buffer.begin());
     session.slot().add_input(bytes.size());
-    ASSERT_TRUE(session.is_answered());
+    ASSERT_TRUE(session.is_reply_released());
     session.handle(server, session.next_frame());
   }
   void send() {
@@ -45,30 +45,30 @@ class SessionLater : public Later {
     return count;
   }
 
-  std::unique_ptr<daemon::Sessions> kept = daemon::Sessions::over(daemon::test::make_area());
+  std::unique_ptr<daemon::Sessions> sessions = daemon::Sessions::from_area(daemon::test::make_area());
   daemon::Connection& writer = connect();
   daemon::Connection& client = connect();
-  daemon::Session session{*kept, *kept->add(client.peer(), 1)};
+  daemon::Session session{*sessions, *sessions->add(client.peer(), 1)};
 };
 
 // Regression test, found by the soak test with --durability disk. A reply that had been held behind
 // an event from another client was published during the next request, whose own reply was held. The
 // first request was not recorded as handled, so after a crash the next daemon replied to it again.
-TEST_F(SessionLater, Bug_ReplyHeldBehindEventIsNotSentTwice) {
-  ask(wire::kWatch, zstrings({"/a", "w"}));
-  safe();
+TEST_F(HeldReplySession, Bug_ReplyHeldBehindEventIsNotSentTwice) {
+  execute(wire::kWatch, zstrings({"/a", "w"}));
+  make_durable();
   send();
-  begin(writer, wire::kWrite, zstrings({"/a"}) + "1");
-  ask(wire::kGetDomainPath, zstrings({"5"}));
+  send_request(writer, wire::kWrite, zstrings({"/a"}) + "1");
+  execute(wire::kGetDomainPath, zstrings({"5"}));
   EXPECT_EQ(published_replies(), 0U);
   EXPECT_EQ(session.slot().progress().handled, 1U);
-  safe();
-  begin(writer, wire::kWrite, zstrings({"/a"}) + "2");
+  make_durable();
+  send_request(writer, wire::kWrite, zstrings({"/a"}) + "2");
   // Send the next request in the same loop iteration, before any output is sent.
-  ask(wire::kRead, zstrings({"/a"}));
+  execute(wire::kRead, zstrings({"/a"}));
   EXPECT_EQ(published_replies(), 1U);
   EXPECT_EQ(session.slot().progress().handled, 2U);
-  safe();
+  make_durable();
   session.publish(server);
   EXPECT_EQ(published_replies(), 2U);
   EXPECT_EQ(session.slot().progress().handled, 3U);

@@ -1,7 +1,7 @@
 // Tests that guests cannot use up the connection slots that dom0 needs.
 #include <gmock/gmock.h>
 
-#include "tests/daemon/rings/kept_fixture.hh"
+#include "tests/daemon/rings/preserved_ring_fixture.hh"
 
 namespace vxs::test {
 namespace {
@@ -11,7 +11,7 @@ using testing::Contains;
 using testing::HasSubstr;
 
 // The area has 8 slots, of which rings may use 6: one for dom0 and 5 for guests.
-class Slots : public KeptRingTest {
+class Slots : public PreservedRingTest {
  protected:
   static constexpr DomId kGuests = 5, kExtra = 6;
 
@@ -24,7 +24,7 @@ class Slots : public KeptRingTest {
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error(), protocol::Error::kNospc);
     EXPECT_FALSE(run->domains.introduced(kExtra));
-    EXPECT_THAT(run->observer.said,
+    EXPECT_THAT(run->observer.messages,
                 Contains(AllOf(HasSubstr("dom6: cannot attach its ring"),
                                HasSubstr("of 6 ring slots"), HasSubstr("hint:"))));
   }
@@ -41,14 +41,14 @@ TEST_F(Slots, LimitAndGuestSlotsSurviveRestarts) {
   restart();
   expect_refused();
   stop();
-  start_anew();
+  cold_start();
   expect_refused();
   for (DomId domid = 1; domid <= kGuests; ++domid) EXPECT_EQ(read(domid, "/"), "");
 }
 
 // A restore or a hot swap opens slots directly in the area, in any order.
 TEST(SlotReserve, GuestsAndClientsLeaveSlotsForTheHost) {
-  const auto sessions = daemon::Sessions::over(
+  const auto sessions = daemon::Sessions::from_area(
       daemon::test::make_area({.slots = 32, .output_limit = 1U << 20, .log_limit = 1U << 18}));
   ConnectionId id = 0;
   const auto add_ring = [&](DomId domid, bool host_ring) {

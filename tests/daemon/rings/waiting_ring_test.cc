@@ -2,7 +2,7 @@
 // their sessions and lose no events.
 #include <gmock/gmock.h>
 
-#include "tests/daemon/rings/kept_fixture.hh"
+#include "tests/daemon/rings/preserved_ring_fixture.hh"
 
 namespace vxs::test {
 namespace {
@@ -15,7 +15,7 @@ using testing::IsEmpty;
 
 // Domain 2 is the writer. The test parameter is the domid of the watcher, whose page temporarily
 // cannot be mapped.
-class WaitingRing : public KeptRingTest, public testing::WithParamInterface<DomId> {
+class WaitingRing : public PreservedRingTest, public testing::WithParamInterface<DomId> {
  protected:
   WaitingRing() {
     introduce(1);
@@ -35,7 +35,7 @@ class WaitingRing : public KeptRingTest, public testing::WithParamInterface<DomI
     for (int i = 0; i < seconds; ++i) {
       clock.now_us += 1'000'000;
       (void)run->server.tick();
-      pass();
+      iterate();
     }
   }
   void attach() {
@@ -77,7 +77,7 @@ TEST_P(WaitingRing, KeepsEventsAcrossCrashesAndCleanShutdown) {
   restart();
   EXPECT_EQ(write(2, "/a/2", "1"), "OK");
   stop();
-  start_anew();
+  cold_start();
   EXPECT_EQ(write(2, "/a/3", "1"), "OK");
   show_page();
   restart();
@@ -86,11 +86,11 @@ TEST_P(WaitingRing, KeepsEventsAcrossCrashesAndCleanShutdown) {
 
 TEST_P(WaitingRing, KeepsEventsIfSessionWasLost) {
   hide_page();
-  die(false);
-  start_anew();
+  crash(false);
+  cold_start();
   EXPECT_EQ(write(2, "/a/1", "1"), "OK");
   stop();  // saves a session without valid ring indices
-  start_anew();
+  cold_start();
   EXPECT_EQ(write(2, "/a/2", "1"), "OK");
   attach();
   EXPECT_THAT(received(), ElementsAre("/a/1 w", "/a/2 w"));
@@ -112,13 +112,13 @@ TEST_P(WaitingRing, NewEventDoesNotMergeIntoPossiblyDeliveredEvent) {
   guest(watcher).take();
   const std::size_t size = protocol::kHeaderSize + guest(watcher).next().value().payload.size();
   hide_page();
-  die();
+  crash();
   {
     // Simulate a crash after the event was copied to the page but before the slot recorded that.
     const daemon::test::RawArea raw(area_fd());
     auto& control = raw.control(index);
     control.out_sent -= size;
-    control.send_at = control.out_sent;
+    control.send_start = control.out_sent;
     control.send_length = size;
   }
   start();
@@ -151,7 +151,7 @@ TEST_P(WaitingRing, EventsDoNotExpireAndThrottleWritersForOnlyOneSecond) {
   for (std::size_t i = 0; i < kWrites; ++i) {
     if (!connection(2)->ready()) {
       advance(1);
-      run->server.apply_pauses();
+      run->server.apply_throttling();
     }
     ASSERT_EQ(write(2, "/a/" + std::to_string(i), "1"), "OK");
   }
@@ -190,14 +190,14 @@ TEST_P(WaitingGuest, ReleaseFreesSlot) {
   restart_unattached();
   EXPECT_EQ(write(2, "/a/1", "1"), "OK");
   ASSERT_TRUE(run->server.lifecycle().release(1));
-  pass();
-  EXPECT_EQ(run->kept->open_count(), 2U);
+  iterate();
+  EXPECT_EQ(run->sessions->open_count(), 2U);
 }
 
 TEST_P(WaitingGuest, DetectsReplacedPageAfterCleanShutdown) {
   stop();
   hide_page();
-  start_anew();
+  cold_start();
   ASSERT_TRUE(connection(1)->unattached);
   xen.destroy_domain(1);
   create(1);  // with the same handle and port
@@ -207,7 +207,7 @@ TEST_P(WaitingGuest, DetectsReplacedPageAfterCleanShutdown) {
 
 TEST_P(WaitingGuest, CountsDroppedEventsUntilSlotIsFree) {
   hide_page();
-  die(false);
+  crash(false);
   auto area = daemon::test::make_area(kArea);
   while (area->open_count() + 1 < area->slot_count()) {
     (void)daemon::test::open_slot(*area, 1000 + area->open_count());
@@ -218,7 +218,7 @@ TEST_P(WaitingGuest, CountsDroppedEventsUntilSlotIsFree) {
   EXPECT_EQ(write(0, "/a/1", "1"), "OK");
   EXPECT_EQ(losses().dropped, 1U);
   EXPECT_EQ(losses().missed_by_guests.count, 1U);
-  EXPECT_THAT(run->observer.said, Contains(HasSubstr("no memory or connection slot")));
+  EXPECT_THAT(run->observer.messages, Contains(HasSubstr("no memory or connection slot")));
   advance(1);
   EXPECT_EQ(write(0, "/a/2", "1"), "OK");
   attach();

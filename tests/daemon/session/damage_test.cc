@@ -15,14 +15,14 @@ namespace {
 using session_layout::Control;
 
 /// Sets up three connections with data in all their streams.
-class WireDamage : public testing::Test {
+class SessionCorruption : public testing::Test {
  protected:
   void SetUp() override {
     for (ConnectionId id = 1; id <= 3; ++id) {
       const bool ring = id == 3;
       SessionSlot& slot = open_slot(*area_, id, ring ? SessionKind::kRing : SessionKind::kSocket);
       write_all(pair_.peer.get(), pattern(id, 3000));
-      ASSERT_TRUE(slot.receive(pair_.ours.get()).has_value());
+      ASSERT_TRUE(slot.receive(pair_.local.get()).has_value());
       ASSERT_TRUE(slot.output().append(pattern(id, 5000)));
       ASSERT_TRUE(slot.log().append(pattern(id, 700)));
       slot.publish({.in_begin = 1000,
@@ -34,7 +34,7 @@ class WireDamage : public testing::Test {
       if (ring) {
         slot.begin_send(100);
       } else {
-        ASSERT_TRUE(slot.send(pair_.ours.get()).has_value());
+        ASSERT_TRUE(slot.send(pair_.local.get()).has_value());
         read_all(pair_.peer.get());
       }
     }
@@ -51,17 +51,17 @@ class WireDamage : public testing::Test {
         for (const char byte : bytes) sum_ += static_cast<unsigned char>(byte);
       }
       for (int i = 0; i < 3; ++i) {
-        write_all(pair_.peer.get(), some_.substr(0, 5000));
-        (void)slot->receive(pair_.ours.get());
+        write_all(pair_.peer.get(), filler_.substr(0, 5000));
+        (void)slot->receive(pair_.local.get());
         progress.in_begin = slot->in_end();
         slot->publish(progress);
-        while (slot->receive(pair_.ours.get()).value_or(0) > 0) slot->publish(progress);
-        if (slot->output().append(some_)) progress.out_end = slot->output().end();
+        while (slot->receive(pair_.local.get()).value_or(0) > 0) slot->publish(progress);
+        if (slot->output().append(filler_)) progress.out_end = slot->output().end();
         if (slot->log().append("more")) progress.log_end = slot->log().end();
         slot->publish(progress);
-        (void)slot->send(pair_.ours.get());
+        (void)slot->send(pair_.local.get());
         read_all(pair_.peer.get());
-        read_all(pair_.ours.get());
+        read_all(pair_.local.get());
       }
       (void)slot->output().rewrite(slot->sent(), "rewritten", slot->sent());
     }
@@ -70,20 +70,20 @@ class WireDamage : public testing::Test {
   }
   std::vector<std::string> damage() { return test::adopt(area_->fd())->damage(); }
 
-  Pair pair_ = make_pair();
+  SocketPair pair_ = make_socket_pair();
   std::unique_ptr<SessionArea> area_ = make_area();
   const RawArea raw_{area_->fd()};
-  const std::string some_ = pattern(8, 60'000);
+  const std::string filler_ = pattern(8, 60'000);
   std::uint64_t sum_ = 0;
 };
 
-TEST_F(WireDamage, AdoptsAllSlotsOfIntactArea) {
+TEST_F(SessionCorruption, AdoptsAllSlotsOfIntactArea) {
   const auto area = adopt_and_use();
   EXPECT_TRUE(area->damage().empty());
   EXPECT_EQ(area->open_count(), 2U);
 }
 
-TEST_F(WireDamage, ReportsAndFreesOnlyCorruptSlot) {
+TEST_F(SessionCorruption, ReportsAndFreesOnlyCorruptSlot) {
   const std::uint32_t index = find_slot(*area_, 2)->index();
   raw_.control(index).in_end = 1;
   const auto area = test::adopt(area_->fd());
@@ -98,13 +98,13 @@ TEST_F(WireDamage, ReportsAndFreesOnlyCorruptSlot) {
   EXPECT_TRUE(damage().empty()) << "the corruption should be reported only once";
 }
 
-TEST_F(WireDamage, ValidatesEveryField) {
+TEST_F(SessionCorruption, ValidatesEveryField) {
   const std::uint32_t index = find_slot(*area_, 1)->index();
   const std::uint32_t second = find_slot(*area_, 2)->index();
   Control& control = raw_.control(index);
-  const Control good = control;
+  const Control original = control;
   auto& set = control.sets[control.selector];
-  const std::vector<std::pair<const char*, std::function<void()>>> damages = {
+  const std::vector<std::pair<const char*, std::function<void()>>> corruptions = {
       {"invalid slot state", [&] { raw_.state(index) = 3; }},
       {"invalid client identity", [&] { control.kind = 2; }},
       {"invalid client identity", [&] { control.domid = 0x10000; }},
@@ -115,61 +115,61 @@ TEST_F(WireDamage, ValidatesEveryField) {
       {"invalid input positions", [&] { control.in_end = ~std::uint64_t{0}; }},
       {"invalid output positions", [&] { set.out_begin = control.out_sent + 1; }},
       {"invalid output positions", [&] { set.out_end = control.out_sent - 1; }},
-      {"invalid output positions", [&] { set.out_end = kSmall.output_limit + 1; }},
+      {"invalid output positions", [&] { set.out_end = kSmallArea.output_limit + 1; }},
       {"invalid output positions", [&] { control.out_sent = ~std::uint64_t{0}; }},
       {"invalid output positions", [&] { set.out_origin = 1; }},
-      {"invalid output positions", [&] { set.out_origin = 3999 - 3 * kSmall.output_limit; }},
+      {"invalid output positions", [&] { set.out_origin = 3999 - 3 * kSmallArea.output_limit; }},
       {"invalid output positions",
        [&] {
-         control.send_at = control.out_sent;
+         control.send_start = control.out_sent;
          control.send.msg_len = 1;
        }},
-      {"invalid transaction log positions", [&] { set.log_end = kSmall.log_limit + 1; }},
+      {"invalid transaction log positions", [&] { set.log_end = kSmallArea.log_limit + 1; }},
       {"invalid transaction log positions", [&] { set.log_begin = set.log_end + 1; }},
       {"invalid transaction log positions", [&] { set.log_origin = 1; }},
       {"duplicate connection ID", [&] { raw_.control(second).connection = 1; }},
   };
-  for (std::size_t i = 0; i < damages.size(); ++i) {
-    damages[i].second();
+  for (std::size_t i = 0; i < corruptions.size(); ++i) {
+    corruptions[i].second();
     const auto found = damage();
     ASSERT_EQ(found.size(), 1U) << "corruption " << i;
-    EXPECT_NE(found[0].find(std::string(": ") + damages[i].first), std::string::npos)
+    EXPECT_NE(found[0].find(std::string(": ") + corruptions[i].first), std::string::npos)
         << "corruption " << i << ": " << found[0];
-    control = good;
+    control = original;
     raw_.control(second).connection = 2;
     raw_.state(index) = raw_.state(second) = static_cast<std::uint32_t>(SessionKind::kSocket);
   }
 }
 
-TEST_F(WireDamage, SurvivesRandomCorruption) {
-  const std::uint64_t head = raw_.geometry().block(kSmall.slots);
-  const std::string good(raw_.at(0), head);
+TEST_F(SessionCorruption, SurvivesRandomCorruption) {
+  const std::uint64_t metadata_size = raw_.geometry().block(kSmallArea.slots);
+  const std::string original(raw_.at(0), metadata_size);
   std::mt19937_64 random(20261122);
   const std::uint64_t words[] = {0, 1, 4000, 1U << 20, 3U << 20, ~0U, 1ULL << 62, ~0ULL, ~0ULL - 1};
   std::size_t freed = 0;
   std::size_t kept = 0;
   for (int i = 0; i < 1000; ++i) {
-    std::memcpy(raw_.at(0), good.data(), head);
-    for (auto left = 1 + random() % 4; left > 0; --left) {
+    std::memcpy(raw_.at(0), original.data(), metadata_size);
+    for (auto remaining = 1 + random() % 4; remaining > 0; --remaining) {
       // The checksummed header fields are tested elsewhere. Corrupt any other field, mostly in the
       // first few slots.
-      const std::uint64_t where =
-          random() % 4 == 0 ? offsetof(session_layout::Header, tag) +
+      const std::uint64_t offset =
+          random() % 4 == 0 ? offsetof(session_layout::Header, hash_seed) +
                                   random() % (session_layout::kStatesOffset + 32 -
-                                              offsetof(session_layout::Header, tag))
+                                              offsetof(session_layout::Header, hash_seed))
                             : raw_.geometry().block(random() % 4) + random() % sizeof(Control);
       if (random() % 2 == 0) {
-        raw_.at(0)[where] ^= static_cast<char>(1 << random() % 8);
+        raw_.at(0)[offset] ^= static_cast<char>(1 << random() % 8);
       } else {
         const std::uint64_t word =
             random() % 4 == 0 ? random() : words[random() % std::size(words)];
-        std::memcpy(raw_.at(where / 8 * 8), &word, sizeof word);
+        std::memcpy(raw_.at(offset / 8 * 8), &word, sizeof word);
       }
     }
     const auto area = adopt_and_use();
     freed += area->damage().size();
     kept += area->open_count();
-    EXPECT_LE(area->open_count() + area->damage().size(), kSmall.slots);
+    EXPECT_LE(area->open_count() + area->damage().size(), kSmallArea.slots);
   }
   EXPECT_GT(freed, 150U);
   EXPECT_GT(kept, 1000U);

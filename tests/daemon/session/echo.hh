@@ -28,7 +28,7 @@ std::string make_frame(FrameKind kind, std::uint64_t connection, std::uint64_t n
 /// into `bytes`.
 std::optional<Frame> first_frame(std::string_view bytes);
 /// Returns true if `frame` matches the output of make_frame().
-bool is_true(const Frame& frame, std::uint64_t connection);
+bool is_valid(const Frame& frame, std::uint64_t connection);
 
 /// Returns true if the reply to this request is immediately followed by an event.
 constexpr bool has_event(std::uint64_t request) { return request % 5 == 0; }
@@ -38,10 +38,10 @@ constexpr bool may_drop_events(std::uint64_t connection) { return connection % 2
 /// Serves the connections in a session area. It responds to request n with reply n and logs some
 /// requests. At random, it also delays publishing, rolls back, rewrites the log and drops events,
 /// as the daemon may. All of its state is restored from the area.
-class Echo {
+class EchoServer {
  public:
   /// `sockets` is indexed by the descriptor numbers of the slots.
-  Echo(int area, std::vector<int> sockets, std::uint64_t seed);
+  EchoServer(int area, std::vector<int> sockets, std::uint64_t seed);
   /// Serves until the process is killed. Returns an error message if the area or the received data
   /// is inconsistent.
   std::string run();
@@ -55,24 +55,24 @@ class Echo {
     std::uint64_t handled = 0;
     std::uint64_t log_begin = 0;
   };
-  bool take_up();
+  bool restore_clients();
   bool check_log(Client& client);
   bool serve(Client& client);
   bool handle(Client& client, const Frame& request);
   void publish(Client& client);
-  void take_back(Client& client);
+  void roll_back(Client& client);
   void drop_events(Client& client);
   void shorten_log(Client& client);
-  bool wrong(const Client& client, const std::string& what);
-  bool chance(unsigned of) { return random_() % of == 0; }
+  bool fail(const Client& client, const std::string& message);
+  bool one_in(unsigned n) { return random_() % n == 0; }
 
   int area_fd_;
   std::vector<int> sockets_;
   std::mt19937_64 random_;
   std::unique_ptr<SessionArea> area_;
   std::vector<Client> clients_;
-  std::string wrong_;
-  bool moved_ = false;
+  std::string error_;
+  bool made_progress_ = false;
 };
 
 }  // namespace vxs::daemon::test

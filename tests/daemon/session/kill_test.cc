@@ -21,19 +21,19 @@ using Clock = std::chrono::steady_clock;
 
 constexpr std::uint64_t kConnections = 4;
 
-class WireKill : public testing::Test {
+class SessionKill : public testing::Test {
  protected:
   void SetUp() override {
     auto area = make_area();
     area_.reset(::dup(area->fd()));
     for (std::uint64_t id = 0; id < kConnections; ++id) {
-      Pair pair = make_pair();
+      SocketPair pair = make_socket_pair();
       if (id >= 2) {  // a small send buffer forces partial sends
         const int size = 6000;
-        ASSERT_EQ(::setsockopt(pair.ours.get(), SOL_SOCKET, SO_SNDBUF, &size, sizeof size), 0);
+        ASSERT_EQ(::setsockopt(pair.local.get(), SOL_SOCKET, SO_SNDBUF, &size, sizeof size), 0);
       }
-      sockets_.push_back(pair.ours.get());
-      ours_.push_back(std::move(pair.ours));
+      sockets_.push_back(pair.local.get());
+      server_sockets_.push_back(std::move(pair.local));
       peers_.emplace_back(std::move(pair.peer), id);
       ASSERT_TRUE(area->open_slot({.connection = id, .descriptor = id, .peer = {}}).has_value());
     }
@@ -42,81 +42,81 @@ class WireKill : public testing::Test {
     const pid_t child = ::fork();
     if (child != 0) return child;
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-    const std::string wrong = Echo(area_.get(), sockets_, seed).run();
-    std::fprintf(stderr, "echo: %s\n", wrong.c_str());
+    const std::string error = EchoServer(area_.get(), sockets_, seed).run();
+    std::fprintf(stderr, "echo: %s\n", error.c_str());
     ::_exit(3);
   }
   /// Runs a server and kills it after `lifetime`, measured from the fork if `from_fork` is set and
   /// from the adoption of the area otherwise. If `send_requests` is false, stops as soon as all
   /// outstanding replies have arrived. Returns false on any error.
-  bool live(std::uint64_t seed, Clock::duration life, bool early, bool ask) {
+  bool run_server(std::uint64_t seed, Clock::duration lifetime, bool from_fork, bool send_requests) {
     const RawArea raw(area_.get());
     const std::uint64_t before = raw.header().restarts;
     const pid_t child = start(seed);
-    bool good = child > 0;
-    bool counting = early;
-    const auto born = Clock::now();
-    auto until = born + (early ? life : std::chrono::seconds(30));
-    while (good && Clock::now() < until && (ask || waits())) {
-      for (Peer& peer : peers_) good = good && peer.pump(random_, ask);
-      if (counting || raw.header().restarts == before) continue;
-      counting = true;
-      until = Clock::now() + life;
+    bool ok = child > 0;
+    bool timer_started = from_fork;
+    const auto fork_time = Clock::now();
+    auto until = fork_time + (from_fork ? lifetime : std::chrono::seconds(30));
+    while (ok && Clock::now() < until && (send_requests || has_pending())) {
+      for (Peer& peer : peers_) ok = ok && peer.pump(random_, send_requests);
+      if (timer_started || raw.header().restarts == before) continue;
+      timer_started = true;
+      until = Clock::now() + lifetime;
     }
     ::kill(child, SIGKILL);
     int status = 0;
     ::waitpid(child, &status, 0);
-    for (const Peer& peer : peers_) EXPECT_EQ(peer.problem(), "");
+    for (const Peer& peer : peers_) EXPECT_EQ(peer.error(), "");
     EXPECT_TRUE(WIFSIGNALED(status)) << "the server detected an inconsistency";
-    return good && WIFSIGNALED(status);
+    return ok && WIFSIGNALED(status);
   }
-  bool waits() const {
+  bool has_pending() const {
     for (const Peer& peer : peers_) {
-      if (peer.waits()) return true;
+      if (peer.has_pending()) return true;
     }
     return false;
   }
   /// Counts the kills that happened after a system call but before its result was recorded.
-  void look() {
+  void count_unrecorded_io() {
     const RawArea raw(area_.get());
     for (std::uint32_t index = 0; index < kConnections; ++index) {
       const auto& control = raw.control(index);
-      int left = 0;
-      socklen_t length = sizeof left;
-      ::getsockopt(sockets_[control.descriptor], SOL_SOCKET, SO_PEEK_OFF, &left, &length);
-      if (control.in_counter != 0 &&
-          control.in_counter - static_cast<unsigned>(left) != control.in_end) {
-        ++received_unnoted_;
+      int peek_offset = 0;
+      socklen_t length = sizeof peek_offset;
+      ::getsockopt(sockets_[control.descriptor], SOL_SOCKET, SO_PEEK_OFF, &peek_offset, &length);
+      if (control.peek_base != 0 &&
+          control.peek_base - static_cast<unsigned>(peek_offset) != control.in_end) {
+        ++unrecorded_receives_;
       }
-      if (control.send_at == control.out_sent && control.send.msg_len > 0) ++sent_unnoted_;
+      if (control.send_start == control.out_sent && control.send.msg_len > 0) ++unrecorded_sends_;
     }
   }
 
   process::Descriptor area_;
-  std::vector<process::Descriptor> ours_;
+  std::vector<process::Descriptor> server_sockets_;
   std::vector<int> sockets_;
   std::vector<Peer> peers_;
   std::mt19937_64 random_{20261122};
-  int received_unnoted_ = 0;
-  int sent_unnoted_ = 0;
+  int unrecorded_receives_ = 0;
+  int unrecorded_sends_ = 0;
 };
 
-TEST_F(WireKill, NoBytesLostDuplicatedOrReordered) {
-  const char* wanted = std::getenv("VXS_WIRE_KILLS");
-  const int kills = wanted != nullptr ? std::atoi(wanted) : 200;
+TEST_F(SessionKill, NoBytesLostDuplicatedOrReordered) {
+  const char* env = std::getenv("VXS_WIRE_KILLS");
+  const int kills = env != nullptr ? std::atoi(env) : 200;
   for (int i = 0; i < kills; ++i) {
-    const auto life = std::chrono::microseconds(i % 50 == 0 ? 30'000 : random_() % 3000);
-    ASSERT_TRUE(live(random_(), life, i % 8 == 0, true)) << "at kill " << i;
-    look();
+    const auto lifetime = std::chrono::microseconds(i % 50 == 0 ? 30'000 : random_() % 3000);
+    ASSERT_TRUE(run_server(random_(), lifetime, i % 8 == 0, true)) << "at kill " << i;
+    count_unrecorded_io();
   }
   // The last server replies to all outstanding requests.
-  ASSERT_TRUE(live(random_(), std::chrono::seconds(60), false, false));
-  EXPECT_FALSE(waits());
-  std::uint64_t answered = 0;
-  for (const Peer& peer : peers_) answered += peer.answered();
+  ASSERT_TRUE(run_server(random_(), std::chrono::seconds(60), false, false));
+  EXPECT_FALSE(has_pending());
+  std::uint64_t replies = 0;
+  for (const Peer& peer : peers_) replies += peer.reply_count();
   std::printf("%d kills, %llu requests; killed after a receive %d times, after a send %d times\n",
-              kills, static_cast<unsigned long long>(answered), received_unnoted_, sent_unnoted_);
-  EXPECT_GT(answered, static_cast<std::uint64_t>(kills));
+              kills, static_cast<unsigned long long>(replies), unrecorded_receives_, unrecorded_sends_);
+  EXPECT_GT(replies, static_cast<std::uint64_t>(kills));
 }
 
 }  // namespace

@@ -11,20 +11,20 @@ namespace {
 
 /// Model of a stream. `bytes` starts at position `begin`, and is published up to position
 /// `published`.
-struct Stream {
+struct StreamModel {
   std::uint64_t begin = 0;
   std::string bytes;
   std::uint64_t published = 0;
   [[nodiscard]] std::uint64_t end() const { return begin + bytes.size(); }
-  void begin_at(std::uint64_t position) {
+  void discard_before(std::uint64_t position) {
     bytes.erase(0, position - begin);
     begin = position;
   }
 };
 
-class Walk {
+class RandomWalk {
  public:
-  explicit Walk(std::uint64_t seed) : random_(seed) { open_slot(*area_, 1); }
+  explicit RandomWalk(std::uint64_t seed) : random_(seed) { open_slot(*area_, 1); }
 
   void step() {
     switch (random_() % 14) {
@@ -49,9 +49,9 @@ class Walk {
         return send();
       case 11:
       case 12:
-        return slot().output().forget_dead();
+        return slot().output().reclaim_if_drained();
       default:
-        return die();
+        return crash_and_restart();
     }
   }
   void check() {
@@ -68,68 +68,68 @@ class Walk {
 
  private:
   SessionSlot& slot() { return *find_slot(*area_, 1); }
-  std::size_t size() { return random_() % 8 == 0 ? random_() % 60'000 : random_() % 300; }
-  void check(const SessionStream& stream, const Stream& model, std::uint64_t used) {
+  std::size_t random_size() { return random_() % 8 == 0 ? random_() % 60'000 : random_() % 300; }
+  void check(const SessionStream& stream, const StreamModel& model, std::uint64_t consumed) {
     ASSERT_EQ(stream.end(), model.end());
     // The stream may or may not have discarded the consumed bytes.
-    ASSERT_LE(stream.begin(), std::max(used, model.begin));
+    ASSERT_LE(stream.begin(), std::max(consumed, model.begin));
     const auto from = std::max(stream.begin(), model.begin);
     ASSERT_EQ(stream.view(from, stream.end()),
               std::string_view(model.bytes).substr(from - model.begin));
     ASSERT_EQ(stream.published_end(), model.published);
   }
-  void append(SessionStream& stream, Stream& model) {
-    const std::string bytes = pattern(random_(), size());
+  void append(SessionStream& stream, StreamModel& model) {
+    const std::string bytes = pattern(random_(), random_size());
     if (stream.size() + bytes.size() > 200'000) return;
     ASSERT_TRUE(stream.append(bytes));
     model.bytes += bytes;
   }
-  void truncate(SessionStream& stream, Stream& model) {
-    const auto position = between(model.published, model.end());
+  void truncate(SessionStream& stream, StreamModel& model) {
+    const auto position = random_between(model.published, model.end());
     stream.truncate(position);
     model.bytes.resize(position - model.begin);
   }
-  void rewrite(SessionStream& stream, Stream& model, std::uint64_t used) {
-    const auto from = between(std::max(used, stream.begin()), model.end());
+  void rewrite(SessionStream& stream, StreamModel& model, std::uint64_t consumed) {
+    const auto from = random_between(std::max(consumed, stream.begin()), model.end());
     std::string content = pattern(random_(), random_() % 500);
-    const auto rest = between(from, model.end());
-    if (random_() % 2 == 0) content = model.bytes.substr(rest - model.begin);
+    const auto tail = random_between(from, model.end());
+    if (random_() % 2 == 0) content = model.bytes.substr(tail - model.begin);
     const auto end =
-        from > model.published ? model.published : between(from, from + content.size());
+        from > model.published ? model.published : random_between(from, from + content.size());
     // Sometimes pass content that aliases the stream's own memory.
-    const bool own = content == stream.view(rest, stream.end());
-    ASSERT_TRUE(stream.rewrite(from, own ? stream.view(rest, stream.end()) : content, end));
+    const bool aliased = content == stream.view(tail, stream.end());
+    ASSERT_TRUE(stream.rewrite(from, aliased ? stream.view(tail, stream.end()) : content, end));
     model.bytes.replace(from - model.begin, std::string::npos, content);
     model.published = end;
   }
   void publish() {
     auto progress = slot().progress();
-    const auto used = between(0, input_.size());
-    progress.in_begin += used;
+    const auto consumed = random_between(0, input_.size());
+    progress.in_begin += consumed;
     progress.handled += random_() % 3;
-    progress.out_begin = between(progress.out_begin, sent_);
-    progress.out_end = between(output_.published, output_.end());
-    progress.log_end = between(log_.published, log_.end());
+    progress.out_begin = random_between(progress.out_begin, sent_);
+    progress.out_end = random_between(output_.published, output_.end());
+    progress.log_end = random_between(log_.published, log_.end());
     progress.log_begin = random_() % 3 == 0 ? progress.log_end : progress.log_begin;
     slot().publish(progress);
-    input_.erase(0, used);
+    input_.erase(0, consumed);
     handled_ = progress.handled;
-    output_.begin_at(progress.out_begin);
+    output_.discard_before(progress.out_begin);
     output_.published = progress.out_end;
-    log_.begin_at(progress.log_begin);
+    log_.discard_before(progress.log_begin);
     log_.published = progress.log_end;
   }
   void receive() {
     const std::string bytes = pattern(random_(), random_() % 9000);
     if (!bytes.empty()) write_all(pair_.peer.get(), bytes);
-    waiting_ += bytes;
-    const auto count = slot().receive(pair_.ours.get());
+    unreceived_ += bytes;
+    const auto count = slot().receive(pair_.local.get());
     if (!count) return;
-    input_ += waiting_.substr(0, *count);
-    waiting_.erase(0, *count);
+    input_ += unreceived_.substr(0, *count);
+    unreceived_.erase(0, *count);
   }
   void send() {
-    const auto count = slot().send(pair_.ours.get());
+    const auto count = slot().send(pair_.local.get());
     if (random_() % 2 == 0 || !count) {
       if (count) sent_ += *count;
     } else {
@@ -139,14 +139,14 @@ class Walk {
     }
     read_all(pair_.peer.get());
   }
-  void die() {
+  void crash_and_restart() {
     area_ = restart(std::move(area_));
-    ASSERT_TRUE(slot().attach(pair_.ours.get()).has_value());
-    for (Stream* stream : {&output_, &log_}) {
+    ASSERT_TRUE(slot().attach(pair_.local.get()).has_value());
+    for (StreamModel* stream : {&output_, &log_}) {
       stream->bytes.resize(stream->published - stream->begin);
     }
   }
-  std::uint64_t between(std::uint64_t low, std::uint64_t high) {
+  std::uint64_t random_between(std::uint64_t low, std::uint64_t high) {
     switch (random_() % 4) {
       case 0:
         return low;
@@ -159,18 +159,18 @@ class Walk {
 
   std::mt19937_64 random_;
   std::unique_ptr<SessionArea> area_ = make_area();
-  Pair pair_ = make_pair();
-  Stream output_;
-  Stream log_;
+  SocketPair pair_ = make_socket_pair();
+  StreamModel output_;
+  StreamModel log_;
   std::uint64_t sent_ = 0;
   std::string input_;
-  std::string waiting_;
+  std::string unreceived_;
   std::uint64_t handled_ = 0;
 };
 
-TEST(WireModel, SuccessorSeesExactlyThePublishedState) {
+TEST(SessionModel, SuccessorSeesExactlyThePublishedState) {
   for (std::uint64_t seed = 1; seed <= 40; ++seed) {
-    Walk walk(seed);
+    RandomWalk walk(seed);
     for (int i = 0; i < 500; ++i) {
       walk.step();
       walk.check();

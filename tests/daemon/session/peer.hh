@@ -17,25 +17,25 @@ class Peer {
 
   /// Writes and reads a random amount of data, generating new requests only if `send_requests` is
   /// set. Returns false on an error; see error().
-  bool pump(std::mt19937_64& random, bool ask);
-  [[nodiscard]] bool waits() const { return answered_ < asked_ || !outgoing_.empty(); }
-  [[nodiscard]] std::uint64_t answered() const { return answered_; }
-  [[nodiscard]] const std::string& problem() const { return problem_; }
+  bool pump(std::mt19937_64& random, bool send_requests);
+  [[nodiscard]] bool has_pending() const { return reply_count_ < request_count_ || !outgoing_.empty(); }
+  [[nodiscard]] std::uint64_t reply_count() const { return reply_count_; }
+  [[nodiscard]] const std::string& error() const { return error_; }
 
  private:
-  void write(std::mt19937_64& random, bool ask);
+  void write(std::mt19937_64& random, bool send_requests);
   bool read(std::mt19937_64& random);
-  bool take(const Frame& frame);
+  bool accept_frame(const Frame& frame);
 
   process::Descriptor fd_;
   std::uint64_t id_;
   std::string outgoing_;
   std::string incoming_;
-  std::uint64_t asked_ = 0;
-  std::uint64_t answered_ = 0;
-  std::uint64_t event_due_ = 0;  ///< number of the expected event, or 0
-  unsigned asleep_ = 0;          ///< number of pump() calls that will skip reading
-  std::string problem_;
+  std::uint64_t request_count_ = 0;
+  std::uint64_t reply_count_ = 0;
+  std::uint64_t expected_event_ = 0;  ///< number of the expected event, or 0
+  unsigned reads_to_skip_ = 0;          ///< number of pump() calls that will skip reading
+  std::string error_;
 };
 
 }  // namespace vxs::daemon::test

@@ -17,7 +17,7 @@ class SessionSlotTest : public testing::Test {
     area_ = test::restart(std::move(area_));
     slot_ = find_slot(*area_, 1);
     ASSERT_NE(slot_, nullptr);
-    ASSERT_TRUE(slot_->attach(pair_.ours.get()).has_value());
+    ASSERT_TRUE(slot_->attach(pair_.local.get()).has_value());
   }
   std::string unhandled() { return std::string(slot_->input(slot_->progress().in_begin)); }
   void publish(std::uint64_t in_begin, std::uint64_t handled) {
@@ -35,7 +35,7 @@ class SessionSlotTest : public testing::Test {
 
   std::unique_ptr<SessionArea> area_ = make_area();
   SessionSlot* slot_ = &test::open_slot(*area_, 1);
-  Pair pair_ = make_pair();
+  SocketPair pair_ = make_socket_pair();
 };
 
 TEST_F(SessionSlotTest, IdentitySurvivesRestart) {
@@ -54,7 +54,7 @@ TEST_F(SessionSlotTest, IdentitySurvivesRestart) {
 
 TEST_F(SessionSlotTest, KeepsInputUntilPublishedAsHandled) {
   write_all(pair_.peer.get(), "one,two,");
-  EXPECT_EQ(slot_->receive(pair_.ours.get()), 8U);
+  EXPECT_EQ(slot_->receive(pair_.local.get()), 8U);
   restart();
   EXPECT_EQ(unhandled(), "one,two,");
   publish(4, 1);
@@ -64,7 +64,7 @@ TEST_F(SessionSlotTest, KeepsInputUntilPublishedAsHandled) {
 }
 
 TEST_F(SessionSlotTest, ReceiveWithoutDataReturnsEagain) {
-  EXPECT_EQ(slot_->receive(pair_.ours.get()).error(), EAGAIN);
+  EXPECT_EQ(slot_->receive(pair_.local.get()).error(), EAGAIN);
   restart();
   EXPECT_EQ(unhandled(), "");
 }
@@ -72,21 +72,21 @@ TEST_F(SessionSlotTest, ReceiveWithoutDataReturnsEagain) {
 TEST_F(SessionSlotTest, ReceiveKeepsReturningZeroAtEof) {
   write_all(pair_.peer.get(), "last");
   pair_.peer.reset();
-  EXPECT_EQ(slot_->receive(pair_.ours.get()), 4U);
-  EXPECT_EQ(slot_->receive(pair_.ours.get()), 0U);
+  EXPECT_EQ(slot_->receive(pair_.local.get()), 4U);
+  EXPECT_EQ(slot_->receive(pair_.local.get()), 0U);
   restart();
   EXPECT_EQ(unhandled(), "last");
-  EXPECT_EQ(slot_->receive(pair_.ours.get()), 0U);
+  EXPECT_EQ(slot_->receive(pair_.local.get()), 0U);
 }
 
 TEST_F(SessionSlotTest, A12_DeliversPendingInputBeforeConnectionReset) {
-  write_all(pair_.ours.get(), "a reply nobody reads");
+  write_all(pair_.local.get(), "a reply nobody reads");
   write_all(pair_.peer.get(), "request");
   pair_.peer.reset();
-  EXPECT_EQ(slot_->receive(pair_.ours.get()), 7U);
+  EXPECT_EQ(slot_->receive(pair_.local.get()), 7U);
   EXPECT_EQ(unhandled(), "request");
-  EXPECT_EQ(slot_->receive(pair_.ours.get()).error(), ECONNRESET);
-  EXPECT_EQ(slot_->receive(pair_.ours.get()), 0U);
+  EXPECT_EQ(slot_->receive(pair_.local.get()).error(), ECONNRESET);
+  EXPECT_EQ(slot_->receive(pair_.local.get()), 0U);
 }
 
 TEST_F(SessionSlotTest, RejectsNonSocketDescriptor) {
@@ -98,15 +98,15 @@ TEST_F(SessionSlotTest, RejectsNonSocketDescriptor) {
 TEST_F(SessionSlotTest, RecoversUnrecordedReceive) {
   const RawArea raw(area_->fd());
   write_all(pair_.peer.get(), "first,");
-  ASSERT_EQ(slot_->receive(pair_.ours.get()), 6U);
+  ASSERT_EQ(slot_->receive(pair_.local.get()), 6U);
   write_all(pair_.peer.get(), "second,");
-  ASSERT_EQ(slot_->receive(pair_.ours.get()), 7U);
+  ASSERT_EQ(slot_->receive(pair_.local.get()), 7U);
   raw.control(slot_->index()).in_end -= 7;  // simulate a crash before the last store
   restart();
   EXPECT_EQ(unhandled(), "first,second,");
   restart();
   EXPECT_EQ(unhandled(), "first,second,") << "the bytes must be counted only once";
-  EXPECT_EQ(slot_->receive(pair_.ours.get()).error(), EAGAIN);
+  EXPECT_EQ(slot_->receive(pair_.local.get()).error(), EAGAIN);
   restart();
   EXPECT_EQ(unhandled(), "first,second,");
 }
@@ -114,25 +114,25 @@ TEST_F(SessionSlotTest, RecoversUnrecordedReceive) {
 TEST_F(SessionSlotTest, CountsInputBeyondTwoGigabytes) {
   const RawArea raw(area_->fd());
   write_all(pair_.peer.get(), "first,");
-  ASSERT_EQ(slot_->receive(pair_.ours.get()), 6U);
+  ASSERT_EQ(slot_->receive(pair_.local.get()), 6U);
   // Simulate a gigabyte of input, so that the next receive resets the peek offset.
-  const int left = 0x40000000 + 3;
-  ASSERT_EQ(::setsockopt(pair_.ours.get(), SOL_SOCKET, SO_PEEK_OFF, &left, sizeof left), 0);
+  const int peek_offset = 0x40000000 + 3;
+  ASSERT_EQ(::setsockopt(pair_.local.get(), SOL_SOCKET, SO_PEEK_OFF, &peek_offset, sizeof peek_offset), 0);
   auto& control = raw.control(slot_->index());
-  const std::uint64_t old = control.in_counter = control.in_end + static_cast<unsigned>(left);
+  const std::uint64_t old_counter = control.peek_base = control.in_end + static_cast<unsigned>(peek_offset);
   restart();
   EXPECT_EQ(unhandled(), "first,");
   write_all(pair_.peer.get(), "second,");
-  ASSERT_EQ(slot_->receive(pair_.ours.get()), 7U);
-  EXPECT_NE(control.in_counter, old);
+  ASSERT_EQ(slot_->receive(pair_.local.get()), 7U);
+  EXPECT_NE(control.peek_base, old_counter);
   restart();
   EXPECT_EQ(unhandled(), "first,second,");
-  control.in_counter = old;  // simulate a crash before the reset was recorded
+  control.peek_base = old_counter;  // simulate a crash before the reset was recorded
   restart();
   EXPECT_EQ(unhandled(), "first,second,");
-  EXPECT_NE(control.in_counter, old);
+  EXPECT_NE(control.peek_base, old_counter);
   write_all(pair_.peer.get(), "third,");
-  ASSERT_EQ(slot_->receive(pair_.ours.get()), 6U);
+  ASSERT_EQ(slot_->receive(pair_.local.get()), 6U);
   control.in_end -= 6;
   restart();
   EXPECT_EQ(unhandled(), "first,second,third,");
@@ -140,25 +140,25 @@ TEST_F(SessionSlotTest, CountsInputBeyondTwoGigabytes) {
 
 TEST_F(SessionSlotTest, RejectsInconsistentPeekOffset) {
   write_all(pair_.peer.get(), "first,");
-  ASSERT_EQ(slot_->receive(pair_.ours.get()), 6U);
+  ASSERT_EQ(slot_->receive(pair_.local.get()), 6U);
   area_ = test::restart(std::move(area_));
   slot_ = find_slot(*area_, 1);
   EXPECT_EQ(slot_->attach(area_->fd()).error(), ENOTSOCK);
-  const int none = -1;
-  ASSERT_EQ(::setsockopt(pair_.ours.get(), SOL_SOCKET, SO_PEEK_OFF, &none, sizeof none), 0);
-  EXPECT_EQ(slot_->attach(pair_.ours.get()).error(), EBADMSG);
-  EXPECT_EQ(slot_->receive(pair_.ours.get()).error(), EBADMSG);
-  const int less = 1000;
-  ASSERT_EQ(::setsockopt(pair_.ours.get(), SOL_SOCKET, SO_PEEK_OFF, &less, sizeof less), 0);
-  EXPECT_EQ(slot_->attach(pair_.ours.get()).error(), EBADMSG);
+  const int disabled_offset = -1;
+  ASSERT_EQ(::setsockopt(pair_.local.get(), SOL_SOCKET, SO_PEEK_OFF, &disabled_offset, sizeof disabled_offset), 0);
+  EXPECT_EQ(slot_->attach(pair_.local.get()).error(), EBADMSG);
+  EXPECT_EQ(slot_->receive(pair_.local.get()).error(), EBADMSG);
+  const int low_offset = 1000;
+  ASSERT_EQ(::setsockopt(pair_.local.get(), SOL_SOCKET, SO_PEEK_OFF, &low_offset, sizeof low_offset), 0);
+  EXPECT_EQ(slot_->attach(pair_.local.get()).error(), EBADMSG);
 }
 
 TEST_F(SessionSlotTest, RecoversUnrecordedSend) {
   const RawArea raw(area_->fd());
   send_published("first,");
-  ASSERT_EQ(slot_->send(pair_.ours.get()), 6U);
+  ASSERT_EQ(slot_->send(pair_.local.get()), 6U);
   send_published("second,");
-  ASSERT_EQ(slot_->send(pair_.ours.get()), 7U);
+  ASSERT_EQ(slot_->send(pair_.local.get()), 7U);
   raw.control(slot_->index()).out_sent -= 7;
   restart();
   EXPECT_EQ(slot_->sendable(), "");
@@ -173,19 +173,19 @@ TEST_F(SessionSlotTest, ResumesPartialSend) {
   send_published(bytes);
   std::string received;
   for (int i = 0; received.size() < bytes.size() && i < 1000; ++i) {
-    while (slot_->send(pair_.ours.get()).has_value() && !slot_->sendable().empty()) {
+    while (slot_->send(pair_.local.get()).has_value() && !slot_->sendable().empty()) {
     }
     received += read_all(pair_.peer.get());
     restart();
   }
   EXPECT_EQ(received, bytes);
-  EXPECT_EQ(slot_->send(pair_.ours.get()), 0U);
+  EXPECT_EQ(slot_->send(pair_.local.get()), 0U);
 }
 
 TEST_F(SessionSlotTest, SendToClosedPeerReturnsEpipeWithoutSignal) {
   pair_.peer.reset();
   send_published("x");
-  EXPECT_EQ(slot_->send(pair_.ours.get()).error(), EPIPE);
+  EXPECT_EQ(slot_->send(pair_.local.get()).error(), EPIPE);
   slot_->discard_sendable();
   EXPECT_EQ(slot_->sendable(), "");
 }
@@ -200,7 +200,7 @@ TEST_F(SessionSlotTest, BuffersArbitraryFrameSequences) {
     write_all(pair_.peer.get(), burst);
     sent += burst;
     for (;;) {
-      const auto count = slot_->receive(pair_.ours.get());
+      const auto count = slot_->receive(pair_.local.get());
       if (!count) {
         ASSERT_EQ(count.error(), EAGAIN);
         break;
@@ -225,7 +225,7 @@ TEST_F(SessionSlotTest, FullInputBufferReturnsEnobufsWithoutLoss) {
   write_all(pair_.peer.get(), bytes);
   int error = 0;
   while (error == 0) {
-    const auto count = slot_->receive(pair_.ours.get());
+    const auto count = slot_->receive(pair_.local.get());
     error = count ? 0 : count.error();
   }
   EXPECT_EQ(error, ENOBUFS);
@@ -233,17 +233,17 @@ TEST_F(SessionSlotTest, FullInputBufferReturnsEnobufsWithoutLoss) {
   for (int i = 0; i < 10; ++i) {
     handled += unhandled();
     publish(slot_->in_end(), handled.size());
-    (void)slot_->receive(pair_.ours.get());
+    (void)slot_->receive(pair_.local.get());
   }
   EXPECT_EQ(handled, bytes);
 }
 
 TEST_F(SessionSlotTest, IdleConnectionUsesFourPages) {
-  const std::uint64_t before = pages_of(area_->fd());
+  const std::uint64_t before = allocated_pages(area_->fd());
   SessionSlot& slot = test::open_slot(*area_, 2);
   for (int i = 0; i < 1000; ++i) {
     write_all(pair_.peer.get(), "a request of an ordinary length");
-    ASSERT_TRUE(slot.receive(pair_.ours.get()).has_value());
+    ASSERT_TRUE(slot.receive(pair_.local.get()).has_value());
     ASSERT_TRUE(slot.output().append("a reply"));
     ASSERT_TRUE(slot.log().append("an operation of its transaction"));
     auto progress = slot.progress();
@@ -253,21 +253,21 @@ TEST_F(SessionSlotTest, IdleConnectionUsesFourPages) {
     progress.log_end = slot.log().end();
     if (i % 50 == 49) progress.log_begin = progress.log_end;
     slot.publish(progress);
-    ASSERT_TRUE(slot.send(pair_.ours.get()).has_value());
+    ASSERT_TRUE(slot.send(pair_.local.get()).has_value());
     read_all(pair_.peer.get());
   }
-  EXPECT_LE(pages_of(area_->fd()), before + 4);
+  EXPECT_LE(allocated_pages(area_->fd()), before + 4);
   write_all(pair_.peer.get(), "as before");
-  ASSERT_TRUE(slot.receive(pair_.ours.get()).has_value());
+  ASSERT_TRUE(slot.receive(pair_.local.get()).has_value());
   EXPECT_EQ(slot.input(slot.progress().in_begin), "as before");
 }
 
 TEST_F(SessionSlotTest, DerivesRingIndicesFromByteCounts) {
   SessionSlot& ring = test::open_slot(*area_, 2, SessionKind::kRing);
   ring.set_ring_indices(0xFFFFFFF0U, 5);
-  const auto room = ring.input_room();
-  ASSERT_GE(room.size(), 4112U);
-  std::copy_n("request from a ring.", 20, room.data());
+  const auto space = ring.input_buffer();
+  ASSERT_GE(space.size(), 4112U);
+  std::copy_n("request from a ring.", 20, space.data());
   ring.add_input(20);
   EXPECT_EQ(ring.req_cons(), 4U) << "the index wraps at 32 bits, as in the ring page";
   ASSERT_TRUE(ring.output().append("reply"));
@@ -278,13 +278,13 @@ TEST_F(SessionSlotTest, DerivesRingIndicesFromByteCounts) {
   ring.finish_send(3);
   EXPECT_EQ(ring.rsp_prod(), 8U);
   restart();
-  SessionSlot& after = *find_slot(*area_, 2);
-  EXPECT_EQ(after.kind(), SessionKind::kRing);
-  EXPECT_EQ(after.input(0), "request from a ring.");
-  EXPECT_EQ(after.req_cons(), 4U);
-  EXPECT_EQ(after.rsp_prod(), 8U);
-  EXPECT_EQ(after.sendable(), "ly");
-  EXPECT_EQ(after.unfinished_send(), 0U);
+  SessionSlot& restored = *find_slot(*area_, 2);
+  EXPECT_EQ(restored.kind(), SessionKind::kRing);
+  EXPECT_EQ(restored.input(0), "request from a ring.");
+  EXPECT_EQ(restored.req_cons(), 4U);
+  EXPECT_EQ(restored.rsp_prod(), 8U);
+  EXPECT_EQ(restored.sendable(), "ly");
+  EXPECT_EQ(restored.unfinished_send(), 0U);
 }
 
 TEST_F(SessionSlotTest, DetectsInterruptedRingSend) {
@@ -295,11 +295,11 @@ TEST_F(SessionSlotTest, DetectsInterruptedRingSend) {
   ring.publish(progress);
   ring.begin_send(4);
   restart();
-  SessionSlot& after = *find_slot(*area_, 2);
-  EXPECT_EQ(after.unfinished_send(), 4U);
-  EXPECT_EQ(after.rsp_prod(), 0U);
-  after.finish_send(4);
-  EXPECT_EQ(after.rsp_prod(), 4U);
+  SessionSlot& restored = *find_slot(*area_, 2);
+  EXPECT_EQ(restored.unfinished_send(), 4U);
+  EXPECT_EQ(restored.rsp_prod(), 0U);
+  restored.finish_send(4);
+  EXPECT_EQ(restored.rsp_prod(), 4U);
   restart();
   EXPECT_EQ(find_slot(*area_, 2)->unfinished_send(), 0U);
   EXPECT_EQ(find_slot(*area_, 2)->sendable(), "y");

@@ -12,8 +12,8 @@
 namespace vxs::daemon::test {
 namespace {
 
-[[noreturn]] void give_up(const std::string& why) {
-  std::fprintf(stderr, "session area test: %s\n", why.c_str());
+[[noreturn]] void fatal(const std::string& message) {
+  std::fprintf(stderr, "session area test: %s\n", message.c_str());
   std::exit(2);
 }
 
@@ -21,20 +21,20 @@ namespace {
 
 std::unique_ptr<SessionArea> make_area(const SessionArea::Options& options) {
   auto area = SessionArea::create(options);
-  if (!area) give_up(area.error());
+  if (!area) fatal(area.error());
   return std::move(*area);
 }
 
 std::unique_ptr<SessionArea> adopt(int fd) {
   auto area = SessionArea::adopt(process::Descriptor(::dup(fd)));
-  if (!area) give_up(area.error());
+  if (!area) fatal(area.error());
   return std::move(*area);
 }
 
 std::unique_ptr<SessionArea> restart(std::unique_ptr<SessionArea> area) {
-  const process::Descriptor kept(::dup(area->fd()));
+  const process::Descriptor saved_fd(::dup(area->fd()));
   area.reset();
-  return adopt(kept.get());
+  return adopt(saved_fd.get());
 }
 
 SessionSlot& open_slot(SessionArea& area, ConnectionId connection, SessionKind kind) {
@@ -42,7 +42,7 @@ SessionSlot& open_slot(SessionArea& area, ConnectionId connection, SessionKind k
                                     .kind = kind,
                                     .descriptor = connection + 100,
                                     .peer = {.domid = 7, .command = "xl"}});
-  if (!slot) give_up("cannot open a slot");
+  if (!slot) fatal("cannot open a slot");
   return **slot;
 }
 
@@ -55,10 +55,10 @@ SessionSlot* find_slot(const SessionArea& area, ConnectionId connection) {
 
 RawArea::RawArea(int fd) {
   struct stat status {};
-  if (::fstat(fd, &status) != 0) give_up("fstat failed");
+  if (::fstat(fd, &status) != 0) fatal("fstat failed");
   size_ = static_cast<std::uint64_t>(status.st_size);
   void* base = ::mmap(nullptr, size_, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-  if (base == MAP_FAILED) give_up("mmap failed");
+  if (base == MAP_FAILED) fatal("mmap failed");
   base_ = static_cast<char*>(base);
 }
 
@@ -82,23 +82,23 @@ session_layout::Control& RawArea::control(std::uint32_t index) const {
   return *reinterpret_cast<session_layout::Control*>(at(geometry().block(index)));
 }
 
-std::uint64_t pages_of(int fd) {
+std::uint64_t allocated_pages(int fd) {
   struct stat status {};
-  if (::fstat(fd, &status) != 0) give_up("fstat failed");
+  if (::fstat(fd, &status) != 0) fatal("fstat failed");
   return static_cast<std::uint64_t>(status.st_blocks) * 512 / session_layout::kPage;
 }
 
-Pair make_pair() {
+SocketPair make_socket_pair() {
   int fds[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds) != 0) {
-    give_up("socketpair failed");
+    fatal("socketpair failed");
   }
-  return {.ours = process::Descriptor(fds[0]), .peer = process::Descriptor(fds[1])};
+  return {.local = process::Descriptor(fds[0]), .peer = process::Descriptor(fds[1])};
 }
 
 void write_all(int fd, std::string_view bytes) {
   if (::write(fd, bytes.data(), bytes.size()) != static_cast<ssize_t>(bytes.size())) {
-    give_up("write failed");
+    fatal("write failed");
   }
 }
 

@@ -13,11 +13,11 @@
 
 namespace vxs::daemon::test {
 
-inline constexpr SessionArea::Options kSmall{
+inline constexpr SessionArea::Options kSmallArea{
     .slots = 8, .output_limit = 1024 * 1024, .log_limit = 256 * 1024};
 
 /// Creates a new area.
-std::unique_ptr<SessionArea> make_area(const SessionArea::Options& options = kSmall);
+std::unique_ptr<SessionArea> make_area(const SessionArea::Options& options = kSmallArea);
 /// Adopts the area through a duplicate of `fd`. The caller keeps ownership of `fd`.
 std::unique_ptr<SessionArea> adopt(int fd);
 /// Simulates a crash and restart by destroying `area` and adopting its memfd.
@@ -47,14 +47,14 @@ class RawArea {
 };
 
 /// Returns the number of pages allocated to the area's memfd.
-std::uint64_t pages_of(int fd);
+std::uint64_t allocated_pages(int fd);
 
 /// A connected pair of non-blocking stream sockets.
-struct Pair {
-  process::Descriptor ours;
+struct SocketPair {
+  process::Descriptor local;
   process::Descriptor peer;
 };
-Pair make_pair();
+SocketPair make_socket_pair();
 /// Writes all of `bytes` to a socket, which must have enough buffer space.
 void write_all(int fd, std::string_view bytes);
 /// Reads all the data that is currently available on a socket.

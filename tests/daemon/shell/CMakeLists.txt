@@ -9,7 +9,7 @@ vxs_test(daemon_config_test
   LINK vxs_config vxs_test_support)
 
 vxs_test(daemon_process_test
-  SOURCES daemon_form_test.cc heap_test.cc instance_test.cc process_end_test.cc process_test.cc
+  SOURCES daemon_mode_test.cc heap_test.cc instance_test.cc process_exit_test.cc process_test.cc
   LINK vxs_process vxs_test_support)
 add_dependencies(daemon_process_test tiny_daemon old_kernel)
 add_test(NAME daemon_process_old_kernel

@@ -27,17 +27,17 @@ class ConfigTest : public ::testing::Test {
   }
 
   /// Reloads the configuration as SIGHUP does. `before` is the configuration currently in use.
-  tl::expected<Config, ConfigError> parse_again(std::vector<std::string> arguments,
+  tl::expected<Config, ConfigError> reload(std::vector<std::string> arguments,
                                                 const Config& before) {
     arguments.insert(arguments.begin(), "vxenstored");
     std::vector<const char*> argv;
     for (const std::string& argument : arguments) argv.push_back(argument.c_str());
-    return parse_config_again(static_cast<int>(argv.size()), argv.data(), environment_,
+    return reparse_config(static_cast<int>(argv.size()), argv.data(), environment_,
                               before.config_file);
   }
 
   /// Parses arguments that must be valid. Fails the test if they are not.
-  Config good(const std::vector<std::string>& arguments) {
+  Config parse_valid(const std::vector<std::string>& arguments) {
     auto config = parse(arguments);
     if (!config) {
       ADD_FAILURE() << config.error().text;
@@ -48,7 +48,7 @@ class ConfigTest : public ::testing::Test {
 
   /// Parses arguments that must be invalid and returns the error message. If they are accepted,
   /// fails the test and returns "".
-  std::string bad(const std::vector<std::string>& arguments) {
+  std::string parse_error(const std::vector<std::string>& arguments) {
     const auto config = parse(arguments);
     if (config) {
       ADD_FAILURE() << "invalid arguments were accepted";

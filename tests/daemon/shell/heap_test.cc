@@ -21,11 +21,11 @@ long page_faults() {
   return usage.ru_minflt;
 }
 
-bool system_has_large_pages() {
+bool has_transparent_huge_pages() {
   std::ifstream file("/sys/kernel/mm/transparent_hugepage/enabled");
-  std::string words;
-  std::getline(file, words);
-  return !words.empty() && words.find("[never]") == std::string::npos;
+  std::string setting;
+  std::getline(file, setting);
+  return !setting.empty() && setting.find("[never]") == std::string::npos;
 }
 
 /// Allocates 20 MB in small blocks, similar to those of the tree.
@@ -40,13 +40,13 @@ TEST(Heap, UsesHugePagesOnlyDuringStartUp) {
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
   GTEST_SKIP() << "the sanitizer replaces the allocator";
 #endif
-  if (!system_has_large_pages()) GTEST_SKIP() << "transparent huge pages are unavailable";
-  process::bound_heaps();
-  std::vector<Block> kept;
+  if (!has_transparent_huge_pages()) GTEST_SKIP() << "transparent huge pages are unavailable";
+  process::limit_heaps();
+  std::vector<Block> blocks;
   {
-    const process::LargePages large;
+    const process::ScopedHugePages large;
     const long before = page_faults();
-    kept = fill();
+    blocks = fill();
     EXPECT_LT(page_faults() - before, 200);  // about 5,000 without huge pages
   }
   EXPECT_LT(mallinfo2().keepcost, std::size_t{2} << 20) << "the reserved memory should be released";

@@ -25,15 +25,15 @@ class SecondInstance : public TinyDaemonTest {
  protected:
   /// Starts a second instance with `arguments` and `rundir`, checks that it fails, and returns its
   /// output.
-  std::string refusal(const std::vector<std::string>& arguments, const std::string& rundir) {
-    auto all = arguments;
-    all.insert(all.begin(), "-N");
-    support::ChildProcess second = start(all, {{"XENSTORED_RUNDIR", in(rundir)}}, "second");
-    EXPECT_EQ(exit_code(second), 1) << support::contents(in("second"));
-    return support::contents(in("second"));
+  std::string start_error(const std::vector<std::string>& arguments, const std::string& rundir) {
+    auto all_arguments = arguments;
+    all_arguments.insert(all_arguments.begin(), "-N");
+    support::ChildProcess second = start(all_arguments, {{"XENSTORED_RUNDIR", path_of(rundir)}}, "second");
+    EXPECT_EQ(exit_code(second), 1) << support::contents(path_of("second"));
+    return support::contents(path_of("second"));
   }
 
-  static auto names(const support::ChildProcess& holder) {
+  static auto names_process(const support::ChildProcess& holder) {
     return AllOf(HasSubstr("pid " + std::to_string(holder.pid()) + " ("), HasSubstr("tiny_daemon"));
   }
 };
@@ -42,29 +42,29 @@ TEST_F(SecondInstance, SharedSocketErrorNamesHolder) {
   support::ChildProcess first = start_ready({});
   // Only the socket is shared.
   support::ChildProcess second = start(
-      {"-N"}, {{"XENSTORED_RUNDIR", in("other")}, {"XENSTORED_PATH", in("run/socket")}}, "second");
+      {"-N"}, {{"XENSTORED_RUNDIR", path_of("other")}, {"XENSTORED_PATH", path_of("run/socket")}}, "second");
   EXPECT_EQ(exit_code(second), 1);
-  EXPECT_THAT(support::contents(in("second")), AllOf(HasSubstr("socket"), names(first)));
+  EXPECT_THAT(support::contents(path_of("second")), AllOf(HasSubstr("socket"), names_process(first)));
   EXPECT_TRUE(first.running());
 }
 
 TEST_F(SecondInstance, SharedStateDirectoryErrorNamesHolder) {
-  support::ChildProcess first = start_ready({"--state-dir", in("s")});
-  EXPECT_THAT(refusal({"--state-dir", in("s")}, "other"),
-              AllOf(HasSubstr("state directory"), HasSubstr(in("s")), names(first)));
+  support::ChildProcess first = start_ready({"--state-dir", path_of("s")});
+  EXPECT_THAT(start_error({"--state-dir", path_of("s")}, "other"),
+              AllOf(HasSubstr("state directory"), HasSubstr(path_of("s")), names_process(first)));
 }
 
 TEST_F(SecondInstance, SharedJournalDirectoryErrorNamesHolder) {
-  support::ChildProcess first = start_ready({"--journal-dir", in("j")});
-  EXPECT_THAT(refusal({"--journal-dir", in("j")}, "other"),
-              AllOf(HasSubstr("journal directory"), HasSubstr(in("j")), names(first)));
+  support::ChildProcess first = start_ready({"--journal-dir", path_of("j")});
+  EXPECT_THAT(start_error({"--journal-dir", path_of("j")}, "other"),
+              AllOf(HasSubstr("journal directory"), HasSubstr(path_of("j")), names_process(first)));
 }
 
 TEST_F(SecondInstance, I8_SharedPidFileErrorNamesHolderAndKeepsFile) {
-  support::ChildProcess first = start_ready({"-F", in("pid")});
-  EXPECT_THAT(refusal({"-F", in("pid")}, "other"),
-              AllOf(HasSubstr("pid file"), HasSubstr(in("pid")), names(first)));
-  EXPECT_EQ(support::contents(in("pid")), std::to_string(first.pid()) + "\n");
+  support::ChildProcess first = start_ready({"-F", path_of("pid")});
+  EXPECT_THAT(start_error({"-F", path_of("pid")}, "other"),
+              AllOf(HasSubstr("pid file"), HasSubstr(path_of("pid")), names_process(first)));
+  EXPECT_EQ(support::contents(path_of("pid")), std::to_string(first.pid()) + "\n");
 }
 
 // Regression test: the stock daemons do not lock their pid file. A refused start used to truncate
@@ -72,33 +72,33 @@ TEST_F(SecondInstance, I8_SharedPidFileErrorNamesHolderAndKeepsFile) {
 // (I5).
 TEST_F(SecondInstance, Bug_I8_RefusedStartDoesNotTouchUnlockedPidFile) {
   support::ChildProcess first = start_ready({});
-  std::ofstream(in("pid")) << "4711\n";
+  std::ofstream(path_of("pid")) << "4711\n";
   for (const char* const file : {"pid", "none"}) {
     support::ChildProcess second =
-        start({"-N", "-F", in(file)},
-              {{"XENSTORED_RUNDIR", in("other")}, {"XENSTORED_PATH", in("run/socket")}}, "second");
+        start({"-N", "-F", path_of(file)},
+              {{"XENSTORED_RUNDIR", path_of("other")}, {"XENSTORED_PATH", path_of("run/socket")}}, "second");
     EXPECT_EQ(exit_code(second), 1);
-    EXPECT_THAT(support::contents(in("second")), AllOf(HasSubstr("socket"), names(first)));
+    EXPECT_THAT(support::contents(path_of("second")), AllOf(HasSubstr("socket"), names_process(first)));
   }
-  EXPECT_EQ(support::contents(in("pid")), "4711\n");
-  EXPECT_FALSE(std::filesystem::exists(in("none")));
+  EXPECT_EQ(support::contents(path_of("pid")), "4711\n");
+  EXPECT_FALSE(std::filesystem::exists(path_of("none")));
 }
 
 TEST_F(SecondInstance, StartsIfNothingIsShared) {
-  support::ChildProcess first = start_ready({"-F", in("pid")});
-  support::ChildProcess second = start({"-N"}, {{"XENSTORED_RUNDIR", in("other")}}, "second");
+  support::ChildProcess first = start_ready({"-F", path_of("pid")});
+  support::ChildProcess second = start({"-N"}, {{"XENSTORED_RUNDIR", path_of("other")}}, "second");
   EXPECT_TRUE(eventually(
-      [&] { return support::contents(in("second")).find("ready") != std::string::npos; }));
+      [&] { return support::contents(path_of("second")).find("ready") != std::string::npos; }));
 }
 
 TEST_F(SecondInstance, StartsAfterFirstIsKilled) {
-  support::ChildProcess first = start_ready({"-F", in("pid")});
+  support::ChildProcess first = start_ready({"-F", path_of("pid")});
   first.kill9();
-  EXPECT_EQ(support::contents(in("pid")), std::to_string(first.pid()) + "\n");
-  support::ChildProcess second = start({"-N", "-F", in("pid")}, {}, "second");
+  EXPECT_EQ(support::contents(path_of("pid")), std::to_string(first.pid()) + "\n");
+  support::ChildProcess second = start({"-N", "-F", path_of("pid")}, {}, "second");
   ASSERT_TRUE(eventually(
-      [&] { return support::contents(in("second")).find("ready") != std::string::npos; }));
-  EXPECT_EQ(support::contents(in("pid")), std::to_string(second.pid()) + "\n");
+      [&] { return support::contents(path_of("second")).find("ready") != std::string::npos; }));
+  EXPECT_EQ(support::contents(path_of("pid")), std::to_string(second.pid()) + "\n");
 }
 
 // kill(1) returns long before the killed process has released its locks and sockets.
@@ -106,15 +106,15 @@ TEST_F(SecondInstance, WaitsForKilledInstanceToExit) {
   for (int round = 0; round < 5; ++round) {
     const std::string name = "round" + std::to_string(round);
     support::ChildProcess first = start(
-        {"-N", "-F", in("pid")}, {{"TINY_LINGER", "1"}, {"TINY_REPORT", in(name + ".r")}}, name);
+        {"-N", "-F", path_of("pid")}, {{"TINY_LINGER", "1"}, {"TINY_REPORT", path_of(name + ".r")}}, name);
     ASSERT_TRUE(eventually([&] {
-      return support::contents(in(name)).find("ready") != std::string::npos;
-    })) << support::contents(in(name));
+      return support::contents(path_of(name)).find("ready") != std::string::npos;
+    })) << support::contents(path_of(name));
     first.signal(SIGKILL);  // do not wait for it to exit
-    support::ChildProcess second = start({"-N", "-F", in("pid")}, {}, name + "-next");
+    support::ChildProcess second = start({"-N", "-F", path_of("pid")}, {}, name + "-next");
     EXPECT_TRUE(eventually([&] {
-      return support::contents(in(name + "-next")).find("ready") != std::string::npos;
-    })) << support::contents(in(name + "-next"));
+      return support::contents(path_of(name + "-next")).find("ready") != std::string::npos;
+    })) << support::contents(path_of(name + "-next"));
     second.kill9();
   }
 }
@@ -123,12 +123,12 @@ class Directories : public TinyDaemonTest {
  protected:
   [[nodiscard]] unsigned mode_of(const std::string& name) const {
     struct stat status {};
-    return ::stat(in(name).c_str(), &status) == 0 ? status.st_mode & 07777U : 0U;
+    return ::stat(path_of(name).c_str(), &status) == 0 ? status.st_mode & 07777U : 0U;
   }
 };
 
 TEST_F(Directories, A3_I12_AreCreatedWithTheirModes) {
-  support::ChildProcess daemon = start_ready({"-F", in("pids/deep/pid")});
+  support::ChildProcess daemon = start_ready({"-F", path_of("pids/deep/pid")});
   EXPECT_EQ(mode_of("run"), 0755U);
   EXPECT_EQ(mode_of("run/socket"), 0600U);
   EXPECT_EQ(mode_of("pids/deep"), 0755U);
@@ -137,10 +137,10 @@ TEST_F(Directories, A3_I12_AreCreatedWithTheirModes) {
 }
 
 TEST_F(Directories, CreationErrorIncludesPath) {
-  { std::ofstream(in("file")) << "x"; }
-  support::ChildProcess daemon = start({"-N", "--journal-dir", in("file/journal")});
+  { std::ofstream(path_of("file")) << "x"; }
+  support::ChildProcess daemon = start({"-N", "--journal-dir", path_of("file/journal")});
   EXPECT_EQ(exit_code(daemon), 1);
-  EXPECT_THAT(output(), AllOf(HasSubstr(in("file")), HasSubstr("Not a directory")));
+  EXPECT_THAT(output(), AllOf(HasSubstr(path_of("file")), HasSubstr("Not a directory")));
 }
 
 // The service manager may hold the descriptor slightly longer than the daemon that is handing over.
@@ -149,7 +149,7 @@ TEST(FileLock, Bug_ReleaseUnlocksDespiteDuplicateDescriptor) {
   const std::string path = dir.path() + "/lock";
   const auto lock = process::FileLock::acquire(path, "lock");
   ASSERT_TRUE(lock);
-  const process::Descriptor kept(::dup(lock->fd()));
+  const process::Descriptor duplicate(::dup(lock->fd()));
   EXPECT_FALSE(process::FileLock::acquire(path, "lock"));
   process::FileLock::release(lock->fd());
   EXPECT_TRUE(process::FileLock::acquire(path, "lock"));

@@ -13,17 +13,17 @@ using ::testing::IsEmpty;
 class Options : public ConfigTest {};
 
 TEST_F(Options, DefaultsMatchDocumentation) {
-  const Config config = good({});
+  const Config config = parse_valid({});
   EXPECT_EQ(config.config_file, "");
   EXPECT_EQ(config.pid_file, "");
   EXPECT_EQ(config.trace_file, "");
   EXPECT_EQ(config.log_dir, "/var/lib/xen/xenstore");
   EXPECT_TRUE(config.daemonize);
-  EXPECT_TRUE(config.history);
+  EXPECT_TRUE(config.history_enabled);
   EXPECT_FALSE(config.keep_orphans);
-  EXPECT_FALSE(config.long_directories);
+  EXPECT_FALSE(config.large_directory_replies);
   EXPECT_EQ(config.durability, store::Durability::kProcess);
-  EXPECT_EQ(config.after_reboot, AfterReboot::kAuto);
+  EXPECT_EQ(config.on_reboot, OnReboot::kAuto);
   EXPECT_EQ(config.xen, XenMode::kAuto);
   EXPECT_EQ(config.watch_event_timeout, std::chrono::seconds(20));
   EXPECT_EQ(config.quotas, QuotaSettings());
@@ -46,7 +46,7 @@ TEST_F(Options, G1_QuotaDefaultsMatchDocumentation) {
 }
 
 TEST_F(Options, I1_AppliesShortOptions) {
-  const Config config = good({"-F",
+  const Config config = parse_valid({"-F",
                               "/p/pid",
                               "-N",
                               "-T",
@@ -87,7 +87,7 @@ TEST_F(Options, I1_AppliesShortOptions) {
 
 TEST_F(Options, I1_AppliesLongOptions) {
   const Config config =
-      good({"--pid-file", "/p/pid", "--no-fork", "--trace-file=/t/trace", "--entry-nb=11",
+      parse_valid({"--pid-file", "/p/pid", "--no-fork", "--trace-file=/t/trace", "--entry-nb=11",
             "--entry-size=12", "--watch-nb=13", "--transaction=14", "--perm-nb=15", "--path-max=16",
             "--quota=transaction-nodes=17", "--quota-soft=memory=18", "--timeout", "watch-event=19",
             "--keep-orphans", "--large-directory-replies=on", "--trace-control=+wrl",
@@ -105,127 +105,127 @@ TEST_F(Options, I1_AppliesLongOptions) {
   EXPECT_EQ(config.quotas[Quota::kSoftMemory], 18U);
   EXPECT_EQ(config.watch_event_timeout, std::chrono::seconds(19));
   EXPECT_TRUE(config.keep_orphans);
-  EXPECT_TRUE(config.long_directories);
+  EXPECT_TRUE(config.large_directory_replies);
   EXPECT_THAT(config.trace_control, ElementsAre("+wrl", "-io"));
 }
 
 TEST_F(Options, AppliesVxenstoredSpecificOptions) {
-  const Config config = good({"--state-dir=/s", "--journal-dir=/j", "--durability=disk",
+  const Config config = parse_valid({"--state-dir=/s", "--journal-dir=/j", "--durability=disk",
                               "--on-reboot=reset", "--history=off", "--xen=off"});
   EXPECT_EQ(config.state_dir, "/s");
   EXPECT_EQ(config.history_dir(), "/s/history.git");
   EXPECT_EQ(config.journal_dir, "/j");
   EXPECT_EQ(config.durability, store::Durability::kDisk);
-  EXPECT_EQ(config.after_reboot, AfterReboot::kEmpty);
-  EXPECT_FALSE(config.history);
+  EXPECT_EQ(config.on_reboot, OnReboot::kReset);
+  EXPECT_FALSE(config.history_enabled);
   EXPECT_EQ(config.xen, XenMode::kOff);
-  EXPECT_EQ(good({"--durability", "memory"}).durability, store::Durability::kMemory);
-  EXPECT_EQ(good({"--on-reboot", "restore"}).after_reboot, AfterReboot::kKeep);
-  EXPECT_EQ(good({"--xen", "on"}).xen, XenMode::kOn);
+  EXPECT_EQ(parse_valid({"--durability", "memory"}).durability, store::Durability::kMemory);
+  EXPECT_EQ(parse_valid({"--on-reboot", "restore"}).on_reboot, OnReboot::kRestore);
+  EXPECT_EQ(parse_valid({"--xen", "on"}).xen, XenMode::kOn);
 }
 
 // A quorum store is shared between hosts, so it is not tied to one host's guests or boot.
 TEST_F(Options, QuorumDurabilityDisablesXenAndSurvivesReboot) {
-  const Config config = good({"--durability=quorum"});
+  const Config config = parse_valid({"--durability=quorum"});
   EXPECT_EQ(config.durability, store::Durability::kQuorum);
   EXPECT_EQ(config.xen, XenMode::kOff);
-  EXPECT_TRUE(config.keep_after_reboot(true));
-  EXPECT_TRUE(config.journal_is_copied);
-  EXPECT_THAT(bad({"--durability=quorum", "--xen=on"}), HasSubstr("with xen 'on'"));
-  EXPECT_THAT(bad({"--durability=quorum", "--on-reboot=reset"}),
+  EXPECT_TRUE(config.restore_on_reboot(true));
+  EXPECT_TRUE(config.replicate_journal);
+  EXPECT_THAT(parse_error({"--durability=quorum", "--xen=on"}), HasSubstr("with xen 'on'"));
+  EXPECT_THAT(parse_error({"--durability=quorum", "--on-reboot=reset"}),
               HasSubstr("with on-reboot 'reset'"));
-  EXPECT_THAT(bad({"--durability=quorum", "-U"}), HasSubstr("with --live-update"));
+  EXPECT_THAT(parse_error({"--durability=quorum", "-U"}), HasSubstr("with --live-update"));
 }
 
 TEST_F(Options, I1_EveryQuotaCanBeSetByName) {
   for (const QuotaInfo& info : quota_infos()) {
     if (info.soft) continue;
-    EXPECT_EQ(good({"-Q", std::string(info.name) + "=7"}).quotas[info.quota], 7U) << info.name;
+    EXPECT_EQ(parse_valid({"-Q", std::string(info.name) + "=7"}).quotas[info.quota], 7U) << info.name;
   }
-  EXPECT_EQ(good({"-Q", "permissions=7"}).quotas[Quota::kNodePermissions], 7U);
-  EXPECT_EQ(good({"-Q", "path-length=7"}).quotas[Quota::kPathMax], 7U);
+  EXPECT_EQ(parse_valid({"-Q", "permissions=7"}).quotas[Quota::kNodePermissions], 7U);
+  EXPECT_EQ(parse_valid({"-Q", "path-length=7"}).quotas[Quota::kPathMax], 7U);
 }
 
 TEST_F(Options, I1_LastOccurrenceWins) {
-  EXPECT_EQ(good({"-E", "5", "-Q", "nodes=6"}).quotas[Quota::kNodes], 6U);
-  EXPECT_EQ(good({"-Q", "nodes=6", "-E", "5"}).quotas[Quota::kNodes], 5U);
-  EXPECT_EQ(good({"-F", "/a", "-F", "/b"}).pid_file, "/b");
-  const Config two = good({"-Q", "memory=1", "-Q", "outstanding=2"});
-  EXPECT_EQ(two.quotas[Quota::kMemory], 1U);
-  EXPECT_EQ(two.quotas[Quota::kOutstanding], 2U);
+  EXPECT_EQ(parse_valid({"-E", "5", "-Q", "nodes=6"}).quotas[Quota::kNodes], 6U);
+  EXPECT_EQ(parse_valid({"-Q", "nodes=6", "-E", "5"}).quotas[Quota::kNodes], 5U);
+  EXPECT_EQ(parse_valid({"-F", "/a", "-F", "/b"}).pid_file, "/b");
+  const Config combined = parse_valid({"-Q", "memory=1", "-Q", "outstanding=2"});
+  EXPECT_EQ(combined.quotas[Quota::kMemory], 1U);
+  EXPECT_EQ(combined.quotas[Quota::kOutstanding], 2U);
 }
 
 TEST_F(Options, I1_PathLimitIsCappedAndZeroMeansMaximum) {
-  EXPECT_EQ(good({"-M", "3000"}).quotas[Quota::kPathMax], 2048U);
-  EXPECT_EQ(good({"-M", "0"}).quotas[Quota::kPathMax], 2048U);
-  EXPECT_EQ(good({"-M", "2047"}).quotas[Quota::kPathMax], 2047U);
+  EXPECT_EQ(parse_valid({"-M", "3000"}).quotas[Quota::kPathMax], 2048U);
+  EXPECT_EQ(parse_valid({"-M", "0"}).quotas[Quota::kPathMax], 2048U);
+  EXPECT_EQ(parse_valid({"-M", "2047"}).quotas[Quota::kPathMax], 2047U);
 }
 
 TEST_F(Options, I1_RejectsAndReportsInvalidValues) {
-  EXPECT_THAT(bad({"-E", "many"}),
+  EXPECT_THAT(parse_error({"-E", "many"}),
               HasSubstr("invalid value 'many' for -E,--entry-nb: expected an integer"));
-  EXPECT_THAT(bad({"-E", "-1"}), HasSubstr("'-1'"));
-  EXPECT_THAT(bad({"-E", "2147483648"}), HasSubstr("2147483648"));
-  EXPECT_THAT(bad({"-E", "1x"}), HasSubstr("'1x'"));
-  EXPECT_THAT(bad({"-E", ""}), HasSubstr("-E"));
-  EXPECT_THAT(bad({"-E"}), HasSubstr("--entry-nb"));
-  EXPECT_THAT(bad({"-Q", "nodes"}), HasSubstr("NAME=NUMBER"));
-  EXPECT_THAT(bad({"-Q", "sheep=3"}), HasSubstr("unknown quota 'sheep'"));
-  EXPECT_THAT(bad({"-Q", "soft-memory=3"}), HasSubstr("soft-memory"));
-  EXPECT_THAT(bad({"-q", "nodes=3"}), HasSubstr("unknown soft quota 'nodes'"));
-  EXPECT_THAT(bad({"-w", "tea=3"}), HasSubstr("unknown timeout 'tea'"));
-  EXPECT_THAT(bad({"--trace-control=io"}), HasSubstr("'io'"));
-  EXPECT_THAT(bad({"--trace-control=+tea"}), HasSubstr("'+tea'"));
-  EXPECT_THAT(bad({"--durability=iron"}),
+  EXPECT_THAT(parse_error({"-E", "-1"}), HasSubstr("'-1'"));
+  EXPECT_THAT(parse_error({"-E", "2147483648"}), HasSubstr("2147483648"));
+  EXPECT_THAT(parse_error({"-E", "1x"}), HasSubstr("'1x'"));
+  EXPECT_THAT(parse_error({"-E", ""}), HasSubstr("-E"));
+  EXPECT_THAT(parse_error({"-E"}), HasSubstr("--entry-nb"));
+  EXPECT_THAT(parse_error({"-Q", "nodes"}), HasSubstr("NAME=NUMBER"));
+  EXPECT_THAT(parse_error({"-Q", "sheep=3"}), HasSubstr("unknown quota 'sheep'"));
+  EXPECT_THAT(parse_error({"-Q", "soft-memory=3"}), HasSubstr("soft-memory"));
+  EXPECT_THAT(parse_error({"-q", "nodes=3"}), HasSubstr("unknown soft quota 'nodes'"));
+  EXPECT_THAT(parse_error({"-w", "tea=3"}), HasSubstr("unknown timeout 'tea'"));
+  EXPECT_THAT(parse_error({"--trace-control=io"}), HasSubstr("'io'"));
+  EXPECT_THAT(parse_error({"--trace-control=+tea"}), HasSubstr("'+tea'"));
+  EXPECT_THAT(parse_error({"--durability=iron"}),
               HasSubstr("'iron' for --durability: expected memory, process, disk or quorum"));
-  EXPECT_THAT(bad({"--on-reboot=auto"}), HasSubstr("reset or restore"));
-  EXPECT_THAT(bad({"--history=yes"}), HasSubstr("on or off"));
-  EXPECT_THAT(bad({"--xen=maybe"}), HasSubstr("auto, on or off"));
+  EXPECT_THAT(parse_error({"--on-reboot=auto"}), HasSubstr("reset or restore"));
+  EXPECT_THAT(parse_error({"--history=yes"}), HasSubstr("on or off"));
+  EXPECT_THAT(parse_error({"--xen=maybe"}), HasSubstr("auto, on or off"));
 }
 
 TEST_F(Options, I1_UnknownOptionsAndPositionalArgumentsAreFatal) {
-  EXPECT_THAT(bad({"--frobnicate"}), HasSubstr("--frobnicate"));
-  EXPECT_THAT(bad({"start"}), HasSubstr("start"));
-  EXPECT_THAT(bad({"-N", "--", "start"}), HasSubstr("start"));
+  EXPECT_THAT(parse_error({"--frobnicate"}), HasSubstr("--frobnicate"));
+  EXPECT_THAT(parse_error({"start"}), HasSubstr("start"));
+  EXPECT_THAT(parse_error({"-N", "--", "start"}), HasSubstr("start"));
 }
 
 TEST_F(Options, H7_AcceptsCXenstoredLiveUpdateOptions) {
-  EXPECT_FALSE(good({}).live_update);
-  EXPECT_TRUE(good({"--live-update"}).live_update);
-  const Config config = good({"--no-fork", "--pid-file", "/p", "-E", "5", "-I", "off", "-U"});
+  EXPECT_FALSE(parse_valid({}).live_update);
+  EXPECT_TRUE(parse_valid({"--live-update"}).live_update);
+  const Config config = parse_valid({"--no-fork", "--pid-file", "/p", "-E", "5", "-I", "off", "-U"});
   EXPECT_TRUE(config.live_update);
   EXPECT_FALSE(config.daemonize);
   EXPECT_EQ(config.quotas[Quota::kNodes], 5U);
 }
 
 TEST_F(Options, I1_A4_ParsesStoreAndControlDomainOptions) {
-  const Config plain = good({"-N"});
+  const Config plain = parse_valid({"-N"});
   EXPECT_EQ(plain.store_domid, 0);
   EXPECT_EQ(plain.control_domid, 0);
-  EXPECT_EQ(plain.own_event, 0U);
-  const Config split = good({"--master-domid", "3", "--priv-domid=1", "-e", "7"});
+  EXPECT_EQ(plain.event_port, 0U);
+  const Config split = parse_valid({"--master-domid", "3", "--priv-domid=1", "-e", "7"});
   EXPECT_EQ(split.store_domid, 3);
   EXPECT_EQ(split.control_domid, 1);
-  EXPECT_EQ(split.own_event, 7U);
-  EXPECT_THAT(bad({"-m", "32752"}), HasSubstr("-m"));
-  EXPECT_THAT(bad({"-p", "x"}), HasSubstr("-p"));
+  EXPECT_EQ(split.event_port, 7U);
+  EXPECT_THAT(parse_error({"-m", "32752"}), HasSubstr("-m"));
+  EXPECT_THAT(parse_error({"-p", "x"}), HasSubstr("-p"));
 }
 
 TEST_F(Options, I2_RemovedOptionsWarnAndAreIgnored) {
-  const Config config = good({"-D", "-P", "-R", "-Ion", "-V", "-N"});
+  const Config config = parse_valid({"-D", "-P", "-R", "-Ion", "-V", "-N"});
   EXPECT_EQ(config.warnings.size(), 5U);
   EXPECT_THAT(config.warnings, ::testing::Each(HasSubstr("ignored")));
   EXPECT_FALSE(config.daemonize);
   EXPECT_EQ(
-      good({"--no-domain-init", "--output-pid", "--no-recovery", "--verbose"}).warnings.size(), 4U);
-  for (const std::vector<std::string>& form : {std::vector<std::string>{"-I", "off", "-N"},
+      parse_valid({"--no-domain-init", "--output-pid", "--no-recovery", "--verbose"}).warnings.size(), 4U);
+  for (const std::vector<std::string>& arguments : {std::vector<std::string>{"-I", "off", "-N"},
                                                {"-Ioff", "-N"},
                                                {"-I", "-N"},
                                                {"--internal-db", "on", "-N"},
                                                {"--internal-db=off", "-N"}}) {
-    const Config with = good(form);
-    EXPECT_THAT(with.warnings, ElementsAre(HasSubstr("--internal-db"))) << form.front();
-    EXPECT_FALSE(with.daemonize);
+    const Config parsed = parse_valid(arguments);
+    EXPECT_THAT(parsed.warnings, ElementsAre(HasSubstr("--internal-db"))) << arguments.front();
+    EXPECT_FALSE(parsed.daemonize);
   }
 }
 
@@ -241,11 +241,11 @@ TEST_F(Options, Bug_HelpWithUnknownOptionsFails) {
 }
 
 TEST_F(Options, LogLevelOverridesFile) {
-  EXPECT_EQ(good({}).log_level, LogLevel::kInfo);
+  EXPECT_EQ(parse_valid({}).log_level, LogLevel::kInfo);
   const std::string file = write_file("log-level = 'error'\n");
-  EXPECT_EQ(good({"--config", file}).log_level, LogLevel::kError);
-  EXPECT_EQ(good({"--config", file, "--log-level", "debug"}).log_level, LogLevel::kDebug);
-  EXPECT_THAT(bad({"--log-level=loud"}), HasSubstr("expected error, warning, info or debug"));
+  EXPECT_EQ(parse_valid({"--config", file}).log_level, LogLevel::kError);
+  EXPECT_EQ(parse_valid({"--config", file, "--log-level", "debug"}).log_level, LogLevel::kDebug);
+  EXPECT_THAT(parse_error({"--log-level=loud"}), HasSubstr("expected error, warning, info or debug"));
 }
 
 TEST_F(Options, CheckConfigReportsResult) {

@@ -19,11 +19,11 @@
 
 #include "daemon/host/process/directories.hh"
 #include "daemon/host/process/file_lock.hh"
-#include "daemon/host/process/holder.hh"
+#include "daemon/host/process/lock_holder.hh"
 #include "daemon/host/process/listen_socket.hh"
 #include "daemon/host/process/signals.hh"
 #include "daemon/host/process/xen_probe.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::process {
@@ -39,7 +39,7 @@ sockaddr_un address_of(const std::string& path) {
 }
 
 /// Binds a socket to `path` directly, as another program such as C xenstored would.
-Descriptor bound_elsewhere(const std::string& path, int type = SOCK_STREAM) {
+Descriptor bind_socket(const std::string& path, int type = SOCK_STREAM) {
   Descriptor fd(::socket(AF_UNIX, type | SOCK_CLOEXEC, 0));
   const sockaddr_un address = address_of(path);
   EXPECT_EQ(::bind(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof(address)), 0);
@@ -84,12 +84,12 @@ TEST_F(Listen, A3_BacklogHoldsAtLeast128Clients) {
 }
 
 TEST_F(Listen, A3_StaleSocketIsReplaced) {
-  { const Descriptor stale = bound_elsewhere(path_); }
+  { const Descriptor stale = bind_socket(path_); }
   EXPECT_TRUE(ListenSocket::open(path_).has_value());
 }
 
 TEST_F(Listen, KeepsActiveSocketAndNamesItsHolder) {
-  const Descriptor other = bound_elsewhere(path_);
+  const Descriptor other = bind_socket(path_);
   ASSERT_EQ(::listen(other.get(), 1), 0);
   const auto socket = ListenSocket::open(path_);
   ASSERT_FALSE(socket.has_value());
@@ -98,7 +98,7 @@ TEST_F(Listen, KeepsActiveSocketAndNamesItsHolder) {
 }
 
 TEST_F(Listen, TreatsSocketWithFullBacklogAsInUse) {
-  const Descriptor other = bound_elsewhere(path_);
+  const Descriptor other = bind_socket(path_);
   ASSERT_EQ(::listen(other.get(), 0), 0);
   const sockaddr_un address = address_of(path_);
   std::vector<Descriptor> clients;
@@ -119,7 +119,7 @@ TEST_F(Listen, KeepsFileThatIsNotAStreamSocket) {
   EXPECT_THAT(ListenSocket::open(path_).error().text, HasSubstr("not a socket"));
   EXPECT_EQ(::access(path_.c_str(), F_OK), 0);
   ASSERT_EQ(::unlink(path_.c_str()), 0);
-  const Descriptor datagram = bound_elsewhere(path_, SOCK_DGRAM);
+  const Descriptor datagram = bind_socket(path_, SOCK_DGRAM);
   EXPECT_THAT(ListenSocket::open(path_).error().text, HasSubstr("different type"));
   EXPECT_EQ(::access(path_.c_str(), F_OK), 0);
 }
@@ -151,20 +151,20 @@ TEST(Holder, NamesPidAndCommandLine) {
 }
 
 TEST(Holder, DetectsExitingProcesses) {
-  EXPECT_FALSE(is_ending(::getpid()));
-  EXPECT_FALSE(is_ending(0x3FFFFFFF));
+  EXPECT_FALSE(is_exiting(::getpid()));
+  EXPECT_FALSE(is_exiting(0x3FFFFFFF));
   const pid_t child = ::fork();
   ASSERT_GE(child, 0);
   if (child == 0) {
     ::pause();
     ::_exit(0);
   }
-  EXPECT_FALSE(is_ending(child));
+  EXPECT_FALSE(is_exiting(child));
   ::kill(child, SIGKILL);
   // The child is now exiting or a zombie, because it has not been reaped.
-  EXPECT_TRUE(support::eventually([&] { return is_ending(child); }));
+  EXPECT_TRUE(support::eventually([&] { return is_exiting(child); }));
   ::waitpid(child, nullptr, 0);
-  EXPECT_FALSE(is_ending(child));
+  EXPECT_FALSE(is_exiting(child));
 }
 
 // Regression test: a second start identified the daemon instead of its supervisor as the lock
@@ -175,10 +175,10 @@ TEST(Holder, Bug_ReportsParentEvenIfChildHasLowerPid) {
   const auto lock = FileLock::acquire(file, "lock");
   ASSERT_TRUE(lock);
   long child = -1;
-  for (pid_t wanted = ::getpid() - 1; child < 0; --wanted) {
+  for (pid_t requested_pid = ::getpid() - 1; child < 0; --requested_pid) {
     clone_args args{};
     args.exit_signal = SIGCHLD;
-    args.set_tid = reinterpret_cast<std::uintptr_t>(&wanted);
+    args.set_tid = reinterpret_cast<std::uintptr_t>(&requested_pid);
     args.set_tid_size = 1;
     child = ::syscall(SYS_clone3, &args, sizeof(args));
     if (child < 0 && errno != EEXIST) GTEST_SKIP() << "choosing a pid requires root and a free pid";
@@ -197,14 +197,14 @@ TEST(Holder, Bug_WaitsForLastThreadOfExitingProcess) {
   const pid_t child = ::fork();
   ASSERT_GE(child, 0);
   if (child == 0) {
-    const auto lock = FileLock::acquire_now(file, "the file");
+    const auto lock = FileLock::try_acquire(file, "the file");
     std::thread([] {
       std::this_thread::sleep_for(std::chrono::seconds(2));
       ::_exit(0);
     }).detach();
     ::syscall(SYS_exit, 0);  // terminates only this thread
   }
-  EXPECT_TRUE(support::eventually([&] { return is_ending(child); }));
+  EXPECT_TRUE(support::eventually([&] { return is_exiting(child); }));
   const auto lock = FileLock::acquire(file, "the file");
   EXPECT_TRUE(lock) << lock.error().text;
   ::waitpid(child, nullptr, 0);
@@ -213,12 +213,12 @@ TEST(Holder, Bug_WaitsForLastThreadOfExitingProcess) {
 TEST(Signals, I9_WriteToClosedPipeReturnsEpipe) {
   ::signal(SIGPIPE, SIG_DFL);
   prepare_signals();
-  int ends[2];
-  ASSERT_EQ(::pipe(ends), 0);
-  ::close(ends[0]);
-  EXPECT_EQ(::write(ends[1], "x", 1), -1);
+  int pipe_fds[2];
+  ASSERT_EQ(::pipe(pipe_fds), 0);
+  ::close(pipe_fds[0]);
+  EXPECT_EQ(::write(pipe_fds[1], "x", 1), -1);
   EXPECT_EQ(errno, EPIPE);
-  ::close(ends[1]);
+  ::close(pipe_fds[1]);
 }
 
 TEST(Signals, UnblocksInheritedSignals) {
@@ -235,7 +235,7 @@ TEST(Signals, UnblocksInheritedSignals) {
 TEST(Signals, NewThreadsInheritBlockedMask) {
   int in_thread = 0;
   {
-    const SignalsBlocked blocked;
+    const ScopedSignalBlock blocked;
     std::thread([&] {
       sigset_t mask;
       ::pthread_sigmask(SIG_SETMASK, nullptr, &mask);
@@ -263,13 +263,13 @@ class XenProbe : public ::testing::Test {
  protected:
   XenProbe()
       : files_{.devices = {"/nowhere/evtchn"},
-               .hypervisor = in("sys"),
-               .capabilities = in("capabilities")} {
+               .hypervisor = path_of("sys"),
+               .capabilities = path_of("capabilities")} {
     std::filesystem::create_directory(files_.hypervisor);
   }
-  [[nodiscard]] std::string in(const std::string& name) const { return dir_.path() + "/" + name; }
+  [[nodiscard]] std::string path_of(const std::string& name) const { return dir_.path() + "/" + name; }
   void write(const std::string& name, const std::string& text) const {
-    std::ofstream(in(name)) << text;
+    std::ofstream(path_of(name)) << text;
   }
 
   support::TempDir dir_;
@@ -277,21 +277,21 @@ class XenProbe : public ::testing::Test {
 };
 
 TEST_F(XenProbe, AutoWithoutDeviceReportsSocketsOnly) {
-  const auto found = find_xen(config::XenMode::kAuto, files_);
+  const auto found = detect_xen(config::XenMode::kAuto, files_);
   EXPECT_FALSE(found.present);
-  EXPECT_THAT(found.sentence, HasSubstr("sockets only"));
+  EXPECT_THAT(found.message, HasSubstr("sockets only"));
 }
 
 TEST_F(XenProbe, AutoWithDeviceServesGuests) {
   files_.devices.push_back("/dev/null");
-  const auto found = find_xen(config::XenMode::kAuto, files_);
+  const auto found = detect_xen(config::XenMode::kAuto, files_);
   EXPECT_TRUE(found.present);
   EXPECT_FALSE(found.required);
-  EXPECT_THAT(found.sentence, HasSubstr("/dev/null"));
+  EXPECT_THAT(found.message, HasSubstr("/dev/null"));
 }
 
 TEST_F(XenProbe, AutoRequiresXenInControlDomain) {
-  const auto required = [this] { return find_xen(config::XenMode::kAuto, files_).required; };
+  const auto required = [this] { return detect_xen(config::XenMode::kAuto, files_).required; };
   write("sys/type", "xen\n");
   EXPECT_TRUE(required());
   write("sys/uuid", "00000000-0000-0000-0000-000000000000\n");
@@ -308,15 +308,15 @@ TEST_F(XenProbe, AutoRequiresXenInControlDomain) {
 // Regression test: the failed read threw an exception.
 TEST_F(XenProbe, Bug_TreatsUnreadableUuidAsMissing) {
   write("sys/type", "xen\n");
-  std::filesystem::create_directory(in("sys/uuid"));
-  EXPECT_TRUE(find_xen(config::XenMode::kAuto, files_).required);
+  std::filesystem::create_directory(path_of("sys/uuid"));
+  EXPECT_TRUE(detect_xen(config::XenMode::kAuto, files_).required);
 }
 
 TEST_F(XenProbe, OffAndOnSkipDetection) {
   write("sys/type", "xen\n");
-  EXPECT_FALSE(find_xen(config::XenMode::kOff, files_).present);
+  EXPECT_FALSE(detect_xen(config::XenMode::kOff, files_).present);
   files_.hypervisor = "/nowhere";
-  EXPECT_TRUE(find_xen(config::XenMode::kOn, files_).required);
+  EXPECT_TRUE(detect_xen(config::XenMode::kOn, files_).required);
 }
 
 }  // namespace

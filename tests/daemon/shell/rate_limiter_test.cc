@@ -48,7 +48,7 @@ TEST(RateLimiter, ExcessKeysShareOneLimitUntilOthersAreIdle) {
 TEST(RateLimiter, RemovingKeyResetsItsLimit) {
   RateLimiter limiter;
   EXPECT_TRUE(limiter.admit(1, at(0s)));
-  limiter.forget(1);
+  limiter.remove(1);
   EXPECT_EQ(limiter.admit(1, at(1s)), 0U);
 }
 

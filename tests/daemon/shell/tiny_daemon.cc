@@ -26,7 +26,7 @@
 
 #include "daemon/host/config/options.hh"
 #include "daemon/host/logging/log.hh"
-#include "daemon/host/process/daemon_form.hh"
+#include "daemon/host/process/daemonize.hh"
 #include "daemon/host/process/instance.hh"
 #include "daemon/host/process/signals.hh"
 #include "daemon/supervisor/service_manager.hh"
@@ -35,7 +35,7 @@ namespace {
 
 using namespace vxs;
 
-void misbehave_as_told(process::Startup& startup) {
+void inject_faults(process::Startup& startup) {
   if (const char* milliseconds = std::getenv("TINY_SLOW")) {
     std::this_thread::sleep_for(std::chrono::milliseconds(std::atoi(milliseconds)));
   }
@@ -49,7 +49,7 @@ void misbehave_as_told(process::Startup& startup) {
   }
 }
 
-void report() {
+void write_report() {
   const char* file = std::getenv("TINY_REPORT");
   if (!file) return;
   const mode_t mask = ::umask(0077);
@@ -67,7 +67,7 @@ void report() {
 
 /// Blocks SIGTERM and returns a signalfd for it. Call this before announcing readiness, because
 /// SIGTERM may follow immediately.
-process::Descriptor stop_signals() {
+process::Descriptor open_sigterm_fd() {
   sigset_t stop;
   ::sigemptyset(&stop);
   ::sigaddset(&stop, SIGTERM);
@@ -75,9 +75,9 @@ process::Descriptor stop_signals() {
   return process::Descriptor(::signalfd(-1, &stop, SFD_CLOEXEC));
 }
 
-int serve(const process::Instance& instance, const process::Descriptor& stopped) {
-  pollfd watched[2] = {{stopped.get(), POLLIN, 0}, {instance.listen_fd(), POLLIN, 0}};
-  while (::poll(watched, 2, -1) >= 0 && (watched[0].revents & POLLIN) == 0) {
+int serve(const process::Instance& instance, const process::Descriptor& sigterm_fd) {
+  pollfd fds[2] = {{sigterm_fd.get(), POLLIN, 0}, {instance.listen_fd(), POLLIN, 0}};
+  while (::poll(fds, 2, -1) >= 0 && (fds[0].revents & POLLIN) == 0) {
     const process::Descriptor client(::accept(instance.listen_fd(), nullptr, nullptr));
   }
   return EXIT_SUCCESS;
@@ -95,36 +95,36 @@ int main(int argc, char** argv) {
   }
   std::vector<supervisor::KeptDescriptor> unused;
   auto manager = supervisor::ServiceManager::from_environment(unused);
-  auto form = config->daemonize
+  auto started = config->daemonize
                   ? process::Startup::in_background()
                   : process::StartResult<process::Startup>(process::Startup::in_foreground());
-  if (!form) {
-    std::fputs(form.error().text.c_str(), stderr);
+  if (!started) {
+    std::fputs(started.error().text.c_str(), stderr);
     return EXIT_FAILURE;
   }
-  process::Startup startup = *std::move(form);
+  process::Startup startup = *std::move(started);
   logging::start(startup.background() ? logging::Target::kSyslog : logging::Target::kStandardError);
   auto instance = process::Instance::acquire(*config);
   if (!instance) {
     startup.fail(instance.error().text);
     return EXIT_FAILURE;
   }
-  misbehave_as_told(startup);
-  const process::Descriptor stopped = stop_signals();
+  inject_faults(startup);
+  const process::Descriptor sigterm_fd = open_sigterm_fd();
   if (auto published = instance->publish_pid(::getpid()); !published) {
     startup.fail(published.error().text);
     return EXIT_FAILURE;
   }
-  if (!manager.tell("READY=1")) spdlog::warn("cannot notify the service manager");
+  if (!manager.notify_sync("READY=1")) spdlog::warn("cannot notify the service manager");
   spdlog::info("ready");
   startup.succeed();
-  report();
+  write_report();
   if (std::getenv("TINY_LINGER")) {
     (void)::mmap(nullptr, 200'000'000, PROT_READ | PROT_WRITE,
                  MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
   }
-  const int code = serve(*instance, stopped);
-  instance->retire();
+  const int code = serve(*instance, sigterm_fd);
+  instance->remove_pid_file();
   spdlog::info("leaving");
   logging::stop();
   return code;

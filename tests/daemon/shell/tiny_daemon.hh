@@ -15,7 +15,7 @@
 
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"
 
 #include <gtest/gtest.h>
@@ -26,8 +26,8 @@ using support::eventually;
 
 class TinyDaemonTest : public ::testing::Test {
  protected:
-  [[nodiscard]] std::string in(const std::string& name) const { return dir_.path() + "/" + name; }
-  [[nodiscard]] std::string output() const { return support::contents(in("output")); }
+  [[nodiscard]] std::string path_of(const std::string& name) const { return dir_.path() + "/" + name; }
+  [[nodiscard]] std::string output() const { return support::contents(path_of("output")); }
 
   /// Starts tiny_daemon. Pass a different `output_name` to keep a second instance's output
   /// separate.
@@ -39,10 +39,10 @@ class TinyDaemonTest : public ::testing::Test {
     command.argv = {std::string(build ? build : ".") + "/tests/daemon/shell/tiny_daemon"};
     command.argv.insert(command.argv.end(), arguments.begin(), arguments.end());
     command.env = std::move(env);
-    command.env.try_emplace("XENSTORED_RUNDIR", in("run"));
+    command.env.try_emplace("XENSTORED_RUNDIR", path_of("run"));
     command.unset = {"XENSTORED_PATH"};
     if (!command.env.contains("NOTIFY_SOCKET")) command.unset.push_back("NOTIFY_SOCKET");
-    command.output = in(output_name);
+    command.output = path_of(output_name);
     return support::ChildProcess(command);
   }
 
@@ -57,7 +57,7 @@ class TinyDaemonTest : public ::testing::Test {
 
   /// Waits for `process` and returns its exit code, or -1 on a timeout or if a signal killed it.
   static int exit_code(support::ChildProcess& process) {
-    const auto status = process.wait(support::kPatience);
+    const auto status = process.wait(support::kDefaultTimeout);
     return status && WIFEXITED(*status) ? WEXITSTATUS(*status) : -1;
   }
 

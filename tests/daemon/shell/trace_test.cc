@@ -21,7 +21,7 @@ using ::testing::HasSubstr;
 const void* pointer(std::uintptr_t value) { return reinterpret_cast<const void*>(value); }
 
 /// Returns 2026-11-22 07:16:05 in the local time zone.
-std::time_t moment() {
+std::time_t fixed_time() {
   std::tm local{};
   local.tm_year = 126;
   local.tm_mon = 10;
@@ -35,26 +35,26 @@ std::time_t moment() {
 
 TEST(TraceFormat, I10_MessageLine) {
   EXPECT_EQ(trace_io_line(TraceDirection::kIn, pointer(0x55d0), 7, "WRITE",
-                          std::string_view("/a\0b", 4), moment()),
+                          std::string_view("/a\0b", 4), fixed_time()),
             "io: IN 0x55d0 (d7) 20261122 07:16:05 WRITE (/a b)\n");
-  EXPECT_EQ(trace_io_line(TraceDirection::kOut, pointer(0x1), 0, "READ", "", moment()),
+  EXPECT_EQ(trace_io_line(TraceDirection::kOut, pointer(0x1), 0, "READ", "", fixed_time()),
             "io: OUT 0x1 (d0) 20261122 07:16:05 READ ()\n");
 }
 
 TEST(TraceFormat, I10_DirectionsOfPartialWrites) {
-  const auto begin = [](TraceDirection direction) {
-    const std::string line = trace_io_line(direction, pointer(1), 0, "READ", "", moment());
+  const auto prefix = [](TraceDirection direction) {
+    const std::string line = trace_io_line(direction, pointer(1), 0, "READ", "", fixed_time());
     return line.substr(0, line.find(" 0x"));
   };
-  EXPECT_EQ(begin(TraceDirection::kOutStart), "io: OUT(START)");
-  EXPECT_EQ(begin(TraceDirection::kOutEnd), "io: OUT(END)");
-  EXPECT_EQ(begin(TraceDirection::kOutError), "io: OUT(ERR)");
+  EXPECT_EQ(prefix(TraceDirection::kOutStart), "io: OUT(START)");
+  EXPECT_EQ(prefix(TraceDirection::kOutEnd), "io: OUT(END)");
+  EXPECT_EQ(prefix(TraceDirection::kOutError), "io: OUT(ERR)");
 }
 
 TEST(TraceFormat, I10_GuestCannotInjectLines) {
   const std::string line =
       trace_io_line(TraceDirection::kIn, pointer(1), 5, "WRITE",
-                    std::string_view("/a\0x\n***\nio: \x1b[2J\xff\0", 19), moment());
+                    std::string_view("/a\0x\n***\nio: \x1b[2J\xff\0", 19), fixed_time());
   EXPECT_EQ(std::count(line.begin(), line.end(), '\n'), 1);
   EXPECT_THAT(line, HasSubstr("(/a x\\n***\\nio: \\x1b[2J\\xff"));
 }
@@ -70,20 +70,20 @@ TEST(TraceFormat, I10_ObjectAndTextLines) {
 
 class Trace : public ::testing::Test {
  protected:
-  [[nodiscard]] std::string in(const std::string& name) const { return dir_.path() + "/" + name; }
+  [[nodiscard]] std::string path_of(const std::string& name) const { return dir_.path() + "/" + name; }
   [[nodiscard]] std::string content(const std::string& name) const {
-    return support::contents(in(name));
+    return support::contents(path_of(name));
   }
 
   /// Traces a READ request from `domid`.
-  void say(std::string_view payload, DomId domid = 0) {
+  void trace_read(std::string_view payload, DomId domid = 0) {
     const protocol::Header header{.type = 2, .req_id = 0, .tx_id = 0, .len = 0};
     trace_.io({.direction = TraceDirection::kIn,
                .connection = pointer(0x10),
                .domid = domid,
                .header = header,
                .payload = payload,
-               .time_us = moment() * 1'000'000},
+               .time_us = fixed_time() * 1'000'000},
               [] { return "dom0 connection 7"; });
   }
 
@@ -99,27 +99,27 @@ TEST_F(Trace, IsOffUntilFileIsSet) {
 }
 
 TEST_F(Trace, I10_OpensPrivateFileAndAppendsSeparator) {
-  { std::ofstream(in("t")) << "old\n"; }
-  ASSERT_TRUE(trace_.set_file(in("t")).has_value());
+  { std::ofstream(path_of("t")) << "old\n"; }
+  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
   trace_.created("connection", pointer(0x10));
-  say("/");
+  trace_read("/");
   EXPECT_EQ(content("t"),
             "old\n\n***\nobj: CREATE connection 0x10\n"
             "io: IN 0x10 (d0) 20261122 07:16:05 READ (/)\n");
-  ASSERT_TRUE(trace_.set_file(in("new")).has_value());
+  ASSERT_TRUE(trace_.set_file(path_of("new")).has_value());
   struct stat status {};
-  ASSERT_EQ(::stat(in("new").c_str(), &status), 0);
+  ASSERT_EQ(::stat(path_of("new").c_str(), &status), 0);
   EXPECT_EQ(status.st_mode & 07777U, 0600U);
 }
 
 TEST_F(Trace, I12_H2_RelativeNamesAreUnderTheLogDirectory) {
   ASSERT_TRUE(trace_.set_file("guest.log").has_value());
-  EXPECT_EQ(trace_.file(), in("logs/guest.log"));
+  EXPECT_EQ(trace_.file(), path_of("logs/guest.log"));
   EXPECT_EQ(content("logs/guest.log"), "\n***\n");
 }
 
 TEST_F(Trace, I10_DefaultSwitchesAreObjAndIo) {
-  ASSERT_TRUE(trace_.set_file(in("t")).has_value());
+  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
   EXPECT_TRUE(trace_.wants(TraceSwitch::kObj));
   EXPECT_TRUE(trace_.wants(TraceSwitch::kIo));
   EXPECT_FALSE(trace_.wants(TraceSwitch::kWrl));
@@ -131,7 +131,7 @@ TEST_F(Trace, I10_DefaultSwitchesAreObjAndIo) {
 
 TEST_F(Trace, H2_LogTurnsSwitchesOnAndOff) {
   ASSERT_TRUE(trace_.control("+wrl").has_value());  // works without an open file
-  ASSERT_TRUE(trace_.set_file(in("t")).has_value());
+  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
   ASSERT_TRUE(trace_.control("-obj").has_value());
   trace_.created("watch", pointer(1));
   trace_.text(TraceSwitch::kWrl, "slow");
@@ -142,14 +142,14 @@ TEST_F(Trace, H2_LogTurnsSwitchesOnAndOff) {
 }
 
 TEST_F(Trace, H2_BadSwitchesAreInvalid) {
-  for (const char* bad : {"", "io", "+", "+tea", "-tea", "On", "+io "}) {
-    EXPECT_EQ(trace_.control(bad), tl::make_unexpected(Error::kInval)) << bad;
+  for (const char* invalid : {"", "io", "+", "+tea", "-tea", "On", "+io "}) {
+    EXPECT_EQ(trace_.control(invalid), tl::make_unexpected(Error::kInval)) << invalid;
   }
   EXPECT_EQ(trace_.control("on"), tl::make_unexpected(Error::kInval));  // no file has been set
 }
 
 TEST_F(Trace, H2_LogOffClosesAndOnReopens) {
-  ASSERT_TRUE(trace_.set_file(in("t")).has_value());
+  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
   ASSERT_TRUE(trace_.control("off").has_value());
   EXPECT_FALSE(trace_.is_open());
   EXPECT_FALSE(trace_.wants(TraceSwitch::kIo));
@@ -159,8 +159,8 @@ TEST_F(Trace, H2_LogOffClosesAndOnReopens) {
 }
 
 TEST_F(Trace, I9_ReopenFollowsARotatedFile) {
-  ASSERT_TRUE(trace_.set_file(in("t")).has_value());
-  ASSERT_EQ(::rename(in("t").c_str(), in("t.1").c_str()), 0);
+  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
+  ASSERT_EQ(::rename(path_of("t").c_str(), path_of("t.1").c_str()), 0);
   trace_.created("watch", pointer(1));
   ASSERT_TRUE(trace_.reopen().has_value());
   trace_.created("watch", pointer(2));
@@ -171,15 +171,15 @@ TEST_F(Trace, I9_ReopenFollowsARotatedFile) {
 TEST_F(Trace, I9_ReopenLeavesAClosedTraceClosed) {
   ASSERT_TRUE(trace_.reopen().has_value());
   EXPECT_FALSE(trace_.is_open());
-  ASSERT_TRUE(trace_.set_file(in("t")).has_value());
+  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
   ASSERT_TRUE(trace_.control("off").has_value());
   ASSERT_TRUE(trace_.reopen().has_value());
   EXPECT_FALSE(trace_.is_open());
 }
 
 TEST_F(Trace, H2_OpenFailureDisablesTracingAndReturnsError) {
-  ASSERT_TRUE(trace_.set_file(in("t")).has_value());
-  EXPECT_EQ(trace_.set_file(in("nowhere/t")), tl::make_unexpected(Error::kNoent));
+  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
+  EXPECT_EQ(trace_.set_file(path_of("nowhere/t")), tl::make_unexpected(Error::kNoent));
   EXPECT_FALSE(trace_.is_open());
   EXPECT_FALSE(trace_.wants(TraceSwitch::kIo));
   EXPECT_EQ(trace_.set_file(""), tl::make_unexpected(Error::kInval));
@@ -195,77 +195,77 @@ TEST_F(Trace, WriteErrorsAreCountedAndOtherwiseIgnored) {
 }
 
 TEST_F(Trace, FifoWithoutAReaderDoesNotBlock) {
-  ASSERT_EQ(::mkfifo(in("fifo").c_str(), 0600), 0);
-  EXPECT_FALSE(trace_.set_file(in("fifo")).has_value());
+  ASSERT_EQ(::mkfifo(path_of("fifo").c_str(), 0600), 0);
+  EXPECT_FALSE(trace_.set_file(path_of("fifo")).has_value());
 }
 
 TEST_F(Trace, H2_MemreportRequiresOpenTrace) {
   EXPECT_EQ(trace_.append("report\n"), tl::make_unexpected(Error::kInval));
-  ASSERT_TRUE(trace_.set_file(in("t")).has_value());
+  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
   ASSERT_TRUE(trace_.append("report\n").has_value());
   EXPECT_EQ(content("t"), "\n***\nreport\n");
 }
 
 TEST_F(Trace, FiltersByDomain) {
-  ASSERT_TRUE(trace_.set_file(in("t"), {.domid = DomId{5}}).has_value());
-  say("/a", 0);
-  say("/b", 5);
+  ASSERT_TRUE(trace_.set_file(path_of("t"), {.domid = DomId{5}}).has_value());
+  trace_read("/a", 0);
+  trace_read("/b", 5);
   EXPECT_EQ(content("t"), "\n***\nio: IN 0x10 (d5) 20261122 07:16:05 READ (/b)\n");
 }
 
 TEST_F(Trace, RotatesAtSizeLimit) {
-  ASSERT_TRUE(trace_.set_file(in("t"), {.mib = 1}).has_value());
+  ASSERT_TRUE(trace_.set_file(path_of("t"), {.max_size_mib = 1}).has_value());
   const std::string large(300'000, 'x');
-  for (int i = 0; i < 10; ++i) say(large);
+  for (int i = 0; i < 10; ++i) trace_read(large);
   EXPECT_GE(content("t.old").size(), 1U << 20);
   EXPECT_LT(content("t.old").size(), (1U << 20) + large.size() + 100);
   EXPECT_LT(content("t").size(), 1U << 20);
   EXPECT_TRUE(content("t").starts_with("\n***\n"));
   EXPECT_EQ(trace_.lost_lines(), 0U);
   // An existing file that has reached the limit is rotated too.
-  { std::ofstream(in("t")) << std::string(1U << 20, 'y'); }
+  { std::ofstream(path_of("t")) << std::string(1U << 20, 'y'); }
   ASSERT_TRUE(trace_.control("on").has_value());
   EXPECT_EQ(content("t"), "\n***\n");
   EXPECT_EQ(content("t.old"), std::string(1U << 20, 'y'));
 }
 
 TEST_F(Trace, PcapngContainsOnlyMessages) {
-  ASSERT_TRUE(trace_.set_file(in("t.pcapng")).has_value());
+  ASSERT_TRUE(trace_.set_file(path_of("t.pcapng")).has_value());
   EXPECT_TRUE(trace_.wants(TraceSwitch::kIo));
   EXPECT_FALSE(trace_.wants(TraceSwitch::kObj));
   EXPECT_EQ(trace_.append("report\n"), tl::make_unexpected(Error::kInval));
   const std::size_t empty = content("t.pcapng").size();
-  say("/a");
+  trace_read("/a");
   const std::size_t first = content("t.pcapng").size() - empty;
-  say("/a");
+  trace_read("/a");
   const std::size_t second = content("t.pcapng").size() - empty - first;
   EXPECT_LT(second, first) << "a connection should be described only once";
   trace_.destroyed("connection", pointer(0x10));
-  say("/a");
+  trace_read("/a");
   EXPECT_EQ(content("t.pcapng").size() - empty, 2 * first + second)
       << "a reused address should count as a new connection";
   EXPECT_TRUE(ends_with_block(content("t.pcapng")));
 }
 
 TEST_F(Trace, PcapngAppendsOnlyAfterCompleteBlock) {
-  ASSERT_TRUE(trace_.set_file(in("t.pcapng")).has_value());
-  say("/a");
+  ASSERT_TRUE(trace_.set_file(path_of("t.pcapng")).has_value());
+  trace_read("/a");
   const std::string before = content("t.pcapng");
   ASSERT_TRUE(trace_.reopen().has_value());
   EXPECT_EQ(content("t.pcapng"), before + section_block());
   // A power failure can leave a partial block.
-  ASSERT_EQ(::truncate(in("t.pcapng").c_str(), static_cast<off_t>(before.size() - 5)), 0);
+  ASSERT_EQ(::truncate(path_of("t.pcapng").c_str(), static_cast<off_t>(before.size() - 5)), 0);
   ASSERT_TRUE(trace_.reopen().has_value());
   EXPECT_EQ(content("t.pcapng"), section_block());
   EXPECT_EQ(content("t.pcapng.old"), before.substr(0, before.size() - 5));
 }
 
 TEST_F(Trace, PcapngTruncatesLongMessageForWireshark) {
-  ASSERT_TRUE(trace_.set_file(in("t.pcapng")).has_value());
-  say(std::string(protocol::kMaxLongDirectory, 'x'));
+  ASSERT_TRUE(trace_.set_file(path_of("t.pcapng")).has_value());
+  trace_read(std::string(protocol::kMaxLargeDirectoryReply, 'x'));
   const std::string file = content("t.pcapng");
-  EXPECT_LT(file.size(), kLongestBlock + 200);
-  EXPECT_TRUE(ends_with_block(file.substr(file.size() - kLongestBlock)));
+  EXPECT_LT(file.size(), kMaxBlockBytes + 200);
+  EXPECT_TRUE(ends_with_block(file.substr(file.size() - kMaxBlockBytes)));
 }
 
 }  // namespace

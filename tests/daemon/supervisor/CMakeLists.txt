@@ -2,14 +2,14 @@
 vxs_executable(fake_daemon SOURCES fake_daemon.cc LINK vxs_supervisor_client)
 
 vxs_test(supervisor_parts_test
-  SOURCES channel_test.cc hand_over_test.cc options_test.cc protocol_version_test.cc unit_test.cc
+  SOURCES channel_test.cc handover_test.cc options_test.cc protocol_version_test.cc systemd_unit_test.cc
   LINK vxs_supervisor vxs_supervisor_client vxs_test_support)
 
 vxs_test(supervisor_test
-  SOURCES manager_test.cc real_daemon_test.cc successor_test.cc supervised.cc supervisor_limits_test.cc
+  SOURCES manager_test.cc real_daemon_test.cc respawner_test.cc supervised.cc supervisor_limits_test.cc
           supervisor_test.cc
           ${CMAKE_SOURCE_DIR}/tests/crash/kept/crash_points.cc
-          ${CMAKE_SOURCE_DIR}/tests/crash/kept/standstill.cc
+          ${CMAKE_SOURCE_DIR}/tests/crash/kept/crash_point_tracer.cc
   LINK vxs_supervisor_channel vxs_test_support)
 add_dependencies(supervisor_test fake_daemon fakexen vxenstored vxenstored-supervise)
 

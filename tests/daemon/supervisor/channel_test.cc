@@ -16,85 +16,85 @@ class ChannelTest : public ::testing::Test {
  protected:
   ChannelTest() {
     auto pair = Channel::make_pair();
-    here_ = Channel(std::move(pair->first));
-    there_ = Channel(std::move(pair->second));
+    local_ = Channel(std::move(pair->first));
+    peer_ = Channel(std::move(pair->second));
   }
   static int no_fd(const std::string&) { return -1; }
-  Channel here_;
-  Channel there_;
+  Channel local_;
+  Channel peer_;
   Message message_;
 };
 
 TEST_F(ChannelTest, RoundTripsAllMessageFields) {
   const process::Descriptor file(::memfd_create("file", MFD_CLOEXEC));
   ASSERT_EQ(::write(file.get(), "x", 1), 1);
-  here_.queue(Message{.type = MessageType::kKeep,
+  local_.queue(Message{.type = MessageType::kKeep,
                       .flags = 3,
                       .value = ~std::uint64_t{0},
-                      .more = 5,
-                      .name = std::string(kNameMax, 'n')});
-  EXPECT_FALSE(here_.send_pending([&](const std::string&) { return file.get(); }));
-  ASSERT_EQ(there_.receive(message_), Channel::Received::kMessage);
+                      .extra = 5,
+                      .name = std::string(kMaxNameSize, 'n')});
+  EXPECT_FALSE(local_.send_pending([&](const std::string&) { return file.get(); }));
+  ASSERT_EQ(peer_.receive(message_), Channel::ReceiveResult::kMessage);
   EXPECT_EQ(message_.type, MessageType::kKeep);
   EXPECT_EQ(message_.flags, 3);
   EXPECT_EQ(message_.value, ~std::uint64_t{0});
-  EXPECT_EQ(message_.more, 5U);
-  EXPECT_EQ(message_.name, std::string(kNameMax, 'n'));
+  EXPECT_EQ(message_.extra, 5U);
+  EXPECT_EQ(message_.name, std::string(kMaxNameSize, 'n'));
   char byte = 0;
   EXPECT_EQ(::pread(message_.fd.get(), &byte, 1, 0), 1);
-  EXPECT_EQ(there_.receive(message_), Channel::Received::kNothing);
+  EXPECT_EQ(peer_.receive(message_), Channel::ReceiveResult::kWouldBlock);
 }
 
 TEST_F(ChannelTest, SkipsQueuedMessageWhoseDescriptorWasReleased) {
-  here_.queue(Message{.type = MessageType::kKept, .name = "gone"});
-  here_.queue(Message{.type = MessageType::kStart, .value = 1});
-  EXPECT_FALSE(here_.send_pending(no_fd));
-  ASSERT_EQ(there_.receive(message_), Channel::Received::kMessage);
+  local_.queue(Message{.type = MessageType::kKept, .name = "gone"});
+  local_.queue(Message{.type = MessageType::kStart, .value = 1});
+  EXPECT_FALSE(local_.send_pending(no_fd));
+  ASSERT_EQ(peer_.receive(message_), Channel::ReceiveResult::kMessage);
   EXPECT_EQ(message_.type, MessageType::kStart);
 }
 
 TEST_F(ChannelTest, QueuesMessagesInOrderWhenSocketIsFull) {
-  constexpr std::uint64_t kMany = 5000;
-  for (std::uint64_t i = 0; i < kMany; ++i) {
-    here_.queue(Message{.type = MessageType::kAlive, .value = i});
+  constexpr std::uint64_t kMessageCount = 5000;
+  for (std::uint64_t i = 0; i < kMessageCount; ++i) {
+    local_.queue(Message{.type = MessageType::kAlive, .value = i});
   }
-  ASSERT_TRUE(here_.send_pending(no_fd));
-  for (std::uint64_t i = 0; i < kMany; ++i) {
-    if (there_.receive(message_) == Channel::Received::kNothing) {
-      (void)here_.send_pending(no_fd);
-      ASSERT_EQ(there_.receive(message_), Channel::Received::kMessage);
+  ASSERT_TRUE(local_.send_pending(no_fd));
+  for (std::uint64_t i = 0; i < kMessageCount; ++i) {
+    if (peer_.receive(message_) == Channel::ReceiveResult::kWouldBlock) {
+      (void)local_.send_pending(no_fd);
+      ASSERT_EQ(peer_.receive(message_), Channel::ReceiveResult::kMessage);
     }
     ASSERT_EQ(message_.value, i);
   }
-  EXPECT_FALSE(here_.has_pending());
+  EXPECT_FALSE(local_.has_pending());
 }
 
 // If the peer closes its socket with unread data, the kernel reports ECONNRESET before it delivers
 // the messages that are still queued.
 TEST_F(ChannelTest, ReceivesPendingMessagesAfterConnectionReset) {
-  here_.queue(Message{.type = MessageType::kStart});
-  (void)here_.send_pending(no_fd);
-  there_.queue(Message{.type = MessageType::kRelease, .name = "last"});
-  (void)there_.send_pending(no_fd);
-  there_ = Channel();
-  here_.queue(Message{.type = MessageType::kStart});
-  EXPECT_FALSE(here_.send_pending(no_fd));
-  ASSERT_EQ(here_.receive(message_), Channel::Received::kMessage);
+  local_.queue(Message{.type = MessageType::kStart});
+  (void)local_.send_pending(no_fd);
+  peer_.queue(Message{.type = MessageType::kRelease, .name = "last"});
+  (void)peer_.send_pending(no_fd);
+  peer_ = Channel();
+  local_.queue(Message{.type = MessageType::kStart});
+  EXPECT_FALSE(local_.send_pending(no_fd));
+  ASSERT_EQ(local_.receive(message_), Channel::ReceiveResult::kMessage);
   EXPECT_EQ(message_.name, "last");
-  EXPECT_EQ(here_.receive(message_), Channel::Received::kClosed);
+  EXPECT_EQ(local_.receive(message_), Channel::ReceiveResult::kClosed);
 }
 
 TEST_F(ChannelTest, DeliversMessageWithoutDescriptorAtFdLimit) {
   const process::Descriptor file(::memfd_create("file", MFD_CLOEXEC));
-  here_.queue(Message{.type = MessageType::kAccepted, .name = "client-1"});
-  (void)here_.send_pending([&](const std::string&) { return file.get(); });
+  local_.queue(Message{.type = MessageType::kAccepted, .name = "client-1"});
+  (void)local_.send_pending([&](const std::string&) { return file.get(); });
   rlimit before{};
   ::getrlimit(RLIMIT_NOFILE, &before);
-  const rlimit none{0, before.rlim_max};
-  ::setrlimit(RLIMIT_NOFILE, &none);
-  const auto received = there_.receive(message_);
+  const rlimit zero_limit{0, before.rlim_max};
+  ::setrlimit(RLIMIT_NOFILE, &zero_limit);
+  const auto received = peer_.receive(message_);
   ::setrlimit(RLIMIT_NOFILE, &before);
-  ASSERT_EQ(received, Channel::Received::kMessage);
+  ASSERT_EQ(received, Channel::ReceiveResult::kMessage);
   EXPECT_EQ(message_.name, "client-1");
   EXPECT_FALSE(message_.fd);
 }
@@ -103,23 +103,23 @@ TEST_F(ChannelTest, IgnoresExtensionsFromNewerVersion) {
   struct {
     std::uint16_t version = kProtocolVersion + 1, type = 77, flags = 0, name_size = 3;
     std::uint64_t value = 8, more = 0;
-    char name_and_later[11] = "abc-later!";
+    char name_and_extension[11] = "abc-later!";
   } packet;
-  ASSERT_GT(::send(here_.fd(), &packet, sizeof(packet), 0), 0);
-  ASSERT_EQ(there_.receive(message_), Channel::Received::kMessage);
+  ASSERT_GT(::send(local_.fd(), &packet, sizeof(packet), 0), 0);
+  ASSERT_EQ(peer_.receive(message_), Channel::ReceiveResult::kMessage);
   EXPECT_EQ(message_.type, static_cast<MessageType>(77));
   EXPECT_EQ(message_.name, "abc");
 }
 
 TEST_F(ChannelTest, RejectsMalformedMessages) {
-  ASSERT_EQ(::send(here_.fd(), "short", 5, 0), 5);
-  EXPECT_EQ(there_.receive(message_), Channel::Received::kStrange);
-  here_.queue(Message{.type = MessageType::kKept, .name = "a:b"});
-  (void)here_.send_pending([](const std::string&) { return STDIN_FILENO; });
-  EXPECT_EQ(there_.receive(message_), Channel::Received::kStrange);
+  ASSERT_EQ(::send(local_.fd(), "short", 5, 0), 5);
+  EXPECT_EQ(peer_.receive(message_), Channel::ReceiveResult::kMalformed);
+  local_.queue(Message{.type = MessageType::kKept, .name = "a:b"});
+  (void)local_.send_pending([](const std::string&) { return STDIN_FILENO; });
+  EXPECT_EQ(peer_.receive(message_), Channel::ReceiveResult::kMalformed);
   std::uint16_t long_name[12] = {1, 19, 0, 1};
-  ASSERT_GT(::send(here_.fd(), long_name, sizeof(long_name), 0), 0);
-  EXPECT_EQ(there_.receive(message_), Channel::Received::kStrange);
+  ASSERT_GT(::send(local_.fd(), long_name, sizeof(long_name), 0), 0);
+  EXPECT_EQ(peer_.receive(message_), Channel::ReceiveResult::kMalformed);
 }
 
 TEST(MessageNames, MustBeValidSystemdFdNames) {
@@ -128,7 +128,7 @@ TEST(MessageNames, MustBeValidSystemdFdNames) {
   for (const std::string name : {"", "a:b", "a b", "a\n", "a/b"}) {
     EXPECT_FALSE(is_valid_name(name)) << name;
   }
-  EXPECT_FALSE(is_valid_name(std::string(kNameMax + 1, 'n')));
+  EXPECT_FALSE(is_valid_name(std::string(kMaxNameSize + 1, 'n')));
 }
 
 TEST(MessageNames, EncodeClientNumber) {

@@ -37,13 +37,13 @@
 #include "daemon/supervisor/client.hh"
 #include "daemon/supervisor/message.hh"
 #include "tests/daemon/supervisor/fake_request.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::supervisor_test {
 namespace {
 
 using daemon::EventLoop;
-using daemon::Interest;
+using daemon::EventHandle;
 using process::Descriptor;
 
 process::Descriptor listen_at(const std::string& path) {
@@ -60,7 +60,7 @@ process::Descriptor listen_at(const std::string& path) {
   return fd;
 }
 
-void wait_as_told(const char* variable) {
+void sleep_from_env(const char* variable) {
   if (const char* milliseconds = std::getenv(variable)) {
     std::this_thread::sleep_for(std::chrono::milliseconds(std::atoi(milliseconds)));
   }
@@ -68,17 +68,17 @@ void wait_as_told(const char* variable) {
 
 class FakeDaemon {
  public:
-  FakeDaemon(std::unique_ptr<supervisor::Client> supervisor, supervisor::Inheritance inheritance,
+  FakeDaemon(std::unique_ptr<supervisor::Client> supervisor, supervisor::InheritedState state,
              const std::string& path)
       : supervisor_(std::move(supervisor)),
-        starts_(inheritance.starts),
-        previous_(inheritance.previous_status),
-        inherited_(inheritance.descriptors.size()) {
-    if (inheritance.update == supervisor::UpdateRole::kTrial) {
+        starts_(state.starts),
+        previous_status_(state.previous_status),
+        inherited_count_(state.descriptors.size()) {
+    if (state.update == supervisor::UpdateRole::kTrial) {
       if (!supervisor_->taken_over()) std::exit(1);
       if (std::getenv("FAKE_DIE_TAKEN_OVER")) ::raise(SIGKILL);
     }
-    for (auto& [name, fd] : inheritance.descriptors) {
+    for (auto& [name, fd] : state.descriptors) {
       if (name == "listen") {
         listener_ = std::move(fd);
       } else if (name == "extra") {
@@ -104,28 +104,28 @@ class FakeDaemon {
     }
     supervisor_->start(
         loop_, {.accepted = [this](std::string name, Descriptor fd) { add(name, std::move(fd)); },
-                .died = [this](bool) { ++deaths_; },
+                .exited = [this](bool) { ++supervisor_exits_; },
                 .replaced = {}});
     supervisor_->ready();
-    Interest timer;
+    EventHandle timer;
     timer = loop_.timer([this, &timer] {
-      look_around();
+      on_timer();
       timer.enable_after(20'000);
     });
     timer.enable_after(0);
     while (!stopping_) {
       loop_.run_once(false);
-      gone_.clear();
+      closed_clients_.clear();
     }
     supervisor_->stopping();
-    wait_as_told("FAKE_END");
+    sleep_from_env("FAKE_END");
     return 0;
   }
 
  private:
   struct Client {
     Descriptor fd;
-    Interest read;
+    EventHandle read;
   };
 
   void add(const std::string& name, Descriptor fd) {
@@ -136,37 +136,37 @@ class FakeDaemon {
     client->read.enable();
   }
 
-  void end(const std::string& name) {
+  void close_client(const std::string& name) {
     auto client = std::move(clients_[name]);
     clients_.erase(name);
     ::shutdown(client->fd.get(), SHUT_RDWR);
     supervisor_->release(name);
     client->read.disable();
-    gone_.push_back(std::move(client));  // Its callback is still running.
+    closed_clients_.push_back(std::move(client));  // Its callback is still running.
   }
 
   void serve(const std::string& name) {
     const int fd = clients_.at(name)->fd.get();
     Packet packet;
-    const ssize_t got = ::recv(fd, &packet, sizeof(packet), MSG_PEEK | MSG_DONTWAIT);
-    if (got < 0 && (errno == EAGAIN || errno == EINTR)) return;
-    if (got <= 0) return end(name);
-    if (got < static_cast<ssize_t>(sizeof(packet))) return;
-    const bool is_last = packet.ask == Ask::kExit || packet.ask == Ask::kDie ||
-                         packet.ask == Ask::kKeepAndDie || packet.ask == Ask::kHangUp ||
-                         packet.ask == Ask::kSwap || packet.ask == Ask::kUpdate;
-    if (is_last) {
+    const ssize_t received = ::recv(fd, &packet, sizeof(packet), MSG_PEEK | MSG_DONTWAIT);
+    if (received < 0 && (errno == EAGAIN || errno == EINTR)) return;
+    if (received <= 0) return close_client(name);
+    if (received < static_cast<ssize_t>(sizeof(packet))) return;
+    const bool has_no_reply = packet.op == Op::kExit || packet.op == Op::kRaise ||
+                         packet.op == Op::kKeepAndCrash || packet.op == Op::kHangUp ||
+                         packet.op == Op::kSwap || packet.op == Op::kUpdate;
+    if (has_no_reply) {
       (void)!::recv(fd, &packet, sizeof(packet), MSG_DONTWAIT);
-      return carry_out_last(name, packet);
+      return execute_without_reply(name, packet);
     }
-    packet.value = answer(packet);
+    packet.value = execute(packet);
     (void)!::send(fd, &packet, sizeof(packet), MSG_NOSIGNAL | MSG_DONTWAIT);
     (void)!::recv(fd, &packet, sizeof(packet), MSG_DONTWAIT);
   }
 
   // Returns the renames for a handover plan. If `value` is 3, stages one file next to the
   // FAKE_STARTS file; otherwise there are no renames.
-  static std::vector<std::pair<std::string, std::string>> prepared(std::uint64_t value) {
+  static std::vector<std::pair<std::string, std::string>> stage_files(std::uint64_t value) {
     const char* const starts = std::getenv("FAKE_STARTS");
     if (value != 3 || starts == nullptr) return {};
     const std::string file = std::string(starts) + ".prepared";
@@ -174,28 +174,28 @@ class FakeDaemon {
     return {{file, std::string(starts) + ".state"}};
   }
 
-  void carry_out_last(const std::string& name, const Packet& packet) {
-    if (packet.ask == Ask::kHangUp) return end(name);
-    if (packet.ask == Ask::kSwap) {
+  void execute_without_reply(const std::string& name, const Packet& packet) {
+    if (packet.op == Op::kHangUp) return close_client(name);
+    if (packet.op == Op::kSwap) {
       const bool swapped = supervisor_->hold() &&
                            supervisor_->hand_over({.file = packet.value == 1   ? "/bin/sleep"
                                                            : packet.value == 2 ? "no path"
                                                                                : "/nonexistent",
                                                    .arguments = {"sleep", "60"},
-                                                   .renames = prepared(packet.value)});
+                                                   .renames = stage_files(packet.value)});
       if (packet.value == 3) std::this_thread::sleep_for(std::chrono::seconds(1));
       ::_exit(swapped ? 0 : 1);
     }
-    if (packet.ask == Ask::kUpdate) {
+    if (packet.op == Op::kUpdate) {
       const char* const file = packet.value == 1 ? "/proc/self/exe" : "/bin/false";
       Descriptor program(::open(file, O_PATH | O_CLOEXEC));
-      ::_exit(supervisor_->exec(std::move(program), supervisor::Client::own_words(),
+      ::_exit(supervisor_->exec(std::move(program), supervisor::Client::current_args(),
                                 std::chrono::seconds(30))
                   ? 75
                   : 1);
     }
-    if (packet.ask == Ask::kExit) ::_exit(static_cast<int>(packet.value));
-    if (packet.ask == Ask::kDie) ::raise(static_cast<int>(packet.value));
+    if (packet.op == Op::kExit) ::_exit(static_cast<int>(packet.value));
+    if (packet.op == Op::kRaise) ::raise(static_cast<int>(packet.value));
     // Wait until a message from the supervisor is pending in the socket, unread.
     std::this_thread::sleep_for(std::chrono::milliseconds(100));
     ::kill(supervisor_->supervisor_pid(), SIGSTOP);
@@ -210,69 +210,69 @@ class FakeDaemon {
     extra_ = std::move(fd);
   }
 
-  std::uint64_t answer(const Packet& packet) {
+  std::uint64_t execute(const Packet& packet) {
     rlimit limit{};
     std::uint64_t value = 0;
-    switch (packet.ask) {
-      case Ask::kFallSilent:
+    switch (packet.op) {
+      case Op::kStopHeartbeats:
         silent_ = true;
         return 0;
-      case Ask::kPid:
+      case Op::kPid:
         return static_cast<std::uint64_t>(::getpid());
-      case Ask::kDescriptors:
+      case Op::kDescriptors:
         return static_cast<std::uint64_t>(
             std::distance(std::filesystem::directory_iterator("/proc/self/fd"), {}));
-      case Ask::kSoftLimit:
+      case Op::kSoftLimit:
         ::getrlimit(RLIMIT_NOFILE, &limit);
         return limit.rlim_cur;
-      case Ask::kQueueLimit:
+      case Op::kQueueLimit:
         ::getrlimit(RLIMIT_MSGQUEUE, &limit);
         return limit.rlim_cur;
-      case Ask::kOomScore:
+      case Op::kOomScore:
         std::ifstream("/proc/self/oom_score_adj") >> value;
         return value;
-      case Ask::kStarts:
+      case Op::kStarts:
         return starts_;
-      case Ask::kInherited:
-        return inherited_;
-      case Ask::kPrevious:
-        return static_cast<std::uint64_t>(previous_);
-      case Ask::kSignals:
+      case Op::kInherited:
+        return inherited_count_;
+      case Op::kPreviousStatus:
+        return static_cast<std::uint64_t>(previous_status_);
+      case Op::kSignals:
         return signal_count_;
-      case Ask::kKeep:
+      case Op::kKeep:
         keep_extra(packet.value);
         return 0;
-      case Ask::kExtra:
+      case Op::kExtra:
         if (extra_) (void)!::pread(extra_.get(), &value, sizeof(value), 0);
         return value;
-      case Ask::kRelease:
+      case Op::kRelease:
         supervisor_->release("extra");
         extra_.reset();
         return 0;
-      case Ask::kConfigure:
+      case Op::kConfigure:
         configuration_ = Descriptor(::memfd_create("configuration", MFD_CLOEXEC));
         supervisor_->keep(std::string(supervisor::kConfigurationName), configuration_.get());
         return 0;
-      case Ask::kSupervisor:
+      case Op::kSupervisorPid:
         return static_cast<std::uint64_t>(supervisor_->supervisor_pid());
-      case Ask::kPending:
+      case Op::kPending:
         return supervisor_->has_pending() ? 1 : 0;
-      case Ask::kDeaths:
-        return deaths_;
-      case Ask::kExec: {
+      case Op::kSupervisorExits:
+        return supervisor_exits_;
+      case Op::kExec: {
         Descriptor program(::open("/bin/false", O_PATH | O_CLOEXEC));
         return supervisor_->exec(std::move(program), {"false"}, std::chrono::seconds(packet.value));
       }
-      case Ask::kWords:
-        for (const auto& word : supervisor::Client::own_words()) value += word.size();
+      case Op::kArgsSize:
+        for (const auto& arg : supervisor::Client::current_args()) value += arg.size();
         return value;
       default:
         return packet.value;
     }
   }
 
-  void look_around() {
-    if (!silent_) supervisor_->alive();
+  void on_timer() {
+    if (!silent_) supervisor_->heartbeat();
     const char* test = std::getenv("FAKE_TEST");
     if (test && ::kill(std::atoi(test), 0) != 0) stopping_ = true;
   }
@@ -280,21 +280,21 @@ class FakeDaemon {
   EventLoop loop_;
   std::unique_ptr<supervisor::Client> supervisor_;
   std::uint64_t starts_;
-  int previous_;
-  std::uint64_t inherited_;
+  int previous_status_;
+  std::uint64_t inherited_count_;
   Descriptor listener_;
   Descriptor extra_;
   Descriptor configuration_;
   std::map<std::string, std::unique_ptr<Client>> clients_;
-  std::vector<std::unique_ptr<Client>> gone_;
-  std::vector<Interest> signals_;
+  std::vector<std::unique_ptr<Client>> closed_clients_;
+  std::vector<EventHandle> signals_;
   std::uint64_t signal_count_ = 0;
-  std::uint64_t deaths_ = 0;
+  std::uint64_t supervisor_exits_ = 0;
   bool silent_ = false;
   bool stopping_ = false;
 };
 
-void misbehave_as_told(std::uint64_t start) {
+void inject_startup_faults(std::uint64_t start) {
   const char* const starts = std::getenv("FAKE_STARTS");
   if (starts) std::ofstream(starts, std::ios::app) << "s\n";
   int number = 0;
@@ -310,15 +310,15 @@ void misbehave_as_told(std::uint64_t start) {
 }
 
 int run(const char* path) {
-  supervisor::Inheritance inheritance;
-  auto supervisor = supervisor::Client::adopt(inheritance);
+  supervisor::InheritedState state;
+  auto supervisor = supervisor::Client::adopt(state);
   if (!supervisor || !*supervisor) {
     std::fprintf(stderr, "fake_daemon: %s\n",
                  supervisor ? "must be started by a supervisor" : supervisor.error().text.c_str());
     return EXIT_FAILURE;
   }
-  misbehave_as_told(inheritance.starts);
-  return FakeDaemon(std::move(*supervisor), std::move(inheritance), path).run();
+  inject_startup_faults(state.starts);
+  return FakeDaemon(std::move(*supervisor), std::move(state), path).run();
 }
 
 }  // namespace

@@ -18,46 +18,46 @@
 namespace vxs::supervisor_test {
 namespace {
 
-constexpr unsigned kLongestGapUs = 40'000;
+constexpr unsigned kMaxKillDelayUs = 40'000;
 
-int count_from(const char* variable, int otherwise) {
+int int_from_env(const char* variable, int default_value) {
   const char* text = std::getenv(variable);
-  return text ? std::atoi(text) : otherwise;
+  return text ? std::atoi(text) : default_value;
 }
 
 /// Client load, shared by several threads. Each thread has one long-lived connection and repeatedly
 /// opens short-lived ones that send a few requests.
 struct Load {
   std::atomic<bool> stop{false};
-  std::atomic<std::uint64_t> answers{0};
+  std::atomic<std::uint64_t> replies{0};
   std::atomic<std::uint64_t> connections{0};
   std::atomic<std::uint64_t> violations{0};
 
   void run(const std::string& path, unsigned seed) {
     std::minstd_rand random(seed);
     std::uint64_t number = 0;
-    const auto ask = [&](Client& client) {
-      const auto answer = client.ask(Ask::kPing, ++number);
-      answer == number ? ++answers : ++violations;
-      return answer == number;
+    const auto ping = [&](Client& client) {
+      const auto reply = client.call(Op::kPing, ++number);
+      reply == number ? ++replies : ++violations;
+      return reply == number;
     };
-    Client stays(path);
-    while (!stop && ask(stays)) {
-      Client comes(path);
+    Client long_lived(path);
+    while (!stop && ping(long_lived)) {
+      Client short_lived(path);
       ++connections;
       for (auto i = random() % 5; i > 0; --i) {
-        if (!ask(comes)) return;
+        if (!ping(short_lived)) return;
       }
     }
   }
 };
 
 TEST(Supervisor, LosesNoConnectionWhenDaemonIsKilledAtRandomTimes) {
-  const int kills = count_from("VXS_SUPERVISOR_KILLS", 200);
+  const int kills = int_from_env("VXS_SUPERVISOR_KILLS", 200);
   Supervised supervised({.options = {"--backoff-max", "5"}});
-  Client witness(supervised.socket());
-  ASSERT_EQ(witness.ask(Ask::kPing, 1), 1U);
-  const auto at_rest = descriptors_of(supervised.pid());
+  Client idle_client(supervised.socket());
+  ASSERT_EQ(idle_client.call(Op::kPing, 1), 1U);
+  const auto baseline_fds = count_open_fds(supervised.pid());
   Load load;
   std::vector<std::thread> threads;
   for (unsigned i = 0; i < 4; ++i) {
@@ -69,10 +69,10 @@ TEST(Supervisor, LosesNoConnectionWhenDaemonIsKilledAtRandomTimes) {
     // Let every second daemon serve a request first. The others may be killed at any point during
     // start-up.
     if (i % 2 == 0) {
-      const std::uint64_t before = load.answers;
-      EXPECT_TRUE(eventually([&] { return load.answers > before; })) << i;
+      const std::uint64_t before = load.replies;
+      EXPECT_TRUE(eventually([&] { return load.replies > before; })) << i;
     }
-    std::this_thread::sleep_for(std::chrono::microseconds(random() % kLongestGapUs));
+    std::this_thread::sleep_for(std::chrono::microseconds(random() % kMaxKillDelayUs));
     pid_t daemon = 0;
     EXPECT_TRUE(eventually([&] {
       daemon = supervised.daemon();
@@ -85,15 +85,15 @@ TEST(Supervisor, LosesNoConnectionWhenDaemonIsKilledAtRandomTimes) {
   load.stop = true;
   for (auto& thread : threads) thread.join();
   EXPECT_EQ(load.violations, 0U) << supervised.output();
-  EXPECT_EQ(witness.ask(Ask::kPing, 2), 2U);
-  EXPECT_EQ(witness.ask(Ask::kStarts), static_cast<std::uint64_t>(kills) + 1);
-  EXPECT_TRUE(eventually([&] { return descriptors_of(supervised.pid()) == at_rest; }));
+  EXPECT_EQ(idle_client.call(Op::kPing, 2), 2U);
+  EXPECT_EQ(idle_client.call(Op::kStarts), static_cast<std::uint64_t>(kills) + 1);
+  EXPECT_TRUE(eventually([&] { return count_open_fds(supervised.pid()) == baseline_fds; }));
   std::printf("%d kills, %llu replies, %llu connections\n", kills,
-              static_cast<unsigned long long>(load.answers),
+              static_cast<unsigned long long>(load.replies),
               static_cast<unsigned long long>(load.connections));
 }
 
-std::size_t mappings_of(pid_t pid) {
+std::size_t count_mappings(pid_t pid) {
   const std::string maps = support::contents("/proc/" + std::to_string(pid) + "/maps");
   return static_cast<std::size_t>(std::count(maps.begin(), maps.end(), '\n'));
 }
@@ -107,36 +107,36 @@ std::size_t resident_kib(pid_t pid) {
 }
 
 TEST(Supervisor, DoesNotLeakOverManyRestarts) {
-  const int restarts = count_from("VXS_SUPERVISOR_RESTARTS", 200);
+  const int restarts = int_from_env("VXS_SUPERVISOR_RESTARTS", 200);
   Supervised supervised({.options = {"--backoff-max", "0"}});
   std::vector<std::unique_ptr<Client>> clients;
   for (int i = 0; i < 5; ++i) {
     clients.push_back(std::make_unique<Client>(supervised.socket()));
-    ASSERT_EQ(clients.back()->ask(Ask::kPing, 1), 1U);
+    ASSERT_EQ(clients.back()->call(Op::kPing, 1), 1U);
   }
   Client& client = *clients.front();
   std::uint64_t starts = 1;
   const auto restart = [&] {
-    return client.send(Ask::kDie, SIGKILL) && client.ask(Ask::kStarts) == ++starts;
+    return client.send(Op::kRaise, SIGKILL) && client.call(Op::kStarts) == ++starts;
   };
   for (int i = 0; i < 20; ++i) ASSERT_TRUE(restart());
   // The logging thread maps its own heap when it writes its first line, so wait for that line
   // before counting mappings.
-  ASSERT_TRUE(supervised.says("kept); restarting"));
-  const auto in_daemon = client.ask(Ask::kDescriptors);
-  ASSERT_TRUE(in_daemon);
-  const auto in_supervisor = descriptors_of(supervised.pid());
-  [[maybe_unused]] const auto mappings = mappings_of(supervised.pid());
+  ASSERT_TRUE(supervised.wait_for_log("kept); restarting"));
+  const auto daemon_fds = client.call(Op::kDescriptors);
+  ASSERT_TRUE(daemon_fds);
+  const auto supervisor_fds = count_open_fds(supervised.pid());
+  [[maybe_unused]] const auto mappings = count_mappings(supervised.pid());
   [[maybe_unused]] const auto resident = resident_kib(supervised.pid());
   for (int i = 0; i < restarts; ++i) ASSERT_TRUE(restart()) << i;
-  EXPECT_EQ(client.ask(Ask::kDescriptors), in_daemon);
-  EXPECT_EQ(descriptors_of(supervised.pid()), in_supervisor);
+  EXPECT_EQ(client.call(Op::kDescriptors), daemon_fds);
+  EXPECT_EQ(count_open_fds(supervised.pid()), supervisor_fds);
 #ifndef VXS_ASAN  // The ASan allocator retains freed memory.
-  EXPECT_EQ(mappings_of(supervised.pid()), mappings);
+  EXPECT_EQ(count_mappings(supervised.pid()), mappings);
   EXPECT_LT(resident_kib(supervised.pid()),
             resident + 150 + static_cast<std::size_t>(restarts) / 2);
 #endif
-  for (auto& other : clients) EXPECT_EQ(other->ask(Ask::kPing, 2), 2U);
+  for (auto& other : clients) EXPECT_EQ(other->call(Op::kPing, 2), 2U);
 }
 
 }  // namespace

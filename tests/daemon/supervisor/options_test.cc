@@ -15,12 +15,12 @@ namespace {
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 
-tl::expected<CommandLine, UsageEnd> parse(std::vector<std::string> words) {
-  words.insert(words.begin(), "vxenstored-supervise");
+tl::expected<CommandLine, UsageExit> parse(std::vector<std::string> args) {
+  args.insert(args.begin(), "vxenstored-supervise");
   std::vector<char*> argv;
-  for (auto& word : words) argv.push_back(word.data());
+  for (auto& arg : args) argv.push_back(arg.data());
   argv.push_back(nullptr);
-  return parse_command_line(static_cast<int>(words.size()), argv.data());
+  return parse_command_line(static_cast<int>(args.size()), argv.data());
 }
 
 TEST(SuperviseOptions, ParsingStopsAtCommand) {
@@ -37,16 +37,16 @@ TEST(SuperviseOptions, ParsingStopsAtCommand) {
 }
 
 TEST(SuperviseOptions, ReportsUsageErrors) {
-  const auto text = [](std::vector<std::string> words) {
-    const auto line = parse(std::move(words));
+  const auto error_text = [](std::vector<std::string> args) {
+    const auto line = parse(std::move(args));
     EXPECT_TRUE(!line && line.error().exit_code == 2);
     return line ? std::string() : line.error().text;
   };
-  EXPECT_THAT(text({}), HasSubstr("COMMAND is required"));
-  EXPECT_THAT(text({"--nothing", "x"}), HasSubstr("--nothing"));
-  EXPECT_THAT(text({"--watchdog"}), HasSubstr("--watchdog: 1 required"));
-  EXPECT_THAT(text({"-w", "5s", "x"}), HasSubstr("--watchdog"));
-  EXPECT_THAT(text({"-w", "86400001", "x"}), HasSubstr("--watchdog"));
+  EXPECT_THAT(error_text({}), HasSubstr("COMMAND is required"));
+  EXPECT_THAT(error_text({"--nothing", "x"}), HasSubstr("--nothing"));
+  EXPECT_THAT(error_text({"--watchdog"}), HasSubstr("--watchdog: 1 required"));
+  EXPECT_THAT(error_text({"-w", "5s", "x"}), HasSubstr("--watchdog"));
+  EXPECT_THAT(error_text({"-w", "86400001", "x"}), HasSubstr("--watchdog"));
 }
 
 std::set<std::string> matches(const std::string& text, const std::string& pattern) {

@@ -23,8 +23,8 @@ TEST(ProtocolVersion, DaemonRefusesOlderSupervisor) {
   } hello{};
   ASSERT_GT(::send(pair->first.get(), &hello, sizeof(hello), 0), 0);
   ::setenv(kChannelVariable, std::to_string(::dup(pair->second.get())).c_str(), 1);
-  Inheritance inheritance;
-  const auto client = Client::adopt(inheritance);
+  InheritedState inherited;
+  const auto client = Client::adopt(inherited);
   ASSERT_FALSE(client);
   EXPECT_THAT(client.error().text, testing::HasSubstr("unsupported supervisor protocol version 1"));
   EXPECT_THAT(client.error().text, testing::HasSubstr("stop the daemon and its supervisor"));

@@ -19,7 +19,7 @@
 
 #include "daemon/supervisor/message.hh"
 #include "tests/crash/kept/crash_points.hh"
-#include "tests/crash/kept/standstill.hh"
+#include "tests/crash/kept/crash_point_tracer.hh"
 #include "tests/daemon/supervisor/supervised.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
@@ -40,7 +40,7 @@ bool is_client(const std::string& name) { return supervisor::client_number(name)
 
 class RealDaemonUnderSystemd : public ::testing::Test {
  protected:
-  [[nodiscard]] Launch launch() const {
+  [[nodiscard]] LaunchOptions launch() const {
     return {
         .options = {"--backoff-max", "0"},
         .env = {{"NOTIFY_SOCKET", systemd_.address()},
@@ -53,38 +53,38 @@ class RealDaemonUnderSystemd : public ::testing::Test {
   [[nodiscard]] std::string socket() const { return dir_.path() + "/socket"; }
   // Connects a client and makes sure that its connection is in systemd's descriptor store.
   std::unique_ptr<WireClient> client() {
-    std::unique_ptr<WireClient> made;
+    std::unique_ptr<WireClient> conn;
     (void)systemd_.read();
     EXPECT_TRUE(eventually([&] {
       try {
-        made = std::make_unique<WireClient>(socket());
+        conn = std::make_unique<WireClient>(socket());
       } catch (const support::WireError&) {
       }
-      return made != nullptr;
+      return conn != nullptr;
     }));
-    EXPECT_EQ(made->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
+    EXPECT_EQ(conn->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
     // The notification has already arrived, because systemd's queue was empty and the supervisor
     // notifies systemd before the daemon.
     (void)systemd_.read();
-    return made;
+    return conn;
   }
   /// Makes the supervisor reach the crash point `point`. Does not wait for replies to the requests
   /// that it sends.
-  void lead_to(const std::string& point, WireClient& leads, std::unique_ptr<WireClient>& newcomer) {
-    const auto control = [&](std::uint32_t id, std::initializer_list<std::string_view> words) {
-      leads.send({.type = 0, .req_id = id, .tx_id = 0, .payload = zstrings(words)});
+  void trigger_crash_point(const std::string& point, WireClient& trigger, std::unique_ptr<WireClient>& new_client) {
+    const auto control = [&](std::uint32_t id, std::initializer_list<std::string_view> args) {
+      trigger.send({.type = 0, .req_id = id, .tx_id = 0, .payload = zstrings(args)});
     };
     if (point == "supervisor-accepting" || point == "supervisor-accepted" ||
         point == "manager-notified") {
-      newcomer = std::make_unique<WireClient>(socket());
+      new_client = std::make_unique<WireClient>(socket());
       try {
-        newcomer->send(
+        new_client->send(
             {.type = support::kGetDomainPath, .req_id = 9, .tx_id = 0, .payload = zstrings({"9"})});
       } catch (const support::WireError&) {
         EXPECT_NE(point, "manager-notified") << "the connection should be in systemd's store";
       }
     } else if (point == "supervisor-released") {
-      leads = WireClient(socket());
+      trigger = WireClient(socket());
     } else if (point == "supervisor-exec-read" || point == "supervisor-trial-started" ||
                point == "supervisor-taken-over") {
       control(1, {"live-update", "-f", program_});
@@ -102,23 +102,23 @@ class RealDaemonUnderSystemd : public ::testing::Test {
 
 TEST_F(RealDaemonUnderSystemd, ClientsSurviveEachSupervisorCrashPoint) {
   supervised_ = std::make_unique<Supervised>(launch());
-  const auto one = client();
+  const auto conn = client();
   const auto other = client();
   ASSERT_EQ(other->call(support::kWatch, zstrings({"/watched", "t"})).error(), "");
   ASSERT_EQ(other->drain().size(), 1U);
-  auto points = points_of_supervisor(true);
-  const auto others = points_of_supervisor(false);
+  auto points = supervisor_crash_points(true);
+  const auto others = supervisor_crash_points(false);
   points.insert(points.end(), others.begin(), others.end());
   // This point requires a failed live update, which manager_test.cc covers.
   std::erase(points, "supervisor-falling-back");
   std::uint32_t round = 0;
   for (const auto& point : points) {
     SCOPED_TRACE(point);
-    auto leads = client();
+    auto trigger = client();
     const std::string name = std::to_string(++round);
     const auto tx = static_cast<std::uint32_t>(
-        std::stoul(one->call(support::kTransactionStart, zstrings({""})).payload));
-    ASSERT_EQ(one->call(support::kWrite, zstrings({"/kept"}) + name, tx).error(), "");
+        std::stoul(conn->call(support::kTransactionStart, zstrings({""})).payload));
+    ASSERT_EQ(conn->call(support::kWrite, zstrings({"/kept"}) + name, tx).error(), "");
     // Wait until the previous round's clients have been removed from the store. Otherwise their
     // removal could trigger the crash point.
     if (point == "manager-notified") {
@@ -127,137 +127,137 @@ TEST_F(RealDaemonUnderSystemd, ClientsSurviveEachSupervisorCrashPoint) {
         return std::ranges::count_if(std::views::keys(systemd_.store), is_client) == 3;
       }));
     }
-    ASSERT_TRUE(supervised_->die_at(point));
-    one->send({.type = support::kWrite,
+    ASSERT_TRUE(supervised_->arm_crash_point(point));
+    conn->send({.type = support::kWrite,
                .req_id = 100 + round,
                .tx_id = 0,
                .payload = zstrings({"/watched"}) + name});
-    std::unique_ptr<WireClient> newcomer;
-    lead_to(point, *leads, newcomer);
+    std::unique_ptr<WireClient> new_client;
+    trigger_crash_point(point, *trigger, new_client);
     const auto status = supervised_->wait();
     ASSERT_TRUE(status && WIFSIGNALED(*status) && WTERMSIG(*status) == SIGTRAP);
     (void)systemd_.read();
-    supervised_->start_again(launch());
-    EXPECT_EQ(one->reply(kPatience).req_id, 100 + round);
-    EXPECT_EQ(one->call(support::kRead, zstrings({"/watched"})).payload, name);
-    EXPECT_EQ(one->call(support::kTransactionEnd, zstrings({"T"}), tx).error(), "");
-    EXPECT_EQ(one->call(support::kRead, zstrings({"/kept"})).payload, name);
-    EXPECT_FALSE(one->receive(milliseconds(0)).has_value()) << "unexpected extra reply";
+    supervised_->restart(launch());
+    EXPECT_EQ(conn->reply(kDefaultTimeout).req_id, 100 + round);
+    EXPECT_EQ(conn->call(support::kRead, zstrings({"/watched"})).payload, name);
+    EXPECT_EQ(conn->call(support::kTransactionEnd, zstrings({"T"}), tx).error(), "");
+    EXPECT_EQ(conn->call(support::kRead, zstrings({"/kept"})).payload, name);
+    EXPECT_FALSE(conn->receive(milliseconds(0)).has_value()) << "unexpected extra reply";
     // The watch event is delivered at least once, and may be duplicated (D14).
     EXPECT_FALSE(other->drain().empty());
     if (point == "supervisor-exec-read" || point == "supervisor-trial-started" ||
         point == "supervisor-taken-over") {
-      EXPECT_EQ(leads->reply().req_id, 1U);
-      EXPECT_EQ(leads->reply().req_id, 2U) << "expected exactly one reply to the update request";
-      EXPECT_EQ(leads->call(support::kGetDomainPath, zstrings({"2"})).error(), "");
+      EXPECT_EQ(trigger->reply().req_id, 1U);
+      EXPECT_EQ(trigger->reply().req_id, 2U) << "expected exactly one reply to the update request";
+      EXPECT_EQ(trigger->call(support::kGetDomainPath, zstrings({"2"})).error(), "");
     }
     if (point == "manager-notified") {
-      EXPECT_EQ(newcomer->reply().req_id, 9U);
+      EXPECT_EQ(new_client->reply().req_id, 9U);
     }
   }
 }
 
 /// Simulates a package upgrade that replaces the supervisor binary and then runs a live update.
-class RenewalUnderSystemd : public RealDaemonUnderSystemd {
+class ReexecUnderSystemd : public RealDaemonUnderSystemd {
  protected:
-  RenewalUnderSystemd() {
+  ReexecUnderSystemd() {
     std::filesystem::copy_file(built_, installed_);
-    Launch first = launch();
+    LaunchOptions first = launch();
     first.program = installed_;
     first.env["WATCHDOG_USEC"] = "600000000";
     supervised_ = std::make_unique<Supervised>(first);
   }
-  void update_to(const std::string& script, WireClient& asks) {
+  void update_to(const std::string& script, WireClient& requester) {
     std::filesystem::remove(installed_);
     std::ofstream(installed_) << "#!/bin/bash\n" << script;
     std::filesystem::permissions(installed_, std::filesystem::perms::owner_all);
-    ASSERT_EQ(asks.call(0, zstrings({"live-update", "-f", program_})).error(), "");
-    ASSERT_EQ(asks.call(0, zstrings({"live-update", "-s"})).error(), "");
+    ASSERT_EQ(requester.call(0, zstrings({"live-update", "-f", program_})).error(), "");
+    ASSERT_EQ(requester.call(0, zstrings({"live-update", "-s"})).error(), "");
   }
   /// Starts a re-exec and pauses it in a wrapper script, after the old supervisor binary has
   /// stopped and before the new one starts. finish_reexec() resumes it.
-  void begin_renewal(WireClient& asks) {
+  void begin_reexec(WireClient& requester) {
     update_to("[ $1 != --version ] || exit 0\necho between\nuntil [ -e " + dir_.path() +
                   "/go ]; do sleep 0.01; done\nexec " + built_ + " \"$@\"\n",
-              asks);
-    ASSERT_TRUE(says("between"));
+              requester);
+    ASSERT_TRUE(wait_for_log("between"));
   }
-  void end_renewal() const { std::ofstream(dir_.path() + "/go").flush(); }
+  void finish_reexec() const { std::ofstream(dir_.path() + "/go").flush(); }
   /// Like eventually(), but also processes systemd notifications.
-  bool comes(const std::function<bool()>& condition) {
+  bool wait_until(const std::function<bool()>& condition) {
     return eventually([&] {
       (void)systemd_.read();
       return condition();
     });
   }
-  bool says(const std::string& text) {
-    return comes([&] { return supervised_->output().find(text) != std::string::npos; });
+  bool wait_for_log(const std::string& text) {
+    return wait_until([&] { return supervised_->output().find(text) != std::string::npos; });
   }
 
   const std::string built_ = program_ + "-supervise";
   const std::string installed_ = dir_.path() + "/vxenstored-supervise";
 };
 
-TEST_F(RenewalUnderSystemd, H7_StoreTracksConnectsAndDisconnectsAcrossReexec) {
-  const auto stays = client();
-  auto leaves = client();
-  begin_renewal(*stays);
+TEST_F(ReexecUnderSystemd, H7_StoreTracksConnectsAndDisconnectsAcrossReexec) {
+  const auto long_lived = client();
+  auto short_lived = client();
+  begin_reexec(*long_lived);
   (void)systemd_.read();
   systemd_.states.clear();
   systemd_.removed.clear();
-  leaves.reset();
-  ASSERT_EQ(write(*stays, "/a", "1"), "");
-  end_renewal();
-  EXPECT_TRUE(comes([&] { return std::ranges::any_of(systemd_.removed, is_client); }));
-  const auto newcomer = client();
-  EXPECT_TRUE(comes(
+  short_lived.reset();
+  ASSERT_EQ(write(*long_lived, "/a", "1"), "");
+  finish_reexec();
+  EXPECT_TRUE(wait_until([&] { return std::ranges::any_of(systemd_.removed, is_client); }));
+  const auto new_client = client();
+  EXPECT_TRUE(wait_until(
       [&] { return std::ranges::count_if(std::views::keys(systemd_.store), is_client) == 2; }));
   EXPECT_EQ(std::ranges::count_if(systemd_.removed, is_client), 1);
   EXPECT_THAT(systemd_.states, Contains("WATCHDOG=1"));
-  EXPECT_EQ(systemd_.collisions + systemd_.unknown, 0U);
+  EXPECT_EQ(systemd_.collisions + systemd_.unknown_removals, 0U);
 
-  supervised_->start_again(launch());
-  EXPECT_EQ(read(*stays, "/a"), "1");
-  EXPECT_EQ(read(*newcomer, "/a"), "1");
+  supervised_->restart(launch());
+  EXPECT_EQ(read(*long_lived, "/a"), "1");
+  EXPECT_EQ(read(*new_client, "/a"), "1");
 }
 
-TEST_F(RenewalUnderSystemd, Bug_H7_ClientsSurviveDaemonCrashDuringReexec) {
-  const auto stays = client();
+TEST_F(ReexecUnderSystemd, Bug_H7_ClientsSurviveDaemonCrashDuringReexec) {
+  const auto long_lived = client();
   update_to(
       "[ $1 != --version ] || { read daemon _ </proc/$PPID/task/$PPID/children; kill -9 $daemon; "
       "exit; }\nexec " +
           built_ + " \"$@\"\n",
-      *stays);
-  EXPECT_TRUE(says("resuming after a supervisor re-exec"));
-  EXPECT_TRUE(says("after a crash (signal 9)"));
-  EXPECT_EQ(write(*stays, "/a", "1"), "");
+      *long_lived);
+  EXPECT_TRUE(wait_for_log("resuming after a supervisor re-exec"));
+  EXPECT_TRUE(wait_for_log("after a crash (signal 9)"));
+  EXPECT_EQ(write(*long_lived, "/a", "1"), "");
   EXPECT_EQ(read(*client(), "/a"), "1");
 }
 
 // Regression test: the new supervisor exited because it could not monitor a daemon that a shell had
 // already reaped.
-TEST_F(RenewalUnderSystemd, Bug_H7_ClientsSurviveDaemonReapedDuringReexec) {
-  const auto stays = client();
+TEST_F(ReexecUnderSystemd, Bug_H7_ClientsSurviveDaemonReapedDuringReexec) {
+  const auto long_lived = client();
   update_to(
       "[ $1 != --version ] || exit 0\nread daemon _ </proc/$$/task/$$/children\nkill -9 $daemon\n"
       "while [ -e /proc/$daemon ]; do sleep 0.01; done\nexec " +
           built_ + " \"$@\"\n",
-      *stays);
-  ASSERT_TRUE(says("after a crash (signal 9)")) << supervised_->output();
-  EXPECT_EQ(write(*stays, "/a", "1"), "");
+      *long_lived);
+  ASSERT_TRUE(wait_for_log("after a crash (signal 9)")) << supervised_->output();
+  EXPECT_EQ(write(*long_lived, "/a", "1"), "");
   EXPECT_EQ(read(*client(), "/a"), "1");
 }
 
-TEST_F(RenewalUnderSystemd, H7_RejectsBinaryThatFailsToRun) {
+TEST_F(ReexecUnderSystemd, H7_RejectsBinaryThatFailsToRun) {
   update_to("exit 127\n", *client());
-  EXPECT_TRUE(says("--version check failed; continuing with the current version"));
+  EXPECT_TRUE(wait_for_log("--version check failed; continuing with the current version"));
   EXPECT_EQ(write(*client(), "/a", "1"), "");
 }
 
 class GuestsUnderSystemd : public RealDaemonUnderSystemd {
  protected:
-  [[nodiscard]] Launch with_guests() const {
-    Launch on_xen = launch();
+  [[nodiscard]] LaunchOptions with_guests() const {
+    LaunchOptions on_xen = launch();
     *(std::find(on_xen.command.begin(), on_xen.command.end(), "--xen") + 1) = "on";
     support::Command command;
     support::preload_fakexen(machine_.dir(), command);
@@ -273,27 +273,27 @@ TEST_F(GuestsUnderSystemd, ServiceRestartIsTransparent) {
   supervised_ = std::make_unique<Supervised>(with_guests());
   const auto dom0 = client();
   machine_.create_domain(1);
-  ASSERT_EQ(support::make_home(*dom0, 1), "");
+  ASSERT_EQ(support::create_domain_path(*dom0, 1), "");
   support::FakeGuest guest(machine_.machine(), 1);
-  ASSERT_EQ(dom0->call(support::kIntroduce, guest.introduction()).error(), "");
-  const std::string most(1900, 'm');
+  ASSERT_EQ(dom0->call(support::kIntroduce, guest.introduce_payload()).error(), "");
+  const std::string large_value(1900, 'm');
   for (const std::string round : {"1", "2", "3"}) {
     const auto tx = begin(guest);
     ASSERT_EQ(write(guest, "in" + round, "it", tx), "");
     const std::string bytes =
-        support::encode({support::kWrite, 70, 0, zstrings({"half" + round}) + most});
+        support::encode({support::kWrite, 70, 0, zstrings({"half" + round}) + large_value});
     const std::size_t sent = guest.send_some(std::string_view(bytes).substr(0, 900));
-    ASSERT_TRUE(guest.becomes(support::GuestPage::kReqCons,
+    ASSERT_TRUE(guest.wait_for_field(support::GuestPage::kReqCons,
                               guest.page().get(support::GuestPage::kReqProd)));
     supervised_->signal(SIGTERM);
     const auto status = supervised_->wait();
     ASSERT_TRUE(status && WIFEXITED(*status) && WEXITSTATUS(*status) == 0);
     (void)systemd_.read();
-    supervised_->start_again(with_guests());
+    supervised_->restart(with_guests());
     guest.send_bytes(std::string_view(bytes).substr(sent));
-    EXPECT_EQ(guest.reply(kPatience).req_id, 70U);
+    EXPECT_EQ(guest.reply(kDefaultTimeout).req_id, 70U);
     EXPECT_EQ(end(guest, tx), "");
-    EXPECT_TRUE(read(guest, "half" + round) == most);
+    EXPECT_TRUE(read(guest, "half" + round) == large_value);
     EXPECT_EQ(read(*dom0, "/local/domain/1/in" + round), "it") << "dom0 should still be connected";
   }
 }
@@ -324,21 +324,21 @@ TEST_F(GuestsUnderSystemd, Bug_InheritedDescriptorsStayInStore) {
 // then used when systemd restarts the service.
 TEST_F(RealDaemonUnderSystemd, A1_RecreatedSocketReplacesStoredOne) {
   supervised_ = std::make_unique<Supervised>(launch());
-  const auto one = client();
+  const auto conn = client();
   ASSERT_TRUE(std::filesystem::remove(socket()));
   const auto other = client();
   const auto listeners = [&] {
     (void)systemd_.read();
     return std::count_if(systemd_.store.begin(), systemd_.store.end(),
-                         [](const auto& kept) { return kept.first.starts_with("listen"); });
+                         [](const auto& entry) { return entry.first.starts_with("listen"); });
   };
   EXPECT_TRUE(eventually([&] { return listeners() == 1; }));
   supervised_->signal(SIGKILL);
   ASSERT_TRUE(supervised_->wait());
   (void)systemd_.read();
-  supervised_->start_again(launch());
+  supervised_->restart(launch());
   EXPECT_EQ(client()->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
-  EXPECT_EQ(one->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
+  EXPECT_EQ(conn->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
   EXPECT_EQ(other->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
 }
 
@@ -347,10 +347,10 @@ class HotSwapUnderSystemd : public GuestsUnderSystemd {
   void SetUp() override { supervised_ = std::make_unique<Supervised>(with_guests()); }
 
   // Creates a hot swap target and returns its path. If `runnable` is false, exec fails for it.
-  [[nodiscard]] std::string other_program(bool runs = true) const {
-    std::string file = dir_.path() + (runs ? "/other" : "/garbage");
+  [[nodiscard]] std::string create_swap_target(bool runnable = true) const {
+    std::string file = dir_.path() + (runnable ? "/other" : "/garbage");
     std::ofstream out(file, std::ios::binary);
-    runs ? void(out << std::ifstream("/bin/sleep", std::ios::binary).rdbuf())
+    runnable ? void(out << std::ifstream("/bin/sleep", std::ios::binary).rdbuf())
          : void(out << "\x7f"
                        "ELF, or so it says");
     out << "state_dump";  // Marks a binary that accepts a state stream.
@@ -358,18 +358,18 @@ class HotSwapUnderSystemd : public GuestsUnderSystemd {
     std::filesystem::permissions(file, std::filesystem::perms::owner_all);
     return file;
   }
-  static void ask_for(const std::string& file, WireClient& leads) {
-    leads.send(
+  static void request_update(const std::string& file, WireClient& trigger) {
+    trigger.send(
         {.type = 0, .req_id = 1, .tx_id = 0, .payload = zstrings({"live-update", "-f", file})});
-    leads.send({.type = 0, .req_id = 2, .tx_id = 0, .payload = zstrings({"live-update", "-s"})});
+    trigger.send({.type = 0, .req_id = 2, .tx_id = 0, .payload = zstrings({"live-update", "-s"})});
   }
 
   // Requests a hot swap to a program other than vxenstored, crashes the supervisor at `point`, and
   // restarts it.
-  void die_in_swap(const std::string& point, WireClient& leads) {
-    const std::string file = other_program(point != "supervisor-exec-failed");
-    ASSERT_TRUE(supervised_->die_at(point));
-    ask_for(file, leads);
+  void crash_during_swap(const std::string& point, WireClient& trigger) {
+    const std::string file = create_swap_target(point != "supervisor-exec-failed");
+    ASSERT_TRUE(supervised_->arm_crash_point(point));
+    request_update(file, trigger);
     std::optional<int> status;
     ASSERT_TRUE(eventually([&] {
       (void)systemd_.read();  // The supervisor blocks until systemd reads.
@@ -378,46 +378,46 @@ class HotSwapUnderSystemd : public GuestsUnderSystemd {
     }));
     ASSERT_TRUE(WIFSIGNALED(*status) && WTERMSIG(*status) == SIGTRAP);
     (void)systemd_.read();
-    supervised_->start_again(with_guests());
+    supervised_->restart(with_guests());
   }
 };
 
 TEST_F(HotSwapUnderSystemd, ClientsSurviveSupervisorCrashDuringHotSwap) {
-  const auto one = client();
-  ASSERT_EQ(one->call(support::kWatch, zstrings({"/w", "t"})).error(), "");
-  ASSERT_EQ(one->drain().size(), 1U);
+  const auto conn = client();
+  ASSERT_EQ(conn->call(support::kWatch, zstrings({"/w", "t"})).error(), "");
+  ASSERT_EQ(conn->drain().size(), 1U);
   for (const std::string point : {"supervisor-hold-read", "supervisor-held",
                                   "supervisor-hand-over-read", "supervisor-handover-started"}) {
     SCOPED_TRACE(point);
-    const auto leads = client();
-    ASSERT_EQ(one->call(support::kWrite, zstrings({"/w"}) + point).error(), "");
-    die_in_swap(point, *leads);
+    const auto trigger = client();
+    ASSERT_EQ(conn->call(support::kWrite, zstrings({"/w"}) + point).error(), "");
+    crash_during_swap(point, *trigger);
     if (HasFatalFailure()) return;
-    EXPECT_EQ(leads->reply(kPatience).req_id, 1U);
-    const auto said = leads->reply(kPatience);
-    EXPECT_EQ(said.req_id, 2U);
-    EXPECT_NE(said.payload, zstrings({"OK"}));
-    EXPECT_EQ(leads->call(support::kGetDomainPath, zstrings({"2"})).error(), "");
-    EXPECT_EQ(one->call(support::kRead, zstrings({"/w"})).payload, point);
-    EXPECT_FALSE(one->drain().empty());
-    EXPECT_FALSE(one->receive(milliseconds(0)).has_value()) << "unexpected extra reply";
+    EXPECT_EQ(trigger->reply(kDefaultTimeout).req_id, 1U);
+    const auto reply = trigger->reply(kDefaultTimeout);
+    EXPECT_EQ(reply.req_id, 2U);
+    EXPECT_NE(reply.payload, zstrings({"OK"}));
+    EXPECT_EQ(trigger->call(support::kGetDomainPath, zstrings({"2"})).error(), "");
+    EXPECT_EQ(conn->call(support::kRead, zstrings({"/w"})).payload, point);
+    EXPECT_FALSE(conn->drain().empty());
+    EXPECT_FALSE(conn->receive(milliseconds(0)).has_value()) << "unexpected extra reply";
   }
 }
 
 // The supervisor is killed after the daemon has quiesced, so the daemon must exit in order to be
 // restarted.
 TEST_F(HotSwapUnderSystemd, Bug_OrphanedDaemonLogsThatServiceManagerRestartsIt) {
-  const auto one = client();
-  ASSERT_EQ(one->call(support::kWrite, zstrings({"/w"}) + "1").error(), "");
-  const auto leads = client();
-  const std::string file = other_program();
+  const auto conn = client();
+  ASSERT_EQ(conn->call(support::kWrite, zstrings({"/w"}) + "1").error(), "");
+  const auto trigger = client();
+  const std::string file = create_swap_target();
   const std::string binary = std::filesystem::canonical(program_).string();
   {
-    test::kept::Standstill still(supervised_->daemon(), binary,
-                                 test::kept::crash_points_of(binary).at("swap-quiesced"),
-                                 test::kept::Standstill::Who::kItself);
-    ask_for(file, *leads);
-    ASSERT_TRUE(eventually([&] { return still.reached(); }));
+    test::preserve_connections::CrashPointTracer suspension(supervised_->daemon(), binary,
+                                 test::preserve_connections::read_crash_points(binary).at("swap-quiesced"),
+                                 test::preserve_connections::CrashPointTracer::Mode::kStopProcess);
+    request_update(file, *trigger);
+    ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
     supervised_->signal(SIGKILL);
     ASSERT_TRUE(supervised_->wait().has_value());
   }
@@ -426,10 +426,10 @@ TEST_F(HotSwapUnderSystemd, Bug_OrphanedDaemonLogsThatServiceManagerRestartsIt) 
   }));
   EXPECT_EQ(supervised_->output().find("no supervisor is running"), std::string::npos);
   (void)systemd_.read();
-  supervised_->start_again(with_guests());
-  EXPECT_EQ(leads->reply(kPatience).req_id, 1U);
-  EXPECT_EQ(leads->reply(kPatience).req_id, 2U);
-  EXPECT_EQ(one->call(support::kRead, zstrings({"/w"})).payload, "1");
+  supervised_->restart(with_guests());
+  EXPECT_EQ(trigger->reply(kDefaultTimeout).req_id, 1U);
+  EXPECT_EQ(trigger->reply(kDefaultTimeout).req_id, 2U);
+  EXPECT_EQ(conn->call(support::kRead, zstrings({"/w"})).payload, "1");
 }
 
 // Just before it executes the new program, the supervisor clears systemd's descriptor store. A
@@ -438,12 +438,12 @@ TEST_F(HotSwapUnderSystemd, CrashAfterClearingStoreClosesConnectionsButKeepsStat
   for (const std::string point : {"supervisor-store-cleared", "supervisor-exec-prepared",
                                   "supervisor-exec-failed", "supervisor-renamed"}) {
     SCOPED_TRACE(point);
-    const auto one = client();
-    const auto leads = client();
-    ASSERT_EQ(one->call(support::kWrite, zstrings({"/w"}) + point).error(), "");
-    die_in_swap(point, *leads);
+    const auto conn = client();
+    const auto trigger = client();
+    ASSERT_EQ(conn->call(support::kWrite, zstrings({"/w"}) + point).error(), "");
+    crash_during_swap(point, *trigger);
     if (HasFatalFailure()) return;
-    EXPECT_TRUE(one->closed_by_peer(kPatience));
+    EXPECT_TRUE(conn->closed_by_peer(kDefaultTimeout));
     const auto found = client()->call(support::kRead, zstrings({"/w"}));
     if (point != "supervisor-renamed") {
       EXPECT_EQ(found.payload, point);

@@ -54,7 +54,7 @@ std::vector<pid_t> children_of(pid_t pid) {
 
 /// Sets up the forked child and executes the supervisor. The caller must ensure that no other
 /// thread holds a lock at the time of the fork.
-[[noreturn]] void become(const Launch& launch, std::vector<std::string> words,
+[[noreturn]] void exec_supervisor(const LaunchOptions& launch, std::vector<std::string> args,
                          const std::string& output) {
   ::prctl(PR_SET_PDEATHSIG, SIGKILL);
   const int out = ::open(output.c_str(), O_WRONLY | O_CREAT | O_APPEND, 0600);
@@ -68,20 +68,20 @@ std::vector<pid_t> children_of(pid_t pid) {
     moved.push_back(::fcntl(fd, F_DUPFD_CLOEXEC, 500));
     names += (names.empty() ? "" : ":") + name;
   }
-  int place = 3;
-  for (const int fd : moved) ::dup2(fd, place++);
+  int next_fd = 3;
+  for (const int fd : moved) ::dup2(fd, next_fd++);
   if (!moved.empty()) {
     ::setenv("LISTEN_PID", std::to_string(::getpid()).c_str(), 1);
     ::setenv("LISTEN_FDS", std::to_string(moved.size()).c_str(), 1);
     ::setenv("LISTEN_FDNAMES", names.c_str(), 1);
   }
   for (const auto& [name, value] : launch.env) ::setenv(name.c_str(), value.c_str(), 1);
-  if (launch.descriptors) {
-    const rlimit limit{*launch.descriptors, *launch.descriptors};
+  if (launch.fd_limit) {
+    const rlimit limit{*launch.fd_limit, *launch.fd_limit};
     ::setrlimit(RLIMIT_NOFILE, &limit);
   }
   std::vector<char*> argv;
-  for (auto& word : words) argv.push_back(word.data());
+  for (auto& arg : args) argv.push_back(arg.data());
   argv.push_back(nullptr);
   ::execv(argv[0], argv.data());
   ::_exit(126);
@@ -91,32 +91,32 @@ std::vector<pid_t> children_of(pid_t pid) {
 
 // --- Supervised --------------------------------------------------------------
 
-Supervised::Supervised(Launch launch) {
+Supervised::Supervised(LaunchOptions launch) {
   // Become the parent of processes orphaned by a killed supervisor, so that kill_all() finds them.
   ::prctl(PR_SET_CHILD_SUBREAPER, 1);
   (void)process::raise_descriptor_limit();  // Some tests open many connections.
   start(launch);
 }
 
-void Supervised::start(const Launch& launch) {
-  std::vector<std::string> words{launch.program.empty() ? supervisor_program() : launch.program};
-  words.insert(words.end(), launch.options.begin(), launch.options.end());
-  words.emplace_back("--");
+void Supervised::start(const LaunchOptions& launch) {
+  std::vector<std::string> args{launch.program.empty() ? supervisor_program() : launch.program};
+  args.insert(args.end(), launch.options.begin(), launch.options.end());
+  args.emplace_back("--");
   if (launch.command.empty()) {
-    words.push_back(build_dir() + "/tests/daemon/supervisor/fake_daemon");
-    words.push_back(socket());
+    args.push_back(build_dir() + "/tests/daemon/supervisor/fake_daemon");
+    args.push_back(socket());
   }
-  words.insert(words.end(), launch.command.begin(), launch.command.end());
-  Launch with_defaults = launch;
+  args.insert(args.end(), launch.command.begin(), launch.command.end());
+  LaunchOptions with_defaults = launch;
   with_defaults.env.emplace("FAKE_TEST", std::to_string(::getpid()));
   with_defaults.env.emplace("FAKE_STARTS", dir() + "/starts");
   with_defaults.env.emplace("FAKE_FAIL", dir() + "/fail");
   status_.reset();
   pid_ = ::fork();
-  if (pid_ == 0) become(with_defaults, words, dir() + "/output");
+  if (pid_ == 0) exec_supervisor(with_defaults, args, dir() + "/output");
 }
 
-void Supervised::start_again(Launch launch) {
+void Supervised::restart(LaunchOptions launch) {
   kill_all();
   start(launch);
 }
@@ -155,9 +155,9 @@ void Supervised::fail_with(std::optional<int> number) const {
   std::filesystem::rename(file + ".new", file);
 }
 
-void Supervised::let_go() const { std::ofstream(dir() + "/starts.go").flush(); }
+void Supervised::unblock_daemon() const { std::ofstream(dir() + "/starts.go").flush(); }
 
-bool Supervised::says(const std::string& text) const {
+bool Supervised::wait_for_log(const std::string& text) const {
   return eventually([&] { return output().find(text) != std::string::npos; });
 }
 
@@ -179,39 +179,39 @@ void Supervised::signal(int number) const {
   if (pid_ > 0 && !status_) ::kill(pid_, number);
 }
 
-bool Supervised::die_at(const std::string& point) const {
-  using namespace test::kept;
+bool Supervised::arm_crash_point(const std::string& point) const {
+  using namespace test::preserve_connections;
   const std::string program = supervisor_program();
-  return set_crash_point(pid_, program, crash_points_of(program).at(point));
+  return set_crash_point(pid_, program, read_crash_points(program).at(point));
 }
 
-std::vector<std::string> points_of_supervisor(bool serving) {
-  using test::kept::ListedPoint;
+std::vector<std::string> supervisor_crash_points(bool serving) {
+  using test::preserve_connections::DocumentedCrashPoint;
   std::vector<std::string> names;
   for (const auto& point :
-       test::kept::listed_crash_points(env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
-    const bool theirs = point.when >= ListedPoint::When::kSupervisorServing &&
-                        point.when != ListedPoint::When::kChild &&
-                        point.when != ListedPoint::When::kSupervisorSwap;
-    if (theirs && (point.when == ListedPoint::When::kSupervisorServing) == serving) {
+       test::preserve_connections::parse_crash_point_list(env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
+    const bool is_supervisor_point = point.phase >= DocumentedCrashPoint::Phase::kSupervisorServing &&
+                        point.phase != DocumentedCrashPoint::Phase::kChild &&
+                        point.phase != DocumentedCrashPoint::Phase::kSupervisorSwap;
+    if (is_supervisor_point && (point.phase == DocumentedCrashPoint::Phase::kSupervisorServing) == serving) {
       names.push_back(point.name);
     }
   }
   return names;
 }
 
-std::optional<int> Supervised::wait(milliseconds patience) {
+std::optional<int> Supervised::wait(milliseconds timeout) {
   eventually(
       [this] {
         int status = 0;
         if (!status_ && ::waitpid(pid_, &status, WNOHANG) == pid_) status_ = status;
         return status_.has_value();
       },
-      patience);
+      timeout);
   return status_;
 }
 
-std::size_t descriptors_of(pid_t pid) {
+std::size_t count_open_fds(pid_t pid) {
   std::error_code error;
   return static_cast<std::size_t>(std::distance(
       std::filesystem::directory_iterator("/proc/" + std::to_string(pid) + "/fd", error), {}));
@@ -228,16 +228,16 @@ Client::Client(const std::string& path) {
     return ::connect(fd_.get(), reinterpret_cast<const sockaddr*>(&address), sizeof(address)) == 0;
   });
   if (!connected) throw std::runtime_error("cannot connect to " + path);
-  const timeval patience{.tv_sec = kPatience.count() / 1000, .tv_usec = 0};
-  ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience));
+  const timeval timeout{.tv_sec = kDefaultTimeout.count() / 1000, .tv_usec = 0};
+  ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout));
 }
 
-bool Client::send(Ask op, std::uint64_t value) {
+bool Client::send(Op op, std::uint64_t value) {
   const Packet packet{op, ++sequence_, value};
   return ::send(fd_.get(), &packet, sizeof(packet), MSG_NOSIGNAL) == sizeof(packet);
 }
 
-std::optional<std::uint64_t> Client::ask(Ask op, std::uint64_t value) {
+std::optional<std::uint64_t> Client::call(Op op, std::uint64_t value) {
   if (!send(op, value)) return std::nullopt;
   for (;;) {
     Packet packet;
@@ -250,9 +250,9 @@ std::optional<std::uint64_t> Client::ask(Ask op, std::uint64_t value) {
 }
 
 bool Client::closed() const {
-  pollfd watched{fd_.get(), POLLIN, 0};
+  pollfd poll_fd{fd_.get(), POLLIN, 0};
   char byte = 0;
-  return ::poll(&watched, 1, static_cast<int>(kPatience.count())) > 0 &&
+  return ::poll(&poll_fd, 1, static_cast<int>(kDefaultTimeout.count())) > 0 &&
          ::recv(fd_.get(), &byte, 1, MSG_DONTWAIT) <= 0;
 }
 
@@ -275,19 +275,19 @@ std::size_t FakeSystemd::read(std::size_t max) {
   for (std::size_t count = 0; count < max; ++count) {
     std::array<char, 1024> text;
     alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int))> control;
-    iovec part{text.data(), text.size()};
+    iovec iov{text.data(), text.size()};
     msghdr message{};
-    message.msg_iov = &part;
+    message.msg_iov = &iov;
     message.msg_iovlen = 1;
     message.msg_control = control.data();
     message.msg_controllen = control.size();
-    const ssize_t got = ::recvmsg(socket_.get(), &message, MSG_CMSG_CLOEXEC);
-    if (got < 0) return count;
+    const ssize_t received = ::recvmsg(socket_.get(), &message, MSG_CMSG_CLOEXEC);
+    if (received < 0) return count;
     int fd = -1;
     if (const cmsghdr* rights = CMSG_FIRSTHDR(&message)) {
       std::memcpy(&fd, CMSG_DATA(rights), sizeof(fd));
     }
-    handle(std::string(text.data(), static_cast<std::size_t>(got)), process::Descriptor(fd));
+    handle(std::string(text.data(), static_cast<std::size_t>(received)), process::Descriptor(fd));
   }
   return max;
 }
@@ -304,7 +304,7 @@ void FakeSystemd::handle(const std::string& text, process::Descriptor fd) {
     if (fields["FDPOLL"] != "0") ++polled;
     if (!store.emplace(name, std::move(fd)).second) ++collisions;
   } else if (fields["FDSTOREREMOVE"] == "1") {
-    if (store.erase(name) == 0) ++unknown;
+    if (store.erase(name) == 0) ++unknown_removals;
     removed.push_back(name);
   } else {
     states.push_back(text);

@@ -13,29 +13,29 @@
 
 #include "daemon/host/process/descriptor.hh"
 #include "tests/daemon/supervisor/fake_request.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::supervisor_test {
 
 using std::chrono::milliseconds;
 using support::eventually;
-using support::kPatience;
+using support::kDefaultTimeout;
 
 /// Options for starting the supervisor.
-struct Launch {
+struct LaunchOptions {
   std::vector<std::string> options{};
   std::map<std::string, std::string> env{};
   std::vector<std::string> command{};          ///< Daemon command; the fake daemon if empty.
   std::map<std::string, int> passed{};         ///< Passed by name as LISTEN_FDS. Not owned.
-  std::optional<unsigned long> descriptors{};  ///< Hard and soft RLIMIT_NOFILE.
+  std::optional<unsigned long> fd_limit{};  ///< Hard and soft RLIMIT_NOFILE.
   std::string program{};                       ///< Supervisor binary; this build's if empty.
 };
 
 /// Runs a supervisor and its daemon. The destructor kills all child processes of the test.
 class Supervised {
  public:
-  explicit Supervised(Launch launch = {});
+  explicit Supervised(LaunchOptions launch = {});
   ~Supervised();
   Supervised(const Supervised&) = delete;
   Supervised& operator=(const Supervised&) = delete;
@@ -50,10 +50,10 @@ class Supervised {
   /// negative. nullopt lets starts succeed again. See FAKE_FAIL in fake_daemon.cc.
   void fail_with(std::optional<int> number) const;
   /// Lets the daemon selected by FAKE_HELD become ready (see fake_daemon.cc).
-  void let_go() const;
+  void unblock_daemon() const;
   /// Waits until the log, which is written asynchronously, contains `text`. Returns false on
   /// timeout.
-  [[nodiscard]] bool says(const std::string& text) const;
+  [[nodiscard]] bool wait_for_log(const std::string& text) const;
   /// Suspends the supervisor with SIGSTOP while no daemon is running, after at least `count`
   /// starts. Returns false on timeout.
   [[nodiscard]] bool stop_between_starts(std::size_t count) const;
@@ -63,15 +63,15 @@ class Supervised {
   void signal(int number) const;
   /// Arms a crash point (docs/internals/crash-points.md). The supervisor is terminated by SIGTRAP
   /// when it reaches the point. Returns false if the point cannot be armed.
-  [[nodiscard]] bool die_at(const std::string& point) const;
+  [[nodiscard]] bool arm_crash_point(const std::string& point) const;
   /// Waits for the supervisor to exit and returns its wait status, or nullopt on timeout.
-  std::optional<int> wait(milliseconds patience = kPatience);
+  std::optional<int> wait(milliseconds timeout = kDefaultTimeout);
   /// Starts a new supervisor with the same socket path. Like systemd, first kills any remaining
   /// processes of the old one.
-  void start_again(Launch launch);
+  void restart(LaunchOptions launch);
 
  private:
-  void start(const Launch& launch);
+  void start(const LaunchOptions& launch);
   void kill_all();
   support::TempDir dir_;
   pid_t pid_ = -1;
@@ -80,17 +80,17 @@ class Supervised {
 
 /// Returns the supervisor's crash points that are reached while a daemon is serving or, if
 /// `serving` is false, all of its other points except those of a hot swap.
-std::vector<std::string> points_of_supervisor(bool serving);
+std::vector<std::string> supervisor_crash_points(bool serving);
 
-/// A connection to the fake daemon. All blocking calls time out after kPatience.
+/// A connection to the fake daemon. All blocking calls time out after kDefaultTimeout.
 class Client {
  public:
   explicit Client(const std::string& path);
   /// Sends a request and returns the value in its reply. Returns nullopt if the connection is
   /// closed or the request times out.
-  std::optional<std::uint64_t> ask(Ask op, std::uint64_t value = 0);
+  std::optional<std::uint64_t> call(Op op, std::uint64_t value = 0);
   /// Sends a request without waiting for the reply.
-  bool send(Ask op, std::uint64_t value = 0);
+  bool send(Op op, std::uint64_t value = 0);
   /// Waits for the peer to close the connection. Returns false on timeout or if data arrives.
   [[nodiscard]] bool closed() const;
   [[nodiscard]] int fd() const { return fd_.get(); }
@@ -101,7 +101,7 @@ class Client {
 };
 
 /// Returns the number of descriptors that the process has open.
-std::size_t descriptors_of(pid_t pid);
+std::size_t count_open_fds(pid_t pid);
 
 /// Simulates systemd's end of NOTIFY_SOCKET. Notifications are only processed by read().
 class FakeSystemd {
@@ -117,7 +117,7 @@ class FakeSystemd {
   std::map<std::string, process::Descriptor> store;
   std::size_t collisions = 0;
   std::size_t polled = 0;   ///< Number of descriptors stored without FDPOLL=0.
-  std::size_t unknown = 0;  ///< Number of removals of names that were not in the store.
+  std::size_t unknown_removals = 0;  ///< Number of removals of names that were not in the store.
   /// Names for which removal was requested, in order.
   std::vector<std::string> removed;
   /// Returns the stored descriptors for use as LaunchOptions::passed. The store still owns them.

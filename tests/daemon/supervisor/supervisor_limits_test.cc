@@ -21,27 +21,27 @@ std::string oom_file(pid_t pid) { return "/proc/" + std::to_string(pid) + "/oom_
 TEST(Supervisor_I5, PropagatesInitialAndChangedLimitsToDaemon) {
   Supervised supervised;
   Client client(supervised.socket());
-  rlimit own{};
-  ::getrlimit(RLIMIT_NOFILE, &own);
-  EXPECT_EQ(client.ask(Ask::kSoftLimit), own.rlim_max);
+  rlimit test_limit{};
+  ::getrlimit(RLIMIT_NOFILE, &test_limit);
+  EXPECT_EQ(client.call(Op::kSoftLimit), test_limit.rlim_max);
   std::uint64_t score = 0;
   std::ifstream(oom_file(supervised.pid())) >> score;
-  ASSERT_EQ(client.ask(Ask::kOomScore), score);
+  ASSERT_EQ(client.call(Op::kOomScore), score);
 
   std::ofstream(oom_file(supervised.pid())) << score + 100;
   const rlimit queue{4096, 8192};
   ASSERT_EQ(::prlimit(supervised.pid(), RLIMIT_MSGQUEUE, &queue, nullptr), 0);
-  EXPECT_TRUE(eventually([&] { return client.ask(Ask::kOomScore) == score + 100; }));
-  EXPECT_TRUE(eventually([&] { return client.ask(Ask::kQueueLimit) == 4096; }));
-  client.send(Ask::kDie, SIGKILL);
-  EXPECT_EQ(client.ask(Ask::kOomScore), score + 100);
-  EXPECT_EQ(client.ask(Ask::kQueueLimit), 4096U);
+  EXPECT_TRUE(eventually([&] { return client.call(Op::kOomScore) == score + 100; }));
+  EXPECT_TRUE(eventually([&] { return client.call(Op::kQueueLimit) == 4096; }));
+  client.send(Op::kRaise, SIGKILL);
+  EXPECT_EQ(client.call(Op::kOomScore), score + 100);
+  EXPECT_EQ(client.call(Op::kQueueLimit), 4096U);
 }
 
 /// Samples the process state 20 times over one second, and returns how often the process was
 /// sleeping. A spinning process never sleeps. Unlike CPU time, this does not depend on the load on
 /// the machine.
-int looks_asleep(pid_t pid) {
+int count_sleeping_samples(pid_t pid) {
   int asleep = 0;
   for (int i = 0; i < 20; ++i) {
     std::this_thread::sleep_for(milliseconds(50));
@@ -54,46 +54,46 @@ int looks_asleep(pid_t pid) {
 }
 
 TEST(Supervisor, StopsAcceptingAtFdLimitWithoutSpinning) {
-  Supervised supervised({.descriptors = 64});
+  Supervised supervised({.fd_limit = 64});
   std::vector<std::unique_ptr<Client>> served;
   std::vector<std::unique_ptr<Client>> waiting;
   // Half of the 64 descriptors are reserved and one is the listening socket, which leaves 31.
   for (int i = 0; i < 31; ++i) {
     served.push_back(std::make_unique<Client>(supervised.socket()));
-    ASSERT_EQ(served.back()->ask(Ask::kPing, 1), 1U) << i;
+    ASSERT_EQ(served.back()->call(Op::kPing, 1), 1U) << i;
   }
   for (int i = 0; i < 20; ++i) {
     waiting.push_back(std::make_unique<Client>(supervised.socket()));
-    ASSERT_TRUE(waiting.back()->send(Ask::kPing, 2));
+    ASSERT_TRUE(waiting.back()->send(Op::kPing, 2));
   }
-  EXPECT_GE(looks_asleep(supervised.pid()), 4);
-  served.back()->send(Ask::kDie, SIGKILL);  // The reserve must suffice for a restart.
-  for (auto& client : served) ASSERT_EQ(client->ask(Ask::kPing, 3), 3U);
-  EXPECT_EQ(served.front()->ask(Ask::kStarts), 2U);
+  EXPECT_GE(count_sleeping_samples(supervised.pid()), 4);
+  served.back()->send(Op::kRaise, SIGKILL);  // The reserve must suffice for a restart.
+  for (auto& client : served) ASSERT_EQ(client->call(Op::kPing, 3), 3U);
+  EXPECT_EQ(served.front()->call(Op::kStarts), 2U);
   served.resize(10);
-  for (auto& client : waiting) ASSERT_EQ(client->ask(Ask::kPing, 4), 4U);
+  for (auto& client : waiting) ASSERT_EQ(client->call(Op::kPing, 4), 4U);
 }
 
 TEST(Supervisor, BacksOffWhenAcceptRunsOutOfDescriptors) {
   Supervised supervised;
   Client client(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
   rlimit before{};
   ASSERT_EQ(::prlimit(supervised.pid(), RLIMIT_NOFILE, nullptr, &before), 0);
-  const rlimit few{8, before.rlim_max};  // Fewer than it already has open.
-  ASSERT_EQ(::prlimit(supervised.pid(), RLIMIT_NOFILE, &few, nullptr), 0);
-  Client waits(supervised.socket());
-  ASSERT_TRUE(waits.send(Ask::kPing));
-  EXPECT_GE(looks_asleep(supervised.pid()), 4);
-  EXPECT_EQ(client.ask(Ask::kPing, 2), 2U);
-  EXPECT_TRUE(supervised.says("cannot accept new clients"));
+  const rlimit low_limit{8, before.rlim_max};  // Fewer than it already has open.
+  ASSERT_EQ(::prlimit(supervised.pid(), RLIMIT_NOFILE, &low_limit, nullptr), 0);
+  Client waiting_client(supervised.socket());
+  ASSERT_TRUE(waiting_client.send(Op::kPing));
+  EXPECT_GE(count_sleeping_samples(supervised.pid()), 4);
+  EXPECT_EQ(client.call(Op::kPing, 2), 2U);
+  EXPECT_TRUE(supervised.wait_for_log("cannot accept new clients"));
   // The low limit is propagated to the daemon, which then could not receive the waiting client's
   // descriptor, so restore the daemon's limit first. The supervisor does not propagate the limit
   // again until its own limit changes.
-  ASSERT_TRUE(eventually([&] { return client.ask(Ask::kSoftLimit) == few.rlim_cur; }));
+  ASSERT_TRUE(eventually([&] { return client.call(Op::kSoftLimit) == low_limit.rlim_cur; }));
   ASSERT_EQ(::prlimit(supervised.daemon(), RLIMIT_NOFILE, &before, nullptr), 0);
   ASSERT_EQ(::prlimit(supervised.pid(), RLIMIT_NOFILE, &before, nullptr), 0);
-  EXPECT_EQ(waits.ask(Ask::kPing, 3), 3U);
+  EXPECT_EQ(waiting_client.call(Op::kPing, 3), 3U);
 }
 
 }  // namespace

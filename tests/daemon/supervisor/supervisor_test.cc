@@ -24,25 +24,25 @@ TEST(Supervisor, KeepsConnectionsWhenDaemonIsKilled) {
   Supervised supervised;
   Client before(supervised.socket());
   Client idle(supervised.socket());
-  const auto first = before.ask(Ask::kPid);
+  const auto first = before.call(Op::kPid);
   ASSERT_TRUE(first);
-  ASSERT_EQ(idle.ask(Ask::kPing, 1), 1U);
+  ASSERT_EQ(idle.call(Op::kPing, 1), 1U);
   ::kill(static_cast<pid_t>(*first), SIGKILL);
-  const auto second = before.ask(Ask::kPid);
+  const auto second = before.call(Op::kPid);
   ASSERT_TRUE(second);
   EXPECT_NE(*first, *second);
-  EXPECT_EQ(idle.ask(Ask::kPing, 7), 7U);
-  EXPECT_EQ(idle.ask(Ask::kStarts), 2U);
-  EXPECT_EQ(idle.ask(Ask::kInherited), 3U);
-  EXPECT_EQ(idle.ask(Ask::kPrevious), static_cast<std::uint64_t>(SIGKILL));
+  EXPECT_EQ(idle.call(Op::kPing, 7), 7U);
+  EXPECT_EQ(idle.call(Op::kStarts), 2U);
+  EXPECT_EQ(idle.call(Op::kInherited), 3U);
+  EXPECT_EQ(idle.call(Op::kPreviousStatus), static_cast<std::uint64_t>(SIGKILL));
 }
 
 TEST(Supervisor, PidIsReportedByDaemonAndPeerCredentials) {
   Supervised supervised;
   Client client(supervised.socket());
-  EXPECT_EQ(client.ask(Ask::kSupervisor), static_cast<std::uint64_t>(supervised.pid()));
-  client.send(Ask::kDie, SIGSEGV);
-  EXPECT_EQ(client.ask(Ask::kSupervisor), static_cast<std::uint64_t>(supervised.pid()));
+  EXPECT_EQ(client.call(Op::kSupervisorPid), static_cast<std::uint64_t>(supervised.pid()));
+  client.send(Op::kRaise, SIGSEGV);
+  EXPECT_EQ(client.call(Op::kSupervisorPid), static_cast<std::uint64_t>(supervised.pid()));
   // SO_PEERCRED must also report the supervisor, because a second instance uses it to identify the
   // owner of the socket.
   Client second(supervised.socket());
@@ -55,74 +55,74 @@ TEST(Supervisor, PidIsReportedByDaemonAndPeerCredentials) {
 TEST(Supervisor, ServesClientsThatConnectedWhileDaemonWasDown) {
   Supervised supervised({.options = {"--backoff-max", "50"}});
   Client before(supervised.socket());
-  ASSERT_EQ(before.ask(Ask::kPing, 1), 1U);
+  ASSERT_EQ(before.call(Op::kPing, 1), 1U);
   supervised.fail_with(3);
-  before.send(Ask::kDie, SIGKILL);
+  before.send(Op::kRaise, SIGKILL);
   ASSERT_TRUE(eventually([&] { return supervised.starts() >= 3; }));
-  std::vector<std::unique_ptr<Client>> meanwhile;
+  std::vector<std::unique_ptr<Client>> pending;
   for (int i = 0; i < 20; ++i) {
-    meanwhile.push_back(std::make_unique<Client>(supervised.socket()));
-    ASSERT_TRUE(meanwhile.back()->send(Ask::kPing, 0));
+    pending.push_back(std::make_unique<Client>(supervised.socket()));
+    ASSERT_TRUE(pending.back()->send(Op::kPing, 0));
   }
   // The supervisor has already accepted the clients, although no daemon is running.
-  EXPECT_TRUE(eventually([&] { return descriptors_of(supervised.pid()) > 20; }));
+  EXPECT_TRUE(eventually([&] { return count_open_fds(supervised.pid()) > 20; }));
   supervised.fail_with(std::nullopt);
-  for (auto& client : meanwhile) EXPECT_EQ(client->ask(Ask::kPing, 5), 5U);
-  EXPECT_EQ(before.ask(Ask::kPing, 6), 6U);
+  for (auto& client : pending) EXPECT_EQ(client->call(Op::kPing, 5), 5U);
+  EXPECT_EQ(before.call(Op::kPing, 6), 6U);
 }
 
 TEST(Supervisor, ReleasesClosedConnection) {
   Supervised supervised;
-  Client stays(supervised.socket());
-  ASSERT_EQ(stays.ask(Ask::kPing, 1), 1U);
-  const auto before = descriptors_of(supervised.pid());
+  Client long_lived(supervised.socket());
+  ASSERT_EQ(long_lived.call(Op::kPing, 1), 1U);
+  const auto before = count_open_fds(supervised.pid());
   {
     Client client(supervised.socket());
-    ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
-    EXPECT_EQ(descriptors_of(supervised.pid()), before + 1);
+    ASSERT_EQ(client.call(Op::kPing, 1), 1U);
+    EXPECT_EQ(count_open_fds(supervised.pid()), before + 1);
   }
-  EXPECT_TRUE(eventually([&] { return descriptors_of(supervised.pid()) == before; }));
+  EXPECT_TRUE(eventually([&] { return count_open_fds(supervised.pid()) == before; }));
   // If the daemon closes the connection, the supervisor's copy must not keep it open.
-  Client ended(supervised.socket());
-  ended.send(Ask::kHangUp);
-  EXPECT_TRUE(ended.closed());
-  EXPECT_TRUE(eventually([&] { return descriptors_of(supervised.pid()) == before; }));
+  Client dropped(supervised.socket());
+  dropped.send(Op::kHangUp);
+  EXPECT_TRUE(dropped.closed());
+  EXPECT_TRUE(eventually([&] { return count_open_fds(supervised.pid()) == before; }));
 }
 
 TEST(Supervisor, KeepsDescriptorSentJustBeforeCrash) {
   Supervised supervised;
   Client client(supervised.socket());
   Client second(supervised.socket());
-  ASSERT_EQ(second.ask(Ask::kPing, 1), 1U);
-  const auto pid = client.ask(Ask::kPid);
+  ASSERT_EQ(second.call(Op::kPing, 1), 1U);
+  const auto pid = client.call(Op::kPid);
   ASSERT_TRUE(pid);
-  client.send(Ask::kKeepAndDie, 4711);
+  client.send(Op::kKeepAndCrash, 4711);
   // The daemon crashes without reading the ACCEPTED message for this client. The supervisor's
   // socket then reports an error before it delivers the daemon's last messages.
   Client unread(supervised.socket());
-  ASSERT_TRUE(eventually([&] { return descriptors_of(static_cast<pid_t>(*pid)) == 0; }));
+  ASSERT_TRUE(eventually([&] { return count_open_fds(static_cast<pid_t>(*pid)) == 0; }));
   supervised.signal(SIGCONT);
-  EXPECT_EQ(second.ask(Ask::kExtra), 4711U);
-  EXPECT_EQ(unread.ask(Ask::kStarts), 2U);
+  EXPECT_EQ(second.call(Op::kExtra), 4711U);
+  EXPECT_EQ(unread.call(Op::kStarts), 2U);
 }
 
 TEST(Supervisor, ReplacesAndReleasesDescriptorsByName) {
   Supervised supervised;
   Client client(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
-  const auto without = descriptors_of(supervised.pid());
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
+  const auto baseline_fds = count_open_fds(supervised.pid());
   // The daemon replies as soon as it has sent the descriptor, possibly before the supervisor has
   // received it.
-  ASSERT_TRUE(client.ask(Ask::kKeep, 1));
-  EXPECT_TRUE(eventually([&] { return descriptors_of(supervised.pid()) == without + 1; }));
-  ASSERT_TRUE(client.ask(Ask::kKeep, 2));
-  client.send(Ask::kDie, SIGKILL);
-  EXPECT_EQ(client.ask(Ask::kExtra), 2U);
-  EXPECT_TRUE(eventually([&] { return descriptors_of(supervised.pid()) == without + 1; }));
-  ASSERT_TRUE(client.ask(Ask::kRelease));
-  EXPECT_TRUE(eventually([&] { return descriptors_of(supervised.pid()) == without; }));
-  client.send(Ask::kDie, SIGKILL);
-  EXPECT_EQ(client.ask(Ask::kExtra), 0U);
+  ASSERT_TRUE(client.call(Op::kKeep, 1));
+  EXPECT_TRUE(eventually([&] { return count_open_fds(supervised.pid()) == baseline_fds + 1; }));
+  ASSERT_TRUE(client.call(Op::kKeep, 2));
+  client.send(Op::kRaise, SIGKILL);
+  EXPECT_EQ(client.call(Op::kExtra), 2U);
+  EXPECT_TRUE(eventually([&] { return count_open_fds(supervised.pid()) == baseline_fds + 1; }));
+  ASSERT_TRUE(client.call(Op::kRelease));
+  EXPECT_TRUE(eventually([&] { return count_open_fds(supervised.pid()) == baseline_fds; }));
+  client.send(Op::kRaise, SIGKILL);
+  EXPECT_EQ(client.call(Op::kExtra), 0U);
 }
 
 // Neither process blocks on the other. The socket holds about 270 messages, and the sender queues
@@ -130,33 +130,33 @@ TEST(Supervisor, ReplacesAndReleasesDescriptorsByName) {
 TEST(Supervisor, DoesNotStallDaemonWhileSuspended) {
   Supervised supervised;
   Client client(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
   supervised.signal(SIGSTOP);
-  for (std::uint64_t i = 1; i <= 1000; ++i) ASSERT_TRUE(client.ask(Ask::kKeep, i));
+  for (std::uint64_t i = 1; i <= 1000; ++i) ASSERT_TRUE(client.call(Op::kKeep, i));
   supervised.signal(SIGCONT);
-  ASSERT_TRUE(eventually([&] { return client.ask(Ask::kPending) == 0U; }));
-  client.send(Ask::kDie, SIGKILL);
-  EXPECT_EQ(client.ask(Ask::kExtra), 1000U);
+  ASSERT_TRUE(eventually([&] { return client.call(Op::kPending) == 0U; }));
+  client.send(Op::kRaise, SIGKILL);
+  EXPECT_EQ(client.call(Op::kExtra), 1000U);
 }
 
 TEST(Supervisor, IsNotStalledBySuspendedDaemon) {
   Supervised supervised;
   Client client(supervised.socket());
-  const auto pid = client.ask(Ask::kPid);
+  const auto pid = client.call(Op::kPid);
   ASSERT_TRUE(pid);
   ::kill(static_cast<pid_t>(*pid), SIGSTOP);
-  std::vector<std::unique_ptr<Client>> meanwhile;
+  std::vector<std::unique_ptr<Client>> pending;
   for (int i = 0; i < 1500; ++i) {  // More than the listen backlog.
-    meanwhile.push_back(std::make_unique<Client>(supervised.socket()));
-    ASSERT_TRUE(meanwhile.back()->send(Ask::kPing));
+    pending.push_back(std::make_unique<Client>(supervised.socket()));
+    ASSERT_TRUE(pending.back()->send(Op::kPing));
   }
-  EXPECT_TRUE(eventually([&] { return descriptors_of(supervised.pid()) > 1500; }));
+  EXPECT_TRUE(eventually([&] { return count_open_fds(supervised.pid()) > 1500; }));
   ::kill(static_cast<pid_t>(*pid), SIGCONT);
-  for (auto& one : meanwhile) ASSERT_EQ(one->ask(Ask::kPing, 4), 4U);
+  for (auto& conn : pending) ASSERT_EQ(conn->call(Op::kPing, 4), 4U);
   // Sending all descriptors to a restarted daemon also exceeds the socket's capacity.
-  client.send(Ask::kDie, SIGKILL);
-  for (auto& one : meanwhile) ASSERT_EQ(one->ask(Ask::kPing, 5), 5U);
-  EXPECT_EQ(client.ask(Ask::kInherited), 1502U);
+  client.send(Op::kRaise, SIGKILL);
+  for (auto& conn : pending) ASSERT_EQ(conn->call(Op::kPing, 5), 5U);
+  EXPECT_EQ(client.call(Op::kInherited), 1502U);
 }
 
 // --- Shutdown ----------------------------------------------------------------
@@ -164,7 +164,7 @@ TEST(Supervisor, IsNotStalledBySuspendedDaemon) {
 TEST(Supervisor, ExitsWhenDaemonExitsCleanly) {
   Supervised supervised;
   Client client(supervised.socket());
-  client.send(Ask::kExit, 0);
+  client.send(Op::kExit, 0);
   EXPECT_TRUE(exited_with(supervised.wait(), 0));
   EXPECT_TRUE(client.closed());
 }
@@ -172,8 +172,8 @@ TEST(Supervisor, ExitsWhenDaemonExitsCleanly) {
 TEST(Supervisor, RestartsDaemonThatExitsWithError) {
   Supervised supervised;
   Client client(supervised.socket());
-  client.send(Ask::kExit, 3);
-  EXPECT_EQ(client.ask(Ask::kPrevious), 3U << 8);
+  client.send(Op::kExit, 3);
+  EXPECT_EQ(client.call(Op::kPreviousStatus), 3U << 8);
 }
 
 TEST(Supervisor, ExitsWithStatusOfDaemonThatWasNeverReady) {
@@ -184,8 +184,8 @@ TEST(Supervisor, ExitsWithStatusOfDaemonThatWasNeverReady) {
   EXPECT_EQ(failing.starts(), 1U);
 
   std::ofstream(dir.path() + "/fail") << -SIGKILL;
-  Supervised dying({.env = {{"FAKE_FAIL", dir.path() + "/fail"}}});
-  EXPECT_TRUE(exited_with(dying.wait(), 128 + SIGKILL)) << dying.output();
+  Supervised crashing({.env = {{"FAKE_FAIL", dir.path() + "/fail"}}});
+  EXPECT_TRUE(exited_with(crashing.wait(), 128 + SIGKILL)) << crashing.output();
 }
 
 // A disk failure is not the binary's fault, and the next daemon can at least serve reads.
@@ -196,7 +196,7 @@ TEST(Supervisor, RestartsAfterJournalFailureOnFirstStart) {
   Supervised supervised({.env = {{"FAKE_FAIL", fail}}});
   EXPECT_TRUE(eventually([&] { return supervised.starts() >= 3; }));
   std::filesystem::remove(fail);
-  EXPECT_EQ(Client(supervised.socket()).ask(Ask::kPrevious),
+  EXPECT_EQ(Client(supervised.socket()).call(Op::kPreviousStatus),
             unsigned{supervisor::kJournalFailed} << 8);
 }
 
@@ -212,12 +212,12 @@ TEST(Supervisor, ForwardsSignals) {
   (void)::signal(SIGHUP, SIG_DFL);  // SIGHUP is ignored if the test runs under nohup.
   Supervised supervised;
   Client client(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kSignals), 0U);
+  ASSERT_EQ(client.call(Op::kSignals), 0U);
   std::uint64_t expected = 0;
   for (const int number : {SIGHUP, SIGUSR1, SIGUSR2}) {
     supervised.signal(number);
     ++expected;
-    EXPECT_TRUE(eventually([&] { return client.ask(Ask::kSignals) == expected; })) << number;
+    EXPECT_TRUE(eventually([&] { return client.call(Op::kSignals) == expected; })) << number;
   }
   supervised.signal(SIGTERM);
   EXPECT_TRUE(exited_with(supervised.wait(), 0));
@@ -228,9 +228,9 @@ TEST(Supervisor, ForwardsSignals) {
 TEST(Supervisor, Bug_SigtermDuringBackoffStartsDaemonForCleanShutdown) {
   Supervised supervised({.options = {"--backoff-max", "60000"}});
   Client client(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
   supervised.fail_with(1);
-  client.send(Ask::kDie, SIGKILL);
+  client.send(Op::kRaise, SIGKILL);
   // After the eighth failure, the restart delay exceeds half a second.
   ASSERT_TRUE(supervised.stop_between_starts(8));
   const auto starts = supervised.starts();
@@ -244,9 +244,9 @@ TEST(Supervisor, Bug_SigtermDuringBackoffStartsDaemonForCleanShutdown) {
 TEST(Supervisor, SigtermExitsWithStatusOfDaemonThatCannotStart) {
   Supervised supervised({.options = {"--backoff-max", "60000"}});
   Client client(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
   supervised.fail_with(1);
-  client.send(Ask::kDie, SIGKILL);
+  client.send(Op::kRaise, SIGKILL);
   ASSERT_TRUE(eventually([&] { return supervised.starts() >= 8 && supervised.daemon() == 0; }));
   supervised.signal(SIGTERM);
   EXPECT_TRUE(exited_with(supervised.wait(), 1)) << supervised.output();
@@ -255,15 +255,15 @@ TEST(Supervisor, SigtermExitsWithStatusOfDaemonThatCannotStart) {
 // SIGTERM would kill a daemon that is not ready yet, and lose the guest state that the previous
 // daemon saved.
 TEST(Supervisor, Bug_DefersShutdownUntilReadyOrSecondSigterm) {
-  for (const bool insists : {false, true}) {
+  for (const bool second_sigterm : {false, true}) {
     Supervised supervised({.env = {{"FAKE_HELD", "1"}}});
     ASSERT_TRUE(eventually([&] { return supervised.starts() == 1; }));
     supervised.signal(SIGTERM);
-    ASSERT_TRUE(supervised.says("shutdown deferred until the daemon is ready"));
+    ASSERT_TRUE(supervised.wait_for_log("shutdown deferred until the daemon is ready"));
     EXPECT_FALSE(supervised.wait(milliseconds(400)));
-    insists ? supervised.signal(SIGTERM) : supervised.let_go();
+    second_sigterm ? supervised.signal(SIGTERM) : supervised.unblock_daemon();
     // Use a shorter timeout, because a held daemon continues automatically after kPatience.
-    EXPECT_TRUE(exited_with(supervised.wait(kPatience / 2), 0)) << supervised.output();
+    EXPECT_TRUE(exited_with(supervised.wait(kDefaultTimeout / 2), 0)) << supervised.output();
     EXPECT_EQ(supervised.starts(), 1U);
   }
 }
@@ -273,21 +273,21 @@ TEST(Supervisor, Bug_DefersShutdownUntilReadyOrSecondSigterm) {
 TEST(Supervisor, Bug_SigtermDuringHotSwapRestartsDaemonForCleanShutdown) {
   Supervised supervised;
   Client client(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
-  client.send(Ask::kSwap, 3);
-  const std::string prepared = supervised.dir() + "/starts.prepared";
-  ASSERT_TRUE(eventually([&] { return std::filesystem::exists(prepared); }));
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
+  client.send(Op::kSwap, 3);
+  const std::string staged_file = supervised.dir() + "/starts.prepared";
+  ASSERT_TRUE(eventually([&] { return std::filesystem::exists(staged_file); }));
   supervised.signal(SIGTERM);
   EXPECT_TRUE(exited_with(supervised.wait(), 0)) << supervised.output();
   EXPECT_EQ(supervised.starts(), 2U);
-  EXPECT_FALSE(std::filesystem::exists(prepared));
+  EXPECT_FALSE(std::filesystem::exists(staged_file));
 }
 
 // Only a daemon can save the guests' state so that it outlives the supervisor.
 TEST(Supervisor, RestartsDaemonKilledDuringShutdown) {
   Supervised supervised;
   Client client(supervised.socket());
-  const auto pid = client.ask(Ask::kPid);
+  const auto pid = client.call(Op::kPid);
   ASSERT_TRUE(pid);
   ::kill(static_cast<pid_t>(*pid), SIGSTOP);
   supervised.signal(SIGTERM);
@@ -300,7 +300,7 @@ TEST(Supervisor, RestartsDaemonKilledDuringShutdown) {
 TEST(Supervisor, ExitsIfDaemonKeepsCrashingDuringShutdown) {
   Supervised supervised;
   Client client(supervised.socket());
-  const auto pid = client.ask(Ask::kPid);
+  const auto pid = client.call(Op::kPid);
   ASSERT_TRUE(pid);
   ::kill(static_cast<pid_t>(*pid), SIGSTOP);
   supervised.signal(SIGTERM);
@@ -315,12 +315,12 @@ TEST(Supervisor, ExitsIfDaemonKeepsCrashingDuringShutdown) {
 TEST(Supervisor, Bug_DefersShutdownUntilRestartedDaemonIsReady) {
   Supervised supervised({.env = {{"FAKE_HELD", "2"}}});
   Client client(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
-  client.send(Ask::kDie, SIGKILL);
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
+  client.send(Op::kRaise, SIGKILL);
   ASSERT_TRUE(eventually([&] { return supervised.starts() == 2; }));
   supervised.signal(SIGTERM);
   EXPECT_FALSE(supervised.wait(milliseconds(200)));
-  supervised.let_go();
+  supervised.unblock_daemon();
   EXPECT_TRUE(exited_with(supervised.wait(), 0));
   EXPECT_EQ(supervised.starts(), 2U);
 }
@@ -328,12 +328,12 @@ TEST(Supervisor, Bug_DefersShutdownUntilRestartedDaemonIsReady) {
 TEST(Supervisor, Bug_DefersShutdownUntilLiveUpdateCompletes) {
   Supervised supervised({.env = {{"FAKE_HELD", "2"}}});
   Client client(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
-  client.send(Ask::kUpdate, 1);
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
+  client.send(Op::kUpdate, 1);
   ASSERT_TRUE(eventually([&] { return supervised.starts() == 2; }));
   supervised.signal(SIGTERM);
   EXPECT_FALSE(supervised.wait(milliseconds(200)));
-  supervised.let_go();
+  supervised.unblock_daemon();
   EXPECT_TRUE(exited_with(supervised.wait(), 0));
   EXPECT_NE(supervised.output().find("took over"), std::string::npos) << supervised.output();
 }
@@ -343,10 +343,10 @@ TEST(Supervisor, Bug_DefersShutdownUntilLiveUpdateCompletes) {
 TEST(Supervisor, H5_RestartsNewBinaryAfterTakeoverIfFormatsDiffer) {
   Supervised supervised({.env = {{"FAKE_DIE_TAKEN_OVER", "1"}}});
   Client client(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
-  client.send(Ask::kUpdate, 1);
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
+  client.send(Op::kUpdate, 1);
   ASSERT_TRUE(eventually([&] { return supervised.starts() == 3; }));
-  EXPECT_EQ(client.ask(Ask::kPrevious), static_cast<std::uint64_t>(SIGKILL));
+  EXPECT_EQ(client.call(Op::kPreviousStatus), static_cast<std::uint64_t>(SIGKILL));
   EXPECT_EQ(supervised.output().find("live update failed"), std::string::npos);
 }
 
@@ -355,24 +355,24 @@ TEST(Supervisor, DefersSighupUntilDaemonIsReady) {
   ASSERT_TRUE(eventually([&] { return supervised.starts() == 1; }));
   supervised.signal(SIGHUP);
   EXPECT_FALSE(supervised.wait(milliseconds(300)));
-  supervised.let_go();
+  supervised.unblock_daemon();
   Client client(supervised.socket());
-  EXPECT_EQ(client.ask(Ask::kStarts), 1U);
+  EXPECT_EQ(client.call(Op::kStarts), 1U);
   // The signal is delivered later, because the daemon may have read its configuration before the
   // file changed.
-  EXPECT_TRUE(eventually([&] { return client.ask(Ask::kSignals) == 1U; }));
+  EXPECT_TRUE(eventually([&] { return client.call(Op::kSignals) == 1U; }));
 }
 
 // Otherwise an administrator's fix to the configuration file would never be read.
 TEST(Supervisor, SighupDropsSavedConfigurationIfDaemonCannotStart) {
   Supervised supervised({.options = {"--backoff-max", "60000"}});
   Client client(supervised.socket());
-  ASSERT_TRUE(client.ask(Ask::kConfigure));
-  client.send(Ask::kDie, SIGKILL);
-  const auto with_it = client.ask(Ask::kInherited);
-  ASSERT_TRUE(with_it);
+  ASSERT_TRUE(client.call(Op::kConfigure));
+  client.send(Op::kRaise, SIGKILL);
+  const auto fds_with_config = client.call(Op::kInherited);
+  ASSERT_TRUE(fds_with_config);
   supervised.fail_with(1);
-  client.send(Ask::kDie, SIGKILL);
+  client.send(Op::kRaise, SIGKILL);
   ASSERT_TRUE(eventually([&] { return supervised.starts() >= 6; }));
   supervised.signal(SIGHUP);
   // A daemon that is starting right now may still inherit the configuration, so wait for two more
@@ -380,7 +380,7 @@ TEST(Supervisor, SighupDropsSavedConfigurationIfDaemonCannotStart) {
   const auto before = supervised.starts();
   ASSERT_TRUE(eventually([&] { return supervised.starts() >= before + 2; }));
   supervised.fail_with(std::nullopt);
-  EXPECT_EQ(client.ask(Ask::kInherited), *with_it - 1);
+  EXPECT_EQ(client.call(Op::kInherited), *fds_with_config - 1);
 }
 
 // --- Restarts ----------------------------------------------------------------
@@ -388,16 +388,16 @@ TEST(Supervisor, SighupDropsSavedConfigurationIfDaemonCannotStart) {
 TEST(Supervisor, BacksOffExponentiallyBetweenFailedStarts) {
   Supervised supervised({.options = {"--backoff-max", "400"}});
   Client client(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
   supervised.fail_with(1);
   const auto begin = std::chrono::steady_clock::now();
-  client.send(Ask::kDie, SIGKILL);
+  client.send(Op::kRaise, SIGKILL);
   // Starts occur at 0, 10, 30, 70, 150, 310 and 630 ms and then every 400 ms, or later on a busy
   // machine.
   ASSERT_TRUE(eventually([&] { return supervised.starts() >= 11; }, milliseconds(20'000)));
   EXPECT_GE(std::chrono::steady_clock::now() - begin, milliseconds(1830));
   supervised.fail_with(std::nullopt);
-  EXPECT_EQ(client.ask(Ask::kPing, 2), 2U);
+  EXPECT_EQ(client.call(Op::kPing, 2), 2U);
 }
 
 TEST(Supervisor, RestartsOriginalBinaryAfterFileIsReplaced) {
@@ -407,24 +407,24 @@ TEST(Supervisor, RestartsOriginalBinaryAfterFileIsReplaced) {
   std::filesystem::copy_file(std::string(build) + "/tests/daemon/supervisor/fake_daemon", copy);
   Supervised supervised({.command = {copy, dir.path() + "/socket"}});
   Client client(dir.path() + "/socket");
-  ASSERT_EQ(client.ask(Ask::kStarts), 1U);
+  ASSERT_EQ(client.call(Op::kStarts), 1U);
   // Replace the file by renaming a new one over it, as a package upgrade does.
   std::ofstream(copy + ".new") << "#!/bin/sh\nexit 0\n";
   std::filesystem::permissions(copy + ".new", std::filesystem::perms::owner_all);
   std::filesystem::rename(copy + ".new", copy);
-  client.send(Ask::kDie, SIGKILL);
-  EXPECT_EQ(client.ask(Ask::kStarts), 2U);
+  client.send(Op::kRaise, SIGKILL);
+  EXPECT_EQ(client.call(Op::kStarts), 2U);
 }
 
 TEST(Supervisor, KillsDaemonThatStopsSendingHeartbeats) {
   Supervised supervised({.options = {"--watchdog", "1500"}});
   Client client(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
   std::this_thread::sleep_for(milliseconds(2500));
-  ASSERT_EQ(client.ask(Ask::kStarts), 1U);  // Heartbeats have kept the watchdog from firing.
-  ASSERT_TRUE(client.ask(Ask::kFallSilent));
+  ASSERT_EQ(client.call(Op::kStarts), 1U);  // Heartbeats have kept the watchdog from firing.
+  ASSERT_TRUE(client.call(Op::kStopHeartbeats));
   ASSERT_TRUE(eventually([&] { return supervised.starts() == 2; }));
-  const auto status = client.ask(Ask::kPrevious);
+  const auto status = client.call(Op::kPreviousStatus);
   ASSERT_TRUE(status);
   EXPECT_EQ(WTERMSIG(static_cast<int>(*status)), SIGABRT);
 }
@@ -434,7 +434,7 @@ TEST(Supervisor, KillsDaemonThatStopsSendingHeartbeats) {
 TEST(Supervisor, Bug_ExtendsWatchdogTimeoutDuringShutdown) {
   Supervised supervised({.options = {"--watchdog", "1500"}, .env = {{"FAKE_END", "2500"}}});
   Client client(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
   supervised.signal(SIGTERM);
   EXPECT_TRUE(exited_with(supervised.wait(), 0)) << supervised.output();
   EXPECT_EQ(supervised.starts(), 1U);
@@ -445,22 +445,22 @@ TEST(Supervisor, Bug_ExtendsWatchdogTimeoutDuringShutdown) {
 TEST(Supervisor, KillsDaemonThatIgnoresSigabrt) {
   Supervised supervised({.options = {"--watchdog", "1500"}});
   Client client(supervised.socket());
-  const auto pid = client.ask(Ask::kPid);
+  const auto pid = client.call(Op::kPid);
   ASSERT_TRUE(pid);
   ::kill(static_cast<pid_t>(*pid), SIGSTOP);
-  EXPECT_EQ(client.ask(Ask::kPrevious), static_cast<std::uint64_t>(SIGKILL));
+  EXPECT_EQ(client.call(Op::kPreviousStatus), static_cast<std::uint64_t>(SIGKILL));
 }
 
 TEST(Supervisor, KillsRestartedDaemonAfterStartTimeout) {
   Supervised supervised({.options = {"--start-timeout", "3000"}});
   Client client(supervised.socket());
-  const auto pid = client.ask(Ask::kPid);
+  const auto pid = client.call(Op::kPid);
   ASSERT_TRUE(pid);
   supervised.fail_with(-SIGSTOP);
   ::kill(static_cast<pid_t>(*pid), SIGKILL);
   ASSERT_TRUE(eventually([&] { return supervised.starts() >= 2; }));
   supervised.fail_with(std::nullopt);
-  EXPECT_EQ(client.ask(Ask::kPing, 3), 3U);
+  EXPECT_EQ(client.call(Op::kPing, 3), 3U);
 }
 
 // Regression test: if the supervisor was suspended for so long that the daemon abandoned its live
@@ -468,11 +468,11 @@ TEST(Supervisor, KillsRestartedDaemonAfterStartTimeout) {
 TEST(Supervisor, Bug_DiscardsNewBinaryOfAbandonedUpdate) {
   Supervised supervised;
   Client client(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kExec, 60), 1U);
-  ASSERT_TRUE(client.ask(Ask::kKeep, 1));
-  client.send(Ask::kDie, SIGKILL);
-  EXPECT_EQ(client.ask(Ask::kPrevious), static_cast<std::uint64_t>(SIGKILL));
-  EXPECT_EQ(client.ask(Ask::kStarts), 2U);
+  ASSERT_EQ(client.call(Op::kExec, 60), 1U);
+  ASSERT_TRUE(client.call(Op::kKeep, 1));
+  client.send(Op::kRaise, SIGKILL);
+  EXPECT_EQ(client.call(Op::kPreviousStatus), static_cast<std::uint64_t>(SIGKILL));
+  EXPECT_EQ(client.call(Op::kStarts), 2U);
   EXPECT_EQ(supervised.output().find("live update"), std::string::npos) << supervised.output();
 }
 
@@ -481,10 +481,10 @@ TEST(Supervisor, Bug_RestartsDaemonIfHandoverPlanIsInvalid) {
   Supervised supervised;
   Client client(supervised.socket());
   Client other(supervised.socket());
-  ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
-  other.send(Ask::kSwap, 2);
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
+  other.send(Op::kSwap, 2);
   ASSERT_TRUE(eventually([&] { return supervised.starts() == 2; }));
-  EXPECT_EQ(client.ask(Ask::kPing, 2), 2U);
+  EXPECT_EQ(client.call(Op::kPing, 2), 2U);
 }
 
 }  // namespace

@@ -2,11 +2,11 @@
 vxs_library(vxs_stock_host SOURCES stock_host.cc LINK vxs_test_support)
 
 vxs_test(swap_test
-  SOURCES crash_points_test.cc guests_test.cc point_at_exec.cc stream_by_hand.cc
-    stream_by_hand_test.cc swap_fixture.cc take_over_test.cc there_and_back_test.cc
+  SOURCES crash_points_test.cc guests_test.cc crash_point_on_exec.cc synthetic_stream.cc
+    synthetic_stream_test.cc swap_fixture.cc take_over_test.cc round_trip_test.cc
     version_2_test.cc
     ${CMAKE_SOURCE_DIR}/tests/crash/kept/crash_points.cc
-    ${CMAKE_SOURCE_DIR}/tests/crash/kept/standstill.cc
+    ${CMAKE_SOURCE_DIR}/tests/crash/kept/crash_point_tracer.cc
   LINK vxs_stock_host vxs_config vxs_migration TIMEOUT 300)
 vxs_test(from_oxenstored_test
   SOURCES from_oxenstored_test.cc swap_fixture.cc
@@ -15,7 +15,7 @@ add_dependencies(from_oxenstored_test vxenstored fakexen)
 vxs_executable(stand_in_for_422 SOURCES stand_in_for_422.cc)
 add_dependencies(swap_test vxenstored vxs fakexen stand_in_for_422)
 vxs_test(swap_unit_test
-  SOURCES give_back_test.cc oxenstored_start_test.cc slot_stream_test.cc
+  SOURCES handover_to_stock_test.cc oxenstored_start_test.cc slot_stream_test.cc
   LINK vxs_update TIMEOUT 60)
 
 vxs_executable(swap_soak

@@ -20,7 +20,7 @@
 #include "tests/crash/kept/crash_points.hh"
 #include "tests/daemon/swap/swap_fixture.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::test {
 
@@ -49,16 +49,16 @@ inline void kill_and_wait(pid_t pid, int signal = SIGKILL) {
   const auto pidfd = static_cast<int>(syscall(SYS_pidfd_open, pid, 0));
   ASSERT_GE(pidfd, 0);
   EXPECT_EQ(::kill(pid, signal), 0);
-  pollfd ended{pidfd, POLLIN, 0};
-  EXPECT_EQ(::poll(&ended, 1, 30'000), 1);
+  pollfd exit_poll{pidfd, POLLIN, 0};
+  EXPECT_EQ(::poll(&exit_poll, 1, 30'000), 1);
   ::close(pidfd);
 }
 
-inline std::vector<std::string> points_of(kept::ListedPoint::When when) {
+inline std::vector<std::string> crash_points_for(preserve_connections::DocumentedCrashPoint::Phase when) {
   std::vector<std::string> names;
-  for (const auto& point : kept::listed_crash_points(support::required_env("VXS_SOURCE_DIR") +
+  for (const auto& point : preserve_connections::parse_crash_point_list(support::required_env("VXS_SOURCE_DIR") +
                                                      "/docs/internals/crash-points.md")) {
-    if (point.when == when && point.journal != "disk") names.push_back(point.name);
+    if (point.phase == when && point.journal != "disk") names.push_back(point.name);
   }
   return names;
 }
@@ -74,39 +74,39 @@ class SwapCrashPoints : public SwapFixture {
     ASSERT_EQ(write(*guest_, "name", "three"), "");
   }
 
-  static std::string ours() { return std::filesystem::canonical(our_binary()).string(); }
-  static const std::vector<std::uint64_t>& places(const std::string& point) {
-    static const auto kPlaces = kept::crash_points_of(ours());
-    return kPlaces.at(point);
+  static std::string our_exe() { return std::filesystem::canonical(our_binary()).string(); }
+  static const std::vector<std::uint64_t>& addresses(const std::string& point) {
+    static const auto kAddresses = preserve_connections::read_crash_points(our_exe());
+    return kAddresses.at(point);
   }
-  static bool die_at(pid_t pid, const std::string& point) {
-    return kept::set_crash_point(pid, ours(), places(point));
+  static bool arm_crash_point(pid_t pid, const std::string& point) {
+    return preserve_connections::set_crash_point(pid, our_exe(), addresses(point));
   }
 
   // Returns the pid that new clients see as their peer, which is also the one in the pid file.
-  [[nodiscard]] pid_t known() const {
-    const support::WireClient one = client();
+  [[nodiscard]] pid_t published_pid() const {
+    const support::WireClient conn = client();
     ucred peer{};
     socklen_t size = sizeof peer;
-    EXPECT_EQ(::getsockopt(one.fd(), SOL_SOCKET, SO_PEERCRED, &peer, &size), 0);
+    EXPECT_EQ(::getsockopt(conn.fd(), SOL_SOCKET, SO_PEERCRED, &peer, &size), 0);
     return peer.pid;
   }
   // Returns the daemon's pid. The daemon is the supervisor's child, or its parent if the daemon
   // respawned the supervisor.
   [[nodiscard]] static pid_t daemon_of(pid_t supervisor) {
-    const auto below = children_of(supervisor);
-    return below.empty() ? parent_of(supervisor) : below.front();
+    const auto child_pids = children_of(supervisor);
+    return child_pids.empty() ? parent_of(supervisor) : child_pids.front();
   }
-  [[nodiscard]] bool another_follows(pid_t dead) const {
+  [[nodiscard]] bool wait_for_new_supervisor(pid_t old_pid) const {
     return support::eventually([&] {
-      const pid_t now = known();
-      return now != dead && ::kill(now, 0) == 0;
+      const pid_t current_pid = published_pid();
+      return current_pid != old_pid && ::kill(current_pid, 0) == 0;
     });
   }
 
   // Starts a new round, which leaves a watch event unread, a socket request half sent and a guest
   // request outstanding.
-  void begin_something() {
+  void start_requests() {
     value_ = std::to_string(++round_);
     ASSERT_EQ(write(*writer_, "/kept", value_), "");
     ASSERT_EQ(write(*writer_, "/w/" + value_, ""), "");
@@ -114,41 +114,41 @@ class SwapCrashPoints : public SwapFixture {
                               .req_id = 1000 + round_,
                               .tx_id = 0,
                               .payload = support::zstrings({"/half"}) + value_});
-    half_ = std::make_unique<support::WireClient>(client());
+    partial_sender_ = std::make_unique<support::WireClient>(client());
     // Complete one request first, because a connection that has not reached the daemon is lost if
     // the supervisor crashes (docs/explanation/durability.md).
-    ASSERT_EQ(read(*half_, "/kept"), value_);
-    half_->send_bytes(std::string_view(frame_).substr(0, 20));
+    ASSERT_EQ(read(*partial_sender_, "/kept"), value_);
+    partial_sender_->send_bytes(std::string_view(frame_).substr(0, 20));
     guest_->send({.type = support::kRead,
                   .req_id = 2000 + round_,
                   .tx_id = 0,
                   .payload = support::zstrings({"name"})});
   }
   /// Completes the round and checks that no client has lost its connection, a reply or an event.
-  void expect_all_go_on() {
-    half_->send_bytes(std::string_view(frame_).substr(20));
-    const auto completed = half_->reply(support::kPatience);
+  void expect_clients_unaffected() {
+    partial_sender_->send_bytes(std::string_view(frame_).substr(20));
+    const auto completed = partial_sender_->reply(support::kDefaultTimeout);
     EXPECT_EQ(completed.req_id, 1000 + round_);
     EXPECT_EQ(completed.error(), "");
-    EXPECT_EQ(read(*half_, "/half"), value_);
+    EXPECT_EQ(read(*partial_sender_, "/half"), value_);
     EXPECT_EQ(read(*writer_, "/kept"), value_);
     EXPECT_EQ(write(*writer_, "/kept", value_ + "+"), "");
     const auto events = watcher_->drain();
     EXPECT_THAT(events, testing::Not(testing::IsEmpty()));  // May be duplicated (D14).
     EXPECT_THAT(events, testing::Each(support::Event{"/w/" + value_, "t"}));
-    EXPECT_EQ(guest_->reply(support::kPatience).req_id, 2000 + round_);
+    EXPECT_EQ(guest_->reply(support::kDefaultTimeout).req_id, 2000 + round_);
     EXPECT_EQ(write(*guest_, "round", value_), "");
     EXPECT_EQ(read(*guest_, "round"), value_);
-    support::WireClient late = client();
-    EXPECT_EQ(read(late, "/kept"), value_ + "+");
-    for (auto* one : {half_.get(), writer_.get(), &late}) {
-      EXPECT_FALSE(one->receive(std::chrono::milliseconds(0)).has_value())
+    support::WireClient late_client = client();
+    EXPECT_EQ(read(late_client, "/kept"), value_ + "+");
+    for (auto* conn : {partial_sender_.get(), writer_.get(), &late_client}) {
+      EXPECT_FALSE(conn->receive(std::chrono::milliseconds(0)).has_value())
           << "unexpected extra reply";
     }
   }
 
   // Runs `live-update -f FILE`, then sends `live-update -s` without waiting for the reply.
-  static void ask_for(support::WireClient& requester, const std::string& file) {
+  static void request_update(support::WireClient& requester, const std::string& file) {
     ASSERT_EQ(control(requester, {"-f", file}), "OK");
     requester.send({.type = support::kControl,
                     .req_id = kUpdateId,
@@ -156,8 +156,8 @@ class SwapCrashPoints : public SwapFixture {
                     .payload = support::zstrings({"live-update", "-s"})});
   }
   // Returns the reply to `live-update -s`, and checks that no duplicate follows.
-  static std::string answer(support::WireClient& requester) {
-    const auto reply = requester.reply(support::kPatience);
+  static std::string update_reply(support::WireClient& requester) {
+    const auto reply = requester.reply(support::kDefaultTimeout);
     EXPECT_EQ(reply.req_id, kUpdateId);
     EXPECT_EQ(requester.call(support::kGetDomainPath, support::zstrings({"1"})).error(), "");
     std::string text = reply.is_error() ? reply.error() : reply.payload;
@@ -170,33 +170,33 @@ class SwapCrashPoints : public SwapFixture {
     support::WireClient requester = client();
     ASSERT_EQ(live_update(requester, file), "OK");
     ASSERT_EQ(read(requester, "/kept"), value_ + "+");
-    ASSERT_EQ(program_of(known()), file == stock_binary() ? file : ours());
+    ASSERT_EQ(program_of(published_pid()), file == stock_binary() ? file : our_exe());
   }
 
   // --- Crashes that close all connections --------------------------------------
 
-  void expect_all_end() {
-    for (auto* one : {half_.get(), writer_.get()})
-      EXPECT_TRUE(one->closed_by_peer(support::kPatience));
+  void expect_clients_disconnected() {
+    for (auto* conn : {partial_sender_.get(), writer_.get()})
+      EXPECT_TRUE(conn->closed_by_peer(support::kDefaultTimeout));
     ASSERT_TRUE(support::eventually([this] { return host().processes().empty(); }));
   }
   // Starts vxenstored in `rundir` and returns the value of /kept, or the error from reading it.
-  [[nodiscard]] static std::string kept_in(const std::string& rundir) {
+  [[nodiscard]] static std::string read_after_restart(const std::string& rundir) {
     std::filesystem::create_directories(rundir);
     support::Command command;
     command.argv = {our_binary(), "-N", "--xen", "off"};
     command.env = {{"XENSTORED_RUNDIR", rundir}};
     command.output = rundir + "/later";
-    support::ChildProcess later(command);
-    support::wait_until_answering(later, rundir + "/socket", command.output, support::kPatience);
-    support::WireClient one(rundir + "/socket");
-    std::string found = read(one, "/kept");
-    later.signal(SIGTERM);
-    EXPECT_TRUE(later.wait(support::kPatience).has_value());
+    support::ChildProcess restarted(command);
+    support::wait_for_daemon_ready(restarted, rundir + "/socket", command.output, support::kDefaultTimeout);
+    support::WireClient conn(rundir + "/socket");
+    std::string found = read(conn, "/kept");
+    restarted.signal(SIGTERM);
+    EXPECT_TRUE(restarted.wait(support::kDefaultTimeout).has_value());
     return found;
   }
   // Imports state_dump with `vxs import` and returns the value of /kept in the result.
-  [[nodiscard]] std::string kept_in_stream() const {
+  [[nodiscard]] std::string read_after_import() const {
     const std::string rundir = dir() + "/imported";
     std::filesystem::create_directories(rundir);
     support::Command command;
@@ -205,12 +205,12 @@ class SwapCrashPoints : public SwapFixture {
     command.env = {{"XENSTORED_RUNDIR", rundir}};
     command.output = rundir + "/import";
     support::ChildProcess import(command);
-    EXPECT_EQ(import.wait(support::kPatience), 0);
-    return kept_in(rundir);
+    EXPECT_EQ(import.wait(support::kDefaultTimeout), 0);
+    return read_after_restart(rundir);
   }
 
   static constexpr std::uint32_t kUpdateId = 77;
-  std::unique_ptr<support::WireClient> writer_, watcher_, half_;
+  std::unique_ptr<support::WireClient> writer_, watcher_, partial_sender_;
   std::unique_ptr<support::FakeGuest> guest_;
   std::uint32_t round_ = 0;
   std::string value_, frame_;

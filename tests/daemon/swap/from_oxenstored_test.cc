@@ -12,7 +12,7 @@
 
 #include "daemon/host/process/file_lock.hh"
 #include "tests/daemon/swap/swap_fixture.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/xen_program.hh"
 
@@ -33,8 +33,8 @@ using testing::HasSubstr;
 using testing::IsEmpty;
 
 std::string oxenstored() {
-  const char* folder = std::getenv("XEN_BIN");
-  return folder != nullptr ? std::string(folder) + "/oxenstored"
+  const char* bin_dir = std::getenv("XEN_BIN");
+  return bin_dir != nullptr ? std::string(bin_dir) + "/oxenstored"
                            : support::xen_program("oxenstored");
 }
 
@@ -43,37 +43,37 @@ class FromOxenstored : public SwapFixture {
   FromOxenstored() : SwapFixture(StockHost::Kind::kOxenstored) {}
 
   // Swaps to this build and checks that the requesting client stays connected.
-  void swap(const std::vector<std::string>& start = {}) {
+  void swap(const std::vector<std::string>& start_args = {}) {
     WireClient requester = client();
-    ASSERT_EQ(live_update(requester, our_binary(), start), "OK");
-    ASSERT_EQ(program(), ours());
+    ASSERT_EQ(live_update(requester, our_binary(), start_args), "OK");
+    ASSERT_EQ(program(), our_exe());
     EXPECT_EQ(read(requester, "/local"), "") << "the requester should stay connected";
   }
-  static std::string ours() { return std::filesystem::canonical(our_binary()).string(); }
-  [[nodiscard]] std::string dump() const { return dir() + "/db"; }
+  static std::string our_exe() { return std::filesystem::canonical(our_binary()).string(); }
+  [[nodiscard]] std::string dump_path() const { return dir() + "/db"; }
 };
 
 TEST_F(FromOxenstored, H13_PreservesPidConnectionsAndNodes) {
   for (const std::uint32_t domid : {3U, 4U}) machine().create_domain(domid);
-  WireClient one = client();
-  ASSERT_EQ(write(one, "/a/b", std::string("1\0\n,x", 5)), "");
-  ASSERT_EQ(one.call(support::kSetPerms, zstrings({"/a/b", "n0", "r3", "b4"})).error(), "");
-  ASSERT_EQ(one.call(support::kSetPerms, zstrings({"@releaseDomain", "n0", "r3"})).error(), "");
+  WireClient conn = client();
+  ASSERT_EQ(write(conn, "/a/b", std::string("1\0\n,x", 5)), "");
+  ASSERT_EQ(conn.call(support::kSetPerms, zstrings({"/a/b", "n0", "r3", "b4"})).error(), "");
+  ASSERT_EQ(conn.call(support::kSetPerms, zstrings({"@releaseDomain", "n0", "r3"})).error(), "");
   const pid_t before = pid();
   swap();
   EXPECT_EQ(pid(), before);
-  EXPECT_EQ(read(one, "/a/b"), std::string("1\0\n,x", 5));
-  EXPECT_EQ(one.call(support::kGetPerms, zstrings({"/a/b"})).payload, zstrings({"n0", "r3", "b4"}));
-  EXPECT_EQ(one.call(support::kGetPerms, zstrings({"@releaseDomain"})).payload,
+  EXPECT_EQ(read(conn, "/a/b"), std::string("1\0\n,x", 5));
+  EXPECT_EQ(conn.call(support::kGetPerms, zstrings({"/a/b"})).payload, zstrings({"n0", "r3", "b4"}));
+  EXPECT_EQ(conn.call(support::kGetPerms, zstrings({"@releaseDomain"})).payload,
             zstrings({"n0", "r3"}));
-  EXPECT_EQ(write(one, "/a/c", "2"), "");
-  WireClient late = client();
-  EXPECT_EQ(read(late, "/a/c"), "2");
+  EXPECT_EQ(write(conn, "/a/c", "2"), "");
+  WireClient late_client = client();
+  EXPECT_EQ(read(late_client, "/a/c"), "2");
   std::ifstream file(dir() + "/stock.pid");
-  pid_t written = 0;
-  file >> written;
-  EXPECT_EQ(written, before) << "the pid file from oxenstored.conf should be unchanged";
-  EXPECT_TRUE(support::eventually([&] { return !std::filesystem::exists(dump()); }));
+  pid_t pid_in_file = 0;
+  file >> pid_in_file;
+  EXPECT_EQ(pid_in_file, before) << "the pid file from oxenstored.conf should be unchanged";
+  EXPECT_TRUE(support::eventually([&] { return !std::filesystem::exists(dump_path()); }));
 }
 
 TEST_F(FromOxenstored, H13_PreservesWatches) {
@@ -94,69 +94,69 @@ TEST_F(FromOxenstored, H13_PreservesWatches) {
 }
 
 TEST_F(FromOxenstored, F8_KeepsGuestWhoseHandleChanges) {
-  FakeGuest three = guest(3);
-  ASSERT_EQ(write(three, "vm", "/vm/00000000-0000-0000-0000-000000000001"), "");
+  FakeGuest dom3 = guest(3);
+  ASSERT_EQ(write(dom3, "vm", "/vm/00000000-0000-0000-0000-000000000001"), "");
   machine().set_handle(3, {0xa1});
   swap();
   machine().set_handle(3, {0xa2});
   machine().raise_domain_exception();
-  ASSERT_TRUE(machine().heard());
-  EXPECT_EQ(read(three, "vm"), "/vm/00000000-0000-0000-0000-000000000001");
+  ASSERT_TRUE(machine().wait_until_virq_handled());
+  EXPECT_EQ(read(dom3, "vm"), "/vm/00000000-0000-0000-0000-000000000001");
 }
 
 TEST_F(FromOxenstored, H13_PreservesGuestRings) {
   FakeGuest kernel(machine().machine(), 0);
-  FakeGuest three = guest(3);
-  FakeGuest seven = guest(7);
-  ASSERT_EQ(write(three, "name", "three"), "");
-  ASSERT_EQ(three.call(support::kWatch, zstrings({"device", "d"})).error(), "");
-  ASSERT_THAT(three.drain(), ElementsAre(Event{"device", "d"}));
+  FakeGuest dom3 = guest(3);
+  FakeGuest dom7 = guest(7);
+  ASSERT_EQ(write(dom3, "name", "three"), "");
+  ASSERT_EQ(dom3.call(support::kWatch, zstrings({"device", "d"})).error(), "");
+  ASSERT_THAT(dom3.drain(), ElementsAre(Event{"device", "d"}));
   ASSERT_EQ(write(kernel, "/k", "kernel"), "");
   WireClient dom0 = client();
   ASSERT_EQ(dom0.call(support::kWatch, zstrings({"@releaseDomain", "r"})).error(), "");
   ASSERT_EQ(dom0.drain().size(), 1U);
-  const auto port = *machine().machine().port_status(3, three.port());
+  const auto port = *machine().machine().port_status(3, dom3.port());
   swap();
-  EXPECT_EQ(read(three, "name"), "three");
-  EXPECT_EQ(read(seven, "/local/domain/3/name"), "EACCES");
+  EXPECT_EQ(read(dom3, "name"), "three");
+  EXPECT_EQ(read(dom7, "/local/domain/3/name"), "EACCES");
   EXPECT_EQ(read(kernel, "/k"), "kernel");
-  EXPECT_EQ(machine().machine().port_status(3, three.port())->remote_port, port.remote_port);
+  EXPECT_EQ(machine().machine().port_status(3, dom3.port())->remote_port, port.remote_port);
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif", "0"), "");
-  EXPECT_THAT(three.drain(50ms), ElementsAre(Event{"device/vif", "d"}));
+  EXPECT_THAT(dom3.drain(50ms), ElementsAre(Event{"device/vif", "d"}));
   EXPECT_EQ(dom0.call(support::kIsDomainIntroduced, zstrings({"7"})).payload, zstrings({"T"}));
   EXPECT_THAT(dom0.drain(), IsEmpty()) << "no domain was destroyed";
   machine().destroy(7);
-  EXPECT_TRUE(machine().gone(7));
+  EXPECT_TRUE(machine().wait_until_gone(7));
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(Event{"@releaseDomain", "r"}));
   EXPECT_EQ(read(dom0, "/local/domain/7"), "ENOENT");
-  FakeGuest four = guest(4);
-  EXPECT_EQ(write(four, "x", "1"), "");
+  FakeGuest dom4 = guest(4);
+  EXPECT_EQ(write(dom4, "x", "1"), "");
 }
 
 TEST_F(FromOxenstored, H13_TransferredStateSurvivesDaemonKill) {
-  FakeGuest three = guest(3);
-  WireClient one = client();
-  ASSERT_EQ(write(three, "a", "1"), "");
+  FakeGuest dom3 = guest(3);
+  WireClient conn = client();
+  ASSERT_EQ(write(dom3, "a", "1"), "");
   swap();
   for (int i = 0; i < 2; ++i) {
     ASSERT_EQ(children().size(), 1U);
     ASSERT_EQ(::kill(children().front(), SIGKILL), 0);
-    EXPECT_EQ(read(one, "/local/domain/3/a"), "1");
-    EXPECT_EQ(read(three, "a"), "1");
+    EXPECT_EQ(read(conn, "/local/domain/3/a"), "1");
+    EXPECT_EQ(read(dom3, "a"), "1");
   }
 }
 
 TEST_F(FromOxenstored, H13_CanSwapToCXenstoredAfterwards) {
-  FakeGuest three = guest(3);
-  WireClient one = client();
-  ASSERT_EQ(one.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
-  ASSERT_EQ(one.drain().size(), 1U);
+  FakeGuest dom3 = guest(3);
+  WireClient conn = client();
+  ASSERT_EQ(conn.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
+  ASSERT_EQ(conn.drain().size(), 1U);
   swap();
-  ASSERT_EQ(write(three, "x", "1"), "");
-  back();
-  EXPECT_EQ(read(three, "x"), "1");
-  ASSERT_EQ(write(one, "/a", "1"), "");
-  EXPECT_THAT(one.drain(), ElementsAre(Event{"/a", "t"}));
+  ASSERT_EQ(write(dom3, "x", "1"), "");
+  swap_to_stock();
+  EXPECT_EQ(read(dom3, "x"), "1");
+  ASSERT_EQ(write(conn, "/a", "1"), "");
+  EXPECT_THAT(conn.drain(), ElementsAre(Event{"/a", "t"}));
 }
 
 // oxenstored does not save open transactions or partly transferred messages in its dump, so it
@@ -213,20 +213,20 @@ TEST_F(FromOxenstored, H13_StubDomainBlocksUpdateAndIsReported) {
 }
 
 TEST_F(FromOxenstored, H13_MaliciousGuestCannotPreventSwap) {
-  FakeGuest three = guest(3);
+  FakeGuest dom3 = guest(3);
   WireClient dom0 = client();
-  ASSERT_EQ(three.call(support::kWatch, zstrings({"@no path\n", "t"})).error(), "");
-  ASSERT_EQ(three.call(support::kWatch, zstrings({std::string(3900, 'w'), "t"})).error(), "");
-  ASSERT_EQ(three.call(support::kWatch, zstrings({"good", "\n,watch,3,"})).error(), "");
-  ASSERT_EQ(three.drain().size(), 3U);
-  ASSERT_EQ(write(three, "n", "\nstore,2f,6e33,"), "");
-  ASSERT_EQ(three.call(support::kSetPerms, zstrings({"n", "n3", "r-1", "b99999", "r0"})).error(),
+  ASSERT_EQ(dom3.call(support::kWatch, zstrings({"@no path\n", "t"})).error(), "");
+  ASSERT_EQ(dom3.call(support::kWatch, zstrings({std::string(3900, 'w'), "t"})).error(), "");
+  ASSERT_EQ(dom3.call(support::kWatch, zstrings({"good", "\n,watch,3,"})).error(), "");
+  ASSERT_EQ(dom3.drain().size(), 3U);
+  ASSERT_EQ(write(dom3, "n", "\nstore,2f,6e33,"), "");
+  ASSERT_EQ(dom3.call(support::kSetPerms, zstrings({"n", "n3", "r-1", "b99999", "r0"})).error(),
             "");
   swap();
-  EXPECT_EQ(read(three, "n"), "\nstore,2f,6e33,");
-  EXPECT_EQ(three.call(support::kGetPerms, zstrings({"n"})).payload, zstrings({"n3", "r0"}));
+  EXPECT_EQ(read(dom3, "n"), "\nstore,2f,6e33,");
+  EXPECT_EQ(dom3.call(support::kGetPerms, zstrings({"n"})).payload, zstrings({"n3", "r0"}));
   ASSERT_EQ(write(dom0, "/local/domain/3/good", "1"), "");
-  EXPECT_THAT(three.drain(50ms), ElementsAre(Event{"good", "\n,watch,3,"}));
+  EXPECT_THAT(dom3.drain(50ms), ElementsAre(Event{"good", "\n,watch,3,"}));
 }
 
 TEST_F(FromOxenstored, H13_PreservesQuotasAndLargeDirectoryReplies) {
@@ -238,14 +238,14 @@ TEST_F(FromOxenstored, H13_PreservesQuotasAndLargeDirectoryReplies) {
   swap();
   EXPECT_GT(dom0.call(support::kDirectory, zstrings({"/vm"})).payload.size(), 4096U);
   EXPECT_STREQ(dom0.call(support::kGetQuota, zstrings({"nodes"})).payload.c_str(), "1500");
-  EXPECT_TRUE(says("quota-maxentity = 1500"));
+  EXPECT_TRUE(wait_for_log("quota-maxentity = 1500"));
 }
 
 // --- Refused updates ---------------------------------------------------------
 
 TEST_F(FromOxenstored, H13_FailedProbeLeavesOxenstoredRunning) {
-  WireClient one = client();
-  ASSERT_EQ(write(one, "/a", "1"), "");
+  WireClient conn = client();
+  ASSERT_EQ(write(conn, "/a", "1"), "");
   WireClient requester = client();
   // Hold the lock to simulate another daemon that is using the journal directory.
   std::filesystem::create_directories(dir() + "/journal");
@@ -255,37 +255,37 @@ TEST_F(FromOxenstored, H13_FailedProbeLeavesOxenstoredRunning) {
     EXPECT_THAT(live_update(requester, our_binary()), HasSubstr("exited with code 1"));
   }
   EXPECT_EQ(program(), oxenstored());
-  EXPECT_EQ(read(one, "/a"), "1");
+  EXPECT_EQ(read(conn, "/a"), "1");
   swap();
-  EXPECT_EQ(read(one, "/a"), "1");
+  EXPECT_EQ(read(conn, "/a"), "1");
 }
 
 // The probe succeeds, but the takeover itself then fails.
 TEST_F(FromOxenstored, H13_FailedTakeoverResumesOxenstored) {
-  FakeGuest three = guest(3);
-  WireClient one = client();
-  ASSERT_EQ(write(one, "/a", "1"), "");
-  ASSERT_EQ(one.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
-  ASSERT_EQ(one.drain().size(), 1U);
-  const auto tx = begin(one);
+  FakeGuest dom3 = guest(3);
+  WireClient conn = client();
+  ASSERT_EQ(write(conn, "/a", "1"), "");
+  ASSERT_EQ(conn.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
+  ASSERT_EQ(conn.drain().size(), 1U);
+  const auto tx = begin(conn);
   WireClient requester = client();
   ASSERT_EQ(control(requester, {"-f", our_binary()}), "OK");
   ASSERT_EQ(control(requester, {"-s", "-t", "20"}), "BUSY");
   std::filesystem::create_directories(dir() + "/journal");
   auto lock = std::make_optional(process::FileLock::acquire(dir() + "/journal/.lock", "lock"));
   ASSERT_TRUE(lock->has_value());
-  ASSERT_EQ(end(one, tx), "");
-  std::string answer = "BUSY";
-  while (answer == "BUSY") answer = control(requester, {"-s", "-t", "20"});
-  EXPECT_THAT(answer, HasSubstr("journal"));
-  EXPECT_EQ(read(one, "/a"), "1");
+  ASSERT_EQ(end(conn, tx), "");
+  std::string reply_text = "BUSY";
+  while (reply_text == "BUSY") reply_text = control(requester, {"-s", "-t", "20"});
+  EXPECT_THAT(reply_text, HasSubstr("journal"));
+  EXPECT_EQ(read(conn, "/a"), "1");
   EXPECT_EQ(program(), oxenstored());
-  EXPECT_EQ(write(three, "x", "1"), "");
-  ASSERT_EQ(write(one, "/a", "2"), "");
-  EXPECT_THAT(one.drain(), ElementsAre(Event{"/a", "t"}));
+  EXPECT_EQ(write(dom3, "x", "1"), "");
+  ASSERT_EQ(write(conn, "/a", "2"), "");
+  EXPECT_THAT(conn.drain(), ElementsAre(Event{"/a", "t"}));
   lock.reset();
   swap();
-  EXPECT_EQ(read(three, "x"), "1");
+  EXPECT_EQ(read(dom3, "x"), "1");
 }
 
 // --- Under load --------------------------------------------------------------
@@ -297,46 +297,46 @@ TEST_F(FromOxenstored, H13_EveryRequestGetsOneReplyUnderLoad) {
   for (std::uint32_t i = 0; i < kGuests; ++i) guests.push_back(guest(20 + i));
   std::vector<WireClient> clients;
   for (std::uint32_t i = 0; i < kClients; ++i) clients.push_back(client());
-  std::atomic<bool> over = false;
+  std::atomic<bool> done = false;
   std::atomic<std::uint64_t> rounds = 0;
-  std::vector<std::string> wrong(kClients + kGuests);
+  std::vector<std::string> errors(kClients + kGuests);
   std::vector<std::thread> threads;
-  const auto work = [&](FrameClient& one, std::size_t number) {
-    const std::string home = number < kClients ? "/load/" + std::to_string(number) + "/" : "load/";
+  const auto run_client = [&](FrameClient& conn, std::size_t number) {
+    const std::string prefix = number < kClients ? "/load/" + std::to_string(number) + "/" : "load/";
     try {
-      const auto check = [&](bool good, const char* what) {
-        if (!good) throw support::WireError(what);
+      const auto check = [&](bool ok, const char* what) {
+        if (!ok) throw support::WireError(what);
       };
-      check(one.call(support::kWatch, zstrings({home + "n", "t"})).error().empty(), "WATCH");
-      (void)one.drain();
-      for (std::uint32_t n = 1; !over; ++n, ++rounds) {
+      check(conn.call(support::kWatch, zstrings({prefix + "n", "t"})).error().empty(), "WATCH");
+      (void)conn.drain();
+      for (std::uint32_t n = 1; !done; ++n, ++rounds) {
         const std::string value = std::to_string(n);
-        check(write(one, home + "n", value).empty(), "WRITE");
-        check(read(one, home + "n") == value, "READ");
+        check(write(conn, prefix + "n", value).empty(), "WRITE");
+        check(read(conn, prefix + "n") == value, "READ");
         // Each write must produce exactly one event. Only one is pending at a time, so none is
         // dropped.
-        check(one.drain(1ms) == std::vector{Event{home + "n", "t"}}, "WATCH_EVENT");
-        const auto tx = begin(one);
-        check(write(one, home + "tx", value, tx).empty(), "WRITE in a transaction");
-        const std::string ended = end(one, tx);
-        check(ended.empty() || ended == "EAGAIN", "TRANSACTION_END");
-        check(!ended.empty() || read(one, home + "tx") == value, "READ after a commit");
+        check(conn.drain(1ms) == std::vector{Event{prefix + "n", "t"}}, "WATCH_EVENT");
+        const auto tx = begin(conn);
+        check(write(conn, prefix + "tx", value, tx).empty(), "WRITE in a transaction");
+        const std::string end_result = end(conn, tx);
+        check(end_result.empty() || end_result == "EAGAIN", "TRANSACTION_END");
+        check(!end_result.empty() || read(conn, prefix + "tx") == value, "READ after a commit");
       }
     } catch (const std::exception& error) {
-      wrong[number] = error.what();
+      errors[number] = error.what();
     }
   };
-  for (std::size_t i = 0; i < kClients; ++i) threads.emplace_back(work, std::ref(clients[i]), i);
+  for (std::size_t i = 0; i < kClients; ++i) threads.emplace_back(run_client, std::ref(clients[i]), i);
   for (std::size_t i = 0; i < kGuests; ++i) {
-    threads.emplace_back(work, std::ref(guests[i]), kClients + i);
+    threads.emplace_back(run_client, std::ref(guests[i]), kClients + i);
   }
   std::this_thread::sleep_for(200ms);
   swap({"-t", "30"});
   const auto before = rounds.load();
   EXPECT_TRUE(support::eventually([&] { return rounds > before + 100; }));
-  over = true;
+  done = true;
   for (auto& thread : threads) thread.join();
-  EXPECT_THAT(wrong, testing::Each(""));
+  EXPECT_THAT(errors, testing::Each(""));
 }
 
 }  // namespace

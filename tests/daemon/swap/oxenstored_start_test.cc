@@ -11,31 +11,31 @@ namespace {
 
 using testing::ElementsAre;
 
-std::optional<Oxenstored> started_with(const std::vector<const char*>& words) {
-  return started_by_oxenstored(static_cast<int>(words.size()), words.data());
+std::optional<OxenstoredInvocation> parse(const std::vector<const char*>& args) {
+  return parse_oxenstored_invocation(static_cast<int>(args.size()), args.data());
 }
 
 TEST(OxenstoredStart, H13_I3_TranslatesOptions) {
-  const auto start = started_with({"vxenstored", "--live", "--restart", "--pid-file", "/a b",
+  const auto invocation = parse({"vxenstored", "--live", "--restart", "--pid-file", "/a b",
                                    "--no-fork", "--config-file", "/conf", "--no-access-log", "-T",
                                    "/trace", "--state-dir /s -E 5"});
-  ASSERT_TRUE(start.has_value());
-  EXPECT_FALSE(start->only_asks);
-  EXPECT_EQ(start->config_file, "/conf");
-  EXPECT_THAT(start->words, ElementsAre("vxenstored", "-U", "--pid-file", "/a b", "--no-fork",
+  ASSERT_TRUE(invocation.has_value());
+  EXPECT_FALSE(invocation->probe_only);
+  EXPECT_EQ(invocation->config_file, "/conf");
+  EXPECT_THAT(invocation->daemon_args, ElementsAre("vxenstored", "-U", "--pid-file", "/a b", "--no-fork",
                                         "--state-dir", "/s", "-E", "5"));
-  EXPECT_THAT(start->own,
+  EXPECT_THAT(invocation->original_args,
               ElementsAre("vxenstored", "--live", "--restart", "--pid-file", "/a b", "--no-fork",
                           "--config-file", "/conf", "--no-access-log", "-T", "/trace"))
       << "oxenstored exits if it is given an unknown option";
 }
 
 TEST(OxenstoredStart, H13_TreatsHelpAsProbe) {
-  EXPECT_TRUE(started_with({"vxenstored", "--live", "--restart", "--help"})->only_asks);
-  EXPECT_THAT(started_with({"vxenstored", "--live", "--pid-file"})->words,
+  EXPECT_TRUE(parse({"vxenstored", "--live", "--restart", "--help"})->probe_only);
+  EXPECT_THAT(parse({"vxenstored", "--live", "--pid-file"})->daemon_args,
               ElementsAre("vxenstored", "-U", "--pid-file"));
-  EXPECT_FALSE(started_with({"vxenstored", "--help"}).has_value());
-  EXPECT_FALSE(started_with({"vxenstored", "-U", "--no-fork"}).has_value());
+  EXPECT_FALSE(parse({"vxenstored", "--help"}).has_value());
+  EXPECT_FALSE(parse({"vxenstored", "-U", "--no-fork"}).has_value());
 }
 
 }  // namespace

@@ -29,7 +29,7 @@ class SlotStream : public testing::Test {
     return **slot;
   }
   // Reopens the session area as a restarted daemon would, and returns the first open slot.
-  SessionSlot& adopted() {
+  SessionSlot& reopen() {
     process::Descriptor fd(::dup(area_->fd()));
     area_.reset();
     area_ = std::move(*SessionArea::adopt(std::move(fd)));
@@ -43,7 +43,7 @@ class SlotStream : public testing::Test {
 TEST_F(SlotStream, H9_RoundTripsInFlightData) {
   LiveConnection live{.id = 5, .input = frame(10) + frame(100).substr(0, 20), .output = frame(3)};
   ASSERT_TRUE(fill_slot(live, kFirstTx, open()));
-  SessionSlot& slot = adopted();
+  SessionSlot& slot = reopen();
   EXPECT_EQ(slot.input(slot.progress().in_begin), live.input);
   EXPECT_EQ(slot.sendable(), live.output);
   EXPECT_EQ(slot.progress().handled, 0U);
@@ -53,7 +53,7 @@ TEST_F(SlotStream, H9_RoundTripsInFlightData) {
 
 TEST_F(SlotStream, RoundTripsIdleConnection) {
   ASSERT_TRUE(fill_slot(LiveConnection{.id = 5}, kFirstTx, open()));
-  EXPECT_EQ(read_slot(adopted()), LiveConnection{.id = 5});
+  EXPECT_EQ(read_slot(reopen()), LiveConnection{.id = 5});
 }
 
 TEST_F(SlotStream, H9_RejectsOversizedInput) {
@@ -65,16 +65,16 @@ TEST_F(SlotStream, H9_RejectsOversizedInput) {
 // the remainder must be sent unchanged and the next frame boundary must be found.
 TEST_F(SlotStream, H9_RoundTripsPartlySentFrame) {
   for (const std::size_t payload : {0U, 1U, 5U, 16U, 4080U, 4095U, 4096U}) {
-    const std::string half = frame(payload);
-    for (std::size_t cut = 1; cut < half.size(); cut += cut < 20 ? 1 : 997) {
+    const std::string first_frame = frame(payload);
+    for (std::size_t cut = 1; cut < first_frame.size(); cut += cut < 20 ? 1 : 997) {
       SCOPED_TRACE(testing::Message() << payload << " bytes, cut at " << cut);
-      const std::string rest = half.substr(cut);
+      const std::string rest = first_frame.substr(cut);
       LiveConnection live{
           .id = 5, .output = rest + frame(8), .partial = static_cast<std::uint16_t>(rest.size())};
-      const std::string front = missing_front(rest);
-      const auto decoded = protocol::decode_frame(front + live.output);
+      const std::string prefix = synthesise_frame_prefix(rest);
+      const auto decoded = protocol::decode_frame(prefix + live.output);
       ASSERT_EQ(decoded.status, protocol::DecodeStatus::kFrame);
-      EXPECT_EQ(decoded.consumed, front.size() + rest.size());
+      EXPECT_EQ(decoded.consumed, prefix.size() + rest.size());
       SessionSlot& slot = open();
       ASSERT_TRUE(fill_slot(live, kFirstTx, slot));
       EXPECT_EQ(slot.sendable(), live.output);
@@ -91,17 +91,17 @@ TEST_F(SlotStream, H9_DetectsOversizedReplyUntilFullySent) {
        .req_id = 7,
        .tx_id = 0,
        .len = static_cast<std::uint32_t>(payload.size())});
-  const std::string longer = std::string(header.data(), header.size()) + payload;
+  const std::string oversized = std::string(header.data(), header.size()) + payload;
   SessionSlot& slot = open();
-  ASSERT_TRUE(slot.output().append(longer) && slot.output().append(frame(100)));
+  ASSERT_TRUE(slot.output().append(oversized) && slot.output().append(frame(100)));
   auto progress = slot.progress();
   progress.out_end = slot.output().end();
   slot.publish(progress);
-  EXPECT_TRUE(owes_long_reply(slot));
-  slot.finish_send(longer.size() - 1);
-  EXPECT_TRUE(owes_long_reply(slot));
+  EXPECT_TRUE(has_oversized_reply(slot));
+  slot.finish_send(oversized.size() - 1);
+  EXPECT_TRUE(has_oversized_reply(slot));
   slot.finish_send(1);
-  EXPECT_FALSE(owes_long_reply(slot));
+  EXPECT_FALSE(has_oversized_reply(slot));
   slot.finish_send(6);
   const LiveConnection live = read_slot(slot);
   EXPECT_EQ(live.partial, 110U);

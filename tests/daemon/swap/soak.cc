@@ -11,7 +11,7 @@
 #include <string>
 #include <thread>
 
-#include "tests/crash/kept/crowd.hh"
+#include "tests/crash/kept/client_pool.hh"
 #include "tests/crash/kept/toolstack.hh"
 #include "tests/crash/store_dump.hh"
 #include "tests/daemon/swap/stock_host.hh"
@@ -20,8 +20,8 @@ namespace vxs::test {
 namespace {
 
 using namespace std::chrono_literals;
-using kept::Clock;
-using kept::Violation;
+using preserve_connections::Clock;
+using preserve_connections::Violation;
 using support::WireClient;
 using support::zstrings;
 
@@ -40,7 +40,7 @@ class Swapper {
   Swapper(const StockHost& host, const Options& options)
       : host_(host), options_(options), thread_([this] { run(); }) {}
   ~Swapper() {
-    end_ = true;
+    stop_ = true;
     thread_.join();
   }
   Swapper(const Swapper&) = delete;
@@ -48,11 +48,11 @@ class Swapper {
 
   [[nodiscard]] bool swapping() const { return swapping_; }
   [[nodiscard]] std::uint64_t swaps() const { return swaps_; }
-  [[nodiscard]] bool ended() const { return ended_; }
+  [[nodiscard]] bool finished() const { return finished_; }
   // Returns the error message, or "" on success. Only valid once finished() is true.
   [[nodiscard]] const std::string& failure() const { return failure_; }
-  [[nodiscard]] std::string pauses() const {
-    return "longest swap " + std::to_string(longest_ms_) + " ms, total " + std::to_string(sum_ms_) +
+  [[nodiscard]] std::string format_durations() const {
+    return "longest swap " + std::to_string(longest_ms_) + " ms, total " + std::to_string(total_ms_) +
            " ms";
   }
 
@@ -61,35 +61,35 @@ class Swapper {
     std::mt19937_64 random(options_.seed);
     try {
       WireClient client(host_.socket_path());
-      while (!end_ && swaps_ < options_.swaps) {
+      while (!stop_ && swaps_ < options_.swaps) {
         std::this_thread::sleep_for(std::chrono::milliseconds(random() % options_.longest_ms));
-        const bool to_ours = swaps_ % 2 == 0;
+        const bool to_vxenstored = swaps_ % 2 == 0;
         const auto begin = Clock::now();
         swapping_ = true;
-        const auto answer = StockHost::live_update(
-            client, to_ours ? StockHost::our_binary() : StockHost::stock_binary(), {"-t", "20"});
-        if (answer != "OK") throw std::runtime_error("live-update: " + answer);
+        const auto result = StockHost::live_update(
+            client, to_vxenstored ? StockHost::our_binary() : StockHost::stock_binary(), {"-t", "20"});
+        if (result != "OK") throw std::runtime_error("live-update: " + result);
         const auto reply = client.call(support::kDirectory, zstrings({"/"}));
         if (reply.is_error()) throw std::runtime_error("DIRECTORY: " + reply.error());
         swapping_ = false;
         const auto ms =
             std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begin).count();
         longest_ms_ = std::max<long>(longest_ms_, ms);
-        sum_ms_ += ms;
+        total_ms_ += ms;
         ++swaps_;
       }
     } catch (const std::exception& error) {
       failure_ = "swap " + std::to_string(swaps_ + 1) + ": " + error.what();
     }
-    ended_ = true;
+    finished_ = true;
   }
 
   const StockHost& host_;
   Options options_;
-  std::atomic<bool> swapping_{false}, end_{false}, ended_{false};
+  std::atomic<bool> swapping_{false}, stop_{false}, finished_{false};
   std::atomic<std::uint64_t> swaps_{0};
   std::string failure_;
-  long longest_ms_ = 0, sum_ms_ = 0;
+  long longest_ms_ = 0, total_ms_ = 0;
   std::thread thread_;
 };
 
@@ -102,14 +102,14 @@ class Soak {
  public:
   explicit Soak(const Options& options) : options_(options) {
     WireClient client(host_.socket_path());
-    kept::CrowdSetting setting;
+    preserve_connections::ClientPoolConfig setting;
     setting.clients = options.clients;
     setting.guests = options.guests;
-    setting.reconnects = false;  // C xenstored does not support ring reconnection.
-    setting.depths = false;      // Stream version 1 has no watch depths.
+    setting.allow_reconnect = false;  // C xenstored does not support ring reconnection.
+    setting.use_watch_depth = false;      // Stream version 1 has no watch depths.
     // While an update is pending, C xenstored delays TRANSACTION_START but not the requests that
     // follow it, so clients must not pipeline requests behind one.
-    setting.lone_starts = true;
+    setting.wait_for_tx_start = true;
     setting.seed = options.seed;
     write(client, "/soak", "");
     // Guests read and increment the nodes under /soak, and each has its own subtree there.
@@ -117,87 +117,87 @@ class Soak {
       throw std::runtime_error("SET_PERMS /soak");
     }
     for (std::size_t n = 0; n < options.clients + options.guests; ++n) {
-      write(client, kept::root_of(n), "");
-      write(client, kept::beat_path(n), "0");
+      write(client, preserve_connections::client_root(n), "");
+      write(client, preserve_connections::heartbeat_path(n), "0");
     }
-    setting.root_perms = client.call(support::kGetPerms, zstrings({kept::root_of(0)})).payload;
-    const kept::Client::Dump dump = [this](const std::string& root) -> std::optional<StoreDump> {
-      WireClient once(host_.socket_path());
-      return dump_store(once, root);
+    setting.root_perms = client.call(support::kGetPerms, zstrings({preserve_connections::client_root(0)})).payload;
+    const preserve_connections::Client::Dump dump = [this](const std::string& root) -> std::optional<StoreDump> {
+      WireClient dump_client(host_.socket_path());
+      return dump_store(dump_client, root);
     };
-    const auto connect = kept::socket_connector(host_.socket_path(), true);
-    crowd_ = std::make_unique<kept::Crowd>(
+    const auto connect = preserve_connections::socket_connector(host_.socket_path(), true);
+    crowd_ = std::make_unique<preserve_connections::ClientPool>(
         setting, connect, dump, [this](std::size_t number) { return toolstack_->connect(number); });
-    for (std::size_t n = 0; n < crowd_->board().pairs.size(); ++n) {
-      for (const char half : {'a', 'b'}) write(client, kept::pair_path(n, half), "0");
+    for (std::size_t n = 0; n < crowd_->shared_state().pairs.size(); ++n) {
+      for (const char half : {'a', 'b'}) write(client, preserve_connections::pair_path(n, half), "0");
     }
     toolstack_ =
-        std::make_unique<kept::Toolstack>(kept::ToolstackSetting{.first = options.clients,
+        std::make_unique<preserve_connections::Toolstack>(preserve_connections::ToolstackConfig{.first_index = options.clients,
                                                                  .guests = options.guests,
                                                                  .seed = options.seed,
-                                                                 .basic = true},
-                                          host_.machine().machine(), crowd_->board(), connect);
+                                                                 .stock_compatible = true},
+                                          host_.machine().machine(), crowd_->shared_state(), connect);
   }
 
   void run() {
     Swapper swapper(host_, options_);
     bool swapping = false;
-    while (!swapper.ended()) {
+    while (!swapper.finished()) {
       if (swapper.swapping() != swapping) {
         swapping = !swapping;
-        swapping ? crowd_->killed(Clock::now()) : crowd_->served(Clock::now());
+        swapping ? crowd_->on_killed(Clock::now()) : crowd_->on_recovered(Clock::now());
       }
-      turn(5ms);
+      run_once(5ms);
     }
     if (!swapper.failure().empty()) throw Violation(swapper.failure());
-    compare();
-    summary_ = std::to_string(swapper.swaps()) + " swaps, " + swapper.pauses() + '\n' +
-               crowd_->statistics() + '\n' + toolstack_->statistics();
+    verify_final_state();
+    summary_ = std::to_string(swapper.swaps()) + " swaps, " + swapper.format_durations() + '\n' +
+               crowd_->format_statistics() + '\n' + toolstack_->format_statistics();
   }
 
   [[nodiscard]] const std::string& summary() const { return summary_; }
   [[nodiscard]] std::string output() const { return host_.output(); }
 
  private:
-  void turn(std::chrono::milliseconds longest) {
-    toolstack_->turn(Clock::now());
-    crowd_->turn(std::min(longest, toolstack_->idle()), {toolstack_->fd()});
+  void run_once(std::chrono::milliseconds max_wait) {
+    toolstack_->run_once(Clock::now());
+    crowd_->run_once(std::min(max_wait, toolstack_->max_wait()), {toolstack_->fd()});
   }
 
-  void compare() {
-    crowd_->served(Clock::now());
-    crowd_->set_quiet(true);
+  void verify_final_state() {
+    crowd_->on_recovered(Clock::now());
+    crowd_->set_quiescing(true);
     const auto begin = Clock::now();
-    while (!crowd_->is_quiet() || !toolstack_->is_quiet()) {
-      turn(10ms);
-      if (Clock::now() - begin > 2 * crowd_->board().patience) {
+    while (!crowd_->is_quiesced() || !toolstack_->is_quiesced()) {
+      run_once(10ms);
+      if (Clock::now() - begin > 2 * crowd_->shared_state().timeout) {
         throw Violation(
             "timed out waiting for clients to become idle: " +
-            (crowd_->is_quiet() ? toolstack_->who_is_not_quiet() : crowd_->who_is_not_quiet()));
+            (crowd_->is_quiesced() ? toolstack_->describe_busy() : crowd_->describe_busy()));
       }
     }
     WireClient client(host_.socket_path());
-    for (const auto& one : crowd_->clients()) {
-      const auto text = one->tree().compare(dump_store(client, one->tree().root()));
-      if (!text.empty()) throw Violation(one->name() + ": " + text + '\n' + one->history());
+    for (const auto& checker : crowd_->clients()) {
+      const auto mismatch = checker->tree().compare(dump_store(client, checker->tree().root()));
+      if (!mismatch.empty()) throw Violation(checker->name() + ": " + mismatch + '\n' + checker->transcript());
     }
-    for (std::size_t n = 0; n < crowd_->board().pairs.size(); ++n) {
+    for (std::size_t n = 0; n < crowd_->shared_state().pairs.size(); ++n) {
       const auto value = [&](char half) {
-        return client.call(support::kRead, zstrings({kept::pair_path(n, half)})).payload;
+        return client.call(support::kRead, zstrings({preserve_connections::pair_path(n, half)})).payload;
       };
       const std::string a = value('a');
       if (a != value('b')) throw Violation("the halves of pair " + std::to_string(n) + " differ");
-      const kept::Pair& pair = crowd_->board().pairs[n];
-      if (const auto text = pair.judge(a, pair.acknowledged()); !text.empty()) {
-        throw Violation("pair " + std::to_string(n) + ": " + text);
+      const preserve_connections::CounterPair& pair = crowd_->shared_state().pairs[n];
+      if (const auto mismatch = pair.check_value(a, pair.acknowledged()); !mismatch.empty()) {
+        throw Violation("pair " + std::to_string(n) + ": " + mismatch);
       }
     }
   }
 
   Options options_;
   StockHost host_;
-  std::unique_ptr<kept::Toolstack> toolstack_;
-  std::unique_ptr<kept::Crowd> crowd_;
+  std::unique_ptr<preserve_connections::Toolstack> toolstack_;
+  std::unique_ptr<preserve_connections::ClientPool> crowd_;
   std::string summary_;
 };
 

@@ -6,7 +6,7 @@
 #include <thread>
 
 #include "tests/support/contents.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::test {
 
@@ -16,7 +16,7 @@ using support::zstrings;
 namespace {
 
 // xenstore-control retries only once a second.
-constexpr std::chrono::milliseconds kAskAgain{10};
+constexpr std::chrono::milliseconds kRetryInterval{10};
 
 }  // namespace
 
@@ -29,11 +29,11 @@ StockHost::StockHost(Kind kind)
 // this host's directory.
 StockHost::~StockHost() {
   stock_.process().signal(SIGTERM);
-  (void)stock_.process().wait(support::kPatience);
+  (void)stock_.process().wait(support::kDefaultTimeout);
   for (int round = 0; round < 1000; ++round) {
-    const auto left = processes();
-    if (left.empty()) return;
-    for (const pid_t pid : left) ::kill(pid, SIGKILL);
+    const auto remaining = processes();
+    if (remaining.empty()) return;
+    for (const pid_t pid : remaining) ::kill(pid, SIGKILL);
   }
 }
 
@@ -53,25 +53,25 @@ std::string StockHost::our_binary() {
   return std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored";
 }
 
-std::string StockHost::control(FrameClient& client, std::vector<std::string> words) {
+std::string StockHost::control(FrameClient& client, std::vector<std::string> args) {
   std::string payload = zstrings({"live-update"});
-  for (const std::string& word : words) payload += zstrings({word});
+  for (const std::string& arg : args) payload += zstrings({arg});
   client.send({.type = support::kControl, .req_id = 0, .tx_id = 0, .payload = payload});
-  const auto reply = client.reply(support::kPatience);
+  const auto reply = client.reply(support::kDefaultTimeout);
   std::string text = reply.is_error() ? reply.error() : reply.payload;
   while (text.ends_with('\0') || text.ends_with('\n')) text.pop_back();
   return text;
 }
 
 std::string StockHost::live_update(FrameClient& client, const std::string& binary,
-                                   const std::vector<std::string>& start) {
-  if (const auto answer = control(client, {"-f", binary}); answer != "OK") return answer;
-  std::vector<std::string> words{"-s"};
-  words.insert(words.end(), start.begin(), start.end());
+                                   const std::vector<std::string>& start_args) {
+  if (const auto result = control(client, {"-f", binary}); result != "OK") return result;
+  std::vector<std::string> args{"-s"};
+  args.insert(args.end(), start_args.begin(), start_args.end());
   for (;;) {
-    auto answer = control(client, words);
-    if (answer != "BUSY") return answer;
-    std::this_thread::sleep_for(kAskAgain);
+    auto result = control(client, args);
+    if (result != "BUSY") return result;
+    std::this_thread::sleep_for(kRetryInterval);
   }
 }
 

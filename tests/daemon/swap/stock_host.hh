@@ -29,18 +29,18 @@ class StockHost {
 
   // Sends one CONTROL live-update request and returns the reply text or error name, without the
   // trailing NUL.
-  static std::string control(support::FrameClient& client, std::vector<std::string> words);
+  static std::string control(support::FrameClient& client, std::vector<std::string> args);
   // Does the same as `xenstore-control live-update BINARY`. `start_args` are extra arguments for
   // -s, which is retried while oxenstored replies BUSY. Returns "OK" or the error message.
   static std::string live_update(support::FrameClient& client, const std::string& binary,
-                                 const std::vector<std::string>& start = {});
+                                 const std::vector<std::string>& start_args = {});
 
   [[nodiscard]] std::string socket_path() const { return stock_.socket_path(); }
   // Returns the pid of the original process, which a hot swap preserves.
   [[nodiscard]] pid_t pid() const { return stock_.pid(); }
   // Waits for that process to exit and returns its wait status, or nullopt on timeout.
-  std::optional<int> wait(std::chrono::milliseconds patience) {
-    return stock_.process().wait(patience);
+  std::optional<int> wait(std::chrono::milliseconds timeout) {
+    return stock_.process().wait(timeout);
   }
   // Returns all processes of this host: the original one, its daemons and any respawned
   // supervisors.

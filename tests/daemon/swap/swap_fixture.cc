@@ -8,7 +8,7 @@
 #include <iterator>
 #include <string_view>
 
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 
 namespace vxs::test {
@@ -26,23 +26,23 @@ FakeGuest SwapFixture::guest(std::uint32_t domid) {
   machine().create_domain(domid);
   FakeGuest guest(machine().machine(), domid);
   WireClient dom0 = client();
-  EXPECT_EQ(support::make_home(dom0, domid), "");
-  const std::string home = "/local/domain/" + std::to_string(domid);
-  EXPECT_EQ(write(dom0, home + "/store/port", std::to_string(guest.port())), "");
-  EXPECT_EQ(dom0.call(support::kIntroduce, guest.introduction()).payload, zstrings({"OK"}));
+  EXPECT_EQ(support::create_domain_path(dom0, domid), "");
+  const std::string domain_path = "/local/domain/" + std::to_string(domid);
+  EXPECT_EQ(write(dom0, domain_path + "/store/port", std::to_string(guest.port())), "");
+  EXPECT_EQ(dom0.call(support::kIntroduce, guest.introduce_payload()).payload, zstrings({"OK"}));
   return guest;
 }
 
-void SwapFixture::there() {
+void SwapFixture::swap_to_vxenstored() {
   WireClient requester = client();
   ASSERT_EQ(live_update(requester, our_binary()), "OK");
   ASSERT_EQ(read(requester, "/"), "");
   ASSERT_EQ(program(), std::filesystem::canonical(our_binary()).string());
 }
 
-void SwapFixture::back(const std::vector<std::string>& start) {
+void SwapFixture::swap_to_stock(const std::vector<std::string>& start_args) {
   WireClient requester = client();
-  ASSERT_EQ(live_update(requester, stock_binary(), start), "OK");
+  ASSERT_EQ(live_update(requester, stock_binary(), start_args), "OK");
   ASSERT_EQ(read(requester, "/"), "");
   ASSERT_EQ(program(), stock_binary());
   EXPECT_THAT(children(), testing::IsEmpty());
@@ -58,7 +58,7 @@ std::vector<pid_t> SwapFixture::children() const {
   return {std::istream_iterator<pid_t>(file), {}};
 }
 
-bool SwapFixture::says(std::string_view text, std::size_t from) const {
+bool SwapFixture::wait_for_log(std::string_view text, std::size_t from) const {
   return support::eventually([&] { return output().find(text, from) != std::string::npos; });
 }
 

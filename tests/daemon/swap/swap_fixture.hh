@@ -27,18 +27,18 @@ class SwapFixture : public testing::Test {
 
   static std::string our_binary() { return StockHost::our_binary(); }
   static std::string stock_binary() { return StockHost::stock_binary(); }
-  static std::string control(support::FrameClient& client, std::vector<std::string> words) {
-    return StockHost::control(client, std::move(words));
+  static std::string control(support::FrameClient& client, std::vector<std::string> args) {
+    return StockHost::control(client, std::move(args));
   }
   static std::string live_update(support::FrameClient& client, const std::string& binary,
-                                 const std::vector<std::string>& start = {}) {
-    return StockHost::live_update(client, binary, start);
+                                 const std::vector<std::string>& start_args = {}) {
+    return StockHost::live_update(client, binary, start_args);
   }
 
   // Swap from the stock daemon to this build, and from this build to C xenstored, respectively.
   // Both raise a fatal test failure if the swap fails.
-  void there();
-  void back(const std::vector<std::string>& start = {});
+  void swap_to_vxenstored();
+  void swap_to_stock(const std::vector<std::string>& start_args = {});
 
   // Returns the path of the executable that pid() is running.
   [[nodiscard]] std::string program() const;
@@ -49,7 +49,7 @@ class SwapFixture : public testing::Test {
   [[nodiscard]] std::string output() const { return host_.output(); }
   // Waits until output(), which is written asynchronously, contains `text` at or after offset
   // `from`. Returns false on timeout.
-  [[nodiscard]] bool says(std::string_view text, std::size_t from = 0) const;
+  [[nodiscard]] bool wait_for_log(std::string_view text, std::size_t from = 0) const;
   [[nodiscard]] std::string dir() const { return host_.dir(); }
   [[nodiscard]] support::FakeMachine& machine() { return host_.machine(); }
   [[nodiscard]] StockHost& host() { return host_; }

@@ -8,7 +8,7 @@
 #include <thread>
 
 #include "tests/daemon/swap/swap_fixture.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::test {
 namespace {
@@ -25,53 +25,53 @@ using testing::IsEmpty;
 
 class TakeOver : public SwapFixture {
  protected:
-  void swap(const std::vector<std::string>& start = {}) {
+  void swap(const std::vector<std::string>& start_args = {}) {
     WireClient requester = client();
-    ASSERT_EQ(live_update(requester, our_binary(), start), "OK");
+    ASSERT_EQ(live_update(requester, our_binary(), start_args), "OK");
     EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
     EXPECT_EQ(read(requester, "/tool/xenstored"), "") << "the requester should stay connected";
   }
-  [[nodiscard]] std::string stream() const { return dir() + "/state_dump"; }
+  [[nodiscard]] std::string stream_path() const { return dir() + "/state_dump"; }
 };
 
 TEST_F(TakeOver, H7_PreservesPidConnectionsAndNodes) {
-  WireClient one = client();
-  ASSERT_EQ(write(one, "/a/b", "1"), "");
-  ASSERT_EQ(one.call(support::kSetPerms, zstrings({"/a/b", "n0", "r3"})).error(), "");
+  WireClient conn = client();
+  ASSERT_EQ(write(conn, "/a/b", "1"), "");
+  ASSERT_EQ(conn.call(support::kSetPerms, zstrings({"/a/b", "n0", "r3"})).error(), "");
   const pid_t before = pid();
   swap();
   EXPECT_EQ(pid(), before);
   EXPECT_EQ(::kill(before, 0), 0);
-  EXPECT_EQ(read(one, "/a/b"), "1");
-  EXPECT_EQ(one.call(support::kGetPerms, zstrings({"/a/b"})).payload, zstrings({"n0", "r3"}));
-  EXPECT_EQ(write(one, "/a/c", "2"), "");
-  EXPECT_EQ(read(one, "/a/c"), "2");
-  WireClient late = client();
-  EXPECT_EQ(read(late, "/a/c"), "2");
+  EXPECT_EQ(read(conn, "/a/b"), "1");
+  EXPECT_EQ(conn.call(support::kGetPerms, zstrings({"/a/b"})).payload, zstrings({"n0", "r3"}));
+  EXPECT_EQ(write(conn, "/a/c", "2"), "");
+  EXPECT_EQ(read(conn, "/a/c"), "2");
+  WireClient late_client = client();
+  EXPECT_EQ(read(late_client, "/a/c"), "2");
   std::ifstream file(dir() + "/stock.pid");
-  pid_t written = 0;
-  file >> written;
-  EXPECT_EQ(written, before);
+  pid_t pid_in_file = 0;
+  file >> pid_in_file;
+  EXPECT_EQ(pid_in_file, before);
 }
 
 TEST_F(TakeOver, H7_RemovesStateDumpOnceServing) {
   swap();
-  EXPECT_TRUE(support::eventually([&] { return !std::filesystem::exists(stream()); }));
+  EXPECT_TRUE(support::eventually([&] { return !std::filesystem::exists(stream_path()); }));
 }
 
 TEST_F(TakeOver, TransferredStateSurvivesDaemonKill) {
-  WireClient one = client();
-  ASSERT_EQ(write(one, "/a", "1"), "");
-  ASSERT_EQ(one.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
+  WireClient conn = client();
+  ASSERT_EQ(write(conn, "/a", "1"), "");
+  ASSERT_EQ(conn.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
   swap();
-  (void)one.drain();
+  (void)conn.drain();
   for (int i = 0; i < 3; ++i) {
     ASSERT_EQ(children().size(), 1U);
     const pid_t daemon = children().front();
     ASSERT_EQ(::kill(daemon, SIGKILL), 0);
-    EXPECT_EQ(write(one, "/a", std::to_string(i)), "");
-    EXPECT_EQ(read(one, "/a"), std::to_string(i));
-    EXPECT_THAT(one.drain(), testing::Contains(Event{"/a", "t"}));
+    EXPECT_EQ(write(conn, "/a", std::to_string(i)), "");
+    EXPECT_EQ(read(conn, "/a"), std::to_string(i));
+    EXPECT_THAT(conn.drain(), testing::Contains(Event{"/a", "t"}));
   }
 }
 
@@ -92,14 +92,14 @@ TEST_F(TakeOver, PreservesWatches) {
 }
 
 TEST_F(TakeOver, DeliversUnreadEvents) {
-  WireClient lazy = client();
+  WireClient slow_reader = client();
   WireClient writer = client();
-  ASSERT_EQ(lazy.call(support::kWatch, zstrings({"/e", "t"})).error(), "");
-  (void)lazy.drain();
+  ASSERT_EQ(slow_reader.call(support::kWatch, zstrings({"/e", "t"})).error(), "");
+  (void)slow_reader.drain();
   for (int i = 0; i < 50; ++i) ASSERT_EQ(write(writer, "/e/" + std::to_string(i), "x"), "");
   swap();
   for (int i = 50; i < 60; ++i) ASSERT_EQ(write(writer, "/e/" + std::to_string(i), "x"), "");
-  const auto events = lazy.drain(50ms);
+  const auto events = slow_reader.drain(50ms);
   ASSERT_EQ(events.size(), 60U);
   for (std::size_t i = 0; i < events.size(); ++i) {
     EXPECT_EQ(events[i], (Event{"/e/" + std::to_string(i), "t"}));
@@ -143,46 +143,46 @@ TEST_F(TakeOver, H5_WaitsForOpenTransaction) {
 TEST_F(TakeOver, H5_ForcedUpdateDropsTransactionsAndDoesNotReuseIds) {
   WireClient owner = client();
   const auto start = owner.call(support::kTransactionStart, zstrings({""}));
-  const auto old = static_cast<std::uint32_t>(std::stoul(start.payload));
-  ASSERT_EQ(write(owner, "/lost", "1", old), "");
+  const auto old_tx = static_cast<std::uint32_t>(std::stoul(start.payload));
+  ASSERT_EQ(write(owner, "/lost", "1", old_tx), "");
   swap({"-t", "1", "-F"});
-  const auto again = owner.call(support::kTransactionStart, zstrings({""}));
-  EXPECT_NE(static_cast<std::uint32_t>(std::stoul(again.payload)), old);
-  EXPECT_EQ(write(owner, "/lost", "1", old), "ENOENT");
-  EXPECT_EQ(owner.call(support::kTransactionEnd, zstrings({"T"}), old).error(), "ENOENT");
+  const auto second_start = owner.call(support::kTransactionStart, zstrings({""}));
+  EXPECT_NE(static_cast<std::uint32_t>(std::stoul(second_start.payload)), old_tx);
+  EXPECT_EQ(write(owner, "/lost", "1", old_tx), "ENOENT");
+  EXPECT_EQ(owner.call(support::kTransactionEnd, zstrings({"T"}), old_tx).error(), "ENOENT");
   EXPECT_EQ(read(owner, "/lost"), "ENOENT");
 }
 
 TEST_F(TakeOver, PreservesGuestRings) {
   FakeGuest kernel(machine().machine(), 0);
-  FakeGuest three = guest(3);
-  FakeGuest seven = guest(7);
-  ASSERT_EQ(write(three, "name", "three"), "");
-  ASSERT_EQ(three.call(support::kWatch, zstrings({"device", "d"})).error(), "");
-  ASSERT_THAT(three.drain(), ElementsAre(Event{"device", "d"}));
+  FakeGuest dom3 = guest(3);
+  FakeGuest dom7 = guest(7);
+  ASSERT_EQ(write(dom3, "name", "three"), "");
+  ASSERT_EQ(dom3.call(support::kWatch, zstrings({"device", "d"})).error(), "");
+  ASSERT_THAT(dom3.drain(), ElementsAre(Event{"device", "d"}));
   ASSERT_EQ(write(kernel, "/k", "kernel"), "");
   WireClient dom0 = client();
   ASSERT_EQ(dom0.call(support::kWatch, zstrings({"@releaseDomain", "r"})).error(), "");
   ASSERT_EQ(dom0.drain().size(), 1U);
   swap();
-  EXPECT_EQ(read(three, "name"), "three");
-  EXPECT_EQ(read(seven, "/local/domain/3/name"), "EACCES");
+  EXPECT_EQ(read(dom3, "name"), "three");
+  EXPECT_EQ(read(dom7, "/local/domain/3/name"), "EACCES");
   EXPECT_EQ(read(kernel, "/k"), "kernel");
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif", "0"), "");
-  EXPECT_THAT(three.drain(50ms), ElementsAre(Event{"device/vif", "d"}));
+  EXPECT_THAT(dom3.drain(50ms), ElementsAre(Event{"device/vif", "d"}));
   EXPECT_EQ(dom0.call(support::kIsDomainIntroduced, zstrings({"7"})).payload, zstrings({"T"}));
   EXPECT_THAT(dom0.drain(), IsEmpty()) << "no domain was destroyed";
   machine().destroy(7);
-  EXPECT_TRUE(machine().gone(7));
+  EXPECT_TRUE(machine().wait_until_gone(7));
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(Event{"@releaseDomain", "r"}));
   EXPECT_EQ(read(dom0, "/local/domain/7"), "ENOENT");
 }
 
 TEST_F(TakeOver, CanIntroduceGuestAfterSwap) {
   swap();
-  FakeGuest four = guest(4);
-  EXPECT_EQ(write(four, "x", "1"), "");
-  EXPECT_EQ(read(four, "x"), "1");
+  FakeGuest dom4 = guest(4);
+  EXPECT_EQ(write(dom4, "x", "1"), "");
+  EXPECT_EQ(read(dom4, "x"), "1");
 }
 
 }  // namespace

@@ -12,7 +12,7 @@
 #include <optional>
 
 #include "daemon/host/config/quota.hh"
-#include "tests/daemon/swap/stream_by_hand.hh"
+#include "tests/daemon/swap/synthetic_stream.hh"
 #include "tests/daemon/swap/swap_fixture.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/requests.hh"
@@ -35,55 +35,55 @@ using testing::HasSubstr;
 
 namespace wire = protocol::migration;
 
-std::string watch(FrameClient& client, std::initializer_list<std::string_view> words) {
-  return client.call(support::kWatch, zstrings(words)).error();
+std::string watch(FrameClient& client, std::initializer_list<std::string_view> args) {
+  return client.call(support::kWatch, zstrings(args)).error();
 }
-std::string quota(FrameClient& dom0, std::initializer_list<std::string_view> words) {
-  return dom0.call(support::kGetQuota, zstrings(words)).payload.c_str();
+std::string quota(FrameClient& dom0, std::initializer_list<std::string_view> args) {
+  return dom0.call(support::kGetQuota, zstrings(args)).payload.c_str();
 }
 
 // --- Swap from C xenstored ---------------------------------------------------
 
 // The features that xenstored 4.22 records for each domain (A19).
-constexpr std::uint32_t kItsFeatures = 14;
+constexpr std::uint32_t kStockFeatures = 14;
 
 // Starts vxenstored from a stream like that of xenstored 4.22, with guests 3 and 4 and one socket
 // client.
-class FromVersion2 : public StreamByHand {
+class FromVersion2 : public SyntheticStream {
  protected:
   void SetUp() override {
     for (const std::uint32_t domid : {3U, 4U}) machine_.create_domain(domid);
-    three_.emplace(machine_.machine(), 3);
-    four_.emplace(machine_.machine(), 4);
+    dom3_.emplace(machine_.machine(), 3);
+    dom4_.emplace(machine_.machine(), 4);
     client_.emplace(socket_path());
     const process::Descriptor accepted(::accept(listener_.get(), nullptr, nullptr));
     ASSERT_TRUE(accepted);
-    three_->page().set(GuestPage::kFeatures, kItsFeatures);
-    four_->page().set(GuestPage::kFeatures, 2);
+    dom3_->page().set(GuestPage::kFeatures, kStockFeatures);
+    dom4_->page().set(GuestPage::kFeatures, 2);
 
     begin(wire::Version::k2, events_.get());
-    constexpr std::array kForAll{wire::QuotaValue{.name = "nodes", .value = 4}};
-    put(wire::GlobalQuota{.domain = kForAll, .global = {}});
-    const std::uint32_t ring = put_ring(*three_, bind(*three_), 77);
+    constexpr std::array kGlobalQuotas{wire::QuotaValue{.name = "nodes", .value = 4}};
+    put(wire::GlobalQuota{.domain = kGlobalQuotas, .global = {}});
+    const std::uint32_t ring = put_ring(*dom3_, bind(*dom3_), 77);
     put(wire::Watch{.connection = ring, .path = "device", .token = "d", .depth = 1});
-    (void)put_ring(*four_, bind(*four_), 78);
+    (void)put_ring(*dom4_, bind(*dom4_), 78);
     const std::uint32_t socket = ring + 2;
     put(wire::Connection{.id = socket, .spec = wire::SocketSpec{.fd = accepted.get()}});
     put(wire::Watch{.connection = socket, .path = "/tool", .token = "t", .depth = 0});
-    put_homes({&*three_, &*four_});
+    put_domain_paths({&*dom3_, &*dom4_});
     // xenstored 4.22 lists the quotas of every domain. One of these is unknown to vxenstored.
-    constexpr std::array kOfThree{wire::QuotaValue{.name = "nodes", .value = 2},
+    constexpr std::array kDom3Quotas{wire::QuotaValue{.name = "nodes", .value = 2},
                                   wire::QuotaValue{.name = "watches", .value = 2},
                                   wire::QuotaValue{.name = "of-tomorrow", .value = 1}};
-    constexpr std::array kOfFour{wire::QuotaValue{.name = "nodes", .value = 1000}};
-    put(wire::Domain{.domid = 3, .features = kItsFeatures, .quotas = kOfThree});
-    put(wire::Domain{.domid = 4, .features = 2, .quotas = kOfFour});
-    go_on();
+    constexpr std::array kDom4Quotas{wire::QuotaValue{.name = "nodes", .value = 1000}};
+    put(wire::Domain{.domid = 3, .features = kStockFeatures, .quotas = kDom3Quotas});
+    put(wire::Domain{.domid = 4, .features = 2, .quotas = kDom4Quotas});
+    start_daemon();
     events_.reset();
     EXPECT_EQ(read(*client_, "/"), "");
   }
 
-  std::optional<FakeGuest> three_, four_;
+  std::optional<FakeGuest> dom3_, dom4_;
   std::optional<WireClient> client_;
 };
 
@@ -91,30 +91,30 @@ TEST_F(FromVersion2, H11_PreservesWatchDepth) {
   WireClient dom0(socket_path());
   for (const char* const daemon : {"the first", "the next"}) {
     SCOPED_TRACE(daemon);
-    const std::string home = "/local/domain/3/device";
-    for (const std::string& path : {home + "/vif/0", home + "/vif", home}) {
+    const std::string device_path = "/local/domain/3/device";
+    for (const std::string& path : {device_path + "/vif/0", device_path + "/vif", device_path}) {
       ASSERT_EQ(write(dom0, path, daemon), "");
     }
-    EXPECT_THAT(three_->drain(20ms), ElementsAre(Event{"device/vif", "d"}, Event{"device", "d"}));
+    EXPECT_THAT(dom3_->drain(20ms), ElementsAre(Event{"device/vif", "d"}, Event{"device", "d"}));
     for (const char* const path : {"/tool/a", "/tool"}) ASSERT_EQ(write(dom0, path, daemon), "");
     EXPECT_THAT(client_->drain(20ms), ElementsAre(Event{"/tool", "t"}));
     kill_daemon();
     // After a crash, in-flight watch events may be delivered again (D14).
     ASSERT_EQ(read(dom0, "/tool"), daemon);
-    (void)three_->drain(20ms);
+    (void)dom3_->drain(20ms);
     (void)client_->drain(20ms);
   }
 }
 
 TEST_F(FromVersion2, H10_PreservesGuestFeatures) {
-  EXPECT_EQ(watch(*three_, {"a", "t", "1"}), "");
-  EXPECT_EQ(watch(*four_, {"a", "t", "1"}), "EINVAL")
+  EXPECT_EQ(watch(*dom3_, {"a", "t", "1"}), "");
+  EXPECT_EQ(watch(*dom4_, {"a", "t", "1"}), "EINVAL")
       << "dom4 does not have the watch depth feature";
-  EXPECT_EQ(watch(*four_, {"a", "t"}), "");
-  EXPECT_EQ(three_->call(support::kGetFeature, "").payload, zstrings({"14"}));
-  EXPECT_EQ(four_->call(support::kGetFeature, "").payload, zstrings({"2"}));
-  EXPECT_EQ(three_->page().get(GuestPage::kFeatures), kItsFeatures);
-  EXPECT_EQ(four_->page().get(GuestPage::kFeatures), 2U);
+  EXPECT_EQ(watch(*dom4_, {"a", "t"}), "");
+  EXPECT_EQ(dom3_->call(support::kGetFeature, "").payload, zstrings({"14"}));
+  EXPECT_EQ(dom4_->call(support::kGetFeature, "").payload, zstrings({"2"}));
+  EXPECT_EQ(dom3_->page().get(GuestPage::kFeatures), kStockFeatures);
+  EXPECT_EQ(dom4_->page().get(GuestPage::kFeatures), 2U);
 }
 
 TEST_F(FromVersion2, H10_PreservesPerDomainQuotas) {
@@ -122,48 +122,48 @@ TEST_F(FromVersion2, H10_PreservesPerDomainQuotas) {
   for (const char* const daemon : {"the first", "the next"}) {
     SCOPED_TRACE(daemon);
     EXPECT_EQ(quota(dom0, {"3", "nodes"}), "2");
-    EXPECT_EQ(write(*three_, "one", ""), "") << "second node, counting the domain path";
-    EXPECT_EQ(write(*three_, "two", ""), "ENOSPC");
+    EXPECT_EQ(write(*dom3_, "one", ""), "") << "second node, counting the domain path";
+    EXPECT_EQ(write(*dom3_, "two", ""), "ENOSPC");
     for (const char* const path : {"one", "two", "three", "four"}) {
-      EXPECT_EQ(write(*four_, path, ""), "");
+      EXPECT_EQ(write(*dom4_, path, ""), "");
     }
     kill_daemon();
   }
-  EXPECT_EQ(watch(*three_, {"a", "t"}), "");
-  EXPECT_EQ(watch(*three_, {"b", "t"}), "ENOSPC");
+  EXPECT_EQ(watch(*dom3_, {"a", "t"}), "");
+  EXPECT_EQ(watch(*dom3_, {"b", "t"}), "ENOSPC");
 }
 
 TEST_F(FromVersion2, H10_GlobalQuotasApplyToNewDomains) {
   WireClient dom0(socket_path());
   EXPECT_EQ(quota(dom0, {"nodes"}), "4");
   machine_.create_domain(5);
-  FakeGuest five(machine_.machine(), 5);
-  ASSERT_EQ(support::make_home(dom0, 5), "");
-  ASSERT_EQ(dom0.call(support::kIntroduce, five.introduction()).payload, zstrings({"OK"}));
-  for (const char* const path : {"one", "two", "three"}) EXPECT_EQ(write(five, path, ""), "");
-  EXPECT_EQ(write(five, "four", ""), "ENOSPC");
+  FakeGuest dom5(machine_.machine(), 5);
+  ASSERT_EQ(support::create_domain_path(dom0, 5), "");
+  ASSERT_EQ(dom0.call(support::kIntroduce, dom5.introduce_payload()).payload, zstrings({"OK"}));
+  for (const char* const path : {"one", "two", "three"}) EXPECT_EQ(write(dom5, path, ""), "");
+  EXPECT_EQ(write(dom5, "four", ""), "ENOSPC");
 }
 
 // xenstored 4.22 lists every quota, both globally and for each domain, even if it was never set.
-class From422 : public StreamByHand {};
+class From422 : public SyntheticStream {};
 
 // Regression test: all of these quotas were treated as explicitly set. They overrode the
 // configuration, and a later handover reported each of them as lost.
 TEST_F(From422, Bug_H10_DefaultQuotasDoNotOverrideConfiguration) {
   machine_.create_domain(3);
-  FakeGuest three(machine_.machine(), 3);
-  std::vector<wire::QuotaValue> unset;
+  FakeGuest dom3(machine_.machine(), 3);
+  std::vector<wire::QuotaValue> defaults;
   for (const auto& info : config::quota_infos()) {
-    unset.push_back({.name = info.name, .value = info.default_value});
+    defaults.push_back({.name = info.name, .value = info.default_value});
   }
-  std::vector<wire::QuotaValue> of_three = unset;
-  of_three[static_cast<std::size_t>(config::Quota::kWatches)].value = 7;
+  std::vector<wire::QuotaValue> dom3_quotas = defaults;
+  dom3_quotas[static_cast<std::size_t>(config::Quota::kWatches)].value = 7;
   begin(wire::Version::k2, events_.get());
-  put(wire::GlobalQuota{.domain = unset, .global = {}});
-  (void)put_ring(three, bind(three), 77);
-  put_homes({&three});
-  put(wire::Domain{.domid = 3, .features = kItsFeatures, .quotas = of_three});
-  go_on({"--entry-nb", "500"});
+  put(wire::GlobalQuota{.domain = defaults, .global = {}});
+  (void)put_ring(dom3, bind(dom3), 77);
+  put_domain_paths({&dom3});
+  put(wire::Domain{.domid = 3, .features = kStockFeatures, .quotas = dom3_quotas});
+  start_daemon({"--entry-nb", "500"});
   events_.reset();
   WireClient dom0(socket_path());
   EXPECT_EQ(quota(dom0, {"nodes"}), "500");
@@ -193,7 +193,7 @@ class ToVersion2 : public SwapFixture {
   static std::string stand_in() {
     return support::required_env("VXS_BUILD_DIR") + "/tests/daemon/swap/stand_in_for_422";
   }
-  [[nodiscard]] json found() const {
+  [[nodiscard]] json parsed_stream() const {
     std::ifstream file(dir() + "/found.json");
     return json::parse(file, nullptr, false);
   }
@@ -201,25 +201,25 @@ class ToVersion2 : public SwapFixture {
 
 // CVE-2026-79607: a guest could crash the new C xenstored by setting a watch with a depth.
 TEST_F(ToVersion2, J28_H11_TransfersFeaturesAndQuotasButDropsWatchDepth) {
-  there();
+  swap_to_vxenstored();
   WireClient dom0 = client();
   machine().create_domain(4);
   ASSERT_EQ(dom0.call(support::kSetFeature, zstrings({"4", "3"})).error(), "");
-  FakeGuest four(machine().machine(), 4);
-  ASSERT_EQ(support::make_home(dom0, 4), "");
-  ASSERT_EQ(dom0.call(support::kIntroduce, four.introduction()).payload, zstrings({"OK"}));
-  FakeGuest three = guest(3);
-  ASSERT_EQ(watch(three, {"device", "d", "1"}), "");
+  FakeGuest dom4(machine().machine(), 4);
+  ASSERT_EQ(support::create_domain_path(dom0, 4), "");
+  ASSERT_EQ(dom0.call(support::kIntroduce, dom4.introduce_payload()).payload, zstrings({"OK"}));
+  FakeGuest dom3 = guest(3);
+  ASSERT_EQ(watch(dom3, {"device", "d", "1"}), "");
   ASSERT_EQ(watch(dom0, {"/tool", "t", "0"}), "");
   ASSERT_EQ(watch(dom0, {"/tool", "any"}), "");
   ASSERT_EQ(dom0.call(support::kSetQuota, zstrings({"3", "nodes", "4"})).error(), "");
   ASSERT_EQ(dom0.call(support::kSetQuota, zstrings({"watches", "50"})).error(), "");
-  (void)three.drain();
+  (void)dom3.drain();
   (void)dom0.drain();
 
   WireClient requester = client();
   ASSERT_EQ(live_update(requester, stand_in(), {"-v", "2"}), "OK");
-  const json stream = found();
+  const json stream = parsed_stream();
   ASSERT_TRUE(stream.is_object());
   EXPECT_EQ(stream["version"], 2);
   EXPECT_EQ(stream["watches"], json::parse(R"([["device", "d"], ["/tool", "t"],
@@ -234,18 +234,18 @@ TEST_F(ToVersion2, J28_H11_TransfersFeaturesAndQuotasButDropsWatchDepth) {
   EXPECT_EQ(stream["domains"]["4"], json::parse(R"({"features": 2, "quotas": {}})"));
 
   EXPECT_EQ(read(dom0, "/"), "");
-  EXPECT_EQ(three.page().get(GuestPage::kFeatures), 14U);
-  EXPECT_EQ(four.page().get(GuestPage::kFeatures), 2U);
-  EXPECT_EQ(write(three, "one", ""), "") << "fourth node, after the domain path and store/port";
-  EXPECT_EQ(write(three, "two", ""), "ENOSPC");
+  EXPECT_EQ(dom3.page().get(GuestPage::kFeatures), 14U);
+  EXPECT_EQ(dom4.page().get(GuestPage::kFeatures), 2U);
+  EXPECT_EQ(write(dom3, "one", ""), "") << "fourth node, after the domain path and store/port";
+  EXPECT_EQ(write(dom3, "two", ""), "ENOSPC");
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif/0", ""), "");
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif", ""), "");
-  EXPECT_THAT(three.drain(20ms), ElementsAre(Event{"device/vif/0", "d"}, Event{"device/vif", "d"}));
+  EXPECT_THAT(dom3.drain(20ms), ElementsAre(Event{"device/vif/0", "d"}, Event{"device/vif", "d"}));
   ASSERT_EQ(write(dom0, "/tool/a", ""), "");
   EXPECT_THAT(dom0.drain(20ms), ElementsAre(Event{"/tool/a", "t"}, Event{"/tool/a", "any"}));
-  EXPECT_EQ(watch(four, {"a", "t", "1"}), "EINVAL");
+  EXPECT_EQ(watch(dom4, {"a", "t", "1"}), "EINVAL");
   EXPECT_EQ(quota(dom0, {"watches"}), "50");
-  EXPECT_TRUE(says("stream version 2 ("));
+  EXPECT_TRUE(wait_for_log("stream version 2 ("));
 }
 
 }  // namespace

@@ -143,34 +143,34 @@ TEST_F(WatchIndexTest, D11_SkipsAlreadyVisitedSubtrees) {
        {std::pair{"/a/b/c/d", 1}, {"/a/b/c/e", 2}, {"/a/b", 3}, {"/a/x", 4}, {"/y", 5}}) {
     index_.add(path, {}, static_cast<std::uint64_t>(id));
   }
-  WatchTrie::Told told;
-  const auto below_now = [&](std::string_view path) {
+  WatchTrie::VisitedSet visited;
+  const auto unvisited_below = [&](std::string_view path) {
     std::vector<std::uint64_t> found;
     index_.match_subtree_exact(
-        path, false, [&found](std::uint64_t id) { found.push_back(id); }, &told);
+        path, false, [&found](std::uint64_t id) { found.push_back(id); }, &visited);
     return found;
   };
-  EXPECT_THAT(below_now("/a/b/c/e"), IsEmpty());  // only watches strictly below the path match
-  EXPECT_THAT(below_now("/a/b/c"), ElementsAre(1));
-  EXPECT_THAT(below_now("/a/b/c"), IsEmpty());
-  EXPECT_THAT(below_now("/a"), ElementsAre(3, 4));
-  EXPECT_THAT(below_now("/a/b"), IsEmpty());
-  EXPECT_THAT(below_now("/"), ElementsAre(5));
+  EXPECT_THAT(unvisited_below("/a/b/c/e"), IsEmpty());  // only watches strictly below the path match
+  EXPECT_THAT(unvisited_below("/a/b/c"), ElementsAre(1));
+  EXPECT_THAT(unvisited_below("/a/b/c"), IsEmpty());
+  EXPECT_THAT(unvisited_below("/a"), ElementsAre(3, 4));
+  EXPECT_THAT(unvisited_below("/a/b"), IsEmpty());
+  EXPECT_THAT(unvisited_below("/"), ElementsAre(5));
 }
 
 TEST_F(WatchIndexTest, D8_SkipsRemainingWatchesOfRejectedOwner) {
   for (std::uint64_t id = 1; id <= 9; ++id) index_.add("/a", {}, id, id % 3);
   index_.add("/a/b", {}, 10, 1);
-  std::vector<std::uint64_t> asked;
-  const auto wants_owner_0 = [&asked](std::uint64_t id) {
-    asked.push_back(id);
+  std::vector<std::uint64_t> visited_ids;
+  const auto accept_owner_0 = [&visited_ids](std::uint64_t id) {
+    visited_ids.push_back(id);
     return id % 3 == 0;
   };
-  index_.match("/a/b", wants_owner_0);
-  EXPECT_THAT(asked, ElementsAre(3, 6, 9, 1, 2, 10));
-  asked.clear();
-  index_.match_subtree_exact("/", false, wants_owner_0);
-  EXPECT_THAT(asked, ElementsAre(3, 6, 9, 1, 2, 10));
+  index_.match("/a/b", accept_owner_0);
+  EXPECT_THAT(visited_ids, ElementsAre(3, 6, 9, 1, 2, 10));
+  visited_ids.clear();
+  index_.match_subtree_exact("/", false, accept_owner_0);
+  EXPECT_THAT(visited_ids, ElementsAre(3, 6, 9, 1, 2, 10));
   EXPECT_FALSE(index_.remove("/a", 5, 1)) << "the watch has a different owner";
   EXPECT_TRUE(index_.remove("/a", 5, 2));
 }

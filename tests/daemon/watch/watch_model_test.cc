@@ -16,7 +16,7 @@ namespace {
 
 using Depth = std::optional<std::uint32_t>;
 
-struct Watched {
+struct ModelWatch {
   std::string path;
   Depth depth;
   std::uint64_t id;
@@ -40,7 +40,7 @@ bool is_below(const std::string& path, const std::string& top) {
 long level(const std::string& path) { return path == "/" ? 0 : std::ranges::count(path, '/'); }
 
 /// Direct implementation of conformance items D1, D2 and D18.
-bool concerns(const Watched& watch, const std::string& path) {
+bool model_matches(const ModelWatch& watch, const std::string& path) {
   if (path == "@releaseDomain") return watch.path == path && !watch.depth;
   if (path == "@releaseDomain/7") {
     return watch.path == path ||
@@ -60,28 +60,28 @@ RC_GTEST_PROP(WatchModel, D1_D2_D5_D18_MatchesReferenceModel, ()) {
       200, rc::gen::container<std::vector<std::tuple<int, std::vector<unsigned>, unsigned>>>(step));
   BasicWatchIndex<std::uint64_t> index;
   const std::size_t empty = index.bytes();
-  std::vector<Watched> model;
+  std::vector<ModelWatch> model;
   std::uint64_t next = 0;
   bool grew = false;
-  for (const auto& [kind, where, number] : steps) {
-    const std::string path = make_path(where);
+  for (const auto& [kind, path_digits, number] : steps) {
+    const std::string path = make_path(path_digits);
     if (kind < 2) {
       const Depth depth = number < 4 ? Depth(number) : std::nullopt;
       index.add(path, depth, next);
       model.push_back({path, depth, next++});
       grew = grew || model.size() > 40;
     } else if (kind == 2 && !model.empty()) {
-      const auto gone = model.begin() + static_cast<long>((number * 31) % model.size());
-      RC_ASSERT(index.remove(gone->path, gone->id));
-      RC_ASSERT(!index.remove(gone->path, gone->id));
-      model.erase(gone);
+      const auto removed = model.begin() + static_cast<long>((number * 31) % model.size());
+      RC_ASSERT(index.remove(removed->path, removed->id));
+      RC_ASSERT(!index.remove(removed->path, removed->id));
+      model.erase(removed);
     }
     RC_ASSERT(index.size() == model.size());
 
     std::vector<std::uint64_t> want;
     std::vector<std::uint64_t> got;
-    for (const Watched& watch : model) {
-      if (concerns(watch, path)) want.push_back(watch.id);
+    for (const ModelWatch& watch : model) {
+      if (model_matches(watch, path)) want.push_back(watch.id);
     }
     index.match(path, [&got](std::uint64_t id) { got.push_back(id); });
     std::ranges::sort(got);
@@ -89,8 +89,8 @@ RC_GTEST_PROP(WatchModel, D1_D2_D5_D18_MatchesReferenceModel, ()) {
 
     want.clear();
     got.clear();
-    for (const Watched& watch : model) {
-      if (watch.path == path && concerns(watch, path)) want.push_back(watch.id);
+    for (const ModelWatch& watch : model) {
+      if (watch.path == path && model_matches(watch, path)) want.push_back(watch.id);
     }
     index.match_exact(path, [&got](std::uint64_t id) { got.push_back(id); });
     std::ranges::sort(got);
@@ -100,7 +100,7 @@ RC_GTEST_PROP(WatchModel, D1_D2_D5_D18_MatchesReferenceModel, ()) {
       std::multimap<std::string, std::uint64_t> want_below;
       std::multimap<std::string, std::uint64_t> got_below;
       std::vector<std::string> order;
-      for (const Watched& watch : model) {
+      for (const ModelWatch& watch : model) {
         if (is_below(watch.path, path)) want_below.emplace(watch.path, watch.id);
       }
       index.match_subtree_exact(path, children_first,
@@ -122,7 +122,7 @@ RC_GTEST_PROP(WatchModel, D1_D2_D5_D18_MatchesReferenceModel, ()) {
       }
     }
   }
-  for (const Watched& watch : model) RC_ASSERT(index.remove(watch.path, watch.id));
+  for (const ModelWatch& watch : model) RC_ASSERT(index.remove(watch.path, watch.id));
   if (!grew) RC_ASSERT(index.bytes() == empty);
 }
 

@@ -34,7 +34,7 @@ std::string watch(const std::string& id, std::string_view path, std::string_view
 }
 
 /// Parses a dump consisting of `lines` and returns the error message, or "" if the dump is valid.
-std::string error_of(const std::string& lines) {
+std::string parse_error(const std::string& lines) {
   const std::string text = kHeader + lines;
   DumpReader reader(text);
   for (;;) {
@@ -49,8 +49,8 @@ std::string error_of(const std::string& lines) {
 }
 
 TEST(DumpReader, H13_ParsesOxenstoredDump) {
-  EXPECT_TRUE(DumpReader::knows(kHeader));
-  EXPECT_FALSE(DumpReader::knows("xenstore"));
+  EXPECT_TRUE(DumpReader::is_dump(kHeader));
+  EXPECT_FALSE(DumpReader::is_dump("xenstore"));
   const std::string text = kHeader + "global,9\nevtchn-dev,7,15\n" + "dom,5,1043708,2,33\n" +
                            watch("5", "device", "t,1\n") + "socket,11\n" + watch("-11", "/a", "") +
                            node("/", std::string_view("n0")) +
@@ -65,17 +65,17 @@ TEST(DumpReader, H13_ParsesOxenstoredDump) {
   EXPECT_EQ(reader.next(), Record(Watch{.connection = 1, .path = "device", .token = "t,1\n"}));
   EXPECT_EQ(reader.next(), Record(Connection{.id = 2, .spec = SocketSpec{11}}));
   EXPECT_EQ(reader.next(), Record(Watch{.connection = 2, .path = "/a", .token = ""}));
-  const std::vector<NodePerm> root{{.domid = 0}};
-  EXPECT_EQ(reader.next(), Record(Node{.perms = root, .path = "/"}));
-  const std::vector<NodePerm> two{{.domid = 5, .access = Access::kBoth},
+  const std::vector<NodePerm> root_perms{{.domid = 0}};
+  EXPECT_EQ(reader.next(), Record(Node{.perms = root_perms, .path = "/"}));
+  const std::vector<NodePerm> guest_perms{{.domid = 5, .access = Access::kBoth},
                                   {.domid = 0, .access = Access::kRead}};
   EXPECT_EQ(reader.next(),
-            Record(Node{.perms = two, .path = "/a", .value = std::string_view("v\0", 2)}));
-  const std::vector<NodePerm> read{{.domid = 0, .access = Access::kRead}};
-  EXPECT_EQ(reader.next(), Record(Node{.perms = read, .path = "@releaseDomain"}));
+            Record(Node{.perms = guest_perms, .path = "/a", .value = std::string_view("v\0", 2)}));
+  const std::vector<NodePerm> read_perms{{.domid = 0, .access = Access::kRead}};
+  EXPECT_EQ(reader.next(), Record(Node{.perms = read_perms, .path = "@releaseDomain"}));
   EXPECT_EQ(reader.next(), Record(End{}));
   EXPECT_EQ(reader.next(), Record(End{}));
-  EXPECT_THAT(reader.notes(), IsEmpty());
+  EXPECT_THAT(reader.warnings(), IsEmpty());
 }
 
 TEST(DumpReader, H13_SkipsInvalidGuestControlledEntriesWithWarning) {
@@ -86,11 +86,11 @@ TEST(DumpReader, H13_SkipsInvalidGuestControlledEntriesWithWarning) {
   DumpReader reader(text);
   ASSERT_TRUE(reader.next());
   EXPECT_EQ(reader.next(), Record(Watch{.connection = 1, .path = "ok", .token = "t"}));
-  const std::vector<NodePerm> left{{.domid = 5}, {.domid = 6, .access = Access::kWrite}};
-  EXPECT_EQ(reader.next(), Record(Node{.perms = left, .path = "/n"}));
+  const std::vector<NodePerm> remaining_perms{{.domid = 5}, {.domid = 6, .access = Access::kWrite}};
+  EXPECT_EQ(reader.next(), Record(Node{.perms = remaining_perms, .path = "/n"}));
   EXPECT_EQ(reader.next(), Record(End{}));
   EXPECT_THAT(
-      reader.notes(),
+      reader.warnings(),
       ElementsAre(HasSubstr("line 3: skipped watch of connection 5 on @a b: invalid"),
                   HasSubstr("line 4: skipped watch"), HasSubstr("line 7: skipped special node"),
                   HasSubstr("line 8: skipped line of unknown type")));
@@ -108,26 +108,26 @@ TEST(DumpReader, H13_ParsesWatchDepthFromNewerVersions) {
 }
 
 TEST(DumpReader, H13_RejectsMalformedDump) {
-  EXPECT_EQ(error_of(node("/", "n0")), "");
-  EXPECT_THAT(error_of("global,x\n"), HasSubstr("line 2: missing or invalid numeric field"));
-  EXPECT_THAT(error_of("global,1\nevtchn-dev,\n"), HasSubstr("line 3"));
+  EXPECT_EQ(parse_error(node("/", "n0")), "");
+  EXPECT_THAT(parse_error("global,x\n"), HasSubstr("line 2: missing or invalid numeric field"));
+  EXPECT_THAT(parse_error("global,1\nevtchn-dev,\n"), HasSubstr("line 3"));
   for (const std::string line : {"dom,5,1\n", "dom,99999,1,2,3\n", "dom,5,1,2,x\n", "socket,\n",
                                  "socket,-1\n", "socket,11x\n"}) {
-    EXPECT_THAT(error_of(line), HasSubstr("invalid numeric field")) << line;
+    EXPECT_THAT(parse_error(line), HasSubstr("invalid numeric field")) << line;
   }
   for (const std::string line : {"store,2f,6e30\n", "store,2,6e30,\n", "store,zz,6e30,\n"}) {
-    EXPECT_THAT(error_of(line), HasSubstr("invalid hexadecimal field")) << line;
+    EXPECT_THAT(parse_error(line), HasSubstr("invalid hexadecimal field")) << line;
   }
-  EXPECT_THAT(error_of("dom,5,1,2,3\nwatch,6,61,\n"),
+  EXPECT_THAT(parse_error("dom,5,1,2,3\nwatch,6,61,\n"),
               HasSubstr("does not belong to the preceding"));
-  EXPECT_THAT(error_of("watch,0,61,\n"), HasSubstr("does not belong to the preceding"));
-  EXPECT_THAT(error_of(node("a", "n0")), HasSubstr("invalid node path"));
+  EXPECT_THAT(parse_error("watch,0,61,\n"), HasSubstr("does not belong to the preceding"));
+  EXPECT_THAT(parse_error(node("a", "n0")), HasSubstr("invalid node path"));
   for (const char* const perms : {"", "x0", "n", "n0x"}) {
-    EXPECT_THAT(error_of(node("/a", perms)), HasSubstr("invalid node permissions")) << perms;
+    EXPECT_THAT(parse_error(node("/a", perms)), HasSubstr("invalid node permissions")) << perms;
   }
-  const std::string whole = node("/a", "n0", "v");
-  for (std::size_t size = 1; size < whole.size(); ++size) {
-    EXPECT_THAT(error_of(whole.substr(0, size)), HasSubstr("unexpected end of file")) << size;
+  const std::string complete_line = node("/a", "n0", "v");
+  for (std::size_t size = 1; size < complete_line.size(); ++size) {
+    EXPECT_THAT(parse_error(complete_line.substr(0, size)), HasSubstr("unexpected end of file")) << size;
   }
 }
 

@@ -11,31 +11,31 @@
 namespace vxs::protocol::migration::test {
 namespace {
 
-void expect_says(const std::string& stream, const Sample& sample) {
+void expect_decodes_to(const std::string& stream, const Sample& sample) {
   const auto reader = StreamReader::open(stream);
   ASSERT_TRUE(reader) << describe(reader.error());
   EXPECT_EQ(reader->version(), sample.version);
-  std::size_t at = 0;
-  const auto whole = each_record(stream, [&](const Record& record) {
-    ASSERT_LT(at, sample.records.size());
-    EXPECT_TRUE(record == sample.records[at]) << "record " << at + 1 << "\n"
+  std::size_t index = 0;
+  const auto result = for_each_record(stream, [&](const Record& record) {
+    ASSERT_LT(index, sample.records.size());
+    EXPECT_TRUE(record == sample.records[index]) << "record " << index + 1 << "\n"
                                               << describe_stream(stream);
-    ++at;
+    ++index;
   });
-  EXPECT_TRUE(whole) << describe(whole.error());
-  EXPECT_EQ(at, sample.records.size());
+  EXPECT_TRUE(result) << describe(result.error());
+  EXPECT_EQ(index, sample.records.size());
 }
 
 TEST(GoldenStream, H8_ReadsVersion1AsSpecified) {
-  expect_says(golden_bytes("version-1.hex"), sample_version_1());
+  expect_decodes_to(golden_bytes("version-1.hex"), sample_version_1());
 }
 
 TEST(GoldenStream, H8_ReadsVersion2AsSpecified) {
-  expect_says(golden_bytes("version-2.hex"), sample_version_2());
+  expect_decodes_to(golden_bytes("version-2.hex"), sample_version_2());
 }
 
 TEST(GoldenStream, H8_ReadsBigEndianStream) {
-  expect_says(golden_bytes("version-2-big.hex"), sample_version_2());
+  expect_decodes_to(golden_bytes("version-2-big.hex"), sample_version_2());
 }
 
 TEST(GoldenStream, H8_Version1OutputMatchesGoldenFile) {
@@ -62,10 +62,10 @@ TEST(GoldenStream, H9_ReadsCXenstoredDump) {
 // Rewriting each record must reproduce C xenstored's bytes, including padding, lengths and order.
 TEST(GoldenStream, H10_CXenstoredDumpRoundTripsExactly) {
   const std::string stream = golden_bytes("xenstored-4.17.bin");
-  std::string again;
-  StreamWriter writer(again, Version::k1, ByteOrder::kLittle);
-  ASSERT_TRUE(each_record(stream, [&](const Record& record) { ASSERT_TRUE(writer.put(record)); }));
-  EXPECT_EQ(escaped(again), escaped(stream));
+  std::string rewritten;
+  StreamWriter writer(rewritten, Version::k1, ByteOrder::kLittle);
+  ASSERT_TRUE(for_each_record(stream, [&](const Record& record) { ASSERT_TRUE(writer.put(record)); }));
+  EXPECT_EQ(escaped(rewritten), escaped(stream));
 }
 
 TEST(GoldenStream, H11_Version1OmitsWatchDepth) {

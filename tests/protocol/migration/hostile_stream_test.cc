@@ -10,17 +10,17 @@
 namespace vxs::protocol::migration::test {
 namespace {
 
-class StreamOf {
+class StreamBuilder {
  public:
-  explicit StreamOf(Version version = Version::k2) : writer_(bytes_, version, ByteOrder::kLittle) {}
+  explicit StreamBuilder(Version version = Version::k2) : writer_(bytes_, version, ByteOrder::kLittle) {}
 
-  StreamOf& record(std::uint32_t type, std::string_view body) {
+  StreamBuilder& record(std::uint32_t type, std::string_view body) {
     return raw_record(type, static_cast<std::uint32_t>(body.size()), body);
   }
-  StreamOf& raw_record(std::uint32_t type, std::uint32_t length, std::string_view body) {
+  StreamBuilder& raw_record(std::uint32_t type, std::uint32_t length, std::string_view body) {
     for (const std::uint32_t number : {type, length}) {
-      const auto number_in_bytes = number_bytes(number, ByteOrder::kLittle);
-      bytes_.append(number_in_bytes.data(), number_in_bytes.size());
+      const auto encoded = encode_number(number, ByteOrder::kLittle);
+      bytes_.append(encoded.data(), encoded.size());
     }
     bytes_.append(body);
     bytes_.resize((bytes_.size() + 7) & ~std::size_t{7});
@@ -38,36 +38,36 @@ class StreamOf {
 
 /// Returns the error from reading a stream that contains only the given record.
 StreamError error_of(std::uint32_t type, std::string_view body) {
-  const auto whole = each_record(StreamOf().record(type, body).end(), [](const Record&) {});
-  EXPECT_FALSE(whole);
-  return whole ? StreamError{} : whole.error();
+  const auto result = for_each_record(StreamBuilder().record(type, body).end(), [](const Record&) {});
+  EXPECT_FALSE(result);
+  return result ? StreamError{} : result.error();
 }
 Fault fault_of(std::uint32_t type, std::string_view body) { return error_of(type, body).fault; }
 
 TEST(HostileStream, H8_ErrorReportsRecordAndOffset) {
   std::string stream = golden_bytes("version-1.hex");
-  const std::size_t at = stream.find(std::string("r\1\6\0", 4));
-  ASSERT_NE(at, std::string::npos);
-  stream[at] = 'x';
-  const auto whole = each_record(stream, [](const Record&) {});
-  ASSERT_FALSE(whole);
-  EXPECT_EQ(whole.error().fault, Fault::kPermission);
-  EXPECT_EQ(whole.error().record, 9U);
-  EXPECT_EQ(whole.error().type, static_cast<std::uint32_t>(RecordType::kNode));
-  EXPECT_EQ(whole.error().offset, at + 4);
-  EXPECT_EQ(describe(whole.error()),
-            "record 9 (NODE_DATA), byte " + std::to_string(at + 4) + ": invalid permissions");
+  const std::size_t offset = stream.find(std::string("r\1\6\0", 4));
+  ASSERT_NE(offset, std::string::npos);
+  stream[offset] = 'x';
+  const auto result = for_each_record(stream, [](const Record&) {});
+  ASSERT_FALSE(result);
+  EXPECT_EQ(result.error().fault, Fault::kPermission);
+  EXPECT_EQ(result.error().record, 9U);
+  EXPECT_EQ(result.error().type, static_cast<std::uint32_t>(RecordType::kNode));
+  EXPECT_EQ(result.error().offset, offset + 4);
+  EXPECT_EQ(describe(result.error()),
+            "record 9 (NODE_DATA), byte " + std::to_string(offset + 4) + ": invalid permissions");
 }
 
 TEST(HostileStream, H8_DetectsTruncationAtEveryOffset) {
   for (const char* name : {"version-1.hex", "version-2.hex", "version-2-big.hex"}) {
     const std::string stream = golden_bytes(name);
     for (std::size_t size = 0; size < stream.size(); ++size) {
-      const auto whole =
-          each_record(std::string_view(stream).substr(0, size), [](const Record&) {});
-      ASSERT_FALSE(whole) << name << " " << size;
-      EXPECT_EQ(whole.error().fault, Fault::kCut) << name << " " << size;
-      EXPECT_EQ(whole.error().offset, size) << name;
+      const auto result =
+          for_each_record(std::string_view(stream).substr(0, size), [](const Record&) {});
+      ASSERT_FALSE(result) << name << " " << size;
+      EXPECT_EQ(result.error().fault, Fault::kTruncated) << name << " " << size;
+      EXPECT_EQ(result.error().offset, size) << name;
     }
   }
 }
@@ -77,29 +77,29 @@ TEST(HostileStream, H8_DetectsTruncationAtEveryOffset) {
 TEST(HostileStream, H8_HandlesCorruptionAtEveryOffset) {
   for (const char* name : {"version-1.hex", "version-2.hex", "xenstored-4.17.bin"}) {
     const std::string stream = golden_bytes(name);
-    for (std::size_t at = 0; at < stream.size(); ++at) {
-      for (const int change : {0x01, 0x80, 0xff}) {
-        std::string changed = stream;
-        changed[at] = static_cast<char>(changed[at] ^ change);
+    for (std::size_t offset = 0; offset < stream.size(); ++offset) {
+      for (const int mask : {0x01, 0x80, 0xff}) {
+        std::string corrupted = stream;
+        corrupted[offset] = static_cast<char>(corrupted[offset] ^ mask);
         std::size_t records = 0;
-        const auto whole = each_record(changed, [&](const Record&) { ++records; });
+        const auto result = for_each_record(corrupted, [&](const Record&) { ++records; });
         EXPECT_LE(records, stream.size() / kRecordHeaderBytes);
-        EXPECT_TRUE(whole || whole.error().offset <= changed.size());
+        EXPECT_TRUE(result || result.error().offset <= corrupted.size());
       }
     }
   }
 }
 
 TEST(HostileStream, H8_ValidatesHeader) {
-  const std::string good = StreamOf().end();
-  const auto fault = [&](std::size_t at, char value) {
+  const std::string good = StreamBuilder().end();
+  const auto fault = [&](std::size_t offset, char value) {
     std::string stream = good;
-    stream[at] = value;
+    stream[offset] = value;
     const auto reader = StreamReader::open(stream);
     return reader ? std::optional<Fault>() : reader.error().fault;
   };
-  EXPECT_EQ(fault(0, 'X'), Fault::kNotAStream);
-  EXPECT_EQ(fault(7, 'X'), Fault::kNotAStream);
+  EXPECT_EQ(fault(0, 'X'), Fault::kBadMagic);
+  EXPECT_EQ(fault(7, 'X'), Fault::kBadMagic);
   EXPECT_EQ(fault(11, 0), Fault::kVersion);
   EXPECT_EQ(fault(11, 3), Fault::kVersion);
   EXPECT_EQ(fault(8, 2), Fault::kVersion);
@@ -110,49 +110,49 @@ TEST(HostileStream, H8_ValidatesHeader) {
 }
 
 TEST(HostileStream, H8_ValidatesFieldLengthsAgainstRecordLength) {
-  EXPECT_EQ(fault_of(1, bytes("1234567")), Fault::kShort);
-  EXPECT_EQ(fault_of(1, bytes("1234567812345678")), Fault::kLong);
-  EXPECT_EQ(fault_of(3, bytes("\1\0\0\0\x03\0\x20\0/a\0t\0\0\0\0")), Fault::kShort);
+  EXPECT_EQ(fault_of(1, bytes("1234567")), Fault::kRecordTooShort);
+  EXPECT_EQ(fault_of(1, bytes("1234567812345678")), Fault::kExtraData);
+  EXPECT_EQ(fault_of(3, bytes("\1\0\0\0\x03\0\x20\0/a\0t\0\0\0\0")), Fault::kRecordTooShort);
   EXPECT_EQ(fault_of(5, bytes("\0\0\0\0\0\0\0\0\2\0\xff\xff\0\0\1\0n\0\0\0/\0\0\0")),
-            Fault::kShort);
+            Fault::kRecordTooShort);
   EXPECT_EQ(fault_of(5, bytes("\0\0\0\0\0\0\0\0\2\0\0\0\0\0\xff\xffn\0\0\0/\0\0\0")),
-            Fault::kShort);
-  EXPECT_EQ(fault_of(6, bytes("\xff\xff\xff\xff\0\0\0\0")), Fault::kShort);
-  EXPECT_EQ(fault_of(7, bytes("\1\0\1\0\0\0\0\0\5\0\0\0nodes!!!")), Fault::kShort);
-  EXPECT_EQ(fault_of(0, bytes("12345678")), Fault::kLong);
-  StreamOf too_long;
-  const auto whole =
-      each_record(too_long.raw_record(5, kMaxBodyBytes + 1, "").end(), [](const Record&) {});
-  ASSERT_FALSE(whole);
-  EXPECT_EQ(whole.error().fault, Fault::kTooLong);
+            Fault::kRecordTooShort);
+  EXPECT_EQ(fault_of(6, bytes("\xff\xff\xff\xff\0\0\0\0")), Fault::kRecordTooShort);
+  EXPECT_EQ(fault_of(7, bytes("\1\0\1\0\0\0\0\0\5\0\0\0nodes!!!")), Fault::kRecordTooShort);
+  EXPECT_EQ(fault_of(0, bytes("12345678")), Fault::kExtraData);
+  StreamBuilder too_long;
+  const auto result =
+      for_each_record(too_long.raw_record(5, kMaxBodyBytes + 1, "").end(), [](const Record&) {});
+  ASSERT_FALSE(result);
+  EXPECT_EQ(result.error().fault, Fault::kRecordTooLong);
 }
 
 TEST(HostileStream, H8_RejectsDataAfterEndRecord) {
   std::string stream = golden_bytes("version-1.hex");
   const std::size_t size = stream.size();
   stream += std::string(8, '\0');
-  const auto whole = each_record(stream, [](const Record&) {});
-  ASSERT_FALSE(whole);
-  EXPECT_EQ(whole.error().fault, Fault::kTrailing);
-  EXPECT_EQ(whole.error().offset, size);
+  const auto result = for_each_record(stream, [](const Record&) {});
+  ASSERT_FALSE(result);
+  EXPECT_EQ(result.error().fault, Fault::kDataAfterEnd);
+  EXPECT_EQ(result.error().offset, size);
 }
 
 TEST(HostileStream, H9_RejectsInvalidConnections) {
-  const auto connection = [](std::string_view front, std::string_view lengths) {
-    std::string body(front);
+  const auto connection = [](std::string_view prefix, std::string_view lengths) {
+    std::string body(prefix);
     body += bytes("\5\0\xf4\x7f\1\0\0\0");
     body += lengths;
     return body + "12345678";
   };
-  const std::string_view fine = bytes("\1\0\0\0\4\0\0\0");
-  EXPECT_EQ(fault_of(2, connection(bytes("\0\0\0\0\0\0\0\0"), fine)), Fault::kConnection);
-  EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\2\0\0\0"), fine)), Fault::kConnection);
-  EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\0\0\2\0"), fine)), Fault::kConnection);
+  const std::string_view valid_lengths = bytes("\1\0\0\0\4\0\0\0");
+  EXPECT_EQ(fault_of(2, connection(bytes("\0\0\0\0\0\0\0\0"), valid_lengths)), Fault::kConnection);
+  EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\2\0\0\0"), valid_lengths)), Fault::kConnection);
+  EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\0\0\2\0"), valid_lengths)), Fault::kConnection);
   EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\0\0\0\0"), bytes("\0\0\5\0\4\0\0\0"))),
             Fault::kConnection);
   EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\0\0\0\0"), bytes("\1\0\0\0\xff\xff\xff\xff"))),
-            Fault::kShort);
-  EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\0\0\1\0"), fine)), Fault::kShort);
+            Fault::kRecordTooShort);
+  EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\0\0\1\0"), valid_lengths)), Fault::kRecordTooShort);
 }
 
 TEST(HostileStream, H10_ValidatesPathSyntaxAndLength) {
@@ -168,30 +168,30 @@ TEST(HostileStream, H10_ValidatesPathSyntaxAndLength) {
         bytes("/a b\0"), bytes("/a\x80\0"), bytes("")}) {
     EXPECT_EQ(fault_of(5, node(bad)), Fault::kPath) << bad;
   }
-  EXPECT_TRUE(each_record(StreamOf().record(5, node(bytes("/a\0"))).end(), [](const Record&) {}));
+  EXPECT_TRUE(for_each_record(StreamBuilder().record(5, node(bytes("/a\0"))).end(), [](const Record&) {}));
   std::string long_path = "/" + std::string(kMaxStreamPath, 'x');
   std::string out;
   StreamWriter writer(out, Version::k1);
   const std::array perms{NodePerm{}};
   ASSERT_TRUE(writer.put(Node{.perms = perms, .path = long_path}));
   ASSERT_TRUE(writer.put(End{}));
-  EXPECT_FALSE(each_record(out, [](const Record&) {}));
+  EXPECT_FALSE(for_each_record(out, [](const Record&) {}));
   long_path.pop_back();
   out.clear();
   StreamWriter good(out, Version::k1);
   ASSERT_TRUE(good.put(Node{.perms = perms, .path = long_path}));
   ASSERT_TRUE(good.put(End{}));
-  EXPECT_TRUE(each_record(out, [](const Record&) {}));
+  EXPECT_TRUE(for_each_record(out, [](const Record&) {}));
 }
 
 TEST(HostileStream, H10_ValidatesPermissions) {
-  const std::string_view head = bytes("\0\0\0\0\0\0\0\0\2\0\0\0\0\0");
-  EXPECT_EQ(fault_of(5, std::string(head) + std::string(bytes("\1\0x\0\0\0/\0"))),
+  const std::string_view prefix = bytes("\0\0\0\0\0\0\0\0\2\0\0\0\0\0");
+  EXPECT_EQ(fault_of(5, std::string(prefix) + std::string(bytes("\1\0x\0\0\0/\0"))),
             Fault::kPermission);
-  EXPECT_EQ(fault_of(5, std::string(head) + std::string(bytes("\0\0/\0"))), Fault::kPermission);
+  EXPECT_EQ(fault_of(5, std::string(prefix) + std::string(bytes("\0\0/\0"))), Fault::kPermission);
   // A node that was removed in a transaction has no permissions.
   const std::string_view removed = bytes("\1\0\0\0\1\0\0\0\2\0\0\0\0\0\0\0/\0");
-  EXPECT_TRUE(each_record(StreamOf().record(5, removed).end(), [](const Record&) {}));
+  EXPECT_TRUE(for_each_record(StreamBuilder().record(5, removed).end(), [](const Record&) {}));
 }
 
 TEST(HostileStream, H10_RejectsUnnamedQuota) {
@@ -200,12 +200,12 @@ TEST(HostileStream, H10_RejectsUnnamedQuota) {
 
 TEST(HostileStream, H8_SkipsReservedRecordTypes) {
   const std::string stream =
-      StreamOf().record(9, "12345678901234567890").record(0xffffffff, "").end();
+      StreamBuilder().record(9, "12345678901234567890").record(0xffffffff, "").end();
   EXPECT_EQ(describe_stream(stream), "UNKNOWN type=9\nUNKNOWN type=4294967295\nEND\n");
 }
 
 TEST(HostileStream, H8_ErrorIsSticky) {
-  const std::string stream = StreamOf().record(1, "").end();
+  const std::string stream = StreamBuilder().record(1, "").end();
   auto reader = StreamReader::open(stream);
   ASSERT_TRUE(reader);
   const auto first = reader->next();
@@ -219,7 +219,7 @@ TEST(HostileStream, H8_WriterRejectsUnrepresentableRecords) {
   const std::size_t before = out.size();
   const std::string huge(65536, 'x');
   const std::array perms{NodePerm{}};
-  const std::array nameless{QuotaValue{}};
+  const std::array unnamed_quota{QuotaValue{}};
   EXPECT_FALSE(writer.put(Connection{.id = 0}));
   EXPECT_FALSE(writer.put(Connection{.id = 1, .input = huge}));
   EXPECT_FALSE(writer.put(Connection{.id = 1, .output = "x", .partial = 2}));
@@ -228,7 +228,7 @@ TEST(HostileStream, H8_WriterRejectsUnrepresentableRecords) {
   EXPECT_FALSE(writer.put(Watch{.connection = 1, .path = "", .token = "t"}));
   EXPECT_FALSE(writer.put(Node{.perms = perms, .path = "/a", .value = huge}));
   EXPECT_FALSE(writer.put(Node{.perms = {}, .path = "/a"}));
-  EXPECT_FALSE(writer.put(Domain{.domid = 1, .quotas = nameless}));
+  EXPECT_FALSE(writer.put(Domain{.domid = 1, .quotas = unnamed_quota}));
   EXPECT_FALSE(writer.put(Unknown{.type = 9}));
   EXPECT_EQ(out.size(), before);
 }

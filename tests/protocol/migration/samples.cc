@@ -22,15 +22,15 @@ constexpr std::array kNodePerms{NodePerm{.domid = 5, .access = Access::kNone},
 constexpr std::array kReleasePerms{NodePerm{.domid = 0, .access = Access::kNone},
                                    NodePerm{.domid = kDomIdAny, .access = Access::kRead}};
 constexpr std::array kOwnedPerms{NodePerm{.domid = 7, .access = Access::kWrite}};
-constexpr std::array kNodesDefault{QuotaValue{.name = "nodes", .value = 1000}};
-constexpr std::array kNodesOfFive{QuotaValue{.name = "nodes", .value = 7}};
+constexpr std::array kDefaultQuotas{QuotaValue{.name = "nodes", .value = 1000}};
+constexpr std::array kDom5Quotas{QuotaValue{.name = "nodes", .value = 7}};
 constexpr std::array kDomainQuotas{QuotaValue{.name = "watches", .value = 128},
                                    QuotaValue{.name = "memory", .value = 0}};
 constexpr std::array kGlobalQuotas{QuotaValue{.name = "total", .value = 5}};
 
 constexpr std::string_view kReply = bytes("\x0b\0\0\0\x05\0\0\0\0\0\0\0\x03\0\0\0OK\0");
 
-std::string perms_text(std::span<const NodePerm> perms) {
+std::string format_perms(std::span<const NodePerm> perms) {
   std::string text;
   for (const NodePerm& perm : perms) {
     text += ' ';
@@ -40,7 +40,7 @@ std::string perms_text(std::span<const NodePerm> perms) {
   return text;
 }
 
-std::string quotas_text(std::span<const QuotaValue> quotas) {
+std::string format_quotas(std::span<const QuotaValue> quotas) {
   std::string text;
   for (const QuotaValue& quota : quotas) {
     text += " " + escaped(quota.name) + "=" + std::to_string(quota.value);
@@ -48,49 +48,49 @@ std::string quotas_text(std::span<const QuotaValue> quotas) {
   return text;
 }
 
-struct Describe {
+struct RecordFormatter {
   std::string operator()(const End&) const { return "END"; }
-  std::string operator()(const Unknown& one) const {
-    return "UNKNOWN type=" + std::to_string(one.type);
+  std::string operator()(const Unknown& record) const {
+    return "UNKNOWN type=" + std::to_string(record.type);
   }
-  std::string operator()(const Global& one) const {
-    return "GLOBAL_DATA socket=" + std::to_string(one.socket_fd) +
-           " events=" + std::to_string(one.event_fd);
+  std::string operator()(const Global& record) const {
+    return "GLOBAL_DATA socket=" + std::to_string(record.socket_fd) +
+           " events=" + std::to_string(record.event_fd);
   }
-  std::string operator()(const Connection& one) const {
-    std::string text = "CONNECTION_DATA id=" + std::to_string(one.id);
-    if (const auto* ring = std::get_if<RingSpec>(&one.spec)) {
+  std::string operator()(const Connection& record) const {
+    std::string text = "CONNECTION_DATA id=" + std::to_string(record.id);
+    if (const auto* ring = std::get_if<RingSpec>(&record.spec)) {
       text += " ring domain=" + std::to_string(ring->domid) +
               " target=" + std::to_string(ring->target) +
               " port=" + std::to_string(ring->local_port);
     } else {
-      text += " socket fd=" + std::to_string(std::get<SocketSpec>(one.spec).fd);
+      text += " socket fd=" + std::to_string(std::get<SocketSpec>(record.spec).fd);
     }
-    if (one.unique_id) text += " unique-id=" + std::to_string(*one.unique_id);
-    return text + " in=" + escaped(one.input) + " partial=" + std::to_string(one.partial) +
-           " out=" + escaped(one.output);
+    if (record.unique_id) text += " unique-id=" + std::to_string(*record.unique_id);
+    return text + " in=" + escaped(record.input) + " partial=" + std::to_string(record.partial) +
+           " out=" + escaped(record.output);
   }
-  std::string operator()(const Watch& one) const {
-    return "WATCH_DATA connection=" + std::to_string(one.connection) + " " + escaped(one.path) +
-           " token=" + escaped(one.token) +
-           (one.depth ? " depth=" + std::to_string(*one.depth) : "");
+  std::string operator()(const Watch& record) const {
+    return "WATCH_DATA connection=" + std::to_string(record.connection) + " " + escaped(record.path) +
+           " token=" + escaped(record.token) +
+           (record.depth ? " depth=" + std::to_string(*record.depth) : "");
   }
-  std::string operator()(const Transaction& one) const {
-    return "TRANSACTION_DATA connection=" + std::to_string(one.connection) +
-           " id=" + std::to_string(one.id);
+  std::string operator()(const Transaction& record) const {
+    return "TRANSACTION_DATA connection=" + std::to_string(record.connection) +
+           " id=" + std::to_string(record.id);
   }
-  std::string operator()(const Node& one) const {
-    return "NODE_DATA " + escaped(one.path) + " = " + escaped(one.value) + " perms" +
-           perms_text(one.perms);
+  std::string operator()(const Node& record) const {
+    return "NODE_DATA " + escaped(record.path) + " = " + escaped(record.value) + " perms" +
+           format_perms(record.perms);
   }
-  std::string operator()(const GlobalQuota& one) const {
-    return "GLOBAL_QUOTA_DATA domains:" + quotas_text(one.domain) +
-           " all:" + quotas_text(one.global);
+  std::string operator()(const GlobalQuota& record) const {
+    return "GLOBAL_QUOTA_DATA domains:" + format_quotas(record.domain) +
+           " all:" + format_quotas(record.global);
   }
-  std::string operator()(const Domain& one) const {
-    return "DOMAIN_DATA " + std::to_string(one.domid) +
-           (one.features ? " features=" + std::to_string(*one.features) : "") +
-           quotas_text(one.quotas);
+  std::string operator()(const Domain& record) const {
+    return "DOMAIN_DATA " + std::to_string(record.domid) +
+           (record.features ? " features=" + std::to_string(*record.features) : "") +
+           format_quotas(record.quotas);
   }
 };
 
@@ -111,8 +111,8 @@ const Sample& sample_version_1() {
        Watch{.connection = 3, .path = "@releaseDomain", .token = ""},
        Transaction{.connection = 3, .id = 9}, Node{.perms = kRootPerms, .path = "/"},
        Node{.perms = kNodePerms, .path = "/a", .value = bytes("v\0w")},
-       Node{.perms = kReleasePerms, .path = "@releaseDomain"}, GlobalQuota{.domain = kNodesDefault},
-       Domain{.domid = 5, .quotas = kNodesOfFive}, End{}}};
+       Node{.perms = kReleasePerms, .path = "@releaseDomain"}, GlobalQuota{.domain = kDefaultQuotas},
+       Domain{.domid = 5, .quotas = kDom5Quotas}, End{}}};
   return sample;
 }
 
@@ -159,23 +159,23 @@ std::string encode(const Sample& sample, ByteOrder order) {
   return out;
 }
 
-tl::expected<void, StreamError> each_record(std::string_view stream,
-                                            const std::function<void(const Record&)>& show) {
+tl::expected<void, StreamError> for_each_record(std::string_view stream,
+                                            const std::function<void(const Record&)>& visitor) {
   auto reader = StreamReader::open(stream);
   if (!reader) return tl::unexpected(reader.error());
   for (;;) {
     const auto record = reader->next();
     if (!record) return tl::unexpected(record.error());
-    show(*record);
+    visitor(*record);
     if (std::holds_alternative<End>(*record)) return {};
   }
 }
 
 std::string describe_stream(std::string_view stream) {
   std::string text;
-  const auto whole = each_record(
-      stream, [&](const Record& record) { text += std::visit(Describe{}, record) + "\n"; });
-  return whole ? text : text + describe(whole.error()) + "\n";
+  const auto result = for_each_record(
+      stream, [&](const Record& record) { text += std::visit(RecordFormatter{}, record) + "\n"; });
+  return result ? text : text + describe(result.error()) + "\n";
 }
 
 }  // namespace vxs::protocol::migration::test

@@ -31,8 +31,8 @@ struct Sample {
 [[nodiscard]] std::string encode(const Sample& sample, ByteOrder order = kNativeOrder);
 
 /// Calls `visitor` for each record of a stream. Stops after the END record or at the first error.
-tl::expected<void, StreamError> each_record(std::string_view stream,
-                                            const std::function<void(const Record&)>& show);
+tl::expected<void, StreamError> for_each_record(std::string_view stream,
+                                            const std::function<void(const Record&)>& visitor);
 
 /// Returns a human-readable description of a stream, with one line per record.
 [[nodiscard]] std::string describe_stream(std::string_view stream);

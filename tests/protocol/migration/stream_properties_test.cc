@@ -11,11 +11,11 @@ namespace vxs::protocol::migration::test {
 namespace {
 
 /// Generates random records. The generator owns their strings and lists.
-class Records {
+class RecordGenerator {
  public:
-  explicit Records(Version version) : version_(version) {}
+  explicit RecordGenerator(Version version) : version_(version) {}
 
-  Record any() {
+  Record next_record() {
     switch (*rc::gen::inRange(0, 8)) {
       case 0:
         return Global{.socket_fd = *rc::gen::arbitrary<std::int32_t>(),
@@ -41,10 +41,10 @@ class Records {
   }
 
  private:
-  std::string_view keep(std::string text) { return texts_.emplace_back(std::move(text)); }
-  std::string_view any_bytes(int most) {
-    const int size = *rc::gen::inRange(0, most);
-    return keep(*rc::gen::container<std::string>(static_cast<std::size_t>(size),
+  std::string_view store_string(std::string text) { return strings_.emplace_back(std::move(text)); }
+  std::string_view random_bytes(int size_limit) {
+    const int size = *rc::gen::inRange(0, size_limit);
+    return store_string(*rc::gen::container<std::string>(static_cast<std::size_t>(size),
                                                  rc::gen::arbitrary<char>()));
   }
   std::string_view path() {
@@ -53,32 +53,32 @@ class Records {
       path += "/" + *rc::gen::nonEmpty(rc::gen::container<std::string>(
                         rc::gen::element('a', 'Z', '0', '-', '_', '@')));
     }
-    return keep(*rc::gen::inRange(0, 5) == 0 ? "/" : path);
+    return store_string(*rc::gen::inRange(0, 5) == 0 ? "/" : path);
   }
   Connection connection() {
-    Connection one{.id = 1 + *rc::gen::inRange<std::uint32_t>(0, 1000),
-                   .input = any_bytes(50),
-                   .output = any_bytes(50)};
-    one.partial =
-        static_cast<std::uint16_t>(*rc::gen::inRange<std::size_t>(0, one.output.size() + 1));
+    Connection record{.id = 1 + *rc::gen::inRange<std::uint32_t>(0, 1000),
+                   .input = random_bytes(50),
+                   .output = random_bytes(50)};
+    record.partial =
+        static_cast<std::uint16_t>(*rc::gen::inRange<std::size_t>(0, record.output.size() + 1));
     if (*rc::gen::arbitrary<bool>()) {
-      one.spec = RingSpec{.domid = *rc::gen::arbitrary<DomId>(),
+      record.spec = RingSpec{.domid = *rc::gen::arbitrary<DomId>(),
                           .target = *rc::gen::arbitrary<DomId>(),
                           .local_port = *rc::gen::arbitrary<std::uint32_t>()};
     } else {
-      one.spec = SocketSpec{.fd = *rc::gen::arbitrary<std::int32_t>()};
+      record.spec = SocketSpec{.fd = *rc::gen::arbitrary<std::int32_t>()};
     }
-    if (*rc::gen::arbitrary<bool>()) one.unique_id = *rc::gen::arbitrary<std::uint64_t>();
-    return one;
+    if (*rc::gen::arbitrary<bool>()) record.unique_id = *rc::gen::arbitrary<std::uint64_t>();
+    return record;
   }
   Watch watch() {
-    Watch one{.connection = 1, .path = path()};
-    if (one.path.size() > 1 && *rc::gen::arbitrary<bool>()) one.path.remove_prefix(1);
-    one.token = keep(*rc::gen::container<std::string>(rc::gen::nonZero<char>()));
+    Watch record{.connection = 1, .path = path()};
+    if (record.path.size() > 1 && *rc::gen::arbitrary<bool>()) record.path.remove_prefix(1);
+    record.token = store_string(*rc::gen::container<std::string>(rc::gen::nonZero<char>()));
     if (version_ == Version::k2 && *rc::gen::arbitrary<bool>()) {
-      one.depth = *rc::gen::inRange<std::uint16_t>(0, kUnlimitedDepth);
+      record.depth = *rc::gen::inRange<std::uint16_t>(0, kUnlimitedDepth);
     }
-    return one;
+    return record;
   }
   Node node() {
     auto& perms = perms_.emplace_back();
@@ -87,12 +87,12 @@ class Records {
                        .access = static_cast<Access>(*rc::gen::inRange(0, 4)),
                        .stale = *rc::gen::arbitrary<bool>()});
     }
-    return Node{.perms = perms, .path = path(), .value = any_bytes(60)};
+    return Node{.perms = perms, .path = path(), .value = random_bytes(60)};
   }
   std::span<const QuotaValue> quotas() {
     auto& quotas = quotas_.emplace_back();
     for (int i = *rc::gen::inRange(0, 4); i > 0; --i) {
-      quotas.push_back({.name = keep(*rc::gen::nonEmpty(
+      quotas.push_back({.name = store_string(*rc::gen::nonEmpty(
                             rc::gen::container<std::string>(rc::gen::nonZero<char>()))),
                         .value = *rc::gen::arbitrary<std::uint32_t>()});
     }
@@ -100,26 +100,26 @@ class Records {
   }
 
   Version version_;
-  std::deque<std::string> texts_;
+  std::deque<std::string> strings_;
   std::deque<std::vector<NodePerm>> perms_;
   std::deque<std::vector<QuotaValue>> quotas_;
 };
 
 void check_round_trip(Version version, ByteOrder order) {
-  Records source(version);
+  RecordGenerator generator(version);
   Sample sample{version, {}};
-  for (int i = *rc::gen::inRange(0, 12); i > 0; --i) sample.records.push_back(source.any());
+  for (int i = *rc::gen::inRange(0, 12); i > 0; --i) sample.records.push_back(generator.next_record());
   sample.records.emplace_back(End{});
   const std::string stream = encode(sample, order);
   RC_ASSERT(stream.size() % 8 == 0);
-  std::size_t at = 0;
-  const auto whole = each_record(stream, [&](const Record& record) {
-    RC_ASSERT(at < sample.records.size());
-    RC_ASSERT(record == sample.records[at]);
-    ++at;
+  std::size_t index = 0;
+  const auto result = for_each_record(stream, [&](const Record& record) {
+    RC_ASSERT(index < sample.records.size());
+    RC_ASSERT(record == sample.records[index]);
+    ++index;
   });
-  RC_ASSERT(whole.has_value());
-  RC_ASSERT(at == sample.records.size());
+  RC_ASSERT(result.has_value());
+  RC_ASSERT(index == sample.records.size());
 }
 
 RC_GTEST_PROP(StreamProperties, H8_Version1RoundTrips, ()) {
@@ -132,22 +132,22 @@ RC_GTEST_PROP(StreamProperties, H8_Version2RoundTrips, ()) {
 
 // A caller may flush and clear the output buffer after any complete record.
 RC_GTEST_PROP(StreamProperties, H8_OutputCanBeFlushedBetweenRecords, ()) {
-  Records source(Version::k2);
-  std::string piece;
+  RecordGenerator generator(Version::k2);
+  std::string buffer;
   std::string whole;
-  std::string taken;
-  StreamWriter to_whole(whole, Version::k2);
-  StreamWriter to_pieces(piece, Version::k2);
+  std::string flushed;
+  StreamWriter reference_writer(whole, Version::k2);
+  StreamWriter incremental_writer(buffer, Version::k2);
   for (int i = *rc::gen::inRange(0, 12); i > 0; --i) {
-    const Record record = source.any();
-    RC_ASSERT(to_whole.put(record));
-    RC_ASSERT(to_pieces.put(record));
+    const Record record = generator.next_record();
+    RC_ASSERT(reference_writer.put(record));
+    RC_ASSERT(incremental_writer.put(record));
     if (*rc::gen::arbitrary<bool>()) {
-      taken += piece;
-      piece.clear();
+      flushed += buffer;
+      buffer.clear();
     }
   }
-  RC_ASSERT(taken + piece == whole);
+  RC_ASSERT(flushed + buffer == whole);
 }
 
 }  // namespace

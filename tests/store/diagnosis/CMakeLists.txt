@@ -1,4 +1,4 @@
 # Tests the rules of `vxs why` on hand-written event sequences. tests/scene uses recorded ones.
 vxs_test(store_diagnosis_test
-  SOURCES device_rules_test.cc healthy_test.cc story.cc
+  SOURCES device_rules_test.cc healthy_test.cc scenario.cc
   LINK vxs_diagnosis)

@@ -4,22 +4,22 @@ vxs_library(vxs_history_test_support OPTIMISED
 
 vxs_test(store_history_test
   SOURCES commit_window_test.cc device_name_test.cc history_writer_test.cc history_message_test.cc git_path_test.cc
-          history_lives_test.cc history_snapshot_test.cc joined_writes_test.cc history_memory_test.cc history_depth_test.cc meta_text_test.cc redaction_test.cc subject_test.cc
+          history_domain_events_test.cc history_snapshot_test.cc write_coalescer_test.cc history_memory_test.cc history_depth_test.cc meta_file_test.cc redaction_test.cc subject_test.cc
   LINK vxs_history_test_support
   LABELS history PARTS 2)
 
 vxs_test(store_history_fault_test
-  SOURCES history_fault_test.cc history_maintain_test.cc pack_keeper_test.cc
+  SOURCES history_fault_test.cc history_compaction_test.cc pack_compactor_test.cc
   LINK vxs_history_test_support
   LABELS history PARTS 2)
 
 vxs_test(store_history_fold_test
-  SOURCES fold_rate_test.cc history_fold_test.cc
+  SOURCES squash_policy_test.cc history_squash_test.cc
   LINK vxs_history_reader vxs_history_test_support
   LABELS history)
 
 vxs_test(store_history_share_test
-  SOURCES guest_share_test.cc history_share_left_test.cc history_share_test.cc
+  SOURCES history_quota_test.cc history_over_quota_recovery_test.cc history_over_quota_test.cc
   LINK vxs_history_reader vxs_history_test_support
   LABELS history)
 

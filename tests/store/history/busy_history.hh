@@ -8,13 +8,13 @@
 
 namespace vxs::history_test {
 
-struct BusyHistory {
+struct BusyHistoryOptions {
   /// Number of guest writes. Starting and stopping VMs adds further records.
   int changes = 20'000;
-  std::int64_t begin_us = 1'700'000'000'000'000;
+  std::int64_t start_us = 1'700'000'000'000'000;
   static constexpr std::int64_t kStepUs = 20'000;  ///< Time between records.
-  static constexpr int kChangesOfVm = 400;         ///< Guest writes between two VM starts.
-  static constexpr int kVms = 50;                  ///< Number of VMs running concurrently.
+  static constexpr int kChangesPerVm = 400;         ///< Guest writes between two VM starts.
+  static constexpr int kConcurrentVms = 50;                  ///< Number of VMs running concurrently.
 };
 
 /// Creates a repository with the history of a host on which VMs start and stop while guests write.
@@ -22,9 +22,9 @@ struct BusyHistory {
 /// kOrphanedBackendDomid leaves its backend behind. "vm3" and all later VMs behave alike.
 ///
 /// Returns the last sequence number. Throws std::runtime_error on failure.
-Seq write_busy_history(const std::string& repository, const BusyHistory& wanted);
+Seq write_busy_history(const std::string& repository, const BusyHistoryOptions& params);
 
 /// The VM named "left", whose backend nodes are orphaned when it is destroyed.
-inline constexpr DomId kLeftVm = 32'000;
+inline constexpr DomId kOrphanedBackendDomid = 32'000;
 
 }  // namespace vxs::history_test

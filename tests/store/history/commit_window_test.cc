@@ -37,18 +37,18 @@ TEST_F(CommitWindowTest, KeepsNewestCommitsAndEvictsOldest) {
   auto store = objects();
   CommitWindow window(store);
   EXPECT_TRUE(window.empty());
-  constexpr Seq kPushed = CommitWindow::kReach + 1000;
+  constexpr Seq kPushed = CommitWindow::kCapacity + 1000;
   // Only even sequence numbers have a commit.
   for (Seq i = 1; i <= kPushed; ++i) window.push(commit(2 * i));
-  for (const Seq i : {kPushed - CommitWindow::kReach + 1, kPushed / 2, kPushed}) {
+  for (const Seq i : {kPushed - CommitWindow::kCapacity + 1, kPushed / 2, kPushed}) {
     ASSERT_TRUE(window.find(2 * i));
     EXPECT_EQ(window.find(2 * i)->seq, 2 * i);
     EXPECT_EQ(window.find(2 * i + 1)->seq, 2 * i);
-    EXPECT_FALSE(window.find(2 * i)->older);
+    EXPECT_FALSE(window.find(2 * i)->predates_seq);
   }
   // A sequence number before the window yields the oldest entry, without reading the repository.
   ASSERT_TRUE(window.find(1));
-  EXPECT_EQ(window.find(1)->seq, 2 * (kPushed - CommitWindow::kReach + 1));
+  EXPECT_EQ(window.find(1)->seq, 2 * (kPushed - CommitWindow::kCapacity + 1));
 }
 
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)  // Sanitizer allocators retain freed memory.
@@ -56,16 +56,16 @@ TEST_F(CommitWindowTest, KeepsNewestCommitsAndEvictsOldest) {
 // which pinned an otherwise free page, so 3.7 MB of data occupied 29 MB.
 TEST_F(CommitWindowTest, Bug_DoesNotFragmentHeap) {
   auto store = objects();
-  std::vector<std::string> between;  // Simulates temporary allocations made for commits.
+  std::vector<std::string> temporaries;  // Simulates temporary allocations made for commits.
   CommitWindow window(store);
   const std::int64_t before = anonymous_kb();
-  for (Seq i = 1; i <= CommitWindow::kReach; ++i) {
+  for (Seq i = 1; i <= CommitWindow::kCapacity; ++i) {
     window.push(commit(i));
-    if (i % 3 == 0) between.emplace_back(1500, 'x');
+    if (i % 3 == 0) temporaries.emplace_back(1500, 'x');
   }
-  std::vector<std::string>().swap(between);
+  std::vector<std::string>().swap(temporaries);
   (void)malloc_trim(0);
-  const auto size = static_cast<std::int64_t>(CommitWindow::kReach * sizeof(store::MainCommit));
+  const auto size = static_cast<std::int64_t>(CommitWindow::kCapacity * sizeof(store::MainCommit));
   EXPECT_LT(anonymous_kb() - before, (size >> 10) + (2 << 10));
   EXPECT_FALSE(window.empty());
 }
@@ -81,14 +81,14 @@ TEST_F(CommitWindowTest, SplitCommitReplacesPrecedingEntry) {
   EXPECT_EQ(window.find(9)->first_seq, 5U) << "the entry must still cover the squashed range";
   ASSERT_TRUE(window.find(6));
   EXPECT_EQ(window.find(6)->seq, 1U);
-  EXPECT_TRUE(window.find(6)->older);
+  EXPECT_TRUE(window.find(6)->predates_seq);
 }
 
 // After a restart the window contains only the head. Older commits are loaded on demand at one end
 // of the ring buffer while new commits are appended at the other.
 TEST_F(CommitWindowTest, LoadsOlderCommitsOnDemandWhileAppending) {
-  constexpr Seq kBefore = 300;
-  for (Seq i = 0; i < kBefore; ++i) scenario.write("/a", std::to_string(i));
+  constexpr Seq kExistingCommits = 300;
+  for (Seq i = 0; i < kExistingCommits; ++i) scenario.write("/a", std::to_string(i));
   flush();
   const Seq newest = scenario.last_seq();
   auto store = objects();
@@ -100,15 +100,15 @@ TEST_F(CommitWindowTest, LoadsOlderCommitsOnDemandWhileAppending) {
   ASSERT_TRUE(store.read(*id, store::ObjectType::kCommit, text));
   window.push(
       {.seq = newest, .commit = *id, .tree = store::parse_commit(text)->tree, .first_seq = newest});
-  for (Seq back = 1; back < kBefore; ++back) {
-    window.push(commit(newest + back));
-    const Seq seq = newest - back;
+  for (Seq distance = 1; distance < kExistingCommits; ++distance) {
+    window.push(commit(newest + distance));
+    const Seq seq = newest - distance;
     const auto found = window.find(seq);
     ASSERT_TRUE(found);
     ASSERT_EQ(found->seq, seq);
     ASSERT_TRUE(store.read(found->commit, store::ObjectType::kCommit, text));
     ASSERT_EQ(store::number_trailer(store::parse_commit(text)->message, "Seq"), seq);
-    ASSERT_EQ(window.find(newest + back)->seq, newest + back);
+    ASSERT_EQ(window.find(newest + distance)->seq, newest + distance);
     ASSERT_EQ(window.find(newest)->commit, *id);
   }
 }

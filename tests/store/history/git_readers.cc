@@ -12,38 +12,38 @@ namespace {
 
 /// Runs the shell command `command` in the repository. Returns its stderr output, followed by the
 /// exit status if that is non-zero. The command may use $OUT, a private temporary directory.
-std::string said_by_git(const std::string& repository, const std::string& arguments) {
+std::string run_for_errors(const std::string& repository, const std::string& command) {
   const support::TempDir out("/dev/shm");
   const Output output =
       shell("OUT='" + out.path() + "'; export GIT_CONFIG_NOSYSTEM=1 GIT_CONFIG_GLOBAL=/dev/null; " +
-            "cd '" + repository + "' && { " + arguments + "; } 2>&1 >/dev/null");
+            "cd '" + repository + "' && { " + command + "; } 2>&1 >/dev/null");
   if (output.status == 0) return output.text;
   return output.text + "exit status " + std::to_string(output.status) + "\n";
 }
 
-struct Way {
+struct Reader {
   const char* name;
   std::function<std::string(const std::string&)> read;
 };
 
-Way by_git(const char* arguments) {
-  return {arguments, [arguments](const std::string& repository) {
-            return said_by_git(repository, arguments);
+Reader git_reader(const char* command) {
+  return {command, [command](const std::string& repository) {
+            return run_for_errors(repository, command);
           }};
 }
 
 /// Returns all readers. Clones are checked for completeness by listing every reachable object.
-const std::array<Way, 7>& ways() {
-  static const std::array<Way, 7> all{
-      Way{"git fsck --full --strict", &fsck_complaints},
-      by_git(
+const std::array<Reader, 7>& all_readers() {
+  static const std::array<Reader, 7> readers{
+      Reader{"git fsck --full --strict", &fsck_errors},
+      git_reader(
           "git clone -q --mirror \"file://$PWD\" $OUT/c && git -C $OUT/c rev-list --objects --all"),
-      by_git("git clone -q --mirror . $OUT/c && git -C $OUT/c rev-list --objects --all"),
-      by_git("git log -p -100 main"),
-      by_git("git log --graph --oneline --all"),
-      by_git("git blame main -- .meta"),
-      Way{"verify-pack and libgit2's indexer", &newest_packs_complaints}};
-  return all;
+      git_reader("git clone -q --mirror . $OUT/c && git -C $OUT/c rev-list --objects --all"),
+      git_reader("git log -p -100 main"),
+      git_reader("git log --graph --oneline --all"),
+      git_reader("git blame main -- .meta"),
+      Reader{"verify-pack and libgit2's indexer", &newest_pack_errors}};
+  return readers;
 }
 
 }  // namespace
@@ -54,11 +54,11 @@ GitReaders::GitReaders(std::string repository)
 void GitReaders::run() {
   while (!stop_ && git(repository_, "rev-parse -q --verify main").status != 0) continue;
   for (; !stop_; ++rounds_) {
-    for (const Way& way : ways()) {
+    for (const Reader& reader : all_readers()) {
       if (stop_) return;
-      const std::string complaint = way.read(repository_);
-      if (complaint.empty()) continue;
-      complaint_ = std::string(way.name) + ": " + complaint;
+      const std::string error = reader.read(repository_);
+      if (error.empty()) continue;
+      error_ = std::string(reader.name) + ": " + error;
       failed_ = true;
       return;
     }
@@ -68,7 +68,7 @@ void GitReaders::run() {
 std::string GitReaders::stop() {
   stop_ = true;
   if (thread_.joinable()) thread_.join();
-  return complaint_;
+  return error_;
 }
 
 }  // namespace vxs::history_test

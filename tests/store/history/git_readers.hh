@@ -28,7 +28,7 @@ class GitReaders {
   void run();
 
   std::string repository_;
-  std::string complaint_;  // Accessed only by thread_ until it is joined.
+  std::string error_;  // Accessed only by thread_ until it is joined.
   std::atomic<bool> stop_ = false;
   std::atomic<bool> failed_ = false;
   std::atomic<int> rounds_ = 0;

@@ -22,15 +22,15 @@ std::string git_ok(const std::string& repository, const std::string& arguments);
 /// Returns the errors reported by `git fsck --full --strict` and the libgit2 indexer, or an empty
 /// string. Both read every object in every pack. `git verify-pack` is not used because it would
 /// need one process per pack.
-[[nodiscard]] std::string complaints(const std::string& repository);
+[[nodiscard]] std::string repository_errors(const std::string& repository);
 /// Returns the errors reported by `git fsck --full --strict`, or an empty string. Dangling objects
 /// are not errors.
-[[nodiscard]] std::string fsck_complaints(const std::string& repository);
+[[nodiscard]] std::string fsck_errors(const std::string& repository);
 
 /// Checks the five newest visible packs (those with an index) with `git verify-pack` and the
 /// libgit2 indexer. Returns an empty string if both accept them and the indexer produces identical
 /// indexes.
-[[nodiscard]] std::string newest_packs_complaints(const std::string& repository);
+[[nodiscard]] std::string newest_pack_errors(const std::string& repository);
 
 struct CommittedFile {
   std::string path;

@@ -10,12 +10,12 @@ namespace {
 constexpr int kDepth = 950;  // Allowed by the default quotas.
 // CPU time limit, more than ten times the measured value.
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
-constexpr double kLimit = 20;
+constexpr double kLimitSeconds = 20;
 #else
-constexpr double kLimit = 1;
+constexpr double kLimitSeconds = 1;
 #endif
 
-std::string chain(int depth) {
+std::string deep_path(int depth) {
   std::string path;
   for (int i = 0; i < depth; ++i) path += "/d";
   return path;
@@ -24,7 +24,7 @@ std::string chain(int depth) {
 class HistoryDepthTest : public HistoryFixture {
  protected:
   // Measures CPU time, so that other load on the machine does not affect the result.
-  double seconds_of_flush() {
+  double flush_cpu_seconds() {
     const std::clock_t before = std::clock();
     flush();
     return static_cast<double>(std::clock() - before) / CLOCKS_PER_SEC;
@@ -36,10 +36,10 @@ TEST_F(HistoryDepthTest, Bug_ConflictCreatingDeepPathTakesLinearTime) {
   scenario.write("/k", "1");
   flush();
   for (int i = 0; i < 3; ++i) {
-    scenario.conflict(scenario.write_changes(scenario.at(1), chain(kDepth), "x"), 5, 1, "/k", 2);
+    scenario.conflict(scenario.write_changes(scenario.at(1), deep_path(kDepth), "x"), 5, 1, "/k", 2);
   }
-  EXPECT_LT(seconds_of_flush(), kLimit);
-  EXPECT_EQ(git_ok(repository, "show refs/conflicts/3:" + chain(kDepth).substr(1)), "x\n");
+  EXPECT_LT(flush_cpu_seconds(), kLimitSeconds);
+  EXPECT_EQ(git_ok(repository, "show refs/conflicts/3:" + deep_path(kDepth).substr(1)), "x\n");
 }
 
 TEST_F(HistoryDepthTest, Bug_MergeCreatingDeepPathTakesLinearTime) {
@@ -47,24 +47,24 @@ TEST_F(HistoryDepthTest, Bug_MergeCreatingDeepPathTakesLinearTime) {
   scenario.write("/k", "1");
   flush();
   for (int i = 0; i < 3; ++i) {
-    scenario.commit(scenario.write_changes(scenario.tree(), chain(kDepth), "x"),
+    scenario.commit(scenario.write_changes(scenario.tree(), deep_path(kDepth), "x"),
                     store::CommitKind::kMerge, 5, 1);
     scenario.remove("/d", 5);
   }
-  EXPECT_LT(seconds_of_flush(), kLimit);
+  EXPECT_LT(flush_cpu_seconds(), kLimitSeconds);
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
 TEST_F(HistoryDepthTest, Bug_BranchWritingToDeepDirectoryTakesLinearTime) {
-  scenario.write(chain(kDepth) + "/a", "0");
+  scenario.write(deep_path(kDepth) + "/a", "0");
   scenario.write("/k", "1");
   flush();
   for (int i = 0; i < 200; ++i) {
-    scenario.conflict({{store::ChangeKind::kWrite, chain(kDepth) + "/a", "x", {}, false}}, 5, 1,
+    scenario.conflict({{store::ChangeKind::kWrite, deep_path(kDepth) + "/a", "x", {}, false}}, 5, 1,
                       "/k", 2);
   }
-  EXPECT_LT(seconds_of_flush(), kLimit);
-  EXPECT_EQ(git_ok(repository, "show refs/conflicts/202:" + chain(kDepth).substr(1) + "/a"), "x\n");
+  EXPECT_LT(flush_cpu_seconds(), kLimitSeconds);
+  EXPECT_EQ(git_ok(repository, "show refs/conflicts/202:" + deep_path(kDepth).substr(1) + "/a"), "x\n");
 }
 
 }  // namespace

@@ -11,7 +11,7 @@
 #include "tests/store/history/failing_env.hh"
 #include "tests/store/history/git_readers.hh"
 #include "tests/store/history/history_fixture.hh"
-#include "tests/support/patience.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -30,9 +30,9 @@ store::HistoryOptions options_for(const std::string& repository, bool sync) {
 // reopens it.
 TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
   const auto real = store::make_posix_env();
-  for (const bool reopens : {false, true}) {
+  for (const bool reopen_writer : {false, true}) {
     bool reached_end = false;
-    for (int at = 0; !reached_end && at < 100; ++at) {
+    for (int fail_index = 0; !reached_end && fail_index < 100; ++fail_index) {
       const support::TempDir scratch("/dev/shm");
       const std::string repository = scratch.path() + "/h.git";
       FailingEnv env(*real);
@@ -47,20 +47,20 @@ TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
       ASSERT_TRUE((*writer)->add(scenario.records().back().view(changes)));
       scenario.conflict({{store::ChangeKind::kWrite, "/a", "3", {}, false}}, 3, 1, "/a", 2);
       ASSERT_TRUE((*writer)->add(scenario.records().back().view(changes)));
-      env.fail_at(at, 2);
-      const auto failed = (*writer)->publish();
-      reached_end = env.operations() <= at;
-      EXPECT_EQ(failed.has_value(), reached_end) << at;
-      if (!reopens) {  // The state is identical in both passes, so check it only once.
-        EXPECT_EQ(fsck_complaints(repository), "") << at;
+      env.fail_at(fail_index, 2);
+      const auto publish_result = (*writer)->publish();
+      reached_end = env.operations() <= fail_index;
+      EXPECT_EQ(publish_result.has_value(), reached_end) << fail_index;
+      if (!reopen_writer) {  // The state is identical in both passes, so check it only once.
+        EXPECT_EQ(fsck_errors(repository), "") << fail_index;
       }
-      if (!failed) {
-        EXPECT_EQ(failed.error().kind, store::HistoryError::Kind::kIo);
-        EXPECT_EQ(failed.error().code, ENOSPC);
+      if (!publish_result) {
+        EXPECT_EQ(publish_result.error().kind, store::HistoryError::Kind::kIo);
+        EXPECT_EQ(publish_result.error().code, ENOSPC);
         EXPECT_EQ((*writer)->durable_seq(), 1U);
       }
-      env.heal();
-      if (reopens) {
+      env.clear_faults();
+      if (reopen_writer) {
         writer->reset();
         writer = store::open_history_writer(env, options_for(repository, true));
         ASSERT_TRUE(writer) << writer.error().message;
@@ -69,12 +69,12 @@ TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
       for (const OwnedRecord& record : scenario.records()) {
         ASSERT_TRUE((*writer)->add(record.view(changes)));
       }
-      ASSERT_TRUE((*writer)->publish()) << at;
+      ASSERT_TRUE((*writer)->publish()) << fail_index;
       EXPECT_EQ((*writer)->durable_seq(), 4U);
-      EXPECT_EQ(complaints(repository), "") << at;
+      EXPECT_EQ(repository_errors(repository), "") << fail_index;
       EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
       EXPECT_EQ(lines(git_ok(repository, "for-each-ref refs/conflicts")).size(), 1U);
-      EXPECT_TRUE(std::filesystem::is_empty(repository + "/vxenstored/tmp")) << at;
+      EXPECT_TRUE(std::filesystem::is_empty(repository + "/vxenstored/tmp")) << fail_index;
     }
     EXPECT_TRUE(reached_end);
   }
@@ -112,44 +112,44 @@ TEST(HistoryFaults, Bug_ConcurrentGitMaintenanceLosesNoData) {
         publish_last();
       }
       EXPECT_EQ(lines(git_ok(repository, "for-each-ref refs/conflicts")).size(), 3U);
-      EXPECT_EQ(fsck_complaints(repository), "");  // An object lost earlier would still be missing.
+      EXPECT_EQ(fsck_errors(repository), "");  // An object lost earlier would still be missing.
     }
   }
 }
 
 TEST(HistoryFaults, RecreatesPartiallyCreatedRepository) {
   const auto real = store::make_posix_env();
-  bool made = false;
-  for (int at = 0; !made && at < 100; ++at) {
+  bool created = false;
+  for (int fail_index = 0; !created && fail_index < 100; ++fail_index) {
     const support::TempDir scratch("/dev/shm");
     FailingEnv env(*real);
-    env.fail_at(at);
-    made =
+    env.fail_at(fail_index);
+    created =
         store::open_history_writer(env, options_for(scratch.path() + "/h.git", true)).has_value();
-    env.heal();
+    env.clear_faults();
     const auto writer =
         store::open_history_writer(env, options_for(scratch.path() + "/h.git", true));
-    ASSERT_TRUE(writer) << at << writer.error().message;
-    EXPECT_EQ(fsck_complaints(scratch.path() + "/h.git"), "") << at;
+    ASSERT_TRUE(writer) << fail_index << writer.error().message;
+    EXPECT_EQ(fsck_errors(scratch.path() + "/h.git"), "") << fail_index;
   }
-  EXPECT_TRUE(made);
+  EXPECT_TRUE(created);
 }
 
 // Runs in the child process. Writes the records that the repository does not contain yet,
 // publishing and compacting periodically, and then exits.
-[[noreturn]] void write_for_ever(const std::string& repository,
+[[noreturn]] void run_writer_and_exit(const std::string& repository,
                                  const std::deque<OwnedRecord>& records) {
   const auto env = store::make_posix_env();
   auto writer = store::open_history_writer(*env, options_for(repository, false));
   if (!writer) _exit(3);
   std::vector<store::Change> changes;
-  int since = 0;
+  int count = 0;
   for (const OwnedRecord& record : records) {
     if (record.commit.seq + record.conflict.seq + record.start.seq <= (*writer)->durable_seq()) {
       continue;
     }
     if (!(*writer)->add(record.view(changes))) _exit(4);
-    if (++since % 7 != 0) continue;
+    if (++count % 7 != 0) continue;
     if (!(*writer)->publish()) _exit(5);
     if (!(*writer)->maintain()) _exit(6);
   }
@@ -159,16 +159,16 @@ TEST(HistoryFaults, RecreatesPartiallyCreatedRepository) {
 
 // Minimum test duration, from VXS_READER_SECONDS (set by `tests/long readers`). By default the test
 // ends after kMinKills kills.
-std::chrono::seconds reading_time() {
-  const char* const wanted = std::getenv("VXS_READER_SECONDS");
-  return std::chrono::seconds(wanted != nullptr ? std::atoi(wanted) : 0);
+std::chrono::seconds min_duration() {
+  const char* const value = std::getenv("VXS_READER_SECONDS");
+  return std::chrono::seconds(value != nullptr ? std::atoi(value) : 0);
 }
 
 // Sanitizers slow the writer down without changing what readers observe, so use fewer kills.
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
-constexpr int kFewestKills = 4;
+constexpr int kMinKills = 4;
 #else
-constexpr int kFewestKills = 12;
+constexpr int kMinKills = 12;
 #endif
 
 TEST(HistoryFaults, SurvivesRandomKillsWithEveryReaderRunning) {
@@ -181,12 +181,12 @@ TEST(HistoryFaults, SurvivesRandomKillsWithEveryReaderRunning) {
   GitReaders readers(repository);
   std::string last_head;
   int kills = 0;
-  const auto until = std::chrono::steady_clock::now() + reading_time();
+  const auto deadline = std::chrono::steady_clock::now() + min_duration();
   while (!readers.failed()) {
-    if (kills >= kFewestKills && std::chrono::steady_clock::now() >= until) break;
+    if (kills >= kMinKills && std::chrono::steady_clock::now() >= deadline) break;
     const pid_t child = fork();
     ASSERT_GE(child, 0);
-    if (child == 0) write_for_ever(repository, scenario.records());
+    if (child == 0) run_writer_and_exit(repository, scenario.records());
     // Only the first child may be killed before the first commit exists. Otherwise the test might
     // never make progress on a loaded machine.
     if (kills > 0 && last_head.empty()) {
@@ -203,7 +203,7 @@ TEST(HistoryFaults, SurvivesRandomKillsWithEveryReaderRunning) {
     }
     kills += WIFSIGNALED(status) ? 1 : 0;
     if (git(repository, "rev-parse -q --verify main").status != 0) continue;
-    EXPECT_EQ(fsck_complaints(repository), "");
+    EXPECT_EQ(fsck_errors(repository), "");
     const std::string head = git_ok(repository, "rev-parse main").substr(0, 40);
     if (!last_head.empty()) {  // Published commits must survive with unchanged ids.
       EXPECT_EQ(git(repository, "merge-base --is-ancestor " + last_head + " " + head).status, 0);
@@ -213,17 +213,17 @@ TEST(HistoryFaults, SurvivesRandomKillsWithEveryReaderRunning) {
   EXPECT_TRUE(support::eventually([&] { return readers.rounds() >= 1 || readers.failed(); }));
   EXPECT_EQ(readers.stop(), "");
   const pid_t child = fork();
-  if (child == 0) write_for_ever(repository, scenario.records());
+  if (child == 0) run_writer_and_exit(repository, scenario.records());
   int status = 0;
   waitpid(child, &status, 0);
   ASSERT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == 0);
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
-  EXPECT_EQ(complaints(repository), "");
-  const support::TempDir undisturbed("/dev/shm");
-  const pid_t twin = fork();
-  if (twin == 0) write_for_ever(undisturbed.path() + "/h.git", scenario.records());
-  waitpid(twin, &status, 0);
-  EXPECT_EQ(git_ok(undisturbed.path() + "/h.git", "rev-parse main"),
+  EXPECT_EQ(repository_errors(repository), "");
+  const support::TempDir reference_dir("/dev/shm");
+  const pid_t reference_child = fork();
+  if (reference_child == 0) run_writer_and_exit(reference_dir.path() + "/h.git", scenario.records());
+  waitpid(reference_child, &status, 0);
+  EXPECT_EQ(git_ok(reference_dir.path() + "/h.git", "rev-parse main"),
             git_ok(repository, "rev-parse main"));
 }
 

@@ -30,21 +30,21 @@ class HistoryFixture : public ::testing::Test {
     options.boot_id = "boot-0";
     options.version = "0.1";
     options.sync = false;
-    adjust(options);
+    adjust_options(options);
     auto opened = store::open_history_writer(*env, options);
     ASSERT_TRUE(opened) << opened.error().message;
     writer = *std::move(opened);
   }
   /// Called by reopen() to override the default options.
-  std::function<void(store::HistoryOptions&)> adjust = [](store::HistoryOptions&) {};
+  std::function<void(store::HistoryOptions&)> adjust_options = [](store::HistoryOptions&) {};
   void add(const OwnedRecord& record) {
     std::vector<store::Change> changes;
-    const auto done = writer->add(record.view(changes));
-    ASSERT_TRUE(done) << done.error().message;
+    const auto result = writer->add(record.view(changes));
+    ASSERT_TRUE(result) << result.error().message;
   }
   void publish() {
-    const auto done = writer->publish();
-    ASSERT_TRUE(done) << done.error().message;
+    const auto result = writer->publish();
+    ASSERT_TRUE(result) << result.error().message;
   }
   // Adds the records that the scenario has generated since the last call, and publishes them.
   void flush() {

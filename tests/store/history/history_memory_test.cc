@@ -37,35 +37,35 @@ class HistoryMemoryTest : public HistoryFixture {
   }
   // Adds all records, publishing them in batches. Returns the peak cache size.
   std::uint64_t write_all() {
-    std::uint64_t most = 0;
+    std::uint64_t peak = 0;
     std::size_t batch = 0;
     for (added = 0; added < scenario.records().size(); ++added) {
       add(scenario.records()[added]);
-      most = std::max(most, writer->stats().cache_bytes);
+      peak = std::max(peak, writer->stats().cache_bytes);
       if (++batch % 57 == 0) publish();
     }
     publish();
-    return most;
+    return peak;
   }
   std::string head() { return git_ok(repository, "rev-parse main"); }
-  void start_over(std::function<void(store::HistoryOptions&)> with) {
+  void recreate_repository(std::function<void(store::HistoryOptions&)> configure) {
     writer.reset();
     std::filesystem::remove_all(repository);
-    adjust = std::move(with);
+    adjust_options = std::move(configure);
     reopen();
   }
 };
 
 TEST_F(HistoryMemoryTest, EvictingDirectoriesDoesNotChangeCommits) {
   make_records(60, 600);
-  const std::uint64_t whole = write_all();
+  const std::uint64_t unlimited_peak = write_all();
   const std::string expected = head();
-  ASSERT_GT(whole, 4 * kSmallCache);  // Otherwise nothing would be evicted.
+  ASSERT_GT(unlimited_peak, 4 * kSmallCache);  // Otherwise nothing would be evicted.
 
-  start_over([](store::HistoryOptions& options) { options.cache_bytes = kSmallCache; });
+  recreate_repository([](store::HistoryOptions& options) { options.cache_bytes = kSmallCache; });
   EXPECT_LE(write_all(), kSmallCache / 4 * 5);
   EXPECT_EQ(head(), expected);
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
 }
 
 TEST_F(HistoryMemoryTest, TinyMemoryLimitsDoNotChangeCommits) {
@@ -73,23 +73,23 @@ TEST_F(HistoryMemoryTest, TinyMemoryLimitsDoNotChangeCommits) {
   for (int i = 0; i < 500; ++i) scenario.random_step(random);
   write_all();
   const std::string expected = head();
-  start_over([](store::HistoryOptions& options) {
+  recreate_repository([](store::HistoryOptions& options) {
     options.cache_bytes = 1024;
     options.pack_bytes = 1500;  // Forces every pack to be streamed.
   });
   write_all();
   EXPECT_EQ(head(), expected);
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
   EXPECT_EQ(shell("ls '" + repository + "/vxenstored/tmp'").text, "");
 }
 
 TEST_F(HistoryMemoryTest, StreamingDoesNotChangeSnapshotCommit) {
   make_records(60, 0);
   const auto snapshot = [&] {
-    const auto done =
+    const auto result =
         writer->add_snapshot(scenario.tree(), scenario.last_seq(), 1'700'000'000'000'000, 1,
                              scenario.last_seq(), 7, "a test");
-    ASSERT_TRUE(done) << done.error().message;
+    ASSERT_TRUE(result) << result.error().message;
     publish();
   };
   snapshot();
@@ -97,10 +97,10 @@ TEST_F(HistoryMemoryTest, StreamingDoesNotChangeSnapshotCommit) {
   const auto check = [&] {
     snapshot();
     EXPECT_EQ(head(), expected);
-    EXPECT_EQ(complaints(repository), "");
+    EXPECT_EQ(repository_errors(repository), "");
     EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
   };
-  start_over([](store::HistoryOptions& options) {
+  recreate_repository([](store::HistoryOptions& options) {
     options.cache_bytes = kSmallCache;
     options.pack_bytes = 2000;
   });
@@ -110,7 +110,7 @@ TEST_F(HistoryMemoryTest, StreamingDoesNotChangeSnapshotCommit) {
   scenario.remove("/local/domain/5");
   snapshot();
   EXPECT_LE(writer->stats().cache_bytes, kSmallCache / 4 * 5);
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
@@ -132,16 +132,16 @@ TEST_F(HistoryMemoryTest, ReleasesCachedValuesWhenIdle) {
     }
     scenario.commit(std::move(changes), store::CommitKind::kTransaction);
   }
-  const auto at_rest = [&] {
+  const auto idle_heap_bytes = [&] {
     add(scenario.records()[added++]);
     publish();
-    writer->rest();
+    writer->release_memory();
     const auto heap = ::mallinfo2();
     return heap.uordblks + heap.hblkhd;
   };
-  (void)at_rest();
-  const std::size_t before = at_rest();  // Baseline after one such record.
-  EXPECT_LT(at_rest(), before + kSlack);
+  (void)idle_heap_bytes();
+  const std::size_t before = idle_heap_bytes();  // Baseline after one such record.
+  EXPECT_LT(idle_heap_bytes(), before + kSlack);
 }
 
 // Repeated daemon crashes leave many commits unindexed.
@@ -151,18 +151,18 @@ TEST_F(HistoryMemoryTest, ReleasesIndexingMemoryWhenIdle) {
   make_records(60, 4000);
   for (const OwnedRecord& record : scenario.records()) add(record);
   publish();
-  const auto at_rest = [&] {
+  const auto idle_heap_bytes = [&] {
     reopen();
     while (writer->maintain().value()) {
     }
-    writer->rest();
+    writer->release_memory();
     const auto heap = ::mallinfo2();
     return heap.uordblks + heap.hblkhd;
   };
-  (void)at_rest();
-  const std::size_t indexed = at_rest();
-  ASSERT_GT(std::filesystem::remove_all(repository + '/' + std::string(store::kIndexFolder)), 1U);
-  EXPECT_LT(at_rest(), indexed + kSlack);
+  (void)idle_heap_bytes();
+  const std::size_t indexed = idle_heap_bytes();
+  ASSERT_GT(std::filesystem::remove_all(repository + '/' + std::string(store::kIndexDirectory)), 1U);
+  EXPECT_LT(idle_heap_bytes(), indexed + kSlack);
 }
 
 // The message of a one-minute rollup commit lists all its records and can be megabytes long.
@@ -173,18 +173,18 @@ TEST_F(HistoryMemoryTest, ReleasesRollupMemoryWhenIdle) {
   make_records(1, 10'000);
   scenario.time_step_us = 3'600'000'000;
   make_records(1, 40);  // Advance far enough that the busy minute and hour are published.
-  const auto at_rest = [&] {
+  const auto idle_heap_bytes = [&] {
     while (writer->maintain().value()) {
     }
-    writer->rest();
+    writer->release_memory();
     const auto heap = ::mallinfo2();
     return heap.uordblks + heap.hblkhd;
   };
-  start_over([](store::HistoryOptions& options) { options.size = 1U << 30U; });
+  recreate_repository([](store::HistoryOptions& options) { options.max_size = 1U << 30U; });
   flush();
-  const std::size_t after_the_minute = at_rest();
+  const std::size_t after_busy_minute = idle_heap_bytes();
   reopen();
-  EXPECT_LT(after_the_minute, at_rest() + kSlack);
+  EXPECT_LT(after_busy_minute, idle_heap_bytes() + kSlack);
 }
 #endif
 
@@ -193,7 +193,7 @@ TEST_F(HistoryMemoryTest, ReleasesRollupMemoryWhenIdle) {
 TEST(HistoryMemory, RecoversFromAnyWriteErrorInStreamedPack) {
   const auto real = store::make_posix_env();
   bool reached_end = false;
-  for (int at = 0; !reached_end && at < 100; ++at) {
+  for (int fail_index = 0; !reached_end && fail_index < 100; ++fail_index) {
     const support::TempDir scratch("/dev/shm");
     store::HistoryOptions options;
     options.repository = scratch.path() + "/h.git";
@@ -211,26 +211,26 @@ TEST(HistoryMemory, RecoversFromAnyWriteErrorInStreamedPack) {
       }
     };
     for (int i = 0; i < 5; ++i) scenario.write("/a/b" + std::to_string(i), std::to_string(i));
-    env.fail_at(at, 2);
+    env.fail_at(fail_index, 2);
     add_all();
-    const auto failed = (*writer)->publish();
-    reached_end = env.operations() <= at;
+    const auto publish_result = (*writer)->publish();
+    reached_end = env.operations() <= fail_index;
     if (reached_end) {
-      EXPECT_TRUE(failed) << at;
+      EXPECT_TRUE(publish_result) << fail_index;
     }
-    env.heal();
-    EXPECT_EQ(fsck_complaints(options.repository), "") << at;
+    env.clear_faults();
+    EXPECT_EQ(fsck_errors(options.repository), "") << fail_index;
     writer->reset();
     writer = store::open_history_writer(env, options);
     ASSERT_TRUE(writer) << writer.error().message;
     scenario.write("/b", "1");
     add_all();
-    const auto done = (*writer)->publish();
-    ASSERT_TRUE(done) << at << ": " << done.error().message;
+    const auto result = (*writer)->publish();
+    ASSERT_TRUE(result) << fail_index << ": " << result.error().message;
     EXPECT_EQ((*writer)->durable_seq(), scenario.last_seq());
-    EXPECT_EQ(complaints(options.repository), "") << at;
+    EXPECT_EQ(repository_errors(options.repository), "") << fail_index;
     EXPECT_EQ(image_of_commit(options.repository, "main"), image_of(scenario.tree()));
-    EXPECT_EQ(shell("ls '" + options.repository + "/vxenstored/tmp'").text, "") << at;
+    EXPECT_EQ(shell("ls '" + options.repository + "/vxenstored/tmp'").text, "") << fail_index;
   }
   EXPECT_TRUE(reached_end);
 }

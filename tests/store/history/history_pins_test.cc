@@ -16,20 +16,20 @@ constexpr std::uint64_t kSizeWithPins = 3U << 20U;
 class HistoryPinsTest : public HistoryFixture {
  protected:
   HistoryPinsTest() {
-    adjust = [](store::HistoryOptions& options) { options.size = kSizeWithPins; };
+    adjust_options = [](store::HistoryOptions& options) { options.max_size = kSizeWithPins; };
     scenario.time_step_us = 60'000'000;
     scenario.keep_versions = false;
     reopen();
   }
-  template <typename Enough>
-  void go_on(Enough&& is_enough) {
+  template <typename Predicate>
+  void run_until(Predicate&& condition) {
     // Below 16, so that even an epoch of 16 records is observed.
-    constexpr std::size_t kTogether = 13;
+    constexpr std::size_t kBatchSize = 13;
     for (int i = 0; i < 50'000 && !HasFatalFailure(); ++i) {
       step();
-      if (scenario.records().size() - added < kTogether) continue;
+      if (scenario.records().size() - added < kBatchSize) continue;
       flush();
-      if (is_enough()) return;
+      if (condition()) return;
     }
     FAIL() << "the condition was never met";
   }
@@ -41,7 +41,7 @@ class HistoryPinsTest : public HistoryFixture {
     return *store::ObjectId::from_hex(lines(git_ok(repository, "rev-parse " + revision)).front());
   }
   // Returns the log of the ten minutes up to `revision`, without commit ids or the root commit.
-  [[nodiscard]] std::string told(const std::string& revision) const {
+  [[nodiscard]] std::string recent_log(const std::string& revision) const {
     const std::string time = lines(git_ok(repository, "log -1 --format=%ct " + revision)).front();
     return git_ok(
         repository,
@@ -49,14 +49,14 @@ class HistoryPinsTest : public HistoryFixture {
             std::to_string(std::stoll(time) - 600) + ' ' + revision);
   }
   // Adds records until all current full-resolution commits have expired.
-  void go_on_until_all_went() {
+  void run_until_epochs_expire() {
     std::set<std::string> before = refs("refs/epochs");
-    const std::size_t ended = before.size();
-    go_on([&] {
+    const std::size_t initial_count = before.size();
+    run_until([&] {
       before.merge(refs("refs/epochs"));
-      return before.size() > ended;
+      return before.size() > initial_count;
     });
-    go_on([&] {
+    run_until([&] {
       return std::ranges::none_of(before, [&](const std::string& name) {
         return std::filesystem::exists(repository + '/' + name);
       });
@@ -66,19 +66,19 @@ class HistoryPinsTest : public HistoryFixture {
     const Seq seq = scenario.last_seq() + 1;
     scenario.start("boot-0");  // Reserves the sequence number.
     ++added;
-    const auto done = writer->add(store::StateRecord{
+    const auto result = writer->add(store::StateRecord{
         .seq = seq,
         .time_us = 1'700'000'000'000'000 + static_cast<std::int64_t>(seq) * scenario.time_step_us,
         .change = store::DomainShutdown{.domid = domid, .seen = true, .reason = 3},
         .request = {}});
-    ASSERT_TRUE(done) << done.error().message;
+    ASSERT_TRUE(result) << result.error().message;
     publish();
   }
 
   // Creates the pin "mine" at a revision that is preceded by ten minutes of full-resolution commits
   // on main.
-  void pin_mine() {
-    go_on([&] {
+  void create_test_pin() {
+    run_until([&] {
       return refs("refs/epochs").size() > 1 &&
              lines(git_ok(repository, "rev-list --first-parent main --not rollup/1m")).size() > 11;
     });
@@ -90,19 +90,19 @@ class HistoryPinsTest : public HistoryFixture {
 };
 
 TEST_F(HistoryPinsTest, PinKeepsTenMinutesOfCommitsAfterEpochExpires) {
-  pin_mine();
-  const std::string before = told("main");
-  go_on_until_all_went();
-  EXPECT_EQ(told("refs/pinned/mine"), before);
-  EXPECT_EQ(fsck_complaints(repository), "");
+  create_test_pin();
+  const std::string before = recent_log("main");
+  run_until_epochs_expire();
+  EXPECT_EQ(recent_log("refs/pinned/mine"), before);
+  EXPECT_EQ(fsck_errors(repository), "");
   const std::string root = git_ok(repository, "log --max-parents=0 --format=%s refs/pinned/mine");
   EXPECT_TRUE(root.starts_with("snapshot: full tree at #")) << root;
   // The pin is self-contained, and nothing else depends on it.
   reopen();
-  EXPECT_EQ(told("refs/pinned/mine"), before);
+  EXPECT_EQ(recent_log("refs/pinned/mine"), before);
   ASSERT_TRUE(writer->unpin("mine"));
   EXPECT_EQ(refs("refs/pinned").size(), 0U);
-  EXPECT_EQ(fsck_complaints(repository), "");
+  EXPECT_EQ(fsck_errors(repository), "");
 }
 
 // Regression test. Pins whose copies start at the same commit were copied endlessly and deleted
@@ -110,10 +110,10 @@ TEST_F(HistoryPinsTest, PinKeepsTenMinutesOfCommitsAfterEpochExpires) {
 TEST_F(HistoryPinsTest, Bug_PinsOfSameRevisionAreIndependent) {
   for (int i = 0; i < 5; ++i) scenario.write("/a/" + std::to_string(i), "1");
   flush();
-  const std::string before = told("main");
+  const std::string before = recent_log("main");
   for (const std::string name : {"one", "two"}) ASSERT_TRUE(writer->pin(name, id_of("main")));
   ASSERT_TRUE(writer->pin("first", id_of("main~4")));
-  go_on_until_all_went();
+  run_until_epochs_expire();
   std::set<std::string> roots;
   for (const std::string name : {"one", "two", "first"}) {
     const std::string root = "log --max-parents=0 --format=%H%n%B refs/pinned/" + name;
@@ -121,32 +121,32 @@ TEST_F(HistoryPinsTest, Bug_PinsOfSameRevisionAreIndependent) {
     roots.insert(lines(git_ok(repository, root)).front());
   }
   EXPECT_EQ(roots.size(), 3U);
-  EXPECT_EQ(told("refs/pinned/one"), before);
+  EXPECT_EQ(recent_log("refs/pinned/one"), before);
   ASSERT_TRUE(writer->unpin("one"));
   reopen();
-  EXPECT_EQ(told("refs/pinned/two"), before);
-  go_on_until_all_went();  // This also deletes the packs of the removed pin.
-  EXPECT_EQ(told("refs/pinned/two"), before);
-  EXPECT_EQ(fsck_complaints(repository), "");
+  EXPECT_EQ(recent_log("refs/pinned/two"), before);
+  run_until_epochs_expire();  // This also deletes the packs of the removed pin.
+  EXPECT_EQ(recent_log("refs/pinned/two"), before);
+  EXPECT_EQ(fsck_errors(repository), "");
 }
 
 TEST_F(HistoryPinsTest, Bug_RejectsPinWhileEpochIsBeingTruncated) {
   constexpr std::uint64_t kSize = 1U << 20U;
   scenario.time_step_us = 50'000;
-  adjust = [](store::HistoryOptions& options) { options.size = 0; };
+  adjust_options = [](store::HistoryOptions& options) { options.max_size = 0; };
   reopen();
   for (int i = 0; i < 1500; ++i) {
     scenario.write("/a/" + std::to_string(i % 20), std::to_string(random()));
   }
   flush();
-  adjust = [](store::HistoryOptions& options) { options.size = kSize; };
+  adjust_options = [](store::HistoryOptions& options) { options.max_size = kSize; };
   reopen();
   while (refs("refs/epochs").empty()) ASSERT_TRUE(writer->maintain().value_or(false));
   const std::string epoch = *refs("refs/epochs").begin();
   const store::ObjectId end = id_of(epoch);
-  const auto refused = writer->pin("mine", end);
-  ASSERT_FALSE(refused);
-  EXPECT_NE(refused.error().message.find("try again"), std::string::npos);
+  const auto rejected = writer->pin("mine", end);
+  ASSERT_FALSE(rejected);
+  EXPECT_NE(rejected.error().message.find("try again"), std::string::npos);
   while (writer->maintain().value_or(false)) {
   }
   ASSERT_NE(id_of(epoch), end);
@@ -156,19 +156,19 @@ TEST_F(HistoryPinsTest, Bug_RejectsPinWhileEpochIsBeingTruncated) {
 TEST_F(HistoryPinsTest, RejectsInvalidPins) {
   scenario.write("/a", "1");
   flush();
-  const auto refused = [&](const std::string& name, const store::ObjectId& commit) {
-    const auto done = writer->pin(name, commit);
-    return !done && done.error().kind == store::HistoryError::Kind::kMismatch;
+  const auto rejected = [&](const std::string& name, const store::ObjectId& commit) {
+    const auto result = writer->pin(name, commit);
+    return !result && result.error().kind == store::HistoryError::Kind::kMismatch;
   };
   const store::ObjectId head = id_of("main");
   for (const std::string name :
        {"", "../heads/main", "a/b", "a..b", "1234", "x.lock", "-x", "crash-x", "a b", "a\n"}) {
-    EXPECT_TRUE(refused(name, head)) << name;
+    EXPECT_TRUE(rejected(name, head)) << name;
   }
-  EXPECT_TRUE(refused("x", id_of("main^{tree}")));
-  EXPECT_TRUE(refused("x", store::ObjectId{}));
+  EXPECT_TRUE(rejected("x", id_of("main^{tree}")));
+  EXPECT_TRUE(rejected("x", store::ObjectId{}));
   ASSERT_TRUE(writer->pin("x", head));
-  EXPECT_TRUE(refused("x", head));
+  EXPECT_TRUE(rejected("x", head));
   EXPECT_FALSE(writer->unpin("y"));
   EXPECT_FALSE(writer->unpin("../heads/main"));
   EXPECT_EQ(id_of("main"), head);
@@ -209,7 +209,7 @@ TEST_F(HistoryPinsTest, EvictsOldestCrashPinAtSizeLimit) {
   step = [this] {
     scenario.write("/a/" + std::to_string(random() % 20), std::to_string(random()));
   };
-  go_on([&] { return refs("refs/epochs").size() >= 2; });
+  run_until([&] { return refs("refs/epochs").size() >= 2; });
   ASSERT_TRUE(writer->pin("mine", id_of("main")));
   for (DomId domid = 1; domid <= kCrashes; ++domid) {
     crash(domid);
@@ -217,34 +217,34 @@ TEST_F(HistoryPinsTest, EvictsOldestCrashPinAtSizeLimit) {
     flush();
   }
   EXPECT_EQ(refs("refs/pinned").size(), kCrashes + 1U);
-  go_on_until_all_went();
+  run_until_epochs_expire();
   const auto pins = refs("refs/pinned");
-  const auto has = [&pins](const std::string& begin) {
-    return std::ranges::any_of(pins, [&](const auto& pin) { return pin.starts_with(begin); });
+  const auto has_pin = [&pins](const std::string& prefix) {
+    return std::ranges::any_of(pins, [&](const auto& pin) { return pin.starts_with(prefix); });
   };
-  EXPECT_TRUE(has("refs/pinned/mine"));
-  EXPECT_TRUE(has("refs/pinned/crash-dom" + std::to_string(kCrashes) + "-"));
-  EXPECT_FALSE(has("refs/pinned/crash-dom1-")) << pins.size();
-  EXPECT_EQ(fsck_complaints(repository), "");
+  EXPECT_TRUE(has_pin("refs/pinned/mine"));
+  EXPECT_TRUE(has_pin("refs/pinned/crash-dom" + std::to_string(kCrashes) + "-"));
+  EXPECT_FALSE(has_pin("refs/pinned/crash-dom1-")) << pins.size();
+  EXPECT_EQ(fsck_errors(repository), "");
 }
 
 TEST_F(HistoryPinsTest, WriterCrashWhileRewritingPinLosesNothing) {
-  pin_mine();
-  const std::string before = told("main");
+  create_test_pin();
+  const std::string before = recent_log("main");
   const std::string name = "refs/pinned/mine";
   const store::ObjectId old = id_of(name);
   // Find the publish during which the pin's epoch expires, and save a copy of the repository from
   // just before it.
-  const std::string whole = repository;
+  const std::string original = repository;
   const std::string copy = scratch.path() + "/before.git";
   const auto copy_to = [](const std::string& from, const std::string& to) {
     std::filesystem::remove_all(to);
     std::filesystem::copy(from, to, std::filesystem::copy_options::recursive);
   };
-  std::size_t since = 0;
+  std::size_t first_record = 0;
   while (id_of(name) == old && !HasFailure()) {
     copy_to(repository, copy);
-    since = added;
+    first_record = added;
     for (int i = 0; i < 40; ++i) scenario.random_step(random);
     flush();
     for (int i = 0; i < 3 && writer->maintain().value_or(false); ++i) {
@@ -256,27 +256,27 @@ TEST_F(HistoryPinsTest, WriterCrashWhileRewritingPinLosesNothing) {
   options.host = "testhost";
   options.boot_id = "boot-0";
   options.sync = false;
-  options.size = kSizeWithPins;
+  options.max_size = kSizeWithPins;
   bool reached_end = false;
-  for (int at = 0; !reached_end && !HasFailure(); at += 1 + at / 6) {
-    SCOPED_TRACE(at);
+  for (int fail_index = 0; !reached_end && !HasFailure(); fail_index += 1 + fail_index / 6) {
+    SCOPED_TRACE(fail_index);
     copy_to(copy, repository);
     FailingEnv failing(*env);
-    auto dying = *store::open_history_writer(failing, options);
+    auto crashing_writer = *store::open_history_writer(failing, options);
     std::vector<store::Change> changes;
-    for (std::size_t i = since; i < added; ++i) {
-      ASSERT_TRUE(dying->add(scenario.records()[i].view(changes)));
+    for (std::size_t i = first_record; i < added; ++i) {
+      ASSERT_TRUE(crashing_writer->add(scenario.records()[i].view(changes)));
     }
-    failing.fail_at(at, 1'000'000);
-    bool goes_on = dying->publish().has_value();
-    for (int i = 0; i < 3 && goes_on; ++i) goes_on = dying->maintain().value_or(false);
-    reached_end = failing.operations() <= at;
-    dying.reset();
-    ASSERT_EQ(fsck_complaints(repository), "");
-    ASSERT_EQ(told(name), before);
+    failing.fail_at(fail_index, 1'000'000);
+    bool keep_going = crashing_writer->publish().has_value();
+    for (int i = 0; i < 3 && keep_going; ++i) keep_going = crashing_writer->maintain().value_or(false);
+    reached_end = failing.operations() <= fail_index;
+    crashing_writer.reset();
+    ASSERT_EQ(fsck_errors(repository), "");
+    ASSERT_EQ(recent_log(name), before);
     reopen();
-    ASSERT_EQ(fsck_complaints(repository), "");
-    ASSERT_EQ(told(name), before);
+    ASSERT_EQ(fsck_errors(repository), "");
+    ASSERT_EQ(recent_log(name), before);
   }
   EXPECT_TRUE(reached_end);
 }

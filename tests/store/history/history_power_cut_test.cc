@@ -16,8 +16,8 @@ namespace {
 // power-cuts` repeats the test with other seeds.
 constexpr int kCuts = 25;
 unsigned seed() {
-  const char* const wanted = std::getenv("VXS_POWER_CUT_SEED");
-  return wanted != nullptr ? static_cast<unsigned>(std::atoi(wanted)) : 7;
+  const char* const value = std::getenv("VXS_POWER_CUT_SEED");
+  return value != nullptr ? static_cast<unsigned>(std::atoi(value)) : 7;
 }
 
 Seq seq_of(const OwnedRecord& record) {
@@ -32,30 +32,30 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
     options_.boot_id = "boot-0";
     options_.version = "0.1";
     options_.sync = true;
-    options_.fold_rate = 0;         // Replay would squash records into different commits.
+    options_.squash_rate = 0;         // Replay would squash records into different commits.
     options_.pack_bytes = 1 << 14;  // Makes some packs stream to a file.
   }
 
   // Simulates one run of the daemon, which ends when all records are written or the power fails.
   // Records that an earlier run reported as durable are skipped, as if the journal no longer had
   // them.
-  void live() {
+  void run_daemon() {
     auto writer = store::open_history_writer(env_, options_);
     if (!writer) return expect_cut(writer.error());
-    expect_whole_packs();
+    expect_complete_packs();
     EXPECT_GE((*writer)->durable_seq(), durable_);
     std::vector<store::Change> changes;
     for (const OwnedRecord& record : scenario_.records()) {
       if (seq_of(record) <= durable_) continue;
-      if (const auto done = (*writer)->add(record.view(changes)); !done) {
-        return expect_cut(done.error());
+      if (const auto result = (*writer)->add(record.view(changes)); !result) {
+        return expect_cut(result.error());
       }
       if (random_() % 7 == 0 && !publish(**writer)) return;
     }
     (void)publish(**writer);
   }
 
-  void expect_whole_packs() const {
+  void expect_complete_packs() const {
     if (env_.is_cut()) return;  // The cut may have interrupted the removal of a superseded pack.
     const std::string packs = "cd '" + repository_ + "'/objects/pack && ls ";
     EXPECT_EQ(shell(packs + "| grep '^pack.*idx$' | sed 's/idx$/pack/'").text,
@@ -63,8 +63,8 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
   }
 
   bool publish(store::HistoryWriter& writer) {
-    if (const auto done = writer.publish(); !done) {
-      expect_cut(done.error());
+    if (const auto result = writer.publish(); !result) {
+      expect_cut(result.error());
       return false;
     }
     durable_ = writer.durable_seq();
@@ -81,16 +81,16 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
   }
 
   // Makes the next run delete superseded packs at start-up instead of five minutes later.
-  void let_grace_pass() {
+  void expire_grace_period() {
     const std::string list = repository_ + "/vxenstored/obsolete";
     if (!env_.exists(list)) return;
     std::istringstream lines(*env_.read_file(list));
-    std::string name, deadline, sooner;
-    while (lines >> name >> deadline) sooner += name + " 1\n";
-    env_.put_file(list, sooner);
+    std::string name, deadline, expired;
+    while (lines >> name >> deadline) expired += name + " 1\n";
+    env_.put_file(list, expired);
   }
 
-  [[nodiscard]] std::set<std::string> on_main() const {
+  [[nodiscard]] std::set<std::string> commits_on_main() const {
     const auto ids = lines(git(repository_, "rev-list main").text);
     return {ids.begin(), ids.end()};
   }
@@ -110,22 +110,22 @@ TEST_P(HistoryPowerCut, DurableCommitsSurviveAndRepositoryStaysValid) {
     SCOPED_TRACE("power cut " + std::to_string(cut));
     for (int i = 0; i < 40; ++i) scenario_.random_step(random_);
     env_.cut_power_at(1 + random_() % (cut < kCuts / 4 ? 60 : 400));
-    live();
+    run_daemon();
     env_.restore_power(GetParam());
     if (durable_ != 0) {
-      EXPECT_EQ(fsck_complaints(repository_), "");
-      EXPECT_TRUE(on_main().contains(durable_head_)) << "a durable commit was lost";
+      EXPECT_EQ(fsck_errors(repository_), "");
+      EXPECT_TRUE(commits_on_main().contains(durable_head_)) << "a durable commit was lost";
     }
-    if (cut % 2 == 0) let_grace_pass();
+    if (cut % 2 == 0) expire_grace_period();
   }
   // Commits that were visible but not yet durable are replayed from the journal and must get the
   // same ids.
-  live();
+  run_daemon();
   EXPECT_EQ(durable_, scenario_.last_seq());
-  const auto there = on_main();
-  for (const std::string& head : env_.heads()) EXPECT_TRUE(there.contains(head));
+  const auto commits = commits_on_main();
+  for (const std::string& head : env_.heads()) EXPECT_TRUE(commits.contains(head));
   EXPECT_EQ(image_of_commit(repository_, "main"), image_of(scenario_.tree()));
-  EXPECT_EQ(complaints(repository_), "");
+  EXPECT_EQ(repository_errors(repository_), "");
 }
 
 INSTANTIATE_TEST_SUITE_P(Losses, HistoryPowerCut, ::testing::Values(true, false),

@@ -17,28 +17,28 @@ constexpr const char* kSecret = "hunter2";
 class HistoryRedactTest : public HistoryFixture {
  protected:
   HistoryRedactTest() {
-    adjust = [this](store::HistoryOptions& options) { options.size = size_with_secrets; };
+    adjust_options = [this](store::HistoryOptions& options) { options.max_size = max_size; };
     scenario.keep_versions = false;
     reopen();
   }
   // Adds records of every kind, some of which contain the secret.
-  void go_on(int steps) {
-    constexpr std::size_t kTogether = 40;
+  void add_records(int steps) {
+    constexpr std::size_t kBatchSize = 40;
     for (int i = 0; i < steps; ++i) {
       scenario.random_step(random);
       const auto domid = static_cast<DomId>(1 + random() % 3);
-      const std::string home = "/local/domain/" + std::to_string(domid);
-      if (i % 7 == 0) scenario.write(home + "/data/pw", kSecret + std::to_string(i), domid);
-      if (i % 31 == 0) scenario.write(home + "/data/pw/below", std::to_string(i), domid);
-      if (i % 61 == 0) scenario.remove(home + "/data/pw", domid);
+      const std::string domain_path = "/local/domain/" + std::to_string(domid);
+      if (i % 7 == 0) scenario.write(domain_path + "/data/pw", kSecret + std::to_string(i), domid);
+      if (i % 31 == 0) scenario.write(domain_path + "/data/pw/below", std::to_string(i), domid);
+      if (i % 61 == 0) scenario.remove(domain_path + "/data/pw", domid);
       if (i % 11 == 0) {
         scenario.commit(
-            scenario.write_changes(scenario.tree(), home + "/data/pw", std::string("x") + kSecret),
+            scenario.write_changes(scenario.tree(), domain_path + "/data/pw", std::string("x") + kSecret),
             store::CommitKind::kMerge, domid, scenario.last_seq() - 3);
-        scenario.conflict({{store::ChangeKind::kWrite, home + "/data/pw", kSecret, {}, false}},
+        scenario.conflict({{store::ChangeKind::kWrite, domain_path + "/data/pw", kSecret, {}, false}},
                           domid, scenario.last_seq() - 2, "/a", 2);
       }
-      if (scenario.records().size() - added >= kTogether) flush();
+      if (scenario.records().size() - added >= kBatchSize) flush();
     }
     flush();
   }
@@ -48,7 +48,7 @@ class HistoryRedactTest : public HistoryFixture {
         .text;
   }
   // Returns the commit metadata that redaction must not change.
-  [[nodiscard]] std::string story() const {
+  [[nodiscard]] std::string commit_metadata() const {
     return shell(
                "cd " + repository +
                " && git log --all --format='%an %at %cn %ct %p|%(trailers:key=Seq)|%(trailers:key="
@@ -66,50 +66,50 @@ class HistoryRedactTest : public HistoryFixture {
         ASSERT_TRUE(*more) << "maintenance stopped before the rewrite was complete";
         continue;
       }
-      ASSERT_EQ(more.error().code, store::HistoryWriter::kWrittenAnew) << more.error().message;
+      ASSERT_EQ(more.error().code, store::HistoryWriter::kRewritten) << more.error().message;
       return;
     }
     FAIL() << "the rewrite did not finish";
   }
-  void expect_good() {
-    EXPECT_EQ(fsck_complaints(repository), "");
+  void expect_valid_history() {
+    EXPECT_EQ(fsck_errors(repository), "");
     const auto opened = *store::reader::Repository::open(repository);
     (void)store::reader::check_history(
-        opened, [](const store::reader::Finding& finding) { ADD_FAILURE() << finding.what; });
+        opened, [](const store::reader::Finding& finding) { ADD_FAILURE() << finding.message; });
   }
 
   void expect_redacted() {
-    go_on(800);
+    add_records(800);
     const std::string head = git_ok(repository, "rev-parse main~9").substr(0, 40);
     ASSERT_TRUE(writer->pin("mine", *store::ObjectId::from_hex(head)));
     EXPECT_NE(objects_with_secret(), "0\n");
-    const std::string before = story();
+    const std::string before = commit_metadata();
     const std::string refs = ref_names();
     ASSERT_TRUE(writer->redact_history("/local/*/*/data/pw"));
     rewrite();
     reopen();
     EXPECT_EQ(objects_with_secret(), "0\n");
-    EXPECT_EQ(story(), before);
+    EXPECT_EQ(commit_metadata(), before);
     EXPECT_EQ(ref_names(), refs);
     EXPECT_NE(log("--all --grep='data/pw <redacted>' --format=%s"), "");
-    expect_good();
-    EXPECT_EQ(writer->stats().to_redact_bytes, 0U);
+    expect_valid_history();
+    EXPECT_EQ(writer->stats().redact_total_bytes, 0U);
     // Later writes must be redacted too.
-    go_on(100);
+    add_records(100);
     reopen();
-    go_on(100);
+    add_records(100);
     EXPECT_EQ(objects_with_secret(), "0\n");
-    expect_good();
+    expect_valid_history();
   }
 
-  std::uint64_t size_with_secrets = 3U << 20U;
+  std::uint64_t max_size = 3U << 20U;
   std::mt19937_64 random{5};
 };
 
 TEST_F(HistoryRedactTest, RemovesValuesAndPreservesEverythingElse) { expect_redacted(); }
 
 TEST_F(HistoryRedactTest, WorksWithoutSizeLimit) {
-  size_with_secrets = 0;
+  max_size = 0;
   reopen();
   expect_redacted();
 }
@@ -128,21 +128,21 @@ TEST_F(HistoryRedactTest, CredentialsAreRemovedFromObjectsRollupsAndTheIndex) {
            0;
   };
   ASSERT_TRUE(index_has_secret());
-  const std::string before = story();
+  const std::string before = commit_metadata();
   ASSERT_TRUE(writer->redact_history("credentials"));
   rewrite();
   reopen();
   EXPECT_EQ(objects_with_secret(), "0\n");
   EXPECT_FALSE(index_has_secret());
-  EXPECT_EQ(story(), before);
+  EXPECT_EQ(commit_metadata(), before);
   EXPECT_NE(log("main --grep='key=<redacted>:id=b→rbd:a:key=<redacted>:id=b' --format=%s"), "");
-  expect_good();
+  expect_valid_history();
 }
 
 // Regression test. If a history starts with a snapshot, main, rollup/1m and rollup/1h share their
 // root commit. After redaction, that commit was deleted together with the first epoch.
 TEST_F(HistoryRedactTest, Bug_RollupRootSurvivesExpiryOfFirstEpoch) {
-  size_with_secrets = 1U << 20U;
+  max_size = 1U << 20U;
   reopen();
   for (int i = 0; i < 60; ++i) {  // These nodes are never changed again.
     scenario.write("/still/" + std::to_string(i), std::to_string(random()));
@@ -151,10 +151,10 @@ TEST_F(HistoryRedactTest, Bug_RollupRootSurvivesExpiryOfFirstEpoch) {
   ASSERT_TRUE(writer->add_snapshot(scenario.tree(), scenario.last_seq(), 1'700'000'100'000'000, 0,
                                    0, 0, "the history was lost"));
   scenario.time_step_us = 60'000'000;
-  const auto is_there = [this](const std::string& ref) {
+  const auto ref_exists = [this](const std::string& ref) {
     return std::filesystem::exists(repository + '/' + ref);
   };
-  for (int i = 0; i < 50 && !is_there("refs/heads/rollup/1h"); ++i) go_on(10);
+  for (int i = 0; i < 50 && !ref_exists("refs/heads/rollup/1h"); ++i) add_records(10);
   const auto root = [this](const std::string& revision) {
     return git_ok(repository, "rev-list --max-parents=0 " + revision);
   };
@@ -163,19 +163,19 @@ TEST_F(HistoryRedactTest, Bug_RollupRootSurvivesExpiryOfFirstEpoch) {
   ASSERT_TRUE(writer->redact_history("/local/domain/*/data/pw"));
   rewrite();
   reopen();
-  expect_good();
+  expect_valid_history();
   const std::vector<std::string> epochs =
       lines(git_ok(repository, "for-each-ref --format='%(refname)' refs/epochs"));
   ASSERT_FALSE(epochs.empty());
   ASSERT_EQ(root(epochs.front()), root("main"));
-  for (int i = 0; i < 200 && std::ranges::any_of(epochs, is_there); ++i) go_on(40);
-  EXPECT_TRUE(std::ranges::none_of(epochs, is_there));
-  go_on(200);  // Continue until the epoch's packs are deleted too.
-  expect_good();
+  for (int i = 0; i < 200 && std::ranges::any_of(epochs, ref_exists); ++i) add_records(40);
+  EXPECT_TRUE(std::ranges::none_of(epochs, ref_exists));
+  add_records(200);  // Continue until the epoch's packs are deleted too.
+  expect_valid_history();
 }
 
 TEST_F(HistoryRedactTest, Bug_PackedRefsAreSortedAfterRewrite) {
-  go_on(150);  // Creates conflict refs with one to three digits.
+  add_records(150);  // Creates conflict refs with one to three digits.
   ASSERT_TRUE(writer->redact_history("/local/domain/*/data/pw"));
   rewrite();
   reopen();
@@ -188,30 +188,30 @@ TEST_F(HistoryRedactTest, Bug_PackedRefsAreSortedAfterRewrite) {
 }
 
 TEST_F(HistoryRedactTest, AcceptsNewRecordsDuringRewrite) {
-  go_on(600);
+  add_records(600);
   ASSERT_TRUE(writer->redact_history("/local/domain/**"));
   std::vector<store::Change> changes;
   while (true) {
     scenario.random_step(random);
-    const auto taken = writer->add(scenario.records()[added].view(changes));
-    if (!taken) {
-      ASSERT_EQ(taken.error().code, store::HistoryWriter::kWrittenAnew);
+    const auto add_result = writer->add(scenario.records()[added].view(changes));
+    if (!add_result) {
+      ASSERT_EQ(add_result.error().code, store::HistoryWriter::kRewritten);
       break;
     }
     ++added;
-    const auto done = writer->publish();
-    ASSERT_TRUE(done) << done.error().message;
+    const auto result = writer->publish();
+    ASSERT_TRUE(result) << result.error().message;
   }
   reopen();
   flush();
   EXPECT_EQ(objects_with_secret(), "0\n");
   EXPECT_EQ(writer->durable_seq(), scenario.last_seq());
-  expect_good();
+  expect_valid_history();
 }
 
 TEST_F(HistoryRedactTest, DoesNotInstallIncompleteRewrite) {
-  go_on(100);
-  const std::string before = story();
+  add_records(100);
+  const std::string before = commit_metadata();
   ASSERT_TRUE(writer->redact_history("/local/domain/*/data/pw"));
   rewrite();
   // Further calls on the old writer must fail without doing any damage.
@@ -222,52 +222,52 @@ TEST_F(HistoryRedactTest, DoesNotInstallIncompleteRewrite) {
   std::filesystem::remove(std::filesystem::directory_iterator(packs)->path());
   reopen();
   EXPECT_NE(objects_with_secret(), "0\n");
-  EXPECT_EQ(story(), before);
-  expect_good();
+  EXPECT_EQ(commit_metadata(), before);
+  expect_valid_history();
   rewrite();
   reopen();
   EXPECT_EQ(objects_with_secret(), "0\n");
-  EXPECT_EQ(story(), before);
-  expect_good();
+  EXPECT_EQ(commit_metadata(), before);
+  expect_valid_history();
 }
 
 TEST_F(HistoryRedactTest, CrashLeavesEitherOldOrNewHistory) {
-  size_with_secrets = 1U << 20U;
+  max_size = 1U << 20U;
   reopen();
-  go_on(150);
-  const std::string before = story();
-  const std::string whole = repository;
+  add_records(150);
+  const std::string before = commit_metadata();
+  const std::string original = repository;
   repository = scratch.path() + "/trial.git";
   bool reached_end = false;
-  for (int at = 0; !reached_end && !HasFailure(); at += 1 + at / 6) {
-    SCOPED_TRACE(at);
+  for (int fail_index = 0; !reached_end && !HasFailure(); fail_index += 1 + fail_index / 6) {
+    SCOPED_TRACE(fail_index);
     writer.reset();
     std::filesystem::remove_all(repository);
-    std::filesystem::copy(whole, repository, std::filesystem::copy_options::recursive);
+    std::filesystem::copy(original, repository, std::filesystem::copy_options::recursive);
     FailingEnv failing(*env);
     store::HistoryOptions options;
     options.repository = repository;
     options.host = "testhost";
     options.boot_id = "boot-0";
     options.sync = false;
-    options.size = size_with_secrets;
-    auto dying = *store::open_history_writer(failing, options);
-    ASSERT_TRUE(dying->redact_history("/local/domain/*/data/pw"));
-    failing.fail_at(at, 1'000'000);
-    while (dying->maintain().value_or(false)) {
+    options.max_size = max_size;
+    auto crashing_writer = *store::open_history_writer(failing, options);
+    ASSERT_TRUE(crashing_writer->redact_history("/local/domain/*/data/pw"));
+    failing.fail_at(fail_index, 1'000'000);
+    while (crashing_writer->maintain().value_or(false)) {
     }
-    dying.reset();
+    crashing_writer.reset();
     // The next writer can also crash, while it installs the new history.
     reached_end = store::open_history_writer(failing, options).has_value();
-    EXPECT_EQ(fsck_complaints(repository), "");
+    EXPECT_EQ(fsck_errors(repository), "");
     reopen();
-    EXPECT_EQ(fsck_complaints(repository), "");
-    if (writer->stats().to_redact_bytes != 0) {
+    EXPECT_EQ(fsck_errors(repository), "");
+    if (writer->stats().redact_total_bytes != 0) {
       rewrite();
       reopen();
     }
     EXPECT_EQ(objects_with_secret(), "0\n");
-    EXPECT_EQ(story(), before);
+    EXPECT_EQ(commit_metadata(), before);
     EXPECT_TRUE(std::filesystem::is_empty(repository + "/vxenstored/new/objects/pack"));
   }
   EXPECT_TRUE(reached_end);
@@ -280,33 +280,33 @@ TEST(RedactedMessage, RedactsOnlyMatchingValues) {
     return store::redacted_message(subject + "\n\nSeq: 7\nDomain: 5\n" + requests + "Boot: b\n",
                                    redaction, branch);
   };
-  const std::string rest = "\n\nSeq: 7\nDomain: 5\n";
+  const std::string trailers = "\n\nSeq: 7\nDomain: 5\n";
   EXPECT_EQ(
       redacted("xl: write /tool/x 3→\"a b\"", "Request: write /tool/x 3→\"a b\"\n"),
-      "dom5: update 1 node under /tool/x" + rest + "Request: write /tool/x <redacted>\nBoot: b\n");
+      "dom5: update 1 node under /tool/x" + trailers + "Request: write /tool/x <redacted>\nBoot: b\n");
   EXPECT_EQ(
       redacted("xl: create web2 (dom3)",
                "Request: create+ /tool \"\"\nRequest: create /tool/x pass\nRequest: create /b 1\n"),
-      "xl: create web2 (dom3)" + rest +
+      "xl: create web2 (dom3)" + trailers +
           "Request: create+ /tool \"\"\nRequest: create /tool/x <redacted>\nRequest: create /b "
           "1\nBoot: b\n");
   EXPECT_EQ(redacted("dom0: set vif0 backend to InitWait on web1 (dom5)",
                      "Request: write /local/domain/5/state 1→2\n"),
-            "dom5: update 1 node under /local/domain/5/state" + rest +
+            "dom5: update 1 node under /local/domain/5/state" + trailers +
                 "Request: write /local/domain/5/state <redacted>\nBoot: b\n");
   EXPECT_EQ(redacted("merge transaction 7: web1 (dom5): write /tool/x 3", "",
                      "web1 (dom5): write /tool/x 3\n\nSeq: 7\nRequest: create /tool/x 3\n"),
-            "merge transaction 7: dom5: update 1 node under /tool/x" + rest + "Boot: b\n");
+            "merge transaction 7: dom5: update 1 node under /tool/x" + trailers + "Boot: b\n");
   for (const std::string requests :
        {"Request: write /other 3\n", "Request: rm /tool/x\n", "Request: perms /tool/x n5\n",
         "Request: … and 12 more\n", "Request: create /tool/x \"\"\n", "Request:", "Request: \n"}) {
-    EXPECT_EQ(redacted("a 3", requests), "a 3" + rest + requests + "Boot: b\n");
+    EXPECT_EQ(redacted("a 3", requests), "a 3" + trailers + requests + "Boot: b\n");
   }
 }
 
 TEST(Redaction, ReachesMatchingPathsAndTheirAncestors) {
   const auto reaches = [](const std::string& glob, const std::string& path) {
-    return store::Redaction({glob}).reaches(path);
+    return store::Redaction({glob}).affects_subtree(path);
   };
   for (const char* path : {"/", "/a", "/a/b", "/a/b/c"}) {
     EXPECT_TRUE(reaches("/a/*/c", path)) << path;

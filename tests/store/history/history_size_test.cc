@@ -8,7 +8,7 @@
 
 #include "store/history_reader/blame.hh"
 #include "store/history_reader/change_log.hh"
-#include "store/history_reader/main_line.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "tests/store/history/failing_env.hh"
 #include "tests/store/history/history_fixture.hh"
 
@@ -19,7 +19,7 @@ namespace reader = store::reader;
 
 constexpr std::uint64_t kSize = 1U << 20U;
 
-std::uint64_t bytes_of(const std::string& directory) {
+std::uint64_t directory_size(const std::string& directory) {
   std::uint64_t bytes = 0;
   for (const auto& file : std::filesystem::recursive_directory_iterator(directory)) {
     if (file.is_regular_file()) bytes += file.file_size();
@@ -30,20 +30,20 @@ std::uint64_t bytes_of(const std::string& directory) {
 class HistorySizeTest : public HistoryFixture {
  protected:
   HistorySizeTest() {
-    adjust = [this](store::HistoryOptions& options) { options.size = size; };
+    adjust_options = [this](store::HistoryOptions& options) { options.max_size = max_size; };
     reopen();
   }
   // Adds and publishes records until `condition` returns true.
-  template <typename Enough>
-  void go_on(Enough&& is_enough) {
+  template <typename Predicate>
+  void run_until(Predicate&& condition) {
     for (int i = 0; i < 20'000 && !HasFatalFailure(); ++i) {
       scenario.random_step(random);
-      if (scenario.records().size() - added < together) continue;
-      last_publish = added;
-      publishes.push_back(scenario.records().size());
+      if (scenario.records().size() - added < batch_size) continue;
+      last_publish_start = added;
+      publish_ends.push_back(scenario.records().size());
       flush();
-      most = std::max(most, bytes_of(repository));
-      if (is_enough()) return;
+      peak_bytes = std::max(peak_bytes, directory_size(repository));
+      if (condition()) return;
     }
     FAIL() << "the condition was never met";
   }
@@ -69,44 +69,44 @@ class HistorySizeTest : public HistoryFixture {
                                          : 0;
   }
   // Returns how many times each sequence number appears in the log.
-  [[nodiscard]] std::map<Seq, int> logged() const {
+  [[nodiscard]] std::map<Seq, int> logged_seqs() const {
     const auto opened = reader::Repository::open(repository);
     std::map<Seq, int> seqs;
-    const auto done = reader::walk_log(*opened, *opened->main_head(), {}, [&](const auto& entry) {
+    const auto result = reader::walk_log(*opened, *opened->main_head(), {}, [&](const auto& entry) {
       if (entry.commit.seq() != 0) ++seqs[entry.commit.seq()];
       return true;
     });
-    EXPECT_TRUE(done) << done.error().message;
+    EXPECT_TRUE(result) << result.error().message;
     return seqs;
   }
-  [[nodiscard]] std::map<Seq, int> made() {
+  [[nodiscard]] std::map<Seq, int> generated_seqs() {
     std::map<Seq, int> seqs;
     for (const OwnedRecord& record : scenario.records()) {
       if (record.kind == OwnedRecord::Kind::kCommit) seqs[record.commit.seq] = 1;
     }
     return seqs;
   }
-  void expect_whole() {
-    EXPECT_EQ(fsck_complaints(repository), "");
+  void expect_complete_history() {
+    EXPECT_EQ(fsck_errors(repository), "");
     EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
-    const std::map<Seq, int> told = logged();
-    const std::map<Seq, int> expected = made();
-    const Seq minutes_since = minutes_begin();
+    const std::map<Seq, int> actual = logged_seqs();
+    const std::map<Seq, int> expected = generated_seqs();
+    const Seq rollup_start_seq = rollup_start();
     std::string differences;
-    for (const auto& [seq, count] : told) {
+    for (const auto& [seq, count] : actual) {
       if (count != 1 || !expected.contains(seq)) {
         differences += std::to_string(seq) + " is logged " + std::to_string(count) + " times\n";
       }
     }
-    for (auto at = expected.upper_bound(minutes_since); at != expected.end(); ++at) {
-      if (!told.contains(at->first)) differences += std::to_string(at->first) + " is missing\n";
+    for (auto pos = expected.upper_bound(rollup_start_seq); pos != expected.end(); ++pos) {
+      if (!actual.contains(pos->first)) differences += std::to_string(pos->first) + " is missing\n";
     }
     EXPECT_EQ(differences, "");
-    if (minutes_since != 0) expect_hours_are_whole();
+    if (rollup_start_seq != 0) expect_complete_hourly_rollup();
   }
   // Returns the sequence number after which rollup/1m lists every record, or 0 if it has not been
   // trimmed.
-  [[nodiscard]] Seq minutes_begin() const {
+  [[nodiscard]] Seq rollup_start() const {
     const std::string format = "--format='%(trailers:key=Rollup-Start,valueonly,separator=)'";
     const Output log = git(repository, "log " + format + " rollup/1m --");
     if (log.status != 0) return 0;  // No rollup exists if there was no size limit.
@@ -116,7 +116,7 @@ class HistorySizeTest : public HistoryFixture {
     return 0;
   }
   // Checks that the record counts in rollup/1h add up to the number of records in its range.
-  void expect_hours_are_whole() {
+  void expect_complete_hourly_rollup() {
     std::uint64_t counted = 0;
     Seq first = 0, last = 0;
     const std::string format =
@@ -124,92 +124,92 @@ class HistorySizeTest : public HistoryFixture {
         "%(trailers:key=Squashed,valueonly,separator=)'";
     for (const std::string& line : lines(git_ok(repository, "log " + format + " rollup/1h"))) {
       if (line == " ") continue;  // The snapshot that replaces trimmed commits.
-      std::istringstream words(line);
+      std::istringstream fields(line);
       std::string range;
       std::uint64_t count = 1;
       Seq seq = 0;
-      words >> seq >> range >> count;
+      fields >> seq >> range >> count;
       last = std::max(last, seq);
       first = range.empty() ? seq : std::stoull(range);
       counted += count;
     }
-    const std::map<Seq, int> all = made();
+    const std::map<Seq, int> all = generated_seqs();
     EXPECT_EQ(counted, std::distance(all.lower_bound(first), all.upper_bound(last)));
     const Output root = git(repository, "log --max-parents=0 --format=%s rollup/1h");
     EXPECT_TRUE(root.text.starts_with("snapshot") || first == all.begin()->first);
   }
 
-  [[nodiscard]] std::unique_ptr<store::HistoryWriter> writer_of(
-      store::Env& files, const std::string& path, const std::string& host = "testhost",
+  [[nodiscard]] std::unique_ptr<store::HistoryWriter> open_writer(
+      store::Env& file_env, const std::string& path, const std::string& host = "testhost",
       const std::string& boot = "boot-0") const {
     store::HistoryOptions options;
     options.repository = path;
     options.host = host;
     options.boot_id = boot;
     options.sync = false;
-    options.size = size;
-    auto opened = store::open_history_writer(files, options);
+    options.max_size = max_size;
+    auto opened = store::open_history_writer(file_env, options);
     EXPECT_TRUE(opened) << opened.error().message;
     return opened ? *std::move(opened) : nullptr;
   }
   // Recreates the repository at `path` in its state before the last publish.
-  void repeat_all_but_the_last(const std::string& path) {
-    const auto again = writer_of(*env, path);
-    std::size_t at = 0;
-    for (const std::size_t end : publishes) {
-      if (end > last_publish) break;
-      add_to(*again, at, end);
-      ASSERT_TRUE(again->publish());
-      at = end;
+  void replay_until_last_publish(const std::string& path) {
+    const auto replay_writer = open_writer(*env, path);
+    std::size_t pos = 0;
+    for (const std::size_t end : publish_ends) {
+      if (end > last_publish_start) break;
+      add_records(*replay_writer, pos, end);
+      ASSERT_TRUE(replay_writer->publish());
+      pos = end;
     }
   }
-  void add_to(store::HistoryWriter& to, std::size_t from, std::size_t end) {
-    const auto done = try_to_add(to, from, end);
-    ASSERT_TRUE(done) << done.error().message;
+  void add_records(store::HistoryWriter& target, std::size_t from, std::size_t end) {
+    const auto result = try_add_records(target, from, end);
+    ASSERT_TRUE(result) << result.error().message;
   }
-  tl::expected<void, store::HistoryError> try_to_add(store::HistoryWriter& to, std::size_t from,
+  tl::expected<void, store::HistoryError> try_add_records(store::HistoryWriter& target, std::size_t from,
                                                      std::size_t end) {
     std::vector<store::Change> changes;
     for (; from < end; ++from) {
-      if (auto done = to.add(scenario.records()[from].view(changes)); !done) return done;
+      if (auto result = target.add(scenario.records()[from].view(changes)); !result) return result;
     }
     return {};
   }
   // Crashes the writer at each step of the last publish in turn, and checks that a new writer
   // recovers.
-  void expect_whole_after_each_death() {
+  void expect_recovery_from_crash_at_each_step() {
     const std::string before = scratch.path() + "/before.git";
-    const std::string whole = repository;
+    const std::string original = repository;
     repository = scratch.path() + "/trial.git";
-    repeat_all_but_the_last(before);
+    replay_until_last_publish(before);
     bool reached_end = false;
-    for (int at = 0; !reached_end && !HasFailure(); ++at) {
-      SCOPED_TRACE(at);
+    for (int fail_index = 0; !reached_end && !HasFailure(); ++fail_index) {
+      SCOPED_TRACE(fail_index);
       std::filesystem::remove_all(repository);
       std::filesystem::copy(before, repository, std::filesystem::copy_options::recursive);
       FailingEnv failing(*env);
-      auto dying = writer_of(failing, repository);
-      failing.fail_at(at, 1'000'000);
-      auto done = try_to_add(*dying, last_publish, added);
-      if (done) done = dying->publish();
-      reached_end = failing.operations() <= at;
-      EXPECT_TRUE(done || !reached_end);  // Compaction errors do not fail publish().
-      dying.reset();
-      EXPECT_EQ(fsck_complaints(repository), "");
-      const auto next = writer_of(*env, repository);
-      ASSERT_TRUE(next);
-      add_to(*next, last_publish, added);
-      ASSERT_TRUE(next->publish());
-      expect_whole();
-      EXPECT_TRUE(!is_same ||
-                  git_ok(repository, "rev-parse main") == git_ok(whole, "rev-parse main"));
+      auto crashing_writer = open_writer(failing, repository);
+      failing.fail_at(fail_index, 1'000'000);
+      auto result = try_add_records(*crashing_writer, last_publish_start, added);
+      if (result) result = crashing_writer->publish();
+      reached_end = failing.operations() <= fail_index;
+      EXPECT_TRUE(result || !reached_end);  // Compaction errors do not fail publish().
+      crashing_writer.reset();
+      EXPECT_EQ(fsck_errors(repository), "");
+      const auto next_writer = open_writer(*env, repository);
+      ASSERT_TRUE(next_writer);
+      add_records(*next_writer, last_publish_start, added);
+      ASSERT_TRUE(next_writer->publish());
+      expect_complete_history();
+      EXPECT_TRUE(!expect_same_commits ||
+                  git_ok(repository, "rev-parse main") == git_ok(original, "rev-parse main"));
     }
     EXPECT_TRUE(reached_end);
-    repository = whole;
+    repository = original;
   }
 
   // Corrupts object `id` in every pack that contains it.
-  void damage(const std::string& id) {
+  void corrupt_object(const std::string& id) {
     const std::string script =
         "cd '" + repository + "/objects/pack' && for index in *.idx; do " +
         "at=$(git show-index <$index | awk '$2 == \"" + id + "\" { print $1 }'); " +
@@ -219,18 +219,18 @@ class HistorySizeTest : public HistoryFixture {
     ASSERT_NE(git(repository, "cat-file commit " + id).status, 0);
   }
 
-  std::uint64_t size = kSize;
-  std::size_t together = 40;  // Records per publish.
-  bool is_same = true;  // Whether recovery must reproduce the commit ids of a run without a crash.
-  std::uint64_t most = 0;
-  std::vector<std::size_t> publishes;  // End index of the records of each publish.
-  std::size_t last_publish = 0;        // Index of the first record of the last publish.
+  std::uint64_t max_size = kSize;
+  std::size_t batch_size = 40;  // Records per publish.
+  bool expect_same_commits = true;  // Whether recovery must reproduce the commit ids of a run without a crash.
+  std::uint64_t peak_bytes = 0;
+  std::vector<std::size_t> publish_ends;  // End index of the records of each publish.
+  std::size_t last_publish_start = 0;        // Index of the first record of the last publish.
   std::mt19937_64 random{3};
 };
 
 TEST_F(HistorySizeTest, LogsEveryRecordOnceAcrossEndedAndExpiredEpochs) {
-  go_on([&] { return epoch_files() > 0; });
-  expect_whole();
+  run_until([&] { return epoch_files() > 0; });
+  expect_complete_history();
   // The epoch keeps all its commits, and main continues from the corresponding rollup commits.
   const std::string first = epochs().front();
   const std::string end = "--grep='^Previous-Epoch: " + first.substr(first.rfind('/') + 1) + "$'";
@@ -239,46 +239,46 @@ TEST_F(HistorySizeTest, LogsEveryRecordOnceAcrossEndedAndExpiredEpochs) {
   EXPECT_NE(git(repository, "merge-base --is-ancestor " + first + " main").status, 0);
   git_ok(repository, "merge-base --is-ancestor rollup/1m main");
 
-  go_on([&] { return epoch_files() > 2 && !std::filesystem::exists(repository + '/' + first); });
-  expect_whole();
+  run_until([&] { return epoch_files() > 2 && !std::filesystem::exists(repository + '/' + first); });
+  expect_complete_history();
   EXPECT_GE(epochs().size(), 12U);
-  EXPECT_LE(most, kSize);
+  EXPECT_LE(peak_bytes, kSize);
   // No remaining object refers to an expired one.
   const std::string clone = scratch.path() + "/clone.git";
   git_ok(repository, "clone -q --mirror . " + clone);
-  EXPECT_EQ(fsck_complaints(clone), "");
+  EXPECT_EQ(fsck_errors(clone), "");
   // A transaction can be based on a commit from before the epoch boundary.
   reopen();
-  go_on([] { return true; });
-  expect_whole();
+  run_until([] { return true; });
+  expect_complete_history();
 }
 
 // The new host fetches main from an archive and gets the latest records from a copy of the journal.
 TEST_F(HistorySizeTest, FailoverWithinEpochProducesSameCommits) {
-  go_on([&] { return epoch_files() >= 3; });
-  const std::string taken = scratch.path() + "/taken.git";
-  git_ok(repository, "clone -q --bare --single-branch --branch main . " + taken);
-  const auto next = writer_of(*env, taken, "other", "boot-of-other");
-  ASSERT_TRUE(next);
+  run_until([&] { return epoch_files() >= 3; });
+  const std::string standby_repository = scratch.path() + "/taken.git";
+  git_ok(repository, "clone -q --bare --single-branch --branch main . " + standby_repository);
+  const auto next_writer = open_writer(*env, standby_repository, "other", "boot-of-other");
+  ASSERT_TRUE(next_writer);
   for (std::size_t from = added; epoch_files() < 6 && !HasFailure(); from = added) {
-    go_on([] { return true; });
-    add_to(*next, from, added);
-    ASSERT_TRUE(next->publish());
-    ASSERT_EQ(git_ok(taken, "rev-parse main"), git_ok(repository, "rev-parse main"));
+    run_until([] { return true; });
+    add_records(*next_writer, from, added);
+    ASSERT_TRUE(next_writer->publish());
+    ASSERT_EQ(git_ok(standby_repository, "rev-parse main"), git_ok(repository, "rev-parse main"));
   }
-  repository = taken;
-  expect_whole();
+  repository = standby_repository;
+  expect_complete_history();
 }
 
 /// Scale factor for the number of records: 10 under `tests/long retention`, otherwise 1.
-int ten_if_long() { return std::getenv("VXS_WHOLE_MONTH") != nullptr ? 10 : 1; }
+int scale_factor() { return std::getenv("VXS_WHOLE_MONTH") != nullptr ? 10 : 1; }
 
 // Models a host with 50 changes per second and an 8 GiB limit, at 1/40 of the change rate and
 // 1/1200 of the size. One simulated day then goes through as many epochs as a month on that host.
 // By default the test covers three days of that host; `tests/long month` covers the whole month.
 TEST_F(HistorySizeTest, StaysWithinLimitForOneMonthWithoutGaps) {
-  const int changes = 10'800 * ten_if_long();
-  size = (std::uint64_t{8} << 30U) / 1200;
+  const int changes = 10'800 * scale_factor();
+  max_size = (std::uint64_t{8} << 30U) / 1200;
   scenario.keep_versions = false;
   scenario.time_step_us = 800'000;
   reopen();
@@ -286,81 +286,81 @@ TEST_F(HistorySizeTest, StaysWithinLimitForOneMonthWithoutGaps) {
     write_as_guest(5);
     if (i % 25 != 24) continue;
     flush();
-    const std::uint64_t now = bytes_of(repository);
-    ASSERT_LE(now, size) << i;
-    most = std::max(most, now);
+    const std::uint64_t current_size = directory_size(repository);
+    ASSERT_LE(current_size, max_size) << i;
+    peak_bytes = std::max(peak_bytes, current_size);
   }
-  expect_whole();
-  EXPECT_GT(most, size / 2);
+  expect_complete_history();
+  EXPECT_GT(peak_bytes, max_size / 2);
   EXPECT_GE(epoch_files(), 12U);
-  const std::map<Seq, int> told = logged();
-  EXPECT_GT(told.size(), static_cast<std::size_t>(changes) / 20);
-  RecordProperty("records_logged", static_cast<int>(told.size()));
+  const std::map<Seq, int> actual = logged_seqs();
+  EXPECT_GT(actual.size(), static_cast<std::size_t>(changes) / 20);
+  RecordProperty("records_logged", static_cast<int>(actual.size()));
 }
 
 // Models twelve days with both the size and the number of changes scaled to 1/400 (1/40 under
 // `tests/long month`).
 TEST_F(HistorySizeTest, KeepsFourDaysAtFiveChangesPerSecond) {
-  const int a_day = 5 * 86'400 / 400 * ten_if_long();
-  size = (std::uint64_t{8} << 30U) / 400 * static_cast<std::uint64_t>(ten_if_long());
+  const int changes_per_day = 5 * 86'400 / 400 * scale_factor();
+  max_size = (std::uint64_t{8} << 30U) / 400 * static_cast<std::uint64_t>(scale_factor());
   scenario.keep_versions = false;
   scenario.time_step_us = 200'000;
   reopen();
-  for (int i = 0; i < 12 * a_day; ++i) {
+  for (int i = 0; i < 12 * changes_per_day; ++i) {
     write_as_guest(50);
     if (i % 25 == 24) flush();
-    if (i % a_day != a_day - 1) continue;
-    ASSERT_LE(bytes_of(repository), size) << i;
+    if (i % changes_per_day != changes_per_day - 1) continue;
+    ASSERT_LE(directory_size(repository), max_size) << i;
   }
   flush();
   // Count only full-resolution commits. Rollup commits have a Squashed trailer.
-  const auto single = lines(git_ok(repository,
+  const auto individual_commits = lines(git_ok(repository,
                                    "log --format=%h --invert-grep --grep='^Squashed: ' "
                                    "main --glob='refs/epochs/*' --not rollup/1m"))
                           .size();
-  EXPECT_LT(single, std::size_t{12} * static_cast<std::size_t>(a_day)) << "no commits expired";
-  EXPECT_GE(single, std::size_t{4} * static_cast<std::size_t>(a_day));
-  RecordProperty("days", static_cast<int>(single / static_cast<std::size_t>(a_day)));
+  EXPECT_LT(individual_commits, std::size_t{12} * static_cast<std::size_t>(changes_per_day)) << "no commits expired";
+  EXPECT_GE(individual_commits, std::size_t{4} * static_cast<std::size_t>(changes_per_day));
+  RecordProperty("days", static_cast<int>(individual_commits / static_cast<std::size_t>(changes_per_day)));
 }
 
 // rollup/1h has one commit per hour, and its oldest commits are eventually trimmed too.
 TEST_F(HistorySizeTest, HourlyRollupReplacesMinutesAndIsTrimmedInTurn) {
-  size = 1U << 20U;
+  max_size = 1U << 20U;
   scenario.keep_versions = false;
   scenario.time_step_us = 10'000'000;
   reopen();
-  const auto goes_on = [&](auto&& is_enough) {
+  const auto write_until = [&](auto&& condition) {
     for (int i = 0; i < 60'000 && !HasFatalFailure(); ++i) {
       write_as_guest(3);
       scenario.write("/tool/beats", std::to_string(i));
       if (i % 20 != 19) continue;
       flush();
-      most = std::max(most, bytes_of(repository));
-      if (is_enough()) return;
+      peak_bytes = std::max(peak_bytes, directory_size(repository));
+      if (condition()) return;
     }
     FAIL() << "the condition was never met";
   };
-  goes_on([&] { return minutes_begin() != 0; });
-  expect_whole();
+  write_until([&] { return rollup_start() != 0; });
+  expect_complete_history();
   // main still reaches back to the first change.
   EXPECT_EQ(git_ok(repository, "rev-list --max-parents=0 main"),
             git_ok(repository, "rev-list --max-parents=0 rollup/1h"));
   const std::string hour = git_ok(repository, "log -1 --format=%B rollup/1h");
   EXPECT_NE(hour.find("→"), std::string::npos) << hour;
   EXPECT_NE(hour.find(" ×"), std::string::npos) << hour;
-  goes_on([&] {
+  write_until([&] {
     return git_ok(repository, "log --max-parents=0 --format=%s rollup/1h").starts_with("snapshot");
   });
-  expect_whole();
+  expect_complete_history();
   reopen();
-  goes_on([] { return true; });
-  expect_whole();
-  EXPECT_LE(most, size);
+  write_until([] { return true; });
+  expect_complete_history();
+  EXPECT_LE(peak_bytes, max_size);
 }
 
 // The repository has rollup/1m, but neither rollup/1h nor the start times of its pack groups.
 TEST_F(HistorySizeTest, CreatesMissingHourlyRollup) {
-  go_on([&] { return epoch_files() > 3; });
+  run_until([&] { return epoch_files() > 3; });
   writer.reset();
   git_ok(repository, "update-ref -d refs/heads/rollup/1h");
   std::filesystem::remove(repository + "/vxenstored/pack-groups");
@@ -368,24 +368,24 @@ TEST_F(HistorySizeTest, CreatesMissingHourlyRollup) {
   reopen();
   while (writer->maintain().value_or(false)) {
   }
-  go_on([] { return true; });
-  expect_whole();
+  run_until([] { return true; });
+  expect_complete_history();
 }
 
 // The repository is three times larger than the new limit.
 TEST_F(HistorySizeTest, LoweringTheLimitTruncatesTheEpochAndKeepsItsNewestCommits) {
   constexpr std::uint64_t kLarge = 3 * kSize;
   scenario.time_step_us = 50'000;  // Keeps the rollup small, as on a real host.
-  size = 0;
+  max_size = 0;
   reopen();
-  go_on([&] { return bytes_of(repository) > 3 * kLarge; });
-  const std::size_t single = lines(git_ok(repository, "rev-list main")).size();
-  size = kLarge;
+  run_until([&] { return directory_size(repository) > 3 * kLarge; });
+  const std::size_t individual_commits = lines(git_ok(repository, "rev-list main")).size();
+  max_size = kLarge;
   // Truncation restarts after each crash, and nothing is deleted before the rollup is written.
-  for (int deaths = 0; deaths < 3; ++deaths) {
+  for (int crashes = 0; crashes < 3; ++crashes) {
     reopen();
     ASSERT_TRUE(writer->maintain());
-    expect_whole();
+    expect_complete_history();
   }
   reopen();
   for (int i = 0; i < 100'000; ++i) {
@@ -393,16 +393,16 @@ TEST_F(HistorySizeTest, LoweringTheLimitTruncatesTheEpochAndKeepsItsNewestCommit
     ASSERT_TRUE(more) << more.error().message;
     if (!*more) break;
   }
-  expect_whole();
-  EXPECT_LE(bytes_of(repository), kLarge);
+  expect_complete_history();
+  EXPECT_LE(directory_size(repository), kLarge);
   ASSERT_EQ(epochs().size(), 1U);
   const std::size_t kept =
       lines(git_ok(repository, "rev-list " + epochs().front() + " --not rollup/1m")).size();
-  EXPECT_GT(kept, single / 10);
-  most = 0;
-  go_on([&] { return epoch_files() > 8; });
-  expect_whole();
-  EXPECT_LE(most, kLarge);
+  EXPECT_GT(kept, individual_commits / 10);
+  peak_bytes = 0;
+  run_until([&] { return epoch_files() > 8; });
+  expect_complete_history();
+  EXPECT_LE(peak_bytes, kLarge);
 }
 
 // Regression test. Every new writer restarted the same failing copy, so the size limit was never
@@ -410,14 +410,14 @@ TEST_F(HistorySizeTest, LoweringTheLimitTruncatesTheEpochAndKeepsItsNewestCommit
 TEST_F(HistorySizeTest, Bug_EpochWithDamagedCommitExpiresEntirely) {
   constexpr std::uint64_t kLarge = 3 * kSize;
   scenario.time_step_us = 50'000;
-  size = 0;
+  max_size = 0;
   reopen();
-  go_on([&] { return bytes_of(repository) > 3 * kLarge; });
-  size = kLarge;
+  run_until([&] { return directory_size(repository) > 3 * kLarge; });
+  max_size = kLarge;
   reopen();
   for (int i = 0; i < 100'000 && epoch_files() == 0; ++i) ASSERT_TRUE(writer->maintain());
   writer.reset();
-  damage(lines(git_ok(repository, "rev-parse " + epochs().front() + "~20")).front());
+  corrupt_object(lines(git_ok(repository, "rev-parse " + epochs().front() + "~20")).front());
   reopen();
   int errors = 0;
   for (int i = 0; i < 100'000 && errors < 10; ++i) {
@@ -427,81 +427,81 @@ TEST_F(HistorySizeTest, Bug_EpochWithDamagedCommitExpiresEntirely) {
   }
   EXPECT_LT(errors, 10);
   EXPECT_EQ(epoch_files(), 0U);
-  EXPECT_LE(bytes_of(repository), kLarge);
-  go_on([&] { return epoch_files() > 1; });
-  expect_whole();
+  EXPECT_LE(directory_size(repository), kLarge);
+  run_until([&] { return epoch_files() > 1; });
+  expect_complete_history();
 }
 
 TEST_F(HistorySizeTest, Bug_TrimsRollupDespiteDamagedOldCommit) {
-  size = 1U << 20U;
+  max_size = 1U << 20U;
   scenario.keep_versions = false;
   scenario.time_step_us = 10'000'000;
   reopen();
-  const auto goes_on = [&](auto&& is_enough) {
+  const auto write_until = [&](auto&& condition) {
     for (int i = 0; i < 60'000 && !HasFatalFailure(); ++i) {
       write_as_guest(3);
       if (i % 20 != 19) continue;
       flush();
-      if (is_enough()) return;
+      if (condition()) return;
     }
     FAIL() << "the condition was never met";
   };
   // Run until trimming has started: the newer half of rollup/1m is being rewritten, and rollup/1h
   // covers the older half.
-  goes_on([&] { return std::filesystem::exists(repository + "/refs/heads/rollup/1h"); });
-  ASSERT_EQ(minutes_begin(), 0U);
+  write_until([&] { return std::filesystem::exists(repository + "/refs/heads/rollup/1h"); });
+  ASSERT_EQ(rollup_start(), 0U);
   writer.reset();
-  damage(lines(git_ok(repository, "rev-list --first-parent --reverse rollup/1m")).at(5));
+  corrupt_object(lines(git_ok(repository, "rev-list --first-parent --reverse rollup/1m")).at(5));
   reopen();
-  int looks = 0;
-  goes_on([&] { return ++looks % 20 == 0 && minutes_begin() != 0; });
-  expect_whole();
+  int batches = 0;
+  write_until([&] { return ++batches % 20 == 0 && rollup_start() != 0; });
+  expect_complete_history();
 }
 
 // Regression test. The hourly commit is built from each minute's commit, so one damaged commit
 // stopped the history from being written.
 TEST_F(HistorySizeTest, Bug_ContinuesDespiteDamagedRollupCommitInCurrentHour) {
-  size = 1U << 20U;
+  max_size = 1U << 20U;
   scenario.time_step_us = 10'000'000;
   reopen();
-  go_on([&] { return epochs().size() > 1; });
+  run_until([&] { return epochs().size() > 1; });
   writer.reset();
-  damage(lines(git_ok(repository, "rev-parse rollup/1m~2")).front());
+  corrupt_object(lines(git_ok(repository, "rev-parse rollup/1m~2")).front());
   reopen();
   const std::string newest = epochs().back();
-  go_on([&] { return epochs().back() != newest; });
+  run_until([&] { return epochs().back() != newest; });
 }
 
-class HistorySizeDeathTest : public HistorySizeTest {
+class HistorySizeCrashTest : public HistorySizeTest {
  protected:
-  HistorySizeDeathTest() {
-    size = 1U << 20U;
-    together = 8;
+  HistorySizeCrashTest() {
+    max_size = 1U << 20U;
+    batch_size = 8;
     writer.reset();
     std::filesystem::remove_all(repository);
     reopen();
   }
 };
 
-TEST_F(HistorySizeDeathTest, CrashWhileEndingEpochLosesNothing) {
-  go_on([&] { return epoch_files() > 0; });
-  expect_whole_after_each_death();
+TEST_F(HistorySizeCrashTest, CrashWhileEndingEpochLosesNothing) {
+  run_until([&] { return epoch_files() > 0; });
+  expect_recovery_from_crash_at_each_step();
 }
 
-TEST_F(HistorySizeDeathTest, CrashWhileTrimmingRollupLosesNothing) {
+TEST_F(HistorySizeCrashTest, CrashWhileTrimmingRollupLosesNothing) {
   scenario.time_step_us = 60'000'000;
-  is_same = false;  // The progress of rollup trimming differs after a crash.
-  go_on([&] { return minutes_begin() != 0; });
-  expect_whole_after_each_death();
+  expect_same_commits = false;  // The progress of rollup trimming differs after a crash.
+  run_until([&] { return rollup_start() != 0; });
+  expect_recovery_from_crash_at_each_step();
 }
 
-TEST_F(HistorySizeDeathTest, CrashWhileExpiringEpochLosesNothing) {
+TEST_F(HistorySizeCrashTest, CrashWhileExpiringEpochLosesNothing) {
   std::string first;
-  go_on([&] {
+  run_until([&] {
     if (first.empty() && epoch_files() > 0) first = epochs().front();
     return !first.empty() && !std::filesystem::exists(repository + '/' + first);
   });
-  expect_whole_after_each_death();
+  expect_recovery_from_crash_at_each_step();
 }
 
 }  // namespace

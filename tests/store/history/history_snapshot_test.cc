@@ -13,9 +13,9 @@ using HistorySnapshotTest = HistoryFixture;
 constexpr Seq kJump = Seq{1} << 32U;
 
 void snapshot(store::HistoryWriter& writer, const Scenario& scenario, Seq from, Seq to) {
-  const auto done = writer.add_snapshot(scenario.tree(), scenario.last_seq(), 1'700'000'100'000'000,
+  const auto result = writer.add_snapshot(scenario.tree(), scenario.last_seq(), 1'700'000'100'000'000,
                                         from, to, from == 0 ? 0 : to - from + 1, "disk\nfull");
-  ASSERT_TRUE(done) << done.error().message;
+  ASSERT_TRUE(result) << result.error().message;
 }
 
 TEST_F(HistorySnapshotTest, LoadsTreeWithFreshGenerations) {
@@ -65,11 +65,11 @@ TEST_F(HistorySnapshotTest, SnapshotBecomesRootOfNewRepository) {
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
   EXPECT_EQ(log("--format=%s main"),
             "snapshot: full tree at #" + std::to_string(scenario.last_seq()) + "\n");
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
   for (int i = 0; i < 200; ++i) scenario.random_step(random);
   flush();
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
 }
 
 TEST_F(HistorySnapshotTest, GapIsOneCommitWithMinimalDiff) {
@@ -91,15 +91,15 @@ TEST_F(HistorySnapshotTest, GapIsOneCommitWithMinimalDiff) {
   EXPECT_EQ(log("-1 --format=%s main"), "gap: 2 changes missing (#" + std::to_string(from) + "..#" +
                                             std::to_string(to) + "): disk\\nfull\n");
   // A child that was removed and recreated during a gap moves to the end of the creation order.
-  const Seq again = scenario.last_seq() + 1;
+  const Seq second_gap_start = scenario.last_seq() + 1;
   scenario.remove("/first/a");
   scenario.write("/first/a", "2");
   added = scenario.records().size();
-  snapshot(*writer, scenario, again, scenario.last_seq());
+  snapshot(*writer, scenario, second_gap_start, scenario.last_seq());
   for (int i = 0; i < 300; ++i) scenario.random_step(random);
   flush();
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
 }
 
 TEST(HistoryShadowTree, EscapesValueThatResemblesSha1Collision) {
@@ -107,7 +107,7 @@ TEST(HistoryShadowTree, EscapesValueThatResemblesSha1Collision) {
   ASSERT_EQ(shell("git init -q --bare '" + scratch.path() + "'").status, 0);
   auto objects = store::ObjectStore::open(scratch.path());
   ASSERT_TRUE(objects);
-  objects->hasher().refuse("evil\x01\n");
+  objects->hasher().simulate_collision("evil\x01\n");
   store::ShadowTree tree(*objects);
   tree.start_empty();
   store::Change change{

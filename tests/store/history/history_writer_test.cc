@@ -13,7 +13,7 @@ using store::CommitKind;
 using HistoryWriterTest = HistoryFixture;
 
 TEST_F(HistoryWriterTest, FreshRepositoryIsValidAndPrivate) {
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
   EXPECT_EQ(writer->durable_seq(), 0U);
   EXPECT_EQ(shell("find '" + repository + "' -type d ! -perm 0700").text, "");
   scenario.write("/a", "1");
@@ -28,7 +28,7 @@ TEST_F(HistoryWriterTest, OneWriteIsOneCommitWithValueAndNewline) {
   EXPECT_EQ(git_ok(repository, "show main:tool/example"), "v1\n");
   EXPECT_EQ(git_ok(repository, "show main:tool/.meta"), ". 1.0 n0\nexample 1.1 n0\n");
   EXPECT_EQ(writer->durable_seq(), 1U);
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
@@ -47,7 +47,7 @@ TEST_F(HistoryWriterTest, TreesMatchModelForRandomRecords) {
     }
   }
   flush();
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
   std::size_t seen = 0;
   for (const std::string& line :
        lines(log("--first-parent --format='%H %(trailers:key=Seq,valueonly,separator=%x2c)'"))) {
@@ -126,7 +126,7 @@ TEST_F(HistoryWriterTest, MergeHasBranchAsSecondParent) {
   EXPECT_EQ(log("-1 --format=%H main^2^"), one);
   EXPECT_EQ(git(repository, "show main^2:other").status, 128);
   EXPECT_EQ(git_ok(repository, "show main:a"), "2\n");
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
 }
 
 TEST_F(HistoryWriterTest, ConflictRefNamesConflictingChange) {
@@ -141,7 +141,7 @@ TEST_F(HistoryWriterTest, ConflictRefNamesConflictingChange) {
             "Conflicts-With: seq=2 domain=0 request=READ path=/a\n\n");
   EXPECT_EQ(log("-1 --format=%s refs/conflicts/3^"), "dom0: create /a 1\n");
   EXPECT_EQ(git_ok(repository, "show main:a"), "2\n");
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
 }
 
 TEST_F(HistoryWriterTest, LimitsConflictRefsAndPreservesOtherRefs) {
@@ -165,7 +165,7 @@ TEST_F(HistoryWriterTest, LimitsConflictRefsAndPreservesOtherRefs) {
   flush();
   EXPECT_EQ(lines(git_ok(repository, "for-each-ref refs/conflicts")).size(), 1000U);
   EXPECT_EQ(git_ok(repository, "rev-parse refs/tags/mine"), git_ok(repository, "rev-parse main"));
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
   scenario.write("/a", "2");
   flush();
   EXPECT_EQ(git_ok(repository, "show main:a"), "2\n");
@@ -196,7 +196,7 @@ TEST_F(HistoryWriterTest, SplitsDirectoryWith513ChildrenInSeparateCommit) {
   flush();
   EXPECT_EQ(git_ok(repository, "show main:big/~0xx/7"), "again\n");
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
 }
 
 TEST_F(HistoryWriterTest, Bug_SplitsDirectoryLaterAfterTransient513Children) {
@@ -241,7 +241,7 @@ TEST_F(HistoryWriterTest, HandlesPathWithThousandComponents) {
   scenario.write(path, "again");
   flush();
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
-  EXPECT_EQ(fsck_complaints(repository), "");
+  EXPECT_EQ(fsck_errors(repository), "");
   reopen();
   scenario.write(path, "after a restart");
   flush();
@@ -258,7 +258,7 @@ TEST_F(HistoryWriterTest, CommitterTimeNeverGoesBackwards) {
   flush();
   EXPECT_EQ(log("--reverse --format='%at %ct' main"),
             "2000000000 2000000000\n1000000000 2000000000\n0 2000000000\n1500000000 2000000000\n");
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
 }
 
 TEST_F(HistoryWriterTest, RejectsInconsistentRecordWithoutSideEffects) {
@@ -269,9 +269,9 @@ TEST_F(HistoryWriterTest, RejectsInconsistentRecordWithoutSideEffects) {
   bad.changes = {{store::ChangeKind::kWrite, "/a", "half", {}, false},
                  {store::ChangeKind::kWrite, "/missing", "x", {}, false}};
   std::vector<store::Change> changes;
-  const auto done = writer->add(bad.view(changes));
-  ASSERT_FALSE(done);
-  EXPECT_EQ(done.error().kind, store::HistoryError::Kind::kMismatch);
+  const auto result = writer->add(bad.view(changes));
+  ASSERT_FALSE(result);
+  EXPECT_EQ(result.error().kind, store::HistoryError::Kind::kMismatch);
   scenario.write("/a", "2");
   flush();
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
@@ -327,8 +327,8 @@ TEST_F(HistoryWriterTest, StateRecordsAdvanceDurableSeqWithoutCommits) {
   flush();
   const std::string head = git_ok(repository, "rev-parse main");
   for (Seq seq = 2; seq <= 4; ++seq) {
-    const auto done = writer->add(store::StateRecord{seq, 5, store::DomainKnown{.domid = 7}});
-    ASSERT_TRUE(done) << done.error().message;
+    const auto result = writer->add(store::StateRecord{seq, 5, store::DomainKnown{.domid = 7}});
+    ASSERT_TRUE(result) << result.error().message;
   }
   publish();
   EXPECT_EQ(writer->durable_seq(), 4U);
@@ -358,8 +358,8 @@ TEST_F(HistoryWriterTest, SameRecordsGiveTheSameCommitIds) {
   std::mt19937_64 random(7);
   for (int i = 0; i < 300; ++i) scenario.random_step(random);
   flush();
-  const std::string wanted = git_ok(repository, "rev-parse main");
-  const std::string wanted_conflicts = git_ok(repository, "for-each-ref refs/conflicts");
+  const std::string expected_head = git_ok(repository, "rev-parse main");
+  const std::string expected_conflicts = git_ok(repository, "for-each-ref refs/conflicts");
   for (int variant = 0; variant < 3; ++variant) {
     const support::TempDir other("/dev/shm");
     repository = other.path() + "/again.git";
@@ -378,9 +378,9 @@ TEST_F(HistoryWriterTest, SameRecordsGiveTheSameCommitIds) {
       }
     }
     publish();
-    EXPECT_EQ(git_ok(repository, "rev-parse main"), wanted);
-    EXPECT_EQ(git_ok(repository, "for-each-ref refs/conflicts"), wanted_conflicts);
-    EXPECT_EQ(complaints(repository), "");
+    EXPECT_EQ(git_ok(repository, "rev-parse main"), expected_head);
+    EXPECT_EQ(git_ok(repository, "for-each-ref refs/conflicts"), expected_conflicts);
+    EXPECT_EQ(repository_errors(repository), "");
     writer.reset();
   }
 }
@@ -393,16 +393,16 @@ TEST_F(HistoryWriterTest, OtherHostProducesSameCommitsFromReplicatedRecords) {
   ASSERT_EQ(shell("cp -r '" + repository + "' '" + other.path() + "/history.git'").status, 0);
   scenario.write("/a", "2");
   flush();
-  const std::string wanted = git_ok(repository, "rev-parse main");
+  const std::string expected_head = git_ok(repository, "rev-parse main");
   repository = other.path() + "/history.git";
-  adjust = [](store::HistoryOptions& options) {
+  adjust_options = [](store::HistoryOptions& options) {
     options.host = "other";
     options.boot_id = "boot-1";
   };
   reopen();
   --added;
   flush();
-  EXPECT_EQ(git_ok(repository, "rev-parse main"), wanted);
+  EXPECT_EQ(git_ok(repository, "rev-parse main"), expected_head);
   scenario.start("boot-1");
   scenario.write("/a", "3");
   flush();
@@ -429,7 +429,7 @@ TEST_F(HistoryWriterTest, StockGitCanLogBlameAndClone) {
   EXPECT_EQ(git_ok(clone, "status --porcelain"), "");
   EXPECT_EQ(image_of_commit(clone, "HEAD"), image_of(scenario.tree()));
   EXPECT_EQ(shell("git clone -q --mirror '" + repository + "' '" + clone + ".git'").text, "");
-  EXPECT_EQ(fsck_complaints(clone + ".git"), "");
+  EXPECT_EQ(fsck_errors(clone + ".git"), "");
 }
 
 }  // namespace

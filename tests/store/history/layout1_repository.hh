@@ -12,7 +12,7 @@ namespace vxs::history_test {
 /// Creates a version 1 repository with one commit at `path`. It also contains files that the writer
 /// deletes when it opens a supported repository.
 inline void make_layout1_repository(const std::string& path) {
-  const Output made = shell("(set -e; mkdir -m 700 '" + path + "'; cd '" + path + "'" + R"sh(
+  const Output output = shell("(set -e; mkdir -m 700 '" + path + "'; cd '" + path + "'" + R"sh(
     export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1
     umask 077
     git init -q --bare --initial-branch=main .
@@ -24,7 +24,7 @@ inline void make_layout1_repository(const std::string& path) {
     mkdir -p vxenstored/tmp
     echo "$commit 1 boot" >vxenstored/noted
     touch vxenstored/tmp/pack-1 refs/heads/main.lock objects/pack/pack-1.keep))sh");
-  ASSERT_EQ(made.status, 0) << made.text;
+  ASSERT_EQ(output.status, 0) << output.text;
 }
 
 /// Lists the name, size and modification time of everything under `path`.

@@ -7,12 +7,12 @@
 #include <string>
 #include <vector>
 
-#include "store/history/pack_keeper.hh"
+#include "store/history/pack_compactor.hh"
 #include "tests/store/history/history_fixture.hh"
 
 namespace vxs::history_test {
 
-class HistoryMaintainTest : public HistoryFixture {
+class PackCompactionTest : public HistoryFixture {
  protected:
   // Creates `count` packs, each with `values` incompressible values of `bytes` bytes, and closes
   // the writer.
@@ -50,14 +50,14 @@ inline std::size_t packs_on_disk(const std::string& repository) {
 }
 
 /// A pack compactor and its dependencies, opened without a history writer.
-struct OpenPacks {
-  OpenPacks(store::Env& env, const std::string& repository)
+struct StandaloneCompactor {
+  StandaloneCompactor(store::Env& env, const std::string& repository)
       : files(env, repository, false), objects(store::ObjectStore::open(repository).value()) {
-    EXPECT_TRUE(keeper.open());
+    EXPECT_TRUE(compactor.open());
   }
   store::RepositoryFiles files;
   store::ObjectStore objects;
-  store::PackKeeper keeper{files, objects};
+  store::PackCompactor compactor{files, objects};
 };
 
 }  // namespace vxs::history_test

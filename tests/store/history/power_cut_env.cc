@@ -21,9 +21,9 @@ std::set<std::string>& synced_directories() {
 }  // namespace
 
 extern "C" int fsync(int fd) {
-  std::error_code none;
-  const auto name = std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(fd), none);
-  if (!none) synced_directories().insert(name);
+  std::error_code error;
+  const auto name = std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(fd), error);
+  if (!error) synced_directories().insert(name);
   return static_cast<int>(::syscall(SYS_fsync, fd));
 }
 
@@ -38,13 +38,13 @@ std::string parent_of(const std::string& path) { return path.substr(0, path.rfin
 
 // A file on the simulated disk and its real counterpart. The simulated disk is modified first, so
 // that a failed operation leaves the real file unchanged.
-class TwoFiles final : public EnvFile {
+class MirroredFile final : public EnvFile {
  public:
-  TwoFiles(std::unique_ptr<EnvFile> disk, std::unique_ptr<EnvFile> real)
+  MirroredFile(std::unique_ptr<EnvFile> disk, std::unique_ptr<EnvFile> real)
       : disk_(std::move(disk)), real_(std::move(real)) {}
 
   IoResult<void> write_at(std::uint64_t offset, std::string_view data) override {
-    if (auto done = disk_->write_at(offset, data); !done) return done;
+    if (auto result = disk_->write_at(offset, data); !result) return result;
     return real_->write_at(offset, data);
   }
   IoResult<void> read_at(std::uint64_t offset, std::size_t size, std::string& out) override {
@@ -52,11 +52,11 @@ class TwoFiles final : public EnvFile {
   }
   IoResult<void> sync() override { return disk_->sync(); }
   IoResult<void> preallocate(std::uint64_t size) override {
-    if (auto done = disk_->preallocate(size); !done) return done;
+    if (auto result = disk_->preallocate(size); !result) return result;
     return real_->preallocate(size);
   }
   IoResult<void> truncate(std::uint64_t size) override {
-    if (auto done = disk_->truncate(size); !done) return done;
+    if (auto result = disk_->truncate(size); !result) return result;
     return real_->truncate(size);
   }
   IoResult<std::uint64_t> size() override { return real_->size(); }
@@ -72,7 +72,7 @@ PowerCutEnv::PowerCutEnv(std::string root, std::uint64_t seed)
     : root_(std::move(root)), random_(seed), disk_(seed) {}
 
 void PowerCutEnv::cut_power_at(std::uint64_t nth) {
-  disk_.fail(store::test::kAnyChange, nth, EIO, true);
+  disk_.fail(store::test::kAnyModification, nth, EIO, true);
 }
 
 bool PowerCutEnv::is_lost(const std::string& directory, bool all_lost) {
@@ -85,18 +85,18 @@ bool PowerCutEnv::is_lost(const std::string& directory, bool all_lost) {
 void PowerCutEnv::restore_power(bool all_lost) {
   disk_.clear_faults();
   disk_.power_cut(!all_lost);
-  const store::test::FaultEnv left_over = std::exchange(disk_, store::test::FaultEnv(random_()));
+  const store::test::FaultEnv old_disk = std::exchange(disk_, store::test::FaultEnv(random_()));
   std::error_code ignored;
   for (const auto& entry : fs::directory_iterator(root_)) fs::remove_all(entry.path(), ignored);
-  std::map<std::string, bool> left;
+  std::map<std::string, bool> surviving;
   for (const auto& [name, synced] : std::map<std::string, bool>(directories_)) {
     if (is_lost(name, all_lost)) continue;
-    left.emplace(name, true);
+    surviving.emplace(name, true);
     fs::create_directory(name);
   }
-  directories_ = std::move(left);
-  for (const std::string& name : left_over.names()) {
-    if (directories_.contains(parent_of(name))) put_file(name, left_over.contents(name));
+  directories_ = std::move(surviving);
+  for (const std::string& name : old_disk.names()) {
+    if (directories_.contains(parent_of(name))) put_file(name, old_disk.contents(name));
   }
 }
 
@@ -110,7 +110,7 @@ IoResult<std::unique_ptr<EnvFile>> PowerCutEnv::create_file(const std::string& p
   if (!disk) return disk;
   auto real = real_->create_file(path);
   if (!real) return real;
-  return std::make_unique<TwoFiles>(*std::move(disk), *std::move(real));
+  return std::make_unique<MirroredFile>(*std::move(disk), *std::move(real));
 }
 
 IoResult<std::unique_ptr<EnvFile>> PowerCutEnv::open_file(const std::string& path, bool writable) {
@@ -118,7 +118,7 @@ IoResult<std::unique_ptr<EnvFile>> PowerCutEnv::open_file(const std::string& pat
   if (!real || !writable) return real;
   auto disk = disk_.open_file(path, writable);
   if (!disk) return disk;
-  return std::make_unique<TwoFiles>(*std::move(disk), *std::move(real));
+  return std::make_unique<MirroredFile>(*std::move(disk), *std::move(real));
 }
 
 IoResult<std::unique_ptr<store::EnvMapping>> PowerCutEnv::create_mapping(const std::string& path,
@@ -133,12 +133,12 @@ IoResult<std::string> PowerCutEnv::read_file(const std::string& path) {
 }
 
 IoResult<void> PowerCutEnv::rename_file(const std::string& from, const std::string& to) {
-  if (auto done = disk_.rename_file(from, to); !done) return done;
+  if (auto result = disk_.rename_file(from, to); !result) return result;
   if (to.ends_with("/refs/heads/main")) heads_.push_back(disk_.contents(to).substr(0, 40));
   return real_->rename_file(from, to);
 }
 IoResult<void> PowerCutEnv::remove_file(const std::string& path) {
-  if (auto done = disk_.remove_file(path); !done) return done;
+  if (auto result = disk_.remove_file(path); !result) return result;
   return real_->remove_file(path);
 }
 IoResult<std::vector<std::string>> PowerCutEnv::list_directory(const std::string& path) {
@@ -147,18 +147,18 @@ IoResult<std::vector<std::string>> PowerCutEnv::list_directory(const std::string
 
 IoResult<void> PowerCutEnv::make_directories(const std::string& path) {
   if (is_cut()) return tl::unexpected(store::make_io_error(EIO, "make directory", path));
-  std::vector<std::string> made;
-  for (std::string name = path; !real_->exists(name); name = parent_of(name)) made.push_back(name);
+  std::vector<std::string> created;
+  for (std::string name = path; !real_->exists(name); name = parent_of(name)) created.push_back(name);
   synced_directories().clear();
-  if (auto done = real_->make_directories(path); !done) return done;
-  for (const std::string& name : made) {
+  if (auto result = real_->make_directories(path); !result) return result;
+  for (const std::string& name : created) {
     directories_[name] = synced_directories().contains(parent_of(name));
   }
   return {};
 }
 
 IoResult<void> PowerCutEnv::sync_directory(const std::string& path) {
-  if (auto done = disk_.sync_directory(path); !done) return done;
+  if (auto result = disk_.sync_directory(path); !result) return result;
   for (auto& [name, synced] : directories_) synced = synced || parent_of(name) == path;
   return {};
 }

@@ -22,7 +22,7 @@ class PowerCutEnv final : public store::Env {
   /// Cuts the power at the `nth` modification from now (counting from 1). All later modifications
   /// fail.
   void cut_power_at(std::uint64_t nth);
-  [[nodiscard]] bool is_cut() const { return disk_.fault_struck(); }
+  [[nodiscard]] bool is_cut() const { return disk_.fault_triggered(); }
   /// Resets the real files to the state of the simulated disk. If `all_lost` is true, all unsynced
   /// changes are discarded; otherwise a random subset survives. REQUIRES: no files are open.
   void restore_power(bool all_lost);
@@ -46,7 +46,7 @@ class PowerCutEnv final : public store::Env {
   store::IoResult<void> sync_directory(const std::string& path) override;
   bool exists(const std::string& path) override;
   bool is_memory_file_system(const std::string& path) override;
-  store::Space space(const std::string& path) override { return real_->space(path); }
+  store::DiskSpace space(const std::string& path) override { return real_->space(path); }
   std::uint64_t random_bits() override;
 
  private:

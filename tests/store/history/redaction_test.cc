@@ -15,9 +15,9 @@ constexpr const char* kSecret = "hunter2-the-secret";
 class RedactionTest : public HistoryFixture {
  protected:
   RedactionTest() {
-    adjust = [this](store::HistoryOptions& options) {
+    adjust_options = [this](store::HistoryOptions& options) {
       options.redact = {"/vm/*/password", "/keys/**", "credentials"};
-      options.fold_rate = fold_rate;
+      options.squash_rate = squash_rate;
     };
     reopen();
   }
@@ -28,7 +28,7 @@ class RedactionTest : public HistoryFixture {
   std::string value_at(const std::string& git_path) {
     return git_ok(repository, "cat-file blob main:" + git_path);
   }
-  std::uint32_t fold_rate = 0;
+  std::uint32_t squash_rate = 0;
 };
 
 TEST_F(RedactionTest, NoObjectContainsSecret) {
@@ -49,18 +49,18 @@ TEST_F(RedactionTest, NoObjectContainsSecret) {
   EXPECT_EQ(objects.find("hunter2"), std::string::npos);
   EXPECT_NE(objects.find("plain"), std::string::npos) << "other values must be stored";
   EXPECT_EQ(value_at("vm/~0xx/1/password"), "<redacted>\n");
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
 }
 
 TEST_F(RedactionTest, RedactsSquashedCommitsAndSnapshots) {
-  fold_rate = 1;
+  squash_rate = 1;
   reopen();
   scenario.time_step_us = 10;
   for (int i = 0; i < 50; ++i) scenario.write("/vm/1/password", kSecret + std::to_string(i), 1);
   flush();
-  const auto done = writer->add_snapshot(scenario.tree(), scenario.last_seq() + 10, 0,
+  const auto result = writer->add_snapshot(scenario.tree(), scenario.last_seq() + 10, 0,
                                          scenario.last_seq(), scenario.last_seq() + 10, 1, "test");
-  ASSERT_TRUE(done) << done.error().message;
+  ASSERT_TRUE(result) << result.error().message;
   publish();
   EXPECT_EQ(all_objects().find("hunter2"), std::string::npos);
 }
@@ -79,7 +79,7 @@ TEST_F(RedactionTest, NewRulesApplyFromNextRecord) {
   EXPECT_NE(objects.find("was-known-before"), std::string::npos)
       << "existing history must not change";
   EXPECT_NE(objects.find("public-by-now"), std::string::npos);
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
 }
 
 TEST_F(RedactionTest, LoadingTreeReportsRedactedValues) {
@@ -117,7 +117,7 @@ TEST_F(RedactionTest, CredentialsAreMaskedInEveryKindOfCommit) {
   scenario.conflict({{store::ChangeKind::kWrite, path, target(3), {}}}, 3, base, "/data/plain",
                     scenario.last_seq());
   flush();
-  writer->note_lag(600'000);  // Squashes the following records.
+  writer->set_lag(600'000);  // Squashes the following records.
   for (int i = 4; i < 9; ++i) scenario.write(path, target(i), 3);
   flush();
   ASSERT_TRUE(writer->add_snapshot(scenario.tree(), scenario.last_seq() + 10, 0,
@@ -127,7 +127,7 @@ TEST_F(RedactionTest, CredentialsAreMaskedInEveryKindOfCommit) {
   EXPECT_EQ(objects.find("hunter2"), std::string::npos);
   EXPECT_NE(objects.find("rbd:a:key=<redacted>:id=b\\\\:c\n"), std::string::npos);
   EXPECT_EQ(value_at("data/plain"), "key=ordinary\n");
-  EXPECT_EQ(complaints(repository), "");
+  EXPECT_EQ(repository_errors(repository), "");
 }
 
 TEST_F(RedactionTest, NewCommitsDoNotRepeatASecretStoredBeforeTheRule) {

@@ -48,10 +48,10 @@ store::Record OwnedRecord::view(std::vector<store::Change>& out) const {
   return record;
 }
 
-Scenario::Scenario(std::int64_t begin_us)
+Scenario::Scenario(std::int64_t start_us)
     : default_perms_(one_entry(perm_table_, 0, protocol::Access::kNone)),
       tree_(stats_, default_perms_, default_perms_, release_perms(perm_table_)),
-      time_us_(begin_us) {}
+      time_us_(start_us) {}
 
 store::PermRef Scenario::perms(std::initializer_list<protocol::PermEntry> entries) {
   return perm_table_.intern(std::span(entries.begin(), entries.size()));
@@ -73,8 +73,8 @@ std::vector<OwnedChange> Scenario::write_changes(const store::Tree& tree, std::s
     changes.push_back({ChangeKind::kWrite, std::move(path), std::move(value), {}, false});
     return changes;
   }
-  const std::size_t have = tree.lookup(path).ancestor_length;
-  for (std::size_t end = path.find('/', have + 1); end != std::string::npos;
+  const std::size_t existing_length = tree.lookup(path).ancestor_length;
+  for (std::size_t end = path.find('/', existing_length + 1); end != std::string::npos;
        end = path.find('/', end + 1)) {
     changes.push_back({ChangeKind::kCreate, path.substr(0, end), "", default_perms_, true});
   }
@@ -187,48 +187,48 @@ void Scenario::random_step(std::mt19937_64& random) {
   const auto domid = static_cast<DomId>(random() % 8);
   const std::string path = random_path(random);
   const bool exists = tree_.find(path) != nullptr;
-  const auto dice = random() % 100;
-  if (dice < 8 && exists) {
+  const auto roll = random() % 100;
+  if (roll < 8 && exists) {
     remove(path, domid);
-  } else if (dice < 15) {
-    const auto perms_now = perms({{domid, protocol::Access::kNone, random() % 3},
+  } else if (roll < 15) {
+    const auto new_perms = perms({{domid, protocol::Access::kNone, random() % 3},
                                   {static_cast<DomId>(random() % 9), protocol::Access::kBoth,
                                    random() % 5 == 0 ? kIncarnationStale : 0}});
-    const std::array<std::string, 3> others = {"/", "@introduceDomain", "@releaseDomain"};
-    set_perms(exists ? path : others[random() % 3], perms_now, domid);
-  } else if (dice < 16) {
+    const std::array<std::string, 3> fallback_paths = {"/", "@introduceDomain", "@releaseDomain"};
+    set_perms(exists ? path : fallback_paths[random() % 3], new_perms, domid);
+  } else if (roll < 16) {
     start("boot-" + std::to_string(random() % 3));
-  } else if (dice < 30 && !versions_.empty()) {
+  } else if (roll < 30 && !versions_.empty()) {
     auto base = versions_.begin();
     std::advance(base, random() % versions_.size());
-    std::vector<OwnedChange> on_base = write_changes(base->second, path, random_value(random));
-    if (dice < 21) {
-      conflict(std::move(on_base), domid, base->first, path, seq_);
+    std::vector<OwnedChange> base_changes = write_changes(base->second, path, random_value(random));
+    if (roll < 21) {
+      conflict(std::move(base_changes), domid, base->first, path, seq_);
     } else {
       commit(write_changes(tree_, path, random_value(random)), CommitKind::kMerge, domid,
              base->first);
     }
-  } else if (dice < 45) {
+  } else if (roll < 45) {
     store::Tree scratch = tree_;
-    std::vector<OwnedChange> all;
+    std::vector<OwnedChange> transaction;
     for (std::uint64_t n = 1 + random() % 6; n > 0; --n) {
       const std::string next = random_path(random);
-      const bool there = scratch.find(next) != nullptr;
-      std::vector<OwnedChange> some;
-      if (there && random() % 3 == 0) {
-        some.push_back({ChangeKind::kRemove, next, "", {}, false});
+      const bool next_exists = scratch.find(next) != nullptr;
+      std::vector<OwnedChange> step_changes;
+      if (next_exists && random() % 3 == 0) {
+        step_changes.push_back({ChangeKind::kRemove, next, "", {}, false});
       } else {
-        some = write_changes(scratch, next, random_value(random));
+        step_changes = write_changes(scratch, next, random_value(random));
       }
-      for (OwnedChange& change : some) {
+      for (OwnedChange& change : step_changes) {
         if (!scratch.apply({change.kind, change.implicit, change.path, change.value, change.perms},
                            seq_ + 1)) {
           throw std::logic_error("scenario: bad step");
         }
-        all.push_back(std::move(change));
+        transaction.push_back(std::move(change));
       }
     }
-    commit(std::move(all), CommitKind::kTransaction, domid, seq_);
+    commit(std::move(transaction), CommitKind::kTransaction, domid, seq_);
   } else {
     write(path, random_value(random), domid);
   }

@@ -41,7 +41,7 @@ struct OwnedRecord {
 class Scenario {
  public:
   /// `start_us` is the initial time of the simulated clock.
-  explicit Scenario(std::int64_t begin_us = 1'700'000'000'000'000);
+  explicit Scenario(std::int64_t start_us = 1'700'000'000'000'000);
 
   [[nodiscard]] store::PermRef perms(std::initializer_list<protocol::PermEntry> entries);
   [[nodiscard]] const store::Tree& tree() const { return tree_; }

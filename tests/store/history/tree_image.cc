@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "protocol/escape.hh"
-#include "store/history/meta_text.hh"
+#include "store/history/meta_file.hh"
 #include "tests/store/history/git_tool.hh"
 
 namespace vxs::history_test {
@@ -25,7 +25,7 @@ struct Decoder {
   std::map<std::string, ImageNode> nodes;         // Git path -> node.
   std::map<std::string, std::string> full_names;  // Git path -> full name of a hashed entry.
 
-  void fail(const std::string& what) const { throw std::runtime_error(what); }
+  void fail(const std::string& message) const { throw std::runtime_error(message); }
 
   static std::string parent(const std::string& path) {
     const std::size_t slash = path.rfind('/');
@@ -39,14 +39,14 @@ struct Decoder {
     return name.starts_with('~') && !(name.size() == 66 && name[1] == 'h');
   }
 
-  void take_meta(const std::string& directory, const std::string& text) {
+  void parse_meta(const std::string& directory, const std::string& text) {
     for (const std::string& line : lines(text)) {
-      std::istringstream words(line);
+      std::istringstream fields(line);
       std::string name;
       std::string created;
       std::string permissions;
       std::string attribute;
-      words >> name >> created >> permissions;
+      fields >> name >> created >> permissions;
       const std::string prefix = directory.empty() ? "" : directory + "/";
       const std::string path = name == "." ? directory : prefix + name;
       ImageNode& node = nodes[path];
@@ -56,7 +56,7 @@ struct Decoder {
       node.seen = true;
       if (name != "." && !blobs.contains(path))
         fail(".meta lists " + path + ", which is not a file");
-      while (words >> attribute) {
+      while (fields >> attribute) {
         if (attribute.starts_with("name=")) full_names[path] = attribute.substr(5);
       }
     }
@@ -64,12 +64,12 @@ struct Decoder {
 
   std::string xenstore_path(const std::string& git_path) {
     if (git_path.empty()) return "";
-    const std::string above = xenstore_path(parent(git_path));
+    const std::string parent_path = xenstore_path(parent(git_path));
     const std::string name = base(git_path);
-    if (is_bucket(name)) return above;
+    if (is_bucket(name)) return parent_path;
     const auto full = full_names.find(git_path);
     if (name.starts_with("~h") && full == full_names.end()) fail("no full name for " + git_path);
-    return above + "/" + (full == full_names.end() ? name : full->second);
+    return parent_path + "/" + (full == full_names.end() ? name : full->second);
   }
 };
 
@@ -110,7 +110,7 @@ TreeImage image_of_commit(const std::string& repository, const std::string& comm
     decoder.blobs[path] = escaped ? protocol::unescape(text).value() : text;
   }
   for (const auto& [path, text] : decoder.blobs) {
-    if (Decoder::base(path) == ".meta") decoder.take_meta(Decoder::parent(path), text);
+    if (Decoder::base(path) == ".meta") decoder.parse_meta(Decoder::parent(path), text);
   }
   for (const auto& [path, text] : decoder.blobs) {
     const std::string name = Decoder::base(path);
@@ -136,10 +136,10 @@ TreeImage image_of_commit(const std::string& repository, const std::string& comm
     children[path.substr(0, slash)].emplace_back(node.created, path.substr(slash + 1));
   }
   for (const auto& [path, node] : by_path) {
-    auto& below = children[path];
-    std::ranges::sort(below);
+    auto& entries = children[path];
+    std::ranges::sort(entries);
     std::string names;
-    for (const auto& [created, name] : below) names += name + ' ';
+    for (const auto& [created, name] : entries) names += name + ' ';
     image[path.empty() ? "/" : path] = describe(node->value, node->permissions, names);
   }
   return image;

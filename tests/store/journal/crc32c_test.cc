@@ -26,12 +26,12 @@ TEST(Crc32c, HardwareAndPortableVersionsAgreeAndAreIncremental) {
   for (int round = 0; round < 300; ++round) {
     std::string data(random() % 300, '\0');
     for (char& c : data) c = static_cast<char>(random());
-    const std::size_t cut = data.empty() ? 0 : random() % data.size();
-    const std::uint32_t whole = crc32c(0, data);
-    EXPECT_EQ(crc32c_portable(0, data.data(), data.size()), whole);
-    EXPECT_EQ(crc32c(crc32c(0, data.substr(0, cut)), data.substr(cut)), whole);
-    const std::uint32_t begun = crc32c_portable(0, data.data(), cut);
-    EXPECT_EQ(crc32c_portable(begun, data.data() + cut, data.size() - cut), whole);
+    const std::size_t split = data.empty() ? 0 : random() % data.size();
+    const std::uint32_t expected = crc32c(0, data);
+    EXPECT_EQ(crc32c_portable(0, data.data(), data.size()), expected);
+    EXPECT_EQ(crc32c(crc32c(0, data.substr(0, split)), data.substr(split)), expected);
+    const std::uint32_t prefix_crc = crc32c_portable(0, data.data(), split);
+    EXPECT_EQ(crc32c_portable(prefix_crc, data.data() + split, data.size() - split), expected);
   }
 }
 

@@ -10,15 +10,15 @@ namespace {
 class EarlierBoot : public RecoveryTest {
  protected:
   // Writes several segments in one boot, then 10 records in the next boot.
-  void two_boots(Workload& w) {
+  void write_across_two_boots(Workload& w) {
     fill(w, 300);
-    earlier_ = segments();
-    ASSERT_GE(earlier_.size(), 3U);
+    earlier_segments_ = segments();
+    ASSERT_GE(earlier_segments_.size(), 3U);
     w.options.boot_id = kOtherBoot;
     ASSERT_TRUE(w.open()) << w.error.message;
     ASSERT_EQ(w.journal->last_seq(), 300U);
     for (int i = 0; i < 10; ++i) ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
     kill(w);
   }
 
@@ -34,28 +34,28 @@ class EarlierBoot : public RecoveryTest {
     EXPECT_LT(w.journal->last_seq(), 300U) << "records need not survive a reboot";
   }
 
-  std::vector<std::string> earlier_;
+  std::vector<std::string> earlier_segments_;
 };
 
 TEST_F(EarlierBoot, Bug_CorruptRecordBeforeCurrentBootIsDamage) {
   Workload w(env, small_options(Durability::kProcess), 3);
-  ASSERT_NO_FATAL_FAILURE(two_boots(w));
-  env.damage(earlier_[1], kSegmentHeaderBytes + 100);
+  ASSERT_NO_FATAL_FAILURE(write_across_two_boots(w));
+  env.damage(earlier_segments_[1], kSegmentHeaderBytes + 100);
   expect_damage(w);
 }
 
 TEST_F(EarlierBoot, Bug_CorruptHeaderBeforeCurrentBootIsDamage) {
   Workload w(env, small_options(Durability::kProcess), 4);
-  ASSERT_NO_FATAL_FAILURE(two_boots(w));
-  env.damage(earlier_[1], 9);
-  env.damage(earlier_[1], 30);
+  ASSERT_NO_FATAL_FAILURE(write_across_two_boots(w));
+  env.damage(earlier_segments_[1], 9);
+  env.damage(earlier_segments_[1], 30);
   expect_damage(w);
 }
 
 TEST_F(EarlierBoot, Bug_MissingSegmentBeforeCurrentBootIsDamage) {
   Workload w(env, small_options(Durability::kProcess), 5);
-  ASSERT_NO_FATAL_FAILURE(two_boots(w));
-  ASSERT_TRUE(env.remove_file(earlier_[1]));
+  ASSERT_NO_FATAL_FAILURE(write_across_two_boots(w));
+  ASSERT_TRUE(env.remove_file(earlier_segments_[1]));
   expect_damage(w);
 }
 

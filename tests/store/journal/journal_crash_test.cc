@@ -30,37 +30,37 @@ std::uint64_t rounds() {
 class JournalCrashes : public ::testing::TestWithParam<Mode> {
  protected:
   // Simulates one run of the daemon with a random number of steps. Leaves the journal open.
-  static void live(FaultEnv& env, Workload& w, bool faults) {
+  static void run_random_steps(FaultEnv& env, Workload& w, bool faults) {
     const int steps = static_cast<int>(w.random() % 200);
     if (faults && w.random() % 2 == 0) {
       constexpr int kCodes[] = {ENOSPC, EIO, EROFS};
-      env.fail(kAnyChange, 1 + w.random() % 60, kCodes[w.random() % 3], w.random() % 2 == 0);
+      env.fail(kAnyModification, 1 + w.random() % 60, kCodes[w.random() % 3], w.random() % 2 == 0);
     }
     for (int i = 0; i < steps; ++i) {
-      const auto dice = w.random() % 100;
-      if (dice < 80) {
-        (void)w.commit(1 + w.random() % 6, dice == 0 ? 3000 : 30);
-      } else if (dice < 92) {
+      const auto roll = w.random() % 100;
+      if (roll < 80) {
+        (void)w.commit(1 + w.random() % 6, roll == 0 ? 3000 : 30);
+      } else if (roll < 92) {
         (void)w.flush();
-      } else if (dice < 94) {
-        (void)w.wait_safe();
-      } else if (dice < 96) {
-        if (w.checkpoint() && w.random() % 2 == 0) w.journal->history_done(w.journal->safe_seq());
-      } else if (dice < 98) {
+      } else if (roll < 94) {
+        (void)w.wait_durable();
+      } else if (roll < 96) {
+        if (w.checkpoint() && w.random() % 2 == 0) w.journal->history_done(w.journal->durable_seq());
+      } else if (roll < 98) {
         if (w.journal->wants_preparation()) w.journal->prepare();
       } else {
         env.clear_faults();
         (void)w.journal->probe();
       }
     }
-    w.promised = std::max(w.promised, w.journal->safe_seq());
+    w.acknowledged = std::max(w.acknowledged, w.journal->durable_seq());
   }
 
   // Checks that a tail starting after the checkpoint returns the records that recovery replayed.
   static void expect_tail_agrees(FaultEnv& env, Workload& w) {
     PermTable perms;
     const Seq from = w.report.checkpoint_seq + 1;
-    (void)w.wait_safe();
+    (void)w.wait_durable();
     const auto tail = open_tail(env, *w.journal, perms, from);
     Seq next = from;
     while (tail->next([&](const Record& r) { EXPECT_EQ(record_seq(r), next); }) ==
@@ -91,13 +91,13 @@ TEST_P(JournalCrashes, AcknowledgedRecordsSurviveEveryCrash) {
     Workload w(env, small_options(mode.durability), seed * 7919);
     ASSERT_TRUE(w.open());
     int boots = 0;
-    for (int life = 0; life < 6; ++life) {
-      SCOPED_TRACE("run " + std::to_string(life));
-      live(env, w, seed % 2 == 0);
+    for (int run = 0; run < 6; ++run) {
+      SCOPED_TRACE("run " + std::to_string(run));
+      run_random_steps(env, w, seed % 2 == 0);
       // A power cut also erases the information about which records were lost (docs/journal.md).
       const Seq last = w.journal->failing() ? w.trees.rbegin()->first : w.journal->last_seq();
       env.freeze();
-      w.drop();
+      w.close_journal();
       env.thaw();
       env.clear_faults();
       if (mode.power_cuts) {
@@ -107,19 +107,19 @@ TEST_P(JournalCrashes, AcknowledgedRecordsSurviveEveryCrash) {
       }
       ASSERT_TRUE(w.open()) << w.error.message;
       const Seq recovered = w.journal->last_seq();
-      const bool promise_holds = mode.durability == Durability::kDisk ||
+      const bool guarantees_durability = mode.durability == Durability::kDisk ||
                                  mode.durability == Durability::kQuorum ||
                                  (mode.durability == Durability::kProcess && !mode.power_cuts);
-      if (promise_holds) {
-        ASSERT_GE(recovered, w.promised);
+      if (guarantees_durability) {
+        ASSERT_GE(recovered, w.acknowledged);
       }
-      ASSERT_LE(recovered, std::max(last, w.promised));
-      ASSERT_EQ(w.world->tree.state_hash(), w.hash_at(recovered))
+      ASSERT_LE(recovered, std::max(last, w.acknowledged));
+      ASSERT_EQ(w.store->tree.state_hash(), w.hash_at(recovered))
           << "sequence number " << recovered;
-      EXPECT_TRUE(w.system_is_as_recorded());
+      EXPECT_TRUE(w.system_state_matches());
       ASSERT_EQ(w.report.last_seq, recovered);
-      if (promise_holds) expect_tail_agrees(env, w);
-      w.promised = recovered;
+      if (guarantees_durability) expect_tail_agrees(env, w);
+      w.acknowledged = recovered;
     }
   }
 }

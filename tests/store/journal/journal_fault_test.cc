@@ -31,9 +31,9 @@ class JournalFaults : public ::testing::TestWithParam<Mode> {
         (void)w.flush();
         if (!w.journal->probe()) continue;
       }
-      if (i % 4 == 0) (void)w.wait_safe();
+      if (i % 4 == 0) (void)w.wait_durable();
     }
-    (void)w.wait_safe();
+    (void)w.wait_durable();
   }
   // Checks that the journal accepts records again without delay.
   static void expect_resumed(Workload& w) {
@@ -41,57 +41,57 @@ class JournalFaults : public ::testing::TestWithParam<Mode> {
     for (int i = 0; w.journal->failing() && i < 20; ++i) (void)w.journal->probe();
     ASSERT_FALSE(w.journal->failing());
     ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
   }
-  static void expect_recovered(FaultEnv& env, Workload& w, const std::string& what) {
-    const Seq promised = w.promised;
+  static void expect_recovered(FaultEnv& env, Workload& w, const std::string& context) {
+    const Seq acknowledged = w.acknowledged;
     const Seq last = w.journal->last_seq();
     env.freeze();
-    w.drop();
+    w.close_journal();
     env.thaw();
-    ASSERT_TRUE(w.open()) << what << ": " << w.error.message;
-    EXPECT_GE(w.journal->last_seq(), promised) << what;
-    EXPECT_LE(w.journal->last_seq(), last) << what;
-    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(w.journal->last_seq())) << what;
-    EXPECT_TRUE(w.system_is_as_recorded());
+    ASSERT_TRUE(w.open()) << context << ": " << w.error.message;
+    EXPECT_GE(w.journal->last_seq(), acknowledged) << context;
+    EXPECT_LE(w.journal->last_seq(), last) << context;
+    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(w.journal->last_seq())) << context;
+    EXPECT_TRUE(w.system_state_matches());
   }
 };
 
 const Mode kProcessMapped{"ProcessMapped", Durability::kProcess, true};
-const Mode kProcessWritten{"ProcessFile", Durability::kProcess, false};
+const Mode kProcessFile{"ProcessFile", Durability::kProcess, false};
 const Mode kDisk{"Disk", Durability::kDisk, false};
 
-std::string name_of(const ::testing::TestParamInfo<Mode>& info) { return info.param.name; }
+std::string mode_name(const ::testing::TestParamInfo<Mode>& info) { return info.param.name; }
 
 INSTANTIATE_TEST_SUITE_P(Policies, JournalFaults,
-                         ::testing::Values(kProcessMapped, kProcessWritten, kDisk), name_of);
+                         ::testing::Values(kProcessMapped, kProcessFile, kDisk), mode_name);
 
 // The modes that can lose appended records. A record in a mapped journal is durable immediately.
-class LosingJournals : public JournalFaults {};
-INSTANTIATE_TEST_SUITE_P(Policies, LosingJournals, ::testing::Values(kProcessWritten, kDisk),
-                         name_of);
+class LossyJournals : public JournalFaults {};
+INSTANTIATE_TEST_SUITE_P(Policies, LossyJournals, ::testing::Values(kProcessFile, kDisk),
+                         mode_name);
 
 // Sanitiser builds test only a sample of the failure points. Other builds test all of them.
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
-constexpr std::uint64_t kEvery = 3;
+constexpr std::uint64_t kStride = 3;
 #else
-constexpr std::uint64_t kEvery = 1;
+constexpr std::uint64_t kStride = 1;
 #endif
 
 TEST_P(JournalFaults, SingleFailureAtAnyCallLosesNoAcknowledgedRecord) {
   for (const int code : {ENOSPC, EIO, EROFS}) {
-    for (std::uint64_t nth = 1; nth < 400; nth += kEvery) {
+    for (std::uint64_t nth = 1; nth < 400; nth += kStride) {
       FaultEnv env(nth);
       env.set_memory_file_system(GetParam().memory_file_system);
       Workload w(env, small_options(GetParam().durability), nth);
       ASSERT_TRUE(w.open());
-      env.fail(kAnyChange, nth, code, false);
+      env.fail(kAnyModification, nth, code, false);
       drive(w, 250);
-      const std::string what = "call " + std::to_string(nth) + ", errno " + std::to_string(code);
+      const std::string context = "call " + std::to_string(nth) + ", errno " + std::to_string(code);
       expect_resumed(w);
-      expect_recovered(env, w, what);
+      expect_recovered(env, w, context);
       if (HasFatalFailure()) return;
-      if (!env.fault_struck()) break;
+      if (!env.fault_triggered()) break;
     }
   }
 }
@@ -103,22 +103,22 @@ TEST_P(JournalFaults, PersistentFailureRejectsAppendsUntilDiskRecovers) {
       env.set_memory_file_system(GetParam().memory_file_system);
       Workload w(env, small_options(GetParam().durability), nth + 1000);
       ASSERT_TRUE(w.open());
-      env.fail(kAnyChange, nth, code, true);
+      env.fail(kAnyModification, nth, code, true);
       drive(w, 250);
-      const bool struck = env.fault_struck();
-      if (struck && w.journal->failing()) {
-        const auto refused = w.journal->append(CommitRecord{.seq = w.journal->last_seq() + 1});
-        ASSERT_FALSE(refused);
-        EXPECT_EQ(refused.error().code, code);
-        EXPECT_EQ(w.journal->last_seq(), w.journal->safe_seq());
+      const bool triggered = env.fault_triggered();
+      if (triggered && w.journal->failing()) {
+        const auto rejected = w.journal->append(CommitRecord{.seq = w.journal->last_seq() + 1});
+        ASSERT_FALSE(rejected);
+        EXPECT_EQ(rejected.error().code, code);
+        EXPECT_EQ(w.journal->last_seq(), w.journal->durable_seq());
         // The in-memory tree matches the last durable record, so it can still serve reads.
-        EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(w.journal->safe_seq()));
+        EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(w.journal->durable_seq()));
       }
       env.clear_faults();
-      const std::string what =
+      const std::string context =
           "from call " + std::to_string(nth) + ", errno " + std::to_string(code);
       expect_resumed(w);
-      expect_recovered(env, w, what);
+      expect_recovered(env, w, context);
       if (HasFatalFailure()) return;
     }
   }
@@ -132,7 +132,7 @@ TEST_P(JournalFaults, FullDiskRejectsAppendsUntilProbeFindsSpace) {
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 5000 && !w.journal->failing(); ++i) {
     (void)w.commit();
-    if (i % 4 == 0) (void)w.wait_safe();
+    if (i % 4 == 0) (void)w.wait_durable();
   }
   ASSERT_TRUE(w.journal->failing());
   EXPECT_FALSE(w.journal->probe());
@@ -159,7 +159,7 @@ TEST_P(JournalFaults, OpeningStoredByFailedWriteDoesNotHideLaterRecords) {
     // Mix large records that need a new segment with small ones that still fit in the previous one.
     for (int i = 0; i < 12; ++i) {
       (void)w.commit(1, i % 3 == 0 ? 16000 : 20);
-      (void)w.wait_safe();
+      (void)w.wait_durable();
       if (w.journal->failing()) (void)w.journal->probe();
     }
     expect_resumed(w);
@@ -171,7 +171,7 @@ TEST_P(JournalFaults, OpeningStoredByFailedWriteDoesNotHideLaterRecords) {
 // append() waits for space while writing the records queued before it fails. It must detect the
 // failure and not append after a gap.
 TEST_P(JournalFaults, BlockedAppendIsRejectedIfQueuedRecordsFail) {
-  for (std::uint64_t seed = 1; seed <= 300; seed += kEvery) {
+  for (std::uint64_t seed = 1; seed <= 300; seed += kStride) {
     FaultEnv env(seed);
     env.set_memory_file_system(GetParam().memory_file_system);
     Workload w(env, small_options(GetParam().durability), seed);
@@ -182,8 +182,8 @@ TEST_P(JournalFaults, BlockedAppendIsRejectedIfQueuedRecordsFail) {
     for (int i = 0; i < 200; ++i) {
       if (!w.commit(6, 200)) break;
     }
-    (void)w.wait_safe();
-    ASSERT_EQ(w.journal->safe_seq(), w.journal->last_seq()) << "seed " << seed;
+    (void)w.wait_durable();
+    ASSERT_EQ(w.journal->durable_seq(), w.journal->last_seq()) << "seed " << seed;
     expect_resumed(w);
     expect_recovered(env, w, "seed " + std::to_string(seed));
     if (HasFatalFailure()) return;
@@ -192,84 +192,84 @@ TEST_P(JournalFaults, BlockedAppendIsRejectedIfQueuedRecordsFail) {
 
 // Regression test: each retry left an empty segment that counted in full against the budget, so the
 // budget was exhausted by the time the disk recovered.
-TEST_P(LosingJournals, Bug_RetriesOnFailingDiskDoNotConsumeBudget) {
+TEST_P(LossyJournals, Bug_RetriesOnFailingDiskDoNotConsumeBudget) {
   FaultEnv env;
   Workload w(env, small_options(GetParam().durability), 3);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 5; ++i) ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.wait_safe());
+  ASSERT_TRUE(w.wait_durable());
   env.freeze();
-  w.drop();
+  w.close_journal();
   env.thaw();
   env.fail(kSync, 1, EIO, true);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 100; ++i) ASSERT_FALSE(w.journal->probe());
   env.clear_faults();
-  ASSERT_TRUE(w.resumes());
+  ASSERT_TRUE(w.wait_until_writable());
   ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.wait_safe());
+  ASSERT_TRUE(w.wait_durable());
   EXPECT_LT(w.journal->bytes(), 2 * w.options.segment_bytes);
 }
 
 // An abandoned segment must release its unused share of the budget.
-TEST_P(LosingJournals, Bug_FailedSegmentsDoNotConsumeBudget) {
+TEST_P(LossyJournals, Bug_FailedSegmentsDoNotConsumeBudget) {
   FaultEnv env;
   Workload w(env, small_options(GetParam().durability), 3);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 100; ++i) {
     ASSERT_TRUE(w.commit());
     env.fail(kWrite, 1, EIO, false);
-    ASSERT_TRUE(w.wait_safe()) << "expected a retry in a new segment, iteration " << i;
+    ASSERT_TRUE(w.wait_durable()) << "expected a retry in a new segment, iteration " << i;
   }
   EXPECT_EQ(w.journal->last_seq(), 100U);
 }
 
 // A record whose request failed with an error must not reappear, even after a crash.
-TEST_P(LosingJournals, LostRecordDoesNotReappear) {
+TEST_P(LossyJournals, LostRecordDoesNotReappear) {
   for (std::uint64_t seed = 1; seed < 60; ++seed) {
     FaultEnv env(seed);
     Workload w(env, small_options(GetParam().durability), seed);
     ASSERT_TRUE(w.open());
     for (int i = 0; i < 20; ++i) ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
     // The write or its sync fails, and no replacement segment can be created.
     env.fail(GetParam().durability == Durability::kDisk && seed % 2 == 0 ? kSync : kWrite, 1, EIO,
              false, seed % 3 == 0);
     env.fail(kCreate | kTruncate, 1, EIO, true);
     for (int i = 0; i < 5; ++i) ASSERT_TRUE(w.commit());
-    ASSERT_FALSE(w.wait_safe());
+    ASSERT_FALSE(w.wait_durable());
     EXPECT_EQ(w.journal->last_seq(), 20U);
     EXPECT_TRUE(w.journal->failing());
-    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(20));
-    EXPECT_TRUE(w.system_is_as_recorded());
+    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(20));
+    EXPECT_TRUE(w.system_state_matches());
     // Kill the daemon both before and after the disk recovers.
-    for (const bool is_well : {false, true}) {
-      if (is_well) {
+    for (const bool disk_recovered : {false, true}) {
+      if (disk_recovered) {
         env.clear_faults();
-        ASSERT_TRUE(w.resumes());
+        ASSERT_TRUE(w.wait_until_writable());
         w.options.lost.reset();  // the journal itself now records the loss
       }
       env.freeze();
-      w.drop();
+      w.close_journal();
       env.thaw();
       ASSERT_TRUE(w.open()) << w.error.message;
       EXPECT_EQ(w.journal->last_seq(), 20U) << seed;
-      EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(20));
+      EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(20));
     }
     ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
     expect_recovered(env, w, "seed " + std::to_string(seed));
     if (HasFatalFailure()) return;
   }
 }
 
-TEST_P(LosingJournals, JournalOpenedAsFailingDoesNotWriteBeforeFirstProbe) {
+TEST_P(LossyJournals, JournalOpenedAsFailingDoesNotWriteBeforeFirstProbe) {
   FaultEnv env;
   Workload w(env, small_options(GetParam().durability), 3);
   ASSERT_TRUE(w.open());
   ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.wait_safe());
-  w.options.begin_failing = true;
+  ASSERT_TRUE(w.wait_durable());
+  w.options.start_failing = true;
   const auto before = env.names();
   ASSERT_TRUE(w.open());
   EXPECT_EQ(env.names(), before);
@@ -281,22 +281,22 @@ TEST_P(LosingJournals, JournalOpenedAsFailingDoesNotWriteBeforeFirstProbe) {
 
 // Regression test: if a write failed while append() was making space, the journal rejected records
 // indefinitely. flush() had nothing to write, so it never reported the lost records.
-TEST_P(LosingJournals, Bug_FlushReportsWriteFailureDuringAppend) {
+TEST_P(LossyJournals, Bug_FlushReportsWriteFailureDuringAppend) {
   FaultEnv env;
   Workload w(env, small_options(GetParam().durability), 5);
   ASSERT_TRUE(w.open());
   while (w.journal->bytes_since_checkpoint() < w.options.segment_bytes * 3 / 4) {
     ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
     if (w.journal->wants_preparation()) w.journal->prepare();
   }
-  const Seq safe = w.journal->last_seq();
+  const Seq durable = w.journal->last_seq();
   env.fail(kWrite, 1, EIO, true);
   for (int i = 0; i < 10000 && w.commit(); ++i) continue;
-  ASSERT_TRUE(env.fault_struck());
-  ASSERT_GT(w.journal->last_seq(), safe);
-  EXPECT_FALSE(w.wait_safe());
-  EXPECT_EQ(w.journal->last_seq(), safe);
+  ASSERT_TRUE(env.fault_triggered());
+  ASSERT_GT(w.journal->last_seq(), durable);
+  EXPECT_FALSE(w.wait_durable());
+  EXPECT_EQ(w.journal->last_seq(), durable);
   env.clear_faults();
   expect_resumed(w);
   expect_recovered(env, w, "failure during append()");

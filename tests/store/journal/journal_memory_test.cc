@@ -13,12 +13,12 @@
 
 namespace {
 std::atomic<std::size_t> allocations{0};
-std::atomic<std::size_t> largest{0};
+std::atomic<std::size_t> largest_allocation{0};
 }  // namespace
 
 void* operator new(std::size_t size) {
   allocations.fetch_add(1, std::memory_order_relaxed);
-  if (size > largest) largest = size;
+  if (size > largest_allocation) largest_allocation = size;
   if (void* p = std::malloc(size)) return p;
   throw std::bad_alloc();
 }
@@ -46,9 +46,9 @@ TEST(JournalMemory, BogusAncestorCountDoesNotCauseLargeAllocation) {
   const std::string commit = number_field(1, 2) + number_field(3, 1) + bytes_field(7, change);
   PermTable perms;
   RecordDecoder decoder(perms);
-  largest = 0;
+  largest_allocation = 0;
   EXPECT_FALSE(decoder.decode(1, 1, commit).has_value());
-  EXPECT_LT(largest, commit.size());
+  EXPECT_LT(largest_allocation, commit.size());
 }
 
 TEST(JournalMemory, AppendAndTailDoNotAllocateInSteadyState) {
@@ -56,24 +56,24 @@ TEST(JournalMemory, AppendAndTailDoNotAllocateInSteadyState) {
   env.set_memory_file_system(true);
   JournalOptions options = small_options(Durability::kProcess);
   options.segment_bytes = 1U << 20;
-  World world;
+  TestStore store;
   RecoveryReport report;
-  auto journal = open_journal(env, options, world.perms, world.tree, report, [] {});
+  auto journal = open_journal(env, options, store.perms, store.tree, report, [] {});
   ASSERT_TRUE(journal.has_value());
   Change changes[2];
   changes[0].path = "/local/domain/1/name";
   changes[0].value = "01234567890123456789";
   changes[1].kind = ChangeKind::kSetPerms;
   changes[1].path = "/local/domain/1/name";
-  changes[1].perms = make_perms(world.perms, 1, 2);
+  changes[1].perms = make_perms(store.perms, 1, 2);
   const auto append = [&](Seq seq) {
     return (*journal)
         ->append(CommitRecord{.seq = seq, .kind = CommitKind::kSingle, .changes = changes})
         .has_value();
   };
-  World other;
+  TestStore other;
   // Keep the list interned so that the tail does not have to allocate it.
-  const PermRef kept = make_perms(other.perms, 1, 2);
+  const PermRef interned = make_perms(other.perms, 1, 2);
   const auto tail = open_tail(env, **journal, other.perms, 1);
   const std::function<void(const Record&)> visit = [](const Record&) {};
   for (Seq seq = 1; seq <= 10; ++seq) {
@@ -81,13 +81,13 @@ TEST(JournalMemory, AppendAndTailDoNotAllocateInSteadyState) {
     ASSERT_EQ(tail->next(visit), JournalTail::Next::kRecord);
   }
   const std::size_t before = allocations.load();
-  bool good = true;
+  bool ok = true;
   for (Seq seq = 11; seq <= 1000; ++seq) {
-    good = good && append(seq);
-    good = good && tail->next(visit) == JournalTail::Next::kRecord;
+    ok = ok && append(seq);
+    ok = ok && tail->next(visit) == JournalTail::Next::kRecord;
   }
   EXPECT_EQ(allocations.load() - before, 0U);
-  EXPECT_TRUE(good);
+  EXPECT_TRUE(ok);
 }
 
 }  // namespace

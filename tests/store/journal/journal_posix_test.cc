@@ -29,8 +29,8 @@ class PosixJournal : public ::testing::TestWithParam<Mode> {
  protected:
   PosixJournal() : env(make_posix_env()) {
     std::string pattern = std::string(GetParam().parent) + "/vxs-XXXXXX";
-    const char* made = ::mkdtemp(pattern.data());
-    directory = made != nullptr ? made : "";
+    const char* created = ::mkdtemp(pattern.data());
+    directory = created != nullptr ? created : "";
   }
   ~PosixJournal() override {
     std::error_code ignored;
@@ -61,13 +61,13 @@ TEST_P(PosixJournal, RecoversAndKeepsFilesPrivate) {
   for (int i = 0; i < 3000; ++i) {
     ASSERT_TRUE(w.commit());
     if (i % 100 == 0) {
-      ASSERT_TRUE(w.wait_safe());
+      ASSERT_TRUE(w.wait_durable());
     }
     if (i == 1000) {
       ASSERT_TRUE(w.checkpoint());
     }
   }
-  ASSERT_TRUE(w.wait_safe());
+  ASSERT_TRUE(w.wait_durable());
   for (const auto& entry : std::filesystem::directory_iterator(w.options.directory)) {
     EXPECT_EQ(entry.status().permissions(), std::filesystem::perms(0600)) << entry.path();
   }
@@ -76,43 +76,43 @@ TEST_P(PosixJournal, RecoversAndKeepsFilesPrivate) {
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.report.checkpoint_seq, 1001U);
   EXPECT_EQ(w.journal->last_seq(), 3000U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(3000));
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(3000));
 }
 
 TEST_P(PosixJournal, G4_CheckpointsOverflowToDiskWhenSpaceIsLow) {
   Workload w(*env, options(), 1);
   ASSERT_TRUE(w.open()) << w.error.message;
-  CheckpointPlace place(w.options.directory);
-  place.disk = directory + "/disk/checkpoints";
-  place.for_segments = [] { return ~std::uint64_t{0} / 2; };  // never enough space for a checkpoint
-  const auto on_disk = [&] { return env->list_directory(place.disk)->size(); };
+  CheckpointLocation location(w.options.directory);
+  location.overflow_directory = directory + "/disk/checkpoints";
+  location.segment_reserve = [] { return ~std::uint64_t{0} / 2; };  // never enough space for a checkpoint
+  const auto on_disk = [&] { return env->list_directory(location.overflow_directory)->size(); };
   for (int i = 1; i <= 900; ++i) {
     ASSERT_TRUE(w.commit());
     if (i % 300 != 0) continue;
-    ASSERT_TRUE(w.wait_safe());
-    const CheckpointMeta meta{.seq = w.journal->last_seq(), .boot_id = kBoot, .starts = 1};
+    ASSERT_TRUE(w.wait_durable());
+    const CheckpointMeta meta{.seq = w.journal->last_seq(), .boot_id = kBoot, .start_count = 1};
     // Write twice, so that the second checkpoint replaces a valid one with the same sequence
     // number.
-    for (int again = 0; again < 2; ++again) {
-      const auto written = write_checkpoint(*env, place, meta, w.world->tree, w.system);
+    for (int attempt = 0; attempt < 2; ++attempt) {
+      const auto written = write_checkpoint(*env, location, meta, w.store->tree, w.system);
       ASSERT_TRUE(written) << written.error().what;
     }
     w.journal->checkpoint_done(meta.seq);
   }
   EXPECT_EQ(on_disk(), 2U) << "older checkpoints should be deleted";
-  EXPECT_FALSE(has_lost_checkpoint(*env, w.options.directory));
+  EXPECT_FALSE(has_dangling_checkpoint(*env, w.options.directory));
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.report.checkpoint_seq, 900U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(900));
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(900));
 
   // If the newest checkpoint is deleted from the disk, recovery uses the previous one and the
   // journal records.
   const std::string newest = w.options.directory + "/" + checkpoint_name(900);
   ASSERT_TRUE(env->remove_file(env->link_target(newest)));
-  EXPECT_TRUE(has_lost_checkpoint(*env, w.options.directory));
+  EXPECT_TRUE(has_dangling_checkpoint(*env, w.options.directory));
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.report.checkpoint_seq, 600U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(900));
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(900));
 
   // If a reboot wipes the journal directory, the checkpoints on disk are ignored. The next
   // checkpoint deletes them.
@@ -121,9 +121,9 @@ TEST_P(PosixJournal, G4_CheckpointsOverflowToDiskWhenSpaceIsLow) {
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_TRUE(w.report.fresh);
   EXPECT_EQ(on_disk(), 1U);
-  const CheckpointMeta meta{.seq = 1, .boot_id = kBoot, .starts = 1};
-  place.for_segments = {};
-  ASSERT_TRUE(write_checkpoint(*env, place, meta, w.world->tree, w.system));
+  const CheckpointMeta meta{.seq = 1, .boot_id = kBoot, .start_count = 1};
+  location.segment_reserve = {};
+  ASSERT_TRUE(write_checkpoint(*env, location, meta, w.store->tree, w.system));
   EXPECT_EQ(on_disk(), 0U);
   EXPECT_TRUE(env->link_target(w.options.directory + "/" + checkpoint_name(1)).empty());
 }
@@ -133,7 +133,7 @@ TEST_P(PosixJournal, G4_CheckpointsOverflowToDiskWhenSpaceIsLow) {
 TEST_P(PosixJournal, SigkillLosesNoAcknowledgedRecord) {
   ASSERT_FALSE(directory.empty());
   std::mt19937_64 random(42);
-  Seq answered = 0;
+  Seq acknowledged = 0;
   for (int round = 0; round < 15; ++round) {
     int pipe_fds[2];
     ASSERT_EQ(::pipe(pipe_fds), 0);
@@ -147,21 +147,21 @@ TEST_P(PosixJournal, SigkillLosesNoAcknowledgedRecord) {
         for (int i = 0; i < 3; ++i) {
           if (!w.commit()) ::_exit(2);
         }
-        if (!w.wait_safe()) ::_exit(3);
-        const Seq safe = w.journal->safe_seq();
-        if (::write(pipe_fds[1], &safe, sizeof safe) != sizeof safe) ::_exit(4);
+        if (!w.wait_durable()) ::_exit(3);
+        const Seq durable = w.journal->durable_seq();
+        if (::write(pipe_fds[1], &durable, sizeof durable) != sizeof durable) ::_exit(4);
       }
     }
     ASSERT_GT(child, 0);
     ::close(pipe_fds[1]);
-    Seq safe = 0;
-    const auto goal = 1 + random() % 300;
-    for (std::uint64_t i = 0; i < goal && ::read(pipe_fds[0], &safe, sizeof safe) == sizeof safe;
+    Seq durable = 0;
+    const auto kill_after = 1 + random() % 300;
+    for (std::uint64_t i = 0; i < kill_after && ::read(pipe_fds[0], &durable, sizeof durable) == sizeof durable;
          ++i) {
-      answered = safe;
+      acknowledged = durable;
     }
     ::kill(child, SIGKILL);
-    while (::read(pipe_fds[0], &safe, sizeof safe) == sizeof safe) answered = safe;
+    while (::read(pipe_fds[0], &durable, sizeof durable) == sizeof durable) acknowledged = durable;
     ::close(pipe_fds[0]);
     int status = 0;
     ASSERT_EQ(::waitpid(child, &status, 0), child);
@@ -169,10 +169,10 @@ TEST_P(PosixJournal, SigkillLosesNoAcknowledgedRecord) {
 
     Workload w(*env, options(), 1);
     ASSERT_TRUE(w.open()) << w.error.message;
-    ASSERT_GE(w.journal->last_seq(), answered);
-    answered = w.journal->last_seq();
+    ASSERT_GE(w.journal->last_seq(), acknowledged);
+    acknowledged = w.journal->last_seq();
   }
-  EXPECT_GT(answered, 100U);
+  EXPECT_GT(acknowledged, 100U);
 }
 
 TEST_P(PosixJournal, FileSizeLimitCausesErrorInsteadOfSignal) {
@@ -188,14 +188,14 @@ TEST_P(PosixJournal, FileSizeLimitCausesErrorInsteadOfSignal) {
     ::setrlimit(RLIMIT_FSIZE, &limit);
     for (int i = 0; i < 5000 && !w.journal->failing(); ++i) {
       (void)w.commit();
-      (void)w.wait_safe();
+      (void)w.wait_durable();
     }
     if (!w.journal->failing()) ::_exit(2);
     if (w.journal->probe()) ::_exit(3);
     const Seq last = w.journal->last_seq();
-    const std::uint64_t hash = w.world->tree.state_hash();
+    const std::uint64_t hash = w.store->tree.state_hash();
     if (!w.open() || w.journal->last_seq() != last || !w.journal->failing()) ::_exit(4);
-    ::_exit(w.world->tree.state_hash() == hash ? 0 : 5);
+    ::_exit(w.store->tree.state_hash() == hash ? 0 : 5);
   }
   int status = 0;
   ASSERT_EQ(::waitpid(child, &status, 0), child);

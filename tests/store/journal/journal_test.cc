@@ -22,7 +22,7 @@ class JournalModes : public ::testing::TestWithParam<Mode> {
   [[nodiscard]] bool survives_kill() const { return GetParam().durability != Durability::kMemory; }
   void kill(Workload& w) {
     env.freeze();
-    w.drop();
+    w.close_journal();
     env.thaw();
   }
   [[nodiscard]] std::size_t segments() const {
@@ -36,28 +36,28 @@ class JournalModes : public ::testing::TestWithParam<Mode> {
 };
 
 INSTANTIATE_TEST_SUITE_P(Policies, JournalModes,
-                         ::testing::Values(kMemory, kProcessMapped, kProcessWritten, kDisk,
+                         ::testing::Values(kMemory, kProcessMapped, kProcessFile, kDisk,
                                            kQuorum),
-                         name_of);
+                         mode_name);
 
 // The modes whose records survive a kill.
-class LastingJournals : public JournalModes {};
-INSTANTIATE_TEST_SUITE_P(Policies, LastingJournals,
-                         ::testing::Values(kProcessMapped, kProcessWritten, kDisk, kQuorum),
-                         name_of);
+class PersistentJournals : public JournalModes {};
+INSTANTIATE_TEST_SUITE_P(Policies, PersistentJournals,
+                         ::testing::Values(kProcessMapped, kProcessFile, kDisk, kQuorum),
+                         mode_name);
 
 // The modes in which the caller prepares segments. With `disk`, the sync thread does this.
 class PreparedJournals : public JournalModes {};
 INSTANTIATE_TEST_SUITE_P(Policies, PreparedJournals,
-                         ::testing::Values(kMemory, kProcessMapped, kProcessWritten, kQuorum),
-                         name_of);
+                         ::testing::Values(kMemory, kProcessMapped, kProcessFile, kQuorum),
+                         mode_name);
 
 TEST_P(JournalModes, NewDirectoryStartsEmpty) {
   Workload w(env, options(), 1);
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_TRUE(w.report.fresh);
-  EXPECT_FALSE(w.report.other_boot);
-  EXPECT_EQ(w.report.starts, 0U);
+  EXPECT_FALSE(w.report.from_other_boot);
+  EXPECT_EQ(w.report.start_count, 0U);
   EXPECT_EQ(w.journal->last_seq(), 0U);
   EXPECT_FALSE(w.journal->failing());
   EXPECT_EQ(w.journal->append_is_durable(),
@@ -70,12 +70,12 @@ TEST_P(JournalModes, DurableRecordsSurviveKillAcrossManySegments) {
   for (int i = 0; i < 1500; ++i) {
     ASSERT_TRUE(w.commit());
     if (i % 7 == 0) {
-      ASSERT_TRUE(w.wait_safe());
+      ASSERT_TRUE(w.wait_durable());
     }
   }
-  ASSERT_TRUE(w.wait_safe());
-  const Seq safe = w.promised;
-  EXPECT_EQ(safe, 1500U);
+  ASSERT_TRUE(w.wait_durable());
+  const Seq durable = w.acknowledged;
+  EXPECT_EQ(durable, 1500U);
   EXPECT_GT(w.journal->bytes(), 5 * w.options.segment_bytes);
   kill(w);
   ASSERT_TRUE(w.open()) << w.error.message;
@@ -83,13 +83,13 @@ TEST_P(JournalModes, DurableRecordsSurviveKillAcrossManySegments) {
     EXPECT_TRUE(w.report.fresh);
     return;
   }
-  EXPECT_EQ(w.journal->last_seq(), safe);
-  EXPECT_EQ(w.report.records_replayed, safe);
-  EXPECT_EQ(w.report.last_seq, safe);
-  EXPECT_EQ(w.report.starts, 1U);
+  EXPECT_EQ(w.journal->last_seq(), durable);
+  EXPECT_EQ(w.report.records_replayed, durable);
+  EXPECT_EQ(w.report.last_seq, durable);
+  EXPECT_EQ(w.report.start_count, 1U);
   EXPECT_GT(w.report.last_connection, 0U);
-  EXPECT_EQ(w.report.bytes_cut, 0U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(safe));
+  EXPECT_EQ(w.report.bytes_truncated, 0U);
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(durable));
 }
 
 TEST_P(JournalModes, RecordIsDurableOnAppendOrAfterFlush) {
@@ -97,21 +97,21 @@ TEST_P(JournalModes, RecordIsDurableOnAppendOrAfterFlush) {
   ASSERT_TRUE(w.open());
   ASSERT_TRUE(w.commit());
   if (w.journal->append_is_durable()) {
-    EXPECT_EQ(w.journal->safe_seq(), 1U);
+    EXPECT_EQ(w.journal->durable_seq(), 1U);
   } else {
-    EXPECT_EQ(w.journal->safe_seq(), 0U);
+    EXPECT_EQ(w.journal->durable_seq(), 0U);
     EXPECT_EQ(w.journal->last_seq(), 1U);
-    ASSERT_TRUE(w.wait_safe());
-    EXPECT_EQ(w.journal->safe_seq(), 1U);
+    ASSERT_TRUE(w.wait_durable());
+    EXPECT_EQ(w.journal->durable_seq(), 1U);
   }
 }
 
 TEST_P(JournalModes, RejectsOutOfOrderOrInvalidRecordWithoutFailing) {
   Workload w(env, options(), 4);
   ASSERT_TRUE(w.open());
-  const auto wrong = w.journal->append(CommitRecord{.seq = 2});
-  ASSERT_FALSE(wrong);
-  EXPECT_EQ(wrong.error().code, EINVAL);
+  const auto out_of_order = w.journal->append(CommitRecord{.seq = 2});
+  ASSERT_FALSE(out_of_order);
+  EXPECT_EQ(out_of_order.error().code, EINVAL);
   Change change;
   change.kind = ChangeKind::kCreate;
   change.path = "/x";  // invalid: a new node needs permissions
@@ -125,41 +125,41 @@ TEST_P(JournalModes, FullBudgetReturnsEnospcUntilSegmentsAreFreed) {
   Workload w(env, options(), 5);
   w.options.budget_bytes = 4 * w.options.segment_bytes;
   ASSERT_TRUE(w.open());
-  while (w.commit(3, 200)) ASSERT_TRUE(w.wait_safe());
+  while (w.commit(3, 200)) ASSERT_TRUE(w.wait_durable());
   EXPECT_TRUE(w.journal->failing());
   EXPECT_FALSE(w.journal->probe());
   const Seq full = w.journal->last_seq();
   EXPECT_EQ(w.journal->append(CommitRecord{.seq = full + 1}).error().code, ENOSPC);
   EXPECT_LE(w.journal->bytes(), w.options.budget_bytes);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(full));
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(full));
 
   ASSERT_TRUE(w.checkpoint());
   EXPECT_FALSE(w.journal->probe()) << "history still needs the segments";
   w.journal->history_done(full);
-  EXPECT_TRUE(w.resumes());
+  EXPECT_TRUE(w.wait_until_writable());
   EXPECT_LT(w.journal->bytes(), w.options.budget_bytes);
   for (int i = 0; i < 100; ++i) ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.wait_safe());
+  ASSERT_TRUE(w.wait_durable());
   const Seq last = w.journal->last_seq();
   kill(w);
   ASSERT_TRUE(w.open()) << w.error.message;
   const Seq expected = survives_kill() ? last : full;  // the checkpoint survives in every mode
   EXPECT_EQ(w.journal->last_seq(), expected);
   EXPECT_EQ(w.report.checkpoint_seq, full);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(expected));
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(expected));
 }
 
 TEST_P(JournalModes, RaisingFullBudgetResumesAppends) {
   Workload w(env, options(), 5);
   w.options.budget_bytes = 4 * w.options.segment_bytes;
   ASSERT_TRUE(w.open());
-  while (w.commit(3, 200)) ASSERT_TRUE(w.wait_safe());
+  while (w.commit(3, 200)) ASSERT_TRUE(w.wait_durable());
   w.journal->raise_budget(w.options.segment_bytes);
   EXPECT_FALSE(w.journal->probe()) << "a smaller budget should be ignored";
   w.journal->raise_budget(8 * w.options.segment_bytes);
-  EXPECT_TRUE(w.resumes());
+  EXPECT_TRUE(w.wait_until_writable());
   EXPECT_TRUE(w.commit(3, 200));
-  EXPECT_TRUE(w.wait_safe());
+  EXPECT_TRUE(w.wait_durable());
   EXPECT_GT(w.journal->bytes(), w.options.budget_bytes);
 }
 
@@ -174,7 +174,7 @@ TEST_P(JournalModes, OversizedRecordGetsLargerSegment) {
   const CommitRecord commit{.seq = 2, .kind = CommitKind::kSingle, .changes = {&change, 1}};
   // The tree has a separate limit on value size. This test only checks the journal.
   ASSERT_TRUE(w.journal->append(commit).has_value());
-  ASSERT_TRUE(w.wait_safe());
+  ASSERT_TRUE(w.wait_durable());
   EXPECT_GE(w.journal->bytes(), 3 * w.options.segment_bytes);
   ASSERT_TRUE(w.commit());
 }
@@ -186,10 +186,10 @@ TEST_P(JournalModes, RejectsRecordLargerThanBudgetWithoutFailing) {
   Change change;
   change.path = "/";
   change.value = value;
-  const auto refused = w.journal->append(
+  const auto rejected = w.journal->append(
       CommitRecord{.seq = 1, .kind = CommitKind::kSingle, .changes = {&change, 1}});
-  ASSERT_FALSE(refused);
-  EXPECT_EQ(refused.error().code, ENOSPC);
+  ASSERT_FALSE(rejected);
+  EXPECT_EQ(rejected.error().code, ENOSPC);
   EXPECT_FALSE(w.journal->failing());
   EXPECT_TRUE(w.commit());
 }
@@ -201,10 +201,10 @@ TEST_P(JournalModes, RestartsAreCountedAndDoNotConsumeBudget) {
     ASSERT_TRUE(w.open()) << w.error.message;
     ASSERT_FALSE(w.journal->failing()) << start;
     if (survives_kill()) {
-      EXPECT_EQ(w.report.starts, start);
+      EXPECT_EQ(w.report.start_count, start);
     }
     ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
     kill(w);
   }
   ASSERT_TRUE(w.open());
@@ -213,63 +213,63 @@ TEST_P(JournalModes, RestartsAreCountedAndDoNotConsumeBudget) {
   }
 }
 
-TEST_P(LastingJournals, StateFromAnotherBootIsRestoredOrReset) {
+TEST_P(PersistentJournals, StateFromAnotherBootIsRestoredOrReset) {
   Workload w(env, options(), 9);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 30; ++i) ASSERT_TRUE(w.commit());
   ASSERT_TRUE(w.checkpoint());
   for (int i = 0; i < 30; ++i) ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.wait_safe());
+  ASSERT_TRUE(w.wait_durable());
   kill(w);
 
   w.options.boot_id = kOtherBoot;
   ASSERT_TRUE(w.open());
-  EXPECT_TRUE(w.report.other_boot);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(60));
+  EXPECT_TRUE(w.report.from_other_boot);
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(60));
   kill(w);
 
   // The newest segment now belongs to kOtherBoot, so switching back counts as another reboot.
   // Without restore_on_reboot, the old records are only of use to the history.
   w.options.boot_id = kBoot;
-  w.options.keep_after_reboot = false;
+  w.options.restore_on_reboot = false;
   ASSERT_TRUE(w.open());
-  EXPECT_TRUE(w.report.other_boot);
+  EXPECT_TRUE(w.report.from_other_boot);
   EXPECT_FALSE(w.report.fresh);
   EXPECT_EQ(w.report.records_replayed, 0U);
   EXPECT_EQ(w.journal->last_seq(), 60U) << "sequence numbers must never be reused";
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(0));
-  EXPECT_EQ(w.report.starts, 2U);
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(0));
+  EXPECT_EQ(w.report.start_count, 2U);
   EXPECT_GT(w.report.last_connection, 0U);
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.wait_safe());
+  ASSERT_TRUE(w.wait_durable());
   kill(w);
 
   // A restart in the same boot recovers only the records appended since the reset.
   ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_FALSE(w.report.other_boot);
+  EXPECT_FALSE(w.report.from_other_boot);
   EXPECT_EQ(w.report.records_replayed, 10U);
   EXPECT_EQ(w.journal->last_seq(), 70U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(70));
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(70));
 }
 
 TEST_P(JournalModes, StartsFromExternallyWrittenCheckpoint) {
-  const World world;
+  const TestStore store;
   const CheckpointMeta meta{.seq = Seq{1} << 32,
                             .time_us = 1,
                             .boot_id = kBoot,
-                            .starts = 4,
+                            .start_count = 4,
                             .last_connection = 9,
                             .clean_shutdown = true};
-  ASSERT_TRUE(write_checkpoint(env, kDirectory, meta, world.tree).has_value());
+  ASSERT_TRUE(write_checkpoint(env, kDirectory, meta, store.tree).has_value());
   Workload w(env, options(), 10);
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_FALSE(w.report.fresh);
   EXPECT_EQ(w.journal->last_seq(), Seq{1} << 32);
-  EXPECT_EQ(w.report.starts, 4U);
+  EXPECT_EQ(w.report.start_count, 4U);
   EXPECT_EQ(w.report.last_connection, 9U);
   ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.wait_safe());
-  EXPECT_EQ(w.journal->safe_seq(), (Seq{1} << 32) + 1);
+  ASSERT_TRUE(w.wait_durable());
+  EXPECT_EQ(w.journal->durable_seq(), (Seq{1} << 32) + 1);
 }
 
 TEST_P(PreparedJournals, PreparedSegmentAvoidsFileCreationInAppend) {
@@ -277,7 +277,7 @@ TEST_P(PreparedJournals, PreparedSegmentAvoidsFileCreationInAppend) {
   ASSERT_TRUE(w.open());
   while (!w.journal->wants_preparation()) {
     ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
   }
   const std::uint64_t before = w.journal->bytes();
   w.journal->prepare();
@@ -291,9 +291,9 @@ TEST_P(PreparedJournals, PreparedSegmentAvoidsFileCreationInAppend) {
   env.fail(kCreate | kMap | kPreallocate, 1, EIO, true);
   while (!w.journal->wants_preparation()) {  // true again once the prepared segment is in use
     ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
   }
-  EXPECT_FALSE(env.fault_struck());
+  EXPECT_FALSE(env.fault_triggered());
 }
 
 TEST_P(JournalModes, CheckpointResetsBytesSinceCheckpoint) {
@@ -306,16 +306,16 @@ TEST_P(JournalModes, CheckpointResetsBytesSinceCheckpoint) {
   EXPECT_EQ(w.journal->bytes_since_checkpoint(), 0U);
 }
 
-TEST_P(LastingJournals, DeletesSegmentsOnlyWhenCoveredByCheckpointAndHistory) {
+TEST_P(PersistentJournals, DeletesSegmentsOnlyWhenCoveredByCheckpointAndHistory) {
   Workload w(env, options(), 13);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 600; ++i) {
     ASSERT_TRUE(w.commit());
     if (i % 10 == 0) {
-      ASSERT_TRUE(w.wait_safe());
+      ASSERT_TRUE(w.wait_durable());
     }
   }
-  ASSERT_TRUE(w.wait_safe());  // the last records may need another segment
+  ASSERT_TRUE(w.wait_durable());  // the last records may need another segment
   const std::size_t before = segments();
   ASSERT_GT(before, 3U);
   w.journal->history_done(600);
@@ -329,14 +329,14 @@ TEST_P(LastingJournals, DeletesSegmentsOnlyWhenCoveredByCheckpointAndHistory) {
   EXPECT_LE(segments(), 2U);
 }
 
-TEST_P(LastingJournals, DamagedNewestCheckpointLosesNoRecords) {
+TEST_P(PersistentJournals, DamagedNewestCheckpointLosesNoRecords) {
   Workload w(env, options(), 14);
   ASSERT_TRUE(w.open());
   const auto commit = [&w](int count) {
     for (int i = 0; i < count; ++i) {
       ASSERT_TRUE(w.commit());
       if (i % 10 == 9) {
-        ASSERT_TRUE(w.wait_safe());
+        ASSERT_TRUE(w.wait_durable());
       }
     }
   };
@@ -346,7 +346,7 @@ TEST_P(LastingJournals, DamagedNewestCheckpointLosesNoRecords) {
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.report.checkpoint_seq, before);
     EXPECT_EQ(w.journal->last_seq(), last);
-    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(last));
+    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(last));
     EXPECT_FALSE(env.exists(file(checkpoint_name(newest))))
         << "the damaged checkpoint could be mistaken for a valid one";
   };
@@ -371,14 +371,14 @@ TEST_P(LastingJournals, DamagedNewestCheckpointLosesNoRecords) {
   ASSERT_NO_FATAL_FAILURE(damage_and_reopen(1650, 1200, 1700));
 }
 
-TEST_P(LastingJournals, HalfFullBudgetDeletesFallbackSegments) {
+TEST_P(PersistentJournals, HalfFullBudgetDeletesFallbackSegments) {
   Workload w(env, options(), 15);
   w.options.budget_bytes = 8 * w.options.segment_bytes;
   ASSERT_TRUE(w.open());
   const auto fill_to = [&w](std::uint64_t count) {
     while (w.journal->bytes() < count * w.options.segment_bytes) {
       ASSERT_TRUE(w.commit());
-      ASSERT_TRUE(w.wait_safe());
+      ASSERT_TRUE(w.wait_durable());
     }
   };
   fill_to(3);
@@ -390,7 +390,7 @@ TEST_P(LastingJournals, HalfFullBudgetDeletesFallbackSegments) {
   ASSERT_TRUE(w.commit());
   EXPECT_FALSE(env.exists(file(segment_name(1))));
   // The whole budget is available for records that no checkpoint covers.
-  while (w.commit(3, 200)) ASSERT_TRUE(w.wait_safe());
+  while (w.commit(3, 200)) ASSERT_TRUE(w.wait_durable());
   EXPECT_GT(w.journal->bytes(), 7 * w.options.segment_bytes);
   const Seq last = w.journal->last_seq();
   EXPECT_GT(last, covered);

@@ -21,34 +21,34 @@ class LastBatch : public RecoveryTest {
   void write_without_sync(Workload& w) {
     ASSERT_TRUE(w.open()) << w.error.message;
     while (w.journal->last_seq() < kSynced) ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
     const std::string synced = env.contents(segments().front());
     while (w.journal->last_seq() < kWritten) ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
     kill(w);
-    const std::string seen = env.contents(segments().front());
+    const std::string cached = env.contents(segments().front());
     env.put_file(segments().front(), synced);
-    ASSERT_TRUE((*env.open_file(segments().front(), true))->write_at(0, seen));
+    ASSERT_TRUE((*env.open_file(segments().front(), true))->write_at(0, cached));
   }
 
   // Checks that the records that recovery reports as durable survive a power cut, as does the next
   // record.
-  void expect_kept(Workload& w) {
+  void expect_survives_power_cut(Workload& w) {
     ASSERT_TRUE(w.open()) << w.error.message;
     if (w.journal->failing()) {
-      ASSERT_TRUE(w.resumes());
+      ASSERT_TRUE(w.wait_until_writable());
     }
-    ASSERT_EQ(w.journal->safe_seq(), kWritten);
+    ASSERT_EQ(w.journal->durable_seq(), kWritten);
     ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
     kill(w);
     env.clear_faults();
     env.power_cut(false);
     w.options.boot_id = kOtherBoot;
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.journal->last_seq(), kWritten + 1);
-    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(kWritten + 1));
-    EXPECT_TRUE(w.system_is_as_recorded());
+    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(kWritten + 1));
+    EXPECT_TRUE(w.system_state_matches());
   }
 };
 
@@ -59,7 +59,7 @@ TEST_F(LastBatch, Bug_IsDurableIfAnySyncFailsDuringStartup) {
     Workload w(env, small_options(Durability::kDisk), nth);
     ASSERT_NO_FATAL_FAILURE(write_without_sync(w));
     env.fail(kSync | kSyncDirectory, nth, EIO, false);
-    ASSERT_NO_FATAL_FAILURE(expect_kept(w));
+    ASSERT_NO_FATAL_FAILURE(expect_survives_power_cut(w));
   }
 }
 
@@ -67,9 +67,9 @@ TEST_F(LastBatch, Bug_IsDurableIfStartupIsKilledBeforeSync) {
   Workload w(env, small_options(Durability::kDisk), 3);
   ASSERT_NO_FATAL_FAILURE(write_without_sync(w));
   const auto file = *env.open_file(segments().front(), true);
-  const std::string seen = env.contents(segments().front());
-  ASSERT_TRUE(file->truncate(seen.find_last_not_of('\0') + 1));
-  ASSERT_NO_FATAL_FAILURE(expect_kept(w));
+  const std::string cached = env.contents(segments().front());
+  ASSERT_TRUE(file->truncate(cached.find_last_not_of('\0') + 1));
+  ASSERT_NO_FATAL_FAILURE(expect_survives_power_cut(w));
 }
 
 // The kernel reports a sync failure only once, and then marks the pages clean.
@@ -78,20 +78,20 @@ TEST_F(LastBatch, Bug_IsDurableIfPreviousDaemonConsumedSyncError) {
   ASSERT_NO_FATAL_FAILURE(write_without_sync(w));
   env.fail(kSync, 1, EIO, false);
   ASSERT_FALSE((*env.open_file(segments().front(), true))->sync());
-  ASSERT_NO_FATAL_FAILURE(expect_kept(w));
+  ASSERT_NO_FATAL_FAILURE(expect_survives_power_cut(w));
 }
 
 // Two consecutive start-ups that rewrite the batch may each be interrupted at any step. A complete
 // copy of the batch must be on the disk at all times.
 TEST_F(LastBatch, SurvivesInterruptedStartups) {
   for (std::uint64_t nth = 1; nth < 16; ++nth) {
-    for (std::uint64_t then = 1; then < 16; ++then) {
-      SCOPED_TRACE(std::to_string(nth) + ", " + std::to_string(then));
-      env = FaultEnv(nth * 16 + then);
+    for (std::uint64_t second_nth = 1; second_nth < 16; ++second_nth) {
+      SCOPED_TRACE(std::to_string(nth) + ", " + std::to_string(second_nth));
+      env = FaultEnv(nth * 16 + second_nth);
       Workload w(env, small_options(Durability::kDisk), 5);
       fill(w, static_cast<int>(kWritten), 5);
-      for (const auto step : {nth, then}) {
-        env.fail(kAnyChange, step, EIO, true);
+      for (const auto step : {nth, second_nth}) {
+        env.fail(kAnyModification, step, EIO, true);
         ASSERT_TRUE(w.open()) << w.error.message;
         kill(w);
         env.clear_faults();
@@ -100,7 +100,7 @@ TEST_F(LastBatch, SurvivesInterruptedStartups) {
       w.options.boot_id = kOtherBoot;
       ASSERT_TRUE(w.open()) << w.error.message;
       EXPECT_EQ(w.journal->last_seq(), kWritten);
-      EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(kWritten));
+      EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(kWritten));
       kill(w);
     }
   }

@@ -17,10 +17,10 @@ struct Mode {
 
 inline constexpr Mode kMemory{"Memory", Durability::kMemory, true};
 inline constexpr Mode kProcessMapped{"ProcessMapped", Durability::kProcess, true};
-inline constexpr Mode kProcessWritten{"ProcessFile", Durability::kProcess, false};
+inline constexpr Mode kProcessFile{"ProcessFile", Durability::kProcess, false};
 inline constexpr Mode kDisk{"Disk", Durability::kDisk, false};
 inline constexpr Mode kQuorum{"Quorum", Durability::kQuorum, true};
 
-inline std::string name_of(const ::testing::TestParamInfo<Mode>& info) { return info.param.name; }
+inline std::string mode_name(const ::testing::TestParamInfo<Mode>& info) { return info.param.name; }
 
 }  // namespace vxs::store::test

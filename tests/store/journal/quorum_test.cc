@@ -27,13 +27,13 @@ TEST_F(QuorumTest, RecordIsDurableOnlyOnceReplicated) {
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 300; ++i) ASSERT_TRUE(w.commit());
   ASSERT_TRUE(w.journal->flush());
-  EXPECT_EQ(w.journal->safe_seq(), 0U);
-  w.journal->quorum_has(120);
-  EXPECT_EQ(w.journal->safe_seq(), 120U);
-  w.journal->quorum_has(100);
-  EXPECT_EQ(w.journal->safe_seq(), 120U) << "the durable sequence number must never decrease";
+  EXPECT_EQ(w.journal->durable_seq(), 0U);
+  w.journal->set_replicated_seq(120);
+  EXPECT_EQ(w.journal->durable_seq(), 120U);
+  w.journal->set_replicated_seq(100);
+  EXPECT_EQ(w.journal->durable_seq(), 120U) << "the durable sequence number must never decrease";
   ASSERT_TRUE(w.commit());
-  EXPECT_EQ(w.journal->safe_seq(), 120U);
+  EXPECT_EQ(w.journal->durable_seq(), 120U);
 }
 
 TEST_F(QuorumTest, RecoveredRecordsAreNotInitiallyDurable) {
@@ -41,7 +41,7 @@ TEST_F(QuorumTest, RecoveredRecordsAreNotInitiallyDurable) {
   fill(w, 50);
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.journal->last_seq(), 50U);
-  EXPECT_EQ(w.journal->safe_seq(), 0U);
+  EXPECT_EQ(w.journal->durable_seq(), 0U);
 }
 
 // The mirror's last transaction may end at any byte. Records beyond that point were never
@@ -55,18 +55,18 @@ TEST_F(QuorumTest, CopyEndingInsideRecordRecoversEarlierRecordsInAnyBoot) {
   const auto trees = w.trees;
   for (const char* boot : {kBoot, kOtherBoot}) {
     w.options.boot_id = boot;
-    Seq reached = 12;
+    Seq recovered = 12;
     for (std::uint64_t bytes = end; bytes >= kSegmentHeaderBytes; --bytes) {
       SCOPED_TRACE(std::to_string(bytes) + " of " + std::to_string(end));
       for (const auto& name : segments()) ASSERT_TRUE(env.remove_file(name));
       restore(file, original, bytes);
       ASSERT_TRUE(w.open()) << w.error.message;
-      ASSERT_LE(w.journal->last_seq(), reached);
-      ASSERT_GE(w.journal->last_seq() + 1, reached) << "a complete record was lost";
-      reached = w.journal->last_seq();
-      ASSERT_EQ(w.world->tree.state_hash(), w.hash_at(reached));
+      ASSERT_LE(w.journal->last_seq(), recovered);
+      ASSERT_GE(w.journal->last_seq() + 1, recovered) << "a complete record was lost";
+      recovered = w.journal->last_seq();
+      ASSERT_EQ(w.store->tree.state_hash(), w.hash_at(recovered));
     }
-    EXPECT_EQ(reached, 0U);
+    EXPECT_EQ(recovered, 0U);
     // Appending can continue after a truncated record.
     for (const auto& name : segments()) ASSERT_TRUE(env.remove_file(name));
     restore(file, original, end - 1);
@@ -75,7 +75,7 @@ TEST_F(QuorumTest, CopyEndingInsideRecordRecoversEarlierRecordsInAnyBoot) {
     kill(w);
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.journal->last_seq(), 12U);
-    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(12));
+    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(12));
     w.trees = std::map(trees);  // the next iteration restores the original record 12
   }
 }

@@ -27,7 +27,7 @@ void expect_same(const pb::Origin& a, const Origin& b) {
 }
 
 /// Decodes the permission lists of a protobuf message.
-std::vector<std::vector<protocol::PermEntry>> lists_of(const auto& message) {
+std::vector<std::vector<protocol::PermEntry>> decode_perm_lists(const auto& message) {
   std::vector<std::vector<protocol::PermEntry>> lists;
   std::vector<protocol::PermEntry> domains;
   for (const pb::PermList& list : message.perm_lists()) {
@@ -48,15 +48,15 @@ std::vector<std::vector<protocol::PermEntry>> lists_of(const auto& message) {
 
 template <typename Message>
 void expect_same_changes(const Message& message, std::span<const Change> changes) {
-  std::size_t at = 0;
-  const auto lists = lists_of(message);
-  std::string full;
+  std::size_t index = 0;
+  const auto lists = decode_perm_lists(message);
+  std::string full_path;
   for (const pb::Change& a : message.changes()) {
-    full = full.substr(0, a.shared()) + a.path();
-    ASSERT_LT(at + a.above(), changes.size());
-    for (unsigned above = a.above() + 1; above-- > 0; ++at) {
-      const Change& b = changes[at];
-      std::string path = full;
+    full_path = full_path.substr(0, a.shared()) + a.path();
+    ASSERT_LT(index + a.above(), changes.size());
+    for (unsigned above = a.above() + 1; above-- > 0; ++index) {
+      const Change& b = changes[index];
+      std::string path = full_path;
       for (unsigned i = 0; i < above; ++i) path.resize(path.rfind('/'));
       EXPECT_EQ(path, b.path);
       EXPECT_EQ(a.kind(), static_cast<unsigned>(b.kind));
@@ -67,7 +67,7 @@ void expect_same_changes(const Message& message, std::span<const Change> changes
       EXPECT_EQ(lists.at(a.perms() - 1), entries_of(b.perms));
     }
   }
-  EXPECT_EQ(at, changes.size());
+  EXPECT_EQ(index, changes.size());
 }
 
 void expect_same_changes(std::span<const Change> a, std::span<const Change> b) {
@@ -93,12 +93,12 @@ struct RandomChanges {
       Change change;
       change.kind = static_cast<ChangeKind>(1 + random() % 4);
       change.implicit = random() % 2 == 0;
-      const bool below = i != 0 && random() % 2 == 0;
-      strings.push_back((below ? std::string(changes.back().path) : "") + "/" +
+      const bool is_child = i != 0 && random() % 2 == 0;
+      strings.push_back((is_child ? std::string(changes.back().path) : "") + "/" +
                         std::string(1 + random() % 200, 'p'));
       change.path = strings.back();
       if (change.kind == ChangeKind::kCreate || change.kind == ChangeKind::kWrite) {
-        strings.emplace_back(below ? 0 : random() % 300, static_cast<char>(random()));
+        strings.emplace_back(is_child ? 0 : random() % 300, static_cast<char>(random()));
         change.value = strings.back();
       }
       if (change.kind == ChangeKind::kCreate || change.kind == ChangeKind::kSetPerms) {
@@ -108,7 +108,7 @@ struct RandomChanges {
                              static_cast<protocol::Access>(random() % 4),
                              random() % 3 == 0 ? kIncarnationStale : random() % 3});
         }
-        change.perms = below && changes.back().perms ? changes.back().perms : table.intern(entries);
+        change.perms = is_child && changes.back().perms ? changes.back().perms : table.intern(entries);
       }
       changes.push_back(std::move(change));
     }
@@ -133,14 +133,14 @@ TEST(RecordCodec, CommitsRoundTripThroughProtobufAndDecoder) {
   std::mt19937_64 random(1);
   PermTable table;
   for (int round = 0; round < 300; ++round) {
-    const RandomChanges made(table, random);
+    const RandomChanges generated(table, random);
     const CommitRecord commit{.seq = 5,
                               .time_us = static_cast<std::int64_t>(random()),
                               .origin = random_origin(random),
                               .kind = static_cast<CommitKind>(1 + random() % 4),
                               .tx_id = static_cast<TxId>(random()),
                               .base_seq = random() % 2 == 0 ? random() : 0,
-                              .changes = made.changes,
+                              .changes = generated.changes,
                               .note = random() % 2 == 0 ? "initial tree" : ""};
     const std::string bytes = encode(commit);
     pb::Commit parsed;
@@ -152,23 +152,23 @@ TEST(RecordCodec, CommitsRoundTripThroughProtobufAndDecoder) {
     EXPECT_EQ(parsed.tx_id(), commit.tx_id);
     EXPECT_EQ(parsed.base_seq(), commit.base_seq);
     EXPECT_EQ(parsed.note(), commit.note);
-    expect_same_changes(parsed, made.changes);
+    expect_same_changes(parsed, generated.changes);
 
     RecordDecoder decoder(table);
     const auto decoded = decoder.decode(5, 1, bytes);
     ASSERT_TRUE(decoded.has_value());
-    const auto& back = std::get<CommitRecord>(**decoded);
-    EXPECT_EQ(back.seq, 5U);
-    EXPECT_EQ(back.time_us, commit.time_us);
-    EXPECT_EQ(back.kind, commit.kind);
-    EXPECT_EQ(back.origin.pid, commit.origin.pid);
-    EXPECT_EQ(back.origin.command, commit.origin.command);
-    EXPECT_EQ(back.origin.ordinal, commit.origin.ordinal);
-    EXPECT_EQ(back.origin.started_by, commit.origin.started_by);
-    EXPECT_EQ(back.origin.first_seq, commit.origin.first_seq);
-    EXPECT_EQ(back.base_seq, commit.base_seq);
-    EXPECT_EQ(back.note, commit.note);
-    expect_same_changes(back.changes, made.changes);
+    const auto& restored = std::get<CommitRecord>(**decoded);
+    EXPECT_EQ(restored.seq, 5U);
+    EXPECT_EQ(restored.time_us, commit.time_us);
+    EXPECT_EQ(restored.kind, commit.kind);
+    EXPECT_EQ(restored.origin.pid, commit.origin.pid);
+    EXPECT_EQ(restored.origin.command, commit.origin.command);
+    EXPECT_EQ(restored.origin.ordinal, commit.origin.ordinal);
+    EXPECT_EQ(restored.origin.started_by, commit.origin.started_by);
+    EXPECT_EQ(restored.origin.first_seq, commit.origin.first_seq);
+    EXPECT_EQ(restored.base_seq, commit.base_seq);
+    EXPECT_EQ(restored.note, commit.note);
+    expect_same_changes(restored.changes, generated.changes);
   }
 }
 
@@ -176,13 +176,13 @@ TEST(RecordCodec, ConflictsAndStartsRoundTripThroughProtobufAndDecoder) {
   std::mt19937_64 random(2);
   PermTable table;
   for (int round = 0; round < 100; ++round) {
-    const RandomChanges made(table, random);
+    const RandomChanges generated(table, random);
     const ConflictRecord conflict{.seq = 6,
                                   .time_us = static_cast<std::int64_t>(random()),
                                   .origin = random_origin(random),
                                   .tx_id = 3,
                                   .base_seq = 4,
-                                  .changes = made.changes,
+                                  .changes = generated.changes,
                                   .path = "/blocked",
                                   .blocking_seq = random(),
                                   .blocking_domid = 12,
@@ -195,16 +195,16 @@ TEST(RecordCodec, ConflictsAndStartsRoundTripThroughProtobufAndDecoder) {
     EXPECT_EQ(parsed.path(), conflict.path);
     EXPECT_EQ(parsed.blocking_seq(), conflict.blocking_seq);
     EXPECT_EQ(parsed.request(), conflict.request);
-    expect_same_changes(parsed, made.changes);
+    expect_same_changes(parsed, generated.changes);
     RecordDecoder decoder(table);
     const auto decoded = decoder.decode(6, 2, bytes);
     ASSERT_TRUE(decoded.has_value());
-    const auto& back = std::get<ConflictRecord>(**decoded);
-    EXPECT_EQ(back.blocking_domid, 12);
-    EXPECT_EQ(back.path, "/blocked");
-    EXPECT_EQ(back.tx_id, 3U);
-    EXPECT_EQ(back.origin.ordinal, conflict.origin.ordinal);
-    expect_same_changes(back.changes, made.changes);
+    const auto& restored = std::get<ConflictRecord>(**decoded);
+    EXPECT_EQ(restored.blocking_domid, 12);
+    EXPECT_EQ(restored.path, "/blocked");
+    EXPECT_EQ(restored.tx_id, 3U);
+    EXPECT_EQ(restored.origin.ordinal, conflict.origin.ordinal);
+    expect_same_changes(restored.changes, generated.changes);
   }
   const StartRecord start{.seq = 1,
                           .time_us = -1,
@@ -278,7 +278,7 @@ TEST(RecordCodec, RejectsAncestorCountExceedingPathDepth) {
   pb::Commit commit;
   commit.set_kind(1);
   pb::PermList& list = *commit.add_perm_lists();
-  for (const unsigned number : {0U, 5U, 1U}) list.add_entries(number);  // dom5, incarnation 0
+  for (const unsigned value : {0U, 5U, 1U}) list.add_entries(value);  // dom5, incarnation 0
   pb::Change& change = *commit.add_changes();
   change.set_kind(1);
   change.set_path("/a/b/c");
@@ -314,7 +314,7 @@ TEST(RecordCodec, RejectsInvalidBackReferences) {
   EXPECT_FALSE(decoder.decode(1, 1, commit.SerializeAsString()).has_value());
   commit.mutable_changes(0)->set_shared(0);
   pb::PermList& list = *commit.add_perm_lists();
-  for (const std::uint64_t number : {0U, 5U, 1U, 0U}) list.add_entries(number);
+  for (const std::uint64_t value : {0U, 5U, 1U, 0U}) list.add_entries(value);
   EXPECT_TRUE(decoder.decode(1, 1, commit.SerializeAsString()).has_value());
   list.add_entries(2 << 2);
   EXPECT_FALSE(decoder.decode(1, 1, commit.SerializeAsString()).has_value())
@@ -356,12 +356,12 @@ TEST(RecordCodec, EncoderRejectsInvalidChanges) {
 TEST(RecordCodec, SurvivesTruncationAndBitFlips) {
   std::mt19937_64 random(3);
   PermTable table;
-  const RandomChanges made(table, random);
+  const RandomChanges generated(table, random);
   const std::string bytes = encode(CommitRecord{.seq = 1,
                                                 .time_us = 5,
                                                 .origin = random_origin(random),
                                                 .kind = CommitKind::kMerge,
-                                                .changes = made.changes});
+                                                .changes = generated.changes});
   RecordDecoder decoder(table);
   for (std::size_t i = 0; i < bytes.size(); ++i) {
     (void)decoder.decode(1, 1, bytes.substr(0, i));

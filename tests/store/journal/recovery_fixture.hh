@@ -21,16 +21,16 @@ class RecoveryTest : public ::testing::Test {
     for (int i = 0; i < records; ++i) {
       ASSERT_TRUE(w.commit());
       if (i % batch == batch - 1) {
-        ASSERT_TRUE(w.wait_safe());
+        ASSERT_TRUE(w.wait_durable());
       }
     }
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
     kill(w);
   }
   /// Simulates SIGKILL: destroys the journal without letting it write anything more.
   void kill(Workload& w) {
     env.freeze();
-    w.drop();
+    w.close_journal();
     env.thaw();
   }
   /// Returns the sorted paths of all segment files.
@@ -46,9 +46,9 @@ class RecoveryTest : public ::testing::Test {
     const std::string bytes = env.contents(file);
     SegmentIdentity identity;
     EXPECT_EQ(decode_identity(bytes, identity), HeaderState::kGood);
-    for (std::size_t at = kSegmentHeaderBytes; at + kFrameHeaderBytes < bytes.size(); at += 8) {
-      const auto frame = parse_frame(std::string_view(bytes).substr(at), identity.seed());
-      if (frame && frame->seq == seq) return at;
+    for (std::size_t offset = kSegmentHeaderBytes; offset + kFrameHeaderBytes < bytes.size(); offset += 8) {
+      const auto frame = parse_frame(std::string_view(bytes).substr(offset), identity.seed());
+      if (frame && frame->seq == seq) return offset;
     }
     return 0;
   }

@@ -16,14 +16,14 @@ TEST_F(RecoveryTest, ReportsDamageWithinPublishedLengthOfMappedSegment) {
   Workload w(env, small_options(Durability::kProcess), 1);
   fill(w, 40);
   const std::string file = segments().front();
-  const std::uint64_t at = find_seq(file, 21);
-  ASSERT_NE(at, 0U);
-  env.damage(file, at + 30);
+  const std::uint64_t offset = find_seq(file, 21);
+  ASSERT_NE(offset, 0U);
+  env.damage(file, offset + 30);
   const std::string before = env.contents(file);
   ASSERT_FALSE(w.open());
   EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
   EXPECT_NE(w.error.message.find(file), std::string::npos) << w.error.message;
-  EXPECT_NE(w.error.message.find("byte " + std::to_string(at)), std::string::npos);
+  EXPECT_NE(w.error.message.find("byte " + std::to_string(offset)), std::string::npos);
   EXPECT_NE(w.error.message.find("#20 "), std::string::npos) << w.error.message;
   EXPECT_NE(w.error.message.find("vxs fsck"), std::string::npos);
   EXPECT_EQ(env.contents(file), before);
@@ -32,13 +32,13 @@ TEST_F(RecoveryTest, ReportsDamageWithinPublishedLengthOfMappedSegment) {
   w.options.accept_damage = true;
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.journal->last_seq(), 20U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(20));
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(20));
   EXPECT_TRUE(w.journal->failing());
   EXPECT_FALSE(w.journal->probe());
   EXPECT_FALSE(w.report.damage.empty());
-  const auto refused = w.journal->append(CommitRecord{.seq = 21});
-  ASSERT_FALSE(refused);
-  EXPECT_EQ(refused.error().code, EIO);
+  const auto rejected = w.journal->append(CommitRecord{.seq = 21});
+  ASSERT_FALSE(rejected);
+  EXPECT_EQ(rejected.error().code, EIO);
   EXPECT_EQ(env.contents(file), before) << "the segment must not be modified";
   w.journal->checkpoint_done(20);
   w.journal->history_done(20);
@@ -52,28 +52,28 @@ TEST_F(RecoveryTest, RestoresRingDataOnlyDirectlyAfterCleanShutdown) {
     env.set_memory_file_system(mapped);
     Workload w(env, small_options(Durability::kProcess), 3);
     fill(w, 20);
-    const auto end_with = [&](const std::string& rings) {
+    const auto shut_down_with = [&](const std::string& rings) {
       const CheckpointMeta meta{.seq = w.journal->last_seq(),
                                 .boot_id = w.options.boot_id,
                                 .clean_shutdown = true,
                                 .rings = rings};
-      EXPECT_TRUE(write_checkpoint(env, kDirectory, meta, w.world->tree, w.system).has_value());
+      EXPECT_TRUE(write_checkpoint(env, kDirectory, meta, w.store->tree, w.system).has_value());
       kill(w);
     };
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.report.rings, "");
-    end_with("first");
+    shut_down_with("first");
     ASSERT_TRUE(w.open());
     EXPECT_EQ(w.report.rings, "first");
     kill(w);
     ASSERT_TRUE(w.open());
     EXPECT_EQ(w.report.rings, "first") << "the previous run appended no records";
     ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
     kill(w);
     ASSERT_TRUE(w.open());
     EXPECT_EQ(w.report.rings, "") << "the state has changed since the shutdown";
-    end_with("second");
+    shut_down_with("second");
     w.options.boot_id = kOtherBoot;
     ASSERT_TRUE(w.open());
     EXPECT_EQ(w.report.rings, "") << "the guests did not survive the reboot";
@@ -87,19 +87,19 @@ TEST_F(RecoveryTest, CorruptByteInMappedSegmentIsDetectedOrHarmless) {
   const std::string file = segments().front();
   const std::string good = env.contents(file);
   const auto end = decode_published(good);
-  for (std::uint64_t at = 0; at < end; ++at) {
-    const bool watched =
-        at < kIdentityBytes || (at >= kOpeningOffset && at < kOpeningOffset + kOpeningBytes) ||
-        (at >= kPublishedOffset && at < kPublishedOffset + 8) || at >= kSegmentHeaderBytes;
-    if (!watched) continue;
+  for (std::uint64_t offset = 0; offset < end; ++offset) {
+    const bool is_checked =
+        offset < kIdentityBytes || (offset >= kOpeningOffset && offset < kOpeningOffset + kOpeningBytes) ||
+        (offset >= kPublishedOffset && offset < kPublishedOffset + 8) || offset >= kSegmentHeaderBytes;
+    if (!is_checked) continue;
     env.put_file(file, good);
-    env.damage(file, at);
+    env.damage(file, offset);
     if (!w.open()) continue;
     // Recovery succeeded, so the byte was in padding, in a reserved field, or in an opening header
     // that can be derived from the first record.
-    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(w.journal->last_seq())) << at;
-    EXPECT_TRUE(w.system_is_as_recorded());
-    EXPECT_EQ(w.journal->last_seq(), 12U) << at;
+    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(w.journal->last_seq())) << offset;
+    EXPECT_TRUE(w.system_state_matches());
+    EXPECT_EQ(w.journal->last_seq(), 12U) << offset;
     for (const auto& name : segments()) {
       if (name != file) {
         ASSERT_TRUE(env.remove_file(name));
@@ -116,24 +116,24 @@ TEST_F(RecoveryTest, ProcessModeTruncatesDamagedRecordFromEarlierBoot) {
     fill(w, 300);
     const auto files = segments();
     ASSERT_GT(files.size(), 2U);
-    std::uint64_t at = 0;
-    for (std::size_t i = 0; at == 0 && i < files.size(); ++i) {
-      at = find_seq(files[i], 40);
-      if (at != 0) env.damage(files[i], at + 2);
+    std::uint64_t offset = 0;
+    for (std::size_t i = 0; offset == 0 && i < files.size(); ++i) {
+      offset = find_seq(files[i], 40);
+      if (offset != 0) env.damage(files[i], offset + 2);
     }
     w.options.boot_id = kOtherBoot;
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.journal->last_seq(), 39U);
-    EXPECT_GT(w.report.bytes_cut, 0U);
+    EXPECT_GT(w.report.bytes_truncated, 0U);
     EXPECT_FALSE(w.report.notes.empty());
-    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(39));
+    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(39));
     ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
     kill(w);
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.journal->last_seq(), 40U);
-    EXPECT_EQ(w.report.bytes_cut, 0U) << "the first recovery should have truncated the journal";
-    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(40));
+    EXPECT_EQ(w.report.bytes_truncated, 0U) << "the first recovery should have truncated the journal";
+    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(40));
   }
 }
 
@@ -156,8 +156,8 @@ TEST_F(RecoveryTest, DiskModeRejectsDurableDamageAndTruncatesTornBatch) {
   env.damage(file, find_seq(file, 38) + 25);
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.journal->last_seq(), 37U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(37));
-  EXPECT_GT(w.report.bytes_cut, 0U);
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(37));
+  EXPECT_GT(w.report.bytes_truncated, 0U);
 }
 
 TEST_F(RecoveryTest, ProcessModeRejectsDamageInCompleteBatchOfCurrentBoot) {
@@ -165,17 +165,17 @@ TEST_F(RecoveryTest, ProcessModeRejectsDamageInCompleteBatchOfCurrentBoot) {
   fill(w, 40);
   const std::string file = segments().front();
   const std::string good = env.contents(file);
-  const std::uint64_t at = find_seq(file, 38) + 10;
-  env.damage(file, at + 15);
+  const std::uint64_t offset = find_seq(file, 38) + 10;
+  env.damage(file, offset + 15);
   ASSERT_FALSE(w.open());
   EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
   // A batch whose write was interrupted by the kill consists of a valid prefix followed by zeros.
   std::string torn = good;
-  std::fill(torn.begin() + static_cast<std::ptrdiff_t>(at), torn.end(), '\0');
+  std::fill(torn.begin() + static_cast<std::ptrdiff_t>(offset), torn.end(), '\0');
   env.put_file(file, torn);
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.journal->last_seq(), 37U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(37));
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(37));
 }
 
 TEST_F(RecoveryTest, MissingMiddleSegmentIsDamage) {
@@ -208,7 +208,7 @@ TEST_F(RecoveryTest, CorruptHeaderIsDamageUnlessCoveredByCheckpoint) {
   kill(w);
   env.damage(files[1], 20);
   ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(400));
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(400));
 }
 
 TEST_F(RecoveryTest, DamagedCheckpointFallsBackToOlderCheckpointAndRecords) {
@@ -226,7 +226,7 @@ TEST_F(RecoveryTest, DamagedCheckpointFallsBackToOlderCheckpointAndRecords) {
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.report.checkpoint_seq, 10U);
   EXPECT_EQ(w.journal->last_seq(), 40U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(40));
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(40));
   EXPECT_FALSE(w.report.notes.empty());
   ASSERT_TRUE(w.checkpoint());
   kill(w);
@@ -257,7 +257,7 @@ TEST_F(RecoveryTest, InapplicableRecordIsDamageAndIsNotPartiallyApplied) {
   w.options.accept_damage = true;
   ASSERT_TRUE(w.open());
   EXPECT_EQ(w.journal->last_seq(), 10U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(10));
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(10));
 }
 
 TEST_F(RecoveryTest, RemovesPreparedSegmentsAndTemporaryFiles) {
@@ -270,13 +270,13 @@ TEST_F(RecoveryTest, RemovesPreparedSegmentsAndTemporaryFiles) {
   env.put_file(std::string(kDirectory) + "/lost+found", "not ours");
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.journal->last_seq(), 5U);
-  EXPECT_TRUE(w.report.half_checkpoint);
+  EXPECT_TRUE(w.report.interrupted_checkpoint);
   const auto names = env.names();
   EXPECT_EQ(std::count(names.begin(), names.end(), std::string(kDirectory) + "/" + segment_name(9)),
             0);
   EXPECT_EQ(names.size(), 3U) << "expected the old segment, the new segment and the unrelated file";
   ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_FALSE(w.report.half_checkpoint);
+  EXPECT_FALSE(w.report.interrupted_checkpoint);
 }
 
 TEST_F(RecoveryTest, OtherSegmentVersionsAreRejectedAndLeftUnchanged) {
@@ -339,23 +339,23 @@ TEST_F(RecoveryTest, OpensAsFailingOnFullOrReadOnlyDiskAndResumes) {
         env.set_memory_file_system(mapped);
         Workload w(env, small_options(durability), 12);
         fill(w, 25);
-        env.fail(kAnyChange, 1, code, true);
+        env.fail(kAnyModification, 1, code, true);
         ASSERT_TRUE(w.open()) << w.error.message;
         EXPECT_TRUE(w.journal->failing());
-        EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(25));
-        const auto refused = w.journal->append(CommitRecord{.seq = 26});
-        ASSERT_FALSE(refused);
-        EXPECT_EQ(refused.error().code, code);
+        EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(25));
+        const auto rejected = w.journal->append(CommitRecord{.seq = 26});
+        ASSERT_FALSE(rejected);
+        EXPECT_EQ(rejected.error().code, code);
         EXPECT_FALSE(w.journal->probe());
         env.clear_faults();
-        EXPECT_TRUE(w.resumes());
+        EXPECT_TRUE(w.wait_until_writable());
         EXPECT_FALSE(w.journal->failing());
         ASSERT_TRUE(w.commit());
-        ASSERT_TRUE(w.wait_safe());
+        ASSERT_TRUE(w.wait_durable());
         kill(w);
         ASSERT_TRUE(w.open()) << w.error.message;
         EXPECT_EQ(w.journal->last_seq(), 26U);
-        EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(26));
+        EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(26));
       }
     }
   }
@@ -373,7 +373,7 @@ TEST_F(RecoveryTest, InapplicableStateRecordIsDamageAndEarlierStateIsServed) {
   w.options.accept_damage = true;
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.journal->last_seq(), 30U);
-  EXPECT_TRUE(w.system_is_as_recorded());
+  EXPECT_TRUE(w.system_state_matches());
 }
 
 // Regression test: a checkpoint is due after a number of restarts, measured by counting segments.
@@ -403,10 +403,10 @@ TEST_F(RecoveryTest, ResetOnRebootAlsoDropsSystemState) {
   env.power_cut();
   w.options.boot_id = kOtherBoot;
   ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_TRUE(w.system_is_as_recorded()) << "the state should be restored";
+  EXPECT_TRUE(w.system_state_matches()) << "the state should be restored";
   kill(w);
   w.options.boot_id = kBoot;
-  w.options.keep_after_reboot = false;
+  w.options.restore_on_reboot = false;
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.system, SystemState{});
   EXPECT_GT(w.report.last_connection, 0U) << "connection IDs must not be reused";

@@ -8,18 +8,18 @@ namespace vxs::store::test {
 namespace {
 
 /// The arguments of one call to the hook.
-struct Told {
+struct HookCall {
   Seq seq = 0;
   bool commit = false;
   std::uint64_t before = 0;
   std::uint64_t after = 0;
-  bool right_system = false;
-  friend bool operator==(const Told&, const Told&) = default;
+  bool system_matches = false;
+  friend bool operator==(const HookCall&, const HookCall&) = default;
 };
 
 /// Returns the hook calls expected for the records in (from, last].
-std::vector<Told> expected_of(const Workload& w, Seq from, Seq last) {
-  std::vector<Told> out;
+std::vector<HookCall> expected_calls(const Workload& w, Seq from, Seq last) {
+  std::vector<HookCall> out;
   for (Seq seq = from + 1; seq <= last; ++seq) {
     const bool commit = w.kinds.at(seq) == 0;
     if (!commit && w.kinds.at(seq) != 3) continue;
@@ -28,12 +28,12 @@ std::vector<Told> expected_of(const Workload& w, Seq from, Seq last) {
   return out;
 }
 
-void ask(Workload& w, Seq from, std::vector<Told>& told) {
-  told.clear();
+void install_hook(Workload& w, Seq from, std::vector<HookCall>& calls) {
+  calls.clear();
   w.replay.from = from;
-  w.replay.tell = [&w, &told](const ReplayedRecord& replayed) {
+  w.replay.on_record = [&w, &calls](const ReplayedRecord& replayed) {
     const Seq seq = record_seq(replayed.record);
-    told.push_back({seq, std::holds_alternative<CommitRecord>(replayed.record),
+    calls.push_back({seq, std::holds_alternative<CommitRecord>(replayed.record),
                     replayed.before.state_hash(), replayed.after.state_hash(),
                     replayed.system == *w.systems.at(seq)});
   };
@@ -53,20 +53,20 @@ class ReplayHookTest : public RecoveryTest {
  protected:
   /// Recovers with several values of ReplayHook::from and compares the hook calls with the appended
   /// records.
-  void expect_told(Workload& w, Seq last) {
+  void expect_hook_calls(Workload& w, Seq last) {
     for (const Seq from : {Seq{0}, Seq{1}, last / 2, last - 1, last, last + 7}) {
-      std::vector<Told> told;
-      ask(w, from, told);
+      std::vector<HookCall> calls;
+      install_hook(w, from, calls);
       ASSERT_TRUE(w.open()) << w.error.message;
       ASSERT_EQ(w.journal->last_seq(), last);
-      EXPECT_EQ(told, expected_of(w, from, last)) << "after sequence number " << from;
+      EXPECT_EQ(calls, expected_calls(w, from, last)) << "after sequence number " << from;
       std::map<ConnectionId, Seq> requests;
       const auto& kinds = w.kinds;
-      for (const auto& [connection, done] : w.report.carried_out) {
-        requests[connection] = done.seq;
-        EXPECT_EQ(done.ordinal, w.requests.at(done.seq).ordinal);
-        EXPECT_EQ(done.conflict, kinds.at(done.seq) == 1);
-        EXPECT_EQ(done.tx_id, kinds.at(done.seq) == 0 ? 1U : kinds.at(done.seq) == 1 ? 8U : 0U);
+      for (const auto& [connection, executed] : w.report.executed_requests) {
+        requests[connection] = executed.seq;
+        EXPECT_EQ(executed.ordinal, w.requests.at(executed.seq).ordinal);
+        EXPECT_EQ(executed.conflict, kinds.at(executed.seq) == 1);
+        EXPECT_EQ(executed.tx_id, kinds.at(executed.seq) == 0 ? 1U : kinds.at(executed.seq) == 1 ? 8U : 0U);
       }
       EXPECT_EQ(requests, newest_requests(w, from, last)) << "after sequence number " << from;
       kill(w);
@@ -80,7 +80,7 @@ TEST_F(ReplayHookTest, ReportsRecordsWithTreesAndExecutedRequests) {
     env.set_memory_file_system(mapped);
     Workload w(env, small_options(Durability::kProcess), 13);
     fill(w, 300);
-    expect_told(w, 300);
+    expect_hook_calls(w, 300);
   }
 }
 
@@ -88,19 +88,19 @@ TEST_F(ReplayHookTest, ReportsNothingUnlessRequested) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 19);
   fill(w, 40);
-  w.replay.tell = [](const ReplayedRecord&) { ADD_FAILURE(); };
+  w.replay.on_record = [](const ReplayedRecord&) { ADD_FAILURE(); };
   ASSERT_TRUE(w.open());
-  EXPECT_TRUE(w.report.carried_out.empty());
+  EXPECT_TRUE(w.report.executed_requests.empty());
 }
 
 TEST_F(ReplayHookTest, DoesNotReportTornTail) {
   Workload w(env, small_options(Durability::kDisk), 14);
   fill(w, 60);
   for (const auto& file : segments()) {
-    const std::uint64_t at = find_seq(file, 58);
-    if (at != 0) env.damage(file, at + 25);
+    const std::uint64_t offset = find_seq(file, 58);
+    if (offset != 0) env.damage(file, offset + 25);
   }
-  expect_told(w, 57);
+  expect_hook_calls(w, 57);
 }
 
 TEST_F(ReplayHookTest, DoesNotReportRecordsCoveredByCheckpoint) {
@@ -114,13 +114,13 @@ TEST_F(ReplayHookTest, DoesNotReportRecordsCoveredByCheckpoint) {
     }
   }
   kill(w);
-  std::vector<Told> told;
-  ask(w, 10, told);
+  std::vector<HookCall> calls;
+  install_hook(w, 10, calls);
   ASSERT_TRUE(w.open());
   EXPECT_GT(w.report.checkpoint_seq, *w.replay.from);
-  ASSERT_FALSE(told.empty());
-  EXPECT_GT(told.front().seq, 30U);
-  for (const auto& [connection, done] : w.report.carried_out) EXPECT_GT(done.seq, 30U);
+  ASSERT_FALSE(calls.empty());
+  EXPECT_GT(calls.front().seq, 30U);
+  for (const auto& [connection, executed] : w.report.executed_requests) EXPECT_GT(executed.seq, 30U);
 }
 
 TEST_F(ReplayHookTest, SkipsInapplicableRecordAndReportsEarlierOnesOnce) {
@@ -139,23 +139,23 @@ TEST_F(ReplayHookTest, SkipsInapplicableRecordAndReportsEarlierOnesOnce) {
                                              .changes = changes}));
   kill(w);
   w.options.accept_damage = true;
-  std::vector<Told> told;
-  ask(w, 0, told);
+  std::vector<HookCall> calls;
+  install_hook(w, 0, calls);
   ASSERT_TRUE(w.open());
-  EXPECT_EQ(told, expected_of(w, 0, 30));
-  EXPECT_FALSE(w.report.carried_out.contains(99));
+  EXPECT_EQ(calls, expected_calls(w, 0, 30));
+  EXPECT_FALSE(w.report.executed_requests.contains(99));
 }
 
 TEST_F(ReplayHookTest, DoesNotReportDiscardedStateFromAnotherBoot) {
   Workload w(env, small_options(Durability::kDisk), 17);
   fill(w, 40);
   w.options.boot_id = kOtherBoot;
-  w.options.keep_after_reboot = false;
-  std::vector<Told> told;
-  ask(w, 0, told);
+  w.options.restore_on_reboot = false;
+  std::vector<HookCall> calls;
+  install_hook(w, 0, calls);
   ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_TRUE(told.empty());
-  EXPECT_TRUE(w.report.carried_out.empty());
+  EXPECT_TRUE(calls.empty());
+  EXPECT_TRUE(w.report.executed_requests.empty());
 }
 
 TEST_F(ReplayHookTest, ReportsWhetherDomainWasAlreadyIntroduced) {
@@ -173,11 +173,11 @@ TEST_F(ReplayHookTest, ReportsWhetherDomainWasAlreadyIntroduced) {
   append(DomainKnown{.domid = 6, .incarnation = 5});
   append(DomainGone{.domid = 6});
   kill(w);
-  std::vector<bool> had;
+  std::vector<bool> was_introduced;
   w.replay.from = 0;
-  w.replay.tell = [&had](const ReplayedRecord& r) { had.push_back(r.was_introduced); };
+  w.replay.on_record = [&was_introduced](const ReplayedRecord& r) { was_introduced.push_back(r.was_introduced); };
   ASSERT_TRUE(w.open());
-  EXPECT_EQ(had, (std::vector<bool>{false, false, true, true, false, false}));
+  EXPECT_EQ(was_introduced, (std::vector<bool>{false, false, true, true, false, false}));
 }
 
 }  // namespace

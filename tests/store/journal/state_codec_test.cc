@@ -34,7 +34,7 @@ void expect_canonical(Message& message, const StateRecord& record, const std::st
 }
 
 /// Visitor that compares the fields of the generated protobuf message with the change.
-struct SameInProtobuf {
+struct ProtobufChecker {
   const StateRecord& record;
   const std::string& bytes;
   std::uint16_t type;
@@ -63,7 +63,7 @@ struct SameInProtobuf {
     expect_canonical(m, record, bytes);
     EXPECT_EQ(type, pb::RECORD_TYPE_CONNECTION_RESET);
     EXPECT_EQ(m.connection(), change.connection);
-    EXPECT_EQ(m.frozen(), change.frozen);
+    EXPECT_EQ(m.frozen(), change.ring_disabled);
   }
   void operator()(const DomainKnown& change) const {
     pb::DomainKnown m;
@@ -130,13 +130,13 @@ struct SameInProtobuf {
 
 TEST(StateCodec, EveryChangeRoundTripsThroughProtobuf) {
   std::mt19937_64 random(1);
-  OwnedStateChange made;
+  OwnedStateChange generated;
   for (int round = 0; round < kRounds; ++round) {
-    make_any_change(random, made);
-    const StateRecord record{5, static_cast<std::int64_t>(random()), made.change,
+    make_random_change(random, generated);
+    const StateRecord record{5, static_cast<std::int64_t>(random()), generated.change,
                              random_request(random)};
     const std::string bytes = encode(record);
-    std::visit(SameInProtobuf{record, bytes, type_of(record)}, made.change);
+    std::visit(ProtobufChecker{record, bytes, type_of(record)}, generated.change);
     if (HasFailure()) break;
   }
 }
@@ -145,20 +145,20 @@ TEST(StateCodec, EveryChangeRoundTripsThroughDecoder) {
   std::mt19937_64 random(2);
   PermTable table;
   RecordDecoder decoder(table);
-  OwnedStateChange made;
+  OwnedStateChange generated;
   for (int round = 0; round < kRounds; ++round) {
-    make_any_change(random, made);
-    const StateRecord record{77, static_cast<std::int64_t>(random()), made.change,
+    make_random_change(random, generated);
+    const StateRecord record{77, static_cast<std::int64_t>(random()), generated.change,
                              random_request(random)};
     const std::string bytes = encode(record);
     const auto decoded = decoder.decode(77, type_of(record), bytes);
     ASSERT_TRUE(decoded.has_value()) << type_of(record);
-    const auto& back = std::get<StateRecord>(**decoded);
-    EXPECT_EQ(back.seq, 77U);
+    const auto& restored = std::get<StateRecord>(**decoded);
+    EXPECT_EQ(restored.seq, 77U);
     EXPECT_EQ(record_seq(**decoded), 77U);
-    EXPECT_EQ(back.time_us, record.time_us);
-    ASSERT_EQ(back.change, record.change);
-    ASSERT_EQ(back.request, record.request);
+    EXPECT_EQ(restored.time_us, record.time_us);
+    ASSERT_EQ(restored.change, record.change);
+    ASSERT_EQ(restored.request, record.request);
   }
 }
 
@@ -212,10 +212,10 @@ TEST(StateCodec, SurvivesTruncationAndBitFlips) {
   std::mt19937_64 random(3);
   PermTable table;
   RecordDecoder decoder(table);
-  OwnedStateChange made;
+  OwnedStateChange generated;
   for (int round = 0; round < 100; ++round) {
-    make_any_change(random, made);
-    const StateRecord record{1, 5, made.change};
+    make_random_change(random, generated);
+    const StateRecord record{1, 5, generated.change};
     const std::string bytes = encode(record);
     for (std::size_t i = 0; i < bytes.size(); ++i) {
       (void)decoder.decode(1, type_of(record), bytes.substr(0, i));
@@ -223,11 +223,11 @@ TEST(StateCodec, SurvivesTruncationAndBitFlips) {
       flipped[i] = static_cast<char>(flipped[i] ^ (1 << (random() % 8)));
       const auto decoded = decoder.decode(1, type_of(record), flipped);
       if (!decoded) continue;
-      const StateRecord back = std::get<StateRecord>(**decoded);
-      const std::string again = encode(back);
-      const auto twice = decoder.decode(1, type_of(record), again);
-      ASSERT_TRUE(twice.has_value());
-      ASSERT_EQ(std::get<StateRecord>(**twice).change, back.change);
+      const StateRecord restored = std::get<StateRecord>(**decoded);
+      const std::string reencoded = encode(restored);
+      const auto redecoded = decoder.decode(1, type_of(record), reencoded);
+      ASSERT_TRUE(redecoded.has_value());
+      ASSERT_EQ(std::get<StateRecord>(**redecoded).change, restored.change);
     }
   }
 }

@@ -9,9 +9,9 @@ namespace {
 class Unreadable : public RecoveryTest {};
 
 TEST_F(Unreadable, Bug_BadSectorInNewestCheckpointLosesNoRecords) {
-  for (const std::uint64_t at : {0U, 300U, 700U}) {
-    SCOPED_TRACE(at);
-    env = FaultEnv(at + 1);
+  for (const std::uint64_t offset : {0U, 300U, 700U}) {
+    SCOPED_TRACE(offset);
+    env = FaultEnv(offset + 1);
     Workload w(env, small_options(Durability::kDisk), 8);
     ASSERT_TRUE(w.open());
     for (int i = 0; i < 40; ++i) {
@@ -20,13 +20,13 @@ TEST_F(Unreadable, Bug_BadSectorInNewestCheckpointLosesNoRecords) {
         ASSERT_TRUE(w.checkpoint());
       }
     }
-    ASSERT_TRUE(w.wait_safe());
+    ASSERT_TRUE(w.wait_durable());
     kill(w);
-    env.make_unreadable(std::string(kDirectory) + "/" + checkpoint_name(30), at);
+    env.make_unreadable(std::string(kDirectory) + "/" + checkpoint_name(30), offset);
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.report.checkpoint_seq, 10U);
     EXPECT_EQ(w.journal->last_seq(), 40U);
-    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(40));
+    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(40));
   }
 }
 
@@ -44,7 +44,7 @@ TEST_F(Unreadable, Bug_BadSectorInSegmentIsTreatedAsCorruption) {
         const std::string file = segments().front();
         const std::uint64_t begin = page * 4096;
         if (!flipped) env.make_unreadable(file, begin + 512);
-        for (std::uint64_t at = 0; flipped && at < 4096; ++at) env.damage(file, begin + at);
+        for (std::uint64_t offset = 0; flipped && offset < 4096; ++offset) env.damage(file, begin + offset);
         w.options.accept_damage = true;
         ASSERT_TRUE(w.open()) << w.error.message;
         outcome[flipped ? 1 : 0] = std::to_string(w.journal->last_seq()) + " " + w.report.damage;

@@ -24,8 +24,8 @@ inline constexpr const char* kOtherBoot = "0a1b2c3d-0000-4000-8000-000000000002"
 [[nodiscard]] JournalOptions small_options(Durability durability);
 
 /// A tree together with the permission table and statistics that must outlive it.
-struct World {
-  World();
+struct TestStore {
+  TestStore();
   PermTable perms;
   TreeStats stats;
   PermRef root_perms;
@@ -51,24 +51,24 @@ class Workload {
   bool flush();
   /// Flushes and waits until all records are durable. With kQuorum, marks all records as
   /// replicated. Returns false if records were lost.
-  bool wait_safe();
+  bool wait_durable();
   /// Probes the journal in the expectation that it recovers. With kDisk, retries until the probe
   /// succeeds, because probe() waits only 100 ms for the sync thread.
-  [[nodiscard]] bool resumes();
+  [[nodiscard]] bool wait_until_writable();
   /// Writes a checkpoint of the current tree and system state, and notifies the journal.
   bool checkpoint();
   /// Returns true if `system` equals the state saved when the journal's last record was appended.
-  [[nodiscard]] bool system_is_as_recorded() const {
+  [[nodiscard]] bool system_state_matches() const {
     return system == *systems.at(journal->last_seq());
   }
   /// Destroys the journal. To simulate a kill, freeze `env` or cut its power first.
-  void drop() { journal.reset(); }
+  void close_journal() { journal.reset(); }
 
   /// Returns the tree's state hash after record `seq`.
   [[nodiscard]] std::uint64_t hash_at(Seq seq) const { return trees.at(seq).tree.state_hash(); }
 
   struct Version {
-    std::shared_ptr<World> world;  ///< must outlive `tree`
+    std::shared_ptr<TestStore> store;  ///< must outlive `tree`
     Tree tree;
   };
   /// The tree after each record. If a lost record's sequence number is reused, its entry is
@@ -79,12 +79,12 @@ class Workload {
   /// The request that each record executed, if any.
   std::map<Seq, RequestId> requests;
   std::map<Seq, std::size_t> kinds;  ///< each record's index in the Record variant
-  Seq promised = 0;                  ///< highest durable sequence number observed
+  Seq acknowledged = 0;                  ///< highest durable sequence number observed
 
   Env& env;
   JournalOptions options;
   std::mt19937_64 random;
-  std::shared_ptr<World> world;
+  std::shared_ptr<TestStore> store;
   SystemState system;
   std::unique_ptr<Journal> journal;
   RecoveryReport report;
@@ -96,9 +96,9 @@ class Workload {
   [[nodiscard]] bool commit_state(Seq seq);
   /// Saves the record's kind and returns a request ID for it. Ordinals increase within a
   /// connection, as they do in the daemon.
-  RequestId note_request(Seq seq, ConnectionId connection, std::size_t kind);
-  void note_tree(Seq seq);
-  void note_safe();
+  RequestId record_request(Seq seq, ConnectionId connection, std::size_t kind);
+  void record_tree(Seq seq);
+  void update_acknowledged();
   [[nodiscard]] Change random_change(std::vector<std::string>& strings, std::size_t value_bytes);
   [[nodiscard]] std::string random_node();
 };

@@ -12,7 +12,7 @@ using testing::ElementsAre;
 
 /// Returns a label for each record in the stream, in order: the path for a node or watch, and
 /// otherwise the record type.
-std::vector<std::string> names_in(const std::string& stream) {
+std::vector<std::string> record_labels(const std::string& stream) {
   std::vector<std::string> names;
   auto reader = wire::StreamReader::open(stream);
   while (reader) {
@@ -49,34 +49,34 @@ TEST(ExportTest, H8_RecordOrderMatchesStockDaemon) {
                .number = 1});
   watches.add({.connection = 3, .path = "/z", .token = "t"});
   state.system.global_quotas["nodes"] = 7;
-  state.node("/b", "", {{.domid = 5, .incarnation = 5}});
-  state.node("/b/c", "", {{.domid = 0}});
-  state.node("/a", "", {{.domid = 0}});
+  state.add_node("/b", "", {{.domid = 5, .incarnation = 5}});
+  state.add_node("/b/c", "", {{.domid = 0}});
+  state.add_node("/a", "", {{.domid = 0}});
   std::string stream;
-  ASSERT_TRUE(export_to(stream, state, rings_of(state.system), wire::Version::k2));
-  EXPECT_THAT(names_in(stream),
+  ASSERT_TRUE(export_to(stream, state, rings_from_state(state.system), wire::Version::k2));
+  EXPECT_THAT(record_labels(stream),
               ElementsAre("global", "quota", "connection", "connection", "/z", "device", "/", "/b",
                           "/b/c", "/a", "@releaseDomain", "@introduceDomain", "domain"));
 }
 
 TEST(ExportTest, H9_ControlDomainRingIsExportedOnceAndFirst) {
   State state;
-  std::string without;
-  ASSERT_TRUE(export_to(without, state, {}, wire::Version::k1));
-  EXPECT_THAT(names_in(without),
+  std::string without_ring;
+  ASSERT_TRUE(export_to(without_ring, state, {}, wire::Version::k1));
+  EXPECT_THAT(record_labels(without_ring),
               ElementsAre("global", "connection", "/", "@releaseDomain", "@introduceDomain"));
   add_ring(state, 0, 1);
   state.system.domains[0].incarnation = 0;
-  std::string with;
-  ASSERT_TRUE(export_to(with, state, rings_of(state.system), wire::Version::k1));
-  EXPECT_THAT(names_in(with), ElementsAre("global", "connection", "/", "@releaseDomain",
+  std::string with_ring;
+  ASSERT_TRUE(export_to(with_ring, state, rings_from_state(state.system), wire::Version::k1));
+  EXPECT_THAT(record_labels(with_ring), ElementsAre("global", "connection", "/", "@releaseDomain",
                                           "@introduceDomain", "domain"));
 }
 
 TEST(ExportTest, H10_PermissionsOfPreviousInstancesAreStale) {
   State state;
   state.system.domains[5].incarnation = 8;
-  state.node("/a", "",
+  state.add_node("/a", "",
              {{.domid = 5, .access = Access::kRead, .incarnation = 8},
               {.domid = 5, .access = Access::kRead, .incarnation = 7},
               {.domid = 6, .access = Access::kRead, .incarnation = 3},
@@ -127,7 +127,7 @@ TEST(ExportTest, WatchesOfOmittedConnectionsAreReportedAsLost) {
 
 TEST(ExportTest, H10_OversizedValueFailsExport) {
   State state;
-  state.node("/a", std::string(65536, 'x'), {{.domid = 0}});
+  state.add_node("/a", std::string(65536, 'x'), {{.domid = 0}});
   std::string stream;
   const auto exported = export_to(stream, state, {}, wire::Version::k2);
   ASSERT_FALSE(exported);

@@ -16,33 +16,33 @@ namespace wire = protocol::migration;
 using protocol::Access;
 using protocol::PermEntry;
 
-constexpr std::uint32_t kOffered = 15;
+constexpr std::uint32_t kOfferedFeatures = 15;
 
 struct State {
-  PermRef list(const std::vector<PermEntry>& entries) { return perms.intern(entries); }
-  void node(std::string_view path, std::string_view value, const std::vector<PermEntry>& entries) {
-    EXPECT_TRUE(tree.load(path, value, list(entries), 1)) << path;
+  PermRef intern_perms(const std::vector<PermEntry>& entries) { return perms.intern(entries); }
+  void add_node(std::string_view path, std::string_view value, const std::vector<PermEntry>& entries) {
+    EXPECT_TRUE(tree.load(path, value, intern_perms(entries), 1)) << path;
   }
 
   TreeStats stats{};
   PermTable perms;
-  Tree tree{stats, list({{.domid = 0}}), list({{.domid = 0}}), list({{.domid = 0}})};
+  Tree tree{stats, intern_perms({{.domid = 0}}), intern_perms({{.domid = 0}}), intern_perms({{.domid = 0}})};
   SystemState system;
 };
 
-inline tl::expected<Exported, std::string> export_to(std::string& stream, const State& state,
+inline tl::expected<ExportResult, std::string> export_to(std::string& stream, const State& state,
                                                      const std::vector<LiveConnection>& connections,
                                                      wire::Version version) {
   auto exported = export_state(state.tree, state.system, connections,
-                               {.version = version, .offered_features = kOffered});
+                               {.version = version, .offered_features = kOfferedFeatures});
   if (exported) stream += exported->stream;
   return exported;
 }
 
-inline tl::expected<Imported, ImportError> import_from(std::string_view stream, State& state,
+inline tl::expected<ImportResult, ImportError> import_from(std::string_view stream, State& state,
                                                        Seq seq = 1) {
   auto imported =
-      import_state(stream, {.seq = seq, .offered_features = kOffered}, state.perms, state.tree);
+      import_state(stream, {.seq = seq, .offered_features = kOfferedFeatures}, state.perms, state.tree);
   if (imported) state.system = imported->system;
   return imported;
 }

@@ -1,0 +1,102 @@
+// Timing policy of the history thread: when to publish, how far the history lags behind the
+// journal, and when to release memory.
+#pragma once
+
+#include <algorithm>
+#include <cassert>
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+#include "daemon/host/process/heap.hh"
+#include "store/history/history_writer.hh"
+
+namespace vxs::daemon {
+
+/// Tracks one HistoryWriter from the time it is opened. Not thread-safe.
+class PublishScheduler {
+ public:
+  /// The default interval between publications. It is long because each publication costs a pack,
+  /// an index and several syncs, regardless of its size.
+  static constexpr std::chrono::seconds kPublishInterval{10};
+  /// The minimum interval between publications after request_publish().
+  static constexpr std::chrono::milliseconds kMinPublishInterval{250};
+  static constexpr std::chrono::milliseconds kPollInterval{200};
+  static constexpr std::chrono::seconds kIdleAfter{1};
+  /// After this many records, an idle writer also returns free heap pages to the kernel. Trimming
+  /// blocks allocations in other threads, so it is not done after every burst.
+  static constexpr std::uint64_t kTrimThresholdRecords = 1000;
+
+  /// Call when a record is added to the writer.
+  void add_record() {
+    ++records_;
+    mark_unpublished();
+  }
+  /// Call when the writer gets unpublished data other than a record.
+  void mark_unpublished() {
+    if (!unpublished_since_) unpublished_since_ = Clock::now();
+  }
+  /// Requests early publication of the records that are currently in the journal.
+  void request_publish() noexcept { publish_requested_ = true; }
+  /// Call when publishing. `all` means that the writer has received every record in the journal.
+  void published(bool all) {
+    unpublished_since_.reset();
+    active_at_ = published_at_ = Clock::now();
+    if (all) publish_requested_ = false;
+  }
+  [[nodiscard]] bool has_unpublished() const noexcept { return unpublished_since_.has_value(); }
+  /// REQUIRES: has_unpublished().
+  [[nodiscard]] bool is_due() const {
+    assert(has_unpublished());
+    return Clock::now() >= due_at();
+  }
+  /// Returns how long to wait before polling the journal again.
+  [[nodiscard]] std::chrono::milliseconds wait_time() const {
+    using std::chrono::ceil;
+    using std::chrono::milliseconds;
+    if (!unpublished_since_) return kPollInterval;
+    return std::clamp(ceil<milliseconds>(due_at() - Clock::now()), milliseconds(1), kPollInterval);
+  }
+
+  /// Call when a batch reaches the end of the journal.
+  void caught_up() noexcept { behind_since_.reset(); }
+  /// Call when a batch does not reach the end of the journal. Lag is measured from the first such
+  /// batch, so a backlog that fits into one batch never counts as lag, even on a slow machine.
+  void fell_behind() {
+    if (!behind_since_) behind_since_ = Clock::now();
+  }
+  [[nodiscard]] std::chrono::microseconds lag() const {
+    using std::chrono::duration_cast;
+    return duration_cast<std::chrono::microseconds>(behind_since_ ? Clock::now() - *behind_since_
+                                                                  : Clock::duration::zero());
+  }
+
+  /// Releases the writer's buffers once after each burst of activity.
+  void release_memory_if_idle(store::HistoryWriter& writer) {
+    if (!active_at_ || Clock::now() - *active_at_ < kIdleAfter) return;
+    active_at_.reset();
+    writer.release_memory();
+    if (std::exchange(records_, 0) >= kTrimThresholdRecords) process::trim_heaps();
+  }
+
+ private:
+  using Clock = std::chrono::steady_clock;
+  using OptionalTime = std::optional<Clock::time_point>;
+
+  [[nodiscard]] Clock::time_point due_at() const {
+    return publish_requested_ ? published_at_ + kMinPublishInterval : *unpublished_since_ + kPublishInterval;
+  }
+
+  OptionalTime unpublished_since_;
+  Clock::time_point published_at_{};
+  /// Initially true, because the previous daemon may have crashed without publishing. This lets the
+  /// history advance even if every daemon runs for less than kPublishInterval.
+  bool publish_requested_ = true;
+  OptionalTime behind_since_;
+  OptionalTime active_at_ = Clock::now();  ///< Empty once the memory has been released.
+  /// Records added since memory was last released. Opening the writer counts as a large burst.
+  std::uint64_t records_ = kTrimThresholdRecords;
+};
+
+}  // namespace vxs::daemon

@@ -1,0 +1,151 @@
+#include "daemon/host/config/values.hh"
+
+#include <array>
+#include <charconv>
+
+#include "store/byte_size.hh"
+
+namespace vxs::config {
+namespace {
+
+/// Placeholders for the unspecified part of a KeepFree that has only a size or only a percentage.
+constexpr std::uint32_t kNoPercentLimit = 100;
+constexpr std::uint32_t kNoSizeLimit = ~std::uint32_t{0};
+
+constexpr std::array<std::string_view, 5> kTraceSwitches{"obj", "io", "wrl", "acc", "tdb"};
+
+template <typename T, std::size_t kCount>
+using NameTable = std::array<std::pair<std::string_view, T>, kCount>;
+using store::Durability;
+constexpr Words<Durability, 4> kDurabilities{{{"memory", Durability::kMemory},
+                                              {"process", Durability::kProcess},
+                                              {"disk", Durability::kDisk},
+                                              {"quorum", Durability::kQuorum}}};
+constexpr Words<OnReboot, 2> kOnRebootModes{
+    {{"reset", OnReboot::kReset}, {"restore", OnReboot::kRestore}}};
+constexpr Words<XenMode, 3> kXenModes{
+    {{"auto", XenMode::kAuto}, {"on", XenMode::kOn}, {"off", XenMode::kOff}}};
+constexpr Words<LogLevel, 4> kLogLevels{{{"error", LogLevel::kError},
+                                         {"warning", LogLevel::kWarning},
+                                         {"info", LogLevel::kInfo},
+                                         {"debug", LogLevel::kDebug}}};
+constexpr Words<bool, 2> kOnOff{{{"on", true}, {"off", false}}};
+
+template <typename T, std::size_t kCount>
+std::optional<T> find_value(const Words<T, kCount>& table, std::string_view text) noexcept {
+  for (const auto& [name, value] : table) {
+    if (name == text) return value;
+  }
+  return std::nullopt;
+}
+
+template <typename T, std::size_t kCount>
+std::string_view find_name(const Words<T, kCount>& table, T value) noexcept {
+  for (const auto& [name, candidate] : table) {
+    if (candidate == value) return name;
+  }
+  return "default";
+}
+
+}  // namespace
+
+std::optional<store::Durability> parse_durability(std::string_view text) noexcept {
+  return find_value(kDurabilities, text);
+}
+std::optional<OnReboot> parse_on_reboot(std::string_view text) noexcept {
+  return find_value(kOnRebootModes, text);
+}
+std::optional<XenMode> parse_xen_mode(std::string_view text) noexcept {
+  return find_value(kXenModes, text);
+}
+std::optional<LogLevel> parse_log_level(std::string_view text) noexcept {
+  return find_value(kLogLevels, text);
+}
+std::optional<bool> parse_on_off(std::string_view text) noexcept {
+  return find_value(kOnOff, text);
+}
+
+std::optional<store::KeepFree> parse_space_limit(std::string_view spec) {
+  constexpr std::uint32_t kMaxPercent = 50;  // history resumes when twice keep-free is available
+  store::KeepFree limit{.percent = kNoPercentLimit, .mib = kNoSizeLimit};
+  // The size may contain a space, so split off the percentage, which is first or last.
+  std::string_view size = spec;
+  if (spec.find('%') != std::string_view::npos) {
+    const bool last = spec.ends_with('%');
+    const std::size_t space = last ? spec.rfind(' ') : spec.find(' ');
+    std::string_view percentage = spec;
+    if (space != std::string_view::npos) {
+      percentage = last ? spec.substr(space + 1) : spec.substr(0, space);
+      size = last ? spec.substr(0, space) : spec.substr(space + 1);
+    }
+    if (!percentage.ends_with('%')) return std::nullopt;
+    const auto percent = parse_number(percentage.substr(0, percentage.size() - 1), kMaxPercent);
+    if (!percent) return std::nullopt;
+    limit.percent = *percent;
+    if (space == std::string_view::npos) return limit;
+  }
+  const auto bytes = store::parse_size(size);
+  const auto mib = bytes ? round_up_to_mib(*bytes) : std::nullopt;
+  if (!mib) return std::nullopt;
+  limit.mib = *mib;
+  return limit;
+}
+
+std::optional<std::uint32_t> round_up_to_mib(std::uint64_t bytes) noexcept {
+  const std::uint64_t mib = bytes == 0 ? 0 : ((bytes - 1) >> 20U) + 1;
+  if (mib >= kNoSizeLimit) return std::nullopt;
+  return static_cast<std::uint32_t>(mib);
+}
+
+std::string format_space_limit(store::KeepFree limit) {
+  std::string text;
+  if (limit.percent != kNoPercentLimit) text = std::to_string(limit.percent) + "%";
+  if (limit.mib == kNoSizeLimit) return text;
+  if (!text.empty()) text += ' ';
+  return text + format_exact_size(std::uint64_t{limit.mib} << 20U);
+}
+
+std::optional<std::uint64_t> parse_daily_rate(std::string_view text) {
+  if (text == "0") return 0;
+  const std::size_t slash = text.find('/');
+  if (slash == std::string_view::npos) return std::nullopt;
+  constexpr Words<std::uint64_t, 2> kPeriodsPerDay{{{"day", 1}, {"hour", 24}}};
+  const auto periods = find_value(kPeriodsPerDay, text.substr(slash + 1));
+  const auto bytes = store::parse_size(text.substr(0, slash));
+  if (!periods || !bytes || *bytes > kMaxConfiguredSize / *periods) return std::nullopt;
+  return *bytes * *periods;
+}
+
+std::string format_exact_size(std::uint64_t bytes) {
+  std::string text = store::format_size(bytes);
+  if (store::parse_size(text) != bytes) text += " (" + std::to_string(bytes) + " bytes)";
+  return text;
+}
+
+std::string_view to_string(LogLevel level) noexcept { return find_name(kLogLevels, level); }
+
+std::string_view durability_name(store::Durability durability) noexcept {
+  return find_name(kDurabilities, durability);
+}
+std::string_view on_reboot_name(OnReboot on_reboot) noexcept {
+  return find_name(kOnRebootModes, on_reboot);
+}
+std::string_view xen_mode_name(XenMode xen) noexcept { return find_name(kXenModes, xen); }
+
+std::optional<std::uint32_t> parse_number(std::string_view text, std::uint32_t max) noexcept {
+  std::uint32_t value = 0;
+  const char* end = text.data() + text.size();
+  const auto [parsed_end, error] = std::from_chars(text.data(), end, value, 10);
+  if (error != std::errc{} || parsed_end != end || value > max) return std::nullopt;
+  return value;
+}
+
+bool is_trace_switch(std::string_view text) noexcept {
+  if (text.empty() || (text.front() != '+' && text.front() != '-')) return false;
+  for (const std::string_view name : kTraceSwitches) {
+    if (text.substr(1) == name) return true;
+  }
+  return false;
+}
+
+}  // namespace vxs::config

@@ -1,0 +1,63 @@
+#include "daemon/transport/lease.hh"
+
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <time.h>
+
+#include <cerrno>
+#include <cstring>
+
+namespace vxs::daemon {
+
+process::StartResult<std::unique_ptr<Lease>> Lease::connect(const std::string& run_dir) {
+  const std::string path = run_dir + "/" + kLeaseSocketName;
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  if (path.size() >= sizeof address.sun_path) {
+    return process::start_error("cannot connect to " + path + ": socket path is too long");
+  }
+  std::memcpy(address.sun_path, path.c_str(), path.size() + 1);
+  process::Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  if (!socket ||
+      ::connect(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
+    return process::start_error(
+        "--durability quorum requires the daemon to be started by `vxenstored-replicate serve`: "
+        "cannot connect to " +
+            path,
+        errno);
+  }
+  return std::unique_ptr<Lease>(new Lease(std::move(socket)));
+}
+
+tl::expected<void, std::string> Lease::receive() {
+  for (;;) {
+    LeaseMessage message;
+    const ssize_t size = ::recv(socket_.get(), &message, sizeof message, MSG_TRUNC);
+    if (size < 0 && errno == EINTR) continue;
+    if (size < 0 && errno == EAGAIN) return {};
+    if (size <= 0)
+      return tl::unexpected(std::string("lost the connection to vxenstored-replicate"));
+    if (size != sizeof message) {
+      return tl::unexpected(
+          std::string("received an invalid lease message from vxenstored-replicate"));
+    }
+    seq_ = message.seq;
+    expiry_us_ = message.expiry_us;
+  }
+}
+
+std::int64_t Lease::remaining_us() const noexcept {
+  timespec now{};
+  (void)::clock_gettime(CLOCK_BOOTTIME, &now);
+  return expiry_us_ - (std::int64_t{now.tv_sec} * 1'000'000 + now.tv_nsec / 1000);
+}
+
+void Lease::request(Seq last_seq) noexcept {
+  if (requested_ == last_seq) return;
+  requested_ = last_seq;
+  // A full socket is harmless: the replicator then has unread messages, and checks the journal
+  // after reading them.
+  (void)::send(socket_.get(), &last_seq, sizeof last_seq, MSG_NOSIGNAL);
+}
+
+}  // namespace vxs::daemon

@@ -1,0 +1,188 @@
+#include "daemon/update/handover_to_stock.hh"
+
+#include <elf.h>
+#include <glob.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+#include <string_view>
+#include <utility>
+
+#include "daemon/server/connection.hh"
+#include "daemon/server/live_update_messages.hh"
+#include "daemon/update/take_over.hh"
+#include "store/crash_point.hh"
+#include "store/journal/format.hh"
+
+namespace vxs::swap {
+
+using process::start_error;
+using process::StartResult;
+using store::migration::LiveConnection;
+
+namespace {
+
+constexpr std::string_view kLiveUpdateFlag = "-U";
+/// Every C xenstored since Xen 4.15 contains this file name.
+constexpr std::string_view kStreamFile = "state_dump";
+
+/// Returns true if the file contains `needle`.
+bool contains(int fd, std::string_view needle) {
+  constexpr std::size_t kChunkSize = std::size_t{1} << 16;
+  // A typical binary is about 200 KiB.
+  constexpr std::uint64_t kMaxScanBytes = std::uint64_t{64} << 20;
+  std::string window;
+  for (std::uint64_t offset = 0; offset < kMaxScanBytes;) {
+    std::string chunk(kChunkSize, '\0');
+    const ssize_t bytes_read = ::pread(fd, chunk.data(), chunk.size(), static_cast<off_t>(offset));
+    if (bytes_read <= 0) return false;
+    window.append(chunk, 0, static_cast<std::size_t>(bytes_read));
+    if (window.find(needle) != std::string::npos) return true;
+    window.erase(0, window.size() - std::min(window.size(), needle.size() - 1));
+    offset += static_cast<std::uint64_t>(bytes_read);
+  }
+  return false;
+}
+
+void add_quota(config::Quota quota, std::uint32_t value, std::vector<std::string>& args) {
+  using config::Quota;
+  const auto add = [&](std::string_view option, std::string_view name = {}) {
+    args.emplace_back(option);
+    args.push_back(std::string(name) + (name.empty() ? "" : "=") + std::to_string(value));
+  };
+  switch (quota) {
+    case Quota::kNodes:
+      return add("-E");
+    case Quota::kNodeSize:
+      return add("-S");
+    case Quota::kWatches:
+      return add("-W");
+    case Quota::kTransactions:
+      return add("-t");
+    case Quota::kNodePermissions:
+      return add("-A");
+    case Quota::kPathMax:
+      return add("-M");
+    case Quota::kSoftMemory:
+      return add("-q", "memory");
+    default:
+      return add("-Q", config::quota_info(quota).name);
+  }
+}
+
+}  // namespace
+
+std::vector<std::string> split_args(std::string_view text) {
+  constexpr std::string_view kSpace = " \t";
+  std::vector<std::string> args;
+  for (auto offset = text.find_first_not_of(kSpace); offset != std::string_view::npos;
+       offset = text.find_first_not_of(kSpace, offset)) {
+    const auto end = std::min(text.find_first_of(kSpace, offset), text.size());
+    args.emplace_back(text.substr(offset, end - offset));
+    offset = end;
+  }
+  return args;
+}
+
+std::vector<std::string> stock_command(const config::Config& config, bool in_foreground,
+                                       const std::string& file,
+                                       const std::optional<std::string>& command_line) {
+  std::vector<std::string> args{file};
+  if (command_line) {
+    for (auto& arg : split_args(*command_line)) args.push_back(std::move(arg));
+    const bool has_flag = std::find(args.begin() + 1, args.end(), kLiveUpdateFlag) != args.end();
+    if (!has_flag) args.emplace_back(kLiveUpdateFlag);
+    return args;
+  }
+  const auto add = [&args](const char* option, std::string value) {
+    args.emplace_back(option);
+    args.push_back(std::move(value));
+  };
+  if (in_foreground) args.emplace_back("-N");
+  if (!config.pid_file.empty()) add("--pid-file", config.pid_file);
+  if (!config.trace_file.empty()) add("-T", config.trace_file);
+  if (config.keep_orphans) args.emplace_back("-K");
+  if (config.store_domid != 0) add("--master-domid", std::to_string(config.store_domid));
+  if (config.control_domid != 0) add("--priv-domid", std::to_string(config.control_domid));
+  if (config.event_port != 0) add("--event", std::to_string(config.event_port));
+  const config::Config defaults;
+  if (config.watch_event_timeout != defaults.watch_event_timeout) {
+    add("-w", "watch-event=" + std::to_string(config.watch_event_timeout.count()));
+  }
+  for (const auto& info : config::quota_infos()) {
+    const auto value = config.quotas[info.quota];
+    if (value != info.default_value) add_quota(info.quota, value, args);
+  }
+  args.emplace_back(kLiveUpdateFlag);
+  return args;
+}
+
+bool supports_stream_v2(int fd) { return contains(fd, daemon::kVersionNotSupported); }
+
+bool elf_contains(int fd, std::string_view needle) {
+  std::array<char, SELFMAG> magic{};
+  return ::pread(fd, magic.data(), magic.size(), 0) == SELFMAG &&
+         std::memcmp(magic.data(), ELFMAG, SELFMAG) == 0 && contains(fd, needle);
+}
+
+bool accepts_state_stream(int fd) { return elf_contains(fd, kStreamFile); }
+
+std::string installed_daemons() {
+  glob_t found{};
+  std::string names;
+  if (::glob("/usr/lib/xen-*/bin/xenstored", 0, nullptr, &found) == 0) {
+    for (std::size_t i = 0; i < found.gl_pathc; ++i) {
+      names += (i == 0 ? "" : ", ") + std::string(found.gl_pathv[i]);
+    }
+  }
+  ::globfree(&found);
+  return names;
+}
+
+StartResult<store::migration::ExportResult> write_stream(const HandoverState& state) {
+  auto exported = store::migration::export_state(state.tree, state.system, state.connections,
+                                                 {.version = state.version,
+                                                  .descriptors = state.descriptors,
+                                                  .store_domid = state.config.store_domid,
+                                                  .offered_features = daemon::kOfferedFeatures,
+                                                  .known_features = state.features,
+                                                  .watch_depths = false});
+  if (!exported) return start_error(exported.error());
+  const std::string path = stream_path();
+  const std::string temp_path = path + ".tmp";
+  auto result = store::write_file(state.env, temp_path, exported->stream);
+  if (!result) return start_error(result.error().what);
+  VXS_CRASH_POINT("swap-stream-written");
+  result = state.env.rename_file(temp_path, path);
+  if (!result) {
+    (void)state.env.remove_file(temp_path);
+    return start_error(result.error().what);
+  }
+  VXS_CRASH_POINT("swap-stream-renamed");
+  return std::move(*exported);
+}
+
+StartResult<std::pair<std::string, std::string>> stage_empty_checkpoint(store::Env& env,
+                                                             const std::string& journal_dir,
+                                                             const store::CheckpointMeta& meta,
+                                                             const store::Tree& empty) {
+  const auto prepared = store::prepare_checkpoint(env, journal_dir, meta, empty, {});
+  if (!prepared) return start_error(prepared.error().what);
+  const std::string name = journal_dir + "/" + store::checkpoint_name(meta.seq);
+  return std::pair(name + ".tmp", name);
+}
+
+void append_ok_reply(const protocol::Header& request, LiveConnection& requester) {
+  const auto first = protocol::decode_frame(requester.input);
+  if (first.status == protocol::DecodeStatus::kFrame && first.header.type == request.type &&
+      first.header.req_id == request.req_id) {
+    requester.input.erase(0, first.consumed);
+  }
+  constexpr std::string_view kOk("OK\0", 3);
+  (void)protocol::append_frame(requester.output, protocol::MessageType::kControl, request.req_id,
+                               request.tx_id, kOk);
+}
+
+}  // namespace vxs::swap

@@ -1,0 +1,84 @@
+// Building blocks for a hot swap to C xenstored: validating its binary, building its command line
+// and writing the state stream. See conformance H5..H12, docs/internals/state-stream.md, and
+// docs/explanation/architecture.md, "Hot swap".
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "daemon/host/config/config.hh"
+#include "daemon/host/process/start_error.hh"
+#include "daemon/session/session_slot.hh"
+#include "daemon/supervisor/handover.hh"
+#include "protocol/wire.hh"
+#include "store/env.hh"
+#include "store/journal/checkpoint.hh"
+#include "store/migration/export_state.hh"
+#include "store/system_state.hh"
+#include "store/tree.hh"
+
+namespace vxs::swap {
+
+/// Returns a C xenstored command line that matches `config` as closely as possible. It contains the
+/// settings that differ from the defaults, followed by -U. If `command_line` (from -c) is given, it
+/// replaces everything except argv[0], and -U is appended if it is missing.
+[[nodiscard]] std::vector<std::string> stock_command(
+    const config::Config& config, bool in_foreground, const std::string& file,
+    const std::optional<std::string>& command_line);
+
+/// Returns true if the executable in `fd` supports version 2 state streams. The test is whether it
+/// contains the unsupported-version message, which was added together with version 2 in Xen 4.21.
+/// Returns false if the file cannot be read.
+[[nodiscard]] bool supports_stream_v2(int fd);
+
+/// Splits a -c command line at spaces and tabs.
+[[nodiscard]] std::vector<std::string> split_args(std::string_view text);
+
+/// Returns true if `fd` is an ELF file that contains `needle`. Returns false if it cannot be read.
+[[nodiscard]] bool elf_contains(int fd, std::string_view needle);
+
+/// Returns true if the executable in `fd` is a C xenstored that can load a state stream. The test
+/// is whether it contains the name of the stream file. Returns false for oxenstored, and for all
+/// scripts, because their target cannot be determined. On Debian, /usr/sbin/xenstored and
+/// /usr/sbin/oxenstored are the same wrapper script.
+[[nodiscard]] bool accepts_state_stream(int fd);
+
+/// Returns a comma-separated list of the C xenstored binaries installed by Debian's packages, one
+/// per Xen version. It is suggested to an administrator who specified a wrapper script.
+[[nodiscard]] std::string installed_daemons();
+
+/// The quiesced state to hand over to C xenstored.
+struct HandoverState {
+  const config::Config& config;
+  store::Env& env;
+  const store::Tree& tree;
+  const store::SystemState& system;
+  /// Sockets are identified by the supervisor's descriptor numbers, and rings by the local event
+  /// channel ports.
+  std::vector<store::migration::LiveConnection> connections;
+  protocol::migration::Global descriptors;
+  protocol::migration::Version version = protocol::migration::Version::k1;
+  /// Ring features that C xenstored supports. Ring pages advertise no others.
+  std::uint32_t features = 0;
+};
+
+/// Writes the state stream to stream_path() with mode 0600. Fails on an I/O error or if a
+/// connection does not fit in a stream record.
+[[nodiscard]] process::StartResult<store::migration::ExportResult> write_stream(const HandoverState& state);
+
+/// Writes a checkpoint of an empty store under a temporary name, and returns the rename (from, to)
+/// that activates it. After the rename, a vxenstored that is later started on this host begins with
+/// an empty store and continues the sequence numbers. The state that was handed over then exists
+/// only in the history. `meta.seq` must exceed every sequence number in the journal.
+[[nodiscard]] process::StartResult<std::pair<std::string, std::string>> stage_empty_checkpoint(
+    store::Env& env, const std::string& journal_dir, const store::CheckpointMeta& meta,
+    const store::Tree& empty);
+
+/// Completes the requester's pending request in the exported state (H5): removes the request from
+/// the front of its input, if it is there, and appends an OK reply to its output.
+void append_ok_reply(const protocol::Header& request, store::migration::LiveConnection& requester);
+
+}  // namespace vxs::swap

@@ -1,0 +1,66 @@
+#include "daemon/update/inherited_files.hh"
+
+#include <fcntl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <charconv>
+#include <cstdlib>
+#include <cstring>
+#include <filesystem>
+#include <optional>
+#include <system_error>
+#include <vector>
+
+namespace vxs::swap {
+namespace {
+
+std::optional<int> socket_option(int fd, int name) {
+  int value = 0;
+  socklen_t size = sizeof value;
+  if (::getsockopt(fd, SOL_SOCKET, name, &value, &size) != 0) return std::nullopt;
+  return value;
+}
+
+}  // namespace
+
+std::string stock_rundir_path(const std::string& name) {
+  const char* rundir = std::getenv("XENSTORED_RUNDIR");
+  return std::string(rundir != nullptr ? rundir : "/var/run/xenstored") + "/" + name;
+}
+
+tl::expected<void, std::string> check_socket(int fd, bool listening) {
+  const std::string name = "descriptor " + std::to_string(fd);
+  const auto domain = socket_option(fd, SO_DOMAIN);
+  if (!domain) return tl::unexpected(name + " is not a socket: " + std::strerror(errno));
+  if (domain != AF_UNIX || socket_option(fd, SO_TYPE) != SOCK_STREAM) {
+    return tl::unexpected(name + " is not a Unix stream socket");
+  }
+  if ((socket_option(fd, SO_ACCEPTCONN) != 0) != listening) {
+    return tl::unexpected(name + (listening ? " is not a listening socket"
+                                            : " is a listening socket, not a connection"));
+  }
+  return {};
+}
+
+void set_cloexec_nonblocking(int fd) {
+  (void)::fcntl(fd, F_SETFD, FD_CLOEXEC);
+  (void)::fcntl(fd, F_SETFL, ::fcntl(fd, F_GETFL) | O_NONBLOCK);
+}
+
+void close_inherited_except(const std::set<int>& wanted) {
+  std::vector<int> unwanted;
+  std::error_code error;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", error)) {
+    const std::string name = entry.path().filename().string();
+    int fd = -1;
+    (void)std::from_chars(name.data(), name.data() + name.size(), fd);
+    if (fd <= STDERR_FILENO || wanted.contains(fd)) continue;
+    const int flags = ::fcntl(fd, F_GETFD);
+    if (flags >= 0 && (flags & FD_CLOEXEC) == 0) unwanted.push_back(fd);
+  }
+  for (const int fd : unwanted) ::close(fd);
+}
+
+}  // namespace vxs::swap

@@ -1,0 +1,28 @@
+// Helpers for the files and descriptors that a stock daemon leaves when it executes vxenstored.
+#pragma once
+
+#include <set>
+#include <string>
+
+#include "daemon/host/process/start_error.hh"
+
+namespace vxs::swap {
+
+/// Returns the path of `name` in the directory where the stock daemons exchange their state (H7):
+/// $XENSTORED_RUNDIR, or /var/run/xenstored if that is unset. vxenstored's own configuration does
+/// not affect it.
+[[nodiscard]] std::string stock_rundir_path(const std::string& name);
+
+/// Checks that `fd` is an open Unix stream socket, and that it is listening if and only if
+/// `listening` is true.
+[[nodiscard]] tl::expected<void, std::string> check_socket(int fd, bool listening);
+
+/// Makes `fd` close-on-exec and non-blocking, as the supervisor requires of kept descriptors.
+void set_cloexec_nonblocking(int fd);
+
+/// Closes every inherited descriptor (one without close-on-exec) above 2 that is not in `wanted`.
+/// These are the previous daemon's log files, pipes and other descriptors that are no longer
+/// needed.
+void close_inherited_except(const std::set<int>& wanted);
+
+}  // namespace vxs::swap

@@ -1,0 +1,72 @@
+// `vxs fleet bootstrap`: creates an HA store in etcd from a journal directory.
+#include <fmt/format.h>
+
+#include "replication/app/commands.hh"
+#include "replication/app/driver.hh"
+#include "replication/app/leader_marker.hh"
+
+namespace vxs::replication {
+namespace {
+
+/// The TTL is long so that no host fails over while this command uploads the journal.
+constexpr Time kTtl = std::chrono::seconds(10);
+
+class BootstrapHost final : public Host {
+ public:
+  explicit BootstrapHost(const Signals& signals) : signals_(signals) {}
+  void process_events(Leader& leader, Time deadline) override {
+    wait_readable({signals_.fd()}, deadline);
+    if (!signals_.consume()) return;
+    was_interrupted_ = true;
+    leader.abandon();
+  }
+  [[nodiscard]] bool was_interrupted() const noexcept { return was_interrupted_; }
+
+ private:
+  const Signals& signals_;
+  bool was_interrupted_ = false;
+};
+
+}  // namespace
+
+int run(Context& context, const BootstrapOptions& options) {
+  std::string directory = options.journal_dir;
+  if (directory.empty()) {
+    auto daemon_dir = daemon_journal_dir(context.options);
+    if (!daemon_dir) return report_error(2, daemon_dir.error());
+    directory = *std::move(daemon_dir);
+  }
+  const auto env = store::make_posix_env();
+  const auto seq = last_seq(*env, directory);
+  if (!seq) return report_error(kExitUnavailable, seq.error().what);
+  if (*seq == 0)
+    return report_error(kExitRefused, fmt::format("no journal records found in {}", directory));
+  Leader leader(*env, {.store = options.store,
+                       .host = context.options.name,
+                       .id = fmt::format("{:016x}", env->random_bits()),
+                       .role = LeaderOptions::Role::kBootstrap,
+                       .ttl = kTtl,
+                       .interval = kTtl / 6,
+                       .journal_dir = directory,
+                       .last_written = read_leader_key(directory + "/.leader"),
+                       .local_seq = *seq,
+                       .replace_term = options.replace});
+  leader.resign();  // takes effect once the whole journal is uploaded
+  BootstrapHost host(context.signals);
+  const auto result = run(leader, context.etcd, host);
+  if (!result) return report_error(kExitRefused, result.error());
+  if (host.was_interrupted() && leader.key().term == 0) {
+    return report_error(kExitUnavailable, "interrupted; etcd was not modified");
+  }
+  if (host.was_interrupted()) {
+    return report_error(kExitUnavailable,
+                  fmt::format("interrupted; store '{0}' is incomplete and will not be served. Run "
+                              "`vxs fleet bootstrap {0} --replace {1}` to retry",
+                              options.store, leader.key().term));
+  }
+  fmt::print("bootstrapped store {} at #{} (term {})\n", options.store, leader.key().seq,
+             leader.key().term);
+  return kExitOk;
+}
+
+}  // namespace vxs::replication

@@ -1,0 +1,45 @@
+#include "replication/app/ha_directories.hh"
+
+#include <fmt/format.h>
+
+#include <filesystem>
+#include <thread>
+
+#include "daemon/host/process/directories.hh"
+#include "daemon/host/process/instance.hh"
+#include "replication/app/os.hh"
+
+namespace vxs::replication {
+
+tl::expected<void, std::string> wait_for_daemon_exit(const HaDirectories& directories,
+                                                       Time timeout) {
+  for (const std::string& directory : {directories.state, directories.journal()}) {
+    if (const auto created = process::make_directory(directory, process::kPrivateDirectoryMode); !created) {
+      return tl::unexpected(created.error().text);
+    }
+    const std::string path = directory + "/" + process::kLockName;
+    for (const Time deadline = now() + timeout;;) {
+      const auto lock = process::FileLock::try_acquire(path, "HA store lock file");
+      if (lock) break;
+      if (now() >= deadline) return tl::unexpected(lock.error().text);
+      std::this_thread::sleep_for(std::chrono::milliseconds(2));
+    }
+  }
+  return {};
+}
+
+tl::expected<void, std::string> install_journal(const HaDirectories& directories) {
+  namespace fs = std::filesystem;
+  const std::string journal = directories.journal();
+  std::error_code error;
+  fs::remove_all(journal + ".old", error);
+  if (!error) fs::rename(journal, journal + ".old", error);
+  if (!error) fs::rename(journal + ".new", journal, error);
+  if (error) {
+    return tl::unexpected(
+        fmt::format("cannot install the restored journal {}.new: {}", journal, error.message()));
+  }
+  return {};
+}
+
+}  // namespace vxs::replication

@@ -1,0 +1,26 @@
+// Manages the local directories of an HA store's daemon.
+#pragma once
+
+#include <string>
+
+#include "replication/writer/leader.hh"
+
+namespace vxs::replication {
+
+struct HaDirectories {
+  std::string run, state;  ///< the daemon's run and state directories
+  [[nodiscard]] std::string journal() const { return run + "/journal"; }
+  /// Path of the file that holds the newest leader key that this host has seen.
+  [[nodiscard]] std::string last_leader_file() const { return state + "/last-leader"; }
+};
+
+/// Waits until no daemon holds the locks on the state and journal directories, creating the
+/// directories if necessary. Fails after `timeout`; the message identifies the lock holder.
+[[nodiscard]] tl::expected<void, std::string> wait_for_daemon_exit(
+    const HaDirectories& directories, Time timeout);
+
+/// Replaces the journal directory with `<journal>.new`, keeping the previous one as
+/// `<journal>.old`.
+[[nodiscard]] tl::expected<void, std::string> install_journal(const HaDirectories& directories);
+
+}  // namespace vxs::replication

@@ -1,0 +1,46 @@
+#include "replication/app/leader_marker.hh"
+
+#include <cstdio>
+#include <fstream>
+
+#include "replication/app/os.hh"
+
+namespace vxs::replication {
+namespace {
+
+constexpr Time kMinSaveInterval = std::chrono::milliseconds(200);
+
+}  // namespace
+
+std::optional<LeaderKey> read_leader_key(const std::string& path) {
+  std::ifstream file(path);
+  std::string text;
+  std::getline(file, text);
+  return parse_leader_key(text);
+}
+
+bool write_leader_key(const std::string& path, const LeaderKey& key) {
+  const std::string temp_path = path + ".tmp";
+  std::ofstream file(temp_path, std::ios::trunc);
+  file << format_leader_key(key) << '\n';
+  file.close();
+  return file && std::rename(temp_path.c_str(), path.c_str()) == 0;
+}
+
+tl::expected<LeaderMarker, std::string> LeaderMarker::open(const std::string& directory) {
+  auto lock = process::FileLock::acquire(directory + ".replicator", "replicator lock file");
+  if (!lock) return tl::unexpected(lock.error().text);
+  return LeaderMarker(directory + "/.leader", *std::move(lock));
+}
+
+std::optional<LeaderKey> LeaderMarker::load() const { return read_leader_key(path_); }
+
+void LeaderMarker::save(const LeaderKey& key) {
+  if (key.term == term_ && now() - written_at_ < kMinSaveInterval) return;
+  // the directory is gone, so the marker would be meaningless
+  if (!write_leader_key(path_, key)) return;
+  term_ = key.term;
+  written_at_ = now();
+}
+
+}  // namespace vxs::replication

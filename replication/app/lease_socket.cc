@@ -1,0 +1,64 @@
+#include "replication/app/lease_socket.hh"
+
+#include <fmt/format.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+
+#include <cerrno>
+#include <cstring>
+
+#include "daemon/transport/lease.hh"
+
+namespace vxs::replication {
+
+tl::expected<LeaseSocket, std::string> LeaseSocket::listen(const std::string& run_dir) {
+  const std::string path = run_dir + "/" + daemon::kLeaseSocketName;
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  if (path.size() >= sizeof address.sun_path) {
+    return tl::unexpected(fmt::format("cannot listen on {}: socket path is too long", path));
+  }
+  std::memcpy(address.sun_path, path.c_str(), path.size());
+  process::Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  (void)::unlink(path.c_str());
+  if (::bind(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 ||
+      ::chmod(path.c_str(), 0600) != 0 || ::listen(socket.get(), 4) != 0) {
+    return tl::unexpected(fmt::format("cannot listen on {}: {}", path, std::strerror(errno)));
+  }
+  return LeaseSocket(std::move(socket));
+}
+
+std::vector<int> LeaseSocket::descriptors() const {
+  if (!daemon_) return {listener_.get()};
+  return {listener_.get(), daemon_.get()};
+}
+
+bool LeaseSocket::receive() {
+  for (;;) {
+    process::Descriptor connection(
+        ::accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
+    if (!connection) break;
+    daemon_ = std::move(connection);  // the previous daemon has exited or is being replaced
+    sent_ = {};
+  }
+  bool is_waiting = false;
+  while (daemon_) {
+    Seq last_seq = 0;
+    const ssize_t size = ::recv(daemon_.get(), &last_seq, sizeof last_seq, MSG_TRUNC);
+    if (size < 0 && errno == EINTR) continue;
+    if (size < 0 && errno == EAGAIN) break;
+    if (size != sizeof last_seq) daemon_.reset();
+    is_waiting = is_waiting || size == sizeof last_seq;
+  }
+  return is_waiting;
+}
+
+void LeaseSocket::send(const Lease& lease) {
+  if (!daemon_ || lease == sent_) return;
+  const daemon::LeaseMessage message{.seq = lease.seq, .expiry_us = lease.expiry.count()};
+  if (::send(daemon_.get(), &message, sizeof message, MSG_NOSIGNAL) == sizeof message)
+    sent_ = lease;
+}
+
+}  // namespace vxs::replication

@@ -1,0 +1,35 @@
+// The replicator's end of the socket over which it issues leases to a daemon that runs with
+// `--durability quorum`. daemon/transport/lease.hh describes the protocol.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "daemon/host/process/descriptor.hh"
+#include "replication/writer/leader.hh"
+
+namespace vxs::replication {
+
+class LeaseSocket {
+ public:
+  /// Listens on `<run_dir>/lease`, replacing any existing socket.
+  [[nodiscard]] static tl::expected<LeaseSocket, std::string> listen(const std::string& run_dir);
+
+  /// Returns the descriptors to poll for input.
+  [[nodiscard]] std::vector<int> descriptors() const;
+  /// Accepts new connections and reads all pending messages without blocking. Returns true if the
+  /// daemon is waiting for records to be replicated.
+  [[nodiscard]] bool receive();
+  /// Sends `lease` if a daemon is connected and has not received it yet. Never blocks: a dropped
+  /// message is harmless, because the next lease supersedes it.
+  void send(const Lease& lease);
+  /// Returns whether a daemon is connected.
+  [[nodiscard]] bool has_daemon() const noexcept { return static_cast<bool>(daemon_); }
+
+ private:
+  explicit LeaseSocket(process::Descriptor listener) : listener_(std::move(listener)) {}
+  process::Descriptor listener_, daemon_;
+  Lease sent_;  ///< the last lease sent to the current daemon
+};
+
+}  // namespace vxs::replication

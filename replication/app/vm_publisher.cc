@@ -1,0 +1,65 @@
+#include "replication/app/vm_publisher.hh"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <fstream>
+#include <utility>
+
+#include "replication/app/os.hh"
+
+namespace vxs::replication {
+namespace {
+
+std::string read_boot_id() {
+  std::ifstream file("/proc/sys/kernel/random/boot_id");
+  std::string boot_id;
+  std::getline(file, boot_id);
+  return boot_id;
+}
+
+/// Adds the `name` node if it is missing. It is needed to recognise migrating VMs (see
+/// fleet_vms.hh).
+std::vector<std::string> with_name(std::vector<std::string> nodes) {
+  if (std::ranges::find(nodes, "name") == nodes.end()) nodes.emplace_back("name");
+  return nodes;
+}
+
+}  // namespace
+
+VmPublisher::VmPublisher(Etcd& etcd, const std::string& store, std::vector<std::string> nodes)
+    : etcd_(etcd), monitor_(with_name(std::move(nodes))), list_(store, read_boot_id()) {
+  list_.update(daemon_status_);
+}
+
+void VmPublisher::step(Leader& leader) {
+  if (auto domains = monitor_.take_update()) pending_domains_ = std::move(domains);
+  update_daemon_status();
+  if (!leader.is_active() || leader.has_queued_changes()) return;
+  if (!is_loaded_ && !load_from_etcd()) return;
+  if (pending_domains_) list_.update(*std::exchange(pending_domains_, std::nullopt), current_timestamp());
+  leader.queue_changes(list_.next());
+}
+
+bool VmPublisher::load_from_etcd() {
+  const auto page = etcd_.read({.from = list_.prefix(), .to = end_of_prefix(list_.prefix())});
+  if (!page) return false;  // the next step() retries
+  list_.load(page->keys);
+  return is_loaded_ = true;
+}
+
+void VmPublisher::update_daemon_status() {
+  const XenstoreStatus daemon = monitor_.daemon_status();
+  if (daemon == daemon_status_) return;
+  if (daemon.unreachable_since.empty() && !daemon_status_.unreachable_since.empty()) {
+    spdlog::info("Xenstore is reachable again; resuming VM list updates");
+  } else if (!daemon.unreachable_since.empty()) {
+    spdlog::warn("cannot update the VM list: no reply from the Xenstore daemon at {} since {}",
+                 std::getenv("XENSTORED_PATH"), daemon.unreachable_since);
+  }
+  list_.update(daemon);
+  daemon_status_ = daemon;
+}
+
+}  // namespace vxs::replication

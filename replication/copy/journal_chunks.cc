@@ -1,0 +1,112 @@
+#include "replication/copy/journal_chunks.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <charconv>
+
+#include "store/journal/format.hh"
+
+namespace vxs::replication {
+namespace {
+
+constexpr std::size_t kOffsetDigits = 10;
+/// In both segments and checkpoints, this offset holds the checksum of the preceding 252 bytes. It
+/// identifies the file because it covers a segment's nonce or a checkpoint's timestamp.
+constexpr std::size_t kIdentityOffset = 252;
+/// Size of a segment header up to and including the published length.
+constexpr std::size_t kHeaderPrefixBytes = store::kPublishedOffset + sizeof(std::uint64_t);
+
+bool is_journal_file(std::string_view name) {
+  return store::parse_segment_name(name) || store::parse_checkpoint_name(name);
+}
+
+}  // namespace
+
+std::string format_chunk_name(const ChunkName& name) {
+  return fmt::format("{}/{:0{}x}", name.file, name.offset, kOffsetDigits);
+}
+
+std::optional<ChunkName> parse_chunk_name(std::string_view text) {
+  const std::size_t slash = text.find('/');
+  if (slash == std::string_view::npos) return std::nullopt;
+  const std::string_view file = text.substr(0, slash), digits = text.substr(slash + 1);
+  ChunkName name{std::string(file), 0};
+  const auto [end, error] =
+      std::from_chars(digits.data(), digits.data() + digits.size(), name.offset, 16);
+  const bool is_number = error == std::errc() && end == digits.data() + digits.size();
+  if (!is_number || digits.size() != kOffsetDigits || !is_journal_file(file)) return std::nullopt;
+  return name;
+}
+
+store::IoResult<JournalFile> open_journal_file(store::Env& env, const std::string& directory,
+                                               const std::string& name) {
+  JournalFile result;
+  auto file = env.open_file(directory + "/" + name, false);
+  if (!file) return tl::unexpected(file.error());
+  result.file = *std::move(file);
+  const auto size = result.file->size();
+  if (!size) return tl::unexpected(size.error());
+  std::string head;
+  if (const auto read = result.file->read_at(0, kHeaderPrefixBytes, head); !read) {
+    return tl::unexpected(read.error());
+  }
+  // A file with an incomplete header has nothing to upload yet.
+  if (head.size() < store::kIdentityBytes) return result;
+  result.identity = store::load_le<std::uint32_t>(head.data() + kIdentityOffset);
+  if (!store::parse_segment_name(name)) {
+    result.bytes = *size;
+    return result;
+  }
+  store::SegmentIdentity identity;
+  if (store::decode_identity(head, identity) == store::HeaderState::kGood &&
+      store::decode_opening(head, identity.seed(), result.opening) == store::HeaderState::kGood) {
+    result.bytes = std::min(*size, store::decode_published(head));
+  }
+  return result;
+}
+
+store::IoResult<void> RecordCursor::advance(store::EnvFile& segment, std::uint64_t end) {
+  if (next_offset == 0) next_offset = store::kSegmentHeaderBytes;
+  std::string buffer;  // segment data starting at offset `begin`
+  std::uint64_t begin = next_offset;
+  while (next_offset + store::kFrameHeaderBytes <= end) {
+    if (next_offset + store::kFrameHeaderBytes > begin + buffer.size()) {
+      begin = next_offset;
+      if (auto read = segment.read_at(begin, std::min(end - begin, kMaxChunkBytes), buffer); !read) {
+        return read;
+      }
+      if (buffer.size() < store::kFrameHeaderBytes) break;  // the file was truncated
+    }
+    const char* const header = buffer.data() + (next_offset - begin);
+    const std::uint64_t bytes = store::stored_frame_bytes(header);
+    if (next_offset + bytes > end) break;
+    next_offset += bytes;
+    seq = store::load_le<Seq>(header + 8);
+  }
+  return {};
+}
+
+store::IoResult<Seq> last_seq(store::Env& env, const std::string& directory) {
+  const auto names = env.list_directory(directory);
+  if (!names && names.error().code == ENOENT) return Seq{0};
+  if (!names) return tl::unexpected(names.error());
+  Seq last = 0;
+  for (const std::string& name : *names) {
+    if (!is_journal_file(name)) continue;
+    auto file = open_journal_file(env, directory, name);
+    if (!file) return tl::unexpected(file.error());
+    if (const auto checkpoint = store::parse_checkpoint_name(name))
+      last = std::max(last, *checkpoint);
+    if (!store::parse_segment_name(name) || file->bytes == 0) continue;
+    RecordCursor records;
+    if (const auto read = records.advance(*file->file, file->bytes); !read) {
+      return tl::unexpected(read.error());
+    }
+    last = std::max(last, records.seq);
+  }
+  return last;
+}
+
+}  // namespace vxs::replication

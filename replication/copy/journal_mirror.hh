@@ -1,0 +1,98 @@
+// Mirrors a journal directory to etcd. JournalMirror compares the local files with the chunks that
+// etcd already holds and computes the changes for the next transaction. It does no network I/O.
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "replication/copy/journal_chunks.hh"
+#include "replication/etcd/etcd.hh"
+
+namespace vxs::replication {
+
+/// The key changes to make in one etcd transaction.
+struct Batch {
+  std::vector<std::string> deleted_prefixes;  ///< key prefixes to delete
+  std::vector<Transaction::Put> puts;
+  Seq seq = 0;  ///< once committed, etcd has all records up to this one
+  /// Once committed, etcd has every record in the directory. Checkpoint data may still be missing.
+  bool has_all_records = false;
+  bool is_complete = false;  ///< once committed, etcd has every file in full
+  [[nodiscard]] bool empty() const noexcept { return deleted_prefixes.empty() && puts.empty(); }
+};
+
+/// Orders the uploads so that etcd holds a recoverable journal after every transaction:
+/// - Records are uploaded before checkpoints, because replies may be waiting for them.
+/// - A checkpoint is uploaded from its last chunk to its first, so it is complete exactly when the
+///   chunk at offset 0 exists.
+/// - A file that was deleted locally is deleted from etcd only after all remaining files have been
+///   uploaded.
+///
+/// Not thread-safe.
+class JournalMirror {
+ public:
+  /// `prefix` is the etcd key prefix of the journal, including the trailing slash. `env` must
+  /// outlive this object.
+  JournalMirror(store::Env& env, std::string directory, std::string prefix);
+
+  /// Resumes from the chunks that an earlier JournalMirror uploaded from the same directory. Call
+  /// this before the first next(). Fails if a key is not a valid chunk name.
+  [[nodiscard]] tl::expected<void, std::string> resume_from(const std::vector<KeyValue>& keys);
+  /// Resumes from the chunks that the directory has just been restored from.
+  void resume_from(const Extents& restored);
+
+  /// Returns the next batch, with at most 256 KiB of records and 64 KiB of checkpoint data. The
+  /// batch is empty if etcd is up to date. Until confirm() is called, later batches repeat these
+  /// changes.
+  [[nodiscard]] store::IoResult<Batch> next();
+  /// Records that the batch from the last next() has been committed.
+  void confirm();
+
+  /// Returns whether the last confirmed batch brought every file in etcd up to date.
+  [[nodiscard]] bool is_complete() const noexcept { return complete_; }
+  /// Returns the sequence number up to which etcd has all changes, either as records or in a
+  /// complete checkpoint.
+  [[nodiscard]] Seq seq() const { return recoverable_seq(confirmed_); }
+
+ private:
+  /// The part of a file that is stored in etcd: the byte range [begin, end).
+  struct RemoteFile {
+    std::uint32_t identity = 0;  ///< JournalFile::identity, or 0 if unknown
+    std::uint64_t begin = 0, end = 0;
+    store::SegmentOpening opening{};
+    RecordCursor records{};
+  };
+  using RemoteFiles = std::map<std::string, RemoteFile>;
+  /// The state of a batch under construction.
+  struct BatchBuilder {
+    Batch batch;
+    RemoteFiles remote_after;
+    std::uint64_t record_budget = 0;  ///< remaining space for records, in bytes
+    bool complete = true;
+  };
+  using Files = std::vector<std::pair<std::string, JournalFile>>;
+
+  [[nodiscard]] store::IoResult<Files> open_files(BatchBuilder& builder) const;
+  [[nodiscard]] store::IoResult<void> add_records(BatchBuilder& builder, const std::string& name,
+                                                  JournalFile& file) const;
+  [[nodiscard]] store::IoResult<void> add_checkpoint(BatchBuilder& builder, const std::string& name,
+                                                     JournalFile& file, bool& can_add_chunk) const;
+  void remove_deleted_files(BatchBuilder& builder, const Files& files) const;
+  [[nodiscard]] bool remove_if_replaced(BatchBuilder& builder, const std::string& name,
+                                 const JournalFile& file) const;
+  [[nodiscard]] store::IoResult<void> add_chunk(BatchBuilder& builder, const std::string& name,
+                                                JournalFile& file, std::uint64_t from,
+                                                std::uint64_t to) const;
+  [[nodiscard]] static Seq recoverable_seq(const RemoteFiles& remote_files);
+
+  store::Env& env_;
+  const std::string directory_, prefix_;
+  RemoteFiles confirmed_;   ///< the current contents of etcd
+  RemoteFiles pending_;  ///< the contents once the last batch is committed
+  bool pending_complete_ = false, complete_ = false;
+};
+
+}  // namespace vxs::replication

@@ -1,0 +1,252 @@
+#include "replication/vms/domain_monitor.hh"
+
+#include <fmt/format.h>
+#include <poll.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <charconv>
+#include <chrono>
+#include <cstdlib>
+#include <ctime>
+#include <mutex>
+#include <set>
+#include <string_view>
+#include <thread>
+#include <utility>
+
+#include "daemon/host/process/descriptor.hh"
+
+extern "C" {  // xenstore.h has no extern "C" guard of its own
+#include <xenstore.h>
+}
+
+namespace vxs::replication {
+
+namespace {
+
+using Clock = std::chrono::steady_clock;
+
+/// Minimum delay between two updates, and between two connection attempts.
+constexpr std::chrono::seconds kUpdateInterval{1};
+/// How often the daemon is probed when there are no watch events.
+constexpr std::chrono::seconds kProbeInterval{3};
+/// A connection can survive a live update or a restart of the daemon, so the version is queried
+/// periodically.
+constexpr std::chrono::seconds kVersionInterval{60};
+/// The daemon is reported as unreachable after this long without a reply. A daemon that is busy or
+/// restarting replies sooner.
+constexpr std::chrono::seconds kReplyTimeout{5};
+constexpr std::size_t kMaxValueBytes = 128;
+constexpr const char* kDomainsPath = "/local/domain";
+/// Token of the @introduceDomain and @releaseDomain watches. The other watches use the domid.
+constexpr const char* kDomainListToken = "all";
+
+}  // namespace
+
+struct DomainMonitor::SharedState {
+  process::Descriptor event{::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
+  std::mutex mutex;
+  std::optional<Domains> domains;
+  std::string version;
+  /// When the oldest unanswered request was sent, by the steady clock and by the wall clock.
+  std::optional<Clock::time_point> pending_since;
+  std::time_t pending_since_wall = 0;
+
+  void record_request() {
+    const std::lock_guard lock(mutex);
+    if (pending_since) return;
+    pending_since = Clock::now();
+    pending_since_wall = std::time(nullptr);
+  }
+  void record_reply(std::string daemon_version) {
+    const std::lock_guard lock(mutex);
+    pending_since.reset();
+    version = std::move(daemon_version);
+  }
+  void publish(const Domains& current) {
+    const std::lock_guard lock(mutex);
+    domains = current;
+    const std::uint64_t one = 1;
+    (void)!::write(event.get(), &one, sizeof one);
+  }
+};
+
+namespace {
+
+struct FreeDeleter {
+  void operator()(void* memory) const noexcept { std::free(memory); }
+};
+struct HandleCloser {
+  void operator()(xs_handle* handle) const noexcept { xs_close(handle); }
+};
+
+class Connection {
+ public:
+  Connection(DomainMonitor::SharedState& shared, const std::vector<std::string>& nodes)
+      : shared_(shared), nodes_(nodes), handle_(xs_open(0)) {}
+
+  /// Waits for watch events or the probe interval, then publishes any changes. Returns false if the
+  /// connection has failed.
+  bool poll_once() {
+    if (!handle_ || !ensure_watching()) return false;
+    pollfd events{.fd = xs_fileno(handle_.get()), .events = POLLIN, .revents = 0};
+    constexpr int kTimeoutMs = std::chrono::milliseconds(kProbeInterval).count();
+    const bool has_events = ::poll(&events, 1, kTimeoutMs) > 0;
+    shared_.record_request();
+    while (has_events && handle_event(xs_check_watch(handle_.get()))) {
+    }
+    const bool has_changed = is_list_stale_ || !changed_.empty();
+    if (std::exchange(is_list_stale_, false)) refresh_domain_list();
+    for (const std::uint32_t domid : std::exchange(changed_, {})) {
+      if (const auto domain = domains_.find(domid); domain != domains_.end()) read(*domain);
+    }
+    if (Clock::now() >= next_version_query_) {
+      version_ = query_version();
+      next_version_query_ = Clock::now() + kVersionInterval;
+    }
+    // On a closed connection, libxenstore reports nodes as missing. "/" always exists, so reading
+    // it checks that the results above are valid.
+    if (!read("/")) return false;
+    shared_.record_reply(version_);
+    if (has_changed) shared_.publish(domains_);
+    return true;
+  }
+
+ private:
+  static std::optional<std::uint32_t> parse_domid(std::string_view text) {
+    std::uint32_t value = 0;
+    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
+    if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+    return value;
+  }
+  static std::string node_path(std::uint32_t domid, const std::string& node) {
+    return fmt::format("{}/{}/{}", kDomainsPath, domid, node);
+  }
+
+  bool ensure_watching() {
+    if (!is_watching_) {
+      is_watching_ = xs_watch(handle_.get(), "@introduceDomain", kDomainListToken) &&
+                     xs_watch(handle_.get(), "@releaseDomain", kDomainListToken);
+    }
+    return is_watching_;
+  }
+
+  /// Returns the version of vxenstored, or "" for a stock daemon, which lacks the control command.
+  std::string query_version() {
+    constexpr std::string_view kVersion = "\nversion: ";
+    std::string command = "vxs-status", empty_payload;
+    const std::unique_ptr<char, FreeDeleter> status(
+        xs_control_command(handle_.get(), command.data(), empty_payload.data(), 0));
+    if (!status) return {};
+    const std::string text = '\n' + std::string(status.get());
+    const std::size_t pos = text.find(kVersion);
+    if (pos == std::string::npos) return {};
+    return text.substr(pos + kVersion.size(), text.find('\n', pos + 1) - pos - kVersion.size());
+  }
+
+  bool handle_event(char** event) {
+    const std::unique_ptr<char*, FreeDeleter> strings(event);
+    if (!strings) return false;
+    const std::string_view token = event[XS_WATCH_TOKEN];
+    if (const auto domid = parse_domid(token)) changed_.insert(*domid);
+    if (token == kDomainListToken) is_list_stale_ = true;
+    return true;
+  }
+
+  /// Adds new domains to `domains_`, removes destroyed ones, and updates their watches.
+  void refresh_domain_list() {
+    unsigned int count = 0;
+    const std::unique_ptr<char*, FreeDeleter> names(
+        xs_directory(handle_.get(), XBT_NULL, kDomainsPath, &count));
+    std::set<std::uint32_t> introduced;
+    for (unsigned int i = 0; names && i < count; ++i) {
+      const auto domid = parse_domid(names.get()[i]);
+      if (domid && *domid != 0 && xs_is_domain_introduced(handle_.get(), *domid)) {
+        introduced.insert(*domid);
+      }
+    }
+    for (auto domain = domains_.begin(); domain != domains_.end();) {
+      const std::uint32_t domid = domain->first;
+      domain = introduced.contains(domid) ? std::next(domain) : domains_.erase(domain);
+      if (!introduced.contains(domid)) update_watches(domid, xs_unwatch);
+    }
+    for (const std::uint32_t domid : introduced) {
+      if (!domains_.try_emplace(domid).second) continue;
+      update_watches(domid, xs_watch);
+      changed_.insert(domid);
+    }
+  }
+
+  void update_watches(std::uint32_t domid, bool (*operation)(xs_handle*, const char*, const char*)) {
+    const std::string token = std::to_string(domid);
+    // Watch `vm` too: xenopsd changes the UUID of a running domain during migration.
+    operation(handle_.get(), node_path(domid, "vm").c_str(), token.c_str());
+    for (const std::string& node : nodes_) {
+      operation(handle_.get(), node_path(domid, node).c_str(), token.c_str());
+    }
+  }
+
+  void read(std::pair<const std::uint32_t, DomainNodes>& domain) {
+    domain.second = {};
+    domain.second.vm = read(node_path(domain.first, "vm")).value_or("");
+    for (const std::string& node : nodes_) {
+      if (auto value = read(node_path(domain.first, node))) {
+        value->resize(std::min(value->size(), kMaxValueBytes));
+        domain.second.nodes[node] = *std::move(value);
+      }
+    }
+  }
+  std::optional<std::string> read(const std::string& path) {
+    unsigned int size = 0;
+    const std::unique_ptr<char, FreeDeleter> value(
+        static_cast<char*>(xs_read(handle_.get(), XBT_NULL, path.c_str(), &size)));
+    if (!value) return std::nullopt;
+    return std::string(value.get(), size);
+  }
+
+  DomainMonitor::SharedState& shared_;
+  const std::vector<std::string>& nodes_;
+  const std::unique_ptr<xs_handle, HandleCloser> handle_;
+  bool is_watching_ = false, is_list_stale_ = false;
+  std::string version_;
+  Clock::time_point next_version_query_{};
+  std::set<std::uint32_t> changed_;
+  Domains domains_;
+};
+
+[[noreturn]] void run_monitor(const std::shared_ptr<DomainMonitor::SharedState>& shared,
+                         const std::vector<std::string>& nodes) {
+  for (;;) {
+    shared->record_request();
+    Connection connection(*shared, nodes);
+    // The sleep rate-limits updates: all changes made in the meantime are read together.
+    while (connection.poll_once()) std::this_thread::sleep_for(kUpdateInterval);
+    std::this_thread::sleep_for(kUpdateInterval);
+  }
+}
+
+}  // namespace
+
+DomainMonitor::DomainMonitor(std::vector<std::string> nodes) : shared_(std::make_shared<SharedState>()) {
+  std::thread([shared = shared_, nodes = std::move(nodes)] { run_monitor(shared, nodes); }).detach();
+}
+
+int DomainMonitor::fd() const noexcept { return shared_->event.get(); }
+
+std::optional<Domains> DomainMonitor::take_update() {
+  std::uint64_t count = 0;
+  (void)!::read(shared_->event.get(), &count, sizeof count);
+  const std::lock_guard lock(shared_->mutex);
+  return std::exchange(shared_->domains, std::nullopt);
+}
+
+XenstoreStatus DomainMonitor::daemon_status() const {
+  const std::lock_guard lock(shared_->mutex);
+  const bool is_unreachable = shared_->pending_since && Clock::now() - *shared_->pending_since > kReplyTimeout;
+  return {.version = shared_->version,
+          .unreachable_since = is_unreachable ? format_timestamp(shared_->pending_since_wall) : std::string()};
+}
+
+}  // namespace vxs::replication

@@ -1,0 +1,108 @@
+#include "replication/writer/leader_key.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+
+#include "protocol/escape.hh"
+
+namespace vxs::replication {
+namespace {
+
+constexpr std::array<std::string_view, 5> kStateNames{"mirroring", "stopped", "restoring", "serving",
+                                                  "resigned"};
+
+/// Starts every value of the leader key. The version covers all of a store's keys in etcd.
+constexpr std::string_view kFormatPrefix = "format=2 ";
+
+bool parse_number(std::string_view text, std::uint64_t& number) {
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  return error == std::errc() && end == text.data() + text.size();
+}
+
+bool parse_state(std::string_view text, LeaderKey::State& state) {
+  const auto* const found = std::find(kStateNames.begin(), kStateNames.end(), text);
+  if (found == kStateNames.end()) return false;
+  state = static_cast<LeaderKey::State>(found - kStateNames.begin());
+  return true;
+}
+
+bool parse_field(std::string_view name, std::string_view value, LeaderKey& key) {
+  if (name == "host") key.host = value;
+  if (name == "id") key.id = value;
+  if (name == "time") key.time = value;
+  if (name == "term") return parse_number(value, key.term);
+  if (name == "heartbeat") return parse_number(value, key.heartbeat);
+  if (name == "ttl-ms") return parse_number(value, key.ttl_ms);
+  if (name == "seq") return parse_number(value, key.seq);
+  if (name == "state") return parse_state(value, key.state);
+  return true;
+}
+
+}  // namespace
+
+bool is_valid_name(std::string_view text) noexcept {
+  return !text.empty() && text.size() <= 64 && text.front() != '.' && text.front() != '-' &&
+         std::all_of(text.begin(), text.end(), [](char c) {
+           return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+                  c == '-' || c == '_' || c == '.';
+         });
+}
+
+std::string_view state_name(LeaderKey::State state) {
+  return kStateNames.at(static_cast<std::size_t>(state));
+}
+
+std::string leader_key_name(std::string_view store) {
+  return fmt::format("/vxs/store/{}/leader", store);
+}
+
+std::string journal_prefix(std::string_view store) {
+  return fmt::format("/vxs/store/{}/journal/", store);
+}
+
+std::string format_leader_key(const LeaderKey& key) {
+  const std::string ttl = key.ttl_ms == 0 ? "" : fmt::format(" ttl-ms={}", key.ttl_ms);
+  return fmt::format("{}host={} id={} term={} heartbeat={} seq={} state={}{} time={}",
+                     kFormatPrefix, key.host, key.id, key.term, key.heartbeat, key.seq,
+                     state_name(key.state), ttl, key.time);
+}
+
+std::optional<LeaderKey> parse_leader_key(std::string_view text) {
+  if (!text.starts_with(kFormatPrefix)) return std::nullopt;
+  LeaderKey key;
+  bool has_state = false;
+  while (!text.empty()) {
+    const std::string_view field = text.substr(0, text.find(' '));
+    text.remove_prefix(std::min(text.size(), field.size() + 1));
+    const std::size_t equals = field.find('=');
+    if (equals == std::string_view::npos) continue;
+    if (!parse_field(field.substr(0, equals), field.substr(equals + 1), key)) return std::nullopt;
+    has_state = has_state || field.starts_with("state=");
+  }
+  if (!is_valid_name(key.host) || key.id.empty() || key.term == 0 || !has_state) return std::nullopt;
+  return key;
+}
+
+ReadRequest leader_request(std::string_view store) {
+  return {.from = leader_key_name(store),
+          .to = end_of_prefix(fmt::format("/vxs/store/{}/", store))};
+}
+
+tl::expected<std::optional<LeaderKey>, std::string> parse_leader_reply(std::string_view store,
+                                                                       const Page& page) {
+  if (page.keys.empty()) return std::nullopt;
+  const KeyValue& last = page.keys.back();
+  const auto key = last.key == leader_key_name(store) ? parse_leader_key(last.value) : std::nullopt;
+  if (key) return key;
+  return tl::unexpected(fmt::format(
+      "unsupported format of store '{0}' in etcd ({1} = '{2}'): run the same version of "
+      "vxenstored-replicate on all hosts. If the data is from an older version, delete it with "
+      "`etcdctl del --prefix /vxs/store/{0}/`; a mirror then uploads its store again, and an HA "
+      "store must be recreated from its last leader's journal with `vxs fleet bootstrap`",
+      store, last.key, protocol::escaped(last.value)));
+}
+
+}  // namespace vxs::replication

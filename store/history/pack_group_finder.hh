@@ -1,0 +1,48 @@
+// Determines which pack group a commit belongs to by looking it up in the packs. A commit can be in
+// several groups, because identical commits have the same ID. For example, a snapshot that starts
+// main also starts both rollups, and in a clone main contains all of rollup/1m.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "store/history/git_handles.hh"
+#include "store/history/pack_compactor.hh"
+#include "store/history/repository_files.hh"
+
+namespace vxs::store {
+
+class PackGroupFinder {
+ public:
+  /// `files` and `compactor` must outlive this object. Not thread-safe.
+  PackGroupFinder(const RepositoryFiles& files, const PackCompactor& compactor)
+      : files_(files), compactor_(compactor) {}
+
+  /// Returns the commit's pack group ("" for the current group of main), or nullopt if it is in no
+  /// live pack because it has expired or is not published yet. If it is in several groups, returns
+  /// the one that the others depend on, in the order rollup/1h, rollup/1m, epoch, main, pin. Error:
+  /// kDamaged.
+  [[nodiscard]] HistoryResult<std::optional<std::string>> find(const ObjectId& commit);
+  /// Returns true if the commit is in `pack_group`, whether or not it is also in others. Error:
+  /// kDamaged.
+  [[nodiscard]] HistoryResult<bool> contains(std::string_view pack_group, const ObjectId& commit);
+
+ private:
+  struct Group {
+    std::string name;
+    GitOdb objects;
+  };
+
+  HistoryResult<void> reload();
+
+  const RepositoryFiles& files_;
+  const PackCompactor& compactor_;
+  GitLibrary library_;
+  // In the order in which find() searches them. Among groups of equal rank, the most recent match
+  // comes first.
+  std::vector<Group> groups_;
+};
+
+}  // namespace vxs::store

@@ -1,0 +1,83 @@
+// Crashes the daemon at each named crash point in turn (--crash-points).
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "tests/crash/kept/request_tracker.hh"
+#include "tests/crash/kept/crash_points.hh"
+#include "tests/crash/kept/host.hh"
+#include "tests/crash/kept/options.hh"
+#include "tests/crash/kept/crash_point_tracer.hh"
+
+namespace vxs::test::kept {
+
+// A crash point and the way to reach it.
+struct CrashStep {
+  DocumentedCrashPoint point;
+  bool via_live_update = false;  // Reached by a live update, not by a kill or the client load.
+};
+// Returns all steps that apply to these options. Start-up points appear twice: once after SIGKILL,
+// and once in the new daemon of a live update.
+std::vector<CrashStep> crash_steps(const Options& options);
+
+class CrashPointPlan {
+ public:
+  // `options` and `host` must outlive the plan. Throws std::runtime_error if a documented point is
+  // missing from the binaries.
+  CrashPointPlan(const Options& options, const Host& host);
+
+  // Arms the next crash point. If the point is reached during a restart, also kills `victim`.
+  // Returns true if the caller must now request a live update with the arguments below.
+  [[nodiscard]] bool arm_next(const Pidfd& victim, Time now);
+  // Arguments for `live-update -f` and `live-update -c`.
+  [[nodiscard]] const std::string& update_file() const { return runner_; }
+  [[nodiscard]] const std::string& update_command_line() const { return command_line_; }
+  // Checks the reply to `live-update -s`. Returns an error message, or "" if it is as expected.
+  [[nodiscard]] std::string check_update_reply(const std::string& reply);
+  // Returns true, once, if the update was refused because the disk is slow. This is allowed, and
+  // the caller should request the update again.
+  [[nodiscard]] bool take_update_retry();
+
+  // If the supervisor has just stopped at the armed point, kills the daemon, resumes the supervisor
+  // and returns true. Throws Violation on a timeout, like check_timeout().
+  [[nodiscard]] bool poll_supervisor(const Pidfd& victim, Time now);
+  [[nodiscard]] bool is_tracing_supervisor() const { return tracer_ != nullptr; }
+  // Throws Violation if the armed point was not reached in time.
+  void check_timeout(Time now) const;
+  // Called when the daemon passed to arm_next() has exited.
+  void on_daemon_exit();
+  // Called when a daemon is serving again. Throws Violation if it should have crashed during
+  // start-up.
+  void on_recovered();
+
+  // Number of crashes at crash points that the supervisor should have logged so far.
+  [[nodiscard]] std::size_t expected_logged_crashes() const { return reached_ - unlogged_; }
+  [[nodiscard]] std::size_t steps_started() const { return next_; }
+  [[nodiscard]] std::string summary() const;
+
+ private:
+  [[nodiscard]] bool is_armed_at_exec() const;
+  [[nodiscard]] bool is_supervisor_point() const;
+  void arm_in_supervisor(const Pidfd& victim);
+
+  const Options& options_;
+  const Host& host_;
+  std::string program_;
+  std::string supervisor_;
+  std::string runner_;
+  std::string command_line_;
+  CrashPointOffsets offsets_;
+  CrashPointOffsets supervisor_offsets_;
+  std::vector<CrashStep> steps_;
+  std::size_t next_ = 0;
+  const CrashStep* current_ = nullptr;
+  std::unique_ptr<CrashPointTracer> tracer_;
+  std::optional<Time> deadline_;
+  bool refused_ = false;
+  std::size_t reached_ = 0, unlogged_ = 0;
+};
+
+}  // namespace vxs::test::kept

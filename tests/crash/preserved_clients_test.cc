@@ -1,0 +1,315 @@
+// Tests that killing the daemon is transparent to socket clients.
+#include <gtest/gtest.h>
+#include <sys/stat.h>
+
+#include <atomic>
+#include <filesystem>
+#include <iterator>
+#include <set>
+#include <thread>
+
+#include "tests/support/contents.hh"
+#include "tests/support/daemon_ready.hh"
+#include "tests/support/eventually.hh"
+#include "tests/support/requests.hh"
+#include "tests/support/supervised_daemon.hh"
+#include "tests/support/wire_client.hh"
+
+namespace vxs::test {
+namespace {
+
+using namespace std::chrono_literals;
+using support::Event;
+using support::eventually;
+using support::Frame;
+using support::SupervisedDaemon;
+using support::VxenstoredOptions;
+using support::WireClient;
+using support::zstrings;
+
+VxenstoredOptions options_for(std::string durability) {
+  return {.args = {"--durability", std::move(durability)}, .parent_dir = "/dev/shm"};
+}
+
+class PreservedClients : public testing::TestWithParam<const char*> {
+ protected:
+  void TearDown() override {
+    if (HasFailure()) std::printf("daemon output:\n%s\n", supervised_.output().c_str());
+  }
+
+  [[nodiscard]] WireClient connect_client() const { return WireClient(supervised_.socket_path()); }
+  static std::string connections(WireClient& client) {
+    const std::string text = client.call(support::kControl, zstrings({"vxs-status"})).payload;
+    const auto at = text.find("connections: ");
+    return at == std::string::npos ? text : text.substr(at + 13, text.find('\n', at) - at - 13);
+  }
+
+  SupervisedDaemon supervised_{options_for(GetParam())};
+};
+
+TEST_P(PreservedClients, ConnectionSurvivesKill) {
+  WireClient conn = connect_client();
+  ASSERT_EQ(write(conn, "/a", "1"), "");
+  for (int i = 0; i < 5; ++i) {
+    supervised_.kill_daemon();
+    EXPECT_EQ(read(conn, "/a"), std::to_string(i + 1));
+    EXPECT_EQ(write(conn, "/a", std::to_string(i + 2)), "");
+  }
+}
+
+TEST_P(PreservedClients, RequestsSentWhileDownGetOneReplyEachInOrder) {
+  WireClient conn = connect_client();
+  ASSERT_EQ(write(conn, "/n", "none"), "");
+  constexpr std::uint32_t kRequests = 200;
+  for (std::uint32_t i = 1; i <= kRequests; ++i) {
+    conn.send({.type = support::kWrite,
+              .req_id = 1000 + i,
+              .tx_id = 0,
+              .payload = zstrings({"/n"}) + std::to_string(i)});
+    if (i == 60 || i == 120) supervised_.kill_daemon();
+  }
+  for (std::uint32_t i = 1; i <= kRequests; ++i) {
+    const Frame reply = conn.reply();
+    EXPECT_EQ(reply.req_id, 1000 + i);
+    EXPECT_EQ(reply.error(), "");
+  }
+  EXPECT_EQ(read(conn, "/n"), std::to_string(kRequests));
+  EXPECT_FALSE(conn.receive(100ms).has_value()) << "unexpected extra reply";
+}
+
+TEST_P(PreservedClients, CompletesPartialRequestAfterKill) {
+  WireClient conn = connect_client();
+  const std::string frame = support::encode(
+      {.type = support::kWrite, .req_id = 7, .tx_id = 0, .payload = zstrings({"/half"}) + "whole"});
+  for (const std::size_t cut :
+       {std::size_t{1}, std::size_t{15}, std::size_t{17}, frame.size() - 1}) {
+    conn.send_bytes(std::string_view(frame).substr(0, cut));
+    std::this_thread::sleep_for(20ms);
+    supervised_.kill_daemon();
+    conn.send_bytes(std::string_view(frame).substr(cut));
+    EXPECT_EQ(conn.reply().req_id, 7U) << cut;
+  }
+  EXPECT_EQ(read(conn, "/half"), "whole");
+}
+
+TEST_P(PreservedClients, DeliversUnreadEventsAfterKill) {
+  WireClient slow_reader = connect_client();
+  WireClient other = connect_client();
+  ASSERT_EQ(slow_reader.call(support::kWatch, zstrings({"/w", "token"})).error(), "");
+  (void)slow_reader.drain();
+  // Generate more events than fit in the socket buffer, so that the daemon has to queue the rest.
+  const std::string name(900, 'x');
+  for (int i = 0; i < 600; ++i) {
+    ASSERT_EQ(write(other, "/w/" + name + std::to_string(i), "v"), "");
+  }
+  supervised_.kill_daemon();
+  const auto events = slow_reader.drain();
+  std::set<std::string> paths;
+  for (const Event& event : events) {
+    EXPECT_EQ(event.token, "token");
+    paths.insert(event.path);
+  }
+  EXPECT_EQ(paths.size(), 600U);
+}
+
+// Regression test: a slot kept the memory of its largest backlog until the connection was closed,
+// and that memory was not charged to any quota.
+TEST_P(PreservedClients, Bug_ReleasesMemoryAfterBurstIsRead) {
+  WireClient slow_reader = connect_client();
+  WireClient other = connect_client();
+  const auto area_kib = [&] {
+    struct stat status {};
+    EXPECT_EQ(::stat(support::session_area_path(supervised_.pid()).c_str(), &status), 0);
+    return status.st_blocks / 2;
+  };
+  ASSERT_EQ(slow_reader.call(support::kWatch, zstrings({"/w", "token"})).error(), "");
+  (void)slow_reader.drain();
+  const auto before = area_kib();
+  const std::string name(1900, 'x');
+  for (int i = 0; i < 2000; ++i) {
+    ASSERT_EQ(write(other, "/w/" + name + std::to_string(i), ""), "");
+  }
+  EXPECT_GT(area_kib(), before + 3000);
+  EXPECT_EQ(slow_reader.drain().size(), 2000U);
+  EXPECT_TRUE(eventually([&] { return area_kib() <= before + 256; })) << area_kib() - before;
+}
+
+TEST_P(PreservedClients, PreservesWatchTokenAndDepth) {
+  WireClient conn = connect_client();
+  WireClient other = connect_client();
+  ASSERT_EQ(conn.call(support::kWatch, zstrings({"/d", "deep", "1"})).error(), "");
+  ASSERT_EQ(conn.call(support::kWatch, zstrings({"/d", "plain"})).error(), "");
+  ASSERT_EQ(conn.call(support::kWatch, zstrings({"@releaseDomain", "special"})).error(), "");
+  ASSERT_EQ(conn.call(support::kWatch, zstrings({"gone", "relative"})).error(), "");
+  ASSERT_EQ(conn.call(support::kUnwatch, zstrings({"gone", "relative"})).error(), "");
+  (void)conn.drain();
+  supervised_.kill_daemon();
+  ASSERT_EQ(write(other, "/d/below/deeper", "v"), "");
+  auto events = conn.drain();
+  // The event may be delivered twice after a restart, so ignore duplicates.
+  std::set<Event> seen(events.begin(), events.end());
+  EXPECT_EQ(seen, (std::set<Event>{{"/d/below/deeper", "plain"}}));
+  EXPECT_EQ(conn.call(support::kWatch, zstrings({"/d", "deep"})).error(), "EEXIST");
+  EXPECT_EQ(conn.call(support::kUnwatch, zstrings({"@releaseDomain", "special"})).error(), "");
+  EXPECT_EQ(conn.call(support::kUnwatch, zstrings({"gone", "relative"})).error(), "ENOENT");
+  ASSERT_EQ(write(other, "/d/below", "v"), "");
+  EXPECT_EQ(conn.drain().size(), 2U);
+}
+
+TEST_P(PreservedClients, TransactionSurvivesKill) {
+  WireClient conn = connect_client();
+  ASSERT_EQ(write(conn, "/read", "before"), "");
+  const std::uint32_t tx = begin(conn);
+  EXPECT_EQ(read(conn, "/read", tx), "before");
+  ASSERT_EQ(write(conn, "/made", "in it", tx), "");
+  supervised_.kill_daemon();
+  EXPECT_EQ(read(conn, "/made"), "ENOENT");
+  EXPECT_EQ(read(conn, "/made", tx), "in it");
+  ASSERT_EQ(write(conn, "/made/later", "too", tx), "");
+  supervised_.kill_daemon();
+  EXPECT_EQ(end(conn, tx), "");
+  EXPECT_EQ(read(conn, "/made/later"), "too");
+  EXPECT_EQ(end(conn, tx), "ENOENT");
+  const std::uint32_t next = begin(conn);
+  EXPECT_NE(next, tx);
+  supervised_.kill_daemon();
+  EXPECT_EQ(end(conn, next, "F"), "");
+}
+
+TEST_P(PreservedClients, DetectsTransactionConflictAfterKill) {
+  WireClient conn = connect_client();
+  WireClient other = connect_client();
+  ASSERT_EQ(write(conn, "/read", "before"), "");
+  const std::uint32_t tx = begin(conn);
+  EXPECT_EQ(read(conn, "/read", tx), "before");
+  ASSERT_EQ(write(conn, "/made", "in it", tx), "");
+  ASSERT_EQ(write(other, "/read", "after"), "");
+  supervised_.kill_daemon();
+  EXPECT_EQ(end(conn, tx), "EAGAIN");
+  EXPECT_EQ(read(conn, "/made"), "ENOENT");
+}
+
+TEST_P(PreservedClients, ServesClientsThatConnectWhileDown) {
+  {
+    WireClient conn = connect_client();
+    ASSERT_EQ(write(conn, "/a", "1"), "");
+  }
+  for (int i = 0; i < 20; ++i) {
+    supervised_.kill_daemon();
+    WireClient conn = connect_client();
+    EXPECT_EQ(read(conn, "/a"), "1");
+  }
+}
+
+TEST_P(PreservedClients, RemovesClientThatDisconnectsWhileDown) {
+  WireClient other = connect_client();
+  {
+    WireClient conn = connect_client();
+    ASSERT_EQ(conn.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
+    supervised_.kill_daemon();
+  }
+  // The daemon detects the closed connection, and its successor must not restore it.
+  EXPECT_TRUE(eventually([&] { return connections(other) == "1"; })) << connections(other);
+  supervised_.kill_daemon();
+  EXPECT_EQ(connections(other), "1");
+}
+
+// Regression test: the outbox and the transaction log are stored in the connection's slot, and both
+// were accessed after the slot was freed. The memory stays mapped, so only ASan detects this
+// (session_area.cc poisons closed slots).
+TEST_P(PreservedClients, Bug_DisconnectWithUnreadEventsAndOpenTransactionIsSafe) {
+  WireClient other = connect_client();
+  ASSERT_EQ(write(other, "/w", "v"), "");
+  const pid_t before = supervised_.daemon();
+  const std::string name(900, 'x');
+  for (const bool misbehaves : {false, true}) {
+    for (int round = 0; round < 3; ++round) {
+      WireClient departing = connect_client();
+      ASSERT_EQ(departing.call(support::kWatch, zstrings({"/w", "token"})).error(), "");
+      const std::uint32_t tx = begin(departing);
+      ASSERT_EQ(read(departing, "/w", tx), "v");
+      ASSERT_EQ(write(departing, "/made", "in it", tx), "");
+      // Overflow the socket buffer, so that identical events are coalesced in the outbox.
+      for (int i = 0; i < 600; ++i) {
+        const std::string path = "/w/" + name + std::to_string(i / 2);
+        ASSERT_EQ(write(other, path, std::to_string(i)), "");
+      }
+      if (misbehaves) departing.send_bytes(std::string(16, '\xff'));
+    }
+    EXPECT_TRUE(eventually([&] { return connections(other) == "1"; })) << connections(other);
+    EXPECT_EQ(supervised_.daemon(), before);
+    EXPECT_EQ(read(other, "/made"), "ENOENT");
+  }
+}
+
+// Regression test: the PID file was empty until the next daemon was ready, so it could not be used
+// to stop a supervisor whose daemon kept failing to start.
+TEST_P(PreservedClients, Bug_PidFileNamesSupervisorWhileDaemonIsDown) {
+  auto requester = connect_client();
+  const std::string expected = std::to_string(supervised_.pid()) + "\n";
+  std::atomic<bool> done = false;
+  std::string other = expected;
+  std::thread reader([&] {
+    while (!done && other == expected) {
+      other = support::contents(supervised_.dir() + "/pid");
+    }
+  });
+  for (int i = 0; i < 3; ++i) {
+    supervised_.kill_daemon();
+    EXPECT_FALSE(requester.call(support::kRead, zstrings({"/"})).is_error());
+  }
+  done = true;
+  reader.join();
+  EXPECT_EQ(other, expected);
+}
+
+TEST_P(PreservedClients, RepeatedRestartsLeakNoDescriptors) {
+  WireClient conn = connect_client();
+  const auto descriptors = [](pid_t pid) {
+    const std::filesystem::path fds = "/proc/" + std::to_string(pid) + "/fd";
+    return std::distance(std::filesystem::directory_iterator(fds), {});
+  };
+  supervised_.kill_daemon();
+  ASSERT_EQ(write(conn, "/a", "0"), "");
+  const auto supervisor_fds = descriptors(supervised_.pid());
+  const auto daemon_fds = descriptors(supervised_.daemon());
+  for (int i = 1; i <= 30; ++i) {
+    WireClient transient = connect_client();
+    supervised_.kill_daemon();
+    ASSERT_EQ(write(transient, "/a", std::to_string(i)), "");
+  }
+  ASSERT_EQ(read(conn, "/a"), "30");
+  EXPECT_TRUE(eventually([&] { return descriptors(supervised_.pid()) <= supervisor_fds; }));
+  // The history may have files open temporarily. A real leak would add one descriptor per restart.
+  EXPECT_TRUE(eventually([&] { return descriptors(supervised_.daemon()) <= daemon_fds + 10; }))
+      << descriptors(supervised_.daemon()) << " descriptors, initially " << daemon_fds;
+}
+
+TEST_P(PreservedClients, SigtermStopsSupervisorAndDaemon) {
+  WireClient conn = connect_client();
+  ASSERT_EQ(write(conn, "/a", "1"), "");
+  const auto status = supervised_.terminate();
+  ASSERT_TRUE(status.has_value());
+  EXPECT_EQ(*status, 0);
+  EXPECT_TRUE(conn.closed_by_peer(support::kDefaultTimeout));
+}
+
+INSTANTIATE_TEST_SUITE_P(Durability, PreservedClients, testing::Values("process", "disk"),
+                         [](const auto& info) { return std::string(info.param); });
+
+// --- --preserve-connections off ---
+
+TEST(UnpreservedClients, KillClosesConnectionsAndNewClientsAreServed) {
+  VxenstoredOptions options = options_for("process");
+  options.args.insert(options.args.end(), {"--preserve-connections", "off"});
+  SupervisedDaemon supervisor(options);
+  WireClient conn(supervisor.socket_path());
+  ASSERT_EQ(conn.call(support::kWrite, zstrings({"/a"}) + "1").error(), "");
+  supervisor.kill_daemon();
+  EXPECT_TRUE(conn.closed_by_peer(support::kDefaultTimeout));
+  WireClient new_conn(supervisor.socket_path());
+  EXPECT_EQ(new_conn.call(support::kRead, zstrings({"/a"})).payload, "1");
+}
+
+}  // namespace
+}  // namespace vxs::test

@@ -1,0 +1,231 @@
+// Tests repeated crashes caused by a poison request, the history writer or a checkpoint.
+#include <gtest/gtest.h>
+
+#include <csignal>
+#include <filesystem>
+#include <thread>
+
+#include "tests/support/contents.hh"
+#include "tests/support/daemon_ready.hh"
+#include "tests/support/eventually.hh"
+#include "tests/support/requests.hh"
+#include "tests/support/supervised_daemon.hh"
+#include "tests/support/wire_client.hh"
+
+namespace vxs::test {
+namespace {
+
+using namespace std::chrono_literals;
+using support::eventually;
+using support::Frame;
+using support::SupervisedDaemon;
+using support::VxenstoredOptions;
+using support::WireClient;
+using support::zstrings;
+
+// The sanitizers intercept memcpy(), which the planted bug also replaces.
+#if !defined(VXS_ASAN) && !defined(VXS_TSAN)
+VxenstoredOptions with_planted_bug() {
+  VxenstoredOptions options{.parent_dir = "/dev/shm"};
+  options.env["LD_PRELOAD"] =
+      support::required_env("VXS_BUILD_DIR") + "/tests/crash/libplanted_bug.so";
+  return options;
+}
+
+std::size_t count_crashes(const SupervisedDaemon& process,
+                   const std::string& marker = "exited unexpectedly (signal") {
+  const std::string output = process.output();
+  std::size_t count = 0;
+  for (std::size_t at = 0; (at = output.find(marker, at)) != std::string::npos; ++at) ++count;
+  return count;
+}
+
+/// Checks the number of crashes. Waits first, because the supervisor logs asynchronously.
+void expect_crashes(const SupervisedDaemon& process, std::size_t expected) {
+  (void)eventually([&] { return count_crashes(process) >= expected; });
+  EXPECT_EQ(count_crashes(process), expected) << process.output();
+}
+
+TEST(PoisonRequest, RejectsRequestAfterTwoCrashesAndServesOtherClients) {
+  SupervisedDaemon supervisor(with_planted_bug());
+  WireClient bystander(supervisor.socket_path());
+  ASSERT_EQ(bystander.call(support::kWrite, zstrings({"/a"}) + "kept").error(), "");
+  WireClient culprit(supervisor.socket_path());
+  ASSERT_EQ(culprit.call(support::kWrite, zstrings({"/b"}) + "kept").error(), "");
+  const Frame reply =
+      culprit.call(support::kWrite, zstrings({"/c"}) + "here the planted bug is met");
+  EXPECT_EQ(reply.error(), "EIO");
+  EXPECT_TRUE(culprit.closed_by_peer(support::kDefaultTimeout));
+  EXPECT_EQ(bystander.call(support::kRead, zstrings({"/a"})).payload, "kept");
+  EXPECT_EQ(bystander.call(support::kRead, zstrings({"/c"})).error(), "ENOENT");
+  std::string output;
+  EXPECT_TRUE(eventually([&] {
+    output = supervisor.output();
+    // This message is logged last.
+    return output.find("poison request saved to ") != std::string::npos;
+  }));
+  expect_crashes(supervisor, 2);
+  EXPECT_NE(output.find("with EIO"), std::string::npos) << output;
+  // The request is saved for later investigation.
+  const std::string status = bystander.call(support::kControl, zstrings({"vxs-status"})).payload;
+  EXPECT_NE(status.find("poison-requests: 1\npoison-request-file: " + supervisor.state_dir() +
+                        "/poison/"),
+            std::string::npos)
+      << status;
+  for (const auto& entry :
+       std::filesystem::directory_iterator(supervisor.state_dir() + "/poison")) {
+    const std::string text = support::contents(entry.path());
+    EXPECT_NE(text.find("payload: /c\\0here the planted"), std::string::npos) << text;
+    EXPECT_NE(text.find("crash-cause: a crash (signal 6)\n"), std::string::npos) << text;
+    EXPECT_NE(output.find("poison request saved to " + entry.path().string()), std::string::npos)
+        << output;
+  }
+}
+
+// Regression test: two consecutive external kills during the same request got it classified as a
+// poison request. Found by kept_soak after 8,338 kills.
+TEST(PoisonRequest, Bug_ExternalKillsAreNotBlamedOnRequest) {
+  VxenstoredOptions options = with_planted_bug();
+  const support::TempDir directory;
+  options.env["PLANTED_BUG_KILL_FILE"] = directory.path() + "/kills";
+  SupervisedDaemon supervisor(options);
+  WireClient client(supervisor.socket_path());
+  EXPECT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "here the planted bug is met").error(),
+            "");
+  EXPECT_GE(std::filesystem::file_size(directory.path() + "/kills"), 3U);
+}
+
+/// Runs a daemon whose history thread crashes on the planted bug.
+class HistoryCrash : public testing::Test {
+ protected:
+  static VxenstoredOptions options(bool with_bug) {
+    if (!with_bug) return {.parent_dir = "/dev/shm"};
+    VxenstoredOptions options = with_planted_bug();
+    options.env["PLANTED_BUG_THREAD"] = "vxs-history";
+    return options;
+  }
+  static bool wait_for_status(WireClient& client, const std::string& line) {
+    return eventually([&] {
+      const auto status = client.call(support::kControl, zstrings({"vxs-status"})).payload;
+      return status.find(line) != std::string::npos;
+    });
+  }
+  static constexpr const char* kTrigger = "here the planted bug is met";
+};
+
+TEST_F(HistoryCrash, WritesGapAfterRecordCrashesWriterTwice) {
+  SupervisedDaemon supervisor(options(true));
+  WireClient client(supervisor.socket_path());
+  // Send both writes together, so that the tree in the gap commit no longer contains the trigger
+  // string.
+  client.send_bytes(support::encode({support::kWrite, 1, 0, zstrings({"/c"}) + kTrigger}) +
+                    support::encode({support::kWrite, 2, 0, zstrings({"/c"}) + "fine"}));
+  for (int i = 0; i < 2; ++i) ASSERT_EQ(client.reply().error(), "");
+  EXPECT_TRUE(eventually([&] { return count_crashes(supervisor) >= 2; }));
+  ASSERT_EQ(client.call(support::kWrite, zstrings({"/d"}) + "after").error(), "");
+  EXPECT_TRUE(wait_for_status(client, "history-lag: 0\n")) << supervisor.output();
+  EXPECT_TRUE(wait_for_status(client, "history: ok\n")) << supervisor.output();
+  EXPECT_EQ(count_crashes(supervisor), 2U) << supervisor.output();
+  const std::string gap = "as a single gap commit (writing these records crashed the daemon twice)";
+  EXPECT_TRUE(eventually([&] { return supervisor.output().find(gap) != std::string::npos; }))
+      << supervisor.output();
+  EXPECT_EQ(client.call(support::kRead, zstrings({"/c"})).payload, "fine");
+}
+
+TEST_F(HistoryCrash, RepeatedCrashesDisableHistoryUntilCleanShutdown) {
+  SupervisedDaemon supervisor(options(true));
+  WireClient client(supervisor.socket_path());
+  ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + kTrigger).error(), "");
+  EXPECT_TRUE(wait_for_status(client, "history: crashed\n")) << supervisor.output();
+  expect_crashes(supervisor, 3);
+  ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "fine").error(), "");
+  const auto status = supervisor.terminate();
+  ASSERT_TRUE(status.has_value());
+  EXPECT_EQ(*status, 0);
+
+  supervisor.restart();
+  WireClient new_client(supervisor.socket_path());
+  EXPECT_EQ(new_client.call(support::kRead, zstrings({"/c"})).payload, "fine");
+  EXPECT_TRUE(wait_for_status(new_client, "history-lag: 0\n")) << supervisor.output();
+}
+
+// External kills are not blamed on a record, even if they repeatedly occur at the same one.
+TEST_F(HistoryCrash, ExternalKillsCauseNoGap) {
+  SupervisedDaemon supervisor(options(false));
+  WireClient client(supervisor.socket_path());
+  for (std::size_t i = 0; i < 6; ++i) {
+    ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + kTrigger).error(), "");
+    const auto status = client.call(support::kControl, zstrings({"vxs-status"})).payload;
+    const auto at = status.find("\npid: ");
+    ASSERT_NE(at, std::string::npos);
+    constexpr int kSignals[] = {SIGKILL, SIGSEGV, SIGABRT};
+    ASSERT_EQ(::kill(std::stoi(status.substr(at + 6)), kSignals[i % 3]), 0);
+    EXPECT_TRUE(eventually([&] { return count_crashes(supervisor) > i; }));
+    ASSERT_EQ(count_crashes(supervisor), i + 1) << supervisor.output();
+  }
+  EXPECT_TRUE(wait_for_status(client, "history-lag: 0\n"));
+  EXPECT_EQ(supervisor.output().find("as a single gap commit"), std::string::npos)
+      << supervisor.output();
+}
+#endif
+
+// --- Rapid restarts ---
+
+constexpr int kStartsPerCheckpoint = 32;
+
+// Regression test: the daemon first considered a checkpoint 250 ms after start-up. If each daemon
+// was killed before then, every start replayed all earlier records.
+TEST(RapidRestarts, Bug_WritesCheckpointDespiteShortUptimes) {
+  SupervisedDaemon supervisor({.parent_dir = "/dev/shm"}, 0ms);
+  WireClient client(supervisor.socket_path());
+  const auto checkpoint_exists = [&] {
+    for (const auto& entry : std::filesystem::directory_iterator(supervisor.journal_dir())) {
+      const auto name = entry.path().filename().string();
+      if (name.starts_with("checkpoint-") && !name.ends_with(".tmp")) return true;
+    }
+    return false;
+  };
+  for (int i = 0; i < kStartsPerCheckpoint; ++i) {
+    ASSERT_EQ(write(client, "/n", std::to_string(i)), "");
+    supervisor.kill_daemon_nowait();
+  }
+  for (int i = 0; i < 100 && !checkpoint_exists(); ++i) {
+    ASSERT_EQ(write(client, "/n", "more"), "");
+    for (int ms = 0; ms < 100 && !checkpoint_exists(); ++ms) std::this_thread::sleep_for(1ms);
+    supervisor.kill_daemon_nowait();
+  }
+  EXPECT_TRUE(checkpoint_exists());
+}
+
+#if !defined(VXS_ASAN) && !defined(VXS_TSAN)
+// Regression test: each daemon crashed in the checkpoint that was due at start-up, so no request
+// was ever served.
+TEST(RapidRestarts, Bug_DelaysCheckpointAfterCheckpointCrash) {
+  VxenstoredOptions options = with_planted_bug();
+  options.env["PLANTED_BUG_THREAD"] = "vxs-checkpoint";
+  SupervisedDaemon supervisor(options, 0ms);
+  WireClient client(supervisor.socket_path());
+  ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "here the planted bug is met").error(),
+            "");
+  const auto checkpoint_crashes = [&] { return count_crashes(supervisor, "exited unexpectedly (signal 6"); };
+  // After such a crash, the next daemon waits ten seconds before it retries the checkpoint.
+  const auto is_backing_off = [&, start = std::chrono::steady_clock::now()] {
+    const auto crashes = static_cast<std::int64_t>(checkpoint_crashes());
+    return crashes <= 1 + (std::chrono::steady_clock::now() - start) / 10s;
+  };
+  for (int i = 0; i < kStartsPerCheckpoint; ++i) {
+    ASSERT_EQ(write(client, "/n", std::to_string(i)), "");
+    supervisor.kill_daemon_nowait();
+  }
+  ASSERT_TRUE(eventually([&] { return checkpoint_crashes() != 0; })) << supervisor.output();
+  // Run long enough for further crashes to occur if the checkpoint were retried immediately.
+  for (int i = 0; i < 100; ++i) {
+    ASSERT_EQ(write(client, "/n", "more"), "");
+    std::this_thread::sleep_for(5ms);
+    ASSERT_TRUE(is_backing_off()) << supervisor.output();
+  }
+}
+#endif
+
+}  // namespace
+}  // namespace vxs::test

@@ -1,0 +1,62 @@
+#include "daemon/update/update_marker.hh"
+
+#include <gtest/gtest.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+namespace vxs::daemon {
+namespace {
+
+UpdateMarker sample() {
+  return {.stage = UpdateMarker::Stage::kPrepared,
+          .connection = 7,
+          .ordinal = 12,
+          .seq = 1000,
+          .tree_hash = 0x0123456789ABCDEF,
+          .system_hash = 42,
+          .stopped_us = 123456789,
+          .version = "1.2.3",
+          .text = ""};
+}
+
+TEST(UpdateMarker, RoundTrips) {
+  const auto fd = sample().write();
+  ASSERT_TRUE(fd);
+  const auto read = UpdateMarker::read(fd.get());
+  ASSERT_TRUE(read.has_value());
+  EXPECT_EQ(read->stage, UpdateMarker::Stage::kPrepared);
+  EXPECT_EQ(read->connection, 7U);
+  EXPECT_EQ(read->ordinal, 12U);
+  EXPECT_EQ(read->seq, 1000U);
+  EXPECT_EQ(read->tree_hash, 0x0123456789ABCDEFU);
+  EXPECT_EQ(read->system_hash, 42U);
+  EXPECT_EQ(read->stopped_us, 123456789);
+  EXPECT_EQ(read->version, "1.2.3");
+  EXPECT_EQ(read->text, "");
+}
+
+TEST(UpdateMarker, RecordsFailureReasonOnlyBeforeTakeover) {
+  auto marker = sample();
+  const auto fd = marker.write();
+  UpdateMarker::record_failure(fd.get(), std::string(5000, 'x'));
+  EXPECT_EQ(UpdateMarker::read(fd.get())->text, std::string(895, 'x'))
+      << "a long reason should be truncated";
+  marker.stage = UpdateMarker::Stage::kTakenOver;
+  marker.text = "OK";
+  ASSERT_TRUE(marker.write_to(fd.get()));
+  UpdateMarker::record_failure(fd.get(), "too late");
+  EXPECT_EQ(UpdateMarker::read(fd.get())->text, "OK");
+}
+
+TEST(UpdateMarker, RejectsInvalidFiles) {
+  EXPECT_FALSE(UpdateMarker::read(-1).has_value());
+  const process::Descriptor empty(::memfd_create("empty", MFD_CLOEXEC));
+  EXPECT_FALSE(UpdateMarker::read(empty.get()).has_value());
+  const auto fd = sample().write();
+  const std::uint32_t stage = 9;
+  ASSERT_EQ(::pwrite(fd.get(), &stage, sizeof stage, 12), 4);
+  EXPECT_FALSE(UpdateMarker::read(fd.get()).has_value());
+}
+
+}  // namespace
+}  // namespace vxs::daemon

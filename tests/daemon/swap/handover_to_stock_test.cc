@@ -1,0 +1,96 @@
+// Unit tests for the handover to C xenstored: its command line, the checks of its binary, and the
+// reply to the update request (H5, H7).
+#include "daemon/update/handover_to_stock.hh"
+
+#include <fcntl.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "daemon/host/process/descriptor.hh"
+#include "tests/support/xen_program.hh"
+
+namespace vxs::swap {
+namespace {
+
+using testing::ElementsAre;
+
+TEST(StockCommand, H7_DefaultConfigPassesOnlyLiveUpdateOption) {
+  EXPECT_THAT(stock_command(config::Config(), false, "/x/xenstored", {}),
+              ElementsAre("/x/xenstored", "-U"));
+}
+
+TEST(StockCommand, I1_TranslatesNonDefaultSettings) {
+  config::Config config;
+  config.pid_file = "/run/pid";
+  config.keep_orphans = true;
+  config.watch_event_timeout = std::chrono::seconds(5);
+  config.quotas[config::Quota::kNodes] = 7;
+  config.quotas[config::Quota::kOutstanding] = 8;
+  config.quotas[config::Quota::kSoftMemory] = 9;
+  EXPECT_THAT(
+      stock_command(config, true, "/x/xenstored", {}),
+      ElementsAre("/x/xenstored", "-N", "--pid-file", "/run/pid", "-K", "-w", "watch-event=5", "-E",
+                  "7", "-Q", "outstanding=8", "-q", "memory=9", "-U"));
+}
+
+TEST(StockCommand, H4_ExplicitCommandLineOverridesConfig) {
+  config::Config config;
+  config.pid_file = "/run/pid";
+  EXPECT_THAT(stock_command(config, true, "/x/xenstored", " -E  5\t-K "),
+              ElementsAre("/x/xenstored", "-E", "5", "-K", "-U"));
+  EXPECT_THAT(stock_command(config, true, "/x/xenstored", "-U -K"),
+              ElementsAre("/x/xenstored", "-U", "-K"));
+}
+
+TEST(SupportsStreamV2, H8_SearchesBinaryForMarkerString) {
+  const std::string marker = "Migration stream version not supported.";
+  const auto supports_v2 = [](const std::string& content) {
+    const process::Descriptor file(::memfd_create("program", MFD_CLOEXEC));
+    EXPECT_EQ(::write(file.get(), content.data(), content.size()),
+              static_cast<ssize_t>(content.size()));
+    return supports_stream_v2(file.get());
+  };
+  EXPECT_TRUE(supports_v2("ELF" + marker + '\0'));
+  for (const std::size_t offset : {65'000U, 65'520U, 65'535U, 65'536U, 200'000U}) {
+    EXPECT_TRUE(supports_v2(std::string(offset, 'x') + marker)) << offset;
+  }
+  EXPECT_FALSE(supports_v2(marker.substr(1)));
+  EXPECT_FALSE(supports_v2(""));
+  EXPECT_FALSE(supports_stream_v2(-1));
+  const process::Descriptor packaged(
+      ::open(support::xen_program("xenstored").c_str(), O_RDONLY | O_CLOEXEC));
+  ASSERT_TRUE(packaged);
+  EXPECT_FALSE(supports_stream_v2(packaged.get()));
+}
+
+TEST(AcceptsStateStream, H4_RequiresBinaryThatMentionsStateDump) {
+  const auto accepts_stream = [](const std::string& file) {
+    const process::Descriptor program(::open(file.c_str(), O_RDONLY | O_CLOEXEC));
+    return accepts_state_stream(program.get());
+  };
+  EXPECT_TRUE(accepts_stream(support::xen_program("xenstored")));
+  for (const std::string& other :
+       {support::xen_program("oxenstored"), std::string("/bin/true"), std::string("/dev/null"),
+        std::string("/usr/sbin/xenstored"), std::string("/usr/sbin/oxenstored")}) {
+    EXPECT_FALSE(accepts_stream(other)) << other;
+  }
+  EXPECT_NE(installed_daemons().find(support::xen_program("xenstored")), std::string::npos);
+}
+
+TEST(AppendOkReply, H5_ConsumesRequestAndQueuesReplyLast) {
+  const protocol::Header request{.type = 0, .req_id = 6, .tx_id = 0, .len = 3};
+  store::migration::LiveConnection live{.id = 1, .output = "before"};
+  ASSERT_TRUE(protocol::append_frame(live.input, protocol::MessageType::kControl, 6, 0, "abc"));
+  live.input += "half";
+  append_ok_reply(request, live);
+  EXPECT_EQ(live.input, "half");
+  std::string expected = "before";
+  ASSERT_TRUE(protocol::append_frame(expected, protocol::MessageType::kControl, 6, 0,
+                                     std::string_view("OK\0", 3)));
+  EXPECT_EQ(live.output, expected);
+}
+
+}  // namespace
+}  // namespace vxs::swap

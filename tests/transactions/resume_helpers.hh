@@ -1,0 +1,32 @@
+// Helpers for building a branch log, shared by the tests of Branch::resume().
+#pragma once
+
+#include <string>
+
+#include "transactions/reply_hash.hh"
+#include "transactions/branch_log.hh"
+#include "transactions/operation.hh"
+
+namespace vxs::transactions::test {
+
+inline constexpr HashKey kKey{.low = 11, .high = 12};
+inline constexpr TxId kId = 5;
+
+/// Returns "=" followed by the reply's data, or the name of the error.
+inline std::string format_reply(const OperationReply& reply) {
+  if (!reply.ok) return std::string(protocol::error_name(reply.error));
+  return "=" + std::string(reply.data);
+}
+
+inline std::string encoded(const BranchLogEntry& entry) {
+  std::string bytes(encoded_size(entry), '\0');
+  encode(entry, bytes.data());
+  return bytes;
+}
+
+/// Returns the encoded start entry for transaction kId, with which every log begins.
+inline std::string start_entry() {
+  return encoded({.tx_id = kId, .kind = BranchLogEntry::Kind::kStarted});
+}
+
+}  // namespace vxs::transactions::test

@@ -1,0 +1,30 @@
+// Summarises a commit for display as three columns: author, affected VM and description.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "store/history_reader/commit.hh"
+#include "store/history_reader/vm.hh"
+
+namespace vxs::tools {
+
+struct EntrySummary {
+  std::string author;   ///< "xl", "web1 (dom7)" or "dom0 kernel"; empty if there is no author.
+  std::string vm;    ///< The affected VM, "web1 (dom7)"; empty if none or if it is the author.
+  std::string description;  ///< For example "add vif0".
+  /// If lists_keys() is true, `description` is also available in parts: a heading ("vif0 backend")
+  /// and one item for each key ("hotplug-status=error").
+  std::string heading{};
+  std::vector<std::string> keys{};
+  bool is_error = false;  ///< A hotplug script or driver reported an error.
+};
+
+/// Whether summarise_entry() lists the commit's keys and values. It does so if the commit changes a
+/// few keys, or one key that reports an error, and does not add or remove a VM or device.
+[[nodiscard]] bool lists_keys(const store::reader::HistoryCommit& commit);
+
+[[nodiscard]] EntrySummary summarise_entry(const store::reader::HistoryCommit& commit,
+                                     store::reader::VmLabels& labels);
+
+}  // namespace vxs::tools
