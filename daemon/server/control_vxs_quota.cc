@@ -15,10 +15,10 @@ namespace {
 using protocol::Error;
 
 // The longest possible trailer lines, for which each reply reserves space.
-constexpr std::string_view kLongestMoreLine = "more 65535\n";
+constexpr std::string_view kLongestQuotaMoreLine = "more 65535\n";
 constexpr std::string_view kLongestOmittedLine = "omitted 18446744073709551615\n";
 
-std::string format_reasons(std::uint8_t reasons) {
+std::string format_throttle_reasons(std::uint8_t reasons) {
   std::string text;
   const auto add = [&](ThrottleReason reason, std::string_view name) {
     if ((reasons & reason) != 0) text += fmt::format(" {}", name);
@@ -34,7 +34,7 @@ std::string describe(const Account& account) {
   const auto& memory = account.memory();
   std::string text = fmt::format(
       "domid {}\nlimited {}\nthrottled{}\ncredits {}\nmemory-parts {} {} {} {}\n",
-      account.owner().domid, account.has_limits() ? 1 : 0, format_reasons(account.throttle_reasons()),
+      account.owner().domid, account.has_limits() ? 1 : 0, format_throttle_reasons(account.throttle_reasons()),
       account.credits(), memory.nodes, memory.transactions, memory.watches, memory.queue);
   for (const auto& info : config::quota_infos()) {
     const auto& usage = account.usage(info.quota);
@@ -58,7 +58,7 @@ std::string describe_instances(const Accounts::Map& accounts, Accounts::Map::con
   std::string text;
   for (std::size_t i = 0; i < instances.size(); ++i) {
     const std::string entry = describe(*instances[i]);
-    if (text.size() + entry.size() + kLongestOmittedLine.size() + kLongestMoreLine.size() >=
+    if (text.size() + entry.size() + kLongestOmittedLine.size() + kLongestQuotaMoreLine.size() >=
         protocol::kMaxPayload) {
       return text + fmt::format("omitted {}\n", instances.size() - i);
     }
@@ -97,7 +97,7 @@ ControlResult control_vxs_quota(Server& server, ControlArgs args) {
   for (auto it = accounts.lower_bound({first, 0}); it != accounts.end();) {
     const DomId domid = it->first.domid;
     const std::string text = describe_instances(accounts, it);
-    if (reply.size() + text.size() + kLongestMoreLine.size() >= protocol::kMaxPayload) {
+    if (reply.size() + text.size() + kLongestQuotaMoreLine.size() >= protocol::kMaxPayload) {
       return reply + fmt::format("more {}\n", domid);
     }
     reply += text;

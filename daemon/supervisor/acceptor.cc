@@ -16,7 +16,7 @@
 namespace vxs::supervisor {
 namespace {
 
-constexpr std::chrono::milliseconds kMinBackoff{10};
+constexpr std::chrono::milliseconds kMinAcceptBackoff{10};
 constexpr std::chrono::milliseconds kMaxBackoff{1000};
 constexpr int kAcceptsPerIteration = 64;
 
@@ -65,7 +65,7 @@ void Acceptor::back_off(const char* reason) {
   // Rate-limited, because short-lived clients could otherwise trigger one line each.
   const auto text = fmt::format("supervisor: cannot accept new clients: {}; retrying", reason);
   if (const auto line = limiter_.filter(0, Clock::now(), text)) spdlog::warn("{}", *line);
-  backoff_ = std::clamp(2 * backoff_, kMinBackoff, kMaxBackoff);
+  backoff_ = std::clamp(2 * backoff_, kMinAcceptBackoff, kMaxBackoff);
   retry_at_ = Clock::now() + backoff_;
 }
 

@@ -10,7 +10,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::string_view kUnknown = "unknown";
+constexpr std::string_view kUnknownField = "unknown";
 
 void append_line(std::string& out, std::string_view key, std::string_view value) {
   out += key;
@@ -118,11 +118,11 @@ std::string snapshot_domain_file(std::string_view text, const DomainSnapshot& do
   std::string updated = with_identity(text, domain.incarnation, domain.handle);
   if (domain_file_value(text, "incarnation") != std::to_string(domain.incarnation)) {
     updated = identity_lines(domain.incarnation, domain.handle);
-    append_line(updated, "introduced", kUnknown);
+    append_line(updated, "introduced", kUnknownField);
   }
   if (!domain.is_shut_down) return without_shutdown(updated);
   if (domain_file_value(updated, "shutdown").empty()) {
-    append_line(updated, "shutdown", std::string(kUnknown) + ' ' + std::string(kUnknown));
+    append_line(updated, "shutdown", std::string(kUnknownField) + ' ' + std::string(kUnknownField));
   }
   return updated;
 }
@@ -142,7 +142,7 @@ std::string shutdown_reason_name(std::optional<std::uint8_t> reason) {
   // The SHUTDOWN_* codes from Xen's public/sched.h, which are part of the guest ABI.
   constexpr std::array<std::string_view, 6> kNames{"poweroff", "reboot",   "suspend",
                                                    "crash",    "watchdog", "soft-reset"};
-  if (!reason) return std::string(kUnknown);
+  if (!reason) return std::string(kUnknownField);
   if (*reason < kNames.size()) return std::string(kNames[*reason]);
   return "reason-" + std::to_string(*reason);
 }

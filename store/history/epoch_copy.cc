@@ -8,7 +8,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::size_t kMaxPackBytes = 32U << 20U;
+constexpr std::size_t kMaxCopiedPackBytes = 32U << 20U;
 
 }  // namespace
 
@@ -140,7 +140,7 @@ HistoryResult<void> EpochCopy::copy(const ObjectId& id) {
     copied_.erase(order_.front());
     order_.pop_front();
   }
-  if (writer_->bytes() < kMaxPackBytes) return {};
+  if (writer_->bytes() < kMaxCopiedPackBytes) return {};
   const auto flushed = writer_->flush();
   return flushed ? HistoryResult<void>{} : tl::unexpected(flushed.error());
 }

@@ -9,7 +9,7 @@
 namespace vxs::store {
 namespace {
 
-bool is_descendant(std::string_view path, std::string_view ancestor) noexcept {
+bool is_strictly_below(std::string_view path, std::string_view ancestor) noexcept {
   return path.size() > ancestor.size() && path[ancestor.size()] == '/' && path.starts_with(ancestor);
 }
 
@@ -22,7 +22,7 @@ PendingAggregate::Nodes::iterator PendingAggregate::nearest(std::string_view pat
     auto it = nodes_.upper_bound(path);
     if (it == nodes_.begin()) break;
     const std::string_view key = (--it)->first;
-    if (key == path || is_descendant(path, key)) return it;
+    if (key == path || is_strictly_below(path, key)) return it;
     const auto common = static_cast<std::size_t>(std::ranges::mismatch(key, path).in1 - key.begin());
     const std::size_t slash = path.rfind('/', common);
     if (slash == std::string_view::npos) break;

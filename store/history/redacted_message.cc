@@ -11,7 +11,7 @@ namespace vxs::store {
 namespace {
 
 constexpr std::string_view kRequestTrailer = "Request: ";
-constexpr std::string_view kArrow = "→";
+constexpr std::string_view kValueSeparator = "→";
 
 /// The fields of a request such as "write /a/b 3→4".
 struct RequestFields {
@@ -31,13 +31,13 @@ bool may_reveal(std::string_view subject, const RequestFields& request) {
   // Subjects show a Xenbus state by name ("backend to InitWait"), so searching for the value would
   // miss it.
   if (request.path.ends_with("/state")) return true;
-  const std::size_t arrow = request.value.find(kArrow);
+  const std::size_t arrow = request.value.find(kValueSeparator);
   const std::string_view old = request.value.substr(0, arrow);
   const auto contains = [subject](std::string_view value) {
     return !value.empty() && value != "\"\"" && subject.find(value) != std::string_view::npos;
   };
   return contains(old) ||
-         (arrow != std::string_view::npos && contains(request.value.substr(arrow + kArrow.size())));
+         (arrow != std::string_view::npos && contains(request.value.substr(arrow + kValueSeparator.size())));
 }
 
 /// Returns the redacted form of a request's "3", "3→4" or "1→9 ×118".

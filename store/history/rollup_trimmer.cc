@@ -6,7 +6,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::size_t kFlushBytes = 4U << 20U;
+constexpr std::size_t kTrimFlushBytes = 4U << 20U;
 
 }  // namespace
 
@@ -98,7 +98,7 @@ HistoryResult<void> RollupTrimmer::copy(const ObjectId& id) {
                                      .boot_id = text_trailer(commit->message, "Boot")});
   }
   if (auto result = writer_->write(*commit, message); !result) return result;
-  if (writer_->bytes() < kFlushBytes) return {};
+  if (writer_->bytes() < kTrimFlushBytes) return {};
   const auto flushed = writer_->flush();
   return flushed ? HistoryResult<void>{} : tl::unexpected(flushed.error());
 }

@@ -11,7 +11,7 @@ constexpr std::string_view kMagic = "VXSCKPT\n";
 constexpr std::uint32_t kCleanShutdown = 1;
 constexpr std::uint32_t kHistoryOff = 2;
 constexpr std::size_t kCrcOffset = kCheckpointHeaderBytes - 4;
-constexpr std::size_t kBootIdOffset = 64;
+constexpr std::size_t kCheckpointBootIdOffset = 64;
 
 }  // namespace
 
@@ -28,7 +28,7 @@ std::string encode_checkpoint_header(const CheckpointMeta& meta) {
   store_le(p + 48,
            (meta.clean_shutdown ? kCleanShutdown : 0U) | (meta.history.off ? kHistoryOff : 0U));
   store_le(p + 56, meta.history.seq);
-  std::memcpy(p + kBootIdOffset, meta.boot_id.data(), std::min(meta.boot_id.size(), kBootIdBytes));
+  std::memcpy(p + kCheckpointBootIdOffset, meta.boot_id.data(), std::min(meta.boot_id.size(), kBootIdBytes));
   store_le(p + kCrcOffset, crc32c(0, p, kCrcOffset));
   return out;
 }
@@ -50,7 +50,7 @@ HeaderState decode_checkpoint_header(std::string_view bytes, CheckpointMeta& out
   out.clean_shutdown = (flags & kCleanShutdown) != 0;
   out.history.off = (flags & kHistoryOff) != 0;
   out.history.seq = load_le<std::uint64_t>(p + 56);
-  const std::string_view boot = bytes.substr(kBootIdOffset, kBootIdBytes);
+  const std::string_view boot = bytes.substr(kCheckpointBootIdOffset, kBootIdBytes);
   out.boot_id = boot.substr(0, boot.find('\0'));
   return HeaderState::kGood;
 }

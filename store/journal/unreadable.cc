@@ -6,7 +6,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::uint64_t kPageBytes = 4096;  // The smallest unit that the kernel reads.
+constexpr std::uint64_t kReadBytes = 4096;  // The smallest unit that the kernel reads.
 
 }  // namespace
 
@@ -26,8 +26,8 @@ IoResult<std::string> read_tolerating_errors(Env& env, const std::string& path, 
   if (!is_unreadable(read.error())) return tl::unexpected(read.error());
   bytes.assign(static_cast<std::size_t>(length), '\xFF');
   std::string page;
-  for (std::uint64_t offset = 0; offset < length; offset += kPageBytes) {
-    const auto chunk_size = static_cast<std::size_t>(std::min(kPageBytes, length - offset));
+  for (std::uint64_t offset = 0; offset < length; offset += kReadBytes) {
+    const auto chunk_size = static_cast<std::size_t>(std::min(kReadBytes, length - offset));
     read = (*file)->read_at(offset, chunk_size, page);
     if (read) {
       bytes.replace(static_cast<std::size_t>(offset), page.size(), page);

@@ -27,8 +27,8 @@ TEST(CrashDuringClose, Bug_DoesNotResendFinalReply) {
   ASSERT_EQ(read(broken, "/a"), "1");
   const std::string program = support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored";
   const pid_t before = supervisor.daemon();
-  ASSERT_TRUE(preserve_connections::set_crash_point(before, program,
-                                    preserve_connections::read_crash_points(program).at("client-last-sent")));
+  ASSERT_TRUE(preserved::set_crash_point(before, program,
+                                    preserved::read_crash_points(program).at("client-last-sent")));
   const std::string request = support::encode(
       {.type = support::kRead, .req_id = 0, .tx_id = 0, .payload = zstrings({"/a"})});
   broken.send_bytes(request + std::string(16, '\xff'));

@@ -24,10 +24,10 @@ namespace {
 using namespace vxs::support;
 using namespace std::chrono_literals;
 using vxs::test::status_number;
-using vxs::test::preserve_connections::ResourceUsage;
-using vxs::test::preserve_connections::read_resource_usage;
-using vxs::test::preserve_connections::kMaxPackHandles;
-using vxs::test::preserve_connections::session_area_kb;
+using vxs::test::preserved::ResourceUsage;
+using vxs::test::preserved::read_resource_usage;
+using vxs::test::preserved::kMaxPackHandles;
+using vxs::test::preserved::session_area_kb;
 
 struct Options {
   unsigned restarts = 1000;

@@ -89,7 +89,7 @@ class StoppedRings : public testing::TestWithParam<const char*> {
   // Arms a crash point in the running daemon.
   void crash_at(const std::string& point) {
     const std::string program = build_path("/daemon/vxenstored");
-    ASSERT_TRUE(preserve_connections::set_crash_point(daemon(), program, preserve_connections::read_crash_points(program).at(point)));
+    ASSERT_TRUE(preserved::set_crash_point(daemon(), program, preserved::read_crash_points(program).at(point)));
   }
 
   // Leaves the guest with unread replies (only part of the first fits in the ring), a partly sent

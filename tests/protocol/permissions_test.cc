@@ -11,7 +11,7 @@ namespace {
 
 using Entries = std::vector<PermEntry>;
 
-void expect_invalid(std::string_view text) {
+void expect_invalid_permissions(std::string_view text) {
   const auto result = parse_perm_entries(text);
   ASSERT_FALSE(result.has_value()) << text;
   EXPECT_EQ(result.error(), Error::kInval);
@@ -54,8 +54,8 @@ TEST(Permissions, B8_1_IgnoresBytesAfterLastNul) {
 }
 
 TEST(Permissions, B8_1_RejectsEmptyList) {
-  expect_invalid("");
-  expect_invalid("n0");
+  expect_invalid_permissions("");
+  expect_invalid_permissions("n0");
 }
 
 TEST(Permissions, B8_3_NumbersAreDecimalOrHexadecimal) {
@@ -73,7 +73,7 @@ TEST(Permissions, B8_3_RejectsMalformedEntries) {
         bytes("n5x\0"), bytes("n 5\0"), bytes("n5 \0"), bytes("n+5\0"), bytes("x5\0"),
         bytes("N5\0"), bytes("5\0"), bytes("rw5\0"), bytes("n0x-1\0"), bytes("n0x+1\0"),
         bytes("n0x 1\0"), bytes("n1.\0")}) {
-    expect_invalid(bad);
+    expect_invalid_permissions(bad);
   }
 }
 
@@ -82,19 +82,19 @@ TEST(Permissions, B8_3_RejectsOutOfRangeNumbers) {
        {bytes("n-1\0"), bytes("n-0\0"), bytes("n65536\0"), bytes("n0x10000\0"),
         bytes("n4294967296\0"), bytes("n18446744073709551616\0"),
         bytes("n0xffffffffffffffffff\0")}) {
-    expect_invalid(bad);
+    expect_invalid_permissions(bad);
   }
 }
 
 TEST(Permissions, B8_3_RejectsOctalNumbers) {
   for (const std::string_view bad : {bytes("n010\0"), bytes("n00\0"), bytes("n007\0")}) {
-    expect_invalid(bad);
+    expect_invalid_permissions(bad);
   }
 }
 
 TEST(Permissions, B8_3_RejectsListWithOneInvalidEntry) {
-  expect_invalid(bytes("n0\0r5\0x6\0"));
-  expect_invalid(bytes("n0\0\0r5\0"));
+  expect_invalid_permissions(bytes("n0\0r5\0x6\0"));
+  expect_invalid_permissions(bytes("n0\0\0r5\0"));
 }
 
 TEST(Permissions, B8_PreservesDuplicatesInOrder) {
@@ -109,8 +109,8 @@ TEST(Permissions, B8_DomIdAnyIsAllowedExceptAsOwner) {
   const auto entries = parse_perm_entries(bytes("n0\0r32757\0"));
   ASSERT_TRUE(entries.has_value());
   EXPECT_EQ(entries->back().domid, kDomIdAny);
-  expect_invalid(bytes("n32757\0"));
-  expect_invalid(bytes("b0x7ff5\0r0\0"));
+  expect_invalid_permissions(bytes("n32757\0"));
+  expect_invalid_permissions(bytes("b0x7ff5\0r0\0"));
 }
 
 TEST(Permissions, B8_ParsesMaximumNumberOfEntries) {

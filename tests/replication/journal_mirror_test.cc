@@ -11,7 +11,7 @@
 #include "replication/copy/journal_restorer.hh"
 #include "tests/fuzz/memory_env.hh"
 #include "tests/replication/fake_etcd.hh"
-#include "tests/replication/fake_journal.hh"
+#include "tests/replication/journal_builder.hh"
 
 namespace vxs::test {
 namespace {
@@ -69,7 +69,7 @@ class JournalMirrorTest : public testing::Test {
 
   fuzz::MemoryEnv env_;
   FakeEtcd etcd_;
-  FakeJournal journal_{env_, "/d"};
+  JournalBuilder journal_{env_, "/d"};
   std::optional<JournalMirror> mirror_{std::in_place, env_, "/d", kPrefix};
 };
 

@@ -9,7 +9,7 @@
 
 #include "tests/fuzz/memory_env.hh"
 #include "tests/replication/fake_etcd.hh"
-#include "tests/replication/fake_journal.hh"
+#include "tests/replication/journal_builder.hh"
 #include "tests/replication/linearizable.hh"
 
 namespace vxs::test {
@@ -70,7 +70,7 @@ struct Host {
   FakeEtcd& etcd;
   std::string name;
   fuzz::MemoryEnv env;
-  FakeJournal journal{env, "/d"};
+  JournalBuilder journal{env, "/d"};
   std::optional<LeaderKey> leader_marker;
   std::optional<Leader> leader;
   std::string step_down_reason;

@@ -14,7 +14,7 @@
 #include "replication/writer/leader.hh"
 #include "tests/fuzz/memory_env.hh"
 #include "tests/replication/fake_etcd.hh"
-#include "tests/replication/fake_journal.hh"
+#include "tests/replication/journal_builder.hh"
 
 namespace vxs::test {
 namespace {
@@ -53,7 +53,7 @@ class SimulatedDaemon {
 
   Simulator& simulator_;
   store::Env& env_;
-  FakeJournal journal_;
+  JournalBuilder journal_;
   std::array<std::uint64_t, kKeys> values_{};
   Seq seq_ = 0, covered_ = 0;
   std::size_t records_ = 0;

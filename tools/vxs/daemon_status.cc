@@ -98,7 +98,7 @@ QueryResult send_control_command(const std::string& socket, const std::string& c
   return query_with_timeout(socket, timeout, [socket, command, arguments](xs_handle* handle) -> QueryResult {
     std::string name = command;  // libxenstore takes non-const pointers but does not write to them.
     std::string data = arguments;
-    const Freed<char> text(xs_control_command(handle, name.data(), data.data(),
+    const MallocPtr<char> text(xs_control_command(handle, name.data(), data.data(),
                                               static_cast<unsigned int>(data.size())));
     // oxenstored replies "OK" to an unknown command; C xenstored returns an error.
     const bool unknown =

@@ -37,7 +37,7 @@ reader::ReadResult<LivePath> parse_live_path(std::string_view text) {
 std::string find_domain_path(xs_handle* store, const std::string& vm) {
   const std::string domains_dir = "/local/domain";
   unsigned int count = 0;
-  const Freed<char*> domids(xs_directory(store, XBT_NULL, domains_dir.c_str(), &count));
+  const MallocPtr<char*> domids(xs_directory(store, XBT_NULL, domains_dir.c_str(), &count));
   for (unsigned int i = 0; domids && i < count; ++i) {
     const std::string domid = domids.get()[i];
     std::string domain_path = domains_dir + '/' + domid;

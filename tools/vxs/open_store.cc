@@ -82,7 +82,7 @@ tl::expected<StoreHandle, std::string> open_store(const std::string& socket) {
 tl::expected<std::optional<std::string>, std::string> read_node(xs_handle* store,
                                                                 const std::string& path) {
   unsigned int size = 0;
-  const Freed<void> value(xs_read(store, XBT_NULL, path.c_str(), &size));
+  const MallocPtr<void> value(xs_read(store, XBT_NULL, path.c_str(), &size));
   if (value) return std::string(static_cast<const char*>(value.get()), size);
   if (errno == ENOENT) return std::nullopt;
   return tl::make_unexpected(fmt::format("cannot read {}: {}", path, std::strerror(errno)));

@@ -194,11 +194,11 @@ class Transaction {
   /// Returns nullopt if the node does not exist.
   reader::ReadResult<std::optional<CurrentNode>> read(const std::string& path) {
     unsigned int size = 0;
-    const Freed<void> value(xs_read(store_, id_, path.c_str(), &size));
+    const MallocPtr<void> value(xs_read(store_, id_, path.c_str(), &size));
     if (!value && errno == ENOENT) return std::nullopt;
     if (!value) return reader::unreadable(errno_message("read", path));
     CurrentNode node{.value = std::string(static_cast<const char*>(value.get()), size), .perms = {}};
-    const Freed<xs_permissions> perms(xs_get_permissions(store_, id_, path.c_str(), &size));
+    const MallocPtr<xs_permissions> perms(xs_get_permissions(store_, id_, path.c_str(), &size));
     if (!perms) return reader::unreadable(errno_message("read", path));
     for (unsigned int i = 0; i < size; ++i) {
       const xs_permissions& entry = perms.get()[i];

@@ -97,7 +97,7 @@ class Waiter {
       if (!error_.empty()) return tl::make_unexpected(error_);
       while (true) {
         unsigned int count = 0;
-        const Freed<char*> event(xs_read_watch(store_.get(), &count));
+        const MallocPtr<char*> event(xs_read_watch(store_.get(), &count));
         if (!event) return tl::make_unexpected("cannot wait: the daemon closed the connection");
         if (is_relevant(*event)) break;
       }

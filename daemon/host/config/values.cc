@@ -17,22 +17,22 @@ constexpr std::array<std::string_view, 5> kTraceSwitches{"obj", "io", "wrl", "ac
 template <typename T, std::size_t kCount>
 using NameTable = std::array<std::pair<std::string_view, T>, kCount>;
 using store::Durability;
-constexpr Words<Durability, 4> kDurabilities{{{"memory", Durability::kMemory},
+constexpr NameTable<Durability, 4> kDurabilities{{{"memory", Durability::kMemory},
                                               {"process", Durability::kProcess},
                                               {"disk", Durability::kDisk},
                                               {"quorum", Durability::kQuorum}}};
-constexpr Words<OnReboot, 2> kOnRebootModes{
+constexpr NameTable<OnReboot, 2> kOnRebootModes{
     {{"reset", OnReboot::kReset}, {"restore", OnReboot::kRestore}}};
-constexpr Words<XenMode, 3> kXenModes{
+constexpr NameTable<XenMode, 3> kXenModes{
     {{"auto", XenMode::kAuto}, {"on", XenMode::kOn}, {"off", XenMode::kOff}}};
-constexpr Words<LogLevel, 4> kLogLevels{{{"error", LogLevel::kError},
+constexpr NameTable<LogLevel, 4> kLogLevels{{{"error", LogLevel::kError},
                                          {"warning", LogLevel::kWarning},
                                          {"info", LogLevel::kInfo},
                                          {"debug", LogLevel::kDebug}}};
-constexpr Words<bool, 2> kOnOff{{{"on", true}, {"off", false}}};
+constexpr NameTable<bool, 2> kOnOff{{{"on", true}, {"off", false}}};
 
 template <typename T, std::size_t kCount>
-std::optional<T> find_value(const Words<T, kCount>& table, std::string_view text) noexcept {
+std::optional<T> find_value(const NameTable<T, kCount>& table, std::string_view text) noexcept {
   for (const auto& [name, value] : table) {
     if (name == text) return value;
   }
@@ -40,7 +40,7 @@ std::optional<T> find_value(const Words<T, kCount>& table, std::string_view text
 }
 
 template <typename T, std::size_t kCount>
-std::string_view find_name(const Words<T, kCount>& table, T value) noexcept {
+std::string_view find_name(const NameTable<T, kCount>& table, T value) noexcept {
   for (const auto& [name, candidate] : table) {
     if (candidate == value) return name;
   }
@@ -109,7 +109,7 @@ std::optional<std::uint64_t> parse_daily_rate(std::string_view text) {
   if (text == "0") return 0;
   const std::size_t slash = text.find('/');
   if (slash == std::string_view::npos) return std::nullopt;
-  constexpr Words<std::uint64_t, 2> kPeriodsPerDay{{{"day", 1}, {"hour", 24}}};
+  constexpr NameTable<std::uint64_t, 2> kPeriodsPerDay{{{"day", 1}, {"hour", 24}}};
   const auto periods = find_value(kPeriodsPerDay, text.substr(slash + 1));
   const auto bytes = store::parse_size(text.substr(0, slash));
   if (!periods || !bytes || *bytes > kMaxConfiguredSize / *periods) return std::nullopt;

@@ -38,7 +38,7 @@ std::string command_line(pid_t pid) {
   return protocol::escaped(text) + (truncated ? " ..." : "");
 }
 
-std::string read_proc_file(pid_t pid, const char* name) {
+std::string read_proc_entry(pid_t pid, const char* name) {
   return store::read_text("/proc/" + std::to_string(pid) + "/" + name).value_or("");
 }
 
@@ -69,7 +69,7 @@ template <typename Function>
 bool any_locked_file(pid_t pid, Function function) {
   const std::string directory = "/proc/" + std::to_string(pid) + "/fd";
   return any_entry(directory, [&](const std::string& fd) {
-    return read_proc_file(pid, ("fdinfo/" + fd).c_str()).find("\nlock:") != std::string::npos &&
+    return read_proc_entry(pid, ("fdinfo/" + fd).c_str()).find("\nlock:") != std::string::npos &&
            function(directory + "/" + fd);
   });
 }
@@ -120,7 +120,7 @@ bool is_exiting(pid_t pid) {
   if (pid <= 0) return false;
   // The format is "pid (name) state ppid pgrp session tty tpgid flags …", where the name can
   // contain any character.
-  const std::string stat = read_proc_file(pid, "stat");
+  const std::string stat = read_proc_entry(pid, "stat");
   const std::size_t name_end = stat.rfind(')');
   if (name_end == std::string::npos) return false;
   std::istringstream fields(stat.substr(name_end + 1));
@@ -129,12 +129,12 @@ bool is_exiting(pid_t pid) {
   unsigned long flags = 0;
   fields >> state >> skipped >> skipped >> skipped >> skipped >> skipped >> flags;
   if (state == 'Z' || state == 'X' || (flags & kExitingFlag) != 0) return true;
-  const std::string status = read_proc_file(pid, "status");
+  const std::string status = read_proc_entry(pid, "status");
   return ((status_mask(status, "SigPnd:") | status_mask(status, "ShdPnd:")) & kKillBit) != 0;
 }
 
 bool handles_signal(pid_t pid, int signal) {
-  const std::string status = read_proc_file(pid, "status");
+  const std::string status = read_proc_entry(pid, "status");
   const unsigned long handled = status_mask(status, "SigCgt:") | status_mask(status, "SigBlk:");
   return (handled & (1UL << (signal - 1))) != 0;
 }

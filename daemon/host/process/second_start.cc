@@ -25,7 +25,7 @@ using Clock = std::chrono::steady_clock;
 /// Allows for a clean shutdown, which waits up to five seconds for the history and then writes a
 /// checkpoint.
 constexpr std::chrono::seconds kTimeout{20};
-constexpr int kPollIntervalMs = 20;
+constexpr int kProbeIntervalMs = 20;
 /// A daemon that has been signalled to stop may still send one or two replies.
 constexpr int kRequiredReplies = 3;
 
@@ -64,14 +64,14 @@ Probe start_probe(const std::string& path) {
 /// have arrived. Resets the probe if the connection fails.
 bool poll_probe(Probe& probe) {
   pollfd poll_fd{probe.connection.get(), POLLIN, 0};
-  if (::poll(&poll_fd, 1, kPollIntervalMs) <= 0) return false;
+  if (::poll(&poll_fd, 1, kProbeIntervalMs) <= 0) return false;
   char reply[protocol::kHeaderSize + protocol::kMaxPayload];
   if (::recv(probe.connection.get(), reply, sizeof(reply), 0) > 0) {
     if (++probe.replies == kRequiredReplies) return true;
     if (send_request(probe.connection.get())) return false;
   }
   probe = {};
-  (void)::poll(nullptr, 0, kPollIntervalMs);
+  (void)::poll(nullptr, 0, kProbeIntervalMs);
   return false;
 }
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 using support::Frame;
@@ -327,4 +327,4 @@ Client::Counts Client::counts() const {
   return counts;
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -15,7 +15,7 @@
 #include "tests/crash/kept/pause_recorder.hh"
 #include "tests/crash/kept/watch_workload.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 enum class ClientProfile : std::uint8_t {
   kBusy,     // Always has several requests in flight.
@@ -131,4 +131,4 @@ class Client {
   Counts counts_;
 };
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

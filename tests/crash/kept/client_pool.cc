@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 constexpr ClientProfile kProfiles[] = {ClientProfile::kBusy, ClientProfile::kTransient, ClientProfile::kSlowReader,    ClientProfile::kStalling,
@@ -171,4 +171,4 @@ std::string ClientPool::format_statistics() const {
          " watches registered, " + std::to_string(total.watches.survived) + " confirmed after a kill";
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -9,7 +9,7 @@
 
 #include "tests/crash/kept/client.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 struct ClientPoolConfig {
   // Socket clients. They take the lowest indices, followed by the guests.
@@ -85,4 +85,4 @@ class ClientPool {
   bool has_overdue_ = false;
 };
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

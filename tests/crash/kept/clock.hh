@@ -4,7 +4,7 @@
 #include <chrono>
 #include <optional>
 
-namespace vxs::test::preserve_connections {
+namespace vxs::test::preserved {
 
 class Clock {
  public:
@@ -24,4 +24,4 @@ class Clock {
 };
 using Time = Clock::time_point;
 
-}  // namespace vxs::test::preserve_connections
+}  // namespace vxs::test::preserved

@@ -2,7 +2,7 @@
 
 #include "tests/crash/kept/reply_checks.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 using support::Frame;
@@ -121,4 +121,4 @@ void CounterWorkload::on_disconnected() {
   writes_ = false;
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

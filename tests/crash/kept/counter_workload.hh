@@ -9,7 +9,7 @@
 #include "tests/crash/kept/shared_state.hh"
 #include "tests/crash/kept/request_tracker.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 class CounterWorkload {
  public:
@@ -57,4 +57,4 @@ class CounterWorkload {
   Counts counts_;
 };
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

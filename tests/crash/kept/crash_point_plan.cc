@@ -11,7 +11,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/requests.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 using Phase = DocumentedCrashPoint::Phase;
@@ -198,4 +198,4 @@ std::string CrashPointPlan::summary() const {
   return std::to_string(reached_) + " crashes at " + std::to_string(steps_.size()) + " crash points";
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

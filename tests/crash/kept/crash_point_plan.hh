@@ -12,7 +12,7 @@
 #include "tests/crash/kept/options.hh"
 #include "tests/crash/kept/crash_point_tracer.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 // A crash point and the way to reach it.
 struct CrashStep {
@@ -80,4 +80,4 @@ class CrashPointPlan {
   std::size_t reached_ = 0, unlogged_ = 0;
 };
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

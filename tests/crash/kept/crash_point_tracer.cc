@@ -11,7 +11,7 @@
 
 #include "tests/crash/kept/crash_points.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 [[noreturn]] void fail(const std::string& cause) {
@@ -69,4 +69,4 @@ void CrashPointTracer::detach() {
   (void)ptrace(PTRACE_DETACH, pid_, nullptr, forward_signal ? WSTOPSIG(status) : 0);
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

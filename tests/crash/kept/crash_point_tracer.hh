@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-namespace vxs::test::preserve_connections {
+namespace vxs::test::preserved {
 
 // Must be used only by the thread that created it. The traced process must be our child, and no
 // other code may wait for it while it is traced.
@@ -40,4 +40,4 @@ class CrashPointTracer {
   bool stopped_ = false;
 };
 
-}  // namespace vxs::test::preserve_connections
+}  // namespace vxs::test::preserved

@@ -12,7 +12,7 @@
 #include <stdexcept>
 #include <string_view>
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 constexpr const char* kSection = ".vxs_crash_points";
@@ -187,4 +187,4 @@ std::vector<DocumentedCrashPoint> parse_crash_point_list(const std::string& file
   return points;
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

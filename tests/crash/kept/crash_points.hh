@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-namespace vxs::test::preserve_connections {
+namespace vxs::test::preserved {
 
 // Maps the name of each crash point to its offsets from the binary's load address. A point has
 // several offsets if its function was inlined.
@@ -58,4 +58,4 @@ struct DocumentedCrashPoint {
 // Parses the tables in `file`. Throws std::runtime_error if the file is unreadable or malformed.
 std::vector<DocumentedCrashPoint> parse_crash_point_list(const std::string& file);
 
-}  // namespace vxs::test::preserve_connections
+}  // namespace vxs::test::preserved

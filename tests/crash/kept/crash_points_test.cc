@@ -17,7 +17,7 @@
 #include "store/crash_point.hh"
 #include "tests/crash/kept/crash_point_tracer.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 std::string env(const char* name) { return std::getenv(name); }
@@ -179,4 +179,4 @@ TEST(CrashPointTracer, CrashesOnlyNextChild) {
 }
 
 }  // namespace
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -24,8 +24,8 @@
 
 namespace {
 
-using vxs::test::preserve_connections::read_crash_points;
-using vxs::test::preserve_connections::set_crash_point;
+using vxs::test::preserved::read_crash_points;
+using vxs::test::preserved::set_crash_point;
 
 // Reads the crash point's name and deletes the file, so that the point is armed only once.
 std::string consume_control_file(const std::string& control) {

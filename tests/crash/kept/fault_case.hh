@@ -11,7 +11,7 @@
 
 #include "tests/crash/kept/simulation.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 struct FaultCase {
   const char* name;
@@ -38,4 +38,4 @@ inline void expect_detected(const FaultCase& fault_case, std::uint64_t seed, std
   if (seed == 1) std::printf("%s: %s\n", fault_case.name, first_line.c_str());
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -3,7 +3,7 @@
 
 #include "tests/crash/kept/fault_case.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 using std::chrono::milliseconds;
@@ -58,4 +58,4 @@ INSTANTIATE_TEST_SUITE_P(
     fault_case_name);
 
 }  // namespace
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -13,7 +13,7 @@
 
 #include "tests/support/daemon_ready.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 constexpr std::size_t kMaxOutputBytes = 4000;
@@ -135,4 +135,4 @@ std::string Host::output() const {
   return text.size() <= kMaxOutputBytes ? text : "…" + text.substr(text.size() - kMaxOutputBytes);
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

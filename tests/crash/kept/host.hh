@@ -9,7 +9,7 @@
 #include "tests/crash/kept/options.hh"
 #include "tests/support/vxenstored_process.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 // Owns a pidfd for a process that need not be our child. Unlike a pid, it cannot come to refer to a
 // different process.
@@ -64,4 +64,4 @@ class Host {
   support::VxenstoredProcess process_;
 };
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 using std::chrono::milliseconds;
@@ -213,4 +213,4 @@ void Killer::on_connection_lost(Time /*now*/) {
   link_.reset();
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -11,7 +11,7 @@
 #include "tests/crash/kept/link.hh"
 #include "tests/crash/kept/crash_point_plan.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 class Killer {
  public:
@@ -70,4 +70,4 @@ class Killer {
   std::optional<CrashPointPlan> plan_;
 };
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -12,7 +12,7 @@
 
 #include "tests/crash/kept/request_tracker.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 class SocketLink : public Link {
@@ -69,4 +69,4 @@ Connect socket_connector(std::string path, bool must_listen) {
   };
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

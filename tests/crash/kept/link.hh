@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 class Link {
  public:
@@ -46,4 +46,4 @@ std::unique_ptr<Link> make_socket_link(int fd);
 // is a Violation.
 Connect socket_connector(std::string path, bool must_listen);
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

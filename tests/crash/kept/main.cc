@@ -9,18 +9,18 @@
 #include "tests/support/temp_dir.hh"
 
 int main(int argc, char** argv) {
-  vxs::test::preserve_connections::Options options;
-  if (const int code = vxs::test::preserve_connections::parse_options(argc, argv, options); code >= 0) return code;
+  vxs::test::preserved::Options options;
+  if (const int code = vxs::test::preserved::parse_options(argc, argv, options); code >= 0) return code;
   std::printf("kept_soak: seed %llu, durability %s, directory %s, connections %s\n",
               static_cast<unsigned long long>(options.seed), options.durability.c_str(),
               options.journal.c_str(), options.preserve_connections ? "preserved" : "not preserved");
   (void)std::fflush(stdout);
-  std::optional<vxs::test::preserve_connections::Soak> soak;
+  std::optional<vxs::test::preserved::Soak> soak;
   const vxs::support::TempDir directory;
   try {
     if (options.crash_points != 0) {
       options.control_file = directory.path() + "/point";
-      options.kills = options.crash_points * vxs::test::preserve_connections::crash_steps(options).size();
+      options.kills = options.crash_points * vxs::test::preserved::crash_steps(options).size();
     }
     soak.emplace(options);
     soak->run();

@@ -5,7 +5,7 @@
 #include <cstdio>
 #include <random>
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 int parse_options(int argc, char** argv, Options& options) {
   CLI::App app(
@@ -70,4 +70,4 @@ int parse_options(int argc, char** argv, Options& options) {
   return -1;
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

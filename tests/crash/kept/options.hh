@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string>
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 struct Options {
   std::uint64_t kills = 100;  // If 0, run the load for `seconds` without kills.
@@ -31,4 +31,4 @@ struct Options {
 // Returns the exit status if the program should exit now, otherwise -1.
 int parse_options(int argc, char** argv, Options& options);
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cstdio>
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 double to_ms(Clock::duration time) {
@@ -47,4 +47,4 @@ void PauseRecorder::finish() {
   window_.reset();
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -7,7 +7,7 @@
 
 #include "tests/crash/kept/request_tracker.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 // Formats percentiles as "p50 3.1 p90 4.0 p99 7.0 max 9.2 ms (n=100)", or returns "none" if there
 // are no samples.
@@ -40,4 +40,4 @@ class PauseRecorder {
   std::vector<double> max_waits_, recovery_times_;
 };
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -4,7 +4,7 @@
 
 #include "tests/crash/kept/reply_checks.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 using support::Frame;
@@ -239,4 +239,4 @@ std::string PrivateTree::resync(const StoreDump& dump, Time now) {
   return "";
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -13,7 +13,7 @@
 #include "tests/crash/kept/request_tracker.hh"
 #include "tests/crash/model.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 class PrivateTree {
  public:
@@ -100,4 +100,4 @@ class PrivateTree {
   std::vector<ModelRequest> operations_;
 };
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

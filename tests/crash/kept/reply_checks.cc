@@ -2,7 +2,7 @@
 
 #include "tests/crash/kept/shared_state.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 std::string check_status(const support::Frame& reply, const std::string& error) {
   if (reply.error() != error) return "expected " + (error.empty() ? "OK" : error);
@@ -18,4 +18,4 @@ std::string check_transaction_start(const support::Frame& reply, std::uint32_t& 
   return "";
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -7,7 +7,7 @@
 
 #include "tests/crash/store_dump.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 using support::Frame;
@@ -171,4 +171,4 @@ std::string RequestTracker::transcript() const {
   return text;
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

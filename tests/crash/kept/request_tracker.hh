@@ -14,7 +14,7 @@
 #include "tests/crash/kept/clock.hh"
 #include "tests/support/frame_client.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 // Thrown when the daemon breaks one of its guarantees. what() describes the failure.
 class Violation : public std::runtime_error {
@@ -108,4 +108,4 @@ class RequestTracker {
 // its original length.
 std::string describe(const support::Frame& frame, std::size_t bytes = 0);
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -10,7 +10,7 @@
 
 #include "tests/support/supervised_daemon.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 std::optional<ResourceUsage> read_resource_usage(pid_t pid) {
   const std::string root = "/proc/" + std::to_string(pid);
@@ -107,4 +107,4 @@ std::string LeakDetector::summary() const {
          " (" + std::to_string(samples_.size()) + " samples)";
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-namespace vxs::test::preserve_connections {
+namespace vxs::test::preserved {
 
 struct ResourceUsage {
   // The descriptor and mapping counts exclude the history's pack files.
@@ -53,4 +53,4 @@ class LeakDetector {
   std::vector<ResourceUsage> samples_;
 };
 
-}  // namespace vxs::test::preserve_connections
+}  // namespace vxs::test::preserved

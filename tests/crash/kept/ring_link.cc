@@ -13,7 +13,7 @@
 #include "tests/crash/kept/clock.hh"
 #include "tests/crash/kept/request_tracker.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 using support::GuestPage;
@@ -171,4 +171,4 @@ std::unique_ptr<Link> make_ring_link(fakexen::Machine& machine, support::FakeGue
   return std::make_unique<RingLink>(machine, guest, std::move(on_disconnect));
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -8,7 +8,7 @@
 #include "tests/crash/kept/link.hh"
 #include "tests/support/fake_guest.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 // Called when the client disconnects voluntarily; see Link::before_disconnect().
 using OnDisconnect = std::function<void(bool domain_dies)>;
@@ -19,4 +19,4 @@ using OnDisconnect = std::function<void(bool domain_dies)>;
 std::unique_ptr<Link> make_ring_link(fakexen::Machine& machine, support::FakeGuest& guest,
                                      OnDisconnect on_disconnect);
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

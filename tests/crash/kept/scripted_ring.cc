@@ -4,7 +4,7 @@
 #include <cstring>
 #include <stdexcept>
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 using support::GuestPage;
@@ -92,4 +92,4 @@ std::size_t ScriptedRing::send(std::string_view bytes, bool silent) {
   return count;
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

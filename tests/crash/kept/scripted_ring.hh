@@ -7,7 +7,7 @@
 #include "tests/fakexen/machine.hh"
 #include "tests/support/guest_page.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 class ScriptedRing {
  public:
@@ -49,4 +49,4 @@ class ScriptedRing {
   bool leak_mapping_ = false;
 };
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -12,7 +12,7 @@
 
 #include "tests/crash/kept/shared_state.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 using support::Frame;
@@ -401,4 +401,4 @@ void ScriptedServer::queue_reply(Peer& peer, Frame reply) {
   if (has_held_reply) peer.out += std::exchange(peer.held, {});
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -12,7 +12,7 @@
 #include "tests/crash/kept/scripted_ring.hh"
 #include "tests/crash/model.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 enum class Fault : std::uint8_t {
   kNone,
@@ -136,4 +136,4 @@ class ScriptedServer {
   std::string new_watch_token_;          // Token of the watch that the current request added.
 };
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

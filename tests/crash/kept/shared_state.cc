@@ -4,7 +4,7 @@
 
 #include "tests/crash/store_dump.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 void CounterPair::on_committed(std::uint64_t number) {
   --in_flight_;
@@ -85,4 +85,4 @@ std::string pair_path(std::size_t pair, char half) {
   return "/soak/pair/" + std::to_string(pair) + '/' + half;
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

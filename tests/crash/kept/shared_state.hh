@@ -10,7 +10,7 @@
 
 #include "tests/crash/kept/request_tracker.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 // Models two nodes that must always hold the same number. A commit that returns OK increments both
 // exactly once; a commit that returns EAGAIN has no effect.
@@ -102,4 +102,4 @@ std::string client_root(std::size_t client);
 std::string heartbeat_path(std::size_t client);
 std::string pair_path(std::size_t pair, char half);
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -2,7 +2,7 @@
 
 #include <stdexcept>
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 using std::chrono::milliseconds;
 
@@ -111,4 +111,4 @@ void Simulation::run_full_check() {
   }
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -13,7 +13,7 @@
 #include "tests/crash/kept/toolstack.hh"
 #include "tests/support/fake_machine.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 class Simulation {
  public:
@@ -44,4 +44,4 @@ class Simulation {
   std::unique_ptr<ClientPool> pool_;
 };
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

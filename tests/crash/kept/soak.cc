@@ -6,7 +6,7 @@
 
 #include "tests/crash/store_dump.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 using std::chrono::milliseconds;
@@ -236,4 +236,4 @@ std::string Soak::summary() const {
   return text;
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -16,7 +16,7 @@
 #include "tests/support/fake_machine.hh"
 #include "tests/support/wire_client.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 class Soak {
  public:
@@ -54,4 +54,4 @@ class Soak {
   Clock::duration duration_{};
 };
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -10,7 +10,7 @@
 #include "tests/crash/kept/ring_link.hh"
 #include "tests/support/fake_machine.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 using std::chrono::milliseconds;
@@ -397,4 +397,4 @@ std::string Toolstack::describe_busy() const {
   return "the toolstack is waiting for a reply\n" + tracker_.transcript();
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

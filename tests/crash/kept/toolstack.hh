@@ -17,7 +17,7 @@
 #include "tests/crash/kept/link.hh"
 #include "tests/support/fake_guest.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 struct ToolstackConfig {
   std::size_t first_index = 0;  // Client index of the first guest.
@@ -127,4 +127,4 @@ class Toolstack {
   Counts counts_;
 };
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

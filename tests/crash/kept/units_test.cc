@@ -8,7 +8,7 @@
 #include "tests/crash/kept/pause_recorder.hh"
 #include "tests/crash/kept/resources.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 using std::chrono::milliseconds;
@@ -192,4 +192,4 @@ TEST(LeakDetectorTest, DetectsGrowthBeyondSlack) {
 }
 
 }  // namespace
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

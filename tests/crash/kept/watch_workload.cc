@@ -6,7 +6,7 @@
 
 #include "tests/crash/kept/reply_checks.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 namespace {
 
 using support::Event;
@@ -180,4 +180,4 @@ void WatchWorkload::on_disconnected() {
   awaiting_initial_ = 0;
 }
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

@@ -12,7 +12,7 @@
 #include "tests/crash/kept/shared_state.hh"
 #include "tests/crash/kept/request_tracker.hh"
 
-namespace vxs::test::kept {
+namespace vxs::test::preserved {
 
 class WatchWorkload {
  public:
@@ -73,4 +73,4 @@ class WatchWorkload {
   Counts counts_;
 };
 
-}  // namespace vxs::test::kept
+}  // namespace vxs::test::preserved

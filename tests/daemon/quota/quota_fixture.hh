@@ -10,7 +10,7 @@
 
 namespace vxs::test {
 
-class FakeRings final : public daemon::Rings {
+class ThrottlingRings final : public daemon::Rings {
  public:
   std::map<DomId, bool> paused;
   tl::expected<daemon::Port, daemon::AttachError> attach(DomId, daemon::Port, bool) override {
@@ -26,7 +26,7 @@ class FakeRings final : public daemon::Rings {
 // pointer to it.
 class RingsHolder {
  protected:
-  FakeRings rings;
+  ThrottlingRings rings;
 };
 
 class QuotaTest : private RingsHolder, public CoreTest {

@@ -413,9 +413,9 @@ TEST_F(HotSwapUnderSystemd, Bug_OrphanedDaemonLogsThatServiceManagerRestartsIt) 
   const std::string file = create_swap_target();
   const std::string binary = std::filesystem::canonical(program_).string();
   {
-    test::preserve_connections::CrashPointTracer suspension(supervised_->daemon(), binary,
-                                 test::preserve_connections::read_crash_points(binary).at("swap-quiesced"),
-                                 test::preserve_connections::CrashPointTracer::Mode::kStopProcess);
+    test::preserved::CrashPointTracer suspension(supervised_->daemon(), binary,
+                                 test::preserved::read_crash_points(binary).at("swap-quiesced"),
+                                 test::preserved::CrashPointTracer::Mode::kStopProcess);
     request_update(file, *trigger);
     ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
     supervised_->signal(SIGKILL);

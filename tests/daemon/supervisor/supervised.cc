@@ -180,16 +180,16 @@ void Supervised::signal(int number) const {
 }
 
 bool Supervised::arm_crash_point(const std::string& point) const {
-  using namespace test::preserve_connections;
+  using namespace test::preserved;
   const std::string program = supervisor_program();
   return set_crash_point(pid_, program, read_crash_points(program).at(point));
 }
 
 std::vector<std::string> supervisor_crash_points(bool serving) {
-  using test::preserve_connections::DocumentedCrashPoint;
+  using test::preserved::DocumentedCrashPoint;
   std::vector<std::string> names;
   for (const auto& point :
-       test::preserve_connections::parse_crash_point_list(env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
+       test::preserved::parse_crash_point_list(env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
     const bool is_supervisor_point = point.phase >= DocumentedCrashPoint::Phase::kSupervisorServing &&
                         point.phase != DocumentedCrashPoint::Phase::kChild &&
                         point.phase != DocumentedCrashPoint::Phase::kSupervisorSwap;

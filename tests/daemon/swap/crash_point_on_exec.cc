@@ -71,7 +71,7 @@ void CrashPointOnExec::wait_and_arm() {
     target_pid = static_cast<pid_t>(child);
     await_exec(target_pid);
   }
-  const bool armed = preserve_connections::set_crash_point(target_pid, program_, addresses_);
+  const bool armed = preserved::set_crash_point(target_pid, program_, addresses_);
   (void)ptrace(PTRACE_DETACH, target_pid, nullptr, 0);
   if (!armed) fail("a different program was executed, or its memory is not writable");
 }

@@ -54,9 +54,9 @@ inline void kill_and_wait(pid_t pid, int signal = SIGKILL) {
   ::close(pidfd);
 }
 
-inline std::vector<std::string> crash_points_for(preserve_connections::DocumentedCrashPoint::Phase when) {
+inline std::vector<std::string> crash_points_for(preserved::DocumentedCrashPoint::Phase when) {
   std::vector<std::string> names;
-  for (const auto& point : preserve_connections::parse_crash_point_list(support::required_env("VXS_SOURCE_DIR") +
+  for (const auto& point : preserved::parse_crash_point_list(support::required_env("VXS_SOURCE_DIR") +
                                                      "/docs/internals/crash-points.md")) {
     if (point.phase == when && point.journal != "disk") names.push_back(point.name);
   }
@@ -76,11 +76,11 @@ class SwapCrashPoints : public SwapFixture {
 
   static std::string our_exe() { return std::filesystem::canonical(our_binary()).string(); }
   static const std::vector<std::uint64_t>& addresses(const std::string& point) {
-    static const auto kAddresses = preserve_connections::read_crash_points(our_exe());
+    static const auto kAddresses = preserved::read_crash_points(our_exe());
     return kAddresses.at(point);
   }
   static bool arm_crash_point(pid_t pid, const std::string& point) {
-    return preserve_connections::set_crash_point(pid, our_exe(), addresses(point));
+    return preserved::set_crash_point(pid, our_exe(), addresses(point));
   }
 
   // Returns the pid that new clients see as their peer, which is also the one in the pid file.

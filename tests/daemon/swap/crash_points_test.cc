@@ -19,8 +19,8 @@
 namespace vxs::test {
 namespace {
 
-using preserve_connections::DocumentedCrashPoint;
-using preserve_connections::CrashPointTracer;
+using preserved::DocumentedCrashPoint;
+using preserved::CrashPointTracer;
 using support::eventually;
 using support::kDefaultTimeout;
 using support::WireClient;

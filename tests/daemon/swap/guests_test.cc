@@ -336,7 +336,7 @@ TEST_F(UnintroducedGuest, Bug_H7_BlocksHandoverWhileItOwnsNodes) {
   EXPECT_EQ(read(dom0, "/read"), "1");
 }
 
-std::string test_name(const testing::TestParamInfo<Direction>& info) {
+std::string direction_name(const testing::TestParamInfo<Direction>& info) {
   switch (info.param) {
     case Direction::kToVxenstored:
       return "ToVxenstored";
@@ -351,7 +351,7 @@ std::string test_name(const testing::TestParamInfo<Direction>& info) {
 INSTANTIATE_TEST_SUITE_P(HotSwap, GuestsDuringSwap,
                          testing::Values(Direction::kToVxenstored, Direction::kToStock,
                                          Direction::kToVxenstoredThenKill),
-                         test_name);
+                         direction_name);
 
 }  // namespace
 }  // namespace vxs::test

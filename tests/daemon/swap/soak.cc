@@ -20,8 +20,8 @@ namespace vxs::test {
 namespace {
 
 using namespace std::chrono_literals;
-using preserve_connections::Clock;
-using preserve_connections::Violation;
+using preserved::Clock;
+using preserved::Violation;
 using support::WireClient;
 using support::zstrings;
 
@@ -102,41 +102,41 @@ class Soak {
  public:
   explicit Soak(const Options& options) : options_(options) {
     WireClient client(host_.socket_path());
-    preserve_connections::ClientPoolConfig setting;
-    setting.clients = options.clients;
-    setting.guests = options.guests;
-    setting.allow_reconnect = false;  // C xenstored does not support ring reconnection.
-    setting.use_watch_depth = false;      // Stream version 1 has no watch depths.
+    preserved::ClientPoolConfig pool_config;
+    pool_config.clients = options.clients;
+    pool_config.guests = options.guests;
+    pool_config.allow_reconnect = false;  // C xenstored does not support ring reconnection.
+    pool_config.use_watch_depth = false;      // Stream version 1 has no watch depths.
     // While an update is pending, C xenstored delays TRANSACTION_START but not the requests that
     // follow it, so clients must not pipeline requests behind one.
-    setting.wait_for_tx_start = true;
-    setting.seed = options.seed;
+    pool_config.wait_for_tx_start = true;
+    pool_config.seed = options.seed;
     write(client, "/soak", "");
     // Guests read and increment the nodes under /soak, and each has its own subtree there.
     if (client.call(support::kSetPerms, zstrings({"/soak", "b0"})).is_error()) {
       throw std::runtime_error("SET_PERMS /soak");
     }
     for (std::size_t n = 0; n < options.clients + options.guests; ++n) {
-      write(client, preserve_connections::client_root(n), "");
-      write(client, preserve_connections::heartbeat_path(n), "0");
+      write(client, preserved::client_root(n), "");
+      write(client, preserved::heartbeat_path(n), "0");
     }
-    setting.root_perms = client.call(support::kGetPerms, zstrings({preserve_connections::client_root(0)})).payload;
-    const preserve_connections::Client::Dump dump = [this](const std::string& root) -> std::optional<StoreDump> {
+    pool_config.root_perms = client.call(support::kGetPerms, zstrings({preserved::client_root(0)})).payload;
+    const preserved::Client::Dump dump = [this](const std::string& root) -> std::optional<StoreDump> {
       WireClient dump_client(host_.socket_path());
       return dump_store(dump_client, root);
     };
-    const auto connect = preserve_connections::socket_connector(host_.socket_path(), true);
-    crowd_ = std::make_unique<preserve_connections::ClientPool>(
-        setting, connect, dump, [this](std::size_t number) { return toolstack_->connect(number); });
-    for (std::size_t n = 0; n < crowd_->shared_state().pairs.size(); ++n) {
-      for (const char half : {'a', 'b'}) write(client, preserve_connections::pair_path(n, half), "0");
+    const auto connect = preserved::socket_connector(host_.socket_path(), true);
+    client_pool_ = std::make_unique<preserved::ClientPool>(
+        pool_config, connect, dump, [this](std::size_t number) { return toolstack_->connect(number); });
+    for (std::size_t n = 0; n < client_pool_->shared_state().pairs.size(); ++n) {
+      for (const char half : {'a', 'b'}) write(client, preserved::pair_path(n, half), "0");
     }
     toolstack_ =
-        std::make_unique<preserve_connections::Toolstack>(preserve_connections::ToolstackConfig{.first_index = options.clients,
+        std::make_unique<preserved::Toolstack>(preserved::ToolstackConfig{.first_index = options.clients,
                                                                  .guests = options.guests,
                                                                  .seed = options.seed,
                                                                  .stock_compatible = true},
-                                          host_.machine().machine(), crowd_->shared_state(), connect);
+                                          host_.machine().machine(), client_pool_->shared_state(), connect);
   }
 
   void run() {
@@ -145,14 +145,14 @@ class Soak {
     while (!swapper.finished()) {
       if (swapper.swapping() != swapping) {
         swapping = !swapping;
-        swapping ? crowd_->on_killed(Clock::now()) : crowd_->on_recovered(Clock::now());
+        swapping ? client_pool_->on_killed(Clock::now()) : client_pool_->on_recovered(Clock::now());
       }
       run_once(5ms);
     }
     if (!swapper.failure().empty()) throw Violation(swapper.failure());
     verify_final_state();
     summary_ = std::to_string(swapper.swaps()) + " swaps, " + swapper.format_durations() + '\n' +
-               crowd_->format_statistics() + '\n' + toolstack_->format_statistics();
+               client_pool_->format_statistics() + '\n' + toolstack_->format_statistics();
   }
 
   [[nodiscard]] const std::string& summary() const { return summary_; }
@@ -161,33 +161,33 @@ class Soak {
  private:
   void run_once(std::chrono::milliseconds max_wait) {
     toolstack_->run_once(Clock::now());
-    crowd_->run_once(std::min(max_wait, toolstack_->max_wait()), {toolstack_->fd()});
+    client_pool_->run_once(std::min(max_wait, toolstack_->max_wait()), {toolstack_->fd()});
   }
 
   void verify_final_state() {
-    crowd_->on_recovered(Clock::now());
-    crowd_->set_quiescing(true);
+    client_pool_->on_recovered(Clock::now());
+    client_pool_->set_quiescing(true);
     const auto begin = Clock::now();
-    while (!crowd_->is_quiesced() || !toolstack_->is_quiesced()) {
+    while (!client_pool_->is_quiesced() || !toolstack_->is_quiesced()) {
       run_once(10ms);
-      if (Clock::now() - begin > 2 * crowd_->shared_state().timeout) {
+      if (Clock::now() - begin > 2 * client_pool_->shared_state().timeout) {
         throw Violation(
             "timed out waiting for clients to become idle: " +
-            (crowd_->is_quiesced() ? toolstack_->describe_busy() : crowd_->describe_busy()));
+            (client_pool_->is_quiesced() ? toolstack_->describe_busy() : client_pool_->describe_busy()));
       }
     }
     WireClient client(host_.socket_path());
-    for (const auto& checker : crowd_->clients()) {
+    for (const auto& checker : client_pool_->clients()) {
       const auto mismatch = checker->tree().compare(dump_store(client, checker->tree().root()));
       if (!mismatch.empty()) throw Violation(checker->name() + ": " + mismatch + '\n' + checker->transcript());
     }
-    for (std::size_t n = 0; n < crowd_->shared_state().pairs.size(); ++n) {
+    for (std::size_t n = 0; n < client_pool_->shared_state().pairs.size(); ++n) {
       const auto value = [&](char half) {
-        return client.call(support::kRead, zstrings({preserve_connections::pair_path(n, half)})).payload;
+        return client.call(support::kRead, zstrings({preserved::pair_path(n, half)})).payload;
       };
       const std::string a = value('a');
       if (a != value('b')) throw Violation("the halves of pair " + std::to_string(n) + " differ");
-      const preserve_connections::CounterPair& pair = crowd_->shared_state().pairs[n];
+      const preserved::CounterPair& pair = client_pool_->shared_state().pairs[n];
       if (const auto mismatch = pair.check_value(a, pair.acknowledged()); !mismatch.empty()) {
         throw Violation("pair " + std::to_string(n) + ": " + mismatch);
       }
@@ -196,8 +196,8 @@ class Soak {
 
   Options options_;
   StockHost host_;
-  std::unique_ptr<preserve_connections::Toolstack> toolstack_;
-  std::unique_ptr<preserve_connections::ClientPool> crowd_;
+  std::unique_ptr<preserved::Toolstack> toolstack_;
+  std::unique_ptr<preserved::ClientPool> client_pool_;
   std::string summary_;
 };
 

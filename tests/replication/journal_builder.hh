@@ -11,9 +11,9 @@
 
 namespace vxs::test {
 
-class FakeJournal {
+class JournalBuilder {
  public:
-  FakeJournal(store::Env& env, std::string directory)
+  JournalBuilder(store::Env& env, std::string directory)
       : env_(env), directory_(std::move(directory)) {}
 
   // Starts the segment that receives subsequent records. `first_seq` is the sequence number of its
