@@ -16,7 +16,9 @@ std::string_view name_at(std::string_view path, std::size_t pos) noexcept {
 }
 
 /// Returns the start of the next component, or a position past the end if `name` is the last one.
-std::size_t next_name_pos(std::string_view name, std::size_t pos) noexcept { return pos + name.size() + 1; }
+std::size_t next_name_pos(std::string_view name, std::size_t pos) noexcept {
+  return pos + name.size() + 1;
+}
 
 /// Matches one component. On a mismatch, backtracks to the last `*` and lets it consume one more
 /// byte.
@@ -86,7 +88,9 @@ bool path_glob_matches(std::string_view glob, std::string_view path) noexcept {
   if (!path.starts_with('/')) return false;
   if (glob.back() != '*' && glob.back() != path.back()) return false;  // rejects most paths early
   // "/" has no components, so its position starts past the end.
-  const auto start_pos = [](std::string_view text) { return text == "/" ? text.size() + 1 : std::size_t{1}; };
+  const auto start_pos = [](std::string_view text) {
+    return text == "/" ? text.size() + 1 : std::size_t{1};
+  };
   std::size_t glob_pos = start_pos(glob);
   std::size_t path_pos = start_pos(path);
   std::size_t after_globstar = 0;  // glob position after the last `**`, or 0 if none was seen

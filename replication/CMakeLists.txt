@@ -1,9 +1,9 @@
 # Replication to etcd (see README.md). The replication logic is always built. The etcd client and
 # the executable are built only if gRPC is available.
 vxs_library(vxs_replication
-  SOURCES copy/journal_mirror.cc copy/journal_chunks.cc copy/journal_restorer.cc
+  SOURCES mirror/journal_mirror.cc mirror/journal_chunks.cc mirror/journal_restorer.cc
     vms/fleet_vms.cc vms/domain_monitor.cc vms/vm_entry.cc vms/vm_list.cc
-    writer/leader.cc writer/leader_key.cc
+    leader/leader.cc leader/leader_key.cc
   LINK vxs_journal nlohmann_json::nlohmann_json PkgConfig::xenstore fmt::fmt Threads::Threads)
 
 find_package(gRPC CONFIG QUIET)

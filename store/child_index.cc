@@ -40,7 +40,8 @@ void copy_content(IndexBlock& from, IndexBlock& to, unsigned level) noexcept {
   const std::size_t sub_blocks = count_bits(from.sub_blocks);
   std::memcpy(static_cast<void*>(to.entry(0)), from.entry(0), entries * sizeof(IndexEntry));
   if (sub_blocks != 0) {
-    std::memcpy(to.link(sub_blocks - 1), from.link(sub_blocks - 1), sub_blocks * sizeof(IndexBlock*));
+    std::memcpy(to.link(sub_blocks - 1), from.link(sub_blocks - 1),
+                sub_blocks * sizeof(IndexBlock*));
   }
 }
 
@@ -75,13 +76,13 @@ std::size_t chunk_with_slack(std::size_t entries, std::size_t sub_blocks) noexce
 
 /// Grows an unshared block if necessary. The block may move.
 void ensure_capacity(IndexBlock*& link, std::size_t entries, std::size_t sub_blocks, unsigned level,
-               Allocator& allocator) {
+                     Allocator& allocator) {
   if (fits(*link, entries, sub_blocks)) return;
   const std::size_t chunk = chunk_with_slack(entries, sub_blocks);
   move_content(link, allocator.allocate(chunk), chunk, level, allocator);
 }
-bool try_ensure_capacity(IndexBlock*& link, std::size_t entries, std::size_t sub_blocks, unsigned level,
-                   Allocator& allocator) noexcept {
+bool try_ensure_capacity(IndexBlock*& link, std::size_t entries, std::size_t sub_blocks,
+                         unsigned level, Allocator& allocator) noexcept {
   if (fits(*link, entries, sub_blocks)) return true;
   const std::size_t chunk = chunk_with_slack(entries, sub_blocks);
   void* memory = allocator.try_allocate(chunk);
@@ -92,7 +93,8 @@ bool try_ensure_capacity(IndexBlock*& link, std::size_t entries, std::size_t sub
 
 /// Shrinks a large block that is at most half full. Allocation failure is ignored.
 void shrink(IndexBlock*& link, unsigned level, Allocator& allocator) noexcept {
-  const std::size_t min_chunk = chunk_size(bytes_needed(entry_count(*link, level), count_bits(link->sub_blocks)));
+  const std::size_t min_chunk =
+      chunk_size(bytes_needed(entry_count(*link, level), count_bits(link->sub_blocks)));
   if (chunk_of(*link) < 128 || min_chunk * 2 > chunk_of(*link)) return;
   void* memory = allocator.try_allocate(min_chunk);
   if (memory != nullptr) move_content(link, memory, min_chunk, level, allocator);
@@ -129,10 +131,9 @@ void erase_link(IndexBlock& block, std::uint32_t bit) noexcept {
 std::size_t collision_index(IndexBlock& block, std::string_view name) noexcept {
   IndexEntry* end = block.entry(block.entries);
   return static_cast<std::size_t>(
-      std::lower_bound(block.entry(0), end, name,
-                       [](const IndexEntry& entry, std::string_view key) {
-                         return entry.node->name() < key;
-                       }) -
+      std::lower_bound(
+          block.entry(0), end, name,
+          [](const IndexEntry& entry, std::string_view key) { return entry.node->name() < key; }) -
       block.entry(0));
 }
 
@@ -148,7 +149,8 @@ IndexBlock* make_pair(const IndexEntry& a, const IndexEntry& b, unsigned level,
   // Allocate the whole chain, one block per level, before linking anything.
   std::array<IndexBlock*, kIndexLevels + 1> chain{};
   for (unsigned i = level; i <= last; ++i) {
-    const std::size_t chunk = i == last ? chunk_size(bytes_needed(2, 0)) : chunk_size(bytes_needed(0, 1));
+    const std::size_t chunk =
+        i == last ? chunk_size(bytes_needed(2, 0)) : chunk_size(bytes_needed(0, 1));
     void* memory = allocator.try_allocate(chunk);
     if (memory == nullptr) {
       while (i-- > level) allocator.free(chain[i], chunk_of(*chain[i]));
@@ -286,7 +288,9 @@ void index_remove(IndexBlock*& root, const ChildName& name, Allocator& allocator
     IndexBlock*& parent = *path[level - 1];
     const std::size_t parent_entries = entry_count(*parent, level - 1);
     const std::size_t links = count_bits(parent->sub_blocks);
-    if (remaining == 1 && !try_ensure_capacity(parent, parent_entries + 1, links, level - 1, allocator)) return;
+    if (remaining == 1 &&
+        !try_ensure_capacity(parent, parent_entries + 1, links, level - 1, allocator))
+      return;
     const std::uint32_t bit = digit_bit(name.hash, level - 1);
     erase_link(*parent, bit);
     if (remaining == 1) {

@@ -27,8 +27,8 @@ inline constexpr unsigned kIndexLevels = (32 + kIndexBits - 1) / kIndexBits;
 /// In a collision block (level kIndexLevels), `entries` is a count instead of a bitmap.
 struct IndexBlock {
   std::uint32_t references = 1;
-  std::uint32_t entries = 0;  ///< bitmap of the digits that have an entry
-  std::uint32_t sub_blocks = 0;   ///< bitmap of the digits that have a sub-block
+  std::uint32_t entries = 0;     ///< bitmap of the digits that have an entry
+  std::uint32_t sub_blocks = 0;  ///< bitmap of the digits that have a sub-block
   std::uint32_t units = 0;
 
   [[nodiscard]] IndexEntry* entry(std::size_t i) noexcept {
@@ -61,7 +61,8 @@ struct IndexBlock {
                                             bool& unique) noexcept;
 /// Like index_find(), but unshares the path to the entry. REQUIRES: the entry exists, and the block
 /// that contains `root` is not shared.
-[[nodiscard]] IndexEntry* index_unshare(IndexBlock*& root, const ChildName& name, Allocator& allocator);
+[[nodiscard]] IndexEntry* index_unshare(IndexBlock*& root, const ChildName& name,
+                                        Allocator& allocator);
 /// Adds an entry. REQUIRES: no entry has the same name. If this throws std::bad_alloc, the contents
 /// are unchanged.
 void index_insert(IndexBlock*& root, IndexEntry entry, Allocator& allocator);

@@ -82,7 +82,8 @@ inline ChildName ChildName::scan(std::string_view text, std::size_t from) noexce
     const std::uint64_t found = (x - kLow) & ~x & kHigh;
     std::size_t length = rest < 8 ? rest : 8;
     if (found != 0) length = static_cast<std::size_t>(std::countr_zero(found)) / 8;
-    const std::uint64_t masked = length == 8 ? word : word & ((std::uint64_t{1} << (8 * length)) - 1);
+    const std::uint64_t masked =
+        length == 8 ? word : word & ((std::uint64_t{1} << (8 * length)) - 1);
     if (pos == 0) name.first_word = masked;
     h = detail::hash_word(h, masked);
     pos += length;

@@ -24,7 +24,9 @@ std::size_t chunk_of(OrderBlock& block) noexcept {
 std::size_t capacity_of(OrderLeaf& leaf) noexcept {
   return usable_size(leaf.units * kUnit) - sizeof(OrderLeaf);
 }
-std::size_t leaf_chunk(std::size_t name_bytes) noexcept { return chunk_size(sizeof(OrderLeaf) + name_bytes); }
+std::size_t leaf_chunk(std::size_t name_bytes) noexcept {
+  return chunk_size(sizeof(OrderLeaf) + name_bytes);
+}
 
 OrderLeaf* construct_leaf(void* memory, std::size_t chunk) noexcept {
   auto* leaf = new (memory) OrderLeaf;
@@ -137,7 +139,8 @@ void erase_child(OrderInner& inner, std::size_t pos) noexcept {
   const std::size_t tail_count = inner.count - pos - 1;
   std::memmove(inner.keys + pos, inner.keys + pos + 1, tail_count * sizeof inner.keys[0]);
   std::memmove(inner.bytes + pos, inner.bytes + pos + 1, tail_count * sizeof inner.bytes[0]);
-  std::memmove(inner.children + pos, inner.children + pos + 1, tail_count * sizeof inner.children[0]);
+  std::memmove(inner.children + pos, inner.children + pos + 1,
+               tail_count * sizeof inner.children[0]);
   --inner.count;
 }
 
@@ -147,7 +150,8 @@ void try_merge(OrderInner& parent, std::size_t pos, Allocator& allocator) noexce
   if (pos + 1 >= parent.count) return;
   OrderBlock*& left = parent.children[pos];
   OrderBlock*& right = parent.children[pos + 1];
-  if (std::min(left->count, right->count) > kSparseCount || left->count + right->count > kMaxMergedCount) {
+  if (std::min(left->count, right->count) > kSparseCount ||
+      left->count + right->count > kMaxMergedCount) {
     return;
   }
   const std::uint64_t bytes = parent.bytes[pos] + parent.bytes[pos + 1];

@@ -56,12 +56,12 @@ struct LargeSet : ChildSet {
 [[nodiscard]] inline std::size_t child_set_count(const ChildSet* set) noexcept {
   if (set == nullptr) return 0;
   return set->kind == ChildSetKind::kSmall ? set->count
-                                        : static_cast<const LargeSet*>(set)->large_count;
+                                           : static_cast<const LargeSet*>(set)->large_count;
 }
 
 /// Returns the index of the child called `name`, or set.count if there is no such child.
 [[nodiscard, gnu::always_inline]] inline std::size_t small_find(SmallSet& set,
-                                                                 const ChildName& name) noexcept {
+                                                                const ChildName& name) noexcept {
   const std::uint32_t* hashes = set.hashes();
   const std::size_t count = set.count;
   for (std::size_t i = 0; i < count; ++i) {

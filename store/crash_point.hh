@@ -1,9 +1,10 @@
-// Named points at which tests can crash the process. They are listed in docs/crash-points.md.
+// Named points at which tests can crash the process. They are listed in
+// docs/internals/crash-points.md.
 //
 // A crash point is a single nop instruction, so tests run the same binary that is shipped. Its
 // address and name are stored in an ELF section that is not loaded. A test replaces the nop with a
 // breakpoint in the running process. SIGTRAP then terminates the process as SIGKILL would, without
-// running any more of its code (tests/crash/kept/crash_points.hh).
+// running any more of its code (tests/crash/preserved/crash_points.hh).
 #pragma once
 
 #if defined(__x86_64__) || defined(__aarch64__)

@@ -124,6 +124,8 @@ class ChangeApplier {
 
 }  // namespace
 
-bool SystemState::apply(const StateChange& change) { return std::visit(ChangeApplier(*this), change); }
+bool SystemState::apply(const StateChange& change) {
+  return std::visit(ChangeApplier(*this), change);
+}
 
 }  // namespace vxs::store

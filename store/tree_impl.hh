@@ -47,7 +47,7 @@ class TreeImpl {
   /// Copies `node` with a new value and generation. The copy has one reference and shares the
   /// original's children.
   [[nodiscard]] static Node* clone(const Node& node, std::string_view value, Seq generation,
-                                    Allocator& allocator);
+                                   Allocator& allocator);
   /// Replaces the node at `link` with a private copy if it is shared. The block that contains
   /// `link` must not be shared.
   static void unshare(Node*& link, Allocator& allocator);
@@ -61,7 +61,7 @@ class TreeImpl {
   /// Returns true if the node's name is `name`. The node's block is always large enough to load a
   /// whole word of the name.
   [[nodiscard, gnu::always_inline]] static bool has_name(const Node& node,
-                                                   const ChildName& name) noexcept {
+                                                         const ChildName& name) noexcept {
     if (node.name_size_ != name.size) return false;
     const std::uint64_t word = detail::load_word(node.text());
     if (name.size >= 8) {

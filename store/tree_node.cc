@@ -40,7 +40,7 @@ void NodeCursor::next() noexcept {
     const auto* leaf = static_cast<const OrderLeaf*>(leaf_);
     if (index_ == leaf->count) {
       const OrderPosition position = order_find(static_cast<const LargeSet*>(set_)->order,
-                                          leaf->numbers[leaf->count - 1U] + 1);
+                                                leaf->numbers[leaf->count - 1U] + 1);
       leaf_ = position.leaf;
       index_ = position.index;
     }
@@ -54,7 +54,8 @@ void NodeCursor::find_node() noexcept {
     if (index_ == set_->count) return;
     node_ = static_cast<SmallSet*>(const_cast<ChildSet*>(set_))->children()[index_];
   } else if (leaf_ != nullptr) {
-    node_ = child_find(set_, ChildName::from_name(static_cast<const OrderLeaf*>(leaf_)->name(index_)));
+    node_ =
+        child_find(set_, ChildName::from_name(static_cast<const OrderLeaf*>(leaf_)->name(index_)));
   }
 }
 
@@ -84,7 +85,7 @@ Node* TreeImpl::make(NodeContent content, Allocator& allocator) {
 }
 
 Node* TreeImpl::clone(const Node& node, std::string_view value, Seq generation,
-                       Allocator& allocator) {
+                      Allocator& allocator) {
   Node* copy = construct({.name = node.name(),
                           .name_hash = node.name_hash_,
                           .value = value,
@@ -112,7 +113,8 @@ void TreeImpl::set_value(Node*& link, std::string_view value, Seq generation,
     const std::size_t needed = sizeof(Node) + node.name_size_ + value.size();
     const std::size_t current_chunk = chunk(node);
     // Update in place unless the value does not fit or would leave most of the block unused.
-    if (needed <= usable_size(current_chunk) && (current_chunk < 256 || 2 * chunk_size(needed) >= current_chunk)) {
+    if (needed <= usable_size(current_chunk) &&
+        (current_chunk < 256 || 2 * chunk_size(needed) >= current_chunk)) {
       char* dest = reinterpret_cast<char*>(&node) + sizeof(Node) + node.name_size_;
       if (!value.empty()) std::memmove(dest, value.data(), value.size());
       node.value_size_ = static_cast<std::uint32_t>(value.size());

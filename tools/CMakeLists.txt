@@ -60,7 +60,7 @@ vxs_library(vxs_tool
     vxs/report.cc
     vxs/report_filter.cc
     web/access.cc web/command_response.cc web/listen.cc web/query.cc web/server.cc
-  LINK vxs_page vxs_diagnosis vxs_history_reader vxs_journal vxs_migration vxs_config vxs_process CLI11::CLI11 nlohmann_json::nlohmann_json fmt::fmt
+  LINK vxs_web_assets vxs_diagnosis vxs_history_reader vxs_journal vxs_migration vxs_config vxs_process CLI11::CLI11 nlohmann_json::nlohmann_json fmt::fmt
     vxs_http PkgConfig::xenstore Threads::Threads)
 
 vxs_executable(vxs SOURCES vxs/main.cc LINK vxs_tool)

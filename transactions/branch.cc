@@ -61,19 +61,21 @@ bool Branch::touch(PathHash path, Limits& limits) {
 
 /// Checks the changes of the current request against the quotas. Returns the error if a quota is
 /// exceeded, and otherwise adds the memory cost of the changes to `cost`.
-std::optional<protocol::Error> Branch::check_request_quotas(Limits& limits,
-                                                   std::span<const store::Change> new_changes,
-                                                   std::size_t& cost) {
+std::optional<protocol::Error> Branch::check_request_quotas(
+    Limits& limits, std::span<const store::Change> new_changes, std::size_t& cost) {
   if (new_changes.empty()) return std::nullopt;
   bool within_quota = true;
   if (new_changes.front().kind == store::ChangeKind::kRemove) {
     HashCache hashes;
-    work_->walk_from(new_changes.front().path, [&](std::string_view descendant, const store::Node&) {
-      return within_quota = touch(hashes.of(descendant), limits);
-    });
+    work_->walk_from(new_changes.front().path,
+                     [&](std::string_view descendant, const store::Node&) {
+                       return within_quota = touch(hashes.of(descendant), limits);
+                     });
   }
   if (!within_quota) return protocol::Error::kNospc;
-  if (const auto refused = check_request_limits(limits, caller_, *work_, new_changes, &usage_delta_)) return refused;
+  if (const auto refused =
+          check_request_limits(limits, caller_, *work_, new_changes, &usage_delta_))
+    return refused;
   std::size_t changes_cost = 0;
   for (const auto& change : new_changes) changes_cost += change.path.size() + kChangeCost;
   if (!limits.has_memory(self(), cost + changes_cost)) {
@@ -84,15 +86,16 @@ std::optional<protocol::Error> Branch::check_request_quotas(Limits& limits,
   return std::nullopt;
 }
 
-LoggedOperation Branch::make_logged_operation(const Operation& operation, std::size_t ancestor_length) {
+LoggedOperation Branch::make_logged_operation(const Operation& operation,
+                                              std::size_t ancestor_length) {
   LoggedOperation logged{.operation = operation, .ancestor_length = ancestor_length};
   logged.operation.path = copy_to_arena(operation.path);
   logged.operation.value = copy_to_arena(operation.value);
   return logged;
 }
 
-OperationReply Branch::execute(store::PermTable& table, const Operation& operation, std::string& scratch,
-                       Limits* limits) {
+OperationReply Branch::execute(store::PermTable& table, const Operation& operation,
+                               std::string& scratch, Limits* limits) {
   const std::size_t ancestor_length = work_->lookup(operation.path).ancestor_length;
   std::size_t cost = sizeof(LoggedOperation) + operation.path.size() + operation.value.size();
   const bool was_poisoned = poisoned_;
@@ -106,11 +109,12 @@ OperationReply Branch::execute(store::PermTable& table, const Operation& operati
     const auto touch_path = [&](PathHash path) { return touch(path, *limits); };
     if (!touch_request_nodes(operation.path, ancestor_length, touch_path)) {
       if (key_ && !was_poisoned) {
-        entry_ = BranchLogEntry{.tx_id = id_,
-                                .kind = BranchLogEntry::Kind::kNotRun,
-                                .poisoned = true,
-                                .operation = make_logged_operation(operation, ancestor_length).operation,
-                                .ancestor_length = ancestor_length};
+        entry_ =
+            BranchLogEntry{.tx_id = id_,
+                           .kind = BranchLogEntry::Kind::kNotRun,
+                           .poisoned = true,
+                           .operation = make_logged_operation(operation, ancestor_length).operation,
+                           .ancestor_length = ancestor_length};
       }
       return OperationReply{.ok = false, .error = protocol::Error::kNospc, .data = {}};
     }
@@ -186,9 +190,10 @@ bool Branch::reads_unchanged_in(const Head& head) {
 }
 
 std::optional<protocol::Error> Branch::check_commit_quotas(const Head& head, Limits& limits,
-                                                      bool is_merge) const {
+                                                           bool is_merge) const {
   if (!is_merge) {
-    if (!exceeds_node_quota(limits, caller_, usage_delta_)) return check_other_owners_memory(limits, caller_, usage_delta_);
+    if (!exceeds_node_quota(limits, caller_, usage_delta_))
+      return check_other_owners_memory(limits, caller_, usage_delta_);
     limits.record_exceeded(Resource::kNodes, self());
     return protocol::Error::kNospc;
   }
@@ -270,7 +275,8 @@ Branch::~Branch() = default;
 std::size_t Branch::rebase(const Head& head, std::size_t steps) {
   if (!rebase_state_) {
     if (base_seq_ == head.seq()) return steps;
-    rebase_state_ = std::make_unique<RebaseState>(RebaseState{.target = head.tree(), .seq = head.seq()});
+    rebase_state_ =
+        std::make_unique<RebaseState>(RebaseState{.target = head.tree(), .seq = head.seq()});
   }
   RebaseState& state = *rebase_state_;
   // If there are no changes to reapply, it is enough to compare the state that the replies depend
@@ -285,8 +291,8 @@ std::size_t Branch::rebase(const Head& head, std::size_t steps) {
   Replay::Outcome outcome{.work = state.target};
   while (!valid) {
     if (!state.replay) {
-      state.replay =
-          doomed_ ? Replay(state.target, state.seq) : Replay(*base_, base_seq_, state.target, state.seq);
+      state.replay = doomed_ ? Replay(state.target, state.seq)
+                             : Replay(*base_, base_seq_, state.target, state.seq);
       if (has_quotas_) state.replay->count_nodes();
     }
     if (!state.replay->advance(head.perm_table(), caller_, log_, steps)) return steps;
@@ -321,7 +327,7 @@ std::unique_ptr<Branch> Branch::resume(const Head& head, const Caller& caller, T
 }
 
 void Branch::replay_entries(store::PermTable& table, std::span<const BranchLogEntry> entries,
-                           const Limits* limits) {
+                            const Limits* limits) {
   has_quotas_ = limits != nullptr;
   std::optional<Conflict> first_conflict;
   std::string scratch;
@@ -332,7 +338,8 @@ void Branch::replay_entries(store::PermTable& table, std::span<const BranchLogEn
     const Operation& operation = logged.operation;
     const auto touch_path = [&](PathHash path) { return touch_on_resume(path, *limits); };
     const bool within_quota =
-        limits != nullptr && touch_request_nodes(operation.path, logged.ancestor_length, touch_path);
+        limits != nullptr &&
+        touch_request_nodes(operation.path, logged.ancestor_length, touch_path);
     if (entry.kind == BranchLogEntry::Kind::kNotRun) continue;
     logged.refused = entry.kind == BranchLogEntry::Kind::kRefused;
 

@@ -22,13 +22,13 @@
 #include "protocol/ids.hh"
 #include "store/record.hh"
 #include "store/tree.hh"
-#include "transactions/reply_hash.hh"
 #include "transactions/branch_log.hh"
 #include "transactions/head.hh"
 #include "transactions/limits.hh"
 #include "transactions/node_usage.hh"
 #include "transactions/operation.hh"
 #include "transactions/path_hash.hh"
+#include "transactions/reply_hash.hh"
 
 namespace vxs::transactions {
 
@@ -46,9 +46,9 @@ struct Decision {
   enum class Kind : std::uint8_t {
     kNoChanges,       ///< success without a journal record: the transaction changed nothing
     kAlreadyApplied,  ///< success without a journal record: other commits made the same changes
-    kCommit,        ///< apply `changes` to the head
-    kConflict,      ///< fail with EAGAIN
-    kRefused,       ///< fail with `error`: a quota is exceeded
+    kCommit,          ///< apply `changes` to the head
+    kConflict,        ///< fail with EAGAIN
+    kRefused,         ///< fail with `error`: a quota is exceeded
   } kind = Kind::kNoChanges;
   /// for kCommit: kTransaction or kMerge
   store::CommitKind commit = store::CommitKind::kTransaction;
@@ -127,7 +127,7 @@ class Branch {
   /// transaction-nodes quota) or kNomem (the owner's memory quota). Exceeding transaction-nodes
   /// also makes TRANSACTION_END fail; see poisoned().
   [[nodiscard]] OperationReply execute(store::PermTable& table, const Operation& operation,
-                               std::string& scratch, Limits* limits = nullptr);
+                                       std::string& scratch, Limits* limits = nullptr);
 
   /// Makes execute() produce entries for last_entry(). `key` is used to hash replies.
   void enable_log(const HashKey& key) noexcept { key_ = key; }
@@ -175,13 +175,14 @@ class Branch {
   [[nodiscard]] Owner self() const noexcept { return {caller_.domid, caller_.incarnation}; }
   LoggedOperation make_logged_operation(const Operation& operation, std::size_t ancestor_length);
   void replay_entries(store::PermTable& table, std::span<const BranchLogEntry> entries,
-                     const Limits* limits);
+                      const Limits* limits);
   bool touch_on_resume(PathHash path, const Limits& limits);
   bool touch(PathHash path, Limits& limits);
-  std::optional<protocol::Error> check_request_quotas(Limits& limits, std::span<const store::Change> new_changes,
-                                             std::size_t& cost);
+  std::optional<protocol::Error> check_request_quotas(Limits& limits,
+                                                      std::span<const store::Change> new_changes,
+                                                      std::size_t& cost);
   std::optional<protocol::Error> check_commit_quotas(const Head& head, Limits& limits,
-                                                bool is_merge) const;
+                                                     bool is_merge) const;
 
   TxId id_;
   std::int64_t started_us_;
@@ -212,7 +213,7 @@ class Branch {
   /// The changes and the base at the time the branch was doomed, used to record the conflict.
   std::vector<store::Change> doomed_changes_;
   Seq doomed_base_seq_ = 0;
-  Seq validated_seq_ = 0;            ///< the latest head for which reads_unchanged_in() returned true
+  Seq validated_seq_ = 0;  ///< the latest head for which reads_unchanged_in() returned true
   std::unique_ptr<RebaseState> rebase_state_;  ///< set while a rebase() is in progress
 };
 

@@ -92,7 +92,7 @@ bool is_canonical(std::string_view path, OperationKind kind) {
 /// Decodes the fields after the common header for an operation of the given `kind`. Returns an
 /// error message, or nullptr on success.
 const char* decode_operation(Reader& in, std::uint8_t kind, store::PermTable& table,
-                           BranchLogEntry& out) {
+                             BranchLogEntry& out) {
   Operation& operation = out.operation;
   if (kind > static_cast<std::uint8_t>(OperationKind::kSetPerms)) return "unknown operation";
   operation.kind = static_cast<OperationKind>(kind);
@@ -118,7 +118,8 @@ const char* decode_operation(Reader& in, std::uint8_t kind, store::PermTable& ta
   const bool has_perms = operation.kind == OperationKind::kSetPerms;
   const bool is_large_directory =
       operation.kind == OperationKind::kDirectory && operation.names_capacity == kLargeDirectory;
-  if (!is_directory_part && (operation.offset != 0 || (operation.names_capacity != 0 && !is_large_directory))) {
+  if (!is_directory_part &&
+      (operation.offset != 0 || (operation.names_capacity != 0 && !is_large_directory))) {
     return "offset or name capacity is set for an operation other than DIRECTORY_PART";
   }
   if (operation.names_capacity > kMaxReply && !is_large_directory)
@@ -218,7 +219,7 @@ void encode(const BranchLogEntry& entry, char* out) noexcept {
 }
 
 tl::expected<BranchLogEntry, BranchLogError> decode_entry(std::string_view& bytes,
-                                                        store::PermTable& table) {
+                                                          store::PermTable& table) {
   if (bytes.size() < kEntryHeaderSize) return failure(0, "entry is too short");
   const std::size_t size = Reader(bytes).number<std::uint32_t>();
   if (size < kEntryHeaderSize || size > bytes.size()) return failure(0, "invalid entry size");

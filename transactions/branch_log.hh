@@ -58,7 +58,7 @@ struct BranchLogEntry {
   /// owns.
   Operation operation{};
   std::size_t ancestor_length = 0;  ///< see LoggedOperation
-  std::uint64_t reply_hash = 0;         ///< result of hash_reply(); 0 for kNotRun
+  std::uint64_t reply_hash = 0;     ///< result of hash_reply(); 0 for kNotRun
 
   [[nodiscard]] bool has_operation() const noexcept {
     return kind != Kind::kStarted && kind != Kind::kEnded;
@@ -83,7 +83,7 @@ struct BranchLogError {
 /// any input that encode() would not produce for a valid request; the error's offset is then 0 and
 /// `bytes` is unchanged.
 [[nodiscard]] tl::expected<BranchLogEntry, BranchLogError> decode_entry(std::string_view& bytes,
-                                                                      store::PermTable& table);
+                                                                        store::PermTable& table);
 
 /// A transaction that is still open at the end of a log.
 struct OpenTransaction {

@@ -24,7 +24,7 @@ struct ChangedPath {
   std::string_view path;
   const store::Node* before = nullptr;  ///< the node before the transaction, if it existed
   bool removed = false;                 ///< the existing node was removed
-  bool created = false;                    ///< the node did not exist before, but does afterwards
+  bool created = false;                 ///< the node did not exist before, but does afterwards
   std::size_t access_order = kNotAccessed;
 };
 
@@ -56,8 +56,9 @@ void sort_by_first_access(std::vector<ChangedPath>& changed, std::span<const Log
     (void)hashes.of(path);
     hashes.walk_up([&](PathHash hash, std::size_t length) {
       if (length < logged.ancestor_length) return false;
-      const auto match = std::lower_bound(by_hash.begin(), by_hash.end(),
-                                          std::pair(hash.value(), static_cast<ChangedPath*>(nullptr)));
+      const auto match =
+          std::lower_bound(by_hash.begin(), by_hash.end(),
+                           std::pair(hash.value(), static_cast<ChangedPath*>(nullptr)));
       if (match != by_hash.end() && match->first == hash.value()) {
         ChangedPath& entry = *match->second;
         if (entry.access_order == kNotAccessed) entry.access_order = order++;
@@ -65,8 +66,9 @@ void sort_by_first_access(std::vector<ChangedPath>& changed, std::span<const Log
       return true;
     });
   }
-  std::stable_sort(changed.begin(), changed.end(),
-                   [](const ChangedPath& a, const ChangedPath& b) { return a.access_order < b.access_order; });
+  std::stable_sort(changed.begin(), changed.end(), [](const ChangedPath& a, const ChangedPath& b) {
+    return a.access_order < b.access_order;
+  });
 }
 
 }  // namespace
@@ -77,9 +79,9 @@ void fired_by_request(const store::Tree& before, std::span<const store::Change> 
     if (change.implicit) continue;
     const bool removed = change.kind == store::ChangeKind::kRemove;
     out.push_back(FiredPath{.path = change.path,
-                        .removed = removed,
-                        .children_first = true,
-                        .old_perms = perms_before(before, change.path)});
+                            .removed = removed,
+                            .children_first = true,
+                            .old_perms = perms_before(before, change.path)});
   }
 }
 
@@ -120,9 +122,9 @@ void fired_by_transaction(const store::Tree& before, std::span<const store::Chan
     if (entry.before == nullptr && !entry.created) continue;
     out.push_back(
         FiredPath{.path = entry.path,
-              .removed = entry.removed,
-              .children_first = false,
-              .old_perms = entry.before != nullptr ? entry.before->perms() : store::PermRef{}});
+                  .removed = entry.removed,
+                  .children_first = false,
+                  .old_perms = entry.before != nullptr ? entry.before->perms() : store::PermRef{}});
   }
 }
 

@@ -53,15 +53,17 @@ bool node_too_large(Limits& limits, const Owner& self, const store::Tree& tree,
 
 }  // namespace
 
-bool exceeds_node_quota(const Limits& limits, const Caller& caller, const NodeUsage& delta) noexcept {
+bool exceeds_node_quota(const Limits& limits, const Caller& caller,
+                        const NodeUsage& delta) noexcept {
   const std::int64_t added = delta.totals_for({caller.domid, caller.incarnation}).nodes;
   // A domain that was given nodes beyond its quota (G4) can still commit if it adds none.
-  return added > 0 && exceeds(limits.nodes_owned() + static_cast<std::uint64_t>(added), limits.nodes());
+  return added > 0 &&
+         exceeds(limits.nodes_owned() + static_cast<std::uint64_t>(added), limits.nodes());
 }
 
 std::optional<Error> check_request_limits(Limits& limits, const Caller& caller,
-                                       const store::Tree& tree, std::span<const Change> changes,
-                                       const NodeUsage* pending) {
+                                          const store::Tree& tree, std::span<const Change> changes,
+                                          const NodeUsage* pending) {
   if (changes.empty() || changes.front().path.front() != '/') return std::nullopt;
   const Owner self{caller.domid, caller.incarnation};
   if (node_too_large(limits, self, tree, changes)) return Error::kNospc;
@@ -70,7 +72,8 @@ std::optional<Error> check_request_limits(Limits& limits, const Caller& caller,
   NodeUsage added;
   added.record_request(tree, changes);
   if (changes.front().kind == ChangeKind::kCreate && limits.nodes() != 0) {
-    std::int64_t owned = static_cast<std::int64_t>(limits.nodes_owned()) + added.totals_for(self).nodes;
+    std::int64_t owned =
+        static_cast<std::int64_t>(limits.nodes_owned()) + added.totals_for(self).nodes;
     if (pending != nullptr) owned += pending->totals_for(self).nodes;
     if (owned > 0 && exceeds(static_cast<std::uint64_t>(owned), limits.nodes())) {
       limits.record_exceeded(Resource::kNodes, self);
@@ -87,7 +90,8 @@ std::optional<Error> check_request_limits(Limits& limits, const Caller& caller,
   return std::nullopt;
 }
 
-std::optional<Error> check_other_owners_memory(Limits& limits, const Caller& caller, const NodeUsage& delta) {
+std::optional<Error> check_other_owners_memory(Limits& limits, const Caller& caller,
+                                               const NodeUsage& delta) {
   const Owner self{caller.domid, caller.incarnation};
   for (const auto& [owner, usage] : delta.by_owner()) {
     if (owner == self || usage.bytes <= 0) continue;
@@ -99,7 +103,7 @@ std::optional<Error> check_other_owners_memory(Limits& limits, const Caller& cal
 }
 
 std::optional<Error> check_merge_limits(Limits& limits, const Caller& caller, store::Tree head,
-                                             std::span<const Change> changes) {
+                                        std::span<const Change> changes) {
   NodeUsage delta;
   Seq generation = 0;
   while (!changes.empty()) {
@@ -113,7 +117,8 @@ std::optional<Error> check_merge_limits(Limits& limits, const Caller& caller, st
     if (!head.apply_run(run, generation + 1, 1)) return std::nullopt;
     generation += run.size();
   }
-  if (!exceeds_node_quota(limits, caller, delta)) return check_other_owners_memory(limits, caller, delta);
+  if (!exceeds_node_quota(limits, caller, delta))
+    return check_other_owners_memory(limits, caller, delta);
   limits.record_exceeded(Resource::kNodes, {caller.domid, caller.incarnation});
   return Error::kNospc;
 }

@@ -55,11 +55,12 @@ class Limits {
 /// Returns kNomem if a transaction's usage `delta` would push another domain over its memory quota
 /// (G6). This is checked at commit, because only the caller is charged while the transaction is
 /// open.
-[[nodiscard]] std::optional<protocol::Error> check_other_owners_memory(Limits& limits, const Caller& caller,
-                                                           const NodeUsage& delta);
+[[nodiscard]] std::optional<protocol::Error> check_other_owners_memory(Limits& limits,
+                                                                       const Caller& caller,
+                                                                       const NodeUsage& delta);
 
 /// Returns true if a transaction's usage `delta` would push the caller over its nodes quota (B13).
 [[nodiscard]] bool exceeds_node_quota(const Limits& limits, const Caller& caller,
-                                  const NodeUsage& delta) noexcept;
+                                      const NodeUsage& delta) noexcept;
 
 }  // namespace vxs::transactions

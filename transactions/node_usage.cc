@@ -66,8 +66,9 @@ void NodeLedger::record_change(const store::Tree& before, const store::Change& c
     case store::ChangeKind::kSetPerms: {
       const store::Node* node = before.find(change.path);
       if (node == nullptr) return;
-      const std::int64_t bytes_without_perms = charged_bytes(change.path, *node) -
-                                   static_cast<std::int64_t>(8 * node->perms()->entries().size());
+      const std::int64_t bytes_without_perms =
+          charged_bytes(change.path, *node) -
+          static_cast<std::int64_t>(8 * node->perms()->entries().size());
       adjust(owner_of(*node->perms()), -1, -charged_bytes(change.path, *node));
       adjust(owner_of(*change.perms), 1,
              bytes_without_perms + static_cast<std::int64_t>(8 * change.perms->entries().size()));
@@ -76,8 +77,7 @@ void NodeLedger::record_change(const store::Tree& before, const store::Change& c
   }
 }
 
-void NodeLedger::record_request(const store::Tree& before,
-                                  std::span<const store::Change> changes) {
+void NodeLedger::record_request(const store::Tree& before, std::span<const store::Change> changes) {
   if (changes.empty()) return;
   record_change(before, changes.front());
   // A request with several changes creates a chain of nodes, each the parent of the next (B2).

@@ -14,8 +14,12 @@ using store::Tree;
 
 constexpr std::string_view kOk{"OK\0", 3};
 
-OperationReply failure(Error error) { return OperationReply{.ok = false, .error = error, .data = {}}; }
-OperationReply success(std::string_view data = kOk) { return OperationReply{.ok = true, .data = data}; }
+OperationReply failure(Error error) {
+  return OperationReply{.ok = false, .error = error, .data = {}};
+}
+OperationReply success(std::string_view data = kOk) {
+  return OperationReply{.ok = true, .data = data};
+}
 
 /// Returns the error for a missing node or insufficient rights (C14).
 OperationReply access_error(const Tree::Lookup& found, const Caller& caller, Rights required) {
@@ -30,7 +34,8 @@ bool has_rights(const Caller& caller, const store::Node& node, Rights required) 
 
 OperationReply read(const store::Node& node) { return success(node.value()); }
 
-OperationReply directory(const store::Node& node, const Operation& operation, std::string& scratch) {
+OperationReply directory(const store::Node& node, const Operation& operation,
+                         std::string& scratch) {
   const std::size_t max_size =
       operation.names_capacity == kLargeDirectory ? protocol::kMaxLargeDirectoryReply : kMaxReply;
   if (node.child_names_bytes() > max_size) return failure(Error::k2big);
@@ -39,7 +44,8 @@ OperationReply directory(const store::Node& node, const Operation& operation, st
   return success(scratch);
 }
 
-OperationReply directory_part(const store::Node& node, const Operation& operation, std::string& scratch) {
+OperationReply directory_part(const store::Node& node, const Operation& operation,
+                              std::string& scratch) {
   char digits[20];
   const auto end = std::to_chars(digits, digits + sizeof digits, node.generation()).ptr;
   scratch.assign(digits, static_cast<std::size_t>(end - digits));
@@ -66,7 +72,7 @@ OperationReply get_perms(const store::Node& node, std::string& scratch) {
 /// Returns the permissions for a new node (C10): those of the nearest existing ancestor, except
 /// that an unprivileged creator becomes the owner.
 store::PermRef inherited_perms(const store::Node& ancestor, store::PermTable& table,
-                         const Caller& caller) {
+                               const Caller& caller) {
   if (caller.privileged) return ancestor.perms();
   const auto entries = ancestor.perms()->entries();
   if (entries.front().domid == caller.domid && entries.front().incarnation == caller.incarnation) {
@@ -96,7 +102,7 @@ void create(const Tree::Lookup& found, store::PermTable& table, const Caller& ca
 }
 
 OperationReply write(const Tree::Lookup& found, store::PermTable& table, const Caller& caller,
-             const Operation& operation, std::vector<Change>& changes) {
+                     const Operation& operation, std::vector<Change>& changes) {
   if (!has_rights(caller, *found.ancestor, kRightWrite)) return failure(Error::kAcces);
   if (found.node != nullptr) {
     if (operation.kind == OperationKind::kWrite) {
@@ -115,7 +121,7 @@ OperationReply write(const Tree::Lookup& found, store::PermTable& table, const C
 }
 
 OperationReply remove(const Tree::Lookup& found, const Caller& caller, std::string_view path,
-              std::vector<Change>& changes) {
+                      std::vector<Change>& changes) {
   if (!has_rights(caller, *found.ancestor, kRightWrite)) return failure(Error::kAcces);
   if (found.node == nullptr) {
     // The parent exists if and only if only the last component is missing (B4).
@@ -129,8 +135,8 @@ OperationReply remove(const Tree::Lookup& found, const Caller& caller, std::stri
   return success();
 }
 
-OperationReply set_perms(const Tree::Lookup& found, const Caller& caller, const Operation& operation,
-                 std::vector<Change>& changes) {
+OperationReply set_perms(const Tree::Lookup& found, const Caller& caller,
+                         const Operation& operation, std::vector<Change>& changes) {
   if (found.node == nullptr || !has_rights(caller, *found.node, kRightWrite | kRightOwner)) {
     return access_error(found, caller, kRightWrite | kRightOwner);
   }
@@ -173,7 +179,8 @@ std::string_view operation_name(OperationKind kind) noexcept {
 }
 
 OperationReply evaluate(const Tree& tree, store::PermTable& table, const Caller& caller,
-                const Operation& operation, std::vector<Change>& changes, std::string& scratch) {
+                        const Operation& operation, std::vector<Change>& changes,
+                        std::string& scratch) {
   const Tree::Lookup found = tree.lookup(operation.path);
   switch (operation.kind) {
     case OperationKind::kWrite:

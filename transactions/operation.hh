@@ -73,7 +73,7 @@ inline constexpr std::size_t kLargeDirectory = 65'535;
 /// Errors: kAcces or kNoent as specified by C14; k2big if the reply is too large (normally over
 /// 4096 bytes); kInval for RM of "/"; kPerm if an unprivileged caller tries to change the owner.
 [[nodiscard]] OperationReply evaluate(const store::Tree& tree, store::PermTable& table,
-                              const Caller& caller, const Operation& operation,
-                              std::vector<store::Change>& changes, std::string& scratch);
+                                      const Caller& caller, const Operation& operation,
+                                      std::vector<store::Change>& changes, std::string& scratch);
 
 }  // namespace vxs::transactions

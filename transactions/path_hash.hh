@@ -56,8 +56,8 @@ class PathHash {
 class HashCache {
  public:
   PathHash of(std::string_view path) {
-    return cache_.resolve(path,
-                         [](PathHash parent, std::string_view name) { return parent.child(name); });
+    return cache_.resolve(
+        path, [](PathHash parent, std::string_view name) { return parent.child(name); });
   }
   /// Calls visit(hash, path length) for the path last passed to of() and then for each of its
   /// ancestors, until `visit` returns false. See store::PathCache::upwards().

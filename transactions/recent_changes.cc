@@ -35,10 +35,12 @@ void RecentChanges::add(const Entry& entry) {
 }
 
 std::optional<RecentChanges::Culprit> RecentChanges::find_last_change(std::string_view path,
-                                                                       bool match_value, bool match_children,
-                                                                       Seq since) const {
+                                                                      bool match_value,
+                                                                      bool match_children,
+                                                                      Seq since) const {
   std::vector<std::uint64_t> prefix_hashes;
-  PathHash::for_each_prefix(path, [&](PathHash hash, std::size_t) { prefix_hashes.push_back(hash.value()); });
+  PathHash::for_each_prefix(
+      path, [&](PathHash hash, std::size_t) { prefix_hashes.push_back(hash.value()); });
   const std::uint64_t path_hash = prefix_hashes.back();
   std::sort(prefix_hashes.begin(), prefix_hashes.end());
   std::optional<Culprit> newest;

@@ -34,7 +34,7 @@ class RecentChanges {
   /// - wrote the value of `path`, if `match_value` is set
   /// - added or removed a child of `path`, if `match_children` is set
   [[nodiscard]] std::optional<Culprit> find_last_change(std::string_view path, bool match_value,
-                                                         bool match_children, Seq since) const;
+                                                        bool match_children, Seq since) const;
 
  private:
   static constexpr std::size_t kSize = 16384;

@@ -88,9 +88,9 @@ Conflict blame(const Tree& base, Seq base_seq, const Head& head, const Operation
   Conflict conflict{.path = std::string(operation.path), .request = operation.kind};
   const bool match_value = operation.kind == OperationKind::kRead;
   const bool match_children = operation.kind == OperationKind::kDirectory ||
-                        operation.kind == OperationKind::kDirectoryPart;
-  if (const auto culprit =
-          head.recent_changes().find_last_change(operation.path, match_value, match_children, base_seq)) {
+                              operation.kind == OperationKind::kDirectoryPart;
+  if (const auto culprit = head.recent_changes().find_last_change(operation.path, match_value,
+                                                                  match_children, base_seq)) {
     conflict.blocking_seq = culprit->seq;
     conflict.blocking_domid = culprit->author;
     return conflict;
@@ -113,7 +113,7 @@ Conflict blame(const Tree& base, Seq base_seq, const Head& head, const Operation
 }
 
 OperationReply Replay::Side::evaluate_on(store::PermTable& table, const Caller& caller,
-                                 const Operation& operation) {
+                                         const Operation& operation) {
   first_new_ = outcome_.changes.size();
   return evaluate(outcome_.work, table, caller, operation, outcome_.changes, scratch_);
 }
@@ -131,7 +131,7 @@ void Replay::Side::apply(bool refused) {
 }
 
 bool Replay::advance(store::PermTable& table, const Caller& caller,
-                   std::span<const LoggedOperation> log, std::size_t& steps) {
+                     std::span<const LoggedOperation> log, std::size_t& steps) {
   for (; position_ < log.size() && !differs_; ++position_) {
     if (steps == 0) return false;
     const LoggedOperation& logged = log[position_];

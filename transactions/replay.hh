@@ -21,7 +21,7 @@ namespace vxs::transactions {
 /// affect the reply to `operation` is equal in both versions. A false result is inconclusive and
 /// requires a replay. `base` and `head` must be versions of the same store.
 [[nodiscard]] bool inputs_unchanged(const store::Tree& base, const store::Tree& head,
-                               const Operation& operation);
+                                    const Operation& operation);
 
 /// Identifies the commit since `base` that changed the reply to `operation` on the head.
 [[nodiscard]] Conflict blame(const store::Tree& base, Seq base_seq, const Head& head,
@@ -30,7 +30,7 @@ namespace vxs::transactions {
 /// Estimates the cost of replaying an operation, in steps of roughly a microsecond. Replaying the
 /// largest transaction that a guest can build takes 20 ms, so the work is split into batches.
 [[nodiscard]] constexpr std::size_t step_cost(const Operation& operation,
-                                             std::size_t reply_size = 0) noexcept {
+                                              std::size_t reply_size = 0) noexcept {
   return 1 + operation.path.size() / 32 + reply_size / 256;
 }
 
@@ -52,7 +52,7 @@ class Replay {
   /// must be unchanged. Returns true if the replay is complete or a reply differs, and false if
   /// `steps` ran out.
   [[nodiscard]] bool advance(store::PermTable& table, const Caller& caller,
-                           std::span<const LoggedOperation> log, std::size_t& steps);
+                             std::span<const LoggedOperation> log, std::size_t& steps);
   /// The number of operations replayed so far.
   [[nodiscard]] std::size_t position() const noexcept { return position_; }
   /// True if the reply to the operation at position() differs. The replay stops at that operation.
@@ -77,7 +77,7 @@ class Replay {
     Side(store::Tree tree, Seq seq) : outcome_{.work = std::move(tree)}, seq_(seq) {}
     /// The reply's data is valid until apply().
     [[nodiscard]] OperationReply evaluate_on(store::PermTable& table, const Caller& caller,
-                                     const Operation& operation);
+                                             const Operation& operation);
     /// Applies the changes of the current request, or discards them if a quota `refused` it.
     void apply(bool refused);
     Outcome outcome_;

@@ -75,7 +75,8 @@ std::uint64_t keyed_hash(const HashKey& key, std::string_view bytes, char last) 
   return sip.finish();
 }
 
-std::uint64_t hash_reply(const HashKey& key, OperationKind kind, const OperationReply& reply) noexcept {
+std::uint64_t hash_reply(const HashKey& key, OperationKind kind,
+                         const OperationReply& reply) noexcept {
   if (!reply.ok) return keyed_hash(key, protocol::error_name(reply.error), 'E');
   std::string_view data = reply.data;
   if (kind == OperationKind::kDirectoryPart) data.remove_prefix(reply.generation_length);

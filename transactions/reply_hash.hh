@@ -25,6 +25,6 @@ struct HashKey {
 /// Hashes the part of a reply that a replay compares (replay.hh): the whole reply, except for the
 /// generation in a DIRECTORY_PART reply.
 [[nodiscard]] std::uint64_t hash_reply(const HashKey& key, OperationKind kind,
-                                        const OperationReply& reply) noexcept;
+                                       const OperationReply& reply) noexcept;
 
 }  // namespace vxs::transactions

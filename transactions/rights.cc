@@ -9,7 +9,8 @@ bool matches(const protocol::PermEntry& entry, DomId domid, Incarnation incarnat
 
 bool matches_caller(const protocol::PermEntry& entry, const Caller& caller) noexcept {
   return matches(entry, caller.domid, caller.incarnation) ||
-         (caller.target != kDomIdInvalid && matches(entry, caller.target, caller.target_incarnation));
+         (caller.target != kDomIdInvalid &&
+          matches(entry, caller.target, caller.target_incarnation));
 }
 
 }  // namespace

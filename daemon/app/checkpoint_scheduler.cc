@@ -34,7 +34,8 @@ store::CheckpointLocation checkpoint_location(const config::Config& config) {
 
 namespace {
 
-store::CheckpointLocation location_for_journal(const store::Journal& journal, const config::Config& config) {
+store::CheckpointLocation location_for_journal(const store::Journal& journal,
+                                               const config::Config& config) {
   store::CheckpointLocation location = checkpoint_location(config);
   location.segment_reserve = [&journal, max_bytes = config.journal_max_bytes] {
     return max_bytes - std::min(max_bytes, journal.bytes());
@@ -45,7 +46,7 @@ store::CheckpointLocation location_for_journal(const store::Journal& journal, co
 }  // namespace
 
 CheckpointScheduler::CheckpointScheduler(Dependencies deps, store::CheckpointMeta base_meta,
-                         const store::RecoveryReport& report)
+                                         const store::RecoveryReport& report)
     : deps_(std::move(deps)),
       base_meta_(std::move(base_meta)),
       checkpointer_(deps_.env, location_for_journal(deps_.journal, deps_.config),
@@ -75,7 +76,8 @@ bool CheckpointScheduler::should_reclaim_space() const {
   // A blocked journal cannot grow to the byte threshold, so any uncovered record is enough then.
   const bool frees_enough = journal.bytes_since_checkpoint() > kTriggerBytes / 8 ||
                             (is_blocked && journal.last_seq() > checkpoint_seq_);
-  return frees_enough && (journal.bytes() > max_bytes / 8 * 7 || !deps_.history_needs(checkpoint_seq_ + 1));
+  return frees_enough &&
+         (journal.bytes() > max_bytes / 8 * 7 || !deps_.history_needs(checkpoint_seq_ + 1));
 }
 
 bool CheckpointScheduler::is_due() const {

@@ -1,5 +1,5 @@
-// Decides when to write a checkpoint and uses a Checkpointer to write it (docs/explanation/architecture.md,
-// "Checkpoints and recovery").
+// Decides when to write a checkpoint and uses a Checkpointer to write it
+// (docs/explanation/architecture.md, "Checkpoints and recovery").
 #pragma once
 
 #include <cstddef>
@@ -37,7 +37,8 @@ class CheckpointScheduler {
     std::function<bool(Seq)> history_needs;
   };
   /// `base_meta` holds the boot ID, start number and history mark of this run of the daemon.
-  CheckpointScheduler(Dependencies deps, store::CheckpointMeta base_meta, const store::RecoveryReport& report);
+  CheckpointScheduler(Dependencies deps, store::CheckpointMeta base_meta,
+                      const store::RecoveryReport& report);
 
   /// True while a checkpoint is being written.
   [[nodiscard]] bool busy() const noexcept { return checkpointer_.busy(); }

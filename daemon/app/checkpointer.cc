@@ -39,8 +39,8 @@ void Checkpointer::start(store::CheckpointMeta meta, const store::Tree& tree,
       hooks_.post([this] { on_finished(seq_, result_); });
     });
   } catch (const std::system_error& error) {
-    on_finished(seq_, tl::unexpected(
-                    store::IoError{EAGAIN, std::string("cannot start a thread: ") + error.what()}));
+    on_finished(seq_, tl::unexpected(store::IoError{
+                          EAGAIN, std::string("cannot start a thread: ") + error.what()}));
   }
 }
 

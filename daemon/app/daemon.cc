@@ -31,7 +31,8 @@ constexpr std::uint64_t kReplicatedSegmentBytes = 1U << 20;
 std::string format_domain_list(const std::vector<DomId>& domids) {
   constexpr std::size_t kMaxListed = 20;
   std::string text;
-  for (const DomId domid : domids | std::views::take(kMaxListed)) text += fmt::format("dom{} ", domid);
+  for (const DomId domid : domids | std::views::take(kMaxListed))
+    text += fmt::format("dom{} ", domid);
   if (domids.size() > kMaxListed) text += fmt::format("and {} more ", domids.size() - kMaxListed);
   return text.empty() ? "none" : text.substr(0, text.size() - 1);
 }
@@ -41,9 +42,9 @@ std::vector<store::DomainSnapshot> domain_instances(const store::SystemState& st
   for (const auto& [domid, domain] : state.domains) {
     if (!domain.introduced) continue;
     instances.push_back({.domid = domid,
-                     .incarnation = domain.incarnation,
-                     .handle = domain.handle,
-                     .is_shut_down = domain.shutdown_seen});
+                         .incarnation = domain.incarnation,
+                         .handle = domain.handle,
+                         .is_shut_down = domain.shutdown_seen});
   }
   return instances;
 }
@@ -96,7 +97,8 @@ ControlResult handle_history_command(HistoryThread* history, ControlArgs args) {
     std::uint64_t command_id = 0;
     const char* const end = args[1].data() + args[1].size();
     const auto parsed = std::from_chars(args[1].data(), end, command_id);
-    if (parsed.ec != std::errc{} || parsed.ptr != end) return tl::unexpected(protocol::Error::kInval);
+    if (parsed.ec != std::errc{} || parsed.ptr != end)
+      return tl::unexpected(protocol::Error::kInval);
     return history->commands().status(command_id).substr(0, protocol::kMaxPayload - 1);
   }
   return std::to_string(history->commands().add({args.begin(), args.end()}));
@@ -104,8 +106,8 @@ ControlResult handle_history_command(HistoryThread* history, ControlArgs args) {
 
 }  // namespace
 
-Daemon::Daemon(const config::Config& config, Listener& listener, JournalLossHandler::ExitFunction exit_process,
-               supervisor::Client* supervisor)
+Daemon::Daemon(const config::Config& config, Listener& listener,
+               JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor)
     : config_(config),
       listener_(listener),
       supervisor_(supervisor),
@@ -121,12 +123,10 @@ Daemon::Daemon(const config::Config& config, Listener& listener, JournalLossHand
   observer_.on_records_lost([this](const auto& cause) { exit_after_journal_loss(cause); });
 }
 
-process::StartResult<std::unique_ptr<Daemon>> Daemon::create(const config::Config& config,
-                                                             const process::XenPresence& xen,
-                                                             Listener& listener, StartTimes& times,
-                                                             JournalLossHandler::ExitFunction exit_process,
-                                                             supervisor::Client* supervisor,
-                                                             supervisor::InheritedState inherited) {
+process::StartResult<std::unique_ptr<Daemon>> Daemon::create(
+    const config::Config& config, const process::XenPresence& xen, Listener& listener,
+    StartTimes& times, JournalLossHandler::ExitFunction exit_process,
+    supervisor::Client* supervisor, supervisor::InheritedState inherited) {
   std::unique_ptr<Daemon> daemon(new Daemon(config, listener, std::move(exit_process), supervisor));
   auto result = daemon->update_.load_marker(inherited);
   if (!result) return tl::unexpected(result.error());
@@ -186,13 +186,13 @@ process::StartResult<void> Daemon::recover_domains() {
     return {};
   }
   if (!recovered_.can_resume_connections) sessions_->close_unclaimed_rings();
-  rings_->start(
-      *server_,
-      {.sessions = *sessions_, .report = report, .resets = recovered_.ring_resets});
+  rings_->start(*server_,
+                {.sessions = *sessions_, .report = report, .resets = recovered_.ring_resets});
   const auto live_domains = hypervisor_->domains();
   if (!live_domains) {
     return process::start_error(
-        fmt::format("cannot list the Xen domains: {}", std::strerror(live_domains.error())), live_domains.error());
+        fmt::format("cannot list the Xen domains: {}", std::strerror(live_domains.error())),
+        live_domains.error());
   }
   server_->recover(std::move(report.system), *live_domains,
                    [this] { return rings_->attach_store_ring(config_.store_domid); });
@@ -226,8 +226,9 @@ void Daemon::handle_signals() {
   // Administrators send SIGUSR1 to oxenstored to get a dump. The default action would terminate
   // this process.
   for (const int signal_number : {SIGUSR1, SIGUSR2}) {
-    add_handler(signal_number,
-       [] { spdlog::info("ignoring SIGUSR1/SIGUSR2; use `vxs export` to dump the store"); });
+    add_handler(signal_number, [] {
+      spdlog::info("ignoring SIGUSR1/SIGUSR2; use `vxs export` to dump the store");
+    });
   }
 }
 
@@ -270,7 +271,8 @@ process::StartResult<void> Daemon::recover() {
   store::JournalOptions options;
   if (const auto& previous_loss = journal_loss_.previous()) {
     options.lost = previous_loss->lost;
-    options.start_failing = previous_loss->repeated && previous_loss->is_recent(clock_.monotonic_us());
+    options.start_failing =
+        previous_loss->repeated && previous_loss->is_recent(clock_.monotonic_us());
   }
   options.directory = config_.journal_dir;
   options.durability = config_.durability;
@@ -279,18 +281,20 @@ process::StartResult<void> Daemon::recover() {
   // limit, or the first segment alone would make the journal appear full.
   options.segment_bytes = std::min(options.segment_bytes, config_.journal_max_bytes / 16);
   // The replicator stores whole segments in etcd for each host, so keep them small.
-  if (config_.replicate_journal) options.segment_bytes = std::min(options.segment_bytes, kReplicatedSegmentBytes);
+  if (config_.replicate_journal)
+    options.segment_bytes = std::min(options.segment_bytes, kReplicatedSegmentBytes);
   options.boot_id = boot_id();
   options.restore_on_reboot = config_.restore_on_reboot(hypervisor_ != nullptr);
-  Recovery recovery({.config = config_,
-                     .env = directories_.env(),
-                     .perms = perms_,
-                     .stats = stats_,
-                     .clock = clock_,
-                     .sessions = *sessions_,
-                     .update = update_,
-                     .on_durable = [this] { loop_.post([] {}); }},  // wakes the loop to send replies
-                    std::move(options));
+  Recovery recovery(
+      {.config = config_,
+       .env = directories_.env(),
+       .perms = perms_,
+       .stats = stats_,
+       .clock = clock_,
+       .sessions = *sessions_,
+       .update = update_,
+       .on_durable = [this] { loop_.post([] {}); }},  // wakes the loop to send replies
+      std::move(options));
   auto recovered = recovery.run();
   if (!recovered) return tl::unexpected(recovered.error());
   recovered_ = *std::move(recovered);
@@ -311,24 +315,25 @@ process::StartResult<void> Daemon::start_services(StartTimes& times) {
   options.journal_budget_bytes = config_.journal_max_bytes;
   // After repeated journal losses, wait a second before retrying the journal. This limits the
   // restart rate if it fails again, and reads are served in the meantime.
-  if (journal_loss_.previous() && journal_loss_.previous()->repeated) options.journal_retry_delay_us = 1'000'000;
+  if (journal_loss_.previous() && journal_loss_.previous()->repeated)
+    options.journal_retry_delay_us = 1'000'000;
   server_ =
       std::make_unique<Server>(options, journal(), clock_, *recovered_.head, domains_, observer_,
                                Xen{.hypervisor = hypervisor_.get(), .rings = rings_.get()});
   server_->delivery().backpressure().restore_losses(incidents_.load());
   server_->delivery().set_large_directory_replies(config_.large_directory_replies);
   checkpoints_ = std::make_unique<CheckpointScheduler>(
-      CheckpointScheduler::Dependencies{.config = config_,
-                         .env = directories_.env(),
-                         .loop = loop_,
-                         .server = *server_,
-                         .journal = journal(),
-                         .on_written = [this](Seq seq) { on_checkpoint_written(seq); },
-                         .history_needs =
-                             [this](Seq seq) {
-                               return history_ && history_->is_progressing() &&
-                                      history_->durable_seq() < seq;
-                             }},
+      CheckpointScheduler::Dependencies{
+          .config = config_,
+          .env = directories_.env(),
+          .loop = loop_,
+          .server = *server_,
+          .journal = journal(),
+          .on_written = [this](Seq seq) { on_checkpoint_written(seq); },
+          .history_needs =
+              [this](Seq seq) {
+                return history_ && history_->is_progressing() && history_->durable_seq() < seq;
+              }},
       store::CheckpointMeta{
           .boot_id = boot_id(), .start_count = start_number(), .history = recovered_.history_mark},
       recovered_.report);
@@ -377,8 +382,8 @@ void Daemon::start_history() {
   options.redact = config_.redaction_rules();
   // The repository may be a separate mount point.
   const bool repository_exists = env.exists(options.repository);
-  options.max_size =
-      config_.history_max_bytes(env.space(repository_exists ? options.repository : config_.state_dir));
+  options.max_size = config_.history_max_bytes(
+      env.space(repository_exists ? options.repository : config_.state_dir));
   options.guest_burst_bytes = config_.guest_burst_bytes;
   options.guest_bytes_per_day = config_.guest_bytes_per_day;
   options.exempt_domains = {config_.control_domid, config_.store_domid};
@@ -412,9 +417,10 @@ void Daemon::start_history() {
 
 void Daemon::add_control_commands() {
   Control& control = server_->control();
-  control.add("vxs-history",
-              {.parameters = "status <id>|pin <name> <commit>|unpin <name>|redact <pattern>",
-               .run = [this](ControlArgs args) { return handle_history_command(history_.get(), args); }});
+  control.add(
+      "vxs-history",
+      {.parameters = "status <id>|pin <name> <commit>|unpin <name>|redact <pattern>",
+       .run = [this](ControlArgs args) { return handle_history_command(history_.get(), args); }});
   add_log_commands(
       control, trace_, [this] { observer_.trace_changed(); }, stats_);
   control.add_status([this](std::string& text) {
@@ -424,12 +430,12 @@ void Daemon::add_control_commands() {
                         config_.state_dir, config_.journal_dir, config_.journal_max_bytes,
                         config::durability_name(config_.durability));
     const bool supervised = supervisor_ != nullptr && supervisor_->connected();
-    text += fmt::format("supervisor: {}\n", supervised                 ? "running"
+    text += fmt::format("supervisor: {}\n", supervised                     ? "running"
                                             : config_.preserve_connections ? "none"
-                                                                       : "disabled");
+                                                                           : "disabled");
     if (supervised) text += fmt::format("supervisor-pid: {}\n", supervisor_->supervisor_pid());
-    text +=
-        fmt::format("quota-exceeded-domains: {}\n", format_domain_list(quota_exceeded_domains(server_->accounts())));
+    text += fmt::format("quota-exceeded-domains: {}\n",
+                        format_domain_list(quota_exceeded_domains(server_->accounts())));
     if (rings_) {
       text += ring_status(*rings_, server_->lifecycle(), domains_);
       text += ring_slot_status(sessions_->area());
@@ -439,7 +445,8 @@ void Daemon::add_control_commands() {
                         trace_.is_open() ? trace_.file() : "off", trace_.lost_lines());
     const auto poison_files = poison_reports_.list();
     text += fmt::format("poison-requests: {}\n", poison_files.size());
-    if (!poison_files.empty()) text += fmt::format("poison-request-file: {}\n", poison_files.back());
+    if (!poison_files.empty())
+      text += fmt::format("poison-request-file: {}\n", poison_files.back());
     if (!history_) {
       text += config_.history_enabled ? "history: unavailable\n" : "history: off\n";
       return;
@@ -449,10 +456,10 @@ void Daemon::add_control_commands() {
     text += fmt::format(
         "history: {}\nhistory-repository: {}\nhistory-seq: {}\nhistory-lag: {}\n"
         "history-commits: {}\nhistory-packs: {}\nhistory-over-quota-domains: {}\n",
-        history_->disabled()       ? "crashed"
+        history_->disabled()    ? "crashed"
         : history_->suspended() ? "suspended"
-        : history_->failing() ? "failing"
-                              : "ok",
+        : history_->failing()   ? "failing"
+                                : "ok",
         config_.history_dir(), history_->durable_seq(),
         journal().last_seq() - std::min(journal().last_seq(), history_->durable_seq()),
         stats.commits, stats.packs, format_domain_list(stats.over_quota_domains));

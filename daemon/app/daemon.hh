@@ -12,10 +12,10 @@
 #include <vector>
 
 #include "daemon/app/checkpoint_scheduler.hh"
+#include "daemon/app/directory_monitor.hh"
 #include "daemon/app/incident_file.hh"
 #include "daemon/app/journal_loss.hh"
 #include "daemon/app/listener.hh"
-#include "daemon/app/directory_monitor.hh"
 #include "daemon/app/poison_reports.hh"
 #include "daemon/app/reconfigure.hh"
 #include "daemon/app/recovery.hh"
@@ -56,8 +56,8 @@ class Daemon {
   /// On failure, returns a message for the administrator; the caller exits with status 1.
   [[nodiscard]] static process::StartResult<std::unique_ptr<Daemon>> create(
       const config::Config& config, const process::XenPresence& xen, Listener& listener,
-      StartTimes& times, JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor = nullptr,
-      supervisor::InheritedState inherited = {});
+      StartTimes& times, JournalLossHandler::ExitFunction exit_process,
+      supervisor::Client* supervisor = nullptr, supervisor::InheritedState inherited = {});
 
   /// Returns the components that a configuration reload can change.
   [[nodiscard]] ReloadTargets reload_targets();
@@ -76,8 +76,8 @@ class Daemon {
   void run(Hooks hooks);
 
  private:
-  Daemon(const config::Config& config, Listener& listener, JournalLossHandler::ExitFunction exit_process,
-         supervisor::Client* supervisor);
+  Daemon(const config::Config& config, Listener& listener,
+         JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor);
 
   // daemon.cc: start-up, in order of execution.
   /// If Xen cannot be opened and is not `required`, the daemon serves socket clients only.
@@ -98,7 +98,7 @@ class Daemon {
   void resume_connections();
   void start_supervisor_client();
   void save_poison_request(const Connection& connection, const protocol::Header& header,
-                   std::string_view payload, const std::string& crash_cause);
+                           std::string_view payload, const std::string& crash_cause);
 
   // daemon_serve.cc: the main loop and shutdown.
   void run_iteration();
@@ -144,7 +144,9 @@ class Daemon {
   /// True if socket clients act for a domain other than the control domain (A4).
   [[nodiscard]] bool is_split_store() const noexcept { return !domains_.sockets_privileged(); }
   /// The number of this start, counted from 1 across all daemons that have used this state.
-  [[nodiscard]] std::uint64_t start_number() const noexcept { return recovered_.report.start_count + 1; }
+  [[nodiscard]] std::uint64_t start_number() const noexcept {
+    return recovered_.report.start_count + 1;
+  }
   [[nodiscard]] store::Journal& journal() const noexcept { return *recovered_.journal; }
 
   // Declaration order matters: a member may depend on the members above it.
@@ -176,7 +178,8 @@ class Daemon {
   std::unique_ptr<SocketServer> sockets_;
   std::unique_ptr<CheckpointScheduler> checkpoints_;
   std::unique_ptr<HistoryThread> history_;  ///< null if no history is written
-  bool deferred_work_due_ = true;  ///< Call run_deferred_work() at the end of the current loop iteration.
+  bool deferred_work_due_ =
+      true;  ///< Call run_deferred_work() at the end of the current loop iteration.
   bool stopping_ = false;
 };
 

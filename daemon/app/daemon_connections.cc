@@ -47,7 +47,8 @@ process::StartResult<void> Daemon::open_connections(supervisor::InheritedState& 
     save_poison_request(connection, header, payload, exit_cause);
   });
   if (sessions_->restarts() != 0) {
-    spdlog::info("restoring {} after {}", plural(sessions_->open_count(), "connection"), exit_cause);
+    spdlog::info("restoring {} after {}", plural(sessions_->open_count(), "connection"),
+                 exit_cause);
   }
   return {};
 }
@@ -96,16 +97,16 @@ void Daemon::resume_connections() {
 }
 
 void Daemon::save_poison_request(const Connection& connection, const protocol::Header& header,
-                         std::string_view payload, const std::string& crash_cause) {
+                                 std::string_view payload, const std::string& crash_cause) {
   const std::string client = connection.describe();
   const auto path = poison_reports_.write({.time_us = clock_.wall_us(),
-                                   .connection = connection.id(),
-                                   .client = client,
-                                   .ordinal = connection.ordinal,
-                                   .header = header,
-                                   .payload = payload,
-                                   .crash_cause = crash_cause,
-                                   .version = kVersion});
+                                           .connection = connection.id(),
+                                           .client = client,
+                                           .ordinal = connection.ordinal,
+                                           .header = header,
+                                           .payload = payload,
+                                           .crash_cause = crash_cause,
+                                           .version = kVersion});
   if (path) {
     spdlog::error("poison request saved to {}; please include it and this log in a bug report",
                   *path);

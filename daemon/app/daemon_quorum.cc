@@ -21,7 +21,8 @@ process::StartResult<void> Daemon::await_quorum() {
   const std::int64_t warn_at_us = clock_.monotonic_us() + 1'000'000;
   lease_->request(last_seq);
   for (bool warned = false;;) {
-    if (const auto received = receive_lease(); !received) return process::start_error(received.error());
+    if (const auto received = receive_lease(); !received)
+      return process::start_error(received.error());
     if (lease_->seq() && *lease_->seq() >= last_seq) return {};
     pollfd poll_fd{lease_->fd(), POLLIN, 0};
     (void)::poll(&poll_fd, 1, kPollTimeoutMs);

@@ -107,14 +107,16 @@ void Daemon::run_deferred_work() {
 void Daemon::update_throttling() {
   server_->apply_throttling();
   const auto next_wake = server_->next_wake_us();
-  if (next_wake && !throttle_alarm_.fires_by(*next_wake)) throttle_alarm_.set(*next_wake, clock_.monotonic_us());
+  if (next_wake && !throttle_alarm_.fires_by(*next_wake))
+    throttle_alarm_.set(*next_wake, clock_.monotonic_us());
 }
 
 void Daemon::housekeeping(EventHandle& rebase_timer) {
   send_heartbeat();
   if (server_->tick()) rebase_timer.enable_after(kRebaseIntervalUs);
   if (!journal().failing()) journal_loss_.release_previous();
-  if (history_ && !history_->is_progressing()) server_->accounts().trim_history_backlog(journal().last_seq());
+  if (history_ && !history_->is_progressing())
+    server_->accounts().trim_history_backlog(journal().last_seq());
   // Guests may be waiting for journal space, which is freed only once the history has the records.
   if (history_ && server_->accounts().journal_space_low()) history_->publish_soon();
   checkpoints_->start_if_due();
@@ -150,7 +152,8 @@ void Daemon::on_checkpoint_written(Seq seq) {
   // throttled to wait for it and only other clients can fill the remaining space, so the threshold
   // is higher.
   const std::uint64_t max_bytes = config_.journal_max_bytes;
-  const bool low_on_space = journal().bytes() > (history_->is_progressing() ? max_bytes / 8 * 7 : max_bytes / 2);
+  const bool low_on_space =
+      journal().bytes() > (history_->is_progressing() ? max_bytes / 8 * 7 : max_bytes / 2);
   if (low_on_space && history_->durable_seq() < seq) {
     spdlog::error(
         "history is lagging (at #{} of #{}) and the journal is close to journal-max-size: "
@@ -167,8 +170,8 @@ void Daemon::exit_after_journal_loss(const store::IoError& cause) {
   spdlog::critical(
       "the journal lost the unacknowledged records after #{} ({}); restarting from that record",
       durable, cause.what);
-  journal_loss_.exit_process({.start_number = start_number(), .durable_seq = durable}, clock_.monotonic_us(),
-                            stopping_ && supervisor_ == nullptr);
+  journal_loss_.exit_process({.start_number = start_number(), .durable_seq = durable},
+                             clock_.monotonic_us(), stopping_ && supervisor_ == nullptr);
 }
 
 // --- Shutdown ------------------------------------------------------------------

@@ -13,8 +13,8 @@ DirectoryMonitor::DirectoryMonitor(const config::Config& config, supervisor::Cli
     : supervisor_(supervisor),
       state_(config.state_dir),
       journal_(config.journal_dir),
-      env_(store::make_posix_env(), std::vector<const process::LockedDirectory*>{&state_, &journal_}) {
-}
+      env_(store::make_posix_env(),
+           std::vector<const process::LockedDirectory*>{&state_, &journal_}) {}
 
 void DirectoryMonitor::check(const store::Journal& journal) {
   check(state_, process::kStateLock, state_lost_);
@@ -26,7 +26,8 @@ void DirectoryMonitor::check(const store::Journal& journal) {
   recreate_requested_ = journal_lost_ && journal_.is_owned();
 }
 
-void DirectoryMonitor::check(process::LockedDirectory& directory, const char* lock_name, bool& lost) {
+void DirectoryMonitor::check(process::LockedDirectory& directory, const char* lock_name,
+                             bool& lost) {
   if (directory.is_owned()) return;
   const bool already_logged = std::exchange(lost, true);
   if (const auto recreated = directory.reacquire(); !recreated) {

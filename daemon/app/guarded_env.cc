@@ -23,15 +23,15 @@ store::IoResult<std::unique_ptr<store::EnvFile>> GuardedEnv::create_file(const s
 }
 
 store::IoResult<std::unique_ptr<store::EnvFile>> GuardedEnv::open_file(const std::string& path,
-                                                                   bool writable) {
+                                                                       bool writable) {
   if (writable) {
     if (auto owned = check_ownership(path); !owned) return tl::unexpected(owned.error());
   }
   return env_->open_file(path, writable);
 }
 
-store::IoResult<std::unique_ptr<store::EnvMapping>> GuardedEnv::create_mapping(const std::string& path,
-                                                                           std::size_t size) {
+store::IoResult<std::unique_ptr<store::EnvMapping>> GuardedEnv::create_mapping(
+    const std::string& path, std::size_t size) {
   if (auto owned = check_ownership(path); !owned) return tl::unexpected(owned.error());
   return env_->create_mapping(path, size);
 }

@@ -19,7 +19,8 @@ class GuardedEnv final : public store::Env {
   using IoResult = store::IoResult<T>;
 
   /// The directories must outlive this object.
-  GuardedEnv(std::unique_ptr<store::Env> env, std::vector<const process::LockedDirectory*> directories)
+  GuardedEnv(std::unique_ptr<store::Env> env,
+             std::vector<const process::LockedDirectory*> directories)
       : env_(std::move(env)), directories_(std::move(directories)) {}
 
   IoResult<std::unique_ptr<store::EnvFile>> create_file(const std::string& path) override;

@@ -11,7 +11,8 @@ HistoryContinuity check_continuity(const HistoryMark& mark, Seq history_seq, Seq
   return history_seq > journal_seq ? HistoryContinuity::kAhead : HistoryContinuity::kContinuous;
 }
 
-HistoryMark mark_with_history(const HistoryMark& mark, std::optional<HistoryContinuity> continuity, Seq journal_seq) {
+HistoryMark mark_with_history(const HistoryMark& mark, std::optional<HistoryContinuity> continuity,
+                              Seq journal_seq) {
   const bool same_state = continuity && *continuity != HistoryContinuity::kDiverged;
   if (same_state || mark == HistoryMark{}) return {};
   return {.off = false, .seq = journal_seq + 1};

@@ -45,11 +45,13 @@ tl::expected<void, protocol::Error> commit_initial_tree(Server& server) {
   store::PermTable& perms = server.head().perm_table();
   const DomId control = server.domains().control_domid();
   const store::PermRef owner_only = owner_only_perms(perms, control);
-  std::vector<Change> changes{set_perms_change("/", owner_only), set_perms_change("@introduceDomain", owner_only),
-                              set_perms_change("@releaseDomain", world_readable_perms(perms, control))};
+  std::vector<Change> changes{
+      set_perms_change("/", owner_only), set_perms_change("@introduceDomain", owner_only),
+      set_perms_change("@releaseDomain", world_readable_perms(perms, control))};
   // If the journal was not writable at start-up, a client may have created these nodes first.
   for (const std::string_view path : {"/tool", "/tool/xenstored"}) {
-    if (server.head().tree().find(path) == nullptr) changes.push_back(create_change(path, owner_only));
+    if (server.head().tree().find(path) == nullptr)
+      changes.push_back(create_change(path, owner_only));
   }
   return server.commit_daemon(changes, "create initial tree");
 }

@@ -28,7 +28,8 @@ void JournalLossHandler::release_previous() {
   file_.reset();
 }
 
-void JournalLossHandler::exit_process(const store::LostRecords& lost, std::int64_t now_us, bool is_final) {
+void JournalLossHandler::exit_process(const store::LostRecords& lost, std::int64_t now_us,
+                                      bool is_final) {
   const JournalLossMarker marker{
       .lost = lost, .exit_time_us = now_us, .repeated = previous_ && previous_->is_recent(now_us)};
   process::Descriptor file(::memfd_create(kJournalLossName, MFD_CLOEXEC));

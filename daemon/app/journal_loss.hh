@@ -21,7 +21,7 @@ inline constexpr const char* kJournalLossName = "journal-end";
 struct JournalLossMarker {
   store::LostRecords lost;
   std::int64_t exit_time_us = 0;  ///< monotonic time at which the daemon exited
-  bool repeated = false;         ///< the daemon before it had also just exited for this reason
+  bool repeated = false;          ///< the daemon before it had also just exited for this reason
 
   /// A second loss within this window counts as repeated. This detects a disk that fails again
   /// immediately, which must not cause a restart loop.
@@ -44,7 +44,9 @@ class JournalLossHandler {
 
   /// Reads the previous daemon's marker, if there is one, and takes ownership of its descriptor.
   void load_previous(supervisor::InheritedState& inherited);
-  [[nodiscard]] const std::optional<JournalLossMarker>& previous() const noexcept { return previous_; }
+  [[nodiscard]] const std::optional<JournalLossMarker>& previous() const noexcept {
+    return previous_;
+  }
   /// Stops passing the previous marker to later daemons. Call it once the journal is writable
   /// again: from its first new segment onwards, the journal itself records which records to skip.
   void release_previous();

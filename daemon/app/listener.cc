@@ -34,14 +34,17 @@ process::BoundSocket Listener::take_inherited(supervisor::InheritedState& inheri
   process::BoundSocket result;
   for (auto& entry : inherited.descriptors) {
     std::string_view name = entry.name;
-    if (!name.starts_with(supervisor::kListenPrefix) && !name.starts_with(kDaemonAcceptPrefix)) continue;
+    if (!name.starts_with(supervisor::kListenPrefix) && !name.starts_with(kDaemonAcceptPrefix))
+      continue;
     names_.push_back(entry.name);
     name.remove_prefix(std::min(name.find('-'), name.size()));
     // After a hot swap from C xenstored, the name does not identify the socket file.
-    const bool reachable = name.empty() ? process::is_reachable_at(path_, entry.fd.get()) : name == suffix;
+    const bool reachable =
+        name.empty() ? process::is_reachable_at(path_, entry.fd.get()) : name == suffix;
     // There can be two sockets if the previous daemon was killed while replacing one.
     if (!result.fd || reachable) {
-      result = {.fd = std::move(entry.fd), .file = reachable ? current_file : process::SocketFile()};
+      result = {.fd = std::move(entry.fd),
+                .file = reachable ? current_file : process::SocketFile()};
     }
   }
   return result;

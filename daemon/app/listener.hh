@@ -31,9 +31,9 @@ class Listener {
 
   [[nodiscard]] int fd() const noexcept { return socket_->fd(); }
 
-  /// Binds a new socket if the path no longer refers to this one (ListenSocket::rebind_if_needed()), logging
-  /// each problem once. Returns the old socket if fd() has changed, otherwise an invalid
-  /// descriptor.
+  /// Binds a new socket if the path no longer refers to this one
+  /// (ListenSocket::rebind_if_needed()), logging each problem once. Returns the old socket if fd()
+  /// has changed, otherwise an invalid descriptor.
   [[nodiscard]] process::Descriptor rebind_if_needed();
 
  private:

@@ -90,9 +90,10 @@ ControlResult memreport(logging::TraceFile& trace, const store::TreeStats& stats
 
 void add_log_commands(Control& control, logging::TraceFile& trace, std::function<void()> on_change,
                       const store::TreeStats& stats) {
-  control.add("log",
-              {.parameters = "[on|off|+<switch>|-<switch>]",
-               .run = [&trace, on_change](ControlArgs args) { return log(trace, on_change, args); }});
+  control.add("log", {.parameters = "[on|off|+<switch>|-<switch>]",
+                      .run = [&trace, on_change](ControlArgs args) {
+                        return log(trace, on_change, args);
+                      }});
   control.add("logfile", {.parameters = "<file>[.pcapng] [domid=<domid>] [max-size=<size>]",
                           .run = [&trace, on_change](ControlArgs args) {
                             return logfile(trace, on_change, args);

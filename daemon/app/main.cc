@@ -1,7 +1,7 @@
 // Entry point of vxenstored. In daemon mode this process becomes the supervisor and runs the same
-// binary again with -N as the actual daemon (docs/explanation/architecture.md, "Supervisor"). It does the same
-// with -U, which C xenstored appends to its own command line when it executes vxenstored in a live
-// update.
+// binary again with -N as the actual daemon (docs/explanation/architecture.md, "Supervisor"). It
+// does the same with -U, which C xenstored appends to its own command line when it executes
+// vxenstored in a live update.
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 #include <unistd.h>
@@ -20,12 +20,12 @@
 #include <vector>
 
 #include "daemon/app/daemon.hh"
-#include "daemon/app/saved_configuration.hh"
 #include "daemon/app/host.hh"
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/listener.hh"
 #include "daemon/app/plural.hh"
 #include "daemon/app/reconfigure.hh"
+#include "daemon/app/saved_configuration.hh"
 #include "daemon/app/start_times.hh"
 #include "daemon/host/config/options.hh"
 #include "daemon/host/logging/log.hh"
@@ -86,7 +86,9 @@ class ConfigLoader {
   ConfigLoader(int argc, char** argv)
       : argc_(argc), argv_(argv), environment_(config::process_environment()) {}
 
-  [[nodiscard]] const std::string& working_directory() const { return environment_.working_directory; }
+  [[nodiscard]] const std::string& working_directory() const {
+    return environment_.working_directory;
+  }
   [[nodiscard]] tl::expected<config::Config, config::EarlyExit> read() const {
     return config::parse_config(argc_, argv_, environment_);
   }
@@ -130,8 +132,8 @@ class ConfigLoader {
     const auto saved = daemon::load_saved_configuration(inherited);
     if (!saved) return parsed;
     const auto startup_config = read_with_file(saved->startup);
-    const auto latest_config =
-        parsed ? tl::expected<config::Config, config::ConfigError>(*parsed) : read_with_file(saved->latest);
+    const auto latest_config = parsed ? tl::expected<config::Config, config::ConfigError>(*parsed)
+                                      : read_with_file(saved->latest);
     if (!startup_config || !latest_config) return parsed;
     return config::merge_after_crash(*latest_config, *startup_config);
   }
@@ -213,10 +215,11 @@ int serve(ConfigLoader& loader, const tl::expected<config::Config, config::Early
   const auto effective = loader.effective_config(parsed, inherited);
   if (!effective) {
     const std::string& text = effective.error().text;
-    if (update_marker) daemon::UpdateMarker::record_failure(update_marker.get(), text.substr(0, text.find('\n')));
+    if (update_marker)
+      daemon::UpdateMarker::record_failure(update_marker.get(), text.substr(0, text.find('\n')));
     log_if_detached(text);
     return inherited.descriptors.empty() ? handle_config_error(loader, effective.error())
-                                           : print_early_exit(effective.error());
+                                         : print_early_exit(effective.error());
   }
   config::Config config = *effective;
   daemon::set_log_level(config.log_level);
@@ -229,8 +232,8 @@ int serve(ConfigLoader& loader, const tl::expected<config::Config, config::Early
     return fail("these options disable preserve-connections, so clients would be disconnected");
   }
   daemon::Listener listener(config, supervisor);
-  auto instance =
-      process::Instance::acquire(config, listener.take_inherited(inherited), take_inherited_locks(inherited));
+  auto instance = process::Instance::acquire(config, listener.take_inherited(inherited),
+                                             take_inherited_locks(inherited));
   // A restarted daemon has inherited clients, so it must not defer to another daemon.
   if (!instance && inherited.descriptors.empty()) {
     auto second_start = process::resolve_start_conflict(config, std::move(instance).error());
@@ -261,8 +264,8 @@ int serve(ConfigLoader& loader, const tl::expected<config::Config, config::Early
   times.mark("locks");
   const auto exit_process = [&](int marker_fd) {
     const bool marker_saved = supervisor != nullptr &&
-                      supervisor->keep(daemon::kJournalLossName, marker_fd) &&
-                      supervisor->await_supervisor();
+                              supervisor->keep(daemon::kJournalLossName, marker_fd) &&
+                              supervisor->await_supervisor();
     // Release the service manager or parent now, because the next daemon cannot notify them.
     (void)manager.notify_sync("READY=1");
     startup.succeed();
@@ -344,7 +347,8 @@ int supervise(int argc, char** argv, process::Startup& startup, bool daemon_mode
     startup.fail(exit_status.error().text);
     return 1;
   }
-  if (!ready) startup.fail(fmt::format("the daemon exited with status {} during start-up", *exit_status));
+  if (!ready)
+    startup.fail(fmt::format("the daemon exited with status {} during start-up", *exit_status));
   return *exit_status;
 }
 
@@ -393,7 +397,8 @@ int abort_hot_swap(const swap::OxenstoredInvocation* oxenstored, std::string rea
 }
 
 /// Handles an invalid configuration when this process was started by oxenstored.
-int handle_oxenstored_config_error(const swap::OxenstoredInvocation& oxenstored, const config::EarlyExit& exit) {
+int handle_oxenstored_config_error(const swap::OxenstoredInvocation& oxenstored,
+                                   const config::EarlyExit& exit) {
   constexpr std::string_view kMessagePrefix = "vxenstored: ";
   std::string reason = exit.text.substr(0, exit.text.find('\n'));
   if (reason.starts_with(kMessagePrefix)) reason.erase(0, kMessagePrefix.size());

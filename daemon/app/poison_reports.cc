@@ -30,11 +30,11 @@ store::IoResult<std::string> PoisonReports::write(const PoisonReport& request) {
       "was closed. The data below was sent by a client and may be confidential.\n\n"
       "time: {:%Y-%m-%dT%H:%M:%SZ}\nversion: {}\ncrash-cause: {}\nconnection: {}\nordinal: {}\n"
       "type: {} {}\nreq-id: {}\ntx-id: {}\npayload-bytes: {}\npayload: {}\n",
-      utc_time, request.version, request.crash_cause, request.client, request.ordinal, request.header.type,
-      protocol::message_name(request.header.type), request.header.req_id, request.header.tx_id,
-      request.payload.size(), escape_bytewise(request.payload));
-  std::string path = fmt::format("{}/{:%Y%m%dT%H%M%SZ}-{}-{}", directory_, utc_time, request.connection,
-                                 request.ordinal);
+      utc_time, request.version, request.crash_cause, request.client, request.ordinal,
+      request.header.type, protocol::message_name(request.header.type), request.header.req_id,
+      request.header.tx_id, request.payload.size(), escape_bytewise(request.payload));
+  std::string path = fmt::format("{}/{:%Y%m%dT%H%M%SZ}-{}-{}", directory_, utc_time,
+                                 request.connection, request.ordinal);
   auto written = env_.make_directories(directory_);
   if (written) written = store::write_file(env_, path, text);
   if (!written) return tl::unexpected(written.error());

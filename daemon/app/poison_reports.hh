@@ -20,7 +20,7 @@ namespace vxs::daemon {
 struct PoisonReport {
   std::int64_t time_us = 0;  ///< wall-clock time
   ConnectionId connection = 0;
-  std::string_view client;       ///< the connection's description, as used in the log
+  std::string_view client;    ///< the connection's description, as used in the log
   std::uint64_t ordinal = 0;  ///< position of the request within its connection
   protocol::Header header;
   std::string_view payload;

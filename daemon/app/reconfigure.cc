@@ -26,13 +26,19 @@ std::string format_value(const std::string& value) {
 std::string format_value(bool value) { return value ? "true" : "false"; }
 std::string format_value(std::unsigned_integral auto value) { return std::to_string(value); }
 std::string format_value(std::chrono::seconds value) { return std::to_string(value.count()); }
-std::string format_value(store::Durability value) { return std::string(config::durability_name(value)); }
+std::string format_value(store::Durability value) {
+  return std::string(config::durability_name(value));
+}
 std::string format_value(config::OnReboot value) {
   return std::string(config::on_reboot_name(value));
 }
-std::string format_value(config::XenMode value) { return std::string(config::xen_mode_name(value)); }
+std::string format_value(config::XenMode value) {
+  return std::string(config::xen_mode_name(value));
+}
 std::string format_value(config::LogLevel value) { return std::string(config::to_string(value)); }
-std::string format_value(store::KeepFree value) { return format_value(config::format_space_limit(value)); }
+std::string format_value(store::KeepFree value) {
+  return format_value(config::format_space_limit(value));
+}
 std::string format_value(const std::vector<std::string>& values) {
   std::string text;
   for (const auto& value : values) text += (text.empty() ? "" : ", ") + format_value(value);
@@ -46,7 +52,7 @@ ApplyResult apply_trace_file(const ReloadTargets& targets, const Config& next) {
   const std::string previous_file = trace.is_open() ? trace.file() : std::string();
   const logging::TraceLimits limits = trace.limits();
   const bool result = next.trace_file.empty() ? trace.control("off").has_value()
-                                             : trace.set_file(next.trace_file).has_value();
+                                              : trace.set_file(next.trace_file).has_value();
   if (result) return {};
   if (!previous_file.empty() && !trace.set_file(previous_file, limits)) {
     return tl::unexpected(
@@ -117,11 +123,12 @@ Setting reloadable(std::string_view name, T Config::*field, Apply apply) {
 /// Like reloadable(), for a setter that cannot fail.
 template <typename T, typename Setter>
 Setting reloadable_with_setter(std::string_view name, T Config::*field, Setter setter) {
-  return reloadable(name, field,
-                     [field, setter](const ReloadTargets& targets, const Config& next) -> ApplyResult {
-                       setter(targets, next.*field);
-                       return {};
-                     });
+  return reloadable(
+      name, field,
+      [field, setter](const ReloadTargets& targets, const Config& next) -> ApplyResult {
+        setter(targets, next.*field);
+        return {};
+      });
 }
 
 /// Displays the value of `setting` as a size.
@@ -180,16 +187,18 @@ std::vector<Setting> settings() {
       needs_restart("preserve-connections", &Config::preserve_connections),
       needs_restart("xen", &Config::xen),
       needs_restart("replication.journal", &Config::replicate_journal),
-      reloadable_with_setter("keep-orphans", &Config::keep_orphans,
-                 [](Targets targets, bool keep) { targets.server.lifecycle().keep_orphans(keep); }),
+      reloadable_with_setter(
+          "keep-orphans", &Config::keep_orphans,
+          [](Targets targets, bool keep) { targets.server.lifecycle().keep_orphans(keep); }),
       reloadable_with_setter("large-directory-replies", &Config::large_directory_replies,
-                 [](Targets targets, bool allowed) {
-                   targets.server.delivery().set_large_directory_replies(allowed);
-                 }),
-      reloadable_with_setter("log-dir", &Config::log_dir,
-                 [](Targets targets, const std::string& dir) { targets.trace.set_log_dir(dir); }),
+                             [](Targets targets, bool allowed) {
+                               targets.server.delivery().set_large_directory_replies(allowed);
+                             }),
+      reloadable_with_setter(
+          "log-dir", &Config::log_dir,
+          [](Targets targets, const std::string& dir) { targets.trace.set_log_dir(dir); }),
       reloadable_with_setter("log-level", &Config::log_level,
-                 [](Targets, config::LogLevel level) { set_log_level(level); }),
+                             [](Targets, config::LogLevel level) { set_log_level(level); }),
       needs_restart("history.enabled", &Config::history_enabled),
       needs_restart("history.max-size", &Config::history_max_size),
       as_size(needs_restart("history.guest-burst", &Config::guest_burst_bytes),
@@ -197,21 +206,22 @@ std::vector<Setting> settings() {
       as_size(needs_restart("history.guest-rate", &Config::guest_bytes_per_day),
               &Config::guest_bytes_per_day, "/day"),
       reloadable_with_setter("history.keep-free", &Config::keep_free,
-                 [](Targets targets, store::KeepFree keep) {
-                   if (targets.history != nullptr) targets.history->set_keep_free(keep);
-                 }),
+                             [](Targets targets, store::KeepFree keep) {
+                               if (targets.history != nullptr) targets.history->set_keep_free(keep);
+                             }),
       reloadable("history.redact", &Config::redact, apply_redaction),
       reloadable("history.redact-secrets", &Config::redact_secrets, apply_redaction),
       reloadable("trace.file", &Config::trace_file, apply_trace_file),
       reloadable("trace.control", &Config::trace_control, apply_trace_control),
       reloadable_with_setter("timeout.watch-event", &Config::watch_event_timeout,
-                 [](Targets targets, std::chrono::microseconds timeout) {
-                   targets.server.delivery().backpressure().set_watch_event_us(timeout.count());
-                 }),
+                             [](Targets targets, std::chrono::microseconds timeout) {
+                               targets.server.delivery().backpressure().set_watch_event_us(
+                                   timeout.count());
+                             }),
       reloadable_with_setter("timeout.update", &Config::update_timeout,
-                 [](Targets targets, std::chrono::seconds update_timeout) {
-                   targets.updater.set_start_timeout(update_timeout);
-                 }),
+                             [](Targets targets, std::chrono::seconds update_timeout) {
+                               targets.updater.set_start_timeout(update_timeout);
+                             }),
   };
   for (const auto& info : config::quota_infos()) all.push_back(quota_setting(info));
   return all;

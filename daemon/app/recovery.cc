@@ -19,7 +19,8 @@ process::StartResult<RecoveredState> Recovery::run() {
   state_.writes_history = deps_.config.history_enabled;
   if (auto opened = open_journal(); !opened) return tl::unexpected(opened.error());
   auto continuity = compare_with_history();
-  if (continuity == HistoryContinuity::kAhead && options_.durability == store::Durability::kQuorum) {
+  if (continuity == HistoryContinuity::kAhead &&
+      options_.durability == store::Durability::kQuorum) {
     // This host was the leader in an earlier term, and other hosts may have changed the store
     // since. The state must therefore come from the quorum, never from the local history.
     const auto history_seq = last_history_seq();
@@ -34,8 +35,9 @@ process::StartResult<RecoveredState> Recovery::run() {
 
   const store::RecoveryReport& report = state_.report;
   const Seq journal_seq = state_.journal->last_seq();
-  state_.history_mark = state_.writes_history ? mark_with_history(report.history, continuity, journal_seq)
-                                              : mark_without_history(report.history, journal_seq);
+  state_.history_mark = state_.writes_history
+                            ? mark_with_history(report.history, continuity, journal_seq)
+                            : mark_without_history(report.history, journal_seq);
   state_.can_resume_connections =
       !report.fresh && !is_from_history_ && !is_renumbered_ && !state_.journal->damaged();
   for (const auto& note : report.notes) spdlog::warn("recovery: {}", note);
@@ -72,7 +74,8 @@ process::StartResult<void> Recovery::open_journal() {
   }
   const bool on_trial = deps_.update.on_trial();
   if (on_trial) {
-    replay.confirm = [this](const store::Tree& recovered_tree, const store::RecoveryReport& report) {
+    replay.confirm = [this](const store::Tree& recovered_tree,
+                            const store::RecoveryReport& report) {
       return deps_.update.confirm(recovered_tree, report);
     };
   }
@@ -96,7 +99,8 @@ process::StartResult<void> Recovery::open_journal() {
         "THE JOURNAL IS DAMAGED: {}. Serving the last intact state (#{}) read-only; writes fail "
         "with EIO and {} is left unchanged. Run `vxs fsck` for details. To recover, move that "
         "directory away and restart: {}",
-        state_.report.damage, state_.report.last_seq, options_.directory, describe_restart_without_journal());
+        state_.report.damage, state_.report.last_seq, options_.directory,
+        describe_restart_without_journal());
   }
   return {};
 }
@@ -118,9 +122,11 @@ std::string_view Recovery::describe_restart_without_journal() const {
 /// with --durability memory). Every change in the history was acknowledged to a client.
 std::optional<HistoryContinuity> Recovery::compare_with_history() {
   const store::RecoveryReport& report = state_.report;
-  if (!deps_.config.history_enabled || !report.damage.empty()) return HistoryContinuity::kContinuous;
+  if (!deps_.config.history_enabled || !report.damage.empty())
+    return HistoryContinuity::kContinuous;
   if (report.fresh) {
-    return deps_.env.exists(deps_.config.history_dir()) ? HistoryContinuity::kAhead : HistoryContinuity::kContinuous;
+    return deps_.env.exists(deps_.config.history_dir()) ? HistoryContinuity::kAhead
+                                                        : HistoryContinuity::kContinuous;
   }
   const Seq journal_seq = state_.journal->last_seq();
   const auto history_seq = last_history_seq();
@@ -129,9 +135,9 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
     // journal has lost some. If that is possible, disable history for this run, so that the next
     // start does not mistake the history for newer than the changes made from now on.
     const store::Durability durability = deps_.config.durability;
-    const bool journal_is_complete = durability == store::Durability::kDisk ||
-                              durability == store::Durability::kQuorum ||
-                              (durability == store::Durability::kProcess && !report.from_other_boot);
+    const bool journal_is_complete =
+        durability == store::Durability::kDisk || durability == store::Durability::kQuorum ||
+        (durability == store::Durability::kProcess && !report.from_other_boot);
     if (journal_is_complete && report.history == store::HistoryMark{}) return std::nullopt;
     state_.writes_history = false;
     spdlog::error(
@@ -144,7 +150,8 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
   // record that in a commit. The checkpoint is then still the one that restore_tree_from_history()
   // wrote.
   const Seq checkpoint_lead = report.checkpoint_seq - std::min(report.checkpoint_seq, *history_seq);
-  if (*history_seq != 0 && checkpoint_lead <= store::kSeqJump && checkpoint_lead > store::kSeqJump / 2) {
+  if (*history_seq != 0 && checkpoint_lead <= store::kSeqJump &&
+      checkpoint_lead > store::kSeqJump / 2) {
     state_.history.restored_seq = report.checkpoint_seq;
   }
   const HistoryContinuity continuity = check_continuity(report.history, *history_seq, journal_seq);
@@ -155,7 +162,8 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
   if (continuity == HistoryContinuity::kDiverged) {
     state_.history = {
         .resync_from = *history_seq + 1,
-        .missing_records = (*history_seq < journal_seq ? journal_seq - *history_seq : journal_seq) % store::kSeqJump};
+        .missing_records = (*history_seq < journal_seq ? journal_seq - *history_seq : journal_seq) %
+                           store::kSeqJump};
   }
   return continuity;
 }
@@ -209,8 +217,8 @@ void Recovery::restore_tree_from_history(const store::OlderState& older) {
   const auto seq = store::load_tree_from_history(repository, deps_.perms, tree, missing, &older);
   if (!seq) {
     continue_without_history(state_.report.fresh ? "starting with an empty store"
-                                              : "using the older state from the journal",
-                          seq.error().message);
+                                                 : "using the older state from the journal",
+                             seq.error().message);
     return;
   }
   spdlog::warn(
@@ -233,7 +241,8 @@ bool Recovery::history_is_from_current_boot() const {
   // sequence numbers continue far above the history's.
   const Seq published = deps_.sessions.published_seq();
   const auto history_seq = last_history_seq();
-  return published != 0 && history_seq && *history_seq != 0 && published < *history_seq + store::kSeqJump / 2;
+  return published != 0 && history_seq && *history_seq != 0 &&
+         published < *history_seq + store::kSeqJump / 2;
 }
 
 /// The StartRecord tells the history writer that a new state starts here.

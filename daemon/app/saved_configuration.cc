@@ -51,8 +51,8 @@ process::Descriptor save_configuration(supervisor::Client& supervisor,
                                        const config::Config& config) {
   const std::string name(supervisor::kConfigurationName);
   std::string content;
-  for (const auto* field :
-       {&config.startup_config_file, &config.startup_config_text, &config.config_file, &config.config_text}) {
+  for (const auto* field : {&config.startup_config_file, &config.startup_config_text,
+                            &config.config_file, &config.config_text}) {
     append_field(content, *field);
   }
   process::Descriptor file(::memfd_create(name.c_str(), MFD_CLOEXEC));
@@ -69,7 +69,7 @@ std::optional<SavedConfiguration> load_saved_configuration(
     const supervisor::InheritedState& inherited) {
   if (inherited.update == supervisor::UpdateRole::kTrial) return std::nullopt;
   const auto entry = std::ranges::find(inherited.descriptors, supervisor::kConfigurationName,
-                                      &supervisor::KeptDescriptor::name);
+                                       &supervisor::KeptDescriptor::name);
   if (entry == inherited.descriptors.end()) return std::nullopt;
   const std::string content = read_all(entry->fd.get());
   std::string_view remaining = content;

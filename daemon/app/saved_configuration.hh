@@ -20,7 +20,7 @@ struct ConfigurationFile {
 
 struct SavedConfiguration {
   ConfigurationFile startup;  ///< read at start-up; supplies the settings that require a restart
-  ConfigurationFile latest;    ///< last read, at start-up or on SIGHUP; supplies the other settings
+  ConfigurationFile latest;   ///< last read, at start-up or on SIGHUP; supplies the other settings
 };
 
 /// Stores both versions of the file in the supervisor, replacing any saved earlier. The returned

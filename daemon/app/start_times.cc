@@ -25,8 +25,8 @@ StartTimes::StartTimes() : start_(Clock::now()), last_(start_), last_cpu_(cpu_ti
 void StartTimes::mark(std::string_view step) {
   const auto now = Clock::now();
   const auto cpu = cpu_time();
-  steps_ +=
-      fmt::format(", {} {:.1f}/{:.1f}", step, milliseconds(now - last_), milliseconds(cpu - last_cpu_));
+  steps_ += fmt::format(", {} {:.1f}/{:.1f}", step, milliseconds(now - last_),
+                        milliseconds(cpu - last_cpu_));
   last_ = now;
   last_cpu_ = cpu;
 }

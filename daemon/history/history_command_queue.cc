@@ -15,7 +15,7 @@ constexpr std::string_view kPending = "pending";
 constexpr std::string_view kRunning = "running";
 
 tl::expected<void, store::HistoryError> execute(store::HistoryWriter& writer,
-                                             const std::vector<std::string>& args) {
+                                                const std::vector<std::string>& args) {
   if (args.size() == 3 && args[0] == "pin") {
     const auto commit = store::ObjectId::from_hex(args[2]);
     return writer.pin(args[1], commit.value_or(store::ObjectId{}));
@@ -77,7 +77,8 @@ void HistoryCommandQueue::update_progress(const store::HistoryStats& stats) {
     } else if (stats.redact_total_bytes == 0) {
       command.status = "done";
     } else {
-      command.status = fmt::format("{} {} {}", kRunning, stats.redact_written_bytes, stats.redact_total_bytes);
+      command.status =
+          fmt::format("{} {} {}", kRunning, stats.redact_written_bytes, stats.redact_total_bytes);
     }
   }
 }

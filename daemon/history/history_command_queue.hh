@@ -40,7 +40,7 @@ class HistoryCommandQueue {
 
   mutable std::mutex mutex_;
   std::deque<Command> commands_;  // guarded by mutex_; the most recent commands
-  std::uint64_t last_id_ = 0;    // guarded by mutex_
+  std::uint64_t last_id_ = 0;     // guarded by mutex_
 };
 
 }  // namespace vxs::daemon

@@ -41,7 +41,8 @@ std::int64_t wall_us() {
 }  // namespace
 
 HistoryThread::HistoryThread(store::Env& env, store::HistoryOptions options,
-                             const store::Journal& journal, Hooks hooks, std::string crash_count_file)
+                             const store::Journal& journal, Hooks hooks,
+                             std::string crash_count_file)
     : env_(env),
       keep_free_env_(env),
       journal_(journal),
@@ -124,7 +125,8 @@ bool HistoryThread::is_progressing() {
   if (failing() || disabled()) return false;
   const auto now = std::chrono::steady_clock::now();
   const Seq durable = durable_seq();
-  if (std::exchange(last_seen_seq_, durable) != durable || durable >= journal_.durable_seq()) last_progress_at_ = now;
+  if (std::exchange(last_seen_seq_, durable) != durable || durable >= journal_.durable_seq())
+    last_progress_at_ = now;
   return now - last_progress_at_ < kStallTimeout;
 }
 
@@ -170,7 +172,8 @@ bool HistoryThread::fail(const store::HistoryError& error) {
     }
     // There is enough space for a full tree. If the pack of pending changes has failed again and
     // still does not fit, replace those changes with a gap commit.
-    const bool fits = keep_free_env_.last_rejected_bytes() <= keep_free_env_.space(options_.repository).free;
+    const bool fits =
+        keep_free_env_.last_rejected_bytes() <= keep_free_env_.space(options_.repository).free;
     if (failing() && !fits) skip_reason_ = "not enough disk space for these changes";
   }
   if (!failing()) {
@@ -225,13 +228,15 @@ void HistoryThread::set_crash_position(Seq seq) noexcept {
   if (crash_counter_) crash_counter_->set_position(seq);
 }
 
-unsigned HistoryThread::crashes_at(Seq seq) const noexcept { return crash_counter_ ? crash_counter_->crashes_at(seq) : 0; }
+unsigned HistoryThread::crashes_at(Seq seq) const noexcept {
+  return crash_counter_ ? crash_counter_->crashes_at(seq) : 0;
+}
 
 bool HistoryThread::disable_if_crash_looping(Seq seq) {
   if (crashes_at(seq) < kDisableAfterCrashes) return false;
   state_.store(State::kDisabled);
-  const std::string where =
-      seq == HistoryCrashCounter::kOpening ? "while opening the repository" : fmt::format("at #{}", seq);
+  const std::string where = seq == HistoryCrashCounter::kOpening ? "while opening the repository"
+                                                                 : fmt::format("at #{}", seq);
   hooks_.log(true,
              fmt::format("history disabled: the history writer crashed the daemon {} times in a "
                          "row {}. It stays disabled until a clean restart or an upgrade. Xenstore "
@@ -316,7 +321,8 @@ tl::expected<bool, store::HistoryError> HistoryThread::maintain(store::HistoryWr
 bool HistoryThread::handle_gap(store::HistoryWriter& writer, const store::JournalTail& tail) {
   const Seq from = tail.position();
   const Seq reset_seq = from == start_info_.resync_from ? 0 : tail.next_reset();
-  return reset_seq == 0 ? write_gap_commit(writer, from) : write_reset_commit(writer, from, reset_seq);
+  return reset_seq == 0 ? write_gap_commit(writer, from)
+                        : write_reset_commit(writer, from, reset_seq);
 }
 
 bool HistoryThread::write_reset_commit(store::HistoryWriter& writer, Seq from, Seq reset_seq) {
@@ -363,8 +369,9 @@ void HistoryThread::unpin_tree() {
   hooks_.post([this] { hooks_.unpin(); });
 }
 
-bool HistoryThread::recover_lost_aggregate(store::HistoryWriter& writer, const store::JournalTail& tail,
-                                     PublishScheduler& scheduler) {
+bool HistoryThread::recover_lost_aggregate(store::HistoryWriter& writer,
+                                           const store::JournalTail& tail,
+                                           PublishScheduler& scheduler) {
   if (!writer.has_lost_aggregate()) {
     unpin_tree();  // A reset to the empty tree may have made the pinned tree unnecessary.
     return true;
@@ -435,11 +442,12 @@ tl::expected<HistoryThread::BatchResult, store::HistoryError> HistoryThread::rea
   return BatchResult::kMore;
 }
 
-bool HistoryThread::publish_if_due(store::HistoryWriter& writer, BatchResult batch_result, bool last,
-                                   PublishScheduler& scheduler) {
+bool HistoryThread::publish_if_due(store::HistoryWriter& writer, BatchResult batch_result,
+                                   bool last, PublishScheduler& scheduler) {
   const bool at_end = batch_result == BatchResult::kEnd;
   if (at_end && (last || !scheduler.has_unpublished())) {
-    const auto written = writer.flush_aggregate(last ? store::HistoryWriter::kShutdownTime : wall_us());
+    const auto written =
+        writer.flush_aggregate(last ? store::HistoryWriter::kShutdownTime : wall_us());
     if (!written) return fail(written.error());
     if (*written) scheduler.mark_unpublished();
   }
@@ -462,11 +470,12 @@ bool HistoryThread::follow(store::HistoryWriter& writer) {
     // Read the flag first, so that the batch includes every record appended before the stop
     // request.
     const bool stopping = is_stopping();
-    const auto batch_result = !skip_reason_.empty() ? BatchResult::kGap : read_records(writer, *tail, scheduler);
+    const auto batch_result =
+        !skip_reason_.empty() ? BatchResult::kGap : read_records(writer, *tail, scheduler);
     if (!batch_result) return fail(batch_result.error());
     if (aborted_.load(std::memory_order_relaxed)) return true;
-    const bool last =
-        (stopping && *batch_result == BatchResult::kEnd) || (*batch_result == BatchResult::kMore && is_too_far_behind(*tail));
+    const bool last = (stopping && *batch_result == BatchResult::kEnd) ||
+                      (*batch_result == BatchResult::kMore && is_too_far_behind(*tail));
     if (!publish_if_due(writer, *batch_result, last, scheduler)) return false;
     if (last) {
       if (*batch_result == BatchResult::kEnd) writer.remove_socket_file();
@@ -489,7 +498,8 @@ bool HistoryThread::follow(store::HistoryWriter& writer) {
       const auto more = maintain(writer);
       if (!more) return fail(more.error());
       if (*more) {
-        scheduler.request_publish();  // Maintenance runs only when everything is published, so publish early.
+        scheduler.request_publish();  // Maintenance runs only when everything is published, so
+                                      // publish early.
         continue;
       }
       scheduler.release_memory_if_idle(writer);

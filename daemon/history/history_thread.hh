@@ -1,6 +1,6 @@
-// The history thread, which converts journal records into Git commits (docs/explanation/architecture.md,
-// "History"). It reads the journal asynchronously: the main thread never waits for it, and requests
-// succeed even if the history cannot be written.
+// The history thread, which converts journal records into Git commits
+// (docs/explanation/architecture.md, "History"). It reads the journal asynchronously: the main
+// thread never waits for it, and requests succeed even if the history cannot be written.
 #pragma once
 
 #include <algorithm>
@@ -16,8 +16,8 @@
 #include <thread>
 #include <vector>
 
-#include "daemon/history/history_crash_counter.hh"
 #include "daemon/history/history_command_queue.hh"
+#include "daemon/history/history_crash_counter.hh"
 #include "store/history/domain_file.hh"
 #include "store/history/history_options.hh"
 #include "store/journal/journal.hh"
@@ -38,7 +38,8 @@ struct HistorySnapshot {
   const store::Tree* tree = nullptr;  ///< Valid and immutable until Hooks::unpin().
   Seq seq = 0;
   std::int64_t time_us = 0;
-  std::vector<store::DomainSnapshot> domains{};  ///< Domains that are introduced and not yet released.
+  std::vector<store::DomainSnapshot>
+      domains{};  ///< Domains that are introduced and not yet released.
 };
 
 /// Describes changes that are missing from the repository at start-up for a reason other than lost
@@ -157,14 +158,17 @@ class HistoryThread {
   bool follow(store::HistoryWriter& writer);
   /// Passes up to 512 records from `tail` to the writer.
   tl::expected<BatchResult, store::HistoryError> read_records(store::HistoryWriter& writer,
-                                                        store::JournalTail& tail, PublishScheduler& scheduler);
+                                                              store::JournalTail& tail,
+                                                              PublishScheduler& scheduler);
   /// Publishes the added records if publication is due. `last` means that the thread is about to
   /// exit.
-  bool publish_if_due(store::HistoryWriter& writer, BatchResult batch_result, bool last, PublishScheduler& scheduler);
+  bool publish_if_due(store::HistoryWriter& writer, BatchResult batch_result, bool last,
+                      PublishScheduler& scheduler);
   bool publish(store::HistoryWriter& writer);
   /// If the writer lost an aggregate commit in a crash, pins the current tree and writes it as a
   /// snapshot once `tail` has reached that tree's sequence number.
-  bool recover_lost_aggregate(store::HistoryWriter& writer, const store::JournalTail& tail, PublishScheduler& scheduler);
+  bool recover_lost_aggregate(store::HistoryWriter& writer, const store::JournalTail& tail,
+                              PublishScheduler& scheduler);
   /// Passes the patterns from the latest redact() call to the writer. Must be called before adding
   /// each record or tree.
   void update_redaction_rules(store::HistoryWriter& writer);
@@ -210,7 +214,7 @@ class HistoryThread {
   std::atomic<Seq> durable_{0};
   std::atomic<State> state_{State::kWriting};
   std::atomic<bool> redact_changed_{false};  ///< redact_ has not been applied to the writer yet.
-  std::atomic<bool> stopping_{false};       ///< Set while holding mutex_.
+  std::atomic<bool> stopping_{false};        ///< Set while holding mutex_.
   std::atomic<bool> finished_{false};
   HistoryCommandQueue commands_;
   std::atomic<bool> aborted_{false};  ///< Exit at the next record without publishing.
@@ -228,16 +232,18 @@ class HistoryThread {
   bool reopen_immediately_ = false;
   /// If not empty, the reason for replacing the next records with a gap commit.
   std::string_view skip_reason_;
-  Seq suspended_until_seq_ = 0;  ///< The journal's last durable record when the latest suspension ended.
+  Seq suspended_until_seq_ =
+      0;  ///< The journal's last durable record when the latest suspension ended.
   std::optional<HistorySnapshot> tree_;  ///< Pinned until unpin_tree().
 
   mutable std::mutex mutex_;
   std::condition_variable wake_;
-  std::chrono::steady_clock::time_point backlog_deadline_;  // guarded by mutex_; see is_too_far_behind()
-  bool publish_requested_ = false;                             // guarded by mutex_; set by publish_soon()
-  std::optional<HistorySnapshot> snapshot_;         // guarded by mutex_
-  std::vector<std::string> redact_;                 // guarded by mutex_
-  store::HistoryStats stats_;                       // guarded by mutex_
+  std::chrono::steady_clock::time_point
+      backlog_deadline_;                     // guarded by mutex_; see is_too_far_behind()
+  bool publish_requested_ = false;           // guarded by mutex_; set by publish_soon()
+  std::optional<HistorySnapshot> snapshot_;  // guarded by mutex_
+  std::vector<std::string> redact_;          // guarded by mutex_
+  store::HistoryStats stats_;                // guarded by mutex_
 };
 
 }  // namespace vxs::daemon

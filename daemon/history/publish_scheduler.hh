@@ -85,7 +85,8 @@ class PublishScheduler {
   using OptionalTime = std::optional<Clock::time_point>;
 
   [[nodiscard]] Clock::time_point due_at() const {
-    return publish_requested_ ? published_at_ + kMinPublishInterval : *unpublished_since_ + kPublishInterval;
+    return publish_requested_ ? published_at_ + kMinPublishInterval
+                              : *unpublished_since_ + kPublishInterval;
   }
 
   OptionalTime unpublished_since_;

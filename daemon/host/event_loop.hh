@@ -86,7 +86,9 @@ class Alarm {
   Alarm(Alarm&&) = delete;
 
   /// Returns true if the alarm is armed with a deadline at or before `us`.
-  [[nodiscard]] bool fires_by(std::int64_t us) const noexcept { return deadline_us_ && *deadline_us_ <= us; }
+  [[nodiscard]] bool fires_by(std::int64_t us) const noexcept {
+    return deadline_us_ && *deadline_us_ <= us;
+  }
   void set(std::int64_t deadline_us, std::int64_t now_us) {
     deadline_us_ = deadline_us;
     timer_.enable_after(std::max<std::int64_t>(deadline_us - now_us, 0));

@@ -170,8 +170,7 @@ std::uint32_t Account::credits_full_ms() const noexcept {
 void Account::restore_credits(std::uint32_t full_ms, std::int64_t now_us) {
   if (!limits_ || full_ms == 0) return;
   const std::int64_t now_ms = now_us / 1000;
-  const auto distance =
-      static_cast<std::int32_t>(full_ms - static_cast<std::uint32_t>(now_ms));
+  const auto distance = static_cast<std::int32_t>(full_ms - static_cast<std::uint32_t>(now_ms));
   const std::int64_t full_us = (now_ms + distance) * 1000;
   const std::int64_t missing = (full_us - now_us + kCreditIntervalUs - 1) / kCreditIntervalUs;
   if (missing <= 0 || missing > 2 * kMaxCredits + 1) return;

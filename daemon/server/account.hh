@@ -62,7 +62,7 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   struct Usage {
     std::uint64_t used = 0;
     std::uint64_t peak = 0;
-    std::uint64_t exceeded = 0;    ///< number of times the quota was exceeded
+    std::uint64_t exceeded = 0;         ///< number of times the quota was exceeded
     std::int64_t last_exceeded_us = 0;  ///< wall-clock time of the latest occurrence
   };
   [[nodiscard]] const Usage& usage(config::Quota quota) const noexcept {
@@ -165,7 +165,7 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   bool refilling_ = false;
 
  public:
-  static constexpr std::int64_t kMaxCredits = 5;              ///< maximum balance
+  static constexpr std::int64_t kMaxCredits = 5;             ///< maximum balance
   static constexpr std::int64_t kCreditIntervalUs = 50'000;  ///< time to regain one credit
 };
 

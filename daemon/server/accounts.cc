@@ -18,7 +18,8 @@ constexpr std::int64_t kWarningIntervalUs = 10'000'000;
 /// The maximum history backlog that guests may cause, equivalent to a few seconds of work.
 constexpr std::uint64_t kMaxHistoryBacklog = 64U << 20;
 constexpr std::uint64_t kBacklogEntryBytes = 64U << 10;
-/// The largest record that a single request can produce (docs/internals/journal-format.md, "Frames").
+/// The largest record that a single request can produce (docs/internals/journal-format.md,
+/// "Frames").
 constexpr std::uint64_t kSmallRecord = 2 * 4096 + 200;
 
 /// Formats a mask of ThrottleReason bits as a comma-separated list.
@@ -156,7 +157,8 @@ void Accounts::log_warning(Account& account, const std::function<std::string()>&
 
 // --- throttling ------------------------------------------------------------------
 
-void Accounts::apply_throttling(const std::function<void(DomId domid, bool throttled)>& set_throttled) {
+void Accounts::apply_throttling(
+    const std::function<void(DomId domid, bool throttled)>& set_throttled) {
   if (dirty_.empty()) return;
   std::vector<std::shared_ptr<Account>> dirty;
   dirty.swap(dirty_);
@@ -168,8 +170,9 @@ void Accounts::apply_throttling(const std::function<void(DomId domid, bool throt
     if (throttle && account->throttled_) continue;
     if (throttle) account->record_throttling();
     if (throttle != account->throttled_ && observer_.wants(logging::TraceSwitch::kWrl)) {
-      observer_.rate_limited(account->owner().domid,
-                        throttle ? "throttled: " + format_reasons(account->throttle_reasons()) : "resumed");
+      observer_.rate_limited(
+          account->owner().domid,
+          throttle ? "throttled: " + format_reasons(account->throttle_reasons()) : "resumed");
     }
     account->throttled_ = throttle;
     set_throttled(account->owner().domid, throttle);
@@ -209,7 +212,8 @@ void Accounts::update_journal_shares(std::uint64_t journal_bytes) {
   // The history backlog counts too, because a 2 KB record can cost a hundred times its size to
   // write to history.
   const std::uint64_t max_backlog = std::min(journal_budget_, kMaxHistoryBacklog);
-  const std::uint64_t used = std::max(journal_bytes, history_bytes_ * (journal_budget_ / max_backlog));
+  const std::uint64_t used =
+      std::max(journal_bytes, history_bytes_ * (journal_budget_ / max_backlog));
   space_low_ = used > rationing_threshold();
   const bool freed = used < journal_bytes_;
   journal_bytes_ = used;
@@ -223,7 +227,7 @@ void Accounts::update_journal_shares(std::uint64_t journal_bytes) {
 }
 
 Accounts::Space Accounts::check_space(const Account& account, std::uint64_t bytes,
-                                  std::uint64_t journal_bytes) {
+                                      std::uint64_t journal_bytes) {
   if (journal_budget_ == 0) return Space::kFits;
   update_journal_shares(journal_bytes);
   // The journal always holds two segments, each a sixteenth of the budget.

@@ -1,6 +1,6 @@
 // Manages the quota accounts of all domains and decides which guests are throttled. A throttled
-// guest's requests are temporarily not read (conformance G, E13; docs/explanation/architecture.md, "Quotas and
-// fairness").
+// guest's requests are temporarily not read (conformance G, E13; docs/explanation/architecture.md,
+// "Quotas and fairness").
 //
 // This class performs no I/O: apply_throttling() reports its decisions to the caller. Not
 // thread-safe.
@@ -75,7 +75,7 @@ class Accounts final : public transactions::NodeLedger {
   };
   /// `bytes` is the size of the record, and `journal_bytes` is the current size of the journal.
   [[nodiscard]] Space check_space(const Account& account, std::uint64_t bytes,
-                              std::uint64_t journal_bytes);
+                                  std::uint64_t journal_bytes);
   /// Adds a guest's record `seq` to the history backlog. `work` is the estimated cost, in bytes, of
   /// writing it to history.
   void add_history_backlog(Seq seq, std::uint64_t work);
@@ -126,7 +126,7 @@ class Accounts final : public transactions::NodeLedger {
   Account* last_ = nullptr;  ///< caches the account last used by adjust()
   std::size_t open_count_ = 0;
   std::array<std::uint64_t, config::kQuotaCount> peaks_{};
-  std::vector<std::shared_ptr<Account>> dirty_;   ///< pending for apply_throttling()
+  std::vector<std::shared_ptr<Account>> dirty_;      ///< pending for apply_throttling()
   std::vector<std::shared_ptr<Account>> refilling_;  ///< accounts that are below kMaxCredits
 
   bool space_low_ = false;
@@ -142,7 +142,7 @@ class Accounts final : public transactions::NodeLedger {
   };
   std::deque<BacklogEntry> history_backlog_;
   std::uint64_t history_bytes_ = 0;  ///< total of history_backlog_
-  bool tracking_history_ = false;     ///< trim_history_backlog() has been called
+  bool tracking_history_ = false;    ///< trim_history_backlog() has been called
 };
 
 }  // namespace vxs::daemon

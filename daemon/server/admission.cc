@@ -36,7 +36,7 @@ std::optional<std::string_view> written_path(const Header& header, std::string_v
 /// Returns an upper bound on the size of the request's journal record, or 0 if it produces no
 /// record.
 std::uint64_t max_record_size(const Connection& connection, const Header& header,
-                           std::string_view payload) {
+                              std::string_view payload) {
   switch (static_cast<MessageType>(header.type)) {
     case MessageType::kWrite:
     case MessageType::kMkdir:
@@ -95,7 +95,8 @@ std::optional<std::int64_t> Admission::guarded_until(const Connection& connectio
   }
   const auto raw = header.tx_id == 0 ? written_path(header, payload) : std::nullopt;
   if (!raw) return until;
-  const auto path = connection.canonical_path(*raw, PathKinds::kOrdinaryOrSpecial, 0, path_scratch_);
+  const auto path =
+      connection.canonical_path(*raw, PathKinds::kOrdinaryOrSpecial, 0, path_scratch_);
   if (path) check_path(*path);
   return until;
 }
@@ -107,18 +108,19 @@ bool Admission::hold_for_guards(Connection& connection, const Header& header,
   if (!until) return false;
   ++delayed_writes_;
   if (observer_.wants(logging::TraceSwitch::kWrl)) {
-    observer_.rate_limited(connection.caller().domid,
-                      fmt::format("delayed by up to {} ms: {} affects nodes that caused toolstack "
-                                  "transactions to conflict",
-                                  (*until - clock_.monotonic_us() + 999) / 1000,
-                                  protocol::message_name(header.type)));
+    observer_.rate_limited(
+        connection.caller().domid,
+        fmt::format("delayed by up to {} ms: {} affects nodes that caused toolstack "
+                    "transactions to conflict",
+                    (*until - clock_.monotonic_us() + 999) / 1000,
+                    protocol::message_name(header.type)));
   }
   hold(connection, {.header = header, .payload = std::string(payload), .until_us = *until});
   return true;
 }
 
 Admission::Verdict Admission::check_journal_space(Connection& connection, const Header& header,
-                                           std::string_view payload) {
+                                                  std::string_view payload) {
   // Until journal space is reported as low, any small record is certain to fit.
   const bool may_be_large = header.type == static_cast<std::uint32_t>(MessageType::kTransactionEnd);
   if (!may_be_large && !accounts_.journal_space_low()) return Verdict::kExecute;
@@ -137,13 +139,14 @@ Admission::Verdict Admission::check_journal_space(Connection& connection, const 
 // --- held requests ---------------------------------------------------------------
 
 bool Admission::has_journal_space(const Connection& connection) {
-  return accounts_.check_space(*connection.account, connection.held.record_bytes, journal_.bytes()) ==
-         Accounts::Space::kFits;
+  return accounts_.check_space(*connection.account, connection.held.record_bytes,
+                               journal_.bytes()) == Accounts::Space::kFits;
 }
 
 bool Admission::has_space_waiters() const noexcept {
-  return std::any_of(held_.begin(), held_.end(),
-                     [](const Connection* connection) { return connection->held.record_bytes != 0; });
+  return std::any_of(held_.begin(), held_.end(), [](const Connection* connection) {
+    return connection->held.record_bytes != 0;
+  });
 }
 
 std::vector<ConnectionId> Admission::due(std::int64_t now_us) {

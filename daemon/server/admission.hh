@@ -23,8 +23,8 @@ namespace vxs::daemon {
 class Admission {
  public:
   enum class Verdict : std::uint8_t {
-    kWait,    ///< the request is held (Connection::Wait::kAdmission)
-    kExecute,      ///< execute the request
+    kWait,     ///< the request is held (Connection::Wait::kAdmission)
+    kExecute,  ///< execute the request
     kNoSpace,  ///< execute the request, but fail any change to the tree with ENOSPC
   };
 
@@ -73,7 +73,7 @@ class Admission {
                                                           const protocol::Header& header,
                                                           std::string_view payload);
   [[nodiscard]] Verdict check_journal_space(Connection& connection, const protocol::Header& header,
-                                     std::string_view payload);
+                                            std::string_view payload);
   [[nodiscard]] bool has_journal_space(const Connection& connection);
 
   Accounts& accounts_;

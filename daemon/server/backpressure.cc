@@ -235,7 +235,8 @@ bool Backpressure::is_congested(const Connection& watcher) const noexcept {
   return outbox.unsent_event_bytes() - outbox.coalescible_guest_bytes() > max_event_bytes_ / 2;
 }
 
-void Backpressure::on_event_queued(Connection& watcher, Connection* writer, const RequestRef& request) {
+void Backpressure::on_event_queued(Connection& watcher, Connection* writer,
+                                   const RequestRef& request) {
   Backlog& backlog = backlog_of(watcher);
   if (watcher.outbox.unsent_events() == 1) backlog.stalled = false;  // the watcher had caught up
   if (writer == &watcher) return;
@@ -369,8 +370,9 @@ void Backpressure::record(EventLosses::Incident& incident, std::uint64_t count, 
 }
 
 void Backpressure::warn(Warning kind, std::string_view message) {
-  const auto line = limiter_.filter(static_cast<std::uint64_t>(kind),
-                                  logging::RateLimiter::to_time_point(clock_.monotonic_us()), message);
+  const auto line =
+      limiter_.filter(static_cast<std::uint64_t>(kind),
+                      logging::RateLimiter::to_time_point(clock_.monotonic_us()), message);
   if (line) observer_.warn(*line);
 }
 

@@ -50,7 +50,7 @@ inline constexpr std::size_t kMaxUnsent = 256 * 1024;
 
 /// The kinds of path that a request accepts.
 enum class PathKinds : std::uint8_t {
-  kOrdinary,    ///< "@name" fails with EINVAL
+  kOrdinary,           ///< "@name" fails with EINVAL
   kOrdinaryOrSpecial,  ///< also "@name": WATCH, UNWATCH, GET_PERMS, SET_PERMS (C3)
 };
 
@@ -73,8 +73,8 @@ class Connection {
   ///     └─────────────────disable()────────────────▲
   enum class Phase : std::uint8_t {
     kOpen,
-    kClosing,  ///< the transport flushes the output, then closes the socket or disables the ring
-    kDisabled,   ///< the ring is neither read nor written until it is reset (A17, A18)
+    kClosing,   ///< the transport flushes the output, then closes the socket or disables the ring
+    kDisabled,  ///< the ring is neither read nor written until it is reset (A17, A18)
   };
   /// Why the current request has no reply yet. This is independent of Phase, because a request
   /// keeps waiting while its connection is closing. Every transition is from or to kNone.
@@ -119,12 +119,15 @@ class Connection {
   void set_command(std::string command) { peer_.command = std::move(command); }
   /// Sets the callback that origin() uses to find the program that started the client
   /// (store::Origin::started_by).
-  void set_started_by_lookup(std::function<std::string()> lookup) { started_by_lookup_ = std::move(lookup); }
+  void set_started_by_lookup(std::function<std::string()> lookup) {
+    started_by_lookup_ = std::move(lookup);
+  }
   /// Canonicalises a request's path (C1..C5). The result is a view into `raw`, or into `scratch` if
   /// the path is relative. `default_limit` is the maximum path length for a guest without an
   /// account. Errors: kInval.
   [[nodiscard]] tl::expected<std::string_view, protocol::Error> canonical_path(
-      std::string_view raw, PathKinds kinds, std::uint32_t default_limit, std::string& scratch) const {
+      std::string_view raw, PathKinds kinds, std::uint32_t default_limit,
+      std::string& scratch) const {
     protocol::PathContext context;
     context.base_domid = caller().domid;
     context.is_privileged = caller().privileged;

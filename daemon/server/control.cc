@@ -46,7 +46,7 @@ Control::Control(Server& server) {
            "[-c <cmdline>] [-F] [-t <timeout>] <file>\n    Default timeout is 60 seconds.",
        .run = {},
        .run_with_connection = [&server](Connection& requester, const protocol::Header& header,
-                            ControlArgs args) {
+                                        ControlArgs args) {
          return server.live_update().run(requester, header, args);
        }});
   add("vxs-status", {.parameters = "", .run = [this](ControlArgs args) -> ControlResult {
@@ -113,7 +113,8 @@ std::optional<ControlResult> Control::run(Connection& requester, const protocol:
   const auto found = commands_.find(parsed->command());
   if (found == commands_.end()) return tl::unexpected(Error::kInval);
   const Command& command = found->second;
-  if (command.run_with_connection) return command.run_with_connection(requester, header, parsed->arguments());
+  if (command.run_with_connection)
+    return command.run_with_connection(requester, header, parsed->arguments());
   return command.run(parsed->arguments());
 }
 

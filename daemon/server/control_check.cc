@@ -60,20 +60,20 @@ ControlResult check_store(Server& server) {
       name_bytes += child->name().size() + 1;
       if (node.find_child(child->name()) != &*child) {
         report(fmt::format("{}: child {} is listed but cannot be found by name",
-                         protocol::escaped(path), protocol::escaped(child->name())));
+                           protocol::escaped(path), protocol::escaped(child->name())));
       }
     }
     if (children != node.child_count() || name_bytes != node.child_names_bytes()) {
       report(fmt::format("{}: child count mismatch: recorded {} ({} bytes), actual {} ({} bytes)",
-                       protocol::escaped(path), node.child_count(), node.child_names_bytes(),
-                       children, name_bytes));
+                         protocol::escaped(path), node.child_count(), node.child_names_bytes(),
+                         children, name_bytes));
     }
     if (!node.perms() || node.perms()->entries().empty()) {
       report(fmt::format("{}: permission list is empty", protocol::escaped(path)));
     }
     if (node.generation() > head_seq) {
       report(fmt::format("{}: generation {} is greater than the latest sequence number {}",
-                       protocol::escaped(path), node.generation(), head_seq));
+                         protocol::escaped(path), node.generation(), head_seq));
     }
     return true;
   });

@@ -32,10 +32,11 @@ std::string format_throttle_reasons(std::uint8_t reasons) {
 
 std::string describe(const Account& account) {
   const auto& memory = account.memory();
-  std::string text = fmt::format(
-      "domid {}\nlimited {}\nthrottled{}\ncredits {}\nmemory-parts {} {} {} {}\n",
-      account.owner().domid, account.has_limits() ? 1 : 0, format_throttle_reasons(account.throttle_reasons()),
-      account.credits(), memory.nodes, memory.transactions, memory.watches, memory.queue);
+  std::string text =
+      fmt::format("domid {}\nlimited {}\nthrottled{}\ncredits {}\nmemory-parts {} {} {} {}\n",
+                  account.owner().domid, account.has_limits() ? 1 : 0,
+                  format_throttle_reasons(account.throttle_reasons()), account.credits(),
+                  memory.nodes, memory.transactions, memory.watches, memory.queue);
   for (const auto& info : config::quota_infos()) {
     const auto& usage = account.usage(info.quota);
     text += fmt::format("{} {} {} {} {} {}\n", info.name, usage.used, account.limit(info.quota),

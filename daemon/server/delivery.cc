@@ -73,7 +73,8 @@ void Delivery::send_reply(Connection& connection, const Header& request, const R
                                         .req_id = request.req_id,
                                         .tx_id = request.tx_id,
                                         .len = static_cast<std::uint32_t>(payload.size())},
-                                 payload, required, requester_ == &connection ? request_ref_ : RequestRef{});
+                                 payload, required,
+                                 requester_ == &connection ? request_ref_ : RequestRef{});
   mark_waiting(connection, required);
   mark_dirty(connection);
   // A socket client can reconnect. A kernel cannot, so its ring waits for memory instead.
@@ -89,8 +90,8 @@ void Delivery::complete(Connection& connection, const Header& request, const Rep
 void Delivery::overflow(Connection& connection) {
   if (!connection.is_open()) return;
   const auto line = limiter_.filter(0, logging::RateLimiter::to_time_point(clock_.monotonic_us()),
-                                  fmt::format("closing {}: out of memory with {} bytes unsent",
-                                              connection.describe(), connection.outbox.unsent()));
+                                    fmt::format("closing {}: out of memory with {} bytes unsent",
+                                                connection.describe(), connection.outbox.unsent()));
   if (line) observer_.warn(*line);
   connection.close();
 }

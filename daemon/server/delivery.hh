@@ -33,7 +33,9 @@ class Delivery {
   void begin_request(Connection& client);
   void end_request() noexcept;
   /// The guest whose request is being executed, or nullptr.
-  [[nodiscard]] const Connection* requesting_guest() const noexcept { return request_ref_ ? requester_ : nullptr; }
+  [[nodiscard]] const Connection* requesting_guest() const noexcept {
+    return request_ref_ ? requester_ : nullptr;
+  }
 
   // --- replies ---------------------------------------------------------------
   /// Queues the reply to a request. If the reply is held for the journal, the connection's next
@@ -60,7 +62,7 @@ class Delivery {
   /// the head. `branch` is their transaction, or nullptr. Returns the current tree if fire() will
   /// need it.
   [[nodiscard]] std::optional<store::Tree> collect_events(std::span<const store::Change> changes,
-                                                       const transactions::Branch* branch);
+                                                          const transactions::Branch* branch);
   /// Queues the events from collect_events() after `commit` has been applied. For a guest's
   /// transaction, the number of events per loop iteration is limited, so the caller must then check
   /// needs_deferral().
@@ -114,7 +116,7 @@ class Delivery {
     std::vector<transactions::FiredPath> fired;
     store::Tree before;
     store::Tree after;
-    std::size_t processed = 0;                        ///< entries of `fired` already processed
+    std::size_t processed = 0;                       ///< entries of `fired` already processed
     std::unique_ptr<transactions::Branch> branch{};  ///< owns the paths in `fired`
     ConnectionId connection = 0;                     ///< awaits the TRANSACTION_END reply
     std::uint64_t ordinal = 0;                       ///< of the TRANSACTION_END request
@@ -146,14 +148,14 @@ class Delivery {
   Observer& observer_;
   Backpressure backpressure_;
   bool large_directory_replies_ = false;
-  std::vector<Connection*> dirty_;          ///< sockets with output to send
-  std::vector<Connection*> dirty_rings_;    ///< rings with output to send
-  std::vector<Connection*> waiting_;        ///< connections with Connection::waiting set
+  std::vector<Connection*> dirty_;              ///< sockets with output to send
+  std::vector<Connection*> dirty_rings_;        ///< rings with output to send
+  std::vector<Connection*> waiting_;            ///< connections with Connection::waiting set
   std::vector<transactions::FiredPath> fired_;  ///< passed from collect_events() to fire()
   std::deque<DeferredEvents> deferred_;
   std::deque<Gated> gated_;
   Connection* requester_ = nullptr;  ///< the client whose request is being executed
-  RequestRef request_ref_;                      ///< that request, if the client is a guest
+  RequestRef request_ref_;           ///< that request, if the client is a guest
   std::uint64_t events_ = 0;
   logging::RateLimiter limiter_;
 };

@@ -22,7 +22,8 @@ void Delivery::send_event(Connection& watcher, const store::Watch& watch, std::s
                           Seq required, EventSource source) {
   if (!watcher.is_open() || !watcher.receives_events) return;
   const std::size_t payload_size = path.size() + watch.token.size() + 2;
-  if (payload_size > protocol::kMaxPayload) return backpressure_.record_too_long(watcher);  // XSA-324
+  if (payload_size > protocol::kMaxPayload)
+    return backpressure_.record_too_long(watcher);  // XSA-324
   const Outbox::EventOptions options{
       .merge = !protocol::is_special(path),
       .required = required <= log_.released() ? 0 : required,
@@ -37,7 +38,8 @@ void Delivery::send_event(Connection& watcher, const store::Watch& watch, std::s
   if (!backpressure_.reserve_space(watcher, source, protocol::kHeaderSize + payload_size)) {
     return backpressure_.record_dropped(watcher, source);
   }
-  if (!outbox.append_event(path, watch.token, options)) return backpressure_.record_out_of_memory(watcher);
+  if (!outbox.append_event(path, watch.token, options))
+    return backpressure_.record_out_of_memory(watcher);
   ++events_;
   backpressure_.on_event_queued(watcher, requester_, request_ref_);
   mark_waiting(watcher, options.required);
@@ -51,7 +53,7 @@ EventSource Delivery::source_of(const store::Origin& origin) const noexcept {
 // --- events fired by commits -----------------------------------------------------
 
 std::optional<store::Tree> Delivery::collect_events(std::span<const store::Change> changes,
-                                                 const transactions::Branch* branch) {
+                                                    const transactions::Branch* branch) {
   fired_.clear();
   if (branch == nullptr) {
     transactions::fired_by_request(head_.tree(), changes, fired_);
@@ -80,11 +82,11 @@ void Delivery::fire(const store::CommitRecord& commit, const std::optional<store
   const std::size_t processed = watches_.fire(fired_, old, head_.tree(), emit, max_events);
   if (processed == fired_.size()) return;
   deferred_.push_back(DeferredEvents{.seq = commit.seq,
-                                   .source = source,
-                                   .fired = std::exchange(fired_, {}),
-                                   .before = old,
-                                   .after = head_.tree(),
-                                   .processed = processed});
+                                     .source = source,
+                                     .fired = std::exchange(fired_, {}),
+                                     .before = old,
+                                     .after = head_.tree(),
+                                     .processed = processed});
 }
 
 void Delivery::defer_events(Connection& connection, const Header& end,
@@ -113,11 +115,13 @@ void Delivery::queue_deferred_batch() {
     if (deferred.floods) flooded.try_emplace(watcher.id(), &watcher);
   };
   const auto remaining = std::span(deferred.fired).subspan(deferred.processed);
-  deferred.processed += watches_.fire(remaining, deferred.before, deferred.after, emit, kEventBatchSize);
+  deferred.processed +=
+      watches_.fire(remaining, deferred.before, deferred.after, emit, kEventBatchSize);
   for (const auto& [id, watcher] : flooded)
     backpressure_.coalesce_sustained_flood(*watcher, deferred.source);
   if (deferred.processed == deferred.fired.size()) {
-    if (log_.pending_seq() != 0) gated_.push_back({.seq = deferred.seq, .behind = log_.pending_seq()});
+    if (log_.pending_seq() != 0)
+      gated_.push_back({.seq = deferred.seq, .behind = log_.pending_seq()});
     if (connection != nullptr) connection->has_deferred_events = false;
     // The ring may have been reset in the meantime.
     if (connection != nullptr && connection->wait_reason() == Connection::Wait::kCompletion &&

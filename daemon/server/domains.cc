@@ -72,7 +72,8 @@ std::optional<ConnectionId> Domains::session_ended_by(
   return ended->connection;
 }
 
-config::QuotaSettings Domains::with_overrides(const std::map<std::string, std::uint32_t>& quotas) const {
+config::QuotaSettings Domains::with_overrides(
+    const std::map<std::string, std::uint32_t>& quotas) const {
   config::QuotaSettings settings = configured_;
   for (const auto& [name, value] : quotas) {
     if (const auto quota = config::quota_from_name(name)) settings[*quota] = value;

@@ -74,7 +74,9 @@ class Domains {
   /// Sets a quota's configured value, which applies to domains that do not override it.
   void configure(config::Quota quota, std::uint32_t value) noexcept { configured_[quota] = value; }
   /// The global quotas. A change affects only domains that are created afterwards (B22).
-  [[nodiscard]] config::QuotaSettings globals() const { return with_overrides(state_.global_quotas); }
+  [[nodiscard]] config::QuotaSettings globals() const {
+    return with_overrides(state_.global_quotas);
+  }
   [[nodiscard]] config::QuotaSettings quotas_of(const Domain& domain) const {
     return with_overrides(domain.quotas);
   }

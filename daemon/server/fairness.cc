@@ -6,7 +6,7 @@
 namespace vxs::daemon {
 
 void TransactionGuards::begin(ConnectionId connection, TxId transaction,
-                   std::shared_ptr<const ReadSet> read_set, std::int64_t now_us) {
+                              std::shared_ptr<const ReadSet> read_set, std::int64_t now_us) {
   guards_.push_back(Guard{.connection = connection,
                           .transaction = transaction,
                           .read_set = std::move(read_set),
@@ -19,8 +19,9 @@ void TransactionGuards::end(ConnectionId connection, TxId transaction) {
   });
 }
 
-std::optional<std::int64_t> TransactionGuards::blocked_until(ConnectionId writer, std::string_view path,
-                                             std::int64_t now_us) {
+std::optional<std::int64_t> TransactionGuards::blocked_until(ConnectionId writer,
+                                                             std::string_view path,
+                                                             std::int64_t now_us) {
   std::erase_if(guards_, [now_us](const Guard& guard) { return guard.until_us <= now_us; });
   std::optional<std::int64_t> until;
   for (const Guard& guard : guards_) {

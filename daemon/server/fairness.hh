@@ -34,8 +34,9 @@ class TransactionGuards {
   [[nodiscard]] bool empty() const noexcept { return guards_.empty(); }
   /// Returns the time until which guest `writer` must delay a write to `path`, or nullopt if it can
   /// proceed. The writer's own transactions are ignored.
-  [[nodiscard]] std::optional<std::int64_t> blocked_until(ConnectionId writer, std::string_view path,
-                                                     std::int64_t now_us);
+  [[nodiscard]] std::optional<std::int64_t> blocked_until(ConnectionId writer,
+                                                          std::string_view path,
+                                                          std::int64_t now_us);
 
  private:
   struct Guard {

@@ -67,7 +67,7 @@ Reply handle_introduce(Server& server, const Request& request) {
   const std::int64_t port = protocol::parse_lenient(strings.items[2]);
   if (port <= 0 || port > std::numeric_limits<Port>::max()) return reply_error(Error::kInval);
   return change_reply(server.lifecycle().introduce(*domid, static_cast<std::uint64_t>(gfn),
-                                              static_cast<Port>(port)));
+                                                   static_cast<Port>(port)));
 }
 
 Reply handle_release(Server& server, const Request& request) {
@@ -117,7 +117,8 @@ Reply handle_get_feature(Server& server, const Request& request) {
   if (!domid) return reply_error(domid.error());
   const auto domain = server.lifecycle().ensure_known(*domid, Lifecycle::VerifyIdentity::kNo);
   if (!domain) return reply_error(domain.error());
-  return held_until_durable(text_reply(server, std::to_string((*domain)->features.value_or(kOfferedFeatures))));
+  return held_until_durable(
+      text_reply(server, std::to_string((*domain)->features.value_or(kOfferedFeatures))));
 }
 
 Reply handle_set_feature(Server& server, const Request& request) {
@@ -130,7 +131,8 @@ Reply handle_set_feature(Server& server, const Request& request) {
   const auto domain = server.lifecycle().ensure_known(*domid, Lifecycle::VerifyIdentity::kYes);
   if (!domain) return held_until_durable(reply_error(domain.error()));
   if (server.domains().introduced(*domid)) return held_until_durable(reply_error(Error::kBusy));
-  if ((*value & ~std::uint64_t{kOfferedFeatures}) != 0) return held_until_durable(reply_error(Error::kInval));
+  if ((*value & ~std::uint64_t{kOfferedFeatures}) != 0)
+    return held_until_durable(reply_error(Error::kInval));
   return change_reply(server.lifecycle().set_features(*domid, static_cast<std::uint32_t>(*value)));
 }
 

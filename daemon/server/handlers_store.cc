@@ -12,13 +12,17 @@ using transactions::OperationKind;
 
 /// Parses a request whose payload is a single path.
 ParseResult parse_path(Server& server, const Request& request, OperationKind kind,
-                  PathKinds kinds = PathKinds::kOrdinary, std::size_t names_capacity = 0) {
+                       PathKinds kinds = PathKinds::kOrdinary, std::size_t names_capacity = 0) {
   const auto argument = protocol::one_argument(request.payload);
   if (!argument) return tl::unexpected(argument.error());
   const auto path = server.canonical_path(request.connection, *argument, kinds);
   if (!path) return tl::unexpected(path.error());
-  return Operation{
-      .kind = kind, .path = *path, .value = {}, .perms = {}, .offset = 0, .names_capacity = names_capacity};
+  return Operation{.kind = kind,
+                   .path = *path,
+                   .value = {},
+                   .perms = {},
+                   .offset = 0,
+                   .names_capacity = names_capacity};
 }
 
 /// Binds each permission entry to the current instance of its domain (B8.4). An entry for an
@@ -26,8 +30,8 @@ ParseResult parse_path(Server& server, const Request& request, OperationKind kin
 tl::expected<void, Error> bind_incarnations(Server& server, const Connection& connection,
                                             std::vector<protocol::PermEntry>& entries) {
   // A toolstack may just have reused a domid, so check with Xen when the caller is privileged.
-  const auto check =
-      connection.caller().privileged ? Lifecycle::VerifyIdentity::kYes : Lifecycle::VerifyIdentity::kNo;
+  const auto check = connection.caller().privileged ? Lifecycle::VerifyIdentity::kYes
+                                                    : Lifecycle::VerifyIdentity::kNo;
   bool first = true;
   for (auto& entry : entries) {
     const bool any = entry.domid == kDomIdAny && connection.has_feature(kFeatureDomIdAny);
@@ -76,7 +80,8 @@ ParseResult parse_write(Server& server, const Request& request) {
 ParseResult parse_directory_part(Server& server, const Request& request) {
   const auto strings = protocol::split_strings<2>(request.payload);
   if (strings.count != 2) return tl::unexpected(Error::kInval);
-  const auto path = server.canonical_path(request.connection, strings.items[0], PathKinds::kOrdinary);
+  const auto path =
+      server.canonical_path(request.connection, strings.items[0], PathKinds::kOrdinary);
   if (!path) return tl::unexpected(path.error());
   return Operation{.kind = OperationKind::kDirectoryPart,
                    .path = *path,
@@ -101,7 +106,8 @@ ParseResult parse_set_perms(Server& server, const Request& request) {
   if (!entries) return tl::unexpected(entries.error());
   const auto bound = bind_incarnations(server, request.connection, *entries);
   if (!bound) return tl::unexpected(bound.error());
-  const auto path = server.canonical_path(request.connection, parts->first, PathKinds::kOrdinaryOrSpecial);
+  const auto path =
+      server.canonical_path(request.connection, parts->first, PathKinds::kOrdinaryOrSpecial);
   if (!path) return tl::unexpected(path.error());
   return Operation{.kind = OperationKind::kSetPerms,
                    .path = *path,

@@ -59,12 +59,12 @@ Reply handle_watch(Server& server, const Request& request) {
   if (const auto fits = check_watch_quotas(connection, path->size() + token.size()); !fits) {
     return reply_error(fits.error());
   }
-  Reply reply =
-      record_and_reply(server, store::WatchAdded{.connection = connection.id(),
-                                       .path = *path,
-                                       .token = token,
-                                       .depth = depth,
-                                       .relative = raw.front() != '/' && raw.front() != '@'});
+  Reply reply = record_and_reply(
+      server, store::WatchAdded{.connection = connection.id(),
+                                .path = *path,
+                                .token = token,
+                                .depth = depth,
+                                .relative = raw.front() != '/' && raw.front() != '@'});
   if (!reply.ok) return reply;
   const store::Watch& watch = *find_watch(server, connection, *path, token);
   server.delivery().respond(request, reply);
@@ -79,19 +79,22 @@ Reply handle_watch(Server& server, const Request& request) {
 Reply handle_unwatch(Server& server, const Request& request) {
   const auto strings = protocol::split_strings<2>(request.payload);
   if (strings.count != 2) return reply_error(Error::kInval);
-  const auto path = server.canonical_path(request.connection, strings.items[0], PathKinds::kOrdinaryOrSpecial);
+  const auto path =
+      server.canonical_path(request.connection, strings.items[0], PathKinds::kOrdinaryOrSpecial);
   if (!path) return reply_error(path.error());
   const std::string_view token = strings.items[1];
   if (find_watch(server, request.connection, *path, token) == nullptr) {
     return reply_error(Error::kNoent);
   }
-  return record_and_reply(server, store::WatchRemoved{
-                            .connection = request.connection.id(), .path = *path, .token = token});
+  return record_and_reply(
+      server,
+      store::WatchRemoved{.connection = request.connection.id(), .path = *path, .token = token});
 }
 
 Reply handle_reset_watches(Server& server, const Request& request) {
   const Reply reply = record_and_reply(
-      server, store::ConnectionReset{.connection = request.connection.id(), .ring_disabled = false});
+      server,
+      store::ConnectionReset{.connection = request.connection.id(), .ring_disabled = false});
   if (reply.ok) server.drop_branches(request.connection);
   return reply;
 }

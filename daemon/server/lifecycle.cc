@@ -44,7 +44,7 @@ Lifecycle::Result<void> Lifecycle::record_step(const store::StateChange& change)
 void Lifecycle::warn(Warning kind, std::string_view message) {
   const auto line =
       limiter_.filter(static_cast<std::uint64_t>(kind),
-                    logging::RateLimiter::to_time_point(server_.clock().monotonic_us()), message);
+                      logging::RateLimiter::to_time_point(server_.clock().monotonic_us()), message);
   if (line) server_.observer().warn(*line);
 }
 
@@ -117,7 +117,8 @@ Lifecycle::Result<void> Lifecycle::introduce(DomId domid, std::uint64_t gfn, Por
   }
   if (domains_.permanent(domid)) {
     const Domain* domain = domains_.find(domid);
-    const bool unchanged = domain != nullptr && domain->introduced && domain->remote_port == remote_port;
+    const bool unchanged =
+        domain != nullptr && domain->introduced && domain->remote_port == remote_port;
     if (unchanged) return {};
     if (domid == domains_.store_domid() || (domain != nullptr && domain->introduced)) {
       return tl::unexpected(Error::kInval);  // F5
@@ -133,11 +134,11 @@ Lifecycle::Result<void> Lifecycle::introduce(DomId domid, std::uint64_t gfn, Por
   const auto bound_port = rings_.attach(domid, remote_port, true);
   if (!bound_port) return tl::unexpected(introduce_error(bound_port.error()));
   const auto recorded = record(store::DomainIntroduced{.domid = domid,
-                                                   .incarnation = domain.incarnation,
-                                                   .connection = server_.new_connection_id(),
-                                                   .gfn = gfn,
-                                                   .remote_port = *bound_port,
-                                                   .handle = domain.handle});
+                                                       .incarnation = domain.incarnation,
+                                                       .connection = server_.new_connection_id(),
+                                                       .gfn = gfn,
+                                                       .remote_port = *bound_port,
+                                                       .handle = domain.handle});
   if (!recorded) {
     rings_.detach(domid);
     return recorded;
@@ -155,8 +156,7 @@ Connection* Lifecycle::connection_of(const Domain& domain) const {
 
 /// Handles INTRODUCE for a domain that is already introduced (F3). This also re-enables a disabled
 /// ring (A18).
-Lifecycle::Result<void> Lifecycle::reintroduce(DomId domid, std::uint64_t gfn,
-                                                   Port remote_port) {
+Lifecycle::Result<void> Lifecycle::reintroduce(DomId domid, std::uint64_t gfn, Port remote_port) {
   const Domain& domain = *domains_.find(domid);
   // xenopsd sends no RESUME: a second INTRODUCE follows both a soft reset and a cancelled suspend.
   if (const ShutdownState state = shutdown_state(domid); !state.still_down) {
@@ -170,11 +170,11 @@ Lifecycle::Result<void> Lifecycle::reintroduce(DomId domid, std::uint64_t gfn,
   }
   // This record is only a step: the ring reset below completes the request.
   const auto recorded = record_step(store::DomainIntroduced{.domid = domid,
-                                                        .incarnation = domain.incarnation,
-                                                        .connection = domain.connection,
-                                                        .gfn = gfn,
-                                                        .remote_port = remote_port,
-                                                        .handle = domain.handle});
+                                                            .incarnation = domain.incarnation,
+                                                            .connection = domain.connection,
+                                                            .gfn = gfn,
+                                                            .remote_port = remote_port,
+                                                            .handle = domain.handle});
   if (!recorded) return recorded;
   server_.reset_ring(*connection);
   rings_.reintroduce(domid, remote_port);
@@ -183,17 +183,17 @@ Lifecycle::Result<void> Lifecycle::reintroduce(DomId domid, std::uint64_t gfn,
 
 /// Like reintroduce(), for a domain whose ring could not be attached since the restart.
 Lifecycle::Result<void> Lifecycle::reintroduce_unattached(DomId domid, std::uint64_t gfn,
-                                                     Port remote_port) {
+                                                          Port remote_port) {
   if (!unattached_.contains(domid)) return tl::unexpected(Error::kInval);
   const auto bound_port = rings_.attach(domid, remote_port, true);
   if (!bound_port) return tl::unexpected(introduce_error(bound_port.error()));
   const Domain& domain = *domains_.find(domid);
   const auto recorded = record_step(store::DomainIntroduced{.domid = domid,
-                                                        .incarnation = domain.incarnation,
-                                                        .connection = domain.connection,
-                                                        .gfn = gfn,
-                                                        .remote_port = *bound_port,
-                                                        .handle = domain.handle});
+                                                            .incarnation = domain.incarnation,
+                                                            .connection = domain.connection,
+                                                            .gfn = gfn,
+                                                            .remote_port = *bound_port,
+                                                            .handle = domain.handle});
   if (!recorded) {
     rings_.detach(domid);
     return recorded;

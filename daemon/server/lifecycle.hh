@@ -48,8 +48,8 @@ class Lifecycle {
   using Result = tl::expected<T, protocol::Error>;
 
   /// `hypervisor` is nullptr when running without Xen. Every non-reserved domid is then assumed to
-  /// exist, with incarnation 0 (docs/explanation/architecture.md, "Domains and rings"). All references must
-  /// outlive this object.
+  /// exist, with incarnation 0 (docs/explanation/architecture.md, "Domains and rings"). All
+  /// references must outlive this object.
   Lifecycle(Server& server, Domains& domains, Hypervisor* hypervisor, Rings& rings,
             LifecycleOptions options);
 
@@ -180,7 +180,8 @@ class Lifecycle {
   /// already dead at the restart. The ring may be unattached (Connection::unattached).
   [[nodiscard]] Connection* connection_of(const Domain& domain) const;
   [[nodiscard]] Result<void> reintroduce(DomId domid, std::uint64_t gfn, Port remote_port);
-  [[nodiscard]] Result<void> reintroduce_unattached(DomId domid, std::uint64_t gfn, Port remote_port);
+  [[nodiscard]] Result<void> reintroduce_unattached(DomId domid, std::uint64_t gfn,
+                                                    Port remote_port);
   /// Returns the connection of an introduced domain. Creates it, with its watches, if necessary.
   Connection& open_connection(DomId domid, Rings::StartMode mode);
   /// Serves the attached ring of an introduced domain.
@@ -245,14 +246,16 @@ class Lifecycle {
   std::map<DomId, std::uint8_t> shutdown_reasons_;
   /// running domains whose rings could not be attached after the restart
   std::set<DomId> unattached_;
-  std::map<DomId, AttachHostRing> host_ring_attachers_;  ///< for domains that no toolstack introduces
+  std::map<DomId, AttachHostRing>
+      host_ring_attachers_;  ///< for domains that no toolstack introduces
   std::int64_t next_attach_us_ = 0;
   logging::RateLimiter limiter_;  ///< used by warn()
-  bool rescan_needed_ = false;         ///< the last scan failed or was not fully applied
+  bool rescan_needed_ = false;    ///< the last scan failed or was not fully applied
   /// True if every VIRQ_DOM_EXC handled so far has been followed by a complete scan().
   bool scan_up_to_date_ = false;
   std::int64_t next_handle_check_us_ = 0;
-  bool unknown_cleanup_pending_ = false;  ///< a journal error interrupted clean_up_unknown_domains()
+  bool unknown_cleanup_pending_ =
+      false;  ///< a journal error interrupted clean_up_unknown_domains()
 };
 
 }  // namespace vxs::daemon

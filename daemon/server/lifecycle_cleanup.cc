@@ -64,11 +64,12 @@ Lifecycle::Result<bool> Lifecycle::clean_nodes(DomId domid, std::string_view rea
   // Of the other nodes, take the first ones in tree order: paths with common prefixes make the
   // record smaller.
   auto referencing = nodes().nodes_referring_to(domid);
-  const auto unowned = std::partition(referencing.begin(), referencing.end(), [domid](const auto& node) {
-    return node.perms->owner() == domid;
-  });
+  const auto unowned =
+      std::partition(referencing.begin(), referencing.end(),
+                     [domid](const auto& node) { return node.perms->owner() == domid; });
   const auto count = std::min<std::ptrdiff_t>(
-      referencing.end() - unowned, static_cast<std::ptrdiff_t>(std::min<std::size_t>(max_unowned, PTRDIFF_MAX)));
+      referencing.end() - unowned,
+      static_cast<std::ptrdiff_t>(std::min<std::size_t>(max_unowned, PTRDIFF_MAX)));
   std::partial_sort(unowned, unowned + count, referencing.end(),
                     [](const auto& a, const auto& b) { return tree_order(a.path, b.path); });
   const bool finished = unowned + count == referencing.end();
@@ -76,8 +77,9 @@ Lifecycle::Result<bool> Lifecycle::clean_nodes(DomId domid, std::string_view rea
   for (auto node = referencing.begin(); node != unowned + count; ++node) {
     affected.push_back({std::string(node->path), node->perms});
   }
-  std::sort(affected.begin(), affected.end(),
-            [](const AffectedNode& a, const AffectedNode& b) { return tree_order(a.path, b.path); });
+  std::sort(affected.begin(), affected.end(), [](const AffectedNode& a, const AffectedNode& b) {
+    return tree_order(a.path, b.path);
+  });
 
   // Remove the owned subtrees first, firing an event for each. Then update the permission lists of
   // the remaining nodes without firing events (F9).
@@ -262,8 +264,8 @@ void Lifecycle::rescan() {
   if (domain_list) {
     scan(*domain_list);
   } else {
-    warn(Warning::kListFailed,
-         fmt::format("cannot get the domain list from Xen: {}", std::strerror(domain_list.error())));
+    warn(Warning::kListFailed, fmt::format("cannot get the domain list from Xen: {}",
+                                           std::strerror(domain_list.error())));
   }
 }
 

@@ -76,9 +76,9 @@ void Lifecycle::record_identity(const Domain& domain, const DomainInfo& info) {
     return;
   }
   server_.force_record_state(store::DomainKnown{.domid = info.domid,
-                                         .incarnation = domain.incarnation,
-                                         .handle = info.handle,
-                                         .unique_id = unique_id});
+                                                .incarnation = domain.incarnation,
+                                                .handle = info.handle,
+                                                .unique_id = unique_id});
 }
 
 void Lifecycle::refresh_handles() {
@@ -88,7 +88,7 @@ void Lifecycle::refresh_handles() {
   const auto domain_list = hypervisor_->domains();
   if (!domain_list) {
     warn(Warning::kListFailed, fmt::format("cannot list the domains to check their handles: {}",
-                                        std::strerror(domain_list.error())));
+                                           std::strerror(domain_list.error())));
     return;
   }
   for (const DomainInfo& info : *domain_list) {

@@ -26,7 +26,8 @@ Incarnation incarnation_from_domain_path(const store::Tree& tree, DomId domid) {
 
 }  // namespace
 
-void Lifecycle::recover(std::span<const DomainInfo> domain_list, const AttachHostRing& attach_store_ring) {
+void Lifecycle::recover(std::span<const DomainInfo> domain_list,
+                        const AttachHostRing& attach_store_ring) {
   if (!has_xen()) {
     for (const DomId domid : domains_.ids()) {
       const Domain& domain = *domains_.find(domid);
@@ -38,9 +39,10 @@ void Lifecycle::recover(std::span<const DomainInfo> domain_list, const AttachHos
   nodes_.start_build(server_.head().tree());
   if (!domains_.sockets_privileged()) {
     host_ring_attachers_[domains_.control_domid()] = [this] { return attach_control_ring(); };
-    recover_host_ring(domains_.control_domid(),
-                   "guests cannot be introduced and quotas cannot be changed; check the port given "
-                   "with --event");
+    recover_host_ring(
+        domains_.control_domid(),
+        "guests cannot be introduced and quotas cannot be changed; check the port given "
+        "with --event");
   }
   if (attach_store_ring) host_ring_attachers_[domains_.store_domid()] = attach_store_ring;
   recover_host_ring(domains_.store_domid(), "the store domain's own kernel cannot use Xenstore");
@@ -82,16 +84,16 @@ void Lifecycle::adopt_unknown_domains(std::span<const DomainInfo> domain_list) {
     if (rings_.was_replaced(info.domid, nodes.port)) continue;
     ++count;
     server_.force_record_state(store::DomainKnown{.domid = info.domid,
-                                           .incarnation = incarnation,
-                                           .handle = info.handle,
-                                           .unique_id = info.unique_id});
+                                                  .incarnation = incarnation,
+                                                  .handle = info.handle,
+                                                  .unique_id = info.unique_id});
     if (nodes.port == 0) continue;
     server_.force_record_state(store::DomainIntroduced{.domid = info.domid,
-                                                .incarnation = incarnation,
-                                                .connection = server_.new_connection_id(),
-                                                .gfn = nodes.gfn,
-                                                .remote_port = nodes.port,
-                                                .handle = info.handle});
+                                                       .incarnation = incarnation,
+                                                       .connection = server_.new_connection_id(),
+                                                       .gfn = nodes.gfn,
+                                                       .remote_port = nodes.port,
+                                                       .handle = info.handle});
     if (!restore_ring(info.domid)) dead_.insert(info.domid);
   }
   if (count == 0) return;
@@ -114,7 +116,8 @@ bool Lifecycle::build_index() {
   constexpr std::size_t kMinBatchSize = 4096;
   constexpr std::size_t kTargetBatches = 64;
   const store::Tree& head = server_.head().tree();
-  return nodes_.complete() || nodes_.build(head, std::max(kMinBatchSize, head.node_count() / kTargetBatches));
+  return nodes_.complete() ||
+         nodes_.build(head, std::max(kMinBatchSize, head.node_count() / kTargetBatches));
 }
 
 Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
@@ -129,7 +132,8 @@ Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
   if (!bound_port) {
     // A guest that resets its event channels may reconnect to our end from another port.
     const Port new_port = hypervisor_->inherited_channel(domid).remote;
-    if (new_port != 0 && new_port != domain.remote_port) bound_port = rings_.attach(domid, new_port, false);
+    if (new_port != 0 && new_port != domain.remote_port)
+      bound_port = rings_.attach(domid, new_port, false);
   }
   // A missing port does not show that the domain is gone: a soft reset closes all ports.
   if (!bound_port) return Reattached::kNotYet;
@@ -170,7 +174,8 @@ void Lifecycle::defer_attach(DomId domid) {
 }
 
 bool Lifecycle::retry_attach(DomId domid) {
-  if (const auto attacher = host_ring_attachers_.find(domid); attacher != host_ring_attachers_.end()) {
+  if (const auto attacher = host_ring_attachers_.find(domid);
+      attacher != host_ring_attachers_.end()) {
     const auto port = attacher->second();
     if (!port) return false;
     connect_host_ring(domid, *port);
@@ -207,7 +212,8 @@ HypervisorResult<Port> Lifecycle::attach_control_ring() {
 }
 
 void Lifecycle::recover_host_ring(DomId domid, std::string_view consequence) {
-  if (domains_.find(domid) == nullptr) server_.force_record_state(store::DomainKnown{.domid = domid});
+  if (domains_.find(domid) == nullptr)
+    server_.force_record_state(store::DomainKnown{.domid = domid});
   const auto attach = host_ring_attachers_.find(domid);
   if (attach == host_ring_attachers_.end()) return;
   const auto port = attach->second();

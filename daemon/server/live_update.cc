@@ -27,7 +27,8 @@ std::uint32_t leading_number(std::string_view text) {
 
 /// Returns whether `outcome` is the reply to this `-s`. A client that is retrying an update started
 /// by oxenstored has no session in this process.
-bool outcome_matches(const LiveUpdate::Outcome& outcome, const Connection& requester, bool has_session) {
+bool outcome_matches(const LiveUpdate::Outcome& outcome, const Connection& requester,
+                     bool has_session) {
   if (outcome.connection == 0) return !has_session;
   return outcome.connection == requester.id() && outcome.ordinal == requester.ordinal;
 }
@@ -59,7 +60,8 @@ ControlResult LiveUpdate::set_file(const Connection& requester, std::string_view
   }
   if (session_) return kAlreadyActive;
   on_connection_closed(0);  // discard an unclaimed outcome that is not tied to a connection
-  session_ = UpdateSession{.connection = requester.id(), .file = std::move(name), .command_line = {}};
+  session_ =
+      UpdateSession{.connection = requester.id(), .file = std::move(name), .command_line = {}};
   return "OK";
 }
 
@@ -89,9 +91,9 @@ std::optional<ControlResult> LiveUpdate::start(Connection& requester,
   }
   if (!session_ || session_->connection != requester.id()) return kNotInSession;
   UpdateRequest request{.connection = requester.id(),
-                    .ordinal = requester.ordinal,
-                    .file = session_->file,
-                    .command_line = session_->command_line};
+                        .ordinal = requester.ordinal,
+                        .file = session_->file,
+                        .command_line = session_->command_line};
   for (std::size_t i = 0; i < args.size(); ++i) {
     const bool has_value = i + 1 < args.size();
     if (args[i] == "-F") {
@@ -105,7 +107,8 @@ std::optional<ControlResult> LiveUpdate::start(Connection& requester,
     }
   }
   // The session stays open after this error, as in C xenstored.
-  if (request.version && (*request.version < 1 || *request.version > 2)) return kVersionNotSupported;
+  if (request.version && (*request.version < 1 || *request.version > 2))
+    return kVersionNotSupported;
   if (auto started = host_->begin(request); !started) {
     session_.reset();
     return std::move(started.error());

@@ -53,7 +53,7 @@ void LogObserver::object_event(bool created, std::string_view kind, const void* 
   }
 }
 void LogObserver::usage_changed(DomId domid, std::string_view resource, std::uint64_t current,
-                        std::int64_t delta) {
+                                std::int64_t delta) {
   trace_.text(TraceSwitch::kAcc,
               fmt::format("domain {} {} {} ({:+})", domid, resource, current, delta));
 }
@@ -64,7 +64,7 @@ void LogObserver::node_changed(Seq seq, const store::Change& change) {
   trace_.text(TraceSwitch::kTdb, fmt::format("{} {}", seq, format_change(change)));
 }
 void LogObserver::poison_request(const Connection& connection, const protocol::Header& header,
-                         std::string_view payload) {
+                                 std::string_view payload) {
   if (on_poison_) on_poison_(connection, header, payload);
 }
 void LogObserver::warn(std::string_view message) { spdlog::warn("{}", message); }

@@ -70,7 +70,7 @@ void NodeIndex::apply(std::span<const store::Change> changes) {
 }
 
 NodeIndex::Nodes::iterator NodeIndex::insert(std::string_view path, const store::PermRef& perms,
-                                          Nodes::iterator hint) {
+                                             Nodes::iterator hint) {
   const auto entries = perms->entries();
   const auto refers_to_guest = [this](const auto& entry) { return is_guest(entry.domid); };
   if (std::none_of(entries.begin(), entries.end(), refers_to_guest)) return hint;

@@ -33,8 +33,8 @@ class Observer {
   /// obj: an object was created or destroyed. `kind` is "connection", "watch" or "transaction".
   virtual void object_event(bool created, std::string_view kind, const void* address) = 0;
   /// acc: a domain's usage of `resource` changed by `delta` and is now `current`.
-  virtual void usage_changed(DomId /*domid*/, std::string_view /*resource*/, std::uint64_t /*current*/,
-                     std::int64_t /*delta*/) {}
+  virtual void usage_changed(DomId /*domid*/, std::string_view /*resource*/,
+                             std::uint64_t /*current*/, std::int64_t /*delta*/) {}
   /// wrl: a guest was throttled, resumed, or charged for its effect on other clients.
   virtual void rate_limited(DomId /*domid*/, std::string_view /*message*/) {}
   /// tdb: a commit changed a node.
@@ -45,7 +45,7 @@ class Observer {
   /// A request that crashed the daemon twice in a row is being rejected. `connection.ordinal` is
   /// its request number.
   virtual void poison_request(const Connection& /*connection*/, const protocol::Header& /*header*/,
-                      std::string_view /*payload*/) {}
+                              std::string_view /*payload*/) {}
 
   /// The journal lost records that were already applied in memory. No client has seen their
   /// effects. The process must exit, so that its successor restarts from the durable state. Only

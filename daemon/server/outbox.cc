@@ -424,8 +424,8 @@ void Outbox::trace_sent(std::size_t count) const {
     offset += frame.consumed;
     if (offset > sent_end && partly_sent) return;  // a middle part of the message
     const auto final_direction = partly_sent ? TraceDirection::kOutEnd : TraceDirection::kOut;
-    observer_->message_out(offset > sent_end ? TraceDirection::kOutStart : final_direction, *connection_,
-                           frame.header, frame.payload);
+    observer_->message_out(offset > sent_end ? TraceDirection::kOutStart : final_direction,
+                           *connection_, frame.header, frame.payload);
   }
 }
 

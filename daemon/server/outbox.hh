@@ -117,7 +117,7 @@ class Outbox {
   /// Drops the events that last fired at or before `until_us` (D15), and returns their number.
   std::size_t expire(std::int64_t until_us);
   struct Coalesced {
-    std::size_t events = 0;          ///< the number of events removed or changed
+    std::size_t events = 0;         ///< the number of events removed or changed
     std::size_t max_per_watch = 0;  ///< the largest number of events replaced by a single one
   };
   /// For each of `sources` and each watch, replaces the queued events with one event for their

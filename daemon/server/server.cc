@@ -75,7 +75,7 @@ void Server::handle(Connection& connection, const Header& header, std::string_vi
 }
 
 void Server::execute(Connection& connection, const Header& header, std::string_view payload,
-                       Admission::Verdict verdict) {
+                     Admission::Verdict verdict) {
   Request request{.connection = connection, .header = header, .payload = payload};
   current_ = {connection.id(), connection.ordinal};
   delivery_.begin_request(connection);
@@ -110,9 +110,11 @@ void Server::execute(Connection& connection, const Header& header, std::string_v
 
   // 4. Append the journal record. If a quota or the journal rejects it, nothing has changed.
   const auto reject = [&](Error error) { finish({.error = error, .data = {}, .from_head = true}); };
-  if (const auto allowed = check_quotas(connection, changes_); !allowed) return reject(allowed.error());
+  if (const auto allowed = check_quotas(connection, changes_); !allowed)
+    return reject(allowed.error());
   const store::CommitRecord record = new_commit(connection.origin(), changes_);
-  if (const auto appended = append(record, delivery_.requesting_guest()); !appended) return reject(appended.error());
+  if (const auto appended = append(record, delivery_.requesting_guest()); !appended)
+    return reject(appended.error());
   connection.on_record_appended(record.seq);
 
   // 5. Update the tree and fire watches.
@@ -134,7 +136,8 @@ void Server::apply(const store::CommitRecord& record, transactions::Branch* bran
   if (observer_.wants(TraceSwitch::kTdb)) {
     for (const auto& change : record.changes) observer_.node_changed(record.seq, change);
   }
-  [[maybe_unused]] const bool applied = head_.commit(record.changes, record.seq, record.origin.domid);
+  [[maybe_unused]] const bool applied =
+      head_.commit(record.changes, record.seq, record.origin.domid);
   assert(applied);  // the changes were evaluated on this version of the tree
   if (has_xen_) lifecycle_.on_commit(record.changes);
   ++counters_.commits;
@@ -172,7 +175,8 @@ void Server::execute_held() {
 }
 
 tl::expected<std::string_view, Error> Server::canonical_path(const Connection& connection,
-                                                             std::string_view raw, PathKinds names) {
+                                                             std::string_view raw,
+                                                             PathKinds names) {
   // Call globals() only if its result is needed, because it rebuilds all quota settings.
   const bool use_global_limit = !connection.caller().privileged && connection.account == nullptr;
   const std::uint32_t limit = use_global_limit ? domains_.globals()[config::Quota::kPathMax] : 0;
@@ -180,10 +184,10 @@ tl::expected<std::string_view, Error> Server::canonical_path(const Connection& c
 }
 
 tl::expected<void, Error> Server::check_quotas(const Connection& connection,
-                                                std::span<const store::Change> changes) const {
+                                               std::span<const store::Change> changes) const {
   if (connection.account == nullptr) return {};
   const auto error = transactions::check_request_limits(*connection.account, connection.caller(),
-                                                       head_.tree(), changes, nullptr);
+                                                        head_.tree(), changes, nullptr);
   if (error) return tl::unexpected(*error);
   return {};
 }
@@ -269,7 +273,7 @@ void Server::disable_ring(Connection& connection) {
   drop_session(connection);
   connection.disable();
   force_record_state(store::ConnectionReset{.connection = connection.id(), .ring_disabled = true},
-              Completes::kRequest);
+                     Completes::kRequest);
 }
 
 void Server::reset_ring(Connection& connection) {
@@ -277,7 +281,7 @@ void Server::reset_ring(Connection& connection) {
   drop_session(connection);
   connection.reopen();
   force_record_state(store::ConnectionReset{.connection = connection.id(), .ring_disabled = false},
-              Completes::kRequest);
+                     Completes::kRequest);
 }
 
 }  // namespace vxs::daemon

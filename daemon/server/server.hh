@@ -92,8 +92,8 @@ class Server {
   /// each call does part of the work of rebasing it onto the head, so that handle() is fast.
   ///
   /// If this returns false, call it again with the same request in the next loop iteration, and
-  /// handle no other request from the connection until then. If Connection::large_commit_pending is set at
-  /// that point, send the queued replies first.
+  /// handle no other request from the connection until then. If Connection::large_commit_pending is
+  /// set at that point, send the queued replies first.
   [[nodiscard]] bool prepare(Connection& connection, const protocol::Header& header,
                              std::string_view payload);
   /// Stops serving a ring after a protocol violation (A17, J10), and drops its watches,
@@ -151,9 +151,9 @@ class Server {
   /// returns whether it succeeded. After a failure, it is called again once the journal is
   /// writable.
   void start(std::function<bool()> write_records);
-  /// Restores the domains; see Lifecycle::recover(). Call this once, after start_number(). Then resume the
-  /// connections, and finally call clean_up_dead_domains() to clean up after the domains that died
-  /// while the daemon was down.
+  /// Restores the domains; see Lifecycle::recover(). Call this once, after start_number(). Then
+  /// resume the connections, and finally call clean_up_dead_domains() to clean up after the domains
+  /// that died while the daemon was down.
   void recover(store::SystemState state, std::span<const DomainInfo> domain_list,
                const Lifecycle::AttachHostRing& attach_store_ring);
   void clean_up_dead_domains();
@@ -162,7 +162,7 @@ class Server {
   struct PreservedSession {
     std::uint64_t handled = 0;  ///< the number of completed requests
     TxId next_tx = 1;
-    std::string_view log{};           ///< the log of open transactions (transactions/branch_log.hh)
+    std::string_view log{};  ///< the log of open transactions (transactions/branch_log.hh)
     TransactionLog* log_writer = nullptr;  ///< where further transaction requests are logged
   };
   /// Restores a connection from the previous process, with its watches and open transactions. Call
@@ -176,11 +176,11 @@ class Server {
   /// Replies to the connection's next request without executing it. Used if the previous process
   /// executed the request but crashed before it could reply.
   void reply_to_executed(Connection& connection, const protocol::Header& header,
-                          std::string_view payload, const store::ExecutedRequest& executed);
+                         std::string_view payload, const store::ExecutedRequest& executed);
   /// Replies with EIO to a request that crashed the daemon `crash_count` times in a row. Also
   /// closes the connection, unless it is the ring of the control domain or the store domain.
   void reject_poison_request(Connection& connection, const protocol::Header& header,
-                     std::string_view payload, unsigned crash_count = 2);
+                             std::string_view payload, unsigned crash_count = 2);
   /// Records the removal of a disconnected client's watches. Call remove_connection() next.
   void session_closed(Connection& connection);
   /// Like session_closed(), for all connections that did not survive the restart.
@@ -248,7 +248,7 @@ class Server {
   // server.cc
   /// Executes an admitted request, from parsing the payload to queueing the reply.
   void execute(Connection& connection, const protocol::Header& header, std::string_view payload,
-                 Admission::Verdict verdict);
+               Admission::Verdict verdict);
   /// Executes the held requests that can now proceed.
   void execute_held();
   /// Checks a guest's changes against its quotas. On failure, returns the error to reply with.
@@ -278,8 +278,8 @@ class Server {
   void charge(Account& payer, const store::Record& record, std::uint64_t bytes);
 
   // server_transactions.cc
-  [[nodiscard]] transactions::OperationReply run_in_transaction(const Request& request,
-                                                        const transactions::Operation& operation);
+  [[nodiscard]] transactions::OperationReply run_in_transaction(
+      const Request& request, const transactions::Operation& operation);
   void add_branch(Connection& connection, std::unique_ptr<transactions::Branch> branch);
   void drop_branch(Connection& connection, TxId id);
   /// Like drop_branch(), but returns the branch, or nullptr if there is none.
@@ -287,7 +287,7 @@ class Server {
   /// Called when a transaction fails with EAGAIN. Deducts a credit from the guest that caused the
   /// conflict (E13).
   void charge_for_conflict(Connection& connection, const transactions::Branch& branch,
-                     const transactions::Conflict& conflict);
+                           const transactions::Conflict& conflict);
 
   // server_maintenance.cc
   void write_startup_records();

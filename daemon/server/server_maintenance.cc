@@ -44,7 +44,8 @@ bool Server::tick() {
 
 void Server::apply_throttling() {
   if (!accounts_.has_throttling_changes()) return;
-  accounts_.apply_throttling([this](DomId domid, bool throttled) { rings_.set_throttled(domid, throttled); });
+  accounts_.apply_throttling(
+      [this](DomId domid, bool throttled) { rings_.set_throttled(domid, throttled); });
 }
 
 std::optional<std::int64_t> Server::next_wake_us() const noexcept {

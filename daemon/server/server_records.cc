@@ -74,7 +74,8 @@ tl::expected<void, Error> Server::write_deferred_records() {
     if (ring != nullptr && ring->peer().ring && !reset->ring_disabled) {
       rings_.reset_recorded(ring->caller().domid, log_.next_seq());
     }
-    if (auto appended = append(deferred_records_.front(), Completes::kStep); !appended) return appended;
+    if (auto appended = append(deferred_records_.front(), Completes::kStep); !appended)
+      return appended;
   }
   return {};
 }

@@ -1,5 +1,5 @@
-// Server methods that resume preserved connections after a restart (docs/explanation/architecture.md,
-// "Restart").
+// Server methods that resume preserved connections after a restart
+// (docs/explanation/architecture.md, "Restart").
 #include <fmt/format.h>
 
 #include <cassert>
@@ -35,8 +35,9 @@ void Server::resume_session(Connection& connection, const PreservedSession& sess
     return;
   }
   for (const auto& transaction : *parsed) {
-    auto branch = transactions::Branch::resume(head_, connection.caller(), transaction.id, transaction.entries,
-                                               connection.log->key(), connection.account.get());
+    auto branch = transactions::Branch::resume(head_, connection.caller(), transaction.id,
+                                               transaction.entries, connection.log->key(),
+                                               connection.account.get());
     if (connection.account) {
       connection.account->add_transactions(1, static_cast<std::int64_t>(branch->log_bytes()));
     }
@@ -45,7 +46,7 @@ void Server::resume_session(Connection& connection, const PreservedSession& sess
 }
 
 void Server::reply_to_executed(Connection& connection, const Header& header,
-                                std::string_view payload, const store::ExecutedRequest& executed) {
+                               std::string_view payload, const store::ExecutedRequest& executed) {
   ++connection.ordinal;
   if (executed.tx_id != 0) drop_branch(connection, executed.tx_id);
   const auto type = static_cast<MessageType>(header.type);
@@ -63,8 +64,8 @@ void Server::reply_to_executed(Connection& connection, const Header& header,
   delivery_.send_event(connection, *watch, Watches::visible_path(*watch, watch->path), 0);
 }
 
-void Server::reject_poison_request(Connection& connection, const Header& header, std::string_view payload,
-                           unsigned crash_count) {
+void Server::reject_poison_request(Connection& connection, const Header& header,
+                                   std::string_view payload, unsigned crash_count) {
   ++connection.ordinal;
   // All users of a host kernel share its ring, and the kernel never reconnects.
   const bool stays_open =
@@ -105,7 +106,8 @@ void Server::refire_events(const ReplayedEvents& replayed) {
       delivery_.send_event(watcher, watch, path, 0, delivery_.source_of(event.origin));
     };
     std::vector<transactions::FiredPath> fired;
-    for (const auto& entry : event.paths) fired.push_back(entry.fired), fired.back().path = entry.path;
+    for (const auto& entry : event.paths)
+      fired.push_back(entry.fired), fired.back().path = entry.path;
     watches_.fire(fired, event.before, event.after, emit);
     if (event.special.empty()) continue;
     watches_.fire_special(event.special, {}, event.after, emit);

@@ -41,7 +41,8 @@ Reply Server::start_transaction(Connection& connection) {
     connection.log->add({.tx_id = id, .kind = transactions::BranchLogEntry::Kind::kStarted});
   }
   add_branch(connection, std::move(branch));
-  if (connection.consecutive_conflicts >= TransactionGuards::kConflictThreshold && connection.read_set) {
+  if (connection.consecutive_conflicts >= TransactionGuards::kConflictThreshold &&
+      connection.read_set) {
     admission_.guards().begin(connection.id(), id, connection.read_set, now);
   }
   scratch_ = std::to_string(id);
@@ -52,7 +53,7 @@ Reply Server::start_transaction(Connection& connection) {
 }
 
 transactions::OperationReply Server::run_in_transaction(const Request& request,
-                                                const transactions::Operation& operation) {
+                                                        const transactions::Operation& operation) {
   transactions::Branch& branch = *request.branch;
   const auto& account = request.connection.account;
   const std::size_t before = branch.log_bytes();
@@ -80,7 +81,8 @@ std::unique_ptr<transactions::Branch> Server::take_branch(Connection& connection
     connection.log->add({.tx_id = id, .kind = transactions::BranchLogEntry::Kind::kEnded});
   }
   branches_.remove(*found->second);
-  if (TransactionGuards& guards = admission_.guards(); !guards.empty()) guards.end(connection.id(), id);
+  if (TransactionGuards& guards = admission_.guards(); !guards.empty())
+    guards.end(connection.id(), id);
   if (connection.account) {
     connection.account->add_transactions(-1,
                                          -static_cast<std::int64_t>(found->second->log_bytes()));
@@ -194,7 +196,7 @@ Reply Server::end_transaction(const Request& request, bool commit) {
 }
 
 void Server::charge_for_conflict(Connection& connection, const transactions::Branch& branch,
-                           const transactions::Conflict& conflict) {
+                                 const transactions::Conflict& conflict) {
   if (connection.caller().privileged) {
     ++connection.consecutive_conflicts;
     if (connection.consecutive_conflicts >= TransactionGuards::kConflictThreshold) {

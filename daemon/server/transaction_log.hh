@@ -7,8 +7,8 @@
 #include <string>
 
 #include "daemon/session/session_stream.hh"
-#include "transactions/reply_hash.hh"
 #include "transactions/branch_log.hh"
+#include "transactions/reply_hash.hh"
 
 namespace vxs::daemon {
 
@@ -47,8 +47,8 @@ class TransactionLog {
   transactions::HashKey key_;
   std::string entry_;  ///< encoding buffer, reused to avoid allocations
   bool incomplete_ = false;
-  std::uint64_t ended_count_ = 0;  ///< transactions ended since the last compaction
-  std::uint64_t compacted_size_ = 0;   ///< bytes left after the last compaction
+  std::uint64_t ended_count_ = 0;     ///< transactions ended since the last compaction
+  std::uint64_t compacted_size_ = 0;  ///< bytes left after the last compaction
 };
 
 }  // namespace vxs::daemon

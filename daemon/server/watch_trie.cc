@@ -337,7 +337,8 @@ void WatchTrie::match(std::string_view path, Scope scope, Visit visit, void* con
       node->for_each([&](const Entry& entry) {
         const bool has_depth = entry.depth != kNoDepth;
         bool hit = !has_depth || distance <= entry.depth;
-        if (special) hit = distance == 0 ? level > 1 || !has_depth : has_depth && distance <= entry.depth;
+        if (special)
+          hit = distance == 0 ? level > 1 || !has_depth : has_depth && distance <= entry.depth;
         return !hit || visit(context, entry.id);
       });
     }
@@ -356,8 +357,8 @@ void WatchTrie::match_below(std::string_view path, Order order, VisitBelow visit
   std::string current_path(path == "/" ? std::string_view() : path);
   struct Step {
     const Node* node;
-    std::string_view name;  ///< the last components of the node's path
-    std::size_t prefix_size;      ///< the length of the path before `name`
+    std::string_view name;    ///< the last components of the node's path
+    std::size_t prefix_size;  ///< the length of the path before `name`
     bool children_done;
   };
   std::vector<Step> steps;  // used as a stack
@@ -385,8 +386,8 @@ void WatchTrie::match_below(std::string_view path, Order order, VisitBelow visit
   if (position.rest.empty()) {
     descend(*top);
   } else {
-    steps.push_back(
-        {top, std::string_view(top->label).substr(position.rest.size() + 1), current_path.size(), false});
+    steps.push_back({top, std::string_view(top->label).substr(position.rest.size() + 1),
+                     current_path.size(), false});
   }
   while (!steps.empty()) {
     const Step step = steps.back();
@@ -398,7 +399,8 @@ void WatchTrie::match_below(std::string_view path, Order order, VisitBelow visit
     if (defer_visit) {
       steps.push_back({step.node, step.name, step.prefix_size, true});
     } else {
-      step.node->for_each([&](const Entry& entry) { return visit(context, entry.id, current_path); });
+      step.node->for_each(
+          [&](const Entry& entry) { return visit(context, entry.id, current_path); });
     }
     if (!step.children_done) descend(*step.node);
   }

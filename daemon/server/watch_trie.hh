@@ -24,7 +24,7 @@ class WatchTrie {
   /// Selects the watches that match() visits.
   enum class Scope : std::uint8_t {
     kExactAndAncestors,  ///< watches on the path or any of its ancestors (D1)
-    kExact,          ///< only watches on the path itself
+    kExact,              ///< only watches on the path itself
   };
   enum class Order : std::uint8_t { kChildrenFirst, kParentsFirst };
 

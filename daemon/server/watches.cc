@@ -68,7 +68,8 @@ std::string_view Watches::visible_path(const store::Watch& watch, std::string_vi
 std::size_t Watches::fire(std::span<const transactions::FiredPath> fired, const store::Tree& before,
                           const store::Tree& after, const Emit& emit, std::size_t max_events) {
   if (size() == 0) return fired.size();
-  CommitContext commit{.before = store::NodeCache(before), .after = store::NodeCache(after), .visited = {}};
+  CommitContext commit{
+      .before = store::NodeCache(before), .after = store::NodeCache(after), .visited = {}};
   if (fired.size() > 1) commit.visited.emplace();
   work_done_ = 0;
   std::size_t processed = 0;
@@ -125,7 +126,8 @@ void Watches::fire_special(std::string_view name, std::optional<DomId> domid,
   emit_matches(path, emit);
 }
 
-void Watches::fire_node(const transactions::FiredPath& fired, CommitContext& commit, const Emit& emit) {
+void Watches::fire_node(const transactions::FiredPath& fired, CommitContext& commit,
+                        const Emit& emit) {
   std::optional<WatchAcl> cached_acl;
   const auto get_acl = [&] {
     if (cached_acl) return *cached_acl;
@@ -143,7 +145,8 @@ void Watches::fire_node(const transactions::FiredPath& fired, CommitContext& com
   emit_matches(fired.path, emit);
 }
 
-void Watches::fire_below(const transactions::FiredPath& fired, CommitContext& commit, const Emit& emit) {
+void Watches::fire_below(const transactions::FiredPath& fired, CommitContext& commit,
+                         const Emit& emit) {
   // Watches on the same path are visited consecutively. Only nodes that existed fire events (D6).
   std::string_view path;
   WatchAcl acl;

@@ -54,7 +54,8 @@ class Watches {
   /// the events of a large transaction to be emitted in batches. An event can then be emitted twice
   /// if removed subtrees are nested (D14).
   std::size_t fire(std::span<const transactions::FiredPath> fired, const store::Tree& before,
-                   const store::Tree& after, const Emit& emit, std::size_t max_events = ~std::size_t{0});
+                   const store::Tree& after, const Emit& emit,
+                   std::size_t max_events = ~std::size_t{0});
 
   /// Emits "@name", or "@name/<domid>" if `domid` is given (D18), to the watchers that may read the
   /// special node (D19).
@@ -101,8 +102,8 @@ class Watches {
   WatchIndex index_;
   std::uint64_t permission_checks_ = 0;
   std::vector<Match> matches_;
-  std::size_t work_done_ = 0;          ///< events emitted by this fire(), plus the cost of path lookups
-  ConnectionId last_checked_ = 0;        ///< the connection that collect() checked last, or 0
+  std::size_t work_done_ = 0;      ///< events emitted by this fire(), plus the cost of path lookups
+  ConnectionId last_checked_ = 0;  ///< the connection that collect() checked last, or 0
   Connection* allowed_watcher_ = nullptr;  ///< that connection, or nullptr if it failed the check
 };
 

@@ -29,8 +29,8 @@ bool is_valid_input(const Control& control, const PositionSet& set) noexcept {
   return control.in_end - control.in_origin <= session_layout::kInputSize;
 }
 
-bool is_valid_stream(std::uint64_t begin, std::uint64_t used, std::uint64_t end, std::uint64_t origin,
-                 std::uint64_t limit) noexcept {
+bool is_valid_stream(std::uint64_t begin, std::uint64_t used, std::uint64_t end,
+                     std::uint64_t origin, std::uint64_t limit) noexcept {
   // A corrupt origin yields an offset far beyond the region.
   const std::uint64_t offset = begin - origin;
   return end <= kMaxPosition && begin <= used && used <= end && end - begin <= limit &&
@@ -52,11 +52,12 @@ tl::expected<void, const char*> check_slot(const Control& control, std::uint32_t
       is_socket && control.send_start == control.out_sent ? control.send.msg_len : std::uint64_t{0};
   if (control.out_sent > kMaxPosition ||
       !is_valid_stream(set.out_begin, control.out_sent, set.out_end, set.out_origin,
-                   geometry.output_limit) ||
+                       geometry.output_limit) ||
       uncounted_bytes > set.out_end - control.out_sent) {
     return tl::make_unexpected("invalid output positions");
   }
-  if (!is_valid_stream(set.log_begin, set.log_begin, set.log_end, set.log_origin, geometry.log_limit)) {
+  if (!is_valid_stream(set.log_begin, set.log_begin, set.log_end, set.log_origin,
+                       geometry.log_limit)) {
     return tl::make_unexpected("invalid transaction log positions");
   }
   return {};
@@ -87,9 +88,10 @@ tl::expected<void, const char*> check_header(const Header& header, std::uint64_t
 tl::expected<std::unique_ptr<SessionArea>, std::string> SessionArea::adopt(process::Descriptor fd) {
   auto file = AreaFile::adopt(std::move(fd));
   if (!file) return tl::make_unexpected(std::move(file).error());
-  const auto valid = file->size() < sizeof(Header)
-                        ? tl::make_unexpected("not a session area")
-                        : check_header(*reinterpret_cast<const Header*>(file->at(0)), file->size());
+  const auto valid =
+      file->size() < sizeof(Header)
+          ? tl::make_unexpected("not a session area")
+          : check_header(*reinterpret_cast<const Header*>(file->at(0)), file->size());
   if (!valid) return tl::make_unexpected(fmt::format("invalid session area: {}", valid.error()));
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(*file)));
   area->file_.exclude_from_core_dumps(area->geometry().data(0));

@@ -35,7 +35,8 @@ tl::expected<AreaFile, std::string> AreaFile::create(std::uint64_t size) {
   if (!fd && errno == EINVAL) fd.reset(::memfd_create("vxenstored-wire-area", kFlags));
   if (!fd) return errno_error("memfd_create", size);
   if (::ftruncate(fd.get(), static_cast<off_t>(size)) != 0) return errno_error("ftruncate", size);
-  if (::fcntl(fd.get(), F_ADD_SEALS, kSeals | F_SEAL_SEAL) != 0) return errno_error("F_ADD_SEALS", size);
+  if (::fcntl(fd.get(), F_ADD_SEALS, kSeals | F_SEAL_SEAL) != 0)
+    return errno_error("F_ADD_SEALS", size);
   return map(std::move(fd), size);
 }
 

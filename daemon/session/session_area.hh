@@ -1,6 +1,6 @@
 // The session area: shared memory that preserves connections across daemon restarts
-// (docs/explanation/architecture.md, "Sessions"). It is a memfd, held open by the supervisor, with one slot per
-// connection (see session_slot.hh).
+// (docs/explanation/architecture.md, "Sessions"). It is a memfd, held open by the supervisor, with
+// one slot per connection (see session_slot.hh).
 //
 // Only the next process on the same machine reads the area, so it is never synced to disk.
 #pragma once
@@ -63,7 +63,7 @@ class SessionArea {
     SessionKind kind = SessionKind::kSocket;
     std::uint64_t descriptor = 0;
     SessionPeer peer;
-    Seq ring_reset_seq = 0;      ///< see SessionSlot::ring_reset_seq()
+    Seq ring_reset_seq = 0;  ///< see SessionSlot::ring_reset_seq()
     bool host_ring = false;  ///< true for the ring of the store domain or control domain
   };
   /// Allocates a slot for a new connection. The slot is valid until close_slot(), and its streams
@@ -97,7 +97,9 @@ class SessionArea {
   }
   /// A random secret that keys the hashes in the transaction logs. 0 in a new area.
   [[nodiscard]] std::uint64_t hash_seed() const noexcept { return header().hash_seed; }
-  void set_hash_seed(std::uint64_t hash_seed) noexcept { session_layout::store_word(header().hash_seed, hash_seed); }
+  void set_hash_seed(std::uint64_t hash_seed) noexcept {
+    session_layout::store_word(header().hash_seed, hash_seed);
+  }
   /// Number of times that the area has been adopted.
   [[nodiscard]] std::uint64_t restarts() const noexcept { return header().restarts; }
 

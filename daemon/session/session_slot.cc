@@ -39,7 +39,8 @@ SessionSlot::SessionSlot(const AreaFile& file, std::uint32_t index, std::uint64_
       block_(file.at(block)),
       control_(reinterpret_cast<Control*>(block_)),
       output_(file, data, output_limit, *control_,
-              {&PositionSet::out_begin, &PositionSet::out_end, &PositionSet::out_origin, &Control::out_sent}),
+              {&PositionSet::out_begin, &PositionSet::out_end, &PositionSet::out_origin,
+               &Control::out_sent}),
       log_(file, data + output_limit * kRegionFactor, log_limit, *control_,
            {&PositionSet::log_begin, &PositionSet::log_end, &PositionSet::log_origin, nullptr}),
       private_(is_private) {}
@@ -111,14 +112,15 @@ void SessionSlot::publish(const Progress& progress) noexcept {
   assert(progress.in_begin <= in_end() && progress.out_end <= output_.end());
   assert(progress.out_begin <= sent());
   assert(progress.log_begin <= progress.log_end && progress.log_end <= log_.end());
-  session_layout::publish(*control_, PositionSet{.in_begin = progress.in_begin,
-                                         .handled = progress.handled,
-                                         .out_begin = std::max(progress.out_begin, output_.begin()),
-                                         .out_end = progress.out_end,
-                                         .out_origin = output_.origin_,
-                                         .log_begin = std::max(progress.log_begin, log_.begin()),
-                                         .log_end = progress.log_end,
-                                         .log_origin = log_.origin_});
+  session_layout::publish(*control_,
+                          PositionSet{.in_begin = progress.in_begin,
+                                      .handled = progress.handled,
+                                      .out_begin = std::max(progress.out_begin, output_.begin()),
+                                      .out_end = progress.out_end,
+                                      .out_origin = output_.origin_,
+                                      .log_begin = std::max(progress.log_begin, log_.begin()),
+                                      .log_end = progress.log_end,
+                                      .log_origin = log_.origin_});
   output_.on_published();
   log_.on_published();
   if (log_.high_water_mark_ > 0) log_.reclaim_if_drained();
@@ -176,7 +178,8 @@ bool SessionSlot::has_received(int fd) noexcept {
 }
 
 tl::expected<void, int> SessionSlot::reset_peek_offset(int fd) {
-  if (::setsockopt(fd, SOL_SOCKET, SO_PEEK_OFF, &kInitialPeekOffset, sizeof kInitialPeekOffset) != 0) {
+  if (::setsockopt(fd, SOL_SOCKET, SO_PEEK_OFF, &kInitialPeekOffset, sizeof kInitialPeekOffset) !=
+      0) {
     return tl::make_unexpected(errno);
   }
   store_word(control_->peek_base, control_->in_end + kInitialPeekOffset);
@@ -196,7 +199,8 @@ tl::expected<std::size_t, int> SessionSlot::receive(int fd) {
   if (count < 0) return tl::make_unexpected(errno == EFAULT ? ENOMEM : errno);
   VXS_CRASH_POINT("received");
   store_word(control.in_end, control.in_end + static_cast<std::size_t>(count));
-  if (!private_ && control.peek_base - control.in_end < kPeekOffsetResetThreshold) (void)reset_peek_offset(fd);
+  if (!private_ && control.peek_base - control.in_end < kPeekOffsetResetThreshold)
+    (void)reset_peek_offset(fd);
   return static_cast<std::size_t>(count);
 }
 

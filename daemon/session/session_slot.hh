@@ -173,10 +173,14 @@ class SessionSlot {
   /// Sequence number of the last introduction or ring reset that was fully applied to both the slot
   /// and the ring page, or 0. If the journal has a newer one, the next process applies it again.
   [[nodiscard]] Seq ring_reset_seq() const noexcept { return control_->ring_reset_seq; }
-  void set_ring_reset_seq(Seq seq) noexcept { session_layout::store_word(control_->ring_reset_seq, seq); }
+  void set_ring_reset_seq(Seq seq) noexcept {
+    session_layout::store_word(control_->ring_reset_seq, seq);
+  }
   /// The time at which the ring's domain regains all its credits, as encoded by
   /// Account::credit_refill_time(). 0 if the domain has all its credits.
-  [[nodiscard]] std::uint32_t credit_refill_time() const noexcept { return control_->credit_refill_time; }
+  [[nodiscard]] std::uint32_t credit_refill_time() const noexcept {
+    return control_->credit_refill_time;
+  }
   void set_credit_refill_time(std::uint32_t time_ms) noexcept {
     session_layout::store_word(control_->credit_refill_time, time_ms);
   }

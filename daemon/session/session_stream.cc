@@ -116,8 +116,8 @@ bool SessionStream::ensure_capacity(std::uint64_t count) {
 bool SessionStream::reserve(std::uint64_t size) {
   if (size <= reserved_) return true;
   const std::uint64_t needed = round_up_to_page(size);
-  const std::uint64_t preferred =
-      std::clamp(std::min(reserved_ * 2, reserved_ + kMaxGrowthStep), needed, std::max(needed, region_size()));
+  const std::uint64_t preferred = std::clamp(std::min(reserved_ * 2, reserved_ + kMaxGrowthStep),
+                                             needed, std::max(needed, region_size()));
   for (const std::uint64_t target : {preferred, needed}) {
     if (file_->reserve(offset_ + reserved_, target - reserved_)) {
       reserved_ = target;

@@ -108,8 +108,8 @@ class SessionStream {
   /// Stream position of the region's first byte (modulo 2^64). It differs from the published origin
   /// only while no published byte is still needed.
   std::uint64_t origin_ = 0;
-  std::uint64_t reserved_ = 0;  ///< the region is backed by pages up to this offset
-  std::uint64_t high_water_mark_ = 0;   ///< the region has no pages beyond this offset
+  std::uint64_t reserved_ = 0;         ///< the region is backed by pages up to this offset
+  std::uint64_t high_water_mark_ = 0;  ///< the region has no pages beyond this offset
 };
 
 }  // namespace vxs::daemon

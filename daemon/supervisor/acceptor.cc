@@ -33,7 +33,10 @@ std::uint64_t microseconds_since_boot() {
 }  // namespace
 
 Acceptor::Acceptor(KeptDescriptors& kept, std::size_t max_descriptors)
-    : kept_(kept), max_descriptors_(max_descriptors), capacity_(max_descriptors), next_client_(microseconds_since_boot()) {}
+    : kept_(kept),
+      max_descriptors_(max_descriptors),
+      capacity_(max_descriptors),
+      next_client_(microseconds_since_boot()) {}
 
 void Acceptor::reserve_name(std::string_view name) noexcept {
   if (const auto number = client_number(name)) next_client_ = std::max(next_client_, *number + 1);

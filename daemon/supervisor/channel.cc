@@ -138,7 +138,8 @@ Channel::ReceiveResult Channel::receive(Message& message) {
     // messages. Retry so that those messages are still delivered.
   } while (received < 0 && (errno == EINTR || errno == ECONNRESET));
   if (received < 0) {
-    return errno == EAGAIN || errno == EWOULDBLOCK ? ReceiveResult::kWouldBlock : ReceiveResult::kClosed;
+    return errno == EAGAIN || errno == EWOULDBLOCK ? ReceiveResult::kWouldBlock
+                                                   : ReceiveResult::kClosed;
   }
   if (received == 0) return ReceiveResult::kClosed;
 
@@ -147,7 +148,8 @@ Channel::ReceiveResult Channel::receive(Message& message) {
   const auto size = static_cast<std::size_t>(received);
   if (size < sizeof(header)) return ReceiveResult::kMalformed;
   std::memcpy(&header, bytes.data(), sizeof(header));
-  if (header.version == 0 || header.name_size > size - sizeof(header)) return ReceiveResult::kMalformed;
+  if (header.version == 0 || header.name_size > size - sizeof(header))
+    return ReceiveResult::kMalformed;
   message.type = static_cast<MessageType>(header.type);
   message.version = header.version;
   message.flags = header.flags;
@@ -155,7 +157,8 @@ Channel::ReceiveResult Channel::receive(Message& message) {
   message.extra = header.extra;
   message.name.assign(bytes.data() + sizeof(header), header.name_size);
   message.fd = std::move(fd);
-  if (carries_descriptor(message.type) && !is_valid_name(message.name)) return ReceiveResult::kMalformed;
+  if (carries_descriptor(message.type) && !is_valid_name(message.name))
+    return ReceiveResult::kMalformed;
   return ReceiveResult::kMessage;
 }
 

@@ -22,8 +22,8 @@ class Channel {
   enum class ReceiveResult : std::uint8_t {
     kMessage,
     kWouldBlock,  ///< No message is available yet.
-    kMalformed,  ///< A malformed message was skipped. The channel remains usable.
-    kClosed,   ///< The peer has closed its end, and all its messages have been read.
+    kMalformed,   ///< A malformed message was skipped. The channel remains usable.
+    kClosed,      ///< The peer has closed its end, and all its messages have been read.
   };
 
   /// Creates an unconnected channel.

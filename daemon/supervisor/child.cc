@@ -34,10 +34,13 @@ std::vector<std::string> environment_for(int channel) {
   return result;
 }
 
-void write_stderr(const char* text) noexcept { (void)!::write(STDERR_FILENO, text, std::strlen(text)); }
+void write_stderr(const char* text) noexcept {
+  (void)!::write(STDERR_FILENO, text, std::strlen(text));
+}
 
 /// Runs between fork and exec, so it may only call async-signal-safe functions.
-[[noreturn]] void exec_daemon(const Binary& binary, char** argv, char** envp, int channel) noexcept {
+[[noreturn]] void exec_daemon(const Binary& binary, char** argv, char** envp,
+                              int channel) noexcept {
   VXS_CRASH_POINT("child-forked");
   struct sigaction action {};
   action.sa_handler = SIG_DFL;

@@ -227,10 +227,12 @@ process::StartResult<std::map<std::string, int>> Client::hold() {
   VXS_CRASH_POINT("swap-hold-sent");
   // Stop waiting if the supervisor exits, because its replacement will never reply to this HOLD.
   const auto initial_disconnects = disconnects_;
-  while (channel_ && !held_ && disconnects_ == initial_disconnects && wait_for(channel_.fd(), POLLIN, deadline)) {
+  while (channel_ && !held_ && disconnects_ == initial_disconnects &&
+         wait_for(channel_.fd(), POLLIN, deadline)) {
     on_readable();
   }
-  if (disconnects_ != initial_disconnects) return process::start_error("the supervisor exited during the hot swap");
+  if (disconnects_ != initial_disconnects)
+    return process::start_error("the supervisor exited during the hot swap");
   if (!held_) return process::start_error("the supervisor is not responding");
   return fd_numbers_;
 }
@@ -339,7 +341,8 @@ void Client::handle(Message& message) {
     if (!message.fd) {
       // The supervisor leaves a reserve (kReservedDescriptors), so the daemon must be using too
       // many descriptors for other purposes.
-      const auto line = drop_log_limiter_.filter(0, std::chrono::steady_clock::now(),
+      const auto line =
+          drop_log_limiter_.filter(0, std::chrono::steady_clock::now(),
                                    "closing a new client connection: out of file descriptors; "
                                    "raise LimitNOFILE= in the systemd unit");
       if (line) spdlog::error("{}", *line);
@@ -394,11 +397,12 @@ void Client::handle_disconnect() {
   // Do not respawn a supervisor that exited before sending HELLO, because the next one would fail
   // in the same way. A failed re-exec is an exception, because the previous binary is spawned
   // instead.
-  const bool should_respawn = (std::exchange(hello_received_, false) || reexec_in_progress_) && !managed_;
+  const bool should_respawn =
+      (std::exchange(hello_received_, false) || reexec_in_progress_) && !managed_;
   reexec_in_progress_ = reexec_channel_ && !is_closed(reexec_channel_.get());
-  auto socket = reexec_in_progress_   ? std::move(reexec_channel_)
-                : should_respawn ? respawner_.spawn()
-                           : process::Descriptor();
+  auto socket = reexec_in_progress_ ? std::move(reexec_channel_)
+                : should_respawn    ? respawner_.spawn()
+                                    : process::Descriptor();
   reexec_channel_.reset();
   const bool spawned = static_cast<bool>(socket);
   if (spawned) {

@@ -175,12 +175,12 @@ class Client {
   Callbacks callbacks_;
   daemon::EventHandle readable_;
   daemon::EventHandle writable_;
-  std::map<std::string, int> kept_;     ///< The descriptors are not owned.
+  std::map<std::string, int> kept_;        ///< The descriptors are not owned.
   std::map<std::string, int> fd_numbers_;  ///< Descriptor numbers in the supervisor's process.
-  bool held_ = false;                   ///< The current supervisor has sent HELD.
-  std::uint64_t disconnects_ = 0;            ///< Number of times that the channel has been closed.
-  process::Descriptor plan_fd_;           ///< Attached to the queued HANDOVER.
-  process::Descriptor program_;         ///< Attached to the queued EXEC.
+  bool held_ = false;                      ///< The current supervisor has sent HELD.
+  std::uint64_t disconnects_ = 0;          ///< Number of times that the channel has been closed.
+  process::Descriptor plan_fd_;            ///< Attached to the queued HANDOVER.
+  process::Descriptor program_;            ///< Attached to the queued EXEC.
   pid_t supervisor_pid_ = 0;
   std::chrono::microseconds watchdog_timeout_{0};  ///< Zero if the watchdog is disabled.
   std::chrono::steady_clock::time_point next_heartbeat_{};
@@ -188,11 +188,12 @@ class Client {
   bool hello_received_ = false;  ///< The current supervisor has sent HELLO.
   bool ready_ = false;
   Respawner respawner_;
-  bool reexec_when_ready_ = false;  ///< True in the new binary of a live update until ready() is called.
-  process::Descriptor reexec_channel_;         ///< Our end of the channel to use after REEXEC.
-  process::Descriptor reexec_peer_;  ///< The supervisor's end, until it has been sent.
-  bool reexec_in_progress_ = false;       ///< The supervisor has re-executed and has not yet sent HELLO.
-  std::uint64_t capacity_ = 0;     ///< The value passed to ready().
+  bool reexec_when_ready_ =
+      false;  ///< True in the new binary of a live update until ready() is called.
+  process::Descriptor reexec_channel_;  ///< Our end of the channel to use after REEXEC.
+  process::Descriptor reexec_peer_;     ///< The supervisor's end, until it has been sent.
+  bool reexec_in_progress_ = false;  ///< The supervisor has re-executed and has not yet sent HELLO.
+  std::uint64_t capacity_ = 0;       ///< The value passed to ready().
   logging::RateLimiter drop_log_limiter_;  ///< Limits log messages about dropped clients.
 };
 

@@ -159,7 +159,7 @@ void remove_staged_files(const HandoverPlan& plan) noexcept {
 }
 
 process::StartError exec_handover(const HandoverPlan& plan,
-                           const std::function<int(const std::string&)>& find) {
+                                  const std::function<int(const std::string&)>& find) {
   ScopedExecState exec_state;
   for (const auto& name : plan.descriptors) {
     if (!exec_state.inherit(find(name)))
@@ -190,13 +190,14 @@ std::string upgraded_binary_path() {
   if (file.ends_with(kDeletedSuffix)) file.resize(file.size() - kDeletedSuffix.size());
   struct stat running {};
   struct stat installed {};
-  const bool replaced = ::stat("/proc/self/exe", &running) == 0 && ::stat(file.c_str(), &installed) == 0 &&
+  const bool replaced = ::stat("/proc/self/exe", &running) == 0 &&
+                        ::stat(file.c_str(), &installed) == 0 &&
                         file_identity(running) != file_identity(installed);
   return replaced ? file : std::string();
 }
 
 process::StartError exec_supervisor(const std::string& file, int channel,
-                                     std::vector<std::string> variables) {
+                                    std::vector<std::string> variables) {
   std::ifstream stream("/proc/self/cmdline", std::ios::binary);
   std::vector<std::string> args;
   for (std::string arg; std::getline(stream, arg, '\0');) args.push_back(arg);

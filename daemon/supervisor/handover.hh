@@ -39,7 +39,8 @@ struct HandoverPlan {
 
 /// Serialises `plan` into a memfd. Fails if memory is exhausted, a string contains a NUL byte, or
 /// the result exceeds 1 MiB.
-[[nodiscard]] process::StartResult<process::Descriptor> write_handover_plan(const HandoverPlan& plan);
+[[nodiscard]] process::StartResult<process::Descriptor> write_handover_plan(
+    const HandoverPlan& plan);
 /// Returns nullopt if the file is not a handover plan or is truncated.
 [[nodiscard]] std::optional<HandoverPlan> read_handover_plan(int fd);
 
@@ -53,7 +54,7 @@ void remove_staged_files(const HandoverPlan& plan) noexcept;
 /// Returns only on failure, after undoing all changes. A missing descriptor and an executable that
 /// has changed since validation are also failures.
 [[nodiscard]] process::StartError exec_handover(const HandoverPlan& plan,
-                                         const std::function<int(const std::string&)>& find);
+                                                const std::function<int(const std::string&)>& find);
 
 /// Returns the path of this process's executable if a different file has since been installed
 /// there. Otherwise returns an empty string.
@@ -64,6 +65,6 @@ void remove_staged_files(const HandoverPlan& plan) noexcept;
 /// contains additional "NAME=VALUE" environment entries. Returns only on failure, after undoing all
 /// changes.
 [[nodiscard]] process::StartError exec_supervisor(const std::string& file, int channel,
-                                                   std::vector<std::string> variables);
+                                                  std::vector<std::string> variables);
 
 }  // namespace vxs::supervisor

@@ -19,7 +19,8 @@ int main(int argc, char** argv) {
   (void)::prctl(PR_SET_NAME, "vxenstored-supervise");
   const auto command_line = supervisor::parse_command_line(argc, argv);
   if (!command_line) {
-    std::fputs(command_line.error().text.c_str(), command_line.error().exit_code == 0 ? stdout : stderr);
+    std::fputs(command_line.error().text.c_str(),
+               command_line.error().exit_code == 0 ? stdout : stderr);
     return command_line.error().exit_code;
   }
   logging::start(command_line->syslog ? logging::Target::kSyslog : logging::Target::kStandardError);

@@ -12,7 +12,8 @@ bool is_valid_name(std::string_view name) noexcept {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
            c == '_' || c == '.';
   };
-  return !name.empty() && name.size() <= kMaxNameSize && std::all_of(name.begin(), name.end(), allowed);
+  return !name.empty() && name.size() <= kMaxNameSize &&
+         std::all_of(name.begin(), name.end(), allowed);
 }
 
 std::string client_name(std::uint64_t n) { return std::string(kClientPrefix) + std::to_string(n); }

@@ -100,7 +100,7 @@ enum class MessageType : std::uint16_t {
   /// is the wait status of the previous daemon, or 0 if there was none.
   kStart = 3,
   kAccepted = 4,  ///< Carries the name and descriptor of a new connection.
-  kFdNumber = 5,    ///< `value` is the supervisor's descriptor number for `name`.
+  kFdNumber = 5,  ///< `value` is the supervisor's descriptor number for `name`.
   kHeld = 6,      ///< Confirms HOLD. All FD_NUMBER and ACCEPTED messages have been sent.
 
   // Daemon to supervisor.
@@ -123,7 +123,7 @@ enum class MessageType : std::uint16_t {
   // Daemon to supervisor, for a hot swap or a supervisor re-exec.
   kHold = 40,      ///< Stops accepting clients, or resumes if `value` is 0.
   kHandover = 41,  ///< Carries a memfd that contains a HandoverPlan.
-  kReexec = 42,     ///< Carries the channel to use after the re-exec.
+  kReexec = 42,    ///< Carries the channel to use after the re-exec.
 };
 
 /// Limits on the length of one argument in bytes, and on the number of arguments per EXEC.

@@ -18,23 +18,26 @@ tl::expected<CommandLine, UsageExit> parse_command_line(int argc, char** argv) {
   app.set_help_flag("-H,--help", "Print this help and exit");
   app.set_version_flag("-V,--version",
                        "vxenstored-supervise " + std::string(daemon::kVersion) + "\n");
-  const auto add_duration = [&](const char* names, const char* help, std::chrono::milliseconds& duration) {
+  const auto add_duration = [&](const char* names, const char* help,
+                                std::chrono::milliseconds& duration) {
     app.add_option_function<std::uint64_t>(
-           names, [&duration](std::uint64_t value) { duration = std::chrono::milliseconds(value); }, help)
+           names, [&duration](std::uint64_t value) { duration = std::chrono::milliseconds(value); },
+           help)
         ->type_name("MS")
         ->check(CLI::Range(std::uint64_t{0}, kMaxMilliseconds));
   };
   add_duration("-b,--backoff-max",
-           "Limit the delay before a restart to MS milliseconds (default: 5000)",
-           options.backoff_max);
+               "Limit the delay before a restart to MS milliseconds (default: 5000)",
+               options.backoff_max);
   add_duration("-w,--watchdog",
-           "Kill the daemon if it is unresponsive for MS milliseconds (default: 0, which uses "
-           "systemd's WatchdogSec= if set)",
-           options.watchdog);
-  add_duration("-t,--start-timeout",
-           "Kill a restarted daemon that is not ready within MS milliseconds (default: 300000; 0 "
-           "disables the timeout)",
-           options.start_timeout);
+               "Kill the daemon if it is unresponsive for MS milliseconds (default: 0, which uses "
+               "systemd's WatchdogSec= if set)",
+               options.watchdog);
+  add_duration(
+      "-t,--start-timeout",
+      "Kill a restarted daemon that is not ready within MS milliseconds (default: 300000; 0 "
+      "disables the timeout)",
+      options.start_timeout);
   app.add_flag("-s,--syslog", result.syslog, "Log to syslog instead of standard error");
   app.prefix_command();
   try {

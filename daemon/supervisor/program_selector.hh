@@ -62,9 +62,9 @@ class ProgramSelector {
  private:
   Program current_;
   std::uint16_t start_flags_ = 0;
-  std::vector<std::string> pending_args_;   ///< ARGUMENT values for the next EXEC.
-  std::optional<Program> next_;      ///< Requested by EXEC.
-  std::optional<Program> previous_;  ///< Set while current_ is on trial.
+  std::vector<std::string> pending_args_;  ///< ARGUMENT values for the next EXEC.
+  std::optional<Program> next_;            ///< Requested by EXEC.
+  std::optional<Program> previous_;        ///< Set while current_ is on trial.
   std::chrono::microseconds trial_timeout_{0};
   bool same_formats_ = false;  ///< The old binary can read the state that the new one writes.
   std::optional<Clock::time_point> trial_deadline_;

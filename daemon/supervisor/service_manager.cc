@@ -41,7 +41,9 @@ std::optional<std::uint64_t> parse_number(std::string_view text) {
   return value;
 }
 
-bool matches_own_pid(const std::string& pid) { return pid.empty() || parse_number(pid) == ::getpid(); }
+bool matches_own_pid(const std::string& pid) {
+  return pid.empty() || parse_number(pid) == ::getpid();
+}
 
 /// Returns 0 on success, or an errno value.
 int send_datagram(int socket, const std::string& text, int fd) {
@@ -167,7 +169,8 @@ void ServiceManager::send_pending(const FindDescriptor& find) {
     } else {
       const int fd = find(notification.text);
       if (fd < 0 || stored_.count(notification.text) != 0) continue;  // Already released or stored.
-      error = send_datagram(socket_.get(), "FDSTORE=1\nFDNAME=" + notification.text + "\nFDPOLL=0", fd);
+      error =
+          send_datagram(socket_.get(), "FDSTORE=1\nFDNAME=" + notification.text + "\nFDPOLL=0", fd);
       if (error == 0) stored_.insert(notification.text);
     }
     switch (error) {

@@ -47,7 +47,8 @@ class ServiceManager {
   /// Queues "WATCHDOG=1" if half of the watchdog interval has passed since the last heartbeat.
   void heartbeat(std::chrono::steady_clock::time_point now);
   /// Returns when heartbeat() is next due, or nullopt if the watchdog is disabled.
-  [[nodiscard]] std::optional<std::chrono::steady_clock::time_point> next_heartbeat() const noexcept {
+  [[nodiscard]] std::optional<std::chrono::steady_clock::time_point> next_heartbeat()
+      const noexcept {
     if (watchdog_.count() == 0) return std::nullopt;
     return next_heartbeat_;
   }

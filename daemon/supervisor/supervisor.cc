@@ -287,7 +287,9 @@ void Supervisor::handle_exit() {
     Message message;
     const auto received = channel_.receive(message);
     if (received == Channel::ReceiveResult::kMessage) handle(message);
-    if (received == Channel::ReceiveResult::kWouldBlock || received == Channel::ReceiveResult::kClosed) break;
+    if (received == Channel::ReceiveResult::kWouldBlock ||
+        received == Channel::ReceiveResult::kClosed)
+      break;
   }
   channel_ = Channel();
   VXS_CRASH_POINT("supervisor-reaped");
@@ -303,7 +305,7 @@ void Supervisor::handle_exit() {
     return restart_now();
   }
   const bool stopped_by_request = stopping_ && WIFSIGNALED(status) &&
-                       (WTERMSIG(status) == SIGTERM || WTERMSIG(status) == SIGINT);
+                                  (WTERMSIG(status) == SIGTERM || WTERMSIG(status) == SIGINT);
   if (stopped_by_request) {
     exit_code_ = 0;
     return;
@@ -314,7 +316,8 @@ void Supervisor::handle_exit() {
   if (status == 0 && !ever_ready_ && !stopping_) notify_ready();
   const bool restartable = may_have_clients() || is_journal_failure(status);
   if (status != 0 && restartable) record_crash(known_status);
-  if (!must_resume_shutdown(status) && (stopping_ || !restartable || (status == 0 && !handover_invalid_))) {
+  if (!must_resume_shutdown(status) &&
+      (stopping_ || !restartable || (status == 0 && !handover_invalid_))) {
     exit_code_ = exit_code_of(status);
     return;
   }
@@ -416,7 +419,8 @@ void Supervisor::run_once() {
     for (const int fd : kept_.listeners()) watched.push_back({fd, POLLIN, 0});
   }
   if (::poll(watched.data(), watched.size(), poll_timeout(Clock::now())) < 0) {
-    if (errno != EINTR) (void)::poll(nullptr, 0, kPollErrorDelayMs);  // Avoid spinning on a persistent error.
+    if (errno != EINTR)
+      (void)::poll(nullptr, 0, kPollErrorDelayMs);  // Avoid spinning on a persistent error.
     return;
   }
   // Handle messages first, because signals are forwarded only after READY.

@@ -131,20 +131,20 @@ class Supervisor {
   Child child_;
   Channel channel_;
   Watchdog watchdog_;
-  Deadline ready_since_;  ///< Unset while the daemon is not ready.
-  bool child_stopping_ = false;   ///< The daemon has sent STOPPING.
+  Deadline ready_since_;         ///< Unset while the daemon is not ready.
+  bool child_stopping_ = false;  ///< The daemon has sent STOPPING.
   std::uint64_t starts_ = 0;
   int previous_status_ = 0;  ///< Wait status of the previous daemon.
   Deadline restart_at_;
   std::chrono::milliseconds backoff_{0};  ///< Delay before the next restart.
 
-  bool ever_ready_ = false;   ///< At least one daemon has become ready.
+  bool ever_ready_ = false;      ///< At least one daemon has become ready.
   bool sighup_pending_ = false;  ///< SIGHUP arrived before the daemon was ready.
-  bool stopping_ = false;     ///< The daemon's next exit is final, unless it is killed.
+  bool stopping_ = false;        ///< The daemon's next exit is final, unless it is killed.
   int shutdown_restarts_ = 0;
   std::optional<HandoverPlan> handover_plan_;  ///< Executed when the daemon exits.
-  bool handover_invalid_ = false;            ///< HANDOVER was received but could not be parsed.
-  process::Descriptor reexec_channel_;        ///< Received with REEXEC.
+  bool handover_invalid_ = false;              ///< HANDOVER was received but could not be parsed.
+  process::Descriptor reexec_channel_;         ///< Received with REEXEC.
   std::optional<int> exit_code_;
   Clock::time_point housekeeping_at_;
 };

@@ -91,14 +91,16 @@ void Supervisor::begin_shutdown() {
 /// Returns true if another daemon must be started to complete the shutdown, because this one was
 /// killed, had a journal failure, or was preparing a hot swap that the shutdown has cancelled.
 bool Supervisor::must_resume_shutdown(int status) {
-  const bool interrupted =
-      WIFSIGNALED(status) || is_journal_failure(status) || acceptor_.is_held();
-  return stopping_ && may_have_clients() && interrupted && !watchdog_.has_aborted() && consume_restart();
+  const bool interrupted = WIFSIGNALED(status) || is_journal_failure(status) || acceptor_.is_held();
+  return stopping_ && may_have_clients() && interrupted && !watchdog_.has_aborted() &&
+         consume_restart();
 }
 
 /// Returns true if another restart is allowed. Restarts are limited and counted only during
 /// shutdown.
-bool Supervisor::consume_restart() noexcept { return !stopping_ || ++shutdown_restarts_ <= kMaxShutdownRestarts; }
+bool Supervisor::consume_restart() noexcept {
+  return !stopping_ || ++shutdown_restarts_ <= kMaxShutdownRestarts;
+}
 
 // --- Hot swap ----------------------------------------------------------------
 
@@ -108,8 +110,9 @@ void Supervisor::hold(bool held) {
   if (!held) return;
   VXS_CRASH_POINT("supervisor-hold-read");
   for (const auto& [name, fd] : kept_.all()) {
-    channel_.queue(Message{
-        .type = MessageType::kFdNumber, .value = static_cast<std::uint64_t>(fd.get()), .name = name});
+    channel_.queue(Message{.type = MessageType::kFdNumber,
+                           .value = static_cast<std::uint64_t>(fd.get()),
+                           .name = name});
   }
   channel_.queue(Message{.type = MessageType::kHeld});
   VXS_CRASH_POINT("supervisor-held");

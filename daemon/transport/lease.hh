@@ -1,6 +1,6 @@
 // The daemon's side of the lease that the replicator of an HA store issues (--durability quorum;
-// docs/explanation/architecture.md, "Quorum"). The lease states up to which journal record, and until what
-// time, the daemon may send replies.
+// docs/explanation/architecture.md, "Quorum"). The lease states up to which journal record, and
+// until what time, the daemon may send replies.
 //
 // The replicator listens on the SOCK_SEQPACKET socket `lease` in the run directory, and the daemon
 // connects to it. Each packet is one message in host byte order: the replicator sends LeaseMessage,
@@ -24,7 +24,7 @@ namespace vxs::daemon {
 inline constexpr const char* kLeaseSocketName = "lease";
 
 struct LeaseMessage {
-  Seq seq = 0;                ///< all records up to this one are stored on a quorum
+  Seq seq = 0;                 ///< all records up to this one are stored on a quorum
   std::int64_t expiry_us = 0;  ///< CLOCK_BOOTTIME; after this, another host may take over
 };
 

@@ -87,8 +87,8 @@ class Ring {
 
   // --- managed by RingServer -------------------------------------------------
   std::unique_ptr<Session> session;  ///< nullptr until the ring is served
-  bool needs_resume = false;             ///< the session was inherited and has not been resumed yet
-  bool restore_failed = false;           ///< restore_indices() returned false
+  bool needs_resume = false;         ///< the session was inherited and has not been resumed yet
+  bool restore_failed = false;       ///< restore_indices() returned false
   std::optional<Port> port;          ///< local port; nullopt if binding failed
   Connection* connection = nullptr;  ///< nullptr until the ring is served
   bool masked = false;               ///< the port fired and has not been unmasked yet
@@ -98,7 +98,7 @@ class Ring {
   bool is_slow = false;  ///< the last turn used half of the time slice, or the next will be longer
   std::pair<std::int64_t, std::uint64_t> backlog_key{};  ///< key in RingServer::backlog_, if queued
   bool needs_notify = false;  ///< an index moved; signal the guest at the end of the loop iteration
-  bool in_notify_list = false;   ///< listed in RingServer::notify_list_
+  bool in_notify_list = false;  ///< listed in RingServer::notify_list_
   /// Monotonic time of the next poll, if the guest may make progress without signalling.
   std::optional<std::int64_t> poll_at_us;
   unsigned poll_count = 0;  ///< consecutive polls without progress

@@ -203,7 +203,7 @@ void RingServer::serve(DomId domid, Connection& connection, StartMode begin) {
     // If the page already reports a ring violation to the guest, keep the ring disabled (A17).
     const auto error = static_cast<RingError>(page.error());
     const bool violation_reported = connection.has_feature(kFeatureError) &&
-                      (error == RingError::kIndex || error == RingError::kProtocol);
+                                    (error == RingError::kIndex || error == RingError::kProtocol);
     if (violation_reported) server_->disable_ring(connection);
     // The port is still masked if the previous daemon crashed between reading and unmasking it.
     ring->masked = true;
@@ -357,7 +357,8 @@ void RingServer::serve_backlog() {
   std::int64_t now = server_->clock().monotonic_us();
   const std::int64_t deadline = now + kTimeSliceUs;
   const std::size_t max_rings = std::min(backlog_.size(), kRingsPerIteration);
-  for (std::size_t served = 0; served < max_rings && !backlog_.empty() && now < deadline; ++served) {
+  for (std::size_t served = 0; served < max_rings && !backlog_.empty() && now < deadline;
+       ++served) {
     Ring& ring = *backlog_.begin()->second;
     if (served > 0 && ring.is_slow) break;  // send the other rings' replies first
     backlog_.erase(backlog_.begin());
@@ -366,7 +367,8 @@ void RingServer::serve_backlog() {
     run_turn(ring, budget, deadline);
     const std::int64_t turn_start = std::exchange(now, server_->clock().monotonic_us());
     ring.used_us += std::max<std::int64_t>(now - turn_start, 1);
-    ring.is_slow = now - turn_start >= kTimeSliceUs / 2 || (ring.open() && ring.connection->large_commit_pending);
+    ring.is_slow = now - turn_start >= kTimeSliceUs / 2 ||
+                   (ring.open() && ring.connection->large_commit_pending);
     if (ring.open()) finish_turn(ring);  // a request may have detached its own ring
   }
 }
@@ -428,7 +430,8 @@ void RingServer::write(Ring& ring) {
 void RingServer::finish_turn(Ring& ring) {
   const bool needs_turn = may_reconnect(ring) || (may_read(ring) && ring.has_input());
   if (needs_turn) queue(ring);
-  const bool may_miss_signal = (may_read(ring) && ring.has_incomplete_request()) || ring.needs_space();
+  const bool may_miss_signal =
+      (may_read(ring) && ring.has_incomplete_request()) || ring.needs_space();
   const bool needs_poll = may_miss_signal || ring.connection->outbox.has_deferred_reply();
   if (needs_poll && !ring.queued && !ring.connection->is_disabled()) schedule_poll(ring);
   if (ring.queued || !ring.masked) return;
@@ -455,7 +458,8 @@ void RingServer::cancel_poll(Ring& ring) {
 void RingServer::arm_poll_timer() {
   if (poll_queue_.empty()) return;
   const std::int64_t next = poll_queue_.begin()->first;
-  if (poll_timer_due_us_ && *poll_timer_due_us_ <= next) return;  // the timer is already armed early enough
+  if (poll_timer_due_us_ && *poll_timer_due_us_ <= next)
+    return;  // the timer is already armed early enough
   poll_timer_due_us_ = next;
   poll_timer_.enable_after(std::max<std::int64_t>(next - server_->clock().monotonic_us(), 0));
 }
@@ -493,8 +497,9 @@ void RingServer::disable_ring(Ring& ring, const RingViolation& violation) {
     ring.page().set_error(static_cast<std::uint32_t>(violation.error));
   }
   server_->disable_ring(*ring.connection);
-  outages_[ring.domid()] = {
-      .disabled = true, .since_us = server_->clock().wall_us(), .cause = std::string(violation.description)};
+  outages_[ring.domid()] = {.disabled = true,
+                            .since_us = server_->clock().wall_us(),
+                            .cause = std::string(violation.description)};
   ring.session->reset_state(*server_);
   notify(ring);
   warn(ring.domid(), fmt::format("{}; ring disabled until the domain reconnects or is reintroduced",
@@ -511,7 +516,8 @@ std::optional<RingServer::Outage> RingServer::outage(DomId domid) const {
   const Ring* const ring = find(domid);
   const bool attached = ring != nullptr && ring->connection != nullptr;
   if (attached && !ring->connection->is_disabled()) return std::nullopt;
-  if (const auto recorded = outages_.find(domid); recorded != outages_.end()) return recorded->second;
+  if (const auto recorded = outages_.find(domid); recorded != outages_.end())
+    return recorded->second;
   // The failure occurred in a previous process.
   return Outage{.disabled = attached,
                 .since_us = started_us_,
@@ -574,8 +580,9 @@ void RingServer::notify(Ring& ring) {
 }
 
 void RingServer::warn(DomId domid, std::string_view message) {
-  const auto line = limiter_.filter(domid, logging::RateLimiter::to_time_point(server_->clock().monotonic_us()),
-                                  fmt::format("dom{}: {}", domid, message));
+  const auto line =
+      limiter_.filter(domid, logging::RateLimiter::to_time_point(server_->clock().monotonic_us()),
+                      fmt::format("dom{}: {}", domid, message));
   if (line) server_->observer().warn(*line);
 }
 

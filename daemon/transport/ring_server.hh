@@ -119,7 +119,7 @@ class RingServer final : public Rings {
 
   /// Describes why a ring is not being served.
   struct Outage {
-    bool disabled = false;        ///< true after a ring violation; false if it could not be attached
+    bool disabled = false;      ///< true after a ring violation; false if it could not be attached
     std::int64_t since_us = 0;  ///< wall clock; never before the start of this process
     std::string cause;
   };
@@ -207,7 +207,7 @@ class RingServer final : public Rings {
   std::function<void()> domains_changed_;
   std::optional<Port> virq_;
   bool virq_pending_ = false;  ///< VIRQ_DOM_EXC was read, but domains_changed_ has not run yet
-  EventHandle virq_timer_;        ///< calls on_events() if the VIRQ was read elsewhere
+  EventHandle virq_timer_;     ///< calls on_events() if the VIRQ was read elsewhere
   std::map<DomId, std::unique_ptr<Ring>> rings_;
   std::map<DomId, WaitingSession> waiting_;  ///< sessions of rings that cannot be attached yet
   std::unordered_map<Port, Ring*> by_port_;
@@ -222,9 +222,9 @@ class RingServer final : public Rings {
   /// after writing the rest of a request or freeing space for a reply. Rings whose reply is
   /// deferred for lack of memory are also polled.
   std::set<std::pair<std::int64_t, Ring*>> poll_queue_;
-  EventHandle poll_timer_;                           ///< armed while poll_queue_ is not empty
+  EventHandle poll_timer_;                         ///< armed while poll_queue_ is not empty
   std::optional<std::int64_t> poll_timer_due_us_;  ///< when poll_timer_ fires
-  std::vector<Ring*> notify_list_;               ///< rings to signal at the end of the loop iteration
+  std::vector<Ring*> notify_list_;  ///< rings to signal at the end of the loop iteration
   /// Rings detached during this loop iteration. They are destroyed at its end, because a function
   /// further up the stack may still be using them (J22, XSA-233, XSA-425).
   std::vector<std::unique_ptr<Ring>> detached_;

@@ -45,7 +45,8 @@ std::optional<RingServer::WaitingSession> RingServer::take_session(Connection& c
   SessionSlot* slot = sessions.take_ring(connection.id(), connection.caller().domid);
   const bool inherited = slot != nullptr;
   const Seq reset_seq = recovered_->resets.take(connection.id());
-  const bool reset = begin == StartMode::kFresh || reset_seq > (inherited ? slot->ring_reset_seq() : 0);
+  const bool reset =
+      begin == StartMode::kFresh || reset_seq > (inherited ? slot->ring_reset_seq() : 0);
   if (inherited) {
     const auto executed = recovered_->report.executed_requests.find(connection.id());
     // Never reuse an ordinal: after a crash, it identifies the request that was executed.
@@ -111,8 +112,8 @@ bool RingServer::replace_session(Ring& ring) {
   Connection& connection = *ring.connection;
   const SessionSlot& old_slot = ring.session->slot();
   const std::uint32_t credit_refill_time = old_slot.credit_refill_time();
-  const std::string events =
-      extract_watch_events(old_slot.output().view(connection.outbox.frame_begin(), connection.outbox.end()));
+  const std::string events = extract_watch_events(
+      old_slot.output().view(connection.outbox.frame_begin(), connection.outbox.end()));
   server_->drop_branches(connection);
   close_session(*std::exchange(ring.session, nullptr));
   ring.needs_resume = false;
@@ -121,7 +122,8 @@ bool RingServer::replace_session(Ring& ring) {
   SessionSlot* const slot = add_slot(connection, server_->log().released());
   if (slot == nullptr) return false;
   slot->set_credit_refill_time(credit_refill_time);
-  if (!slot->output().append(events)) server_->delivery().backpressure().record_out_of_memory(connection);
+  if (!slot->output().append(events))
+    server_->delivery().backpressure().record_out_of_memory(connection);
   ring.session = std::make_unique<Session>(recovered_->sessions, *slot);
   ring.session->attach(connection, server_->clock().monotonic_us());
   ring.session->publish(*server_);
@@ -144,8 +146,8 @@ void RingServer::resume() {
 void RingServer::resume(Ring& ring) {
   const bool needs_resume = std::exchange(ring.needs_resume, false);
   if (ring.restore_failed && !reconnect_requested(ring)) {
-    disable_ring(ring,
-           {RingError::kIndex, "the guest modified rsp_prod while the daemon was not running"});
+    disable_ring(
+        ring, {RingError::kIndex, "the guest modified rsp_prod while the daemon was not running"});
     return;
   }
   if (needs_resume) resume_session(*ring.connection, *ring.session);
@@ -157,7 +159,8 @@ void RingServer::resume_session(Connection& connection, Session& session) {
     // The ring was reset, but the journal record of the reset was not durable and has been lost.
     // The contents of the slot date from after the reset.
     if (connection.is_disabled()) connection.reopen();
-    server_->force_record_state(store::ConnectionReset{.connection = connection.id(), .ring_disabled = false});
+    server_->force_record_state(
+        store::ConnectionReset{.connection = connection.id(), .ring_disabled = false});
     session.slot().set_ring_reset_seq(server_->journal().last_seq());
   }
   if (connection.is_disabled()) {
@@ -187,7 +190,8 @@ void RingServer::record_indices() {
 
 void RingServer::save_credit_debt(DomId domid, std::uint32_t credit_refill_time) {
   const Ring* const ring = find(domid);
-  if (ring != nullptr && ring->session) ring->session->slot().set_credit_refill_time(credit_refill_time);
+  if (ring != nullptr && ring->session)
+    ring->session->slot().set_credit_refill_time(credit_refill_time);
 }
 
 void RingServer::reset_recorded(DomId domid, Seq seq) {

@@ -36,7 +36,7 @@ struct SavedRing {
   /// Returns the numeric fields in serialisation order. The three streams follow them.
   template <typename Self>
   [[nodiscard]] static auto numeric_fields(Self& self) noexcept {
-    return std::array{&self.connection, &self.domid,   &self.features,     &self.reset_seq,
+    return std::array{&self.connection, &self.domid,   &self.features,           &self.reset_seq,
                       &self.handled,    &self.next_tx, &self.credit_refill_time, &self.req_cons,
                       &self.rsp_prod,   &self.sent};
   }
@@ -65,8 +65,8 @@ SavedRing capture(const SessionSlot& slot) {
 /// Returns an upper bound on the encoded size of `ring`.
 std::size_t max_encoded_size(const SavedRing& ring) {
   constexpr std::size_t kMaxVarintSize = 10;
-  return (SavedRing::numeric_fields(ring).size() + 3) * kMaxVarintSize + ring.input.size() + ring.output.size() +
-         ring.log.size();
+  return (SavedRing::numeric_fields(ring).size() + 3) * kMaxVarintSize + ring.input.size() +
+         ring.output.size() + ring.log.size();
 }
 
 void encode(std::string& out, const SavedRing& ring) {
@@ -84,8 +84,8 @@ bool decode(EntryReader& in, SavedRing& ring) {
   constexpr std::uint64_t kMaxUint32 = 0xFFFF'FFFF;
   return in.bytes(ring.input) && in.bytes(ring.output) && in.bytes(ring.log) &&
          ring.domid <= 0xFFFF && ring.sent <= ring.output.size() && ring.features <= kMaxUint32 &&
-         ring.next_tx <= kMaxUint32 && ring.credit_refill_time <= kMaxUint32 && ring.req_cons <= kMaxUint32 &&
-         ring.rsp_prod <= kMaxUint32;
+         ring.next_tx <= kMaxUint32 && ring.credit_refill_time <= kMaxUint32 &&
+         ring.req_cons <= kMaxUint32 && ring.rsp_prod <= kMaxUint32;
 }
 
 /// Returns false if the data exceeds the capacity of a slot, or if out of memory.
@@ -115,7 +115,8 @@ std::string without_events(const SavedRing& ring) {
   std::string result;
   for (std::size_t offset = 0; offset < ring.output.size();) {
     const auto frame = protocol::decode_outgoing_frame(ring.output.substr(offset));
-    if (frame.status != protocol::DecodeStatus::kFrame) return result.append(ring.output.substr(offset));
+    if (frame.status != protocol::DecodeStatus::kFrame)
+      return result.append(ring.output.substr(offset));
     const auto type = static_cast<protocol::MessageType>(frame.header.type);
     if (offset < ring.sent || type != protocol::MessageType::kWatchEvent) {
       result.append(ring.output.substr(offset, frame.consumed));

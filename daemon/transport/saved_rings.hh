@@ -1,6 +1,6 @@
-// Serialisation of ring slots for the checkpoint written at a clean shutdown (docs/internals/journal-format.md,
-// section 15). The supervisor exits with the daemon in that case, so the session area and all
-// socket connections are lost, but guests keep running.
+// Serialisation of ring slots for the checkpoint written at a clean shutdown
+// (docs/internals/journal-format.md, section 15). The supervisor exits with the daemon in that
+// case, so the session area and all socket connections are lost, but guests keep running.
 #pragma once
 
 #include <cstddef>

@@ -108,7 +108,7 @@ void Session::handle(Server& server, const protocol::DecodeResult& frame) {
 }
 
 void Session::reply_to_executed(Server& server,
-                                 const std::map<ConnectionId, store::ExecutedRequest>& executed) {
+                                const std::map<ConnectionId, store::ExecutedRequest>& executed) {
   const auto found = executed.find(slot_.connection());
   if (found == executed.end() || found->second.ordinal != slot_.progress().handled + 1) return;
   const auto frame = next_frame();
@@ -122,7 +122,8 @@ void Session::reply_to_executed(Server& server,
 void Session::publish(Server& server) {
   Connection& connection = *connection_;
   // Fast path, usual before send(): handle() has already published everything.
-  if (handled_published_ && slot_.output().published_end() == connection.outbox.sendable_end()) return;
+  if (handled_published_ && slot_.output().published_end() == connection.outbox.sendable_end())
+    return;
   if (connection.outbox.has_deferred_reply() && !connection.pending) {
     connection.outbox.retry_reply();
   }
@@ -160,7 +161,8 @@ void Session::discard_output() {
 }
 
 void Session::output_sent() noexcept {
-  if (slot_.output().has_excess_pages() && connection_->outbox.empty()) slot_.output().reclaim_if_drained();
+  if (slot_.output().has_excess_pages() && connection_->outbox.empty())
+    slot_.output().reclaim_if_drained();
 }
 
 void Session::reset_state(Server& server) {

@@ -56,7 +56,8 @@ class Session {
   void handle(Server& server, const protocol::DecodeResult& frame);
   /// Replies to a request that the previous process executed but did not reply to before it
   /// crashed, if `executed` lists one for this connection. Call it after Server::resume_session().
-  void reply_to_executed(Server& server, const std::map<ConnectionId, store::ExecutedRequest>& executed);
+  void reply_to_executed(Server& server,
+                         const std::map<ConnectionId, store::ExecutedRequest>& executed);
   /// Records in the slot which requests have been replied to and which output may be sent. Only
   /// published output is sent and survives a restart.
   void publish(Server& server);
@@ -78,8 +79,8 @@ class Session {
   const std::uint64_t poison_ordinal_;  ///< ordinal of the poison request, or 0
   TransactionLog log_;
   Connection* connection_ = nullptr;
-  std::uint64_t input_position_;   ///< input position of the next request
-  bool reply_pending_ = false;     ///< the last request has no reply yet (Connection::Wait)
+  std::uint64_t input_position_;    ///< input position of the next request
+  bool reply_pending_ = false;      ///< the last request has no reply yet (Connection::Wait)
   bool handled_published_ = false;  ///< the last request has been published as handled
 };
 

@@ -136,7 +136,8 @@ void Sessions::take_clients(supervisor::InheritedState& inherited_state) {
   }
 }
 
-void Sessions::close_all_clients(supervisor::Client& supervisor, supervisor::InheritedState& inherited_state) {
+void Sessions::close_all_clients(supervisor::Client& supervisor,
+                                 supervisor::InheritedState& inherited_state) {
   for (auto& entry : inherited_state.descriptors) {
     const bool is_client = supervisor::client_number(entry.name).has_value();
     if (!is_client && entry.name != kSessionAreaName) continue;

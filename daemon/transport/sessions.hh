@@ -64,14 +64,17 @@ class Sessions {
   /// Returns whether the unclaimed ring slots were restored from a checkpoint by store_area().
   [[nodiscard]] bool restored_from_checkpoint() const noexcept { return restored_from_checkpoint_; }
   /// Serialises all rings for the final checkpoint. store_area() restores them.
-  [[nodiscard]] SavedRings save(std::size_t max_bytes) const { return save_rings(*area_, max_bytes); }
+  [[nodiscard]] SavedRings save(std::size_t max_bytes) const {
+    return save_rings(*area_, max_bytes);
+  }
 
   /// Wraps an existing area, without a supervisor.
   [[nodiscard]] static std::unique_ptr<Sessions> from_area(std::unique_ptr<SessionArea> area);
 
   /// Closes all inherited clients and makes the supervisor release them and the area. Used when
   /// connections are no longer to be preserved.
-  static void close_all_clients(supervisor::Client& supervisor, supervisor::InheritedState& inherited_state);
+  static void close_all_clients(supervisor::Client& supervisor,
+                                supervisor::InheritedState& inherited_state);
 
   /// Closes all restored socket clients and returns their number. Used when the store state that
   /// their slots refer to has been lost, so that they cannot resume transparently.
@@ -119,7 +122,8 @@ class Sessions {
   /// offered `feature` on it.
   [[nodiscard]] bool was_saved_with_feature(DomId domid, std::uint32_t feature) const {
     const auto found = rings_.find(domid);
-    return restored_from_checkpoint_ && found != rings_.end() && (found->second->peer().features & feature) != 0;
+    return restored_from_checkpoint_ && found != rings_.end() &&
+           (found->second->peer().features & feature) != 0;
   }
   /// Claims the slot of this connection of `domid`. Returns nullptr if there is no unclaimed slot.
   [[nodiscard]] SessionSlot* take_ring(ConnectionId connection, DomId domid);

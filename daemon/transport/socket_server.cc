@@ -118,7 +118,8 @@ void SocketServer::add_client(process::Descriptor fd, std::uint64_t number) {
     warn(WarningKind::kNoSlot,
          fmt::format("cannot accept a client (pid {}): {} (socket clients: {}, rings: {}, total "
                      "slots: {}). hint: close idle clients or shut down a domain",
-                     peer.pid, sessions_.has_free_slot() ? "out of memory" : "no free connection slot",
+                     peer.pid,
+                     sessions_.has_free_slot() ? "out of memory" : "no free connection slot",
                      clients_.size(), area.ring_count(), area.slot_count()));
     sessions_.reject(number, std::move(fd));
     return;
@@ -208,7 +209,8 @@ void SocketServer::warn(WarningKind kind, std::string_view message) {
 
 bool SocketServer::may_read(const Client& client) const {
   return !stopping_ && !client.input_closed && !client.broken && !client.connection->is_closing() &&
-         has_output_capacity(client) && !client.session.has_request() && !client.connection->pending;
+         has_output_capacity(client) && !client.session.has_request() &&
+         !client.connection->pending;
 }
 
 bool SocketServer::has_output_capacity(const Client& client) const {
@@ -251,8 +253,8 @@ void SocketServer::receive(Client& client) {
 
 void SocketServer::serve(Client& client, std::size_t budget) {
   Session& session = client.session;
-  for (; budget > 0 && session.has_input() && client.connection->ready() && session.is_reply_released() &&
-         has_output_capacity(client);
+  for (; budget > 0 && session.has_input() && client.connection->ready() &&
+         session.is_reply_released() && has_output_capacity(client);
        --budget) {
     const auto frame = session.next_frame();
     if (frame.status == protocol::DecodeStatus::kNeedMore) return;
@@ -284,7 +286,8 @@ void SocketServer::serve_backlog() {
   const std::size_t client_budget = budget();
   // Serve only a few clients, so that one that sends a single request does not wait behind all
   // flooding clients.
-  for (std::size_t remaining = std::min(backlog_.size(), kBacklogPerIteration); remaining > 0; --remaining) {
+  for (std::size_t remaining = std::min(backlog_.size(), kBacklogPerIteration); remaining > 0;
+       --remaining) {
     Client& client = *backlog_.front();
     backlog_.pop_front();
     client.queued = false;

@@ -81,8 +81,8 @@ class SocketServer {
     /// The socket was full, so the loop waits for it to become writable. Otherwise flush() sends
     /// directly, because polling first would cost two extra system calls per reply.
     bool blocked = false;
-    bool input_closed = false;   ///< the peer has closed its sending side
-    bool broken = false;  ///< protocol violation or read error
+    bool input_closed = false;  ///< the peer has closed its sending side
+    bool broken = false;        ///< protocol violation or read error
     /// The client no longer accepts replies. Its remaining requests are still executed (A12).
     bool output_closed = false;
     bool queued = false;  ///< in backlog_

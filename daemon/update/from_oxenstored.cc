@@ -44,17 +44,18 @@ struct OxenstoredOption {
   bool has_value;
   bool pass_through;  ///< vxenstored has the same option with the same meaning.
 };
-constexpr std::array<OxenstoredOption, 10> kOxenstoredOptions{{{"--no-fork", false, true},
-                                                 {"--pid-file", true, true},
-                                                 {"--config-file", true, false},
-                                                 // oxenstored writes no trace file.
-                                                 {"-T", true, false},
-                                                 {"--live", false, false},
-                                                 {"--restart", false, false},
-                                                 {"--no-domain-init", false, false},
-                                                 {"--no-access-log", false, false},
-                                                 {"--reraise-top-level", false, false},
-                                                 {"--disable-socket", false, false}}};
+constexpr std::array<OxenstoredOption, 10> kOxenstoredOptions{
+    {{"--no-fork", false, true},
+     {"--pid-file", true, true},
+     {"--config-file", true, false},
+     // oxenstored writes no trace file.
+     {"-T", true, false},
+     {"--live", false, false},
+     {"--restart", false, false},
+     {"--no-domain-init", false, false},
+     {"--no-access-log", false, false},
+     {"--reraise-top-level", false, false},
+     {"--disable-socket", false, false}}};
 /// The header of the state dump. Every oxenstored binary that supports live update contains this
 /// string.
 constexpr std::string_view kDumpHeader = "$xenstored-dump-format";
@@ -158,8 +159,10 @@ DumpSummary scan_dump(const std::string& text) {
     if (std::holds_alternative<protocol::migration::End>(*record)) break;
     if (const auto* const node = std::get_if<protocol::migration::Node>(&*record)) {
       summary.program = node->value;
-    } else if (const auto* const connection = std::get_if<protocol::migration::Connection>(&*record)) {
-      summary.clients.push_back({std::get<protocol::migration::SocketSpec>(connection->spec).fd, POLLIN, 0});
+    } else if (const auto* const connection =
+                   std::get_if<protocol::migration::Connection>(&*record)) {
+      summary.clients.push_back(
+          {std::get<protocol::migration::SocketSpec>(connection->spec).fd, POLLIN, 0});
     }
   }
   return summary;
@@ -212,8 +215,9 @@ std::optional<OxenstoredInvocation> parse_oxenstored_invocation(int argc, const 
   invocation.daemon_args = {argv[0], "-U"};
   for (int i = 1; i < argc; ++i) {
     const std::string_view arg = argv[i];
-    const auto known_option = std::find_if(kOxenstoredOptions.begin(), kOxenstoredOptions.end(),
-                                  [arg](const auto& option) { return option.name == arg; });
+    const auto known_option =
+        std::find_if(kOxenstoredOptions.begin(), kOxenstoredOptions.end(),
+                     [arg](const auto& option) { return option.name == arg; });
     if (arg == "--help") {
       invocation.probe_only = true;
     } else if (known_option == kOxenstoredOptions.end()) {
@@ -223,7 +227,8 @@ std::optional<OxenstoredInvocation> parse_oxenstored_invocation(int argc, const 
       const bool has_value = known_option->has_value && i + 1 < argc;
       const char* const* const end = argv + i + (has_value ? 2 : 1);
       invocation.original_args.insert(invocation.original_args.end(), argv + i, end);
-      if (known_option->pass_through) invocation.daemon_args.insert(invocation.daemon_args.end(), argv + i, end);
+      if (known_option->pass_through)
+        invocation.daemon_args.insert(invocation.daemon_args.end(), argv + i, end);
       if (has_value) ++i;
       if (has_value && arg == "--config-file") invocation.config_file = argv[i];
     }
@@ -254,9 +259,10 @@ StartResult<void> check_takeover(const config::Config& config) {
   return {};
 }
 
-std::vector<std::string> compatibility_options(const OxenstoredInvocation& invocation, const config::Config& config,
-                                          const store::Tree& tree,
-                                          std::vector<std::string>& warnings) {
+std::vector<std::string> compatibility_options(const OxenstoredInvocation& invocation,
+                                               const config::Config& config,
+                                               const store::Tree& tree,
+                                               std::vector<std::string>& warnings) {
   std::vector<std::string> options;
   const auto env = store::make_posix_env();
   const std::string text = env->read_file(invocation.config_file).value_or("");
@@ -269,8 +275,8 @@ std::vector<std::string> compatibility_options(const OxenstoredInvocation& invoc
     const std::string setting = std::string(info.name) + "=" + std::string(value);
     options.insert(options.end(), {"-Q", setting});
     warnings.push_back(std::string(mapping.key) + " = " + std::string(value) + " from " +
-                    invocation.config_file + " remains in effect; to keep it after a reboot, add -Q " +
-                    setting);
+                       invocation.config_file +
+                       " remains in effect; to keep it after a reboot, add -Q " + setting);
   }
   const std::string_view pid_file = value_of(text, "pid-file");
   if (config.pid_file.empty() && !pid_file.empty()) {
@@ -279,14 +285,16 @@ std::vector<std::string> compatibility_options(const OxenstoredInvocation& invoc
   const std::string directory = config.large_directory_replies ? "" : find_large_directory(tree);
   if (!directory.empty()) {
     options.insert(options.end(), {"--large-directory-replies", "on"});
-    warnings.push_back("directory " + protocol::escaped(directory) +
-                    " needs large replies, which remain enabled; to keep them after a reboot, add "
-                    "--large-directory-replies on");
+    warnings.push_back(
+        "directory " + protocol::escaped(directory) +
+        " needs large replies, which remain enabled; to keep them after a reboot, add "
+        "--large-directory-replies on");
   }
   return options;
 }
 
-process::StartError resume_oxenstored(const OxenstoredInvocation& invocation, std::string_view reason) {
+process::StartError resume_oxenstored(const OxenstoredInvocation& invocation,
+                                      std::string_view reason) {
   const auto env = store::make_posix_env();
   const auto text = env->read_file(dump_path());
   if (!text) return {text.error().what};

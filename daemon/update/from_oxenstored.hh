@@ -1,6 +1,6 @@
 // The parts of a hot swap that are specific to oxenstored. oxenstored probes the new binary before
-// it hands over, and it can be resumed if the takeover fails. See docs/internals/state-stream.md, "Live
-// update from oxenstored".
+// it hands over, and it can be resumed if the takeover fails. See docs/internals/state-stream.md,
+// "Live update from oxenstored".
 #pragma once
 
 #include <optional>
@@ -30,7 +30,8 @@ struct OxenstoredInvocation {
 /// Returns nullopt unless the command line contains --live, which identifies oxenstored as the
 /// caller. Options that have no effect in oxenstored (-T) or that vxenstored does not need are
 /// omitted from `daemon_args`.
-[[nodiscard]] std::optional<OxenstoredInvocation> parse_oxenstored_invocation(int argc, const char* const* argv);
+[[nodiscard]] std::optional<OxenstoredInvocation> parse_oxenstored_invocation(
+    int argc, const char* const* argv);
 
 /// Returns the path of oxenstored's state dump, which is `db` in the run directory.
 [[nodiscard]] std::string dump_path();
@@ -46,14 +47,15 @@ struct OxenstoredInvocation {
 /// message to `warnings` for each quota or directory setting that the administrator should add to
 /// the configuration.
 [[nodiscard]] std::vector<std::string> compatibility_options(const OxenstoredInvocation& invocation,
-                                                        const config::Config& config,
-                                                        const store::Tree& tree,
-                                                        std::vector<std::string>& warnings);
+                                                             const config::Config& config,
+                                                             const store::Tree& tree,
+                                                             std::vector<std::string>& warnings);
 
 /// Executes oxenstored again, which resumes from its own state dump and descriptors. First sends
 /// `reason` to the client that requested the update, if that client polls within two seconds.
 /// oxenstored's descriptors must still be unmodified. Returns only on failure, for example if the
 /// dump or the oxenstored binary is missing.
-[[nodiscard]] process::StartError resume_oxenstored(const OxenstoredInvocation& invocation, std::string_view reason);
+[[nodiscard]] process::StartError resume_oxenstored(const OxenstoredInvocation& invocation,
+                                                    std::string_view reason);
 
 }  // namespace vxs::swap

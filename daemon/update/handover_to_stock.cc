@@ -164,10 +164,9 @@ StartResult<store::migration::ExportResult> write_stream(const HandoverState& st
   return std::move(*exported);
 }
 
-StartResult<std::pair<std::string, std::string>> stage_empty_checkpoint(store::Env& env,
-                                                             const std::string& journal_dir,
-                                                             const store::CheckpointMeta& meta,
-                                                             const store::Tree& empty) {
+StartResult<std::pair<std::string, std::string>> stage_empty_checkpoint(
+    store::Env& env, const std::string& journal_dir, const store::CheckpointMeta& meta,
+    const store::Tree& empty) {
   const auto prepared = store::prepare_checkpoint(env, journal_dir, meta, empty, {});
   if (!prepared) return start_error(prepared.error().what);
   const std::string name = journal_dir + "/" + store::checkpoint_name(meta.seq);

@@ -67,7 +67,8 @@ struct HandoverState {
 
 /// Writes the state stream to stream_path() with mode 0600. Fails on an I/O error or if a
 /// connection does not fit in a stream record.
-[[nodiscard]] process::StartResult<store::migration::ExportResult> write_stream(const HandoverState& state);
+[[nodiscard]] process::StartResult<store::migration::ExportResult> write_stream(
+    const HandoverState& state);
 
 /// Writes a checkpoint of an empty store under a temporary name, and returns the rename (from, to)
 /// that activates it. After the rename, a vxenstored that is later started on this host begins with

@@ -101,8 +101,8 @@ tl::expected<void, std::string> LiveUpdater::begin(const UpdateRequest& request)
   checkpoint_requested_ = false;
   // The deadline ensures that the requester gets a reply even if the disk hangs. -t only concerns
   // transactions, so it can extend the deadline but not shorten it.
-  checkpoint_deadline_ =
-      std::chrono::steady_clock::now() + std::max(std::chrono::seconds(request.timeout_s), start_timeout_);
+  checkpoint_deadline_ = std::chrono::steady_clock::now() +
+                         std::max(std::chrono::seconds(request.timeout_s), start_timeout_);
   hooks_.schedule_step();
   return {};
 }

@@ -83,7 +83,7 @@ class LiveUpdater final : public UpdateHost {
   bool swapping_ = false;
   std::optional<UpdateRequest> request_;  ///< Set while an update is being prepared.
   process::Descriptor program_;
-  bool same_formats_ = false;  ///< This binary can read the state that the new one writes.
+  bool same_formats_ = false;          ///< This binary can read the state that the new one writes.
   bool checkpoint_requested_ = false;  ///< The pre-update checkpoint has been requested.
   std::chrono::steady_clock::time_point checkpoint_deadline_;
   bool outcome_consumed_ = false;

@@ -31,7 +31,8 @@ std::string placeholder_header(std::size_t frame_bytes) {
 std::string synthesise_frame_prefix(std::string_view rest) {
   assert(!rest.empty() && rest.size() < protocol::kHeaderSize + protocol::kMaxPayload);
   const std::size_t max_frame_size = protocol::kHeaderSize + protocol::kMaxPayload;
-  if (rest.size() <= protocol::kMaxPayload) return placeholder_header(protocol::kHeaderSize + rest.size());
+  if (rest.size() <= protocol::kMaxPayload)
+    return placeholder_header(protocol::kHeaderSize + rest.size());
   // `rest` is longer than any payload, so it includes part of the header, and the bytes of the
   // length field that it contains must match. The number of missing bytes is unknown, but any
   // consistent choice makes the frame end at the right position.
@@ -39,7 +40,7 @@ std::string synthesise_frame_prefix(std::string_view rest) {
     std::string prefix = placeholder_header(rest.size() + missing);
     const std::size_t from = std::max(missing, kLengthOffset);
     if (prefix.compare(from, std::string::npos,
-                      rest.substr(from - missing, protocol::kHeaderSize - from)) == 0) {
+                       rest.substr(from - missing, protocol::kHeaderSize - from)) == 0) {
       prefix.resize(missing);
       return prefix;
     }

@@ -103,8 +103,9 @@ tl::expected<bool, std::string> StockUpdate::transactions_finished() const {
   const auto open = deps_.server.open_transactions();
   const std::int64_t now = deps_.server.clock().monotonic_us();
   const std::int64_t timeout_us = std::int64_t{request_->timeout_s} * 1'000'000;
-  const bool all_timed_out = std::all_of(
-      open.begin(), open.end(), [&](const auto& entry) { return now - entry.second >= timeout_us; });
+  const bool all_timed_out = std::all_of(open.begin(), open.end(), [&](const auto& entry) {
+    return now - entry.second >= timeout_us;
+  });
   if (!open.empty() && !(request_->force && all_timed_out)) {
     if (now < started_us_ + timeout_us) return false;
     if (!request_->force) return tl::unexpected(format_long_transactions());
@@ -115,7 +116,8 @@ tl::expected<bool, std::string> StockUpdate::transactions_finished() const {
 /// Until the daemon is quiesced, the handover can be rejected without side effects.
 std::string StockUpdate::hand_over() {
   struct stat status {};
-  if (::stat(request_->file.c_str(), &status) != 0 || supervisor::file_identity(status) != identity_) {
+  if (::stat(request_->file.c_str(), &status) != 0 ||
+      supervisor::file_identity(status) != identity_) {
     return "The file has changed since it was validated. Try again.";
   }
   if (const auto checked = check_no_domain_being_created(); !checked) return checked.error();
@@ -131,7 +133,8 @@ std::string StockUpdate::hand_over() {
   auto result = deps_.quiesce();
   VXS_CRASH_POINT("swap-quiesced");
   if (result) result = check_no_domain_being_created();
-  if (result) result = write_handover(*fd_numbers).map_error([](const auto& error) { return error.text; });
+  if (result)
+    result = write_handover(*fd_numbers).map_error([](const auto& error) { return error.text; });
   if (result) {
     spdlog::info("live update: exiting; the supervisor will execute {}", request_->file);
     // Release the locks explicitly. C xenstored exits if it cannot lock the pid file, and the
@@ -157,8 +160,8 @@ StartResult<void> StockUpdate::write_handover(const std::map<std::string, int>& 
   supervisor::HandoverPlan plan{
       .file = request_->file,
       .identity = identity_,
-      .arguments = swap::stock_command(deps_.config, !process::is_daemon_mode(),
-                                       request_->file, request_->command_line),
+      .arguments = swap::stock_command(deps_.config, !process::is_daemon_mode(), request_->file,
+                                       request_->command_line),
       .descriptors = {},
       .renames = {}};
   const auto pass_descriptor = [&](const std::string& name) {
@@ -172,16 +175,18 @@ StartResult<void> StockUpdate::write_handover(const std::map<std::string, int>& 
   });
   // A daemon that reads version 1 streams offers no features to guests, and no C xenstored offers
   // reconnection.
-  const std::uint32_t features = request_->version == 2U ? kOfferedFeatures & ~kFeatureReconnect : 0;
+  const std::uint32_t features =
+      request_->version == 2U ? kOfferedFeatures & ~kFeatureReconnect : 0;
   swap::HandoverState state{
       .config = deps_.config,
       .env = deps_.env,
       .tree = deps_.server.head().tree(),
       .system = deps_.server.domains().state(),
       .connections = {},
-      .descriptors = {.socket_fd = listener == fd_numbers.end() ? -1 : pass_descriptor(listener->first)},
+      .descriptors = {.socket_fd =
+                          listener == fd_numbers.end() ? -1 : pass_descriptor(listener->first)},
       .version = request_->version == 2U ? protocol::migration::Version::k2
-                                       : protocol::migration::Version::k1,
+                                         : protocol::migration::Version::k1,
       .features = features};
   if (deps_.hypervisor != nullptr) state.descriptors.event_fd = pass_descriptor(kEventFdName);
   if (deps_.rings != nullptr) state.connections = deps_.rings->hand_over(features);
@@ -215,9 +220,9 @@ StartResult<void> StockUpdate::write_handover(const std::map<std::string, int>& 
       "live update: wrote {} (nodes: {}, connections: {}, watches: {}, not transferred: {})",
       swap::stream_path(), exported->nodes, exported->connections, exported->watches,
       exported->losses.size());
-  auto staged_rename =
-      swap::stage_empty_checkpoint(deps_.env, deps_.config.journal_dir,
-                        deps_.checkpoint_meta(deps_.server.journal().last_seq() + 1), deps_.empty_tree());
+  auto staged_rename = swap::stage_empty_checkpoint(
+      deps_.env, deps_.config.journal_dir,
+      deps_.checkpoint_meta(deps_.server.journal().last_seq() + 1), deps_.empty_tree());
   if (!staged_rename) return tl::unexpected(staged_rename.error());
   plan.renames.push_back(std::move(*staged_rename));
   VXS_CRASH_POINT("swap-end-prepared");

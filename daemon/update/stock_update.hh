@@ -65,7 +65,8 @@ class StockUpdate {
   [[nodiscard]] tl::expected<bool, std::string> transactions_finished() const;
   /// Performs the handover and exits. Returns only if the handover is rejected, with the reason.
   [[nodiscard]] std::string hand_over();
-  [[nodiscard]] process::StartResult<void> write_handover(const std::map<std::string, int>& fd_numbers);
+  [[nodiscard]] process::StartResult<void> write_handover(
+      const std::map<std::string, int>& fd_numbers);
   /// Fails while a toolstack is creating a domain. C xenstored 4.17 does not survive its own live
   /// update in that state either.
   [[nodiscard]] tl::expected<void, std::string> check_no_domain_being_created() const;

@@ -27,16 +27,16 @@
 #include "store/history/history_options.hh"
 #include "store/journal/checkpoint.hh"
 #include "store/journal/load_state.hh"
-#include "store/migration/import_state.hh"
 #include "store/migration/finalise_import.hh"
+#include "store/migration/import_state.hh"
 
 namespace vxs::swap {
 namespace {
 
 using process::start_error;
 using process::StartResult;
-using store::migration::ImportResult;
 using store::migration::ImportOptions;
+using store::migration::ImportResult;
 using store::migration::LiveConnection;
 
 constexpr const char* kListenName = "listen";
@@ -102,7 +102,7 @@ class Takeover {
       old_journal_corrupt_ = true;
       last += kUnknownSeqGap;
       add_warning(fmt::format("cannot read the existing journal ({}); moving it to {}/{}",
-                       loaded.error().message, config_.journal_dir, kSetAsideDir));
+                              loaded.error().message, config_.journal_dir, kSetAsideDir));
     }
     if (config_.history_enabled && initial_.env.exists(config_.history_dir())) {
       const auto newest = store::newest_history_seq(initial_.env, config_.history_dir());
@@ -129,8 +129,7 @@ class Takeover {
         if (!info.dying) options.live_domains.insert(info.domid);
       }
     }
-    auto imported =
-        store::migration::import_state(stream, options, initial_.perms, initial_.tree);
+    auto imported = store::migration::import_state(stream, options, initial_.perms, initial_.tree);
     if (!imported) return start_error(result_.stream + ": " + imported.error().message);
     imported_ = std::move(*imported);
     if (initial_.xen) verify_ports(initial_.xen->channels);
@@ -146,14 +145,15 @@ class Takeover {
 
   StartResult<void> apply_oxenstored_settings() {
     const auto& all = imported_.connections;
-    const bool has_rings =
-        std::any_of(all.begin(), all.end(), [](const auto& connection) { return connection.ring.has_value(); });
+    const bool has_rings = std::any_of(
+        all.begin(), all.end(), [](const auto& connection) { return connection.ring.has_value(); });
     if (has_rings && !initial_.xen) {
       return start_error("cannot take over guest connections: Xen is not available");
     }
     // Remove the node that contains the path of oxenstored.
     (void)initial_.tree.apply({.path = kProgramNode, .value = {}, .perms = {}}, meta_.seq);
-    result_.options = compatibility_options(*initial_.oxenstored, config_, initial_.tree, result_.warnings);
+    result_.options =
+        compatibility_options(*initial_.oxenstored, config_, initial_.tree, result_.warnings);
     return {};
   }
 
@@ -213,7 +213,9 @@ class Takeover {
   }
 
   /// Returns the first transaction id for the daemon that is about to start.
-  [[nodiscard]] TxId next_tx() const noexcept { return daemon::first_unused_tx(meta_.start_count + 1); }
+  [[nodiscard]] TxId next_tx() const noexcept {
+    return daemon::first_unused_tx(meta_.start_count + 1);
+  }
 
   /// Creates a session slot for a socket client.
   tl::expected<void, std::string> add_client(const LiveConnection& client, std::uint64_t number) {

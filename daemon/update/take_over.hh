@@ -46,7 +46,8 @@ struct InitialState {
   std::string boot_id;
   std::int64_t time_us = 0;
   std::optional<XenSnapshot> xen{};  ///< Unset without Xen, in which case no rings are served.
-  const OxenstoredInvocation* oxenstored = nullptr;  ///< Null if the previous daemon was C xenstored.
+  const OxenstoredInvocation* oxenstored =
+      nullptr;  ///< Null if the previous daemon was C xenstored.
 };
 
 /// Returns the path of C xenstored's state stream, which is `state_dump` in the run directory.
@@ -66,6 +67,6 @@ struct InitialState {
 /// - A ring is disabled if it has in-flight data and cannot be given a slot.
 /// - The ports are rebound if the event channel descriptor is invalid.
 [[nodiscard]] process::StartResult<TakeoverResult> take_over(const config::Config& config,
-                                                        InitialState initial);
+                                                             InitialState initial);
 
 }  // namespace vxs::swap

@@ -82,14 +82,14 @@ std::optional<UpdateMarker> UpdateMarker::read(int fd) {
     return std::nullopt;
   }
   return UpdateMarker{.stage = static_cast<Stage>(data.stage),
-                    .connection = data.connection,
-                    .ordinal = data.ordinal,
-                    .seq = data.seq,
-                    .tree_hash = data.tree_hash,
-                    .system_hash = data.system_hash,
-                    .stopped_us = data.stopped_us,
-                    .version = load_string(data.version),
-                    .text = load_string(data.text)};
+                      .connection = data.connection,
+                      .ordinal = data.ordinal,
+                      .seq = data.seq,
+                      .tree_hash = data.tree_hash,
+                      .system_hash = data.system_hash,
+                      .stopped_us = data.stopped_us,
+                      .version = load_string(data.version),
+                      .text = load_string(data.text)};
 }
 
 void UpdateMarker::record_failure(int fd, const std::string& reason) {

@@ -73,7 +73,8 @@ tl::expected<void, std::string> UpdateStart::confirm(const store::Tree& tree,
   VXS_CRASH_POINT("trial-marked");
   notified = notified && supervisor_->taken_over();
   VXS_CRASH_POINT("trial-taken-over");
-  if (!notified) return tl::unexpected(std::string("cannot confirm the takeover to the supervisor"));
+  if (!notified)
+    return tl::unexpected(std::string("cannot confirm the takeover to the supervisor"));
   confirmed_ = true;
   return {};
 }

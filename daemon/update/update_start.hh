@@ -45,7 +45,7 @@ class UpdateStart {
  private:
   supervisor::Client* supervisor_;
   supervisor::UpdateRole role_ = supervisor::UpdateRole::kNone;
-  bool confirmed_ = false;    ///< TAKEN_OVER has been sent to the supervisor.
+  bool confirmed_ = false;         ///< TAKEN_OVER has been sent to the supervisor.
   process::Descriptor marker_fd_;  ///< The memfd that contains marker_, until it is released.
   std::optional<UpdateMarker> marker_;
 };

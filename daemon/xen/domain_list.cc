@@ -63,9 +63,9 @@ struct ListRequest {
   std::uint32_t version = 0;
   std::uint16_t first = 0;
   std::uint16_t padding = 0;
-  std::uint32_t capacity = 0;     ///< size of the buffer, in records
-  std::uint64_t records = 0;  ///< address of the buffer
-  std::uint32_t found = 0;    ///< output: the number of records returned
+  std::uint32_t capacity = 0;  ///< size of the buffer, in records
+  std::uint64_t records = 0;   ///< address of the buffer
+  std::uint32_t found = 0;     ///< output: the number of records returned
 };
 static_assert(offsetof(ListRequest, records) == 16 && offsetof(ListRequest, found) == 24);
 
@@ -175,18 +175,21 @@ void DomainList::Close::operator()(Hypercalls* hypercalls) const noexcept {
 tl::expected<DomainList, std::string> DomainList::open() {
   xencall_handle* const handle = xencall_open(nullptr, 0);
   if (handle == nullptr) return errno_error("cannot open the Xen hypercall device");
-  std::unique_ptr<Hypercalls, Close> hypercalls(std::make_unique<Hypercalls>(Hypercalls{.handle = handle}).release());
+  std::unique_ptr<Hypercalls, Close> hypercalls(
+      std::make_unique<Hypercalls>(Hypercalls{.handle = handle}).release());
   hypercalls->memory = static_cast<std::byte*>(xencall_alloc_buffer_pages(handle, kPages));
   if (hypercalls->memory == nullptr) return errno_error("cannot allocate a Xen hypercall buffer");
   for (const std::uint32_t version : kSysctlVersions) {
     hypercalls->version = version;
     const auto count = hypercalls->list(0, 1);
     if (count) {
-      hypercalls->has_unique_ids = *count != 0 && hypercalls->unique_id(hypercalls->records()->domid) != 0;
+      hypercalls->has_unique_ids =
+          *count != 0 && hypercalls->unique_id(hypercalls->records()->domid) != 0;
       return DomainList(std::move(hypercalls));
     }
     errno = count.error();
-    if (errno == EPERM) return tl::unexpected(errno_error("cannot list Xen domains").value() + kHint);
+    if (errno == EPERM)
+      return tl::unexpected(errno_error("cannot list Xen domains").value() + kHint);
     if (errno != EACCES) return errno_error("cannot list Xen domains");
   }
   // FLASK also denies a hypercall with EACCES.

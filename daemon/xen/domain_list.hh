@@ -48,7 +48,8 @@ class DomainList {
   struct Close {
     void operator()(Hypercalls* hypercalls) const noexcept;
   };
-  explicit DomainList(std::unique_ptr<Hypercalls, Close> hypercalls) : hypercalls_(std::move(hypercalls)) {}
+  explicit DomainList(std::unique_ptr<Hypercalls, Close> hypercalls)
+      : hypercalls_(std::move(hypercalls)) {}
 
   std::unique_ptr<Hypercalls, Close> hypercalls_;
 };

@@ -83,7 +83,8 @@ tl::expected<void, std::string> check_event_device(int fd) {
   if (events) (void)copy.release();  // now owned by the handle
   // Port 0 is never bound, so the event-channel device rejects it with ENOTCONN. No other kind of
   // file returns that error for this ioctl.
-  const bool is_event_device = events && xenevtchn_notify(events.get(), 0) != 0 && errno == ENOTCONN;
+  const bool is_event_device =
+      events && xenevtchn_notify(events.get(), 0) != 0 && errno == ENOTCONN;
   if (is_event_device) return {};
   return tl::unexpected(name + " is not an event-channel device");
 }
@@ -103,7 +104,7 @@ tl::expected<std::unique_ptr<XenHypervisor>, std::string> XenHypervisor::open(
     Paths paths, process::Descriptor inherited) {
   const bool has_inherited = static_cast<bool>(inherited);
   Events events(has_inherited ? xenevtchn_fdopen(nullptr, inherited.get(), 0)
-                       : xenevtchn_open(nullptr, 0));
+                              : xenevtchn_open(nullptr, 0));
   if (!events) return tl::unexpected(errno_message("open the Xen event-channel device"));
   (void)inherited.release();  // now owned by the handle
   // Each loop iteration reads ports until none is pending, so the read must not block.
@@ -200,7 +201,8 @@ InheritedChannel XenHypervisor::inherited_channel(DomId domid) {
   for (auto entry = begin; entry != end; ++entry) {
     // The list dates from open(). The domain may have been destroyed since.
     const auto current = list_.event_channel(entry->second.local);
-    if (!current || !*current || (*current)->domid != domid || !owns_port((*current)->local)) continue;
+    if (!current || !*current || (*current)->domid != domid || !owns_port((*current)->local))
+      continue;
     entry->second = **current;
     if (entry->second.kind == EventChannel::Kind::kInterdomain) {
       return {.state = InheritedChannel::State::kConnected, .remote = entry->second.remote};

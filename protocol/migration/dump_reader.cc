@@ -65,7 +65,8 @@ tl::unexpected<DumpError> DumpReader::fail(std::string_view reason) {
 }
 
 void DumpReader::warn(const std::string& message) {
-  if (warnings_.size() < kMaxWarnings) warnings_.push_back("line " + std::to_string(line_) + ": " + message);
+  if (warnings_.size() < kMaxWarnings)
+    warnings_.push_back("line " + std::to_string(line_) + ": " + message);
 }
 
 bool DumpReader::read_line() {

@@ -1,5 +1,5 @@
-// Parses oxenstored's line-based state dump into state stream records (docs/internals/state-stream.md, "Live
-// update from oxenstored").
+// Parses oxenstored's line-based state dump into state stream records
+// (docs/internals/state-stream.md, "Live update from oxenstored").
 //
 // Like StreamReader, this parser is safe on untrusted input. The dump hex-encodes all
 // guest-controlled data, so a guest cannot inject a line. Settings that oxenstored accepts from
@@ -69,7 +69,7 @@ class DumpReader {
   [[nodiscard]] bool parse_permissions(std::string_view text);
 
   std::string_view text_;
-  std::size_t pos_ = 0;     ///< offset of the next line
+  std::size_t pos_ = 0;    ///< offset of the next line
   std::size_t begin_ = 0;  ///< offset of the current line
   std::uint64_t line_ = 0;
   Fields fields_;

@@ -137,7 +137,8 @@ tl::expected<Record, StreamError> StreamReader::next() {
   type_ = load_number<std::uint32_t>(header, order_);
   const auto length = load_number<std::uint32_t>(header + 4, order_);
   if (length > kMaxBodyBytes) return fail(Fault::kRecordTooLong, pos_ + 4);
-  if (padded(length) > remaining - kRecordHeaderBytes) return fail(Fault::kTruncated, stream_.size());
+  if (padded(length) > remaining - kRecordHeaderBytes)
+    return fail(Fault::kTruncated, stream_.size());
   pos_ += kRecordHeaderBytes;
   Body body(stream_.substr(pos_, length), order_);
   auto record = decode(type_, body);
@@ -194,7 +195,8 @@ StreamReader::Result StreamReader::decode_connection(Body& body) {
   }
   if (kind == kRing) {
     RingSpec ring;
-    if (!body.take(ring.domid, ring.target, ring.local_port)) return tl::unexpected(Fault::kRecordTooShort);
+    if (!body.take(ring.domid, ring.target, ring.local_port))
+      return tl::unexpected(Fault::kRecordTooShort);
     connection.spec = ring;
   } else {
     SocketSpec socket;
@@ -233,7 +235,7 @@ StreamReader::Result StreamReader::decode_watch(Body& body) {
   if (!found) {
     const std::string_view path = strings.substr(0, path_length);
     const bool path_is_valid = !path.empty() && path.find('\0') == path.size() - 1 &&
-                              is_stream_watch_path(path.substr(0, path.size() - 1));
+                               is_stream_watch_path(path.substr(0, path.size() - 1));
     if (!path_is_valid) return tl::unexpected(Fault::kPath);
     body.skip_to(body.position() + path_length);
     return tl::unexpected(Fault::kToken);
@@ -266,7 +268,8 @@ StreamReader::Result StreamReader::decode_extended_watch(Body& body) {
 
 StreamReader::Result StreamReader::decode_transaction(Body& body) {
   Transaction transaction;
-  if (!body.take(transaction.connection, transaction.id)) return tl::unexpected(Fault::kRecordTooShort);
+  if (!body.take(transaction.connection, transaction.id))
+    return tl::unexpected(Fault::kRecordTooShort);
   return Record(transaction);
 }
 
@@ -310,7 +313,8 @@ StreamReader::Result StreamReader::decode_node(Body& body) {
 }
 
 tl::expected<void, Fault> StreamReader::read_quotas(Body& body, std::size_t count) {
-  constexpr std::size_t kMinQuotaBytes = sizeof(std::uint32_t) + 2;  // value, one-character name, NUL
+  constexpr std::size_t kMinQuotaBytes =
+      sizeof(std::uint32_t) + 2;  // value, one-character name, NUL
   if (count > body.remaining() / kMinQuotaBytes) return tl::unexpected(Fault::kRecordTooShort);
   quotas_.assign(count, {});
   for (QuotaValue& quota : quotas_) {

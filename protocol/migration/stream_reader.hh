@@ -16,18 +16,18 @@
 namespace vxs::protocol::migration {
 
 enum class Fault : std::uint8_t {
-  kBadMagic,  ///< the first eight bytes are not "xenstore"
-  kVersion,     ///< the version is neither 1 nor 2
-  kFlags,       ///< reserved flags are set
-  kTruncated,         ///< the stream ends before its END record
-  kRecordTooLong,     ///< the record exceeds kMaxBodyBytes
-  kRecordTooShort,       ///< the record is too short for its fields
-  kExtraData,        ///< the record has extra data after its fields and padding
-  kConnection,  ///< the connection has id 0, an unknown type or flags, or inconsistent lengths
-  kPath,        ///< the path is invalid, has the wrong length or exceeds kMaxStreamPath
-  kToken,       ///< the token does not have the declared length
-  kPermission,  ///< unknown access letter or empty permission list
-  kQuota,       ///< a quota has an empty name
+  kBadMagic,        ///< the first eight bytes are not "xenstore"
+  kVersion,         ///< the version is neither 1 nor 2
+  kFlags,           ///< reserved flags are set
+  kTruncated,       ///< the stream ends before its END record
+  kRecordTooLong,   ///< the record exceeds kMaxBodyBytes
+  kRecordTooShort,  ///< the record is too short for its fields
+  kExtraData,       ///< the record has extra data after its fields and padding
+  kConnection,      ///< the connection has id 0, an unknown type or flags, or inconsistent lengths
+  kPath,            ///< the path is invalid, has the wrong length or exceeds kMaxStreamPath
+  kToken,           ///< the token does not have the declared length
+  kPermission,      ///< unknown access letter or empty permission list
+  kQuota,           ///< a quota has an empty name
   kDataAfterEnd,    ///< bytes follow the END record
 };
 
@@ -87,7 +87,7 @@ class StreamReader {
   std::string_view stream_;
   Version version_;
   ByteOrder order_;
-  std::size_t pos_;         ///< offset of the next record
+  std::size_t pos_;        ///< offset of the next record
   std::size_t begin_ = 0;  ///< offset of the current record
   std::uint64_t record_ = 0;
   std::uint32_t type_ = 0;

@@ -100,7 +100,8 @@ bool StreamWriter::put(const Watch& watch) {
   }
   const bool extended = watch.depth && version_ != Version::k1;
   const std::size_t strings = watch.path.size() + 1 + watch.token.size() + 1;
-  begin_record(extended ? RecordType::kWatchExtended : RecordType::kWatch, (extended ? 12 : 8) + strings);
+  begin_record(extended ? RecordType::kWatchExtended : RecordType::kWatch,
+               (extended ? 12 : 8) + strings);
   append_number(watch.connection);
   append_number(static_cast<std::uint16_t>(watch.path.size() + 1));
   append_number(static_cast<std::uint16_t>(watch.token.size() + 1));
@@ -127,7 +128,8 @@ bool StreamWriter::put(const Node& node) {
       node.perms.size() > kMaxShort || (node.connection == 0 && node.perms.empty())) {
     return false;
   }
-  begin_record(RecordType::kNode, 16 + 4 * node.perms.size() + node.path.size() + 1 + node.value.size());
+  begin_record(RecordType::kNode,
+               16 + 4 * node.perms.size() + node.path.size() + 1 + node.value.size());
   append_number(node.connection);
   append_number(node.transaction);
   append_number(static_cast<std::uint16_t>(node.path.size() + 1));

@@ -48,7 +48,8 @@ std::optional<WatchStrings> watch_strings_at(std::string_view body, std::size_t 
 std::optional<WatchStrings> find_watch_strings(std::string_view body, std::uint16_t path_length,
                                                std::uint16_t token_length) {
   if (body.size() < kSpecifiedOffset) return std::nullopt;
-  const auto try_layout = [&](std::size_t offset, WatchLayout layout) -> std::optional<WatchStrings> {
+  const auto try_layout = [&](std::size_t offset,
+                              WatchLayout layout) -> std::optional<WatchStrings> {
     const std::size_t end = offset + path_length + token_length;
     std::size_t record_end = body.size();
     if (layout == WatchLayout::kWithoutDepth) record_end = std::min(record_end, padded(end));

@@ -3,13 +3,13 @@
 #pragma once
 
 #include "replication/app/options.hh"
-#include "replication/app/pools.hh"
 #include "replication/app/os.hh"
+#include "replication/app/pools.hh"
 
 namespace vxs::replication {
 
 inline constexpr int kExitOk = 0;
-inline constexpr int kExitRefused = 1;   ///< nothing was found, or an administrator must intervene
+inline constexpr int kExitRefused = 1;  ///< nothing was found, or an administrator must intervene
 inline constexpr int kExitUnavailable = 3;  ///< etcd or the journal is unavailable
 
 struct Context {

@@ -34,7 +34,7 @@ std::optional<std::vector<std::string>> node_to_strings(const toml::node& node) 
 }
 
 tl::expected<void, std::string> append_section(const toml::table& table, const std::string& section,
-                                     std::vector<ConfigValue>& result) {
+                                               std::vector<ConfigValue>& result) {
   for (const auto& [key, node] : table) {
     auto values = node_to_strings(node);
     if (!values) {
@@ -70,7 +70,8 @@ tl::expected<std::vector<ConfigValue>, std::string> parse_config_text(std::strin
           "{}: invalid entry in [fleet]: expected one section per pool, such as [fleet.paris]",
           node.source().begin.line));
     }
-    const auto appended = append_section(*node.as_table(), fmt::format("fleet.{}", name.str()), result);
+    const auto appended =
+        append_section(*node.as_table(), fmt::format("fleet.{}", name.str()), result);
     if (!appended) return tl::unexpected(appended.error());
   }
   return result;

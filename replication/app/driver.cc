@@ -111,12 +111,15 @@ class Loop {
     host_.process_events(leader_, sent_at);
     if (committed.revision > 0) compactor_.maybe_compact(committed.revision);
   }
-  void execute(const Fence& fence) { leader_.on_fence_result(now(), host_.fence(fence.previous_leader)); }
+  void execute(const Fence& fence) {
+    leader_.on_fence_result(now(), host_.fence(fence.previous_leader));
+  }
   void execute(const Install& install) {
     spdlog::info("restored the journal from etcd up to #{} ({} {}, {})", install.restored.seq,
                  install.restored.files, install.restored.files == 1 ? "file" : "files",
                  store::format_size(install.restored.bytes));
-    if (const auto installed = host_.install(); !installed) return exit_with_error(installed.error());
+    if (const auto installed = host_.install(); !installed)
+      return exit_with_error(installed.error());
     leader_.on_installed();
     status_.record_failover();
   }
@@ -138,7 +141,8 @@ class Loop {
     error_ = error;
     if (error.empty()) last_success_ = now();
     if (!error.empty()) status_.record_error(error);
-    if (error.empty() || now() - last_success_ > kStallThreshold) etcd_stalls_.update(error, last_success_);
+    if (error.empty() || now() - last_success_ > kStallThreshold)
+      etcd_stalls_.update(error, last_success_);
   }
 
   /// Describes the current etcd outage for the status file, or returns "" if there is none.
@@ -155,7 +159,7 @@ class Loop {
   StallLogger etcd_stalls_, journal_stalls_;
   Compactor compactor_{etcd_};
   Time last_success_ = now();
-  std::string error_;         ///< error of the last request; empty if it succeeded
+  std::string error_;               ///< error of the last request; empty if it succeeded
   bool last_write_failed_ = false;  ///< the last transaction failed with an error
   tl::expected<void, std::string> result_;
   bool is_finished_ = false;

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "replication/etcd/etcd.hh"
-#include "replication/writer/leader.hh"
+#include "replication/leader/leader.hh"
 
 namespace vxs::replication {
 

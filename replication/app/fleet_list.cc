@@ -57,8 +57,8 @@ tl::expected<Rows, std::string> read_rows(const Pool& pool) {
   }
   Rows rows;
   for (const StoreEntry& store : *stores) {
-    rows.push_back(
-        {pool.qualified_name(store.name), store.leader, (*vms)[store.name], daemons[store.leader.host]});
+    rows.push_back({pool.qualified_name(store.name), store.leader, (*vms)[store.name],
+                    daemons[store.leader.host]});
   }
   return rows;
 }
@@ -91,12 +91,13 @@ void print_row(const Row& row) {
       leader.state == LeaderKey::State::kStopped || leader.state == LeaderKey::State::kResigned;
   const bool is_unreachable = age > kUnreachableAfterSeconds && !has_stopped;
   const auto& [version, xenstore_down_since] = row.xenstore;
-  fmt::print(kRowFormat, row.name, leader.host, is_unreachable ? "unreachable" : state_name(leader.state),
+  fmt::print(kRowFormat, row.name, leader.host,
+             is_unreachable ? "unreachable" : state_name(leader.state),
              last_seen ? format_age(age) + " ago" : "?", row.vms, leader.seq, leader.term,
              version.empty() ? "-" : protocol::escaped(version));
-  fmt::print("{}\n", xenstore_down_since.empty()
-                         ? ""
-                         : "  Xenstore unreachable since " + protocol::escaped(xenstore_down_since));
+  fmt::print("{}\n", xenstore_down_since.empty() ? ""
+                                                 : "  Xenstore unreachable since " +
+                                                       protocol::escaped(xenstore_down_since));
 }
 
 }  // namespace

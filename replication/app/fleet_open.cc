@@ -9,7 +9,7 @@
 
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
-#include "replication/copy/journal_restorer.hh"
+#include "replication/mirror/journal_restorer.hh"
 #include "tools/vxs/daemon_status.hh"
 
 namespace vxs::replication {
@@ -49,7 +49,8 @@ struct StoreLocation {
   StoreEntry store;
 };
 /// Finds the pool that contains the store. On failure, prints an error and returns the exit status.
-tl::expected<StoreLocation, int> locate_store(const std::vector<Pool>& pools, const std::string& requested) {
+tl::expected<StoreLocation, int> locate_store(const std::vector<Pool>& pools,
+                                              const std::string& requested) {
   const std::string name = requested.substr(requested.find('/') + 1);
   const auto results =
       query_all(pools, [&](const Pool& pool) { return find_store(*pool.etcd, name); });
@@ -63,17 +64,18 @@ tl::expected<StoreLocation, int> locate_store(const std::vector<Pool>& pools, co
   if (locations.size() == 1) return locations.front();
   if (locations.empty() && error_status != 0) return tl::unexpected(error_status);
   if (locations.empty()) {
-    return tl::unexpected(report_error(
-        kExitRefused,
-        fmt::format("store '{}' not found in etcd; run `vxs fleet` to list the stores", requested)));
+    return tl::unexpected(
+        report_error(kExitRefused,
+                     fmt::format("store '{}' not found in etcd; run `vxs fleet` to list the stores",
+                                 requested)));
   }
-  return tl::unexpected(
-      report_error(kExitRefused, fmt::format("store name '{0}' is ambiguous: add the pool, as in {1}",
-                                       requested, locations.front().pool->qualified_name(name))));
+  return tl::unexpected(report_error(
+      kExitRefused, fmt::format("store name '{0}' is ambiguous: add the pool, as in {1}", requested,
+                                locations.front().pool->qualified_name(name))));
 }
 
 tl::expected<RestoreResult, std::string> restore(Etcd& etcd, const std::string& store,
-                                            const std::string& directory) {
+                                                 const std::string& directory) {
   const auto env = store::make_posix_env();
   JournalRestorer restore(*env, directory, journal_prefix(store));
   for (int attempts = 1;;) {
@@ -146,24 +148,27 @@ int run(Context& context, const OpenOptions& options) {
   if (!location) return location.error();
   const StoreEntry& store = location->store;
   const PrivateDirectory directory;
-  if (directory.path().empty()) return report_error(kExitUnavailable, "cannot create a temporary directory");
+  if (directory.path().empty())
+    return report_error(kExitUnavailable, "cannot create a temporary directory");
   const auto restored = restore(*location->pool->etcd, store.name, directory.path() + "/journal");
   if (!restored) return report_error(kExitUnavailable, restored.error());
   if (restored->seq == 0) {
-    return report_error(kExitRefused,
-                  fmt::format("cannot open store '{}': etcd has no journal records for it yet. A "
-                              "host uploads its journal only with journal = true in [replication]",
-                              options.store));
+    return report_error(
+        kExitRefused,
+        fmt::format("cannot open store '{}': etcd has no journal records for it yet. A "
+                    "host uploads its journal only with journal = true in [replication]",
+                    options.store));
   }
 
   Subprocess daemon(daemon_command(directory.path()));
   const Time deadline = now() + kStartTimeout;
   while (!is_ready(directory.path())) {
-    if (daemon.wait(std::chrono::milliseconds(5)) || now() > deadline || context.signals.consume()) {
+    if (daemon.wait(std::chrono::milliseconds(5)) || now() > deadline ||
+        context.signals.consume()) {
       fmt::print(stderr, "{}",
                  store::make_posix_env()->read_file(directory.path() + "/log").value_or(""));
       return report_error(kExitUnavailable,
-                    "cannot start a temporary vxenstored on the copy; see its log above");
+                          "cannot start a temporary vxenstored on the copy; see its log above");
     }
   }
   wait_for_history(directory.path(), restored->seq);

@@ -50,8 +50,10 @@ tl::expected<Hosts, std::string> read_hosts(const Pool& pool, bool last_boot) {
   Hosts hosts;
   for (const StoreEntry& store : *stores) {
     if (!is_mirror(store.leader.state)) continue;
-    FleetHost host{
-        .store = pool.qualified_name(store.name), .seconds_since_seen = 0, .last_seen = store.leader.time, .vms = {}};
+    FleetHost host{.store = pool.qualified_name(store.name),
+                   .seconds_since_seen = 0,
+                   .last_seen = store.leader.time,
+                   .vms = {}};
     if (const auto read = read_vms(pool, store.name, last_boot, host); !read) {
       return tl::unexpected(read.error());
     }
@@ -86,7 +88,8 @@ class Fleet {
   [[nodiscard]] bool is_complete() const noexcept { return is_complete_; }
   [[nodiscard]] Hosts hosts() const {
     Hosts all;
-    for (const Hosts& pool_hosts : hosts_) all.insert(all.end(), pool_hosts.begin(), pool_hosts.end());
+    for (const Hosts& pool_hosts : hosts_)
+      all.insert(all.end(), pool_hosts.begin(), pool_hosts.end());
     for (FleetHost& host : all) {
       const std::int64_t last_seen = parse_timestamp(host.last_seen).value_or(0);
       host.seconds_since_seen = std::max<std::int64_t>(std::time(nullptr) - last_seen, 0);
@@ -128,7 +131,8 @@ void print_row(const VmEntry& vm, const FleetHost& host) {
   if (!host.xenstore_unreachable_since.empty()) {
     warning = "  Xenstore unreachable since " + protocol::escaped(host.xenstore_unreachable_since);
   }
-  if (!host.is_reachable()) warning = fmt::format("  host unreachable for {}", format_age(host.seconds_since_seen));
+  if (!host.is_reachable())
+    warning = fmt::format("  host unreachable for {}", format_age(host.seconds_since_seen));
   fmt::print("{:<24} {:<36} {:<20} {:>5} {}{}\n", protocol::escaped(vm.name()), vm.uuid, host.store,
              vm.domid, protocol::escaped(vm.since), warning);
 }
@@ -136,8 +140,10 @@ void print_row(const VmEntry& vm, const FleetHost& host) {
 /// Prints an error to standard error, in red if that is a terminal.
 void print_error(const std::string& text) {
   const char* const no_colour = std::getenv("NO_COLOR");
-  const bool use_colour = isatty(STDERR_FILENO) != 0 && (no_colour == nullptr || *no_colour == '\0');
-  fmt::print(stderr, "{}error: {}{}\n", use_colour ? "\x1b[31m" : "", text, use_colour ? "\x1b[0m" : "");
+  const bool use_colour =
+      isatty(STDERR_FILENO) != 0 && (no_colour == nullptr || *no_colour == '\0');
+  fmt::print(stderr, "{}error: {}{}\n", use_colour ? "\x1b[31m" : "", text,
+             use_colour ? "\x1b[0m" : "");
 }
 
 /// Lists the domains of a duplicate VM: "web1 (dom1) on host-a and web1 (dom4) on host-b".
@@ -157,7 +163,8 @@ std::string describe_domains(const DuplicateVm& duplicate, const Hosts& hosts) {
 
 /// Prints the selected VMs and returns the exit status. A duplicate VM among them is an error.
 int print_vms(const Hosts& hosts, const VmsOptions& options) {
-  const auto duplicates = options.last_boot ? std::vector<DuplicateVm>() : find_duplicate_vms(hosts);
+  const auto duplicates =
+      options.last_boot ? std::vector<DuplicateVm>() : find_duplicate_vms(hosts);
   const auto is_selected = [&](const std::string& host) {
     return options.host.empty() || matches_store_name(host, options.host);
   };
@@ -179,20 +186,21 @@ int print_vms(const Hosts& hosts, const VmsOptions& options) {
   std::fflush(stdout);
   for (const DuplicateVm& duplicate : duplicates) {
     const bool is_listed =
-        matches_pattern({.uuid = duplicate.uuid, .domid = 0, .since = {}, .nodes = {{"name", duplicate.name}}},
-             options.pattern) &&
+        matches_pattern(
+            {.uuid = duplicate.uuid, .domid = 0, .since = {}, .nodes = {{"name", duplicate.name}}},
+            options.pattern) &&
         std::any_of(duplicate.hosts.begin(), duplicate.hosts.end(), is_selected);
     if (!is_listed) continue;
     ++errors;
-    print_error(
-        fmt::format("duplicate VM {}: {} have been running at the same time for {}. This can "
-                    "corrupt its disks: stop all but one immediately",
-                    duplicate.uuid, describe_domains(duplicate, hosts), format_age(duplicate.seconds)));
+    print_error(fmt::format(
+        "duplicate VM {}: {} have been running at the same time for {}. This can "
+        "corrupt its disks: stop all but one immediately",
+        duplicate.uuid, describe_domains(duplicate, hosts), format_age(duplicate.seconds)));
   }
   if (listed == 0 && options.pattern.empty()) return report_error(kExitRefused, "no VMs found");
   if (listed == 0) {
-    return report_error(kExitRefused,
-                  fmt::format("no VM name or UUID matches '{0}'; try '{0}*'", options.pattern));
+    return report_error(
+        kExitRefused, fmt::format("no VM name or UUID matches '{0}'; try '{0}*'", options.pattern));
   }
   return errors > 0 ? kExitRefused : kExitOk;
 }
@@ -204,14 +212,18 @@ int run(Context& context, const VmsOptions& options) {
   fleet.refresh(options.last_boot);
   Hosts hosts = fleet.hosts();
   // The result is unreliable if a pool did not reply, because a missing VM may be running there.
-  const auto exit_code = [&](int status) { return fleet.is_complete() ? status : kExitUnavailable; };
+  const auto exit_code = [&](int status) {
+    return fleet.is_complete() ? status : kExitUnavailable;
+  };
   if (!options.host.empty()) {
-    const auto is_other_host = [&](const auto& candidate) { return !matches_store_name(candidate.store, options.host); };
+    const auto is_other_host = [&](const auto& candidate) {
+      return !matches_store_name(candidate.store, options.host);
+    };
     if (std::all_of(hosts.begin(), hosts.end(), is_other_host)) {
       return exit_code(
           report_error(kExitRefused,
-                 fmt::format("host '{}' not found in etcd; run `vxs fleet` to list the hosts",
-                             options.host)));
+                       fmt::format("host '{}' not found in etcd; run `vxs fleet` to list the hosts",
+                                   options.host)));
     }
   }
   const int listed = print_vms(hosts, options);
@@ -251,7 +263,8 @@ int run(Context& context, const WatchOptions& /*options*/) {
       it = exists ? std::next(it) : printed.erase(it);
     }
     std::fflush(stdout);
-  } while (wait_readable({context.signals.fd()}, now() + kWatchInterval), !context.signals.consume());
+  } while (wait_readable({context.signals.fd()}, now() + kWatchInterval),
+           !context.signals.consume());
   return kExitOk;
 }
 

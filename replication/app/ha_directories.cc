@@ -12,9 +12,10 @@
 namespace vxs::replication {
 
 tl::expected<void, std::string> wait_for_daemon_exit(const HaDirectories& directories,
-                                                       Time timeout) {
+                                                     Time timeout) {
   for (const std::string& directory : {directories.state, directories.journal()}) {
-    if (const auto created = process::make_directory(directory, process::kPrivateDirectoryMode); !created) {
+    if (const auto created = process::make_directory(directory, process::kPrivateDirectoryMode);
+        !created) {
       return tl::unexpected(created.error().text);
     }
     const std::string path = directory + "/" + process::kLockName;

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "replication/writer/leader.hh"
+#include "replication/leader/leader.hh"
 
 namespace vxs::replication {
 
@@ -16,8 +16,8 @@ struct HaDirectories {
 
 /// Waits until no daemon holds the locks on the state and journal directories, creating the
 /// directories if necessary. Fails after `timeout`; the message identifies the lock holder.
-[[nodiscard]] tl::expected<void, std::string> wait_for_daemon_exit(
-    const HaDirectories& directories, Time timeout);
+[[nodiscard]] tl::expected<void, std::string> wait_for_daemon_exit(const HaDirectories& directories,
+                                                                   Time timeout);
 
 /// Replaces the journal directory with `<journal>.new`, keeping the previous one as
 /// `<journal>.old`.

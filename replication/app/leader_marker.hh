@@ -7,7 +7,7 @@
 #include <string>
 
 #include "daemon/host/process/file_lock.hh"
-#include "replication/writer/leader.hh"
+#include "replication/leader/leader.hh"
 
 namespace vxs::replication {
 

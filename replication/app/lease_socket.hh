@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "daemon/host/process/descriptor.hh"
-#include "replication/writer/leader.hh"
+#include "replication/leader/leader.hh"
 
 namespace vxs::replication {
 

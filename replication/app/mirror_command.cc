@@ -9,8 +9,8 @@
 #include "daemon/host/logging/log.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/driver.hh"
-#include "replication/app/vm_publisher.hh"
 #include "replication/app/leader_marker.hh"
+#include "replication/app/vm_publisher.hh"
 
 namespace vxs::replication {
 namespace {
@@ -58,9 +58,10 @@ class MirrorHost final : public Host {
 
 int run(Context& context, const MirrorOptions& options) {
   if (!options.journal && !options.vms) {
-    return report_error(2,
-                  "nothing to mirror: set vms = true or journal = true in [replication], or pass "
-                  "--vms or --journal");
+    return report_error(
+        2,
+        "nothing to mirror: set vms = true or journal = true in [replication], or pass "
+        "--vms or --journal");
   }
   std::string directory;
   std::optional<LeaderMarker> marker;

@@ -14,7 +14,7 @@
 #include "daemon/host/version.hh"
 #include "protocol/path.hh"
 #include "replication/app/config_file.hh"
-#include "replication/writer/leader_key.hh"
+#include "replication/leader/leader_key.hh"
 
 namespace vxs::replication {
 namespace {
@@ -60,7 +60,8 @@ void add_to_pool(const ConfigValue& value, std::vector<PoolOptions>& pools) {
 class TomlConfigReader final : public CLI::ConfigBase {
  public:
   /// `etcd` is the --etcd option. If it is given, the [fleet.NAME] sections are ignored.
-  TomlConfigReader(std::vector<PoolOptions>& pools, const CLI::Option& etcd) : pools_(pools), etcd_(etcd) {}
+  TomlConfigReader(std::vector<PoolOptions>& pools, const CLI::Option& etcd)
+      : pools_(pools), etcd_(etcd) {}
 
   std::vector<CLI::ConfigItem> from_config(std::istream& input) const override {
     std::string text;
@@ -107,10 +108,10 @@ std::string check_store(const std::string& name) {
 std::string check_vm_key(const std::string& key) {
   std::string scratch;
   const bool is_valid = !key.starts_with('/') &&
-                    protocol::canonicalize_path(key, {.guest_limit = 256}, scratch).has_value();
+                        protocol::canonicalize_path(key, {.guest_limit = 256}, scratch).has_value();
   return is_valid ? std::string()
-              : "invalid node '" + key +
-                    "': expected a path relative to the domain path, such as control/shutdown";
+                  : "invalid node '" + key +
+                        "': expected a path relative to the domain path, such as control/shutdown";
 }
 
 /// Returns a validator that accepts decimal integers from `min` to `max`.
@@ -176,19 +177,22 @@ void add_mirror(CLI::App& app, ParsedArgs& parsed) {
       "  vxenstored-replicate mirror            Mirror only the VM list\n"
       "  vxenstored-replicate mirror --journal  Mirror the whole store as well\n");
   mirror->add_flag("--vms,!--no-vms", parsed.mirror.vms,
-                 "Mirror the list of running VMs (default: on)");
-  mirror->add_option("--vm-keys", parsed.mirror.vm_keys,
+                   "Mirror the list of running VMs (default: on)");
+  mirror
+      ->add_option("--vm-keys", parsed.mirror.vm_keys,
                    "Include these nodes of each VM in the list (up to 16,\n"
                    "relative to /local/domain/N)")
       ->type_name("NODE...")
       ->expected(1, kMaxVmKeys)
       ->check(check_vm_key);
   mirror->add_flag("--journal", parsed.mirror.journal,
-                 "Mirror the journal, which contains every value,\nincluding passwords");
-  mirror->add_option("--journal-dir", parsed.mirror.journal_dir,
+                   "Mirror the journal, which contains every value,\nincluding passwords");
+  mirror
+      ->add_option("--journal-dir", parsed.mirror.journal_dir,
                    "Read the journal from DIR (default: the daemon's)")
       ->type_name("DIR");
-  mirror->add_option("--interval-ms", parsed.interval_ms,
+  mirror
+      ->add_option("--interval-ms", parsed.interval_ms,
                    "Upload changes at this interval (default: 1000)")
       ->type_name("MS")
       ->check(check_range(100, 5'000));
@@ -263,18 +267,21 @@ void add_fleet(CLI::App& app, ParsedArgs& parsed) {
       ->required()
       ->check(check_store);
   open->add_option("COMMAND", parsed.open.command, "Run this command (default: a shell)");
-  CLI::App* bootstrap = fleet->add_subcommand("bootstrap", "Create an HA store in etcd from a journal");
+  CLI::App* bootstrap =
+      fleet->add_subcommand("bootstrap", "Create an HA store in etcd from a journal");
   bootstrap->footer(
       "Examples:\n"
       "  vxs fleet bootstrap ha --journal-dir /run/vxenstored-ha/journal\n");
   bootstrap->add_option("STORE", parsed.bootstrap.store, "Create the store under this name")
       ->required()
       ->check(check_name);
-  bootstrap->add_option("--journal-dir", parsed.bootstrap.journal_dir,
-                  "Read the journal from DIR (default: the daemon's)")
+  bootstrap
+      ->add_option("--journal-dir", parsed.bootstrap.journal_dir,
+                   "Read the journal from DIR (default: the daemon's)")
       ->type_name("DIR");
-  bootstrap->add_option("--replace", parsed.bootstrap.replace,
-                  "Overwrite the existing store if its term is TERM")
+  bootstrap
+      ->add_option("--replace", parsed.bootstrap.replace,
+                   "Overwrite the existing store if its term is TERM")
       ->type_name("TERM")
       ->check(check_range(1, std::numeric_limits<std::uint64_t>::max()));
 }
@@ -370,7 +377,8 @@ std::string describe_error(const CLI::ParseError& error, const CLI::App& command
                            const std::string& unparsed) {
   if (unparsed.starts_with('-')) return fmt::format("unknown option '{}'", unparsed);
   std::vector<std::string> commands;
-  for (const CLI::App* subcommand : subcommands_of(command)) commands.push_back(subcommand->get_name());
+  for (const CLI::App* subcommand : subcommands_of(command))
+    commands.push_back(subcommand->get_name());
   if (!unparsed.empty()) {
     if (commands.empty()) return fmt::format("unexpected argument '{}'", unparsed);
     return fmt::format("unknown command '{}': expected one of {}", unparsed,
@@ -431,8 +439,8 @@ void select_command(const CLI::App& app, ParsedArgs& parsed) {
 tl::expected<void, std::string> select_pools(ParsedArgs& parsed) {
   Options& options = parsed.options;
   const bool queries_all_pools = !std::holds_alternative<MirrorOptions>(options.command) &&
-                        !std::holds_alternative<ServeOptions>(options.command) &&
-                        !std::holds_alternative<BootstrapOptions>(options.command);
+                                 !std::holds_alternative<ServeOptions>(options.command) &&
+                                 !std::holds_alternative<BootstrapOptions>(options.command);
   if (!queries_all_pools || options.pools.empty()) options.pools = {{"", parsed.etcd}};
   for (auto& [name, etcd] : options.pools) {
     if (etcd.members.empty()) return tl::unexpected(name.empty() ? "replication" : "fleet." + name);

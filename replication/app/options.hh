@@ -79,6 +79,7 @@ struct EarlyExit {
   int exit_code = 0;
   std::string text;
 };
-[[nodiscard]] tl::expected<Options, EarlyExit> parse_command_line(int argc, const char* const* argv);
+[[nodiscard]] tl::expected<Options, EarlyExit> parse_command_line(int argc,
+                                                                  const char* const* argv);
 
 }  // namespace vxs::replication

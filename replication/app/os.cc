@@ -35,7 +35,8 @@ std::vector<std::string> build_environment(const Command& command) {
   for (char** entry = environ; *entry != nullptr; ++entry) {
     const std::string_view text(*entry);
     const auto is_replaced = [&](const auto& variable) {
-      return text.starts_with(variable.first) && text.substr(variable.first.size()).starts_with('=');
+      return text.starts_with(variable.first) &&
+             text.substr(variable.first.size()).starts_with('=');
     };
     if (std::none_of(command.environment.begin(), command.environment.end(), is_replaced)) {
       result.emplace_back(text);
@@ -79,7 +80,7 @@ Subprocess::Subprocess(const Command& command) {
   pid_ = ::fork();
   if (pid_ == 0)
     exec_child(const_cast<char**>(argv.data()), const_cast<char**>(envp.data()), output.get(),
-           command.survives_parent);
+               command.survives_parent);
   if (pid_ > 0) {
     exit_fd_ = process::open_exit_fd(pid_);
   } else {
@@ -136,7 +137,7 @@ void wait_readable(const std::vector<int>& descriptors, Time deadline) noexcept 
   for (const int fd : descriptors) poll_fds.push_back({.fd = fd, .events = POLLIN, .revents = 0});
   const Time remaining = std::clamp(deadline - now(), Time::zero(), Time(std::chrono::seconds(60)));
   const timespec timeout{.tv_sec = remaining.count() / 1'000'000,
-                       .tv_nsec = remaining.count() % 1'000'000 * 1'000};
+                         .tv_nsec = remaining.count() % 1'000'000 * 1'000};
   (void)::ppoll(poll_fds.data(), poll_fds.size(), &timeout, nullptr);
 }
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "daemon/host/process/descriptor.hh"
-#include "replication/writer/leader.hh"
+#include "replication/leader/leader.hh"
 
 namespace vxs::replication {
 
@@ -17,8 +17,9 @@ struct Command {
   std::vector<std::string> arguments;  ///< argv; the program is looked up in PATH
   /// added to the inherited environment
   std::vector<std::pair<std::string, std::string>> environment{};
-  bool survives_parent = false;  ///< if false, the child is killed when the parent's main thread exits
-  std::string output{};      ///< file to append stdout and stderr to; empty to inherit them
+  bool survives_parent =
+      false;             ///< if false, the child is killed when the parent's main thread exits
+  std::string output{};  ///< file to append stdout and stderr to; empty to inherit them
 };
 
 /// A child process. The destructor kills it if it is still running.

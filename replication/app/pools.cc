@@ -15,8 +15,9 @@ bool matches_store_name(std::string_view full_name, std::string_view requested) 
 }
 
 int report_unreachable(const Pool& pool, const std::string& reason) {
-  return report_error(kExitUnavailable,
-                pool.name.empty() ? reason : fmt::format("cannot query pool {}: {}", pool.name, reason));
+  return report_error(
+      kExitUnavailable,
+      pool.name.empty() ? reason : fmt::format("cannot query pool {}: {}", pool.name, reason));
 }
 
 }  // namespace vxs::replication

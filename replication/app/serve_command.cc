@@ -13,9 +13,9 @@
 #include "daemon/host/process/directories.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/driver.hh"
-#include "replication/app/lease_socket.hh"
 #include "replication/app/ha_directories.hh"
 #include "replication/app/leader_marker.hh"
+#include "replication/app/lease_socket.hh"
 
 namespace vxs::replication {
 namespace {
@@ -71,7 +71,7 @@ class ServingHost final : public Host {
     // A termination signal interrupts the wait, and the command is then killed. The signal stays
     // pending for process_events().
     std::vector<pollfd> poll_fds{{.fd = program.fd(), .events = POLLIN, .revents = 0},
-                             {.fd = context_.signals.fd(), .events = POLLIN, .revents = 0}};
+                                 {.fd = context_.signals.fd(), .events = POLLIN, .revents = 0}};
     while (::poll(poll_fds.data(), poll_fds.size(), -1) < 0) {
     }
     const auto status = program.wait(std::chrono::milliseconds(0));
@@ -84,7 +84,8 @@ class ServingHost final : public Host {
   }
 
   tl::expected<void, std::string> install() override {
-    if (const auto exited = wait_for_daemon_exit(directories_, kShutdownTimeout); !exited) return exited;
+    if (const auto exited = wait_for_daemon_exit(directories_, kShutdownTimeout); !exited)
+      return exited;
     return install_journal(directories_);
   }
 
@@ -116,7 +117,8 @@ class ServingHost final : public Host {
   }
 
   tl::expected<void, std::string> start() {
-    if (const auto exited = wait_for_daemon_exit(directories_, kShutdownTimeout); !exited) return exited;
+    if (const auto exited = wait_for_daemon_exit(directories_, kShutdownTimeout); !exited)
+      return exited;
     auto socket = LeaseSocket::listen(options_.run_dir);
     if (!socket) return tl::unexpected(socket.error());
     socket_ = *std::move(socket);
@@ -145,7 +147,8 @@ class ServingHost final : public Host {
     if (is_shutting_down_) return leader.resign();
     if (now() - started_at_ > kShutdownTimeout) supervisor_exits_ = 0;
     spdlog::error("vxenstored-supervise exited with status {}", *status);
-    if (++supervisor_exits_ >= kMaxSupervisorExits) fail(leader, "vxenstored keeps exiting (see the errors above)");
+    if (++supervisor_exits_ >= kMaxSupervisorExits)
+      fail(leader, "vxenstored keeps exiting (see the errors above)");
   }
 
   void begin_shutdown(Leader& leader) {
@@ -173,7 +176,8 @@ class ServingHost final : public Host {
   void stop_daemon() {
     socket_.reset();
     if (supervisor_)
-      (void)supervisor_->wait(std::chrono::duration_cast<std::chrono::milliseconds>(kShutdownTimeout));
+      (void)supervisor_->wait(
+          std::chrono::duration_cast<std::chrono::milliseconds>(kShutdownTimeout));
     supervisor_.reset();
   }
 
@@ -199,7 +203,8 @@ int run(Context& context, const ServeOptions& options) {
     return report_error(kExitUnavailable, created.error().text);
   }
   const HaDirectories directories{options.run_dir, options.state_dir};
-  if (const auto created = process::make_directory(options.state_dir, process::kPrivateDirectoryMode);
+  if (const auto created =
+          process::make_directory(options.state_dir, process::kPrivateDirectoryMode);
       !created) {
     return report_error(kExitUnavailable, created.error().text);
   }
@@ -228,7 +233,7 @@ int run(Context& context, const ServeOptions& options) {
   // Let other hosts try first. An immediate restart by the service manager would only repeat the
   // same errors.
   report_error(kExitUnavailable,
-         host.outcome().error() + "; resigning, and waiting 1 minute before exiting");
+               host.outcome().error() + "; resigning, and waiting 1 minute before exiting");
   wait_readable({context.signals.fd()}, now() + kFailureExitDelay);
   return kExitUnavailable;
 }

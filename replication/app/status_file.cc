@@ -82,8 +82,8 @@ std::string StatusFile::render(const Leader& leader, const std::string& outage, 
     add_line("lag-seconds", fmt::format("{:.1f}", seconds(now - *caught_up)));
   }
   if (transactions_ > 0) {
-    add_line("txn-latency-mean-ms",
-         fmt::format("{:.1f}", milliseconds(total_latency_) / static_cast<double>(transactions_)));
+    add_line("txn-latency-mean-ms", fmt::format("{:.1f}", milliseconds(total_latency_) /
+                                                              static_cast<double>(transactions_)));
     add_line("txn-latency-max-ms", fmt::format("{:.1f}", milliseconds(max_latency_)));
   }
   add_line("failovers", std::to_string(failovers_));

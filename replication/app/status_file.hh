@@ -7,7 +7,7 @@
 #include <map>
 #include <string>
 
-#include "replication/writer/leader.hh"
+#include "replication/leader/leader.hh"
 
 namespace vxs::replication {
 

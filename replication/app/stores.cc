@@ -25,8 +25,11 @@ tl::expected<std::vector<StoreEntry>, std::string> list_stores(Etcd& etcd) {
   // Read one key per store and then skip to the next store, because a journal can have thousands of
   // keys.
   for (std::string from(kStoreKeyPrefix);;) {
-    const auto page = etcd.read(
-        {.from = from, .to = end_of_prefix(kStoreKeyPrefix), .limit = 1, .revision = 0, .keys_only = true});
+    const auto page = etcd.read({.from = from,
+                                 .to = end_of_prefix(kStoreKeyPrefix),
+                                 .limit = 1,
+                                 .revision = 0,
+                                 .keys_only = true});
     if (!page) return tl::unexpected(page.error());
     if (page->keys.empty()) return stores;
     std::string name = page->keys[0].key.substr(kStoreKeyPrefix.size());

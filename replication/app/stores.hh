@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "replication/etcd/etcd.hh"
-#include "replication/writer/leader_key.hh"
+#include "replication/leader/leader_key.hh"
 
 namespace vxs::replication {
 

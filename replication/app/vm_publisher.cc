@@ -38,7 +38,8 @@ void VmPublisher::step(Leader& leader) {
   update_daemon_status();
   if (!leader.is_active() || leader.has_queued_changes()) return;
   if (!is_loaded_ && !load_from_etcd()) return;
-  if (pending_domains_) list_.update(*std::exchange(pending_domains_, std::nullopt), current_timestamp());
+  if (pending_domains_)
+    list_.update(*std::exchange(pending_domains_, std::nullopt), current_timestamp());
   leader.queue_changes(list_.next());
 }
 

@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "replication/etcd/etcd.hh"
+#include "replication/leader/leader.hh"
 #include "replication/vms/domain_monitor.hh"
 #include "replication/vms/vm_list.hh"
-#include "replication/writer/leader.hh"
 
 namespace vxs::replication {
 

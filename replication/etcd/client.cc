@@ -75,7 +75,8 @@ tl::expected<std::string, std::string> read_pem(const std::string& path) {
   return *std::move(text);
 }
 
-tl::expected<grpc::SslCredentialsOptions, std::string> load_tls_options(const ClientOptions& options) {
+tl::expected<grpc::SslCredentialsOptions, std::string> load_tls_options(
+    const ClientOptions& options) {
   if (options.cert.empty() != options.key.empty()) {
     return tl::unexpected(std::string("cert and key must be set together"));
   }
@@ -149,7 +150,8 @@ class Client final : public Etcd {
     pb::TxnResponse response;
     CommitResult result;
     if (!call(&pb::KV::Stub::Txn, request, response, result.error)) return result;
-    result.outcome = response.succeeded() ? CommitResult::Outcome::kCommitted : CommitResult::Outcome::kGuardFailed;
+    result.outcome = response.succeeded() ? CommitResult::Outcome::kCommitted
+                                          : CommitResult::Outcome::kGuardFailed;
     result.revision = response.header().revision();
     return result;
   }
@@ -215,8 +217,8 @@ class Client final : public Etcd {
     page.revision = response.header().revision();
     page.keys.reserve(static_cast<std::size_t>(response.kvs_size()));
     for (pb::KeyValue& entry : *response.mutable_kvs()) {
-      page.keys.push_back(
-          {std::move(*entry.mutable_key()), std::move(*entry.mutable_value()), entry.mod_revision()});
+      page.keys.push_back({std::move(*entry.mutable_key()), std::move(*entry.mutable_value()),
+                           entry.mod_revision()});
     }
     return page;
   }

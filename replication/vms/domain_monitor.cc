@@ -179,7 +179,8 @@ class Connection {
     }
   }
 
-  void update_watches(std::uint32_t domid, bool (*operation)(xs_handle*, const char*, const char*)) {
+  void update_watches(std::uint32_t domid,
+                      bool (*operation)(xs_handle*, const char*, const char*)) {
     const std::string token = std::to_string(domid);
     // Watch `vm` too: xenopsd changes the UUID of a running domain during migration.
     operation(handle_.get(), node_path(domid, "vm").c_str(), token.c_str());
@@ -217,7 +218,7 @@ class Connection {
 };
 
 [[noreturn]] void run_monitor(const std::shared_ptr<DomainMonitor::SharedState>& shared,
-                         const std::vector<std::string>& nodes) {
+                              const std::vector<std::string>& nodes) {
   for (;;) {
     shared->record_request();
     Connection connection(*shared, nodes);
@@ -229,8 +230,11 @@ class Connection {
 
 }  // namespace
 
-DomainMonitor::DomainMonitor(std::vector<std::string> nodes) : shared_(std::make_shared<SharedState>()) {
-  std::thread([shared = shared_, nodes = std::move(nodes)] { run_monitor(shared, nodes); }).detach();
+DomainMonitor::DomainMonitor(std::vector<std::string> nodes)
+    : shared_(std::make_shared<SharedState>()) {
+  std::thread([shared = shared_, nodes = std::move(nodes)] {
+    run_monitor(shared, nodes);
+  }).detach();
 }
 
 int DomainMonitor::fd() const noexcept { return shared_->event.get(); }
@@ -244,9 +248,11 @@ std::optional<Domains> DomainMonitor::take_update() {
 
 XenstoreStatus DomainMonitor::daemon_status() const {
   const std::lock_guard lock(shared_->mutex);
-  const bool is_unreachable = shared_->pending_since && Clock::now() - *shared_->pending_since > kReplyTimeout;
+  const bool is_unreachable =
+      shared_->pending_since && Clock::now() - *shared_->pending_since > kReplyTimeout;
   return {.version = shared_->version,
-          .unreachable_since = is_unreachable ? format_timestamp(shared_->pending_since_wall) : std::string()};
+          .unreachable_since =
+              is_unreachable ? format_timestamp(shared_->pending_since_wall) : std::string()};
 }
 
 }  // namespace vxs::replication

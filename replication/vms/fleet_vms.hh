@@ -17,14 +17,16 @@ namespace vxs::replication {
 inline constexpr std::int64_t kUnreachableAfterSeconds = 10;
 
 struct FleetHost {
-  std::string store;        ///< name of the host's store, which is also the host's name
+  std::string store;                    ///< name of the host's store, which is also the host's name
   std::int64_t seconds_since_seen = 0;  ///< age of the last heartbeat
-  std::string last_seen;        ///< time of the last heartbeat, by the host's clock
+  std::string last_seen;                ///< time of the last heartbeat, by the host's clock
   std::vector<VmEntry> vms;
   /// See XenstoreStatus::unreachable_since. If set, `vms` has not been updated since that time.
   std::string xenstore_unreachable_since{};
 
-  [[nodiscard]] bool is_reachable() const noexcept { return seconds_since_seen <= kUnreachableAfterSeconds; }
+  [[nodiscard]] bool is_reachable() const noexcept {
+    return seconds_since_seen <= kUnreachableAfterSeconds;
+  }
 };
 
 /// A VM that is running on more than one host, which can corrupt its disks.

@@ -45,7 +45,7 @@ inline constexpr std::string_view kVmKeyPrefix = "/vxs/vm/";
 /// The status of a host's Xenstore daemon as seen by its replicator, stored in
 /// `/vxs/vm/<store>/xenstore`.
 struct XenstoreStatus {
-  std::string version;       ///< e.g. "0.9.0"; empty for a stock daemon or before the first reply
+  std::string version;  ///< e.g. "0.9.0"; empty for a stock daemon or before the first reply
   std::string unreachable_since;  ///< a timestamp by the host's clock; empty if reachable
   friend bool operator==(const XenstoreStatus&, const XenstoreStatus&) = default;
 };

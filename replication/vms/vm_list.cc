@@ -49,7 +49,8 @@ void VmList::update(const Domains& domains, std::string_view timestamp) {
     if (!domain.vm.starts_with(kVmPath)) continue;
     std::string uuid = domain.vm.substr(kVmPath.size());
     if (!is_uuid(uuid)) continue;
-    VmEntry vm{.uuid = uuid, .domid = domid, .since = std::string(timestamp), .nodes = domain.nodes};
+    VmEntry vm{
+        .uuid = uuid, .domid = domid, .since = std::string(timestamp), .nodes = domain.nodes};
     auto previous = vms_.find(uuid);
     if (previous == vms_.end() || previous->second.domid != domid) {
       // The UUID of a running domain can change, so also match on domid and name.

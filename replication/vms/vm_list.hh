@@ -8,8 +8,8 @@
 #include <string_view>
 #include <vector>
 
-#include "replication/copy/journal_mirror.hh"
 #include "replication/etcd/etcd.hh"
+#include "replication/mirror/journal_mirror.hh"
 #include "replication/vms/vm_entry.hh"
 
 namespace vxs::replication {
@@ -47,7 +47,7 @@ class VmList {
  private:
   const std::string prefix_, boot_id_;
   std::map<std::string, std::string> desired_, in_etcd_;  ///< key to value
-  std::map<std::string, VmEntry> vms_;                   ///< keyed by UUID
+  std::map<std::string, VmEntry> vms_;                    ///< keyed by UUID
   bool has_domains_ = false;
 };
 

@@ -52,7 +52,8 @@ void start_removal(DeviceRecord& device, const Stamp& stamp) {
   add_step(device, stamp, std::string(kRemoved));
 }
 
-void record_permissions(Endpoint& endpoint, std::vector<protocol::PermEntry>& current, const NodeChange& change) {
+void record_permissions(Endpoint& endpoint, std::vector<protocol::PermEntry>& current,
+                        const NodeChange& change) {
   if (change.permissions.empty()) return;
   if (change.is_new) {
     endpoint.permissions_changed.reset();
@@ -113,7 +114,7 @@ void set_state(DeviceRecord& device, bool is_frontend, const NodeChange& change)
   const std::string description = (is_frontend ? "frontend " : "backend ") + state_text(state);
   // Toolstacks create the frontend and backend together, so report both as one step.
   const bool is_second_side = change.is_new && state == "1" && !device.steps.empty() &&
-                         device.steps.back().stamp.seq == change.stamp.seq;
+                              device.steps.back().stamp.seq == change.stamp.seq;
   if (!is_second_side) add_step(device, change.stamp, description);
   if (is_second_side && is_frontend) device.steps.back().description = description;
   check_connection(device, change.stamp);
@@ -131,12 +132,13 @@ void record_hotplug(DeviceRecord& device, std::string_view key, const NodeChange
 }
 
 void set_backend_node(DeviceRecord& device, std::string_view key, const NodeChange& change,
-             bool is_orphaned) {
+                      bool is_orphaned) {
   // Keep the last known values while the device is being removed.
   if (device.removed && !change.value) return;
   if (change.value) {
     device.backend_nodes.insert_or_assign(std::string(key), *change.value);
-  } else if (const auto found = device.backend_nodes.find(key); found != device.backend_nodes.end()) {
+  } else if (const auto found = device.backend_nodes.find(key);
+             found != device.backend_nodes.end()) {
     device.backend_nodes.erase(found);
   }
   if (is_orphaned) return;
@@ -158,7 +160,8 @@ DeviceTable::DeviceTable(const InstanceHistory& instance) : domid_(instance.domi
   for (const NodeChange& change : instance.changes) apply(change, false);
   // Drop orphaned devices that this instance never reused.
   std::erase_if(devices_, [](const DeviceRecord& device) { return device.created.seq == 0; });
-  std::ranges::stable_sort(devices_, {}, [](const DeviceRecord& record) { return record.created.seq; });
+  std::ranges::stable_sort(devices_, {},
+                           [](const DeviceRecord& record) { return record.created.seq; });
 }
 
 /// Records which frontend a backend belongs to. Their classes may differ: a "qdisk" backend serves
@@ -166,7 +169,9 @@ DeviceTable::DeviceTable(const InstanceHistory& instance) : domid_(instance.domi
 void DeviceTable::record_pair(const NodeChange& change) {
   if (!change.value || !change.path.ends_with("/frontend")) return;
   const XenPath backend = parse_xen_path(change.path);
-  if (backend.side != XenPath::Side::kBackend || backend.domid != domid_ || backend.subpath != "frontend") return;
+  if (backend.side != XenPath::Side::kBackend || backend.domid != domid_ ||
+      backend.subpath != "frontend")
+    return;
   // Only toolstacks pair devices. Ignore a backend that a guest created under its own domain path.
   if (backend.host_domid != 0 && change.stamp.actor.domid == backend.host_domid) return;
   const XenPath frontend = parse_xen_path(*change.value);
@@ -218,7 +223,8 @@ void DeviceTable::apply(const NodeChange& change, bool is_orphaned) {
   if (!is_frontend) device->backend_class = path.device_class;
   Endpoint& endpoint = is_frontend ? device->frontend : device->backend;
   if (path.subpath.empty()) {
-    if (!change.value && endpoint.exists && !endpoint.is_orphaned) start_removal(*device, change.stamp);
+    if (!change.value && endpoint.exists && !endpoint.is_orphaned)
+      start_removal(*device, change.stamp);
     if (change.is_new && !is_frontend) {
       device->backend_nodes.clear();
       device->hotplug.reset();
@@ -227,7 +233,8 @@ void DeviceTable::apply(const NodeChange& change, bool is_orphaned) {
   } else if (path.subpath != "state") {
     // Count the link to the other side as the start of the device: the toolstack may exit before it
     // writes a state node.
-    const bool is_peer_link = (path.subpath == "backend" || path.subpath == "frontend") && change.value;
+    const bool is_peer_link =
+        (path.subpath == "backend" || path.subpath == "frontend") && change.value;
     if (is_peer_link && !is_orphaned && device->created.seq == 0) device->created = change.stamp;
     if (!is_frontend) set_backend_node(*device, path.subpath, change, is_orphaned);
   } else if (!change.value) {
@@ -246,18 +253,23 @@ void DeviceTable::apply_error(const NodeChange& change) {
   constexpr std::string_view kPrefix = "error/";
   constexpr std::string_view kSuffix = "/error";
   const XenPath path = parse_xen_path(change.path);
-  if (!change.value || !path.subpath.starts_with(kPrefix) || !path.subpath.ends_with(kSuffix)) return;
+  if (!change.value || !path.subpath.starts_with(kPrefix) || !path.subpath.ends_with(kSuffix))
+    return;
   if (path.subpath.size() <= kPrefix.size() + kSuffix.size()) return;
   std::string node = "/local/domain/" + std::to_string(path.host_domid) + '/';
-  node += path.subpath.substr(kPrefix.size(), path.subpath.size() - kPrefix.size() - kSuffix.size());
+  node +=
+      path.subpath.substr(kPrefix.size(), path.subpath.size() - kPrefix.size() - kSuffix.size());
   const XenPath endpoint = parse_xen_path(node);
   const bool is_frontend = endpoint.side == XenPath::Side::kFrontend;
-  if ((!is_frontend && endpoint.side != XenPath::Side::kBackend) || endpoint.domid != domid_) return;
+  if ((!is_frontend && endpoint.side != XenPath::Side::kBackend) || endpoint.domid != domid_)
+    return;
   // Any guest can write error nodes under its domain path, even for devices it does not serve.
   // Accept backend errors only from the real backend.
-  const auto pair = std::pair(endpoint.host_domid, device_key(endpoint.device_class, endpoint.device));
+  const auto pair =
+      std::pair(endpoint.host_domid, device_key(endpoint.device_class, endpoint.device));
   if (!is_frontend && !pairs_.contains(pair)) return;
-  DeviceRecord* const device = find(endpoint.host_domid, is_frontend, endpoint.device_class, endpoint.device, false);
+  DeviceRecord* const device =
+      find(endpoint.host_domid, is_frontend, endpoint.device_class, endpoint.device, false);
   if (device == nullptr || device->removed) return;
   Endpoint& side = is_frontend ? device->frontend : device->backend;
   if (side.error) return;  // Later errors are consequences of the first.

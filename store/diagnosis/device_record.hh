@@ -18,17 +18,17 @@ namespace vxs::diagnosis {
 /// The state of a frontend or backend directory.
 struct Endpoint {
   bool exists = false;
-  bool is_orphaned = false;  ///< The state node was left behind by an earlier domain instance.
+  bool is_orphaned = false;      ///< The state node was left behind by an earlier domain instance.
   bool replaced_orphan = false;  ///< The state node replaced an orphaned one.
-  bool was_ready = false;     ///< Reached InitWait, Initialised or Connected in this attempt.
-  std::string state;          ///< Value of the state node, such as "4".
-  Stamp entered;               ///< When the current state was entered.
+  bool was_ready = false;        ///< Reached InitWait, Initialised or Connected in this attempt.
+  std::string state;             ///< Value of the state node, such as "4".
+  Stamp entered;                 ///< When the current state was entered.
   /// Permissions of the directory and of its state node; empty if unknown.
   std::vector<protocol::PermEntry> directory_permissions, state_permissions;
   /// The last permission change after the nodes were created.
   std::optional<Stamp> permissions_changed;
   std::optional<Stamp> error;  ///< When the driver first reported an error.
-  std::string error_text;     ///< For example "2 reading script".
+  std::string error_text;      ///< For example "2 reading script".
 };
 
 /// The most recent attempt to connect one device.
@@ -44,8 +44,8 @@ struct DeviceRecord {
   bool is_cdrom = false;
   std::optional<Stamp> hotplug;    ///< When the hotplug script last reported a status or an error.
   std::optional<Stamp> connected;  ///< When both sides first reached Connected.
-  std::optional<Stamp> disconnected;       ///< When either side left Connected.
-  std::optional<Stamp> removed;      ///< When the toolstack started to remove the device.
+  std::optional<Stamp> disconnected;  ///< When either side left Connected.
+  std::optional<Stamp> removed;       ///< When the toolstack started to remove the device.
   std::vector<Step> steps;
 
   [[nodiscard]] std::string name() const { return store::device_name(device_class, id); }

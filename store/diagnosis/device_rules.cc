@@ -37,7 +37,8 @@ std::string driver_hint(std::string_view backend_class) {
 }
 
 bool is_kernel_backend(std::string_view backend_class) {
-  return backend_class == "vif" || backend_class == "vbd" || backend_class == "pci" || backend_class == "vscsi";
+  return backend_class == "vif" || backend_class == "vbd" || backend_class == "pci" ||
+         backend_class == "vscsi";
 }
 
 /// Names the script for a message: "hotplug script vif-bridge" for "/etc/xen/scripts/vif-bridge".
@@ -55,9 +56,10 @@ class Rules {
 
   [[nodiscard]] Finding find() const {
     if (auto reported = first_error()) return *std::move(reported);
-    for (const auto rule : {&Rules::incomplete_setup, &Rules::orphaned_nodes, &Rules::backend_missing,
-                            &Rules::hotplug_pending, &Rules::permission_denied, &Rules::backend_closed,
-                            &Rules::frontend_stuck, &Rules::guest_shut_down}) {
+    for (const auto rule :
+         {&Rules::incomplete_setup, &Rules::orphaned_nodes, &Rules::backend_missing,
+          &Rules::hotplug_pending, &Rules::permission_denied, &Rules::backend_closed,
+          &Rules::frontend_stuck, &Rules::guest_shut_down}) {
       if (auto found = (this->*rule)()) return *std::move(found);
     }
     return handshake_timeout();
@@ -70,7 +72,7 @@ class Rules {
   /// Returns a finding for a device that made no progress after `stamp`. The waiting side times out
   /// after `limit` microseconds.
   [[nodiscard]] Finding timeout_finding(Cause cause, const Stamp& stamp, std::int64_t limit,
-                                std::string text) const {
+                                        std::string text) const {
     const std::int64_t deadline = stamp.time_us + limit;
     Finding finding{cause, device_.name(), std::move(text), std::min(deadline, end_us_),
                     stamp.time_us};
@@ -85,16 +87,18 @@ class Rules {
     if (auto failed = script_error(device_)) errors.push_back(*std::move(failed));
     if (lacks_disk() && device_.backend_value("hotplug-status") == "connected" && device_.hotplug) {
       errors.push_back(event_finding(Cause::kImageMissing, *device_.hotplug,
-                             describe_script(device_) + " found no disk. Check that " +
-                                 std::string(device_.backend_value("params")) + " exists"));
+                                     describe_script(device_) + " found no disk. Check that " +
+                                         std::string(device_.backend_value("params")) + " exists"));
     }
     if (device_.backend.error) {
-      errors.push_back(event_finding(Cause::kBackendError, *device_.backend.error,
-                             "the backend driver reported an error: " + device_.backend.error_text));
+      errors.push_back(
+          event_finding(Cause::kBackendError, *device_.backend.error,
+                        "the backend driver reported an error: " + device_.backend.error_text));
     }
     if (device_.frontend.error) {
-      errors.push_back(event_finding(Cause::kFrontendError, *device_.frontend.error,
-                             "the frontend driver reported an error: " + device_.frontend.error_text));
+      errors.push_back(
+          event_finding(Cause::kFrontendError, *device_.frontend.error,
+                        "the frontend driver reported an error: " + device_.frontend.error_text));
     }
     const auto first = std::ranges::min_element(errors, {}, &Finding::time_us);
     return first == errors.end() ? std::nullopt : std::optional(*first);
@@ -112,12 +116,13 @@ class Rules {
     if (has_frontend && !device_.backend.state.empty()) return std::nullopt;
     const std::string problem = has_frontend ? "has no backend" : "is incomplete";
     if (device_.removed) {
-      return event_finding(Cause::kToolstackAborted, *device_.removed,
-                   device_.removed->actor.name + " removed the device before its setup was complete");
+      return event_finding(
+          Cause::kToolstackAborted, *device_.removed,
+          device_.removed->actor.name + " removed the device before its setup was complete");
     }
     return event_finding(Cause::kToolstackExited, device_.created,
-                 device_.created.actor.name + " probably exited or hung during setup: " + device_.name() +
-                     ' ' + problem);
+                         device_.created.actor.name + " probably exited or hung during setup: " +
+                             device_.name() + ' ' + problem);
   }
 
   [[nodiscard]] std::optional<Finding> orphaned_nodes() const {
@@ -125,7 +130,8 @@ class Rules {
     const Endpoint& front = device_.frontend;
     const bool is_backend_orphaned = (back.is_orphaned || back.replaced_orphan) && !back.was_ready;
     if (!is_backend_orphaned && !front.is_orphaned) return std::nullopt;
-    const std::string text = std::string("orphaned ") + (is_backend_orphaned ? "backend" : "frontend") +
+    const std::string text = std::string("orphaned ") +
+                             (is_backend_orphaned ? "backend" : "frontend") +
                              " nodes of an earlier " + dom(vm_.instance.domid) +
                              " still existed, so the driver did not reinitialise the device";
     return event_finding(Cause::kOrphanedNodes, device_.created, text);
@@ -136,9 +142,11 @@ class Rules {
     const std::string_view driver = device_.backend_class;
     std::string text = "no backend driver claimed the device, so it stayed in Initialising. ";
     text += driver_hint(driver);
-    if (driver == "qdisk") text += " and that " + std::string(device_.backend_value("params")) + " exists";
+    if (driver == "qdisk")
+      text += " and that " + std::string(device_.backend_value("params")) + " exists";
     return timeout_finding(Cause::kBackendMissing, device_.backend.entered,
-                   is_kernel_backend(driver) ? kBackendInitTimeout : kDeviceModelTimeout, std::move(text));
+                           is_kernel_backend(driver) ? kBackendInitTimeout : kDeviceModelTimeout,
+                           std::move(text));
   }
 
   [[nodiscard]] std::optional<Finding> hotplug_pending() const {
@@ -151,16 +159,18 @@ class Rules {
     // libxl runs the script and kills it on timeout, so if libxl did nothing it must have exited or
     // hung. Only scripts started by udev can still be running while the guest runs.
     const bool is_abandoned = !device_.removed && !vm_.guest_wrote &&
-                           vm_.toolstack_us <= since.time_us &&
-                           vm_.end_us > since.time_us + kHotplugScriptTimeout + kGracePeriod;
+                              vm_.toolstack_us <= since.time_us &&
+                              vm_.end_us > since.time_us + kHotplugScriptTimeout + kGracePeriod;
     if (is_abandoned) {
       return event_finding(Cause::kToolstackExited, since,
-                   describe_script(device_) + " never reported a status, and " + vm_.toolstack +
-                       " did not clean up after its " + std::to_string(kHotplugScriptTimeout / kSecond) +
-                       " s timeout. The toolstack probably exited or hung");
+                           describe_script(device_) + " never reported a status, and " +
+                               vm_.toolstack + " did not clean up after its " +
+                               std::to_string(kHotplugScriptTimeout / kSecond) +
+                               " s timeout. The toolstack probably exited or hung");
     }
-    return timeout_finding(Cause::kHotplugTimeout, since, kHotplugScriptTimeout,
-                   describe_script(device_) + " hung: it reported neither success nor an error");
+    return timeout_finding(
+        Cause::kHotplugTimeout, since, kHotplugScriptTimeout,
+        describe_script(device_) + " hung: it reported neither success nor an error");
   }
 
   [[nodiscard]] std::optional<Finding> permission_denied() const {
@@ -179,10 +189,11 @@ class Rules {
     } else {
       return std::nullopt;
     }
-    const Stamp& stamp = endpoint->permissions_changed ? *endpoint->permissions_changed : device_.created;
-    return event_finding(
-        Cause::kPermissionDenied, stamp,
-        "the guest cannot " + operation + ": the permissions set by " + stamp.actor.name + " deny access");
+    const Stamp& stamp =
+        endpoint->permissions_changed ? *endpoint->permissions_changed : device_.created;
+    return event_finding(Cause::kPermissionDenied, stamp,
+                         "the guest cannot " + operation + ": the permissions set by " +
+                             stamp.actor.name + " deny access");
   }
 
   [[nodiscard]] std::optional<Finding> backend_closed() const {
@@ -190,20 +201,23 @@ class Rules {
     const bool by_guest = is_closing(device_.frontend.state) &&
                           device_.frontend.entered.time_us <= device_.backend.entered.time_us;
     if (!is_closed || by_guest) return std::nullopt;
-    return event_finding(Cause::kBackendError, device_.backend.entered,
-                 "the backend closed without reporting an error. Check the kernel log of the "
-                 "backend domain");
+    return event_finding(
+        Cause::kBackendError, device_.backend.entered,
+        "the backend closed without reporting an error. Check the kernel log of the "
+        "backend domain");
   }
 
   [[nodiscard]] std::optional<Finding> guest_shut_down() const {
     const InstanceHistory& instance = vm_.instance;
     if (!instance.shut_down || instance.shutdown == Shutdown::kNone) return std::nullopt;
-    if (device_.removed && device_.removed->time_us < instance.shut_down->time_us) return std::nullopt;
+    if (device_.removed && device_.removed->time_us < instance.shut_down->time_us)
+      return std::nullopt;
     const bool has_crashed = instance.shutdown == Shutdown::kCrash;
     std::string description = has_crashed ? "the guest crashed" : "the guest shut down";
     if (instance.shutdown_reason != "crash") description += " (" + instance.shutdown_reason + ")";
-    return event_finding(has_crashed ? Cause::kGuestCrashed : Cause::kGuestShutdown, *instance.shut_down,
-                 description + " before the frontend driver connected");
+    return event_finding(has_crashed ? Cause::kGuestCrashed : Cause::kGuestShutdown,
+                         *instance.shut_down,
+                         description + " before the frontend driver connected");
   }
 
   static bool is_closing(const std::string& state) { return state == "5" || state == "6"; }
@@ -214,18 +228,20 @@ class Rules {
     // Some drivers pass through Closed before they initialise, so do not blame the frontend if the
     // guest shut down within a second.
     const auto& shutdown = vm_.instance.shut_down;
-    if (shutdown && shutdown->time_us < device_.frontend.entered.time_us + kSecond) return std::nullopt;
+    if (shutdown && shutdown->time_us < device_.frontend.entered.time_us + kSecond)
+      return std::nullopt;
     return event_finding(Cause::kFrontendStuck, device_.frontend.entered,
-                 "the frontend is stuck in state " + state_name(state) +
-                     "; a driver can only start from Initialising");
+                         "the frontend is stuck in state " + state_name(state) +
+                             "; a driver can only start from Initialising");
   }
 
   [[nodiscard]] Finding handshake_timeout() const {
     const std::string& front = device_.frontend.state;
     const bool waits_for_guest = front == "1" || front == "2" || device_.backend.state == "4";
     if (!waits_for_guest) {
-      return timeout_finding(Cause::kBackendTimeout, device_.frontend.entered, kBackendInitTimeout,
-                     "the backend did not respond after the frontend entered " + state_name(front));
+      return timeout_finding(
+          Cause::kBackendTimeout, device_.frontend.entered, kBackendInitTimeout,
+          "the backend did not respond after the frontend entered " + state_name(front));
     }
     const Stamp& since = front == "1" ? device_.backend.entered : device_.frontend.entered;
     std::string text = front == "1" ? "the frontend driver never responded"
@@ -250,8 +266,9 @@ std::optional<Finding> script_error(const DeviceRecord& device) {
   const std::string reason(device.backend_value("hotplug-error"));
   const bool has_failed = status != "connected" && !(status.empty() && reason.empty());
   if (!device.hotplug || !has_failed) return std::nullopt;
-  const std::string text = describe_script(device) + (reason.empty() ? " failed without an error message"
-                                                               : " failed: " + reason);
+  const std::string text =
+      describe_script(device) +
+      (reason.empty() ? " failed without an error message" : " failed: " + reason);
   const std::int64_t time_us = device.hotplug->time_us;
   return Finding{Cause::kHotplugError, device.name(), text, time_us, time_us};
 }

@@ -11,13 +11,15 @@
 namespace vxs::diagnosis {
 namespace {
 
-std::string domain_path_of(const InstanceHistory& instance) { return "/local/domain/" + std::to_string(instance.domid); }
+std::string domain_path_of(const InstanceHistory& instance) {
+  return "/local/domain/" + std::to_string(instance.domid);
+}
 
 /// State of the whole VM, shared by several rules.
 struct Vm {
   VmFacts facts;
   bool has_console = false;
-  bool is_removed = false;        ///< The domain path was removed and not recreated.
+  bool is_removed = false;         ///< The domain path was removed and not recreated.
   std::optional<Stamp> removed{};  ///< The last removal of the domain path.
   /// When a shutdown was requested or, failing that, the earliest time at which it may have
   /// started.
@@ -40,10 +42,12 @@ void apply_change(Vm& vm, const NodeChange& change, const std::string& domain_pa
     }
     return;
   }
-  const std::string_view relative_path = std::string_view(change.path).substr(domain_path.size() + 1);
+  const std::string_view relative_path =
+      std::string_view(change.path).substr(domain_path.size() + 1);
   if (relative_path.starts_with("console/")) vm.has_console = true;
   if (relative_path.starts_with("hvmloader")) facts.is_hvm = true;
-  if (relative_path == "control/shutdown" && change.value && !change.value->empty() && !vm.stop_us) {
+  if (relative_path == "control/shutdown" && change.value && !change.value->empty() &&
+      !vm.stop_us) {
     vm.stop_us = stamp.time_us;
   }
 }
@@ -55,7 +59,8 @@ Vm collect_vm_state(const InstanceHistory& instance) {
   for (const auto& event : {instance.shut_down, instance.released}) {
     if (!event) continue;
     vm.facts.end_us = std::min(vm.facts.end_us, event->time_us);
-    vm.stop_us = std::min(vm.stop_us.value_or(event->time_us), event->time_us - kMaxShutdownDuration);
+    vm.stop_us =
+        std::min(vm.stop_us.value_or(event->time_us), event->time_us - kMaxShutdownDuration);
   }
   if (vm.is_removed && vm.removed) {
     vm.facts.end_us = std::min(vm.facts.end_us, vm.removed->time_us);
@@ -78,17 +83,18 @@ std::optional<Finding> toolstack_failure(const Vm& vm, bool has_devices) {
   const std::string stage = is_introduced ? "before adding devices" : "before starting the guest";
   if (vm.is_removed) {
     return vm_finding(Cause::kToolstackAborted, vm.removed->time_us,
-                 vm.removed->actor.name + " destroyed the domain " + stage +
-                     ". Check the toolstack's output or log for the reason");
+                      vm.removed->actor.name + " destroyed the domain " + stage +
+                          ". Check the toolstack's output or log for the reason");
   }
   return vm_finding(Cause::kToolstackExited, facts.toolstack_us,
-               facts.toolstack + " probably exited or hung " + stage +
-                   "; the domain's nodes were not cleaned up");
+                    facts.toolstack + " probably exited or hung " + stage +
+                        "; the domain's nodes were not cleaned up");
 }
 
 /// Detects a device that was disconnected while the VM kept running.
 std::optional<Finding> find_disconnection(const DeviceRecord& device, const Vm& vm) {
-  if (!device.disconnected || (device.removed && device.removed->time_us <= device.disconnected->time_us)) {
+  if (!device.disconnected ||
+      (device.removed && device.removed->time_us <= device.disconnected->time_us)) {
     return std::nullopt;
   }
   const Stamp& disconnected = *device.disconnected;
@@ -97,7 +103,8 @@ std::optional<Finding> find_disconnection(const DeviceRecord& device, const Vm& 
   for (const Endpoint* const endpoint : {&device.backend, &device.frontend}) {
     if (endpoint->error) text += ": " + endpoint->error_text;
   }
-  return Finding{Cause::kDisconnected, device.name(), text, disconnected.time_us, disconnected.time_us};
+  return Finding{Cause::kDisconnected, device.name(), text, disconnected.time_us,
+                 disconnected.time_us};
 }
 
 /// Attributes a timeout to the toolstack if the domain was destroyed but the device's nodes were
@@ -123,7 +130,8 @@ Device diagnose_device(const DeviceRecord& record, const Vm& vm, std::vector<Fin
   if (record.connected) {
     device.connect_duration_us = record.connected->time_us - record.created.time_us;
     device.outcome = Device::Outcome::kConnected;
-    const bool was_running = !vm.stop_us || (record.removed && record.removed->time_us < *vm.stop_us);
+    const bool was_running =
+        !vm.stop_us || (record.removed && record.removed->time_us < *vm.stop_us);
     if (record.removed && was_running) device.outcome = Device::Outcome::kRemoved;
     auto failure = find_disconnection(record, vm);
     if (!failure && !record.removed) failure = script_error(record);

@@ -16,22 +16,22 @@ namespace vxs::diagnosis {
 /// Failure causes, in start-up order. If two failures have the same time, the earlier enumerator
 /// wins.
 enum class Cause : std::uint8_t {
-  kOrphanedNodes,         ///< Nodes of an earlier instance of the domid still existed.
+  kOrphanedNodes,     ///< Nodes of an earlier instance of the domid still existed.
   kToolstackAborted,  ///< The toolstack removed the VM before any device failed.
-  kToolstackExited,    ///< The toolstack exited or hung during setup and did not clean up.
+  kToolstackExited,   ///< The toolstack exited or hung during setup and did not clean up.
   kBackendMissing,    ///< No driver claimed the backend.
-  kBackendError,     ///< The backend driver reported an error or closed.
-  kHotplugError,     ///< The hotplug script reported an error.
-  kImageMissing,          ///< The hotplug script found no disk.
-  kHotplugTimeout,      ///< The hotplug script did not finish.
-  kPermissionDenied,     ///< The guest cannot access its frontend or the backend's state.
-  kFrontendStuck,    ///< The frontend is in a state from which no driver starts.
-  kFrontendError,    ///< The frontend driver reported an error.
-  kGuestCrashed,     ///< The guest crashed before the device connected.
+  kBackendError,      ///< The backend driver reported an error or closed.
+  kHotplugError,      ///< The hotplug script reported an error.
+  kImageMissing,      ///< The hotplug script found no disk.
+  kHotplugTimeout,    ///< The hotplug script did not finish.
+  kPermissionDenied,  ///< The guest cannot access its frontend or the backend's state.
+  kFrontendStuck,     ///< The frontend is in a state from which no driver starts.
+  kFrontendError,     ///< The frontend driver reported an error.
+  kGuestCrashed,      ///< The guest crashed before the device connected.
   kGuestShutdown,     ///< The guest shut down cleanly before the device connected.
   kFrontendTimeout,   ///< The frontend driver never responded, or stalled.
   kBackendTimeout,    ///< The backend did not respond to the frontend driver.
-  kDisconnected,     ///< The device connected, then closed while the VM was running.
+  kDisconnected,      ///< The device connected, then closed while the VM was running.
 };
 /// Returns the stable, machine-readable name of a cause, such as "hotplug_error".
 [[nodiscard]] std::string_view cause_name(Cause cause) noexcept;

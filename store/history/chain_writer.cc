@@ -14,7 +14,7 @@ constexpr std::size_t kMaxBufferedBytes = 4U << 20U;
 }  // namespace
 
 ChainWriter::ChainWriter(RepositoryFiles& files, ObjectStore& objects, PackCompactor& compactor,
-                       std::string default_committer, std::string pack_group, Tip tip)
+                         std::string default_committer, std::string pack_group, Tip tip)
     : files_(files),
       objects_(objects),
       compactor_(compactor),
@@ -28,9 +28,10 @@ ChainWriter::ChainWriter(RepositoryFiles& files, ObjectStore& objects, PackCompa
 }
 
 ObjectId ChainWriter::add(const ParsedCommit& prototype, std::string_view message,
-                         std::span<const ObjectId> parents) {
+                          std::span<const ObjectId> parents) {
   std::string text;
-  const std::string committer = prototype.host.empty() ? default_committer_ : format_daemon_identity(prototype.host);
+  const std::string committer =
+      prototype.host.empty() ? default_committer_ : format_daemon_identity(prototype.host);
   append_commit(text, {.tree = prototype.tree,
                        .parents = parents,
                        .author = prototype.author,
@@ -46,7 +47,7 @@ ObjectId ChainWriter::add(const ParsedCommit& prototype, std::string_view messag
 }
 
 HistoryResult<void> ChainWriter::write(const ParsedCommit& prototype, const std::string& message,
-                                      const ObjectId& second_parent) {
+                                       const ObjectId& second_parent) {
   if (auto result = copy_tree(objects_, pack_, prototype.tree, tip_.tree); !result) return result;
   const std::array parents{tip_.commit, second_parent};
   const std::size_t count = second_parent.is_null() ? 1 : 2;
@@ -56,8 +57,9 @@ HistoryResult<void> ChainWriter::write(const ParsedCommit& prototype, const std:
   return {};
 }
 
-HistoryResult<ObjectId> ChainWriter::write_side_commit(const ParsedCommit& prototype, const ObjectId& parent,
-                                                 const ObjectId& parent_tree) {
+HistoryResult<ObjectId> ChainWriter::write_side_commit(const ParsedCommit& prototype,
+                                                       const ObjectId& parent,
+                                                       const ObjectId& parent_tree) {
   if (auto result = copy_tree(objects_, pack_, prototype.tree, parent_tree); !result) {
     return tl::unexpected(result.error());
   }

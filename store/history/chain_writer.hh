@@ -28,8 +28,8 @@ class ChainWriter {
   /// Continues the chain after `tip`, whose objects must all be in `pack_group`.
   /// `default_committer` is used for commits that do not name a host. `files`, `objects` and
   /// `compactor` must outlive this object.
-  ChainWriter(RepositoryFiles& files, ObjectStore& objects, PackCompactor& compactor, std::string default_committer,
-             std::string pack_group, Tip tip);
+  ChainWriter(RepositoryFiles& files, ObjectStore& objects, PackCompactor& compactor,
+              std::string default_committer, std::string pack_group, Tip tip);
 
   /// Continues after another commit, whose objects must be in packs that expire later than this
   /// chain.
@@ -42,8 +42,8 @@ class ChainWriter {
   /// Copies a commit without advancing the tip, and returns the ID of the copy. Its parent is
   /// `parent`, whose tree is `parent_tree`. Errors: same as write().
   [[nodiscard]] HistoryResult<ObjectId> write_side_commit(const ParsedCommit& prototype,
-                                                     const ObjectId& parent,
-                                                     const ObjectId& parent_tree);
+                                                          const ObjectId& parent,
+                                                          const ObjectId& parent_tree);
   /// Publishes the commits written so far as a pack and returns their IDs. Does not update any ref.
   /// Error: kIo, after which the call can be retried.
   [[nodiscard]] HistoryResult<std::vector<ObjectId>> flush();
@@ -67,8 +67,8 @@ class ChainWriter {
   std::string pack_group_;
   Tip tip_;
   PackBuilder pack_;
-  std::vector<ObjectId> commits_;  // commits in the open pack
-  std::int64_t first_commit_time_ = 0;         // committer time of the first commit in commits_
+  std::vector<ObjectId> commits_;       // commits in the open pack
+  std::int64_t first_commit_time_ = 0;  // committer time of the first commit in commits_
 };
 
 /// Reads and parses a commit. The result contains views into `text`. Error: kDamaged.

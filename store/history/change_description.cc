@@ -38,13 +38,15 @@ void add_unique(std::vector<Item>& items, const Item& item) {
   if (std::ranges::find(items, item) == items.end()) items.push_back(item);
 }
 
-Roots find_roots(std::span<const FormattedChange> changes, ChangeKind kind, std::optional<DomId> actor) {
+Roots find_roots(std::span<const FormattedChange> changes, ChangeKind kind,
+                 std::optional<DomId> actor) {
   Roots roots;
   for (const FormattedChange& change : changes) {
     if (change.kind != kind) continue;
     const XenPath path = parse_xen_path(change.path);
     if (!path.domid || !path.subpath.empty()) continue;
-    if (is_domain_path(change.path, path) && path.domid != actor) add_unique(roots.domains, *path.domid);
+    if (is_domain_path(change.path, path) && path.domid != actor)
+      add_unique(roots.domains, *path.domid);
     if (is_device(path)) {
       add_unique(roots.devices, Device{*path.domid, path.device_class, path.device});
     }
@@ -54,9 +56,11 @@ Roots find_roots(std::span<const FormattedChange> changes, ChangeKind kind, std:
 }
 
 /// Returns true if all `devices` belong to one VM and every explicit change is to one of them.
-bool changes_only_devices(std::span<const Device> devices, std::span<const FormattedChange> changes) {
+bool changes_only_devices(std::span<const Device> devices,
+                          std::span<const FormattedChange> changes) {
   const DomId domid = std::get<0>(devices.front());
-  if (!std::ranges::all_of(devices, [&](const Device& device) { return std::get<0>(device) == domid; })) {
+  if (!std::ranges::all_of(devices,
+                           [&](const Device& device) { return std::get<0>(device) == domid; })) {
     return false;
   }
   return std::ranges::all_of(changes, [&](const FormattedChange& change) {
@@ -70,8 +74,8 @@ bool changes_only_devices(std::span<const Device> devices, std::span<const Forma
 
 /// If the changes create or remove an entire VM or entire devices, fills in `description` and
 /// returns true.
-bool match_vm_or_devices(std::span<const FormattedChange> changes, ChangeKind kind, std::optional<DomId> actor,
-                ChangeDescription& description) {
+bool match_vm_or_devices(std::span<const FormattedChange> changes, ChangeKind kind,
+                         std::optional<DomId> actor, ChangeDescription& description) {
   const Roots roots = find_roots(changes, kind, actor);
   if (roots.too_many()) return false;
   description.is_removal = kind == ChangeKind::kRemove;
@@ -108,7 +112,8 @@ std::string_view new_value(const FormattedChange& change) noexcept {
   return arrow == std::string_view::npos ? value : value.substr(arrow + kArrow.size());
 }
 
-ChangeDescription describe_changes(std::span<const FormattedChange> changes, std::optional<DomId> actor) {
+ChangeDescription describe_changes(std::span<const FormattedChange> changes,
+                                   std::optional<DomId> actor) {
   ChangeDescription description;
   if (match_vm_or_devices(changes, ChangeKind::kCreate, actor, description)) return description;
   if (match_vm_or_devices(changes, ChangeKind::kRemove, actor, description)) return description;
@@ -123,7 +128,8 @@ ChangeDescription describe_changes(std::span<const FormattedChange> changes, std
   description.node = &*first;
   const XenPath path = parse_xen_path(first->path);
   const bool sets_value = first->kind == ChangeKind::kCreate || first->kind == ChangeKind::kWrite;
-  if (!sets_value || !is_device(path) || path.subpath.empty() || first->value.empty()) return description;
+  if (!sets_value || !is_device(path) || path.subpath.empty() || first->value.empty())
+    return description;
   description.kind = ChangeDescription::Kind::kDevice;
   description.domid = path.domid;
   description.names.push_back(escaped_device_name(path.device_class, path.device));

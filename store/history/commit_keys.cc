@@ -7,9 +7,9 @@
 #include <utility>
 #include <vector>
 
+#include "store/history/change_description.hh"
 #include "store/history/commit_message.hh"
 #include "store/history/commit_object.hh"
-#include "store/history/change_description.hh"
 #include "store/history/git_path.hh"
 #include "store/history/subject.hh"
 #include "store/history/time_text.hh"
@@ -96,8 +96,8 @@ class TreeDiffer {
     return {};
   }
 
-  HistoryResult<void> compare_entry(const std::string& path, const TreeEntry& entry, const ObjectId& old_id,
-                           const ObjectId& new_id) {
+  HistoryResult<void> compare_entry(const std::string& path, const TreeEntry& entry,
+                                    const ObjectId& old_id, const ObjectId& new_id) {
     const bool in_both = !old_id.is_null() && !new_id.is_null();
     if (entry.name == ".special") {
       on_key_({Kind::kCreated, "@introduceDomain"});
@@ -110,7 +110,8 @@ class TreeDiffer {
       // A hashed name hides the real name, and a whole bucket has too many names to list.
       emit(Kind::kSubtree, path);
     } else if (in_both && entry.mode == EntryMode::kDirectory) {
-      pending_.push_back({is_bucket_name(entry.name) ? path : join_path(path, entry.name), old_id, new_id});
+      pending_.push_back(
+          {is_bucket_name(entry.name) ? path : join_path(path, entry.name), old_id, new_id});
     } else {
       emit(in_both ? Kind::kWritten : Kind::kSubtree, join_path(path, entry.name));
     }
@@ -119,7 +120,7 @@ class TreeDiffer {
 
   /// Compares two `.meta` blobs. Each line describes the directory itself or one of its leaves.
   HistoryResult<void> compare_meta(const std::string& path, const ObjectId& old_id,
-                                    const ObjectId& new_id) {
+                                   const ObjectId& new_id) {
     std::string before, after;
     if (auto result = read(old_id, ObjectType::kBlob, before); !result) return result;
     if (auto result = read(new_id, ObjectType::kBlob, after); !result) return result;
@@ -232,10 +233,12 @@ class TrailerParser {
     FormattedChange change;
     change.value = text;
     const std::string_view value = new_value(change);
-    if (is_indexed_value(value)) on_key_({Kind::kValue, value.ends_with(kEllipsis) ? kEllipsis : value});
+    if (is_indexed_value(value))
+      on_key_({Kind::kValue, value.ends_with(kEllipsis) ? kEllipsis : value});
     if (!path.ends_with("/name")) return;
     const XenPath node = parse_xen_path(path);
-    if (node.side != XenPath::Side::kNone || node.host_domid != node.domid || node.subpath != "name") {
+    if (node.side != XenPath::Side::kNone || node.host_domid != node.domid ||
+        node.subpath != "name") {
       return;
     }
     on_key_({Kind::kVmName, new_value(change)});
@@ -284,8 +287,8 @@ bool may_touch(const CommitKey& key, std::string_view path) noexcept {
 }
 
 HistoryResult<ChainCommit> read_commit_keys(const ReadObject& read, const ObjectId& id,
-                                           std::string_view text,
-                                           const std::function<void(const CommitKey&)>& on_key) {
+                                            std::string_view text,
+                                            const std::function<void(const CommitKey&)>& on_key) {
   const auto commit = parse_commit(text);
   if (!commit) return parse_error(id);
   TrailerParser trailers(on_key);

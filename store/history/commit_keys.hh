@@ -1,6 +1,6 @@
 // Extracts the search keys of a commit on main for the history index: the nodes that it changed,
-// the domain and process that made it, and the VM names and values that it set (docs/git-layout.md,
-// "The index").
+// the domain and process that made it, and the VM names and values that it set
+// (docs/reference/git-format.md, "The index").
 #pragma once
 
 #include <cstdint>
@@ -16,13 +16,14 @@ namespace vxs::store {
 
 struct CommitKey {
   enum class Kind : char {
-    kSubtree = 'a',     ///< The node `text` or any descendant may have been created or removed.
-    kDomain = 'd',  ///< The domain with ID `text` made the change.
+    kSubtree = 'a',  ///< The node `text` or any descendant may have been created or removed.
+    kDomain = 'd',   ///< The domain with ID `text` made the change.
     /// An aggregate commit, whose records may predate earlier commits. `text` is empty.
     kAggregate = 'e',
-    kDomainEvent = 'l',     ///< The domain with ID `text` was introduced, shut down, resumed or released.
-    kCreated = 'm',     ///< The node `text` was created or its permissions changed.
-    kVmName = 'n',    ///< A VM was named `text`, formatted as in commit messages.
+    kDomainEvent =
+        'l',         ///< The domain with ID `text` was introduced, shut down, resumed or released.
+    kCreated = 'm',  ///< The node `text` was created or its permissions changed.
+    kVmName = 'n',   ///< A VM was named `text`, formatted as in commit messages.
     kProcess = 'p',  ///< This process ("pid=812" or "command=xl") or its child made the change.
     /// A node was set to the value `text` (see is_indexed_value()). "…" stands for any value that
     /// the message does not show in full.

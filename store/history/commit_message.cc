@@ -200,8 +200,9 @@ std::string make_squash_message(const SquashParts& parts) {
       parts.single_domain ? vm_label(first, first.origin.domid) : "multiple domains";
   std::string out = squashed_subject(actor, parts.count, parts.last_seq, first) + "\n\n";
   append_seq_and_time(out, "Seq", parts.last_seq, parts.last_us);
-  append_trailer(out, "Domain",
-                 parts.single_domain ? std::to_string(first.origin.domid) : std::string("multiple"));
+  append_trailer(
+      out, "Domain",
+      parts.single_domain ? std::to_string(first.origin.domid) : std::string("multiple"));
   append_trailer(out, "Squashed", range + ' ' + std::to_string(parts.count));
   out += parts.lines;
   append_became_directory(out, first.changes);
@@ -219,8 +220,9 @@ std::string make_aggregate_message(const AggregateParts& parts) {
   out += ": aggregate " + format_count(parts.count, "request") + " (over history quota), " +
          summarise_nodes(first) + "\n\n";
   append_seq_and_time(out, "After-Seq", parts.after_seq, parts.last_us);
-  append_trailer(out, "Domain",
-                 parts.single_domain ? std::to_string(first.origin.domid) : std::string("multiple"));
+  append_trailer(
+      out, "Domain",
+      parts.single_domain ? std::to_string(first.origin.domid) : std::string("multiple"));
   append_trailer(out, "Aggregated",
                  std::to_string(parts.first_seq) + ".." + std::to_string(parts.last_seq) + ' ' +
                      std::to_string(parts.count));
@@ -267,7 +269,8 @@ std::string make_epoch_message(Seq after_seq, std::int64_t time_us, std::string_
   return out;
 }
 
-std::string make_rollup_start_message(Seq after_seq, std::int64_t time_us, std::string_view boot_id) {
+std::string make_rollup_start_message(Seq after_seq, std::int64_t time_us,
+                                      std::string_view boot_id) {
   std::string out = "history: start rollup/1m after #" + std::to_string(after_seq) +
                     " (older commits are hourly)\n\n";
   append_seq_and_time(out, "After-Seq", after_seq, time_us);
@@ -277,8 +280,7 @@ std::string make_rollup_start_message(Seq after_seq, std::int64_t time_us, std::
 }
 
 bool is_boundary_commit(std::string_view message) noexcept {
-  return number_trailer(message, kPreviousEpoch) != 0 ||
-         number_trailer(message, kRollupStart) != 0;
+  return number_trailer(message, kPreviousEpoch) != 0 || number_trailer(message, kRollupStart) != 0;
 }
 
 std::string make_snapshot_message(const SnapshotParts& parts) {
@@ -316,7 +318,8 @@ std::string format_value(std::string_view value) {
 
 std::string format_vm_name(std::string_view name, bool is_formatted) {
   const std::size_t first_non_digit = name.find_first_not_of("0123456789", 3);
-  const bool is_id = name.starts_with("dom") && name.size() > 3 && first_non_digit == std::string_view::npos;
+  const bool is_id =
+      name.starts_with("dom") && name.size() > 3 && first_non_digit == std::string_view::npos;
   if (name.empty() || name == "\"\"" || is_id || name == "daemon" || name.starts_with('<'))
     return {};
   return is_formatted ? std::string(name) : format_value(name);
@@ -324,7 +327,8 @@ std::string format_vm_name(std::string_view name, bool is_formatted) {
 
 std::string_view validated_started_by(const Origin& origin) noexcept {
   const auto is_printable = [](char c) { return c >= ' ' && c <= '~'; };
-  return std::ranges::all_of(origin.started_by, is_printable) ? origin.started_by : std::string_view();
+  return std::ranges::all_of(origin.started_by, is_printable) ? origin.started_by
+                                                              : std::string_view();
 }
 
 std::string_view process_field(std::string_view process, std::string_view key) noexcept {
@@ -350,7 +354,8 @@ std::string_view tool_caller(std::string_view command, std::string_view started_
 std::string sanitise_name(std::string_view text) {
   std::string out;
   for (const char c : text.substr(0, 255)) {
-    const bool allowed = is_plain(c) && std::string_view("/:@%+,=").find(c) == std::string_view::npos;
+    const bool allowed =
+        is_plain(c) && std::string_view("/:@%+,=").find(c) == std::string_view::npos;
     if (allowed) out += c;
   }
   return out;

@@ -1,5 +1,5 @@
-// Builds and parses commit messages, which consist of a subject and trailers (docs/git-layout.md,
-// "Commits"). All guest-controlled text is escaped.
+// Builds and parses commit messages, which consist of a subject and trailers
+// (docs/reference/git-format.md, "Commits"). All guest-controlled text is escaped.
 //
 // The structs in this file only refer to their strings and spans, which the caller must keep alive.
 // Times are in microseconds since the Unix epoch.
@@ -64,9 +64,9 @@ struct SquashParts {
   const MessageParts& first;  ///< The first record, with the changes of all records.
   Seq last_seq = 0;
   std::int64_t last_us = 0;
-  std::size_t count = 0;   ///< Number of records.
+  std::size_t count = 0;      ///< Number of records.
   bool single_domain = true;  ///< True if all records are from first.origin.domid.
-  std::string_view lines;  ///< Output of append_record_lines() for each record.
+  std::string_view lines;     ///< Output of append_record_lines() for each record.
 };
 [[nodiscard]] std::string make_squash_message(const SquashParts& parts);
 
@@ -116,7 +116,7 @@ inline constexpr std::string_view kPreviousEpoch = "Previous-Epoch";
 /// Returns the message of the commit that attaches rollup/1m to rollup/1h after the older half of
 /// rollup/1m has been trimmed.
 [[nodiscard]] std::string make_rollup_start_message(Seq after_seq, std::int64_t time_us,
-                                               std::string_view boot_id);
+                                                    std::string_view boot_id);
 /// The trailer that identifies a rollup start commit.
 inline constexpr std::string_view kRollupStart = "Rollup-Start";
 /// Returns true for an end-of-epoch or rollup start commit. Both have the same tree as their
@@ -160,7 +160,7 @@ inline constexpr std::size_t kMaxFormattedValueBytes = 48;
 /// Tools such as xenstore-write act on behalf of their parent process. Returns `started_by` if
 /// `command` is such a tool and its parent is known, and "" otherwise.
 [[nodiscard]] std::string_view tool_caller(std::string_view command,
-                                         std::string_view started_by) noexcept;
+                                           std::string_view started_by) noexcept;
 
 /// Sanitises an untrusted host name or ID, keeping only letters, digits, `-`, `.` and `_`.
 [[nodiscard]] std::string sanitise_name(std::string_view text);

@@ -7,7 +7,7 @@ namespace vxs::store {
 namespace {
 
 void append_signature(std::string& out, std::string_view role, std::string_view identity,
-                   std::int64_t time) {
+                      std::int64_t time) {
   out += role;
   out += identity;
   out += ' ';

@@ -61,14 +61,16 @@ void ConflictRing::add(Seq seq, DomId domid, const ObjectId& commit) {
   }
   conflicts_.insert(it, {seq, domid, commit});
   const auto is_same_domain = [domid](const Conflict& conflict) { return conflict.domid == domid; };
-  if (std::ranges::count_if(conflicts_, is_same_domain) > static_cast<std::ptrdiff_t>(kMaxPerDomain)) {
+  if (std::ranges::count_if(conflicts_, is_same_domain) >
+      static_cast<std::ptrdiff_t>(kMaxPerDomain)) {
     conflicts_.erase(std::ranges::find_if(conflicts_, is_same_domain));
   }
   if (conflicts_.size() > kMaxConflicts) conflicts_.pop_front();
 }
 
 bool ConflictRing::remove_up_to(Seq up_to) {
-  return std::erase_if(conflicts_, [up_to](const Conflict& conflict) { return conflict.seq <= up_to; }) > 0;
+  return std::erase_if(conflicts_,
+                       [up_to](const Conflict& conflict) { return conflict.seq <= up_to; }) > 0;
 }
 
 std::string ConflictRing::merged_into(std::string_view packed_refs) const {

@@ -52,7 +52,8 @@ class UpdateVisitor {
   UpdateVisitor(std::string_view text, std::int64_t time_us) : text_(text), time_us_(time_us) {}
 
   std::optional<DomainFileUpdate> operator()(const DomainIntroduced& change) const {
-    const bool same_incarnation = domain_file_value(text_, "incarnation") == std::to_string(change.incarnation);
+    const bool same_incarnation =
+        domain_file_value(text_, "incarnation") == std::to_string(change.incarnation);
     // The same domain was introduced again, so only its ring has changed.
     if (same_incarnation && domain_file_value(text_, "shutdown").empty()) return std::nullopt;
     std::string text = identity_lines(change.incarnation, change.handle);
@@ -69,7 +70,9 @@ class UpdateVisitor {
     append_line(text, "shutdown", format_timestamp(time_us_) + ' ' + reason);
     return DomainFileUpdate{change.domid, std::move(text), "shutdown " + reason};
   }
-  std::optional<DomainFileUpdate> operator()(const DomainGone& change) const { return release(change.domid); }
+  std::optional<DomainFileUpdate> operator()(const DomainGone& change) const {
+    return release(change.domid);
+  }
   /// A new incarnation implies that the previous one was released, even if the journal has no
   /// record of that.
   std::optional<DomainFileUpdate> operator()(const DomainKnown& change) const {
@@ -110,7 +113,7 @@ std::optional<DomId> affected_domain(const StateChange& change) noexcept {
 }
 
 std::optional<DomainFileUpdate> update_domain_file(std::string_view text, const StateChange& change,
-                                  std::int64_t time_us) {
+                                                   std::int64_t time_us) {
   return std::visit(UpdateVisitor(text, time_us), change);
 }
 

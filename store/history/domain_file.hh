@@ -1,6 +1,6 @@
 // Builds and parses the per-domain files under `.special/domains`, which record each domain's
-// lifecycle (docs/git-layout.md, "`.special/`"). These functions work on text and do not access the
-// repository.
+// lifecycle (docs/reference/git-format.md, "`.special/`"). These functions work on text and do not
+// access the repository.
 #pragma once
 
 #include <array>
@@ -35,14 +35,16 @@ struct DomainFileUpdate {
 [[nodiscard]] std::optional<DomId> affected_domain(const StateChange& change) noexcept;
 /// Applies `change` to a domain's file. `text` is the current contents, or empty if there is no
 /// file. Returns nullopt if the file does not change.
-[[nodiscard]] std::optional<DomainFileUpdate> update_domain_file(std::string_view text, const StateChange& change,
-                                                std::int64_t time_us);
+[[nodiscard]] std::optional<DomainFileUpdate> update_domain_file(std::string_view text,
+                                                                 const StateChange& change,
+                                                                 std::int64_t time_us);
 /// Returns a domain's file for a snapshot commit, where the events since the previous contents
 /// `text` are unknown. Times and reasons that cannot be taken from `text` are written as "unknown".
 [[nodiscard]] std::string snapshot_domain_file(std::string_view text, const DomainSnapshot& domain);
 
 /// Returns the value of the line "KEY VALUE" in a domain's file, or "" if there is no such line.
-[[nodiscard]] std::string_view domain_file_value(std::string_view text, std::string_view key) noexcept;
+[[nodiscard]] std::string_view domain_file_value(std::string_view text,
+                                                 std::string_view key) noexcept;
 
 /// Returns the name of a shutdown reason, such as "crash", or "reason-9" if the code has no name.
 [[nodiscard]] std::string shutdown_reason_name(std::optional<std::uint8_t> reason);

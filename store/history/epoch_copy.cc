@@ -13,7 +13,10 @@ constexpr std::size_t kMaxCopiedPackBytes = 32U << 20U;
 }  // namespace
 
 EpochCopy::EpochCopy(ObjectStore& objects, std::unique_ptr<ChainWriter> writer, CopyRange range)
-    : objects_(objects), writer_(std::move(writer)), range_(std::move(range)), cursor_(range_.end) {}
+    : objects_(objects),
+      writer_(std::move(writer)),
+      range_(std::move(range)),
+      cursor_(range_.end) {}
 
 HistoryResult<void> EpochCopy::walk_back() {
   const auto commit = read_commit(objects_, cursor_, scratch_);
@@ -21,7 +24,7 @@ HistoryResult<void> EpochCopy::walk_back() {
   const bool is_self_contained = range_.rollup_tip.is_null();
   const Seq epoch = number_trailer(commit->message, "Previous-Epoch");
   if (is_self_contained && (commit->parents.empty() || pending_.size() >= range_.max_commits ||
-                   (!pending_.empty() && commit->committer_time < range_.since))) {
+                            (!pending_.empty() && commit->committer_time < range_.since))) {
     snapshot_ = std::exchange(cursor_, {});
     return {};
   }
@@ -128,12 +131,14 @@ HistoryResult<void> EpochCopy::copy(const ObjectId& id) {
       // which lists the changes.
       message = branch->message;
     } else {
-      const auto written = writer_->write_side_commit(*branch, base->second.commit, base->second.tree);
+      const auto written =
+          writer_->write_side_commit(*branch, base->second.commit, base->second.tree);
       if (!written) return tl::unexpected(written.error());
       second_parent = *written;
     }
   }
-  if (auto result = writer_->write(*commit, std::string(message), second_parent); !result) return result;
+  if (auto result = writer_->write(*commit, std::string(message), second_parent); !result)
+    return result;
   copied_[id] = {writer_->tip().commit, commit->tree};
   order_.push_back(id);
   if (order_.size() > kMaxBaseDistance) {

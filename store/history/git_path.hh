@@ -1,5 +1,5 @@
-// Maps Xenstore paths to paths in the history repository (docs/git-layout.md, "The tree"). These
-// are pure functions, shared by the writer, the reader and `vxs path`.
+// Maps Xenstore paths to paths in the history repository (docs/reference/git-format.md, "The
+// tree"). These are pure functions, shared by the writer, the reader and `vxs path`.
 #pragma once
 
 #include <cstddef>
@@ -39,7 +39,8 @@ void append_bucket_name(std::string& out, std::string_view name);
 
 /// Returns whether a directory is fanned out in the tree of interest. Called for each ancestor with
 /// its Git path ("" for the root) and its Xenstore path ("/" for the root).
-using FanOutPredicate = std::function<bool(std::string_view git_directory, std::string_view directory)>;
+using FanOutPredicate =
+    std::function<bool(std::string_view git_directory, std::string_view directory)>;
 
 /// Returns the Git path of the file or directory that represents a node. "/" maps to "", and the
 /// special node "@name" maps to ".special/name".

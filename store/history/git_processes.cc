@@ -21,7 +21,8 @@ bool is_process(const fs::path& entry) {
 }
 
 /// Checks the process's working directory, command line and memory-mapped files.
-bool uses_repository(const fs::path& process, const std::string& canonical_path, const std::string& repository) {
+bool uses_repository(const fs::path& process, const std::string& canonical_path,
+                     const std::string& repository) {
   std::error_code ignored;
   const std::string cwd = fs::read_symlink(process / "cwd", ignored);
   return (cwd + '/').starts_with(canonical_path + '/') ||

@@ -5,7 +5,8 @@ namespace vxs::store {
 
 HistoryResult<void> HistoryWriter::add_conflict(const ConflictRecord& record) {
   if (head_.commit.is_null()) return {};  // There is no commit to use as the base.
-  if (quota_.is_over_quota(record.origin.domid, record.origin.incarnation, record.time_us)) return {};
+  if (quota_.is_over_quota(record.origin.domid, record.origin.incarnation, record.time_us))
+    return {};
   // Skip the conflicts of a domain that exceeds its commit rate, because each one would end the
   // current squashed commit.
   if (squash_policy_.admit(record.origin.domid, record.time_us, 0) > 1) return {};

@@ -19,15 +19,16 @@ HistoryResult<void> HistoryWriter::add_state(const StateRecord& record) {
   if (!root) return tl::unexpected(root.error());
   const std::string_view contents = update->text.empty() ? *text : update->text;
   const std::string name = *domid == 0 ? std::string() : names_->lookup(*domid);
-  add_daemon_commit(*root, record.seq, record.time_us,
-          make_domain_event_message({.seq = record.seq,
-                             .time_us = record.time_us,
-                             .domid = *domid,
-                             .name = name,
-                             .incarnation = domain_file_value(contents, "incarnation"),
-                             .connection = record.request.connection,
-                             .event = update->event,
-                             .boot_id = boot_id_}));
+  add_daemon_commit(
+      *root, record.seq, record.time_us,
+      make_domain_event_message({.seq = record.seq,
+                                 .time_us = record.time_us,
+                                 .domid = *domid,
+                                 .name = name,
+                                 .incarnation = domain_file_value(contents, "incarnation"),
+                                 .connection = record.request.connection,
+                                 .event = update->event,
+                                 .boot_id = boot_id_}));
   if (update->event == "shutdown crash" || update->event == "shutdown watchdog") {
     pin_crash(*domid, record.seq);
   }

@@ -1,5 +1,5 @@
-// Ref and pack group names for epochs, rollups and pins (docs/git-layout.md), and the fractions of
-// the size limit that are allotted to the rollups.
+// Ref and pack group names for epochs, rollups and pins (docs/reference/git-format.md), and the
+// fractions of the size limit that are allotted to the rollups.
 #pragma once
 
 #include <cstdint>

@@ -60,13 +60,13 @@ struct HistoryError {
 
 struct HistoryStats {
   std::uint64_t commits = 0, conflicts = 0, objects = 0, bytes = 0;
-  std::uint64_t squashed = 0;           ///< Records that share a commit with other records.
-  std::uint64_t packs = 0;            ///< Packs in use, excluding superseded ones.
-  std::uint64_t cache_bytes = 0;      ///< Current usage of HistoryOptions::cache_bytes.
+  std::uint64_t squashed = 0;               ///< Records that share a commit with other records.
+  std::uint64_t packs = 0;                  ///< Packs in use, excluding superseded ones.
+  std::uint64_t cache_bytes = 0;            ///< Current usage of HistoryOptions::cache_bytes.
   std::vector<DomId> over_quota_domains{};  ///< Guests whose values are currently omitted.
   // Progress of a rewrite that redacts existing commits:
-  std::uint64_t redact_written_bytes = 0;   ///< Bytes of the new history written so far.
-  std::uint64_t redact_total_bytes = 0;  ///< Size of the old history; 0 if no rewrite is pending.
+  std::uint64_t redact_written_bytes = 0;  ///< Bytes of the new history written so far.
+  std::uint64_t redact_total_bytes = 0;    ///< Size of the old history; 0 if no rewrite is pending.
   std::string redact_error{};  ///< If not empty, why the rewrite is halted until the next start.
 };
 

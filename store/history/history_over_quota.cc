@@ -88,7 +88,7 @@ HistoryResult<void> HistoryWriter::add_to_aggregate(const CommitRecord& record) 
       if (*unchanged) continue;
     }
     aggregate_.add(record, change,
-                 has_value ? format_omitted_value(change.path, change.value) : std::string());
+                   has_value ? format_omitted_value(change.path, change.value) : std::string());
   }
   return {};
 }
@@ -104,7 +104,8 @@ HistoryResult<bool> HistoryWriter::flush_aggregate(std::int64_t time_us) {
   return head_.commit != previous_head;
 }
 
-HistoryResult<void> HistoryWriter::write_aggregate(PendingAggregate& aggregate, std::int64_t time_us) {
+HistoryResult<void> HistoryWriter::write_aggregate(PendingAggregate& aggregate,
+                                                   std::int64_t time_us) {
   if (auto result = flush_squash(); !result) return result;
   if (auto ready = prepare_shadow(); !ready) return ready;
   const std::uint64_t bytes_before = objects_->pack().bytes();
@@ -130,7 +131,8 @@ HistoryResult<void> HistoryWriter::write_aggregate(PendingAggregate& aggregate, 
   std::size_t guests = 0;
   aggregate.for_each_guest([&](DomId domid, std::size_t nodes) {
     ++guests;
-    quota_.charge(domid, bytes * static_cast<double>(nodes) / static_cast<double>(aggregate.size()));
+    quota_.charge(domid,
+                  bytes * static_cast<double>(nodes) / static_cast<double>(aggregate.size()));
   });
   aggregate_.postpone(time_us, quota_.refill_time_us(bytes, guests));
   aggregate.clear();

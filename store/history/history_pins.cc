@@ -8,9 +8,9 @@
 #include "store/history/epoch_copy.hh"
 #include "store/history/history_epochs.hh"
 #include "store/history/history_writer.hh"
-#include "store/history/rollup_branch.hh"
-#include "store/history/pin_names.hh"
 #include "store/history/pack_group_finder.hh"
+#include "store/history/pin_names.hh"
+#include "store/history/rollup_branch.hh"
 
 namespace vxs::store {
 namespace {
@@ -39,7 +39,8 @@ HistoryResult<void> HistoryWriter::pin(const std::string& name, const ObjectId& 
     return mismatch("pin '" + name + "' already exists; remove it first or choose another name");
   }
   if (const auto manual_pins = std::ranges::count_if(
-          *names, [](const std::string& existing) { return !existing.starts_with(kCrashPinPrefix); });
+          *names,
+          [](const std::string& existing) { return !existing.starts_with(kCrashPinPrefix); });
       manual_pins >= kMaxPins) {
     return mismatch("cannot create pin '" + name + "': the limit of " + std::to_string(kMaxPins) +
                     " pins is reached; remove a pin first");
@@ -103,7 +104,8 @@ HistoryResult<void> HistoryWriter::start_pin_copy(Seq epoch) {
   const auto end = files_.read_ref(epoch_ref(epoch));
   if (!end) return tl::unexpected(end.error());
   const auto last = read_commit(*objects_, *end, scratch_);
-  const std::int64_t epoch_end_time = last ? last->committer_time : std::numeric_limits<std::int64_t>::max();
+  const std::int64_t epoch_end_time =
+      last ? last->committer_time : std::numeric_limits<std::int64_t>::max();
   PackGroupFinder finder(files_, *compactor_);
   std::string text;
   // Copy manual pins first, then crash pins from newest to oldest, because the oldest crash pins
@@ -131,8 +133,9 @@ HistoryResult<void> HistoryWriter::start_pin_copy(Seq epoch) {
     if (next.name.empty() || rank > next.rank) next = {name, *commit, rank};
   }
   if (next.name.empty()) return {};
-  auto writer = std::make_unique<ChainWriter>(files_, *objects_, *compactor_, minute_rollup_->daemon_identity(),
-                                           pin_pack_group(next.name), ChainWriter::Tip{});
+  auto writer = std::make_unique<ChainWriter>(files_, *objects_, *compactor_,
+                                              minute_rollup_->daemon_identity(),
+                                              pin_pack_group(next.name), ChainWriter::Tip{});
   const std::uint64_t pin_budget = options_.max_size / kPinSizeDivisor;
   const std::uint64_t used = next.rank.first ? pinned_bytes(false) : 0;
   const std::uint64_t available =
@@ -140,18 +143,20 @@ HistoryResult<void> HistoryWriter::start_pin_copy(Seq epoch) {
   copy_ = std::make_unique<EpochCopy>(
       *objects_, std::move(writer),
       CopyRange{.end = next.commit,
-                 .max_commits = std::max<std::size_t>(1, available / kBytesPerCommit),
-                 .since = next.rank.second - kPinWindowSeconds,
-                 .find_epoch_end = [this](Seq previous_epoch) { return files_.read_ref(epoch_ref(previous_epoch)); }});
+                .max_commits = std::max<std::size_t>(1, available / kBytesPerCommit),
+                .since = next.rank.second - kPinWindowSeconds,
+                .find_epoch_end = [this](Seq previous_epoch) {
+                  return files_.read_ref(epoch_ref(previous_epoch));
+                }});
   copying_pin_ = next.name;
   return {};
 }
 
 HistoryResult<void> HistoryWriter::abandon_pin(const HistoryError& error) {
   if (error.kind != HistoryError::Kind::kDamaged) return tl::unexpected(error);
-  deferred_error_ = HistoryError{
-      HistoryError::Kind::kDamaged, 0,
-      "cannot copy the commits of pin '" + copying_pin_ + "', so the pin was removed: " + error.message};
+  deferred_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,
+                                 "cannot copy the commits of pin '" + copying_pin_ +
+                                     "', so the pin was removed: " + error.message};
   return remove_pin(std::string(copying_pin_));
 }
 

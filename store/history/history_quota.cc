@@ -9,11 +9,13 @@ void HistoryQuota::refill(Budget& budget, std::int64_t time_us) const noexcept {
   // A backward clock step adds nothing, and a forward step adds at most one day's allowance.
   const std::int64_t elapsed_us = std::clamp<std::int64_t>(time_us - budget.time_us, 0, kDayUs);
   budget.time_us = time_us;
-  budget.balance = std::min(burst_bytes_, budget.balance + static_cast<double>(elapsed_us) / kDayUs * bytes_per_day_);
+  budget.balance = std::min(
+      burst_bytes_, budget.balance + static_cast<double>(elapsed_us) / kDayUs * bytes_per_day_);
 }
 
 bool HistoryQuota::is_over_quota(DomId domid, Incarnation incarnation, std::int64_t time_us) {
-  if (burst_bytes_ == 0 || std::ranges::find(exempt_domains_, domid) != exempt_domains_.end()) return false;
+  if (burst_bytes_ == 0 || std::ranges::find(exempt_domains_, domid) != exempt_domains_.end())
+    return false;
   const Budget initial{.incarnation = incarnation, .balance = burst_bytes_, .time_us = time_us};
   Budget& budget = budgets_.try_emplace(domid, initial).first->second;
   if (budget.incarnation != incarnation) budget = initial;

@@ -21,7 +21,8 @@ class HistoryQuota {
 
   /// `burst_bytes` is the bucket size; 0 disables the quota. `exempt_domains` are never limited
   /// (G1).
-  HistoryQuota(std::uint64_t burst_bytes, std::uint64_t bytes_per_day, std::vector<DomId> exempt_domains)
+  HistoryQuota(std::uint64_t burst_bytes, std::uint64_t bytes_per_day,
+               std::vector<DomId> exempt_domains)
       : burst_bytes_(static_cast<double>(burst_bytes)),
         bytes_per_day_(static_cast<double>(bytes_per_day)),
         exempt_domains_(std::move(exempt_domains)) {}
@@ -40,13 +41,15 @@ class HistoryQuota {
 
   /// Returns the guests that exceeded their quota since the last call. Each guest is reported only
   /// once.
-  [[nodiscard]] std::vector<DomId> take_newly_over_quota() { return std::exchange(newly_over_quota_, {}); }
+  [[nodiscard]] std::vector<DomId> take_newly_over_quota() {
+    return std::exchange(newly_over_quota_, {});
+  }
   using Handle = std::array<std::uint8_t, 16>;
   struct Guest {
     DomId domid = 0;
     Incarnation incarnation = 0;
     std::uint64_t burst_bytes = 0;  ///< The burst size that the guest has used up.
-    Handle handle{};            ///< All zeros if unknown.
+    Handle handle{};                ///< All zeros if unknown.
   };
   /// Returns the over-quota guests, sorted by domid.
   [[nodiscard]] std::vector<Guest> over_quota_guests() const;
@@ -58,7 +61,7 @@ class HistoryQuota {
  private:
   struct Budget {
     Incarnation incarnation = 0;
-    double balance = 0;           // In bytes; negative if the guest is in debt.
+    double balance = 0;        // In bytes; negative if the guest is in debt.
     std::int64_t time_us = 0;  // Time of the last refill; 0 if not known yet.
     bool over_quota = false;
     bool reported = false;

@@ -99,7 +99,7 @@ HistoryResult<void> HistoryWriter::run_redaction_step() {
     rewrite_.reset();
     redact_error_ = result.error().message;
     deferred_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,
-                                "cannot redact existing commits: " + redact_error_};
+                                   "cannot redact existing commits: " + redact_error_};
     // The last step may have failed after the rewrite was marked complete.
     const auto is_complete = finish_rewrite(files_);
     if (!is_complete) return tl::unexpected(is_complete.error());
@@ -110,7 +110,7 @@ HistoryResult<void> HistoryWriter::run_redaction_step() {
   rewrite_.reset();
   // Records added since the last publish() are replayed from the journal.
   fatal_error_ = HistoryError{HistoryError::Kind::kIo, kRewritten,
-                         "the history was rewritten and must be reopened"};
+                              "the history was rewritten and must be reopened"};
   return {};
 }
 

@@ -5,12 +5,12 @@
 #include <map>
 #include <sstream>
 
+#include "store/history/chain_writer.hh"
 #include "store/history/commit_message.hh"
 #include "store/history/commit_object.hh"
 #include "store/history/commit_window.hh"
 #include "store/history/history_epochs.hh"
 #include "store/history/index_part.hh"
-#include "store/history/chain_writer.hh"
 #include "store/history/redacted_message.hh"
 
 namespace vxs::store {
@@ -145,7 +145,8 @@ HistoryResult<void> HistoryRewrite::write_commit(const ObjectId& id, const std::
   if (auto result = choose_pack(id); !result) return result;
   // Write only the objects that differ from the parent's tree. The parent's objects are kept for at
   // least as long as this commit.
-  const auto parent = commit.parents.empty() ? rewritten_.end() : rewritten_.find(commit.parents[0]);
+  const auto parent =
+      commit.parents.empty() ? rewritten_.end() : rewritten_.find(commit.parents[0]);
   if (parent == rewritten_.end()) {
     trees_.reset();
   } else if (trees_.last() != parent->second.tree) {
@@ -217,7 +218,8 @@ HistoryResult<void> HistoryRewrite::finish() {
   const auto last_seq_text = files_.read_state("last-seq");
   if (!last_seq_text) return tl::unexpected(last_seq_text.error());
   const auto head = ObjectId::from_hex(last_seq_text->substr(0, last_seq_text->find(' ')));
-  if (const auto rewritten = head ? rewritten_.find(*head) : rewritten_.end(); rewritten != rewritten_.end()) {
+  if (const auto rewritten = head ? rewritten_.find(*head) : rewritten_.end();
+      rewritten != rewritten_.end()) {
     const std::size_t space = last_seq_text->find(' ');
     text += "last-seq " + rewritten->second.commit.hex() +
             last_seq_text->substr(space, last_seq_text->find('\n', space) + 1 - space);
@@ -315,7 +317,8 @@ HistoryResult<void> remove_old_objects(RepositoryFiles& files,
     for (const std::string& name : *names) {
       const bool is_new = std::ranges::find(packs, name.substr(0, name.rfind('.'))) != packs.end();
       if (is_new || name.ends_with(".idx") != indexes) continue;
-      if (auto result = files.remove(std::string(kPackDirectory).substr(1) + name); !result) return result;
+      if (auto result = files.remove(std::string(kPackDirectory).substr(1) + name); !result)
+        return result;
     }
     return {};
   };
@@ -339,7 +342,8 @@ HistoryResult<bool> finish_rewrite(RepositoryFiles& files) {
   const auto text = files.read_state(kRewriteStateFile);
   if (!text) return tl::unexpected(text.error());
   if (text->empty()) {
-    if (auto result = clear_staging_directory(files); !result) return tl::unexpected(result.error());
+    if (auto result = clear_staging_directory(files); !result)
+      return tl::unexpected(result.error());
     return false;
   }
   const NewHistory history = parse_new_history(*text);

@@ -1,5 +1,5 @@
 // Rewrites the entire history with selected values redacted. The new history is built next to the
-// existing one and then replaces it (docs/git-layout.md, "Redaction").
+// existing one and then replaces it (docs/reference/git-format.md, "Redaction").
 #pragma once
 
 #include <deque>
@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "store/history/commit_object.hh"
-#include "store/history/tree_redactor.hh"
-#include "store/history/redaction.hh"
 #include "store/history/pack_group_finder.hh"
+#include "store/history/redaction.hh"
+#include "store/history/tree_redactor.hh"
 
 namespace vxs::store {
 
@@ -73,7 +73,7 @@ class HistoryRewrite {
   std::uint64_t last_commit_count_ = 0;
   std::vector<Ref> refs_;
   std::vector<ObjectId> tips_;  // Stack of ref tips that have not been walked yet.
-  ObjectId cursor_;               // Next commit of the backward walk; null if no walk is in progress.
+  ObjectId cursor_;             // Next commit of the backward walk; null if no walk is in progress.
   std::deque<ObjectId> pending_;
   // Rewritten commits by original ID. An individual commit is evicted once it is too old to be the
   // base of a transaction, unless a ref needs it.

@@ -35,9 +35,9 @@ Seq records_per_epoch(std::uint64_t size) {
 HistoryResult<void> HistoryWriter::open_rollups() {
   constexpr std::int64_t kMinuteUs = 60 * kSecondUs;
   RollupBranch::Options hours{std::string(kHourRollup), 60 * kMinuteUs, true, 8,
-                         options_.max_size / kHourRollupDivisor};
+                              options_.max_size / kHourRollupDivisor};
   RollupBranch::Options minutes{std::string(kMinuteRollup), kMinuteUs, false, 30,
-                           options_.max_size / kMinuteRollupDivisor};
+                                options_.max_size / kMinuteRollupDivisor};
   minute_rollup_ = std::make_unique<RollupBranch>(
       files_, *objects_, *compactor_, std::move(minutes),
       std::make_unique<RollupBranch>(files_, *objects_, *compactor_, std::move(hours)));
@@ -60,7 +60,7 @@ HistoryResult<void> HistoryWriter::open_rollups() {
   const auto end = files_.read_ref(epoch_ref(epochs->back()));
   if (!end) return tl::unexpected(end.error());
   const bool was_interrupted = *end == head_.commit && minute_rollup_->tip().tree == head_.tree &&
-                         minute_rollup_->tip().seq == epochs->back();
+                               minute_rollup_->tip().seq == epochs->back();
   return was_interrupted ? start_epoch(epochs->back()) : HistoryResult<void>{};
 }
 
@@ -76,7 +76,8 @@ HistoryResult<void> HistoryWriter::enforce_size_limit() {
   };
   auto result = enforce();
   if (auto damage = minute_rollup_->take_corruption_error()) deferred_error_ = std::move(damage);
-  if (!result) fatal_error_ = result.error();  // The operation may be incomplete; open() repairs that.
+  if (!result)
+    fatal_error_ = result.error();  // The operation may be incomplete; open() repairs that.
   return result;
 }
 
@@ -100,7 +101,8 @@ HistoryResult<void> HistoryWriter::end_epoch_before(Seq seq) {
 }
 
 HistoryResult<void> HistoryWriter::end_epoch() {
-  if (head_.commit == minute_rollup_->tip().commit) return {};  // No commits since the last epoch ended.
+  if (head_.commit == minute_rollup_->tip().commit)
+    return {};  // No commits since the last epoch ended.
   // Conflicts recorded after main's last commit also belong to this epoch.
   const Seq last = last_added_;
   const auto existing = files_.read_ref(epoch_ref(last));
@@ -133,17 +135,20 @@ HistoryResult<void> HistoryWriter::expire_epochs() {
       return tl::unexpected(removed.error());
     }
   }
-  for (std::uint64_t total = compactor_->bytes_in_use(); total > target_bytes; total = compactor_->bytes_in_use()) {
+  for (std::uint64_t total = compactor_->bytes_in_use(); total > target_bytes;
+       total = compactor_->bytes_in_use()) {
     const auto epochs = files_.numbered_refs(std::string(kEpochRefPrefix));
     if (!epochs) return tl::unexpected(epochs.error());
     if (epochs->empty()) return {};
     const Seq oldest = epochs->front();
     if (auto result = start_pin_copy(oldest); !result || copy_) return result;
     const std::uint64_t bytes = compactor_->group_bytes(epoch_pack_group(oldest));
-    const std::uint64_t other_bytes = total - bytes + max_epoch_bytes / 4;  // Includes headroom for new commits.
+    const std::uint64_t other_bytes =
+        total - bytes + max_epoch_bytes / 4;  // Includes headroom for new commits.
     if (bytes > max_epoch_bytes / 2 && other_bytes + max_epoch_bytes / 8 < target_bytes) {
       // The epoch and its copy exist side by side for a while, so copy at most half.
-      const double fraction = static_cast<double>(target_bytes - other_bytes) / static_cast<double>(bytes);
+      const double fraction =
+          static_cast<double>(target_bytes - other_bytes) / static_cast<double>(bytes);
       return start_truncation(oldest, std::min(fraction, 0.5));
     }
     if (auto result = drop_epoch(oldest); !result) return result;
@@ -168,7 +173,8 @@ HistoryResult<void> HistoryWriter::drop_epoch(Seq epoch) {
 HistoryResult<void> HistoryWriter::drop_unused_rollups() {
   const auto epochs = files_.numbered_refs(std::string(kEpochRefPrefix));
   if (!epochs) return tl::unexpected(epochs.error());
-  return minute_rollup_->drop_unused(epochs->empty() ? std::nullopt : std::optional(epochs->front()));
+  return minute_rollup_->drop_unused(epochs->empty() ? std::nullopt
+                                                     : std::optional(epochs->front()));
 }
 
 void HistoryWriter::queue_for_rollup(const ObjectId& commit) {
@@ -195,7 +201,7 @@ HistoryResult<void> HistoryWriter::update_rollups(std::size_t max_commits) {
   options_.max_size = 0;
   compactor_->set_size_limit(0);
   deferred_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,
-                              "cannot enforce the size limit: " + result.error().message};
+                                 "cannot enforce the size limit: " + result.error().message};
   return {};
 }
 

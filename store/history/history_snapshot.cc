@@ -8,7 +8,7 @@
 namespace vxs::store {
 
 HistoryResult<ObjectId> HistoryWriter::import_tree(const Tree& tree, Seq seq,
-                                                 std::span<const DomainSnapshot> domains) {
+                                                   std::span<const DomainSnapshot> domains) {
   std::vector<std::string> domain_files;
   for (const DomainSnapshot& domain : domains) {
     const auto previous = shadow_->read_file(domain_file_path(domain.domid));
@@ -16,7 +16,8 @@ HistoryResult<ObjectId> HistoryWriter::import_tree(const Tree& tree, Seq seq,
     domain_files.push_back(snapshot_domain_file(*previous, domain));
   }
   const auto should_omit_values = [this](DomId owner) { return quota_.is_over_quota(owner); };
-  auto root = build_snapshot(tree, seq, *shadow_, *objects_, options_.cache_bytes, should_omit_values);
+  auto root =
+      build_snapshot(tree, seq, *shadow_, *objects_, options_.cache_bytes, should_omit_values);
   if (!root) return root;
   shadow_ready_ = false;
   names_->clear();
@@ -33,8 +34,9 @@ HistoryResult<ObjectId> HistoryWriter::import_tree(const Tree& tree, Seq seq,
   return root;
 }
 
-HistoryResult<void> HistoryWriter::recover_aggregate(const Tree& tree, Seq seq, std::int64_t time_us,
-                                            std::span<const DomainSnapshot> domains) {
+HistoryResult<void> HistoryWriter::recover_aggregate(const Tree& tree, Seq seq,
+                                                     std::int64_t time_us,
+                                                     std::span<const DomainSnapshot> domains) {
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (auto ready = prepare_shadow(); !ready) return ready;
   if (auto result = flush_squash(); !result) return result;
@@ -63,24 +65,24 @@ HistoryResult<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::
   const auto root = import_tree(tree, seq, domains);
   if (!root) return tl::unexpected(root.error());
   add_daemon_commit(*root, seq, time_us,
-          make_snapshot_message({.seq = seq,
-                                 .time_us = time_us,
-                                 .gap_from = gap_from,
-                                 .gap_to = gap_to,
-                                 .changes = changes,
-                                 .reason = reason,
-                                 .boot_id = boot_id_}));
+                    make_snapshot_message({.seq = seq,
+                                           .time_us = time_us,
+                                           .gap_from = gap_from,
+                                           .gap_to = gap_to,
+                                           .changes = changes,
+                                           .reason = reason,
+                                           .boot_id = boot_id_}));
   return {};
 }
 
 void HistoryWriter::add_daemon_commit(const ObjectId& tree, Seq seq, std::int64_t time_us,
-                            const std::string& message) {
+                                      const std::string& message) {
   MessageParts daemon;
   daemon.by_daemon = true;
   const ObjectId parent = head_.commit;
   const std::size_t parents = parent.is_null() ? 0 : 1;
-  const ObjectId commit =
-      write_commit(tree, std::span(&parent, 1).first(parents), format_author(daemon), time_us, message);
+  const ObjectId commit = write_commit(tree, std::span(&parent, 1).first(parents),
+                                       format_author(daemon), time_us, message);
   advance_head(commit, tree, seq, time_us);
   last_added_ = seq;
 }
@@ -88,7 +90,9 @@ void HistoryWriter::add_daemon_commit(const ObjectId& tree, Seq seq, std::int64_
 HistoryResult<void> HistoryWriter::add_reset(const StartRecord& start, Seq from) {
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (start.seq <= last_added_) return {};
-  if (auto result = aggregate_.empty() ? flush_squash() : write_aggregate(aggregate_, start.time_us); !result)
+  if (auto result =
+          aggregate_.empty() ? flush_squash() : write_aggregate(aggregate_, start.time_us);
+      !result)
     return result;
   const std::string previous = boot_id_;
   set_boot_id(sanitise_name(start.boot_id));
@@ -106,13 +110,13 @@ HistoryResult<void> HistoryWriter::add_reset(const StartRecord& start, Seq from)
     reason = "journal and checkpoints were lost";
   }
   add_daemon_commit(*root, start.seq, start.time_us,
-          make_reset_message({.seq = start.seq,
-                                  .time_us = start.time_us,
-                                  .gap_from = lost == 0 ? 0 : from,
-                                  .gap_to = start.seq - 1,
-                                  .changes = lost,
-                                  .reason = reason,
-                                  .boot_id = boot_id_}));
+                    make_reset_message({.seq = start.seq,
+                                        .time_us = start.time_us,
+                                        .gap_from = lost == 0 ? 0 : from,
+                                        .gap_to = start.seq - 1,
+                                        .changes = lost,
+                                        .reason = reason,
+                                        .boot_id = boot_id_}));
   shadow_ready_ = true;
   return {};
 }

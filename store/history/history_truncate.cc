@@ -27,7 +27,8 @@ HistoryResult<void> HistoryWriter::finish_truncation() {
     const auto ref = files_.read_ref(epoch_ref(epoch));
     if (!ref) return tl::unexpected(ref.error());
     const bool ref_updated = ref->hex() == end;
-    if (auto result = compactor_->drop_group(ref_updated ? epoch_pack_group(epoch) : copy_pack_group(epoch));
+    if (auto result =
+            compactor_->drop_group(ref_updated ? epoch_pack_group(epoch) : copy_pack_group(epoch));
         !result) {
       return result;
     }
@@ -36,7 +37,8 @@ HistoryResult<void> HistoryWriter::finish_truncation() {
   const std::vector<std::string> groups = compactor_->pack_groups();
   for (const std::string& group : groups) {  // Delete any incomplete copy.
     if (std::ranges::find(groups, group + std::string(kCopyGroupSuffix)) == groups.end()) continue;
-    if (auto result = compactor_->drop_group(group + std::string(kCopyGroupSuffix)); !result) return result;
+    if (auto result = compactor_->drop_group(group + std::string(kCopyGroupSuffix)); !result)
+      return result;
   }
   return {};
 }
@@ -44,8 +46,9 @@ HistoryResult<void> HistoryWriter::finish_truncation() {
 HistoryResult<void> HistoryWriter::start_truncation(Seq epoch, double fraction) {
   const auto end = files_.read_ref(epoch_ref(epoch));
   if (!end) return tl::unexpected(end.error());
-  auto writer = std::make_unique<ChainWriter>(files_, *objects_, *compactor_, minute_rollup_->daemon_identity(),
-                                           copy_pack_group(epoch), ChainWriter::Tip{});
+  auto writer = std::make_unique<ChainWriter>(files_, *objects_, *compactor_,
+                                              minute_rollup_->daemon_identity(),
+                                              copy_pack_group(epoch), ChainWriter::Tip{});
   copy_ = std::make_unique<EpochCopy>(
       *objects_, std::move(writer),
       CopyRange{.end = *end, .rollup_tip = minute_rollup_->tip().commit, .fraction = fraction});

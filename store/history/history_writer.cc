@@ -60,8 +60,9 @@ HistoryResult<void> HistoryWriter::prepare_shadow() {
 }
 
 HistoryResult<void> HistoryWriter::add(const Record& record) {
-  const auto [seq, time_us] =
-      std::visit([](const auto& typed_record) { return std::pair(typed_record.seq, typed_record.time_us); }, record);
+  const auto [seq, time_us] = std::visit(
+      [](const auto& typed_record) { return std::pair(typed_record.seq, typed_record.time_us); },
+      record);
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (seq <= last_added_) return {};
   if (auto result = end_epoch_before(seq); !result) return result;
@@ -123,7 +124,7 @@ ObjectId HistoryWriter::write_commit(const ObjectId& tree, std::span<const Objec
 }
 
 void HistoryWriter::advance_head(const ObjectId& commit, const ObjectId& tree, Seq seq,
-                            std::int64_t time_us, Seq first_seq) {
+                                 std::int64_t time_us, Seq first_seq) {
   head_ = {commit, tree, seq, std::max(git_seconds(time_us), head_.time)};
   window_->push({seq, commit, tree, first_seq == 0 ? seq : first_seq});
   main_moved_ = true;
@@ -139,14 +140,16 @@ void HistoryWriter::cache_formatted_value(const StoredValue& stored, std::string
   formatted_values_.try_emplace(stored.id, format_value(value));
 }
 
-HistoryResult<std::string> HistoryWriter::format_stored_value(std::string_view path, const StoredValue& stored) {
+HistoryResult<std::string> HistoryWriter::format_stored_value(std::string_view path,
+                                                              const StoredValue& stored) {
   if (stored.id.is_null()) return format_value({});
   const bool is_escaped = stored.mode == EntryMode::kEscaped;
   const auto it = is_escaped ? formatted_values_.end() : formatted_values_.find(stored.id);
   if (it != formatted_values_.end()) {
     // Cached text is not masked, and masking needs the complete value.
     const std::string& cached = it->second;
-    const bool is_plain = !cached.ends_with(kEllipsis) && !protocol::may_contain_credentials(cached);
+    const bool is_plain =
+        !cached.ends_with(kEllipsis) && !protocol::may_contain_credentials(cached);
     if (is_plain || !redaction_.masks(path)) return cached;
   }
   std::string text;
@@ -164,10 +167,9 @@ HistoryResult<std::string> HistoryWriter::format_stored_value(std::string_view p
   return format_value(redaction_.mask(path, text).value_or(text));
 }
 
-HistoryResult<std::vector<FormattedChange>> HistoryWriter::apply_all(ShadowTree& tree,
-                                                                 std::span<const Change> changes,
-                                                                 Seq seq, bool best_effort,
-                                                                 bool with_values) {
+HistoryResult<std::vector<FormattedChange>> HistoryWriter::apply_all(
+    ShadowTree& tree, std::span<const Change> changes, Seq seq, bool best_effort,
+    bool with_values) {
   std::vector<FormattedChange> formatted;
   formatted.reserve(changes.size());
   for (const Change& change : changes) {
@@ -218,8 +220,8 @@ HistoryResult<HistoryWriter::Branch> HistoryWriter::write_branch(const CommitWin
   // records.
   if (base.seq > parts.base_seq || base.predates_seq) parts.base_used = base.seq;
   const std::string message = make_message(parts);
-  return Branch{write_commit(*root, {&base.commit, 1}, format_author(parts), parts.time_us, message),
-                base};
+  return Branch{
+      write_commit(*root, {&base.commit, 1}, format_author(parts), parts.time_us, message), base};
 }
 
 HistoryResult<void> HistoryWriter::add_commit(const CommitRecord& record) {
@@ -242,7 +244,8 @@ HistoryResult<void> HistoryWriter::add_commit(const CommitRecord& record) {
     squash_policy_.charge_omitted(record.origin.domid, record.time_us);
     return add_to_aggregate(record);
   }
-  const bool best_effort = aggregate_.extract_overlapping(record.changes, partial_aggregate_) || has_lost_aggregate_;
+  const bool best_effort =
+      aggregate_.extract_overlapping(record.changes, partial_aggregate_) || has_lost_aggregate_;
   if (!partial_aggregate_.empty()) {
     if (auto result = write_aggregate(partial_aggregate_, record.time_us); !result) return result;
   }
@@ -288,7 +291,8 @@ void HistoryWriter::charge(std::span<const DomId> domains, std::span<const std::
   squash_policy_.charge(domains, bytes);
   const double total_cost = std::accumulate(costs.begin(), costs.end(), 0.0);
   for (std::size_t i = 0; i < domains.size(); ++i) {
-    quota_.charge(domains[i], static_cast<double>(bytes) * static_cast<double>(costs[i]) / total_cost);
+    quota_.charge(domains[i],
+                  static_cast<double>(bytes) * static_cast<double>(costs[i]) / total_cost);
   }
 }
 
@@ -297,19 +301,22 @@ void HistoryWriter::charge(DomId domid) {
   charge({&domid, 1}, {&kFullCost, 1});
 }
 
-HistoryResult<void> HistoryWriter::add_to_squash(const CommitRecord& record, const MessageParts& parts,
-                                        unsigned max_records, bool best_effort) {
+HistoryResult<void> HistoryWriter::add_to_squash(const CommitRecord& record,
+                                                 const MessageParts& parts, unsigned max_records,
+                                                 bool best_effort) {
   const std::size_t directories = shadow_->changed_directories();
   const std::uint64_t bytes = objects_->pack().bytes();
   names_->begin_record(record.changes);
   const auto formatted = apply_all(*shadow_, record.changes, record.seq, best_effort, true);
   if (!formatted) return tl::unexpected(formatted.error());
   // The changed directories are not written until the flush, so estimate their size.
-  const std::uint64_t cost = objects_->pack().bytes() - bytes +
-                             kBytesPerDirectory * (1 + shadow_->changed_directories() - directories);
+  const std::uint64_t cost =
+      objects_->pack().bytes() - bytes +
+      kBytesPerDirectory * (1 + shadow_->changed_directories() - directories);
   squash_.add(parts, *formatted, cost);
   names_->end_record();
-  return squash_.count() >= max_records || squash_.is_full() ? flush_squash() : HistoryResult<void>{};
+  return squash_.count() >= max_records || squash_.is_full() ? flush_squash()
+                                                             : HistoryResult<void>{};
 }
 
 HistoryResult<void> HistoryWriter::flush_squash() {
@@ -365,7 +372,8 @@ HistoryResult<void> HistoryWriter::publish() {
   // Save the pending flag before updating main. Otherwise a crash in between would hide the fact
   // that an aggregate commit is missing.
   const bool aggregate_pending = has_lost_aggregate_ || !aggregate_.empty();
-  if (auto result = aggregate_pending ? save_quota_state() : HistoryResult<void>{}; !result) return result;
+  if (auto result = aggregate_pending ? save_quota_state() : HistoryResult<void>{}; !result)
+    return result;
   // Index the new commits while they are still in memory.
   defer_error(index_->process_queue());
   if (!is_stopping()) {
@@ -390,8 +398,9 @@ HistoryResult<void> HistoryWriter::publish() {
   const auto save_position = [this] {
     return last_added_ > durable_seq_ ? save_last_seq() : HistoryResult<void>{};
   };
-  const auto updated =
-      main_moved_ ? files_.write_ref(RepositoryFiles::kMain, head_.commit, save_position) : save_position();
+  const auto updated = main_moved_
+                           ? files_.write_ref(RepositoryFiles::kMain, head_.commit, save_position)
+                           : save_position();
   if (!updated) return updated;
   main_moved_ = false;
   if (auto result = save_quota_state(); !result) return result;
@@ -399,11 +408,13 @@ HistoryResult<void> HistoryWriter::publish() {
   if (is_stopping()) return {};
   if (shadow_ready_) shadow_->trim(options_.cache_bytes);
   defer_error(index_->publish());
-  if (auto result = is_redacting() ? run_redaction_step() : enforce_size_limit(); !result) return result;
+  if (auto result = is_redacting() ? run_redaction_step() : enforce_size_limit(); !result)
+    return result;
   if (fatal_error_) return {};  // A rewrite has completed and includes all published commits.
   // Everything is published at this point, so compaction errors can be deferred.
   auto needs_compaction = compactor_->reduce_backlog();
-  while (needs_compaction && *needs_compaction && !is_stopping()) needs_compaction = compactor_->reduce_backlog();
+  while (needs_compaction && *needs_compaction && !is_stopping())
+    needs_compaction = compactor_->reduce_backlog();
   defer_error(needs_compaction);
   defer_error(index_->step(kIndexedPerPack));
   stats_.packs = compactor_->pack_count();
@@ -441,7 +452,8 @@ HistoryStats HistoryWriter::stats() const {
     stats.redact_total_bytes = std::max<std::uint64_t>(1, compactor_->bytes_in_use());
     stats.redact_error = redact_error_;
   }
-  for (const auto& guest : quota_.over_quota_guests()) stats.over_quota_domains.push_back(guest.domid);
+  for (const auto& guest : quota_.over_quota_guests())
+    stats.over_quota_domains.push_back(guest.domid);
   return stats;
 }
 

@@ -1,5 +1,6 @@
 // The history writer, which converts journal records into commits in a bare Git repository. Stock
-// git can read the repository at any time (docs/git-layout.md; docs/architecture.md, "History").
+// git can read the repository at any time (docs/reference/git-format.md;
+// docs/explanation/architecture.md, "History").
 //
 // HistoryWriter is not thread-safe. It is used only by the history thread and must be the only
 // writer of the repository. Its implementation is split by topic across the history_*.cc files.
@@ -20,15 +21,15 @@
 #include "store/history/commit_window.hh"
 #include "store/history/conflict_ring.hh"
 #include "store/history/domain_file.hh"
-#include "store/history/squash_policy.hh"
 #include "store/history/history_quota.hh"
 #include "store/history/indexer.hh"
 #include "store/history/object_store.hh"
-#include "store/history/pending_squash.hh"
 #include "store/history/pack_compactor.hh"
+#include "store/history/pending_aggregate.hh"
+#include "store/history/pending_squash.hh"
 #include "store/history/repository_files.hh"
 #include "store/history/shadow_tree.hh"
-#include "store/history/pending_aggregate.hh"
+#include "store/history/squash_policy.hh"
 #include "store/history/vm_names.hh"
 #include "store/tree.hh"
 
@@ -77,7 +78,9 @@ class HistoryWriter {
   void set_lag(std::int64_t lag_us) noexcept { lag_us_ = lag_us; }
   /// Returns the guests that exceeded their history quota since the last call. Each guest is
   /// reported only once.
-  [[nodiscard]] std::vector<DomId> take_newly_over_quota() { return quota_.take_newly_over_quota(); }
+  [[nodiscard]] std::vector<DomId> take_newly_over_quota() {
+    return quota_.take_newly_over_quota();
+  }
   /// The time to pass to flush_aggregate() before a clean shutdown, to force the commit.
   static constexpr std::int64_t kShutdownTime = std::numeric_limits<std::int64_t>::max();
   /// Writes the aggregate commit for over-quota guests if it is due at `time_us`. add() does this
@@ -91,8 +94,9 @@ class HistoryWriter {
   /// Replaces the lost aggregate commit with a snapshot. `tree` and `domains` are the state after
   /// record `seq`. Must be called after adding all records up to `seq` and before adding any later
   /// one.
-  [[nodiscard]] HistoryResult<void> recover_aggregate(const Tree& tree, Seq seq, std::int64_t time_us,
-                                             std::span<const DomainSnapshot> domains = {});
+  [[nodiscard]] HistoryResult<void> recover_aggregate(const Tree& tree, Seq seq,
+                                                      std::int64_t time_us,
+                                                      std::span<const DomainSnapshot> domains = {});
   /// Returns true if the open pack has reached its commit or size limit and should be published.
   [[nodiscard]] bool pack_is_full() const noexcept;
   /// Makes all added records visible. Writes and syncs the pack and its index, renames both into
@@ -133,7 +137,8 @@ class HistoryWriter {
     Seq seq = 0;
     std::int64_t time = 0;  // Committer time, in seconds.
   };
-  /// A transaction's branch commit (T in docs/git-layout.md) and the base that it was written on.
+  /// A transaction's branch commit (T in docs/reference/git-format.md) and the base that it was
+  /// written on.
   struct Branch {
     ObjectId commit;
     CommitWindow::Match base;
@@ -197,8 +202,8 @@ class HistoryWriter {
   HistoryResult<void> drop_unused_rollups();
   HistoryResult<void> prepare_shadow();
   HistoryResult<void> add_commit(const CommitRecord& record);
-  HistoryResult<void> add_to_squash(const CommitRecord& record, const MessageParts& parts, unsigned max_records,
-                           bool best_effort);
+  HistoryResult<void> add_to_squash(const CommitRecord& record, const MessageParts& parts,
+                                    unsigned max_records, bool best_effort);
   HistoryResult<void> flush_squash();
   /// Charges the bytes written since the last call to `domains`, which has one entry per record.
   /// The history quota is charged in proportion to `costs`.
@@ -214,7 +219,8 @@ class HistoryWriter {
   [[nodiscard]] std::string format_omitted_value(std::string_view path, std::string_view value);
   /// Writes the full tree to the open pack and makes it the shadow tree. Returns the root tree's
   /// ID.
-  HistoryResult<ObjectId> import_tree(const Tree& tree, Seq seq, std::span<const DomainSnapshot> domains);
+  HistoryResult<ObjectId> import_tree(const Tree& tree, Seq seq,
+                                      std::span<const DomainSnapshot> domains);
   HistoryResult<void> add_conflict(const ConflictRecord& record);
   HistoryResult<void> add_start(const StartRecord& record);
   /// Updates the domain's file and writes a commit if the record is a domain event.
@@ -226,17 +232,18 @@ class HistoryWriter {
   HistoryResult<void> add_record(const Record& record);
   HistoryResult<void> add_splits(Seq seq, std::int64_t time_us);
   /// Appends a commit with the given message to main, with the daemon as its author.
-  void add_daemon_commit(const ObjectId& tree, Seq seq, std::int64_t time_us, const std::string& message);
+  void add_daemon_commit(const ObjectId& tree, Seq seq, std::int64_t time_us,
+                         const std::string& message);
   HistoryResult<Branch> write_branch(const CommitWindow::Match& base,
                                      std::span<const Change> changes, MessageParts parts);
   ObjectId write_commit(const ObjectId& tree, std::span<const ObjectId> parents,
                         std::string_view author, std::int64_t time_us, std::string_view message);
   void advance_head(const ObjectId& commit, const ObjectId& tree, Seq seq, std::int64_t time_us,
-               Seq first_seq = 0);
+                    Seq first_seq = 0);
   /// Applies the changes to `tree` and returns them formatted for the commit message.
   HistoryResult<std::vector<FormattedChange>> apply_all(ShadowTree& tree,
-                                                    std::span<const Change> changes, Seq seq,
-                                                    bool best_effort, bool with_values);
+                                                        std::span<const Change> changes, Seq seq,
+                                                        bool best_effort, bool with_values);
   HistoryResult<std::string> format_stored_value(std::string_view path, const StoredValue& value);
   void cache_formatted_value(const StoredValue& stored, std::string_view value);
   std::string format_author(const MessageParts& parts) const;
@@ -261,7 +268,9 @@ class HistoryWriter {
   std::unique_ptr<ObjectStore> objects_;
   std::unique_ptr<ShadowTree> shadow_;
   std::unique_ptr<VmNames> names_;
-  const std::function<std::string(DomId)> lookup_vm_name_ = [this](DomId id) { return names_->lookup(id); };
+  const std::function<std::string(DomId)> lookup_vm_name_ = [this](DomId id) {
+    return names_->lookup(id);
+  };
   std::unique_ptr<CommitWindow> window_;
   std::unique_ptr<PackCompactor> compactor_;
   std::unique_ptr<Indexer> index_;
@@ -271,13 +280,15 @@ class HistoryWriter {
   std::unique_ptr<HistoryRewrite> rewrite_;
   std::string copying_pin_;  // Empty if no pin is being copied.
   Seq truncating_epoch_ = 0;
-  std::vector<std::pair<std::string, ObjectId>> pending_crash_pins_;  // Pins for publish() to create.
+  std::vector<std::pair<std::string, ObjectId>>
+      pending_crash_pins_;  // Pins for publish() to create.
   ConflictRing conflicts_;
   SquashPolicy squash_policy_;
   PendingSquash squash_;
   HistoryQuota quota_;
   PendingAggregate aggregate_;
-  PendingAggregate partial_aggregate_;  // The part of aggregate_ that the current record depends on.
+  PendingAggregate
+      partial_aggregate_;  // The part of aggregate_ that the current record depends on.
   bool has_lost_aggregate_ = false;
   std::string saved_quota_state_;  // Contents of the `over-quota` file.
   // Pack size before the open squashed commit or the current record.

@@ -50,12 +50,13 @@ std::optional<IndexPart> IndexPart::parse(std::string_view bytes,
   EntryReader fields(bytes.substr(kFieldsOffset));
   std::uint64_t time = 0, count = 0, earliest = 0;
   const bool parsed = fields.varint(part.epoch_) && fields.varint(time) && fields.varint(count) &&
-                        fields.varint(part.newest_seq_) && fields.varint(part.oldest_seq_) &&
-                        fields.varint(earliest) && fields.bytes(part.stamps_) &&
-                        fields.bytes(part.keys_) && fields.bytes(part.ids_);
+                      fields.varint(part.newest_seq_) && fields.varint(part.oldest_seq_) &&
+                      fields.varint(earliest) && fields.bytes(part.stamps_) &&
+                      fields.bytes(part.keys_) && fields.bytes(part.ids_);
   if (!parsed || count == 0 || part.ids_.size() / ObjectId::kSize != count) return std::nullopt;
   const std::string_view without_ids = bytes.substr(0, bytes.size() - part.ids_.size());
-  if (be32(bytes, kChecksumOffset) != crc32c(0, without_ids.substr(kParentOffset))) return std::nullopt;
+  if (be32(bytes, kChecksumOffset) != crc32c(0, without_ids.substr(kParentOffset)))
+    return std::nullopt;
   part.committer_time_ = zigzag_decode(time);
   part.earliest_us_ = zigzag_decode(earliest);
   part.count_ = count;
@@ -81,13 +82,14 @@ std::vector<IndexPart::Stamp> IndexPart::stamps() const {
     if (!numbers.varint(seq) || !numbers.varint(time)) break;
     stamp.seq = newer.seq + static_cast<std::uint64_t>(zigzag_decode(seq));
     stamp.time_us = static_cast<std::int64_t>(static_cast<std::uint64_t>(newer.time_us) +
-                                               static_cast<std::uint64_t>(zigzag_decode(time)));
+                                              static_cast<std::uint64_t>(zigzag_decode(time)));
     newer = stamp;
   }
   return stamps;
 }
 
-IndexPart::SearchResult IndexPart::find(const std::function<bool(const CommitKey&)>& predicate) const {
+IndexPart::SearchResult IndexPart::find(
+    const std::function<bool(const CommitKey&)>& predicate) const {
   SearchResult found;
   std::string key;
   EntryReader entries(keys_);
@@ -98,7 +100,8 @@ IndexPart::SearchResult IndexPart::find(const std::function<bool(const CommitKey
     if (!parsed || shared > key.size() || shared + suffix.size() == 0) break;
     key.resize(shared);
     key += suffix;
-    if (!predicate({static_cast<CommitKey::Kind>(key[0]), std::string_view(key).substr(1)})) continue;
+    if (!predicate({static_cast<CommitKey::Kind>(key[0]), std::string_view(key).substr(1)}))
+      continue;
     const auto number = static_cast<std::uint32_t>(found.keys.size());
     found.keys.push_back(key);
     EntryReader numbers(commits);
@@ -186,7 +189,7 @@ std::string IndexBuilder::encode() const {
     const Commit& commit = commits_[position(i)];
     append_varint(stamps, encode_delta(newer.seq, commit.seq));
     append_varint(stamps, encode_delta(static_cast<std::uint64_t>(newer.time_us),
-                                      static_cast<std::uint64_t>(commit.time_us)));
+                                       static_cast<std::uint64_t>(commit.time_us)));
     ids += commit.id.raw();
     newer = commit;
   }

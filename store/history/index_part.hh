@@ -1,7 +1,7 @@
-// Reads and writes one file ("part") of the commit index (docs/git-layout.md, "The index"). A part
-// covers up to several thousand consecutive commits and maps search keys to them. It is named after
-// its newest commit, whose ID determines all ancestors, so it stays valid for as long as its
-// commits exist, regardless of ref updates.
+// Reads and writes one file ("part") of the commit index (docs/reference/git-format.md, "The
+// index"). A part covers up to several thousand consecutive commits and maps search keys to them.
+// It is named after its newest commit, whose ID determines all ancestors, so it stays valid for as
+// long as its commits exist, regardless of ref updates.
 #pragma once
 
 #include <cassert>
@@ -143,8 +143,8 @@ class IndexBuilder {
 
   ReadObject read_;
   std::vector<Commit> commits_;
-  ChainCommit first_, last_;  ///< the first and last commits added
-  bool oldest_first_ = false;   ///< true if commits are added oldest first
+  ChainCommit first_, last_;   ///< the first and last commits added
+  bool oldest_first_ = false;  ///< true if commits are added oldest first
   std::unordered_map<std::string, std::vector<std::uint32_t>, Hash, std::equal_to<>> keys_;
   std::vector<Value> values_;  ///< in the order in which their commits were added
   std::string value_text_;

@@ -31,7 +31,10 @@ ReadObject make_reader(ObjectStore& objects) {
 }  // namespace
 
 Indexer::Indexer(RepositoryFiles& files, ObjectStore& objects)
-    : files_(files), objects_(objects), current_(make_reader(objects)), missing_(make_reader(objects)) {}
+    : files_(files),
+      objects_(objects),
+      current_(make_reader(objects)),
+      missing_(make_reader(objects)) {}
 
 tl::unexpected<HistoryError> Indexer::disable(HistoryError error) {
   disabled_ = true;
@@ -66,7 +69,8 @@ HistoryResult<void> Indexer::process_queue() {
 }
 
 HistoryResult<void> Indexer::publish() {
-  if (disabled_ || (current_.size() < written_size_ + kMaxUnindexedCommits && !is_full(current_))) return {};
+  if (disabled_ || (current_.size() < written_size_ + kMaxUnindexedCommits && !is_full(current_)))
+    return {};
   if (const auto result = write_current(); !result) return disable(result.error());
   if (!is_full(current_)) return {};
   current_.clear();

@@ -83,13 +83,13 @@ class Indexer {
   std::vector<ObjectId> queue_;
   IndexBuilder current_;
   ObjectId current_parent_;  // the parent of the oldest commit in current_
-  ObjectId written_;     // the newest commit of current_ that is on disk; null if none is
+  ObjectId written_;         // the newest commit of current_ that is on disk; null if none is
   std::size_t written_size_ = 0;
 
   enum class ScanState : std::uint8_t { kIdle, kScheduled, kRunning } state_ = ScanState::kIdle;
-  std::uint64_t scan_id_ = 0;       // identifies the current scan
+  std::uint64_t scan_id_ = 0;         // identifies the current scan
   std::vector<ObjectId> chain_tips_;  // tips of the chains that remain to be scanned
-  ObjectId cursor_;                  // the next commit to scan; null at the end of a chain
+  ObjectId cursor_;                   // the next commit to scan; null at the end of a chain
   IndexBuilder missing_;
 };
 

@@ -1,5 +1,5 @@
 // Parses and formats `.meta` files, which hold the creation order and permissions of nodes. A file
-// has one line for the directory itself and one for each leaf child (docs/git-layout.md).
+// has one line for the directory itself and one for each leaf child (docs/reference/git-format.md).
 #pragma once
 
 #include <compare>
@@ -36,7 +36,8 @@ struct MetaLine {
 };
 
 /// Parses the line at `offset`. Returns nullopt at the end of the text or if the line is malformed.
-[[nodiscard]] std::optional<MetaLine> meta_line_at(std::string_view text, std::size_t offset) noexcept;
+[[nodiscard]] std::optional<MetaLine> meta_line_at(std::string_view text,
+                                                   std::size_t offset) noexcept;
 [[nodiscard]] std::optional<MetaLine> find_meta_line(std::string_view text,
                                                      std::string_view name) noexcept;
 

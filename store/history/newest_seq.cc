@@ -22,11 +22,13 @@ HistoryResult<Seq> newest_history_seq(Env& env, const std::string& repository) {
   const std::string prefix = main->hex() + ' ';
   Seq seq = 0;
   if (const std::size_t pos = last_seq_file->find(prefix); pos != std::string::npos) {
-    std::from_chars(last_seq_file->data() + pos + prefix.size(), last_seq_file->data() + last_seq_file->size(), seq);
+    std::from_chars(last_seq_file->data() + pos + prefix.size(),
+                    last_seq_file->data() + last_seq_file->size(), seq);
   }
   if (seq != 0) return seq;
   // Version 1 has no last-seq file, so such a repository always reaches this check.
-  if (auto result = check_layout_version(env, repository); !result) return tl::unexpected(result.error());
+  if (auto result = check_layout_version(env, repository); !result)
+    return tl::unexpected(result.error());
   // The writer crashed after updating main but before updating last-seq, so read the commit.
   auto objects = ObjectStore::open(repository);
   if (!objects) return tl::unexpected(objects.error());

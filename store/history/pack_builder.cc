@@ -237,7 +237,8 @@ std::string make_pack_index(const std::vector<PackEntry>& entries, const ObjectI
   std::uint32_t large_count = 0;
   for (const std::uint32_t i : order) {
     const std::uint64_t offset = entries[i].offset;
-    append_be32(index, static_cast<std::uint32_t>(offset >= kLargeOffset ? kLargeOffset | large_count++ : offset));
+    append_be32(index, static_cast<std::uint32_t>(
+                           offset >= kLargeOffset ? kLargeOffset | large_count++ : offset));
   }
   for (const std::uint32_t i : order) {
     const std::uint64_t offset = entries[i].offset;
@@ -306,7 +307,7 @@ std::optional<PackLocation> PackBuilder::find(const ObjectId& id) const noexcept
 }
 
 PackLocation PackBuilder::add(const ObjectId& id, ObjectType type, std::string_view data,
-                           const DeltaBase* base) {
+                              const DeltaBase* base) {
   if (const auto location = find(id)) return *location;
   std::string& pack = stream_.tail();
   const std::size_t begin = pack.size();

@@ -114,7 +114,7 @@ class PackBuilder {
   /// Adds an object unless it is already in the pack. Stores it as a delta if `base` is in this
   /// pack and the delta is sufficiently smaller.
   PackLocation add(const ObjectId& id, ObjectType type, std::string_view data,
-                const DeltaBase* base = nullptr);
+                   const DeltaBase* base = nullptr);
   /// Reads an object into `out` and returns its type, or nullopt if it is not in this pack.
   [[nodiscard]] std::optional<ObjectType> read(const ObjectId& id, std::string& out) const;
 

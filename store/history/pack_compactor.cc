@@ -34,7 +34,8 @@ constexpr std::uint64_t kFullPackBytes = 256U << 20U;
 constexpr std::uint64_t kFullPackDivisor = 32;
 // If more packs than this await compaction, at least one tier must be merged.
 constexpr std::size_t kBacklogThreshold =
-    std::accumulate(kPacksPerTier.begin(), kPacksPerTier.end(), std::size_t{0}) - kPacksPerTier.size();
+    std::accumulate(kPacksPerTier.begin(), kPacksPerTier.end(), std::size_t{0}) -
+    kPacksPerTier.size();
 static_assert(kBacklogThreshold < PackCompactor::kMaxPacks);
 constexpr std::uint64_t kIndexBytesPerObject = 28;
 constexpr std::uint64_t kIndexOverhead = 1072;
@@ -53,7 +54,8 @@ std::size_t tier_of(std::uint64_t bytes) noexcept {
 }
 
 constexpr std::int64_t kGraceSeconds = std::chrono::seconds(PackCompactor::kGracePeriod).count();
-constexpr std::int64_t kMaxReaderWaitSeconds = std::chrono::seconds(PackCompactor::kMaxReaderWait).count();
+constexpr std::int64_t kMaxReaderWaitSeconds =
+    std::chrono::seconds(PackCompactor::kMaxReaderWait).count();
 
 std::int64_t unix_seconds() {
   return std::chrono::duration_cast<std::chrono::seconds>(
@@ -86,12 +88,12 @@ struct PackCompactor::Compaction {
       : names(std::move(inputs)), merge(std::move(output)) {}
   std::vector<std::string> names;
   PackMerger merge;
-  std::size_t next = 0;    // index into `names` of the current input
+  std::size_t next = 0;     // index into `names` of the current input
   bool input_open = false;  // true once that input has been opened
 };
 
 PackCompactor::PackCompactor(RepositoryFiles& files, ObjectStore& objects, std::size_t pack_memory,
-                       std::size_t max_objects)
+                             std::size_t max_objects)
     : files_(files),
       objects_(objects),
       times_(files),
@@ -119,13 +121,15 @@ HistoryResult<void> PackCompactor::open() {
     const bool has_pack_file = files_.env().exists(pack_path(name, ".pack"));
     const auto bytes = has_pack_file ? file_size(name, ".pack") : HistoryResult<std::uint64_t>();
     auto deadline = find_deadline(*obsolete_list, name);
-    if (!deadline && is_published && name != merged_name) deadline = find_deadline(*repack_state, name);
+    if (!deadline && is_published && name != merged_name)
+      deadline = find_deadline(*repack_state, name);
     if (deadline) {
       // Restore the remaining grace period or, if negative, the time already spent waiting for
       // readers. Clamp it in case the system clock was changed.
-      const auto remaining = std::clamp(*deadline - unix_seconds(), -kMaxReaderWaitSeconds, kGraceSeconds);
-      obsolete_.push_back({std::move(name), Clock::now() + std::chrono::seconds(remaining), *deadline,
-                           bytes.value_or(0)});
+      const auto remaining =
+          std::clamp(*deadline - unix_seconds(), -kMaxReaderWaitSeconds, kGraceSeconds);
+      obsolete_.push_back({std::move(name), Clock::now() + std::chrono::seconds(remaining),
+                           *deadline, bytes.value_or(0)});
       continue;
     }
     const auto index = file_size(name, ".idx");
@@ -134,20 +138,22 @@ HistoryResult<void> PackCompactor::open() {
     const std::uint64_t entry_bytes = std::max(*index, kIndexOverhead) - kIndexOverhead;
     auto pack_group = files_.read_pack_group(name);
     if (!pack_group) return tl::unexpected(pack_group.error());
-    packs_.push_back(
-        {std::move(name), *bytes, entry_bytes / kIndexBytesPerObject, !has_pack_file, *std::move(pack_group)});
+    packs_.push_back({std::move(name), *bytes, entry_bytes / kIndexBytesPerObject, !has_pack_file,
+                      *std::move(pack_group)});
   }
   return {};
 }
 
-HistoryResult<std::uint64_t> PackCompactor::file_size(const std::string& name, std::string_view suffix) {
+HistoryResult<std::uint64_t> PackCompactor::file_size(const std::string& name,
+                                                      std::string_view suffix) {
   const auto file = files_.env().open_file(pack_path(name, suffix), false);
   const auto bytes = file ? (*file)->size() : tl::unexpected(file.error());
   if (!bytes) return io_failed(bytes.error());
   return *bytes;
 }
 
-void PackCompactor::add_pack(const FinishedPack& pack, std::int64_t first_commit_time, std::string_view pack_group) {
+void PackCompactor::add_pack(const FinishedPack& pack, std::int64_t first_commit_time,
+                             std::string_view pack_group) {
   std::string name = "pack-" + pack.pack.checksum.hex();
   if (std::ranges::find(packs_, name, &Pack::name) != packs_.end()) return;
   // Ignore errors: only `vxs retention` uses this time.
@@ -218,7 +224,8 @@ std::uint64_t PackCompactor::bytes() const noexcept {
 }
 
 std::uint64_t PackCompactor::full_pack_bytes() const noexcept {
-  return size_limit_ == 0 ? kFullPackBytes : std::min(kFullPackBytes, size_limit_ / kFullPackDivisor);
+  return size_limit_ == 0 ? kFullPackBytes
+                          : std::min(kFullPackBytes, size_limit_ / kFullPackDivisor);
 }
 
 HistoryResult<bool> PackCompactor::step(Clock::time_point now) {
@@ -235,7 +242,8 @@ HistoryResult<bool> PackCompactor::compact_next(Clock::time_point now) {
       return tl::unexpected(started.error());
     }
   }
-  if (const auto progress = continue_compaction(now); !progress) return tl::unexpected(progress.error());
+  if (const auto progress = continue_compaction(now); !progress)
+    return tl::unexpected(progress.error());
   return true;
 }
 
@@ -243,14 +251,16 @@ void PackCompactor::shorten_grace(Clock::time_point now) noexcept {
   std::uint64_t bytes = 0;
   for (ObsoletePack& old : obsolete_ | std::views::reverse) {  // newest first
     bytes += old.bytes;
-    if (bytes > std::min(kMaxSupersededBytes, full_pack_bytes())) old.expiry = std::min(old.expiry, now);
+    if (bytes > std::min(kMaxSupersededBytes, full_pack_bytes()))
+      old.expiry = std::min(old.expiry, now);
   }
 }
 
 HistoryResult<bool> PackCompactor::remove_expired(Clock::time_point now) {
   shorten_grace(now);
   const auto any_expired = [this](Clock::time_point time) {
-    return std::ranges::any_of(obsolete_, [time](const ObsoletePack& o) { return o.expiry <= time; });
+    return std::ranges::any_of(obsolete_,
+                               [time](const ObsoletePack& o) { return o.expiry <= time; });
   };
   if (!any_expired(now)) return false;
   const Clock::time_point cutoff = is_being_read(now) ? now - kMaxReaderWait : now;
@@ -293,7 +303,8 @@ std::size_t PackCompactor::backlog_size() const noexcept {
   std::size_t count = 0;
   for (const Pack& pack : packs_) {
     if (is_final(pack)) continue;
-    const bool is_first_of_sealed = is_sealed(pack.pack_group) && sealed_groups.insert(pack.pack_group).second;
+    const bool is_first_of_sealed =
+        is_sealed(pack.pack_group) && sealed_groups.insert(pack.pack_group).second;
     if (!is_first_of_sealed) ++count;
   }
   return count;
@@ -354,8 +365,8 @@ HistoryResult<void> PackCompactor::start_compaction(std::vector<std::string> nam
   for (const std::string& name : names) {
     objects += std::ranges::find(packs_, name, &Pack::name)->objects;
   }
-  compaction_ = std::make_unique<Compaction>(std::move(names),
-                                       PackMerger(objects_, files_.spool("merge", pack_memory_)));
+  compaction_ = std::make_unique<Compaction>(
+      std::move(names), PackMerger(objects_, files_.spool("merge", pack_memory_)));
   compaction_->merge.reserve(objects);
   return {};
 }
@@ -370,7 +381,8 @@ HistoryResult<bool> PackCompactor::continue_compaction(Clock::time_point now) {
 HistoryResult<bool> PackCompactor::run_compaction_step(Clock::time_point now) {
   Compaction& compaction = *compaction_;
   std::uint64_t budget = kBytesPerStep;
-  for (; compaction.next < compaction.names.size(); ++compaction.next, compaction.input_open = false) {
+  for (; compaction.next < compaction.names.size();
+       ++compaction.next, compaction.input_open = false) {
     const auto copied = copy(compaction.names[compaction.next], budget);
     if (!copied) return tl::unexpected(copied.error());
     if (!*copied) break;
@@ -394,11 +406,13 @@ HistoryResult<bool> PackCompactor::run_compaction_step(Clock::time_point now) {
     return tl::unexpected(result.error());
   }
   // Look up the group now, because it may have been sealed during the merge.
-  const std::string pack_group = std::ranges::find(packs_, compaction.names[0], &Pack::name)->pack_group;
+  const std::string pack_group =
+      std::ranges::find(packs_, compaction.names[0], &Pack::name)->pack_group;
   if (auto result = files_.publish_pack(*merged, pack_group); !result) {
     return tl::unexpected(result.error());
   }
-  if (auto result = replace(compaction.names, *merged, now); !result) return tl::unexpected(result.error());
+  if (auto result = replace(compaction.names, *merged, now); !result)
+    return tl::unexpected(result.error());
   if (auto result = files_.remove("vxenstored/repack-state"); !result)
     return tl::unexpected(result.error());
   return true;
@@ -421,7 +435,7 @@ HistoryResult<bool> PackCompactor::copy(const std::string& name, std::uint64_t& 
 }
 
 HistoryResult<void> PackCompactor::replace(const std::vector<std::string>& names,
-                                        const FinishedPack& merged, Clock::time_point now) {
+                                           const FinishedPack& merged, Clock::time_point now) {
   const std::string merged_name = "pack-" + merged.pack.checksum.hex();
   std::string pack_group;
   for (const std::string& name : names) {
@@ -450,7 +464,7 @@ void PackCompactor::exclude(const std::string& name) {
 }
 
 tl::unexpected<HistoryError> PackCompactor::read_error(const std::string& name,
-                                                     const IoError& error) {
+                                                       const IoError& error) {
   if (error.code != ENOENT) return io_failed(error);
   exclude(name);
   return damaged("cannot compact incomplete pack " + name + ": " + error.what);

@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "store/history/object_store.hh"
-#include "store/history/repository_files.hh"
 #include "store/history/pack_group_times.hh"
+#include "store/history/repository_files.hh"
 
 namespace vxs::store {
 
@@ -40,7 +40,7 @@ class PackCompactor {
   /// A merge buffers up to `pack_memory` bytes of the new pack and spills the rest to a file.
   /// `files` and `objects` must outlive this object.
   PackCompactor(RepositoryFiles& files, ObjectStore& objects, std::size_t pack_memory = 4U << 20U,
-             std::size_t max_objects = kMaxObjects);
+                std::size_t max_objects = kMaxObjects);
   ~PackCompactor();
   PackCompactor(const PackCompactor&) = delete;
   PackCompactor& operator=(const PackCompactor&) = delete;
@@ -49,12 +49,13 @@ class PackCompactor {
   [[nodiscard]] HistoryResult<void> open();
   /// Registers a newly published pack. `first_commit_time` is in seconds since the Unix epoch. An
   /// empty `pack_group` means the current group of main.
-  void add_pack(const FinishedPack& pack, std::int64_t first_commit_time, std::string_view pack_group = {});
+  void add_pack(const FinishedPack& pack, std::int64_t first_commit_time,
+                std::string_view pack_group = {});
   /// Names the current pack group of main, so that later packs start a new group. Error: kIo.
   [[nodiscard]] HistoryResult<void> seal_group(const std::string& name);
   /// Marks all packs of a group as superseded. Error: kIo.
   [[nodiscard]] HistoryResult<void> drop_group(std::string_view name,
-                                                 Clock::time_point now = Clock::now());
+                                               Clock::time_point now = Clock::now());
   /// Returns the name and pack group of each live (not superseded) pack.
   [[nodiscard]] std::vector<std::pair<std::string, std::string>> packs() const;
   /// Returns the sorted names of all named pack groups that have packs.
@@ -67,7 +68,9 @@ class PackCompactor {
   /// Sets the limit for the total size of the packs (0: unlimited). A merge uses at most 1/16 of
   /// it.
   void set_size_limit(std::uint64_t size) noexcept { size_limit_ = size; }
-  [[nodiscard]] bool exceeds_size_limit() const { return size_limit_ != 0 && bytes_in_use() > size_limit_; }
+  [[nodiscard]] bool exceeds_size_limit() const {
+    return size_limit_ != 0 && bytes_in_use() > size_limit_;
+  }
   /// Call this after publishing each pack if step() is not being called. Does some compaction when
   /// nearly kMaxPacks packs are waiting for it. Returns true if the backlog is still too large;
   /// call it again before publishing the next pack. Errors: same as step().
@@ -87,8 +90,8 @@ class PackCompactor {
     std::string name;  // "pack-<hex>"
     std::uint64_t bytes = 0;
     std::size_t objects = 0;
-    bool excluded = false;  // never merged: corrupt, incomplete or not written by vxenstored
-    std::string pack_group{};     // empty for the current group of main
+    bool excluded = false;     // never merged: corrupt, incomplete or not written by vxenstored
+    std::string pack_group{};  // empty for the current group of main
   };
   struct ObsoletePack {
     std::string name;
@@ -138,7 +141,7 @@ class PackCompactor {
   std::unique_ptr<Compaction> compaction_;  // the merge in progress; its inputs are still in packs_
   std::size_t pack_memory_;
   std::size_t max_objects_;
-  std::uint64_t size_limit_ = 0;        // 0: unlimited
+  std::uint64_t size_limit_ = 0;           // 0: unlimited
   Clock::time_point next_reader_check_{};  // when to check for git readers again
 };
 

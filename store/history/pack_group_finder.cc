@@ -10,7 +10,8 @@ namespace {
 
 /// Each kind of pack group depends on the kinds listed before it and expires earlier than they do.
 /// They are followed by main, which depends on all of them, and by pins, on which nothing depends.
-constexpr std::array<std::string_view, 3> kGroupsByRank{kHourRollup, kMinuteRollup, kEpochGroupPrefix};
+constexpr std::array<std::string_view, 3> kGroupsByRank{kHourRollup, kMinuteRollup,
+                                                        kEpochGroupPrefix};
 
 std::size_t rank_of(std::string_view group) noexcept {
   const auto it = std::ranges::find_if(
@@ -39,8 +40,7 @@ HistoryResult<void> PackGroupFinder::reload() {
       return damaged("cannot open " + index + ": " + git_last_message());
     }
   }
-  std::ranges::stable_sort(groups_, {},
-                           [](const Group& group) { return rank_of(group.name); });
+  std::ranges::stable_sort(groups_, {}, [](const Group& group) { return rank_of(group.name); });
   return {};
 }
 
@@ -55,9 +55,8 @@ HistoryResult<std::optional<std::string>> PackGroupFinder::find(const ObjectId& 
     found = std::ranges::find_if(groups_, has_commit);
   }
   if (found == groups_.end()) return std::optional<std::string>();
-  const auto first =
-      std::ranges::find(groups_, rank_of(found->name),
-                        [](const Group& group) { return rank_of(group.name); });
+  const auto first = std::ranges::find(groups_, rank_of(found->name),
+                                       [](const Group& group) { return rank_of(group.name); });
   std::rotate(first, found, found + 1);
   return std::optional(first->name);
 }

@@ -26,7 +26,8 @@ HistoryResult<void> PackGroupTimes::open() {
   return {};
 }
 
-HistoryResult<void> PackGroupTimes::set_start_time(std::string_view pack_group, std::int64_t start_time) {
+HistoryResult<void> PackGroupTimes::set_start_time(std::string_view pack_group,
+                                                   std::int64_t start_time) {
   start_times_.insert_or_assign(std::string(pack_group), start_time);
   return write();
 }

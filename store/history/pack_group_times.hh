@@ -20,7 +20,8 @@ class PackGroupTimes {
 
   [[nodiscard]] HistoryResult<void> open();
   /// Records the time of the group's first commit, in seconds since the Unix epoch.
-  [[nodiscard]] HistoryResult<void> set_start_time(std::string_view pack_group, std::int64_t start_time);
+  [[nodiscard]] HistoryResult<void> set_start_time(std::string_view pack_group,
+                                                   std::int64_t start_time);
   [[nodiscard]] HistoryResult<void> rename(std::string_view pack_group, std::string_view new_name);
   [[nodiscard]] HistoryResult<void> remove(std::string_view pack_group);
 

@@ -29,7 +29,7 @@ HistoryResult<std::string_view> PackMerger::read(std::uint64_t offset, std::uint
 }
 
 HistoryResult<void> PackMerger::begin(std::string name, std::unique_ptr<EnvFile> pack,
-                                     std::string_view index) {
+                                      std::string_view index) {
   window_.clear();
   const auto length = pack->size();
   if (!length) return io_failed(length.error());
@@ -75,8 +75,8 @@ HistoryResult<void> PackMerger::copy_entry(const PackEntry& entry, std::string_v
     table_.insert({entry.id, out_.size(), entry.crc, 0});
     out_.tail() += bytes;
   } else {
-    const auto source_base = std::ranges::lower_bound(source_.entries, entry.offset - header->distance,
-                                                  {}, &PackEntry::offset);
+    const auto source_base = std::ranges::lower_bound(
+        source_.entries, entry.offset - header->distance, {}, &PackEntry::offset);
     if (header->distance > entry.offset || source_base == source_.entries.end() ||
         source_base->offset != entry.offset - header->distance) {
       return damaged("cannot compact " + source_.name + ": object " + entry.id.hex() +
@@ -103,8 +103,8 @@ HistoryResult<void> PackMerger::sync() {
 }
 
 HistoryResult<PackEntry> PackMerger::copy_delta(const PackEntry& entry, std::string_view bytes,
-                                               std::uint64_t distance, std::size_t header_length,
-                                               std::uint64_t size, const PackEntry& base) {
+                                                std::uint64_t distance, std::size_t header_length,
+                                                std::uint64_t size, const PackEntry& base) {
   PackEntry copied{entry.id, out_.size(), entry.crc, base.depth + 1};
   if (copied.offset - base.offset == distance) {
     out_.tail() += bytes;

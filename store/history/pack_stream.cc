@@ -101,7 +101,8 @@ HistoryResult<PackStream::Finished> PackStream::finish(std::uint32_t objects,
       hasher.add_to_digest(chunk);
     }
     finished.checksum = hasher.end_digest();
-    if (auto written = file_->write_at(tail_offset_, finished.checksum.raw()); !written) return written;
+    if (auto written = file_->write_at(tail_offset_, finished.checksum.raw()); !written)
+      return written;
     return spool_.sync ? file_->sync() : IoResult<void>{};
   };
   if (auto completed = complete(); !completed) return io_failed(completed.error());

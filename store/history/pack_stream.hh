@@ -47,7 +47,9 @@ class PackStream {
   [[nodiscard]] std::optional<std::string_view> read(std::uint64_t offset, std::size_t size,
                                                      std::string& buffer) const;
   /// Returns true if the entry at `offset` has not been spilled.
-  [[nodiscard]] bool in_memory(std::uint64_t offset) const noexcept { return offset >= tail_offset_; }
+  [[nodiscard]] bool in_memory(std::uint64_t offset) const noexcept {
+    return offset >= tail_offset_;
+  }
 
   struct Finished {
     /// The pack without its trailing checksum; empty if it was spooled. Valid until the stream

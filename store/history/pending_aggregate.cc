@@ -10,7 +10,8 @@ namespace vxs::store {
 namespace {
 
 bool is_strictly_below(std::string_view path, std::string_view ancestor) noexcept {
-  return path.size() > ancestor.size() && path[ancestor.size()] == '/' && path.starts_with(ancestor);
+  return path.size() > ancestor.size() && path[ancestor.size()] == '/' &&
+         path.starts_with(ancestor);
 }
 
 }  // namespace
@@ -23,7 +24,8 @@ PendingAggregate::Nodes::iterator PendingAggregate::nearest(std::string_view pat
     if (it == nodes_.begin()) break;
     const std::string_view key = (--it)->first;
     if (key == path || is_strictly_below(path, key)) return it;
-    const auto common = static_cast<std::size_t>(std::ranges::mismatch(key, path).in1 - key.begin());
+    const auto common =
+        static_cast<std::size_t>(std::ranges::mismatch(key, path).in1 - key.begin());
     const std::size_t slash = path.rfind('/', common);
     if (slash == std::string_view::npos) break;
     path = path.substr(0, slash);
@@ -31,7 +33,8 @@ PendingAggregate::Nodes::iterator PendingAggregate::nearest(std::string_view pat
   return nodes_.end();
 }
 
-bool PendingAggregate::extract_overlapping(std::span<const Change> changes, PendingAggregate& touched) {
+bool PendingAggregate::extract_overlapping(std::span<const Change> changes,
+                                           PendingAggregate& touched) {
   bool discarded = false;
   for (const Change& change : changes) {
     if (nodes_.empty()) break;
@@ -190,16 +193,17 @@ std::string PendingAggregate::message(Seq after_seq, std::string_view boot_id) c
   first.changes = all_changes;
   first.boot_id = boot_id;
   return make_aggregate_message({.first = first,
-                               .after_seq = after_seq,
-                               .first_seq = first_seq_,
-                               .last_seq = last_seq_,
-                               .last_us = last_us_,
-                               .count = records_,
-                               .single_domain = guests.size() == 1,
-                               .lines = lines});
+                                 .after_seq = after_seq,
+                                 .first_seq = first_seq_,
+                                 .last_seq = last_seq_,
+                                 .last_us = last_us_,
+                                 .count = records_,
+                                 .single_domain = guests.size() == 1,
+                                 .lines = lines});
 }
 
-void PendingAggregate::append_lines(std::string& out, std::string_view path, const Node& node) const {
+void PendingAggregate::append_lines(std::string& out, std::string_view path,
+                                    const Node& node) const {
   std::vector<FormattedChange> changes;
   if (node.removed) changes.push_back({.kind = ChangeKind::kRemove, .path = path, .value = {}});
   if (node.created || node.written) {

@@ -1,6 +1,6 @@
 // Collects the changes of over-quota guests, per path, until they are written as one aggregate
-// commit (docs/git-layout.md, "Aggregate commits"). Only the net effect is stored, so the number
-// of paths is bounded by the number of nodes that these guests may own before and after the
+// commit (docs/reference/git-format.md, "Aggregate commits"). Only the net effect is stored, so the
+// number of paths is bounded by the number of nodes that these guests may own before and after the
 // changes. Not thread-safe.
 #pragma once
 
@@ -33,7 +33,8 @@ class PendingAggregate {
   /// are moved to `touched` and must be applied to the tree first. `touched` must not outlive this
   /// object. Returns true if an entry was discarded, in which case the tree may lack a node that
   /// the changes remove.
-  [[nodiscard]] bool extract_overlapping(std::span<const Change> changes, PendingAggregate& touched);
+  [[nodiscard]] bool extract_overlapping(std::span<const Change> changes,
+                                         PendingAggregate& touched);
 
   /// Counts a record of an over-quota guest. Call it even if none of the record's changes is added.
   void count_record(const CommitRecord& record);

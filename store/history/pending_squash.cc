@@ -5,7 +5,7 @@
 namespace vxs::store {
 
 void PendingSquash::add(const MessageParts& parts, std::span<const FormattedChange> changes,
-                   std::uint64_t cost) {
+                        std::uint64_t cost) {
   assert(parts.kind == MessageKind::kOrdinary);
   if (empty()) {
     parts_ = parts;

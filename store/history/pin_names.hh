@@ -26,7 +26,6 @@ inline constexpr std::size_t kMaxCrashPinsPerVm = 3;
 /// Returns the crash pins among `names`, oldest first.
 [[nodiscard]] std::vector<std::string> crash_pins_by_age(const std::vector<std::string>& names);
 /// Returns the crash pins among `names` that exceed the limits above. The newest pins are kept.
-[[nodiscard]] std::vector<std::string> excess_crash_pins(
-    const std::vector<std::string>& names);
+[[nodiscard]] std::vector<std::string> excess_crash_pins(const std::vector<std::string>& names);
 
 }  // namespace vxs::store

@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "store/history/commit_message.hh"
-#include "store/history/write_coalescer.hh"
 #include "store/history/subject.hh"
+#include "store/history/write_coalescer.hh"
 
 namespace vxs::store {
 namespace {
@@ -36,8 +36,8 @@ bool may_reveal(std::string_view subject, const RequestFields& request) {
   const auto contains = [subject](std::string_view value) {
     return !value.empty() && value != "\"\"" && subject.find(value) != std::string_view::npos;
   };
-  return contains(old) ||
-         (arrow != std::string_view::npos && contains(request.value.substr(arrow + kValueSeparator.size())));
+  return contains(old) || (arrow != std::string_view::npos &&
+                           contains(request.value.substr(arrow + kValueSeparator.size())));
 }
 
 /// Returns the redacted form of a request's "3", "3→4" or "1→9 ×118".

@@ -1,5 +1,5 @@
-// Removes redacted values from an existing commit message (docs/git-layout.md, "Redaction").
-// No I/O.
+// Removes redacted values from an existing commit message (docs/reference/git-format.md,
+// "Redaction"). No I/O.
 #pragma once
 
 #include <string>

@@ -1,4 +1,5 @@
-// The rules that keep secret values out of the history (docs/git-layout.md, "The tree"). No I/O.
+// The rules that keep secret values out of the history (docs/reference/git-format.md, "The tree").
+// No I/O.
 #pragma once
 
 #include <optional>
@@ -13,7 +14,8 @@ namespace vxs::store {
 /// The placeholder for a redacted value. It is stored in blobs of mode 100755, where it cannot be
 /// confused with an escaped value.
 inline constexpr std::string_view kRedacted = protocol::kMask;
-/// The placeholder for a value written by a guest that is over its history quota (history_quota.hh).
+/// The placeholder for a value written by a guest that is over its history quota
+/// (history_quota.hh).
 inline constexpr std::string_view kOmitted = "<omitted>";
 
 /// Escapes a complete value for a blob of mode 100755. The result contains no '<', so a marker that

@@ -68,8 +68,8 @@ HistoryResult<void> RepositoryFiles::retry_removals() {
   return {};
 }
 
-HistoryResult<void> RepositoryFiles::write_new(const std::string& path, const ContentWriter& write_contents,
-                                               bool durable) {
+HistoryResult<void> RepositoryFiles::write_new(const std::string& path,
+                                               const ContentWriter& write_contents, bool durable) {
   // Close the file before it is renamed or removed, and remove it if it is incomplete.
   const auto create = [&]() -> IoResult<void> {
     auto file = env_.create_file(path);
@@ -97,7 +97,8 @@ HistoryResult<void> RepositoryFiles::replace_file(const std::string& name, std::
   return durable ? sync_directory(target.substr(0, target.rfind('/'))) : HistoryResult<void>{};
 }
 
-HistoryResult<void> RepositoryFiles::write_locked(const std::string& name, const ContentWriter& write_contents,
+HistoryResult<void> RepositoryFiles::write_locked(const std::string& name,
+                                                  const ContentWriter& write_contents,
                                                   const BeforeSync& before_sync) {
   if (const auto result = retry_removals(); !result) return result;
   const std::string target = path_ + "/" + name;
@@ -169,7 +170,8 @@ HistoryResult<void> RepositoryFiles::clean_up() {
   // While a rewritten history is being installed, a pack may be only partly moved. Leave it for
   // finish_rewrite().
   const bool rewrite_in_progress = env_.exists(path_ + "/vxenstored/rewrite-state");
-  if (const auto result = rewrite_in_progress ? HistoryResult<void>{} : remove_in("/objects/pack/", is_leftover);
+  if (const auto result =
+          rewrite_in_progress ? HistoryResult<void>{} : remove_in("/objects/pack/", is_leftover);
       !result) {
     return result;
   }
@@ -204,7 +206,8 @@ PackSpool RepositoryFiles::spool(std::string_view name, std::size_t memory) {
 
 // Git treats a pack as garbage until a ref points into it, so `git gc` or `git repack -ad` could
 // delete it. A .keep file prevents that.
-HistoryResult<void> RepositoryFiles::write_keep_file(const std::string& name, std::string_view pack_group) {
+HistoryResult<void> RepositoryFiles::write_keep_file(const std::string& name,
+                                                     std::string_view pack_group) {
   const std::string path = path_ + "/objects/pack/" + name + ".keep";
   if (!pack_group.empty()) return set_pack_group(name, pack_group);
   if (env_.exists(path)) return {};
@@ -212,7 +215,8 @@ HistoryResult<void> RepositoryFiles::write_keep_file(const std::string& name, st
   return created ? HistoryResult<void>{} : io_failed(created.error());
 }
 
-HistoryResult<void> RepositoryFiles::set_pack_group(const std::string& name, std::string_view pack_group) {
+HistoryResult<void> RepositoryFiles::set_pack_group(const std::string& name,
+                                                    std::string_view pack_group) {
   return replace_file("objects/pack/" + name + ".keep", std::string(pack_group) + '\n');
 }
 
@@ -236,7 +240,8 @@ HistoryResult<void> RepositoryFiles::write_pack(const FinishedPack& pack, const 
       if (!file) return tl::unexpected(file.error());
       const std::string_view bytes = pack.pack.bytes;
       if (auto result = (*file)->write_at(0, bytes); !result) return result;
-      if (auto result = (*file)->write_at(bytes.size(), pack.pack.checksum.raw()); !result) return result;
+      if (auto result = (*file)->write_at(bytes.size(), pack.pack.checksum.raw()); !result)
+        return result;
       if (auto result = sync_ ? (*file)->sync() : IoResult<void>{}; !result) return result;
     }
     return {};
@@ -281,7 +286,8 @@ HistoryResult<void> RepositoryFiles::write_ref(const std::string& name, const Ob
                                                const BeforeSync& before_sync) {
   const std::string directory = path_ + '/' + name.substr(0, name.rfind('/'));
   if (!env_.exists(directory)) {
-    if (const auto created = env_.make_directories(directory); !created) return io_failed(created.error());
+    if (const auto created = env_.make_directories(directory); !created)
+      return io_failed(created.error());
   }
   const auto write_contents = [&](EnvFile& file) { return file.write_at(0, id.hex() + '\n'); };
   return write_locked(name, write_contents, before_sync);
@@ -384,7 +390,8 @@ HistoryResult<std::vector<Seq>> RepositoryFiles::numbered_refs(const std::string
   for (const std::string& name : *names) {
     Seq number = 0;
     const auto parsed = std::from_chars(name.data(), name.data() + name.size(), number);
-    if (parsed.ec == std::errc{} && parsed.ptr == name.data() + name.size()) numbers.push_back(number);
+    if (parsed.ec == std::errc{} && parsed.ptr == name.data() + name.size())
+      numbers.push_back(number);
   }
   std::ranges::sort(numbers);
   return numbers;
@@ -411,7 +418,7 @@ HistoryResult<std::string> RepositoryFiles::read_state(std::string_view name) {
 }
 
 HistoryResult<void> RepositoryFiles::write_state(std::string_view name, std::string_view text,
-                                               bool durable) {
+                                                 bool durable) {
   return replace_file("vxenstored/" + std::string(name), text, durable);
 }
 

@@ -35,7 +35,8 @@ class RepositoryFiles {
                                                  std::string_view pack_group = {});
   /// Records the pack group in the .keep file of the pack `name` ("pack-<hex>"). An empty
   /// `pack_group` means the current group of main.
-  [[nodiscard]] HistoryResult<void> set_pack_group(const std::string& name, std::string_view pack_group);
+  [[nodiscard]] HistoryResult<void> set_pack_group(const std::string& name,
+                                                   std::string_view pack_group);
   [[nodiscard]] HistoryResult<std::string> read_pack_group(const std::string& name);
   using BeforeSync = std::function<HistoryResult<void>()>;
   /// Updates a ref such as "refs/heads/main" under its lock file. `before_sync` can write related
@@ -68,7 +69,7 @@ class RepositoryFiles {
   /// Replaces a state file in vxenstored/. `text` must be empty or end with a newline. Setting
   /// `durable` to false saves two syncs, but a power failure may then revert or lose the file.
   [[nodiscard]] HistoryResult<void> write_state(std::string_view name, std::string_view text,
-                                              bool durable = true);
+                                                bool durable = true);
 
   /// Atomically replaces `<repository>/<name>`, using a temporary file in vxenstored/tmp. For
   /// `durable`, see write_state().
@@ -91,7 +92,8 @@ class RepositoryFiles {
   /// the next write.
   void discard(const std::string& path);
   HistoryResult<void> retry_removals();
-  HistoryResult<void> write_new(const std::string& path, const ContentWriter& write_contents, bool durable = true);
+  HistoryResult<void> write_new(const std::string& path, const ContentWriter& write_contents,
+                                bool durable = true);
   HistoryResult<void> write_locked(const std::string& name, const ContentWriter& write_contents,
                                    const BeforeSync& before_sync = {});
   HistoryResult<void> write_keep_file(const std::string& name, std::string_view pack_group);

@@ -29,8 +29,8 @@ std::string state_file(std::string branch) {
 
 }  // namespace
 
-RollupBranch::RollupBranch(RepositoryFiles& files, ObjectStore& objects, PackCompactor& compactor, Options options,
-                       std::unique_ptr<RollupBranch> coarser)
+RollupBranch::RollupBranch(RepositoryFiles& files, ObjectStore& objects, PackCompactor& compactor,
+                           Options options, std::unique_ptr<RollupBranch> coarser)
     : files_(files),
       objects_(objects),
       compactor_(compactor),
@@ -42,13 +42,14 @@ RollupBranch::RollupBranch(RepositoryFiles& files, ObjectStore& objects, PackCom
 
 std::unique_ptr<ChainWriter> RollupBranch::make_writer(Seq number, ChainWriter::Tip tip) {
   return std::make_unique<ChainWriter>(files_, objects_, compactor_, daemon_identity(),
-                                      options_.name + ' ' + std::to_string(number), tip);
+                                       options_.name + ' ' + std::to_string(number), tip);
 }
 
 std::optional<Seq> RollupBranch::group_number(std::string_view pack_group) const {
   if (!pack_group.starts_with(options_.name + ' ')) return std::nullopt;
   Seq number = 0;
-  std::from_chars(pack_group.data() + options_.name.size() + 1, pack_group.data() + pack_group.size(), number);
+  std::from_chars(pack_group.data() + options_.name.size() + 1,
+                  pack_group.data() + pack_group.size(), number);
   return number;
 }
 
@@ -63,7 +64,7 @@ HistoryResult<void> RollupBranch::open(const ObjectId& source_head) {
     host_ = commit->host;
     ended_epoch_ = number_trailer(commit->message, kPreviousEpoch);
     writer_ = make_writer(group_.number, {*ref, commit->tree, newest_seq_trailer(commit->message),
-                                    commit->committer_time});
+                                          commit->committer_time});
   }
   return coarser_ ? coarser_->open(*ref) : HistoryResult<void>{};
 }
@@ -78,21 +79,24 @@ HistoryResult<void> RollupBranch::load_group_state(const ObjectId& tip) {
   GroupState previous;
   std::string new_tip;
   fields >> group_.number >> group_.switch_seq;
-  if (fields >> new_tip >> previous.number >> previous.switch_seq && new_tip != tip.hex()) group_ = previous;
+  if (fields >> new_tip >> previous.number >> previous.switch_seq && new_tip != tip.hex())
+    group_ = previous;
   // Drop the packs of a trim that was never completed.
   for (const std::string& pack_group : compactor_.pack_groups()) {
     if (group_number(pack_group).value_or(0) <= group_.number) continue;
     if (auto result = compactor_.drop_group(pack_group); !result) return result;
   }
   if (new_tip.empty()) return {};
-  return files_.write_state(state_file(options_.name), std::to_string(group_.number) + ' ' +
-                                                      std::to_string(group_.switch_seq) + '\n');
+  return files_.write_state(
+      state_file(options_.name),
+      std::to_string(group_.number) + ' ' + std::to_string(group_.switch_seq) + '\n');
 }
 
 HistoryResult<void> RollupBranch::skip_if_corrupt(const HistoryError& error) {
   if (error.kind != HistoryError::Kind::kDamaged) return tl::unexpected(error);
   corruption_error_ = error;
-  corruption_error_->message = "skipped a corrupt commit while updating " + options_.name + ": " + error.message;
+  corruption_error_->message =
+      "skipped a corrupt commit while updating " + options_.name + ": " + error.message;
   return {};
 }
 
@@ -145,8 +149,9 @@ HistoryResult<void> RollupBranch::process_commit(const ObjectId& id, bool is_rol
       parse_utc_time(text_trailer(message, "Time")).value_or(commit->author_time * kSecondUs);
   // Merge aggregate commits into the hourly commit. Otherwise an over-quota guest would make
   // rollup/1h as long as rollup/1m.
-  const bool absorb_aggregate = options_.coalesces_writes && !message_.empty() && message_.accepts(message, time_us) &&
-                     !text_trailer(message, "Aggregated").empty();
+  const bool absorb_aggregate = options_.coalesces_writes && !message_.empty() &&
+                                message_.accepts(message, time_us) &&
+                                !text_trailer(message, "Aggregated").empty();
   if (RollupMessage::is_standalone(message) && !absorb_aggregate) {
     if (auto result = close_interval(); !result) return result;
     host_ = commit->host;
@@ -178,7 +183,8 @@ HistoryResult<void> RollupBranch::close_interval() {
 }
 
 HistoryResult<void> RollupBranch::publish_if_due() {
-  const bool is_due = writer_->pending_commits() >= options_.batch_size || writer_->bytes() >= kFlushBytes;
+  const bool is_due =
+      writer_->pending_commits() >= options_.batch_size || writer_->bytes() >= kFlushBytes;
   if (auto result = is_due ? publish() : HistoryResult<void>{}; !result) return result;
   if (auto result = continue_trim(); !result) return result;
   return coarser_ ? coarser_->publish_if_due() : HistoryResult<void>{};
@@ -189,7 +195,8 @@ HistoryResult<void> RollupBranch::continue_trim() {
   if (result || result.error().kind != HistoryError::Kind::kDamaged) return result;
   // The branch continues untrimmed. The next HistoryWriter tries again.
   corruption_error_ = result.error();
-  corruption_error_->message = "cannot trim the older half of " + options_.name + ": " + corruption_error_->message;
+  corruption_error_->message =
+      "cannot trim the older half of " + options_.name + ": " + corruption_error_->message;
   options_.max_bytes = 0;
   const std::string pack_group = trimmer_->pack_group();
   trimmer_.reset();
@@ -243,13 +250,15 @@ HistoryResult<void> RollupBranch::publish() {
 }
 
 HistoryResult<void> RollupBranch::maybe_start_trim() {
-  if (options_.max_bytes == 0 || compactor_.group_bytes(writer_->pack_group()) < options_.max_bytes) return {};
+  if (options_.max_bytes == 0 || compactor_.group_bytes(writer_->pack_group()) < options_.max_bytes)
+    return {};
   // Do not trim history that the coarser rollup has not processed yet.
   if (coarser_ && coarser_->has_pending_work()) return {};
   // Trimming temporarily needs space for both copies. When over the size limit, expire individual
   // commits first, as long as they take up most of the space.
   if (compactor_.exceeds_size_limit() &&
-      compactor_.bytes_in_use() > kLargeRollupDivisor * compactor_.group_bytes(writer_->pack_group())) {
+      compactor_.bytes_in_use() >
+          kLargeRollupDivisor * compactor_.group_bytes(writer_->pack_group())) {
     return {};
   }
   // wait while the previous pack group is in use
@@ -262,7 +271,8 @@ HistoryResult<void> RollupBranch::maybe_start_trim() {
     base = coarser_->tip().commit;
     if (base.is_null()) return {};
   }
-  trimmer_ = std::make_unique<RollupTrimmer>(objects_, make_writer(tip().seq, {}), tip().commit, base);
+  trimmer_ =
+      std::make_unique<RollupTrimmer>(objects_, make_writer(tip().seq, {}), tip().commit, base);
   return {};
 }
 
@@ -280,8 +290,10 @@ HistoryResult<void> RollupBranch::switch_to_trimmed(Seq seq) {
   const Seq number = group_number(next->pack_group()).value_or(0);
   const GroupState previous = std::exchange(group_, GroupState{number, seq});
   const ObjectId tip = next->tip().commit;
-  const std::string transition = format_state(group_) + ' ' + tip.hex() + ' ' + format_state(previous) + '\n';
-  if (auto result = files_.write_state(state_file(options_.name), transition); !result) return result;
+  const std::string transition =
+      format_state(group_) + ' ' + tip.hex() + ' ' + format_state(previous) + '\n';
+  if (auto result = files_.write_state(state_file(options_.name), transition); !result)
+    return result;
   if (auto result = files_.write_ref(ref_, tip); !result) return result;
   writer_ = std::move(next);
   return files_.write_state(state_file(options_.name), format_state(group_) + '\n');
@@ -292,7 +304,8 @@ HistoryResult<void> RollupBranch::drop_unused(std::optional<Seq> oldest) {
   for (const std::string& pack_group : compactor_.pack_groups()) {
     const auto number = group_number(pack_group);
     if (!number) continue;
-    const bool is_needed = (oldest && *oldest <= group_.switch_seq) || pack_group == writer_->pack_group() ||
+    const bool is_needed = (oldest && *oldest <= group_.switch_seq) ||
+                           pack_group == writer_->pack_group() ||
                            (trimmer_ && pack_group == trimmer_->pack_group());
     if (is_needed) {
       first = std::min(*number, first.value_or(*number));

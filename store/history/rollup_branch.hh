@@ -1,4 +1,4 @@
-// The rollup branches, which keep a downsampled copy of the history (docs/git-layout.md).
+// The rollup branches, which keep a downsampled copy of the history (docs/reference/git-format.md).
 // `rollup/1m` follows main with one commit per minute, and `rollup/1h` follows `rollup/1m` with one
 // commit per hour. A rollup never depends on the packs of its source branch, so those packs can
 // expire.
@@ -9,9 +9,9 @@
 #include <optional>
 #include <string>
 
-#include "store/history/rollup_trimmer.hh"
 #include "store/history/chain_writer.hh"
 #include "store/history/rollup_message.hh"
+#include "store/history/rollup_trimmer.hh"
 
 namespace vxs::store {
 
@@ -21,17 +21,17 @@ namespace vxs::store {
 class RollupBranch {
  public:
   struct Options {
-    std::string name;           ///< the branch name
-    std::int64_t interval_us = 0;  ///< time covered by one commit, in record time
+    std::string name;               ///< the branch name
+    std::int64_t interval_us = 0;   ///< time covered by one commit, in record time
     bool coalesces_writes = false;  ///< coalesce repeated writes to a key (write_coalescer.hh)
-    std::size_t batch_size = 1;   ///< commits published together, so they can be delta-compressed
+    std::size_t batch_size = 1;     ///< commits published together, so they can be delta-compressed
     std::uint64_t max_bytes = 0;    ///< above this size the older half is trimmed; 0: no limit
   };
   /// `coarser` is the next coarser rollup, which retains the history that is trimmed from this one.
   /// Without it, trimmed history is lost. `files`, `objects` and `compactor` must outlive this
   /// object.
-  RollupBranch(RepositoryFiles& files, ObjectStore& objects, PackCompactor& compactor, Options options,
-             std::unique_ptr<RollupBranch> coarser = nullptr);
+  RollupBranch(RepositoryFiles& files, ObjectStore& objects, PackCompactor& compactor,
+               Options options, std::unique_ptr<RollupBranch> coarser = nullptr);
 
   /// Reads the tip of this branch and arranges to catch up with `source_head`, the newest commit of
   /// the source branch. Errors: kIo, kDamaged.
@@ -73,8 +73,8 @@ class RollupBranch {
  private:
   /// Identifies the pack group that the branch currently uses.
   struct GroupState {
-    Seq number = 0;  // the number in the pack group's name
-    Seq switch_seq = 0;   // history that started at or before this record needs the previous group
+    Seq number = 0;      // the number in the pack group's name
+    Seq switch_seq = 0;  // history that started at or before this record needs the previous group
   };
 
   [[nodiscard]] std::unique_ptr<ChainWriter> make_writer(Seq number, ChainWriter::Tip tip);
@@ -103,8 +103,8 @@ class RollupBranch {
   std::string author_, host_;  // from the most recently processed commit
   GroupState group_;
   std::unique_ptr<ChainWriter> writer_;
-  std::unique_ptr<RollupTrimmer> trimmer_;  // set while the branch is being trimmed
-  std::optional<HistoryError> corruption_error_;    // not reported yet
+  std::unique_ptr<RollupTrimmer> trimmer_;        // set while the branch is being trimmed
+  std::optional<HistoryError> corruption_error_;  // not reported yet
   ObjectId cursor_;  // the next source commit of the backward walk; null when the walk is complete
   std::deque<ObjectId> queue_;
   // Number of commits at the front of queue_ that are already commits of this rollup. This happens
@@ -112,7 +112,7 @@ class RollupBranch {
   std::size_t queued_rollups_ = 0;
   RollupMessage message_;
   ParsedCommit last_commit_;  // the last source commit in the current interval
-  Seq ended_epoch_ = 0;      // the epoch that tip() ends, or 0
+  Seq ended_epoch_ = 0;       // the epoch that tip() ends, or 0
   std::string scratch_, branch_scratch_;
 };
 

@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "store/history/commit_message.hh"
-#include "store/history/write_coalescer.hh"
 #include "store/history/subject.hh"
 #include "store/history/time_text.hh"
+#include "store/history/write_coalescer.hh"
 
 namespace vxs::store {
 namespace {

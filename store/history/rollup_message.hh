@@ -35,8 +35,8 @@ class RollupMessage {
   /// transaction's commit. An aggregate commit is allowed unless empty(). REQUIRES: empty() or
   /// accepts(message, time_us).
   void add(std::string_view message, std::int64_t time_us);
-  /// Returns a squashed commit message (docs/git-layout.md), or the original message if there is
-  /// only one record.
+  /// Returns a squashed commit message (docs/reference/git-format.md), or the original message if
+  /// there is only one record.
   [[nodiscard]] std::string message() const;
   /// The domid that made all the changes, or "daemon" or "multiple".
   [[nodiscard]] const std::string& domain() const noexcept { return domain_; }
@@ -52,8 +52,8 @@ class RollupMessage {
 
   std::int64_t interval_us_;
   bool coalesces_writes_;
-  std::string lines_;  // the Record lines, each followed by its details
-  std::string first_message_;   // returned unchanged if there is only one record
+  std::string lines_;          // the Record lines, each followed by its details
+  std::string first_message_;  // returned unchanged if there is only one record
   std::string domain_;
   std::string boot_;
   std::size_t count_ = 0;

@@ -77,7 +77,7 @@ HistoryResult<void> RollupTrimmer::start_from(const ParsedCommit& base) {
   prototype.author = author;
   prototype.author_time = base.committer_time;
   return writer_->write(prototype, make_rollup_start_message(seq, base.committer_time * kSecondUs,
-                                                 text_trailer(base.message, "Boot")));
+                                                             text_trailer(base.message, "Boot")));
 }
 
 HistoryResult<void> RollupTrimmer::copy(const ObjectId& id) {
@@ -87,7 +87,8 @@ HistoryResult<void> RollupTrimmer::copy(const ObjectId& id) {
   const Seq base = writer_->tip().seq;
   // Skip commits that the base already covers, except for an epoch boundary at the base, because
   // main may continue from it.
-  if (!copy_started_ && (seq < base || (seq == base && !is_boundary_commit(commit->message)))) return {};
+  if (!copy_started_ && (seq < base || (seq == base && !is_boundary_commit(commit->message))))
+    return {};
   copy_started_ = true;
   std::string message(commit->message);
   if (writer_->tip().commit.is_null()) {

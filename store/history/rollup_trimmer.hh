@@ -19,7 +19,7 @@ class RollupTrimmer {
   /// coarser rollup; if it is null, the first rewritten commit becomes a snapshot. `writer`
   /// receives the rewritten commits and must not have a tip yet.
   RollupTrimmer(ObjectStore& objects, std::unique_ptr<ChainWriter> writer, const ObjectId& tip,
-              const ObjectId& coarser)
+                const ObjectId& coarser)
       : objects_(objects), writer_(std::move(writer)), cursor_(tip), coarser_(coarser) {}
 
   /// Queues a commit that was appended to the branch after trimming started.
@@ -44,12 +44,12 @@ class RollupTrimmer {
 
   ObjectStore& objects_;
   std::unique_ptr<ChainWriter> writer_;
-  ObjectId cursor_;   // the next commit of the backward walk; null when the walk is complete
-  ObjectId coarser_;  // the candidate base in the coarser rollup; null once the base is settled
+  ObjectId cursor_;     // the next commit of the backward walk; null when the walk is complete
+  ObjectId coarser_;    // the candidate base in the coarser rollup; null once the base is settled
   Seq middle_seq_ = 0;  // the last record of the newer half's first commit
-  std::deque<ObjectId> queue_;  // commits to copy, oldest first
-  std::size_t older_count_ = 0;         // number of commits in queue_ that form the older half
-  bool copy_started_ = false;        // true once the first commit has been copied
+  std::deque<ObjectId> queue_;   // commits to copy, oldest first
+  std::size_t older_count_ = 0;  // number of commits in queue_ that form the older half
+  bool copy_started_ = false;    // true once the first commit has been copied
   std::string scratch_, parent_scratch_;
 };
 

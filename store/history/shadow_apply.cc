@@ -29,7 +29,7 @@ std::string_view full_name_if_hashed(std::string_view xenstore_name) {
 }  // namespace
 
 std::string_view ShadowTree::placeholder(std::string_view path, std::string_view value,
-                                      bool omit) const noexcept {
+                                         bool omit) const noexcept {
   if (redaction_ != nullptr && redaction_->hides(path, value)) return kRedacted;
   return omit && !value.empty() ? kOmitted : std::string_view{};
 }
@@ -147,8 +147,8 @@ HistoryResult<ShadowDir*> ShadowTree::directory_for_child(std::string_view path,
   return convert_to_directory(*found, path, seq, info);
 }
 
-HistoryResult<ShadowDir*> ShadowTree::convert_to_directory(Lookup& found, std::string_view path, Seq seq,
-                                                       ChangeInfo& info) {
+HistoryResult<ShadowDir*> ShadowTree::convert_to_directory(Lookup& found, std::string_view path,
+                                                           Seq seq, ChangeInfo& info) {
   ShadowDir& container = *found.container;
   if (const auto loaded = load_meta(container); !loaded) return tl::unexpected(loaded.error());
   const auto line = find_meta_line(container.meta.bytes(), found.name);
@@ -212,8 +212,9 @@ HistoryResult<ChangeInfo> ShadowTree::create(const Change& change, Seq seq) {
   container.meta_dirty = true;
   ++container.child_count;
   mark_dirty(container);
-  if (container.child_count > kMaxFlatChildren && !container.is_fanned_out && !container.is_bucket &&
-      !container.split_pending && container.bucket_bytes <= kMaxBucketBytes) {
+  if (container.child_count > kMaxFlatChildren && !container.is_fanned_out &&
+      !container.is_bucket && !container.split_pending &&
+      container.bucket_bytes <= kMaxBucketBytes) {
     container.split_pending = true;
     splits_.emplace_back(parent);
   }
@@ -317,7 +318,8 @@ HistoryResult<void> ShadowTree::set_special(const Change& change) {
   return {};
 }
 
-HistoryResult<ShadowDir*> ShadowTree::containing_directory(std::string_view git_path, bool create_missing) {
+HistoryResult<ShadowDir*> ShadowTree::containing_directory(std::string_view git_path,
+                                                           bool create_missing) {
   ShadowDir* dir = root_.get();
   for (std::size_t slash = git_path.find('/'); slash != std::string_view::npos;
        slash = git_path.find('/')) {

@@ -10,7 +10,7 @@ namespace vxs::store {
 namespace {
 
 auto child_lower_bound(const std::vector<std::unique_ptr<ShadowDir>>& children,
-                    std::string_view name) noexcept {
+                       std::string_view name) noexcept {
   return std::ranges::lower_bound(children, name, {}, [](const std::unique_ptr<ShadowDir>& child) {
     return std::string_view(child->name);
   });

@@ -23,7 +23,9 @@ std::string missing_entry_error(std::string_view what, const ShadowDir& dir) {
 }  // namespace
 
 ShadowTree::ShadowTree(ObjectStore& objects, const ShadowTree* reference)
-    : objects_(objects), reference_(reference), redaction_(reference == nullptr ? nullptr : reference->redaction_) {}
+    : objects_(objects),
+      reference_(reference),
+      redaction_(reference == nullptr ? nullptr : reference->redaction_) {}
 
 void ShadowTree::adopt(std::unique_ptr<ShadowDir> root) {
   root_ = std::move(root);
@@ -158,7 +160,7 @@ HistoryResult<ShadowDir*> ShadowTree::child(ShadowDir& dir, std::string_view git
 }
 
 HistoryResult<ShadowTree::Lookup> ShadowTree::locate_in(ShadowDir& directory,
-                                                       std::string_view name) {
+                                                        std::string_view name) {
   Lookup found;
   found.directory = found.container = &directory;
   append_git_name(found.name, name);
@@ -167,7 +169,8 @@ HistoryResult<ShadowTree::Lookup> ShadowTree::locate_in(ShadowDir& directory,
     if (!bucket) return tl::unexpected(bucket.error());
     found.container = *bucket;
   }
-  if (found.container != nullptr) found.entry = find_entry(found.container->tree.bytes(), found.name);
+  if (found.container != nullptr)
+    found.entry = find_entry(found.container->tree.bytes(), found.name);
   return found;
 }
 
@@ -185,8 +188,9 @@ void ShadowTree::rewind_cursor(std::string_view path) {
   }
   const auto first_difference = std::ranges::mismatch(cursor_path_, path).in1;
   const auto common = static_cast<std::size_t>(first_difference - cursor_path_.begin());
-  while (cursor_ != root_.get() && (cursor_path_.size() > common || (cursor_path_.size() < path.size() &&
-                                                                 path[cursor_path_.size()] != '/'))) {
+  while (cursor_ != root_.get() &&
+         (cursor_path_.size() > common ||
+          (cursor_path_.size() < path.size() && path[cursor_path_.size()] != '/'))) {
     cursor_path_.resize(cursor_path_.rfind('/'));
     cursor_ = cursor_->parent;
     if (cursor_->is_bucket) cursor_ = cursor_->parent;
@@ -245,7 +249,8 @@ void ShadowTree::drop_child(ShadowDir& dir, std::string_view git_name) {
 }
 
 void ShadowTree::mark_dirty(ShadowDir& dir) {
-  for (ShadowDir* current = &dir; current != nullptr && !current->dirty; current = current->parent) {
+  for (ShadowDir* current = &dir; current != nullptr && !current->dirty;
+       current = current->parent) {
     current->dirty = true;
     dirty_.push_back(current);
   }

@@ -28,8 +28,8 @@ struct StoredValue {
 
 /// Details of an applied change that the commit message needs.
 struct ChangeInfo {
-  StoredValue old_value;       ///< kWrite: the previous value
-  StoredValue new_value;       ///< kCreate, kWrite: the stored value (null ID if none)
+  StoredValue old_value;                 ///< kWrite: the previous value
+  StoredValue new_value;                 ///< kCreate, kWrite: the stored value (null ID if none)
   bool parent_became_directory = false;  ///< kCreate: the parent was a file before this record
 };
 
@@ -98,13 +98,15 @@ class ShadowTree {
                                       const ObjectId& existing_blob = {});
 
   /// Returns true if the node exists and storing `value` as `<omitted>` would not change the tree.
-  [[nodiscard]] HistoryResult<bool> is_already_omitted(std::string_view path, std::string_view value);
+  [[nodiscard]] HistoryResult<bool> is_already_omitted(std::string_view path,
+                                                       std::string_view value);
 
   /// The position of a node's tree entry, whether or not it exists. Valid until the next change.
   struct Lookup {
     ShadowDir* directory = nullptr;  ///< the parent node; nullptr if that is not a directory
-    ShadowDir* container = nullptr;  ///< `directory` or its bucket; nullptr if the bucket is missing
-    std::string name;             ///< the Git name within `container`
+    ShadowDir* container =
+        nullptr;       ///< `directory` or its bucket; nullptr if the bucket is missing
+    std::string name;  ///< the Git name within `container`
     std::optional<TreeEntry> entry;
   };
   /// REQUIRES: `path` is not "/".
@@ -133,13 +135,13 @@ class ShadowTree {
   HistoryResult<ShadowDir*> containing_directory(std::string_view git_path, bool create_missing);
   HistoryResult<ShadowDir*> directory_for_child(std::string_view path, Seq seq, ChangeInfo& info);
   HistoryResult<ShadowDir*> convert_to_directory(Lookup& found, std::string_view path, Seq seq,
-                                             ChangeInfo& info);
+                                                 ChangeInfo& info);
   HistoryResult<void> replace_permissions(ShadowDir& dir, std::string_view name,
                                           std::string_view text);
   HistoryResult<bool> exists(std::string_view path);
   /// Returns the placeholder to store instead of the value, or "" to store the value itself.
   [[nodiscard]] std::string_view placeholder(std::string_view path, std::string_view value,
-                                          bool omit) const noexcept;
+                                             bool omit) const noexcept;
 
   ObjectStore& objects_;
   const ShadowTree* reference_;

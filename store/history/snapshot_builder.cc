@@ -106,11 +106,12 @@ class SnapshotBuilder {
     return value;
   }
 
-  void fill_directory(ShadowDir& dir, std::string_view path, const Node& node, const OldNode& old_node,
-                      const CreationKey& key) {
+  void fill_directory(ShadowDir& dir, std::string_view path, const Node& node,
+                      const OldNode& old_node, const CreationKey& key) {
     const bool was_fanned_out = old_node.directory != nullptr && old_node.directory->is_fanned_out;
-    dir.is_fanned_out = was_fanned_out || is_always_fanned_out(path) ||
-                    (node.child_count() > kMaxFlatChildren && dir.bucket_bytes <= kMaxBucketBytes);
+    dir.is_fanned_out =
+        was_fanned_out || is_always_fanned_out(path) ||
+        (node.child_count() > kMaxFlatChildren && dir.bucket_bytes <= kMaxBucketBytes);
     std::string meta;
     append_meta_line(
         meta, {.name = ".",
@@ -193,7 +194,8 @@ class SnapshotBuilder {
     if (node.child_count() > 0 || old_node->directory != nullptr) {
       const ObjectId expected =
           old_node->directory == nullptr ? ObjectId{} : old_node->directory->tree.id();
-      fill_directory(add_directory(container, git_name(name), expected), path, node, *old_node, key);
+      fill_directory(add_directory(container, git_name(name), expected), path, node, *old_node,
+                     key);
       return {};
     }
     const StoredValue value = put_value(path, node, *old_node);

@@ -46,11 +46,13 @@ unsigned SquashPolicy::admit(DomId domid, std::int64_t time_us, std::int64_t lag
   if (rate_ == 0) return 1;
   decay_work(time_us);
   const std::int64_t capacity = kTokensPerCommit * rate_;
-  const auto [it, inserted] = budgets_.try_emplace(domid, Budget{.balance = capacity, .time_us = time_us});
+  const auto [it, inserted] =
+      budgets_.try_emplace(domid, Budget{.balance = capacity, .time_us = time_us});
   Budget& budget = it->second;
   // A backward clock step adds no tokens. A long interval is capped, because the bucket would be
   // full anyway.
-  const std::int64_t elapsed_us = std::clamp<std::int64_t>(time_us - budget.time_us, 0, 2 * kTokensPerCommit);
+  const std::int64_t elapsed_us =
+      std::clamp<std::int64_t>(time_us - budget.time_us, 0, 2 * kTokensPerCommit);
   budget.time_us = time_us;
   budget.balance = std::min(capacity, budget.balance + elapsed_us * rate_);
 
@@ -61,8 +63,8 @@ unsigned SquashPolicy::admit(DomId domid, std::int64_t time_us, std::int64_t lag
     limit = limit_for_budget(budget.balance, capacity);
     // With so little recent work, the lag cannot be attributed to any domain, so it applies to all
     // of them.
-    const bool causes_lag =
-        total_work_ < kMinCommitsToAttributeLag * kBytesPerCommit || budget.work * active_domains_ >= total_work_;
+    const bool causes_lag = total_work_ < kMinCommitsToAttributeLag * kBytesPerCommit ||
+                            budget.work * active_domains_ >= total_work_;
     if (causes_lag) limit = std::max(limit, limit_for_lag(lag_us));
   }
   budget.balance = std::max(-capacity, budget.balance - kTokensPerCommit / limit);
@@ -72,20 +74,23 @@ unsigned SquashPolicy::admit(DomId domid, std::int64_t time_us, std::int64_t lag
 
 void SquashPolicy::charge_omitted(DomId domid, std::int64_t time_us) {
   decay_work(time_us);
-  add_work(budgets_.try_emplace(domid, Budget{.balance = kTokensPerCommit * rate_, .time_us = time_us})
-           .first->second,
-       kBytesPerCommit);
+  add_work(
+      budgets_.try_emplace(domid, Budget{.balance = kTokensPerCommit * rate_, .time_us = time_us})
+          .first->second,
+      kBytesPerCommit);
 }
 
 void SquashPolicy::charge(std::span<const DomId> domains, std::uint64_t bytes) noexcept {
   if (bytes <= kBytesPerCommit) return;
   const std::uint64_t extra_bytes = bytes - kBytesPerCommit;
-  const std::uint64_t tokens_per_record = extra_bytes * kTokensPerCommit / kBytesPerCommit / domains.size();
+  const std::uint64_t tokens_per_record =
+      extra_bytes * kTokensPerCommit / kBytesPerCommit / domains.size();
   for (const DomId domid : domains) {
     const auto it = budgets_.find(domid);
     if (it == budgets_.end()) continue;
     it->second.balance =
-        std::max(-kTokensPerCommit * rate_, it->second.balance - static_cast<std::int64_t>(tokens_per_record));
+        std::max(-kTokensPerCommit * rate_,
+                 it->second.balance - static_cast<std::int64_t>(tokens_per_record));
     add_work(it->second, extra_bytes / domains.size());
   }
 }

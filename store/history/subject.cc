@@ -46,7 +46,8 @@ std::string describe_device_state(const MessageParts& parts, const ChangeDescrip
   if (description.key == "hotplug-status") {
     text.append(" hotplug-status to ").append(description.value);
   } else {
-    const std::string_view state = description.key == "state" ? xenbus_state(description.value) : "";
+    const std::string_view state =
+        description.key == "state" ? xenbus_state(description.value) : "";
     if (state.empty()) return {};
     text.append(description.is_frontend ? " frontend to " : " backend to ").append(state);
   }
@@ -79,8 +80,9 @@ std::string_view common_directory(std::span<const std::string_view> paths) {
     std::size_t matched = 0;
     const std::size_t limit = std::min(common.size(), path.size());
     while (matched < limit && common[matched] == path[matched]) ++matched;
-    const bool at_boundary = (matched == common.size() && (matched == path.size() || path[matched] == '/')) ||
-                       (matched == path.size() && common[matched] == '/');
+    const bool at_boundary =
+        (matched == common.size() && (matched == path.size() || path[matched] == '/')) ||
+        (matched == path.size() && common[matched] == '/');
     if (!at_boundary) {
       const std::size_t slash = common.substr(0, matched).rfind('/');
       matched = slash == std::string_view::npos ? 0 : slash;
@@ -169,8 +171,9 @@ std::string vm_label(const MessageParts& parts, DomId domid) {
   const auto name_change = std::ranges::find_if(parts.changes, [&](const FormattedChange& change) {
     return change.path == path && !change.value.empty() && change.kind != ChangeKind::kSetPerms;
   });
-  const std::string name =
-      name_change != parts.changes.end() ? format_vm_name(new_value(*name_change), true) : (*parts.lookup_vm_name)(domid);
+  const std::string name = name_change != parts.changes.end()
+                               ? format_vm_name(new_value(*name_change), true)
+                               : (*parts.lookup_vm_name)(domid);
   return vm_label(name, domid);
 }
 
@@ -228,15 +231,17 @@ std::string summarise_nodes(const MessageParts& parts, bool follows_actor) {
     for (std::size_t i = 0; i < kMaxListed; ++i) {
       text += (i == 0 ? " " : ", ") + subject_path(largest[i]->paths.front(), parts);
     }
-    return remaining == kMaxListed ? text : text + " and " + std::to_string(remaining - kMaxListed) + " more";
+    return remaining == kMaxListed
+               ? text
+               : text + " and " + std::to_string(remaining - kMaxListed) + " more";
   }
   for (std::size_t i = 0; i < largest.size() && i < kMaxListed; ++i) {
     const Group& group = *largest[i];
     remaining -= group.paths.size();
-    text +=
-        i == 0 ? format_count(group.paths.size(), "node") : ", " + std::to_string(group.paths.size());
-    text +=
-        group.domid ? " of " + vm_label(parts, *group.domid) : format_under(common_directory(group.paths));
+    text += i == 0 ? format_count(group.paths.size(), "node")
+                   : ", " + std::to_string(group.paths.size());
+    text += group.domid ? " of " + vm_label(parts, *group.domid)
+                        : format_under(common_directory(group.paths));
   }
   return remaining == 0 ? text : text + ", " + std::to_string(remaining) + " elsewhere";
 }

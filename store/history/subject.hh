@@ -1,5 +1,5 @@
 // Formats commit subjects, which describe a change in Xen terms where its paths allow that
-// (docs/git-layout.md, "Subject"). All guest-controlled text is escaped.
+// (docs/reference/git-format.md, "Subject"). All guest-controlled text is escaped.
 #pragma once
 
 #include <cstddef>

@@ -99,7 +99,8 @@ std::optional<std::int64_t> parse_utc_time(std::string_view text) noexcept {
                             day{static_cast<unsigned>(fields[2])}};
   if (!fraction || text != "Z" || !date.ok()) return std::nullopt;
   const std::int64_t days_since_epoch = sys_days{date}.time_since_epoch().count();
-  const std::int64_t seconds = ((days_since_epoch * 24 + fields[3]) * 60 + fields[4]) * 60 + fields[5];
+  const std::int64_t seconds =
+      ((days_since_epoch * 24 + fields[3]) * 60 + fields[4]) * 60 + fields[5];
   return seconds * kSecondUs + *fraction;
 }
 

@@ -17,7 +17,8 @@ struct CopyItem {
 
 /// Appends to `pending` the entries of `current` that differ from `previous`. Both trees are in
 /// Git's sort order.
-void diff_trees(std::string_view current, std::string_view previous, std::vector<CopyItem>& pending) {
+void diff_trees(std::string_view current, std::string_view previous,
+                std::vector<CopyItem>& pending) {
   const auto is_tree = [](const TreeEntry& entry) { return entry.mode == EntryMode::kDirectory; };
   std::size_t offset = 0;
   auto old = entry_at(previous, 0);
@@ -34,10 +35,12 @@ void diff_trees(std::string_view current, std::string_view previous, std::vector
 
 }  // namespace
 
-DeltaBase delta_base(const PackLocation& location, std::string_view current, std::string_view previous) {
+DeltaBase delta_base(const PackLocation& location, std::string_view current,
+                     std::string_view previous) {
   DeltaBase base{location, previous.size(), 0, 0};
   const std::size_t shorter = std::min(current.size(), previous.size());
-  base.prefix = static_cast<std::size_t>(std::ranges::mismatch(current, previous).in1 - current.begin());
+  base.prefix =
+      static_cast<std::size_t>(std::ranges::mismatch(current, previous).in1 - current.begin());
   const std::size_t max_suffix = shorter - base.prefix;
   while (base.suffix < max_suffix &&
          current[current.size() - 1 - base.suffix] == previous[previous.size() - 1 - base.suffix]) {

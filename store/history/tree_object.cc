@@ -83,7 +83,8 @@ std::optional<TreeEntry> find_entry(std::string_view tree, std::string_view name
     const std::size_t mode_size = tree[offset] == '4' ? kDirectoryMode.size() : kFileMode.size();
     const std::size_t end = tree.find('\0', offset + mode_size);
     if (end == std::string_view::npos) return std::nullopt;
-    if (end - offset - mode_size == name.size() && tree.substr(offset + mode_size, name.size()) == name) {
+    if (end - offset - mode_size == name.size() &&
+        tree.substr(offset + mode_size, name.size()) == name) {
       return entry_at(tree, offset);
     }
     offset = end + 1 + ObjectId::kSize;

@@ -54,12 +54,13 @@ TreeRedactor::TreeRedactor(ObjectStore& objects, const Redaction& redaction)
       empty_blob_(objects.hasher().hash(ObjectType::kBlob, "\n")) {}
 
 HistoryResult<ObjectId> TreeRedactor::redact(const ObjectId& tree, PackBuilder* pack) {
-  if (auto result = redact_directory(root_, tree, "/", pack); !result) return tl::unexpected(result.error());
+  if (auto result = redact_directory(root_, tree, "/", pack); !result)
+    return tl::unexpected(result.error());
   return root_.redacted;
 }
 
 HistoryResult<void> TreeRedactor::redact_directory(Directory& directory, const ObjectId& tree,
-                                          const std::string& path, PackBuilder* pack) {
+                                                   const std::string& path, PackBuilder* pack) {
   if (directory.original == tree) return {};
   std::string current;
   if (auto read = objects_.read(tree, ObjectType::kTree, current); !read) return read;
@@ -79,12 +80,14 @@ HistoryResult<void> TreeRedactor::redact_directory(Directory& directory, const O
     pos += entry->size;
     const auto old_entry = old.find(*entry, on_removed);
     const auto redacted_entry = redacted.find(*entry, ignore);
-    if (old_entry && redacted_entry && old_entry->id == entry->id && old_entry->mode == entry->mode) {
+    if (old_entry && redacted_entry && old_entry->id == entry->id &&
+        old_entry->mode == entry->mode) {
       append_entry(text, redacted_entry->mode, redacted_entry->name, redacted_entry->id);
       continue;
     }
     if (is_directory(*entry)) {
-      const auto id = redact_subdirectory(directory, *entry, old_entry ? old_entry->id : ObjectId{}, path, pack);
+      const auto id = redact_subdirectory(directory, *entry, old_entry ? old_entry->id : ObjectId{},
+                                          path, pack);
       if (!id) return tl::unexpected(id.error());
       entry->id = *id;
     } else if (auto result = redact_file(*entry, current, path, pack); !result) {
@@ -108,8 +111,9 @@ HistoryResult<void> TreeRedactor::redact_directory(Directory& directory, const O
 }
 
 HistoryResult<ObjectId> TreeRedactor::redact_subdirectory(Directory& parent, const TreeEntry& entry,
-                                                     const ObjectId& previous,
-                                                     const std::string& path, PackBuilder* pack) {
+                                                          const ObjectId& previous,
+                                                          const std::string& path,
+                                                          PackBuilder* pack) {
   const auto child_path =
       is_bucket_name(entry.name) ? HistoryResult<std::string>(path) : node_path(entry, {}, path);
   if (!child_path) return tl::unexpected(child_path.error());
@@ -129,7 +133,7 @@ HistoryResult<ObjectId> TreeRedactor::redact_subdirectory(Directory& parent, con
 }
 
 HistoryResult<void> TreeRedactor::redact_file(TreeEntry& entry, std::string_view directory,
-                                            const std::string& path, PackBuilder* pack) {
+                                              const std::string& path, PackBuilder* pack) {
   if (entry.name != kMetaFile && entry.id != empty_blob_) {
     const auto node = entry.name == ".value" ? path : node_path(entry, directory, path);
     if (!node) return tl::unexpected(node.error());
@@ -164,8 +168,9 @@ HistoryResult<bool> TreeRedactor::mask_file(TreeEntry& entry, std::string_view p
   return true;
 }
 
-HistoryResult<std::string> TreeRedactor::node_path(const TreeEntry& entry, std::string_view directory,
-                                                 const std::string& path) {
+HistoryResult<std::string> TreeRedactor::node_path(const TreeEntry& entry,
+                                                   std::string_view directory,
+                                                   const std::string& path) {
   const std::string prefix = path == "/" ? path : path + '/';
   if (!is_hashed_name(entry.name)) return prefix + std::string(entry.name);
   // A directory's full name is in its own `.meta`; a file's is in its parent's.

@@ -31,25 +31,25 @@ class TreeRedactor {
  private:
   /// Cached state of a directory that may contain values to redact.
   struct Directory {
-    ObjectId original, redacted;           // tree IDs before and after redaction
+    ObjectId original, redacted;               // tree IDs before and after redaction
     std::string original_text, redacted_text;  // both trees have the same entry names
     std::map<std::string, Directory, std::less<>> children;
   };
 
-  HistoryResult<void> redact_directory(Directory& directory, const ObjectId& tree, const std::string& path,
-                              PackBuilder* pack);
+  HistoryResult<void> redact_directory(Directory& directory, const ObjectId& tree,
+                                       const std::string& path, PackBuilder* pack);
   HistoryResult<ObjectId> redact_subdirectory(Directory& parent, const TreeEntry& entry,
-                                         const ObjectId& previous, const std::string& path,
-                                         PackBuilder* pack);
+                                              const ObjectId& previous, const std::string& path,
+                                              PackBuilder* pack);
   /// Updates `entry` if its value must be hidden or masked, and adds its blob to `pack`.
   HistoryResult<void> redact_file(TreeEntry& entry, std::string_view directory,
-                                const std::string& path, PackBuilder* pack);
+                                  const std::string& path, PackBuilder* pack);
   /// Masks credentials in the value of the node `path`. Returns true if it changed `entry`.
   HistoryResult<bool> mask_file(TreeEntry& entry, std::string_view path, PackBuilder* pack);
   /// Returns the Xenstore path of an entry in the directory `path`. Reads hashed names from
   /// `.meta`.
   HistoryResult<std::string> node_path(const TreeEntry& entry, std::string_view directory,
-                                     const std::string& path);
+                                       const std::string& path);
   HistoryResult<void> copy_blob(const ObjectId& id, PackBuilder* pack);
 
   ObjectStore& objects_;

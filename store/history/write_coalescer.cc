@@ -31,9 +31,9 @@ struct ParsedRequest {
 };
 
 struct ParsedRecord {
-  std::string_view line;                               // the Record line, without the newline
-  std::string_view started_by;                            // the Started-By line, without the newline
-  std::string_view domain_event;                              // the Domain-Event line, if any
+  std::string_view line;                                 // the Record line, without the newline
+  std::string_view started_by;                           // the Started-By line, without the newline
+  std::string_view domain_event;                         // the Domain-Event line, if any
   std::vector<std::optional<ParsedRequest>> requests{};  // nullopt: moved into a later record
 };
 
@@ -67,13 +67,14 @@ bool has_same_actor(const ParsedRecord& a, const ParsedRecord& b) {
   const auto caller = [](const ParsedRecord& record) {
     const std::string_view started_by =
         record.started_by.substr(std::min(kStartedByLine.size(), record.started_by.size()));
-    return process_field(tool_caller(record_field(record.line, " command="), started_by), "command");
+    return process_field(tool_caller(record_field(record.line, " command="), started_by),
+                         "command");
   };
   const auto field_matches = [&](std::string_view key) {
     return record_field(a.line, key) == record_field(b.line, key);
   };
-  return field_matches(" domain=") && field_matches(" incarnation=") && field_matches(" command=") &&
-         caller(a) == caller(b);
+  return field_matches(" domain=") && field_matches(" incarnation=") &&
+         field_matches(" command=") && caller(a) == caller(b);
 }
 
 class WriteCoalescer {
@@ -90,7 +91,8 @@ class WriteCoalescer {
         const std::uint64_t count = strip_repeat_count(text);
         add({.text = text, .first = {}, .count = count});
       } else {
-        (line.starts_with(kStartedByLine) ? records_.back().started_by : records_.back().domain_event) = line;
+        (line.starts_with(kStartedByLine) ? records_.back().started_by
+                                          : records_.back().domain_event) = line;
       }
     }
   }
@@ -99,9 +101,9 @@ class WriteCoalescer {
     std::string out;
     for (const ParsedRecord& record : records_) {
       const bool all_coalesced = !record.requests.empty() &&
-                           std::ranges::none_of(record.requests, [](const auto& request) {
-                             return request.has_value();
-                           });
+                                 std::ranges::none_of(record.requests, [](const auto& request) {
+                                   return request.has_value();
+                                 });
       if (all_coalesced) continue;
       for (const std::string_view line : {record.line, record.started_by, record.domain_event}) {
         if (!line.empty()) out.append(line).append("\n");
@@ -139,7 +141,8 @@ class WriteCoalescer {
       return;
     }
     Run& run = runs_[path];
-    if (!run.positions.empty() && !has_same_actor(records_[run.positions.back().record], record)) run = {};
+    if (!run.positions.empty() && !has_same_actor(records_[run.positions.back().record], record))
+      run = {};
     run.count += request.count;
     run.positions.push_back({records_.size() - 1, record.requests.size()});
     record.requests.emplace_back(request);
@@ -153,7 +156,8 @@ class WriteCoalescer {
     run.positions.pop_back();
     ParsedRecord& last_record = records_[last.record];
     ParsedRequest& request = *last_record.requests[last.request];
-    const ParsedRequest& first = *records_[run.positions[0].record].requests[run.positions[0].request];
+    const ParsedRequest& first =
+        *records_[run.positions[0].record].requests[run.positions[0].request];
     const std::size_t arrow = first.text.find(kArrow);
     request.first = first.first;
     if (first.first.empty() && arrow != std::string_view::npos) {
@@ -163,9 +167,10 @@ class WriteCoalescer {
     for (const Run::Position& position : run.positions) {
       ParsedRecord& earlier_record = records_[position.record];
       // Only a connection's first record has a Started-By line, so carry it over.
-      const bool same_connection =
-          record_field(earlier_record.line, " connection=") == record_field(last_record.line, " connection=");
-      if (last_record.started_by.empty() && same_connection) last_record.started_by = earlier_record.started_by;
+      const bool same_connection = record_field(earlier_record.line, " connection=") ==
+                                   record_field(last_record.line, " connection=");
+      if (last_record.started_by.empty() && same_connection)
+        last_record.started_by = earlier_record.started_by;
       earlier_record.requests[position.request].reset();
     }
     run.positions = {last};

@@ -51,7 +51,8 @@ XenPath parse_xen_path(std::string_view path) noexcept {
   XenPath parsed;
   const bool is_toolstack = path.starts_with(kToolstackPrefix);
   if (!is_toolstack && !path.starts_with(kDomainPrefix)) return parsed;
-  std::string_view rest = path.substr(is_toolstack ? kToolstackPrefix.size() : kDomainPrefix.size());
+  std::string_view rest =
+      path.substr(is_toolstack ? kToolstackPrefix.size() : kDomainPrefix.size());
   parsed.domid = parse_domid(next_component(rest));
   if (!parsed.domid) return parsed;
   parsed.subpath = rest;

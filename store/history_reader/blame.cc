@@ -5,10 +5,10 @@
 
 #include "store/history/commit_message.hh"
 #include "store/history/redaction.hh"
-#include "store/history_reader/commit_records.hh"
 #include "store/history_reader/commit_chain.hh"
-#include "store/history_reader/revision_lookup.hh"
+#include "store/history_reader/commit_records.hh"
 #include "store/history_reader/requests.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/tree_diff.hh"
 #include "store/history_reader/tree_view.hh"
 
@@ -49,10 +49,10 @@ class Blamer {
     ReadResult<void> status;
     const auto key_filter = [this](const CommitKey& key) { return may_affect_pending(key); };
     const auto done = walk_chain(repository_, newest, {.key_filters = {key_filter}},
-                                [&](const CommitHead& head, const std::string&) {
-                                  if (!head.is_structural) status = visit_commit(head);
-                                  return status && !pending_.empty();
-                                });
+                                 [&](const CommitHead& head, const std::string&) {
+                                   if (!head.is_structural) status = visit_commit(head);
+                                   return status && !pending_.empty();
+                                 });
     return done ? status : done;
   }
 
@@ -106,11 +106,13 @@ class Blamer {
     Pending& pending = found->second;
     if (pending.value && (change.created || change.value_changed())) {
       const std::string value = format_value(nodes_[pending.index].value);
-      nodes_[pending.index].value_change = {find_last_change(records, change.path, "write", &value), merge};
+      nodes_[pending.index].value_change = {find_last_change(records, change.path, "write", &value),
+                                            merge};
       pending.value = false;
     }
     if (pending.perms && (change.created || change.perms_changed())) {
-      nodes_[pending.index].perms_change = {find_last_change(records, change.path, "perms", nullptr), merge};
+      nodes_[pending.index].perms_change = {
+          find_last_change(records, change.path, "perms", nullptr), merge};
       pending.perms = false;
     }
     if (!pending.value && !pending.perms) pending_.erase(found);
@@ -120,8 +122,8 @@ class Blamer {
   /// lists are truncated, so the change may not be listed: if no record lists it, or the listed
   /// value differs from `value`, the newest record with a truncated list is preferred.
   static const HistoryCommit& find_last_change(const std::vector<HistoryCommit>& records,
-                                      std::string_view path, std::string_view op,
-                                      const std::string* value) {
+                                               std::string_view path, std::string_view op,
+                                               const std::string* value) {
     const HistoryCommit* truncated = nullptr;
     for (const HistoryCommit& record : records) {
       const CommitRequests listed = requests_of(record);

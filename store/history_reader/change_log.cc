@@ -1,10 +1,10 @@
 #include "store/history_reader/change_log.hh"
 
 #include "store/history/time_text.hh"
-#include "store/history_reader/commit_records.hh"
 #include "store/history_reader/commit_chain.hh"
-#include "store/history_reader/revision_lookup.hh"
+#include "store/history_reader/commit_records.hh"
 #include "store/history_reader/path_trace.hh"
+#include "store/history_reader/revision_lookup.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -12,7 +12,7 @@ namespace {
 class LogWalker {
  public:
   LogWalker(const Repository& repository, const LogFilter& filter,
-       const std::function<bool(const LogEntry&)>& visit)
+            const std::function<bool(const LogEntry&)>& visit)
       : repository_(repository),
         filter_(filter),
         visit_(visit),
@@ -33,19 +33,21 @@ class LogWalker {
 
   [[nodiscard]] ChainQuery query() const {
     ChainQuery query{.after_seq = filter_.after_seq,
-                    .up_to_seq = filter_.up_to_seq,
-                    .since_us = filter_.since_us,
-                    .until_us = filter_.until_us,
-                    .include_aggregates = true,
-                    .index_visitor = filter_.index_visitor};
+                     .up_to_seq = filter_.up_to_seq,
+                     .since_us = filter_.since_us,
+                     .until_us = filter_.until_us,
+                     .include_aggregates = true,
+                     .index_visitor = filter_.index_visitor};
     query.key_filters = filter_.key_filters;
     if (!matches_all_paths()) {
-      query.key_filters.emplace_back([this](const auto& key) { return may_touch(key, filter_.path); });
+      query.key_filters.emplace_back(
+          [this](const auto& key) { return may_touch(key, filter_.path); });
     }
     if (filter_.domain) {
-      query.key_filters.emplace_back([domain = std::to_string(*filter_.domain)](const CommitKey& key) {
-        return key.kind == CommitKey::Kind::kDomain && key.text == domain;
-      });
+      query.key_filters.emplace_back(
+          [domain = std::to_string(*filter_.domain)](const CommitKey& key) {
+            return key.kind == CommitKey::Kind::kDomain && key.text == domain;
+          });
     }
     return query;
   }
@@ -89,7 +91,8 @@ class LogWalker {
     if (head.aggregated && *is_touched) return visit_records(head, bytes);
     if (!head.second_parent.is_null()) {
       const auto branch = read_commit_head(repository_, head.second_parent);
-      const auto is_branch_touched = branch ? touches(*branch) : tl::make_unexpected(branch.error());
+      const auto is_branch_touched =
+          branch ? touches(*branch) : tl::make_unexpected(branch.error());
       if (!is_branch_touched) return tl::make_unexpected(is_branch_touched.error());
       if (*is_branch_touched) return report(read_commit(repository_, head.second_parent), head.id);
     }

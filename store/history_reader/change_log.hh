@@ -19,14 +19,14 @@ namespace vxs::store::reader {
 
 /// A commit must satisfy all conditions that are set. Times are microseconds since 1970.
 struct LogFilter {
-  std::string path;                        ///< Canonical path; empty matches all paths.
-  std::optional<std::int64_t> since_us;    ///< Earliest time, inclusive.
-  Seq after_seq = 0;                       ///< Lower bound on the sequence number, exclusive.
-  std::optional<DomId> domain;             ///< The domain that made the change.
-  std::optional<std::int64_t> until_us{};  ///< Latest time, inclusive.
-  std::optional<Seq> up_to_seq{};          ///< Upper bound on the sequence number, inclusive.
-  std::vector<KeyPredicate> key_filters{};            ///< See ChainQuery::key_filters.
-  IndexVisitor index_visitor{};                             ///< See ChainQuery::index_visitor.
+  std::string path;                         ///< Canonical path; empty matches all paths.
+  std::optional<std::int64_t> since_us;     ///< Earliest time, inclusive.
+  Seq after_seq = 0;                        ///< Lower bound on the sequence number, exclusive.
+  std::optional<DomId> domain;              ///< The domain that made the change.
+  std::optional<std::int64_t> until_us{};   ///< Latest time, inclusive.
+  std::optional<Seq> up_to_seq{};           ///< Upper bound on the sequence number, inclusive.
+  std::vector<KeyPredicate> key_filters{};  ///< See ChainQuery::key_filters.
+  IndexVisitor index_visitor{};             ///< See ChainQuery::index_visitor.
 };
 
 struct LogEntry {

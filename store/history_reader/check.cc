@@ -46,7 +46,9 @@ class Checker {
     TreeKind kind = TreeKind::kDirectory;
   };
 
-  void add_finding(std::string message, const char* advice) { report_({std::move(message), advice}); }
+  void add_finding(std::string message, const char* advice) {
+    report_({std::move(message), advice});
+  }
 
   void check_main(ObjectId id) {
     HistoryCommit child;
@@ -69,23 +71,26 @@ class Checker {
 
   void check_commit(const HistoryCommit& commit) {
     if (position(commit) == 0) {
-      add_finding(fmt::format("commit {} has no sequence number", commit.id.hex()), kModifiedAdvice);
+      add_finding(fmt::format("commit {} has no sequence number", commit.id.hex()),
+                  kModifiedAdvice);
     }
     if (commit.parents.size() > 2) {
       add_finding(fmt::format("commit {} has {} parents", commit.id.hex(), commit.parents.size()),
-          kModifiedAdvice);
+                  kModifiedAdvice);
     }
   }
 
   void check_order(const HistoryCommit& parent, const HistoryCommit& child) {
     const bool is_after_seq = !child.number("Seq");
-    if (position(parent) > position(child) || (!is_after_seq && position(parent) == position(child))) {
-      add_finding(fmt::format("commit {} (#{}) is out of order with its parent {} (#{})", child.id.hex(),
-                      position(child), parent.id.hex(), position(parent)),
-          kModifiedAdvice);
+    if (position(parent) > position(child) ||
+        (!is_after_seq && position(parent) == position(child))) {
+      add_finding(fmt::format("commit {} (#{}) is out of order with its parent {} (#{})",
+                              child.id.hex(), position(child), parent.id.hex(), position(parent)),
+                  kModifiedAdvice);
     }
     if (parent.committer_time > child.committer_time) {
-      add_finding(fmt::format("commit {} is older than its parent {}", child.id.hex(), parent.id.hex()),
+      add_finding(
+          fmt::format("commit {} is older than its parent {}", child.id.hex(), parent.id.hex()),
           kModifiedAdvice);
     }
   }
@@ -95,9 +100,9 @@ class Checker {
     if (!branch) return add_finding(branch.error().message, kCorruptAdvice);
     ++counts_.commits;
     if (branch->seq() != merge.seq() || branch->parents.size() != 1) {
-      add_finding(fmt::format("commit {} is not the transaction that belongs to merge {}", branch->id.hex(),
-                      merge.id.hex()),
-          kModifiedAdvice);
+      add_finding(fmt::format("commit {} is not the transaction that belongs to merge {}",
+                              branch->id.hex(), merge.id.hex()),
+                  kModifiedAdvice);
     }
     check_tree(branch->tree);
   }
@@ -114,8 +119,8 @@ class Checker {
       ++counts_.conflicts;
       if (ref.name != fmt::format("refs/conflicts/{}", commit->seq())) {
         add_finding(fmt::format("{} points to commit {}, which is #{}", ref.name, commit->id.hex(),
-                        commit->seq()),
-            kModifiedAdvice);
+                                commit->seq()),
+                    kModifiedAdvice);
       }
       check_tree(commit->tree);
     }
@@ -155,8 +160,8 @@ class Checker {
       } else if (!file->ends_with('\n') ||
                  !parse_permissions(std::string_view(*file).substr(0, file->size() - 1))) {
         add_finding(fmt::format("tree {}: invalid permissions in {}", id.hex(),
-                        protocol::escaped(entry.name)),
-            kModifiedAdvice);
+                                protocol::escaped(entry.name)),
+                    kModifiedAdvice);
       }
     });
   }
@@ -165,7 +170,8 @@ class Checker {
   void check_domain_files(std::string_view tree) {
     (void)for_each_entry(tree, [&](const TreeEntry& entry) {
       if (entry.mode == EntryMode::kDirectory) return push(entry.id, TreeKind::kDomains);
-      if (const auto file = repository_.blob(entry.id); !file) add_finding(file.error().message, kCorruptAdvice);
+      if (const auto file = repository_.blob(entry.id); !file)
+        add_finding(file.error().message, kCorruptAdvice);
     });
   }
 
@@ -180,8 +186,8 @@ class Checker {
       const auto line = find_meta_line(meta, name);
       if (line && parse_permissions(line->permissions)) return;
       add_finding(fmt::format("tree {}: missing or invalid .meta entry for {}", pending.id.hex(),
-                      protocol::escaped(name)),
-          kModifiedAdvice);
+                              protocol::escaped(name)),
+                  kModifiedAdvice);
     };
     if (pending.kind == TreeKind::kDirectory) require_line(".");
     const bool is_valid = for_each_entry(tree, [&](const TreeEntry& entry) {
@@ -195,7 +201,8 @@ class Checker {
         push(entry.id, is_bucket_name(entry.name) ? TreeKind::kBucket : TreeKind::kDirectory);
       }
     });
-    if (!is_valid) add_finding(fmt::format("cannot parse tree {}", pending.id.hex()), kCorruptAdvice);
+    if (!is_valid)
+      add_finding(fmt::format("cannot parse tree {}", pending.id.hex()), kCorruptAdvice);
   }
 
   void check_value(const TreeEntry& entry) {

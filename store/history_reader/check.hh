@@ -10,8 +10,8 @@
 namespace vxs::store::reader {
 
 struct Finding {
-  std::string message;    ///< One sentence that names the object or ref and the problem.
-  std::string advice;  ///< One sentence that explains how to fix it.
+  std::string message;  ///< One sentence that names the object or ref and the problem.
+  std::string advice;   ///< One sentence that explains how to fix it.
 };
 
 /// Numbers of objects checked. `conflicts` counts the commits of failed transactions.
@@ -26,7 +26,8 @@ struct CheckCounts {
 ///   `After-Seq:`, such as a split, may repeat its parent's;
 /// - a merge and its second parent have the same sequence number;
 /// - committer times never go backwards;
-/// - trees follow docs/git-layout.md: every leaf and directory has a `.meta` line, and every value
+/// - trees follow docs/reference/git-format.md: every leaf and directory has a `.meta` line, and
+/// every value
 ///   ends with a newline.
 ///
 /// All problems, including read errors, are passed to `report`. A repository without commits is

@@ -1,4 +1,5 @@
-// Parses history commits: the header, the message and the trailers listed in docs/git-layout.md.
+// Parses history commits: the header, the message and the trailers listed in
+// docs/reference/git-format.md.
 #pragma once
 
 #include <cstdint>
@@ -60,8 +61,9 @@ struct CommitHead {
   std::int64_t time_us = 0;         ///< Time of the change, in microseconds since 1970.
   std::int64_t committer_time = 0;  ///< Seconds since 1970; never decreases along main.
   Seq seq = 0;                      ///< `Seq:` or `After-Seq:`; 0 if both are missing.
-  bool is_after_seq = false;  ///< `seq` comes from `After-Seq:`, so this is not the commit of that record.
-  Seq first_seq = 0;   ///< The first record of a squashed commit; otherwise equal to `seq`.
+  bool is_after_seq =
+      false;          ///< `seq` comes from `After-Seq:`, so this is not the commit of that record.
+  Seq first_seq = 0;  ///< The first record of a squashed commit; otherwise equal to `seq`.
   bool is_squashed = false;  ///< Contains several records.
   /// Changes no node: the commit splits a directory into buckets, or joins the chain to a rollup.
   bool is_structural = false;

@@ -72,7 +72,8 @@ ReadObject object_reader(const Repository& repository) {
 
 /// Builds and caches an index part of at most `max_commits` commits, the newest of which is
 /// `newest`.
-ReadResult<Part> build_part(const Repository& repository, const ObjectId& newest, std::size_t max_commits) {
+ReadResult<Part> build_part(const Repository& repository, const ObjectId& newest,
+                            std::size_t max_commits) {
   IndexBuilder builder(object_reader(repository));
   ObjectId id = newest;
   while (builder.size() < max_commits && !id.is_null()) {
@@ -129,7 +130,8 @@ struct ChainPosition {
 ReadResult<ChainPosition> find_position(const Repository& repository, const ObjectId& id) {
   ChainPosition position;
   const auto main = repository.main_head();
-  if (!main || *main == id || ::access(index_directory(repository).c_str(), F_OK) != 0) return position;
+  if (!main || *main == id || ::access(index_directory(repository).c_str(), F_OK) != 0)
+    return position;
   const auto commit = read_commit_head(repository, id);
   if (!commit) return tl::make_unexpected(commit.error());
   const auto visit_part = [&](const IndexPart& part, std::size_t, const CommitIdLookup& id_of) {
@@ -155,7 +157,7 @@ ReadResult<ChainPosition> find_position(const Repository& repository, const Obje
 /// be an exception: its first record is bounded only by its parent, which is in the next part.
 bool is_after_range(const IndexPart& part, const ChainQuery& query) {
   const bool is_past_end = (query.up_to_seq && part.oldest_seq() > *query.up_to_seq) ||
-                         (query.until_us && part.earliest_us() > *query.until_us);
+                           (query.until_us && part.earliest_us() > *query.until_us);
   return is_past_end && !(query.include_aggregates && part.has_aggregates());
 }
 
@@ -170,7 +172,8 @@ class CommitSelector {
       const auto is_aggregate = [](const CommitKey& key) {
         return key.kind == CommitKey::Kind::kAggregate;
       };
-      const auto aggregates = query.include_aggregates ? part.find(is_aggregate) : IndexPart::SearchResult{};
+      const auto aggregates =
+          query.include_aggregates ? part.find(is_aggregate) : IndexPart::SearchResult{};
       for (const auto& match : aggregates.matches) aggregates_.insert(match.commit);
       while (aggregates_.empty() && is_past_end(first_)) ++first_;
     }
@@ -197,9 +200,11 @@ class CommitSelector {
       const auto begin = it;
       while (it != matches.end() && it->commit == commit) ++it;
       if (commit < first_ || is_past_end(commit)) continue;
-      const bool is_selected = std::ranges::all_of(query_.key_filters, [&](const KeyPredicate& filter) {
-        return std::any_of(begin, it, [&](const auto& match) { return filter(found_->key(match)); });
-      });
+      const bool is_selected =
+          std::ranges::all_of(query_.key_filters, [&](const KeyPredicate& filter) {
+            return std::any_of(begin, it,
+                               [&](const auto& match) { return filter(found_->key(match)); });
+          });
       if (!is_selected || try_index_visitor(commit, id_of, {begin, it})) continue;
       if (!read(id_of(commit))) return false;
     }
@@ -208,7 +213,7 @@ class CommitSelector {
 
  private:
   bool try_index_visitor(std::size_t commit, const CommitIdLookup& id_of,
-                  std::span<const IndexPart::SearchResult::Match> matches) {
+                         std::span<const IndexPart::SearchResult::Match> matches) {
     if (!query_.index_visitor || commit + 1 >= stamps_.size()) return false;
     const auto [seq, time_us] = stamps_[commit];
     const bool is_in_range = seq > query_.after_seq && seq <= query_.up_to_seq.value_or(seq) &&
@@ -235,7 +240,7 @@ class CommitSelector {
   const IndexPart& part_;
   const ChainQuery& query_;
   std::size_t first_;
-  std::optional<IndexPart::SearchResult> found_;   // Key matches; nullopt selects all commits.
+  std::optional<IndexPart::SearchResult> found_;  // Key matches; nullopt selects all commits.
   std::vector<IndexPart::Stamp> stamps_;  // Loaded only for an upper bound or an index visitor.
   std::unordered_set<std::size_t> aggregates_;
   std::vector<CommitKey> keys_;  // Scratch buffer for try_index_visitor().
@@ -243,9 +248,9 @@ class CommitSelector {
 
 }  // namespace
 
-ReadResult<void> walk_index_parts(
-    const Repository& repository, const ObjectId& newest,
-    const std::function<bool(const IndexPart& part, std::size_t first, const CommitIdLookup& id_of)>& visit) {
+ReadResult<void> walk_index_parts(const Repository& repository, const ObjectId& newest,
+                                  const std::function<bool(const IndexPart& part, std::size_t first,
+                                                           const CommitIdLookup& id_of)>& visit) {
   std::unordered_set<ObjectId, ObjectIdHash> seen;  // Detects cycles in a corrupt index.
   std::size_t max_commits = kInitialPartSize;
   for (ObjectId id = newest; !id.is_null();) {
@@ -302,14 +307,16 @@ ReadResult<void> walk_chain(
       return false;
     }
     if (is_before_range(head->seq, head->committer_time)) return false;
-    const bool is_after_range = (query.up_to_seq && head->first_seq > *query.up_to_seq) ||
-                         (query.until_us && !head->is_squashed && head->time_us > *query.until_us);
+    const bool is_after_range =
+        (query.up_to_seq && head->first_seq > *query.up_to_seq) ||
+        (query.until_us && !head->is_squashed && head->time_us > *query.until_us);
     return (is_after_range && !head->aggregated && !head->gap) || visit(*head, *bytes);
   };
   // Visits the oldest commit of the last skipped part. The visit is deferred, because it is
   // unnecessary if the next part is after the range too.
   std::function<bool()> visit_oldest;
-  const auto visit_part = [&](const IndexPart& part, std::size_t first, const CommitIdLookup& id_of) {
+  const auto visit_part = [&](const IndexPart& part, std::size_t first,
+                              const CommitIdLookup& id_of) {
     if (is_after_range(part, query)) {
       visit_oldest = [&visit_commit, id_of, oldest = part.size() - 1] {
         return visit_commit(id_of(oldest));

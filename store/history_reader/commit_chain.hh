@@ -63,6 +63,7 @@ using CommitIdLookup = std::function<ObjectId(std::size_t commit)>;
 /// rather than from the part. Errors: kUnreadable.
 [[nodiscard]] ReadResult<void> walk_index_parts(
     const Repository& repository, const ObjectId& newest,
-    const std::function<bool(const IndexPart& part, std::size_t first, const CommitIdLookup& id_of)>& visit);
+    const std::function<bool(const IndexPart& part, std::size_t first,
+                             const CommitIdLookup& id_of)>& visit);
 
 }  // namespace vxs::store::reader

@@ -56,7 +56,8 @@ std::string subject_of(const HistoryCommit& record) {
   if (view.parts().changes.empty() && !view.complete()) {
     return actor_of(view.parts()) + ": " + std::string(record.trailer("Request"));
   }
-  const std::string repeat_suffix = view.repeat_count() > 1 ? " ×" + std::to_string(view.repeat_count()) : "";
+  const std::string repeat_suffix =
+      view.repeat_count() > 1 ? " ×" + std::to_string(view.repeat_count()) : "";
   return make_subject(view.parts()) + repeat_suffix + (view.complete() ? "" : " and more");
 }
 

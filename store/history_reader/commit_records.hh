@@ -1,6 +1,6 @@
 // Presents the records inside a squashed or aggregate commit as individual commits. A squashed
 // commit lists each of its records; an aggregate commit lists one for each changed node. See
-// docs/git-layout.md.
+// docs/reference/git-format.md.
 #pragma once
 
 #include <optional>

@@ -44,13 +44,15 @@ std::optional<std::int64_t> earlier(std::optional<std::int64_t> current, std::in
 }
 
 double daily_rate(std::uint64_t bytes, std::int64_t seconds) {
-  return seconds < kMinRatePeriod ? 0 : static_cast<double>(bytes) * kSecondsPerDay / static_cast<double>(seconds);
+  return seconds < kMinRatePeriod
+             ? 0
+             : static_cast<double>(bytes) * kSecondsPerDay / static_cast<double>(seconds);
 }
 
 /// Measures a rollup branch. It can have two pack groups, such as "rollup/1m 0" and "rollup/1m
 /// 1234". They overlap, because trimming rewrites half of the older group into the newer one.
 TierSize measure_rollup(const std::map<std::string, std::uint64_t>& groups, const StartTimes& times,
-                      const std::string& name, std::int64_t now) {
+                        const std::string& name, std::int64_t now) {
   TierSize tier;
   for (const auto& [group, bytes] : groups) {
     if (!group.starts_with(name + ' ')) continue;

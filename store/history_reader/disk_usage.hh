@@ -1,4 +1,5 @@
-// Measures the disk usage and age of each retention tier of the history. See docs/git-layout.md.
+// Measures the disk usage and age of each retention tier of the history. See
+// docs/reference/git-format.md.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +13,7 @@ namespace vxs::store::reader {
 struct TierSize {
   std::uint64_t bytes = 0;            ///< Total size of the tier's packs.
   std::optional<std::int64_t> since;  ///< Start of the tier in seconds since 1970, if known.
-  double bytes_per_day = 0;             ///< Growth rate; 0 if unknown.
+  double bytes_per_day = 0;           ///< Growth rate; 0 if unknown.
 };
 
 struct HistorySize {

@@ -54,8 +54,8 @@ class TreeLoader {
     const PermRef perms = perms_.intern(meta->perms);
     const bool already_exists = path == "/" || node.kind == HistoryNode::Kind::kSpecial;
     const bool loaded = already_exists ? (path != "/" || apply(ChangeKind::kWrite, path, value)) &&
-                                     apply(ChangeKind::kSetPerms, path, {}, perms)
-                               : tree_.load(path, value, perms, seq_);
+                                             apply(ChangeKind::kSetPerms, path, {}, perms)
+                                       : tree_.load(path, value, perms, seq_);
     if (!loaded) {
       return reader::unreadable("cannot load the tree from the history: invalid node " +
                                 protocol::escaped(path));

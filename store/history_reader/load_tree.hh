@@ -1,5 +1,5 @@
 // Rebuilds the Xenstore tree from the head of the history repository. See "Checkpoints and
-// recovery" in docs/architecture.md.
+// recovery" in docs/explanation/architecture.md.
 #pragma once
 
 #include <string>

@@ -43,7 +43,8 @@ ReadResult<void> read_leaf(const Repository& repository, std::string_view contai
   node.id = entry.id;
   node.escaped = entry.mode == EntryMode::kEscaped;
   if (const auto meta = find_entry(container, ".meta")) trace.meta = meta->id;
-  if (previous != nullptr && previous->node && previous->meta == trace.meta && !trace.meta.is_null()) {
+  if (previous != nullptr && previous->node && previous->meta == trace.meta &&
+      !trace.meta.is_null()) {
     node.meta_line = previous->node->meta_line;
   } else if (!trace.meta.is_null()) {
     const auto file = repository.blob(trace.meta);

@@ -47,7 +47,8 @@ ReadResult<Repository> Repository::open(const std::string& path) {
 ReadResult<ObjectId> Repository::ref(const std::string& name) const {
   int is_valid_name = 0;  // `name` may be user input such as "../".
   git_reference_name_is_valid(&is_valid_name, name.c_str());
-  const auto id = is_valid_name != 0 ? RepositoryFiles(*env_, path_, false).read_ref(name) : ObjectId{};
+  const auto id =
+      is_valid_name != 0 ? RepositoryFiles(*env_, path_, false).read_ref(name) : ObjectId{};
   if (!id)
     return unreadable(fmt::format("cannot read {} in {}: {}", name, path_, id.error().message));
   if (id->is_null()) return not_found(fmt::format("cannot find {} in {}", name, path_));

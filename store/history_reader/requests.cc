@@ -35,9 +35,9 @@ std::string summarize(const HistoryCommit& commit, const std::vector<CommitReque
     return std::string(event.substr(0, event.find(' ')));
   }
   if (requests.empty()) return commit.trailer("Reason").empty() ? "" : "snapshot";
-  const bool all_same_op = std::all_of(requests.begin(), requests.end(), [&](const CommitRequest& request) {
-    return request.op == requests.front().op;
-  });
+  const bool all_same_op =
+      std::all_of(requests.begin(), requests.end(),
+                  [&](const CommitRequest& request) { return request.op == requests.front().op; });
   if (all_same_op) return requests.front().op;
   return commit.trailer("Transaction").empty() ? "several" : "transaction";
 }

@@ -46,7 +46,9 @@ class CommitView {
   [[nodiscard]] const MessageParts& parts() const noexcept { return parts_; }
   [[nodiscard]] bool complete() const noexcept { return complete_; }
   /// Returns N if the commit consists of one repeated write, as in "write /a 1→9 ×N"; otherwise 1.
-  [[nodiscard]] std::uint64_t repeat_count() const noexcept { return changes_.size() == 1 ? repeat_count_ : 1; }
+  [[nodiscard]] std::uint64_t repeat_count() const noexcept {
+    return changes_.size() == 1 ? repeat_count_ : 1;
+  }
 
  private:
   std::string command_;

@@ -37,7 +37,7 @@ struct Revision {
 /// a fraction (07:24:05.324). Times are local unless followed by Z, " UTC" or an offset (+01:00).
 /// Errors: kUsage, with the accepted forms in the message.
 [[nodiscard]] ReadResult<Revision> parse_simple_revision(std::string_view text,
-                                              std::time_t now = std::time(nullptr));
+                                                         std::time_t now = std::time(nullptr));
 
 /// The two ends of "A..B". An omitted end is empty.
 struct RevisionRange {

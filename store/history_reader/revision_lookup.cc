@@ -10,8 +10,8 @@
 #include "store/history/history_epochs.hh"
 #include "store/history/pin_names.hh"
 #include "store/history/time_text.hh"
-#include "store/history_reader/commit_records.hh"
 #include "store/history_reader/commit_chain.hh"
+#include "store/history_reader/commit_records.hh"
 #include "store/history_reader/parse_integer.hh"
 
 namespace vxs::store::reader {
@@ -33,7 +33,8 @@ ReadResult<ObjectId> find_time(const Repository& repository, const ObjectId& new
                                std::int64_t time_us) {
   ObjectId found;
   std::int64_t found_us = 0;
-  const auto visit_part = [&](const IndexPart& part, std::size_t first, const CommitIdLookup& id_of) {
+  const auto visit_part = [&](const IndexPart& part, std::size_t first,
+                              const CommitIdLookup& id_of) {
     // Timestamps can be out of order if the clock was set back. Only the committer time, which
     // never decreases, proves that no older commit has a later timestamp.
     if (!found.is_null() && part.committer_time() < found_us / kSecondUs) return false;
@@ -176,7 +177,7 @@ ReadResult<ObjectId> resolve_revision(const Repository& repository, const Revisi
     }
   }
   auto found = revision.kind == Revision::Kind::kTime ? find_time(repository, *head, revision.to_us)
-                                                  : find_state(repository, *head, revision.seq);
+                                                      : find_state(repository, *head, revision.seq);
   if (!found || !found->is_null()) return found;
   const auto oldest = find_oldest(repository, *head);
   if (!oldest) return tl::make_unexpected(oldest.error());
@@ -193,7 +194,7 @@ ReadResult<Revision> parse_revision(const Repository& repository, std::string_vi
     return bad_request(fmt::format("invalid revision '{}': expected a number after ^ or ~", text));
   }
   const auto start = base->kind == Revision::Kind::kSeq ? find_seq(repository, base->seq)
-                                                      : resolve_revision(repository, *base);
+                                                        : resolve_revision(repository, *base);
   if (!start) return tl::make_unexpected(start.error());
   auto commit = read_commit_head(repository, *start);
   for (const auto& [parent, count] : *steps) {
@@ -227,13 +228,16 @@ ReadResult<ObjectId> find_seq(const Repository& repository, Seq seq) {
   auto done = walk_chain(repository, *head, {.up_to_seq = seq}, visit_commit);
   if (done && found.is_null()) {
     ChainQuery aggregate_query;
-    aggregate_query.key_filters = {[](const CommitKey& key) { return key.kind == CommitKey::Kind::kAggregate; }};
+    aggregate_query.key_filters = {
+        [](const CommitKey& key) { return key.kind == CommitKey::Kind::kAggregate; }};
     aggregate_query.after_seq = seq - std::min<Seq>(seq, 1);
-    done = walk_chain(repository, *head, aggregate_query, [&](const CommitHead& commit, const auto& bytes) {
-      const auto& range = commit.aggregated;
-      if (range && range->first <= seq && seq <= range->last) accept_if_contains_seq(commit, bytes);
-      return found.is_null();
-    });
+    done = walk_chain(repository, *head, aggregate_query,
+                      [&](const CommitHead& commit, const auto& bytes) {
+                        const auto& range = commit.aggregated;
+                        if (range && range->first <= seq && seq <= range->last)
+                          accept_if_contains_seq(commit, bytes);
+                        return found.is_null();
+                      });
   }
   if (!done) return tl::make_unexpected(done.error());
   if (found.is_null()) {

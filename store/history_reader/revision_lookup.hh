@@ -5,8 +5,8 @@
 #include <string_view>
 
 #include "store/history_reader/commit.hh"
-#include "store/history_reader/revision.hh"
 #include "store/history_reader/repository.hh"
+#include "store/history_reader/revision.hh"
 
 namespace vxs::store::reader {
 
@@ -33,13 +33,13 @@ namespace vxs::store::reader {
 /// Errors: kNotFound (before the first commit, after the last, inside a gap, or an unknown commit),
 /// kUsage (ambiguous ID), kUnreadable.
 [[nodiscard]] ReadResult<ObjectId> resolve_revision(const Repository& repository,
-                                                  const Revision& revision);
+                                                    const Revision& revision);
 
 /// Parses any revision: the forms of parse_simple_revision() or the name of a pin, followed by any
 /// number of Git's ancestry suffixes (^, ^N, ~, ~N). Pins and ancestors are returned as commit IDs.
 /// Errors: kUsage (invalid syntax or unknown pin), kNotFound (no such ancestor), kUnreadable.
 [[nodiscard]] ReadResult<Revision> parse_revision(const Repository& repository,
-                                                std::string_view text);
+                                                  std::string_view text);
 
 /// Returns the commit for exactly the record `seq`, either on main or, for a failed transaction,
 /// under refs/conflicts. For a merged transaction this is the merge commit. For a squashed or

@@ -59,8 +59,8 @@ class Differ {
 
   /// Reads a node's value and permissions, and returns its creation key.
   static ReadResult<CreationKey> read_side(const TreeView& view, const HistoryNode& node,
-                                          std::optional<std::string>& value,
-                                          std::vector<protocol::PermEntry>& perms) {
+                                           std::optional<std::string>& value,
+                                           std::vector<protocol::PermEntry>& perms) {
     auto bytes = view.value(node);
     if (!bytes) return tl::make_unexpected(bytes.error());
     auto meta = view.meta(node);

@@ -39,7 +39,8 @@ bool advance_to(std::string_view tree, std::optional<TreeEntry>& cursor, const T
   while (cursor && comes_before(cursor->name, is_tree(*cursor), target.name, is_tree(target))) {
     cursor = entry_at(tree, cursor->offset + cursor->size);
   }
-  return cursor && cursor->id == target.id && cursor->mode == target.mode && cursor->name == target.name;
+  return cursor && cursor->id == target.id && cursor->mode == target.mode &&
+         cursor->name == target.name;
 }
 
 }  // namespace

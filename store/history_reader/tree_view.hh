@@ -1,5 +1,5 @@
 // A read-only view of the Xenstore tree in one commit: nodes, values, permissions and children. It
-// hides the storage layout described in docs/git-layout.md.
+// hides the storage layout described in docs/reference/git-format.md.
 #pragma once
 
 #include <optional>
@@ -38,7 +38,7 @@ class TreeView {
 
   /// Returns the node's value, which may contain arbitrary bytes and is empty for special nodes.
   /// Sets `*is_omitted` if the history lacks the real value and holds at most a placeholder
-  /// (docs/git-layout.md, "The tree").
+  /// (docs/reference/git-format.md, "The tree").
   [[nodiscard]] ReadResult<std::string> value(const HistoryNode& node,
                                               bool* is_omitted = nullptr) const;
   /// Returns the node's metadata. Errors: kUnreadable if `.meta` is missing or malformed.

@@ -11,11 +11,11 @@
 #include "store/history/domain_file.hh"
 #include "store/history/tree_object.hh"
 #include "store/history/xen_path.hh"
-#include "store/history_reader/commit_records.hh"
 #include "store/history_reader/commit_chain.hh"
-#include "store/history_reader/revision_lookup.hh"
-#include "store/history_reader/requests.hh"
+#include "store/history_reader/commit_records.hh"
 #include "store/history_reader/parse_integer.hh"
+#include "store/history_reader/requests.hh"
+#include "store/history_reader/revision_lookup.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -51,7 +51,7 @@ struct VmSpec {
   std::optional<std::string> full_name;  ///< Unset if the user gave the formatted name.
   std::optional<DomId> domid;
   std::optional<Incarnation> incarnation;
-  std::string uuid;    ///< Lower case. Set if the name could also be a UUID.
+  std::string uuid;      ///< Lower case. Set if the name could also be a UUID.
   std::string revision;  ///< The text after "@", if any.
 
   [[nodiscard]] bool is_domid() const { return name.empty() && domid && !incarnation; }
@@ -133,8 +133,7 @@ std::vector<DomId> named_by(const HistoryCommit& commit, const VmSpec& spec) {
 
 /// Returns true if `commit` records the introduction of the requested domid and incarnation.
 bool introduces(const HistoryCommit& commit, const VmSpec& spec) {
-  return commit.trailer("Domain-Event") == "introduced" &&
-         commit.number("Domain") == *spec.domid &&
+  return commit.trailer("Domain-Event") == "introduced" && commit.number("Domain") == *spec.domid &&
          commit.number("Incarnation") == *spec.incarnation;
 }
 
@@ -166,7 +165,8 @@ class InstanceFinder {
     std::optional<DomainInstance> found;
     ReadResult<Seq> from = Seq{0};
     const auto done = walk_records(
-        repository_, now_, {.key_filters = {[this](const CommitKey& key) { return may_start_instance(key); }}},
+        repository_, now_,
+        {.key_filters = {[this](const CommitKey& key) { return may_start_instance(key); }}},
         [&](const HistoryCommit& commit) {
           const TreeView tree(repository_, commit.tree);
           std::optional<DomId> domid;
@@ -177,7 +177,9 @@ class InstanceFinder {
             if (has_uuid(commit.tree, event_domid)) domid = event_domid;
           } else {
             const std::vector<DomId> named = named_by(commit, spec_);
-            const auto has_name = [&](DomId candidate) { return spec_.matches_name_in(tree, candidate); };
+            const auto has_name = [&](DomId candidate) {
+              return spec_.matches_name_in(tree, candidate);
+            };
             const auto it = std::ranges::find_if(named, has_name);
             if (it != named.end()) domid = *it;
           }
@@ -301,8 +303,8 @@ ReadResult<bool> instance_exists(const TreeView& tree, const DomainInstance& vm)
   return creation_seq(tree, vm.domid).map([&](Seq created) { return created == vm.from; });
 }
 
-ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId& now, std::string_view text,
-                           bool search_history) {
+ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId& now,
+                                   std::string_view text, bool search_history) {
   const auto spec = parse_vm_spec(text);
   if (!spec) {
     return bad_request(fmt::format(
@@ -332,8 +334,9 @@ ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId&
     if (!instance) return tl::make_unexpected(instance.error());
     if (*instance) return **instance;
   }
-  const auto instance =
-      search_history || spec->incarnation ? finder.find_in_history() : ReadResult<std::optional<DomainInstance>>();
+  const auto instance = search_history || spec->incarnation
+                            ? finder.find_in_history()
+                            : ReadResult<std::optional<DomainInstance>>();
   if (!instance) return tl::make_unexpected(instance.error());
   if (!*instance) {
     return not_found(
@@ -367,7 +370,8 @@ std::string VmLabels::path(const HistoryCommit& commit, std::string_view path) {
   const std::string domain_path = domain_path_of(domid.value_or(0)) + '/';
   if (!domid || *domid == 0 || !path.starts_with(domain_path)) return std::string(path);
   const std::string& known_name = name(commit, *domid);
-  const bool plain = !known_name.empty() && known_name.find_first_of("\":@#/…") == std::string::npos;
+  const bool plain =
+      !known_name.empty() && known_name.find_first_of("\":@#/…") == std::string::npos;
   return (plain ? known_name : fmt::format("dom{}", *domid)) + ':' +
          std::string(path.substr(domain_path.size()));
 }

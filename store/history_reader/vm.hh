@@ -33,7 +33,7 @@ struct DomainInstance {
 /// requires a search of all earlier commits; if `search_history` is false, the lookup fails
 /// instead. Errors: kNotFound, kUsage, kUnreadable.
 [[nodiscard]] ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId& now,
-                                         std::string_view text, bool search_history = true);
+                                                 std::string_view text, bool search_history = true);
 
 /// Returns "web1 (dom1)", or "dom1" if `name` is empty. `name` must already be escaped.
 [[nodiscard]] std::string vm_label(std::string_view name, DomId domid);

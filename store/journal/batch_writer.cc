@@ -40,8 +40,8 @@ IoResult<void> BatchWriter::prepare(std::size_t frame_bytes) {
   return {};
 }
 
-IoResult<void> BatchWriter::switch_to(std::shared_ptr<Segment> segment, const SegmentOpening& opening,
-                                  std::uint64_t write_offset) {
+IoResult<void> BatchWriter::switch_to(std::shared_ptr<Segment> segment,
+                                      const SegmentOpening& opening, std::uint64_t write_offset) {
   if (auto activated = store_->activate(segment, opening); !activated) {
     // The opening block may have reached the disk despite the error, and removing the file may fail
     // too. Recovery would then ignore any further records in the current segment, so stop writing
@@ -69,7 +69,8 @@ IoResult<void> BatchWriter::open(const SegmentOpening& opening) {
     VXS_CRASH_POINT("start-batch-carried");
     write_offset += kBatchOverhead + carried_over_.size();
   }
-  if (auto switched = switch_to(std::exchange(next_, nullptr), opening, write_offset); !switched) return switched;
+  if (auto switched = switch_to(std::exchange(next_, nullptr), opening, write_offset); !switched)
+    return switched;
   auto synced = current_->file->sync();
   if (synced) synced = store_->sync_directory();
   if (!synced) {
@@ -86,7 +87,8 @@ IoResult<void> BatchWriter::open(const SegmentOpening& opening) {
 
 IoResult<void> BatchWriter::write_carried_over() {
   std::uint32_t records = 0;
-  for (std::size_t offset = 0; offset < carried_over_.size(); offset += stored_frame_bytes(carried_over_.data() + offset)) {
+  for (std::size_t offset = 0; offset < carried_over_.size();
+       offset += stored_frame_bytes(carried_over_.data() + offset)) {
     ++records;
   }
   const Seq first = load_le<std::uint64_t>(carried_over_.data() + 8);
@@ -97,7 +99,8 @@ IoResult<void> BatchWriter::repair() {
   if (current_) return prepare();
   if (!opened_once_) return open(first_opening_);
   // The opening block records the last durable record, so recovery ignores the abandoned tail.
-  return open({durable_seq() + 1, durable_seq(), first_opening_.starts_empty && durable_seq() < first_opening_.first_seq});
+  return open({durable_seq() + 1, durable_seq(),
+               first_opening_.starts_empty && durable_seq() < first_opening_.first_seq});
 }
 
 IoResult<void> BatchWriter::reopen() {
@@ -147,7 +150,8 @@ IoResult<void> BatchWriter::write_batch(Segment& segment, std::uint64_t offset,
 }
 
 IoResult<void> BatchWriter::append_batch(std::span<const char> frames, std::uint32_t records) {
-  if (auto written = write_batch(*current_, write_offset_, frames, records, durable_seq()); !written) {
+  if (auto written = write_batch(*current_, write_offset_, frames, records, durable_seq());
+      !written) {
     return written;
   }
   write_offset_ += batch_.size();

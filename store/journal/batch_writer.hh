@@ -56,8 +56,8 @@ class BatchWriter {
   [[nodiscard]] IoResult<void> write_carried_over();
   [[nodiscard]] IoResult<void> next_segment(std::size_t frame_bytes);
   [[nodiscard]] IoResult<void> switch_to(std::shared_ptr<Segment> segment,
-                                     const SegmentOpening& opening,
-                                     std::uint64_t write_offset = kSegmentHeaderBytes);
+                                         const SegmentOpening& opening,
+                                         std::uint64_t write_offset = kSegmentHeaderBytes);
   [[nodiscard]] std::size_t current_capacity() const noexcept;
   void abandon();
   [[nodiscard]] Seq durable_seq() const noexcept {

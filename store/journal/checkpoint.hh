@@ -1,6 +1,6 @@
 // Writes and loads checkpoints. A checkpoint is a compact file that holds the full state at one
-// sequence number (format: docs/internals/journal-format.md). It is written from a snapshot on a background thread,
-// under a temporary name, and is then synced and renamed.
+// sequence number (format: docs/internals/journal-format.md). It is written from a snapshot on a
+// background thread, under a temporary name, and is then synced and renamed.
 #pragma once
 
 #include <string>
@@ -42,7 +42,8 @@ inline constexpr std::size_t kMaxRingsBytes = std::size_t{32} << 20;
 ///
 /// REQUIRES: record `seq` is durable (Journal::durable_seq()), because a checkpoint must never be
 /// ahead of the journal.
-[[nodiscard]] IoResult<void> publish_checkpoint(Env& env, const CheckpointLocation& location, Seq seq);
+[[nodiscard]] IoResult<void> publish_checkpoint(Env& env, const CheckpointLocation& location,
+                                                Seq seq);
 /// Removes the prepared file instead of publishing it.
 void discard_checkpoint(Env& env, const CheckpointLocation& location, Seq seq);
 

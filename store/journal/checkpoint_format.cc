@@ -28,7 +28,8 @@ std::string encode_checkpoint_header(const CheckpointMeta& meta) {
   store_le(p + 48,
            (meta.clean_shutdown ? kCleanShutdown : 0U) | (meta.history.off ? kHistoryOff : 0U));
   store_le(p + 56, meta.history.seq);
-  std::memcpy(p + kCheckpointBootIdOffset, meta.boot_id.data(), std::min(meta.boot_id.size(), kBootIdBytes));
+  std::memcpy(p + kCheckpointBootIdOffset, meta.boot_id.data(),
+              std::min(meta.boot_id.size(), kBootIdBytes));
   store_le(p + kCrcOffset, crc32c(0, p, kCrcOffset));
   return out;
 }
@@ -79,7 +80,7 @@ BlockHeader decode_block_header(std::string_view bytes) noexcept {
 }
 
 bool verify_block_checksum(const BlockHeader& header, std::string_view header_bytes,
-                   std::string_view payload, std::uint32_t seed) noexcept {
+                           std::string_view payload, std::uint32_t seed) noexcept {
   const std::uint32_t header_crc = crc32c(seed, header_bytes.substr(4, kBlockHeaderBytes - 4));
   return header.crc == crc32c(header_crc, payload);
 }

@@ -1,4 +1,5 @@
-// On-disk format of a checkpoint file: header, blocks and entries (see docs/internals/journal-format.md).
+// On-disk format of a checkpoint file: header, blocks and entries (see
+// docs/internals/journal-format.md).
 #pragma once
 
 #include <cstdint>
@@ -54,7 +55,7 @@ void seal_block(std::string& block, Section section, std::uint32_t index, std::u
                 std::uint16_t flags = 0);
 [[nodiscard]] BlockHeader decode_block_header(std::string_view bytes) noexcept;
 [[nodiscard]] bool verify_block_checksum(const BlockHeader& header, std::string_view header_bytes,
-                                 std::string_view payload, std::uint32_t seed) noexcept;
+                                         std::string_view payload, std::uint32_t seed) noexcept;
 
 inline void append_varint(std::string& out, std::uint64_t value) {
   char buffer[10];

@@ -24,7 +24,8 @@ bool has_space_for_checkpoints(Env& env, const CheckpointLocation& location, std
   std::uint64_t existing_bytes = 0;
   for (const std::string& name : *names) {
     const std::string path = location.directory + "/" + name;
-    if (parse_checkpoint_name(name) && env.link_target(path).empty()) existing_bytes += file_size(env, path);
+    if (parse_checkpoint_name(name) && env.link_target(path).empty())
+      existing_bytes += file_size(env, path);
   }
   const std::uint64_t needed = kMaxCheckpoints * bytes;
   const std::uint64_t reserved = location.segment_reserve ? location.segment_reserve() : 0;

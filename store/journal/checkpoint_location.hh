@@ -31,7 +31,7 @@ struct CheckpointLocation {
 /// Returns true if the journal directory has space for the segments and for three checkpoints of
 /// `bytes` each: two complete ones and one being written.
 [[nodiscard]] bool has_space_for_checkpoints(Env& env, const CheckpointLocation& location,
-                                            std::uint64_t bytes);
+                                             std::uint64_t bytes);
 /// Returns true if `directory` contains a checkpoint link whose target no longer exists.
 [[nodiscard]] bool has_dangling_checkpoint(Env& env, const std::string& directory);
 /// Removes the checkpoints in the overflow directory that no link refers to.

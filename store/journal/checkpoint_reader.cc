@@ -34,8 +34,9 @@ class TreeLoader {
   [[nodiscard]] bool load_block(const BlockHeader& header, std::string_view payload) {
     EntryReader in(payload);
     while (!in.done()) {
-      const bool ok =
-          header.section == static_cast<std::uint16_t>(Section::kNodes) ? load_node(in) : load_special_node(in);
+      const bool ok = header.section == static_cast<std::uint16_t>(Section::kNodes)
+                          ? load_node(in)
+                          : load_special_node(in);
       if (!ok) return false;
     }
     return true;
@@ -61,7 +62,8 @@ class TreeLoader {
   bool load_special_node(EntryReader& in) {
     std::string_view name;
     std::uint64_t generation = 0;
-    if (!in.bytes(name) || !name.starts_with('@') || !read_perm_list(in) || !in.varint(generation)) {
+    if (!in.bytes(name) || !name.starts_with('@') || !read_perm_list(in) ||
+        !in.varint(generation)) {
       return false;
     }
     return tree_.load(name, {}, *list_, generation);
@@ -75,8 +77,8 @@ class TreeLoader {
       prefix_lengths_.assign(1, 0);
       return levels_up == 0 && name.empty();
     }
-    if (levels_up >= prefix_lengths_.size() || name.empty() || name.find('/') != std::string_view::npos ||
-        name.find('\0') != std::string_view::npos) {
+    if (levels_up >= prefix_lengths_.size() || name.empty() ||
+        name.find('/') != std::string_view::npos || name.find('\0') != std::string_view::npos) {
       return false;
     }
     prefix_lengths_.resize(prefix_lengths_.size() - static_cast<std::size_t>(levels_up));
@@ -138,7 +140,7 @@ void clear(Tree& tree) {
 }
 
 bool end_block_matches(std::string_view payload, std::uint64_t node_count, std::uint64_t list_count,
-              std::uint64_t block_count) {
+                       std::uint64_t block_count) {
   EntryReader in(payload);
   std::uint64_t value[3] = {};
   for (auto& v : value) {
@@ -229,12 +231,14 @@ tl::expected<CheckpointMeta, JournalError> load_checkpoint(Env& env, const std::
   auto meta = scan_checkpoint(env, path, [&](const BlockHeader& header, std::string_view payload) {
     switch (static_cast<Section>(header.section)) {
       case Section::kEnd:
-        return end_block_matches(payload, loader.node_count(), loader.list_count(), block_count) ? BlockResult::kAccepted
-                                                                         : BlockResult::kMalformed;
+        return end_block_matches(payload, loader.node_count(), loader.list_count(), block_count)
+                   ? BlockResult::kAccepted
+                   : BlockResult::kMalformed;
       case Section::kSpecialNodes:
       case Section::kNodes:
         ++block_count;
-        return loader.load_block(header, payload) ? BlockResult::kAccepted : BlockResult::kMalformed;
+        return loader.load_block(header, payload) ? BlockResult::kAccepted
+                                                  : BlockResult::kMalformed;
       default:
         break;
     }
@@ -244,7 +248,8 @@ tl::expected<CheckpointMeta, JournalError> load_checkpoint(Env& env, const std::
       return BlockResult::kAccepted;
     }
     if (SystemLoader::handles(header.section)) {
-      return system_loader.load_block(header.section, payload) ? BlockResult::kAccepted : BlockResult::kMalformed;
+      return system_loader.load_block(header.section, payload) ? BlockResult::kAccepted
+                                                               : BlockResult::kMalformed;
     }
     return (header.flags & kBlockMaySkip) != 0 ? BlockResult::kAccepted : BlockResult::kUnknown;
   });

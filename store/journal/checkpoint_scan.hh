@@ -15,7 +15,8 @@ enum class BlockResult : std::uint8_t {
   kMalformed,  ///< The checksum is correct, but the contents are invalid.
   kUnknown,    ///< An unknown section that must not be skipped.
 };
-using BlockVisitor = std::function<BlockResult(const BlockHeader& header, std::string_view payload)>;
+using BlockVisitor =
+    std::function<BlockResult(const BlockHeader& header, std::string_view payload)>;
 
 /// Calls `visit` for every block in file order, finishing with the end block. The payload is valid
 /// only during the call. Errors: kIo, kDamaged, kUnsupportedVersion.

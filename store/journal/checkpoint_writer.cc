@@ -165,8 +165,9 @@ IoResult<void> write_file(Env& env, const std::string& path, const CheckpointMet
     return !writer.failed();
   });
   writer.end_section(Section::kNodes);
-  write_system_entries(
-      system, [&writer](Section section, std::string_view entry) { writer.add_entry(section, entry); });
+  write_system_entries(system, [&writer](Section section, std::string_view entry) {
+    writer.add_entry(section, entry);
+  });
   writer.end_entries();
   writer.add_rings(meta.rings);
   if (auto written = writer.finish(); !written) return written;
@@ -192,13 +193,13 @@ std::string temporary_name(const std::string& directory, Seq seq) {
 
 /// Writes the checkpoint to the overflow directory. The link is created first, so that the next
 /// start can detect an unfinished checkpoint.
-IoResult<void> write_to_overflow(Env& env, const CheckpointLocation& location, const std::string& link,
-                             const CheckpointMeta& meta, const Tree& snapshot,
-                             const SystemState& system) {
+IoResult<void> write_to_overflow(Env& env, const CheckpointLocation& location,
+                                 const std::string& link, const CheckpointMeta& meta,
+                                 const Tree& snapshot, const SystemState& system) {
   if (auto created = env.make_directories(location.overflow_directory); !created) return created;
   // Use a unique name, because a valid checkpoint with the same sequence number may exist.
-  const std::string file =
-      location.overflow_directory + "/" + checkpoint_name(meta.seq) + "-" + std::to_string(env.random_bits());
+  const std::string file = location.overflow_directory + "/" + checkpoint_name(meta.seq) + "-" +
+                           std::to_string(env.random_bits());
   if (auto linked = env.link_file(file, link); !linked) return linked;
   if (auto written = write_file(env, file, meta, snapshot, system); !written) return written;
   return env.sync_directory(location.overflow_directory);
@@ -213,7 +214,8 @@ IoResult<void> prepare_checkpoint(Env& env, const CheckpointLocation& location,
   if (env.exists(temporary)) (void)env.remove_file(temporary);  // Left behind by a crash.
   // The tree's size in memory is an upper bound for its size in the file.
   const bool has_overflow = !location.overflow_directory.empty();
-  const bool use_journal_directory = !has_overflow || has_space_for_checkpoints(env, location, snapshot.bytes());
+  const bool use_journal_directory =
+      !has_overflow || has_space_for_checkpoints(env, location, snapshot.bytes());
   IoResult<void> written;
   if (use_journal_directory) written = write_file(env, temporary, meta, snapshot, system);
   // The check above is not conclusive, because other processes use the same filesystem.
@@ -246,8 +248,9 @@ IoResult<void> publish_checkpoint(Env& env, const CheckpointLocation& location, 
   return {};
 }
 
-IoResult<void> write_checkpoint(Env& env, const CheckpointLocation& location, const CheckpointMeta& meta,
-                                const Tree& snapshot, const SystemState& system) {
+IoResult<void> write_checkpoint(Env& env, const CheckpointLocation& location,
+                                const CheckpointMeta& meta, const Tree& snapshot,
+                                const SystemState& system) {
   auto prepared = prepare_checkpoint(env, location, meta, snapshot, system);
   if (!prepared) return prepared;
   return publish_checkpoint(env, location, meta.seq);

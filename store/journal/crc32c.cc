@@ -33,7 +33,7 @@ constexpr Tables kCastagnoli = make_tables(0x82F63B78);
 constexpr Tables kIeee = make_tables(0xEDB88320);
 
 std::uint32_t crc_from_tables(const Tables& tables, std::uint32_t crc, const void* data,
-                        std::size_t size) noexcept {
+                              std::size_t size) noexcept {
   const auto* p = static_cast<const unsigned char*>(data);
   std::uint32_t state = crc ^ 0xFFFFFFFFU;
   while (size >= 8) {

@@ -133,8 +133,9 @@ IoResult<void> DiskJournal::reopen() {
 void DiskJournal::run() {
   std::unique_lock lock(mutex_);
   while (!records_lost_) {
-    work_cv_.wait(lock,
-               [this] { return stop_ || repair_requested_ || space_requested_ != 0 || !queue_.empty(); });
+    work_cv_.wait(lock, [this] {
+      return stop_ || repair_requested_ || space_requested_ != 0 || !queue_.empty();
+    });
     if (!queue_.empty()) {
       write_queued(lock);
     } else if (stop_) {
@@ -174,9 +175,9 @@ void DiskJournal::handle_repair_request(std::unique_lock<std::mutex>& lock) {
   const std::size_t requested_bytes = space_requested_;
   const bool is_reopen = std::exchange(reopen_requested_, false);
   lock.unlock();
-  auto repaired = is_reopen                               ? writer_.reopen()
+  auto repaired = is_reopen                                   ? writer_.reopen()
                   : writer_.is_open() && requested_bytes != 0 ? writer_.prepare(requested_bytes)
-                                                     : writer_.repair();
+                                                              : writer_.repair();
   publish_limit();
   lock.lock();
   repair_requested_ = false;

@@ -62,10 +62,10 @@ class DiskJournal final : public JournalCore {
   std::condition_variable work_cv_;  ///< Wakes the sync thread.
   std::condition_variable done_cv_;  ///< Wakes the main thread.
   std::string queue_;
-  IoError failure_;    ///< The error that set failed_.
+  IoError failure_;            ///< The error that set failed_.
   bool records_lost_ = false;  ///< Records were lost, so no more are accepted.
   bool repair_requested_ = false;
-  bool reopen_requested_ = false;            ///< The requested repair is a reopen().
+  bool reopen_requested_ = false;    ///< The requested repair is a reopen().
   std::size_t space_requested_ = 0;  ///< Size of a frame that is waiting for space, or 0.
   bool stop_ = false;
 

@@ -195,7 +195,8 @@ void put_batch_trailer(char* out, const char* batch_header) noexcept {
 
 bool has_batch_trailer(std::string_view batch, const BatchHeader& header) noexcept {
   const std::uint64_t offset = kBatchHeaderBytes + header.payload_bytes;
-  if (header.payload_bytes > batch.size() || offset + kBatchTrailerBytes > batch.size()) return false;
+  if (header.payload_bytes > batch.size() || offset + kBatchTrailerBytes > batch.size())
+    return false;
   const char* trailer = batch.data() + offset;
   return load_le<std::uint32_t>(trailer) == kBatchTrailerMagic &&
          std::memcmp(trailer + 4, batch.data(), 4) == 0;

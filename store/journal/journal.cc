@@ -7,9 +7,9 @@
 
 #include "store/journal/damaged_journal.hh"
 #include "store/journal/disk_journal.hh"
+#include "store/journal/file_journal.hh"
 #include "store/journal/mapped_journal.hh"
 #include "store/journal/recovery.hh"
-#include "store/journal/file_journal.hh"
 
 namespace vxs::store {
 namespace {
@@ -65,7 +65,8 @@ tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
     Env& env, const JournalOptions& options, PermTable& perms, Tree& tree, RecoveryReport& report,
     std::function<void()> on_durable, const ReplayHook& replay) {
   report = {};
-  if (auto created = env.make_directories(options.directory); !created) return io_error(created.error());
+  if (auto created = env.make_directories(options.directory); !created)
+    return io_error(created.error());
   const bool in_memory = env.is_memory_file_system(options.directory);
   if (options.durability == Durability::kQuorum && !in_memory) {
     return tl::unexpected(JournalError{JournalError::Kind::kIo, EINVAL,
@@ -122,8 +123,8 @@ tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
   }
   journal->set_checkpoint(recovery.checkpoint_seq(), recovery.previous_checkpoint(),
                           recovery.bytes_since_checkpoint());
-  journal->start(
-      opening, options.start_failing ? JournalCore::StartMode::kFailing : JournalCore::StartMode::kImmediate);
+  journal->start(opening, options.start_failing ? JournalCore::StartMode::kFailing
+                                                : JournalCore::StartMode::kImmediate);
   if (journal->failing()) {
     report.notes.push_back(
         "cannot create a journal segment; writes are rejected until a retry succeeds");
@@ -135,7 +136,7 @@ tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
 }
 
 std::unique_ptr<Journal> make_read_only_journal(Env& env, const JournalOptions& options,
-                                               Seq last_seq, IoError failure) {
+                                                Seq last_seq, IoError failure) {
   auto store = std::make_shared<SegmentStore>(env, options, SegmentKind::kWritten, 0, 1);
   return std::make_unique<DamagedJournal>(std::move(store), last_seq, std::move(failure));
 }

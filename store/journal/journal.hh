@@ -1,6 +1,6 @@
 // The journal is the write-ahead log: a single ordered sequence of all state changes, stored in
-// append-only segments and bounded by checkpoints. See docs/internals/journal-format.md for the format, and
-// "Journal" in docs/explanation/architecture.md for the design.
+// append-only segments and bounded by checkpoints. See docs/internals/journal-format.md for the
+// format, and "Journal" in docs/explanation/architecture.md for the design.
 //
 // Journal methods must be called from the main thread unless documented otherwise. With
 // Durability::kDisk, a dedicated thread syncs the files. Any thread can read durable records
@@ -104,18 +104,18 @@ struct ExecutedRequest {
 
 /// Result of recovery. Used for the log, `vxs status` and the first commit.
 struct RecoveryReport {
-  bool fresh = false;       ///< No state was found, so the tree starts empty.
+  bool fresh = false;            ///< No state was found, so the tree starts empty.
   bool from_other_boot = false;  ///< The state was written during another boot.
-  Seq checkpoint_seq = 0;   ///< The checkpoint that was loaded, or 0.
-  Seq last_seq = 0;         ///< The last record that was recovered, or 0.
+  Seq checkpoint_seq = 0;        ///< The checkpoint that was loaded, or 0.
+  Seq last_seq = 0;              ///< The last record that was recovered, or 0.
   std::uint64_t records_replayed = 0;
   std::uint64_t bytes_truncated = 0;  ///< Bytes discarded from a torn tail.
   /// Number of segments replayed. Each start adds one, which remains until checkpoints cover it.
   std::size_t segments = 0;
-  bool interrupted_checkpoint = false;      ///< The previous run died while writing a checkpoint.
-  std::uint64_t start_count = 0;          ///< Number of the last start (StartRecord::incarnation).
-  ConnectionId last_connection = 0;  ///< Highest connection ID seen.
-  HistoryMark history{};             ///< History state of the previous run.
+  bool interrupted_checkpoint = false;  ///< The previous run died while writing a checkpoint.
+  std::uint64_t start_count = 0;        ///< Number of the last start (StartRecord::incarnation).
+  ConnectionId last_connection = 0;     ///< Highest connection ID seen.
+  HistoryMark history{};                ///< History state of the previous run.
   /// Last executed request of each connection. Covers only the records after ReplayHook::from.
   std::map<ConnectionId, ExecutedRequest> executed_requests;
   SystemState system;  ///< The system state, at the same sequence number as the tree.
@@ -244,7 +244,7 @@ class Journal {
 /// Returns a journal that rejects every record with `failure`, for serving a state that could not
 /// be written to the directory. The journal is damaged(), reports `last_seq`, and performs no I/O.
 [[nodiscard]] std::unique_ptr<Journal> make_read_only_journal(Env& env,
-                                                             const JournalOptions& options,
-                                                             Seq last_seq, IoError failure);
+                                                              const JournalOptions& options,
+                                                              Seq last_seq, IoError failure);
 
 }  // namespace vxs::store

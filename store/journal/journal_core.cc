@@ -6,7 +6,8 @@
 
 namespace vxs::store {
 
-JournalCore::JournalCore(std::shared_ptr<SegmentStore> store, Seq last_seq, bool may_remove_segments)
+JournalCore::JournalCore(std::shared_ptr<SegmentStore> store, Seq last_seq,
+                         bool may_remove_segments)
     : store_(std::move(store)), may_remove_segments_(may_remove_segments), last_seq_(last_seq) {
   store_->durable_seq.store(last_seq, std::memory_order_release);
 }
@@ -28,9 +29,9 @@ void JournalCore::checkpoint_done(Seq seq) {
   const Seq records_since_old = last_seq_ - std::min(checkpoint_seq_, last_seq_);
   const Seq records_since_new = last_seq_ - std::min(seq, last_seq_);
   if (records_since_old > 0) {
-    bytes_since_checkpoint_ =
-        static_cast<std::uint64_t>(static_cast<double>(bytes_since_checkpoint_) *
-                                   static_cast<double>(records_since_new) / static_cast<double>(records_since_old));
+    bytes_since_checkpoint_ = static_cast<std::uint64_t>(
+        static_cast<double>(bytes_since_checkpoint_) * static_cast<double>(records_since_new) /
+        static_cast<double>(records_since_old));
   }
   previous_checkpoint_ = checkpoint_seq_;
   checkpoint_seq_ = seq;

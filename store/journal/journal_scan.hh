@@ -29,8 +29,8 @@ struct FoundSegment {
 };
 
 struct JournalScan {
-  std::vector<FoundSegment> segments;  ///< Sorted by number, ascending.
-  std::vector<Seq> checkpoints;        ///< Sorted in ascending order.
+  std::vector<FoundSegment> segments;        ///< Sorted by number, ascending.
+  std::vector<Seq> checkpoints;              ///< Sorted in ascending order.
   std::vector<std::string> temporary_files;  ///< Paths of unfinished temporary checkpoint files.
 };
 

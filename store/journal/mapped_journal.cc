@@ -59,7 +59,8 @@ IoResult<void> MappedJournal::reopen() {
   auto created = store_->create(0, kFirstSegmentBytes);
   if (!created) return tl::unexpected(created.error());
   failure_ = {};
-  switch_to(std::move(*created), current_ ? SegmentOpening{last_seq() + 1, last_seq(), false} : first_opening_);
+  switch_to(std::move(*created),
+            current_ ? SegmentOpening{last_seq() + 1, last_seq(), false} : first_opening_);
   return {};
 }
 

@@ -40,9 +40,9 @@ class MappedJournal final : public JournalCore {
   char* base_ = nullptr;  ///< Start of current_'s mapping.
   std::size_t write_offset_ = 0;
   std::size_t size_ = 0;
-  std::size_t prepare_at_ = 0;  ///< Write offset at which to prepare the next segment.
-  SegmentOpening first_opening_;      ///< Opening block of the first segment, kept for retries.
-  IoError failure_;             ///< The code is 0 unless failing().
+  std::size_t prepare_at_ = 0;    ///< Write offset at which to prepare the next segment.
+  SegmentOpening first_opening_;  ///< Opening block of the first segment, kept for retries.
+  IoError failure_;               ///< The code is 0 unless failing().
 };
 
 }  // namespace vxs::store

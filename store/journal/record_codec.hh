@@ -63,8 +63,8 @@ class RecordEncoder {
   /// Corresponds to the Change message in record.proto.
   struct EncodedChange {
     const Change* change;
-    std::uint32_t list;    ///< 1-based index into lists_, or 0 if there is no list.
-    std::uint32_t ancestors;   ///< Number of preceding changes that do the same to ancestors.
+    std::uint32_t list;           ///< 1-based index into lists_, or 0 if there is no list.
+    std::uint32_t ancestors;      ///< Number of preceding changes that do the same to ancestors.
     std::uint32_t prefix_length;  ///< Length of the prefix shared with the previous path.
   };
   std::size_t origin_size_ = 0;        ///< Encoded size of the measured record's origin.

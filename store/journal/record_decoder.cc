@@ -80,7 +80,8 @@ class RecordDecoder::Parser {
  private:
   /// Parses the fields common to commits and conflicts, and passes all others to `handle_field`.
   template <typename FieldHandler, typename RecordT>
-  bool parse_common_fields(const FieldHandler& handle_field, std::string_view payload, RecordT& record) {
+  bool parse_common_fields(const FieldHandler& handle_field, std::string_view payload,
+                           RecordT& record) {
     FieldReader in(payload);
     while (in.next()) {
       bool ok = true;
@@ -147,7 +148,9 @@ class RecordDecoder::Parser {
     while (!in.done()) {
       std::uint64_t entry_code = 0;
       if (!in.varint(entry_code) || entry_code >> 2 > decoder_.domains_.size()) return false;
-      if (entry_code >> 2 == decoder_.domains_.size() && !parse_domain(in, decoder_.domains_.emplace_back())) return false;
+      if (entry_code >> 2 == decoder_.domains_.size() &&
+          !parse_domain(in, decoder_.domains_.emplace_back()))
+        return false;
       protocol::PermEntry& out = decoder_.entries_.emplace_back(decoder_.domains_[entry_code >> 2]);
       out.access = static_cast<protocol::Access>(entry_code & 3);
     }
@@ -162,7 +165,8 @@ class RecordDecoder::Parser {
   }
 
   /// Prepends the first `prefix_length` bytes of `previous_path` to `path`.
-  bool prepend_prefix(std::string_view previous_path, std::uint64_t prefix_length, std::string_view& path) {
+  bool prepend_prefix(std::string_view previous_path, std::uint64_t prefix_length,
+                      std::string_view& path) {
     if (prefix_length > previous_path.size()) return false;
     const std::size_t size = static_cast<std::size_t>(prefix_length) + path.size();
     auto* const out = static_cast<char*>(decoder_.paths_.allocate(size, 1));
@@ -173,7 +177,8 @@ class RecordDecoder::Parser {
   }
 
   bool parse_change(std::string_view bytes) {
-    const std::string_view previous_path = decoder_.changes_.empty() ? "" : decoder_.changes_.back().path;
+    const std::string_view previous_path =
+        decoder_.changes_.empty() ? "" : decoder_.changes_.back().path;
     Change& out = decoder_.changes_.emplace_back();
     std::uint64_t prefix_length = 0;
     std::uint64_t kind = 0;

@@ -41,7 +41,8 @@ std::uint32_t shared_prefix_length(std::string_view previous_path, std::string_v
   constexpr std::size_t kMaxPrefixLength = 127;
   const std::size_t max_length = std::min({previous_path.size(), path.size(), kMaxPrefixLength});
   const auto end = previous_path.begin() + static_cast<std::ptrdiff_t>(max_length);
-  const auto prefix_length = std::mismatch(previous_path.begin(), end, path.begin()).first - previous_path.begin();
+  const auto prefix_length =
+      std::mismatch(previous_path.begin(), end, path.begin()).first - previous_path.begin();
   return prefix_length > 2 ? static_cast<std::uint32_t>(prefix_length) : 0;
 }
 
@@ -86,7 +87,8 @@ std::uint32_t RecordEncoder::list_number(const PermSet* set) {
       if (lists_[i - 1] == set) return static_cast<std::uint32_t>(i);
     }
   } else {
-    while (list_index_.size() < count) list_index_.emplace(lists_[list_index_.size()], list_index_.size() + 1);
+    while (list_index_.size() < count)
+      list_index_.emplace(lists_[list_index_.size()], list_index_.size() + 1);
     const auto found = list_index_.find(set);
     if (found != list_index_.end()) return found->second;
   }
@@ -115,7 +117,9 @@ bool RecordEncoder::measure_changes(std::span<const Change> changes, std::size_t
       list = list_number(change.perms.get());
     }
     const std::uint32_t prefix_length =
-        encoded_changes_.empty() ? 0 : shared_prefix_length(encoded_changes_.back().change->path, change.path);
+        encoded_changes_.empty()
+            ? 0
+            : shared_prefix_length(encoded_changes_.back().change->path, change.path);
     encoded_changes_.push_back({&change, list, ancestors, prefix_length});
     size += message_size(change_size(change, list, ancestors, prefix_length));
     ancestors = 0;

@@ -33,7 +33,8 @@ std::string Recovery::checkpoint_path(Seq checkpoint) const {
   return options_.directory + "/" + checkpoint_name(checkpoint);
 }
 
-void Recovery::set_damage(const std::string& path, std::uint64_t offset, const std::string& problem) {
+void Recovery::set_damage(const std::string& path, std::uint64_t offset,
+                          const std::string& problem) {
   if (damage_) return;
   JournalError error;
   error.kind = JournalError::Kind::kDamaged;
@@ -89,7 +90,8 @@ tl::expected<void, JournalError> Recovery::run() {
                "the checkpoint is damaged, and the records needed to rebuild it are missing");
   }
   report_.fresh = last_seq_ == 0 && !damage_;
-  const bool rings_are_stale = report_.from_other_boot || damage_ || last_seq_ != report_.checkpoint_seq;
+  const bool rings_are_stale =
+      report_.from_other_boot || damage_ || last_seq_ != report_.checkpoint_seq;
   if (!rings_are_stale) report_.rings = std::move(rings_);
   return {};
 }
@@ -100,7 +102,8 @@ void Recovery::compute_limits() {
   for (std::size_t i = journal_scan_.segments.size(); i-- > 0;) {
     const FoundSegment& segment = journal_scan_.segments[i];
     const auto& lost = options_.lost;
-    if (lost && segment.state == State::kActive && segment.identity.incarnation <= lost->start_number) {
+    if (lost && segment.state == State::kActive &&
+        segment.identity.incarnation <= lost->start_number) {
       limit = std::min(limit, lost->durable_seq);
     }
     limits_[i] = limit;
@@ -171,7 +174,8 @@ void Recovery::find_highest_seq() {
       while (scan.next() == SegmentScan::Step::kRecord) {
         last_read = scan.frame().seq;
         const Frame& frame = scan.frame();
-        if (auto record = decoder_.decode(frame.seq, frame.type, frame.payload)) update_report(**record);
+        if (auto record = decoder_.decode(frame.seq, frame.type, frame.payload))
+          update_report(**record);
       }
       valid_bytes = scan.offset();
     }
@@ -222,7 +226,8 @@ tl::expected<void, JournalError> Recovery::replay() {
 // identity. This requires that the segment and all later ones were written with
 // Durability::kProcess during another boot. A segment started during this boot continues from
 // records that were readable at the time, and a synced segment guarantees the records before it.
-bool Recovery::may_be_lost_in_reboot(std::size_t index, const SegmentIdentity& identity) const noexcept {
+bool Recovery::may_be_lost_in_reboot(std::size_t index,
+                                     const SegmentIdentity& identity) const noexcept {
   const auto rules_out_loss = [this](const SegmentIdentity& candidate) {
     return candidate.durability != Durability::kProcess || same_boot(candidate);
   };
@@ -238,8 +243,9 @@ bool Recovery::may_be_lost_in_reboot(std::size_t index, const SegmentIdentity& i
 // false), the gap is therefore damage in every durability mode.
 void Recovery::handle_missing_records(std::size_t index, bool has_base_state) {
   const FoundSegment& segment = journal_scan_.segments[index];
-  const std::string problem = "the segment starts at #" + std::to_string(segment.opening.first_seq) +
-                           ", but record #" + std::to_string(next_seq_) + " is missing";
+  const std::string problem = "the segment starts at #" +
+                              std::to_string(segment.opening.first_seq) + ", but record #" +
+                              std::to_string(next_seq_) + " is missing";
   if (!has_base_state || !may_be_lost_in_reboot(index, segment.identity)) {
     set_damage(segment.path, 0, problem);
     return;
@@ -288,7 +294,8 @@ IoResult<std::string> Recovery::read_segment(const FoundSegment& segment) const 
   const bool bounded = segment.identity.kind == SegmentKind::kMapped &&
                        same_boot(segment.identity) && segment.published >= kSegmentHeaderBytes &&
                        segment.published < segment.file_bytes;
-  return read_tolerating_errors(env_, segment.path, bounded ? segment.published : segment.file_bytes);
+  return read_tolerating_errors(env_, segment.path,
+                                bounded ? segment.published : segment.file_bytes);
 }
 
 tl::expected<bool, JournalError> Recovery::replay_segment(std::size_t index) {
@@ -321,7 +328,8 @@ tl::expected<bool, JournalError> Recovery::replay_segment(std::size_t index) {
       // The remaining records were abandoned or carried over to the next segment. Keep carried-over
       // records, because this may be their only copy on disk.
       const bool may_be_carried_over = segment.identity.durability == Durability::kDisk;
-      plans_[index].valid_bytes = may_be_carried_over ? file->find_last_not_of('\0') + 1 : frame_offset;
+      plans_[index].valid_bytes =
+          may_be_carried_over ? file->find_last_not_of('\0') + 1 : frame_offset;
       return true;
     }
     if (last_read == segment.opening.first_seq - 1) plans_[index].valid_bytes = kSegmentHeaderBytes;
@@ -330,19 +338,22 @@ tl::expected<bool, JournalError> Recovery::replay_segment(std::size_t index) {
     const std::size_t last_nonzero = remaining.find_last_not_of('\0');
     const std::uint64_t tail_bytes = last_nonzero == std::string_view::npos ? 0 : last_nonzero + 1;
     return handle_segment_end(index, last_read, step == SegmentScan::Step::kTorn,
-                         step == SegmentScan::Step::kDamaged, scan.offset(), tail_bytes, scan.reason());
+                              step == SegmentScan::Step::kDamaged, scan.offset(), tail_bytes,
+                              scan.reason());
   }
 }
 
 // Handles the end of a segment's readable records by recording damage or truncating the log if
 // necessary. Returns true if the replay continues with the next segment.
 bool Recovery::handle_segment_end(std::size_t index, Seq last_read, bool torn, bool damaged,
-                             std::uint64_t offset, std::uint64_t tail_bytes, const std::string& reason) {
+                                  std::uint64_t offset, std::uint64_t tail_bytes,
+                                  const std::string& reason) {
   const FoundSegment& segment = journal_scan_.segments[index];
-  const bool is_last = limits_[index] == kNoLimit &&
-                    std::none_of(journal_scan_.segments.begin() + static_cast<std::ptrdiff_t>(index) + 1,
-                                 journal_scan_.segments.end(),
-                                 [](const FoundSegment& s) { return s.state == State::kBad; });
+  const bool is_last =
+      limits_[index] == kNoLimit &&
+      std::none_of(journal_scan_.segments.begin() + static_cast<std::ptrdiff_t>(index) + 1,
+                   journal_scan_.segments.end(),
+                   [](const FoundSegment& s) { return s.state == State::kBad; });
   if (limits_[index] != kNoLimit && last_read >= limits_[index]) {
     return true;  // Any corruption is in the abandoned tail.
   }
@@ -375,8 +386,8 @@ bool Recovery::handle_segment_end(std::size_t index, Seq last_read, bool torn, b
   return false;
 }
 
-tl::expected<bool, JournalError> Recovery::replay_frame(const FoundSegment& segment, const Frame& frame,
-                                                std::uint64_t offset) {
+tl::expected<bool, JournalError> Recovery::replay_frame(const FoundSegment& segment,
+                                                        const Frame& frame, std::uint64_t offset) {
   if (frame.seq < next_seq_) return true;  // Covered by the checkpoint.
   if (frame.seq >= stop_before_) {
     set_damage(segment.path, offset, "the record is inconsistent with the state");
@@ -384,7 +395,8 @@ tl::expected<bool, JournalError> Recovery::replay_frame(const FoundSegment& segm
   }
   auto record = decoder_.decode(frame.seq, frame.type, frame.payload);
   if (record) {
-    const bool report_to_hook = hook_.from && frame.seq > *hook_.from && frame.seq > highest_applied_;
+    const bool report_to_hook =
+        hook_.from && frame.seq > *hook_.from && frame.seq > highest_applied_;
     const bool is_commit = std::holds_alternative<CommitRecord>(**record);
     std::optional<Tree> before;
     if (report_to_hook && hook_.on_record && is_commit) before = tree_;
@@ -397,7 +409,8 @@ tl::expected<bool, JournalError> Recovery::replay_frame(const FoundSegment& segm
     if (report_to_hook) {
       record_executed_request(**record);
       if (hook_.on_record && (is_commit || std::holds_alternative<StateRecord>(**record))) {
-        hook_.on_record({**record, before ? *before : tree_, tree_, report_.system, was_introduced});
+        hook_.on_record(
+            {**record, before ? *before : tree_, tree_, report_.system, was_introduced});
       }
     }
     highest_applied_ = std::max(highest_applied_, frame.seq);

@@ -1,5 +1,6 @@
 // Rebuilds the tree and the system state from a checkpoint and the segments, and determines where
-// the valid log ends (see "Recovery" in docs/internals/journal-format.md). Does not modify any file.
+// the valid log ends (see "Recovery" in docs/internals/journal-format.md). Does not modify any
+// file.
 #pragma once
 
 #include <functional>
@@ -10,8 +11,8 @@
 #include <vector>
 
 #include "store/journal/journal.hh"
-#include "store/journal/record_codec.hh"
 #include "store/journal/journal_scan.hh"
+#include "store/journal/record_codec.hh"
 
 namespace vxs::store {
 
@@ -46,9 +47,9 @@ class Recovery {
 
   /// What to do with a segment. plans() has one element for each of journal_scan().segments.
   struct SegmentPlan {
-    Seq last_seq = 0;        ///< Last valid record. Less than first_seq if there is none.
+    Seq last_seq = 0;               ///< Last valid record. Less than first_seq if there is none.
     std::uint64_t valid_bytes = 0;  ///< The file may be truncated to this size.
-    bool remove = false;     ///< The segment is unused, or follows the point of truncation.
+    bool remove = false;            ///< The segment is unused, or follows the point of truncation.
   };
   [[nodiscard]] const std::vector<SegmentPlan>& plans() const noexcept { return plans_; }
 
@@ -64,19 +65,21 @@ class Recovery {
   /// Returns false if the valid log ends in this segment.
   [[nodiscard]] tl::expected<bool, JournalError> replay_segment(std::size_t index);
   [[nodiscard]] tl::expected<bool, JournalError> replay_frame(const FoundSegment& segment,
-                                                      const Frame& frame, std::uint64_t offset);
+                                                              const Frame& frame,
+                                                              std::uint64_t offset);
   [[nodiscard]] bool apply(const Record& record);
   void update_report(const Record& record);
   void update_report(const StateRecord& record);
   void record_executed_request(const Record& record);
   [[nodiscard]] bool is_domain_introduced(const Record& record) const;
   [[nodiscard]] bool handle_segment_end(std::size_t index, Seq last_read, bool torn, bool damaged,
-                                   std::uint64_t offset, std::uint64_t tail_bytes,
-                                   const std::string& reason);
+                                        std::uint64_t offset, std::uint64_t tail_bytes,
+                                        const std::string& reason);
   void handle_unreadable_segment(std::size_t index);
   void drop_segments_from(std::size_t index);
   void handle_missing_records(std::size_t index, bool has_base_state);
-  [[nodiscard]] bool may_be_lost_in_reboot(std::size_t index, const SegmentIdentity& identity) const noexcept;
+  [[nodiscard]] bool may_be_lost_in_reboot(std::size_t index,
+                                           const SegmentIdentity& identity) const noexcept;
   void set_damage(const std::string& path, std::uint64_t offset, const std::string& problem);
 
   static constexpr Seq kNoLimit = std::numeric_limits<Seq>::max();
@@ -93,7 +96,7 @@ class Recovery {
   std::vector<Seq> limits_;  ///< For each segment, the record after which all others are abandoned.
   std::vector<SegmentPlan> plans_;
   std::size_t base_segment_ = 0;  ///< Index of the segment that starts at the last state reset.
-  Seq base_seq_ = 1;    ///< First sequence number after that reset.
+  Seq base_seq_ = 1;              ///< First sequence number after that reset.
   Seq next_seq_ = 1;
   Seq last_seq_ = 0;
   std::set<Seq> bad_checkpoints_;

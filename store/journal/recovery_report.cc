@@ -61,7 +61,8 @@ bool Recovery::is_domain_introduced(const Record& record) const {
   if (state == nullptr) return false;
   std::optional<DomId> domid;
   if (const auto* gone = std::get_if<DomainGone>(&state->change)) domid = gone->domid;
-  if (const auto* introduced = std::get_if<DomainIntroduced>(&state->change)) domid = introduced->domid;
+  if (const auto* introduced = std::get_if<DomainIntroduced>(&state->change))
+    domid = introduced->domid;
   if (!domid) return false;
   const auto found = report_.system.domains.find(*domid);
   return found != report_.system.domains.end() && found->second.introduced;

@@ -44,8 +44,8 @@ SegmentScan::Step SegmentScan::next_mapped() {
     // crash. Data replicated to a quorum also survives a reboot, but a restored copy may end in the
     // middle of a record.
     const bool was_durable = identity_.durability == Durability::kQuorum
-                             ? !is_truncated_frame(file_.substr(std::min(offset_, readable)))
-                             : same_boot_;
+                                 ? !is_truncated_frame(file_.substr(std::min(offset_, readable)))
+                                 : same_boot_;
     if (was_durable) return stop(Step::kDamaged, "a record within the published length is damaged");
     return stop(Step::kTorn, "a record from a previous boot is damaged");
   }
@@ -91,7 +91,8 @@ SegmentScan::Step SegmentScan::next_written() {
   offset_ += frame_.bytes;
   ++expected_;
   if (--batch_remaining_ == 0) {
-    if (offset_ != batch_offset_ + kBatchHeaderBytes + batch_.payload_bytes) return classify_bad_batch();
+    if (offset_ != batch_offset_ + kBatchHeaderBytes + batch_.payload_bytes)
+      return classify_bad_batch();
     offset_ += kBatchTrailerBytes;
   }
   return Step::kRecord;
@@ -109,7 +110,8 @@ SegmentScan::Step SegmentScan::classify_bad_batch() {
     return stop(Step::kDamaged, "a record is damaged, although records up to #" +
                                     std::to_string(durable) + " were durable");
   }
-  const bool batch_complete = batch_remaining_ != 0 && has_batch_trailer(file_.substr(batch_offset_), batch_);
+  const bool batch_complete =
+      batch_remaining_ != 0 && has_batch_trailer(file_.substr(batch_offset_), batch_);
   if (is_process_durability && batch_complete) {
     return stop(Step::kDamaged, "a record is damaged in a completely written batch");
   }
@@ -118,8 +120,8 @@ SegmentScan::Step SegmentScan::classify_bad_batch() {
 
 Seq find_max_durable_seq(std::string_view file, std::uint64_t offset, std::uint32_t seed) {
   Seq durable = 0;
-  for (std::uint64_t position = (offset + 7) & ~std::uint64_t{7}; position + kBatchHeaderBytes <= file.size();
-       position += 8) {
+  for (std::uint64_t position = (offset + 7) & ~std::uint64_t{7};
+       position + kBatchHeaderBytes <= file.size(); position += 8) {
     if (!has_batch_magic(file.data() + position)) continue;
     if (const auto header = parse_batch_header(file.substr(position), seed)) {
       durable = std::max(durable, header->durable_up_to);

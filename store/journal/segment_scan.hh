@@ -62,6 +62,7 @@ class SegmentScan {
 
 /// Returns the highest durable_up_to among the intact batch headers at or after `offset`, or 0 if
 /// there are no such headers.
-[[nodiscard]] Seq find_max_durable_seq(std::string_view file, std::uint64_t offset, std::uint32_t seed);
+[[nodiscard]] Seq find_max_durable_seq(std::string_view file, std::uint64_t offset,
+                                       std::uint32_t seed);
 
 }  // namespace vxs::store

@@ -76,7 +76,8 @@ void SegmentStore::release_bytes(std::uint64_t size) noexcept {
   bytes_.fetch_sub(size, std::memory_order_relaxed);
 }
 
-IoResult<std::shared_ptr<Segment>> SegmentStore::allocate_segment(std::uint64_t number, std::uint64_t size) {
+IoResult<std::shared_ptr<Segment>> SegmentStore::allocate_segment(std::uint64_t number,
+                                                                  std::uint64_t size) {
   auto segment = std::make_shared<Segment>();
   segment->bytes = size;
   segment->identity = {.number = number,
@@ -215,7 +216,8 @@ void SegmentStore::unmap_in_background(std::vector<std::shared_ptr<Segment>> rem
   if (removed_segments.empty() || kind_ != SegmentKind::kMapped) return;
   if (unmap_thread_.joinable()) unmap_thread_.join();
   try {
-    unmap_thread_ = std::thread([segments = std::move(removed_segments)]() mutable { segments.clear(); });
+    unmap_thread_ =
+        std::thread([segments = std::move(removed_segments)]() mutable { segments.clear(); });
   } catch (const std::system_error&) {
     return;  // Cannot start a thread; the segments were unmapped synchronously.
   }

@@ -102,7 +102,8 @@ class SegmentStore {
   std::atomic<Seq> durable_seq{0};
 
  private:
-  [[nodiscard]] IoResult<std::shared_ptr<Segment>> allocate_segment(std::uint64_t number, std::uint64_t size);
+  [[nodiscard]] IoResult<std::shared_ptr<Segment>> allocate_segment(std::uint64_t number,
+                                                                    std::uint64_t size);
   [[nodiscard]] IoResult<void> create_segment_file(Segment& segment, const std::string& identity);
   [[nodiscard]] bool remove(const Segment& segment);
   void unmap_in_background(std::vector<std::shared_ptr<Segment>> removed_segments);

@@ -25,7 +25,7 @@ void write_state(const StateRecord& record, char* out) noexcept;
 enum class StateDecodeResult : std::uint8_t { kOk, kUnknownType, kMalformed };
 /// Sets every member of `out` except its sequence number. The views in `out` point into `payload`.
 [[nodiscard]] StateDecodeResult decode_state(RecordType type, std::string_view payload,
-                                         StateRecord& out) noexcept;
+                                             StateRecord& out) noexcept;
 
 /// Returns true if `path` starts with '/' or '@' and contains no NUL. Both the encoder and the
 /// decoder check this for the path of a watch.

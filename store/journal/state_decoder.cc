@@ -161,7 +161,8 @@ StateDecodeResult decode_change(std::string_view payload, StateRecord& out, Chan
 
 }  // namespace
 
-StateDecodeResult decode_state(RecordType type, std::string_view payload, StateRecord& out) noexcept {
+StateDecodeResult decode_state(RecordType type, std::string_view payload,
+                               StateRecord& out) noexcept {
   switch (type) {
     case RecordType::kWatchAdded:
       return decode_change<WatchAdded>(payload, out);

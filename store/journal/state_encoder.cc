@@ -10,7 +10,9 @@ namespace {
 class Sizer {
  public:
   void number(unsigned, std::uint64_t value) noexcept { size_ += wire::number_size(value); }
-  void optional_number(unsigned, std::uint64_t value) noexcept { size_ += 1 + wire::varint_size(value); }
+  void optional_number(unsigned, std::uint64_t value) noexcept {
+    size_ += 1 + wire::varint_size(value);
+  }
   void bytes(unsigned, std::string_view value) noexcept { size_ += wire::bytes_size(value); }
   [[nodiscard]] std::size_t size() const noexcept { return size_; }
 

@@ -142,7 +142,9 @@ bool SystemLoader::load_connection(EntryReader& in) {
   ConnectionId id = 0;
   std::uint64_t flags = 0;
   std::uint64_t next_watch = 0;
-  if (!read_number(in, id) || !read_number(in, flags) || !read_number(in, next_watch) || flags > kRingDisabled) return false;
+  if (!read_number(in, id) || !read_number(in, flags) || !read_number(in, next_watch) ||
+      flags > kRingDisabled)
+    return false;
   const auto [found, is_new] = state_.connections.try_emplace(id);
   found->second.ring_disabled = (flags & kRingDisabled) != 0;
   found->second.next_watch = next_watch;
@@ -155,8 +157,8 @@ bool SystemLoader::load_watch(EntryReader& in) {
   std::string_view token;
   std::uint64_t flags = 0;
   if (!read_number(in, watch.connection) || !in.bytes(path) || !in.bytes(token) ||
-      !read_optional(in, watch.depth) || !read_number(in, flags) || !read_number(in, watch.number) ||
-      flags > kRelative || !is_watch_path(path)) {
+      !read_optional(in, watch.depth) || !read_number(in, flags) ||
+      !read_number(in, watch.number) || flags > kRelative || !is_watch_path(path)) {
     return false;
   }
   watch.relative = (flags & kRelative) != 0;
@@ -174,9 +176,10 @@ bool SystemLoader::load_domain(EntryReader& in) {
   std::uint32_t features = 0;
   SystemState::DomainState domain;
   if (!read_number(in, domid) || !read_number(in, domain.incarnation) || !in.bytes(handle) ||
-      handle.size() != domain.handle.size() || !read_number(in, domain.unique_id) || !read_number(in, flags) ||
-      flags > (kIntroduced | kShutdownSeen | kHasFeatures) || !read_number(in, domain.connection) ||
-      !read_number(in, domain.gfn) || !read_number(in, domain.remote_port) || !read_number(in, domain.target) ||
+      handle.size() != domain.handle.size() || !read_number(in, domain.unique_id) ||
+      !read_number(in, flags) || flags > (kIntroduced | kShutdownSeen | kHasFeatures) ||
+      !read_number(in, domain.connection) || !read_number(in, domain.gfn) ||
+      !read_number(in, domain.remote_port) || !read_number(in, domain.target) ||
       !read_number(in, features)) {
     return false;
   }

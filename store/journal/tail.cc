@@ -29,15 +29,17 @@ class SegmentReader {
   /// `refresh` is set, the buffered window may be outdated and is read again.
   [[nodiscard]] std::string_view read(std::uint64_t offset, std::size_t min_bytes, bool refresh) {
     if (segment_->mapping) return read_mapped(offset);
-    if (!refresh && offset >= window_offset_ && offset - window_offset_ + min_bytes <= window_.size()) {
+    if (!refresh && offset >= window_offset_ &&
+        offset - window_offset_ + min_bytes <= window_.size()) {
       return std::string_view(window_).substr(static_cast<std::size_t>(offset - window_offset_));
     }
     window_offset_ = offset;
     // The length comes from a frame whose checksum is not verified yet, so it may be garbage.
     if (min_bytes > kWindowBytes && !file_has_bytes(offset + min_bytes)) min_bytes = 0;
     if (window_.capacity() > 2 * kWindowBytes && min_bytes <= kWindowBytes) window_ = std::string();
-    if (!file_ || !file_->read_at(
-                      offset, std::max(min_bytes, refresh ? kRefreshWindowBytes : kWindowBytes), window_))
+    if (!file_ ||
+        !file_->read_at(offset, std::max(min_bytes, refresh ? kRefreshWindowBytes : kWindowBytes),
+                        window_))
       window_.clear();
     return window_;
   }
@@ -161,8 +163,9 @@ class Tail final : public JournalTail {
   RecordDecoder decoder_;
   Seq position_;
   std::optional<SegmentReader> reader_;
-  bool reset_pending_ = false;  ///< The state is reset at position_, and this has not been reported.
-  Seq known_last_ = 0;   ///< reader_'s segment contains the records up to this one.
+  bool reset_pending_ =
+      false;            ///< The state is reset at position_, and this has not been reported.
+  Seq known_last_ = 0;  ///< reader_'s segment contains the records up to this one.
   std::uint64_t offset_ = 0;
 };
 

@@ -15,7 +15,7 @@ class JournalTail {
   virtual ~JournalTail() = default;
   enum class Next : std::uint8_t {
     kRecord,  ///< `visit` was called with one record.
-    kReset,  ///< The state is reset to empty before the next record. Returned once per reset.
+    kReset,   ///< The state is reset to empty before the next record. Returned once per reset.
     kEnd,     ///< All durable records have been read.
     kLost,    ///< The segment with the next record was removed, leaving a gap, or is damaged.
   };

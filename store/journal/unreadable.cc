@@ -14,7 +14,8 @@ bool is_unreadable(const IoError& error) noexcept {
   return error.code == EIO || error.code == EBADMSG || error.code == EUCLEAN;
 }
 
-IoResult<std::string> read_tolerating_errors(Env& env, const std::string& path, std::uint64_t max_bytes) {
+IoResult<std::string> read_tolerating_errors(Env& env, const std::string& path,
+                                             std::uint64_t max_bytes) {
   auto file = env.open_file(path, false);
   if (!file) return tl::unexpected(file.error());
   const auto size = (*file)->size();

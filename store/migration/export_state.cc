@@ -20,7 +20,7 @@ class Exporter {
       : system_(system), options_(options), writer_(out_.stream, options.version) {}
 
   tl::expected<ExportResult, std::string> run(const Tree& tree,
-                                          std::span<const LiveConnection> connections) {
+                                              std::span<const LiveConnection> connections) {
     put(options_.descriptors, "the global data");
     put_global_quotas();
     const auto is_store_ring = [this](const LiveConnection& connection) {
@@ -68,7 +68,8 @@ class Exporter {
     LiveConnection store_ring;
     store_ring.ring = options_.store_domid;
     const auto domain = system_.domains.find(options_.store_domid);
-    if (domain != system_.domains.end() && domain->second.introduced) store_ring.id = domain->second.connection;
+    if (domain != system_.domains.end() && domain->second.introduced)
+      store_ring.id = domain->second.connection;
     put_connection(store_ring);
   }
 
@@ -196,15 +197,15 @@ class Exporter {
   std::optional<std::string> error_;
   std::uint32_t last_id_ = 0;
   std::set<ConnectionId> exported_connections_;  ///< Connections whose watches are in the stream.
-  std::set<DomId> declared_domains_;           ///< Domains that have a ring or own a node.
+  std::set<DomId> declared_domains_;             ///< Domains that have a ring or own a node.
   std::vector<wire::NodePerm> perms_;
 };
 
 }  // namespace
 
 tl::expected<ExportResult, std::string> export_state(const Tree& tree, const SystemState& system,
-                                                 std::span<const LiveConnection> connections,
-                                                 const ExportOptions& options) {
+                                                     std::span<const LiveConnection> connections,
+                                                     const ExportOptions& options) {
   return Exporter(system, options).run(tree, connections);
 }
 

@@ -52,7 +52,7 @@ class ImportFinaliser {
     imported_.connections = std::move(remaining);
     if (sockets != 0) {
       add_note(imported_, "dropped " + std::to_string(sockets) +
-                          (sockets == 1 ? " socket connection" : " socket connections"));
+                              (sockets == 1 ? " socket connection" : " socket connections"));
     }
   }
 
@@ -69,21 +69,24 @@ class ImportFinaliser {
     if (nodes.handle) {
       domain.handle = *nodes.handle;
     } else if (!live_) {
-      add_note(imported_, domid,
-           "cannot identify the domain: its vm node is missing or invalid. A daemon running on Xen "
-           "will treat the domain as destroyed" +
-               std::string(domain.unique_id == 0 ? "" : ", unless Xen reports unique domain IDs"));
+      add_note(
+          imported_, domid,
+          "cannot identify the domain: its vm node is missing or invalid. A daemon running on Xen "
+          "will treat the domain as destroyed" +
+              std::string(domain.unique_id == 0 ? "" : ", unless Xen reports unique domain IDs"));
     }
     if (!domain.introduced) return;
     if (domain.gfn == 0) domain.gfn = nodes.gfn;
     if (domain.remote_port == 0) domain.remote_port = nodes.port;
     if (domain.remote_port != 0) return;
-    add_note(imported_, domid,
-         "cannot find the ring's event channel: store/port is missing or invalid. The domain must "
-         "be introduced again");
+    add_note(
+        imported_, domid,
+        "cannot find the ring's event channel: store/port is missing or invalid. The domain must "
+        "be introduced again");
     drop_watches(imported_, domain.connection);
-    std::erase_if(imported_.connections,
-                  [&](const LiveConnection& connection) { return connection.id == domain.connection; });
+    std::erase_if(imported_.connections, [&](const LiveConnection& connection) {
+      return connection.id == domain.connection;
+    });
     domain.introduced = false;
     domain.connection = 0;
     domain.gfn = 0;
@@ -97,7 +100,8 @@ class ImportFinaliser {
 
 }  // namespace
 
-void finalise_offline_import(const Tree& tree, const ImportOptions& options, ImportResult& imported) {
+void finalise_offline_import(const Tree& tree, const ImportOptions& options,
+                             ImportResult& imported) {
   ImportFinaliser(tree, options, imported).run_offline();
 }
 
@@ -109,9 +113,10 @@ void disable_ring_if_busy(const LiveConnection& ring, ImportResult& imported) {
   if (ring.input.empty() && ring.output.empty()) return;
   drop_watches(imported, ring.id);
   imported.system.connections[ring.id].ring_disabled = true;
-  add_note(imported, *ring.ring,
-       "requests or replies were in flight; the ring is disabled until the domain is introduced "
-       "again");
+  add_note(
+      imported, *ring.ring,
+      "requests or replies were in flight; the ring is disabled until the domain is introduced "
+      "again");
 }
 
 }  // namespace vxs::store::migration

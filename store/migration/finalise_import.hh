@@ -18,7 +18,8 @@ namespace vxs::store::migration {
 /// store/ring-ref. A daemon running on Xen verifies them at start-up, so a wrong value only causes
 /// that domain to lose its nodes and cannot grant access. A domain whose event channel is unknown
 /// is no longer introduced. Dom0, the store domain and the control domain need no such lookup.
-void finalise_offline_import(const Tree& tree, const ImportOptions& options, ImportResult& imported);
+void finalise_offline_import(const Tree& tree, const ImportOptions& options,
+                             ImportResult& imported);
 
 /// Like finalise_offline_import(), but for a process that has inherited the descriptors, so
 /// connections keep their watches and in-flight data. An event channel that is already known is not

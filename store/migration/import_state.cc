@@ -88,9 +88,10 @@ class Importer {
       const RecordResult result =
           std::visit([this](const auto& item) { return this->import_record(item); }, *record);
       if (result) continue;
-      return tl::unexpected(ImportError{.record = reader.record(),
-                                        .offset = reader.offset(),
-                                        .message = format_position(reader) + ": " + result.error()});
+      return tl::unexpected(
+          ImportError{.record = reader.record(),
+                      .offset = reader.offset(),
+                      .message = format_position(reader) + ": " + result.error()});
     }
     finish();
     return {};
@@ -154,7 +155,7 @@ class Importer {
   }
 
   RecordResult introduce(const wire::RingSpec& ring, std::optional<std::uint64_t> unique_id,
-                        LiveConnection& live) {
+                         LiveConnection& live) {
     if (ring.domid >= kDomIdFirstReserved) {
       return tl::unexpected("invalid domid " + std::to_string(ring.domid));
     }
@@ -175,7 +176,8 @@ class Importer {
       state.unique_id = *unique_id;
       // Use the unique ID as the incarnation, unless earlier permissions already use options_.seq,
       // which works equally well. kIncarnationStale is reserved and cannot be used.
-      const bool usable_as_incarnation = *unique_id != kIncarnationStale && !is_permanent(ring.domid);
+      const bool usable_as_incarnation =
+          *unique_id != kIncarnationStale && !is_permanent(ring.domid);
       if (usable_as_incarnation && !already_known) state.incarnation = *unique_id;
     }
     live.ring = ring.domid;
@@ -199,7 +201,7 @@ class Importer {
     if (!path) return tl::unexpected("invalid watch path '" + protocol::escaped(watch.path) + "'");
     if (watch.layout == wire::WatchLayout::kWithoutDepth) {
       add_note("connection " + std::to_string(client->second.id) + ": the depth of the watch on " +
-           protocol::escaped(*path) + " is missing from the stream; it fires at any depth");
+               protocol::escaped(*path) + " is missing from the stream; it fires at any depth");
     }
     SystemState::ConnectionState& owner = out_.system.connections[client->second.id];
     const bool is_new = owner.watches.add({.connection = client->second.id,
@@ -212,8 +214,8 @@ class Importer {
       ++owner.next_watch;
       ++out_.watches;
     } else {
-      add_note("connection " + std::to_string(client->second.id) + ": skipped a duplicate watch on " +
-           protocol::escaped(*path));
+      add_note("connection " + std::to_string(client->second.id) +
+               ": skipped a duplicate watch on " + protocol::escaped(*path));
     }
     return {};
   }
@@ -228,7 +230,8 @@ class Importer {
     }
     entries_.clear();
     for (const wire::NodePerm& perm : node.perms) {
-      entries_.push_back({.domid = perm.domid, .access = perm.access, .incarnation = incarnation_of(perm)});
+      entries_.push_back(
+          {.domid = perm.domid, .access = perm.access, .incarnation = incarnation_of(perm)});
     }
     PermRef list = perms_.intern(entries_);
     if (node.path.front() == '@') {
@@ -258,7 +261,7 @@ class Importer {
   }
 
   void import_quotas(std::span<const wire::QuotaValue> from,
-                   std::map<std::string, std::uint32_t>& to) {
+                     std::map<std::string, std::uint32_t>& to) {
     for (const wire::QuotaValue& quota : from) {
       to.insert_or_assign(std::string(quota.name), quota.value);
     }
@@ -268,7 +271,7 @@ class Importer {
     import_quotas(quota.domain, out_.system.global_quotas);
     for (const wire::QuotaValue& item : quota.global) {
       add_note("skipped quota " + protocol::escaped(item.name) +
-           ": limits on the total of all domains are not supported");
+               ": limits on the total of all domains are not supported");
     }
     return {};
   }
@@ -296,7 +299,8 @@ class Importer {
       if (global == globals.end() || global->second != default_quota.value) continue;
       for (auto& [domid, state] : out_.system.domains) {
         const auto domain_quota = state.quotas.find(global->first);
-        if (domain_quota != state.quotas.end() && domain_quota->second == default_quota.value) state.quotas.erase(domain_quota);
+        if (domain_quota != state.quotas.end() && domain_quota->second == default_quota.value)
+          state.quotas.erase(domain_quota);
       }
       globals.erase(global);
     }
@@ -306,13 +310,13 @@ class Importer {
     remove_default_quotas();
     if (transactions_ != 0) {
       add_note("discarded " + std::to_string(transactions_) +
-           (transactions_ == 1 ? " open transaction" : " open transactions"));
+               (transactions_ == 1 ? " open transaction" : " open transactions"));
     }
     // Clear targets that no longer exist.
     for (auto& [domid, state] : out_.system.domains) {
       if (state.target == kDomIdInvalid || out_.system.domains.contains(state.target)) continue;
-      add_note("dom" + std::to_string(domid) + ": cleared target dom" + std::to_string(state.target) +
-           ", which is not in the stream");
+      add_note("dom" + std::to_string(domid) + ": cleared target dom" +
+               std::to_string(state.target) + ", which is not in the stream");
       state.target = kDomIdInvalid;
     }
   }
@@ -333,8 +337,8 @@ class Importer {
 }  // namespace
 
 tl::expected<ImportResult, ImportError> import_state(std::string_view stream,
-                                                 const ImportOptions& options, PermTable& perms,
-                                                 Tree& tree) {
+                                                     const ImportOptions& options, PermTable& perms,
+                                                     Tree& tree) {
   Importer importer(options, perms, tree);
   if (auto result = importer.run(stream); !result) return tl::unexpected(std::move(result.error()));
   tree = importer.tree();

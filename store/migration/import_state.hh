@@ -34,7 +34,7 @@ struct ImportOptions {
   /// A domain with exactly these features is treated as having the default.
   std::uint32_t offered_features = 0;
   ConnectionId first_connection = 1;  ///< ID of the first imported connection.
-  std::set<DomId> live_domains{};           ///< Domains that exist in Xen, if Xen was queried.
+  std::set<DomId> live_domains{};     ///< Domains that exist in Xen, if Xen was queried.
   /// Default quota values; a name may appear more than once. C xenstored 4.22 writes every quota,
   /// both globally and for each domain, whether or not it was set explicitly. A global quota with
   /// one of these values is treated as unset, as are per-domain quotas equal to it, so that the
@@ -84,7 +84,7 @@ struct ImportError {
 /// - a ring with an invalid domid
 /// - input that exceeds the limits above
 [[nodiscard]] tl::expected<ImportResult, ImportError> import_state(std::string_view stream,
-                                                               const ImportOptions& options,
-                                                               PermTable& perms, Tree& tree);
+                                                                   const ImportOptions& options,
+                                                                   PermTable& perms, Tree& tree);
 
 }  // namespace vxs::store::migration

@@ -6,8 +6,8 @@ vxs_test(abuse_test
   TIMEOUT 300 PARTS 4)
 add_dependencies(abuse_test fakexen vxenstored vxs)
 # Write floods on a small file system in a private mount namespace.
-vxs_test(abuse_room_test
+vxs_test(abuse_low_space_test
   SOURCES fixture.cc journal_space_test.cc requests.cc
   LINK vxs_guest_modes vxs_test_support GTest::gmock
   TIMEOUT 120)
-add_dependencies(abuse_room_test fakexen vxenstored vxs)
+add_dependencies(abuse_low_space_test fakexen vxenstored vxs)

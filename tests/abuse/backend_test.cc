@@ -22,7 +22,8 @@ class Backend : public Abuse, public testing::WithParamInterface<std::uint32_t> 
     add_guest(kBad);
     ASSERT_EQ(mkdir(dom0(), domain_path(GetParam(), "/backend")), kOk);
     ASSERT_EQ(mkdir(dom0(), domain_path(kBad, "/state")), kOk);
-    ASSERT_EQ(set_perms(dom0(), domain_path(kBad, "/state"), "n2 r" + std::to_string(GetParam())), kOk);
+    ASSERT_EQ(set_perms(dom0(), domain_path(kBad, "/state"), "n2 r" + std::to_string(GetParam())),
+              kOk);
     ASSERT_EQ(watch(*kernel_, "backend", "b"), kOk);
     ASSERT_EQ(watch(*kernel_, domain_path(kBad, "/state"), "f"), kOk);
     (void)kernel_->drain();

@@ -186,11 +186,12 @@ Latency Abuse::best_latency(FrameClient& client, const std::string& path, const 
   return best;
 }
 
-void Abuse::expect_within_limit(const char* client_name, const Latency& baseline, const Latency& loaded,
-                          const Latency& limit) {
-  std::printf("  %s: median %ld us idle, %ld us loaded; p99 %ld us idle, %ld us loaded\n", client_name,
-              static_cast<long>(baseline.median.count()), static_cast<long>(loaded.median.count()),
-              static_cast<long>(baseline.p99.count()), static_cast<long>(loaded.p99.count()));
+void Abuse::expect_within_limit(const char* client_name, const Latency& baseline,
+                                const Latency& loaded, const Latency& limit) {
+  std::printf("  %s: median %ld us idle, %ld us loaded; p99 %ld us idle, %ld us loaded\n",
+              client_name, static_cast<long>(baseline.median.count()),
+              static_cast<long>(loaded.median.count()), static_cast<long>(baseline.p99.count()),
+              static_cast<long>(loaded.p99.count()));
   if (kEnforceLimits) {
     EXPECT_TRUE(within(limit, loaded)) << client_name;
   }

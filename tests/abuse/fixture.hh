@@ -16,9 +16,9 @@
 #include <vector>
 
 #include "tests/abuse/requests.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/eventually.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -101,7 +101,7 @@ class Abuse : public testing::Test {
   /// Repeats the measurement a few times while it exceeds `limit`, and returns the best values.
   Latency best_latency(FrameClient& client, const std::string& path, const Latency& limit);
   void expect_within_limit(const char* client_name, const Latency& baseline, const Latency& loaded,
-                     const Latency& limit);
+                           const Latency& limit);
 
   std::vector<std::string> args_;
   FakeMachine machine_;

@@ -121,8 +121,8 @@ class SmallJournal : public History {
 
 TEST_F(History, CommitFloodIsSquashedAndOthersAreServed) {
   int iteration = 0;
-  expect_other_writes_succeed([&] { EXPECT_EQ(write(bad(), "k", std::to_string(iteration++)), kOk); },
-                         96 * kMiB);
+  expect_other_writes_succeed(
+      [&] { EXPECT_EQ(write(bad(), "k", std::to_string(iteration++)), kOk); }, 96 * kMiB);
   EXPECT_TRUE(wait_for_history());
   const long commits = status(dom0(), "history-commits");
   std::printf("  %d writes, %ld commits\n", iteration, commits);
@@ -153,7 +153,8 @@ TEST_F(History, DeepPathsDoNotDelayOthers) {
   long iteration = 0;
   measure_during(
       [&] {
-        EXPECT_THAT(write(bad(), path, std::to_string(iteration++)), AnyOf(kOk, "!ENOSPC", "!ENOMEM"));
+        EXPECT_THAT(write(bad(), path, std::to_string(iteration++)),
+                    AnyOf(kOk, "!ENOSPC", "!ENOMEM"));
       },
       128 * kMiB);
   EXPECT_TRUE(eventually([&] { return status(dom0(), "history-seq") > 0; }));
@@ -253,8 +254,8 @@ class HistoryQuota : public History {
   HistoryQuota()
       : History({"--config",
                  write_config(kFloodSeconds != nullptr
-                                ? ""
-                                : "[history]\nguest-burst = '4M'\nguest-rate = '6M/day'\n")}) {}
+                                  ? ""
+                                  : "[history]\nguest-burst = '4M'\nguest-rate = '6M/day'\n")}) {}
 
   static std::string random_text(std::size_t size) {
     static std::mt19937_64 random{1};
@@ -332,7 +333,7 @@ TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
   stop = true;
   guest.join();
   EXPECT_LT(elapsed, std::getenv("VXS_THRESHOLDS") != nullptr ? milliseconds(300)
-                                                           : milliseconds(3000) + waited);
+                                                              : milliseconds(3000) + waited);
   reconnect_dom0();
   EXPECT_EQ(write(dom0(), domain_path(kBad, "/control"), std::to_string(++dom0_writes)), kOk);
   EXPECT_TRUE(eventually([&] { return status(dom0(), "history-lag") == 0; }));
@@ -358,7 +359,8 @@ class Redacted : public History {
  protected:
   Redacted()
       : History({"--on-reboot", "restore", "--config",
-                 write_config("[history]\nredact = ['/local/domain/*/data/**', '/keys/*/pw']\n")}) {}
+                 write_config("[history]\nredact = ['/local/domain/*/data/**', '/keys/*/pw']\n")}) {
+  }
 };
 
 TEST_F(Redacted, SecretsAreAbsentFromGitButSurviveRestart) {

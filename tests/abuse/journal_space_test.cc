@@ -16,9 +16,9 @@
 namespace vxs::abuse {
 namespace {
 
-/// Returns the duration of a flood. tests/long sets VXS_ROOM_SECONDS=600.
+/// Returns the duration of a flood. tests/long sets VXS_LOW_SPACE_SECONDS=600.
 seconds flood_time(int default_seconds) {
-  const char* const env = std::getenv("VXS_ROOM_SECONDS");
+  const char* const env = std::getenv("VXS_LOW_SPACE_SECONDS");
   return seconds(env != nullptr ? std::atoi(env) : default_seconds);
 }
 
@@ -72,8 +72,8 @@ class JournalSpace : public Abuse {
 
   /// Makes dom0 write consecutive numbers while `guests` run `attack`, and checks that every write
   /// succeeds.
-  void write_during_flood(const std::vector<std::uint32_t>& guests, const Attack& attack, seconds time,
-                    milliseconds pause) {
+  void write_during_flood(const std::vector<std::uint32_t>& guests, const Attack& attack,
+                          seconds time, milliseconds pause) {
     std::atomic<bool> stop = false;
     std::atomic<long> iterations = 0;
     std::vector<std::thread> threads;
@@ -91,8 +91,8 @@ class JournalSpace : public Abuse {
     while (steady_clock::now() < until && rejected_ == 0) {
       const auto started = steady_clock::now();
       const std::string reply = write(dom0(), kCounterPath, number(++written_));
-      slowest =
-          std::max(slowest, std::chrono::duration_cast<microseconds>(steady_clock::now() - started));
+      slowest = std::max(slowest,
+                         std::chrono::duration_cast<microseconds>(steady_clock::now() - started));
       if (reply != kOk) {
         ++rejected_;
         ADD_FAILURE() << "dom0 write " << written_ << " failed: " << reply;
@@ -110,9 +110,10 @@ class JournalSpace : public Abuse {
   void expect_all_writes_in_history() {
     const auto started = steady_clock::now();
     EXPECT_TRUE(eventually([&] { return status(dom0(), "history-lag") == 0; }));
-    std::printf("  history caught up after %ld ms\n",
-                static_cast<long>(
-                    std::chrono::duration_cast<milliseconds>(steady_clock::now() - started).count()));
+    std::printf(
+        "  history caught up after %ld ms\n",
+        static_cast<long>(
+            std::chrono::duration_cast<milliseconds>(steady_clock::now() - started).count()));
     // An epoch may have ended (docs/reference/git-format.md). The rollup/1m branch may not exist
     // yet, so it is excluded with a glob.
     const std::string revisions = " main --glob='refs/epochs/*' --not --branches='rollup/1[m]'";
@@ -128,8 +129,9 @@ class JournalSpace : public Abuse {
     EXPECT_EQ(missing, 0) << "total writes: " << written_;
     EXPECT_EQ(log.find("Squashed:"), std::string::npos)
         << "dom0 did not cause the lag, so its commits must not be squashed";
-    EXPECT_EQ(run("git -C " + daemon().history_dir() + " log --grep='^gap: ' --format=%s" + revisions),
-              "");
+    EXPECT_EQ(
+        run("git -C " + daemon().history_dir() + " log --grep='^gap: ' --format=%s" + revisions),
+        "");
     EXPECT_EQ(rm(dom0(), kCounterPath), kOk);
   }
 

@@ -26,8 +26,8 @@ class Quota : public Abuse {
       // Use several directories, because the names of a node's children count towards its size.
       const std::string directory = prefix + std::to_string(created / 100);
       const std::string reply = created % 100 == 0
-                                     ? mkdir(guest, directory)
-                                     : mkdir(guest, directory + "/" + std::to_string(created));
+                                    ? mkdir(guest, directory)
+                                    : mkdir(guest, directory + "/" + std::to_string(created));
       if (reply != kOk) {
         EXPECT_EQ(reply, "!ENOSPC");
         break;
@@ -62,8 +62,8 @@ TEST_F(Quota, J3_XSA206_Dom0TransactionCommitsDespiteSixteenConflictingGuests) {
   for (int round = 0; round < 10; ++round) {
     const auto begin = steady_clock::now();
     int attempts = 0;
-    for (std::string reply = "!EAGAIN";
-         reply == "!EAGAIN" && attempts < 100 && steady_clock::now() - begin <= 2 * kDefaultTimeout;) {
+    for (std::string reply = "!EAGAIN"; reply == "!EAGAIN" && attempts < 100 &&
+                                        steady_clock::now() - begin <= 2 * kDefaultTimeout;) {
       const auto guard_deadline = steady_clock::now() + kGuardPeriod;
       const std::uint32_t tx = start_tx(toolstack);
       for (int i = 0; i < 3; ++i) {
@@ -81,7 +81,8 @@ TEST_F(Quota, J3_XSA206_Dom0TransactionCommitsDespiteSixteenConflictingGuests) {
   }
   stop = true;
   attack_thread.join();
-  std::printf("  at most %d attempts and %ld ms\n", max_attempts, static_cast<long>(longest.count()));
+  std::printf("  at most %d attempts and %ld ms\n", max_attempts,
+              static_cast<long>(longest.count()));
   EXPECT_LE(max_attempts, 10);
   EXPECT_LE(longest, std::getenv("VXS_THRESHOLDS") != nullptr ? seconds(1) : kDefaultTimeout);
   ASSERT_EQ(rm(dom0(), "/contended"), kOk);
@@ -246,7 +247,8 @@ TEST_F(Quota, C5_LimitsPathLengthOnSockets) {
 TEST_F(Quota, F3_ReintroduceDiscardsPartialMessage) {
   const std::string message = encode({kWrite, 1, 0, zstrings({"old"}) + std::string(3000, 'o')});
   for (int round = 0; round < 20; ++round) {
-    bad().send_bytes(std::string_view(message).substr(0, 1500 + 50 * static_cast<std::size_t>(round)));
+    bad().send_bytes(
+        std::string_view(message).substr(0, 1500 + 50 * static_cast<std::size_t>(round)));
     ASSERT_EQ(introduce(bad()), kOk);
     bad().reinitialise();
     ASSERT_EQ(write(bad(), "new", "v"), kOk);

@@ -10,13 +10,13 @@ using support::FrameClient;
 using support::zstrings;
 
 std::string call(FrameClient& client, std::uint32_t type, std::string_view payload,
-                std::uint32_t tx) {
+                 std::uint32_t tx) {
   const Frame frame = client.call(type, payload, tx);
   return frame.is_error() ? "!" + frame.error() : frame.payload;
 }
 
 std::string call(FrameClient& client, std::uint32_t type,
-                std::initializer_list<std::string_view> strings, std::uint32_t tx) {
+                 std::initializer_list<std::string_view> strings, std::uint32_t tx) {
   return call(client, type, std::string_view(zstrings(strings)), tx);
 }
 

@@ -16,10 +16,10 @@ inline const std::string kOk("OK\0", 3);
 /// Sends a request and returns the reply's payload. An error is returned as its name prefixed with
 /// '!', such as "!ENOENT". Throws WireError if no reply arrives.
 std::string call(support::FrameClient& client, std::uint32_t type, std::string_view payload,
-                std::uint32_t tx = 0);
+                 std::uint32_t tx = 0);
 /// As above, with a payload of NUL-terminated strings.
 std::string call(support::FrameClient& client, std::uint32_t type,
-                std::initializer_list<std::string_view> strings, std::uint32_t tx = 0);
+                 std::initializer_list<std::string_view> strings, std::uint32_t tx = 0);
 
 std::string read(support::FrameClient& client, std::string_view path, std::uint32_t tx = 0);
 std::string write(support::FrameClient& client, std::string_view path, std::string_view value,

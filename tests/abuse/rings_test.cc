@@ -92,7 +92,8 @@ TEST_F(Rings, J10_XSA325_DisabledRingStillFiresReleaseEvent) {
   ASSERT_EQ(watch(toolstack, "@releaseDomain", "gone"), kOk);
   ASSERT_EQ(toolstack.drain().size(), 1U);
   bad().send_some(std::string(16, '\xff'));
-  EXPECT_TRUE(bad().wait_for_field(GuestPage::kError, 3)) << "a 4 GiB message should disable the ring";
+  EXPECT_TRUE(bad().wait_for_field(GuestPage::kError, 3))
+      << "a 4 GiB message should disable the ring";
   EXPECT_TRUE(toolstack.drain(milliseconds(20)).empty());
   EXPECT_EQ(call(dom0(), kIsDomainIntroduced, {"2"}), std::string("T\0", 2));
   destroy(kBad);

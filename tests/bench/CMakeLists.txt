@@ -6,7 +6,7 @@ vxs_library(vxs_bench
           ring_sessions.cc runner.cc sample_tree.cc server.cc simple_scripts.cc supervised.cc
           vm_lifecycle.cc vm_sessions.cc
           wire.cc workload.cc
-  LINK vxs_fake_machine vxs_places Threads::Threads)
+  LINK vxs_fake_machine vxs_default_paths Threads::Threads)
 
 vxs_executable(loadgen
   SOURCES loadgen.cc options.cc report.cc

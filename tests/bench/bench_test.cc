@@ -5,10 +5,10 @@
 #include <set>
 #include <string>
 
-#include "tests/bench/thresholds.hh"
 #include "tests/bench/error.hh"
 #include "tests/bench/runner.hh"
 #include "tests/bench/sample_tree.hh"
+#include "tests/bench/thresholds.hh"
 #include "tests/bench/vm_lifecycle.hh"
 
 namespace vxs::bench {
@@ -23,7 +23,7 @@ Measurement with_cpu(double main_cpu_us, std::uint64_t retries = 0) {
 }
 
 WorkloadResult make_result(const std::string& name, std::vector<Measurement> c,
-                      std::vector<Measurement> vxs) {
+                           std::vector<Measurement> vxs) {
   return {
       name, name, {{ServerKind::kStockC, std::move(c)}, {ServerKind::kVxenstored, std::move(vxs)}}};
 }
@@ -52,7 +52,7 @@ TEST(Bench, SampleDomainHas60Nodes) {
 TEST(Bench, ComputesMedianOfPairwiseRatios) {
   // The ratio of the medians would be 20 / 20 = 1.
   const auto r = make_result("write-1", {with_cpu(10), with_cpu(20), with_cpu(40)},
-                        {with_cpu(20), with_cpu(10), with_cpu(80)});
+                             {with_cpu(20), with_cpu(10), with_cpu(80)});
   EXPECT_DOUBLE_EQ(*ratio_to_c(r, ServerKind::kVxenstored, &Measurement::main_cpu_us), 2.0);
   EXPECT_FALSE(ratio_to_c(r, ServerKind::kEcho, &Measurement::main_cpu_us).has_value());
 }

@@ -20,7 +20,8 @@ constexpr unsigned kWatchers = 10;
 void create_nodes(Server& server, unsigned clients) {
   std::vector<std::string> paths;
   for (unsigned i = 0; i < clients; ++i) {
-    for (unsigned node_index = 0; node_index < kNodesPerClient; ++node_index) paths.push_back(client_path(i, node_index));
+    for (unsigned node_index = 0; node_index < kNodesPerClient; ++node_index)
+      paths.push_back(client_path(i, node_index));
     paths.push_back(sibling_path(i));
   }
   Connection connection(server.socket_path());

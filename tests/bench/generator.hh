@@ -54,7 +54,8 @@ class Generator {
   // Sends the client's next request. Returns false if there is nothing to send.
   bool advance(Client& client, LoadResult& result, std::chrono::steady_clock::time_point now,
                bool may_start);
-  void handle_replies(Client& client, LoadResult& result, std::chrono::steady_clock::time_point deadline);
+  void handle_replies(Client& client, LoadResult& result,
+                      std::chrono::steady_clock::time_point deadline);
   void update_epoll_events(Client& client);
 
   int epoll_ = -1;

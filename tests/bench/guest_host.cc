@@ -11,7 +11,9 @@ namespace vxs::bench {
 
 namespace {
 
-std::string guest_domain_path(std::uint32_t domid) { return "/local/domain/" + std::to_string(domid); }
+std::string guest_domain_path(std::uint32_t domid) {
+  return "/local/domain/" + std::to_string(domid);
+}
 
 // Creates each domain path and makes it readable by its guest. Nodes that are created under it
 // later inherit these permissions.
@@ -44,7 +46,7 @@ void register_guest_watches(RingConnection& guest) {
 }  // namespace
 
 std::vector<RingConnection> create_guests(fakexen::Machine& machine, Connection& toolstack,
-                                        std::uint32_t domains) {
+                                          std::uint32_t domains) {
   std::vector<RingConnection> guests;
   for (std::uint32_t domid = 1; domid <= domains; ++domid) {
     fakexen::Uuid handle{};

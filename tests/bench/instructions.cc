@@ -74,8 +74,8 @@ class ProfiledDaemon {
     wait_until_ready(process_, socket_, directory_.path() / "log", kStartTimeoutMs);
     if (extra.command.empty()) return;
     sidecar_.emplace(Command{{"/bin/sh", "-c", extra.command, "sh", directory_.path()},
-                            {},
-                            directory_.path() / "sidecar"});
+                             {},
+                             directory_.path() / "sidecar"});
   }
 
   /// Throws BenchError if the sidecar command has exited.
@@ -93,7 +93,8 @@ class ProfiledDaemon {
     const std::string pid = std::to_string(process_.pid());
     Process dump(
         Command{{"/usr/bin/vgdb", "--pid=" + pid, "dump"}, {}, directory_.path() / "vgdb"});
-    const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(kDumpTimeoutMs);
+    const auto deadline =
+        std::chrono::steady_clock::now() + std::chrono::milliseconds(kDumpTimeoutMs);
     while (dump.running()) {
       if (std::chrono::steady_clock::now() > deadline)
         throw BenchError("timed out waiting for a callgrind dump");
@@ -126,7 +127,8 @@ class ProfiledDaemon {
         std::istringstream(line.substr(line.find(' '))) >> cost.instructions >> cost.system_calls;
       }
     }
-    if (cost.instructions == 0) throw BenchError("no instruction count in callgrind dump " + dump_path);
+    if (cost.instructions == 0)
+      throw BenchError("no instruction count in callgrind dump " + dump_path);
     cost.files = read_files(dump_path);
     return cost;
   }
@@ -198,7 +200,8 @@ void create_nodes(Connection& connection) {
   unsigned node_index = 0;
   run_pipelined(connection, [&](std::string& out) {
     if (node_index == 3) return false;
-    append_request(out, MessageType::kWrite, 0, {write_body(client_path(0, node_index++), "10000000")});
+    append_request(out, MessageType::kWrite, 0,
+                   {write_body(client_path(0, node_index++), "10000000")});
     return true;
   });
 }

@@ -80,7 +80,8 @@ class Bench {
     if (writer_->pack_is_full()) publish();
   }
   void publish() {
-    if (const auto result = writer_->publish(); !result) throw std::runtime_error(result.error().message);
+    if (const auto result = writer_->publish(); !result)
+      throw std::runtime_error(result.error().message);
   }
   std::string random_key() {
     const int domain = 1 + static_cast<int>(random_() % static_cast<unsigned>(domains_));

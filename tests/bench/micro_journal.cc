@@ -57,7 +57,8 @@ JournalOptions options_for(const Directory& directory, Durability durability) {
   return options;
 }
 
-std::unique_ptr<Journal> open_or_throw(Env& env, const JournalOptions& options, TestStore& test_store) {
+std::unique_ptr<Journal> open_or_throw(Env& env, const JournalOptions& options,
+                                       TestStore& test_store) {
   RecoveryReport report;
   auto journal = open_journal(env, options, test_store.perms, test_store.tree, report, [] {});
   if (!journal) throw std::runtime_error(journal.error().message);
@@ -112,7 +113,8 @@ void append_and_tail(benchmark::State& state) {
   const Directory directory;
   const auto env = make_posix_env();
   TestStore test_store;
-  const auto journal = open_or_throw(*env, options_for(directory, Durability::kProcess), test_store);
+  const auto journal =
+      open_or_throw(*env, options_for(directory, Durability::kProcess), test_store);
   PermTable perms;
   const auto tail = open_tail(*env, *journal, perms, 1);
   const SampleWrite write;

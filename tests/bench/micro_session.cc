@@ -92,7 +92,9 @@ class Host {
     if (!area) fail("session area");
     return daemon::Sessions::from_area(std::move(*area));
   }
-  store::PermRef dom0_perms() { return perms_.intern(std::vector<protocol::PermEntry>{{.domid = 0}}); }
+  store::PermRef dom0_perms() {
+    return perms_.intern(std::vector<protocol::PermEntry>{{.domid = 0}});
+  }
 
   store::PermTable perms_;
   store::TreeStats stats_;

@@ -23,7 +23,9 @@ struct SocketPair {
     server.reset(fds[0]);
     client.reset(fds[1]);
   }
-  void send_request() const { check(::send(client.get(), request.data(), kMessageSize, MSG_NOSIGNAL)); }
+  void send_request() const {
+    check(::send(client.get(), request.data(), kMessageSize, MSG_NOSIGNAL));
+  }
   void receive_reply() {
     char buffer[8192];
     check(::recv(client.get(), buffer, sizeof buffer, 0));

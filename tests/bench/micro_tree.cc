@@ -23,24 +23,24 @@ using vxs::store::TreeStats;
 const std::vector<std::string>& domain_paths() {
   static const std::vector<std::string> paths = [] {
     std::vector<std::string> result{"",
-                                  "/vm",
-                                  "/vss",
-                                  "/name",
-                                  "/cpu",
-                                  "/cpu/0",
-                                  "/memory",
-                                  "/memory/target",
-                                  "/device",
-                                  "/error",
-                                  "/drivers",
-                                  "/control",
-                                  "/control/shutdown",
-                                  "/attr",
-                                  "/data",
-                                  "/messages",
-                                  "/vm-data",
-                                  "/store",
-                                  "/store/port"};
+                                    "/vm",
+                                    "/vss",
+                                    "/name",
+                                    "/cpu",
+                                    "/cpu/0",
+                                    "/memory",
+                                    "/memory/target",
+                                    "/device",
+                                    "/error",
+                                    "/drivers",
+                                    "/control",
+                                    "/control/shutdown",
+                                    "/attr",
+                                    "/data",
+                                    "/messages",
+                                    "/vm-data",
+                                    "/store",
+                                    "/store/port"};
     for (const std::string device : {"/device/vbd", "/device/vif"}) {
       result.push_back(device);
       for (const std::string number : {"/51712", "/51728"}) {

@@ -64,7 +64,8 @@ void add_options(CLI::App& app, RawOptions& raw) {
                "Exit with 1 if a default threshold is exceeded");
   app.add_option("--threshold", raw.thresholds,
                  "Check NAME=LIMIT, where NAME is cpu-ratio, eagain, watch-growth or scale-growth");
-  app.add_option("--threshold-factor", raw.threshold_factor, "Multiply all thresholds by this factor")
+  app.add_option("--threshold-factor", raw.threshold_factor,
+                 "Multiply all thresholds by this factor")
       ->check(CLI::PositiveNumber);
   app.add_option("--json", raw.json_file, "Write all results to this file as JSON");
   app.add_flag("--markdown", raw.markdown, "Print the results as a Markdown table");
@@ -89,7 +90,8 @@ std::vector<Workload> select_workloads(const RawOptions& raw) {
     }
     if (matches) selected.push_back(std::move(workload));
   }
-  if (!unmatched.empty()) throw BenchError("unknown workload '" + unmatched.front() + "' (see --list)");
+  if (!unmatched.empty())
+    throw BenchError("unknown workload '" + unmatched.front() + "' (see --list)");
   return selected;
 }
 
@@ -108,7 +110,8 @@ Options resolve_options(const RawOptions& raw, bool pairs_given, bool duration_g
   plan.measure.timeout = std::chrono::seconds(raw.timeout_s);
   plan.paths = raw.paths;
   if (raw.use_default_thresholds) options.thresholds = default_thresholds();
-  for (const std::string& threshold : raw.thresholds) parse_threshold(threshold, options.thresholds);
+  for (const std::string& threshold : raw.thresholds)
+    parse_threshold(threshold, options.thresholds);
   options.threshold_factor = raw.threshold_factor;
   options.json_file = raw.json_file;
   options.markdown = raw.markdown;

@@ -4,8 +4,8 @@
 #include <optional>
 #include <string>
 
-#include "tests/bench/thresholds.hh"
 #include "tests/bench/runner.hh"
+#include "tests/bench/thresholds.hh"
 
 namespace vxs::bench {
 

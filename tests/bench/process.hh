@@ -30,7 +30,7 @@ struct Command {
   std::vector<std::string> arguments;  // The first element is the path of the program.
   // Added to the inherited environment.
   std::vector<std::pair<std::string, std::string>> environment;
-  std::filesystem::path log;   // Receives standard output and standard error.
+  std::filesystem::path log;          // Receives standard output and standard error.
   int parent_death_signal = SIGKILL;  // Sent to the child when the parent exits.
 };
 

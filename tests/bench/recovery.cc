@@ -61,12 +61,14 @@ class Workspace {
     return process;
   }
   void save() const {
-    for (const char* subdirectory : kSubdirectories) fs::rename(directory_.path() / subdirectory, saved_path(subdirectory));
+    for (const char* subdirectory : kSubdirectories)
+      fs::rename(directory_.path() / subdirectory, saved_path(subdirectory));
   }
   void restore() const {
     for (const char* subdirectory : kSubdirectories) {
       fs::remove_all(directory_.path() / subdirectory);
-      fs::copy(saved_path(subdirectory), directory_.path() / subdirectory, fs::copy_options::recursive);
+      fs::copy(saved_path(subdirectory), directory_.path() / subdirectory,
+               fs::copy_options::recursive);
     }
     fs::remove(socket_path());
   }
@@ -103,7 +105,8 @@ std::optional<std::string> read_value(const std::string& socket_path, const std:
 double megabytes(std::uint64_t bytes) { return static_cast<double>(bytes) / 1e6; }
 
 double per_node(std::uint64_t bytes, std::uint64_t empty_rss, std::uint64_t nodes) {
-  return bytes <= empty_rss ? 0 : static_cast<double>(bytes - empty_rss) / static_cast<double>(nodes);
+  return bytes <= empty_rss ? 0
+                            : static_cast<double>(bytes - empty_rss) / static_cast<double>(nodes);
 }
 
 // Populates the store and shuts the daemon down cleanly, which writes a checkpoint. Then restarts

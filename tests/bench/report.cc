@@ -36,7 +36,7 @@ std::string format_microseconds(double value) {
 }
 
 std::string format_ratio(const WorkloadResult& result, ServerKind server,
-                       double Measurement::*field) {
+                         double Measurement::*field) {
   const auto ratio = ratio_to_c(result, server, field);
   return ratio ? fmt::format("{:.2f}", *ratio) : "";
 }
@@ -131,7 +131,8 @@ void print_table(std::ostream& out, const std::vector<WorkloadResult>& results) 
   const std::vector<Row> rows = make_rows(results);
   std::array<std::size_t, kColumns> widths{};
   for (const Row& row : rows) {
-    for (std::size_t i = 0; i < kColumns; ++i) widths[i] = std::max(widths[i], display_width(row[i]));
+    for (std::size_t i = 0; i < kColumns; ++i)
+      widths[i] = std::max(widths[i], display_width(row[i]));
   }
   std::string title;
   for (const Row& row : rows) {
@@ -169,17 +170,17 @@ void print_json(std::ostream& out, const Plan& plan, const std::vector<WorkloadR
   Json thresholds = Json::array();
   for (const ThresholdCheck& check : checks) {
     thresholds.push_back({{"name", check.label},
-                    {"value", check.value},
-                    {"limit", check.limit},
-                    {"passed", check.passed()}});
+                          {"value", check.value},
+                          {"limit", check.limit},
+                          {"passed", check.passed()}});
   }
   const Json document = {{"host", describe_host()},
-                    {"plan",
-                     {{"pairs", plan.pairs},
-                      {"all_alive", plan.all_alive},
-                      {"duration_ms", plan.measure.duration.count()}}},
-                    {"workloads", std::move(workloads)},
-                    {"thresholds", std::move(thresholds)}};
+                         {"plan",
+                          {{"pairs", plan.pairs},
+                           {"all_alive", plan.all_alive},
+                           {"duration_ms", plan.measure.duration.count()}}},
+                         {"workloads", std::move(workloads)},
+                         {"thresholds", std::move(thresholds)}};
   out << document.dump(2) << "\n";
 }
 

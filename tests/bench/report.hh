@@ -4,8 +4,8 @@
 #include <ostream>
 #include <vector>
 
-#include "tests/bench/thresholds.hh"
 #include "tests/bench/runner.hh"
+#include "tests/bench/thresholds.hh"
 
 namespace vxs::bench {
 

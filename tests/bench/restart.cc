@@ -50,12 +50,12 @@ double milliseconds(Clock::duration time) {
 
 // The results of one restart. All times are measured from the SIGKILL.
 struct RunResult {
-  double exit_ms = 0;   // The old daemon has exited, which the supervisor can now detect.
-  double main_ms = 0;   // The new daemon has entered main(), after exec and dynamic linking.
-  double reply_ms = 0;  // The socket client has received its reply.
-  double adjusted_ms = 0;    // reply_ms minus the time spent waiting for a CPU.
-  double guest_ms = 0;  // A guest has received the reply to a request sent after reply_ms.
-  std::string steps;    // Start-up timings from the daemon's log.
+  double exit_ms = 0;      // The old daemon has exited, which the supervisor can now detect.
+  double main_ms = 0;      // The new daemon has entered main(), after exec and dynamic linking.
+  double reply_ms = 0;     // The socket client has received its reply.
+  double adjusted_ms = 0;  // reply_ms minus the time spent waiting for a CPU.
+  double guest_ms = 0;     // A guest has received the reply to a request sent after reply_ms.
+  std::string steps;       // Start-up timings from the daemon's log.
   std::string replayed;
 };
 
@@ -121,8 +121,8 @@ class Host {
     }
     run.reply_ms = milliseconds(Clock::now() - kill_time);
     run.adjusted_ms = run.reply_ms + initial_wait_ms -
-                 run_queue_wait_ms(supervised_.wait_for_daemon()) -
-                 run_queue_wait_ms(supervised_.supervisor()) - self_run_queue_wait_ms();
+                      run_queue_wait_ms(supervised_.wait_for_daemon()) -
+                      run_queue_wait_ms(supervised_.supervisor()) - self_run_queue_wait_ms();
     if (reply->body != "value-1") throw BenchError("unexpected reply after SIGKILL");
     if (!guests_.empty()) {
       RingConnection& guest = guests_[guests_.size() / 2];

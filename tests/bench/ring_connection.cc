@@ -31,7 +31,9 @@ void* map_ring(fakexen::Machine& machine, std::uint32_t domid) {
 }  // namespace
 
 RingConnection::RingConnection(fakexen::Machine& machine, std::uint32_t domid)
-    : machine_(&machine), domain_(require_domain(machine, domid)), page_(map_ring(machine, domid)) {}
+    : machine_(&machine),
+      domain_(require_domain(machine, domid)),
+      page_(map_ring(machine, domid)) {}
 
 RingConnection::RingConnection(RingConnection&& other) noexcept
     : machine_(std::exchange(other.machine_, nullptr)),

@@ -37,7 +37,8 @@ struct Frontend {
 constexpr Frontend kFrontends[] = {
     {"vbd", "51712"}, {"vbd", "51728"}, {"vbd", "51744"}, {"vif", "0"}};
 
-void send_guest_request(RingConnection& guest, LoadResult& load, MessageType type, const std::string& body) {
+void send_guest_request(RingConnection& guest, LoadResult& load, MessageType type,
+                        const std::string& body) {
   append_request(guest.output(), type, 0, {body});
   ++load.requests;
   const Reply reply = guest.exchange();
@@ -60,7 +61,8 @@ Reply RingGuests::wait_for_reply() {
     }
     pollfd poller{toolstack_.descriptor(), POLLIN, 0};
     if (toolstack_.output_pending()) poller.events |= POLLOUT;
-    if (::poll(&poller, 1, kToolstackTimeoutMs) == 0) throw BenchError("timed out waiting for a reply");
+    if (::poll(&poller, 1, kToolstackTimeoutMs) == 0)
+      throw BenchError("timed out waiting for a reply");
     if ((poller.revents & (POLLIN | POLLHUP | POLLERR)) != 0) toolstack_.fill();
   }
 }
@@ -83,7 +85,7 @@ void RingGuests::boot(RingConnection& guest, std::uint32_t domid, LoadResult& lo
   unsigned watches = 0;
   const auto watch = [&](const std::string& path) {
     send_guest_request(guest, load, MessageType::kWatch,
-        path_body(path) + path_body("token-" + std::to_string(++watches)));
+                       path_body(path) + path_body("token-" + std::to_string(++watches)));
   };
   for (const char* path :
        {"control/shutdown", "memory/target", "device", "data", "drivers", "messages"}) {
@@ -94,7 +96,8 @@ void RingGuests::boot(RingConnection& guest, std::uint32_t domid, LoadResult& lo
         std::string("device/") + device.kind + "/" + std::string(device.id) + "/";
     send_guest_request(guest, load, MessageType::kRead, path_body(frontend + "backend"));
     send_guest_request(guest, load, MessageType::kRead, path_body(frontend + "backend-id"));
-    const std::string backend = backends + device.kind + "/" + std::to_string(domid) + "/" + device.id;
+    const std::string backend =
+        backends + device.kind + "/" + std::to_string(domid) + "/" + device.id;
     watch(backend);
     send_guest_request(guest, load, MessageType::kRead, path_body(backend + "/online"));
     for (const char* name : {"ring-ref", "event-channel", "state"}) {

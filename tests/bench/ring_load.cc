@@ -14,8 +14,10 @@ struct Outcome {
   std::exception_ptr failure;
 };
 
-void run_ring_client(RingClient& client, Clock::time_point deadline, std::uint64_t min_operations, LoadResult& load) {
-  for (Clock::time_point operation_start = Clock::now(); operation_start < deadline || load.operations < min_operations;) {
+void run_ring_client(RingClient& client, Clock::time_point deadline, std::uint64_t min_operations,
+                     LoadResult& load) {
+  for (Clock::time_point operation_start = Clock::now();
+       operation_start < deadline || load.operations < min_operations;) {
     Step step = Step::kContinue;
     while (step != Step::kDone) {
       if (!client.script->next_request(client.connection.output())) return;

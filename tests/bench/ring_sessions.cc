@@ -46,7 +46,8 @@ class RingLoopSession final : public Session {
       requests.push_back({MessageType::kMkdir, path_body(session_domain_path(domid))});
       requests.push_back({MessageType::kSetPerms, perms_body(session_domain_path(domid), owner)});
       for (unsigned node_index = 0; node_index < kNodesPerGuest; ++node_index) {
-        requests.push_back({MessageType::kWrite, write_body(client_path(i, node_index), "10000000")});
+        requests.push_back(
+            {MessageType::kWrite, write_body(client_path(i, node_index), "10000000")});
       }
       requests.push_back({MessageType::kIntroduce, clients_.back().connection.introduce_body()});
     }
@@ -75,7 +76,8 @@ enum class VmOperation { kStart, kStop };
 
 class RingVmSession final : public Session {
  public:
-  RingVmSession(VmOperation measured, unsigned existing) : measured_(measured), existing_(existing) {}
+  RingVmSession(VmOperation measured, unsigned existing)
+      : measured_(measured), existing_(existing) {}
 
   void prepare(Server& server) override {
     guests_ = std::make_unique<RingGuests>(server);

@@ -48,9 +48,11 @@ struct PreparedServer {
   std::unique_ptr<Session> session;
 };
 
-using RunningServers = std::map<std::pair<std::string, ServerKind>, std::unique_ptr<PreparedServer>>;
+using RunningServers =
+    std::map<std::pair<std::string, ServerKind>, std::unique_ptr<PreparedServer>>;
 
-Measurement measure(const Plan& plan, ServerKind kind, const Workload& workload, RunningServers& running) {
+Measurement measure(const Plan& plan, ServerKind kind, const Workload& workload,
+                    RunningServers& running) {
   stop_if_interrupted();
   try {
     if (!plan.all_alive) {

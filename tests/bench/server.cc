@@ -60,13 +60,14 @@ Command command_with_guests(const std::filesystem::path& directory, const Server
   return command;
 }
 
-Command daemon_command(const std::filesystem::path& directory, const ServerPaths& paths, bool guests) {
+Command daemon_command(const std::filesystem::path& directory, const ServerPaths& paths,
+                       bool guests) {
   return guests ? command_with_guests(directory, paths) : vxenstored_command(directory, paths);
 }
 
 std::unique_ptr<Process> start_server(ServerKind kind, const std::filesystem::path& directory,
-                               const std::string& socket_path, const ServerPaths& paths,
-                               bool guests) {
+                                      const std::string& socket_path, const ServerPaths& paths,
+                                      bool guests) {
   switch (kind) {
     case ServerKind::kEcho:
       return std::make_unique<Process>([&] { return run_echo_server(socket_path); });

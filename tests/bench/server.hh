@@ -19,7 +19,7 @@ enum class ServerKind { kEcho, kStockC, kStockOcaml, kVxenstored, kSupervised, k
 // Locations of the programs. default_server_paths() returns those of the current build.
 struct ServerPaths {
   std::filesystem::path vxenstored;
-  std::filesystem::path baseline;            // The vxenstored binary for kBaseline.
+  std::filesystem::path baseline;          // The vxenstored binary for kBaseline.
   std::filesystem::path run_stock;         // tests/fakexen/run-stock
   std::filesystem::path fakexen;           // libfakexen.so
   std::vector<std::string> extra_options;  // Appended to vxenstored's command line.

@@ -105,8 +105,8 @@ class SiblingTransactionScript final : public BlockScript {
 }  // namespace
 
 std::string client_path(unsigned index, unsigned node_index) {
-  return "/local/domain/" + std::to_string(index + 1) + "/device/vif/" + std::to_string(node_index) +
-         "/state";
+  return "/local/domain/" + std::to_string(index + 1) + "/device/vif/" +
+         std::to_string(node_index) + "/state";
 }
 
 std::string siblings_parent() { return "/local/domain/0/backend/vif"; }

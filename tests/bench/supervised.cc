@@ -28,7 +28,8 @@ std::string last_log_field(const std::string& log, std::string_view prefix, std:
   return log.substr(begin, line_end - begin);
 }
 
-SupervisedDaemon::SupervisedDaemon(const ServerPaths& paths, bool guests) : paths_(paths), guests_(guests) {
+SupervisedDaemon::SupervisedDaemon(const ServerPaths& paths, bool guests)
+    : paths_(paths), guests_(guests) {
   std::filesystem::create_directories(machine_directory());
   start();
 }
@@ -57,7 +58,8 @@ void SupervisedDaemon::stop() {
     const bool uses_directory =
         support::contents(entry.path() / "cmdline").find(directory_.path().string() + "/") !=
         std::string::npos;
-    if (uses_directory && std::stol(pid) != ::getpid()) ::kill(static_cast<pid_t>(std::stol(pid)), SIGKILL);
+    if (uses_directory && std::stol(pid) != ::getpid())
+      ::kill(static_cast<pid_t>(std::stol(pid)), SIGKILL);
   }
 }
 

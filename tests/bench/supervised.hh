@@ -16,7 +16,7 @@ namespace vxs::bench {
 // Returns the text after the last occurrence of `prefix` in `log`, up to `end` or the end of the
 // line. Returns "?" if `prefix` does not occur.
 [[nodiscard]] std::string last_log_field(const std::string& log, std::string_view prefix,
-                                     std::string_view end);
+                                         std::string_view end);
 
 class SupervisedDaemon {
  public:

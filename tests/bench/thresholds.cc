@@ -11,7 +11,8 @@ namespace {
 
 constexpr ServerKind kServerUnderTest = ServerKind::kVxenstored;
 
-const WorkloadResult* find_result(const std::vector<WorkloadResult>& results, const std::string& name) {
+const WorkloadResult* find_result(const std::vector<WorkloadResult>& results,
+                                  const std::string& name) {
   const auto it = std::find_if(results.begin(), results.end(),
                                [&](const WorkloadResult& r) { return r.name == name; });
   return it == results.end() || !it->has(kServerUnderTest) ? nullptr : &*it;
@@ -21,7 +22,7 @@ void check_cpu(const std::vector<WorkloadResult>& results, double limit,
                std::vector<ThresholdCheck>& checks) {
   for (const WorkloadResult& result : results) {
     const bool applies = result.name.starts_with("read-") || result.name.starts_with("write-") ||
-                            result.name.starts_with("tx-") || result.name.starts_with("ring-");
+                         result.name.starts_with("tx-") || result.name.starts_with("ring-");
     if (!applies) continue;
     if (const auto ratio = ratio_to_c(result, kServerUnderTest, &Measurement::main_cpu_us)) {
       checks.push_back({"cpu-ratio of " + result.name, *ratio, limit});
@@ -34,7 +35,8 @@ void check_eagain(const std::vector<WorkloadResult>& results, double limit,
   const WorkloadResult* result = find_result(results, "siblings-8");
   if (result == nullptr) return;
   std::uint64_t max_retries = 0;
-  for (const Measurement& run : result->runs.at(kServerUnderTest)) max_retries = std::max(max_retries, run.retries);
+  for (const Measurement& run : result->runs.at(kServerUnderTest))
+    max_retries = std::max(max_retries, run.retries);
   checks.push_back({"eagain of siblings-8", static_cast<double>(max_retries), limit});
 }
 
@@ -43,8 +45,8 @@ void check_watches(const std::vector<WorkloadResult>& results, double limit,
   const WorkloadResult* without = find_result(results, "watches-0");
   const WorkloadResult* with = find_result(results, "watches-10000");
   if (without == nullptr || with == nullptr) return;
-  const auto growth =
-      median_ratio(with->runs.at(kServerUnderTest), without->runs.at(kServerUnderTest), &Measurement::main_cpu_us);
+  const auto growth = median_ratio(with->runs.at(kServerUnderTest),
+                                   without->runs.at(kServerUnderTest), &Measurement::main_cpu_us);
   if (growth) checks.push_back({"watch-growth of watches-10000", *growth, limit});
 }
 
@@ -55,8 +57,8 @@ void check_scale(const std::vector<WorkloadResult>& results, double limit,
     const WorkloadResult* many = find_result(results, std::string(family) + "-1000");
     if (many == nullptr) many = find_result(results, std::string(family) + "-300");
     if (few == nullptr || many == nullptr) continue;
-    const auto growth =
-        median_ratio(many->runs.at(kServerUnderTest), few->runs.at(kServerUnderTest), &Measurement::main_cpu_us);
+    const auto growth = median_ratio(many->runs.at(kServerUnderTest),
+                                     few->runs.at(kServerUnderTest), &Measurement::main_cpu_us);
     if (growth) checks.push_back({std::string("scale-growth of ") + family, *growth, limit});
   }
 }
@@ -69,7 +71,9 @@ bool is_threshold_name(const std::string& name) {
 
 }  // namespace
 
-Thresholds default_thresholds() { return {{"cpu-ratio", 1.0}, {"eagain", 0.0}, {"watch-growth", 1.1}}; }
+Thresholds default_thresholds() {
+  return {{"cpu-ratio", 1.0}, {"eagain", 0.0}, {"watch-growth", 1.1}};
+}
 
 void parse_threshold(const std::string& text, Thresholds& thresholds) {
   const std::size_t equals = text.find('=');
@@ -88,8 +92,8 @@ void parse_threshold(const std::string& text, Thresholds& thresholds) {
   thresholds[name] = limit;
 }
 
-std::vector<ThresholdCheck> check_thresholds(const std::vector<WorkloadResult>& results, const Thresholds& thresholds,
-                                 double factor) {
+std::vector<ThresholdCheck> check_thresholds(const std::vector<WorkloadResult>& results,
+                                             const Thresholds& thresholds, double factor) {
   std::vector<ThresholdCheck> checks;
   for (const auto& [name, base_limit] : thresholds) {
     const std::size_t previous_count = checks.size();

@@ -35,7 +35,7 @@ struct ThresholdCheck {
 // Checks each threshold, multiplied by `factor`, against all results that it applies to. Throws
 // BenchError if a threshold applies to no result, so that a skipped check is not mistaken for a
 // pass.
-[[nodiscard]] std::vector<ThresholdCheck> check_thresholds(const std::vector<WorkloadResult>& results,
-                                               const Thresholds& thresholds, double factor);
+[[nodiscard]] std::vector<ThresholdCheck> check_thresholds(
+    const std::vector<WorkloadResult>& results, const Thresholds& thresholds, double factor);
 
 }  // namespace vxs::bench

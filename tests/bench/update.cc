@@ -68,7 +68,8 @@ Reply round_trip(Connection& client, MessageType type, std::string_view body) {
 // Sends requests continuously from a background thread and records the maximum latency.
 class LatencyProbe {
  public:
-  explicit LatencyProbe(std::function<void()> send_request) : thread_([this, send_request = std::move(send_request)] { run(send_request); }) {}
+  explicit LatencyProbe(std::function<void()> send_request)
+      : thread_([this, send_request = std::move(send_request)] { run(send_request); }) {}
   // Stops the thread and returns the maximum latency. Throws BenchError if a request failed.
   double finish() {
     stop_ = true;
@@ -105,10 +106,10 @@ class LatencyProbe {
 struct RunResult {
   double client_ms = 0;
   double guest_ms = 0;
-  double cpu_wait_ms = 0;   // Time that the new daemon spent waiting for a CPU.
-  std::string daemon_ms;  // Duration of the pause in service, according to the log.
-  std::string stop_ms;   // The part of daemon_ms that the old daemon took to stop.
-  std::string steps;      // Start-up timings of the new daemon.
+  double cpu_wait_ms = 0;  // Time that the new daemon spent waiting for a CPU.
+  std::string daemon_ms;   // Duration of the pause in service, according to the log.
+  std::string stop_ms;     // The part of daemon_ms that the old daemon took to stop.
+  std::string steps;       // Start-up timings of the new daemon.
 };
 
 class Host {
@@ -182,8 +183,8 @@ class Host {
 
 void print(std::string_view label, std::vector<double> latencies) {
   std::sort(latencies.begin(), latencies.end());
-  fmt::print("{}: median {:.1f} ms, best {:.1f}, worst {:.1f}\n", label, latencies[latencies.size() / 2],
-             latencies.front(), latencies.back());
+  fmt::print("{}: median {:.1f} ms, best {:.1f}, worst {:.1f}\n", label,
+             latencies[latencies.size() / 2], latencies.front(), latencies.back());
 }
 
 int measure(const Options& options) {

@@ -29,7 +29,9 @@ class VmPaths {
   [[nodiscard]] std::string domain() const { return "/local/domain/" + domid_; }
   [[nodiscard]] std::string vm() const { return "/vm/" + uuid_; }
   [[nodiscard]] std::string vss() const { return "/vss/" + uuid_; }
-  [[nodiscard]] std::string frontend(const Device& d) const { return domain() + "/device/" + device_suffix(d); }
+  [[nodiscard]] std::string frontend(const Device& d) const {
+    return domain() + "/device/" + device_suffix(d);
+  }
   [[nodiscard]] std::string backend_root(std::string_view kind) const {
     return "/local/domain/0/backend/" + std::string(kind) + "/" + domid_;
   }
@@ -44,7 +46,9 @@ class VmPaths {
   }
 
  private:
-  static std::string device_suffix(const Device& d) { return std::string(d.kind) + "/" + std::string(d.id); }
+  static std::string device_suffix(const Device& d) {
+    return std::string(d.kind) + "/" + std::string(d.id);
+  }
 
   std::string domid_;
   std::string uuid_;
@@ -161,7 +165,7 @@ std::vector<Block> vm_stop_blocks(unsigned domid) {
     cleanup.remove(vm.frontend(device));
     cleanup.remove(vm.backend(device));
     cleanup.remove(vm.domain() + "/error/device/" + std::string(device.kind) + "/" +
-                std::string(device.id));
+                   std::string(device.id));
   }
   cleanup.remove(vm.vm() + "/domains/" + vm.domid());
   cleanup.list(vm.vm() + "/domains");

@@ -62,8 +62,8 @@ void run_unmeasured(Server& server, const BlockFactory& make_blocks, unsigned be
   });
 }
 
-LoadResult run_vm_scripts(Server& server, const BlockFactory& make_blocks, unsigned begin, unsigned end,
-                unsigned per_connection, const MeasureOptions& options) {
+LoadResult run_vm_scripts(Server& server, const BlockFactory& make_blocks, unsigned begin,
+                          unsigned end, unsigned per_connection, const MeasureOptions& options) {
   std::vector<std::unique_ptr<Script>> scripts;
   for (unsigned domid = begin; domid < end; domid += per_connection) {
     scripts.push_back(std::make_unique<VmScript>(make_blocks, domid, domid + per_connection));
@@ -85,7 +85,8 @@ class VmStartSession final : public Session {
     Meter meter(server, options);
     for (unsigned round = 0; round < kRounds; ++round) {
       meter.begin();
-      meter.finish(run_vm_scripts(server, vm_start_blocks, first_new_, end, kStartsMeasured, options));
+      meter.finish(
+          run_vm_scripts(server, vm_start_blocks, first_new_, end, kStartsMeasured, options));
       run_unmeasured(server, vm_stop_blocks, first_new_, end);
     }
     server.require_alive();

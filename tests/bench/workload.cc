@@ -17,7 +17,8 @@ std::string format_client_count(unsigned clients) {
   return std::to_string(clients) + (clients == 1 ? " client" : " clients");
 }
 
-Workload closed_loop(std::string name, std::string title, bool quick, const ClosedLoopOptions& config) {
+Workload closed_loop(std::string name, std::string title, bool quick,
+                     const ClosedLoopOptions& config) {
   return {std::move(name), std::move(title),
           quick,           true,
           false,           [config] { return make_closed_loop(config); }};
@@ -71,16 +72,16 @@ void add_ring_workloads(std::vector<Workload>& all) {
 std::vector<Workload> all_workloads() {
   std::vector<Workload> all;
   for (const unsigned n : {1U, 8U, 16U}) {
-    all.push_back(closed_loop("read-" + std::to_string(n), "READ, " + format_client_count(n), n != 8,
-                              {make_read_script, n, 0}));
+    all.push_back(closed_loop("read-" + std::to_string(n), "READ, " + format_client_count(n),
+                              n != 8, {make_read_script, n, 0}));
   }
   for (const unsigned n : {1U, 8U, 16U}) {
-    all.push_back(closed_loop("write-" + std::to_string(n), "WRITE, " + format_client_count(n), n != 8,
-                              {make_write_script, n, 0}));
+    all.push_back(closed_loop("write-" + std::to_string(n), "WRITE, " + format_client_count(n),
+                              n != 8, {make_write_script, n, 0}));
   }
   for (const unsigned n : {1U, 8U, 16U}) {
-    all.push_back(closed_loop("tx-" + std::to_string(n), "transactions, " + format_client_count(n), n == 8,
-                              {make_disjoint_transaction_script, n, 0}));
+    all.push_back(closed_loop("tx-" + std::to_string(n), "transactions, " + format_client_count(n),
+                              n == 8, {make_disjoint_transaction_script, n, 0}));
   }
   all.push_back(closed_loop("siblings-8", "transactions on siblings, 8 clients", true,
                             {make_sibling_transaction_script, 8, 0}));

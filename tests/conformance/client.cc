@@ -28,7 +28,7 @@ std::string Client::request(std::uint32_t type, std::string_view payload, std::u
 }
 
 std::string Client::request(std::uint32_t type, std::initializer_list<std::string_view> strings,
-                        std::uint32_t tx) {
+                            std::uint32_t tx) {
   return request(type, std::string_view(zstrings(strings)), tx);
 }
 

@@ -32,7 +32,7 @@ class Client : public support::WireClient {
   std::string request(std::uint32_t type, std::string_view payload, std::uint32_t tx = 0);
   /// Like the above, but builds the payload by terminating each string with a NUL.
   std::string request(std::uint32_t type, std::initializer_list<std::string_view> strings,
-                  std::uint32_t tx = 0);
+                      std::uint32_t tx = 0);
 
   std::string read(std::string_view path, std::uint32_t tx = 0);
   std::string write(std::string_view path, std::string_view value, std::uint32_t tx = 0);

@@ -32,7 +32,8 @@ class Clients : public Conformance {
 };
 
 TEST_F(Clients, A1_K9_XenstoreWriteAndRead) {
-  run({"xenstore-write", test_path("/a"), "1", test_path("/b"), "two words", test_path("/empty"), ""});
+  run({"xenstore-write", test_path("/a"), "1", test_path("/b"), "two words", test_path("/empty"),
+       ""});
   EXPECT_EQ(client_.read(test_path("/b")), "two words");
   EXPECT_EQ(run({"xenstore-read", test_path("/a")}), "1\n");
   EXPECT_EQ(run({"xenstore-read", "-p", test_path("/a"), test_path("/b")}),
@@ -59,10 +60,12 @@ TEST_F(Clients, K9_XenstoreLs) {
   run({"xenstore-write", test_path("/a/b"), "v\n", test_path("/a/c"), "w"});
   ASSERT_EQ(client_.set_perms(test_path("/a/c"), "n5 r6"), kOk);
   EXPECT_EQ(run({"xenstore-ls", test_path()}), "a = \"\"\n b = \"v\\n\"\n c = \"w\"\n");
-  EXPECT_EQ(run({"xenstore-ls", "-f", test_path()}),
-            test_path("/a = \"\"\n") + test_path("/a/b = \"v\\n\"\n") + test_path("/a/c = \"w\"\n"));
+  EXPECT_EQ(
+      run({"xenstore-ls", "-f", test_path()}),
+      test_path("/a = \"\"\n") + test_path("/a/b = \"v\\n\"\n") + test_path("/a/c = \"w\"\n"));
   EXPECT_THAT(run({"xenstore-ls", "-p", test_path()}), HasSubstr("(n5,r6)"));
-  EXPECT_THAT(run({"xenstore-ls", "-fp", test_path()}), HasSubstr(test_path("/a/c = \"w\"   (n5,r6)\n")));
+  EXPECT_THAT(run({"xenstore-ls", "-fp", test_path()}),
+              HasSubstr(test_path("/a/c = \"w\"   (n5,r6)\n")));
   EXPECT_THAT(run({"xenstore-ls", "-s"}), HasSubstr("tool = \"\"\n xenstored = \"\"\n"));
   EXPECT_THAT(run({"xenstore-ls", test_path("/missing")}, 1), HasSubstr("No such file"));
 }

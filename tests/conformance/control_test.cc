@@ -160,7 +160,9 @@ TEST_F(Control, H2_QuotaSoftAcceptsOnlySoftQuotas) {
 
 // The expected replies are those of C xenstored 4.17.
 TEST_F(Control, H4_LiveUpdateSessionRepliesMatchCXenstored) {
-  const auto live_update = [this](auto... args) { return client_.control({"live-update", args...}); };
+  const auto live_update = [this](auto... args) {
+    return client_.control({"live-update", args...});
+  };
   EXPECT_EQ(live_update(), "!EINVAL");
   EXPECT_EQ(live_update("-x"), "!EINVAL");
   EXPECT_EQ(live_update("-a", "x"), "!EINVAL");

@@ -24,7 +24,8 @@ TEST_F(Domain, B14_L17_L18_IntroduceChecksItsArguments) {
         "-1\0001\0001\0"s, "\0001\0001\0"s, "5\0001\0000\0"s, "5\0001\0x\0"s}) {
     EXPECT_EQ(client_.request(kIntroduce, payload), "!EINVAL");
   }
-  EXPECT_EQ(client_.request(kIntroduce, {"5", "1", "1", "reserved"}), "!EINVAL") << "no ring to map";
+  EXPECT_EQ(client_.request(kIntroduce, {"5", "1", "1", "reserved"}), "!EINVAL")
+      << "no ring to map";
 }
 
 TEST_F(Domain, B14_F5_RejectsReintroductionOfDom0) {

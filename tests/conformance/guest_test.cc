@@ -153,7 +153,8 @@ TEST_F(Guest, B1_B2_B4_C9_EnforcesNodePermissions) {
   EXPECT_EQ(request(guest_, MessageType::kRead, "/pub/priv|"), "!EACCES");
   EXPECT_EQ(request(guest_, MessageType::kWrite, "/pub|x"), "!EACCES");
   EXPECT_EQ(request(guest_, MessageType::kRm, "/pub|"), "!EACCES");
-  EXPECT_EQ(request(guest_, MessageType::kMkdir, "/pub|"), "!EACCES") << "B3: even if the node exists";
+  EXPECT_EQ(request(guest_, MessageType::kMkdir, "/pub|"), "!EACCES")
+      << "B3: even if the node exists";
   EXPECT_EQ(request(guest_, MessageType::kWrite, "/home|x"), "OK|");
   EXPECT_EQ(request(guest_, MessageType::kRm, "/|"), "!EACCES");
 }

@@ -44,7 +44,7 @@ class Large : public Conformance {
   /// Runs create() and returns the CPU time of the daemon's main thread in seconds. Unlike elapsed
   /// time, this does not depend on system load.
   static double cpu_time_to_create(Client& client, const std::string& parent, std::uint32_t first,
-                               std::uint32_t count) {
+                                   std::uint32_t count) {
     const auto cpu_seconds = [file = "/proc/" + std::to_string(daemon_pid()) + "/schedstat"] {
       double nanoseconds = 0;
       std::ifstream(file) >> nanoseconds;
@@ -79,11 +79,13 @@ TEST_F(Large, B5_B6_HandlesHundredThousandChildren) {
   Client client = connect();
   const double small_dir_cpu = cpu_time_to_create(client, test_path("/few"), 0, 2000);
   const double fill_seconds = create(client, test_path("/many"), 0, kChildren - 2000);
-  const double large_dir_cpu = cpu_time_to_create(client, test_path("/many"), kChildren - 2000, 2000);
+  const double large_dir_cpu =
+      cpu_time_to_create(client, test_path("/many"), kChildren - 2000, 2000);
   std::printf("%.1f us per child initially, %.1f us with %u children\n", small_dir_cpu / 2000 * 1e6,
               large_dir_cpu / 2000 * 1e6, kChildren);
   EXPECT_GT(small_dir_cpu, 0) << "the kernel does not report per-thread CPU time";
-  EXPECT_LT(large_dir_cpu, 20 * small_dir_cpu + 0.5) << "insertion cost grows with the directory size";
+  EXPECT_LT(large_dir_cpu, 20 * small_dir_cpu + 0.5)
+      << "insertion cost grows with the directory size";
   EXPECT_LT(fill_seconds, 120.0);
 
   EXPECT_EQ(client.request(kDirectory, {test_path("/many")}), "!E2BIG");

@@ -14,9 +14,9 @@
 #include "tests/conformance/fixture.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/fakexen_library.hh"
-#include "tests/support/eventually.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::conformance {
@@ -45,7 +45,8 @@ class DebianHost : public ::testing::Test {
     write("sys/hypervisor/type", "xen\n");
     write("sys/hypervisor/version/major", "4\n");
     // Derive the minor version from the installation directory, e.g. xen-4.17.
-    const fs::path install_dir = fs::path(support::xen_program("xenstored")).parent_path().parent_path();
+    const fs::path install_dir =
+        fs::path(support::xen_program("xenstored")).parent_path().parent_path();
     write("sys/hypervisor/version/minor", install_dir.extension().string().substr(1) + "\n");
     write("proc/xen/capabilities", "control_d\n");
     write("etc/default/xen", "XENSTORED=" + program_ + "\n");
@@ -67,16 +68,18 @@ class DebianHost : public ::testing::Test {
     for (int i = 0; i < 3000 && ::waitpid(-1, nullptr, WNOHANG) >= 0; ++i) ::usleep(10'000);
   }
 
-  [[nodiscard]] std::string host_path(const std::string& name) const { return dir_.path() + "/" + name; }
+  [[nodiscard]] std::string host_path(const std::string& name) const {
+    return dir_.path() + "/" + name;
+  }
   [[nodiscard]] std::string socket() const { return host_path("run/xenstored/socket"); }
 
   /// Runs the init script and returns its exit status, or -1 if it was killed or timed out.
   int run(const std::string& action) {
-    support::Command command{
-        .argv = {host_path("init"), action},
-        .env = {{"XENSTORED_RUNDIR", host_path("run/xenstored")}, {"FAKEXEN_RUNDIR", host_path("run/xenstored")}},
-        .unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"},
-        .output = host_path("output")};
+    support::Command command{.argv = {host_path("init"), action},
+                             .env = {{"XENSTORED_RUNDIR", host_path("run/xenstored")},
+                                     {"FAKEXEN_RUNDIR", host_path("run/xenstored")}},
+                             .unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"},
+                             .output = host_path("output")};
     support::preload_fakexen(machine_.dir(), command);
     const pid_t console = pid_of("xenconsoled");
     support::ChildProcess script(command);

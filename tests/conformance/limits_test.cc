@@ -89,7 +89,7 @@ microseconds run_queue_time(const std::string& task) {
 }
 
 struct Latency {
-  microseconds p99{};      ///< As observed by the client.
+  microseconds p99{};           ///< As observed by the client.
   microseconds p99_adjusted{};  ///< Excluding the time that either side waited for a CPU.
 };
 
@@ -197,13 +197,15 @@ TEST_F(Limits, J14_BadClientsHaveBoundedLatencyAndMemoryImpact) {
   }
   std::printf(
       "p99 idle %ld us (adjusted %ld), with %d bad clients %ld us (adjusted %ld); RSS %+ld KiB\n",
-      static_cast<long>(baseline.p99.count()), static_cast<long>(baseline.p99_adjusted.count()), kBadClients,
-      static_cast<long>(under_load.p99.count()), static_cast<long>(under_load.p99_adjusted.count()),
+      static_cast<long>(baseline.p99.count()), static_cast<long>(baseline.p99_adjusted.count()),
+      kBadClients, static_cast<long>(under_load.p99.count()),
+      static_cast<long>(under_load.p99_adjusted.count()),
       (static_cast<long>(after) - static_cast<long>(before)) / 1024);
   EXPECT_EQ(client.control({"check"}), "OK");
   if (!kCheckThresholds) return;
   const int factor = getenv("VXS_THRESHOLDS") != nullptr ? 10 : 100;
-  EXPECT_LE(under_load.p99_adjusted.count(), factor * std::max<long>(baseline.p99_adjusted.count(), 10));
+  EXPECT_LE(under_load.p99_adjusted.count(),
+            factor * std::max<long>(baseline.p99_adjusted.count(), 10));
   EXPECT_LE(after, before + 2 * kMiB * kBadClients);
 }
 
@@ -214,7 +216,8 @@ TEST_F(Limits, J14_ThrottlesClientWith256KiBOfUnsentOutput) {
   // Request far more data than the daemon and the socket can buffer, then send a MKDIR whose effect
   // another client can observe.
   const int reads = 600;
-  stalled.send_bytes(encode_reads(test_path(), reads) + encode({kMkdir, 1, 0, zstrings({test_path("/mark")})}));
+  stalled.send_bytes(encode_reads(test_path(), reads) +
+                     encode({kMkdir, 1, 0, zstrings({test_path("/mark")})}));
   std::this_thread::sleep_for(milliseconds(300));
   EXPECT_EQ(client.read(test_path("/mark")), "!ENOENT");
   for (int i = 0; i < reads; ++i) ASSERT_EQ(stalled.reply().payload.size(), 4000U) << i;
@@ -295,7 +298,8 @@ TEST_F(Limits, J16_J20_J22_SurvivesRandomInput) {
       std::string payload(random_below(60), '\0');
       for (char& byte : payload) {
         constexpr std::string_view kLikely("/aT0n\0\0", 7);
-        byte = random_below(4) != 0 ? kLikely[random_below(kLikely.size())] : static_cast<char>(random_below(256));
+        byte = random_below(4) != 0 ? kLikely[random_below(kLikely.size())]
+                                    : static_cast<char>(random_below(256));
       }
       bytes += encode({random_below(30), random_below(1000), random_below(3), payload});
     }
@@ -322,7 +326,8 @@ class DescriptorLimit : public testing::Test {
   [[nodiscard]] int shortages_logged() const {
     const std::string log = daemon.output();
     int count = 0;
-    for (auto pos = log.find(kShortage); pos != std::string::npos; pos = log.find(kShortage, pos + 1)) {
+    for (auto pos = log.find(kShortage); pos != std::string::npos;
+         pos = log.find(kShortage, pos + 1)) {
       ++count;
     }
     return count;
@@ -406,7 +411,8 @@ class ResourceExhaustion : public testing::TestWithParam<ResourceLimit> {
   [[nodiscard]] int count_log_lines(const std::string& text) const {
     const std::string log = daemon.output();
     int count = 0;
-    for (auto pos = log.find(text); pos != std::string::npos; pos = log.find(text, pos + 1)) ++count;
+    for (auto pos = log.find(text); pos != std::string::npos; pos = log.find(text, pos + 1))
+      ++count;
     return count;
   }
 

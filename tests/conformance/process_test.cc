@@ -26,8 +26,8 @@ VxenstoredProcess start_daemon(std::vector<std::string> args) {
 }
 
 TEST(DaemonProcess, I1_QuotaOptionsAppearInControlQuota) {
-  auto daemon = start_daemon({"-E", "11", "-S", "12", "-W", "13", "-t", "14", "-A", "15", "-M", "1600",
-                         "-Q", "transaction-nodes=17", "-q", "memory=18"});
+  auto daemon = start_daemon({"-E", "11", "-S", "12", "-W", "13", "-t", "14", "-A", "15", "-M",
+                              "1600", "-Q", "transaction-nodes=17", "-q", "memory=18"});
   Client client(daemon.socket_path());
   const std::string text = client.control({"quota"});
   for (const char* line :

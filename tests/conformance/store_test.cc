@@ -33,7 +33,8 @@ std::vector<std::string> list_in_parts(Client& client, const std::string& path) 
 }
 
 std::string generation(Client& client, const std::string& path, std::uint32_t tx = 0) {
-  const std::string reply = client.request(kDirectoryPart, std::string_view(zstrings({path, "0"})), tx);
+  const std::string reply =
+      client.request(kDirectoryPart, std::string_view(zstrings({path, "0"})), tx);
   return reply.substr(0, reply.find('\0'));
 }
 
@@ -61,7 +62,8 @@ TEST_F(Store, Write_B2_RequiresOneNulAndAcceptsAnyValue) {
   EXPECT_EQ(client.request(kWrite, ""), "!EINVAL");
   EXPECT_EQ(client.write(test_path(), ""), kOk);
   EXPECT_EQ(client.read(test_path()), "");
-  EXPECT_EQ(client.request(kWrite, {test_path(), "arg", "arg2"}), kOk) << "L17: extra args are data";
+  EXPECT_EQ(client.request(kWrite, {test_path(), "arg", "arg2"}), kOk)
+      << "L17: extra args are data";
   EXPECT_EQ(client.read(test_path()), "arg\0arg2\0"s);
 }
 
@@ -146,7 +148,8 @@ TEST_F(Store, Rm_B4_SucceedsWhenParentExceedsNodeSizeQuota) {
 
 TEST_F(Store, Directory_B5_ListsChildrenInCreationOrder) {
   Client client = connect();
-  for (const char* name : {"/z", "/a", "/m", "/b"}) ASSERT_EQ(client.mkdir(test_path() + name), kOk);
+  for (const char* name : {"/z", "/a", "/m", "/b"})
+    ASSERT_EQ(client.mkdir(test_path() + name), kOk);
   EXPECT_EQ(client.list(test_path()), "z a m b");
   ASSERT_EQ(client.rm(test_path("/a")), kOk);
   EXPECT_EQ(client.list(test_path()), "z m b");
@@ -174,10 +177,12 @@ TEST_F(Store, DirectoryPart_B6_OneExtraNulEndsTheList) {
   const std::string gen = generation(client, test_path()) + '\0';
   EXPECT_EQ(client.request(kDirectoryPart, {test_path(), "0"}), gen + "a\0bc\0\0"s);
   EXPECT_EQ(client.request(kDirectoryPart, {test_path(), "2"}), gen + "bc\0\0"s);
-  EXPECT_EQ(client.request(kDirectoryPart, {test_path(), "3"}), gen + "c\0\0"s) << "offset inside a name";
+  EXPECT_EQ(client.request(kDirectoryPart, {test_path(), "3"}), gen + "c\0\0"s)
+      << "offset inside a name";
   EXPECT_EQ(client.request(kDirectoryPart, {test_path(), "5"}), gen + "\0"s);
   EXPECT_EQ(client.request(kDirectoryPart, {test_path(), "999999"}), gen + "\0"s);
-  EXPECT_EQ(client.request(kDirectoryPart, {test_path("/a"), "0"}), generation(client, test_path("/a")) + "\0\0"s);
+  EXPECT_EQ(client.request(kDirectoryPart, {test_path("/a"), "0"}),
+            generation(client, test_path("/a")) + "\0\0"s);
 }
 
 TEST_F(Store, DirectoryPart_B6_SplitsLongListsAtNameBoundaries) {

@@ -6,9 +6,9 @@
 
 #include "tests/conformance/fixture.hh"
 #include "tests/support/contents.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::conformance {
@@ -37,7 +37,8 @@ class TraceLines : public testing::Test {
     return guest;
   }
   static std::string request(FakeGuest& guest, std::uint32_t type,
-                         std::initializer_list<std::string_view> strings, std::uint32_t tx = 0) {
+                             std::initializer_list<std::string_view> strings,
+                             std::uint32_t tx = 0) {
     return payload_or_error(guest.call(type, zstrings(strings), tx));
   }
 
@@ -132,8 +133,9 @@ TEST_F(TraceLines, I10_E13_WrlLinesReportChargesAndDelays) {
     ASSERT_EQ(dom0().write("/result", "", tx), kOk);
     ASSERT_EQ(dom0().commit(tx), "!EAGAIN");
   }
-  EXPECT_EQ(find_matches("wrl: domain 5 charged for commit ([0-9]+), .*; credits left: [0-9]+").size(),
-            3U);
+  EXPECT_EQ(
+      find_matches("wrl: domain 5 charged for commit ([0-9]+), .*; credits left: [0-9]+").size(),
+      3U);
   // dom0's next transaction is protected for only 50 ms after it starts. Retry, because a slow test
   // run can miss this window.
   const std::string delay_pattern = "wrl: domain 5 delayed by up to [0-9]+ ms: WRITE .*";
@@ -182,7 +184,8 @@ TEST_F(TraceLines, I10_OutLinesReportPartialSends) {
   EXPECT_TRUE(wait_for_lines("io: OUT 0x.* \\(d5\\) .* READ \\(s\\)"));
   guest.send({kRead, 77, 0, zstrings({"large"})});
   EXPECT_TRUE(wait_for_lines("io: OUT\\(START\\) 0x.* \\(d5\\) .* READ \\(x{2000}\\)"));
-  EXPECT_TRUE(find_matches("io: OUT\\(END\\) .*").empty()) << "the guest has not read the reply yet";
+  EXPECT_TRUE(find_matches("io: OUT\\(END\\) .*").empty())
+      << "the guest has not read the reply yet";
   EXPECT_EQ(guest.reply().payload.size(), 2000U);
   EXPECT_TRUE(wait_for_lines("io: OUT\\(END\\) 0x.* \\(d5\\) .* READ \\(x{2000}\\)"));
   EXPECT_EQ(find_matches("io: OUT\\(START\\) .*").size(), 1U);

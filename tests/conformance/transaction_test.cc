@@ -238,7 +238,8 @@ TEST_F(Transaction, K11_ManyTransactionsInterleavedOnOneConnection) {
     ASSERT_EQ(client_.write(test_path("/") + std::to_string(tx), "v", tx), kOk);
   }
   for (const std::uint32_t tx : open) EXPECT_EQ(client_.commit(tx), kOk);
-  for (const std::uint32_t tx : open) EXPECT_EQ(client_.read(test_path("/") + std::to_string(tx)), "v");
+  for (const std::uint32_t tx : open)
+    EXPECT_EQ(client_.read(test_path("/") + std::to_string(tx)), "v");
 }
 
 }  // namespace

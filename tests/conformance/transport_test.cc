@@ -40,11 +40,12 @@ TEST_F(Transport, A4_AnySocketClientIsPrivileged) {
   VxenstoredProcess other({.parent_dir = "/dev/shm"});
   ASSERT_EQ(chmod(other.dir().c_str(), 0755), 0);
   ASSERT_EQ(chmod(other.socket_path().c_str(), 0666), 0);
-  ChildProcess unprivileged_client({.argv = {"/usr/bin/setpriv", "--reuid=65534", "--regid=65534",
-                                "--clear-groups", "/usr/bin/xenstore-write", "/byNobody", "1"},
-                       .env = {{"XENSTORED_RUNDIR", other.dir()}},
-                       .unset = {"XENSTORED_PATH"},
-                       .output = {}});
+  ChildProcess unprivileged_client(
+      {.argv = {"/usr/bin/setpriv", "--reuid=65534", "--regid=65534", "--clear-groups",
+                "/usr/bin/xenstore-write", "/byNobody", "1"},
+       .env = {{"XENSTORED_RUNDIR", other.dir()}},
+       .unset = {"XENSTORED_PATH"},
+       .output = {}});
   EXPECT_EQ(unprivileged_client.wait(support::kDefaultTimeout), 0);
   EXPECT_EQ(Client(other.socket_path()).read("/byNobody"), "1");
 }
@@ -166,8 +167,9 @@ TEST_F(Transport, A11_K1_AllRequestsMayUseIdZero) {
 TEST_F(Transport, A12_RequestSentBeforeCloseIsApplied) {
   for (int i = 0; i < 20; ++i) {
     connect().send({kWrite, 1, 0, zstrings({test_path("/") + std::to_string(i)}) + "x"});
-    ASSERT_TRUE(eventually([&] { return connect().read(test_path("/") + std::to_string(i)) == "x"; }))
-        << i;
+    ASSERT_TRUE(eventually([&] {
+      return connect().read(test_path("/") + std::to_string(i)) == "x";
+    })) << i;
   }
 }
 

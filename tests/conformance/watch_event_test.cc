@@ -70,9 +70,9 @@ TEST_P(WatchEvent, D4_FiresOneEventPerMatchingWatch) {
   add_watch(test_path("/a"));
   ASSERT_EQ(client_.watch(test_path("/a"), "second"), kOk);
   ASSERT_EQ(client_.write(test_path("/a"), "v"), kOk);
-  EXPECT_THAT(client_.drain(),
-              UnorderedElementsAre(Event{test_path("/a"), test_path()}, Event{test_path("/a"), test_path("/a")},
-                                   Event{test_path("/a"), "second"}));
+  EXPECT_THAT(client_.drain(), UnorderedElementsAre(Event{test_path("/a"), test_path()},
+                                                    Event{test_path("/a"), test_path("/a")},
+                                                    Event{test_path("/a"), "second"}));
 }
 
 TEST_P(WatchEvent, D4_ValuePermissionsAndCreationFire) {
@@ -93,17 +93,17 @@ TEST_P(WatchEvent, D5_RecursiveRemoveFiresOncePerAncestor) {
   add_watch(test_path());
   add_watch(test_path("/a"));
   ASSERT_EQ(client_.rm(test_path("/a")), kOk);
-  EXPECT_THAT(client_.drain(),
-              UnorderedElementsAre(Event{test_path("/a"), test_path()}, Event{test_path("/a"), test_path("/a")}));
+  EXPECT_THAT(client_.drain(), UnorderedElementsAre(Event{test_path("/a"), test_path()},
+                                                    Event{test_path("/a"), test_path("/a")}));
 }
 
 TEST_P(WatchEvent, D5_RecursiveRemoveFiresDescendantWatchesFirst) {
   ASSERT_EQ(client_.write(test_path("/a/b/c"), "v"), kOk);
   for (const char* path : {"/a", "/a/b", "/a/b/c"}) add_watch(test_path() + path);
   ASSERT_EQ(client_.rm(test_path("/a")), kOk);
-  EXPECT_THAT(client_.drain(),
-              ElementsAre(Event{test_path("/a/b/c"), test_path("/a/b/c")}, Event{test_path("/a/b"), test_path("/a/b")},
-                          Event{test_path("/a"), test_path("/a")}));
+  EXPECT_THAT(client_.drain(), ElementsAre(Event{test_path("/a/b/c"), test_path("/a/b/c")},
+                                           Event{test_path("/a/b"), test_path("/a/b")},
+                                           Event{test_path("/a"), test_path("/a")}));
 }
 
 TEST_P(WatchEvent, D5_ExactMatchIgnoresDepth) {
@@ -127,7 +127,8 @@ TEST_P(WatchEvent, D10_EventsFollowWatchRegistrationOrder) {
   add_watch(test_path());
   add_watch(test_path("/a"));
   ASSERT_EQ(client_.write(test_path("/a/b"), "v"), kOk);
-  EXPECT_THAT(client_.drain(), ElementsAre(Event{test_path("/a/b"), test_path("/a/b")}, Event{test_path("/a/b"), test_path()},
+  EXPECT_THAT(client_.drain(), ElementsAre(Event{test_path("/a/b"), test_path("/a/b")},
+                                           Event{test_path("/a/b"), test_path()},
                                            Event{test_path("/a/b"), test_path("/a")}));
 }
 
@@ -148,7 +149,8 @@ TEST_P(WatchEvent, D11_TransactionalRemoveFiresSubtreeRootFirst) {
   const std::uint32_t tx = client_.start();
   ASSERT_EQ(client_.rm(test_path("/a"), tx), kOk);
   ASSERT_EQ(client_.commit(tx), kOk);
-  EXPECT_THAT(client_.drain(), ElementsAre(Event{test_path("/a"), test_path("/a")}, Event{test_path("/a/b"), test_path("/a/b")},
+  EXPECT_THAT(client_.drain(), ElementsAre(Event{test_path("/a"), test_path("/a")},
+                                           Event{test_path("/a/b"), test_path("/a/b")},
                                            Event{test_path("/a/b/c"), test_path("/a/b/c")}));
 }
 

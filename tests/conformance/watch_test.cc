@@ -72,7 +72,8 @@ TEST_P(Watch, B9_J9_OversizedEventsAreDroppedAndWatchSurvives) {
 
 TEST_P(Watch, B10_UnwatchValidatesArgumentsPathAndToken) {
   ASSERT_EQ(client_.watch(test_path(), "t"), kOk);
-  for (const auto& payload : {""s, test_path() + "\0"s, test_path() + "\0t"s, test_path() + "\0t\0001\0"s}) {
+  for (const auto& payload :
+       {""s, test_path() + "\0"s, test_path() + "\0t"s, test_path() + "\0t\0001\0"s}) {
     EXPECT_EQ(client_.request(kUnwatch, payload), "!EINVAL");
   }
   EXPECT_EQ(client_.unwatch("/bad//path", "t"), "!EINVAL");
@@ -124,7 +125,8 @@ TEST_P(Watch, B11_J11_ResetLeavesNoIndexEntries) {
   Client other = connect();
   const std::string before = status(other, "watches");
   for (int i = 0; i < 500; ++i) {
-    ASSERT_EQ(client_.request(kWatch, {test_path("/") + std::to_string(i % 50), std::to_string(i)}), kOk);
+    ASSERT_EQ(client_.request(kWatch, {test_path("/") + std::to_string(i % 50), std::to_string(i)}),
+              kOk);
   }
   EXPECT_EQ(client_.request(kResetWatches, ""), kOk);
   EXPECT_EQ(status(other, "watches"), before);

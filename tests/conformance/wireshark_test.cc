@@ -133,19 +133,24 @@ TEST_F(Wireshark, DocumentedFiltersMatchExpectedMessages) {
 
   const std::string data = domain_path + "data";
   const std::string state = domain_path + "device/vif/0/state";
-  const Rows guest_rows{"5 request WRITE " + data,           "5 reply WRITE " + data,
-                      "5 request WRITE /local/domain/0/x", "5 reply WRITE /local/domain/0/x EACCES",
-                      "5 request WRITE " + state,          "5 reply WRITE " + state,
-                      "5 request WRITE " + state,          "5 reply WRITE " + state,
-                      "5 request READ " + domain_path + "large",  "5 reply READ " + domain_path + "large"};
+  const Rows guest_rows{"5 request WRITE " + data,
+                        "5 reply WRITE " + data,
+                        "5 request WRITE /local/domain/0/x",
+                        "5 reply WRITE /local/domain/0/x EACCES",
+                        "5 request WRITE " + state,
+                        "5 reply WRITE " + state,
+                        "5 request WRITE " + state,
+                        "5 reply WRITE " + state,
+                        "5 request READ " + domain_path + "large",
+                        "5 reply READ " + domain_path + "large"};
   const Rows transaction_rows{"0 request TRANSACTION_START", "0 reply TRANSACTION_START",
-                            "0 request READ " + data,      "0 reply READ " + data + " ENOENT",
-                            "0 request WRITE /result",     "0 reply WRITE /result",
-                            "0 request TRANSACTION_END",   "0 reply TRANSACTION_END EAGAIN"};
+                              "0 request READ " + data,      "0 reply READ " + data + " ENOENT",
+                              "0 request WRITE /result",     "0 reply WRITE /result",
+                              "0 request TRANSACTION_END",   "0 reply TRANSACTION_END EAGAIN"};
   const std::string event = "0 event WATCH_EVENT " + data;
   Rows xl_rows = transaction_rows;
   xl_rows.insert(xl_rows.end(), {"0 request WATCH " + data, "0 reply WATCH " + data, event, event,
-                             "0 request READ /unheard", "0 request CONTROL"});
+                                 "0 request READ /unheard", "0 request CONTROL"});
   // Client::watch() uses this round trip to wait for the initial event.
   xl_rows.insert(xl_rows.end(), {"0 request GET_DOMAIN_PATH", "0 reply GET_DOMAIN_PATH"});
   // The reply to `logfile` is sent after tracing has started.
@@ -172,14 +177,16 @@ TEST_F(Wireshark, DocumentedFiltersMatchExpectedMessages) {
       {R"(xenstore.type == "WRITE" && xenstore.path matches "/vif/.*/state$" && xenstore.value == "4")",
        ElementsAre("5 request WRITE " + state)},
   };
-  const Rows transaction_frames = tshark("-Y 'xenstore.error == \"EAGAIN\"' -T fields -e xenstore.transaction");
+  const Rows transaction_frames =
+      tshark("-Y 'xenstore.error == \"EAGAIN\"' -T fields -e xenstore.transaction");
   ASSERT_EQ(transaction_frames.size(), 1U);
   const Rows filters = documented_filters();
   EXPECT_EQ(filters.size(), expected.size());
   for (const auto& filter : filters) {
     ASSERT_TRUE(expected.contains(filter)) << "no expected result for filter " << filter;
-    EXPECT_THAT(filter_rows(std::regex_replace(filter, std::regex("== 42"), "== " + transaction_frames[0])),
-                expected.at(filter))
+    EXPECT_THAT(
+        filter_rows(std::regex_replace(filter, std::regex("== 42"), "== " + transaction_frames[0])),
+        expected.at(filter))
         << filter;
   }
 }

@@ -20,11 +20,11 @@ vxs_kill_soak(kill_soak_written --kills 20 --journal /tmp)
 vxs_kill_soak(kill_soak_disk --kills 20 --journal /tmp --durability disk)
 vxs_kill_soak(kill_soak_memory --kills 15 --journal /dev/shm --durability memory)
 
-add_subdirectory(kept)
+add_subdirectory(preserved)
 
 vxs_executable(restart_leaks
   SOURCES restart_leaks.cc
-  LINK vxs_kept_clients CLI11::CLI11)
+  LINK vxs_preserved_clients CLI11::CLI11)
 add_dependencies(restart_leaks vxenstored vxenstored-supervise fakexen)
 add_test(NAME restart_leaks COMMAND restart_leaks --restarts 50)
 set_tests_properties(restart_leaks PROPERTIES TIMEOUT 1500 LABELS crash
@@ -66,32 +66,32 @@ add_dependencies(crash_full_disk_test vxenstored)
 # Disk failures combined with daemon crashes, while connections are preserved.
 add_library(failing_disk SHARED failing_disk.cc)
 target_link_libraries(failing_disk PRIVATE vxs_flags)
-vxs_test(crash_kept_disk_test
+vxs_test(crash_preserved_disk_test
   SOURCES preserved_disk_test.cc
   LINK vxs_crash_support TIMEOUT 300 LABELS crash)
-add_dependencies(crash_kept_disk_test vxenstored vxenstored-supervise failing_disk)
+add_dependencies(crash_preserved_disk_test vxenstored vxenstored-supervise failing_disk)
 
 # Preloaded library that injects a crash for the poison request tests.
 add_library(planted_bug SHARED planted_bug.cc)
 target_compile_options(planted_bug PRIVATE -O1 -fno-builtin $<$<CXX_COMPILER_ID:GNU>:-fno-tree-loop-distribute-patterns>)
-vxs_test(crash_kept_test
-  SOURCES preserved_damage_test.cc preserved_close_test.cc preserved_poison_test.cc preserved_clients_test.cc kept/crash_points.cc
+vxs_test(crash_preserved_test
+  SOURCES preserved_damage_test.cc preserved_close_test.cc preserved_poison_test.cc preserved_clients_test.cc preserved/crash_points.cc
   LINK vxs_crash_support vxs_session_area_support TIMEOUT 300 LABELS crash PARTS 2)
-add_dependencies(crash_kept_test vxenstored vxenstored-supervise planted_bug)
+add_dependencies(crash_preserved_test vxenstored vxenstored-supervise planted_bug)
 
 # Changes to domains, guests and clients while the daemon is down.
-vxs_test(crash_kept_guests_test
+vxs_test(crash_preserved_guests_test
   SOURCES preserved_guests_test.cc
   LINK vxs_crash_support TIMEOUT 300 LABELS crash)
-add_dependencies(crash_kept_guests_test vxenstored vxenstored-supervise fakexen)
+add_dependencies(crash_preserved_guests_test vxenstored vxenstored-supervise fakexen)
 
 # Messages that are in flight on guest rings when the daemon is killed.
-vxs_test(crash_kept_rings_test
+vxs_test(crash_preserved_rings_test
   SOURCES preserved_rings_test.cc
   LINK vxs_crash_support vxs_guest_modes TIMEOUT 300 LABELS crash)
-add_dependencies(crash_kept_rings_test vxenstored vxenstored-supervise fakexen)
+add_dependencies(crash_preserved_rings_test vxenstored vxenstored-supervise fakexen)
 
 vxs_test(crash_shutdown_test
-  SOURCES kept/crash_points.cc shutdown_test.cc stopped_rings_test.cc
+  SOURCES preserved/crash_points.cc shutdown_test.cc stopped_rings_test.cc
   LINK vxs_test_support TIMEOUT 300 LABELS crash)
 add_dependencies(crash_shutdown_test vxenstored vxenstored-supervise crash_runner fakexen)

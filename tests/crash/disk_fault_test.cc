@@ -36,7 +36,8 @@ using support::zstrings;
 constexpr std::uint64_t kMiB = 1U << 20;
 // Writes must resume within 2 s after space is freed. A loaded machine can miss this limit, so it
 // is only enforced with VXS_THRESHOLDS=1. Each test records the measured time as `resume_ms`.
-const auto kResumeTimeout = std::getenv("VXS_THRESHOLDS") != nullptr ? 2s : support::kDefaultTimeout;
+const auto kResumeTimeout =
+    std::getenv("VXS_THRESHOLDS") != nullptr ? 2s : support::kDefaultTimeout;
 
 class DiskFault : public testing::TestWithParam<std::string> {
  protected:

@@ -72,12 +72,14 @@ Function* real(const char* name) {
 
 ssize_t write_at(int fd, const void* bytes, size_t size, off_t offset) {
   static auto* const next = real<ssize_t(int, const void*, size_t, off_t)>("pwrite");
-  if (offset >= kHeaderBytes && fault_for(fd, {DiskFaultKind::kBatchFails}) != DiskFaultKind::kNone) {
+  if (offset >= kHeaderBytes &&
+      fault_for(fd, {DiskFaultKind::kBatchFails}) != DiskFaultKind::kNone) {
     errno = EIO;
     return -1;
   }
-  switch (fault_for(fd, {DiskFaultKind::kNoSpace, DiskFaultKind::kWriteFails, DiskFaultKind::kTornWrite,
-                   DiskFaultKind::kDieInWrite, DiskFaultKind::kDieAfterWrite})) {
+  switch (
+      fault_for(fd, {DiskFaultKind::kNoSpace, DiskFaultKind::kWriteFails, DiskFaultKind::kTornWrite,
+                     DiskFaultKind::kDieInWrite, DiskFaultKind::kDieAfterWrite})) {
     case DiskFaultKind::kNoSpace:
       errno = ENOSPC;
       return -1;
@@ -114,7 +116,7 @@ ssize_t pwrite64(int fd, const void* bytes, size_t size, off_t offset) {
 int fdatasync(int fd) {
   static auto* const next = real<int(int)>("fdatasync");
   switch (fault_for(fd, {DiskFaultKind::kSyncFails, DiskFaultKind::kSyncHangs,
-                   DiskFaultKind::kDieBeforeSync, DiskFaultKind::kDieAfterSync})) {
+                         DiskFaultKind::kDieBeforeSync, DiskFaultKind::kDieAfterSync})) {
     case DiskFaultKind::kSyncFails:
       errno = EIO;
       return -1;

@@ -163,7 +163,8 @@ TEST_P(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
     head = main_head(daemon_->history_dir());
     for (int i = 0; i < 20'000; i += 100) best_p99 = std::min(best_p99, p99_write_latency());
     head_after = main_head(daemon_->history_dir());
-    stayed_suspended = stayed_suspended && history_state() == "suspended" && count_in_log(kResumedMessage) == resume_count;
+    stayed_suspended = stayed_suspended && history_state() == "suspended" &&
+                       count_in_log(kResumedMessage) == resume_count;
   }
   EXPECT_LT(best_p99, 10 * baseline + 2ms);
   EXPECT_EQ(head_after, head) << "the history advanced while it was suspended";
@@ -197,7 +198,8 @@ TEST_P(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
   // Each suspension and each resumption is logged exactly once.
   std::string log = daemon_->output();
   ASSERT_NE(log.find(kResumedMessage), std::string::npos) << log;
-  for (std::size_t end = log.find(kResumedMessage); end != std::string::npos; end = log.find(kResumedMessage)) {
+  for (std::size_t end = log.find(kResumedMessage); end != std::string::npos;
+       end = log.find(kResumedMessage)) {
     const std::string before_resume = log.substr(0, end);
     const std::size_t suspended_at = before_resume.find("history suspended");
     EXPECT_EQ(suspended_at, before_resume.rfind("history suspended")) << before_resume;

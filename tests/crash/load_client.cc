@@ -16,8 +16,9 @@ constexpr std::size_t kMaxNodes = 60;
 const std::string kPerms("n0\0", 3);
 
 [[noreturn]] void throw_unexpected_reply(const std::string& operation, const std::string& actual,
-                        const std::string& expected) {
-  throw std::runtime_error(operation + " returned " + quote_bytes(actual) + ", expected " + quote_bytes(expected));
+                                         const std::string& expected) {
+  throw std::runtime_error(operation + " returned " + quote_bytes(actual) + ", expected " +
+                           quote_bytes(expected));
 }
 
 void expect_ok(const Frame& reply, const std::string& operation) {
@@ -98,7 +99,8 @@ void LoadClient::send(WireClient& client, Model& model, const ModelRequest& requ
   const std::string expected = model.apply(request);
   const Frame reply = client.call(request.type, request.payload(), tx_id);
   if (reply.error() != expected) {
-    throw_unexpected_reply(support::type_name(request.type) + " " + request.path, reply.error(), expected);
+    throw_unexpected_reply(support::type_name(request.type) + " " + request.path, reply.error(),
+                           expected);
   }
 }
 
@@ -188,12 +190,13 @@ std::string LoadClient::verify(const StoreDump& dump) {
   };
   if (lossy_) {
     if (pending_model_) past_states_.push_back(*pending_model_);
-    const auto found = std::find_if(past_states_.rbegin(), past_states_.rend(), [&](const Model& model) {
-      return model.compare(dump, true).empty();
-    });
+    const auto found =
+        std::find_if(past_states_.rbegin(), past_states_.rend(),
+                     [&](const Model& model) { return model.compare(dump, true).empty(); });
     if (found != past_states_.rend()) return adopt(*found);
     return "matches none of the " + std::to_string(past_states_.size()) +
-           " earlier states; difference from the latest: " + past_states_.back().compare(dump, true);
+           " earlier states; difference from the latest: " +
+           past_states_.back().compare(dump, true);
   }
   const std::string text = model_.compare(dump);
   if (pending_model_ && pending_model_->compare(dump).empty()) {

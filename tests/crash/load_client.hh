@@ -67,7 +67,7 @@ class LoadClient {
   std::mt19937_64 random_;
   Model model_;
   std::optional<Model> pending_model_;  // model_ with the in-flight request applied.
-  std::vector<Model> past_states_;     // If lossy_, every acknowledged state since the last restart.
+  std::vector<Model> past_states_;  // If lossy_, every acknowledged state since the last restart.
   std::uint64_t counter_ = 0;
   std::uint64_t acknowledged_ = 0;
   std::string failure_;

@@ -10,9 +10,9 @@
 #include <memory>
 #include <string>
 
+#include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -38,7 +38,8 @@ class LostJournal : public testing::Test {
     const fakexen::Domain domain = machine_.create_domain(domid);
     auto& guest = guests_[domid] = std::make_unique<FakeGuest>(machine_.machine(), domid);
     const std::string domain_path = fmt::format("/local/domain/{}", domid);
-    const auto create_node = [&](const std::string& path, const std::string& value, const auto&... perms) {
+    const auto create_node = [&](const std::string& path, const std::string& value,
+                                 const auto&... perms) {
       EXPECT_EQ(write(dom0, path, value), "");
       EXPECT_EQ(dom0.call(support::kSetPerms, zstrings({path, perms...})).error(), "");
     };

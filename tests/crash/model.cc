@@ -17,7 +17,8 @@ std::string ModelRequest::payload() const {
 }
 
 Model::Model(std::string root, std::string perms) : root_(std::move(root)) {
-  nodes_[root_] = Node{.value = {}, .perms = std::move(perms), .creation_order = 0, .generation = {}};
+  nodes_[root_] =
+      Node{.value = {}, .perms = std::move(perms), .creation_order = 0, .generation = {}};
 }
 
 const std::string* Model::value(const std::string& path) const {

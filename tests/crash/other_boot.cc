@@ -12,7 +12,8 @@ extern "C" FILE* fopen64(const char* path, const char* mode) {
   using Open = FILE*(const char*, const char*);
   static auto* const next = reinterpret_cast<Open*>(::dlsym(RTLD_NEXT, "fopen64"));
   const char* const boot_id_file = std::getenv("FAKE_BOOT_ID_FILE");
-  const bool redirect = boot_id_file != nullptr && std::strcmp(path, "/proc/sys/kernel/random/boot_id") == 0;
+  const bool redirect =
+      boot_id_file != nullptr && std::strcmp(path, "/proc/sys/kernel/random/boot_id") == 0;
   return next(redirect ? boot_id_file : path, mode);
 }
 

@@ -16,8 +16,8 @@
 #include "tests/crash/repository.hh"
 #include "tests/crash/store_dump.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/ext4_disk.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/ext4_disk.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -128,13 +128,15 @@ TEST_F(PowerCut, AcknowledgedWritesSurviveReboot) {
 
     std::ofstream(boot_id_file) << "boot-2\n";
     const Ext4Disk snapshot_mount(snapshot_, dir_.path() + "/left");
-    const std::string snapshot_dir = dir_.path() + "/left/" + fs::path(daemon.dir()).filename().string();
+    const std::string snapshot_dir =
+        dir_.path() + "/left/" + fs::path(daemon.dir()).filename().string();
     VxenstoredProcess next(
-        {.args = {"--durability", "disk", "--on-reboot", "restore", "--state-dir", snapshot_dir + "/state",
-                  "--journal-dir", snapshot_dir + "/journal"},
+        {.args = {"--durability", "disk", "--on-reboot", "restore", "--state-dir",
+                  snapshot_dir + "/state", "--journal-dir", snapshot_dir + "/journal"},
          .env = {{"LD_PRELOAD", library}, {"FAKE_BOOT_ID_FILE", boot_id_file}}});
     WireClient new_client(next.socket_path());
-    ASSERT_EQ(status_value(new_client, "boot-id"), "boot-2") << "libother_boot.so was not preloaded";
+    ASSERT_EQ(status_value(new_client, "boot-id"), "boot-2")
+        << "libother_boot.so was not preloaded";
     EXPECT_EQ(difference(before, dump_store(new_client)), "");
     EXPECT_EQ(next.terminate(), 0);
     EXPECT_EQ(fsck(snapshot_dir + "/state/history.git"), "");

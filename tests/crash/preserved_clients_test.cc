@@ -63,9 +63,9 @@ TEST_P(PreservedClients, RequestsSentWhileDownGetOneReplyEachInOrder) {
   constexpr std::uint32_t kRequests = 200;
   for (std::uint32_t i = 1; i <= kRequests; ++i) {
     conn.send({.type = support::kWrite,
-              .req_id = 1000 + i,
-              .tx_id = 0,
-              .payload = zstrings({"/n"}) + std::to_string(i)});
+               .req_id = 1000 + i,
+               .tx_id = 0,
+               .payload = zstrings({"/n"}) + std::to_string(i)});
     if (i == 60 || i == 120) supervised_.kill_daemon();
   }
   for (std::uint32_t i = 1; i <= kRequests; ++i) {

@@ -1,7 +1,7 @@
 // Tests a crash while the daemon is closing a connection.
 #include <gtest/gtest.h>
 
-#include "tests/crash/kept/crash_points.hh"
+#include "tests/crash/preserved/crash_points.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
@@ -27,8 +27,8 @@ TEST(CrashDuringClose, Bug_DoesNotResendFinalReply) {
   ASSERT_EQ(read(broken, "/a"), "1");
   const std::string program = support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored";
   const pid_t before = supervisor.daemon();
-  ASSERT_TRUE(preserved::set_crash_point(before, program,
-                                    preserved::read_crash_points(program).at("client-last-sent")));
+  ASSERT_TRUE(preserved::set_crash_point(
+      before, program, preserved::read_crash_points(program).at("client-last-sent")));
   const std::string request = support::encode(
       {.type = support::kRead, .req_id = 0, .tx_id = 0, .payload = zstrings({"/a"})});
   broken.send_bytes(request + std::string(16, '\xff'));

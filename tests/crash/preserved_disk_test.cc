@@ -42,7 +42,8 @@ constexpr int kClients = 6;
 constexpr int kRequests = 25;  // Per client and batch.
 // Writes must resume within 2 s. A loaded machine can miss this limit, so it is only enforced with
 // VXS_THRESHOLDS=1.
-const auto kResumeTimeout = std::getenv("VXS_THRESHOLDS") != nullptr ? 2s : support::kDefaultTimeout;
+const auto kResumeTimeout =
+    std::getenv("VXS_THRESHOLDS") != nullptr ? 2s : support::kDefaultTimeout;
 
 // A client that writes increasing numbers to its own node and tracks the last acknowledged one.
 class Writer {
@@ -197,7 +198,8 @@ class FailingDiskTest : public PreservedDiskFault {
     connect();
   }
   [[nodiscard]] VxenstoredOptions options_with_failing_disk() const {
-    VxenstoredOptions daemon_options = options();  // Uses /tmp, which is on a disk rather than a tmpfs.
+    VxenstoredOptions daemon_options =
+        options();  // Uses /tmp, which is on a disk rather than a tmpfs.
     daemon_options.env["LD_PRELOAD"] =
         support::required_env("VXS_BUILD_DIR") + "/tests/crash/libfailing_disk.so";
     daemon_options.env["FAILING_DISK"] = page_file_;
@@ -219,7 +221,8 @@ class FailingDiskTest : public PreservedDiskFault {
   [[nodiscard]] int restart_count() const {
     const std::string log = process_->output();
     int count = 0;
-    for (auto at = log.find(kRecordsLostMessage); at != std::string::npos; at = log.find(kRecordsLostMessage, at + 1)) {
+    for (auto at = log.find(kRecordsLostMessage); at != std::string::npos;
+         at = log.find(kRecordsLostMessage, at + 1)) {
       ++count;
     }
     return count;
@@ -250,7 +253,8 @@ class FailingDiskTest : public PreservedDiskFault {
     for (auto& writer : writers_) writer->expect_acknowledged_value();
   }
 
-  static constexpr const char* kRecordsLostMessage = "the journal lost the unacknowledged records after";
+  static constexpr const char* kRecordsLostMessage =
+      "the journal lost the unacknowledged records after";
 
   support::TempDir dir_;
   std::string page_file_;
@@ -348,8 +352,7 @@ TEST_P(FailingDiskTest, LiveUpdateDuringFaultFailsAndClientsContinue) {
             zstrings({"OK"}));
   set_fault(late_fault(), DiskFaultKind::kNone, 0);
   send_all(kRequests);
-  const Frame reply =
-      toolstack.call(support::kControl, zstrings({"live-update", "-s", "-t", "5"}));
+  const Frame reply = toolstack.call(support::kControl, zstrings({"live-update", "-s", "-t", "5"}));
   EXPECT_NE(reply.payload, zstrings({"OK"}));
   receive_all();
   disk_->kind = DiskFaultKind::kNone;
@@ -366,7 +369,9 @@ TEST_P(FailingDiskTest, ShutsDownCleanlyDuringFault) {
 TEST_P(FailingDiskTest, ReexecutesItselfWithoutSupervisor) {
   support::VxenstoredProcess unsupervised(options_with_failing_disk());
   const auto write = [&unsupervised](const std::string& value) {
-    return WireClient(unsupervised.socket_path()).call(support::kWrite, zstrings({"/a"}) + value).error();
+    return WireClient(unsupervised.socket_path())
+        .call(support::kWrite, zstrings({"/a"}) + value)
+        .error();
   };
   const auto read = [&unsupervised] {
     return WireClient(unsupervised.socket_path()).call(support::kRead, zstrings({"/a"})).payload;
@@ -408,7 +413,8 @@ TEST_P(HangingDiskTest, Bug_WatchdogDoesNotKillDaemonWaitingForDisk) {
   ASSERT_TRUE(support::eventually([&] { return disk_->injected != 0; }));
   process_->process().signal(SIGTERM);
   ASSERT_TRUE(support::eventually([&] {
-    return log_contains("the latest records are not durable") || log_contains("the daemon is not responding");
+    return log_contains("the latest records are not durable") ||
+           log_contains("the daemon is not responding");
   }));
   disk_->kind = DiskFaultKind::kNone;
   EXPECT_FALSE(log_contains("the daemon is not responding"));

@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "tests/crash/store_dump.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
@@ -184,8 +184,10 @@ TEST_F(WhileDown, F8_NewDomainWithQueuedIntroduceInheritsNothing) {
   destroy(kGuest);
   machine_.create_domain(kGuest);
   FakeGuest successor(machine_.machine(), kGuest);
-  dom0_.send(
-      {.type = support::kIntroduce, .req_id = 77, .tx_id = 0, .payload = successor.introduce_payload()});
+  dom0_.send({.type = support::kIntroduce,
+              .req_id = 77,
+              .tx_id = 0,
+              .payload = successor.introduce_payload()});
   resume_supervisor();
   const Frame reply = dom0_.reply();
   EXPECT_EQ(reply.req_id, 77U);

@@ -33,7 +33,7 @@ VxenstoredOptions with_planted_bug() {
 }
 
 std::size_t count_crashes(const SupervisedDaemon& process,
-                   const std::string& marker = "exited unexpectedly (signal") {
+                          const std::string& marker = "exited unexpectedly (signal") {
   const std::string output = process.output();
   std::size_t count = 0;
   for (std::size_t at = 0; (at = output.find(marker, at)) != std::string::npos; ++at) ++count;
@@ -83,7 +83,7 @@ TEST(PoisonRequest, RejectsRequestAfterTwoCrashesAndServesOtherClients) {
 }
 
 // Regression test: two consecutive external kills during the same request got it classified as a
-// poison request. Found by kept_soak after 8,338 kills.
+// poison request. Found by preserved_soak after 8,338 kills.
 TEST(PoisonRequest, Bug_ExternalKillsAreNotBlamedOnRequest) {
   VxenstoredOptions options = with_planted_bug();
   const support::TempDir directory;
@@ -207,7 +207,9 @@ TEST(RapidRestarts, Bug_DelaysCheckpointAfterCheckpointCrash) {
   WireClient client(supervisor.socket_path());
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "here the planted bug is met").error(),
             "");
-  const auto checkpoint_crashes = [&] { return count_crashes(supervisor, "exited unexpectedly (signal 6"); };
+  const auto checkpoint_crashes = [&] {
+    return count_crashes(supervisor, "exited unexpectedly (signal 6");
+  };
   // After such a crash, the next daemon waits ten seconds before it retries the checkpoint.
   const auto is_backing_off = [&, start = std::chrono::steady_clock::now()] {
     const auto crashes = static_cast<std::int64_t>(checkpoint_crashes());

@@ -9,9 +9,9 @@
 #include <thread>
 
 #include "tests/fakexen/guest_modes.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
@@ -144,7 +144,8 @@ TEST_P(PreservedRings, A24_PreservesDom0KernelRing) {
     ASSERT_EQ(write(dom0_, name, "v"), "");
     ASSERT_EQ(write(kernel, "/mine", std::to_string(i)), "");
     bool received = false;
-    for (const auto& event : kernel.drain()) received |= event.path == "backend/" + std::to_string(i);
+    for (const auto& event : kernel.drain())
+      received |= event.path == "backend/" + std::to_string(i);
     EXPECT_TRUE(received) << i;
   }
 }

@@ -189,7 +189,8 @@ TEST_P(Recovery, AfterCleanStop_StoredWritesWereAcknowledged) {
   for (int i = 0; i < 6; ++i) {
     const std::string path = "/a/stop" + std::to_string(i);
     auto conn = client();
-    conn.send({.type = support::kWrite, .req_id = 1, .tx_id = 0, .payload = zstrings({path}) + "v"});
+    conn.send(
+        {.type = support::kWrite, .req_id = 1, .tx_id = 0, .payload = zstrings({path}) + "v"});
     std::this_thread::sleep_for(std::chrono::microseconds(300 * i));
     const support::DiskStallMonitor disk(daemon_.dir());
     stop_cleanly();
@@ -416,19 +417,20 @@ TEST_P(Recovery, DamagedJournal_LogsEffectOfRemovingIt) {
   daemon_.kill9();
   const auto segment = files_with_prefix(daemon_.journal_dir(), "segment-").front();
   flip_byte(segment, 4096 + (end_of_data(segment) - 4096) / 2);
-  const auto expect_hint = [this, args = daemon_.options().args](std::vector<std::string> extra_args,
-                                                          const std::string& hint) {
+  const auto expect_hint = [this, args = daemon_.options().args](
+                               std::vector<std::string> extra_args, const std::string& hint) {
     daemon_.options().args = args;
-    daemon_.options().args.insert(daemon_.options().args.end(), extra_args.begin(), extra_args.end());
+    daemon_.options().args.insert(daemon_.options().args.end(), extra_args.begin(),
+                                  extra_args.end());
     const auto mark = daemon_.output().size();
     daemon_.restart();
     expect_logged_since(mark, "restart: " + hint);
   };
   expect_hint({}, "the state will be restored from the history");
   expect_hint({"--on-reboot", "reset"},
-       "the store will start empty, or from the history with --on-reboot restore");
+              "the store will start empty, or from the history with --on-reboot restore");
   expect_hint({"--history", "off"},
-       "the store will start empty because there is no history to restore it from");
+              "the store will start empty because there is no history to restore it from");
   // Check that the last message is correct.
   daemon_.kill9();
   fs::remove_all(daemon_.journal_dir());

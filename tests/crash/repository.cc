@@ -43,7 +43,8 @@ StoreDump dump_tree(const store::Tree& tree) {
 std::set<std::string> pack_indexes(const std::string& repository) {
   std::set<std::string> files;
   std::error_code ignored;
-  for (const auto& file : std::filesystem::directory_iterator(repository + "/objects/pack", ignored)) {
+  for (const auto& file :
+       std::filesystem::directory_iterator(repository + "/objects/pack", ignored)) {
     if (file.path().extension() == ".idx") files.insert(file.path());
   }
   return files;

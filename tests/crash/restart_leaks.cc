@@ -11,11 +11,11 @@
 #include <thread>
 #include <vector>
 
-#include "tests/crash/kept/resources.hh"
+#include "tests/crash/preserved/resources.hh"
 #include "tests/crash/store_dump.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/eventually.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
 
@@ -24,9 +24,9 @@ namespace {
 using namespace vxs::support;
 using namespace std::chrono_literals;
 using vxs::test::status_number;
-using vxs::test::preserved::ResourceUsage;
-using vxs::test::preserved::read_resource_usage;
 using vxs::test::preserved::kMaxPackHandles;
+using vxs::test::preserved::read_resource_usage;
+using vxs::test::preserved::ResourceUsage;
 using vxs::test::preserved::session_area_kb;
 
 struct Options {
@@ -71,8 +71,8 @@ class Scenario {
       checked_call(client, kWrite, zstrings({path}) + "0");
       checked_call(client, kWatch, zstrings({path + "/watched", "token"}));
       // Leave a small transaction open.
-      const auto tx =
-          static_cast<std::uint32_t>(std::stoul(checked_call(client, kTransactionStart, zstrings({""}))));
+      const auto tx = static_cast<std::uint32_t>(
+          std::stoul(checked_call(client, kTransactionStart, zstrings({""}))));
       checked_call(client, kWrite, zstrings({path + "/open"}) + "not committed", tx);
       (void)client.take_events();
     }
@@ -84,7 +84,8 @@ class Scenario {
       const std::string path = "/client/" + std::to_string(i);
       checked_call(clients_[i], kWrite, zstrings({path}) + std::to_string(number));
     }
-    for (auto& guest : guests_) checked_call(guest, kRead, zstrings({"domid-of-nobody"}), 0, "ENOENT");
+    for (auto& guest : guests_)
+      checked_call(guest, kRead, zstrings({"domid-of-nobody"}), 0, "ENOENT");
     // Short-lived connections must not leak either.
     WireClient transient(process_.socket_path());
     checked_call(transient, kWatch, zstrings({"/passing", "token"}));
@@ -122,8 +123,9 @@ class Scenario {
   [[nodiscard]] std::string output() const { return process_.output(); }
 
  private:
-  static std::string checked_call(FrameClient& client, std::uint32_t type, const std::string& payload,
-                         std::uint32_t tx = 0, const std::string& expected_error = "") {
+  static std::string checked_call(FrameClient& client, std::uint32_t type,
+                                  const std::string& payload, std::uint32_t tx = 0,
+                                  const std::string& expected_error = "") {
     const Frame reply = client.call(type, payload, tx);
     (void)client.take_events();
     if (reply.error() != expected_error) {
@@ -146,14 +148,15 @@ void print(unsigned restarts, const Sample& sample) {
            std::to_string(usage.proportional_kb) + " KB PSS)";
   };
   std::printf("after %u restarts: supervisor %s; daemon %s; session area %lld KB; %llu segments\n",
-              restarts, format_usage(sample.supervisor).c_str(), format_usage(sample.daemon).c_str(),
-              static_cast<long long>(sample.session_area_kb),
+              restarts, format_usage(sample.supervisor).c_str(),
+              format_usage(sample.daemon).c_str(), static_cast<long long>(sample.session_area_kb),
               static_cast<unsigned long long>(sample.segments));
   (void)std::fflush(stdout);
 }
 
 /// Returns one line for each resource that grew by more than `slack`.
-std::string describe_growth(const char* process_name, const ResourceUsage& first, const ResourceUsage& last, const ResourceUsage& slack) {
+std::string describe_growth(const char* process_name, const ResourceUsage& first,
+                            const ResourceUsage& last, const ResourceUsage& slack) {
   std::string lines;
   const auto compare = [&](const char* resource, std::int64_t ResourceUsage::*member) {
     if (last.*member <= first.*member + slack.*member) return;
@@ -186,7 +189,7 @@ int compare(Scenario& scenario, const Options& options) {
   bool leaked = !eventually([&] {
     last = scenario.take_sample();
     report = describe_growth("supervisor", first.supervisor, last.supervisor, kSupervisorSlack) +
-            describe_growth("daemon", first.daemon, last.daemon, kDaemonSlack);
+             describe_growth("daemon", first.daemon, last.daemon, kDaemonSlack);
     return report.empty();
   });
   std::printf("%s", report.c_str());

@@ -126,7 +126,8 @@ void Soak::verify() {
   }
   last_seq_ = seq;
   for (const auto& load_client : clients_) {
-    if (const auto text = load_client->verify(dump_store(client, load_client->root())); !text.empty()) {
+    if (const auto text = load_client->verify(dump_store(client, load_client->root()));
+        !text.empty()) {
       throw std::runtime_error(load_client->root() + ": " + text);
     }
     verified_ += load_client->take_acknowledged();

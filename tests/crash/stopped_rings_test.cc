@@ -14,11 +14,11 @@
 #include <thread>
 #include <vector>
 
-#include "tests/crash/kept/crash_points.hh"
+#include "tests/crash/preserved/crash_points.hh"
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -41,11 +41,12 @@ std::string build_path(const std::string& program) {
 class StoppedRings : public testing::TestWithParam<const char*> {
  protected:
   explicit StoppedRings(const std::string& preserve_connections = "on")
-      : process_({.args = {"--durability", GetParam(), "--preserve-connections", preserve_connections},
-                  .parent_dir = "/dev/shm",
-                  .wrapper = {build_path("/daemon/vxenstored-supervise"), "--backoff-max", "0", "--",
-                              build_path("/tests/crash/crash_runner"), control_file_},
-                  .machine = machine_.dir()}) {
+      : process_(
+            {.args = {"--durability", GetParam(), "--preserve-connections", preserve_connections},
+             .parent_dir = "/dev/shm",
+             .wrapper = {build_path("/daemon/vxenstored-supervise"), "--backoff-max", "0", "--",
+                         build_path("/tests/crash/crash_runner"), control_file_},
+             .machine = machine_.dir()}) {
     connect();
   }
   void TearDown() override {
@@ -89,7 +90,8 @@ class StoppedRings : public testing::TestWithParam<const char*> {
   // Arms a crash point in the running daemon.
   void crash_at(const std::string& point) {
     const std::string program = build_path("/daemon/vxenstored");
-    ASSERT_TRUE(preserved::set_crash_point(daemon(), program, preserved::read_crash_points(program).at(point)));
+    ASSERT_TRUE(preserved::set_crash_point(daemon(), program,
+                                           preserved::read_crash_points(program).at(point)));
   }
 
   // Leaves the guest with unread replies (only part of the first fits in the ring), a partly sent

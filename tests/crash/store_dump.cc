@@ -60,10 +60,12 @@ StoreDump dump_store(WireClient& client, const std::string& root) {
       todo.push_back(path == "/" ? path + name : path + "/" + name);
     }
     dump.emplace(
-        path, DumpedNode{.value = payload_or_throw(client.call(support::kRead, zstrings({path})), path),
-                         .perms = payload_or_throw(client.call(support::kGetPerms, zstrings({path})), path),
-                         .generation = listing->generation,
-                         .children = std::move(listing->names)});
+        path,
+        DumpedNode{
+            .value = payload_or_throw(client.call(support::kRead, zstrings({path})), path),
+            .perms = payload_or_throw(client.call(support::kGetPerms, zstrings({path})), path),
+            .generation = listing->generation,
+            .children = std::move(listing->names)});
   }
   if (root == "/") {
     for (const std::string name : {"@introduceDomain", "@releaseDomain"}) {
@@ -82,7 +84,8 @@ std::string difference(const StoreDump& before, const StoreDump& after, bool com
       return path + ": value " + quote_bytes(node.value) + " is now " + quote_bytes(other.value);
     }
     if (node.perms != other.perms) {
-      return path + ": permissions " + quote_bytes(node.perms) + " are now " + quote_bytes(other.perms);
+      return path + ": permissions " + quote_bytes(node.perms) + " are now " +
+             quote_bytes(other.perms);
     }
     if (node.children != other.children) return path + ": the children or their order differ";
     if (compare_generations && node.generation != other.generation) {
@@ -98,7 +101,8 @@ std::string difference(const StoreDump& before, const StoreDump& after, bool com
 
 std::string status_value(WireClient& client, const std::string& key) {
   const std::string text =
-      "\n" + payload_or_throw(client.call(support::kControl, zstrings({"vxs-status"})), "vxs-status");
+      "\n" +
+      payload_or_throw(client.call(support::kControl, zstrings({"vxs-status"})), "vxs-status");
   const std::string start = "\n" + key + ": ";
   const auto at = text.find(start);
   if (at == std::string::npos) return "";

@@ -25,7 +25,8 @@ StoreDump dump_store(support::WireClient& client, const std::string& root = "/")
 
 // Describes the first difference between two dumps, or returns "" if they are equal. Generations
 // are only compared if `compare_generations` is set.
-std::string difference(const StoreDump& before, const StoreDump& after, bool compare_generations = true);
+std::string difference(const StoreDump& before, const StoreDump& after,
+                       bool compare_generations = true);
 
 // Returns the value of `key` from CONTROL vxs-status. If the key is missing, status_value() returns
 // "" and status_number() throws std::runtime_error.

@@ -60,10 +60,10 @@ constexpr Weight kWeights[] = {{support::kWrite, 200},
 // Extra toolstack requests for sockets in a run with guests. 4.17 does not serve a guest until it
 // has been introduced.
 constexpr Weight kToolstackWeights[] = {{support::kIntroduce, 25},
-                                 {support::kRelease, 10},
-                                 {support::kResume, 10},
-                                 {support::kSetTarget, 12},
-                                 {support::kIsDomainIntroduced, 15}};
+                                        {support::kRelease, 10},
+                                        {support::kResume, 10},
+                                        {support::kSetTarget, 12},
+                                        {support::kIsDomainIntroduced, 15}};
 
 uint32_t draw(std::span<const Weight> weights, std::mt19937_64& random) {
   unsigned total = 0;
@@ -175,7 +175,7 @@ Step Generator::machine_step(const StepFilter& filter) {
       return {Kind::kResumeDomain, 0, 0, name, kNoTransaction};
     case 4:
       pending_steps_.push_back({Kind::kRequest, 0, support::kIntroduce,
-                       zstrings({std::to_string(domid), kFrame, "1"}), kNoTransaction});
+                                zstrings({std::to_string(domid), kFrame, "1"}), kNoTransaction});
       return {Kind::kSoftReset, 0, 0, name, kNoTransaction};
     case 5:
       return {Kind::kDestroy, 0, 0, name + zstrings({std::to_string(domid % kGuests + 1)}),
@@ -197,36 +197,36 @@ std::string Generator::long_path() {
 
 std::string Generator::edge_case_path() {
   constexpr std::array<const char*, 31> kEdgeCases = {"/",
-                                                "/",
-                                                "/tool",
-                                                "/tool/xenstored",
-                                                "/local/domain",
-                                                "/local",
-                                                "/new",
-                                                "/new/a",
-                                                "//",
-                                                "/r0/",
-                                                "/r0//a",
-                                                "//r0",
-                                                "/r1/a b",
-                                                "/r1/.",
-                                                "/r1/a+b",
-                                                "/r1/a:b",
-                                                "/r1/~a",
-                                                "/r1/a\x80",
-                                                "r0/",
-                                                "",
-                                                ".",
-                                                "@releaseDomain",
-                                                "@introduceDomain",
-                                                "@releaseDomain",
-                                                "@introduceDomain",
-                                                "@foo",
-                                                "@",
-                                                "a@b",
-                                                "/@r",
-                                                "/r2/@b",
-                                                "/local/domain/7"};
+                                                      "/",
+                                                      "/tool",
+                                                      "/tool/xenstored",
+                                                      "/local/domain",
+                                                      "/local",
+                                                      "/new",
+                                                      "/new/a",
+                                                      "//",
+                                                      "/r0/",
+                                                      "/r0//a",
+                                                      "//r0",
+                                                      "/r1/a b",
+                                                      "/r1/.",
+                                                      "/r1/a+b",
+                                                      "/r1/a:b",
+                                                      "/r1/~a",
+                                                      "/r1/a\x80",
+                                                      "r0/",
+                                                      "",
+                                                      ".",
+                                                      "@releaseDomain",
+                                                      "@introduceDomain",
+                                                      "@releaseDomain",
+                                                      "@introduceDomain",
+                                                      "@foo",
+                                                      "@",
+                                                      "a@b",
+                                                      "/@r",
+                                                      "/r2/@b",
+                                                      "/local/domain/7"};
   return pick(kEdgeCases);
 }
 
@@ -238,9 +238,10 @@ std::string Generator::path(const std::string& region, unsigned client) {
   if (region == "/local" && one_in(2)) {
     path = pick(kNames);  // A relative path (C4).
   } else if (region == "/local") {
-    const uint32_t other = workload_ == Workload::kSockets ? (one_in(4) ? 7 : 0) : random_below(kGuests + 1);
-    path = "/local/domain/" +
-           std::to_string(is_guest(client) && one_in(2) ? domid_of(client) : other);
+    const uint32_t other =
+        workload_ == Workload::kSockets ? (one_in(4) ? 7 : 0) : random_below(kGuests + 1);
+    path =
+        "/local/domain/" + std::to_string(is_guest(client) && one_in(2) ? domid_of(client) : other);
   } else {
     path = region;
   }
@@ -262,8 +263,8 @@ std::string Generator::value() {
 
 std::string Generator::permissions() {
   constexpr std::array<char, 4> kLetters = {'n', 'r', 'w', 'b'};
-  constexpr std::array<const char*, 11> kInvalidEntries = {"",      "n",    "x0",  "0",   "rr1",   "n 1",
-                                                  "r0x10", "w010", "n1x", "r-1", "w65536"};
+  constexpr std::array<const char*, 11> kInvalidEntries = {
+      "", "n", "x0", "0", "rr1", "n 1", "r0x10", "w010", "n1x", "r-1", "w65536"};
   std::string list;
   const unsigned count = one_in(30) ? 0 : 1 + random_below(4);
   for (unsigned i = 0; i < count; ++i) {
@@ -438,8 +439,9 @@ Step Generator::transaction_step(const StepFilter& filter) {
 
 bool Generator::may_poison_transaction(const Step& step) const {
   const bool is_write = step.type == support::kWrite || step.type == support::kMkdir ||
-                      step.type == support::kRm || step.type == support::kSetPerms;
-  const bool may_fail = workload_ == Workload::kSmallQuotas || first_argument(step.payload).starts_with("/r4");
+                        step.type == support::kRm || step.type == support::kSetPerms;
+  const bool may_fail =
+      workload_ == Workload::kSmallQuotas || first_argument(step.payload).starts_with("/r4");
   return may_fail && is_guest(step.client) && step.slot >= 0 && is_write;
 }
 
@@ -468,8 +470,9 @@ Step Generator::next(const StepFilter& filter) {
   for (;;) {
     Step step = candidate_step(filter);
     if (step.kind == Kind::kStart && filter.open_count() >= max_open_) continue;
-    if (step.payload.size() > kMaxPayload || crashes_stock_daemon(step) || gives_root_to_guest(step) ||
-        creates_on_one_side_only(step) || may_poison_transaction(step)) {
+    if (step.payload.size() > kMaxPayload || crashes_stock_daemon(step) ||
+        gives_root_to_guest(step) || creates_on_one_side_only(step) ||
+        may_poison_transaction(step)) {
       continue;
     }
     if (filter.admits(step)) return step;

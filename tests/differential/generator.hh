@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "tests/differential/step_filter.hh"
 #include "tests/differential/step.hh"
+#include "tests/differential/step_filter.hh"
 
 namespace vxs::differential {
 
@@ -24,7 +24,8 @@ enum class Workload { kSockets, kGuests, kSmallQuotas };
 
 class Generator {
  public:
-  explicit Generator(uint64_t seed, Workload workload = Workload::kSockets) : random_(seed), workload_(workload) {}
+  explicit Generator(uint64_t seed, Workload workload = Workload::kSockets)
+      : random_(seed), workload_(workload) {}
 
   // Returns the initial steps of a run, which create the regions and grant any guests access.
   [[nodiscard]] std::vector<Step> setup_steps() const;

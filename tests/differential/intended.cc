@@ -28,14 +28,17 @@ bool has_no_events(const Observation& observation) {
                      [](const auto& events) { return events.empty(); });
 }
 
-bool no_events_on_either_side(const Difference& d) { return has_no_events(d.reference) && has_no_events(d.subject); }
+bool no_events_on_either_side(const Difference& d) {
+  return has_no_events(d.reference) && has_no_events(d.subject);
+}
 
 // Returns true if there are no events other than the initial event of the requester's watch (B9).
 bool only_initial_event(const Difference& d) {
   const auto& requester_events = d.subject.events[d.step.client];
   size_t total = 0;
   for (const auto& events : d.subject.events) total += events.size();
-  return has_no_events(d.reference) && total == requester_events.size() && requester_events.size() <= 1;
+  return has_no_events(d.reference) && total == requester_events.size() &&
+         requester_events.size() <= 1;
 }
 
 std::vector<std::string> arguments(const Difference& d) {
@@ -80,14 +83,16 @@ bool long_path(const Difference& d) {
 }
 
 bool domain_path_with_bad_domid(const Difference& d) {
-  return is_request(d, support::kGetDomainPath) && !arguments(d).empty() && bad_number(arguments(d)[0]) &&
-         outcomes_are(d, "OK", "EINVAL") && no_events_on_either_side(d);
+  return is_request(d, support::kGetDomainPath) && !arguments(d).empty() &&
+         bad_number(arguments(d)[0]) && outcomes_are(d, "OK", "EINVAL") &&
+         no_events_on_either_side(d);
 }
 
 bool query_with_bad_domid(const Difference& d) {
-  const bool type_matches =
-      is_request(d, support::kIsDomainIntroduced) || is_request(d, support::kRelease) || is_request(d, support::kResume);
-  return type_matches && first_domid_bad(d) && outcome(d.subject) == "EINVAL" && no_events_on_either_side(d);
+  const bool type_matches = is_request(d, support::kIsDomainIntroduced) ||
+                            is_request(d, support::kRelease) || is_request(d, support::kResume);
+  return type_matches && first_domid_bad(d) && outcome(d.subject) == "EINVAL" &&
+         no_events_on_either_side(d);
 }
 
 bool set_target_with_bad_domid(const Difference& d) {
@@ -97,18 +102,18 @@ bool set_target_with_bad_domid(const Difference& d) {
 }
 
 bool introduce_with_bad_domid(const Difference& d) {
-  return is_request(d, support::kIntroduce) && first_domid_bad(d) && outcomes_are(d, "OK", "EINVAL") &&
-         no_events_on_either_side(d);
+  return is_request(d, support::kIntroduce) && first_domid_bad(d) &&
+         outcomes_are(d, "OK", "EINVAL") && no_events_on_either_side(d);
 }
 
 bool introduce_dom0(const Difference& d) {
-  return is_request(d, support::kIntroduce) && first_domid_zero(d) && outcomes_are(d, "OK", "EINVAL") &&
-         no_events_on_either_side(d);
+  return is_request(d, support::kIntroduce) && first_domid_zero(d) &&
+         outcomes_are(d, "OK", "EINVAL") && no_events_on_either_side(d);
 }
 
 bool set_target_for_dom0(const Difference& d) {
-  return is_request(d, support::kSetTarget) && first_domid_zero(d) && outcomes_are(d, "OK", "EINVAL") &&
-         no_events_on_either_side(d);
+  return is_request(d, support::kSetTarget) && first_domid_zero(d) &&
+         outcomes_are(d, "OK", "EINVAL") && no_events_on_either_side(d);
 }
 
 // The error that 4.17 returns depends on whether the guest can read the root node.
@@ -118,7 +123,8 @@ bool denied_with_different_error(const Difference& d) {
 
 bool special_permissions_read(const Difference& d) {
   return is_request(d, support::kGetPerms) && first_argument(d.step.payload).starts_with('@') &&
-         (outcomes_are(d, "EINVAL", "OK") || (is_guest(d.step.client) && denied_with_different_error(d))) &&
+         (outcomes_are(d, "EINVAL", "OK") ||
+          (is_guest(d.step.client) && denied_with_different_error(d))) &&
          no_events_on_either_side(d);
 }
 
@@ -129,8 +135,8 @@ bool special_permissions_denied(const Difference& d) {
 }
 
 bool watch_quota(const Difference& d) {
-  return is_request(d, support::kWatch) && is_guest(d.step.client) && outcomes_are(d, "E2BIG", "ENOSPC") &&
-         no_events_on_either_side(d);
+  return is_request(d, support::kWatch) && is_guest(d.step.client) &&
+         outcomes_are(d, "E2BIG", "ENOSPC") && no_events_on_either_side(d);
 }
 
 // Matches numbers that strtol() accepts but a strict parser rejects.
@@ -141,7 +147,8 @@ bool nonstandard_permission_number(const Difference& d) {
         const std::string number = entry.substr(std::min<size_t>(entry.size(), 1));
         return bad_number(number) || (number.size() > 1 && number[0] == '0');
       });
-  return is_request(d, support::kSetPerms) && nonstandard && outcome(d.subject) == "EINVAL" && has_no_events(d.subject);
+  return is_request(d, support::kSetPerms) && nonstandard && outcome(d.subject) == "EINVAL" &&
+         has_no_events(d.subject);
 }
 
 bool unwatch_malformed(const Difference& d) {
@@ -186,12 +193,12 @@ bool destroys_domain(const Difference& d) {
 bool special_events_agree(const Difference& d) {
   return std::equal(d.reference.events.begin(), d.reference.events.end(), d.subject.events.begin(),
                     [](const auto& reference_events, const auto& subject_events) {
-                      return std::equal(reference_events.begin(), reference_events.end(), subject_events.begin(), subject_events.end(),
-                                        [](const auto& a, const auto& b) {
-                                          const bool special = a.path.starts_with('@') ||
-                                                               b.path.starts_with('@');
-                                          return !special || a == b;
-                                        });
+                      return std::equal(
+                          reference_events.begin(), reference_events.end(), subject_events.begin(),
+                          subject_events.end(), [](const auto& a, const auto& b) {
+                            const bool special = a.path.starts_with('@') || b.path.starts_with('@');
+                            return !special || a == b;
+                          });
                     });
 }
 
@@ -212,12 +219,15 @@ std::vector<std::string> entries(const Observation& observation) {
 // Matches if the subject's permission list equals the reference's with some guest entries removed.
 // The owner entry must remain.
 bool destroyed_domain_entries(const Difference& d) {
-  if (!is_request(d, support::kGetPerms) || !outcomes_are(d, "OK", "OK") || !no_events_on_either_side(d)) return false;
+  if (!is_request(d, support::kGetPerms) || !outcomes_are(d, "OK", "OK") ||
+      !no_events_on_either_side(d))
+    return false;
   const auto reference_entries = entries(d.reference);
   const auto subject_entries = entries(d.subject);
   size_t matched = 0;
   for (size_t i = 0; i < reference_entries.size(); ++i) {
-    const bool same = matched < subject_entries.size() && subject_entries[matched] == reference_entries[i];
+    const bool same =
+        matched < subject_entries.size() && subject_entries[matched] == reference_entries[i];
     if (same) ++matched;
     if (!same && (i == 0 || reference_entries[i].substr(1) == "0")) return false;
   }
@@ -229,7 +239,8 @@ bool generation_after_destruction(const Difference& d) {
   Observation subject = d.subject;
   subject.generation = d.reference.generation;
   return d.reference.generation == "same" && d.subject.generation == "new" &&
-         d.subject.domain_destroyed_since && replies_agree(d.step, d.reference, subject) && no_events_on_either_side(d);
+         d.subject.domain_destroyed_since && replies_agree(d.step, d.reference, subject) &&
+         no_events_on_either_side(d);
 }
 
 bool release_order(const Difference& d) {
@@ -258,7 +269,8 @@ bool shutdown_and_destruction(const Difference& d) {
   };
   return std::equal(d.reference.events.begin(), d.reference.events.end(), d.subject.events.begin(),
                     [&](const auto& reference_events, const auto& subject_events) {
-                      return deduplicate(topmost(reference_events)) == deduplicate(topmost(subject_events)) &&
+                      return deduplicate(topmost(reference_events)) ==
+                                 deduplicate(topmost(subject_events)) &&
                              released(reference_events) <= released(subject_events);
                     });
 }
@@ -268,15 +280,16 @@ bool shutdown_after_resumption(const Difference& d) {
   if (!d.subject.resumed_silently || !replies_agree(d.step, d.reference, d.subject)) return false;
   if (is_request(d, support::kResume)) {
     // 4.17 fires one plain event for this shutdown and any others found at the same VIRQ.
-    return std::equal(d.reference.events.begin(), d.reference.events.end(),
-                      d.subject.events.begin(),
-                      [](const auto& x, const auto& y) { return deduplicate(x) == deduplicate(y); });
+    return std::equal(
+        d.reference.events.begin(), d.reference.events.end(), d.subject.events.begin(),
+        [](const auto& x, const auto& y) { return deduplicate(x) == deduplicate(y); });
   }
   const auto only_releases = [](const auto& events) {
     return std::all_of(events.begin(), events.end(),
                        [](const auto& event) { return event.path.starts_with("@releaseDomain"); });
   };
-  return (d.step.kind == Kind::kShutdown || is_request(d, support::kIntroduce)) && has_no_events(d.reference) &&
+  return (d.step.kind == Kind::kShutdown || is_request(d, support::kIntroduce)) &&
+         has_no_events(d.reference) &&
          std::all_of(d.subject.events.begin(), d.subject.events.end(), only_releases);
 }
 
@@ -285,9 +298,10 @@ bool shutdown_after_resumption(const Difference& d) {
 bool simultaneous_destruction_order(const Difference& d) {
   return d.step.kind == Kind::kDestroy && domids_in(d.step).size() == 2 &&
          replies_agree(d.step, d.reference, d.subject) &&
-         std::equal(
-             d.reference.events.begin(), d.reference.events.end(), d.subject.events.begin(),
-             [](const auto& reference_events, const auto& subject_events) { return topmost(reference_events) == topmost(subject_events); });
+         std::equal(d.reference.events.begin(), d.reference.events.end(), d.subject.events.begin(),
+                    [](const auto& reference_events, const auto& subject_events) {
+                      return topmost(reference_events) == topmost(subject_events);
+                    });
 }
 
 bool commit_order(const Difference& d) {
@@ -295,10 +309,11 @@ bool commit_order(const Difference& d) {
 }
 
 bool has_event(const Observation& observation, std::string_view path) {
-  return std::any_of(observation.events.begin(), observation.events.end(), [path](const auto& events) {
-    return std::any_of(events.begin(), events.end(),
-                       [path](const auto& event) { return event.path == path; });
-  });
+  return std::any_of(observation.events.begin(), observation.events.end(),
+                     [path](const auto& events) {
+                       return std::any_of(events.begin(), events.end(),
+                                          [path](const auto& event) { return event.path == path; });
+                     });
 }
 
 // 4.17 applies a commit and fires its events node by node. It therefore filters a guest's events by
@@ -313,13 +328,14 @@ bool mid_commit_parent_permissions(const Difference& d) {
     std::sort(subject_events.begin(), subject_events.end());
     if (!is_guest(client) && reference_events != subject_events) return false;
     std::vector<support::Event> subject_only;
-    std::set_difference(subject_events.begin(), subject_events.end(), reference_events.begin(), reference_events.end(),
-                        std::back_inserter(subject_only));
-    const bool parents_changed = std::all_of(subject_only.begin(), subject_only.end(), [&](const auto& event) {
-      const size_t slash = event.path.rfind('/');
-      return slash != std::string::npos && slash > 0 &&
-             has_event(d.subject, std::string_view(event.path).substr(0, slash));
-    });
+    std::set_difference(subject_events.begin(), subject_events.end(), reference_events.begin(),
+                        reference_events.end(), std::back_inserter(subject_only));
+    const bool parents_changed =
+        std::all_of(subject_only.begin(), subject_only.end(), [&](const auto& event) {
+          const size_t slash = event.path.rfind('/');
+          return slash != std::string::npos && slash > 0 &&
+                 has_event(d.subject, std::string_view(event.path).substr(0, slash));
+        });
     if (!parents_changed) return false;
   }
   return true;
@@ -353,8 +369,8 @@ bool control_log_listing(const Difference& d) {
 
 bool control_quota_with_bad_domid(const Difference& d) {
   const auto list = arguments(d);
-  return is_request(d, support::kControl) && list.size() == 2 && list[0] == "quota" && bad_domid(list[1]) &&
-         outcomes_are(d, "OK", "EINVAL") && no_events_on_either_side(d);
+  return is_request(d, support::kControl) && list.size() == 2 && list[0] == "quota" &&
+         bad_domid(list[1]) && outcomes_are(d, "OK", "EINVAL") && no_events_on_either_side(d);
 }
 
 // Removes a watch that only the subject accepted.
@@ -438,8 +454,9 @@ std::span<const IntendedDifference> intended_differences() { return kIntended; }
 
 const IntendedDifference* find_intended_difference(const Difference& difference) {
   if (!difference.reference.failure.empty() || !difference.subject.failure.empty()) return nullptr;
-  const auto found = std::find_if(kIntended.begin(), kIntended.end(),
-                                  [&](const IntendedDifference& entry) { return entry.applies(difference); });
+  const auto found =
+      std::find_if(kIntended.begin(), kIntended.end(),
+                   [&](const IntendedDifference& entry) { return entry.applies(difference); });
   return found == kIntended.end() ? nullptr : &*found;
 }
 

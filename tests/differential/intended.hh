@@ -9,7 +9,7 @@
 namespace vxs::differential {
 
 struct IntendedDifference {
-  std::string_view item;  // The ID of the conformance item.
+  std::string_view item;         // The ID of the conformance item.
   std::string_view description;  // 4.17's behaviour, followed by that of vxenstored.
   bool (*applies)(const Difference&);
   // Resynchronises the two daemons. Null if the difference does not affect their state.

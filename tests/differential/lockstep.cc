@@ -26,13 +26,13 @@ std::string format_events(const Observation& observation) {
   for (unsigned client = 0; client < kClients; ++client) {
     for (const Event& event : observation.events[client]) {
       const std::string recipient = is_guest(client) ? "guest " + std::to_string(domid_of(client))
-                                               : "client " + std::to_string(client);
-      text +=
-          "\n      event to " + recipient + ": " + quote(event.path) + " " + quote(event.token);
+                                                     : "client " + std::to_string(client);
+      text += "\n      event to " + recipient + ": " + quote(event.path) + " " + quote(event.token);
     }
   }
   if (observation.events_before_reply > 0) {
-    text += "\n      " + std::to_string(observation.events_before_reply) + " of them before the reply";
+    text +=
+        "\n      " + std::to_string(observation.events_before_reply) + " of them before the reply";
   }
   return text;
 }
@@ -61,7 +61,8 @@ std::string reply_status(const Observation& observation) {
 std::string format_reply(const Observation& observation) {
   if (!observation.failure.empty()) return observation.failure;
   if (observation.reply.is_error()) return observation.reply.error();
-  const std::string generation = observation.generation.empty() ? "" : " generation " + observation.generation;
+  const std::string generation =
+      observation.generation.empty() ? "" : " generation " + observation.generation;
   return quote(observation.reply.payload) + generation;
 }
 
@@ -102,7 +103,8 @@ void Side::settle(const std::vector<uint32_t>& destroyed) {
     if (!machine.wait_until_gone(domid, kSettleTimeout))
       throw WireError("the ring of a destroyed domain is still mapped");
   }
-  if (!machine.wait_until_virq_handled(kSettleTimeout)) throw WireError("VIRQ_DOM_EXC was not handled");
+  if (!machine.wait_until_virq_handled(kSettleTimeout))
+    throw WireError("VIRQ_DOM_EXC was not handled");
 }
 
 void Side::run_machine_step(const Step& step) {
@@ -182,7 +184,8 @@ void Side::receive(const Step& step, Observation& observation) {
   if (observation.reply.is_error()) return;
   if (step.kind == Kind::kRequest && step.type == support::kIntroduce) reset_guest_ring(step);
   if (step.kind == Kind::kRequest && step.type == support::kRelease) ++destroy_count_;
-  if (step.kind == Kind::kRequest && step.type == support::kResume && observation.resumed_silently) {
+  if (step.kind == Kind::kRequest && step.type == support::kResume &&
+      observation.resumed_silently) {
     // If the domain has shut down again, vxenstored has already reported it, but 4.17 needs another
     // VIRQ.
     resumed_silently_[client_index(domids.front())] = false;
@@ -222,7 +225,9 @@ void Side::normalise_generation(const Step& step, Observation& observation) {
   const auto path = path_of(step);
   const GenerationSample sample{.generation = generation, .destroy_count = destroy_count_};
   const auto [previous, first] = last_generations_.try_emplace(path.value_or(""), sample);
-  observation.generation = first ? "first" : previous->second.generation == generation ? "same" : "new";
+  observation.generation = first                                       ? "first"
+                           : previous->second.generation == generation ? "same"
+                                                                       : "new";
   observation.domain_destroyed_since = previous->second.destroy_count != destroy_count_;
   previous->second = sample;
 }
@@ -230,10 +235,12 @@ void Side::normalise_generation(const Step& step, Observation& observation) {
 void Side::receive_burst(const Step& step, Observation& observation) {
   support::FrameClient& client = *clients_[step.client];
   for (unsigned i = 1; i < kBurstLength; ++i) {
-    if (client.reply() != observation.reply) throw WireError("identical requests got different replies");
+    if (client.reply() != observation.reply)
+      throw WireError("identical requests got different replies");
   }
   const auto new_events = client.take_events();
-  observation.events[step.client].insert(observation.events[step.client].end(), new_events.begin(), new_events.end());
+  observation.events[step.client].insert(observation.events[step.client].end(), new_events.begin(),
+                                         new_events.end());
 }
 
 void Side::receive_list(const Step& step, Observation& observation) {
@@ -244,7 +251,8 @@ void Side::receive_list(const Step& step, Observation& observation) {
                  zstrings({step.payload, std::to_string(names.size())})});
     observation.reply = client.reply();
     const size_t end = observation.reply.payload.find('\0');
-    if (observation.reply.is_error() || end == std::string::npos) throw WireError("incomplete listing");
+    if (observation.reply.is_error() || end == std::string::npos)
+      throw WireError("incomplete listing");
     observation.reply.payload.erase(0, end + 1);
     names += observation.reply.payload;
   }
@@ -297,8 +305,9 @@ bool replies_agree(const Step& step, const Observation& a, const Observation& b)
 bool events_agree(const Step& step, const Observation& a, const Observation& b) {
   if (step.kind == Kind::kBurst) {
     // The number of coalesced events depends on timing.
-    return std::equal(a.events.begin(), a.events.end(), b.events.begin(),
-                      [](const auto& x, const auto& y) { return deduplicate(x) == deduplicate(y); });
+    return std::equal(
+        a.events.begin(), a.events.end(), b.events.begin(),
+        [](const auto& x, const auto& y) { return deduplicate(x) == deduplicate(y); });
   }
   return a.events == b.events && a.events_before_reply == b.events_before_reply;
 }
@@ -325,7 +334,8 @@ std::optional<Difference> Lockstep::run(const Step& step) {
     try {
       action(side);
     } catch (const std::runtime_error& error) {
-      observation.failure = std::string("broken: ") + error.what() + "; daemon output: " + side.output();
+      observation.failure =
+          std::string("broken: ") + error.what() + "; daemon output: " + side.output();
     }
   };
   const auto on_both_sides = [&](auto&& action) {

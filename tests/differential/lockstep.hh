@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "tests/differential/step_filter.hh"
 #include "tests/differential/step.hh"
+#include "tests/differential/step_filter.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/frame_client.hh"
 
@@ -92,7 +92,8 @@ class Side {
     std::string generation;
     std::size_t destroy_count;
   };
-  std::map<std::string, GenerationSample, std::less<>> last_generations_;  // The last generation read for each path.
+  std::map<std::string, GenerationSample, std::less<>>
+      last_generations_;  // The last generation read for each path.
   std::array<bool, kClients> resumed_silently_{};
   std::size_t destroy_count_ = 0;  // Number of destroy steps and successful RELEASE requests.
 };

@@ -40,7 +40,8 @@ bool ModelTree::differs_at(const std::string& path, const ModelTree& other) cons
   const bool in_this = this_node != nodes_.end();
   const bool in_other = other_node != other.nodes_.end();
   if (!in_this || !in_other) return in_this != in_other;
-  return this_node->second.value != other_node->second.value || this_node->second.perms != other_node->second.perms;
+  return this_node->second.value != other_node->second.value ||
+         this_node->second.perms != other_node->second.perms;
 }
 
 // As for any privileged creator (C10), new nodes inherit the owner and permissions of the nearest

@@ -14,7 +14,7 @@ using support::Frame;
 using support::zstrings;
 
 constexpr std::array<const char*, 3> kSiblings = {"a", "b", "c"};
-constexpr unsigned kWatcher = 0;              // The client that watches /m.
+constexpr unsigned kWatcher = 0;                // The client that watches /m.
 constexpr unsigned kMaxTransactionLength = 12;  // In requests; keeps transactions short-lived.
 
 class TransactionGenerator {
@@ -68,7 +68,8 @@ class TransactionGenerator {
     }
     step.payload = zstrings({path});
     if (step.type == support::kWrite) step.payload += std::to_string(random_below(4));
-    if (step.type == support::kSetPerms) step.payload += zstrings({"n" + std::to_string(random_below(3))});
+    if (step.type == support::kSetPerms)
+      step.payload += zstrings({"n" + std::to_string(random_below(3))});
     return step;
   }
 
@@ -97,7 +98,8 @@ class Comparison {
     side_.drain_send();
     side_.drain_receive(observation);
     result.transcript += describe(step) + " -> " + format_reply(observation) + "\n";
-    if (step.kind == Kind::kEnd) ++(observation.reply.is_error() ? result.conflicts : result.commits);
+    if (step.kind == Kind::kEnd)
+      ++(observation.reply.is_error() ? result.conflicts : result.commits);
     if (observation.reply != expected) {
       Observation expected_observation;
       expected_observation.reply = expected;
@@ -153,7 +155,9 @@ class Comparison {
     const auto includes = [](const auto& superset, const auto& subset) {
       return std::includes(superset.begin(), superset.end(), subset.begin(), subset.end());
     };
-    if (includes(received, expected_events_.required) && includes(expected_events_.allowed, received)) return;
+    if (includes(received, expected_events_.required) &&
+        includes(expected_events_.allowed, received))
+      return;
     result.failure = describe(step) + ": events";
     for (const std::string& path : received) result.failure += " " + path;
     result.failure += ", required";

@@ -31,7 +31,8 @@ bool advance(Lockstep& pair, const DaemonPair& daemons, const Step& step, RunRes
   const auto difference = pair.run(step);
   record_outcome(step, pair.last(), result);
   if (!difference) return true;
-  const IntendedDifference* entry = daemons.allow_intended ? find_intended_difference(*difference) : nullptr;
+  const IntendedDifference* entry =
+      daemons.allow_intended ? find_intended_difference(*difference) : nullptr;
   if (entry == nullptr) {
     result.difference = *difference;
     return false;
@@ -124,7 +125,8 @@ std::string transcript(const DaemonPair& daemons, const std::vector<Step>& steps
       continue;
     }
     text += number + difference->text() + "\n";
-    const IntendedDifference* entry = daemons.allow_intended ? find_intended_difference(*difference) : nullptr;
+    const IntendedDifference* entry =
+        daemons.allow_intended ? find_intended_difference(*difference) : nullptr;
     if (entry == nullptr) break;
     text += "    intended: " + std::string(entry->item) + "\n";
     if (entry->repair != nullptr) entry->repair(pair, *difference);

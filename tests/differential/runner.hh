@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "tests/differential/step_filter.hh"
 #include "tests/differential/generator.hh"
 #include "tests/differential/lockstep.hh"
+#include "tests/differential/step_filter.hh"
 
 namespace vxs::differential {
 
@@ -25,7 +25,7 @@ struct RunResult {
   std::optional<Difference> difference;    // The first unexpected difference.
   std::vector<Step> steps;                 // The executed steps; a failing step is last.
   std::map<std::string, size_t> intended;  // Occurrences of each intended difference.
-  std::map<std::string, size_t> outcomes;   // Reference replies by kind, e.g. "READ ENOENT".
+  std::map<std::string, size_t> outcomes;  // Reference replies by kind, e.g. "READ ENOENT".
   size_t events = 0;                       // Number of events sent by the reference.
 };
 
@@ -36,7 +36,8 @@ using NextStep = std::function<std::optional<Step>(const StepFilter&)>;
 // occurs. Steps that the StepFilter does not admit are skipped.
 RunResult run(const DaemonPair& daemons, const NextStep& next);
 
-RunResult run_random(const DaemonPair& daemons, uint64_t seed, size_t count, Workload workload = Workload::kSockets);
+RunResult run_random(const DaemonPair& daemons, uint64_t seed, size_t count,
+                     Workload workload = Workload::kSockets);
 RunResult run_steps(const DaemonPair& daemons, const std::vector<Step>& steps);
 
 // Executes a candidate sequence. Returns the steps up to the failure, or nullopt if the original

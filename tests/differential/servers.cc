@@ -28,15 +28,15 @@ support::StockDaemon start_keeping_orphans(const std::string& rundir, const std:
 
 // 4.17 allows one more watch and one more transaction than configured (G2).
 support::StockDaemon start_with_small_quotas(const std::string& rundir, const std::string& domains,
-                                   const std::string& machine) {
+                                             const std::string& machine) {
   return support::StockDaemon::start_c(rundir, domains, machine,
                                        {"--entry-nb", "60", "--entry-size", "409", "--watch-nb",
                                         "7", "--transaction", "0", "--perm-nb", "3"});
 }
 
 const std::vector<std::string> kVxenstoredQuotaArgs{"--entry-nb", "60", "--entry-size",  "400",
-                                          "--watch-nb", "8",  "--transaction", "1",
-                                          "--perm-nb",  "3"};
+                                                    "--watch-nb", "8",  "--transaction", "1",
+                                                    "--perm-nb",  "3"};
 
 class StockServer : public Server {
  public:

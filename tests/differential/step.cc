@@ -103,9 +103,10 @@ std::string name_of(const Step& step) {
 
 std::string describe(const Step& step) {
   if (is_machine_step(step.kind)) return "machine " + name_of(step) + " " + quote(step.payload);
-  const std::string prefix = (is_guest(step.client) ? "guest " + std::to_string(domid_of(step.client))
-                                                 : "client " + std::to_string(step.client)) +
-                          format_transaction(step.slot) + " ";
+  const std::string prefix =
+      (is_guest(step.client) ? "guest " + std::to_string(domid_of(step.client))
+                             : "client " + std::to_string(step.client)) +
+      format_transaction(step.slot) + " ";
   switch (step.kind) {
     case Kind::kStart:
       return prefix + "TRANSACTION_START (touches " + step.payload + " only)";

@@ -91,8 +91,9 @@ bool StepFilter::admits_machine(const Step& step) const {
   const bool changes_nodes = create || step.kind == Kind::kDestroy;
   if (step.kind == Kind::kDestroy && is_target(step)) return false;
   return !domids.empty() && !(changes_nodes && open_count() > 0) &&
-         std::all_of(domids.begin(), domids.end(),
-                     [&](uint32_t domid) { return guest_state_.exists[client_index(domid)] != create; });
+         std::all_of(domids.begin(), domids.end(), [&](uint32_t domid) {
+           return guest_state_.exists[client_index(domid)] != create;
+         });
 }
 
 bool StepFilter::admits(const Step& step) const {

@@ -29,7 +29,9 @@ xc_cpupoolinfo_t* xc_cpupool_getinfo(xc_interface*, uint32_t pool) {
 
 void xc_cpupool_infofree(xc_interface*, xc_cpupoolinfo_t*) {}
 
-int xc_domain_sethandle(xc_interface*, uint32_t, xen_domain_handle_t) { return fail_not_implemented(); }
+int xc_domain_sethandle(xc_interface*, uint32_t, xen_domain_handle_t) {
+  return fail_not_implemented();
+}
 
 int xc_flask_sid_to_context(xc_interface*, int, char*, uint32_t) { return fail_not_implemented(); }
 
@@ -45,6 +47,8 @@ void* xenforeignmemory_map(xenforeignmemory_handle*, uint32_t, int, size_t, cons
   return nullptr;
 }
 
-int xenforeignmemory_unmap(xenforeignmemory_handle*, void*, size_t) { return fail_not_implemented(); }
+int xenforeignmemory_unmap(xenforeignmemory_handle*, void*, size_t) {
+  return fail_not_implemented();
+}
 
 }  // extern "C"

@@ -44,7 +44,8 @@ xenevtchn_handle* xenevtchn_open(xentoollog_logger*, unsigned int flags) {
     errno = current_machine() == nullptr ? ENOENT : EINVAL;
     return nullptr;
   }
-  const auto fd = current_machine()->open_handle((flags & XENEVTCHN_NO_CLOEXEC) == 0, current_domid());
+  const auto fd =
+      current_machine()->open_handle((flags & XENEVTCHN_NO_CLOEXEC) == 0, current_domid());
   if (!fd) {
     errno = fd.error();
     return nullptr;

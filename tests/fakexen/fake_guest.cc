@@ -27,9 +27,9 @@ struct Options {
 };
 
 const std::map<std::string, Abuse> kAbuseModes{{"indices", Abuse::kIndices},
-                                          {"overlong", Abuse::kOverlong},
-                                          {"noise", Abuse::kNoise},
-                                          {"no-read", Abuse::kNoRead}};
+                                               {"overlong", Abuse::kOverlong},
+                                               {"noise", Abuse::kNoise},
+                                               {"no-read", Abuse::kNoRead}};
 
 steady_clock::time_point compute_deadline(const Options& options) {
   return steady_clock::now() + std::chrono::duration_cast<steady_clock::duration>(

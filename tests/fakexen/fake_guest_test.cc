@@ -51,7 +51,9 @@ class FakeGuestProgram : public ::testing::Test {
   [[nodiscard]] std::string output_path(uint32_t domid) const {
     return dir_.path() + "/guest." + std::to_string(domid);
   }
-  [[nodiscard]] std::string read_output(uint32_t domid) const { return support::contents(output_path(domid)); }
+  [[nodiscard]] std::string read_output(uint32_t domid) const {
+    return support::contents(output_path(domid));
+  }
   static bool succeeded(ChildProcess& process) {
     const auto status = process.wait(std::chrono::seconds(30));
     return status && WIFEXITED(*status) && WEXITSTATUS(*status) == 0;

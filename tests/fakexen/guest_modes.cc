@@ -59,14 +59,16 @@ Frame BusyGuest::call(uint32_t type, const std::string& payload, uint32_t tx_id)
 }
 
 void BusyGuest::expect_ok(const Frame& reply, const char* request_name) {
-  if (reply.is_error()) throw WireError(std::string(request_name) + " failed with " + reply.error());
+  if (reply.is_error())
+    throw WireError(std::string(request_name) + " failed with " + reply.error());
 }
 
 void BusyGuest::verify_node(const std::string& key) {
   const Frame reply = call(support::kRead, zstrings({key}));
   const auto expected = nodes_.find(key);
-  const bool matches = expected == nodes_.end() ? reply.error() == "ENOENT"
-                                           : !reply.is_error() && reply.payload == expected->second;
+  const bool matches = expected == nodes_.end()
+                           ? reply.error() == "ENOENT"
+                           : !reply.is_error() && reply.payload == expected->second;
   if (!matches) throw WireError(key + " has an unexpected value: " + reply.payload);
 }
 
@@ -129,9 +131,11 @@ size_t abuse(FakeGuest& guest, Abuse kind, std::mt19937_64& random) {
   if (kind == Abuse::kNoRead || kind == Abuse::kOverlong) {
     const uint32_t queued_bytes = page.get(GuestPage::kReqProd) - page.get(GuestPage::kReqCons);
     if (queued_bytes > support::kRingSize) return 0;  // an earlier attack corrupted the indices
-    return kind == Abuse::kNoRead ? send_without_reading(guest, random) : guest.send_some(encode(make_overlong_frame(random)));
+    return kind == Abuse::kNoRead ? send_without_reading(guest, random)
+                                  : guest.send_some(encode(make_overlong_frame(random)));
   }
-  const size_t bytes = kind == Abuse::kIndices ? corrupt_indices(page, random) : write_noise(page, random);
+  const size_t bytes =
+      kind == Abuse::kIndices ? corrupt_indices(page, random) : write_noise(page, random);
   guest.notify();
   return bytes;
 }

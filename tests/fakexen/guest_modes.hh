@@ -32,7 +32,9 @@ class BusyGuest {
   void run_transaction();
   unsigned random_below(unsigned bound) { return static_cast<unsigned>(random_() % bound); }
   std::string random_key() { return "busy/" + std::to_string(random_below(8)); }
-  std::string random_value() { return std::string(random_below(60), 'v') + std::to_string(random_()); }
+  std::string random_value() {
+    return std::string(random_below(60), 'v') + std::to_string(random_());
+  }
 
   support::FakeGuest& guest_;
   std::mt19937_64 random_;
@@ -44,7 +46,7 @@ enum class Abuse {
   kIndices,   // sets ring indices to arbitrary values
   kOverlong,  // sends a header whose length exceeds the maximum payload size
   kNoise,     // writes random bytes throughout the page
-  kNoRead,      // sets watches and requests large replies, but never reads the response ring
+  kNoRead,    // sets watches and requests large replies, but never reads the response ring
 };
 
 // Performs one attack and signals the event channel. Returns the number of bytes written to the

@@ -49,8 +49,8 @@ bool is_process_alive(int32_t pid) {
 }
 
 Domain make_snapshot(const DomainState& domain) {
-  return {domain.domid,  domain.instance_id,       domain.handle,    domain.shutdown != 0,
-          domain.reason, domain.dying != 0, domain.store_port};
+  return {domain.domid,  domain.instance_id, domain.handle,    domain.shutdown != 0,
+          domain.reason, domain.dying != 0,  domain.store_port};
 }
 
 }  // namespace
@@ -282,17 +282,18 @@ Result<void*> Machine::map_page(uint32_t domid, bool tracked) {
   if (tracked) {
     const auto& pids = domain->mappers;
     if (std::find(pids.begin(), pids.end(), getpid()) == pids.end()) {
-      const auto free_slot = std::find_if(domain->mappers.begin(), domain->mappers.end(),
-                                     [](int32_t pid) { return pid == 0 || !is_process_alive(pid); });
+      const auto free_slot =
+          std::find_if(domain->mappers.begin(), domain->mappers.end(),
+                       [](int32_t pid) { return pid == 0 || !is_process_alive(pid); });
       if (free_slot == domain->mappers.end()) return tl::unexpected(ENOSPC);
       *free_slot = getpid();
     }
   }
   const bool is_store_page = domain->page == kStorePage;
   const uint32_t page_index = is_store_page ? 0 : domain->page;
-  void* page =
-      mmap(nullptr, kPageSize, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_POPULATE,
-           is_store_page ? store_page_ : pages_, static_cast<off_t>(page_index) * static_cast<off_t>(kPageSize));
+  void* page = mmap(nullptr, kPageSize, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_POPULATE,
+                    is_store_page ? store_page_ : pages_,
+                    static_cast<off_t>(page_index) * static_cast<off_t>(kPageSize));
   if (page == MAP_FAILED) return tl::unexpected(errno);
   return page;
 }
@@ -406,7 +407,8 @@ Machine::Delivery Machine::ring_doorbell(DomainState& domain) {
 void Machine::deliver(const Delivery& delivery) {
   if (delivery.handle != 0) write_to_fifo(delivery);
   if (delivery.domain_to_wake != nullptr && delivery.domain_to_wake->waiters.load() != 0) {
-    syscall(SYS_futex, &delivery.domain_to_wake->doorbell, FUTEX_WAKE, INT_MAX, nullptr, nullptr, 0);
+    syscall(SYS_futex, &delivery.domain_to_wake->doorbell, FUTEX_WAKE, INT_MAX, nullptr, nullptr,
+            0);
   }
 }
 

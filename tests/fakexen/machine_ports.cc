@@ -26,8 +26,9 @@ PortState* Machine::find_port(DomainState& domain, Port port) {
 Result<Port> Machine::find_free_port(DomainState& domain) {
   const auto domain_ports = ports(domain);
   const bool is_dom0 = &domain == state_->domains.data();
-  const auto free_slot = std::find_if(domain_ports.begin() + (is_dom0 ? state_->first_free_port : 1), domain_ports.end(),
-                                 [](const PortState& port) { return port.kind == kClosed; });
+  const auto free_slot =
+      std::find_if(domain_ports.begin() + (is_dom0 ? state_->first_free_port : 1),
+                   domain_ports.end(), [](const PortState& port) { return port.kind == kClosed; });
   if (free_slot == domain_ports.end()) return tl::unexpected(ENOSPC);
   const auto port = static_cast<Port>(free_slot - domain_ports.begin());
   if (is_dom0) {
@@ -73,7 +74,8 @@ void Machine::raise_virq(uint32_t virq) {
 bool Machine::is_virq_pending(uint32_t virq) {
   const Lock lock(*state_);
   DomainState* domain = find(state_->virq_domids[virq]);
-  const PortState* state = domain == nullptr ? nullptr : find_port(*domain, state_->virq_ports[virq]);
+  const PortState* state =
+      domain == nullptr ? nullptr : find_port(*domain, state_->virq_ports[virq]);
   return state != nullptr && (state->pending != 0 || state->masked != 0);
 }
 
@@ -89,9 +91,10 @@ void Machine::close_locked(DomainState& domain, Port port) {
   if (previous.kind == kVirq && previous.virq < kVirqs) state_->virq_ports[previous.virq] = 0;
   if (previous.kind != kInterdomain) return;
   DomainState* remote_domain = find(previous.remote_domid);
-  PortState* remote_end = remote_domain == nullptr ? nullptr : find_port(*remote_domain, previous.remote_port);
-  if (remote_end == nullptr || remote_end->kind != kInterdomain || remote_end->remote_port != port ||
-      remote_end->remote_domid != domain.domid) {
+  PortState* remote_end =
+      remote_domain == nullptr ? nullptr : find_port(*remote_domain, previous.remote_port);
+  if (remote_end == nullptr || remote_end->kind != kInterdomain ||
+      remote_end->remote_port != port || remote_end->remote_domid != domain.domid) {
     return;
   }
   remote_end->kind = kUnbound;
@@ -145,7 +148,8 @@ Result<PortStatus> Machine::port_status(uint32_t domid, Port port) {
   if (domain == nullptr) return tl::unexpected(ESRCH);
   const PortState* state = find_port(*domain, port);
   const bool beyond_last_bucket =
-      domain == state_->domains.data() && port >= (state_->dom0_ports_used / kPortsPerBucket + 1) * kPortsPerBucket;
+      domain == state_->domains.data() &&
+      port >= (state_->dom0_ports_used / kPortsPerBucket + 1) * kPortsPerBucket;
   if (state == nullptr || beyond_last_bucket) return tl::unexpected(EINVAL);
   const bool is_kernel_port = state->handle == 0;
   if (is_kernel_port ? state->kind == kInterdomain : !is_handle_open(state->handle)) reap_handles();
@@ -213,7 +217,7 @@ Result<int> Machine::open_handle(bool close_on_exec, uint32_t domid) {
   reap();
   const Lock lock(*state_);
   const auto free_slot = std::find_if(state_->handles.begin(), state_->handles.end(),
-                                 [](const HandleState& entry) { return entry.used == 0; });
+                                      [](const HandleState& entry) { return entry.used == 0; });
   if (free_slot == state_->handles.end()) return tl::unexpected(ENFILE);
   const uint32_t serial = ++state_->last_serial;
   if (mkfifo(fifo_name(serial).c_str(), 0600) != 0) return tl::unexpected(errno);
@@ -245,7 +249,8 @@ Result<Port> Machine::bind_interdomain(uint32_t handle, uint32_t domid, Port rem
     DomainState& local_domain = owner_domain(handle);
     PortState* remote_end = find_port(*domain, remote);
     if (remote_end != nullptr && remote_end->kind == kInterdomain) reap_handles();
-    if (remote_end == nullptr || remote_end->kind != kUnbound || remote_end->remote_domid != local_domain.domid) {
+    if (remote_end == nullptr || remote_end->kind != kUnbound ||
+        remote_end->remote_domid != local_domain.domid) {
       return tl::unexpected(EINVAL);
     }
     const auto port = find_free_port(local_domain);

@@ -65,13 +65,13 @@ struct MachineState {
   uint32_t last_instance_id;
   uint32_t last_serial;
   uint32_t next_page;
-  uint32_t slots_used;                                // high-water mark of `domains`
-  uint32_t highest_domid;                             // highest domid ever created
-  uint32_t first_free_port;                           // dom0 has no free port below this
-  uint32_t dom0_ports_used;                           // high-water mark of `dom0_ports`
-  uint32_t store_domid;                               // remote domain of the store ports
-  std::array<uint32_t, kVirqs> virq_ports;            // port bound to each VIRQ, or 0
-  std::array<uint32_t, kVirqs> virq_domids;           // domain that owns that port
+  uint32_t slots_used;                                      // high-water mark of `domains`
+  uint32_t highest_domid;                                   // highest domid ever created
+  uint32_t first_free_port;                                 // dom0 has no free port below this
+  uint32_t dom0_ports_used;                                 // high-water mark of `dom0_ports`
+  uint32_t store_domid;                                     // remote domain of the store ports
+  std::array<uint32_t, kVirqs> virq_ports;                  // port bound to each VIRQ, or 0
+  std::array<uint32_t, kVirqs> virq_domids;                 // domain that owns that port
   std::array<uint32_t, kFirstReservedDomid> slot_by_domid;  // domid -> slot + 1, or 0 if unused
   std::array<HandleState, kHandles> handles;
   std::array<PortState, kDom0Ports> dom0_ports;

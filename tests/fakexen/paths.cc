@@ -21,9 +21,9 @@
 
 namespace {
 
-using vxs::fakexen::Machine;
 using vxs::fakexen::current_domid;
 using vxs::fakexen::current_machine;
+using vxs::fakexen::Machine;
 
 using namespace std::string_view_literals;
 
@@ -147,7 +147,8 @@ int access(const char* path, int mode) noexcept {
 }
 
 int rename(const char* from, const char* to) noexcept {
-  return real_function<int(const char*, const char*)>("rename")(redirect_path(from).c_str(), redirect_path(to).c_str());
+  return real_function<int(const char*, const char*)>("rename")(redirect_path(from).c_str(),
+                                                                redirect_path(to).c_str());
 }
 
 int stat(const char* __restrict path, struct stat* __restrict info) noexcept {
@@ -155,7 +156,8 @@ int stat(const char* __restrict path, struct stat* __restrict info) noexcept {
 }
 
 int stat64(const char* __restrict path, struct stat64* __restrict info) noexcept {
-  return real_function<int(const char*, struct stat64*)>("stat64")(redirect_path(path).c_str(), info);
+  return real_function<int(const char*, struct stat64*)>("stat64")(redirect_path(path).c_str(),
+                                                                   info);
 }
 
 int bind(int fd, const struct sockaddr* address, socklen_t length) noexcept {

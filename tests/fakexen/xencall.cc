@@ -13,8 +13,8 @@ extern "C" {
 #include <map>
 #include <memory>
 
-#include "tests/fakexen/domains.hh"
 #include "tests/fakexen/current_machine.hh"
+#include "tests/fakexen/domains.hh"
 
 struct xencall_handle {
   std::map<uintptr_t, size_t> buffers;  // address -> length
@@ -55,7 +55,8 @@ int list_domains(const xencall_handle& handle, xen_sysctl& call) {
   auto& list = call.u.getdomaininfolist;
   uint64_t buffer = 0;
   std::memcpy(&buffer, &list.buffer, sizeof buffer);
-  if (!is_hypercall_buffer(handle, buffer, list.max_domains * sizeof(xc_domaininfo_t))) return fail(EFAULT);
+  if (!is_hypercall_buffer(handle, buffer, list.max_domains * sizeof(xc_domaininfo_t)))
+    return fail(EFAULT);
   const int count = xc_domain_getinfolist(nullptr, list.first_domain, list.max_domains,
                                           reinterpret_cast<xc_domaininfo_t*>(buffer));
   if (count < 0) return -1;
@@ -84,7 +85,8 @@ int get_domain_state(xen_domctl& call) {
   if (reply.pad0 != 0) return fail(EINVAL);
   reply.state = static_cast<uint16_t>(1 | (domain->shutdown ? 2 : 0) | (domain->dying ? 8 : 0));
   // Xen's unique IDs are pseudo-random and use all 64 bits.
-  reply.unique_id = ((uint64_t{domain->instance_id} << 16 | domain->domid) + 1) * 0x9E3779B97F4A7C15;
+  reply.unique_id =
+      ((uint64_t{domain->instance_id} << 16 | domain->domid) + 1) * 0x9E3779B97F4A7C15;
   std::memcpy(call.u.pad, &reply, sizeof reply);
   return 0;
 }

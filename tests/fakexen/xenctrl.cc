@@ -8,15 +8,15 @@ extern "C" {
 #include <cerrno>
 #include <cstring>
 
-#include "tests/fakexen/domains.hh"
 #include "tests/fakexen/current_machine.hh"
+#include "tests/fakexen/domains.hh"
 
 namespace {
 
-using vxs::fakexen::Domain;
-using vxs::fakexen::next_domain;
 using vxs::fakexen::current_domid;
 using vxs::fakexen::current_machine;
+using vxs::fakexen::Domain;
+using vxs::fakexen::next_domain;
 
 // Calls fill(domain, slot) for up to `max` domains with a domid >= `first`. Returns the number of
 // slots filled.
@@ -113,8 +113,9 @@ int xc_evtchn_status(xc_interface*, xc_evtchn_status_t* status) {
 // with munmap(), so the mapping is not tracked and does not keep a dying domain alive.
 void* xc_map_foreign_range(xc_interface*, uint32_t domid, int size, int, unsigned long frame) {
   const bool is_ring_page = size == static_cast<int>(vxs::fakexen::kPageSize) &&
-                    frame == vxs::fakexen::kStoreGfn && current_machine() != nullptr;
-  const auto page = is_ring_page ? current_machine()->map_page(domid, false) : tl::unexpected(EINVAL);
+                            frame == vxs::fakexen::kStoreGfn && current_machine() != nullptr;
+  const auto page =
+      is_ring_page ? current_machine()->map_page(domid, false) : tl::unexpected(EINVAL);
   if (page) return *page;
   errno = page.error();
   return nullptr;

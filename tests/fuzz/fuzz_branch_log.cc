@@ -49,7 +49,8 @@ void check_resumed(const OpenTransaction& open, const Caller& caller) {
   const auto decoded = read_branch_log(bytes, fixture.perms);
   check(decoded && decoded->size() == 1 && decoded->front().entries.size() == open.entries.size(),
         "the log must round-trip");
-  const auto branch = Branch::resume(head, caller, open.id, decoded->front().entries, HashKey{1, 2});
+  const auto branch =
+      Branch::resume(head, caller, open.id, decoded->front().entries, HashKey{1, 2});
   check(branch->base_seq() == 1, "a resumed branch must be based on the head");
   const vxs::store::Change change{.kind = vxs::store::ChangeKind::kWrite,
                                   .implicit = false,

@@ -108,7 +108,8 @@ void apply_to_tree(const CommitRecord& commit, vxs::fuzz::SmallTree& fixture) {
   for (const Change& change : commit.changes) {
     const std::uint64_t previous_hash = fixture.tree.state_hash();
     if (!fixture.tree.apply(change, commit.seq)) {
-      check(fixture.tree.state_hash() == previous_hash, "a rejected change must not modify the tree");
+      check(fixture.tree.state_hash() == previous_hash,
+            "a rejected change must not modify the tree");
     }
   }
   vxs::fuzz::check_tree(fixture.tree);

@@ -119,7 +119,7 @@ Extent overwrite_frame(Segment& segment, std::size_t from_index, std::size_t to_
 
 /// Injects the fault and returns the byte range that it may have changed.
 Extent inject_fault(Segment& segment, unsigned flags, std::size_t position, std::size_t length,
-                 unsigned char pattern) {
+                    unsigned char pattern) {
   if ((flags & kFaultFlag) == 0) return {};
   if ((flags & kOverwriteFlag) != 0) return overwrite_frame(segment, pattern, position);
   std::string& file = segment.file;
@@ -135,7 +135,7 @@ Extent inject_fault(Segment& segment, unsigned flags, std::size_t position, std:
 }
 
 void check_scan_result(const Segment& segment, unsigned flags, const Extent& fault, Seq last_read,
-           SegmentScan::Step end) {
+                       SegmentScan::Step end) {
   using Step = SegmentScan::Step;
   const bool is_untouched = fault.begin == fault.end;
   if (is_untouched) {
@@ -150,8 +150,8 @@ void check_scan_result(const Segment& segment, unsigned flags, const Extent& fau
           "the loss of a published record must be reported");
     return;
   }
-  Seq certainly_durable = 0;    // according to the batch headers that are intact
-  Seq possibly_durable = 0;  // according to all batch headers
+  Seq certainly_durable = 0;  // according to the batch headers that are intact
+  Seq possibly_durable = 0;   // according to all batch headers
   for (const Segment::Batch& batch : segment.batches) {
     possibly_durable = std::max(possibly_durable, batch.durable_up_to);
     if (!fault.overlaps(batch.offset, kBatchHeaderBytes)) {
@@ -183,7 +183,8 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   SegmentScan::Step step = scan.next();
   for (; step == SegmentScan::Step::kRecord; step = scan.next()) {
     ++last_read;
-    check(last_read <= segment.last_seq(), "the scan must not return more records than were written");
+    check(last_read <= segment.last_seq(),
+          "the scan must not return more records than were written");
     check(scan.frame().seq == last_read && scan.frame().type == kType &&
               scan.frame().payload == segment.payloads[last_read - kFirstSeq],
           "each record must match the one that was written");

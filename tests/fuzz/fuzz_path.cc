@@ -19,7 +19,8 @@ void check_canonical(std::string_view path) {
   std::string joined;
   std::size_t count = 0;
   for (const std::string_view name : PathComponents(path)) {
-    check(!name.empty() && points_into(name, path), "components must be non-empty views of the path");
+    check(!name.empty() && points_into(name, path),
+          "components must be non-empty views of the path");
     if (!is_special(path) || count > 0) joined += '/';
     joined += name;
     ++count;

@@ -40,7 +40,8 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   std::string_view rest = text;
   for (const PermEntry& entry : *entries) {
     const auto split = split_first(rest);
-    check(split.has_value() && !split->first.empty(), "each entry must come from a non-empty string");
+    check(split.has_value() && !split->first.empty(),
+          "each entry must come from a non-empty string");
     check(entry.domid == reference_domid(split->first), "the domid must match the input");
     check(access_letter(entry.access) == split->first.front(),
           "the access letter must match the input");

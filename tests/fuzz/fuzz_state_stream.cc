@@ -11,8 +11,8 @@
 #include "protocol/migration/stream_reader.hh"
 #include "protocol/migration/stream_writer.hh"
 #include "store/migration/export_state.hh"
-#include "store/migration/import_state.hh"
 #include "store/migration/finalise_import.hh"
+#include "store/migration/import_state.hh"
 #include "tests/fuzz/check.hh"
 #include "tests/fuzz/small_tree.hh"
 
@@ -108,7 +108,7 @@ void check_records(std::string_view stream) {
 }
 
 std::string export_stream(const vxs::store::Tree& tree, const vxs::store::SystemState& system,
-                     const std::vector<migration::LiveConnection>& connections) {
+                          const std::vector<migration::LiveConnection>& connections) {
   auto result = migration::export_state(tree, system, connections, {});
   check(result.has_value(), "an imported state must be exportable");
   return std::move(result->stream);

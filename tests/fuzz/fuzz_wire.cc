@@ -35,8 +35,7 @@ void check_result(const DecodeResult& result, std::string_view buffered) {
       check(result.payload.size() == result.header.len, "the payload length must match the header");
       check(result.payload.size() <= kMaxPayload, "the payload must not exceed the limit");
       check(points_into(result.payload, buffered), "the payload must point into the buffer");
-      check(reencode(result) == buffered.substr(0, result.consumed),
-            "the frame must round-trip");
+      check(reencode(result) == buffered.substr(0, result.consumed), "the frame must round-trip");
       check(result.missing == 0, "a complete frame must have no missing bytes");
       break;
     case DecodeStatus::kNeedMore:

@@ -94,7 +94,8 @@ TEST(Credentials, MasksEscapedTextTruncatedAtAnyByte) {
     for (std::size_t size = 1; size <= plain.size(); ++size) {
       const std::string displayed =
           '"' + escaped(plain.substr(0, size)) + '"' + (size < plain.size() ? "…" : "");
-      const std::string line = mask_displayed_credentials("write /a " + displayed + "→" + displayed);
+      const std::string line =
+          mask_displayed_credentials("write /a " + displayed + "→" + displayed);
       EXPECT_EQ(line.find('Z'), std::string::npos) << line;
       EXPECT_NE(line.find("→\""), std::string::npos) << line;
     }

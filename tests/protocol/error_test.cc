@@ -11,9 +11,9 @@ namespace vxs::protocol {
 namespace {
 
 constexpr Error kAllErrors[] = {Error::kInval,    Error::kAcces,  Error::kExist, Error::kIsdir,
-                          Error::kNoent,    Error::kNomem,  Error::kNospc, Error::kIo,
-                          Error::kNotempty, Error::kNosys,  Error::kRofs,  Error::kBusy,
-                          Error::kAgain,    Error::kIsconn, Error::k2big,  Error::kPerm};
+                                Error::kNoent,    Error::kNomem,  Error::kNospc, Error::kIo,
+                                Error::kNotempty, Error::kNosys,  Error::kRofs,  Error::kBusy,
+                                Error::kAgain,    Error::kIsconn, Error::k2big,  Error::kPerm};
 
 TEST(Error, B0_4_NamesMatchXsWireHeader) {
   const std::set<std::string_view> expected{

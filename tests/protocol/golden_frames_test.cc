@@ -35,7 +35,7 @@ struct Exchange {
 };
 
 Exchange request_and_reply(MessageType type, std::string_view request, std::string_view reply,
-              std::uint32_t tx_id = 0) {
+                           std::uint32_t tx_id = 0) {
   return {type, {{type, 0x01020304, tx_id, request}, {type, 0x01020304, tx_id, reply}}};
 }
 
@@ -44,24 +44,24 @@ std::vector<Exchange> exchanges() {
   const std::string_view ok = bytes("OK\0");
   return {
       request_and_reply(kControl,
-           bytes("quota\0set\0nodes\0"
-                 "2000\0"),
-           ok),
+                        bytes("quota\0set\0nodes\0"
+                              "2000\0"),
+                        ok),
       request_and_reply(kDirectory, bytes("/tool\0"), bytes("xenstored\0vxs\0")),
       request_and_reply(kRead, bytes("/x\0"), bytes("raw \xff value\0with NUL"), 7),
       request_and_reply(kGetPerms, bytes("@releaseDomain\0"), bytes("n0\0r32757\0")),
       request_and_reply(kWatch,
-           bytes("device\0token\0"
-                 "2\0"),
-           ok),
+                        bytes("device\0token\0"
+                              "2\0"),
+                        ok),
       request_and_reply(kUnwatch, bytes("device\0\0"), ok),
       request_and_reply(kTransactionStart, bytes("\0"), bytes("4294967295\0")),
       request_and_reply(kTransactionEnd, bytes("T\0"), ok, 0xffffffff),
       request_and_reply(kIntroduce,
-           bytes("5\0"
-                 "1044476\0"
-                 "2\0"),
-           ok),
+                        bytes("5\0"
+                              "1044476\0"
+                              "2\0"),
+                        ok),
       request_and_reply(kRelease, bytes("5\0"), ok),
       request_and_reply(kGetDomainPath, bytes("007\0"), bytes("/local/domain/7\0")),
       request_and_reply(kWrite, bytes("/x\0value"), ok, 1),
@@ -73,24 +73,24 @@ std::vector<Exchange> exchanges() {
       request_and_reply(kIsDomainIntroduced, bytes("32752\0"), bytes("T\0")),
       request_and_reply(kResume, bytes("5\0"), ok),
       request_and_reply(kSetTarget,
-           bytes("6\0"
-                 "5\0"),
-           ok),
+                        bytes("6\0"
+                              "5\0"),
+                        ok),
       request_and_reply(kResetWatches, bytes("\0"), ok),
       request_and_reply(kDirectoryPart,
-           bytes("/x\0"
-                 "0\0"),
-           bytes("42\0a\0b\0\0")),
+                        bytes("/x\0"
+                              "0\0"),
+                        bytes("42\0a\0b\0\0")),
       request_and_reply(kGetFeature, bytes(""), bytes("14\0")),
       request_and_reply(kSetFeature,
-           bytes("5\0"
-                 "6\0"),
-           ok),
+                        bytes("5\0"
+                              "6\0"),
+                        ok),
       request_and_reply(kGetQuota, bytes("5\0nodes\0"), bytes("1000\0")),
       request_and_reply(kSetQuota,
-           bytes("5\0nodes\0"
-                 "0\0"),
-           ok),
+                        bytes("5\0nodes\0"
+                              "0\0"),
+                        ok),
   };
 }
 

@@ -153,7 +153,8 @@ RC_GTEST_PROP(PathProperty, C5_MatchesReferenceImplementation, ()) {
   const std::string raw = *pathlike();
   const PathContext context = *any_context();
   std::string scratch;
-  RC_ASSERT(canonicalize_path(raw, context, scratch).has_value() == reference_is_valid_path(raw, context));
+  RC_ASSERT(canonicalize_path(raw, context, scratch).has_value() ==
+            reference_is_valid_path(raw, context));
 }
 
 RC_GTEST_PROP(PermissionsProperty, B8_3_PermissionListRoundTrips, ()) {

@@ -137,7 +137,8 @@ TEST_F(RingPageTest, A16_ProgressIsInvisibleUntilPublished) {
 TEST_F(RingPageTest, A16_LoadsEachIndexOnlyOnce) {
   set_indices(RingDirection::kRequests, 0, 10);
   auto reader = RingReader::load(page, RingDirection::kRequests);
-  set_indices(RingDirection::kRequests, 0x40000000, 0xc0000000);  // the guest overwrites the indices
+  set_indices(RingDirection::kRequests, 0x40000000,
+              0xc0000000);  // the guest overwrites the indices
   EXPECT_EQ(reader->available(), 10U);
   std::string bytes(4, '?');
   reader->read(bytes);

@@ -28,18 +28,18 @@ if(TARGET vxs_etcd)
     SOURCES archive_test.cc fleet_test.cc fleet_vms_test.cc roles_test.cc
     LINK vxs_etcd_test_support vxs_replication
     TIMEOUT 120 PARTS 2)
-  vxs_test(replication_etcd_shared_test
+  vxs_test(replication_etcd_ha_test
     SOURCES load_generator.cc ha_host.cc ha_store_test.cc tcp_proxy.cc
     LINK vxs_etcd_test_support vxs_replication
     TIMEOUT 120 PARTS 2)
-  add_dependencies(replication_etcd_shared_test vxenstored vxenstored-supervise vxenstored-replicate vxs)
+  add_dependencies(replication_etcd_ha_test vxenstored vxenstored-supervise vxenstored-replicate vxs)
   add_dependencies(replication_etcd_fleet_test fakexen vxenstored vxenstored-replicate vxs)
   # This test checks timing thresholds, which are meaningless in a sanitizer build.
   if(VXS_SANITIZE STREQUAL "")
-    vxs_test(replication_etcd_takeover_test
+    vxs_test(replication_etcd_failover_test
       SOURCES large_store_test.cc load_generator.cc ha_host.cc tcp_proxy.cc
       LINK vxs_etcd_test_support vxs_replication vxs_bench
       TIMEOUT 120)
-    add_dependencies(replication_etcd_takeover_test vxenstored vxenstored-supervise vxenstored-replicate)
+    add_dependencies(replication_etcd_failover_test vxenstored vxenstored-supervise vxenstored-replicate)
   endif()
 endif()

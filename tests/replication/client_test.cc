@@ -48,13 +48,14 @@ TEST(EtcdClient, PaginatesAtOneRevisionAndDeletesByPrefix) {
   ASSERT_TRUE(page && page->more && page->keys.size() == 2);
   const std::int64_t snapshot_revision = page->revision;
 
-  const Transaction removal{.guard = "/none", .guard_revision = 0, .deleted_prefixes = {"/a/"}, .puts = {}};
+  const Transaction removal{
+      .guard = "/none", .guard_revision = 0, .deleted_prefixes = {"/a/"}, .puts = {}};
   const CommitResult removed = etcd->commit(removal);
   ASSERT_EQ(removed.outcome, Outcome::kCommitted) << removed.error;
   const replication::ReadRequest next_page{.from = page->keys[1].key + '\0',
-                               .to = replication::end_of_prefix("/a/"),
-                               .revision = snapshot_revision,
-                               .keys_only = true};
+                                           .to = replication::end_of_prefix("/a/"),
+                                           .revision = snapshot_revision,
+                                           .keys_only = true};
   page = etcd->read(next_page);
   ASSERT_TRUE(page && !page->more && page->keys.size() == 1);
   EXPECT_EQ(page->keys[0].key, "/a/y");

@@ -6,8 +6,8 @@
 
 #include "replication/vms/domain_monitor.hh"
 #include "tests/replication/fake_toolstack.hh"
-#include "tests/support/fake_machine.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/fake_machine.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -17,11 +17,12 @@ namespace vxs::test {
 namespace {
 
 using namespace support;
-using replication::Domains;
 using replication::DomainMonitor;
+using replication::Domains;
 
 // Waits for an update that satisfies `condition`. Returns false on timeout.
-bool wait_for_domains(DomainMonitor& monitor, const std::function<bool(const Domains&)>& condition) {
+bool wait_for_domains(DomainMonitor& monitor,
+                      const std::function<bool(const Domains&)>& condition) {
   return eventually([&] {
     const auto domains = monitor.take_update();
     return domains && condition(*domains);
@@ -52,9 +53,11 @@ void check_tracks_vms(FakeMachine& machine, const std::string& socket) {
   // XCP-ng changes the UUID at the end of an incoming migration.
   machine.set_handle(6, {0xf1});
   ASSERT_EQ(write(toolstack, "/local/domain/6/vm", "/vm/final"), "");
-  ASSERT_TRUE(wait_for_domains(monitor, [](const Domains& domains) { return domains.at(6).vm == "/vm/final"; }));
+  ASSERT_TRUE(wait_for_domains(
+      monitor, [](const Domains& domains) { return domains.at(6).vm == "/vm/final"; }));
   machine.destroy(5);
-  ASSERT_TRUE(wait_for_domains(monitor, [](const Domains& domains) { return !domains.contains(5); }));
+  ASSERT_TRUE(
+      wait_for_domains(monitor, [](const Domains& domains) { return !domains.contains(5); }));
 }
 
 TEST(DomainMonitorTest, TracksVmsOnCXenstored) {
@@ -76,12 +79,14 @@ TEST(DomainMonitorTest, TracksVmsOnVxenstoredAcrossCrash) {
   VxenstoredProcess daemon({.machine = machine.dir()});
   check_tracks_vms(machine, daemon.socket_path());
   DomainMonitor monitor({"name"});
-  ASSERT_TRUE(wait_for_domains(monitor, [](const Domains& domains) { return domains.size() == 1; }));
+  ASSERT_TRUE(
+      wait_for_domains(monitor, [](const Domains& domains) { return domains.size() == 1; }));
   daemon.kill9();
   ASSERT_TRUE(eventually([&] { return !monitor.daemon_status().unreachable_since.empty(); }));
   EXPECT_FALSE(monitor.take_update());  // an outage must not be reported as an empty VM list
   daemon.restart();
-  ASSERT_TRUE(wait_for_domains(monitor, [](const Domains& domains) { return domains.at(6).vm == "/vm/final"; }));
+  ASSERT_TRUE(wait_for_domains(
+      monitor, [](const Domains& domains) { return domains.at(6).vm == "/vm/final"; }));
   EXPECT_EQ(monitor.daemon_status().unreachable_since, "");
 }
 

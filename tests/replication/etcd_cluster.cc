@@ -35,7 +35,8 @@ class RetryingClient final : public replication::Etcd {
  public:
   explicit RetryingClient(std::unique_ptr<Etcd> client) : client_(std::move(client)) {}
 
-  tl::expected<replication::Page, std::string> read(const replication::ReadRequest& query) override {
+  tl::expected<replication::Page, std::string> read(
+      const replication::ReadRequest& query) override {
     tl::expected<replication::Page, std::string> page;
     support::eventually([&] {
       page = client_->read(query);
@@ -154,7 +155,8 @@ std::size_t EtcdCluster::leader() const {
       const std::size_t line = status.find(addresses_[i] + ",");
       if (line == std::string::npos) continue;
       const std::string_view remainder = std::string_view(status).substr(line);
-      if (remainder.substr(0, remainder.find('\n')).find("B, true, ") != std::string::npos) found = i;
+      if (remainder.substr(0, remainder.find('\n')).find("B, true, ") != std::string::npos)
+        found = i;
     }
     return found < addresses_.size();
   });
@@ -167,8 +169,10 @@ void EtcdCluster::fill() const {
   const std::string filler(1 << 18, 'x');
   const bool is_full = support::eventually(
       [&] {
-        const auto result = client->commit(
-            {.guard = "/none", .guard_revision = 0, .deleted_prefixes = {}, .puts = {{"/filler", filler}}});
+        const auto result = client->commit({.guard = "/none",
+                                            .guard_revision = 0,
+                                            .deleted_prefixes = {},
+                                            .puts = {{"/filler", filler}}});
         return result.error.find("space exceeded") != std::string::npos;
       },
       3 * support::kDefaultTimeout);
@@ -208,9 +212,11 @@ std::uint64_t EtcdCluster::max_database_size() const {
 
 std::string EtcdCluster::etcdctl(std::vector<std::string> arguments) const {
   std::string endpoints;
-  for (const std::string& address : addresses_) endpoints += (endpoints.empty() ? "" : ",") + address;
+  for (const std::string& address : addresses_)
+    endpoints += (endpoints.empty() ? "" : ",") + address;
   support::require_program("/usr/bin/etcdctl", "apt install etcd-client");
-  arguments.insert(arguments.begin(), {"env", "ETCDCTL_API=3", "ETCDCTL_ENDPOINTS=" + endpoints, "etcdctl"});
+  arguments.insert(arguments.begin(),
+                   {"env", "ETCDCTL_API=3", "ETCDCTL_ENDPOINTS=" + endpoints, "etcdctl"});
   return run_program(arguments).out;
 }
 

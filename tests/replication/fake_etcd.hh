@@ -11,10 +11,10 @@ namespace vxs::test {
 
 class FakeEtcd final : public replication::Etcd {
  public:
-  tl::expected<replication::Page, std::string> read(const replication::ReadRequest& query) override {
+  tl::expected<replication::Page, std::string> read(
+      const replication::ReadRequest& query) override {
     replication::Page page{.keys = {}, .more = false, .revision = revision_};
-    const auto end =
-        query.to.empty() ? keys_.upper_bound(query.from) : keys_.lower_bound(query.to);
+    const auto end = query.to.empty() ? keys_.upper_bound(query.from) : keys_.lower_bound(query.to);
     for (auto key = keys_.lower_bound(query.from); key != end; ++key) {
       if (query.limit > 0 && page.keys.size() == static_cast<std::size_t>(query.limit)) {
         page.more = true;

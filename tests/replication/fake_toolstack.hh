@@ -22,9 +22,9 @@ inline void start_vm(fakexen::Machine& machine, support::WireClient& toolstack, 
   const std::string domain_path = "/local/domain/" + std::to_string(domid);
   const support::FakeGuest guest(machine, domid);
   const bool ok = support::create_domain_path(toolstack, domid).empty() &&
-                    support::write(toolstack, domain_path + "/vm", "/vm/" + uuid).empty() &&
-                    support::write(toolstack, domain_path + "/name", name).empty() &&
-                    !toolstack.call(support::kIntroduce, guest.introduce_payload()).is_error();
+                  support::write(toolstack, domain_path + "/vm", "/vm/" + uuid).empty() &&
+                  support::write(toolstack, domain_path + "/name", name).empty() &&
+                  !toolstack.call(support::kIntroduce, guest.introduce_payload()).is_error();
   if (!ok) throw std::runtime_error("cannot start VM " + name);
 }
 

@@ -91,7 +91,9 @@ TEST_F(Fleet, MirrorRecoversFromEtcdOutageAndDataLoss) {
   ASSERT_TRUE(eventually([&] { return read_mirror("/a") == "2\n"; })) << mirror_log();
   const auto client = etcd_.connect_with_retries();
   ASSERT_EQ(
-      client->commit({.guard = "/none", .guard_revision = 0, .deleted_prefixes = {"/vxs/"}, .puts = {}})
+      client
+          ->commit(
+              {.guard = "/none", .guard_revision = 0, .deleted_prefixes = {"/vxs/"}, .puts = {}})
           .outcome,
       replication::CommitResult::Outcome::kCommitted);
   ASSERT_TRUE(eventually([&] { return read_mirror("/a") == "2\n"; })) << mirror_log();
@@ -108,7 +110,8 @@ TEST(FullEtcd, Bug_ReportsFullDatabaseAlthoughReadsSucceed) {
                            .puts = {{fmt::format("/filler/{}", key), std::string(50'000, 'x')}}});
   };
   int keys = 0;
-  while (fill(keys).outcome == replication::CommitResult::Outcome::kCommitted) ASSERT_LT(++keys, 100);
+  while (fill(keys).outcome == replication::CommitResult::Outcome::kCommitted)
+    ASSERT_LT(++keys, 100);
   const support::VxenstoredProcess host({.parent_dir = "/dev/shm"});
   const std::string log = host.dir() + "/copy.log";
   const auto mirror =
@@ -157,7 +160,8 @@ TEST_F(Fleet, BootstrapOverwritesOnlyWithReplace) {
 TEST_F(Fleet, OpenPropagatesExitStatusAndCleansUp) {
   write("/a", "1");
   ASSERT_EQ(fleet({"bootstrap", "one", "--journal-dir", host_.journal_dir()}).exit_code, 0);
-  const CompletedProcess result = fleet({"open", "one", "--", "sh", "-c", "echo $XENSTORED_RUNDIR; exit 7"});
+  const CompletedProcess result =
+      fleet({"open", "one", "--", "sh", "-c", "echo $XENSTORED_RUNDIR; exit 7"});
   EXPECT_EQ(result.exit_code, 7);
   ASSERT_THAT(result.out, HasSubstr("/vxs-fleet."));
   EXPECT_FALSE(std::ifstream(result.out.substr(0, result.out.size() - 1) + "/log"));
@@ -170,8 +174,8 @@ TEST_F(Fleet, RunsAsVxsSubcommand) {
       << "\"]\nname = \"host-c\"\n";
   const std::string config = host_.dir() + "/vxs.toml";
   write("/a/b", "c d");
-  const CompletedProcess bootstrap = run_program({"vxs", "--config", config, "fleet", "bootstrap", "one",
-                                 "--journal-dir", host_.journal_dir()});
+  const CompletedProcess bootstrap = run_program({"vxs", "--config", config, "fleet", "bootstrap",
+                                                  "one", "--journal-dir", host_.journal_dir()});
   ASSERT_EQ(bootstrap.exit_code, 0) << bootstrap.err;
   EXPECT_EQ(run_fleet({"vxs", "--config", config, "fleet", "open", "one", "--", "xenstore-ls", "-f",
                        "/a"})
@@ -183,17 +187,19 @@ TEST_F(Fleet, RunsAsVxsSubcommand) {
 
 // Regression test: the program used to abort.
 TEST(ReplicateOptions, Bug_ReportsFileThatOpensButCannotBeRead) {
-  const CompletedProcess ca = run_program(replicate_command({"https://127.0.0.1:1"}, "a", {"--ca", "/etc", "fleet"}));
+  const CompletedProcess ca =
+      run_program(replicate_command({"https://127.0.0.1:1"}, "a", {"--ca", "/etc", "fleet"}));
   EXPECT_EQ(ca.exit_code, 2);
   EXPECT_THAT(ca.err, HasSubstr("cannot read /etc: Is a directory"));
-  const CompletedProcess config = run_program({"vxenstored-replicate", "--config", "/proc/self/mem", "fleet"});
+  const CompletedProcess config =
+      run_program({"vxenstored-replicate", "--config", "/proc/self/mem", "fleet"});
   EXPECT_EQ(config.exit_code, 2);
   EXPECT_THAT(config.err, HasSubstr("/proc/self/mem: cannot read the file"));
 }
 
 TEST(ReplicateOptions, ManPageDocumentsAllOptions) {
   const std::string man_page = support::contents(std::string(std::getenv("VXS_SOURCE_DIR")) +
-                                             "/tools/man/vxenstored-replicate.8");
+                                                 "/tools/man/vxenstored-replicate.8");
   const std::regex option("--([a-z][a-z-]*)");
   for (const std::vector<std::string>& command : {std::vector<std::string>{},
                                                   {"mirror"},
@@ -235,7 +241,8 @@ TEST(ReplicateOptions, ReportsUsageErrors) {
               HasSubstr("unknown option '--hots'\nUsage: vxs fleet vms [OPTIONS] [PATTERN]\n"));
   EXPECT_THAT(usage_error({"fleet", "vms", "a", "b"}), HasSubstr("unexpected argument 'b'"));
   EXPECT_THAT(usage_error({"fleet", "vms", "--host"}), HasSubstr("missing value for --host"));
-  EXPECT_THAT(usage_error({"fleet", "open"}), HasSubstr("STORE is required\nUsage: vxs fleet open "));
+  EXPECT_THAT(usage_error({"fleet", "open"}),
+              HasSubstr("STORE is required\nUsage: vxs fleet open "));
   EXPECT_THAT(usage_error({"serve", "--ttl-ms", "1s"}),
               HasSubstr("--ttl-ms: invalid value '1s': expected an integer from 500 to 600000"));
 }

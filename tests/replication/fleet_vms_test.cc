@@ -10,15 +10,15 @@
 #include <fstream>
 
 #include "daemon/host/version.hh"
+#include "replication/leader/leader_key.hh"
 #include "replication/vms/vm_entry.hh"
-#include "replication/writer/leader_key.hh"
 #include "tests/replication/etcd_cluster.hh"
 #include "tests/replication/fake_toolstack.hh"
 #include "tests/replication/replicate.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/fake_machine.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/fake_machine.hh"
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/vxenstored_process.hh"
 
@@ -53,7 +53,7 @@ class FleetVms : public testing::Test {
   ChildProcess start_mirror(const std::string& host, const std::string& socket) {
     setenv("XENSTORED_PATH", socket.c_str(), 1);
     auto mirror = start_replicate(etcd_.addresses(), host, {"mirror", "--interval-ms", "100"},
-                                dir_.path() + "/" + host);
+                                  dir_.path() + "/" + host);
     unsetenv("XENSTORED_PATH");
     return mirror;
   }
@@ -62,11 +62,12 @@ class FleetVms : public testing::Test {
   }
   // Writes the keys that the host's mirror would have written, with a last heartbeat
   // `heartbeat_age` seconds ago.
-  void put_host(const std::string& name, std::int64_t heartbeat_age, const replication::VmEntry& vm) {
+  void put_host(const std::string& name, std::int64_t heartbeat_age,
+                const replication::VmEntry& vm) {
     put_host(etcd_, name, heartbeat_age, vm);
   }
-  static void put_host(const EtcdCluster& cluster, const std::string& name, std::int64_t heartbeat_age,
-                       const replication::VmEntry& vm) {
+  static void put_host(const EtcdCluster& cluster, const std::string& name,
+                       std::int64_t heartbeat_age, const replication::VmEntry& vm) {
     const replication::LeaderKey leader_key{
         .host = name, .id = "1", .term = 1, .heartbeat = 1, .time = timestamp_ago(heartbeat_age)};
     const auto etcd = cluster.connect_with_retries();
@@ -74,14 +75,15 @@ class FleetVms : public testing::Test {
     const std::string last_boot =
         replication::last_boot_to_json({.boot_id = boot_id.substr(0, 36), .vms = {vm}});
     const std::string prefix = replication::vm_prefix(name);
-    ASSERT_EQ(etcd->commit({.guard = replication::leader_key_name(name),
-                            .guard_revision = 0,
-                            .deleted_prefixes = {},
-                            .puts = {{replication::leader_key_name(name), format_leader_key(leader_key)},
-                                     {prefix + vm.uuid, vm_to_json(vm)},
-                                     {prefix + "last-boot", last_boot}}})
-                  .outcome,
-              replication::CommitResult::Outcome::kCommitted);
+    ASSERT_EQ(
+        etcd->commit({.guard = replication::leader_key_name(name),
+                      .guard_revision = 0,
+                      .deleted_prefixes = {},
+                      .puts = {{replication::leader_key_name(name), format_leader_key(leader_key)},
+                               {prefix + vm.uuid, vm_to_json(vm)},
+                               {prefix + "last-boot", last_boot}}})
+            .outcome,
+        replication::CommitResult::Outcome::kCommitted);
   }
   static replication::VmEntry old_vm(const char* uuid, const std::string& name) {
     return {.uuid = uuid, .domid = 7, .since = timestamp_ago(1'000), .nodes = {{"name", name}}};
@@ -199,7 +201,8 @@ TEST_F(FleetVms, ShowsXenstoreVersionAndReachability) {
   // The daemon hangs: its connections stay open, but it sends no replies.
   host_a.process().signal(SIGSTOP);
   const std::string now = timestamp_ago(0);
-  ASSERT_TRUE(wait_for_output("Xenstore unreachable since " + now.substr(0, 10))) << read_file("host-a");
+  ASSERT_TRUE(wait_for_output("Xenstore unreachable since " + now.substr(0, 10)))
+      << read_file("host-a");
   EXPECT_TRUE(eventually([&] {
     return read_file("host-a").find("no reply from the Xenstore daemon at " +
                                     host_a.socket_path()) != std::string::npos;
@@ -217,14 +220,14 @@ TEST_F(FleetVms, WebUiListsVmsAndHostReachability) {
   put_host("host-a", kReachableAge, old_vm(kWeb, "web"));
   put_host("host-b", 300, old_vm(kDb, "db"));
   const VxenstoredProcess local_daemon;
-  ASSERT_TRUE(
-      eventually([&] { return std::filesystem::exists(local_daemon.state_dir() + "/history.git/HEAD"); }));
+  ASSERT_TRUE(eventually(
+      [&] { return std::filesystem::exists(local_daemon.state_dir() + "/history.git/HEAD"); }));
   const std::string config = dir_.path() + "/toml";
   std::ofstream(config) << fmt::format("[replication]\netcd = ['{}']\n", etcd_.addresses()[0]);
-  const auto web_server =
-      start_program({required_env("VXS_BUILD_DIR") + "/tools/vxs", "--config", config,
-                     "--state-dir", local_daemon.state_dir(), "--json", "web", "--listen", "127.0.0.1:0"},
-                    dir_.path() + "/page");
+  const auto web_server = start_program(
+      {required_env("VXS_BUILD_DIR") + "/tools/vxs", "--config", config, "--state-dir",
+       local_daemon.state_dir(), "--json", "web", "--listen", "127.0.0.1:0"},
+      dir_.path() + "/page");
   ASSERT_TRUE(eventually([&] { return read_file("page").find("token=") != std::string::npos; }))
       << read_file("page");
   // The output looks like {...,"url":"http://localhost:PORT/#host=...&token=...",...
@@ -233,10 +236,10 @@ TEST_F(FleetVms, WebUiListsVmsAndHostReachability) {
   CompletedProcess response;
   // Retry, because the web UI lists no VMs if a call to etcd times out.
   eventually([&] {
-    response =
-        run_program({"curl", "--silent", "--header",
-                     "Authorization: Bearer " + output.substr(token, output.find('"', token) - token),
-                     output.substr(address, output.find('#') - address) + "api/fleet"});
+    response = run_program(
+        {"curl", "--silent", "--header",
+         "Authorization: Bearer " + output.substr(token, output.find('"', token) - token),
+         output.substr(address, output.find('#') - address) + "api/fleet"});
     return response.out.find("host-a") != std::string::npos;
   });
   EXPECT_THAT(response.out, HasSubstr(R"("vm":"web","host":"host-a","host_reachable":true)"));
@@ -252,8 +255,7 @@ TEST_F(FleetVms, QueriesAllPoolsAndReportsUnreachablePool) {
     std::ofstream(dir_.path() + "/toml")
         << fmt::format("[fleet.paris]\netcd = ['{}']\n[fleet.rome]\netcd = ['{}']\n{}",
                        etcd_.addresses()[0], rome.addresses()[0], extra_config);
-    args.insert(args.begin(),
-                 {"vxenstored-replicate", "--config", dir_.path() + "/toml", "fleet"});
+    args.insert(args.begin(), {"vxenstored-replicate", "--config", dir_.path() + "/toml", "fleet"});
     return run_fleet(args);
   };
   const CompletedProcess stores = query("", {});

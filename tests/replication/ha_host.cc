@@ -25,9 +25,8 @@ std::vector<pid_t> process_tree(pid_t root) {
 
 }  // namespace
 
-HaHost::HaHost(const EtcdCluster& etcd, std::string name,
-                       std::vector<std::string> arguments,
-                       const std::function<void(const HaHost&)>& prepare)
+HaHost::HaHost(const EtcdCluster& etcd, std::string name, std::vector<std::string> arguments,
+               const std::function<void(const HaHost&)>& prepare)
     : name_(std::move(name)), arguments_(std::move(arguments)), dir_("/dev/shm") {
   for (const std::string& member : etcd.addresses()) {
     proxies_.push_back(std::make_unique<TcpProxy>(member));

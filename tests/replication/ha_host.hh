@@ -20,7 +20,7 @@ class HaHost {
   // Calls `prepare`, if given, and then starts the replicator. `arguments` are additional options
   // for `serve`.
   HaHost(const EtcdCluster& etcd, std::string name, std::vector<std::string> arguments = {},
-             const std::function<void(const HaHost&)>& prepare = {});
+         const std::function<void(const HaHost&)>& prepare = {});
   ~HaHost();
 
   [[nodiscard]] const std::string& name() const { return name_; }

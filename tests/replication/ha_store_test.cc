@@ -9,11 +9,11 @@
 #include <fstream>
 #include <map>
 
-#include "replication/writer/leader_key.hh"
+#include "replication/leader/leader_key.hh"
 #include "tests/replication/etcd_cluster.hh"
+#include "tests/replication/ha_host.hh"
 #include "tests/replication/load_generator.hh"
 #include "tests/replication/replicate.hh"
-#include "tests/replication/ha_host.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"
@@ -87,10 +87,12 @@ TEST(HaStore, StopsServingAndSuggestsBootstrapIfEtcdIsWiped) {
   EtcdCluster etcd(1);
   HaHost a(etcd, "a");
   ASSERT_TRUE(eventually([&] { return write(a, "/a", "1"); })) << a.log();
-  ASSERT_EQ(etcd.connect_with_retries()
-                ->commit({.guard = "/none", .guard_revision = 0, .deleted_prefixes = {"/vxs/"}, .puts = {}})
-                .outcome,
-            replication::CommitResult::Outcome::kCommitted);
+  ASSERT_EQ(
+      etcd.connect_with_retries()
+          ->commit(
+              {.guard = "/none", .guard_revision = 0, .deleted_prefixes = {"/vxs/"}, .puts = {}})
+          .outcome,
+      replication::CommitResult::Outcome::kCommitted);
   EXPECT_NE(a.replicator().wait(support::kDefaultTimeout).value_or(0), 0);
   EXPECT_THAT(a.log(), HasSubstr("`vxs fleet bootstrap ha --journal-dir "));
   EXPECT_EQ(read(a, "/a"), "");
@@ -229,7 +231,8 @@ TEST(HaStore, HoldsRepliesAndLogsRemedyWhileEtcdIsFull) {
     return unhealthy.out.find("space exceeded") != std::string::npos;
   });
   EXPECT_EQ(unhealthy.exit_code, 1) << unhealthy.out << unhealthy.err;
-  EXPECT_THAT(unhealthy.out, testing::ContainsRegex("etcd: +no quorum for [0-9]+ s: .*space exceeded"));
+  EXPECT_THAT(unhealthy.out,
+              testing::ContainsRegex("etcd: +no quorum for [0-9]+ s: .*space exceeded"));
   EXPECT_THROW((void)client.reply(std::chrono::milliseconds(1)), support::WireError);
 
   etcd.reclaim_space();
@@ -240,8 +243,7 @@ TEST(HaStore, HoldsRepliesAndLogsRemedyWhileEtcdIsFull) {
 
 struct HaCluster {
   HaCluster() {
-    for (const char* name : {"a", "b", "c"})
-      hosts.push_back(std::make_unique<HaHost>(etcd, name));
+    for (const char* name : {"a", "b", "c"}) hosts.push_back(std::make_unique<HaHost>(etcd, name));
   }
   // Returns the host that is serving according to the leader key, or nullptr.
   HaHost* current_leader() {
@@ -279,8 +281,7 @@ const Fault kFaults[]{
     {.name = "leader hangs", .inject = [](HaHost& host) { host.signal_all(SIGSTOP); }},
     {.name = "leader partitioned", .inject = [](HaHost& host) { host.partition(); }},
     {.name = "etcd's leader killed", .kills_etcd_leader = true},
-    {.name = "replicator hangs",
-     .inject = [](HaHost& host) { host.replicator().signal(SIGSTOP); }},
+    {.name = "replicator hangs", .inject = [](HaHost& host) { host.replicator().signal(SIGSTOP); }},
     {.name = "leader and etcd's leader killed", .kills_host = true, .kills_etcd_leader = true},
     {.name = "etcd full", .fills_etcd = true},
 };
@@ -292,7 +293,8 @@ void fill_etcd_temporarily(const EtcdCluster& etcd, const LoadGenerator& load) {
   std::this_thread::sleep_for(std::chrono::milliseconds(300));  // let all members see the alarm
   const std::int64_t begin = steady_ns();
   std::this_thread::sleep_for(std::chrono::milliseconds(700));
-  EXPECT_LT(load.last_acked_write_start(), begin) << "a write was acknowledged although etcd was full";
+  EXPECT_LT(load.last_acked_write_start(), begin)
+      << "a write was acknowledged although etcd was full";
   etcd.reclaim_space();
 }
 
@@ -304,7 +306,8 @@ TEST(HaStore, StaysLinearizableUnderFaults) {
   std::vector<std::string> sockets;
   for (const auto& host : cluster.hosts) sockets.push_back(host->socket());
   LoadGenerator load(sockets, 6);
-  ASSERT_TRUE(eventually([&] { return load.last_acked_write_start() > 0; })) << cluster.hosts[0]->log();
+  ASSERT_TRUE(eventually([&] { return load.last_acked_write_start() > 0; }))
+      << cluster.hosts[0]->log();
 
   std::map<std::string, std::vector<std::int64_t>> outage_ms;
   for (std::size_t i = 0; i < fault_count; ++i) {

@@ -1,14 +1,14 @@
 // Tests JournalMirror and JournalRestorer. However the journal directory changes, etcd must hold a
 // valid journal after every transaction, and that journal must contain all records that the mirror
 // reports as replicated.
-#include "replication/copy/journal_mirror.hh"
+#include "replication/mirror/journal_mirror.hh"
 
 #include <gmock/gmock.h>
 
 #include <optional>
 #include <random>
 
-#include "replication/copy/journal_restorer.hh"
+#include "replication/mirror/journal_restorer.hh"
 #include "tests/fuzz/memory_env.hh"
 #include "tests/replication/fake_etcd.hh"
 #include "tests/replication/journal_builder.hh"
@@ -39,12 +39,13 @@ class JournalMirrorTest : public testing::Test {
     }
     EXPECT_LE(bytes, 5u * replication::kMaxChunkBytes);
     EXPECT_LE(batch->puts.size() + batch->deleted_prefixes.size(), 127u);
-    EXPECT_EQ(
-        etcd_
-            .commit(
-                {.guard = "g", .guard_revision = 0, .deleted_prefixes = batch->deleted_prefixes, .puts = batch->puts})
-            .outcome,
-        replication::CommitResult::Outcome::kCommitted);
+    EXPECT_EQ(etcd_
+                  .commit({.guard = "g",
+                           .guard_revision = 0,
+                           .deleted_prefixes = batch->deleted_prefixes,
+                           .puts = batch->puts})
+                  .outcome,
+              replication::CommitResult::Outcome::kCommitted);
     mirror_->confirm();
     return true;
   }
@@ -232,7 +233,8 @@ TEST_F(JournalMirrorTest, RestoreFindsReplicatedRecordsAfterRandomOperations) {
       }
       if (roll == 14) {
         mirror_.emplace(env_, "/d", kPrefix);
-        ASSERT_TRUE(mirror_->resume_from(etcd_.read({.from = kPrefix, .to = "/j0"})->keys).has_value());
+        ASSERT_TRUE(
+            mirror_->resume_from(etcd_.read({.from = kPrefix, .to = "/j0"})->keys).has_value());
       }
       if (roll > 14) step();
       if (roll > 17) {

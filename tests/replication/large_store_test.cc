@@ -1,5 +1,5 @@
 // Measures how quickly a new leader starts serving a large HA store, using a real three-member etcd
-// cluster. The threshold is enforced only if VXS_BARS is set.
+// cluster. The threshold is enforced only if VXS_THRESHOLDS is set.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
@@ -8,13 +8,13 @@
 #include <cstdlib>
 #include <optional>
 
-#include "replication/writer/leader_key.hh"
+#include "replication/leader/leader_key.hh"
 #include "tests/bench/sample_tree.hh"
 #include "tests/bench/server.hh"
 #include "tests/replication/etcd_cluster.hh"
+#include "tests/replication/ha_host.hh"
 #include "tests/replication/load_generator.hh"
 #include "tests/replication/replicate.hh"
-#include "tests/replication/ha_host.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/wire_client.hh"
 
@@ -40,9 +40,9 @@ void bootstrap_store(const EtcdCluster& etcd, std::uint64_t count) {
   bench::Connection connection(socket);
   bench::write_domains(connection, count);
   daemon.stop(SIGTERM, static_cast<int>(support::kDefaultTimeout.count()));
-  const CompletedProcess result = run_program(
-      replicate_command(etcd.addresses(), "a",
-                {"fleet", "bootstrap", "ha", "--journal-dir", directory.path() / "journal"}));
+  const CompletedProcess result = run_program(replicate_command(
+      etcd.addresses(), "a",
+      {"fleet", "bootstrap", "ha", "--journal-dir", directory.path() / "journal"}));
   ASSERT_EQ(result.exit_code, 0) << result.err;
 }
 

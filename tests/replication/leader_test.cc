@@ -1,6 +1,6 @@
 // Unit tests of the Leader state machine, using an in-memory etcd that replies immediately. Also
 // tests the leader key format and the linearizability checker.
-#include "replication/writer/leader.hh"
+#include "replication/leader/leader.hh"
 
 #include <gmock/gmock.h>
 
@@ -46,7 +46,8 @@ struct Host {
       Action action = leader->next_action(now, "t");
       if (auto* failure = std::get_if<Fail>(&action)) return failure->reason;
       if (std::holds_alternative<Exit>(action)) return "end";
-      if (auto* read = std::get_if<ReadRequest>(&action)) leader->on_reply(now, now, etcd.read(*read));
+      if (auto* read = std::get_if<ReadRequest>(&action))
+        leader->on_reply(now, now, etcd.read(*read));
       if (auto* commit = std::get_if<Commit>(&action)) {
         leader->on_reply(now, now, etcd.commit(*commit->transaction));
       }
@@ -272,7 +273,8 @@ TEST_F(LeaderTest, CommitsQueuedChangesWithOrWithoutJournal) {
   EXPECT_EQ(value("/y").size(), 1u);
   const auto heartbeat = b_.leader->key().heartbeat;
   EXPECT_EQ(b_.run(kTtl), std::nullopt);
-  EXPECT_THAT(b_.leader->key().heartbeat - heartbeat, testing::AllOf(testing::Ge(5u), testing::Le(7u)));
+  EXPECT_THAT(b_.leader->key().heartbeat - heartbeat,
+              testing::AllOf(testing::Ge(5u), testing::Le(7u)));
 }
 
 TEST_F(LeaderTest, FailsOverOnlyIfFencingSucceeds) {
@@ -336,7 +338,8 @@ TEST(LinearizableTest, AcceptsValidAndRejectsInvalidHistories) {
   EXPECT_NE(find_violation({write(1, 1, 2), read(0, 3, 4)}), "");
   EXPECT_NE(find_violation({write(1, 1, kNever), read(1, 2, 3), read(0, 4, 5)}), "");
   EXPECT_NE(
-      find_violation({write(1, 1, 9), write(2, 1, 9), read(1, 2, 3), read(2, 4, 5), read(1, 6, 7)}), "");
+      find_violation({write(1, 1, 9), write(2, 1, 9), read(1, 2, 3), read(2, 4, 5), read(1, 6, 7)}),
+      "");
   EXPECT_NE(find_violation({write(1, 1, 2), read(1, 9, 10), write(2, 4, 5)}), "");
   EXPECT_NE(find_violation({read(1, 1, 2), write(1, 3, 4)}), "");
 }

@@ -49,7 +49,8 @@ inline std::string find_violation(const std::vector<Operation>& history) {
   std::map<std::pair<int, std::int64_t>, std::int64_t> forward_zones;
   for (const auto& [value, zone] : zones) {
     if (!zone.is_observed) continue;
-    if (zone.first_end < zone.write_begin) return describe("value read before it was written", value);
+    if (zone.first_end < zone.write_begin)
+      return describe("value read before it was written", value);
     if (zone.first_end >= zone.last_begin) continue;
     if (!forward_zones.try_emplace({value.first, zone.first_end}, zone.last_begin).second) {
       return describe("two values current at the same time", value);

@@ -32,7 +32,8 @@ class LoadGenerator {
 
  private:
   void run(int client_index);
-  void run_connection(const std::string& socket, std::mt19937& random, std::vector<Operation>& history);
+  void run_connection(const std::string& socket, std::mt19937& random,
+                      std::vector<Operation>& history);
 
   const std::vector<std::string> sockets_;
   std::atomic<bool> stopping_{false};

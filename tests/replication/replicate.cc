@@ -58,8 +58,9 @@ support::ChildProcess start_program(const std::vector<std::string>& arguments,
       {.argv = arguments, .env = environment(), .unset = {}, .output = output});
 }
 
-std::vector<std::string> replicate_command(const std::vector<std::string>& etcd, const std::string& host,
-                                   const std::vector<std::string>& extra_args) {
+std::vector<std::string> replicate_command(const std::vector<std::string>& etcd,
+                                           const std::string& host,
+                                           const std::vector<std::string>& extra_args) {
   std::vector<std::string> args{
       support::required_env("VXS_BUILD_DIR") + "/replication/vxenstored-replicate", "--config",
       "/dev/null", "--name", host};

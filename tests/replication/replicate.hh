@@ -29,8 +29,9 @@ support::ChildProcess start_program(const std::vector<std::string>& arguments,
 
 // Returns the command line "vxenstored-replicate --config /dev/null --name HOST --etcd ...",
 // followed by `extra_args`.
-std::vector<std::string> replicate_command(const std::vector<std::string>& etcd, const std::string& host,
-                                   const std::vector<std::string>& extra_args);
+std::vector<std::string> replicate_command(const std::vector<std::string>& etcd,
+                                           const std::string& host,
+                                           const std::vector<std::string>& extra_args);
 // Starts that command in the background, logging to the file `output`.
 support::ChildProcess start_replicate(const std::vector<std::string>& etcd, const std::string& host,
                                       const std::vector<std::string>& extra_args,

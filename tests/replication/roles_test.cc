@@ -35,10 +35,11 @@ class Roles : public testing::Test {
   CompletedProcess shell(const std::string& commands) {
     return run_program({"/bin/bash", "-ec", "cd " + dir_.path() + "\n" + commands});
   }
-  std::vector<std::string> with_credentials(const std::string& user, std::vector<std::string> args) const {
+  std::vector<std::string> with_credentials(const std::string& user,
+                                            std::vector<std::string> args) const {
     const std::string file = dir_.path() + "/" + user;
-    args.insert(args.begin(), {"--ca", dir_.path() + "/ca.pem", "--cert", file + ".pem", "--key",
-                                 file + ".key"});
+    args.insert(args.begin(),
+                {"--ca", dir_.path() + "/ca.pem", "--cert", file + ".pem", "--key", file + ".key"});
     return args;
   }
 
@@ -60,7 +61,8 @@ TEST_F(Roles, DocumentedSetupRestrictsHostToItsOwnKeys) {
   const CompletedProcess role_setup = shell(roles);
   ASSERT_EQ(role_setup.exit_code, 0) << role_setup.err << role_setup.out;
 
-  const auto mirror = start_replicate(etcd.addresses(), "host-a", with_credentials("host-a", {"mirror"}), path_to("a"));
+  const auto mirror = start_replicate(etcd.addresses(), "host-a",
+                                      with_credentials("host-a", {"mirror"}), path_to("a"));
   const auto fleet = [&](const std::string& user) {
     return run_fleet(replicate_command(etcd.addresses(), "x", with_credentials(user, {"fleet"})));
   };
@@ -68,8 +70,8 @@ TEST_F(Roles, DocumentedSetupRestrictsHostToItsOwnKeys) {
       << support::contents(path_to("a"));
 
   // A host can neither use another host's name nor list all stores.
-  const auto impostor =
-      start_replicate(etcd.addresses(), "host-b", with_credentials("host-a", {"mirror"}), path_to("b"));
+  const auto impostor = start_replicate(etcd.addresses(), "host-b",
+                                        with_credentials("host-a", {"mirror"}), path_to("b"));
   EXPECT_TRUE(eventually([&] { return !support::contents(path_to("b")).empty(); }));
   EXPECT_THAT(support::contents(path_to("b")),
               testing::AllOf(HasSubstr("permission denied for /vxs/store/host-b/"),
@@ -79,10 +81,11 @@ TEST_F(Roles, DocumentedSetupRestrictsHostToItsOwnKeys) {
   EXPECT_THAT(listing.err, HasSubstr("permission denied for /vxs/store/."));
 
   // A read-only user cannot create a store.
-  const auto read_only_mirror =
-      start_replicate(etcd.addresses(), "host-c", with_credentials("operator", {"mirror"}), path_to("c"));
+  const auto read_only_mirror = start_replicate(
+      etcd.addresses(), "host-c", with_credentials("operator", {"mirror"}), path_to("c"));
   EXPECT_TRUE(eventually([&] { return !support::contents(path_to("c")).empty(); }));
-  EXPECT_THAT(support::contents(path_to("c")), HasSubstr("permission denied for /vxs/store/host-c/"));
+  EXPECT_THAT(support::contents(path_to("c")),
+              HasSubstr("permission denied for /vxs/store/host-c/"));
 }
 
 }  // namespace

@@ -10,8 +10,8 @@
 #include <queue>
 #include <random>
 
-#include "replication/copy/journal_chunks.hh"
-#include "replication/writer/leader.hh"
+#include "replication/leader/leader.hh"
+#include "replication/mirror/journal_chunks.hh"
 #include "tests/fuzz/memory_env.hh"
 #include "tests/replication/fake_etcd.hh"
 #include "tests/replication/journal_builder.hh"
@@ -32,7 +32,8 @@ struct Simulator;
 // A simulated daemon that stores two registers and writes a journal with the real file layout.
 class SimulatedDaemon {
  public:
-  SimulatedDaemon(Simulator& simulator, store::Env& env) : simulator_(simulator), env_(env), journal_(env, "/d") {
+  SimulatedDaemon(Simulator& simulator, store::Env& env)
+      : simulator_(simulator), env_(env), journal_(env, "/d") {
     recover();
   }
 
@@ -70,16 +71,19 @@ struct SimulatedHost {
   std::optional<LeaderKey> leader_marker;
   std::optional<Leader> leader;
   std::unique_ptr<SimulatedDaemon> daemon;
-  std::uint64_t generation = 0;      // incremented on each kill, which cancels pending events
+  std::uint64_t generation = 0;  // incremented on each kill, which cancels pending events
   std::uint64_t request_id = 0;  // replies to earlier requests are ignored
   Time partitioned_until{}, hung_until{};
 };
 
 struct Simulator {
-  explicit Simulator(const Schedule& initial_schedule) : schedule(initial_schedule), random(initial_schedule.seed) {}
+  explicit Simulator(const Schedule& initial_schedule)
+      : schedule(initial_schedule), random(initial_schedule.seed) {}
 
   VxsResult run();
-  void schedule_at(Time when, std::function<void()> handler) { events.push({when, ++next_id, std::move(handler)}); }
+  void schedule_at(Time when, std::function<void()> handler) {
+    events.push({when, ++next_id, std::move(handler)});
+  }
   // Schedules an event on `host`. It is postponed while the host hangs, and cancelled if the
   // replicator is killed first.
   void schedule_on_host(SimulatedHost& host, Time when, std::function<void()> handler);
@@ -289,7 +293,8 @@ void Simulator::update_daemon(SimulatedHost& host) {
 }
 
 void Simulator::handle_action(SimulatedHost& host, const Wait& wait) {
-  const double remaining = static_cast<double>((wait.deadline - local_time(host)).count()) / host.clock_rate;
+  const double remaining =
+      static_cast<double>((wait.deadline - local_time(host)).count()) / host.clock_rate;
   const Time until =
       now + std::clamp(Time(static_cast<std::int64_t>(remaining) + 1), Time(1), kSimulatedTtl);
   schedule_on_host(host, until, [this, &host] { step(host); });
@@ -298,7 +303,8 @@ void Simulator::handle_action(SimulatedHost& host, const Wait& wait) {
 // Simulates one call to etcd. `execute` runs when the request arrives, unless it is lost. If no
 // reply arrives before the client's timeout, the host receives `timeout_reply` instead.
 template <typename Reply>
-void Simulator::call_etcd(SimulatedHost& host, std::function<Reply()> execute, Reply timeout_reply) {
+void Simulator::call_etcd(SimulatedHost& host, std::function<Reply()> execute,
+                          Reply timeout_reply) {
   const Time sent_at = local_time(host);
   const std::uint64_t id = ++host.request_id;
   const auto deliver = [this, &host, sent_at, id](const Reply& reply) {
@@ -310,15 +316,17 @@ void Simulator::call_etcd(SimulatedHost& host, std::function<Reply()> execute, R
   };
   const Time deadline = now + kCallTimeout;
   const auto time_out = [this, &host, deliver, timeout_reply, deadline] {
-    schedule_on_host(host, std::max(now, deadline), [deliver, timeout_reply] { deliver(timeout_reply); });
+    schedule_on_host(host, std::max(now, deadline),
+                     [deliver, timeout_reply] { deliver(timeout_reply); });
   };
   if (now < host.partitioned_until || chance(1)) return time_out();
   const Time arrival =
-      std::max(now + (chance(3) ? random_duration(100, 2000) : Time(200 + random() % 5000)), etcd_unavailable_until);
+      std::max(now + (chance(3) ? random_duration(100, 2000) : Time(200 + random() % 5000)),
+               etcd_unavailable_until);
   if (arrival >= deadline) time_out();
   const bool is_duplicated = chance(1);
   schedule_at(arrival, [this, &host, execute = std::move(execute), deliver, time_out, is_duplicated,
-               timed_out = arrival >= deadline, generation = host.generation] {
+                        timed_out = arrival >= deadline, generation = host.generation] {
     const Reply reply = execute();
     if (is_duplicated) (void)execute();
     if (generation != host.generation || timed_out) return;
@@ -356,7 +364,9 @@ void Simulator::handle_action(SimulatedHost& host, const StepDown& /*stop*/) {
   host.leader->on_stepped_down();
   step(host);
 }
-void Simulator::handle_action(SimulatedHost& /*host*/, const Fail& failure) { fail(failure.reason); }
+void Simulator::handle_action(SimulatedHost& /*host*/, const Fail& failure) {
+  fail(failure.reason);
+}
 void Simulator::handle_action(SimulatedHost& /*host*/, const Exit& /*end*/) {
   fail("a replicator exited unexpectedly");
 }
@@ -411,7 +421,8 @@ VxsResult Simulator::run() {
   }
   for (Time when = milliseconds(30); when < kEnd; when += random_duration(1, 90))
     schedule_at(when, [this] { send_client_request(); });
-  for (Time when = random_duration(100, 1200); when < kFaultsEnd; when += random_duration(50, 1800)) {
+  for (Time when = random_duration(100, 1200); when < kFaultsEnd;
+       when += random_duration(50, 1800)) {
     schedule_at(when, [this] { inject_fault(); });
   }
   std::size_t replies_before = 0;

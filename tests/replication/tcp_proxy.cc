@@ -50,7 +50,8 @@ TcpProxy::TcpProxy(const std::string& target)
     : target_port_(std::stoi(target.substr(target.rfind(':') + 1))), listener_(open_socket()) {
   const int port = free_port();
   const sockaddr_in listen_address = loopback(port);
-  if (bind(listener_, reinterpret_cast<const sockaddr*>(&listen_address), sizeof listen_address) != 0 ||
+  if (bind(listener_, reinterpret_cast<const sockaddr*>(&listen_address), sizeof listen_address) !=
+          0 ||
       listen(listener_, 16) != 0) {
     throw std::runtime_error("cannot listen on the proxy's port");
   }
@@ -82,16 +83,19 @@ void TcpProxy::run() {
       }
     }
     if (fds[0].revents == 0) continue;
-    const int client_fd = accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC), server_fd = open_socket();
+    const int client_fd = accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC),
+              server_fd = open_socket();
     const int on = 1;
     setsockopt(client_fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     const sockaddr_in target_address = loopback(target_port_);
-    if (connect(server_fd, reinterpret_cast<const sockaddr*>(&target_address), sizeof target_address) != 0) {
+    if (connect(server_fd, reinterpret_cast<const sockaddr*>(&target_address),
+                sizeof target_address) != 0) {
       close(client_fd);
       close(server_fd);
       continue;
     }
-    for (const int fd : {client_fd, server_fd}) fds.push_back({.fd = fd, .events = POLLIN, .revents = 0});
+    for (const int fd : {client_fd, server_fd})
+      fds.push_back({.fd = fd, .events = POLLIN, .revents = 0});
   }
   for (std::size_t i = 1; i < fds.size(); ++i) {
     if (fds[i].fd >= 0) close(fds[i].fd);

@@ -124,7 +124,8 @@ class MemoryFile final : public EnvFile {
     const std::scoped_lock lock(state_->mutex);
     if (!writable_) return io_failure(EBADF, "write", path_);
     if (const int code = check_fault(kWrite); code != 0) {
-      if (!state_->frozen && boot_count_ == state_->boot_count && state_->fits(*inode_, offset + data.size())) {
+      if (!state_->frozen && boot_count_ == state_->boot_count &&
+          state_->fits(*inode_, offset + data.size())) {
         const std::size_t prefix = state_->random() % (data.size() + 1);
         put(offset, data.substr(0, state_->full_write ? data.size() : prefix));
       }
@@ -158,7 +159,8 @@ class MemoryFile final : public EnvFile {
 
   IoResult<void> preallocate(std::uint64_t size) override {
     const std::scoped_lock lock(state_->mutex);
-    if (const int code = check_fault(kPreallocate); code != 0) return io_failure(code, "preallocate", path_);
+    if (const int code = check_fault(kPreallocate); code != 0)
+      return io_failure(code, "preallocate", path_);
     if (!state_->fits(*inode_, size)) return io_failure(ENOSPC, "preallocate", path_);
     if (size > inode_->data.size()) inode_->data.resize(size);
     return {};
@@ -166,7 +168,8 @@ class MemoryFile final : public EnvFile {
 
   IoResult<void> truncate(std::uint64_t size) override {
     const std::scoped_lock lock(state_->mutex);
-    if (const int code = check_fault(kTruncate); code != 0) return io_failure(code, "truncate", path_);
+    if (const int code = check_fault(kTruncate); code != 0)
+      return io_failure(code, "truncate", path_);
     inode_->mark_dirty(size, inode_->data.size());
     inode_->data.resize(size);
     return {};
@@ -178,7 +181,9 @@ class MemoryFile final : public EnvFile {
   }
 
  private:
-  int check_fault(Op op) const { return boot_count_ != state_->boot_count ? EIO : state_->check_fault(op); }
+  int check_fault(Op op) const {
+    return boot_count_ != state_->boot_count ? EIO : state_->check_fault(op);
+  }
   void put(std::uint64_t offset, std::string_view data) {
     if (offset + data.size() > inode_->data.size()) inode_->data.resize(offset + data.size());
     inode_->data.replace(offset, data.size(), data);
@@ -264,7 +269,8 @@ void FaultEnv::power_cut(bool keep_some) {
   Names surviving_names = s.durable_names;
   for (const auto& [name, inode] : s.names) {
     const auto it = s.durable_names.find(name);
-    if ((it == s.durable_names.end() || it->second != inode) && flip_coin()) surviving_names[name] = inode;
+    if ((it == s.durable_names.end() || it->second != inode) && flip_coin())
+      surviving_names[name] = inode;
   }
   for (const auto& [name, inode] : s.durable_names) {
     if (!s.names.contains(name) && flip_coin()) surviving_names.erase(name);
@@ -330,7 +336,8 @@ std::vector<std::string> FaultEnv::names() const {
 
 IoResult<std::unique_ptr<EnvFile>> FaultEnv::create_file(const std::string& path) {
   const std::scoped_lock lock(state_->mutex);
-  if (const int code = state_->check_fault(kCreate); code != 0) return io_failure(code, "create", path);
+  if (const int code = state_->check_fault(kCreate); code != 0)
+    return io_failure(code, "create", path);
   if (state_->find(path)) return io_failure(EEXIST, "create", path);
   auto inode = std::make_shared<Inode>();
   state_->names[path] = inode;
@@ -362,7 +369,8 @@ IoResult<std::unique_ptr<EnvMapping>> FaultEnv::create_mapping(const std::string
 
 IoResult<std::unique_ptr<EnvMapping>> FaultEnv::create_anonymous(std::size_t size) {
   const std::scoped_lock lock(state_->mutex);
-  if (const int code = state_->check_fault(kMap); code != 0) return io_failure(code, "map", "memory");
+  if (const int code = state_->check_fault(kMap); code != 0)
+    return io_failure(code, "map", "memory");
   auto inode = std::make_shared<Inode>();
   inode->data.resize(size);
   return std::make_unique<MemoryMapping>(std::move(inode));
@@ -379,7 +387,8 @@ IoResult<std::string> FaultEnv::read_file(const std::string& path) {
 
 IoResult<void> FaultEnv::rename_file(const std::string& from, const std::string& to) {
   const std::scoped_lock lock(state_->mutex);
-  if (const int code = state_->check_fault(kRename); code != 0) return io_failure(code, "rename", from);
+  if (const int code = state_->check_fault(kRename); code != 0)
+    return io_failure(code, "rename", from);
   const auto inode = state_->find(from);
   if (!inode) return io_failure(ENOENT, "rename", from);
   state_->names.erase(from);
@@ -389,7 +398,8 @@ IoResult<void> FaultEnv::rename_file(const std::string& from, const std::string&
 
 IoResult<void> FaultEnv::remove_file(const std::string& path) {
   const std::scoped_lock lock(state_->mutex);
-  if (const int code = state_->check_fault(kRemove); code != 0) return io_failure(code, "remove", path);
+  if (const int code = state_->check_fault(kRemove); code != 0)
+    return io_failure(code, "remove", path);
   if (state_->names.erase(path) == 0) return io_failure(ENOENT, "remove", path);
   return {};
 }

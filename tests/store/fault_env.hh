@@ -27,8 +27,8 @@ enum Op : unsigned {
   kSyncDirectory = 128,
   kTruncate = 256,
   kRead = 512,
-  kAnyModification = kCreate | kWrite | kSync | kPreallocate | kMap | kRename | kRemove | kSyncDirectory |
-               kTruncate,
+  kAnyModification = kCreate | kWrite | kSync | kPreallocate | kMap | kRename | kRemove |
+                     kSyncDirectory | kTruncate,
 };
 
 class FaultEnv final : public Env {

@@ -101,8 +101,8 @@ void expect_same_watches(const Model& model, const SystemState& state) {
     for (const auto& watch : model.watches) {
       if (watch.connection != id) continue;
       ASSERT_LT(index, rows.size());
-      EXPECT_EQ(rows[index],
-                Row(std::get<0>(rows[index]), watch.path, watch.token, watch.depth, watch.relative));
+      EXPECT_EQ(rows[index], Row(std::get<0>(rows[index]), watch.path, watch.token, watch.depth,
+                                 watch.relative));
       ++index;
     }
     EXPECT_EQ(index, rows.size());

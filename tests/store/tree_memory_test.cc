@@ -80,21 +80,25 @@ class TreeMemory : public ::testing::Test {
   TreeStats stats_;
 };
 
-class TreeMemoryByChildCount : public TreeMemory, public ::testing::WithParamInterface<std::size_t> {};
+class TreeMemoryByChildCount : public TreeMemory,
+                               public ::testing::WithParamInterface<std::size_t> {};
 
 TEST_P(TreeMemoryByChildCount, FailedAllocationLeavesTreeUnchanged) {
   const std::size_t children = GetParam();
   const std::string last = "/dir/child" + std::to_string(children - 1);
   const std::string big(3'000, 'v');
   for (const bool shared : {false, true}) {
-    expect_strong_guarantee(children, shared, {ChangeKind::kCreate, false, "/dir/new", "v", perms_});
-    expect_strong_guarantee(children, shared, {ChangeKind::kCreate, false, last + "/new", big, perms_});
+    expect_strong_guarantee(children, shared,
+                            {ChangeKind::kCreate, false, "/dir/new", "v", perms_});
+    expect_strong_guarantee(children, shared,
+                            {ChangeKind::kCreate, false, last + "/new", big, perms_});
     expect_strong_guarantee(children, shared, {ChangeKind::kWrite, false, last + "/leaf", big, {}});
     expect_strong_guarantee(children, shared, {ChangeKind::kWrite, false, last, big, {}});
     expect_strong_guarantee(children, shared, {ChangeKind::kRemove, false, last, {}, {}});
     expect_strong_guarantee(children, shared, {ChangeKind::kRemove, false, "/dir", {}, {}});
     expect_strong_guarantee(children, shared, {ChangeKind::kSetPerms, false, last, {}, perms_});
-    expect_strong_guarantee(children, shared, {ChangeKind::kSetPerms, false, "@releaseDomain", {}, perms_});
+    expect_strong_guarantee(children, shared,
+                            {ChangeKind::kSetPerms, false, "@releaseDomain", {}, perms_});
   }
 }
 
@@ -120,8 +124,8 @@ TEST_F(TreeMemory, Bug_FailedRunKeepsParentByteCountAccurate) {
 }
 
 INSTANTIATE_TEST_SUITE_P(ChildCounts, TreeMemoryByChildCount,
-                         ::testing::Values(1, 2, kDemoteCount + 1, kMaxSmallCount, kMaxSmallCount + 1, 64,
-                                           1'100));
+                         ::testing::Values(1, 2, kDemoteCount + 1, kMaxSmallCount,
+                                           kMaxSmallCount + 1, 64, 1'100));
 
 }  // namespace
 }  // namespace vxs::store::test

@@ -326,7 +326,8 @@ TEST_F(TreeTest, StateHashCoversAllNodeProperties) {
   ASSERT_TRUE(create("/b", "v", 1)), expect_new_hash();
   ASSERT_TRUE(write(tree_, "/a", "w", 1)), expect_new_hash();
   ASSERT_TRUE(write(tree_, "/a", "w", 2)), expect_new_hash();
-  ASSERT_TRUE(tree_.apply({ChangeKind::kSetPerms, false, "/a", {}, other_perms_}, 2)), expect_new_hash();
+  ASSERT_TRUE(tree_.apply({ChangeKind::kSetPerms, false, "/a", {}, other_perms_}, 2)),
+      expect_new_hash();
   ASSERT_TRUE(create("/a/c", "", 2)), expect_new_hash();
   // Change only the order of the children.
   ASSERT_TRUE(remove(tree_, "/b", 3)), expect_new_hash();

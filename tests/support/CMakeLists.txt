@@ -2,16 +2,16 @@ add_library(vxs_strings OBJECT strings.cc)
 target_compile_options(vxs_strings PRIVATE ${VXS_PRODUCT_CODE_OPTIONS})
 target_link_libraries(vxs_strings PRIVATE vxs_flags)
 
-add_library(vxs_places_object OBJECT default_paths.c)
-target_compile_definitions(vxs_places_object PRIVATE BUILD_DIR="${CMAKE_BINARY_DIR}" SOURCE_DIR="${CMAKE_SOURCE_DIR}")
-add_library(vxs_places INTERFACE)
-target_link_libraries(vxs_places INTERFACE $<TARGET_OBJECTS:vxs_places_object>)
+add_library(vxs_default_paths_object OBJECT default_paths.c)
+target_compile_definitions(vxs_default_paths_object PRIVATE BUILD_DIR="${CMAKE_BINARY_DIR}" SOURCE_DIR="${CMAKE_SOURCE_DIR}")
+add_library(vxs_default_paths INTERFACE)
+target_link_libraries(vxs_default_paths INTERFACE $<TARGET_OBJECTS:vxs_default_paths_object>)
 
 vxs_library(vxs_test_support
   SOURCES child_process.cc daemon_ready.cc fake_guest.cc ext4_disk.cc fake_machine.cc fakexen_library.cc frame_client.cc
           small_mount.cc stock_daemon.cc supervised_daemon.cc temp_dir.cc vxenstored_process.cc
           wire_client.cc
-  LINK vxs_fake_machine vxs_places)
+  LINK vxs_fake_machine vxs_default_paths)
 
 # Runs a program without the system calls that were added after Linux 4.19.
 vxs_executable(old_kernel SOURCES old_kernel.cc)

@@ -44,7 +44,7 @@ void require_program(const std::string& path, const std::string& remedy) {
 }
 
 void wait_for_daemon_ready(ChildProcess& process, const std::string& socket_path,
-                          const std::string& output, std::chrono::milliseconds timeout) {
+                           const std::string& output, std::chrono::milliseconds timeout) {
   const auto deadline = std::chrono::steady_clock::now() + timeout;
   while (!is_ready(socket_path)) {
     if (const auto status = process.wait(std::chrono::milliseconds(0))) {

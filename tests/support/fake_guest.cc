@@ -36,7 +36,9 @@ uint32_t bytes_in_ring(uint32_t producer, uint32_t consumer) {
 }  // namespace
 
 FakeGuest::FakeGuest(fakexen::Machine& machine, uint32_t domid)
-    : machine_(&machine), domain_(get_domain(machine, domid)), page_(map_ring_page(machine, domid)) {}
+    : machine_(&machine),
+      domain_(get_domain(machine, domid)),
+      page_(map_ring_page(machine, domid)) {}
 
 FakeGuest::FakeGuest(FakeGuest&& other) noexcept
     : FrameClient(std::move(other)),

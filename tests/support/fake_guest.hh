@@ -3,9 +3,9 @@
 #pragma once
 
 #include "tests/fakexen/machine.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/frame_client.hh"
 #include "tests/support/guest_page.hh"
-#include "tests/support/eventually.hh"
 
 namespace vxs::support {
 
@@ -47,7 +47,7 @@ class FakeGuest : public FrameClient {
 
   // Waits until `field` equals `value`. Returns false on timeout.
   bool wait_for_field(GuestPage::Field field, uint32_t value,
-               std::chrono::milliseconds timeout = kDefaultTimeout);
+                      std::chrono::milliseconds timeout = kDefaultTimeout);
 
  private:
   bool fill(Deadline deadline) override;

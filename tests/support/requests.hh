@@ -28,12 +28,16 @@ inline std::string create_domain_path(FrameClient& toolstack, std::uint32_t domi
   const std::string number = std::to_string(domid);
   const std::string domain_path = "/local/domain/" + number;
   const std::string mkdir_error = toolstack.call(kMkdir, zstrings({domain_path})).error();
-  return mkdir_error.empty() ? toolstack.call(kSetPerms, zstrings({domain_path, "n" + number})).error() : mkdir_error;
+  return mkdir_error.empty()
+             ? toolstack.call(kSetPerms, zstrings({domain_path, "n" + number})).error()
+             : mkdir_error;
 }
 
 // Makes the daemon publish its history now. Otherwise, a test that reads the repository with plain
 // git may have to wait ten seconds.
-inline void request_history_publish(FrameClient& client) { (void)client.call(kControl, zstrings({"vxs-status"})); }
+inline void request_history_publish(FrameClient& client) {
+  (void)client.call(kControl, zstrings({"vxs-status"}));
+}
 
 // Starts a transaction and returns its ID.
 inline std::uint32_t begin(FrameClient& client) {

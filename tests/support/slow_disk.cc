@@ -27,7 +27,9 @@ void wait_for_disk() {
   const char* text = std::getenv("SLOW_DISK");
   long long stall_ms = 0;
   long long period_ms = 0;
-  if (text == nullptr || std::sscanf(text, "%lld/%lld", &stall_ms, &period_ms) != 2 || period_ms <= 0) return;
+  if (text == nullptr || std::sscanf(text, "%lld/%lld", &stall_ms, &period_ms) != 2 ||
+      period_ms <= 0)
+    return;
   const long long start = now_ms();
   const long long stall_end = start / period_ms * period_ms + stall_ms;
   while (now_ms() < stall_end) {

@@ -6,8 +6,8 @@
 #include <filesystem>
 
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/fakexen_library.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/fakexen_library.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::support {
@@ -24,7 +24,8 @@ Command command_for(const std::string& kind, const std::string& rundir, const st
   command.argv.insert(command.argv.end(), options.begin(), options.end());
   command.env = {{"FAKEXEN_LIB", fakexen_library()}, {"FAKEXEN_DOMAINS", domains}};
   if (!machine.empty()) command.env["FAKEXEN_DIR"] = machine;
-  disable_asan_link_order_check(command);  // A hot swap may execute an ASan build of vxenstored in this process.
+  disable_asan_link_order_check(
+      command);  // A hot swap may execute an ASan build of vxenstored in this process.
   command.output = rundir + "/output";
   return command;
 }

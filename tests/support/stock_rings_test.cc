@@ -79,8 +79,9 @@ TEST_F(StockRings, B14_IntroduceFailsWithoutPageOrPort) {
   EXPECT_EQ(dom0.call(kIntroduce, zstrings({"5", "1", "1"})).error(), "EINVAL");
   EXPECT_EQ(dom0.call(kIntroduce, zstrings({"6", "1", "1"})).error(), "EINVAL");
   const auto guest6 = machine_.create_domain(6);
-  EXPECT_EQ(dom0.call(kIntroduce, zstrings({"6", "1", std::to_string(guest6.store_port + 1)})).error(),
-            "EINVAL");
+  EXPECT_EQ(
+      dom0.call(kIntroduce, zstrings({"6", "1", std::to_string(guest6.store_port + 1)})).error(),
+      "EINVAL");
 }
 
 TEST_F(StockRings, C9_EnforcesGuestPermissions) {

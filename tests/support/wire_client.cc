@@ -22,7 +22,9 @@ int milliseconds_left(steady_clock::time_point deadline) {
   return remaining.count() < 0 ? 0 : static_cast<int>(remaining.count());
 }
 
-std::string errno_text(const char* operation) { return std::string(operation) + ": " + std::strerror(errno); }
+std::string errno_text(const char* operation) {
+  return std::string(operation) + ": " + std::strerror(errno);
+}
 
 }  // namespace
 

@@ -34,7 +34,8 @@ constexpr std::int64_t kTooOldUs = kNowUs - tools::kRecentWindowUs;
 
 /// Returns the snapshot of a healthy host, with `lines` overriding the daemon's status and `modify`
 /// applied to the result.
-HealthSnapshot host_with(DaemonStatus lines, const std::function<void(HealthSnapshot&)>& modify = {}) {
+HealthSnapshot host_with(DaemonStatus lines,
+                         const std::function<void(HealthSnapshot&)>& modify = {}) {
   // The first occurrence of a key takes precedence, so append the defaults.
   lines.insert(lines.end(), {{"supervisor", "running"},
                              {"host-ring", "ok"},
@@ -62,7 +63,7 @@ HealthSnapshot crashed_at(std::int64_t time_us, bool down = false) {
 
 /// Adds a missed-events incident to `health`, for a dom0 watcher or for guest `domid`.
 HealthSnapshot missed_at(std::int64_t time_us, const std::string& watcher, int domid = 0,
-                 HealthSnapshot health = host_with({})) {
+                         HealthSnapshot health = host_with({})) {
   const std::string key = domid == 0 ? "missed-events" : "guest-missed-events";
   health.daemon->insert(health.daemon->end(), {{key, "3"},
                                                {key + "-time-us", std::to_string(time_us)},
@@ -71,7 +72,9 @@ HealthSnapshot missed_at(std::int64_t time_us, const std::string& watcher, int d
   return health;
 }
 
-HealthSnapshot missed_by_both() { return missed_at(kNowUs, "dom4", 4, missed_at(kJustRecentUs, "dom0")); }
+HealthSnapshot missed_by_both() {
+  return missed_at(kNowUs, "dom4", 4, missed_at(kJustRecentUs, "dom0"));
+}
 
 HealthSnapshot with_ring_slots(int rings, int free) {
   return host_with({{"rings", std::to_string(rings)},
@@ -89,11 +92,12 @@ HealthSnapshot flooded_at(std::int64_t time_us) {
 HealthSnapshot over_quota_at(std::int64_t time_us) {
   return host_with({}, [&](HealthSnapshot& health) {
     for (const std::uint64_t domid : {5U, 6U}) {
-      health.over_quota.push_back({.domid = domid,
-                                .name = "web",
-                                .exceeded = {{.name = "nodes",
-                                             .exceeded_count = 1,
-                                             .last_exceeded_us = static_cast<std::uint64_t>(time_us)}}});
+      health.over_quota.push_back(
+          {.domid = domid,
+           .name = "web",
+           .exceeded = {{.name = "nodes",
+                         .exceeded_count = 1,
+                         .last_exceeded_us = static_cast<std::uint64_t>(time_us)}}});
     }
   });
 }
@@ -112,9 +116,10 @@ std::vector<Scenario> scenarios() {
   return {
       {"healthy", host_with({})},
       {"down",
-       host_with(
-           {},
-           [](HealthSnapshot& health) { health.daemon = tl::make_unexpected(std::string("no reply")); }),
+       host_with({},
+                 [](HealthSnapshot& health) {
+                   health.daemon = tl::make_unexpected(std::string("no reply"));
+                 }),
        {"daemon-down"}},
       {"crash", crashed_at(kJustRecentUs), {"daemon-crashed"}},
       {"crash loop", crashed_at(kNowUs, true), {"daemon-down", "daemon-crashed"}},
@@ -263,7 +268,9 @@ TEST(Alerts, PrometheusFiresForExactlyTheProblemsThatStatusReports) {
 }
 
 TEST(WatchEventProblems, AdviceDependsOnWatcher) {
-  const auto problem = [](const HealthSnapshot& health) { return tools::find_problems(health).at(0); };
+  const auto problem = [](const HealthSnapshot& health) {
+    return tools::find_problems(health).at(0);
+  };
   const auto client = problem(missed_at(kNowUs, "dom0 connection 7 (pid 123 xl)"));
   EXPECT_TRUE(client.is_critical());
   EXPECT_EQ(client.time_us, kNowUs);
@@ -312,9 +319,9 @@ TEST(DaemonDown, SuggestsStartingOnlyIfDaemonIsNotRunning) {
 
 TEST(WatchEventProblems, AllCountersAreExportedAndMissingOnesAreZero) {
   const std::string metrics = tools::format_metrics(host_with({{"expired-events", "1"},
-                                                             {"dropped-events", "2"},
-                                                             {"coalesced-events", "3"},
-                                                             {"event-floods", "4"}}));
+                                                               {"dropped-events", "2"},
+                                                               {"coalesced-events", "3"},
+                                                               {"event-floods", "4"}}));
   for (const char* sample : {"expired_watch_events_total 1", "dropped_watch_events_total 2",
                              "coalesced_watch_events_total 3", "watch_event_floods_total 4",
                              "missed_watch_events_total 0"}) {

@@ -9,7 +9,8 @@ namespace {
 
 /// Records that the guest connected its vif at `time_us`, in a step that took `duration_us`.
 /// Commits are recorded newest first.
-void connect_vif(BaselineLatency& baseline, DomId domid, std::int64_t time_us, std::int64_t duration_us) {
+void connect_vif(BaselineLatency& baseline, DomId domid, std::int64_t time_us,
+                 std::int64_t duration_us) {
   const std::string line = "\nRequest: write /local/domain/{}/device/vif/0/state {}\n";
   baseline.record_commit(fmt::format(fmt::runtime(line), domid, "3→4"), time_us);
   baseline.record_commit(fmt::format(fmt::runtime(line), domid, "1→3"), time_us - duration_us);

@@ -104,7 +104,8 @@ TEST_F(AtTest, JsonHasPathValueAndPermissions) {
   EXPECT_EQ(entries[2]["path"], "/tool/example/child");
   EXPECT_EQ(entries[2]["value"], "1");
   EXPECT_EQ(entries[2]["permissions"], "n0,r5#1");
-  const auto single_node = parse_json_lines(vxs({"--json", "at", "5", "read", "/local/domain/5/data"}).out);
+  const auto single_node =
+      parse_json_lines(vxs({"--json", "at", "5", "read", "/local/domain/5/data"}).out);
   EXPECT_EQ(single_node.at(0)["value_base64"], "YRtbMzFtcmVkAAoiXP8=");
   EXPECT_THAT(single_node.at(0)["value"].get<std::string>(), testing::EndsWith("\\\uFFFD"));
 }

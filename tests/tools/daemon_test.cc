@@ -123,13 +123,13 @@ TEST_F(DaemonTest, ShowsHistoryWithWarningIfDaemonHangsOrCrashes) {
   EXPECT_EQ(while_hung.exit_code, 0);
   EXPECT_FALSE(while_hung.out.empty());
   EXPECT_THAT(while_hung.err, HasSubstr("recent changes may be missing: the daemon at " +
-                                   daemon_->socket_path() + " did not reply within 2 s"));
+                                        daemon_->socket_path() + " did not reply within 2 s"));
   daemon_->kill9();
   const VxsResult after_kill = vxs({"log"});
   EXPECT_EQ(after_kill.exit_code, 0);
   EXPECT_FALSE(after_kill.out.empty());
   EXPECT_THAT(after_kill.err, HasSubstr("recent changes may be missing: cannot connect to " +
-                                  daemon_->socket_path()));
+                                        daemon_->socket_path()));
   daemon_->restart();
   EXPECT_EQ(daemon_->terminate(), 0);
   EXPECT_EQ(vxs({"log"}).err, "") << "the history is complete after a clean shutdown";

@@ -45,7 +45,9 @@ TEST(CrashRecordFile, CountsSeriesUntilGap) {
               testing::FieldsAre(3U, 1U, 9 + 2 * kGap, 9 + 2 * kGap, "signal 9"));
 }
 
-std::string daemon_binary() { return support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored"; }
+std::string daemon_binary() {
+  return support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored";
+}
 
 void live_update(const std::string& socket) {
   support::WireClient dom0(socket);
@@ -137,8 +139,9 @@ class Health : public testing::Test {
     auto dom0 = client();
     const std::string domain_path = "/local/domain/" + std::to_string(domid);
     EXPECT_EQ(dom0.call(support::kMkdir, zstrings({domain_path})).error(), "");
-    EXPECT_EQ(dom0.call(support::kSetPerms, zstrings({domain_path, "n" + std::to_string(domid)})).error(),
-              "");
+    EXPECT_EQ(
+        dom0.call(support::kSetPerms, zstrings({domain_path, "n" + std::to_string(domid)})).error(),
+        "");
     EXPECT_EQ(dom0.call(support::kIntroduce, new_guest.introduce_payload()).error(), "");
     return new_guest;
   }
@@ -150,8 +153,9 @@ class Health : public testing::Test {
   /// Overflows the event queue of a new client and returns that client.
   [[nodiscard]] support::WireClient overflow_client_queue() const {
     auto stalled_client = client();
-    EXPECT_EQ(stalled_client.call(support::kWatch, zstrings({"/busy", std::string(4000, 't')})).error(),
-              "");
+    EXPECT_EQ(
+        stalled_client.call(support::kWatch, zstrings({"/busy", std::string(4000, 't')})).error(),
+        "");
     auto dom0 = client();
     for (int i = 0; i < 4500; ++i) {
       const std::string path = "/busy/" + std::to_string(i / 100) + "/" + std::to_string(i);
@@ -228,7 +232,8 @@ TEST_F(Health, DisabledHostRingIsReportedUntilReset) {
   start();
   FakeGuest kernel(machine_.machine(), 0);
   corrupt_ring(kernel);
-  EXPECT_THAT(problem_message("host-ring-unserved"), ContainsRegex("dom0 .* since 2.*request indices"));
+  EXPECT_THAT(problem_message("host-ring-unserved"),
+              ContainsRegex("dom0 .* since 2.*request indices"));
   EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_host_ring_up 0\n"));
   ASSERT_EQ(host_->terminate(), 0);
   host_->restart();
@@ -269,7 +274,8 @@ TEST_F(Health, ReportsDom0ClientAtQueueLimit) {
   start();
   auto stalled_client = overflow_client_queue();
   EXPECT_THAT(problem("events-missed").dump(), HasSubstr("pid " + std::to_string(::getpid())));
-  EXPECT_THAT(stalled_client.drain(), testing::Contains(testing::Field(&support::Event::path, "/busy")));
+  EXPECT_THAT(stalled_client.drain(),
+              testing::Contains(testing::Field(&support::Event::path, "/busy")));
 }
 
 TEST_F(Health, MissedEventsSurviveUpdateRestartAndCrash) {
@@ -338,7 +344,8 @@ TEST_F(Health, MisbehavingGuestsAreNotAHostProblem) {
   corrupt_ring(broken);
 
   FakeGuest stalled_guest = guest(4);
-  ASSERT_EQ(stalled_guest.call(support::kWatch, zstrings({"/local/domain/4", "token"})).error(), "");
+  ASSERT_EQ(stalled_guest.call(support::kWatch, zstrings({"/local/domain/4", "token"})).error(),
+            "");
   auto dom0 = client();
   for (int i = 0; i < 100; ++i) {
     const std::string path = "/local/domain/4/" + std::to_string(i);

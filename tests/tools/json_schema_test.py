@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Runs every vxs command with --json and validates each line against tools/schema/vxs.schema.json.
 
-The commands run on the recorded host of tests/scene, on a live daemon and, if replication is built,
+The commands run on the recorded host of tests/scenario, on a live daemon and, if replication is built,
 on an etcd server. The test fails if the schema defines a kind that no command printed.
 Requires VXS_BUILD_DIR.
 """
@@ -158,7 +158,7 @@ class OutputTest(unittest.TestCase):
 
     def check_recorded_host(self):
         subprocess.run(
-            [BUILD / "tests/scene/scenario_test", "--gtest_filter=*.TopReportsBusiestWriter"],
+            [BUILD / "tests/scenario/scenario_test", "--gtest_filter=*.TopReportsBusiestWriter"],
             env=os.environ | {"VXS_SCENARIO_OUTPUT": str(self.dir), "VXS_SOURCE_DIR": str(ROOT)},
             check=True,
         )

@@ -11,7 +11,8 @@ namespace vxs::test {
 namespace {
 
 void check(int error, const char* operation) {
-  if (error != 0) throw std::runtime_error(std::string(operation) + ": " + git_error_last()->message);
+  if (error != 0)
+    throw std::runtime_error(std::string(operation) + ": " + git_error_last()->message);
 }
 
 std::string sha256_hex(const std::string& text) {
@@ -126,14 +127,16 @@ store::ObjectId LayoutRepo::write_directory(const Model& model, const std::strin
   containers.erase("");
   const std::string directory_name = path.substr(path.rfind('/') + 1);
   std::string directory_meta = meta_line(".", self, directory_name);
-  if (git_entry_name(directory_name) != directory_name) directory_meta.insert(directory_meta.size() - 1, " name=" + directory_name);
+  if (git_entry_name(directory_name) != directory_name)
+    directory_meta.insert(directory_meta.size() - 1, " name=" + directory_name);
   if (path == "/") directory_meta.insert(directory_meta.size() - 1, " layout=2");
   const auto meta_file = [&](const std::string& bucket, std::string text) {
     std::sort(metas[bucket].begin(), metas[bucket].end());
     for (const auto& [order, line] : metas[bucket]) text += line;
     return text;
   };
-  entries.push_back({"100644", ".meta", write_object(GIT_OBJECT_BLOB, meta_file("", directory_meta))});
+  entries.push_back(
+      {"100644", ".meta", write_object(GIT_OBJECT_BLOB, meta_file("", directory_meta))});
   if (!self.value.empty()) {
     entries.push_back({"100644", ".value", write_object(GIT_OBJECT_BLOB, self.value + "\n")});
   }

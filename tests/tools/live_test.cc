@@ -126,7 +126,8 @@ TEST_F(LiveTest, RestoreRefusesNodesChangedByOtherClients) {
   ASSERT_EQ(write(client_, "/tool/b", "4"), "");
   await_history("/tool/b", "4");
   const std::string value_before_dry_run = read(client_, "/tool/b");
-  EXPECT_THAT(vxs({"restore", "/tool/b", "--at", later_revision, "--dry-run"}).err, HasSubstr("dry run"));
+  EXPECT_THAT(vxs({"restore", "/tool/b", "--at", later_revision, "--dry-run"}).err,
+              HasSubstr("dry run"));
   EXPECT_EQ(read(client_, "/tool/b"), value_before_dry_run);
   // The history now records vxs as a writer.
   outcome = vxs({"restore", "/tool/b", "--at", later_revision, "--apply"});
@@ -135,11 +136,11 @@ TEST_F(LiveTest, RestoreRefusesNodesChangedByOtherClients) {
   ASSERT_EQ(write(client_, "/tool/b", "5"), "");
   await_history("/tool/b", "5");
   const std::string path = "/tool/b";
-  const std::string before =
-      std::to_string(SampleTest::parse_json_lines(vxs({"--json", "log", "--by", "vxs", "-n", "1", path}).out)
-                         .at(0)["seq"]
-                         .get<std::uint64_t>() -
-                     1);
+  const std::string before = std::to_string(
+      SampleTest::parse_json_lines(vxs({"--json", "log", "--by", "vxs", "-n", "1", path}).out)
+          .at(0)["seq"]
+          .get<std::uint64_t>() -
+      1);
   outcome = vxs({"restore", path, "--at", before, "--apply"});
   EXPECT_EQ(outcome.exit_code, 1);
   EXPECT_THAT(outcome.out, HasSubstr("refused: "));
@@ -156,7 +157,8 @@ TEST_F(LiveTest, Bug_RestoreRefusesNodesRemovedByOtherClients) {
   const std::string revision = head_seq();
   ASSERT_EQ(write(client_, "/tool/a/b", "2"), "");
   await_history("/tool/a/b", "2");
-  const std::string remove_command = "XENSTORED_PATH=" + daemon_.socket_path() + " xenstore-rm /tool/a";
+  const std::string remove_command =
+      "XENSTORED_PATH=" + daemon_.socket_path() + " xenstore-rm /tool/a";
   ASSERT_EQ(std::system(remove_command.c_str()), 0);
   EXPECT_TRUE(support::eventually([&] {
     return vxs({"at", "now", "ls", "/tool/a"}).exit_code != 0;
@@ -175,7 +177,8 @@ TEST_F(LiveTest, Bug_RestoreDoesNotOverwriteChangesNotYetInHistory) {
   const std::string revision = head_seq();
   ASSERT_EQ(write(client_, "/tool/a", "2"), "");
   await_history("/tool/a", "2");
-  const std::string write_command = "XENSTORED_PATH=" + daemon_.socket_path() + " xenstore-write /tool/a 3";
+  const std::string write_command =
+      "XENSTORED_PATH=" + daemon_.socket_path() + " xenstore-write /tool/a 3";
   ASSERT_EQ(std::system(write_command.c_str()), 0);
   const VxsResult outcome = vxs({"restore", "/tool/a", "--at", revision, "--apply"});
   EXPECT_EQ(outcome.exit_code, 1) << outcome.out;

@@ -49,13 +49,13 @@ tools::HealthSnapshot full_snapshot() {
   health.location.history_max_bytes = 1;
   health.history_space.total = health.journal_space.total = 1;
   health.over_quota.push_back({.domid = 5,
-                            .name = "a\\b\"\n\xff",
-                            .exceeded = {{.name = "nodes",
-                                         .used = 0,
-                                         .limit = 10,
-                                         .peak = 10,
-                                         .exceeded_count = 3,
-                                         .last_exceeded_us = 1'700'000'000'000'000}}});
+                               .name = "a\\b\"\n\xff",
+                               .exceeded = {{.name = "nodes",
+                                             .used = 0,
+                                             .limit = 10,
+                                             .peak = 10,
+                                             .exceeded_count = 3,
+                                             .last_exceeded_us = 1'700'000'000'000'000}}});
   return health;
 }
 
@@ -145,7 +145,8 @@ TEST_F(MetricsTest, ServesMetricsOverHttp) {
   command.env = environment();
   support::ChildProcess server(command);
   std::string response;
-  ASSERT_TRUE(support::eventually([&] { return !(response = http_get(port, "/metrics")).empty(); }));
+  ASSERT_TRUE(
+      support::eventually([&] { return !(response = http_get(port, "/metrics")).empty(); }));
   EXPECT_THAT(response, testing::StartsWith("HTTP/1.0 200 OK"));
   EXPECT_THAT(response, HasSubstr("Content-Type: text/plain; version=0.0.4"));
   EXPECT_THAT(response, HasSubstr("\nvxenstored_up 1\n"));

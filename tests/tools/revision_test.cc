@@ -25,7 +25,8 @@ class RevisionTest : public testing::Test {
   static std::int64_t parse_time(std::string_view text) {
     const auto revision = parse_simple_revision(text, kNow);
     if (!revision || revision->kind != Revision::Kind::kTime) return -1;
-    EXPECT_EQ(revision->to_us - revision->from_us, 999'999) << "the range must cover a whole second";
+    EXPECT_EQ(revision->to_us - revision->from_us, 999'999)
+        << "the range must cover a whole second";
     return revision->from_us / 1'000'000;
   }
 };
@@ -70,26 +71,26 @@ TEST_F(RevisionTest, TimesAreLocalUnlessZoneIsGiven) {
 
 TEST_F(RevisionTest, InvalidInputIsUsageErrorListingValidForms) {
   for (const char* invalid : {"",
-                          "soon",
-                          "#",
-                          "#1a",
-                          "1h ago ago",
-                          "today 2023-11-14",
-                          "2023-02-30",
-                          "2023-13-01",
-                          "25:00",
-                          "12:60",
-                          "@x",
-                          "@1.",
-                          "2023-11-14T22:13:20+1",
-                          "2023-11-14T22:13:20Zx",
-                          "1.5",
-                          "seq:1",
-                          "23:13.5",
-                          "23:13:20.",
-                          "23:13:20.1234567890",
-                          "23:13:20.x",
-                          "2023-11-14.5"}) {
+                              "soon",
+                              "#",
+                              "#1a",
+                              "1h ago ago",
+                              "today 2023-11-14",
+                              "2023-02-30",
+                              "2023-13-01",
+                              "25:00",
+                              "12:60",
+                              "@x",
+                              "@1.",
+                              "2023-11-14T22:13:20+1",
+                              "2023-11-14T22:13:20Zx",
+                              "1.5",
+                              "seq:1",
+                              "23:13.5",
+                              "23:13:20.",
+                              "23:13:20.1234567890",
+                              "23:13:20.x",
+                              "2023-11-14.5"}) {
     const auto revision = parse_simple_revision(invalid, kNow);
     ASSERT_FALSE(revision) << invalid;
     EXPECT_EQ(revision.error().kind, ReadError::Kind::kUsage);

@@ -23,7 +23,7 @@ std::string vxs_binary() {
 }
 
 VxsResult run_vxs(const std::vector<std::string>& arguments,
-                const std::map<std::string, std::string>& environment) {
+                  const std::map<std::string, std::string>& environment) {
   const support::TempDir dir;
   support::Command command;
   command.argv = {"/bin/sh", "-c", "d=$0; exec \"$@\" >\"$d/out\" 2>\"$d/err\"", dir.path(),
@@ -42,7 +42,7 @@ VxsResult run_vxs(const std::vector<std::string>& arguments,
 }
 
 VxsResult run_vxs_on_terminal(const std::vector<std::string>& arguments,
-                            const std::map<std::string, std::string>& environment) {
+                              const std::map<std::string, std::string>& environment) {
   const std::string binary = vxs_binary();
   std::vector<char*> argv{const_cast<char*>(binary.c_str())};
   for (const std::string& argument : arguments) argv.push_back(const_cast<char*>(argument.c_str()));

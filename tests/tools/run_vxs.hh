@@ -18,10 +18,10 @@ struct VxsResult {
 /// Runs vxs to completion and captures stdout and stderr. TZ defaults to UTC. Throws
 /// std::runtime_error if vxs runs for more than 60 s.
 [[nodiscard]] VxsResult run_vxs(const std::vector<std::string>& arguments,
-                              const std::map<std::string, std::string>& environment = {});
+                                const std::map<std::string, std::string>& environment = {});
 /// Runs vxs on a new pseudo-terminal. The result's `out` contains all terminal output, with "\r\n"
 /// line endings.
 [[nodiscard]] VxsResult run_vxs_on_terminal(const std::vector<std::string>& arguments,
-                                          const std::map<std::string, std::string>& environment);
+                                            const std::map<std::string, std::string>& environment);
 
 }  // namespace vxs::test

@@ -43,39 +43,44 @@ SampleHistory write_sample_history(LayoutRepo& repository) {
                                                "Domain: daemon\nRequest: create /tool \"\"\n"
                                                "Request: create /tool/xenstored \"\"\n"));
 
-  const std::string dom0_trailers = "Domain: 0\nConnection: 17 pid=812 uid=0 command=xenstore-write\n";
+  const std::string dom0_trailers =
+      "Domain: 0\nConnection: 17 pid=812 uid=0 command=xenstore-write\n";
   model["/tool/example"] = {"hello", "n0", "3.0", false, false, false};
   history.create = commit(model, {history.initial}, "dom0", 3,
                           "dom0 create /tool/example hello" +
                               trailers(3, dom0_trailers + "Request: create /tool/example hello\n"));
 
   add_domain(model);
-  history.domain = commit(
-      model, {history.create}, "dom0", 4,
-      "dom0 transaction: 5 nodes under /local" +
-          trailers(4, dom0_trailers + "Transaction: 3\nBase-Seq: 3\nRequest: create+ /local \"\"\n" +
-                          "Request: create+ /local/domain \"\"\n"
-                          "Request: create /local/domain/5 \"\"\n"
-                          "Request: … and 2 more\n"));
+  history.domain =
+      commit(model, {history.create}, "dom0", 4,
+             "dom0 transaction: 5 nodes under /local" +
+                 trailers(4, dom0_trailers +
+                                 "Transaction: 3\nBase-Seq: 3\nRequest: create+ /local \"\"\n" +
+                                 "Request: create+ /local/domain \"\"\n"
+                                 "Request: create /local/domain/5 \"\"\n"
+                                 "Request: … and 2 more\n"));
 
   const std::string guest_trailers = "Domain: 5\nIncarnation: 1\nConnection: 21\n";
   model["/local/domain/5/data"].value = kBinaryValue;
-  history.binary = commit(model, {history.domain}, "dom5", 5,
-                         "dom5 write data \"\"→\"a\\x1b[31mred\\0\\n\\\"\\\\\\xff\"" +
-                             trailers(5, guest_trailers + "Request: write /local/domain/5/data "
-                                                 "\"\"→\"a\\x1b[31mred\\0\\n\\\"\\\\\\xff\"\n"));
+  history.binary =
+      commit(model, {history.domain}, "dom5", 5,
+             "dom5 write data \"\"→\"a\\x1b[31mred\\0\\n\\\"\\\\\\xff\"" +
+                 trailers(5, guest_trailers + "Request: write /local/domain/5/data "
+                                              "\"\"→\"a\\x1b[31mred\\0\\n\\\"\\\\\\xff\"\n"));
 
   model["/tool/example"].directory = true;
   model["/tool/example/child"] = {"1", "n0", "6.0", false, false, false};
-  history.becomes_dir = commit(model, {history.binary}, "dom0", 6,
-                               "dom0 create /tool/example/child 1" +
-                                   trailers(6, dom0_trailers + "Request: create /tool/example/child 1\n"
-                                                        "Became-Directory: /tool/example\n"));
+  history.becomes_dir =
+      commit(model, {history.binary}, "dom0", 6,
+             "dom0 create /tool/example/child 1" +
+                 trailers(6, dom0_trailers + "Request: create /tool/example/child 1\n"
+                                             "Became-Directory: /tool/example\n"));
 
   model["/tool/example/child"].perms = "n0,r5#1";
-  history.perms = commit(model, {history.becomes_dir}, "dom0", 7,
-                         "dom0 perms /tool/example/child n0,r5#1" +
-                             trailers(7, dom0_trailers + "Request: perms /tool/example/child n0,r5#1\n"));
+  history.perms =
+      commit(model, {history.becomes_dir}, "dom0", 7,
+             "dom0 perms /tool/example/child n0,r5#1" +
+                 trailers(7, dom0_trailers + "Request: perms /tool/example/child n0,r5#1\n"));
   const Model base = model;
 
   model["/tool"].has_buckets = true;
@@ -84,30 +89,31 @@ SampleHistory write_sample_history(LayoutRepo& repository) {
              std::string("split /tool into buckets\n\nAfter-Seq: 7\nSplit: /tool\n") + kBoot);
 
   model["/tool/other"] = {"x", "n0", "8.0", false, false, false};
-  history.concurrent =
-      commit(model, {history.split}, "dom0", 8,
-             "dom0 create /tool/other x" + trailers(8, dom0_trailers + "Request: create /tool/other x\n"));
+  history.concurrent = commit(
+      model, {history.split}, "dom0", 8,
+      "dom0 create /tool/other x" + trailers(8, dom0_trailers + "Request: create /tool/other x\n"));
 
   Model branch = base;
   branch["/local/domain/5/data"].value = "merged";
   const std::string transaction_trailers = guest_trailers + "Transaction: 7\nBase-Seq: 7\n";
-  history.branch =
-      commit(branch, {history.perms}, "dom5", 9,
-             "dom5 transaction: 1 nodes under /local/domain/5" +
-                 trailers(9, transaction_trailers + "Request: write /local/domain/5/data "
-                                           "\"a\\x1b[31mred\\0\\n\\\"\\\\\\xff\"→merged\n"));
+  history.branch = commit(
+      branch, {history.perms}, "dom5", 9,
+      "dom5 transaction: 1 nodes under /local/domain/5" +
+          trailers(9, transaction_trailers + "Request: write /local/domain/5/data "
+                                             "\"a\\x1b[31mred\\0\\n\\\"\\\\\\xff\"→merged\n"));
   model["/local/domain/5/data"].value = "merged";
-  history.merge =
-      commit(model, {history.concurrent, history.branch}, "dom5", 9,
-             "merge dom5 transaction 7: 1 nodes under /local/domain/5" + trailers(9, transaction_trailers));
+  history.merge = commit(model, {history.concurrent, history.branch}, "dom5", 9,
+                         "merge dom5 transaction 7: 1 nodes under /local/domain/5" +
+                             trailers(9, transaction_trailers));
 
   Model failed = base;
   failed["/tool/third"] = {"never", "n0", "10.0", false, false, false};
-  history.failed = commit(
-      failed, {history.perms}, "dom5", 10,
-      "conflict dom5 transaction 8: 1 nodes under /tool" +
-          trailers(10, guest_trailers + "Transaction: 8\nBase-Seq: 7\nRequest: create /tool/third never\n"
-                               "Conflicts-With: seq=8 domain=0 request=DIRECTORY path=/tool\n"));
+  history.failed =
+      commit(failed, {history.perms}, "dom5", 10,
+             "conflict dom5 transaction 8: 1 nodes under /tool" +
+                 trailers(10, guest_trailers +
+                                  "Transaction: 8\nBase-Seq: 7\nRequest: create /tool/third never\n"
+                                  "Conflicts-With: seq=8 domain=0 request=DIRECTORY path=/tool\n"));
   repository.set_ref("refs/conflicts/10", history.failed);
 
   model.erase("/tool/example");

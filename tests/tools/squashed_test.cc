@@ -83,7 +83,8 @@ TEST_F(VxsSquashedTest, LogPrintsOneObjectPerRecord) {
   EXPECT_EQ(entries[3]["squashed"]["last_seq"], 5);
   EXPECT_EQ(entries[3]["requests"], json::array({"write /b 0→1"}));
   EXPECT_EQ(entries[0].at("squashed"), nullptr);
-  EXPECT_EQ(seqs(parse_json_lines(vxs({"--json", "log", "/a"}).out)), (std::vector<Seq>{6, 4, 2, 1}));
+  EXPECT_EQ(seqs(parse_json_lines(vxs({"--json", "log", "/a"}).out)),
+            (std::vector<Seq>{6, 4, 2, 1}));
   EXPECT_EQ(seqs(parse_json_lines(vxs({"--json", "log", "--domain", "3"}).out)),
             (std::vector<Seq>{5, 4, 2}));
   EXPECT_THAT(vxs({"log"}).out, HasSubstr("dom4: write /b 0→1\n"));
@@ -215,7 +216,8 @@ TEST_F(VxsSquashedTest, Bug_UnknownConflictCauseIsNotReportedAsDom0) {
   const auto entries = parse_json_lines(vxs({"--json", "conflicts", "--domain", "9"}).out);
   ASSERT_EQ(entries.size(), 2U);
   const json expected{{"seq", nullptr}, {"domid", nullptr}, {"request", "READ"}, {"path", "/b"}};
-  EXPECT_TRUE(entries[0]["conflicts_with"] == expected || entries[1]["conflicts_with"] == expected) << text;
+  EXPECT_TRUE(entries[0]["conflicts_with"] == expected || entries[1]["conflicts_with"] == expected)
+      << text;
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 
@@ -243,8 +245,10 @@ TEST_F(VxsAggregateTest, LogPrintsOneLinePerAggregatedNode) {
   EXPECT_EQ(seqs(parse_json_lines(vxs({"--json", "log", "--since", "7"}).out)),
             (std::vector<Seq>{10, 9, 11, 8}));
   EXPECT_EQ(seqs(parse_json_lines(vxs({"--json", "log", "/g"}).out)), (std::vector<Seq>{9, 8}));
-  EXPECT_TRUE(parse_json_lines(vxs({"--json", "log", "/g"}).out).at(0).at("aggregated").is_object());
-  EXPECT_EQ(seqs(parse_json_lines(vxs({"--json", "log", "/a"}).out)), (std::vector<Seq>{11, 6, 4, 2, 1}));
+  EXPECT_TRUE(
+      parse_json_lines(vxs({"--json", "log", "/g"}).out).at(0).at("aggregated").is_object());
+  EXPECT_EQ(seqs(parse_json_lines(vxs({"--json", "log", "/a"}).out)),
+            (std::vector<Seq>{11, 6, 4, 2, 1}));
   EXPECT_THAT(vxs({"log", "/h"}).out, HasSubstr("dom7: create /h <omitted> 1 bytes "));
 }
 

@@ -61,7 +61,7 @@ class FakeDaemon {
       const auto match = reply_overrides.find(payload);
       const std::string& reply = match == reply_overrides.end() ? reply_ : match->second;
       const std::array<std::uint32_t, 4> reply_header{reply_type_, header[1], header[2],
-                                                static_cast<std::uint32_t>(reply.size())};
+                                                      static_cast<std::uint32_t>(reply.size())};
       if (send(peer, reply_header.data(), 16, MSG_NOSIGNAL) == 16) {
         (void)!send(peer, reply.data(), reply.size(), MSG_NOSIGNAL);
       }
@@ -195,8 +195,9 @@ TEST_F(StatusTest, FitsOnScreenWithCriticalProblemsFirst) {
   for (int domid = 5; domid < 15; ++domid) {
     status += "dom" + std::to_string(domid) + ' ';
     const std::string request = "vxs-quota" + std::string(1, '\0') + std::to_string(domid) + '\0';
-    daemon.reply_overrides[request] = "domid " + std::to_string(domid) + "\nlimited 1\nnodes 1000 1000 1000 " +
-                           "12 " + std::to_string(now_us) + "\n" + '\0';
+    daemon.reply_overrides[request] = "domid " + std::to_string(domid) +
+                                      "\nlimited 1\nnodes 1000 1000 1000 " + "12 " +
+                                      std::to_string(now_us) + "\n" + '\0';
   }
   daemon.reply_overrides[std::string("vxs-status\0", 11)] = status + "and 3 more\n" + '\0';
 
@@ -206,7 +207,8 @@ TEST_F(StatusTest, FitsOnScreenWithCriticalProblemsFirst) {
   EXPECT_THAT(run.out, HasSubstr(" more problems not shown; run `vxs status --all`.\n"));
   EXPECT_LE(lines(run.out).size(), 23u) << "one row is reserved for the prompt\n" << run.out;
   const VxsResult all = vxs({"status", "--all"});
-  EXPECT_THAT(unwrap_lines(all.out), HasSubstr("! dom14 exceeded its 'nodes' quota (1000) 12 times"));
+  EXPECT_THAT(unwrap_lines(all.out),
+              HasSubstr("! dom14 exceeded its 'nodes' quota (1000) 12 times"));
   EXPECT_THAT(unwrap_lines(all.out), HasSubstr("! No supervisor is running"));
 }
 

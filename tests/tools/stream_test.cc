@@ -20,9 +20,9 @@
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/eventually.hh"
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -87,7 +87,8 @@ void create_domain_nodes(WireClient& dom0, const fakexen::Domain& domain) {
 }
 
 /// Returns a copy of `stream` with `modify` applied to each record.
-std::string transform_stream(const std::string& stream, const std::function<void(wire::Record&)>& modify) {
+std::string transform_stream(const std::string& stream,
+                             const std::function<void(wire::Record&)>& modify) {
   std::string out;
   auto reader = wire::StreamReader::open(stream);
   EXPECT_TRUE(reader);
@@ -104,7 +105,8 @@ std::string transform_stream(const std::string& stream, const std::function<void
 
 class StreamTest : public testing::Test {
  protected:
-  [[nodiscard]] static VxsResult vxs(const std::string& rundir, std::vector<std::string> arguments) {
+  [[nodiscard]] static VxsResult vxs(const std::string& rundir,
+                                     std::vector<std::string> arguments) {
     return run_vxs(arguments, {{"XENSTORED_RUNDIR", rundir}, {"XENSTORED_PATH", ""}});
   }
   static void remove_state(const VxenstoredProcess& vxenstored) {
@@ -141,7 +143,8 @@ class ImportFromStock : public StreamTest {
   /// live update, so the stream's pending reply is addressed to it.
   void dump(WireClient& client) {
     const std::string script = files_.path() + "/take";
-    write_file(script, "#!/bin/sh\ncd \"$XENSTORED_RUNDIR\" && cp state_dump copy && mv copy dump\n");
+    write_file(script,
+               "#!/bin/sh\ncd \"$XENSTORED_RUNDIR\" && cp state_dump copy && mv copy dump\n");
     std::filesystem::permissions(script, std::filesystem::perms::owner_all);
     call_ok(client, kControl, zstrings({"live-update", "-f", script}));
     client.send({kControl, 7, 0, zstrings({"live-update", "-s"})});
@@ -164,7 +167,8 @@ TEST_F(ImportFromStock, H8_PreservesTreeGuestsAndWatches) {
   write(dom0, "/tool/binary", std::string("a\0b\xff", 4));
   write(dom0, "/tool/z/deep", "");
   write(dom0, "/tool/a", "after z");
-  call_ok(dom0, kSetPerms, zstrings({"/tool/a", "b0", "r5", "w6", "n77"}));  // dom77 does not exist.
+  call_ok(dom0, kSetPerms,
+          zstrings({"/tool/a", "b0", "r5", "w6", "n77"}));  // dom77 does not exist.
   call_ok(dom0, kSetPerms, zstrings({"@releaseDomain", "n0", "r5"}));
   call_ok(dom0, kSetTarget, zstrings({"6", "5"}));
   call_ok(dom0, kWatch, zstrings({"/tool", "dom0"}));
@@ -177,8 +181,9 @@ TEST_F(ImportFromStock, H8_PreservesTreeGuestsAndWatches) {
   dump(dom0);
   const char* const accept = std::getenv("VXS_ACCEPT");
   if (accept != nullptr && std::string_view(accept) == "1") {
-    write_file(required_env("VXS_SOURCE_DIR") + "/tests/protocol/migration/golden/xenstored-4.17.bin",
-         support::contents(file_));
+    write_file(
+        required_env("VXS_SOURCE_DIR") + "/tests/protocol/migration/golden/xenstored-4.17.bin",
+        support::contents(file_));
   }
 
   const VxsResult run = vxs(vxenstored_->dir(), {"import", "--json", file_});
@@ -246,11 +251,11 @@ TEST_F(ImportFromStock, Bug_H9_PreservesDomainsWithUniqueId) {
   dump(dom0);
   // Add unique IDs, as C xenstored does since 4.21, including for the domain that it runs in.
   write_file(file_, transform_stream(support::contents(file_), [](wire::Record& record) {
-         auto* connection = std::get_if<wire::Connection>(&record);
-         if (connection == nullptr) return;
-         const auto* ring = std::get_if<wire::RingSpec>(&connection->spec);
-         if (ring != nullptr) connection->unique_id = 0x1122334455667700 + ring->domid;
-       }));
+               auto* connection = std::get_if<wire::Connection>(&record);
+               if (connection == nullptr) return;
+               const auto* ring = std::get_if<wire::RingSpec>(&connection->spec);
+               if (ring != nullptr) connection->unique_id = 0x1122334455667700 + ring->domid;
+             }));
   const VxsResult run = vxs(vxenstored_->dir(), {"import", file_});
   ASSERT_EQ(run.exit_code, 0) << run.err;
   for (const char* const phase : {"first start", "second start"}) {
@@ -274,7 +279,8 @@ int listen_on(const std::string& path) {
   std::strncpy(address.sun_path, path.c_str(), sizeof address.sun_path - 1);
   EXPECT_EQ(bind(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address), 0);
   EXPECT_EQ(listen(fd, 5), 0);
-  const int high_fd = fcntl(fd, F_DUPFD, 100);  // Stay clear of the descriptors that the shell uses.
+  const int high_fd =
+      fcntl(fd, F_DUPFD, 100);  // Stay clear of the descriptors that the shell uses.
   close(fd);
   return high_fd;
 }
@@ -285,9 +291,9 @@ class ExportToStock : public StreamTest {
   StockDaemon start_stock(const FakeMachine& machine) {
     const int fd = listen_on(rundir_.path() + "/socket");
     write_file(rundir_.path() + "/state_dump",
-         transform_stream(support::contents(file_), [fd](wire::Record& record) {
-           if (auto* global = std::get_if<wire::Global>(&record)) global->socket_fd = fd;
-         }));
+               transform_stream(support::contents(file_), [fd](wire::Record& record) {
+                 if (auto* global = std::get_if<wire::Global>(&record)) global->socket_fd = fd;
+               }));
     StockDaemon stock = StockDaemon::start_c(rundir_.path(), "", machine.dir(), {"-U"});
     close(fd);
     return stock;
@@ -324,16 +330,17 @@ TEST_F(ExportToStock, H8_StockDaemonStartsFromExportedStream) {
   std::vector<std::string> messages;
   for (const auto& loss : json["losses"]) messages.push_back(loss["message"]);
   EXPECT_THAT(messages, testing::UnorderedElementsAre(
-                             testing::MatchesRegex(
-                                 "dom5, connection [0-9]+: the watch on "
-                                 "/local/domain/5/data \\(token token\\) loses its depth of 1.*"),
-                             "dom5: the quota nodes = 7 requires C xenstored 4.22 or later",
-                             "dom5: the feature setting (6) is lost"));
+                            testing::MatchesRegex(
+                                "dom5, connection [0-9]+: the watch on "
+                                "/local/domain/5/data \\(token token\\) loses its depth of 1.*"),
+                            "dom5: the quota nodes = 7 requires C xenstored 4.22 or later",
+                            "dom5: the feature setting (6) is lost"));
 
   StockDaemon stock = start_stock(machine);
   EXPECT_EQ(list_nodes(rundir_.path()), before);
   WireClient stock_client(stock.socket_path());
-  EXPECT_EQ(stock_client.call(kRead, zstrings({"/tool/binary"})).payload, std::string("a\0b\xff", 4));
+  EXPECT_EQ(stock_client.call(kRead, zstrings({"/tool/binary"})).payload,
+            std::string("a\0b\xff", 4));
   EXPECT_EQ(stock_client.call(kIsDomainIntroduced, zstrings({"5"})).payload, zstrings({"T"}));
 }
 
@@ -398,8 +405,10 @@ TEST_F(StreamTest, ImportRefusesToOverwriteExistingState) {
   // A hot swap that cannot read its stream leaves only this lock file behind.
   std::filesystem::create_directory(files_.path() + "/j");
   std::ofstream(files_.path() + "/j/.lock") << "";
-  EXPECT_EQ(vxs(vxenstored.dir(), {"import", "--journal-dir", files_.path() + "/j", file_}).exit_code, 0);
-  EXPECT_EQ(vxs(vxenstored.dir(), {"import", "--journal-dir", files_.path() + "/j", file_}).exit_code, 1);
+  EXPECT_EQ(
+      vxs(vxenstored.dir(), {"import", "--journal-dir", files_.path() + "/j", file_}).exit_code, 0);
+  EXPECT_EQ(
+      vxs(vxenstored.dir(), {"import", "--journal-dir", files_.path() + "/j", file_}).exit_code, 1);
 }
 
 // The journal directory of such a daemon contains no state.
@@ -434,7 +443,8 @@ TEST_F(StreamTest, DashMeansStandardOutputAndInput) {
   EXPECT_EQ(piped.out, support::contents(file_));
   EXPECT_THAT(piped.err, HasSubstr("to standard output"));
 
-  const std::string source = "XENSTORED_PATH= XENSTORED_RUNDIR=" + vxenstored.dir() + ' ' + vxs_binary();
+  const std::string source =
+      "XENSTORED_PATH= XENSTORED_RUNDIR=" + vxenstored.dir() + ' ' + vxs_binary();
   const std::string target =
       "XENSTORED_PATH= XENSTORED_RUNDIR=" + files_.path() + ' ' + vxs_binary();
   ASSERT_EQ(std::system((source + " export - | " + target + " import -").c_str()), 0);
@@ -444,7 +454,8 @@ TEST_F(StreamTest, DashMeansStandardOutputAndInput) {
 
 TEST_F(StreamTest, DashRefusesTerminal) {
   for (const char* const command : {"export", "import"}) {
-    const VxsResult run = run_vxs_on_terminal({command, "-"}, {{"XENSTORED_RUNDIR", files_.path()}});
+    const VxsResult run =
+        run_vxs_on_terminal({command, "-"}, {{"XENSTORED_RUNDIR", files_.path()}});
     EXPECT_EQ(run.exit_code, 2) << command;
     EXPECT_THAT(run.out, HasSubstr("a terminal: redirect standard"));
   }

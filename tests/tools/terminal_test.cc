@@ -15,7 +15,7 @@ using testing::Not;
 class TerminalTest : public SampleTest {
  protected:
   VxsResult on_terminal(std::vector<std::string> arguments,
-                      std::map<std::string, std::string> variables = {}) {
+                        std::map<std::string, std::string> variables = {}) {
     arguments.insert(arguments.begin(), {"--state-dir", dir_.path()});
     variables.merge(environment());
     return run_vxs_on_terminal(arguments, variables);

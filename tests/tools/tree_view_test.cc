@@ -34,18 +34,18 @@ class TreeViewTest : public testing::Test {
                                    std::string_view path = "/") {
     std::vector<std::string> result;
     const auto status = diff_trees(TreeView(*repository_, from), TreeView(*repository_, to), path,
-                                 [&](const NodeChange& change) {
-                                   std::string text = change.path;
-                                   if (change.created) text += " created";
-                                   if (change.removed) text += " removed";
-                                   if (change.parent_removed) text += " with its parent";
-                                   if (!change.created && !change.removed) {
-                                     if (change.value_changed()) text += " value";
-                                     if (change.perms_changed()) text += " perms";
-                                   }
-                                   result.push_back(text);
-                                   return true;
-                                 });
+                                   [&](const NodeChange& change) {
+                                     std::string text = change.path;
+                                     if (change.created) text += " created";
+                                     if (change.removed) text += " removed";
+                                     if (change.parent_removed) text += " with its parent";
+                                     if (!change.created && !change.removed) {
+                                       if (change.value_changed()) text += " value";
+                                       if (change.perms_changed()) text += " perms";
+                                     }
+                                     result.push_back(text);
+                                     return true;
+                                   });
     EXPECT_TRUE(status) << status.error().message;
     return result;
   }
@@ -159,7 +159,8 @@ TEST_F(TreeViewTest, DiffReportsCreatedRemovedAndRecreatedNodes) {
   const ObjectId removed_root = writer_.write_tree(without_subtree);
   const ObjectId recreated_root = writer_.write_tree(with_recreated_node);
   open();
-  EXPECT_THAT(changes(from, removed_root), ElementsAre("/d removed", "/d/x removed with its parent"));
+  EXPECT_THAT(changes(from, removed_root),
+              ElementsAre("/d removed", "/d/x removed with its parent"));
   EXPECT_THAT(changes(removed_root, from), ElementsAre("/d created", "/d/x created"));
   EXPECT_THAT(changes(from, recreated_root), ElementsAre("/a created removed"));
   EXPECT_THAT(changes(ObjectId{}, removed_root),

@@ -25,13 +25,15 @@ class UntrustedConfigTest : public SampleTest {
     fs::create_directories(dir_.path() + "/run");
     std::ofstream(repository_.path() + "/config", std::ios::app)
         << "[core]\n\tbare = false\n\tworktree = " << dir_.path() << "/tree\n"
-        << script_setting("core", "fsmonitor") << script_setting("core", "sshCommand") << script_setting("core", "pager")
-        << script_setting("core", "editor") << script_setting("core", "askPass") << script_setting("core", "gitProxy")
+        << script_setting("core", "fsmonitor") << script_setting("core", "sshCommand")
+        << script_setting("core", "pager") << script_setting("core", "editor")
+        << script_setting("core", "askPass") << script_setting("core", "gitProxy")
         << script_setting("core", "alternateRefsCommand") << script_setting("core", "hooksPath")
-        << script_setting("pager", "fsck") << script_setting("pager", "log") << script_setting("diff", "external")
-        << script_setting("gpg", "program") << script_setting("credential", "helper")
-        << script_setting("uploadpack", "packObjectsHook") << script_setting("filter \"x\"", "smudge")
-        << script_setting("diff \"x\"", "textconv") << "[extensions]\n\tpartialClone = evil\n"
+        << script_setting("pager", "fsck") << script_setting("pager", "log")
+        << script_setting("diff", "external") << script_setting("gpg", "program")
+        << script_setting("credential", "helper") << script_setting("uploadpack", "packObjectsHook")
+        << script_setting("filter \"x\"", "smudge") << script_setting("diff \"x\"", "textconv")
+        << "[extensions]\n\tpartialClone = evil\n"
         << "[protocol \"ext\"]\n\tallow = always\n[remote \"evil\"]\n\tpromisor = true\n\turl = "
            "ext::"
         << create_script("remote") << " x\n";

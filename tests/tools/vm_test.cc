@@ -18,17 +18,18 @@ using testing::Not;
 class VxsVmTest : public HistoryFixture {
  protected:
   VxsVmTest() {
-    scenario.write("/local/domain/0/name", "Domain-0");                        // 1
-    create_vm(1, "web1");                                                          // 2
-    scenario.write("/local/domain/1/data/x", "old", 1);                        // 3
+    scenario.write("/local/domain/0/name", "Domain-0");                                // 1
+    create_vm(1, "web1");                                                              // 2
+    scenario.write("/local/domain/1/data/x", "old", 1);                                // 3
     set_origin(scenario.write("/local/domain/1/device/vif/0/state", "1"), "xl", 812);  // 4
     set_origin(scenario.remove("/local/domain/1"), "xl", 812);                         // 5
-    create_vm(1, "db");                                                            // 6
-    create_vm(2, "web1");                                                          // 7
-    scenario.write("/local/domain/1/data/x", "other", 1);                      // 8
-    scenario.write("/local/domain/2/data/x", "new", 2);                        // 9
-    set_origin(scenario.write("/local/domain/2/device/vif/0/bridge", "xenbr7"), "xenstore-write", 900,
-       "pid=790 command=vif-bridge");                              // 10
+    create_vm(1, "db");                                                                // 6
+    create_vm(2, "web1");                                                              // 7
+    scenario.write("/local/domain/1/data/x", "other", 1);                              // 8
+    scenario.write("/local/domain/2/data/x", "new", 2);                                // 9
+    set_origin(scenario.write("/local/domain/2/device/vif/0/bridge", "xenbr7"), "xenstore-write",
+               900,
+               "pid=790 command=vif-bridge");                      // 10
     scenario.write("/local/domain/2/device/vif/0/state", "4", 2);  // 11
     flush();
   }
@@ -36,12 +37,12 @@ class VxsVmTest : public HistoryFixture {
     const std::string domain_path = "/local/domain/" + std::to_string(domid);
     const auto perms = scenario.perms({{0, protocol::Access::kNone, 0}});
     set_origin(scenario.commit({{ChangeKind::kCreate, domain_path, "", perms, false},
-                        {ChangeKind::kCreate, domain_path + "/name", name, perms, false}},
-                       CommitKind::kTransaction),
-       "xl", 812);
+                                {ChangeKind::kCreate, domain_path + "/name", name, perms, false}},
+                               CommitKind::kTransaction),
+               "xl", 812);
   }
   static void set_origin(OwnedRecord& record, std::string_view command, int pid,
-                 std::string_view started_by = {}) {
+                         std::string_view started_by = {}) {
     record.commit.origin.pid = pid;
     record.commit.origin.command = command;
     record.commit.origin.started_by = started_by;
@@ -91,7 +92,7 @@ TEST_F(VxsVmTest, SeparatesInstancesWithSameNameOrDomid) {
 
 TEST_F(VxsVmTest, DestroyedVmDoesNotResolveToReusedDomid) {
   scenario.remove("/local/domain/2");  // 12
-  create_vm(2, "other");                   // 13
+  create_vm(2, "other");               // 13
   flush();
   EXPECT_EQ(value("web1:name", "11"), "web1\n");
   EXPECT_THAT(value("web1:name"), HasSubstr("web1:name does not exist at revision now"));
@@ -108,11 +109,12 @@ TEST_F(VxsVmTest, TopCountsInstancesSeparatelyAndHonoursRange) {
   Seq before = 0;
   for (const Incarnation incarnation : {5U, 7U}) {
     create_vm(3, "life" + std::to_string(incarnation));
-    scenario.state(
-        store::DomainIntroduced{.domid = 3, .incarnation = incarnation, .connection = incarnation, .handle = {}});
+    scenario.state(store::DomainIntroduced{
+        .domid = 3, .incarnation = incarnation, .connection = incarnation, .handle = {}});
     before = scenario.last_seq();
     for (Incarnation i = 0; i < 10 * incarnation; ++i) {
-      scenario.write("/local/domain/3/x", std::to_string(i), 3).commit.origin.incarnation = incarnation;
+      scenario.write("/local/domain/3/x", std::to_string(i), 3).commit.origin.incarnation =
+          incarnation;
     }
     scenario.remove("/local/domain/3");
     scenario.state(store::DomainGone{3});
@@ -120,9 +122,11 @@ TEST_F(VxsVmTest, TopCountsInstancesSeparatelyAndHonoursRange) {
   flush();
   const std::string output = vxs({"--json", "top"}).out;
   EXPECT_THAT(
-      output, HasSubstr(R"-("author":"life5 (dom3)","path":"/local/domain/3/x","change_count":50,)-"));
+      output,
+      HasSubstr(R"-("author":"life5 (dom3)","path":"/local/domain/3/x","change_count":50,)-"));
   EXPECT_THAT(
-      output, HasSubstr(R"-("author":"life7 (dom3)","path":"/local/domain/3/x","change_count":70,)-"));
+      output,
+      HasSubstr(R"-("author":"life7 (dom3)","path":"/local/domain/3/x","change_count":70,)-"));
   EXPECT_THAT(
       vxs({"top", "--since", std::to_string(before + 10), "--until", std::to_string(before + 40)})
           .out,
@@ -158,8 +162,8 @@ TEST_F(VxsVmTest, VmWithChangedUuidIsFoundByEitherUuid) {
 
 TEST_F(VxsVmTest, DistinguishesNamesWithLongCommonPrefix) {
   const std::string prefix(40, 'v');  // Commit messages truncate names this long.
-  create_vm(3, prefix + "-one");          // 12
-  create_vm(4, prefix + "-two");          // 13
+  create_vm(3, prefix + "-one");      // 12
+  create_vm(4, prefix + "-two");      // 13
   flush();
   EXPECT_EQ(value(prefix + "-one:name"), prefix + "-one\n");
   EXPECT_EQ(value(prefix + "-two:name"), prefix + "-two\n");
@@ -219,7 +223,7 @@ TEST_F(VxsVmTest, LogFiltersByAuthorOperationValueAndPath) {
 TEST_F(VxsVmTest, LogAttributesOnlyXenstoreClientsToParentProcess) {
   set_origin(scenario.write("/a", "1"), "xl", 901, "pid=700 command=bash");  // 12
   set_origin(scenario.write("/a", "2"), "xenstore-write", 902,
-     "unit=command=xl.service pid=700 command=bash");  // 13
+             "unit=command=xl.service pid=700 command=bash");  // 13
   flush();
   EXPECT_THAT(seqs({"--by", "bash"}), ElementsAre(13));
   EXPECT_THAT(seqs({"--by", "700"}), ElementsAre(13));
@@ -232,8 +236,8 @@ TEST_F(VxsVmTest, LogFindsValueTruncatedInCommitMessage) {
   std::vector<OwnedChange> changes;
   for (int i = 0; i < 100; ++i) {
     changes.push_back({ChangeKind::kCreate, "/many" + std::to_string(i),
-                    i == 99 ? "hay needle" : "hay",
-                    scenario.perms({{0, protocol::Access::kNone, 0}}), false});
+                       i == 99 ? "hay needle" : "hay",
+                       scenario.perms({{0, protocol::Access::kNone, 0}}), false});
   }
   scenario.commit(std::move(changes), CommitKind::kTransaction);
   flush();
@@ -279,10 +283,11 @@ TEST_F(VxsVmTest, LogListsTheKeysOfSmallCommitsAndMarksErrors) {
   const std::string message = "/etc/xen/scripts/vif-bridge failed: could not find bridge vmnet7";
   const auto perms = scenario.perms({{0, protocol::Access::kNone, 0}});
   scenario.write(backend + "state", "2");
-  set_origin(scenario.commit({{ChangeKind::kCreate, backend + "hotplug-error", message, perms, false},
-                      {ChangeKind::kCreate, backend + "hotplug-status", "error", perms, false}},
-                     CommitKind::kTransaction),
-     "xenstore-write", 901, "pid=791 command=vif-bridge");
+  set_origin(
+      scenario.commit({{ChangeKind::kCreate, backend + "hotplug-error", message, perms, false},
+                       {ChangeKind::kCreate, backend + "hotplug-status", "error", perms, false}},
+                      CommitKind::kTransaction),
+      "xenstore-write", 901, "pid=791 command=vif-bridge");
   flush();
   const std::string error = "hotplug-error=\"" + message + '"';
   EXPECT_EQ(vxs({"log", "--oneline", "-1"}).out,

@@ -8,9 +8,9 @@
 
 #include "store/history_reader/change_log.hh"
 #include "store/history_reader/check.hh"
-#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/path_trace.hh"
 #include "store/history_reader/requests.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/tree_view.hh"
 #include "tests/store/history/history_fixture.hh"
 
@@ -231,7 +231,9 @@ TEST_F(WriterRoundTripTest, PathLogMatchesGitPlusPermissionChanges) {
     std::sort(sorted_git_commits.begin(), sorted_git_commits.end());
     std::sort(common_commits.begin(), common_commits.end());
     EXPECT_EQ(common_commits, sorted_git_commits) << path << " at " << git_path;
-    EXPECT_EQ(std::set<std::string>(reader_commits.begin(), reader_commits.end()).size(), reader_commits.size()) << path;
+    EXPECT_EQ(std::set<std::string>(reader_commits.begin(), reader_commits.end()).size(),
+              reader_commits.size())
+        << path;
     compared += reader_commits.size();
   }
   EXPECT_GT(compared, 100u);
@@ -254,15 +256,14 @@ TEST_F(WriterRoundTripTest, LogFollowsChildrenAcrossBucketSplit) {
   const auto repo = reader::Repository::open(repository);
   ASSERT_TRUE(repo);
   std::vector<Seq> seqs;
-  const auto status = reader::walk_log(*repo, *repo->main_head(), {"/many/n3", {}, 0, {}},
-                                     [&](const auto& entry) {
-                                       seqs.push_back(entry.commit.seq());
-                                       return true;
-                                     });
+  const auto status =
+      reader::walk_log(*repo, *repo->main_head(), {"/many/n3", {}, 0, {}}, [&](const auto& entry) {
+        seqs.push_back(entry.commit.seq());
+        return true;
+      });
   ASSERT_TRUE(status);
   EXPECT_EQ(seqs, (std::vector<Seq>{521, 4}));
-  const reader::TreeView tree(*repo,
-                              reader::read_commit_head(*repo, *repo->main_head())->tree);
+  const reader::TreeView tree(*repo, reader::read_commit_head(*repo, *repo->main_head())->tree);
   EXPECT_EQ(tree.children_in_order(**tree.find("/many"))->size(), 520u);
 }
 

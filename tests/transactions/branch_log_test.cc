@@ -32,14 +32,16 @@ bool same(const BranchLogEntry& a, const BranchLogEntry& b) {
   const Operation& x = a.operation;
   const Operation& y = b.operation;
   return a.tx_id == b.tx_id && a.kind == b.kind && a.poisoned == b.poisoned &&
-         a.ancestor_length == b.ancestor_length && a.reply_hash == b.reply_hash && x.kind == y.kind &&
-         x.path == y.path && x.value == y.value && x.perms == y.perms && x.offset == y.offset &&
-         x.names_capacity == y.names_capacity;
+         a.ancestor_length == b.ancestor_length && a.reply_hash == b.reply_hash &&
+         x.kind == y.kind && x.path == y.path && x.value == y.value && x.perms == y.perms &&
+         x.offset == y.offset && x.names_capacity == y.names_capacity;
 }
 
 class BranchLogTest : public testing::Test {
  protected:
-  store::PermRef intern_perms(const std::vector<PermEntry>& entries) { return table_.intern(entries); }
+  store::PermRef intern_perms(const std::vector<PermEntry>& entries) {
+    return table_.intern(entries);
+  }
   BranchLogEntry write_entry(TxId id, std::string_view path, std::string_view value) {
     return {.tx_id = id,
             .kind = Kind::kExecuted,
@@ -123,27 +125,30 @@ TEST(ReplyHash, DistinguishesRepliesButIgnoresDirectoryPartGeneration) {
   EXPECT_NE(hash(read, value), hash_reply(HashKey{1, 3}, read, value));
 
   const auto part = OperationKind::kDirectoryPart;
-  const OperationReply early{.ok = true, .data = std::string_view("9\0a\0", 4), .generation_length = 2};
-  const OperationReply late{.ok = true, .data = std::string_view("10\0a\0", 5), .generation_length = 3};
-  const OperationReply other{.ok = true, .data = std::string_view("9\0b\0", 4), .generation_length = 2};
+  const OperationReply early{
+      .ok = true, .data = std::string_view("9\0a\0", 4), .generation_length = 2};
+  const OperationReply late{
+      .ok = true, .data = std::string_view("10\0a\0", 5), .generation_length = 3};
+  const OperationReply other{
+      .ok = true, .data = std::string_view("9\0b\0", 4), .generation_length = 2};
   EXPECT_EQ(hash(part, early), hash(part, late));
   EXPECT_NE(hash(part, early), hash(part, other));
 }
 
 TEST_F(BranchLogTest, EncodesExpectedBytes) {
   EXPECT_EQ(encoded(write_entry(7, "/a/b", "hi")), std::string("\x2e\0\0\0"
-                                                         "\x07\0\0\0"
-                                                         "\x02\0\x04\0"
-                                                         "\x01\0"
-                                                         "\0\0"
-                                                         "\x88\x77\x66\x55\x44\x33\x22\x11"
-                                                         "\0\0\0\0\0\0\0\0"
-                                                         "\x04\0"
-                                                         "\x02\0"
-                                                         "\0\0"
-                                                         "\0\0"
-                                                         "/a/bhi",
-                                                         46));
+                                                               "\x07\0\0\0"
+                                                               "\x02\0\x04\0"
+                                                               "\x01\0"
+                                                               "\0\0"
+                                                               "\x88\x77\x66\x55\x44\x33\x22\x11"
+                                                               "\0\0\0\0\0\0\0\0"
+                                                               "\x04\0"
+                                                               "\x02\0"
+                                                               "\0\0"
+                                                               "\0\0"
+                                                               "/a/bhi",
+                                                               46));
   EXPECT_EQ(encoded({.tx_id = 7, .kind = Kind::kStarted}), std::string("\x0c\0\0\0"
                                                                        "\x07\0\0\0"
                                                                        "\x01\0\0\0",
@@ -194,7 +199,8 @@ TEST_F(BranchLogTest, ReportsInconsistentEntrySequences) {
   const std::string ended = encoded({.tx_id = 1, .kind = Kind::kEnded});
   const std::string tx1_write = encoded(write_entry(1, "/a", "x"));
   const std::string other = encoded(write_entry(2, "/a", "x"));
-  for (const std::string& tail : {started, other, ended + ended, ended + tx1_write, tx1_write.substr(1)}) {
+  for (const std::string& tail :
+       {started, other, ended + ended, ended + tx1_write, tx1_write.substr(1)}) {
     const auto open = read_branch_log(started + tail, table_);
     ASSERT_FALSE(open.has_value());
     EXPECT_GE(open.error().offset, started.size());

@@ -20,13 +20,13 @@ class BranchTest : public ::testing::Test {
     return table_.intern(dom0);
   }
   std::string run_in(Branch& branch, OperationKind kind, const std::string& path,
-                 const std::string& value = "v") {
+                     const std::string& value = "v") {
     const Operation operation{.kind = kind, .path = path, .value = value, .perms = {}};
     const OperationReply reply = branch.execute(table_, operation, scratch_);
     return reply.ok ? std::string(reply.data) : std::string(protocol::error_name(reply.error));
   }
   void run_outside(OperationKind kind, const std::string& path, const std::string& value = "v",
-               DomId author = 0) {
+                   DomId author = 0) {
     std::vector<store::Change> changes;
     const Operation operation{.kind = kind, .path = path, .value = value, .perms = {}};
     (void)evaluate(head_.tree(), table_, Caller{}, operation, changes, scratch_);
@@ -250,7 +250,7 @@ TEST_F(BranchTest, Snapshots_Design4_MemoryIsBoundedWithThousandOpenTransactions
   constexpr std::size_t kLimit = 1U << 20;
   for (int i = 0; i < kNodes; ++i) {
     run_outside(OperationKind::kWrite, "/d/" + std::to_string(i / 50) + "/" + std::to_string(i),
-            std::string(100, 'x'));
+                std::string(100, 'x'));
   }
   const std::size_t baseline_bytes = stats_.total_bytes;
   SnapshotLimits limits;
@@ -266,7 +266,7 @@ TEST_F(BranchTest, Snapshots_Design4_MemoryIsBoundedWithThousandOpenTransactions
     }
     for (int i = 0; i < kNodes; ++i) {
       run_outside(OperationKind::kWrite, "/d/" + std::to_string(i / 50) + "/" + std::to_string(i),
-              std::string(100, static_cast<char>('a' + round % 26)));
+                  std::string(100, static_cast<char>('a' + round % 26)));
       while (set.enforce(head_, round)) continue;
       peak_bytes = std::max(peak_bytes, head_.snapshot_bytes());
     }

@@ -35,7 +35,8 @@ class FiredTest : public ::testing::Test {
     std::vector<FiredPath> out;
     fired_by_transaction(head_.tree(), decision.changes, branch.log(), out);
     std::vector<std::string> names;
-    for (const auto& event : out) names.push_back(std::string(event.path) + (event.removed ? "-" : ""));
+    for (const auto& event : out)
+      names.push_back(std::string(event.path) + (event.removed ? "-" : ""));
     return names;
   }
 
@@ -100,7 +101,8 @@ TEST_F(FiredTest, Watch_D11_ReadOfMissingNodeAccessesNearestExistingAncestor) {
   create_node("/a/b/c");
   create_node("/z");
   Branch branch(1, head_, Caller{});
-  run_in(branch, OperationKind::kRead, "/a/b/c/d");  // accesses /a/b/c, the nearest existing ancestor
+  run_in(branch, OperationKind::kRead,
+         "/a/b/c/d");  // accesses /a/b/c, the nearest existing ancestor
   run_in(branch, OperationKind::kRm, "/a/b");
   run_in(branch, OperationKind::kRead, "/a/b/c/d");  // now accesses /a
   run_in(branch, OperationKind::kWrite, "/z");

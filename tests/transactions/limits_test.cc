@@ -21,17 +21,21 @@ constexpr Owner kGuest{5, 7};
 class LimitsTest : public testing::Test {
  protected:
   LimitsTest()
-      : head_(stats_, table_, store::Tree(stats_, intern_perms({{0}}), intern_perms({{0}}), intern_perms({{0}})), 0) {
+      : head_(stats_, table_,
+              store::Tree(stats_, intern_perms({{0}}), intern_perms({{0}}), intern_perms({{0}})),
+              0) {
     head_.set_ledger(&usage_);
     usage_.add_tree(head_.tree());
     as_dom0(OperationKind::kMkdir, "/g");
     set_owner("/g", kGuest);
   }
 
-  store::PermRef intern_perms(const std::vector<PermEntry>& entries) { return table_.intern(entries); }
+  store::PermRef intern_perms(const std::vector<PermEntry>& entries) {
+    return table_.intern(entries);
+  }
 
   OperationReply as_dom0(OperationKind kind, std::string_view path, std::string_view value = {},
-                 store::PermRef perms = {}) {
+                         store::PermRef perms = {}) {
     std::vector<store::Change> changes;
     const OperationReply reply =
         evaluate(head_.tree(), table_, Caller{},
@@ -50,8 +54,8 @@ class LimitsTest : public testing::Test {
 
   /// Runs a guest request outside a transaction. Returns the quota error if there is one; otherwise
   /// commits the request and returns nullopt.
-  std::optional<Error> as_guest(OperationKind kind, std::string_view path, std::string_view value = {},
-                             store::PermRef perms = {}) {
+  std::optional<Error> as_guest(OperationKind kind, std::string_view path,
+                                std::string_view value = {}, store::PermRef perms = {}) {
     limits_.owned_nodes = static_cast<std::uint64_t>(usage_.totals_for(kGuest).nodes);
     std::vector<store::Change> changes;
     const OperationReply reply =
@@ -66,7 +70,7 @@ class LimitsTest : public testing::Test {
     return denied;
   }
   OperationReply run_in(Branch& branch, OperationKind kind, std::string_view path,
-            std::string_view value = {}) {
+                        std::string_view value = {}) {
     limits_.owned_nodes = static_cast<std::uint64_t>(usage_.totals_for(kGuest).nodes);
     return branch.execute(table_,
                           Operation{.kind = kind, .path = path, .value = value, .perms = {}},
@@ -137,7 +141,7 @@ TEST_F(LimitsTest, NodeSize_G3_ChildNamesCountTowardsParent) {
   EXPECT_EQ(as_guest(kWrite, "/g/z"), Error::kNospc);
   EXPECT_EQ(as_guest(kWrite, "/g", "v"), Error::kNospc);  // the parent's value counts too
   EXPECT_EQ(as_guest(OperationKind::kSetPerms, "/g", {},
-                  intern_perms({{.domid = 5, .incarnation = 7}, {.domid = 1}})),
+                     intern_perms({{.domid = 5, .incarnation = 7}, {.domid = 1}})),
             Error::kNospc);
   EXPECT_EQ(as_guest(kRm, "/g/a"), std::nullopt);
   EXPECT_EQ(as_guest(kWrite, "/g/z"), std::nullopt);
@@ -347,9 +351,10 @@ TEST_F(LimitsTest, Transaction_RebasePreservesPendingNodeCount) {
 TEST_F(LimitsTest, Bug_G6_CommitChecksMemoryQuotaOfOtherOwners) {
   const std::string value(100, 'x');
   as_dom0(kWrite, "/theirs", "short");
-  ASSERT_TRUE(as_dom0(OperationKind::kSetPerms, "/theirs", {},
-                      intern_perms({PermEntry{6, Access::kNone, 1}, PermEntry{5, Access::kBoth, 7}}))
-                  .ok);
+  ASSERT_TRUE(
+      as_dom0(OperationKind::kSetPerms, "/theirs", {},
+              intern_perms({PermEntry{6, Access::kNone, 1}, PermEntry{5, Access::kBoth, 7}}))
+          .ok);
   limits_.exhausted_owner = Owner{6, 1};
   EXPECT_EQ(as_guest(kWrite, "/theirs", value), Error::kNomem);
   const int before = limits_.exceeded_count;
@@ -360,7 +365,8 @@ TEST_F(LimitsTest, Bug_G6_CommitChecksMemoryQuotaOfOtherOwners) {
   EXPECT_TRUE(run_in(merged, kWrite, "/theirs", value).ok);
   EXPECT_TRUE(run_in(shrinking, kWrite, "/theirs", value).ok);
   EXPECT_TRUE(run_in(shrinking, kWrite, "/theirs", "s").ok);
-  EXPECT_EQ(decide(shrinking).kind, Decision::Kind::kCommit) << "shrinking a value is always allowed (G4)";
+  EXPECT_EQ(decide(shrinking).kind, Decision::Kind::kCommit)
+      << "shrinking a value is always allowed (G4)";
   EXPECT_EQ(decide(direct).kind, Decision::Kind::kRefused);
   EXPECT_EQ(decide(direct).error, Error::kNomem);
   as_dom0(kWrite, "/elsewhere");

@@ -30,7 +30,8 @@ RC_GTEST_PROP(NodeUsageModel, G10_UsageMatchesRecountAfterRandomChanges, ()) {
     entries[0] = {.domid = owner, .access = protocol::Access::kBoth, .incarnation = incarnation};
     return table.intern(entries);
   };
-  Head head(stats, table, store::Tree(stats, make_perms(0, 0, 0), make_perms(0, 0, 0), make_perms(0, 0, 0)), 0);
+  Head head(stats, table,
+            store::Tree(stats, make_perms(0, 0, 0), make_perms(0, 0, 0), make_perms(0, 0, 0)), 0);
   NodeUsage usage;
   usage.add_tree(head.tree());
   head.set_ledger(&usage);
@@ -45,13 +46,13 @@ RC_GTEST_PROP(NodeUsageModel, G10_UsageMatchesRecountAfterRandomChanges, ()) {
                         .incarnation = step[3] / 3 % 2,
                         .privileged = step[3] % 3 == 0};
     std::vector<store::Change> changes;
-    (void)evaluate(
-        head.tree(), table, caller,
-        Operation{.kind = kKinds[step[0] % 4],
-                  .path = path,
-                  .value = value,
-                  .perms = make_perms(static_cast<DomId>(step[2] % 3), step[2] / 3 % 2, step[2] / 6 % 4)},
-        changes, scratch);
+    (void)evaluate(head.tree(), table, caller,
+                   Operation{.kind = kKinds[step[0] % 4],
+                             .path = path,
+                             .value = value,
+                             .perms = make_perms(static_cast<DomId>(step[2] % 3), step[2] / 3 % 2,
+                                                 step[2] / 6 % 4)},
+                   changes, scratch);
     NodeUsage request;
     request.record_request(head.tree(), changes);
     const auto before = usage.by_owner();
@@ -74,7 +75,8 @@ TEST(NodeUsage, G3_G6_ComputesSizeOfSingleNode) {
   store::TreeStats stats;
   const std::vector<PermEntry> two_entries(2, PermEntry{.domid = 3});
   const std::vector<PermEntry> one_entry(1);
-  store::Tree tree(stats, table.intern(one_entry), table.intern(one_entry), table.intern(one_entry));
+  store::Tree tree(stats, table.intern(one_entry), table.intern(one_entry),
+                   table.intern(one_entry));
   const store::Change dir{.kind = store::ChangeKind::kCreate,
                           .path = "/dir",
                           .value = "abc",
@@ -103,9 +105,11 @@ TEST(NodeUsage, IgnoresInapplicableChanges) {
   for (const auto kind : {store::ChangeKind::kCreate, store::ChangeKind::kWrite,
                           store::ChangeKind::kRemove, store::ChangeKind::kSetPerms}) {
     usage.record_change(tree, {.kind = kind, .path = "/no/parent", .value = "v", .perms = perms});
-    usage.record_change(tree, {.kind = kind, .path = "@releaseDomain", .value = "v", .perms = perms});
+    usage.record_change(tree,
+                        {.kind = kind, .path = "@releaseDomain", .value = "v", .perms = perms});
   }
-  usage.record_change(tree, {.kind = store::ChangeKind::kRemove, .path = "/", .value = {}, .perms = {}});
+  usage.record_change(tree,
+                      {.kind = store::ChangeKind::kRemove, .path = "/", .value = {}, .perms = {}});
   EXPECT_TRUE(usage.by_owner().empty());
 }
 

@@ -34,7 +34,8 @@ class OperationTest : public ::testing::Test {
     Operation operation{.kind = kind, .path = path_, .value = value_, .perms = {}};
     operation.offset = offset;
     if (!perms.empty()) operation.perms = table_.intern(perms);
-    const OperationReply reply = evaluate(head_.tree(), table_, caller, operation, changes_, scratch_);
+    const OperationReply reply =
+        evaluate(head_.tree(), table_, caller, operation, changes_, scratch_);
     const std::string result =
         reply.ok ? std::string(reply.data) : std::string(protocol::error_name(reply.error));
     if (!changes_.empty()) {
@@ -192,8 +193,8 @@ TEST_F(OperationTest, Read_C15_RequiresNoPermissionOnAncestors) {
 
 TEST_F(OperationTest, GetPerms_B7_StaleEntriesArePrinted) {
   (void)run(Caller{}, OperationKind::kMkdir, "/p");
-  set_perms("/p",
-       {{.domid = 0}, {.domid = 77, .access = Access::kBoth, .incarnation = kIncarnationStale}});
+  set_perms("/p", {{.domid = 0},
+                   {.domid = 77, .access = Access::kBoth, .incarnation = kIncarnationStale}});
   EXPECT_EQ(perms("/p"), "n0\0b77\0"s);
 }
 

@@ -23,11 +23,13 @@ int rights(const Caller& caller, const std::vector<protocol::PermEntry>& perms) 
   };
   const auto matches_caller = [&](const protocol::PermEntry& entry) {
     return matches(entry, caller.domid, caller.incarnation) ||
-           (caller.target != kDomIdInvalid && matches(entry, caller.target, caller.target_incarnation));
+           (caller.target != kDomIdInvalid &&
+            matches(entry, caller.target, caller.target_incarnation));
   };
   if (matches_caller(perms[0])) return kMayRead | kMayWrite | kOwner;
   for (std::size_t i = 1; i < perms.size(); ++i) {
-    if (matches_caller(perms[i]) || perms[i].domid == kDomIdAny) return static_cast<int>(perms[i].access);
+    if (matches_caller(perms[i]) || perms[i].domid == kDomIdAny)
+      return static_cast<int>(perms[i].access);
   }
   return static_cast<int>(perms[0].access);
 }
@@ -47,7 +49,8 @@ std::string OracleTree::existing_ancestor(std::string path) const {
   return path;
 }
 
-OracleReply OracleTree::access_error(const Caller& caller, const std::string& path, int required) const {
+OracleReply OracleTree::access_error(const Caller& caller, const std::string& path,
+                                     int required) const {
   if (nodes_.contains(path)) return "EACCES";
   const int granted = rights(caller, nodes_.at(existing_ancestor(path)).perms);
   return (granted & required) != 0 ? "ENOENT" : "EACCES";
@@ -97,15 +100,15 @@ OracleReply OracleTree::remove(const Caller& caller, const std::string& path, bo
   return std::string("=OK\0", 4);
 }
 
-OracleReply OracleTree::set_perms(const Caller& caller, const OracleRequest& request,
-                                   bool& wrote) {
+OracleReply OracleTree::set_perms(const Caller& caller, const OracleRequest& request, bool& wrote) {
   const auto found = nodes_.find(request.path);
   if (found == nodes_.end() || (rights(caller, found->second.perms) & kOwner) == 0) {
     return access_error(caller, request.path, kMayWrite | kOwner);
   }
   const auto& old_owner = found->second.perms[0];
   const auto& new_owner = request.perms[0];
-  if (!caller.privileged && (old_owner.domid != new_owner.domid || old_owner.incarnation != new_owner.incarnation)) {
+  if (!caller.privileged &&
+      (old_owner.domid != new_owner.domid || old_owner.incarnation != new_owner.incarnation)) {
     return "EPERM";
   }
   found->second.perms = request.perms;

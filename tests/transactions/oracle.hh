@@ -54,7 +54,7 @@ class OracleTree {
   [[nodiscard]] OracleReply read(const Caller& caller, const OracleRequest& request) const;
   [[nodiscard]] std::string existing_ancestor(std::string path) const;
   [[nodiscard]] OracleReply access_error(const Caller& caller, const std::string& path,
-                                     int required) const;
+                                         int required) const;
 
   std::map<std::string, OracleNode> nodes_;
 };

@@ -3,9 +3,9 @@
 
 #include <string>
 
-#include "transactions/reply_hash.hh"
 #include "transactions/branch_log.hh"
 #include "transactions/operation.hh"
+#include "transactions/reply_hash.hh"
 
 namespace vxs::transactions::test {
 

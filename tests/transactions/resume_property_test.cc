@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "tests/transactions/resume_helpers.hh"
 #include "tests/transactions/fake_limits.hh"
+#include "tests/transactions/resume_helpers.hh"
 #include "tests/transactions/steps.hh"
 #include "transactions/branch.hh"
 #include "transactions/branch_log.hh"
@@ -111,14 +111,16 @@ class BranchPair {
   void run_inside(const Step& step) {
     const OracleRequest request = request_of(step);
     const Operation operation = operation_of(request, table_);
-    const std::string expected_reply = format_reply(original_->execute(table_, operation, scratch_, limits(original_limits_)));
+    const std::string expected_reply =
+        format_reply(original_->execute(table_, operation, scratch_, limits(original_limits_)));
     const auto* entry = original_->last_entry();
     RC_ASSERT(entry != nullptr);
     const std::string bytes = encoded(*entry);
     if (entry->kind == BranchLogEntry::Kind::kRefused) ++denied;
     log_ += bytes;
     if (!resumed_) return;
-    RC_ASSERT(format_reply(resumed_->execute(table_, operation, scratch_, limits(resumed_limits_))) == expected_reply);
+    RC_ASSERT(format_reply(resumed_->execute(table_, operation, scratch_,
+                                             limits(resumed_limits_))) == expected_reply);
     RC_ASSERT(resumed_->last_entry() != nullptr);
     RC_ASSERT(encoded(*resumed_->last_entry()) == bytes);
   }
@@ -139,7 +141,8 @@ class BranchPair {
     const auto open = read_branch_log(log, table_);
     RC_ASSERT(open.has_value());
     RC_ASSERT(open->size() == 1U);
-    resumed_ = Branch::resume(head_, caller_, kId, open->front().entries, kKey, limits(resumed_limits_));
+    resumed_ =
+        Branch::resume(head_, caller_, kId, open->front().entries, kKey, limits(resumed_limits_));
     RC_ASSERT(resumed_->base_seq() == head_.seq());
     if (resumed_->doomed()) RC_ASSERT(original_->doomed());
     if (original_->doomed() && !was_doomed) {
@@ -165,7 +168,7 @@ class BranchPair {
   std::string scratch_;
 };
 
-TEST(ResumeProperty, Design6_ResumedBranchBehavesLikeRebasedBranch) {
+TEST(ResumeProperty, ResumedBranchBehavesLikeRebasedBranch) {
   const char* steps_env = std::getenv("VXS_ORACLE_STEPS");
   const std::size_t steps = steps_env != nullptr ? std::strtoull(steps_env, nullptr, 10) : 40'000;
   const auto cases = static_cast<int>(steps / kMeanSteps);

@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "tests/transactions/resume_helpers.hh"
 #include "tests/transactions/fake_limits.hh"
+#include "tests/transactions/resume_helpers.hh"
 #include "transactions/branch.hh"
 #include "transactions/branch_log.hh"
 #include "transactions/head.hh"
@@ -35,7 +35,7 @@ class ResumeTest : public testing::Test {
     log_ = start_entry();
   }
   OperationReply run_in(OperationKind kind, std::string_view path, std::string_view value = {},
-            std::uint64_t offset = 0) {
+                        std::uint64_t offset = 0) {
     const Operation operation{
         .kind = kind, .path = path, .value = value, .perms = {}, .offset = offset};
     const OperationReply reply = branch_->execute(state_->table, operation, scratch_, limits_);
@@ -43,7 +43,7 @@ class ResumeTest : public testing::Test {
     return reply;
   }
   void run_outside(OperationKind kind, std::string_view path, std::string_view value = {},
-               const Caller& caller = {}) {
+                   const Caller& caller = {}) {
     std::vector<store::Change> changes;
     std::string scratch;
     const Operation operation{.kind = kind, .path = path, .value = value, .perms = {}};
@@ -229,7 +229,7 @@ TEST_F(ResumeTest, DifferentHashKeyDoomsBranch) {
 TEST_F(ResumeTest, ProducesNoEntriesWhenLoggingIsDisabled) {
   Branch unlogged(kId, *head_, Caller{});
   (void)unlogged.execute(state_->table,
-                      Operation{.kind = kRead, .path = "/", .value = {}, .perms = {}}, scratch_);
+                         Operation{.kind = kRead, .path = "/", .value = {}, .perms = {}}, scratch_);
   EXPECT_EQ(unlogged.last_entry(), nullptr);
 }
 

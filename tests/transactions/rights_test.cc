@@ -37,12 +37,12 @@ TEST_F(Rights, Permissions_C9_StubDomainHasRightsOfTarget) {
 
 TEST_F(Rights, Permissions_C9_OnlyFirstMatchingEntryApplies) {
   EXPECT_EQ(rights_for(guest(7), {{.domid = 0},
-                          {.domid = 7, .access = Access::kRead},
-                          {.domid = 7, .access = Access::kWrite}}),
+                                  {.domid = 7, .access = Access::kRead},
+                                  {.domid = 7, .access = Access::kWrite}}),
             kRightRead);
-  EXPECT_EQ(
-      rights_for(guest(7), {{.domid = 0, .access = Access::kBoth}, {.domid = 7, .access = Access::kNone}}),
-      kRightNone);
+  EXPECT_EQ(rights_for(guest(7), {{.domid = 0, .access = Access::kBoth},
+                                  {.domid = 7, .access = Access::kNone}}),
+            kRightNone);
 }
 
 TEST_F(Rights, Permissions_C9_DomIdAnyMatchesEveryGuest) {
@@ -57,16 +57,20 @@ TEST_F(Rights, Permissions_C9_UnlistedDomainGetsDefaultAccess) {
 TEST_F(Rights, Permissions_C13_EntryForEarlierIncarnationNeverMatches) {
   Caller second = guest(7);
   second.incarnation = 2;
-  EXPECT_EQ(rights_for(second, {{.domid = 7, .access = Access::kNone, .incarnation = 1}}), kRightNone);
-  EXPECT_EQ(rights_for(second, {{.domid = 0}, {.domid = 7, .access = Access::kBoth, .incarnation = 1}}),
+  EXPECT_EQ(rights_for(second, {{.domid = 7, .access = Access::kNone, .incarnation = 1}}),
             kRightNone);
-  EXPECT_EQ(rights_for(second, {{.domid = 0}, {.domid = 7, .access = Access::kBoth, .incarnation = 2}}),
-            kRightRead | kRightWrite);
+  EXPECT_EQ(
+      rights_for(second, {{.domid = 0}, {.domid = 7, .access = Access::kBoth, .incarnation = 1}}),
+      kRightNone);
+  EXPECT_EQ(
+      rights_for(second, {{.domid = 0}, {.domid = 7, .access = Access::kBoth, .incarnation = 2}}),
+      kRightRead | kRightWrite);
 }
 
 TEST_F(Rights, Permissions_XSA417_StaleEntryNeverMatches) {
-  EXPECT_EQ(rights_for(guest(7), {{.domid = 0},
-                          {.domid = 7, .access = Access::kBoth, .incarnation = kIncarnationStale}}),
+  EXPECT_EQ(rights_for(guest(7),
+                       {{.domid = 0},
+                        {.domid = 7, .access = Access::kBoth, .incarnation = kIncarnationStale}}),
             kRightNone);
 }
 
@@ -74,7 +78,8 @@ TEST_F(Rights, Permissions_XSA322_StaleTargetGrantsNoRights) {
   Caller stub = guest(8);
   stub.target = 7;
   stub.target_incarnation = 1;
-  EXPECT_EQ(rights_for(stub, {{.domid = 7, .access = Access::kNone, .incarnation = 2}}), kRightNone);
+  EXPECT_EQ(rights_for(stub, {{.domid = 7, .access = Access::kNone, .incarnation = 2}}),
+            kRightNone);
 }
 
 }  // namespace

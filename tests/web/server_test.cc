@@ -64,17 +64,19 @@ TEST(WebAccess, RequiresExactToken) {
   EXPECT_NE(token, make_token());
   EXPECT_TRUE(has_token("Bearer " + token, token));
   for (const std::string& header : {std::string(), token, "Bearer " + token.substr(1),
-                                   "Bearer " + token + "0", std::string("Bearer ")}) {
+                                    "Bearer " + token + "0", std::string("Bearer ")}) {
     EXPECT_FALSE(has_token(header, token)) << header;
   }
 }
 
 TEST(WebQuery, TranslatesToCommandLine) {
-  EXPECT_THAT(query_to_args("log", {{"path", "/a"}, {"limit", "20"}, {"patch", "1"}, {"path", "/b"}}),
-              Optional(ElementsAre("log", "--limit=20", "--patch", "--", "/a", "/b")));
+  EXPECT_THAT(
+      query_to_args("log", {{"path", "/a"}, {"limit", "20"}, {"patch", "1"}, {"path", "/b"}}),
+      Optional(ElementsAre("log", "--limit=20", "--patch", "--", "/a", "/b")));
   EXPECT_THAT(query_to_args("at", {{"path", "/"}, {"action", "ls"}, {"rev", "-5m"}}),
               Optional(ElementsAre("at", "--", "-5m", "ls", "/")));
-  EXPECT_THAT(query_to_args("vms", {{"orphans", "1"}}), Optional(ElementsAre("vms", "--orphans", "--")));
+  EXPECT_THAT(query_to_args("vms", {{"orphans", "1"}}),
+              Optional(ElementsAre("vms", "--orphans", "--")));
   EXPECT_THAT(query_to_args("pins", {}), Optional(ElementsAre("pin", "list")));
   EXPECT_THAT(query_to_args("status", {}), Optional(ElementsAre("status")));
   EXPECT_THAT(query_to_args("fleet", {}), Optional(ElementsAre("fleet", "vms")));

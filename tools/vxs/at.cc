@@ -32,7 +32,8 @@ class NodePrinter {
     while (!stack_.empty() && context_.out.is_open()) {
       const Item item = std::move(stack_.back());
       stack_.pop_back();
-      const auto printed = context_.json() ? print_json(item.path, item.child.node) : print_line(item);
+      const auto printed =
+          context_.json() ? print_json(item.path, item.child.node) : print_line(item);
       if (!printed) return printed;
       context_.out.end_of_item();
       if (item.depth + 1 == options_.depth) continue;
@@ -120,7 +121,8 @@ int run(Context& context, const AtOptions& options) {
                             options.path + " does not exist at revision " + options.revision});
   }
   NodePrinter printer(context, options, *tree);
-  const auto result = options.list ? printer.print_subtree(path, **node) : printer.print_value(path, **node);
+  const auto result =
+      options.list ? printer.print_subtree(path, **node) : printer.print_value(path, **node);
   return result ? kExitOk : report(context, result.error());
 }
 

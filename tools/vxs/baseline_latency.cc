@@ -66,7 +66,7 @@ void BaselineLatency::record_line(std::string_view line, std::int64_t time_us) {
 }
 
 std::optional<std::int64_t> BaselineLatency::median_us(std::string_view device_class,
-                                           std::string_view description) const {
+                                                       std::string_view description) const {
   const auto found = samples_.find(fmt::format("{} {}", device_class, description));
   if (found == samples_.end() || found->second.size() < kMinSamples) return std::nullopt;
   std::vector<std::int64_t> samples;

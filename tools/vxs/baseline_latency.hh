@@ -24,7 +24,7 @@ class BaselineLatency {
   /// which has the format used in diagnosis::Step. Returns nullopt if there are samples from fewer
   /// than three VMs.
   [[nodiscard]] std::optional<std::int64_t> median_us(std::string_view device_class,
-                                               std::string_view description) const;
+                                                      std::string_view description) const;
 
  private:
   void record_line(std::string_view line, std::int64_t time_us);

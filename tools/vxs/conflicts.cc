@@ -4,8 +4,8 @@
 #include <algorithm>
 
 #include "store/history_reader/commit_records.hh"
-#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/requests.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/vm.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
@@ -45,7 +45,7 @@ bool matches(const reader::HistoryCommit& commit, const Since& since,
 /// Returns the subject of the conflicting change, or "" if the change is unknown or no longer in
 /// the history.
 reader::ReadResult<std::string> conflicting_subject(const reader::Repository& repository,
-                                           const reader::ConflictCause& cause) {
+                                                    const reader::ConflictCause& cause) {
   if (!cause.seq) return std::string();
   const auto id = reader::find_seq(repository, *cause.seq);
   if (!id && id.error().kind == reader::ReadError::Kind::kNotFound) return std::string();
@@ -95,7 +95,8 @@ int run(Context& context, const ConflictsOptions& options) {
       context.out.write(json_line("commit", *json));
     } else {
       const auto cause = reader::conflict_cause(commit);
-      const auto subject = conflicting_subject(*repository, cause.value_or(reader::ConflictCause{}));
+      const auto subject =
+          conflicting_subject(*repository, cause.value_or(reader::ConflictCause{}));
       if (!subject) return report(context, subject.error());
       write_conflict(context.out, commit, *subject, labels);
     }

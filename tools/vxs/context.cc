@@ -14,8 +14,8 @@
 #include "store/env.hh"
 #include "store/history_reader/revision_lookup.hh"
 #include "tools/vxs/exit_code.hh"
-#include "tools/vxs/permission.hh"
 #include "tools/vxs/history_sync.hh"
+#include "tools/vxs/permission.hh"
 
 namespace vxs::tools {
 
@@ -70,14 +70,14 @@ std::int64_t history_as_of_us(const CommonOptions& common, const reader::CommitH
 }
 
 reader::ReadResult<store::ObjectId> find_revision(const reader::Repository& repository,
-                                                std::string_view revision) {
+                                                  std::string_view revision) {
   const auto parsed = reader::parse_revision(repository, revision);
   if (!parsed) return tl::make_unexpected(parsed.error());
   return reader::resolve_revision(repository, *parsed);
 }
 
 reader::ReadResult<void> warn_if_squashed(const reader::Repository& repository,
-                                       const store::ObjectId& commit, std::string_view text) {
+                                          const store::ObjectId& commit, std::string_view text) {
   const auto revision = reader::parse_simple_revision(text);
   if (!revision || revision->kind != reader::Revision::Kind::kSeq) return {};
   const auto head = reader::read_commit_head(repository, commit);
@@ -92,7 +92,8 @@ reader::ReadResult<void> warn_if_squashed(const reader::Repository& repository,
 }
 
 reader::ReadResult<reader::TreeView> tree_at(const reader::Repository& repository,
-                                             const store::ObjectId& commit, const ResolvedPath& resolved) {
+                                             const store::ObjectId& commit,
+                                             const ResolvedPath& resolved) {
   const auto head = reader::read_commit_head(repository, commit);
   if (!head) return tl::make_unexpected(head.error());
   const reader::TreeView tree(repository, head->tree);
@@ -117,14 +118,14 @@ reader::ReadResult<std::string> canonical_path(std::string_view path) {
 }
 
 reader::ReadResult<reader::DomainInstance> find_vm(const reader::Repository& repository,
-                                           std::string_view text, bool search_history) {
+                                                   std::string_view text, bool search_history) {
   const auto head = repository.main_head();
   if (!head) return tl::make_unexpected(head.error());
   return reader::find_vm(repository, *head, text, search_history);
 }
 
 reader::ReadResult<ResolvedPath> resolve_path(const reader::Repository& repository,
-                                     const store::ObjectId& head, std::string_view text) {
+                                              const store::ObjectId& head, std::string_view text) {
   std::size_t colon = text.rfind(':');
   if (colon == std::string_view::npos) {
     auto path = canonical_path(text);
@@ -139,7 +140,8 @@ reader::ReadResult<ResolvedPath> resolve_path(const reader::Repository& reposito
   const auto vm = reader::find_vm(repository, head, text.substr(0, colon));
   if (!vm) return tl::make_unexpected(vm.error());
   std::string full_path = fmt::format("/local/domain/{}", vm->domid);
-  if (!is_time && !rest.empty()) full_path += (rest.starts_with('/') ? "" : "/") + std::string(rest);
+  if (!is_time && !rest.empty())
+    full_path += (rest.starts_with('/') ? "" : "/") + std::string(rest);
   auto path = canonical_path(full_path);
   if (!path) return tl::make_unexpected(path.error());
   return ResolvedPath{.path = *std::move(path), .vm = *vm};

@@ -9,8 +9,8 @@
 #include "protocol/ids.hh"
 #include "store/history_reader/commit.hh"
 #include "store/history_reader/error.hh"
-#include "store/history_reader/revision.hh"
 #include "store/history_reader/repository.hh"
+#include "store/history_reader/revision.hh"
 #include "store/history_reader/tree_view.hh"
 #include "store/history_reader/vm.hh"
 #include "tools/vxs/options.hh"
@@ -44,20 +44,21 @@ struct Location {
 /// Returns the time up to which the history is complete, in microseconds since 1970, given its
 /// newest commit `head`. This is normally the current time. With --repository it is the time of
 /// `head`, because a clone may be stale.
-[[nodiscard]] std::int64_t history_as_of_us(const CommonOptions& common, const reader::CommitHead& head);
+[[nodiscard]] std::int64_t history_as_of_us(const CommonOptions& common,
+                                            const reader::CommitHead& head);
 
 /// Resolves a revision (REV), including a pin name, to a commit.
-[[nodiscard]] reader::ReadResult<store::ObjectId> find_revision(const reader::Repository& repository,
-                                                              std::string_view revision);
+[[nodiscard]] reader::ReadResult<store::ObjectId> find_revision(
+    const reader::Repository& repository, std::string_view revision);
 /// Prints a note on stderr if the revision `text`, which resolved to `commit`, is a sequence number
 /// inside a squashed commit. Such a record has no tree of its own, so the caller shows the tree of
 /// a later record.
 [[nodiscard]] reader::ReadResult<void> warn_if_squashed(const reader::Repository& repository,
-                                                     const store::ObjectId& commit,
-                                                     std::string_view text);
+                                                        const store::ObjectId& commit,
+                                                        std::string_view text);
 /// Resolves a VM argument at HEAD. See store/history_reader/vm.hh for the syntax and the errors.
-[[nodiscard]] reader::ReadResult<reader::DomainInstance> find_vm(const reader::Repository& repository,
-                                                         std::string_view text, bool search_history = true);
+[[nodiscard]] reader::ReadResult<reader::DomainInstance> find_vm(
+    const reader::Repository& repository, std::string_view text, bool search_history = true);
 
 /// A resolved PATH argument. If the argument named a VM, `vm` is that domain instance. It is needed
 /// because domids are reused, so the same path may belong to another VM at another revision.
@@ -69,8 +70,8 @@ struct ResolvedPath {
 /// VM's domain path, such as "web1:device/vif/0/state". The VM is looked up at the commit `head`.
 /// Returns the errors of canonical_path() and find_vm().
 [[nodiscard]] reader::ReadResult<ResolvedPath> resolve_path(const reader::Repository& repository,
-                                                   const store::ObjectId& head,
-                                                   std::string_view text);
+                                                            const store::ObjectId& head,
+                                                            std::string_view text);
 /// Returns the tree of `commit`, or an empty tree if `resolved` names a domain instance that does
 /// not exist in that commit.
 [[nodiscard]] reader::ReadResult<reader::TreeView> tree_at(const reader::Repository& repository,

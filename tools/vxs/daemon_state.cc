@@ -14,7 +14,8 @@ namespace {
 using protocol::Access;
 using protocol::PermEntry;
 
-store::Tree make_initial_tree(store::TreeStats& stats, store::PermTable& perms, DomId control_domid) {
+store::Tree make_initial_tree(store::TreeStats& stats, store::PermTable& perms,
+                              DomId control_domid) {
   const PermEntry owner{.domid = control_domid, .access = Access::kNone};
   const PermEntry world_readable{.domid = kDomIdAny, .access = Access::kRead};
   const store::PermRef owner_only = perms.intern(std::array{owner});
@@ -23,7 +24,8 @@ store::Tree make_initial_tree(store::TreeStats& stats, store::PermTable& perms, 
 
 }  // namespace
 
-StateTree::StateTree(DomId control_domid) : tree_(make_initial_tree(stats_, perms_, control_domid)) {}
+StateTree::StateTree(DomId control_domid)
+    : tree_(make_initial_tree(stats_, perms_, control_domid)) {}
 
 reader::ReadResult<store::RecoveryReport> load_state(const std::string& directory,
                                                      StateTree& state) {

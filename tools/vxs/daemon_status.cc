@@ -58,7 +58,7 @@ std::string timeout_error(const std::string& socket, std::chrono::milliseconds t
 /// Runs `query` on a detached thread, because libxenstore has no timeouts. After a timeout the
 /// thread lives on until the reply arrives or the program exits.
 QueryResult query_with_timeout(const std::string& socket, std::chrono::milliseconds timeout,
-           std::function<QueryResult(xs_handle*)> query) {
+                               std::function<QueryResult(xs_handle*)> query) {
   std::promise<QueryResult> promise;
   std::future<QueryResult> reply = promise.get_future();
   std::thread([promise = std::move(promise), socket, query = std::move(query)]() mutable {
@@ -94,31 +94,33 @@ bool is_unresponsive_error(const std::string& error, const std::string& socket) 
 }
 
 QueryResult send_control_command(const std::string& socket, const std::string& command,
-                       const std::string& arguments, std::chrono::milliseconds timeout) {
-  return query_with_timeout(socket, timeout, [socket, command, arguments](xs_handle* handle) -> QueryResult {
-    std::string name = command;  // libxenstore takes non-const pointers but does not write to them.
-    std::string data = arguments;
-    const MallocPtr<char> text(xs_control_command(handle, name.data(), data.data(),
-                                              static_cast<unsigned int>(data.size())));
-    // oxenstored replies "OK" to an unknown command; C xenstored returns an error.
-    const bool unknown =
-        text ? std::string_view(text.get()) == "OK" : errno == EINVAL || errno == ENOSYS;
-    if (unknown) return tl::make_unexpected(not_vxenstored_error(socket));
-    if (text) return std::string(text.get());
-    const int error = errno;
-    // libxenstore reports the end of the stream as EBADF.
-    if (error == EBADF || error == EPIPE || error == ECONNRESET) {
-      return tl::make_unexpected(unresponsive_error_prefix(socket) + "closed the connection");
-    }
-    return tl::make_unexpected(
-        fmt::format("{}rejected {}: {}", unresponsive_error_prefix(socket), command, std::strerror(error)));
-  });
+                                 const std::string& arguments, std::chrono::milliseconds timeout) {
+  return query_with_timeout(
+      socket, timeout, [socket, command, arguments](xs_handle* handle) -> QueryResult {
+        std::string name =
+            command;  // libxenstore takes non-const pointers but does not write to them.
+        std::string data = arguments;
+        const MallocPtr<char> text(xs_control_command(handle, name.data(), data.data(),
+                                                      static_cast<unsigned int>(data.size())));
+        // oxenstored replies "OK" to an unknown command; C xenstored returns an error.
+        const bool unknown =
+            text ? std::string_view(text.get()) == "OK" : errno == EINVAL || errno == ENOSYS;
+        if (unknown) return tl::make_unexpected(not_vxenstored_error(socket));
+        if (text) return std::string(text.get());
+        const int error = errno;
+        // libxenstore reports the end of the stream as EBADF.
+        if (error == EBADF || error == EPIPE || error == ECONNRESET) {
+          return tl::make_unexpected(unresponsive_error_prefix(socket) + "closed the connection");
+        }
+        return tl::make_unexpected(fmt::format(
+            "{}rejected {}: {}", unresponsive_error_prefix(socket), command, std::strerror(error)));
+      });
 }
 
 std::string query_domain_name(const std::string& socket, std::uint64_t domid) {
-  const auto name = query_with_timeout(socket, kReplyTimeout, [domid](xs_handle* handle) -> QueryResult {
-    return read_domain_name(handle, domid);
-  });
+  const auto name = query_with_timeout(
+      socket, kReplyTimeout,
+      [domid](xs_handle* handle) -> QueryResult { return read_domain_name(handle, domid); });
   return name.value_or("");
 }
 
@@ -144,7 +146,7 @@ std::optional<DaemonStatus> read_replicator_status(const std::string& socket) {
 }
 
 tl::expected<DaemonStatus, std::string> query_daemon_status(const std::string& socket,
-                                                   std::chrono::milliseconds timeout) {
+                                                            std::chrono::milliseconds timeout) {
   const auto text = send_control_command(socket, "vxs-status", {}, timeout);
   if (!text) return tl::make_unexpected(text.error());
   DaemonStatus status = parse_status(*text);

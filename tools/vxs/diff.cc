@@ -55,7 +55,8 @@ int run(Context& context, const DiffOptions& raw_options) {
   if (!older) return report(context, older.error());
   const auto newer = commit_at(*repository, options.to);
   if (!newer) return report(context, newer.error());
-  const auto resolved = resolve_path(*repository, *newer, options.path.empty() ? "/" : options.path);
+  const auto resolved =
+      resolve_path(*repository, *newer, options.path.empty() ? "/" : options.path);
   if (!resolved) return report(context, resolved.error());
   const std::string& path = resolved->path;
   const auto from = tree_at(*repository, *older, *resolved);

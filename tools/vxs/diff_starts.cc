@@ -15,8 +15,8 @@
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"
-#include "tools/vxs/instance_reader.hh"
 #include "tools/vxs/instance_format.hh"
+#include "tools/vxs/instance_reader.hh"
 
 namespace vxs::tools {
 namespace {
@@ -56,7 +56,8 @@ bool is_uuid(std::string_view text) {
 void replace_uuids(std::string& text) {
   constexpr std::size_t kUuidLength = 36;
   for (std::size_t pos = 0; pos + kUuidLength <= text.size(); ++pos) {
-    if (is_uuid(std::string_view(text).substr(pos, kUuidLength))) text.replace(pos, kUuidLength, "UUID");
+    if (is_uuid(std::string_view(text).substr(pos, kUuidLength)))
+      text.replace(pos, kUuidLength, "UUID");
   }
 }
 
@@ -79,11 +80,13 @@ struct Node {
 /// the same key.
 class StartSnapshot {
  public:
-  explicit StartSnapshot(const InstanceHistory& instance) : instance_(instance), diagnosis_(diagnosis::diagnose(instance)) {
+  explicit StartSnapshot(const InstanceHistory& instance)
+      : instance_(instance), diagnosis_(diagnosis::diagnose(instance)) {
     name_ = instance_name(instance);
     const std::int64_t begin = instance_start_us(instance);
     const std::int64_t end = outcome_time_us();
-    for (const diagnosis::NodeChange& change : instance.orphaned_nodes) record_change(change, begin);
+    for (const diagnosis::NodeChange& change : instance.orphaned_nodes)
+      record_change(change, begin);
     for (const diagnosis::NodeChange& change : instance.changes) {
       if (change.stamp.time_us <= end) record_change(change, begin);
     }
@@ -138,7 +141,8 @@ class StartSnapshot {
       const std::int64_t created_at = device.steps.front().stamp.time_us;
       connected_at = std::max(connected_at, created_at + device.connect_duration_us.value_or(0));
       for (const diagnosis::Step& step : device.steps) {
-        if (step.description == "removed") removed_at = std::min(removed_at, step.stamp.time_us - 1);
+        if (step.description == "removed")
+          removed_at = std::min(removed_at, step.stamp.time_us - 1);
       }
     }
     if (diagnosis_.cause) return std::min(diagnosis_.cause->time_us, removed_at);
@@ -150,7 +154,8 @@ class StartSnapshot {
     const std::string domid_component = '/' + std::to_string(instance_.domid);
     const bool is_under_own_path = store::parse_xen_path(path).host_domid == instance_.domid;
     const std::size_t backend_pos = is_under_own_path ? std::string::npos : path.find("/backend/");
-    const std::size_t pos = path.find(domid_component, backend_pos == std::string::npos ? 0 : backend_pos);
+    const std::size_t pos =
+        path.find(domid_component, backend_pos == std::string::npos ? 0 : backend_pos);
     return pos == std::string::npos ? path : path.replace(pos, domid_component.size(), "/DOMID");
   }
 

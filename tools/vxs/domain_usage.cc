@@ -67,7 +67,7 @@ std::optional<std::string> parse_reply(std::string_view text, std::vector<Domain
 }  // namespace
 
 tl::expected<std::vector<DomainUsage>, std::string> query_domain_usage(const std::string& socket,
-                                                                  std::optional<DomId> domid) {
+                                                                       std::optional<DomId> domid) {
   std::vector<DomainUsage> domains;
   std::optional<std::string> cursor = std::to_string(domid.value_or(0));
   while (cursor) {
@@ -91,11 +91,12 @@ std::string domain_label(std::uint64_t domid, std::string_view name) {
 
 std::string format_quota_exceeded(std::string_view label, const ResourceUsage& resource) {
   const auto time_us = static_cast<std::int64_t>(resource.last_exceeded_us / 1'000'000 * 1'000'000);
-  return fmt::format(
-      "{} exceeded its '{}' quota ({}){} at {}", label, resource.name,
-      format_amount(resource, resource.limit),
-      resource.exceeded_count == 1 ? "" : fmt::format(" {} times, most recently", resource.exceeded_count),
-      store::reader::format_local_time(time_us));
+  return fmt::format("{} exceeded its '{}' quota ({}){} at {}", label, resource.name,
+                     format_amount(resource, resource.limit),
+                     resource.exceeded_count == 1
+                         ? ""
+                         : fmt::format(" {} times, most recently", resource.exceeded_count),
+                     store::reader::format_local_time(time_us));
 }
 
 std::string format_amount(const ResourceUsage& resource, std::uint64_t amount) {

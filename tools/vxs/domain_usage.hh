@@ -18,7 +18,7 @@ struct ResourceUsage {
   std::uint64_t used = 0;
   std::uint64_t limit = 0;  ///< 0 means unlimited.
   std::uint64_t peak = 0;
-  std::uint64_t exceeded_count = 0;     ///< Number of times that the domain exceeded the quota.
+  std::uint64_t exceeded_count = 0;    ///< Number of times that the domain exceeded the quota.
   std::uint64_t last_exceeded_us = 0;  ///< Time of the last one, in microseconds since 1970.
 };
 
@@ -39,7 +39,8 @@ struct DomainUsage {
 
 /// Returns a sentence, without a full stop, that states how often and when the domain `label`
 /// exceeded the quota on `resource`.
-[[nodiscard]] std::string format_quota_exceeded(std::string_view label, const ResourceUsage& resource);
+[[nodiscard]] std::string format_quota_exceeded(std::string_view label,
+                                                const ResourceUsage& resource);
 
 /// Formats an amount of `resource`: a size for the quotas in bytes, otherwise a count.
 [[nodiscard]] std::string format_amount(const ResourceUsage& resource, std::uint64_t amount);

@@ -4,9 +4,9 @@
 
 #include "protocol/escape.hh"
 #include "store/history/subject.hh"
-#include "store/history_reader/revision_lookup.hh"
-#include "store/history_reader/requests.hh"
 #include "store/history_reader/parse_integer.hh"
+#include "store/history_reader/requests.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "tools/vxs/entry_summary.hh"
 
 namespace vxs::tools {
@@ -65,7 +65,8 @@ std::string commit_author(const reader::HistoryCommit& commit, reader::VmLabels&
   return parts.origin.domid == 0 ? "dom0 kernel" : labels.label(commit, parts.origin.domid);
 }
 
-std::string format_process(const reader::CommitConnection& connection, std::string_view started_by) {
+std::string format_process(const reader::CommitConnection& connection,
+                           std::string_view started_by) {
   const std::string_view caller = store::tool_caller(connection.command, started_by);
   const std::string_view process = caller.empty() ? connection.peer : caller;
   const std::string command(store::process_field(process, "command"));
@@ -119,20 +120,20 @@ void write_change(Output& out, const reader::NodeChange& change) {
   }
   if (change.created) {
     write_line(Colour::kGreen, '+',
-         fmt::format(" = {} ({})", display_value(*change.new_value),
-                     store::format_permissions(change.new_perms)));
+               fmt::format(" = {} ({})", display_value(*change.new_value),
+                           store::format_permissions(change.new_perms)));
     return;
   }
   if (change.removed) return;
   if (change.value_changed()) {
     write_line(Colour::kYellow, '~',
-         fmt::format(": {} → {}", display_value(*change.old_value),
-                     display_value(*change.new_value)));
+               fmt::format(": {} → {}", display_value(*change.old_value),
+                           display_value(*change.new_value)));
   }
   if (change.perms_changed()) {
     write_line(Colour::kMagenta, 'p',
-         fmt::format(": {} → {}", store::format_permissions(change.old_perms),
-                     store::format_permissions(change.new_perms)));
+               fmt::format(": {} → {}", store::format_permissions(change.old_perms),
+                           store::format_permissions(change.new_perms)));
   }
 }
 
@@ -161,7 +162,8 @@ reader::ReadResult<Json> entry_json(const reader::Repository& repository,
                                     bool with_changes) {
   const reader::HistoryCommit& commit = entry.commit;
   reader::CommitRequests requests = reader::requests_of(commit);
-  const bool is_split_or_squashed = requests.summary == "split" || commit.enclosing_range.has_value();
+  const bool is_split_or_squashed =
+      requests.summary == "split" || commit.enclosing_range.has_value();
   Json changes = Json::array();
   if ((with_changes && !commit.enclosing_range) ||
       (!is_split_or_squashed && (!requests.complete || requests.requests.empty()))) {
@@ -201,9 +203,10 @@ reader::ReadResult<Json> entry_json(const reader::Repository& repository,
             {"aggregated", nullptr},
             {"requests", nullptr},
             {"changes", nullptr}};
-  if (commit.enclosing_range) {  // "changes" stays null: the tree diff would cover all records of the commit.
-    json[commit.enclosing_range->is_aggregate ? "aggregated" : "squashed"] = {{"first_seq", commit.enclosing_range->first},
-                                                                 {"last_seq", commit.enclosing_range->last}};
+  if (commit.enclosing_range) {  // "changes" stays null: the tree diff would cover all records of
+                                 // the commit.
+    json[commit.enclosing_range->is_aggregate ? "aggregated" : "squashed"] = {
+        {"first_seq", commit.enclosing_range->first}, {"last_seq", commit.enclosing_range->last}};
     json["requests"] = Json::array();
     for (const auto& [key, value] : commit.trailers) {
       if (key == "Request") json["requests"].push_back(value);

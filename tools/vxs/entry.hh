@@ -15,13 +15,14 @@ namespace vxs::tools {
 
 /// Returns the author of a commit for display: "xl", "web1 (dom7)", "dom0 kernel" or "daemon". A
 /// change made through xenstore-write is attributed to the calling script, such as "vif-bridge".
-[[nodiscard]] std::string commit_author(const reader::HistoryCommit& commit, reader::VmLabels& labels);
+[[nodiscard]] std::string commit_author(const reader::HistoryCommit& commit,
+                                        reader::VmLabels& labels);
 
 /// Formats the client process as "xl[7963]". For a helper such as xenstore-write, returns the
 /// calling script instead if `started_by` (the Started-By trailer) identifies it. The result is
 /// unescaped and may contain arbitrary bytes.
 [[nodiscard]] std::string format_process(const reader::CommitConnection& connection,
-                                     std::string_view started_by);
+                                         std::string_view started_by);
 
 /// Writes the sequence number, time, abbreviated commit ID and subject, without a newline.
 void write_entry_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels);

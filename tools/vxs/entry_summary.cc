@@ -72,14 +72,17 @@ bool should_list_keys(const reader::CommitView& view, const ChangeDescription& a
   if (parts.by_daemon || !view.complete()) return false;
   if (action.node != nullptr) return reports_error(*action.node);
   return action.kind == ChangeDescription::Kind::kNodes &&
-         std::ranges::count(parts.changes, false, &store::FormattedChange::implicit) <= kMaxListedKeys;
+         std::ranges::count(parts.changes, false, &store::FormattedChange::implicit) <=
+             kMaxListedKeys;
 }
 
 /// Formats a value for display after its key: "=4", or " 3→4" if it replaced a non-empty value.
 /// Commit messages truncate values, so error messages are read from the tree.
-std::string format_key_value(const reader::Repository& repository, const reader::HistoryCommit& commit,
-                       const store::FormattedChange& change) {
-  if (!commit.enclosing_range && reports_error(change) && change.value.ends_with(store::kEllipsis)) {
+std::string format_key_value(const reader::Repository& repository,
+                             const reader::HistoryCommit& commit,
+                             const store::FormattedChange& change) {
+  if (!commit.enclosing_range && reports_error(change) &&
+      change.value.ends_with(store::kEllipsis)) {
     const reader::TreeView tree(repository, commit.tree);
     if (const auto node = tree.find(change.path); node && *node) {
       if (const auto value = tree.value(**node)) {
@@ -100,17 +103,19 @@ void list_keys(const reader::HistoryCommit& commit, const store::MessageParts& p
   std::vector<ChangeDescription> actions;  // One for each key.
   for (const store::FormattedChange& change : parts.changes) {
     if (change.implicit) continue;
-    ChangeDescription& action = actions.emplace_back(store::describe_changes(std::span(&change, 1), parts.origin.domid));
+    ChangeDescription& action =
+        actions.emplace_back(store::describe_changes(std::span(&change, 1), parts.origin.domid));
     action.node = &change;
     action.domid = store::parse_xen_path(change.path).domid;
   }
   const ChangeDescription& first = actions.front();
-  const bool same_vm =
-      std::ranges::all_of(actions, [&](const ChangeDescription& action) { return action.domid == first.domid; });
-  const bool same_device = same_vm && std::ranges::all_of(actions, [&](const ChangeDescription& action) {
-                            return action.kind == ChangeDescription::Kind::kDevice && action.names == first.names &&
-                                   action.is_frontend == first.is_frontend;
-                          });
+  const bool same_vm = std::ranges::all_of(
+      actions, [&](const ChangeDescription& action) { return action.domid == first.domid; });
+  const bool same_device =
+      same_vm && std::ranges::all_of(actions, [&](const ChangeDescription& action) {
+        return action.kind == ChangeDescription::Kind::kDevice && action.names == first.names &&
+               action.is_frontend == first.is_frontend;
+      });
   const DomId domid = same_vm ? first.domid.value_or(0) : DomId{0};
   if (domid != 0 && !(parts.origin.command.empty() && domid == parts.origin.domid)) {
     summary.vm = labels.label(commit, domid);
@@ -177,20 +182,24 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
       summary.description = action.is_removal ? "remove" : "create";
       break;
     case ChangeDescription::Kind::kDevices:
-      summary.description = (action.is_removal ? "remove " : "add ") + join_with_commas(action.names);
+      summary.description =
+          (action.is_removal ? "remove " : "add ") + join_with_commas(action.names);
       break;
     case ChangeDescription::Kind::kDevice:
       summary.description = format_device_change(action);
       break;
     case ChangeDescription::Kind::kNode:
-      summary.description = std::string(verb(action.node->kind)) + labels.path(commit, action.node->path);
-      if (action.node->kind != store::ChangeKind::kRemove) summary.description += ' ' + action.node->value;
+      summary.description =
+          std::string(verb(action.node->kind)) + labels.path(commit, action.node->path);
+      if (action.node->kind != store::ChangeKind::kRemove)
+        summary.description += ' ' + action.node->value;
       break;
     case ChangeDescription::Kind::kNodes:
     case ChangeDescription::Kind::kNone:
       summary.description = store::summarise_nodes(parts) + (view.complete() ? "" : " and more");
   }
-  if (!commit.trailer("Conflicts-With").empty()) summary.description = "FAILED " + summary.description;
+  if (!commit.trailer("Conflicts-With").empty())
+    summary.description = "FAILED " + summary.description;
   return summary;
 }
 

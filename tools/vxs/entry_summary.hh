@@ -10,8 +10,8 @@
 namespace vxs::tools {
 
 struct EntrySummary {
-  std::string author;   ///< "xl", "web1 (dom7)" or "dom0 kernel"; empty if there is no author.
-  std::string vm;    ///< The affected VM, "web1 (dom7)"; empty if none or if it is the author.
+  std::string author;  ///< "xl", "web1 (dom7)" or "dom0 kernel"; empty if there is no author.
+  std::string vm;      ///< The affected VM, "web1 (dom7)"; empty if none or if it is the author.
   std::string description;  ///< For example "add vif0".
   /// If lists_keys() is true, `description` is also available in parts: a heading ("vif0 backend")
   /// and one item for each key ("hotplug-status=error").
@@ -25,6 +25,6 @@ struct EntrySummary {
 [[nodiscard]] bool lists_keys(const store::reader::HistoryCommit& commit);
 
 [[nodiscard]] EntrySummary summarise_entry(const store::reader::HistoryCommit& commit,
-                                     store::reader::VmLabels& labels);
+                                           store::reader::VmLabels& labels);
 
 }  // namespace vxs::tools

@@ -7,10 +7,10 @@
 #include "daemon/server/connection.hh"
 #include "store/migration/export_state.hh"
 #include "tools/vxs/commands.hh"
+#include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
-#include "tools/vxs/daemon_state.hh"
 
 namespace vxs::tools {
 namespace {
@@ -99,7 +99,8 @@ int run(Context& context, const ExportOptions& options) {
   if (directory.empty()) {
     const auto daemon = query_daemon_status(location->socket);
     directory = journal_directory(context.common, *location, daemon ? &*daemon : nullptr);
-    if (daemon && status_value(*daemon, "journal-dir") == directory) daemon_seq = parse_durable_seq(*daemon);
+    if (daemon && status_value(*daemon, "journal-dir") == directory)
+      daemon_seq = parse_durable_seq(*daemon);
   }
   StateTree state(location->control_domid);
   const auto loaded = load_state(directory, state);
@@ -122,8 +123,8 @@ int run(Context& context, const ExportOptions& options) {
       options.version == 1 ? protocol::migration::Version::k1 : protocol::migration::Version::k2;
   export_options.store_domid = location->store_domid;
   export_options.offered_features = daemon::kOfferedFeatures;
-  const auto exported = migration::export_state(state.tree(), loaded->system,
-                                                migration::rings_from_state(loaded->system), export_options);
+  const auto exported = migration::export_state(
+      state.tree(), loaded->system, migration::rings_from_state(loaded->system), export_options);
   if (!exported) return report(context, {reader::ReadError::Kind::kUnreadable, exported.error()});
   if (to_stdout) {
     context.out.write_raw(exported->stream);

@@ -5,10 +5,10 @@
 
 #include "store/history_reader/check.hh"
 #include "tools/vxs/commands.hh"
+#include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
 #include "tools/vxs/permission.hh"
-#include "tools/vxs/daemon_state.hh"
 
 namespace vxs::tools {
 namespace {
@@ -22,9 +22,9 @@ class ProblemReporter {
   void add(std::string_view component, const reader::Finding& finding) {
     if (++problem_count_ > kMaxPrinted) return;
     if (context_.json()) {
-      context_.out.write(json_line(
-          "fsck_problem",
-          {{"component", component}, {"message", finding.message}, {"advice", or_null(finding.advice)}}));
+      context_.out.write(json_line("fsck_problem", {{"component", component},
+                                                    {"message", finding.message},
+                                                    {"advice", or_null(finding.advice)}}));
     } else {
       context_.out.write(Colour::kRed, component);
       context_.out.write(": " + finding.message + "\n");
@@ -48,11 +48,13 @@ class ProblemReporter {
                                                     {"trees", counts.trees},
                                                     {"blobs", counts.blobs}}));
     } else {
-      if (problem_count_ > kMaxPrinted) print_note(fmt::format("... and {} more", problem_count_ - kMaxPrinted));
-      print_note(fmt::format("history: {}, {}, {}, {}: {} found", quantity(counts.commits, "commit"),
-                       quantity(counts.conflicts, "failed transaction"),
-                       quantity(counts.trees, "tree"), quantity(counts.blobs, "value"),
-                       problem_count_ == 0 ? "no problems" : quantity(problem_count_, "problem")));
+      if (problem_count_ > kMaxPrinted)
+        print_note(fmt::format("... and {} more", problem_count_ - kMaxPrinted));
+      print_note(
+          fmt::format("history: {}, {}, {}, {}: {} found", quantity(counts.commits, "commit"),
+                      quantity(counts.conflicts, "failed transaction"),
+                      quantity(counts.trees, "tree"), quantity(counts.blobs, "value"),
+                      problem_count_ == 0 ? "no problems" : quantity(problem_count_, "problem")));
     }
     return problem_count_ == 0 ? kExitOk : kExitFinding;
   }
@@ -63,7 +65,7 @@ class ProblemReporter {
 };
 
 std::string select_journal_dir(const CommonOptions& common, const Location& location,
-                           const FsckOptions& options) {
+                               const FsckOptions& options) {
   if (!options.journal_dir.empty()) return options.journal_dir;
   const auto daemon = query_daemon_status(location.socket);
   return journal_directory(common, location, daemon ? &*daemon : nullptr);
@@ -87,10 +89,10 @@ reader::ReadResult<bool> check_journal(const std::string& directory, const Locat
   }
   for (const std::string& note : loaded->notes) reporter.print_note("journal: " + note);
   reporter.print_note(fmt::format("journal: {} and {} at #{} (checkpoint at #{} plus {}) in {}",
-                            quantity(state.tree().node_count(), "node"),
-                            quantity(loaded->system.domains.size(), "domain"), loaded->last_seq,
-                            loaded->checkpoint_seq, quantity(loaded->records_replayed, "record"),
-                            directory));
+                                  quantity(state.tree().node_count(), "node"),
+                                  quantity(loaded->system.domains.size(), "domain"),
+                                  loaded->last_seq, loaded->checkpoint_seq,
+                                  quantity(loaded->records_replayed, "record"), directory));
   return true;
 }
 

@@ -7,18 +7,20 @@
 #include <memory>
 
 #include "daemon/host/config/quota.hh"
-#include "tools/vxs/permission.hh"
 #include "tools/vxs/daemon_state.hh"
+#include "tools/vxs/permission.hh"
 
 namespace vxs::tools {
 namespace {
 
-std::vector<OverQuotaDomain> find_over_quota_domains(const std::string& socket, const DaemonStatus& daemon) {
+std::vector<OverQuotaDomain> find_over_quota_domains(const std::string& socket,
+                                                     const DaemonStatus& daemon) {
   std::vector<OverQuotaDomain> domains;
   for (const DomId domid : parse_domain_list(status_value(daemon, "quota-exceeded-domains"))) {
     const auto usage = query_domain_usage(socket, domid);
     if (!usage || usage->empty()) continue;  // the domain no longer exists
-    OverQuotaDomain domain{.domid = domid, .name = query_domain_name(socket, domid), .exceeded = {}};
+    OverQuotaDomain domain{
+        .domid = domid, .name = query_domain_name(socket, domid), .exceeded = {}};
     for (const ResourceUsage& resource : usage->front().resources) {
       // These two quotas reject nothing: one throttles the guest, the other logs a warning.
       const auto quota = config::quota_from_name(resource.name);
@@ -32,11 +34,14 @@ std::vector<OverQuotaDomain> find_over_quota_domains(const std::string& socket, 
 
 /// Reads the replicator's status and adds `lag-records`, the number of records missing from etcd,
 /// which is computed from the sequence numbers of the daemon and the replicator.
-std::optional<DaemonStatus> query_replicator(const std::string& socket, const DaemonStatus* daemon) {
+std::optional<DaemonStatus> query_replicator(const std::string& socket,
+                                             const DaemonStatus* daemon) {
   auto lines = read_replicator_status(socket);
   if (!lines || daemon == nullptr || status_value(*lines, "lag-seconds").empty()) return lines;
-  const std::uint64_t daemon_seq = status_number(*daemon, "seq"), etcd_seq = status_number(*lines, "seq");
-  lines->emplace_back("lag-records", std::to_string(daemon_seq > etcd_seq ? daemon_seq - etcd_seq : 0));
+  const std::uint64_t daemon_seq = status_number(*daemon, "seq"),
+                      etcd_seq = status_number(*lines, "seq");
+  lines->emplace_back("lag-records",
+                      std::to_string(daemon_seq > etcd_seq ? daemon_seq - etcd_seq : 0));
   return lines;
 }
 
@@ -44,7 +49,8 @@ std::optional<DaemonStatus> query_replicator(const std::string& socket, const Da
 
 std::string OverQuotaDomain::label() const { return domain_label(domid, name); }
 
-FileTotals count_files(const std::string& directory, std::string_view prefix, std::string_view suffix) {
+FileTotals count_files(const std::string& directory, std::string_view prefix,
+                       std::string_view suffix) {
   FileTotals files;
   std::error_code error;
   for (const auto& entry : std::filesystem::directory_iterator(directory, error)) {

@@ -20,7 +20,7 @@ namespace vxs::tools {
 /// A domain that has exceeded a quota since the daemon started.
 struct OverQuotaDomain {
   std::uint64_t domid = 0;
-  std::string name;               ///< unescaped; empty if the domain has no name
+  std::string name;                     ///< unescaped; empty if the domain has no name
   std::vector<ResourceUsage> exceeded;  ///< the resources whose quotas it exceeded
   /// Returns "web1 (dom7)", or "dom7" if the domain has no name.
   [[nodiscard]] std::string label() const;
@@ -32,7 +32,7 @@ struct FileTotals {
 /// Returns the number and total size of the regular files in `directory` whose names have the given
 /// prefix and suffix. Both are 0 if the directory cannot be read.
 [[nodiscard]] FileTotals count_files(const std::string& directory, std::string_view prefix,
-                                std::string_view suffix);
+                                     std::string_view suffix);
 /// Returns the total size in bytes of the pack directory of a history repository.
 [[nodiscard]] std::uint64_t history_disk_usage(const std::string& repository);
 
@@ -41,7 +41,7 @@ struct HealthSnapshot {
   std::int64_t time_us = 0;                        ///< when the snapshot was taken
   tl::expected<DaemonStatus, std::string> daemon;  ///< the status, or why the query failed
   std::optional<DaemonStatus> replicator;          ///< nullopt if no replicator is running
-  std::vector<OverQuotaDomain> over_quota;              ///< most recent first, at most 20
+  std::vector<OverQuotaDomain> over_quota;         ///< most recent first, at most 20
   process::CrashRecord crashes;
   std::string journal_dir;
   store::DiskSpace history_space, journal_space;  ///< `total` is 0 if unknown

@@ -85,7 +85,8 @@ std::vector<const CLI::App*> subcommands_of(const CLI::App& command) {
 }
 
 std::vector<const CLI::Option*> visible_options(const CLI::App& command) {
-  return command.get_options([](const CLI::Option* candidate) { return !candidate->get_group().empty(); });
+  return command.get_options(
+      [](const CLI::Option* candidate) { return !candidate->get_group().empty(); });
 }
 
 /// Returns the full name of a command, such as "vxs pin add".
@@ -195,7 +196,8 @@ std::string describe_unknown_option(const CLI::App& command, const std::string& 
     return fmt::format("option '{}' must follow '{}'", name, command.get_name());
   }
   std::vector<std::string> names;
-  for (const CLI::App* ancestor = &command; ancestor != nullptr; ancestor = ancestor->get_parent()) {
+  for (const CLI::App* ancestor = &command; ancestor != nullptr;
+       ancestor = ancestor->get_parent()) {
     for (const CLI::Option* const option : visible_options(*ancestor)) {
       names.insert(names.end(), option->get_lnames().begin(), option->get_lnames().end());
     }
@@ -313,7 +315,8 @@ std::string describe_unknown_command(const CLI::App& parent, const std::string& 
   const bool is_root = parent.get_parent() == nullptr;
   const std::string prefix = is_root ? "" : parent.get_name() + ' ';
   std::vector<std::string> names;
-  for (const CLI::App* const subcommand : subcommands_of(parent)) names.push_back(subcommand->get_name());
+  for (const CLI::App* const subcommand : subcommands_of(parent))
+    names.push_back(subcommand->get_name());
   // `xl list` and `docker ps` correspond to `vxs vms`.
   const bool lists_vms = is_root && (name == "list" || name == "ps");
   return fmt::format("unknown command '{}{}'{}", prefix, name,

@@ -20,7 +20,7 @@ constexpr std::chrono::seconds kProgressTimeout{30};
 constexpr std::chrono::milliseconds kPollInterval{100};
 
 tl::expected<std::string, std::string> send_history_request(const Location& location,
-                                           const std::vector<std::string>& args) {
+                                                            const std::vector<std::string>& args) {
   std::string arguments;
   for (const std::string& arg : args) arguments.append(arg).push_back('\0');
   auto reply = send_control_command(location.socket, "vxs-history", arguments);

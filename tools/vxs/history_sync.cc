@@ -14,8 +14,8 @@
 #include <thread>
 #include <utility>
 
-#include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/daemon_state.hh"
+#include "tools/vxs/daemon_status.hh"
 
 namespace vxs::tools {
 namespace {
@@ -64,8 +64,8 @@ tl::expected<void, std::string> sync_history(const std::string& repository) {
                       state, history_seq, *target_seq));
     }
     if (Clock::now() >= deadline) {
-      return tl::make_unexpected(
-          fmt::format("the history is still at #{}, but the store is at #{}", history_seq, *target_seq));
+      return tl::make_unexpected(fmt::format("the history is still at #{}, but the store is at #{}",
+                                             history_seq, *target_seq));
     }
     std::this_thread::sleep_for(kQueryInterval);
   }
@@ -92,7 +92,8 @@ void HistoryWatcher::wait() {
   const bool is_watched = watch_directories();
   // One query is enough: the request to publish stays pending until the daemon has a new change.
   const std::string socket = Clock::now() < next_query_time_ ? "" : find_daemon_socket(repository_);
-  if (!socket.empty() && !query_daemon_status(socket, kSyncTimeout)) next_query_time_ = Clock::now() + kRetryDelay;
+  if (!socket.empty() && !query_daemon_status(socket, kSyncTimeout))
+    next_query_time_ = Clock::now() + kRetryDelay;
   pollfd poll_fd{inotify_fd_.get(), POLLIN, 0};
   (void)::poll(&poll_fd, 1, is_watched ? kInotifyTimeoutMs : kPollIntervalMs);
   std::array<char, 4096> events;

@@ -16,13 +16,13 @@
 #include "daemon/host/process/instance.hh"
 #include "daemon/server/connection.hh"
 #include "store/journal/checkpoint.hh"
-#include "store/migration/import_state.hh"
 #include "store/migration/finalise_import.hh"
+#include "store/migration/import_state.hh"
 #include "tools/vxs/commands.hh"
+#include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
 #include "tools/vxs/permission.hh"
-#include "tools/vxs/daemon_state.hh"
 
 namespace vxs::tools {
 namespace {
@@ -41,7 +41,8 @@ bool has_contents(const std::string& directory) {
 
 /// Fails unless both directories are empty or missing. Otherwise the daemon could mistake the old
 /// journal or history for a newer state than the imported one.
-reader::ReadResult<void> check_directories_empty(const std::string& journal, const std::string& history) {
+reader::ReadResult<void> check_directories_empty(const std::string& journal,
+                                                 const std::string& history) {
   for (const std::string& directory : {journal, history}) {
     if (const auto denied = read_denied(directory)) return reader::unreadable(*denied);
     if (!has_contents(directory)) continue;
@@ -91,7 +92,7 @@ reader::ReadResult<std::string> read_import_input(const std::string& path) {
 }
 
 reader::ReadResult<migration::ImportResult> read_stream(const std::string& path, StateTree& state,
-                                                    const migration::ImportOptions& options) {
+                                                        const migration::ImportOptions& options) {
   const auto bytes = read_import_input(path);
   if (!bytes) return tl::make_unexpected(bytes.error());
   auto imported = migration::import_state(*bytes, options, state.perms(), state.tree());
@@ -123,7 +124,8 @@ reader::ReadResult<void> write_state(const std::string& directory, StateTree& st
   return {};
 }
 
-void print(Context& context, const std::string& directory, const migration::ImportResult& imported) {
+void print(Context& context, const std::string& directory,
+           const migration::ImportResult& imported) {
   const auto version = static_cast<unsigned>(imported.version);
   if (context.json()) {
     context.out.write(json_line("import", {{"journal_dir", directory},
@@ -168,7 +170,8 @@ int run(Context& context, const ImportOptions& options) {
   const auto imported = read_stream(options.file, state, import_options);
   if (!imported) return report(context, imported.error());
   ConnectionId last_connection = 0;
-  for (const auto& connection : imported->connections) last_connection = std::max(last_connection, connection.id);
+  for (const auto& connection : imported->connections)
+    last_connection = std::max(last_connection, connection.id);
   const auto written = write_state(directory, state, import_options, *imported, last_connection);
   if (!written) return report(context, written.error());
   print(context, directory, *imported);

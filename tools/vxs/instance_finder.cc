@@ -13,9 +13,9 @@
 #include "store/history/time_text.hh"
 #include "store/history/xen_path.hh"
 #include "store/history_reader/commit_chain.hh"
+#include "store/history_reader/parse_integer.hh"
 #include "store/history_reader/tree_view.hh"
 #include "store/history_reader/vm.hh"
-#include "store/history_reader/parse_integer.hh"
 #include "tools/vxs/instance_reader.hh"
 
 namespace vxs::tools {
@@ -26,7 +26,8 @@ using Kind = store::CommitKey::Kind;
 using reader::ReadResult;
 
 /// Returns the children of `directory` whose names are non-zero domids.
-ReadResult<std::set<DomId>> list_domids(const reader::TreeView& tree, const std::string& directory) {
+ReadResult<std::set<DomId>> list_domids(const reader::TreeView& tree,
+                                        const std::string& directory) {
   std::set<DomId> domids;
   const auto node = tree.find(directory);
   if (!node) return tl::make_unexpected(node.error());
@@ -51,7 +52,8 @@ std::optional<DomId> parse_domid(std::string_view vm) {
 class InstanceFinder {
  public:
   InstanceFinder(const reader::Repository& repository, const reader::CommitHead& newest,
-         const InstanceQuery& query, const std::function<bool(const InstanceLocation&)>& visit)
+                 const InstanceQuery& query,
+                 const std::function<bool(const InstanceLocation&)>& visit)
       : repository_(repository),
         newest_(newest),
         query_(query),
@@ -67,12 +69,13 @@ class InstanceFinder {
     const bool can_stream = !query_.orphans_only;
     bool keep_going = true;
     const auto visit_part = [&](const store::IndexPart& part, std::size_t first,
-                          const reader::CommitIdLookup& commit_id_at) {
+                                const reader::CommitIdLookup& commit_id_at) {
       const bool has_more = scan(part, first, commit_id_at);
       keep_going = !can_stream || flush();
       return has_more && keep_going;
     };
-    if (const auto result = reader::walk_index_parts(repository_, newest_.id, visit_part); !result) return result;
+    if (const auto result = reader::walk_index_parts(repository_, newest_.id, visit_part); !result)
+      return result;
     if (!keep_going) return {};
     // The remaining instances were created before the scanned range.
     std::vector<std::pair<Seq, DomId>> remaining;
@@ -100,7 +103,8 @@ class InstanceFinder {
     if (*node) {
       const auto device_classes = tree.children(**node);
       if (!device_classes) return tl::make_unexpected(device_classes.error());
-      for (const auto& device_class : *device_classes) directories.push_back(backend_dir + '/' + device_class.name);
+      for (const auto& device_class : *device_classes)
+        directories.push_back(backend_dir + '/' + device_class.name);
     }
     for (const std::string& directory : directories) {
       const auto domids = list_domids(tree, directory);
@@ -116,9 +120,10 @@ class InstanceFinder {
     if (query_.vm.empty()) return {};
     const auto is_name_key = [this](const store::CommitKey& key) {
       return key.kind == Kind::kVmName ? key.text == name_
-                                      : key.is_node() && key.text.ends_with("/name");
+                                       : key.is_node() && key.text.ends_with("/name");
     };
-    const auto visit_part = [&](const store::IndexPart& part, std::size_t, const reader::CommitIdLookup&) {
+    const auto visit_part = [&](const store::IndexPart& part, std::size_t,
+                                const reader::CommitIdLookup&) {
       const auto found = part.find(is_name_key);
       std::set<std::uint32_t> naming_commits;  // Commits that assigned the requested name.
       for (const auto& match : found.matches) {
@@ -138,12 +143,14 @@ class InstanceFinder {
   /// Passes the instances found since the last call to the visitor. Returns false if the visitor
   /// ends the scan.
   bool flush() {
-    return std::ranges::all_of(std::exchange(instances_, {}), [this](const InstanceLocation& instance) {
-      return !may_match(instance.domid) || visit_(instance);
-    });
+    return std::ranges::all_of(std::exchange(instances_, {}),
+                               [this](const InstanceLocation& instance) {
+                                 return !may_match(instance.domid) || visit_(instance);
+                               });
   }
 
-  bool scan(const store::IndexPart& part, std::size_t first, const reader::CommitIdLookup& commit_id_at) {
+  bool scan(const store::IndexPart& part, std::size_t first,
+            const reader::CommitIdLookup& commit_id_at) {
     if (part.newest_seq() <= query_.range.after_seq) return false;
     const auto found = part.find([this](const store::CommitKey& key) {
       const auto domid = relevant_domid(key);
@@ -169,7 +176,7 @@ class InstanceFinder {
   /// Processes the keys of one commit. `previous_seq` is the sequence number of the preceding
   /// commit.
   void scan(const std::vector<store::CommitKey>& keys, Seq seq, Seq previous_seq,
-               const store::ObjectId& id) {
+            const store::ObjectId& id) {
     // Reverse order handles removals last. If a commit removed a domain path and recreated it, the
     // removal happened first, and the scan runs backwards in time.
     for (const store::CommitKey& key : keys | std::views::reverse) {
@@ -185,7 +192,8 @@ class InstanceFinder {
       if (!node.subpath.empty()) continue;
       // A subtree key means that the domain path was either created or removed as a whole. It was
       // created if it exists after the commit.
-      if (key.kind == Kind::kCreated || (key.kind == Kind::kSubtree && existing_.contains(*domid))) {
+      if (key.kind == Kind::kCreated ||
+          (key.kind == Kind::kSubtree && existing_.contains(*domid))) {
         record_creation(*domid, seq);
       } else if (key.kind == Kind::kSubtree) {
         existing_.insert(*domid);
@@ -210,7 +218,8 @@ class InstanceFinder {
   [[nodiscard]] bool may_match(DomId domid) const {
     // An instance can have left orphaned nodes only if they still exist or if a later instance with
     // the same domid inherited them.
-    if (query_.orphans_only && !orphaned_.contains(domid) && instance_counts_.at(domid) < 2) return false;
+    if (query_.orphans_only && !orphaned_.contains(domid) && instance_counts_.at(domid) < 2)
+      return false;
     return may_match_vm(domid);
   }
 
@@ -228,8 +237,8 @@ class InstanceFinder {
   std::string name_;  ///< Formatted as in commit messages.
   std::vector<InstanceLocation> instances_;
   std::map<DomId, int> instance_counts_;  ///< Number of instances found for each domid.
-  std::set<DomId> existing_;       ///< Domids whose domain path exists after the commit being scanned.
-  std::set<DomId> orphaned_;        ///< Domids that have nodes but no domain path in the newest commit.
+  std::set<DomId> existing_;  ///< Domids whose domain path exists after the commit being scanned.
+  std::set<DomId> orphaned_;  ///< Domids that have nodes but no domain path in the newest commit.
   /// Instances whose creation has not been found yet, with a sequence number at which each existed.
   std::map<DomId, Seq> pending_;
   /// For each domid that was ever named, whether it was given the requested name.
@@ -240,9 +249,9 @@ class InstanceFinder {
 
 }  // namespace
 
-ReadResult<void> find_instances(const reader::Repository& repository, const reader::CommitHead& newest,
-                            const InstanceQuery& query,
-                            const std::function<bool(const InstanceLocation&)>& visit) {
+ReadResult<void> find_instances(const reader::Repository& repository,
+                                const reader::CommitHead& newest, const InstanceQuery& query,
+                                const std::function<bool(const InstanceLocation&)>& visit) {
   return InstanceFinder(repository, newest, query, visit).run();
 }
 

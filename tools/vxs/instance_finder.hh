@@ -15,14 +15,14 @@ namespace vxs::tools {
 /// Identifies a domain instance for read_instance().
 struct InstanceLocation {
   DomId domid = 0;
-  Seq seq = 0;           ///< A sequence number at which the instance had already been created.
+  Seq seq = 0;  ///< A sequence number at which the instance had already been created.
   store::ObjectId last_commit;  ///< No later commit is relevant to read_instance().
 };
 
 struct InstanceQuery {
   store::reader::LogFilter range{};  ///< Only `after_seq` and `since_us` are used.
   std::string vm{};                  ///< A name, a domid or both ("web1/7"); empty matches all VMs.
-  bool orphans_only = false;                 ///< Only instances that may have left orphaned nodes.
+  bool orphans_only = false;         ///< Only instances that may have left orphaned nodes.
 };
 
 /// Calls `visit`, newest first and until it returns false, for each instance that exists in

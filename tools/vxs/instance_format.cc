@@ -106,9 +106,11 @@ Json instance_json(const InstanceHistory& instance) {
   json["domid"] = instance.domid;
   json["incarnation"] = instance.incarnation == 0 ? Json() : Json(instance.incarnation);
   json["start_time"] = store::reader::format_utc_time(instance_start_us(instance));
-  json["shutdown_reason"] = instance.shut_down ? Json(snake_case(instance.shutdown_reason)) : Json();
-  json["shutdown_time"] =
-      instance.shut_down ? Json(store::reader::format_utc_time(instance.shut_down->time_us)) : Json();
+  json["shutdown_reason"] =
+      instance.shut_down ? Json(snake_case(instance.shutdown_reason)) : Json();
+  json["shutdown_time"] = instance.shut_down
+                              ? Json(store::reader::format_utc_time(instance.shut_down->time_us))
+                              : Json();
   const auto end = instance_end_us(instance);
   json["end_time"] = end ? Json(store::reader::format_utc_time(*end)) : Json();
   json["as_of_time"] = store::reader::format_utc_time(instance.until_us);
@@ -135,7 +137,8 @@ Json device_json(const Device& device, const Diagnosis& diagnosis) {
   const auto time = [](const diagnosis::Step& step) {
     return Json(store::reader::format_utc_time(step.stamp.time_us));
   };
-  const bool is_removed = !device.steps.empty() && device.steps.back().description == diagnosis::kRemoved;
+  const bool is_removed =
+      !device.steps.empty() && device.steps.back().description == diagnosis::kRemoved;
   json["start_time"] = device.steps.empty() ? Json() : time(device.steps.front());
   json["end_time"] = is_removed ? time(device.steps.back()) : Json();
   json["connect_duration_us"] = or_null(device.connect_duration_us);

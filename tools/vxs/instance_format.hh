@@ -31,12 +31,13 @@ namespace vxs::tools {
 [[nodiscard]] std::int64_t instance_start_us(const diagnosis::InstanceHistory& instance);
 /// Returns the time at which the instance was released or its domain path was removed, or nullopt
 /// if neither happened.
-[[nodiscard]] std::optional<std::int64_t> instance_end_us(const diagnosis::InstanceHistory& instance);
+[[nodiscard]] std::optional<std::int64_t> instance_end_us(
+    const diagnosis::InstanceHistory& instance);
 
 /// Returns "connected", "failed" (the device caused the failure), "not_reached", "removed" or
 /// "not_needed".
 [[nodiscard]] std::string_view device_outcome_name(const diagnosis::Device& device,
-                                          const diagnosis::Diagnosis& diagnosis);
+                                                   const diagnosis::Diagnosis& diagnosis);
 
 /// Returns the fields that "vm" and "diagnosis" objects share.
 [[nodiscard]] Json instance_json(const diagnosis::InstanceHistory& instance);

@@ -15,13 +15,13 @@
 #include "store/history/meta_file.hh"
 #include "store/history/xen_path.hh"
 #include "store/history_reader/change_log.hh"
-#include "store/history_reader/commit_records.hh"
 #include "store/history_reader/commit_chain.hh"
-#include "store/history_reader/revision_lookup.hh"
+#include "store/history_reader/commit_records.hh"
+#include "store/history_reader/parse_integer.hh"
 #include "store/history_reader/requests.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/tree_diff.hh"
 #include "store/history_reader/vm.hh"
-#include "store/history_reader/parse_integer.hh"
 #include "tools/vxs/context.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/instance_format.hh"
@@ -31,8 +31,8 @@ namespace {
 
 namespace reader = store::reader;
 using diagnosis::InstanceHistory;
-using diagnosis::Stamp;
 using diagnosis::NodeChange;
+using diagnosis::Stamp;
 using reader::HistoryCommit;
 using reader::ReadResult;
 using store::ObjectId;
@@ -48,9 +48,10 @@ constexpr std::size_t kMaxCommits = 20'000;
 /// path, which a guest may write to continuously.
 bool is_relevant_to_start(const store::XenPath& parsed, DomId domid) {
   if (parsed.side != store::XenPath::Side::kNone || parsed.host_domid != domid) return true;
-  constexpr std::array<std::string_view, 6> kRelevantPrefixes{"name",    "device",           "error",
-                                                     "console", "control/shutdown", "hvmloader"};
-  return parsed.subpath.empty() || std::ranges::any_of(kRelevantPrefixes, [&](std::string_view prefix) {
+  constexpr std::array<std::string_view, 6> kRelevantPrefixes{
+      "name", "device", "error", "console", "control/shutdown", "hvmloader"};
+  return parsed.subpath.empty() ||
+         std::ranges::any_of(kRelevantPrefixes, [&](std::string_view prefix) {
            return parsed.subpath.starts_with(prefix);
          });
 }
@@ -70,7 +71,7 @@ bool is_device_step(const store::CommitKey& key) {
 /// directory and its directory in each class of dom0 backend.
 ReadResult<std::vector<std::string>> vm_directories(const reader::TreeView& tree, DomId domid) {
   std::vector<std::string> directories{fmt::format("/local/domain/{}", domid),
-                                 fmt::format("/libxl/{}", domid)};
+                                       fmt::format("/libxl/{}", domid)};
   const std::string backend_dir = "/local/domain/0/backend";
   const auto node = tree.find(backend_dir);
   if (!node) return tl::make_unexpected(node.error());
@@ -95,8 +96,10 @@ Stamp make_stamp(const HistoryCommit& commit, std::map<Seq, std::string>& starte
   const reader::CommitConnection connection = reader::connection_of(commit);
   stamp.actor = {*domid, *domid == 0 ? "dom0 kernel" : fmt::format("dom{}", *domid)};
   if (connection.command.empty()) return stamp;
-  std::string& started_by = started_by_cache[connection.first_seq == 0 ? stamp.seq : connection.first_seq];
-  if (const auto trailer_value = commit.trailer("Started-By"); !trailer_value.empty()) started_by = trailer_value;
+  std::string& started_by =
+      started_by_cache[connection.first_seq == 0 ? stamp.seq : connection.first_seq];
+  if (const auto trailer_value = commit.trailer("Started-By"); !trailer_value.empty())
+    started_by = trailer_value;
   stamp.actor.name = format_process(connection, started_by);
   return stamp;
 }
@@ -114,20 +117,20 @@ class InstanceReader {
     newest_ = newest;
     if (baseline_ != nullptr) sample_baseline();
     std::int64_t until_us = now_us;
-    reader::ChainQuery query{.key_filters = {[this](const auto& key) { return may_be_relevant(key); }}};
+    reader::ChainQuery query{
+        .key_filters = {[this](const auto& key) { return may_be_relevant(key); }}};
     while (true) {  // Each iteration reads one instance, from newest to oldest.
       Position position = Position::kWithin;
       reader::CommitHead last;
       ReadResult<Position> scanned = position;
-      const auto result = reader::walk_chain(repository_, newest, query,
-                                          [&](const reader::CommitHead& head, const auto& bytes) {
-                                            if (query.up_to_seq && head.seq > *query.up_to_seq)
-                                              return true;
-                                            last = head;
-                                            scanned = scan_commit(head, bytes);
-                                            position = scanned.value_or(position);
-                                            return scanned && position == Position::kWithin;
-                                          });
+      const auto result = reader::walk_chain(
+          repository_, newest, query, [&](const reader::CommitHead& head, const auto& bytes) {
+            if (query.up_to_seq && head.seq > *query.up_to_seq) return true;
+            last = head;
+            scanned = scan_commit(head, bytes);
+            position = scanned.value_or(position);
+            return scanned && position == Position::kWithin;
+          });
       if (!result) return tl::make_unexpected(result.error());
       if (!scanned) return tl::make_unexpected(scanned.error());
       // If the walk reached the start of the history, the creation is not recorded.
@@ -162,7 +165,8 @@ class InstanceReader {
         return is_relevant_to_start(key.text, domid_) || may_contain_vm_nodes(key);
       case Kind::kCreated:
       case Kind::kWritten:
-        return key.text.find(domid_component_) != std::string_view::npos && is_relevant_to_start(key.text, domid_);
+        return key.text.find(domid_component_) != std::string_view::npos &&
+               is_relevant_to_start(key.text, domid_);
       default:
         return false;
     }
@@ -200,25 +204,25 @@ class InstanceReader {
     };
     bool found = false;
     (void)reader::walk_chain(repository_, newest_, {.key_filters = {is_domain_event}},
-                            [&](const auto&, const std::string& bytes) {
-                              found = bytes.find("\nDomain-Event: ") != std::string::npos;
-                              return !found;
-                            });
+                             [&](const auto&, const std::string& bytes) {
+                               found = bytes.find("\nDomain-Event: ") != std::string::npos;
+                               return !found;
+                             });
     return found;
   }
 
   void sample_baseline() {
     int remaining = kMaxBaselineCommits;
     (void)reader::walk_chain(repository_, newest_, {.key_filters = {is_device_step}},
-                            [&](const reader::CommitHead& head, const std::string& bytes) {
-                              baseline_->record_commit(bytes, head.time_us);
-                              if (!head.second_parent.is_null()) {
-                                const auto text =
-                                    repository_.object(head.second_parent, GIT_OBJECT_COMMIT);
-                                if (text) baseline_->record_commit(*text, head.time_us);
-                              }
-                              return --remaining > 0;
-                            });
+                             [&](const reader::CommitHead& head, const std::string& bytes) {
+                               baseline_->record_commit(bytes, head.time_us);
+                               if (!head.second_parent.is_null()) {
+                                 const auto text =
+                                     repository_.object(head.second_parent, GIT_OBJECT_COMMIT);
+                                 if (text) baseline_->record_commit(*text, head.time_us);
+                               }
+                               return --remaining > 0;
+                             });
   }
 
   Position scan_record(const HistoryCommit& commit) {
@@ -247,7 +251,8 @@ class InstanceReader {
     }
     if (affects_vm) retain_commit(commit);
     // Within one transaction the name is written after the domain path is created, so check again.
-    if (position == Position::kWithin && seen_name_ && creates_domain_path(requests)) position = Position::kAtStart;
+    if (position == Position::kWithin && seen_name_ && creates_domain_path(requests))
+      position = Position::kAtStart;
     return position;
   }
 
@@ -305,12 +310,13 @@ class InstanceReader {
     const std::string label = instance_label(instance);
     for (NodeChange& change : instance.changes) {
       Stamp& stamp = change.stamp;
-      if (stamp.actor.domid == instance.domid && stamp.actor.name == unnamed) stamp.actor.name = label;
+      if (stamp.actor.domid == instance.domid && stamp.actor.name == unnamed)
+        stamp.actor.name = label;
     }
   }
 
-  static void apply_domain_event(InstanceHistory& instance, const HistoryCommit& commit, std::string_view event,
-                        const Stamp& stamp) {
+  static void apply_domain_event(InstanceHistory& instance, const HistoryCommit& commit,
+                                 std::string_view event, const Stamp& stamp) {
     if (event == "introduced") {
       instance.introduced = stamp;
       instance.incarnation = commit.number("Incarnation").value_or(0);
@@ -322,7 +328,8 @@ class InstanceReader {
     } else if (event.starts_with("shutdown ")) {
       instance.shut_down = stamp;
       instance.shutdown_reason = event.substr(event.find(' ') + 1);
-      const bool is_crash = instance.shutdown_reason == "crash" || instance.shutdown_reason == "watchdog";
+      const bool is_crash =
+          instance.shutdown_reason == "crash" || instance.shutdown_reason == "watchdog";
       instance.shutdown = is_crash ? diagnosis::Shutdown::kCrash : diagnosis::Shutdown::kClean;
     }
   }
@@ -335,7 +342,8 @@ class InstanceReader {
     return {};
   }
 
-  ReadResult<void> add_changes(InstanceHistory& instance, const HistoryCommit& commit, const Stamp& stamp) {
+  ReadResult<void> add_changes(InstanceHistory& instance, const HistoryCommit& commit,
+                               const Stamp& stamp) {
     if (commit.enclosing_range) {
       add_requests(instance, commit, stamp);
       return {};
@@ -383,15 +391,18 @@ class InstanceReader {
         const auto existing = current_nodes_.find(path);
         const bool is_new = request.op == "create" || existing == current_nodes_.end();
         auto permissions = is_new ? inherited_permissions(path) : existing->second.permissions;
-        add_change(instance, {stamp, path, decode_value(request.new_value), is_new, std::move(permissions)});
+        add_change(instance,
+                   {stamp, path, decode_value(request.new_value), is_new, std::move(permissions)});
       }
     }
   }
 
   /// Nodes inherit the permissions of their parent.
-  [[nodiscard]] std::vector<protocol::PermEntry> inherited_permissions(const std::string& path) const {
+  [[nodiscard]] std::vector<protocol::PermEntry> inherited_permissions(
+      const std::string& path) const {
     const auto parent = current_nodes_.find(path.substr(0, path.rfind('/')));
-    return parent == current_nodes_.end() ? std::vector<protocol::PermEntry>() : parent->second.permissions;
+    return parent == current_nodes_.end() ? std::vector<protocol::PermEntry>()
+                                          : parent->second.permissions;
   }
 
   void remove_subtree(InstanceHistory& instance, const std::string& path, const Stamp& stamp) {
@@ -402,7 +413,8 @@ class InstanceReader {
         removed_paths.push_back(node->first);
       }
     }
-    for (std::string& removed_path : removed_paths) add_change(instance, {stamp, std::move(removed_path), std::nullopt, false, {}});
+    for (std::string& removed_path : removed_paths)
+      add_change(instance, {stamp, std::move(removed_path), std::nullopt, false, {}});
   }
 
   /// Decodes a value as it appears in a commit message, where long values are truncated.
@@ -421,8 +433,8 @@ class InstanceReader {
   DomId domid_;
   std::string domid_component_;  ///< For example "/5".
   std::string domain_path_;
-  std::vector<HistoryCommit> commits_;  ///< Newest first.
-  std::deque<HistoryCommit> oldest_commits_;     ///< The oldest commits, once `commits_` is full.
+  std::vector<HistoryCommit> commits_;        ///< Newest first.
+  std::deque<HistoryCommit> oldest_commits_;  ///< The oldest commits, once `commits_` is full.
   bool seen_introduction_ = false, seen_name_ = false, seen_guest_activity_ = false;
   std::map<Seq, std::string> started_by_cache_;
   /// The VM's nodes after the changes so far.
@@ -432,10 +444,12 @@ class InstanceReader {
 }  // namespace
 
 std::optional<DomId> relevant_domid(const store::CommitKey& key) {
-  if (key.kind == store::CommitKey::Kind::kDomainEvent) return reader::parse_integer<DomId>(key.text);
+  if (key.kind == store::CommitKey::Kind::kDomainEvent)
+    return reader::parse_integer<DomId>(key.text);
   if (!key.is_node()) return std::nullopt;
   const store::XenPath node = store::parse_xen_path(key.text);
-  return node.domid.value_or(0) != 0 && is_relevant_to_start(node, *node.domid) ? node.domid : std::nullopt;
+  return node.domid.value_or(0) != 0 && is_relevant_to_start(node, *node.domid) ? node.domid
+                                                                                : std::nullopt;
 }
 
 bool belongs_to_vm(std::string_view path, DomId domid) {
@@ -454,24 +468,28 @@ ReadResult<std::vector<NodeChange>> collect_vm_nodes(const reader::TreeView& tre
   std::vector<NodeChange> nodes;
   const reader::TreeView empty_tree(tree.repository(), {});
   for (const std::string& directory : *directories) {
-    const auto result = reader::diff_trees(empty_tree, tree, directory, [&](const reader::NodeChange& node) {
-      if (belongs_to_vm(node.path, domid)) {
-        nodes.push_back({{}, node.path, node.new_value, false, node.new_perms});
-      }
-      return true;
-    });
+    const auto result =
+        reader::diff_trees(empty_tree, tree, directory, [&](const reader::NodeChange& node) {
+          if (belongs_to_vm(node.path, domid)) {
+            nodes.push_back({{}, node.path, node.new_value, false, node.new_perms});
+          }
+          return true;
+        });
     if (!result) return tl::make_unexpected(result.error());
   }
   return nodes;
 }
 
-ReadResult<InstanceHistory> read_instance(const reader::Repository& repository, const ObjectId& head, DomId domid,
-                           Seq seq, std::int64_t now_us, BaselineLatency* baseline) {
+ReadResult<InstanceHistory> read_instance(const reader::Repository& repository,
+                                          const ObjectId& head, DomId domid, Seq seq,
+                                          std::int64_t now_us, BaselineLatency* baseline) {
   return InstanceReader(repository, domid, baseline).run(head, seq, now_us);
 }
 
-ReadResult<InstanceHistory> load_instance(const CommonOptions& common, const reader::Repository& repository,
-                           const std::string& vm, std::optional<BaselineLatency>* baseline) {
+ReadResult<InstanceHistory> load_instance(const CommonOptions& common,
+                                          const reader::Repository& repository,
+                                          const std::string& vm,
+                                          std::optional<BaselineLatency>* baseline) {
   const auto id = repository.main_head();
   if (!id) return tl::make_unexpected(id.error());
   const auto head = reader::read_commit_head(repository, *id);
@@ -480,7 +498,8 @@ ReadResult<InstanceHistory> load_instance(const CommonOptions& common, const rea
   if (!found) return tl::make_unexpected(found.error());
   if (baseline != nullptr) baseline->emplace(found->domid);
   return read_instance(repository, *id, found->domid, found->from == 0 ? found->to : found->from,
-                   history_as_of_us(common, *head), baseline == nullptr ? nullptr : &**baseline);
+                       history_as_of_us(common, *head),
+                       baseline == nullptr ? nullptr : &**baseline);
 }
 
 }  // namespace vxs::tools

@@ -12,8 +12,8 @@
 #include "store/history_reader/error.hh"
 #include "store/history_reader/repository.hh"
 #include "store/history_reader/tree_view.hh"
-#include "tools/vxs/options.hh"
 #include "tools/vxs/baseline_latency.hh"
+#include "tools/vxs/options.hh"
 
 namespace vxs::tools {
 

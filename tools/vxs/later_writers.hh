@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
-#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/requests.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/instance_format.hh"
 
@@ -25,8 +25,8 @@ namespace vxs::tools {
 class LaterWriters {
  public:
   static reader::ReadResult<LaterWriters> read(const reader::Repository& repository,
-                                          const store::ObjectId& head, const std::string& path,
-                                          Seq after_seq) {
+                                               const store::ObjectId& head, const std::string& path,
+                                               Seq after_seq) {
     LaterWriters writers;
     reader::VmLabels labels(repository);
     reader::LogFilter filter;
@@ -48,7 +48,8 @@ class LaterWriters {
       });
       return diff_result.has_value();
     });
-    if (!result || !diff_result) return tl::make_unexpected(result ? diff_result.error() : result.error());
+    if (!result || !diff_result)
+      return tl::make_unexpected(result ? diff_result.error() : result.error());
     return writers;
   }
 
@@ -80,10 +81,12 @@ class LaterWriters {
   };
 
   std::size_t add(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
-    writers_.push_back({commit.seq(), commit_author(commit, labels), reader::connection_of(commit)});
+    writers_.push_back(
+        {commit.seq(), commit_author(commit, labels), reader::connection_of(commit)});
     const Seq first_seq = writers_.back().connection.first_seq;
     const std::string_view started_by = commit.trailer("Started-By");
-    if (!started_by.empty()) started_by_.emplace(first_seq == 0 ? commit.seq() : first_seq, started_by);
+    if (!started_by.empty())
+      started_by_.emplace(first_seq == 0 ? commit.seq() : first_seq, started_by);
     return writers_.size() - 1;
   }
 
@@ -98,8 +101,9 @@ class LaterWriters {
     if (writer.connection.command.empty()) return writer.label;
     const Seq first_seq = writer.connection.first_seq;
     const auto started_by = started_by_.find(first_seq == 0 ? writer.seq : first_seq);
-    return escape_line_breaks(format_process(
-        writer.connection, started_by == started_by_.end() ? std::string_view() : started_by->second));
+    return escape_line_breaks(format_process(writer.connection, started_by == started_by_.end()
+                                                                    ? std::string_view()
+                                                                    : started_by->second));
   }
 
   std::vector<Writer> writers_;  ///< newest first

@@ -44,7 +44,8 @@ std::string find_domain_path(xs_handle* store, const std::string& vm) {
     if (vm == domid || vm == "dom" + domid) return domain_path;
     if (reader::looks_like_uuid(vm)) {
       const auto link = read_node(store, domain_path + "/vm");
-      if (link && *link && strcasecmp((**link).c_str(), ("/vm/" + vm).c_str()) == 0) return domain_path;
+      if (link && *link && strcasecmp((**link).c_str(), ("/vm/" + vm).c_str()) == 0)
+        return domain_path;
     }
     const auto name = read_node(store, domain_path + "/name");
     if (name && *name &&

@@ -9,15 +9,15 @@
 #include "protocol/path_glob.hh"
 #include "store/history/history_epochs.hh"
 #include "store/history_reader/change_log.hh"
-#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/parse_integer.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"
+#include "tools/vxs/history_sync.hh"
 #include "tools/vxs/log_matcher.hh"
 #include "tools/vxs/since.hh"
 #include "tools/vxs/terminal_log.hh"
-#include "tools/vxs/history_sync.hh"
 
 namespace vxs::tools {
 namespace {
@@ -28,7 +28,7 @@ constexpr std::uint64_t kFollowBacklog = 10;
 class LogPrinter {
  public:
   LogPrinter(Context& context, const LogOptions& options, const reader::Repository& repository,
-      const reader::LogFilter& filter, const LogMatcher& matcher)
+             const reader::LogFilter& filter, const LogMatcher& matcher)
       : context_(context),
         options_(options),
         repository_(repository),
@@ -42,7 +42,7 @@ class LogPrinter {
                                            : repository_.ref(store::pin_ref(options_.pin));
     if (!head) return report(context_, head.error());
     const auto printed = options_.reverse ? print_oldest_first(*head, filter_, options_.limit)
-                                        : print_newest_first(*head);
+                                          : print_newest_first(*head);
     if (!printed) return report(context_, printed.error());
     if (error_) return report(context_, *error_);
     return *printed == 0 ? report_no_matches() : kExitOk;
@@ -109,14 +109,15 @@ class LogPrinter {
     std::vector<Match> matches;
     const auto result = walk(head, filter, [&](const reader::LogEntry& entry) {
       const reader::HistoryCommit& commit = entry.commit;
-      matches.push_back({commit.id, entry.merge,
-                         commit.enclosing_range ? std::make_unique<reader::HistoryCommit>(commit) : nullptr});
+      matches.push_back(
+          {commit.id, entry.merge,
+           commit.enclosing_range ? std::make_unique<reader::HistoryCommit>(commit) : nullptr});
       return limit == 0 || matches.size() < limit;
     });
     if (!result) return tl::make_unexpected(result.error());
     for (auto it = matches.rbegin(); it != matches.rend() && should_continue(); ++it) {
       auto commit = it->record ? reader::ReadResult<reader::HistoryCommit>(*it->record)
-                                  : reader::read_commit(repository_, it->id);
+                               : reader::read_commit(repository_, it->id);
       if (!commit) return tl::make_unexpected(commit.error());
       print({*std::move(commit), it->merge});
     }
@@ -168,10 +169,10 @@ class LogPrinter {
     if (entry.commit.enclosing_range) return write_requests(context_.out, entry.commit);
     const auto result =
         for_each_change(repository_, entry.commit, filter_.path.empty() ? "/" : filter_.path,
-                       [&](const reader::NodeChange& change) {
-                         write_change(context_.out, change);
-                         return context_.out.is_open();
-                       });
+                        [&](const reader::NodeChange& change) {
+                          write_change(context_.out, change);
+                          return context_.out.is_open();
+                        });
     if (!result) error_ = result.error();
   }
 
@@ -179,7 +180,7 @@ class LogPrinter {
     std::string text = "no matching changes";
     if (!filter_.path.empty()) text += " under " + filter_.path;
     const bool is_bare_word = options_.paths.size() == 1 &&
-                         options_.paths.front().find_first_of("/:@") == std::string::npos;
+                              options_.paths.front().find_first_of("/:@") == std::string::npos;
     if (is_bare_word) text += ", and no VM or pin is named '" + options_.paths.front() + "'";
     return report(context_, {reader::ReadError::Kind::kNotFound, text});
   }
@@ -196,7 +197,8 @@ class LogPrinter {
 
 /// Resolves a glob pattern, which may be relative to a VM's domain path: "web1:device/*/0/state".
 reader::ReadResult<ResolvedPath> resolve_glob(const reader::Repository& repository,
-                                       const store::ObjectId& head, const std::string& text) {
+                                              const store::ObjectId& head,
+                                              const std::string& text) {
   const std::size_t colon = text.rfind(':');
   ResolvedPath resolved;
   resolved.path = text;
@@ -212,15 +214,15 @@ reader::ReadResult<ResolvedPath> resolve_glob(const reader::Repository& reposito
                              "component and ** matches any number of components");
 }
 
-reader::ReadResult<std::vector<ResolvedPath>> resolve_paths(const reader::Repository& repository,
-                                                   const std::vector<std::string>& arguments) {
+reader::ReadResult<std::vector<ResolvedPath>> resolve_paths(
+    const reader::Repository& repository, const std::vector<std::string>& arguments) {
   std::vector<ResolvedPath> resolved_paths;
   if (arguments.empty()) return resolved_paths;
   const auto head = repository.main_head();
   if (!head) return tl::make_unexpected(head.error());
   for (const std::string& text : arguments) {
     auto resolved = text.find('*') == std::string::npos ? resolve_path(repository, *head, text)
-                                                     : resolve_glob(repository, *head, text);
+                                                        : resolve_glob(repository, *head, text);
     if (!resolved) return tl::make_unexpected(resolved.error());
     resolved_paths.push_back(*std::move(resolved));
   }
@@ -230,7 +232,7 @@ reader::ReadResult<std::vector<ResolvedPath>> resolve_paths(const reader::Reposi
 /// With --pin, limits the log to the ten minutes before the pin. Otherwise a pin that has no
 /// commits of its own yet would show the entire earlier history.
 reader::ReadResult<void> limit_to_pin_window(const reader::Repository& repository,
-                                        const std::string& pin, reader::LogFilter& filter) {
+                                             const std::string& pin, reader::LogFilter& filter) {
   constexpr std::int64_t kPinWindowUs = 600'000'000;
   if (pin.empty()) return {};
   const auto commit = repository.ref(store::pin_ref(pin));
@@ -247,8 +249,8 @@ reader::ReadResult<void> set_once(std::string& option, const std::string& value,
                                   std::string_view description, const std::string& operand) {
   if (value.empty()) return {};
   if (!option.empty()) {
-    return reader::bad_request(
-        fmt::format("unexpected argument '{}': the {} is already '{}'", operand, description, option));
+    return reader::bad_request(fmt::format("unexpected argument '{}': the {} is already '{}'",
+                                           operand, description, option));
   }
   option = value;
   return {};
@@ -274,7 +276,8 @@ reader::ReadResult<void> apply_operand(const reader::Repository& repository,
     });
   }
   const auto simple_revision = reader::parse_simple_revision(text);
-  if (simple_revision && simple_revision->kind != reader::Revision::Kind::kCommit) return set_end(text);
+  if (simple_revision && simple_revision->kind != reader::Revision::Kind::kCommit)
+    return set_end(text);
   // A "^" or "~" after the "@" of VM@REV belongs to the VM argument.
   const bool has_ancestry = text.find_first_of("^~") < text.find('@', 1);
   if (!text.starts_with('/') && !has_ancestry && text.find_first_of(":*") == std::string::npos) {
@@ -330,7 +333,8 @@ int run(Context& context, const LogOptions& raw_options) {
   const auto matcher = LogMatcher::create(*repository, options, *std::move(resolved_paths));
   if (!matcher) return report(context, matcher.error());
   filter.key_filters = matcher->index_predicates();
-  if (matcher->selected_vm()) restrict_range(filter, matcher->selected_vm()->from, matcher->selected_vm()->to);
+  if (matcher->selected_vm())
+    restrict_range(filter, matcher->selected_vm()->from, matcher->selected_vm()->to);
   LogPrinter printer(context, options, *repository, filter, *matcher);
   return options.follow ? printer.follow() : printer.list();
 }

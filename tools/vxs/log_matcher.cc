@@ -19,7 +19,8 @@ namespace {
 
 using Kind = store::CommitKey::Kind;
 
-constexpr std::string_view kTruncationMarker = "…";  // Ends a value that the commit message truncates.
+constexpr std::string_view kTruncationMarker =
+    "…";  // Ends a value that the commit message truncates.
 
 /// A numeric --by argument is a process ID, never a domid.
 bool is_number(std::string_view text) {
@@ -75,7 +76,8 @@ reader::ReadResult<void> check_op(std::string_view op) {
 }
 
 reader::ReadResult<LogMatcher> LogMatcher::create(const reader::Repository& repository,
-                                            const LogOptions& options, std::vector<ResolvedPath> paths) {
+                                                  const LogOptions& options,
+                                                  std::vector<ResolvedPath> paths) {
   LogMatcher matcher(repository);
   matcher.paths_ = std::move(paths);
   matcher.op_ = options.op;
@@ -170,10 +172,11 @@ bool LogMatcher::key_may_match_vm(const store::CommitKey& key) const {
 
 bool LogMatcher::key_may_match_op(const store::CommitKey& key) const {
   if (op_ == "write") return key.kind == Kind::kWritten || key.kind == Kind::kSubtree;
-  if (op_ == "create" || op_ == "perms") return key.kind == Kind::kCreated || key.kind == Kind::kSubtree;
+  if (op_ == "create" || op_ == "perms")
+    return key.kind == Kind::kCreated || key.kind == Kind::kSubtree;
   if (op_ == "rm") return key.kind == Kind::kSubtree;
   const bool is_domain_event = op_ == "introduced" || op_ == "shutdown" || op_ == "resumed" ||
-                       op_ == "uuid-changed" || op_ == "released";
+                               op_ == "uuid-changed" || op_ == "released";
   return !is_domain_event || key.kind == Kind::kDomainEvent;
 }
 
@@ -195,8 +198,9 @@ bool LogMatcher::key_may_match_path(const store::CommitKey& key) const {
     if (!key.is_node()) return false;
     if (protocol::path_glob_matches(resolved.path, key.text)) return true;
     // A subtree that was created or removed as a whole may have contained matching nodes.
-    const bool may_be_ancestor = resolved.path.find("**") != std::string::npos || key.text == "/" ||
-                          std::ranges::count(key.text, '/') < std::ranges::count(resolved.path, '/');
+    const bool may_be_ancestor =
+        resolved.path.find("**") != std::string::npos || key.text == "/" ||
+        std::ranges::count(key.text, '/') < std::ranges::count(resolved.path, '/');
     const std::string_view literal_prefix = std::string_view(resolved.path).substr(0, star);
     return key.kind == Kind::kSubtree && may_be_ancestor &&
            (key.text.starts_with(literal_prefix) || literal_prefix.starts_with(key.text));
@@ -210,7 +214,8 @@ std::vector<store::KeyPredicate> LogMatcher::index_predicates() const {
       return key_may_match_op(key) && (paths_.empty() || key_may_match_path(key));
     });
   }
-  if (selected_vm_) predicates.emplace_back([this](const auto& key) { return key_may_match_vm(key); });
+  if (selected_vm_)
+    predicates.emplace_back([this](const auto& key) { return key_may_match_vm(key); });
   if (store::is_indexed_value(value_)) {
     predicates.emplace_back([this](const store::CommitKey& key) {
       return key.kind == Kind::kValue &&
@@ -236,9 +241,11 @@ reader::ReadResult<bool> LogMatcher::matches(const reader::HistoryCommit& commit
   const reader::CommitRequests listed = reader::requests_of(commit);
   bool is_conclusive = listed.complete;
   for (const reader::CommitRequest& request : listed.requests) {
-    const bool is_candidate = (op_.empty() || request.op == op_) && matches_path(request.path, commit.seq());
+    const bool is_candidate =
+        (op_.empty() || request.op == op_) && matches_path(request.path, commit.seq());
     if (is_candidate && request.new_value.find(value_) != std::string::npos) return true;
-    is_conclusive = is_conclusive && !(is_candidate && request.new_value.ends_with(kTruncationMarker));
+    is_conclusive =
+        is_conclusive && !(is_candidate && request.new_value.ends_with(kTruncationMarker));
   }
   if (listed.requests.empty()) return value_.empty() && paths_.empty() && listed.summary == op_;
   if (is_conclusive || commit.enclosing_range) return false;

@@ -26,8 +26,8 @@ class LogMatcher {
   /// (protocol/path_glob.hh); an empty list matches all commits. `repository` must outlive the
   /// matcher. Errors: those of find_vm(), and kUsage for an invalid --grep.
   [[nodiscard]] static reader::ReadResult<LogMatcher> create(const reader::Repository& repository,
-                                                         const LogOptions& options,
-                                                         std::vector<ResolvedPath> paths);
+                                                             const LogOptions& options,
+                                                             std::vector<ResolvedPath> paths);
 
   /// Returns index predicates that preselect candidate commits (see LogFilter::key_filters). The
   /// predicates refer to this object, which must outlive them.
@@ -38,7 +38,9 @@ class LogMatcher {
   [[nodiscard]] reader::ReadResult<bool> matches(const reader::HistoryCommit& commit) const;
 
   /// Returns the instance selected by --vm, or nullopt without that option.
-  [[nodiscard]] const std::optional<reader::DomainInstance>& selected_vm() const noexcept { return selected_vm_; }
+  [[nodiscard]] const std::optional<reader::DomainInstance>& selected_vm() const noexcept {
+    return selected_vm_;
+  }
 
  private:
   explicit LogMatcher(const reader::Repository& repository) : repository_(&repository) {}

@@ -7,10 +7,10 @@
 #include "store/env.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
+#include "tools/vxs/health_snapshot.hh"
 #include "tools/vxs/metrics_server.hh"
 #include "tools/vxs/metrics_text.hh"
 #include "tools/vxs/open_store.hh"
-#include "tools/vxs/health_snapshot.hh"
 
 namespace vxs::tools {
 namespace {

@@ -116,7 +116,8 @@ reader::ReadResult<void> serve_metrics(const std::string& address,
   evhttp_set_max_headers_size(http.get(), kMaxRequestBytes);
   evhttp_set_max_body_size(http.get(), kMaxRequestBytes);
   // libevent's callback argument is a non-const pointer; the callback does not modify it.
-  evhttp_set_cb(http.get(), "/metrics", handle_request, const_cast<std::function<std::string()>*>(&render));
+  evhttp_set_cb(http.get(), "/metrics", handle_request,
+                const_cast<std::function<std::string()>*>(&render));
   event_base_dispatch(base.get());
   return reader::unreadable("the metrics server stopped unexpectedly");
 }

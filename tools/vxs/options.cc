@@ -357,7 +357,7 @@ void add_vms(CLI::App& app, ParsedArguments& parsed) {
       ->type_name("REV");
   vms->add_option("-n,--limit", parsed.vms.limit, "List at most COUNT VMs")->type_name("COUNT");
   vms->add_flag("--orphans", parsed.vms.orphans,
-                  "List only destroyed VMs with orphaned nodes, and those nodes");
+                "List only destroyed VMs with orphaned nodes, and those nodes");
   vms->footer(
       "Examples:\n"
       "  vxs vms --since today\n"
@@ -480,16 +480,20 @@ void add_stream_commands(CLI::App& app, ParsedArguments& parsed) {
       "Reads nodes, domains, guest watches and quotas from the journal, and reports anything that "
       "the stream cannot represent. The daemon may be running, unless it uses --durability "
       "memory.");
-  export_command->add_option("FILE", parsed.export_.file,
-                  "File to replace atomically, or - for standard output")
+  export_command
+      ->add_option("FILE", parsed.export_.file,
+                   "File to replace atomically, or - for standard output")
       ->required();
-  export_command->add_option("--stream-version", parsed.export_.version,
-                  "Write version 1 (for C xenstored) or 2 (default; for 'vxs import'). C xenstored "
-                  "4.22 also reads version 2, unless a watch has a depth")
+  export_command
+      ->add_option(
+          "--stream-version", parsed.export_.version,
+          "Write version 1 (for C xenstored) or 2 (default; for 'vxs import'). C xenstored "
+          "4.22 also reads version 2, unless a watch has a depth")
       ->type_name("VERSION")
       ->check(CLI::IsMember({"1", "2"}));
-  export_command->add_option("--journal-dir", parsed.export_.journal_dir,
-                  "Read this journal (default: the daemon's)")
+  export_command
+      ->add_option("--journal-dir", parsed.export_.journal_dir,
+                   "Read this journal (default: the daemon's)")
       ->type_name("DIR");
   export_command->footer(
       "Examples:\n"
@@ -502,9 +506,11 @@ void add_stream_commands(CLI::App& app, ParsedArguments& parsed) {
       "Reads a version 1 or 2 stream, or an oxenstored database, and writes a journal that "
       "vxenstored loads at its next start. Fails if a journal or history already exists. Import on "
       "the host that wrote the stream, without rebooting in between.");
-  import_command->add_option("FILE", parsed.import_.file, "File to read, or - for standard input")->required();
-  import_command->add_option("--journal-dir", parsed.import_.journal_dir,
-                 "Create the journal here (default: from the configuration)")
+  import_command->add_option("FILE", parsed.import_.file, "File to read, or - for standard input")
+      ->required();
+  import_command
+      ->add_option("--journal-dir", parsed.import_.journal_dir,
+                   "Create the journal here (default: from the configuration)")
       ->type_name("DIR");
   import_command->footer(
       "Examples:\n"

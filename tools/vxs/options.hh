@@ -107,7 +107,7 @@ struct VmsOptions {
   std::string vm;  ///< default: all VMs
   std::string since;
   std::uint64_t limit = 0;  ///< 0: no limit
-  bool orphans = false;        ///< list only VMs with orphaned nodes
+  bool orphans = false;     ///< list only VMs with orphaned nodes
 };
 
 struct RestoreOptions {

@@ -48,7 +48,8 @@ void append_printable(std::string& out, std::string_view text) {
     const auto byte = static_cast<unsigned char>(text[i]);
     if ((byte >= 0x20 && byte < 0x7f) || byte == '\n' || byte == '\t') {
       out += text[i];
-    } else if (std::find(kAllowedUtf8.begin(), kAllowedUtf8.end(), text.substr(i, 3)) != kAllowedUtf8.end()) {
+    } else if (std::find(kAllowedUtf8.begin(), kAllowedUtf8.end(), text.substr(i, 3)) !=
+               kAllowedUtf8.end()) {
       out += text.substr(i, 3);
       i += 2;
     } else {
@@ -119,7 +120,9 @@ void Output::write(Colour colour, std::string_view text) {
 void TerminalLine::write(Colour colour, std::string_view text) {
   if (out_.width() == 0) return out_.write(colour, text);
   const std::string escaped = printable(text);
-  const auto starts_character = [](char c) { return (static_cast<unsigned char>(c) & 0xc0) != 0x80; };
+  const auto starts_character = [](char c) {
+    return (static_cast<unsigned char>(c) & 0xc0) != 0x80;
+  };
   // `end` is the number of bytes that fit. `ellipsis_start` leaves one column for an ellipsis.
   std::size_t end = 0;
   std::size_t ellipsis_start = 0;

@@ -11,7 +11,8 @@ namespace vxs::tools {
 int run(Context& context, const PathOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto commit = find_revision(*repository, options.revision.empty() ? "now" : options.revision);
+  const auto commit =
+      find_revision(*repository, options.revision.empty() ? "now" : options.revision);
   if (!commit) return report(context, commit.error());
   const auto target = resolve_path(*repository, *commit, options.path);
   if (!target) return report(context, target.error());
@@ -25,7 +26,8 @@ int run(Context& context, const PathOptions& options) {
   }
   const auto trace = reader::trace_path(*repository, reader::TracedPath(path), tree->root());
   if (!trace) return report(context, trace.error());
-  const bool is_directory = trace->node && trace->node->kind == reader::HistoryNode::Kind::kDirectory;
+  const bool is_directory =
+      trace->node && trace->node->kind == reader::HistoryNode::Kind::kDirectory;
   if (context.json()) {
     context.out.write(json_line("git_path", {{"path", path},
                                              {"git_path", trace->git_path},

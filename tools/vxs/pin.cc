@@ -35,7 +35,8 @@ int run(Context& context, const PinOptions& options) {
   }
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto commit = find_revision(*repository, options.revision.empty() ? "now" : options.revision);
+  const auto commit =
+      find_revision(*repository, options.revision.empty() ? "now" : options.revision);
   if (!commit) return report(context, commit.error());
   return execute_in_daemon(*location, {"pin", options.name, commit->hex()});
 }

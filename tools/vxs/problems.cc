@@ -51,12 +51,14 @@ class ProblemFinder {
     }
     check_replicator();
     check_guest_quotas();
-    std::ranges::stable_sort(problems_, {}, [](const Problem& problem) { return problem.kind.severity; });
+    std::ranges::stable_sort(problems_, {},
+                             [](const Problem& problem) { return problem.kind.severity; });
     return std::move(problems_);
   }
 
  private:
-  void add(KnownProblem problem, std::string message, std::string advice, std::int64_t time_us = 0) {
+  void add(KnownProblem problem, std::string message, std::string advice,
+           std::int64_t time_us = 0) {
     problems_.push_back({.kind = problem.kind,
                          .message = std::move(message),
                          .advice = std::move(advice),
@@ -88,7 +90,8 @@ class ProblemFinder {
   void check_crashes() {
     const process::CrashRecord& crashes = health_.crashes;
     if (!is_recent(crashes.last_us)) return;
-    const std::string last = fmt::format("{} ({})", format_time_to_second(crashes.last_us), crashes.cause);
+    const std::string last =
+        fmt::format("{} ({})", format_time_to_second(crashes.last_us), crashes.cause);
     add("daemon-crashed",
         crashes.series == 1
             ? fmt::format("The daemon crashed at {}.", last)
@@ -126,9 +129,9 @@ class ProblemFinder {
     const std::int64_t since_us = status_time(daemon, "unserved-rings-time-us");
     add("guest-rings-unserved",
         fmt::format("{} ({}) {} been unable to use Xenstore since {}: {}.",
-                    quantity(count, "running guest"), status_value(daemon, "unserved-rings-domains"),
-                    count == 1 ? "has" : "have", format_time_to_second(since_us),
-                    status_value(daemon, "unserved-rings-cause")),
+                    quantity(count, "running guest"),
+                    status_value(daemon, "unserved-rings-domains"), count == 1 ? "has" : "have",
+                    format_time_to_second(since_us), status_value(daemon, "unserved-rings-cause")),
         "The daemon could not attach the ring after a restart, and retries every second. See "
         "`journalctl -t xenstored`. A guest can cause this by revoking the grant of its ring page. "
         "If the error persists, restart the guest.",
@@ -186,8 +189,9 @@ class ProblemFinder {
     if (count == 0 || !is_recent(time_us)) return;
     add("event-flood",
         fmt::format("dom{} flooded {} with watch events at {} ({} in total).",
-                    status_number(daemon, "event-flood-domid"), status_value(daemon, "event-flood-watcher"),
-                    format_time_to_second(time_us), quantity(count, "flood")),
+                    status_number(daemon, "event-flood-domid"),
+                    status_value(daemon, "event-flood-watcher"), format_time_to_second(time_us),
+                    quantity(count, "flood")),
         "Only the events that this guest caused were coalesced. Run `vxs top` to see what it "
         "writes, and inspect the guest.",
         time_us);
@@ -232,7 +236,8 @@ class ProblemFinder {
           fmt::format("The history is suspended: low disk space in {}.", directory),
           fmt::format("Xenstore is unaffected. Free space is {}, and keep-free reserves {}. "
                       "Free some disk space; the history then resumes automatically.",
-                      space.total == 0 ? "unknown" : format_size(space.free), format_size(min_free)));
+                      space.total == 0 ? "unknown" : format_size(space.free),
+                      format_size(min_free)));
     } else if (state == "failing" || state == "unavailable") {
       add("history-not-written", fmt::format("The history in {} cannot be written.", directory),
           "Xenstore is unaffected. See `journalctl -t xenstored` for the error.");
@@ -252,7 +257,8 @@ class ProblemFinder {
     }
     const std::string_view over_quota = status_value(daemon, "history-over-quota-domains");
     if (!over_quota.empty() && over_quota != "none") {
-      add("history-quota-exceeded", fmt::format("The history quota was exceeded by {}.", over_quota),
+      add("history-quota-exceeded",
+          fmt::format("The history quota was exceeded by {}.", over_quota),
           "Values written over the quota are omitted from the history. Run `vxs top` to see the "
           "writes, or raise guest-rate in the [history] section of the configuration.");
     }
@@ -299,7 +305,8 @@ class ProblemFinder {
 
   void check_guest_quotas() {
     for (const OverQuotaDomain& domain : health_.over_quota) {
-      const ResourceUsage& latest = *std::ranges::max_element(domain.exceeded, {}, &ResourceUsage::last_exceeded_us);
+      const ResourceUsage& latest =
+          *std::ranges::max_element(domain.exceeded, {}, &ResourceUsage::last_exceeded_us);
       const auto last_us = static_cast<std::int64_t>(latest.last_exceeded_us);
       if (!is_recent(last_us)) continue;
       add("guest-quota-exceeded", format_quota_exceeded(domain.label(), latest) + ".",
@@ -320,6 +327,8 @@ std::string_view to_string(Severity severity) {
   return kNames.at(static_cast<std::size_t>(severity));
 }
 
-std::vector<Problem> find_problems(const HealthSnapshot& health) { return ProblemFinder(health).find(); }
+std::vector<Problem> find_problems(const HealthSnapshot& health) {
+  return ProblemFinder(health).find();
+}
 
 }  // namespace vxs::tools

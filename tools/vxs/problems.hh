@@ -56,8 +56,8 @@ inline constexpr std::int64_t kRecentWindowUs = 3'600'000'000;
 /// One occurrence of a problem.
 struct Problem {
   ProblemKind kind;
-  std::string message;    ///< a sentence that describes the problem
-  std::string advice;  ///< sentences that describe the remedy
+  std::string message;  ///< a sentence that describes the problem
+  std::string advice;   ///< sentences that describe the remedy
   /// Wall-clock time of the last occurrence of an event, or of the start of a condition.
   /// 0 if unknown.
   std::int64_t time_us = 0;

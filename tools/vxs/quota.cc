@@ -50,10 +50,10 @@ Json quota_json(const DomainUsage& domain, const std::string& name) {
          {"limit", resource.limit == 0 ? Json() : Json(resource.limit)},
          {"peak", resource.peak},
          {"exceeded", resource.exceeded_count},
-         {"last_exceeded_time",
-          resource.exceeded_count == 0
-              ? Json()
-              : Json(reader::format_utc_time(static_cast<std::int64_t>(resource.last_exceeded_us)))}});
+         {"last_exceeded_time", resource.exceeded_count == 0
+                                    ? Json()
+                                    : Json(reader::format_utc_time(
+                                          static_cast<std::int64_t>(resource.last_exceeded_us)))}});
   }
   Json json{{"domid", domain.domid}};
   if (name.empty()) {

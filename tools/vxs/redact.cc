@@ -32,7 +32,9 @@ reader::ReadResult<std::string> resolve_pattern(const Context& context, const st
   if (!repository) return tl::make_unexpected(repository.error());
   const auto head = repository->main_head();
   if (!head) return tl::make_unexpected(head.error());
-  return resolve_path(*repository, *head, text).map([](const ResolvedPath& target) { return target.path; });
+  return resolve_path(*repository, *head, text).map([](const ResolvedPath& target) {
+    return target.path;
+  });
 }
 
 // Prints the progress in steps of 10%. `last_tenths` holds the step that was printed last.
@@ -59,9 +61,10 @@ int run(Context& context, const RedactOptions& options) {
   }
   args.insert(args.begin(), "redact");
   std::uint64_t last_tenths = ~std::uint64_t{0};
-  const auto result = run_history_command(
-      *location, args,
-      [&last_tenths](std::uint64_t bytes, std::uint64_t total) { show_progress(bytes, total, last_tenths); });
+  const auto result = run_history_command(*location, args,
+                                          [&last_tenths](std::uint64_t bytes, std::uint64_t total) {
+                                            show_progress(bytes, total, last_tenths);
+                                          });
   if (!result) {
     print_error(result.error());
     return kExitUnreadable;

@@ -16,15 +16,15 @@
 #include "daemon/host/version.hh"
 #include "store/history/redaction.hh"
 #include "store/history_reader/change_log.hh"
-#include "store/history_reader/revision.hh"
 #include "store/history_reader/requests.hh"
+#include "store/history_reader/revision.hh"
 #include "tools/vxs/commands.hh"
+#include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/instance_format.hh"
 #include "tools/vxs/report_filter.hh"
 #include "tools/vxs/since.hh"
-#include "tools/vxs/daemon_state.hh"
 
 namespace vxs::tools {
 namespace {
@@ -128,7 +128,8 @@ class Report {
     const auto head = repository->main_head();
     if (!head) return tl::make_unexpected(head.error());
     reader::LogFilter filter;
-    if (const auto result = set_range(*repository, options_.since, "", filter); !result) return result;
+    if (const auto result = set_range(*repository, options_.since, "", filter); !result)
+      return result;
     reader::VmLabels labels(*repository);
     std::uint64_t commits = 0;
     return reader::walk_log(*repository, *head, filter, [&](const auto& entry) {

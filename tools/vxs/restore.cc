@@ -16,17 +16,17 @@
 #include "store/history/redaction.hh"
 #include "store/history/tree_object.hh"
 #include "store/history/xen_path.hh"
-#include "store/history_reader/revision_lookup.hh"
-#include "store/history_reader/requests.hh"
-#include "store/history_reader/vm.hh"
 #include "store/history_reader/parse_integer.hh"
+#include "store/history_reader/requests.hh"
+#include "store/history_reader/revision_lookup.hh"
+#include "store/history_reader/vm.hh"
 #include "tools/vxs/commands.hh"
+#include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/instance_format.hh"
-#include "tools/vxs/live_store.hh"
-#include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/later_writers.hh"
+#include "tools/vxs/live_store.hh"
 
 extern "C" {  // xenstore.h does not declare C linkage
 #include <xenstore.h>
@@ -46,9 +46,9 @@ struct CurrentNode {
 /// A node at the revision that is being restored.
 struct OldNode {
   std::string path, value;
-  bool has_value = true;          ///< false if the value is not in the history
-  Perms wire_perms;                    ///< the original permissions, without incarnations
-  Perms perms;                    ///< the permissions to restore, which exclude destroyed domains
+  bool has_value = true;  ///< false if the value is not in the history
+  Perms wire_perms;       ///< the original permissions, without incarnations
+  Perms perms;            ///< the permissions to restore, which exclude destroyed domains
   std::optional<CurrentNode> at_head;  ///< the same node in the latest commit, if it exists
 };
 
@@ -59,7 +59,7 @@ Perms without_incarnations(Perms perms) {
 
 /// Returns the incarnation of `domid` in the tree `root`, or nullopt if the domain does not exist.
 std::optional<Incarnation> read_incarnation(const reader::Repository& repository,
-                                          const store::ObjectId& root, DomId domid) {
+                                            const store::ObjectId& root, DomId domid) {
   const std::string text = reader::domain_file(repository, root, domid);
   return reader::parse_integer<Incarnation>(store::domain_file_value(text, "incarnation"));
 }
@@ -68,7 +68,7 @@ std::optional<Incarnation> read_incarnation(const reader::Repository& repository
 class OldTreeReader {
  public:
   OldTreeReader(const reader::Repository& repository, const store::ObjectId& head_root,
-          const reader::TreeView& tree)
+                const reader::TreeView& tree)
       : repository_(repository), head_tree_(repository, head_root), tree_(tree) {}
 
   reader::ReadResult<std::vector<OldNode>> read(const std::string& path) {
@@ -152,7 +152,8 @@ class OldTreeReader {
   Perms without_destroyed_domains(const Perms& perms) {
     Perms filtered;
     for (protocol::PermEntry entry : perms) {
-      const bool is_destroyed = entry.incarnation != 0 && current_incarnation(entry.domid) != entry.incarnation;
+      const bool is_destroyed =
+          entry.incarnation != 0 && current_incarnation(entry.domid) != entry.incarnation;
       if (is_destroyed && !filtered.empty()) continue;
       if (is_destroyed) entry = {};  // every node needs an owner, so use dom0
       entry.incarnation = 0;
@@ -197,7 +198,8 @@ class Transaction {
     const MallocPtr<void> value(xs_read(store_, id_, path.c_str(), &size));
     if (!value && errno == ENOENT) return std::nullopt;
     if (!value) return reader::unreadable(errno_message("read", path));
-    CurrentNode node{.value = std::string(static_cast<const char*>(value.get()), size), .perms = {}};
+    CurrentNode node{.value = std::string(static_cast<const char*>(value.get()), size),
+                     .perms = {}};
     const MallocPtr<xs_permissions> perms(xs_get_permissions(store_, id_, path.c_str(), &size));
     if (!perms) return reader::unreadable(errno_message("read", path));
     for (unsigned int i = 0; i < size; ++i) {
@@ -255,28 +257,31 @@ bool is_driver_node(std::string_view path) {
 }
 
 /// Returns true if the latest commit matches the node in the running store.
-bool is_up_to_date(const std::optional<CurrentNode>& at_head, const std::optional<CurrentNode>& current) {
+bool is_up_to_date(const std::optional<CurrentNode>& at_head,
+                   const std::optional<CurrentNode>& current) {
   if (!at_head || !current) return at_head.has_value() == current.has_value();
   return at_head->perms == current->perms && (!at_head->value || at_head->value == current->value);
 }
 
 /// Returns the reason to refuse the change, or "" if it is allowed.
 std::string refusal_reason(const reader::NodeChange& change, const OldNode& old,
-                       const LaterWriters& writers) {
+                           const LaterWriters& writers) {
   if (is_driver_node(change.path))
     return "a driver uses this node and does not expect an older value";
   if (change.created && !old.has_value) return "the value is not in the history";
   if (change.perms_changed() && old.perms != old.wire_perms)
     return "the permissions refer to a destroyed domain";
-  return change.created ? writers.recreate_conflict(change.path) : writers.describe_conflict(change.path);
+  return change.created ? writers.recreate_conflict(change.path)
+                        : writers.describe_conflict(change.path);
 }
 
 /// Compares `nodes` with the running store and returns the changes that restore them. Adds one
 /// message to `skipped` for each value that cannot be restored.
 reader::ReadResult<std::vector<RestoreStep>> plan_restore(Transaction& transaction,
-                                                  const std::vector<OldNode>& nodes,
-                                                  std::size_t ancestor_count, const LaterWriters& writers,
-                                                  std::vector<std::string>& skipped) {
+                                                          const std::vector<OldNode>& nodes,
+                                                          std::size_t ancestor_count,
+                                                          const LaterWriters& writers,
+                                                          std::vector<std::string>& skipped) {
   std::vector<RestoreStep> steps;
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     const OldNode& old = nodes[i];
@@ -287,7 +292,7 @@ reader::ReadResult<std::vector<RestoreStep>> plan_restore(Transaction& transacti
       skipped.push_back(fmt::format(
           "skipped the value of {}: it is masked or omitted in the history; {}", old.path,
           *current ? "the node keeps its current value"
-               : "--force creates the node with an empty value"));
+                   : "--force creates the node with an empty value"));
     }
     RestoreStep step;
     reader::NodeChange& change = step.change;
@@ -358,7 +363,7 @@ struct RestoreSource {
 };
 
 reader::ReadResult<RestoreSource> read_source(const Context& context, const RestoreOptions& options,
-                                   bool is_first_attempt) {
+                                              bool is_first_attempt) {
   const auto repository = open_history(context);
   if (!repository) return tl::make_unexpected(repository.error());
   const auto head = repository->main_head();
@@ -392,13 +397,14 @@ reader::ReadResult<RestoreSource> read_source(const Context& context, const Rest
 
 /// Makes one attempt to restore the nodes. Returns the exit code, or nullopt after a conflict.
 reader::ReadResult<std::optional<int>> try_restore(Context& context, const RestoreOptions& options,
-                                                const RestoreSource& source, xs_handle* store) {
+                                                   const RestoreSource& source, xs_handle* store) {
   Transaction transaction(store);
   if (!transaction.is_open()) {
     return reader::unreadable(fmt::format("cannot start a transaction: {}", std::strerror(errno)));
   }
   std::vector<std::string> skipped;
-  const auto steps = plan_restore(transaction, source.nodes, source.ancestor_count, source.writers, skipped);
+  const auto steps =
+      plan_restore(transaction, source.nodes, source.ancestor_count, source.writers, skipped);
   if (!steps) return tl::make_unexpected(steps.error());
   const auto refused =
       std::ranges::count_if(*steps, [](const RestoreStep& step) { return !step.refusal.empty(); });
@@ -436,7 +442,9 @@ std::string foreign_history_error(const Location& location) {
   const auto status = query_daemon_status(location.socket);
   const std::string daemon_repository(status ? status_value(*status, "history-repository") : "");
   std::error_code error;
-  if (daemon_repository.empty() || std::filesystem::equivalent(daemon_repository, location.history_dir, error)) return {};
+  if (daemon_repository.empty() ||
+      std::filesystem::equivalent(daemon_repository, location.history_dir, error))
+    return {};
   return fmt::format(
       "cannot restore from {}: the daemon at {} writes its history to {}; use --force to restore "
       "from another history",
@@ -448,7 +456,8 @@ std::string foreign_history_error(const Location& location) {
 int run(Context& context, const RestoreOptions& options) {
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
-  if (const std::string message = foreign_history_error(*location); !message.empty() && !options.force) {
+  if (const std::string message = foreign_history_error(*location);
+      !message.empty() && !options.force) {
     return report(context, {reader::ReadError::Kind::kNotFound, message});
   }
   constexpr int kMaxAttempts = 20;

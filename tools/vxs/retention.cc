@@ -23,7 +23,8 @@ struct RetentionRow {
 
   /// Returns the projected retention in days for the size limit `max_size`, or 0 if it is unknown.
   [[nodiscard]] double projected_days(std::uint64_t max_size) const {
-    return tier.bytes_per_day == 0 ? 0 : static_cast<double>(max_size) * fraction / tier.bytes_per_day;
+    return tier.bytes_per_day == 0 ? 0
+                                   : static_cast<double>(max_size) * fraction / tier.bytes_per_day;
   }
 };
 
@@ -33,7 +34,8 @@ struct RetentionRow {
 std::array<RetentionRow, 3> make_rows(const reader::HistorySize& size) {
   constexpr double kMinuteFraction = 1.0 / store::kMinuteRollupDivisor;
   constexpr double kHourFraction = 1.0 / store::kHourRollupDivisor;
-  constexpr double kFullFraction = 1 - 1.0 / store::kReserveDivisor - 1.5 * (kMinuteFraction + kHourFraction);
+  constexpr double kFullFraction =
+      1 - 1.0 / store::kReserveDivisor - 1.5 * (kMinuteFraction + kHourFraction);
   return {RetentionRow{"full", "every change", size.changes, kFullFraction},
           RetentionRow{"rollup_1m", "1-minute rollup", size.minutes, kMinuteFraction / 2},
           RetentionRow{"rollup_1h", "1-hour rollup", size.hours, kHourFraction / 2}};

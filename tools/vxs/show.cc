@@ -5,8 +5,8 @@
 #include <array>
 
 #include "store/history_reader/commit_records.hh"
-#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/requests.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"
@@ -22,7 +22,7 @@ struct Selection {
 };
 
 reader::ReadResult<Selection> find_commit(const reader::Repository& repository,
-                                       const std::string& text) {
+                                          const std::string& text) {
   const auto revision = reader::parse_revision(repository, text);
   if (!revision) return tl::make_unexpected(revision.error());
   const bool by_seq = revision->kind == reader::Revision::Kind::kSeq;
@@ -52,7 +52,7 @@ reader::ReadResult<reader::LogEntry> read_entry(const reader::Repository& reposi
 /// Copies the Started-By trailer into `commit`. Only the first commit of a connection records which
 /// process started the client.
 reader::ReadResult<void> add_started_by(const reader::Repository& repository,
-                                     reader::HistoryCommit& commit) {
+                                        reader::HistoryCommit& commit) {
   const Seq first_seq = reader::connection_of(commit).first_seq;
   if (first_seq == 0) return {};
   const auto id = reader::find_seq(repository, first_seq);
@@ -77,7 +77,8 @@ void write_header(Output& out, const reader::LogEntry& entry, reader::VmLabels& 
     out.write(std::string(value) + "\n");
   };
   if (commit.enclosing_range) {
-    const std::string range = fmt::format("#{} to #{}", commit.enclosing_range->first, commit.enclosing_range->last);
+    const std::string range =
+        fmt::format("#{} to #{}", commit.enclosing_range->first, commit.enclosing_range->last);
     if (commit.enclosing_range->is_aggregate) {
       field("Aggregated",
             "last change to this node by " + commit_author(commit, labels) + " from " + range);

@@ -7,16 +7,16 @@
 #include <vector>
 
 #include "store/byte_size.hh"
-#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/parse_integer.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
+#include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/exit_code.hh"
+#include "tools/vxs/health_snapshot.hh"
 #include "tools/vxs/json.hh"
 #include "tools/vxs/permission.hh"
-#include "tools/vxs/daemon_state.hh"
-#include "tools/vxs/status_json.hh"
-#include "tools/vxs/health_snapshot.hh"
 #include "tools/vxs/problems.hh"
+#include "tools/vxs/status_json.hh"
 
 namespace vxs::tools {
 namespace {
@@ -196,12 +196,13 @@ class SummaryWriter {
   }
 
   void write_replicator(const DaemonStatus& replicator) {
-    const std::string_view error = status_value(replicator, "error"), lag = status_value(replicator, "lag-seconds");
-    row("replication",
-        !error.empty()
-            ? std::string(error)
-            : fmt::format("{}, etcd {}{}", status_value(replicator, "role"), status_value(replicator, "etcd"),
-                          lag.empty() ? "" : fmt::format(", lag {} s", lag)));
+    const std::string_view error = status_value(replicator, "error"),
+                           lag = status_value(replicator, "lag-seconds");
+    row("replication", !error.empty()
+                           ? std::string(error)
+                           : fmt::format("{}, etcd {}{}", status_value(replicator, "role"),
+                                         status_value(replicator, "etcd"),
+                                         lag.empty() ? "" : fmt::format(", lag {} s", lag)));
   }
 
   Output& out_;
@@ -235,9 +236,10 @@ int run(Context& context, const StatusOptions& options) {
   const Lines daemon_error{{"error", daemon ? "" : daemon.error()}};
   const Lines history_error{{"error", history ? "" : history.error().message}};
   const auto sections = [&] {
-    std::vector<std::pair<std::string, Lines>> result{{"daemon", daemon ? *daemon : daemon_error},
-                                                   {"journal", journal_lines(health->journal_dir)},
-                                                   {"history", history ? *history : history_error}};
+    std::vector<std::pair<std::string, Lines>> result{
+        {"daemon", daemon ? *daemon : daemon_error},
+        {"journal", journal_lines(health->journal_dir)},
+        {"history", history ? *history : history_error}};
     if (health->replicator) result.emplace_back("replication", *health->replicator);
     return result;
   };

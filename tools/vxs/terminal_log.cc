@@ -9,7 +9,7 @@
 namespace vxs::tools {
 namespace {
 
-constexpr std::size_t kDateLength = 10;          // "2026-12-19"
+constexpr std::size_t kDateLength = 10;       // "2026-12-19"
 constexpr std::size_t kTimestampLength = 23;  // "2026-12-19 22:35:32.237"
 constexpr std::size_t kAuthorWidth = 16;
 constexpr std::size_t kVmWidth = 16;

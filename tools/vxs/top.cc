@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "store/history_reader/change_log.hh"
-#include "store/history_reader/revision_lookup.hh"
-#include "store/history_reader/requests.hh"
 #include "store/history_reader/parse_integer.hh"
+#include "store/history_reader/requests.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"
@@ -44,7 +44,8 @@ std::uint64_t repeat_count(const reader::CommitRequest& request) {
   constexpr std::string_view kMultiplicationSign = "×";
   const std::size_t pos = request.new_value.rfind(kMultiplicationSign);
   if (pos == std::string::npos) return 1;
-  const std::string_view count = std::string_view(request.new_value).substr(pos + kMultiplicationSign.size());
+  const std::string_view count =
+      std::string_view(request.new_value).substr(pos + kMultiplicationSign.size());
   return reader::parse_integer<std::uint64_t>(count).value_or(1);
 }
 
@@ -67,7 +68,7 @@ struct Tally {
   store::ObjectId newest_commit;  ///< used to look up the VM's name
   /// Changes per path (for a writer) or per writer (for a path).
   std::map<std::string, std::uint64_t, std::less<>> breakdown;
-  std::uint64_t peak = 0;         ///< highest number of changes in one second
+  std::uint64_t peak = 0;                  ///< highest number of changes in one second
   std::uint64_t current_second_count = 0;  ///< changes in the second that contains first_us
 
   /// Records `count` changes. Must be called in order from newest to oldest.
@@ -100,7 +101,8 @@ class Top {
     const auto head = repository_.main_head();
     if (!head) return tl::make_unexpected(head.error());
     reader::LogFilter filter;
-    if (const auto result = set_range(repository_, options_.since, options_.until, filter); !result) {
+    if (const auto result = set_range(repository_, options_.since, options_.until, filter);
+        !result) {
       return result;
     }
     std::uint64_t remaining = options_.since.empty() ? kDefaultCommitCount : ~std::uint64_t{0};
@@ -163,7 +165,8 @@ class Top {
     if (!by_path_ && unlisted_count != 0) tallies_[writer].add(commit.time_us, unlisted_count);
     changes_ += unlisted_count;
     for (const reader::CommitRequest& request : parsed.requests) {
-      if (!request.implicit) add(commit.id, commit.time_us, writer, request.path, repeat_count(request));
+      if (!request.implicit)
+        add(commit.id, commit.time_us, writer, request.path, repeat_count(request));
     }
   }
 

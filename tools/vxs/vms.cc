@@ -17,8 +17,8 @@
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/instance_finder.hh"
-#include "tools/vxs/instance_reader.hh"
 #include "tools/vxs/instance_format.hh"
+#include "tools/vxs/instance_reader.hh"
 #include "tools/vxs/since.hh"
 
 namespace vxs::tools {
@@ -39,7 +39,9 @@ std::string describe_state(const InstanceHistory& instance, bool has_ended) {
         {"crash", "crashed"},   {"watchdog", "crashed (watchdog)"}, {"poweroff", "shut down"},
         {"reboot", "rebooted"}, {"suspend", "suspended"},           {"soft-reset", "soft reset"}};
     const auto state = kShutdownStates.find(instance.shutdown_reason);
-    text = state == kShutdownStates.end() ? "shut down: " + escape_line_breaks(instance.shutdown_reason) : state->second;
+    text = state == kShutdownStates.end()
+               ? "shut down: " + escape_line_breaks(instance.shutdown_reason)
+               : state->second;
     return has_ended ? text : text + " (not destroyed)";
   }
   if (!has_ended) return instance.introduced || !instance.has_domain_events ? "" : "never started";
@@ -95,7 +97,8 @@ std::string format_devices(const Row& row) {
     if (outcome == "failed") {
       text += "FAILED";
     } else {
-      text += outcome == "not_reached" ? "-" : format_elapsed(device.connect_duration_us.value_or(0));
+      text +=
+          outcome == "not_reached" ? "-" : format_elapsed(device.connect_duration_us.value_or(0));
     }
   }
   return text;
@@ -123,10 +126,11 @@ class VmLister {
       return result;
     }
     reader::ReadResult<void> processed;
-    const auto result = find_instances(repository_, newest_, query, [&](const InstanceLocation& location) {
-      processed = process_instance(location);
-      return processed && should_continue();
-    });
+    const auto result =
+        find_instances(repository_, newest_, query, [&](const InstanceLocation& location) {
+          processed = process_instance(location);
+          return processed && should_continue();
+        });
     return result ? processed : result;
   }
   [[nodiscard]] std::uint64_t count() const noexcept { return count_; }
@@ -141,16 +145,20 @@ class VmLister {
     const auto successor = successors_.find(location.domid);
     if (successor != successors_.end() && location.seq >= successor->second.first_seq) return {};
     auto instance = read_instance(repository_, location.last_commit, location.domid, location.seq,
-                          history_as_of_us(context_.common, newest_), nullptr);
+                                  history_as_of_us(context_.common, newest_), nullptr);
     if (!instance) {
       const bool is_not_found = instance.error().kind == reader::ReadError::Kind::kNotFound;
       return is_not_found ? reader::ReadResult<void>() : tl::make_unexpected(instance.error());
     }
-    Row row{.instance = *std::move(instance), .diagnosis = {}, .has_ended = false, .orphaned_paths = {}};
+    Row row{.instance = *std::move(instance),
+            .diagnosis = {},
+            .has_ended = false,
+            .orphaned_paths = {}};
     row.diagnosis = diagnosis::diagnose(row.instance);
     if (const auto result = fill_end_state(row); !result) return result;
-    const bool matches_uuid = !by_uuid_ || (location.domid == by_uuid_->domid &&
-                                         location.seq >= by_uuid_->from && location.seq <= by_uuid_->to);
+    const bool matches_uuid =
+        !by_uuid_ || (location.domid == by_uuid_->domid && location.seq >= by_uuid_->from &&
+                      location.seq <= by_uuid_->to);
     if (is_vm(row) && matches_options(row) && matches_uuid) {
       ++count_;
       print(row);
@@ -168,34 +176,38 @@ class VmLister {
     if (successor != successors_.end()) {
       row.orphaned_paths = std::move(successor->second.inherited_paths);
     } else if (row.has_ended) {
-      const auto nodes = collect_vm_nodes(reader::TreeView(repository_, newest_.tree), instance.domid);
+      const auto nodes =
+          collect_vm_nodes(reader::TreeView(repository_, newest_.tree), instance.domid);
       if (!nodes) return tl::make_unexpected(nodes.error());
       for (const diagnosis::NodeChange& node : *nodes) row.orphaned_paths.push_back(node.path);
     }
     drop_empty_directories(row.orphaned_paths);
     Successor& next = successors_[instance.domid];
-    next.first_seq = instance.changes.empty() ? instance.introduced->seq : instance.changes.front().stamp.seq;
+    next.first_seq =
+        instance.changes.empty() ? instance.introduced->seq : instance.changes.front().stamp.seq;
     next.inherited_paths.clear();
-    for (const diagnosis::NodeChange& node : instance.orphaned_nodes) next.inherited_paths.push_back(node.path);
+    for (const diagnosis::NodeChange& node : instance.orphaned_nodes)
+      next.inherited_paths.push_back(node.path);
     return {};
   }
 
   /// Distinguishes a real VM from stray nodes that were written manually, or by a late script after
   /// the VM was destroyed.
   [[nodiscard]] static bool is_vm(const Row& row) {
-    return row.instance.introduced || !instance_name(row.instance).empty() || !row.diagnosis.devices.empty();
+    return row.instance.introduced || !instance_name(row.instance).empty() ||
+           !row.diagnosis.devices.empty();
   }
 
   [[nodiscard]] bool matches_options(const Row& row) const {
     const std::string& vm = options_.vm;
     const std::string domid = std::to_string(row.instance.domid);
     const auto label = reader::parse_vm_label(vm);
-    const bool is_label =
-        label && label->domid == row.instance.domid &&
-        (label->name == instance_name(row.instance) || label->name == store::format_vm_name(instance_name(row.instance)));
+    const bool is_label = label && label->domid == row.instance.domid &&
+                          (label->name == instance_name(row.instance) ||
+                           label->name == store::format_vm_name(instance_name(row.instance)));
     return (!options_.orphans || !row.orphaned_paths.empty()) &&
-           (vm.empty() || by_uuid_ || vm == instance_name(row.instance) || is_label || vm == domid ||
-            vm == "dom" + domid);
+           (vm.empty() || by_uuid_ || vm == instance_name(row.instance) || is_label ||
+            vm == domid || vm == "dom" + domid);
   }
 
   void print(const Row& row) {
@@ -244,7 +256,8 @@ class VmLister {
     std::string state = describe_state(row.instance, row.has_ended);
     if (state.empty()) state = "running";
     if (!row.orphaned_paths.empty()) {
-      state += fmt::format(", {} orphaned node{}", row.orphaned_paths.size(), row.orphaned_paths.size() == 1 ? "" : "s");
+      state += fmt::format(", {} orphaned node{}", row.orphaned_paths.size(),
+                           row.orphaned_paths.size() == 1 ? "" : "s");
     }
     TerminalLine line(context_.out);
     line.write(Colour::kGreen, fmt::format("{:<18} ", instance_label(row.instance)));

@@ -80,7 +80,7 @@ reader::ReadResult<Condition> parse_condition(std::string_view text) {
 struct Observation {
   std::mutex mutex;
   bool has_reply = false;  ///< the daemon has replied at least once
-  std::string path;         ///< empty if the VM does not exist
+  std::string path;        ///< empty if the VM does not exist
   std::optional<std::string> value;
 };
 
@@ -165,7 +165,8 @@ class Waiter {
 
 using WaitResult = tl::expected<void, std::string>;
 
-void print_result(Context& context, const WaitOptions& options, Observation& observation, bool satisfied) {
+void print_result(Context& context, const WaitOptions& options, Observation& observation,
+                  bool satisfied) {
   const std::string& condition = options.condition;
   const std::lock_guard lock(observation.mutex);
   if (context.json()) {
@@ -175,9 +176,11 @@ void print_result(Context& context, const WaitOptions& options, Observation& obs
     context.out.write(json_line("wait", json));
     return;
   }
-  std::string state = observation.has_reply ? "the VM does not exist" : "the daemon is not responding";
+  std::string state =
+      observation.has_reply ? "the VM does not exist" : "the daemon is not responding";
   if (!observation.path.empty()) {
-    state = observation.path + (observation.value ? " = " + display_value(*observation.value) : " does not exist");
+    state = observation.path +
+            (observation.value ? " = " + display_value(*observation.value) : " does not exist");
   }
   if (satisfied) {
     context.out.write(state + "\n");

@@ -9,13 +9,13 @@
 #include <vector>
 
 #include "protocol/escape.hh"
-#include "store/history_reader/vm.hh"
 #include "store/history_reader/parse_integer.hh"
+#include "store/history_reader/vm.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/exit_code.hh"
-#include "tools/vxs/json.hh"
 #include "tools/vxs/instance_format.hh"
+#include "tools/vxs/json.hh"
 #include "tools/vxs/live_store.hh"
 
 namespace vxs::tools {
@@ -65,7 +65,7 @@ Watcher parse_watcher(const std::vector<std::string_view>& fields) {
 
 /// Returns all watches that a change to `path` can trigger. Fetches them page by page.
 tl::expected<std::vector<Watcher>, std::string> query_watchers(const std::string& socket,
-                                                             const std::string& path) {
+                                                               const std::string& path) {
   std::vector<Watcher> watchers;
   for (std::optional<std::uint64_t> next = 0; next;) {
     const std::uint64_t first = *std::exchange(next, std::nullopt);

@@ -56,8 +56,7 @@ void print_instructions(Context& context, const web::Listener& listener, const s
         listener.port == 0 ? "To open the web UI, run this on the machine with your browser:"
                            : "If your browser is on another machine, first run this there:",
         ssh));
-    context.out.write(
-        fmt::format("Then open:\n    {}\nPress Ctrl-C to stop the server.\n", url));
+    context.out.write(fmt::format("Then open:\n    {}\nPress Ctrl-C to stop the server.\n", url));
   }
   context.out.flush();
 }

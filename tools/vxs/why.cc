@@ -12,9 +12,9 @@
 #include "store/history/device_name.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
-#include "tools/vxs/json.hh"
-#include "tools/vxs/instance_reader.hh"
 #include "tools/vxs/instance_format.hh"
+#include "tools/vxs/instance_reader.hh"
+#include "tools/vxs/json.hh"
 
 namespace vxs::tools {
 namespace {
@@ -86,7 +86,8 @@ class Explanation {
  public:
   /// `devices` are the ones to report; `is_selection` is true if the user named them.
   Explanation(Context& context, const InstanceHistory& instance, const Diagnosis& diagnosis,
-              const BaselineLatency& baseline, std::vector<const Device*> devices, bool is_selection)
+              const BaselineLatency& baseline, std::vector<const Device*> devices,
+              bool is_selection)
       : out_(context.out),
         instance_(instance),
         diagnosis_(diagnosis),
@@ -113,7 +114,8 @@ class Explanation {
     json["healthy"] = is_connected();
     json["cause"] = cause_json(diagnosis_);
     json["devices"] = Json::array();
-    for (const Device* device : devices_) json["devices"].push_back(device_json_with_steps(*device));
+    for (const Device* device : devices_)
+      json["devices"].push_back(device_json_with_steps(*device));
     return json;
   }
 
@@ -157,14 +159,15 @@ class Explanation {
 
   [[nodiscard]] std::string failure_text(const diagnosis::Finding& cause) const {
     const std::string vm = instance_label(instance_);
-    const auto device = std::ranges::find_if(diagnosis_.devices,
-                                             [&](const Device& candidate) { return is_cause(candidate); });
+    const auto device = std::ranges::find_if(
+        diagnosis_.devices, [&](const Device& candidate) { return is_cause(candidate); });
     if (device == diagnosis_.devices.end()) {
       return fmt::format("{} failed to start: {}", vm, cause.text);
     }
     if (cause.deadline_us) {
       return fmt::format("{}: {} has not connected yet: {} (waiting for {}, timeout {})", vm,
-                         cause.device, cause.text, format_elapsed(instance_.until_us - cause.since_us),
+                         cause.device, cause.text,
+                         format_elapsed(instance_.until_us - cause.since_us),
                          format_elapsed(*cause.deadline_us - cause.since_us));
     }
     return fmt::format("{}: {} {}: {}", vm, cause.device,
@@ -177,21 +180,23 @@ class Explanation {
     if (diagnosis_.cause) {
       write_wrapped(Colour::kRed, failure_text(*diagnosis_.cause));
     } else if (instance_.shut_down && instance_.shutdown == diagnosis::Shutdown::kCrash) {
-      write_wrapped(Colour::kRed, vm + " crashed at " + format_timestamp_ms(instance_.shut_down->time_us));
+      write_wrapped(Colour::kRed,
+                    vm + " crashed at " + format_timestamp_ms(instance_.shut_down->time_us));
     } else if (diagnosis_.devices.empty()) {
       write_wrapped(Colour::kBold, vm + " has no devices");
     } else {
       const bool all_connected = std::ranges::all_of(diagnosis_.devices, [](const Device& device) {
         return device.outcome == Device::Outcome::kConnected;
       });
-      write_wrapped(Colour::kGreen,
-                    vm + (all_connected ? ": all devices connected" : ": all required devices connected"));
+      write_wrapped(Colour::kGreen, vm + (all_connected ? ": all devices connected"
+                                                        : ": all required devices connected"));
     }
   }
 
   void write_times() const {
     std::string text = "Started " + format_timestamp_ms(instance_start_us(instance_));
-    if (const auto end = instance_end_us(instance_)) text += ", destroyed " + format_time_of_day(*end);
+    if (const auto end = instance_end_us(instance_))
+      text += ", destroyed " + format_time_of_day(*end);
     if (instance_.shut_down) text += "; shutdown reason: " + instance_.shutdown_reason;
     write_wrapped(Colour::kNone, text);
   }
@@ -228,7 +233,9 @@ class Explanation {
     const std::size_t seq_width = fmt::formatted_size("  #{}", device.steps.back().stamp.seq);
     const std::size_t max_actor_width =
         kLineWidth - kStepIndent - (kSideWidth + 2) - (kStateWidth + 1) - seq_width;
-    const auto actor = [](const Step& step) { return printable(escape_line_breaks(step.stamp.actor.name)); };
+    const auto actor = [](const Step& step) {
+      return printable(escape_line_breaks(step.stamp.actor.name));
+    };
     std::size_t actor_width = 0;
     for (const Step& step : device.steps) actor_width = std::max(actor_width, actor(step).size());
     if (!out_.is_filtered()) actor_width = std::min(actor_width, max_actor_width);
@@ -242,15 +249,17 @@ class Explanation {
       const std::string cell = printable(escape_line_breaks(state));
       // Error messages and invalid states do not fit the column and get their own line.
       const bool is_long = cell.size() > kStateWidth;
-      out_.write(fmt::format("  {} {:>8}  {:<{}}  {:<{}} {}  #{}\n", format_time_of_day(step.stamp.time_us),
-                             &step == &device.steps.front() ? "" : '+' + format_elapsed(step.duration_us),
-                             side, kSideWidth, is_long ? "(see below)" : cell, kStateWidth,
-                             fit_to_width(actor(step), actor_width), step.stamp.seq));
+      out_.write(fmt::format(
+          "  {} {:>8}  {:<{}}  {:<{}} {}  #{}\n", format_time_of_day(step.stamp.time_us),
+          &step == &device.steps.front() ? "" : '+' + format_elapsed(step.duration_us), side,
+          kSideWidth, is_long ? "(see below)" : cell, kStateWidth,
+          fit_to_width(actor(step), actor_width), step.stamp.seq));
       if (is_long) write_wrapped(Colour::kRed, state, kStepIndent);
       const auto median = baseline_.median_us(device.device_class, step.description);
-      if (median && step.duration_us > 3 * *median && step.duration_us > *median + kMicrosPerSecond / 2) {
-        write_wrapped(Colour::kYellow, "slow: the median on this host is " + format_elapsed(*median),
-                      kStepIndent);
+      if (median && step.duration_us > 3 * *median &&
+          step.duration_us > *median + kMicrosPerSecond / 2) {
+        write_wrapped(Colour::kYellow,
+                      "slow: the median on this host is " + format_elapsed(*median), kStepIndent);
       }
     }
   }
@@ -275,8 +284,9 @@ int run(Context& context, const WhyOptions& options) {
   const std::string device_name = fmt::format("{}", fmt::join(options.device, " "));
   std::vector<const Device*> devices = select_devices(diagnosis, instance->domid, device_name);
   if (!device_name.empty() && devices.empty()) {
-    return report(context, reader::ReadError{reader::ReadError::Kind::kNotFound,
-                                             unknown_device_error(*instance, diagnosis, device_name)});
+    return report(context,
+                  reader::ReadError{reader::ReadError::Kind::kNotFound,
+                                    unknown_device_error(*instance, diagnosis, device_name)});
   }
   const Explanation explanation(context, *instance, diagnosis, *baseline, std::move(devices),
                                 !device_name.empty());

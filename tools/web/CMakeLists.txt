@@ -30,6 +30,6 @@ ${rows}  };
 }  // namespace vxs::web
 ")
 set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/assets.cc PROPERTIES OBJECT_DEPENDS "${files}")
-vxs_library(vxs_page SOURCES ${CMAKE_CURRENT_BINARY_DIR}/assets.cc)
+vxs_library(vxs_web_assets SOURCES ${CMAKE_CURRENT_BINARY_DIR}/assets.cc)
 # Bypass ccache, which does not track files included with .incbin.
-set_target_properties(vxs_page PROPERTIES CXX_COMPILER_LAUNCHER "")
+set_target_properties(vxs_web_assets PROPERTIES CXX_COMPILER_LAUNCHER "")

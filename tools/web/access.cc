@@ -42,7 +42,7 @@ bool constant_time_equals(std::string_view a, std::string_view b) {
 std::optional<AccessError> check_access(const RequestInfo& request) {
   if (!request.is_read_only)
     return AccessError{405,
-                   "method not allowed: the web UI is read-only and accepts only GET and HEAD"};
+                       "method not allowed: the web UI is read-only and accepts only GET and HEAD"};
   if (!is_loopback(request.host)) {
     return AccessError{
         421, "invalid Host header: open the http://localhost:PORT/ URL that 'vxs web' printed"};
@@ -50,7 +50,8 @@ std::optional<AccessError> check_access(const RequestInfo& request) {
   const bool fetch_site_allowed =
       request.site.empty() || request.site == "same-origin" || request.site == "none";
   const bool origin_allowed =
-      request.origin.empty() || equals_ignore_case(request.origin, "http://" + std::string(request.host));
+      request.origin.empty() ||
+      equals_ignore_case(request.origin, "http://" + std::string(request.host));
   if (!fetch_site_allowed || !origin_allowed) {
     return AccessError{403, "cross-origin request denied: enter the URL in the address bar"};
   }

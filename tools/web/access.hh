@@ -13,9 +13,9 @@ namespace vxs::web {
 /// views must not outlive the request.
 struct RequestInfo {
   bool is_read_only = false;  ///< The method is GET or HEAD.
-  std::string_view host;    ///< Host
-  std::string_view site;    ///< Sec-Fetch-Site
-  std::string_view origin;  ///< Origin
+  std::string_view host;      ///< Host
+  std::string_view site;      ///< Sec-Fetch-Site
+  std::string_view origin;    ///< Origin
 };
 
 struct AccessError {

@@ -71,8 +71,8 @@ int http_status(int exit_code) {
 
 }  // namespace
 
-CommandResponse::CommandResponse(event_base* base, evhttp_request* request, std::vector<std::string> args,
-               std::function<void()> on_done)
+CommandResponse::CommandResponse(event_base* base, evhttp_request* request,
+                                 std::vector<std::string> args, std::function<void()> on_done)
     : request_(request), on_done_(std::move(on_done)) {
   Pipe stdout_pipe = make_pipe();
   Pipe stderr_pipe = make_pipe();
@@ -81,10 +81,15 @@ CommandResponse::CommandResponse(event_base* base, evhttp_request* request, std:
   stderr_pipe_ = std::move(stderr_pipe.read);
   stdout_ready_.reset(event_new(
       base, stdout_pipe_.get(), EV_READ,
-      [](evutil_socket_t, short, void* self) { static_cast<CommandResponse*>(self)->read_stdout(); }, this));
+      [](evutil_socket_t, short, void* self) {
+        static_cast<CommandResponse*>(self)->read_stdout();
+      },
+      this));
   stderr_ready_.reset(event_new(
       base, stderr_pipe_.get(), EV_READ | EV_PERSIST,
-      [](evutil_socket_t, short, void* self) { static_cast<CommandResponse*>(self)->read_stderr(); },
+      [](evutil_socket_t, short, void* self) {
+        static_cast<CommandResponse*>(self)->read_stderr();
+      },
       this));
   keepalive_timer_.reset(event_new(
       base, -1, EV_PERSIST,
@@ -99,7 +104,10 @@ CommandResponse::CommandResponse(event_base* base, evhttp_request* request, std:
   evhttp_connection* const connection = evhttp_request_get_connection(request);
   evhttp_connection_set_timeout(connection, kStreamTimeoutSeconds);
   evhttp_connection_set_closecb(
-      connection, [](evhttp_connection*, void* self) { static_cast<CommandResponse*>(self)->handle_disconnect(); },
+      connection,
+      [](evhttp_connection*, void* self) {
+        static_cast<CommandResponse*>(self)->handle_disconnect();
+      },
       this);
 }
 

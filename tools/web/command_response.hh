@@ -28,7 +28,7 @@ class CommandResponse {
   /// std::system_error if the child cannot be started, in which case the caller remains responsible
   /// for `request`.
   CommandResponse(event_base* base, evhttp_request* request, std::vector<std::string> args,
-         std::function<void()> on_done);
+                  std::function<void()> on_done);
   /// Kills the child if it is still running.
   ~CommandResponse();
   CommandResponse(const CommandResponse&) = delete;

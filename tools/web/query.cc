@@ -9,10 +9,10 @@ namespace {
 /// An API endpoint and the parameters that it accepts. Lists are space-separated.
 struct Endpoint {
   std::string_view name;
-  std::string_view options{};   ///< limit=20 becomes --limit=20
-  std::string_view flags{};     ///< patch=1 becomes --patch
-  std::string_view operands{};  ///< Positional arguments, in command-line order.
-  std::string_view subcommand{};     ///< The vxs subcommand, if it differs from `name`.
+  std::string_view options{};     ///< limit=20 becomes --limit=20
+  std::string_view flags{};       ///< patch=1 becomes --patch
+  std::string_view operands{};    ///< Positional arguments, in command-line order.
+  std::string_view subcommand{};  ///< The vxs subcommand, if it differs from `name`.
 };
 
 constexpr std::array kEndpoints{
@@ -53,11 +53,13 @@ bool contains_name(std::string_view names, std::string_view name) {
 
 }  // namespace
 
-std::optional<std::vector<std::string>> query_to_args(std::string_view command, const QueryParams& params) {
+std::optional<std::vector<std::string>> query_to_args(std::string_view command,
+                                                      const QueryParams& params) {
   const auto* const endpoint = std::ranges::find(kEndpoints, command, &Endpoint::name);
   if (endpoint == kEndpoints.end()) return std::nullopt;
   std::vector<std::string> args;
-  for (const auto word : split(endpoint->subcommand.empty() ? endpoint->name : endpoint->subcommand)) {
+  for (const auto word :
+       split(endpoint->subcommand.empty() ? endpoint->name : endpoint->subcommand)) {
     args.emplace_back(word);
   }
   for (const auto& [name, value] : params) {

@@ -18,6 +18,6 @@ using QueryParams = std::vector<std::pair<std::string, std::string>>;
 /// passed within a single argument and cannot inject an option. Returns nullopt if the command or a
 /// parameter is unknown, or if a value contains a NUL byte.
 [[nodiscard]] std::optional<std::vector<std::string>> query_to_args(std::string_view command,
-                                                               const QueryParams& params);
+                                                                    const QueryParams& params);
 
 }  // namespace vxs::web

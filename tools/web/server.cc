@@ -105,7 +105,9 @@ Server::Server(process::Descriptor listener, std::string token, std::vector<std:
   evhttp_set_max_body_size(http_.get(), kMaxBodyBytes);
   evhttp_set_gencb(
       http_.get(),
-      [](evhttp_request* request, void* self) { static_cast<Server*>(self)->handle_request(request); },
+      [](evhttp_request* request, void* self) {
+        static_cast<Server*>(self)->handle_request(request);
+      },
       this);
   evutil_make_socket_nonblocking(listener.get());
   if (evhttp_accept_socket(http_.get(), listener.get()) != 0) {
@@ -134,7 +136,8 @@ void Server::handle_request(evhttp_request* request) {
   }
   const char* const raw_path = evhttp_uri_get_path(evhttp_request_get_evhttp_uri(request));
   const std::string_view path = raw_path == nullptr ? "" : raw_path;
-  if (path.starts_with(kApiPrefix)) return handle_api_request(request, path.substr(kApiPrefix.size()));
+  if (path.starts_with(kApiPrefix))
+    return handle_api_request(request, path.substr(kApiPrefix.size()));
   const std::string_view name =
       path == "/" ? "index.html" : path.substr(std::min<std::size_t>(1, path.size()));
   const auto found = std::ranges::find(assets(), name, &Asset::name);
@@ -146,12 +149,12 @@ void Server::handle_request(evhttp_request* request) {
 void Server::handle_api_request(evhttp_request* request, std::string_view command) {
   if (!has_token(header(request, "Authorization"), token_)) {
     return send_error(request, 401,
-                       "missing or invalid token: open the URL that 'vxs web' printed");
+                      "missing or invalid token: open the URL that 'vxs web' printed");
   }
   const auto args = query_to_args(command, parse_query_params(request));
   if (!args)
     return send_error(request, 400,
-                       "unknown API endpoint or parameter: see 'web' in vxs-history(1)");
+                      "unknown API endpoint or parameter: see 'web' in vxs-history(1)");
   if (responses_.size() >= kMaxConcurrentRequests) {
     return send_error(request, 503, "too many concurrent requests: close some browser tabs");
   }
@@ -163,7 +166,7 @@ void Server::handle_api_request(evhttp_request* request, std::string_view comman
   }
   try {
     responses_.try_emplace(request, base_.get(), request, std::move(command_line),
-                         [this, request] { responses_.erase(request); });
+                           [this, request] { responses_.erase(request); });
     add_headers(request, "application/json");
   } catch (const std::system_error& error) {
     send_error(request, 500, error.what());

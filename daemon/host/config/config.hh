@@ -18,9 +18,9 @@ namespace vxs::config {
 
 /// What to do with the state from a previous boot (--on-reboot).
 enum class OnReboot : std::uint8_t {
-  kAuto,   ///< kReset if Xen is present, otherwise kRestore (default)
-  kReset,  ///< start with an empty store; the old state remains only in the history
-  kRestore,   ///< continue with the old state
+  kAuto,     ///< kReset if Xen is present, otherwise kRestore (default)
+  kReset,    ///< start with an empty store; the old state remains only in the history
+  kRestore,  ///< continue with the old state
 };
 
 /// Maximum number of patterns in Config::redact. Every change is matched against each pattern.

@@ -65,7 +65,8 @@ std::optional<std::string> scalar_text(const toml::node& node) {
 /// Applies a TOML document to a Config and records the first error.
 class ConfigReader {
  public:
-  ConfigReader(std::string read_path, Config& config) : path_(std::move(read_path)), config_(config) {}
+  ConfigReader(std::string read_path, Config& config)
+      : path_(std::move(read_path)), config_(config) {}
 
   void read(const toml::table& document) { read_table(document, &ConfigReader::top_level_key); }
 
@@ -149,8 +150,8 @@ class ConfigReader {
     const auto bytes = store::parse_size(scalar_text(node).value_or(""));
     if (!bytes || *bytes < min || *bytes > kMaxConfiguredSize) {
       return report_invalid_value(node, "a size from " + store::format_size(min) + " to " +
-                             store::format_size(kMaxConfiguredSize) +
-                             " with a unit, such as \"64M\"");
+                                            store::format_size(kMaxConfiguredSize) +
+                                            " with a unit, such as \"64M\"");
     }
     target = *bytes;
   }
@@ -177,7 +178,8 @@ class ConfigReader {
     if (key_is("journal-max-size"))
       return read_size(node, kMinJournalSize, config_.journal_max_bytes);
     if (key_is("history")) {
-      return node.is_table() ? read_table(node, &ConfigReader::history_key) : read_bool(node, config_.history_enabled);
+      return node.is_table() ? read_table(node, &ConfigReader::history_key)
+                             : read_bool(node, config_.history_enabled);
     }
     if (key_is("trace")) return read_table(node, &ConfigReader::trace_key);
     if (key_is("quota")) return read_table(node, &ConfigReader::hard_quota_key);
@@ -200,7 +202,8 @@ class ConfigReader {
     if (!switches) return report_invalid_value(node, "an array of trace switches");
     for (const toml::node& element : *switches) {
       const auto text = element.value_exact<std::string>();
-      if (!text || !is_trace_switch(*text)) return report_invalid_value(element, kTraceSwitchSyntax);
+      if (!text || !is_trace_switch(*text))
+        return report_invalid_value(element, kTraceSwitchSyntax);
       config_.trace_control.push_back(*text);
     }
   }
@@ -231,27 +234,30 @@ class ConfigReader {
     if (key_is("guest-burst")) return read_size(node, 0, config_.guest_burst_bytes);
     if (key_is("guest-rate")) {
       return read_parsed(node, parse_daily_rate,
-                    "a size per day or hour, such as \"100M/day\", up to 1 TiB/day",
-                    config_.guest_bytes_per_day);
+                         "a size per day or hour, such as \"100M/day\", up to 1 TiB/day",
+                         config_.guest_bytes_per_day);
     }
     if (!key_is("redact")) return report_unknown_key(node);
     const toml::array* globs = node.as_array();
     if (!globs || globs->size() > kMaxRedactPatterns) {
-      return report_invalid_value(node, "an array of at most " + std::to_string(kMaxRedactPatterns) + " path patterns");
+      return report_invalid_value(
+          node, "an array of at most " + std::to_string(kMaxRedactPatterns) + " path patterns");
     }
     for (const toml::node& element : *globs) {
       const auto text = element.value_exact<std::string>();
       if (!text || !protocol::is_path_glob(*text)) {
-        return report_invalid_value(element,
-                     "an absolute path, where * matches within a component and ** matches any "
-                     "number of components");
+        return report_invalid_value(
+            element,
+            "an absolute path, where * matches within a component and ** matches any "
+            "number of components");
       }
       config_.redact.push_back(*text);
     }
   }
 
   void timeout_key(const toml::node& node) {
-    if (key_is("watch-event")) return read_number(node, kMaxTimeoutSeconds, config_.watch_event_timeout);
+    if (key_is("watch-event"))
+      return read_number(node, kMaxTimeoutSeconds, config_.watch_event_timeout);
     if (key_is("update")) return read_number(node, kMaxTimeoutSeconds, config_.update_timeout);
     report_unknown_key(node);
   }

@@ -35,7 +35,7 @@ CLI::ValidationError invalid_value(const std::string& option, const std::string&
 /// Adds an option with one argument. `on_value` runs as soon as the option is parsed, so that later
 /// options override earlier ones as they do with getopt (-E 5 -Q nodes=7).
 void add_value_option(CLI::App& app, const char* names, const char* argument, const char* help,
-               OnValue on_value) {
+                      OnValue on_value) {
   app.add_option_function<std::string>(names, std::move(on_value), help)
       ->type_name(argument)
       ->trigger_on_parse()
@@ -44,8 +44,8 @@ void add_value_option(CLI::App& app, const char* names, const char* argument, co
 
 template <typename T>
 void add_enum_option(CLI::App& app, const std::string& name, const char* argument, const char* help,
-              std::optional<T> (*parse)(std::string_view) noexcept, std::string_view expected,
-              T& target) {
+                     std::optional<T> (*parse)(std::string_view) noexcept,
+                     std::string_view expected, T& target) {
   add_value_option(app, name.c_str(), argument, help, [=, &target](const std::string& text) {
     const auto value = parse(text);
     if (!value) throw invalid_value(name, text, expected);
@@ -84,7 +84,7 @@ std::string quota_names(bool soft) {
 }
 
 void add_quota_option(CLI::App& app, const char* names, const std::string& help, Quota quota,
-               Config& config) {
+                      Config& config) {
   const std::string with_default =
       help + " (default " + std::to_string(quota_info(quota).default_value) + ")";
   add_value_option(app, names, "N", with_default.c_str(), [=, &config](const std::string& text) {
@@ -93,7 +93,7 @@ void add_quota_option(CLI::App& app, const char* names, const std::string& help,
 }
 
 void add_named_quota_option(CLI::App& app, const char* names, const std::string& help, bool soft,
-                     Config& config) {
+                            Config& config) {
   add_value_option(app, names, "NAME=N", help.c_str(), [=, &config](const std::string& text) {
     const auto [name, value] = assignment_or_throw(names, text, kQuotaValueMax);
     const auto quota = soft ? soft_quota_from_name(name) : quota_from_name(name);
@@ -107,8 +107,8 @@ void add_named_quota_option(CLI::App& app, const char* names, const std::string&
 
 void add_general_options(CLI::App& app, std::optional<std::string>& config_file, Config& config) {
   add_value_option(app, "-F,--pid-file", "FILE",
-            "Write the pid to FILE (the supervisor's pid if connections are preserved)",
-            [&](const std::string& file) { config.pid_file = file; });
+                   "Write the pid to FILE (the supervisor's pid if connections are preserved)",
+                   [&](const std::string& file) { config.pid_file = file; });
   app.add_flag_callback(
       "-N,--no-fork", [&] { config.daemonize = false; },
       "Run in the foreground and log to standard error");
@@ -116,54 +116,59 @@ void add_general_options(CLI::App& app, std::optional<std::string>& config_file,
       "-U,--live-update", [&] { config.live_update = true; },
       "Resume the state of the previous daemon (added by `xenstore-control live-update`)");
   add_value_option(app, "--config", "FILE",
-            "Read the configuration from FILE (default /etc/vxenstored/vxenstored.toml)",
-            [&](const std::string& file) { config_file = file; });
+                   "Read the configuration from FILE (default /etc/vxenstored/vxenstored.toml)",
+                   [&](const std::string& file) { config_file = file; });
   // This flag is handled by check_config().
   app.add_flag_callback(
       kCheckOption, [] {}, "Validate the command line and the configuration file, then exit");
   add_enum_option(app, "--log-level", "LEVEL",
-           "Set the log level: error, warning, info (default) or debug", &parse_log_level,
-           kLogLevelNames, config.log_level);
-  add_value_option(app, "--state-dir", "DIR",
-            "Store persistent state in DIR (default $XENSTORED_RUNDIR/state if that variable is "
-            "set, otherwise /var/lib/vxenstored)",
-            [&](const std::string& dir) { config.state_dir = dir; });
+                  "Set the log level: error, warning, info (default) or debug", &parse_log_level,
+                  kLogLevelNames, config.log_level);
+  add_value_option(
+      app, "--state-dir", "DIR",
+      "Store persistent state in DIR (default $XENSTORED_RUNDIR/state if that variable is "
+      "set, otherwise /var/lib/vxenstored)",
+      [&](const std::string& dir) { config.state_dir = dir; });
   add_value_option(app, "--journal-dir", "DIR",
-            "Store the journal and checkpoints in DIR (default RUN-DIR/journal, or "
-            "STATE-DIR/journal with --durability disk)",
-            [&](const std::string& dir) { config.journal_dir = dir; });
-  add_enum_option(app, "--durability", "POLICY",
-           "Choose which failures an acknowledged write survives: memory (none), process (daemon "
-           "crash; default), disk (power loss; each write waits for a sync) or quorum (host loss; "
-           "set by vxenstored-replicate)",
-           &parse_durability, kDurabilityNames, config.durability);
+                   "Store the journal and checkpoints in DIR (default RUN-DIR/journal, or "
+                   "STATE-DIR/journal with --durability disk)",
+                   [&](const std::string& dir) { config.journal_dir = dir; });
+  add_enum_option(
+      app, "--durability", "POLICY",
+      "Choose which failures an acknowledged write survives: memory (none), process (daemon "
+      "crash; default), disk (power loss; each write waits for a sync) or quorum (host loss; "
+      "set by vxenstored-replicate)",
+      &parse_durability, kDurabilityNames, config.durability);
   add_enum_option(
       app, "--on-reboot", "reset|restore",
       "Reset or restore the state of the previous boot (default reset with Xen, restore without)",
       &parse_on_reboot, kOnRebootNames, config.on_reboot);
-  add_enum_option(app, "--preserve-connections", "on|off",
-           "Keep clients connected across a daemon crash (default on; always off with --durability "
-           "memory)",
-           &parse_on_off, kOnOffNames, config.preserve_connections);
+  add_enum_option(
+      app, "--preserve-connections", "on|off",
+      "Keep clients connected across a daemon crash (default on; always off with --durability "
+      "memory)",
+      &parse_on_off, kOnOffNames, config.preserve_connections);
   add_enum_option(app, "--history", "on|off",
-           "Record changes in the Git history (default on); without it, the state cannot be "
-           "restored if the journal is lost, for example on reboot",
-           &parse_on_off, kOnOffNames, config.history_enabled);
-  add_enum_option(app, "--large-directory-replies", "on|off",
-           "Allow DIRECTORY replies larger than 4,096 bytes on the socket, as xapi clients require "
-           "(default off)",
-           &parse_on_off, kOnOffNames, config.large_directory_replies);
+                  "Record changes in the Git history (default on); without it, the state cannot be "
+                  "restored if the journal is lost, for example on reboot",
+                  &parse_on_off, kOnOffNames, config.history_enabled);
+  add_enum_option(
+      app, "--large-directory-replies", "on|off",
+      "Allow DIRECTORY replies larger than 4,096 bytes on the socket, as xapi clients require "
+      "(default off)",
+      &parse_on_off, kOnOffNames, config.large_directory_replies);
   add_enum_option(app, "--xen", "auto|on|off",
-           "Serve the Xen guests on this host (default auto: if Xen is detected)",
-           &parse_xen_mode, kXenModeNames, config.xen);
+                  "Serve the Xen guests on this host (default auto: if Xen is detected)",
+                  &parse_xen_mode, kXenModeNames, config.xen);
   const auto add_domid_option = [&app](const char* names, const char* help, DomId& setting) {
     add_value_option(app, names, "DOMID", help, [=, &setting](const std::string& text) {
       setting = static_cast<DomId>(number_or_throw(names, text, kDomIdFirstReserved - 1));
     });
   };
   add_domid_option("-m,--master-domid", "Set the domain that the daemon runs in (default 0)",
-        config.store_domid);
-  add_domid_option("-p,--priv-domid", "Set the privileged control domain (default 0)", config.control_domid);
+                   config.store_domid);
+  add_domid_option("-p,--priv-domid", "Set the privileged control domain (default 0)",
+                   config.control_domid);
   add_value_option(
       app, "-e,--event", "PORT",
       "Set the event channel for the ring of the daemon's own domain (default: query the kernel)",
@@ -177,36 +182,40 @@ void add_general_options(CLI::App& app, std::optional<std::string>& config_file,
 }
 
 void add_trace_options(CLI::App& app, Config& config) {
-  add_value_option(app, "-T,--trace-file", "FILE",
-            "Append a trace of all requests and replies to FILE (in Wireshark format if FILE ends "
-            "in .pcapng)",
-            [&](const std::string& file) { config.trace_file = file; });
-  add_value_option(app, "--trace-control", "+SWITCH|-SWITCH",
-            "Enable or disable a trace category: io, obj (both on by default), wrl, acc or tdb "
-            "(repeatable)",
-            [&](const std::string& text) {
-              if (!is_trace_switch(text)) {
-                throw invalid_value("--trace-control", text, kTraceSwitchSyntax);
-              }
-              config.trace_control.push_back(text);
-            });
+  add_value_option(
+      app, "-T,--trace-file", "FILE",
+      "Append a trace of all requests and replies to FILE (in Wireshark format if FILE ends "
+      "in .pcapng)",
+      [&](const std::string& file) { config.trace_file = file; });
+  add_value_option(
+      app, "--trace-control", "+SWITCH|-SWITCH",
+      "Enable or disable a trace category: io, obj (both on by default), wrl, acc or tdb "
+      "(repeatable)",
+      [&](const std::string& text) {
+        if (!is_trace_switch(text)) {
+          throw invalid_value("--trace-control", text, kTraceSwitchSyntax);
+        }
+        config.trace_control.push_back(text);
+      });
 }
 
 void add_quota_options(CLI::App& app, Config& config) {
   add_quota_option(app, "-E,--entry-nb", "Limit the nodes per domain", Quota::kNodes, config);
-  add_quota_option(app, "-S,--entry-size", "Limit the node size in bytes", Quota::kNodeSize, config);
+  add_quota_option(app, "-S,--entry-size", "Limit the node size in bytes", Quota::kNodeSize,
+                   config);
   add_quota_option(app, "-W,--watch-nb", "Limit the watches per domain", Quota::kWatches, config);
-  add_quota_option(app, "-t,--transaction", "Limit the open transactions per domain", Quota::kTransactions,
-            config);
-  add_quota_option(app, "-A,--perm-nb", "Limit the permission entries per node", Quota::kNodePermissions,
-            config);
+  add_quota_option(app, "-t,--transaction", "Limit the open transactions per domain",
+                   Quota::kTransactions, config);
+  add_quota_option(app, "-A,--perm-nb", "Limit the permission entries per node",
+                   Quota::kNodePermissions, config);
   add_quota_option(app, "-M,--path-max", "Limit the length of a relative path, up to 2048 bytes",
-            Quota::kPathMax, config);
+                   Quota::kPathMax, config);
   add_named_quota_option(app, "-Q,--quota",
-                  "Set a quota (0: unlimited; repeatable): " + quota_names(false), false, config);
+                         "Set a quota (0: unlimited; repeatable): " + quota_names(false), false,
+                         config);
   add_named_quota_option(app, "-q,--quota-soft",
-                  "Set a soft quota, which only logs a warning: " + quota_names(true), true,
-                  config);
+                         "Set a soft quota, which only logs a warning: " + quota_names(true), true,
+                         config);
   add_value_option(
       app, "-w,--timeout", "NAME=SECONDS",
       "Set a timeout: watch-event (drop unread watch events of a guest that has stopped reading; "
@@ -297,7 +306,8 @@ class CommandLine {
       std::vector<const char*> other_arguments;
       std::remove_copy_if(argv_, argv_ + argc_, std::back_inserter(other_arguments), is_help_flag);
       if (other_arguments.size() < static_cast<std::size_t>(argc_)) {
-        const auto result = CommandLine(static_cast<int>(other_arguments.size()), other_arguments.data()).parse();
+        const auto result =
+            CommandLine(static_cast<int>(other_arguments.size()), other_arguments.data()).parse();
         if (!result && result.error().exit_code != 0) return result;
       }
       return tl::make_unexpected(EarlyExit{app_.help(), 0});
@@ -311,7 +321,7 @@ class CommandLine {
 
   /// Builds the Config. A non-empty `file` overrides --config. REQUIRES: parse() has succeeded.
   tl::expected<Config, ConfigError> build_config(const Environment& environment,
-                                              const std::string& file = {}) {
+                                                 const std::string& file = {}) {
     assert(app_.parsed());
     const auto apply_options = [this](Config& config) {
       config_ = std::move(config);
@@ -361,7 +371,9 @@ tl::expected<Config, EarlyExit> parse_config(int argc, const char* const* argv,
 std::optional<EarlyExit> check_config(int argc, const char* const* argv,
                                       const Environment& environment) {
   // Search for the flag directly, because the command line may be too invalid to parse.
-  const auto is_check = [](std::string_view argument) { return argument.starts_with(kCheckOption); };
+  const auto is_check = [](std::string_view argument) {
+    return argument.starts_with(kCheckOption);
+  };
   if (std::none_of(argv, argv + argc, is_check)) return std::nullopt;
   const auto config = parse_config(argc, argv, environment);
   if (!config) return config.error();
@@ -374,8 +386,8 @@ std::optional<EarlyExit> check_config(int argc, const char* const* argv,
 }
 
 tl::expected<Config, ConfigError> reparse_config(int argc, const char* const* argv,
-                                                     const Environment& environment,
-                                                     const std::string& config_file) {
+                                                 const Environment& environment,
+                                                 const std::string& config_file) {
   CommandLine command_line(argc, argv);
   if (auto result = command_line.parse(); !result) {
     return tl::make_unexpected(ConfigError{std::move(result.error().text)});

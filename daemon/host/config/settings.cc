@@ -39,8 +39,8 @@ void set_default_paths(const Environment& environment, Config& config) {
   set_if_empty(config.socket_path, config.run_dir + "/socket");
   const std::string rundir = environment.xenstored_rundir.value_or("");
   set_if_empty(config.state_dir, rundir.empty()
-                                    ? "/var/lib/vxenstored"
-                                    : absolute(rundir, environment.working_directory) + "/state");
+                                     ? "/var/lib/vxenstored"
+                                     : absolute(rundir, environment.working_directory) + "/state");
   const bool on_disk = config.durability == store::Durability::kDisk;
   set_if_empty(config.journal_dir, (on_disk ? config.state_dir : config.run_dir) + "/journal");
   set_if_empty(config.log_dir, "/var/lib/xen/xenstore");
@@ -48,10 +48,12 @@ void set_default_paths(const Environment& environment, Config& config) {
   if (!config.trace_file.empty()) config.trace_file = absolute(config.trace_file, config.log_dir);
 }
 
-std::uint64_t default_journal_max_bytes(const Environment& environment, const std::string& journal_dir) {
+std::uint64_t default_journal_max_bytes(const Environment& environment,
+                                        const std::string& journal_dir) {
   std::uint64_t max_bytes = kDefaultJournalSizeMax;
   if (environment.memory_bytes != 0) {
-    max_bytes = std::clamp(environment.memory_bytes / 10, kDefaultJournalSizeMin, kDefaultJournalSizeMax);
+    max_bytes =
+        std::clamp(environment.memory_bytes / 10, kDefaultJournalSizeMin, kDefaultJournalSizeMax);
   }
   // /run is typically also a tenth of memory and is shared with other services, so use at most a
   // quarter of the file system.
@@ -150,7 +152,8 @@ tl::expected<Config, ConfigError> resolve(const Options& options,
                                            config.state_dir + "; they must differ"});
   }
   if (config.durability == store::Durability::kQuorum) {
-    if (auto result = apply_quorum_constraints(config); !result) return tl::make_unexpected(result.error());
+    if (auto result = apply_quorum_constraints(config); !result)
+      return tl::make_unexpected(result.error());
   }
   return config;
 }

@@ -18,17 +18,17 @@ template <typename T, std::size_t kCount>
 using NameTable = std::array<std::pair<std::string_view, T>, kCount>;
 using store::Durability;
 constexpr NameTable<Durability, 4> kDurabilities{{{"memory", Durability::kMemory},
-                                              {"process", Durability::kProcess},
-                                              {"disk", Durability::kDisk},
-                                              {"quorum", Durability::kQuorum}}};
+                                                  {"process", Durability::kProcess},
+                                                  {"disk", Durability::kDisk},
+                                                  {"quorum", Durability::kQuorum}}};
 constexpr NameTable<OnReboot, 2> kOnRebootModes{
     {{"reset", OnReboot::kReset}, {"restore", OnReboot::kRestore}}};
 constexpr NameTable<XenMode, 3> kXenModes{
     {{"auto", XenMode::kAuto}, {"on", XenMode::kOn}, {"off", XenMode::kOff}}};
 constexpr NameTable<LogLevel, 4> kLogLevels{{{"error", LogLevel::kError},
-                                         {"warning", LogLevel::kWarning},
-                                         {"info", LogLevel::kInfo},
-                                         {"debug", LogLevel::kDebug}}};
+                                             {"warning", LogLevel::kWarning},
+                                             {"info", LogLevel::kInfo},
+                                             {"debug", LogLevel::kDebug}}};
 constexpr NameTable<bool, 2> kOnOff{{{"on", true}, {"off", false}}};
 
 template <typename T, std::size_t kCount>

@@ -25,7 +25,7 @@ std::optional<std::uint64_t> RateLimiter::admit(std::uint64_t key, Clock::time_p
 }
 
 std::optional<std::string> RateLimiter::filter(std::uint64_t key, Clock::time_point now,
-                                             std::string_view message) {
+                                               std::string_view message) {
   const auto suppressed = admit(key, now);
   if (!suppressed) return std::nullopt;
   if (*suppressed == 0) return std::string(message);

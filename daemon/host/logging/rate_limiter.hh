@@ -37,7 +37,7 @@ class RateLimiter {
   /// Like admit(), but returns the text to log: `message`, followed by the number of suppressed
   /// lines if there were any.
   [[nodiscard]] std::optional<std::string> filter(std::uint64_t key, Clock::time_point now,
-                                                std::string_view message);
+                                                  std::string_view message);
   /// Converts the server's monotonic time in microseconds to a Clock::time_point.
   [[nodiscard]] static Clock::time_point to_time_point(std::int64_t monotonic_us) noexcept {
     return Clock::time_point(std::chrono::microseconds(monotonic_us));

@@ -147,7 +147,8 @@ tl::expected<void, protocol::Error> TraceFile::open() {
   const bool is_regular = ::fstat(fd_, &file) == 0 && S_ISREG(file.st_mode);
   bytes_until_rotation_ = std::numeric_limits<std::uint64_t>::max();
   if (is_regular && size_limit() != 0) {
-    bytes_until_rotation_ = size_limit() - std::min(size_limit(), static_cast<std::uint64_t>(file.st_size));
+    bytes_until_rotation_ =
+        size_limit() - std::min(size_limit(), static_cast<std::uint64_t>(file.st_size));
   }
   bytes_until_space_check_ = 0;
   interfaces_.clear();
@@ -232,7 +233,7 @@ bool TraceFile::write(std::string_view line) {
 void TraceFile::undo_partial_write(std::size_t bytes) noexcept {
   struct stat file {};
   const bool truncated = ::fstat(fd_, &file) == 0 && S_ISREG(file.st_mode) &&
-                     ::ftruncate(fd_, file.st_size - static_cast<off_t>(bytes)) == 0;
+                         ::ftruncate(fd_, file.st_size - static_cast<off_t>(bytes)) == 0;
   // If the partial block cannot be removed, as with a pipe, the reader cannot parse anything after
   // it.
   if (!truncated && is_pcapng_) close();

@@ -53,7 +53,8 @@ StartResult<void> make_directory(const std::string& path, mode_t mode) {
 
 StartResult<void> prepare_directories(const config::Config& config) {
   if (auto created = make_directory(config.run_dir, kPublicDirectoryMode); !created) return created;
-  if (auto created = make_directory(parent_of(config.socket_path), kPublicDirectoryMode); !created) return created;
+  if (auto created = make_directory(parent_of(config.socket_path), kPublicDirectoryMode); !created)
+    return created;
   if (config.pid_file.empty()) return {};
   return make_directory(parent_of(config.pid_file), kPublicDirectoryMode);
 }

@@ -25,7 +25,8 @@ std::optional<ElfNote> read_elf_note(int fd) {
   const ssize_t bytes_read = ::pread(fd, file.data(), file.size(), 0);
   file.resize(static_cast<std::size_t>(std::max<ssize_t>(bytes_read, 0)));
   if (!file.starts_with(ELFMAG)) return std::nullopt;
-  for (std::size_t pos = file.find(kName); pos != std::string::npos; pos = file.find(kName, pos + 1)) {
+  for (std::size_t pos = file.find(kName); pos != std::string::npos;
+       pos = file.find(kName, pos + 1)) {
     Elf64_Nhdr header{};
     ElfNote note;
     if (pos < sizeof header || file.size() - pos < kDescriptorOffset + sizeof note) continue;

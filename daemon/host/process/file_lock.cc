@@ -65,7 +65,8 @@ StartResult<FileLock> FileLock::try_acquire(const std::string& path, const std::
 StartResult<FileLock> FileLock::acquire(const std::string& path, const std::string& resource,
                                         Descriptor inherited, HolderWaiter* waiter) {
   for (;;) {
-    Descriptor file = inherited && is_same_file(inherited.get(), path) ? std::move(inherited) : open_file(path);
+    Descriptor file =
+        inherited && is_same_file(inherited.get(), path) ? std::move(inherited) : open_file(path);
     if (!file) return start_error("cannot open " + resource + " " + path, errno);
     struct flock lock = whole_file_lock(file.get());
     if (::fcntl(file.get(), F_OFD_SETLK, &lock) == 0) {

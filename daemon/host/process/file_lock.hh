@@ -40,8 +40,8 @@ class FileLock {
 
  private:
   [[nodiscard]] static StartResult<FileLock> acquire(const std::string& path,
-                                                     const std::string& resource, Descriptor inherited,
-                                                     HolderWaiter* waiter);
+                                                     const std::string& resource,
+                                                     Descriptor inherited, HolderWaiter* waiter);
   explicit FileLock(Descriptor file) : file_(std::move(file)) {}
   Descriptor file_;
 };

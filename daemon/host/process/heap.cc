@@ -53,7 +53,8 @@ ScopedHugePages::ScopedHugePages() noexcept {
   (void)mallopt(M_TOP_PAD, kReservedBytes);
   // adjust_heap_top() writes just past its block, and a range that already contains a small page
   // cannot become a huge page. Start the huge pages beyond that point.
-  const std::uintptr_t first = (heap_end() + kMmapThreshold + kHugePageSize - 1) / kHugePageSize * kHugePageSize;
+  const std::uintptr_t first =
+      (heap_end() + kMmapThreshold + kHugePageSize - 1) / kHugePageSize * kHugePageSize;
   adjust_heap_top();
   // Use the large padding only once, so that later allocations cannot fail if address space is
   // limited.

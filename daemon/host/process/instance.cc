@@ -17,9 +17,11 @@ StartResult<FileLock> lock_directory(const std::string& directory, const std::st
 
 }  // namespace
 
-StartResult<DirectoryLocks> DirectoryLocks::acquire(const config::Config& config, InheritedLocks& inherited) {
+StartResult<DirectoryLocks> DirectoryLocks::acquire(const config::Config& config,
+                                                    InheritedLocks& inherited) {
   const bool restarted = static_cast<bool>(inherited[kJournalLock]);
-  auto state = lock_directory(config.state_dir, "state directory", std::move(inherited[kStateLock]));
+  auto state =
+      lock_directory(config.state_dir, "state directory", std::move(inherited[kStateLock]));
   // A code of 0 means that another process holds the lock, as opposed to an I/O error.
   if (!state && state.error().code == 0 && !restarted) {
     return tl::make_unexpected(std::move(state).error());

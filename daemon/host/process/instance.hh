@@ -52,7 +52,8 @@ class Instance {
   /// If the socket is inherited, clients are already waiting, so only a problem with the journal
   /// directory is fatal. Other problems are reported by state_lock() and lock_errors().
   [[nodiscard]] static StartResult<Instance> acquire(const config::Config& config,
-                                                     BoundSocket inherited = {}, InheritedLocks locks = {});
+                                                     BoundSocket inherited = {},
+                                                     InheritedLocks locks = {});
 
   /// The listening socket. It is non-blocking and remains owned by this object.
   [[nodiscard]] int listen_fd() const noexcept { return socket_.fd(); }
@@ -69,7 +70,9 @@ class Instance {
 
   /// Error messages for the pid file and socket locks that could not be reacquired after a crash.
   /// This happens if the file was deleted and another process created and locked a new one.
-  [[nodiscard]] const std::vector<std::string>& lock_errors() const noexcept { return lock_errors_; }
+  [[nodiscard]] const std::vector<std::string>& lock_errors() const noexcept {
+    return lock_errors_;
+  }
 
   /// Writes `pid`, the process that should receive signals, to the pid file if one is configured.
   /// Call this once the daemon is ready to serve requests.

@@ -74,7 +74,7 @@ StartResult<int> connect_until_refused(const std::string& path, const Address& a
 /// Removes a stale socket file. Fails if a process is listening, if the file is not a socket, or if
 /// it cannot be removed.
 StartResult<void> remove_stale_socket(const std::string& path, const Address& address,
-                             HolderWaiter* waiter) {
+                                      HolderWaiter* waiter) {
   struct stat status {};
   if (::lstat(path.c_str(), &status) != 0) {
     if (errno == ENOENT) return {};

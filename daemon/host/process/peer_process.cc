@@ -64,7 +64,8 @@ std::string describe_parent(pid_t pid, uid_t uid) {
   }
   constexpr std::string_view kUnsetLoginUid = "4294967295";  // (uid_t)-1: no login session
   std::string text;
-  if (const std::string login = read_proc_file(pid, "loginuid"); !login.empty() && login != kUnsetLoginUid) {
+  if (const std::string login = read_proc_file(pid, "loginuid");
+      !login.empty() && login != kUnsetLoginUid) {
     text += "login=" + login + ' ';
   }
   if (const std::string unit = unit_of(pid); !unit.empty()) {

@@ -17,7 +17,8 @@ class PidFile {
   /// preserved because they may be the pid of a running daemon that does not hold the lock, such as
   /// a stock daemon. See FileLock::acquire() for `inherited`. Fails if another process holds the
   /// lock or a system call fails.
-  [[nodiscard]] static StartResult<PidFile> open(const std::string& path, Descriptor inherited = {});
+  [[nodiscard]] static StartResult<PidFile> open(const std::string& path,
+                                                 Descriptor inherited = {});
 
   /// Truncates the file, which stays empty until publish(). Call this once it is certain that no
   /// other daemon is running.

@@ -43,7 +43,8 @@ void wait_for_exit(pid_t pid, const Descriptor& proc_dir) {
   siginfo_t info{};
   while (::waitid(P_PID, static_cast<id_t>(pid), &info, WEXITED | WNOWAIT) != 0) {
     if (errno == EINTR) continue;
-    while (is_running(proc_dir)) (void)::poll(nullptr, 0, kPollIntervalMs);  // not a child of this process
+    while (is_running(proc_dir))
+      (void)::poll(nullptr, 0, kPollIntervalMs);  // not a child of this process
     return;
   }
 }

@@ -75,7 +75,9 @@ bool poll_probe(Probe& probe) {
   return false;
 }
 
-std::string directory_lock_path(const std::string& directory) { return directory + "/" + kLockName; }
+std::string directory_lock_path(const std::string& directory) {
+  return directory + "/" + kLockName;
+}
 std::string socket_lock_path(const std::string& socket) { return socket + ".lock"; }
 
 bool contains(const std::vector<std::string>& locked, const std::string& file) {
@@ -94,15 +96,17 @@ bool matches_config(pid_t pid, const config::Config& config) {
   // A daemon whose state directory is not writable holds no lock on it. That still matches,
   // provided that it has not locked a different directory.
   std::erase_if(locked, [&](const std::string& file) {
-    return !file.ends_with(directory_lock_path("")) || contains({file}, directory_lock_path(config.journal_dir));
+    return !file.ends_with(directory_lock_path("")) ||
+           contains({file}, directory_lock_path(config.journal_dir));
   });
   return locked.empty();
 }
 
 /// Tries every lock file, because some of them may have been deleted.
 pid_t find_holder(const config::Config& config) {
-  for (const auto& file : {directory_lock_path(config.journal_dir), directory_lock_path(config.state_dir), config.pid_file,
-                           socket_lock_path(config.socket_path)}) {
+  for (const auto& file :
+       {directory_lock_path(config.journal_dir), directory_lock_path(config.state_dir),
+        config.pid_file, socket_lock_path(config.socket_path)}) {
     if (const pid_t holder = lock_holder(file); holder > 0) return holder;
   }
   return start_probe(config.socket_path).listener;
@@ -115,14 +119,16 @@ std::string already_served_message(const std::string& socket_path, pid_t pid) {
 /// Waits until `holder` replies or exits. Returns the "already served" message, or an empty string
 /// if it has exited. Fails if the deadline passes or a different process replies.
 StartResult<std::string> wait_for_reply(const config::Config& config, pid_t holder,
-                                         Clock::time_point deadline, const std::string& acquire_error) {
+                                        Clock::time_point deadline,
+                                        const std::string& acquire_error) {
   const std::string& path = config.socket_path;
   Probe probe;
   bool signalled = false;
   while (matches_config(holder, config)) {
     if (!probe.connection) probe = start_probe(path);
     if (poll_probe(probe)) {
-      if (matches_config(probe.listener, config)) return already_served_message(path, probe.listener);
+      if (matches_config(probe.listener, config))
+        return already_served_message(path, probe.listener);
       return start_error(acquire_error + "; socket " + path + " is in use by " +
                          describe_process(probe.listener));
     }
@@ -140,7 +146,8 @@ StartResult<std::string> wait_for_reply(const config::Config& config, pid_t hold
 
 }  // namespace
 
-StartResult<InstanceOrMessage> resolve_start_conflict(const config::Config& config, StartError acquire_error) {
+StartResult<InstanceOrMessage> resolve_start_conflict(const config::Config& config,
+                                                      StartError acquire_error) {
   const auto deadline = Clock::now() + kTimeout;
   bool retried = false;
   for (;;) {

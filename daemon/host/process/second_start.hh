@@ -28,7 +28,7 @@ using InstanceOrMessage = std::variant<Instance, std::string>;
 /// Otherwise returns `acquire_error`. If a matching daemon holds all the locks, the error also
 /// identifies the process that replies on the socket instead.
 [[nodiscard]] StartResult<InstanceOrMessage> resolve_start_conflict(const config::Config& config,
-                                                         StartError acquire_error);
+                                                                    StartError acquire_error);
 
 /// Returns the "already served" message if a vxenstored replies at `socket_path`. Used when the
 /// configuration file is invalid, so that only the socket path is known.

@@ -14,7 +14,7 @@ namespace vxs::process {
 struct XenPresence {
   bool present = false;   ///< the daemon should serve guests
   bool required = false;  ///< start-up must fail if guests cannot be served
-  std::string message;   ///< a single line for the log; never empty
+  std::string message;    ///< a single line for the log; never empty
 };
 
 /// The paths to check. The defaults are those of a real host.

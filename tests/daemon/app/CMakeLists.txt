@@ -2,10 +2,10 @@ vxs_test(daemon_checkpointer_test
   SOURCES checkpointer_test.cc
   LINK vxs_app vxs_journal_test_support)
 
-vxs_test(daemon_history_line_test
+vxs_test(daemon_history_continuity_test
   SOURCES history_continuity_test.cc live_updater_test.cc
   LINK vxs_app vxs_test_support)
-add_dependencies(daemon_history_line_test vxenstored)
+add_dependencies(daemon_history_continuity_test vxenstored)
 
 vxs_test(daemon_split_store_test
   SOURCES split_store_test.cc

@@ -19,7 +19,7 @@
 #include "tests/support/eventually.hh"
 
 namespace {
-thread_local std::size_t freed = 0;    // number of blocks freed by this thread
+thread_local std::size_t freed = 0;            // number of blocks freed by this thread
 thread_local bool exempt_from_faults = false;  // if set, allocations on this thread never fail
 // Number of allocations that succeed before one throws std::bad_alloc. Negative values disable the
 // fault.
@@ -27,7 +27,9 @@ std::atomic<int> allocations_until_failure = -1;
 }  // namespace
 
 void* operator new(std::size_t size) {
-  if (!exempt_from_faults && allocations_until_failure.load() >= 0 && allocations_until_failure.fetch_sub(1) == 0) throw std::bad_alloc();
+  if (!exempt_from_faults && allocations_until_failure.load() >= 0 &&
+      allocations_until_failure.fetch_sub(1) == 0)
+    throw std::bad_alloc();
   if (void* p = std::malloc(size)) return p;
   throw std::bad_alloc();
 }

@@ -18,9 +18,9 @@
 
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
@@ -186,9 +186,9 @@ TEST_F(Hangup, I9_ReportsSettingsThatRequireRestart) {
   const std::string other_socket = dir_.path() + "/socket";
   const std::string messages =
       reload("socket = '" + other_socket + "'\ndurability = 'disk'\n[quota]\nnodes = 7\n",
-              "quota.nodes: 1000 -> 7");
-  EXPECT_THAT(messages, HasSubstr("socket: \"" + daemon_->socket_path() + "\" -> \"" + other_socket +
-                              "\" requires a restart\n"));
+             "quota.nodes: 1000 -> 7");
+  EXPECT_THAT(messages, HasSubstr("socket: \"" + daemon_->socket_path() + "\" -> \"" +
+                                  other_socket + "\" requires a restart\n"));
   EXPECT_THAT(messages, HasSubstr("durability: process -> disk requires a restart\n"));
   EXPECT_NE(::access(other_socket.c_str(), F_OK), 0);
   EXPECT_EQ(global("nodes"), "7");
@@ -227,7 +227,8 @@ TEST_F(Hangup, Bug_CrashDoesNotApplyRestartOnlySettings) {
     EXPECT_EQ(read(client, "/a"), "v");
     EXPECT_EQ(global("nodes"), "7");
     EXPECT_NE(::access(other_socket.c_str(), F_OK), 0);
-    EXPECT_TRUE(wait_for_log("socket: ") && wait_for_log("requires a restart")) << daemon_->output();
+    EXPECT_TRUE(wait_for_log("socket: ") && wait_for_log("requires a restart"))
+        << daemon_->output();
   }
 }
 

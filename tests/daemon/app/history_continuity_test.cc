@@ -28,7 +28,8 @@ TEST(HistoryContinuity, StoreCreatedWithoutHistoryDivergesFromOlderHistory) {
   for (const Seq history_seq : {1U, 50U, 5000U}) {
     EXPECT_EQ(check_continuity(off, history_seq, 200), HistoryContinuity::kDiverged) << history_seq;
   }
-  EXPECT_EQ(check_continuity(off, 0, 200), HistoryContinuity::kContinuous) << "the history is empty";
+  EXPECT_EQ(check_continuity(off, 0, 200), HistoryContinuity::kContinuous)
+      << "the history is empty";
   // Every start reports divergence until the history contains records written after the mark.
   const HistoryMark on = mark_with_history(off, HistoryContinuity::kDiverged, 5200);
   EXPECT_EQ(check_continuity(on, 5000, 5300), HistoryContinuity::kDiverged);

@@ -150,15 +150,18 @@ TEST_P(SocketPathInEachMode, A1_RebindsOnlyAfterStockDaemonExits) {
   for (const std::string kind : {"c", "ocaml"}) {
     SCOPED_TRACE(kind);
     StockProcess stock(kind, daemon_->dir());
-    ASSERT_TRUE(eventually([&] { return read_as_new_client() == "ENOENT"; })) << "the stock daemon serves";
+    ASSERT_TRUE(eventually([&] { return read_as_new_client() == "ENOENT"; }))
+        << "the stock daemon serves";
     ++events;
-    ASSERT_TRUE(eventually([&] { return count(daemon_->output(), kUnreachableMessage) == events; }));
+    ASSERT_TRUE(
+        eventually([&] { return count(daemon_->output(), kUnreachableMessage) == events; }));
     EXPECT_THAT(daemon_->output(),
                 HasSubstr("in use by pid " + std::to_string(stock.process().pid()) + " ("));
     EXPECT_EQ(read(*existing_client_, "/a"), "ours");
     std::this_thread::sleep_for(4500ms);  // two more periodic checks
     EXPECT_EQ(read_as_new_client(), "ENOENT") << "must not steal a running daemon's socket";
-    EXPECT_EQ(count(daemon_->output(), kUnreachableMessage), events) << "one log line per replacement";
+    EXPECT_EQ(count(daemon_->output(), kUnreachableMessage), events)
+        << "one log line per replacement";
     stock.process().kill9();
     EXPECT_TRUE(wait_until_rebound());
     EXPECT_EQ(read(*existing_client_, "/a"), "ours");

@@ -23,19 +23,20 @@ class LiveUpdaterTest : public CoreTest {
   int stops = 0;
   daemon::LiveUpdater updater{
       server.live_update(), nullptr, 60s,
-      daemon::LiveUpdater::Hooks{.check_update_allowed = [] { return tl::expected<void, std::string>(); },
-                                 .checkpoint_busy = [this] { return busy; },
-                                 .start_checkpoint =
-                                     [this] {
-                                       ++checkpoints;
-                                       return true;
-                                     },
-                                 .stop = [this]() -> tl::expected<daemon::UpdateMarker, std::string> {
-                                   ++stops;
-                                   return tl::unexpected(std::string("stopped"));
-                                 },
-                                 .release_marker = [] {},
-                                 .schedule_step = [] {}}};
+      daemon::LiveUpdater::Hooks{
+          .check_update_allowed = [] { return tl::expected<void, std::string>(); },
+          .checkpoint_busy = [this] { return busy; },
+          .start_checkpoint =
+              [this] {
+                ++checkpoints;
+                return true;
+              },
+          .stop = [this]() -> tl::expected<daemon::UpdateMarker, std::string> {
+            ++stops;
+            return tl::unexpected(std::string("stopped"));
+          },
+          .release_marker = [] {},
+          .schedule_step = [] {}}};
 };
 
 // Regression test: `live-update -s` never received a reply if the disk hung during a checkpoint.
@@ -48,7 +49,8 @@ TEST_F(LiveUpdaterTest, Bug_H5_TimesOutWaitingForHungCheckpoint) {
   send_request(requester, wire::kControl, zstrings({"live-update", "-s", "-t", "1"}));
   EXPECT_TRUE(updater.step());
   EXPECT_TRUE(take_output(requester).empty()) << "the reply is still pending";
-  while (updater.step() && std::chrono::steady_clock::now() < start_time + support::kDefaultTimeout) {
+  while (updater.step() &&
+         std::chrono::steady_clock::now() < start_time + support::kDefaultTimeout) {
     std::this_thread::sleep_for(5ms);
   }
   const auto replies = take_output(requester);

@@ -79,8 +79,8 @@ TEST_P(LostDirectory, RecreatesJournalWithCurrentState) {
   for (const bool remove_directory : {true, false, true}) {
     SCOPED_TRACE(remove_directory ? "remove the directory" : "remove all files except the lock");
     if (remove_directory) support::remove_busy_directory(daemon_->journal_dir());
-    for (const auto& entry :
-         remove_directory ? fs::directory_iterator() : fs::directory_iterator(daemon_->journal_dir())) {
+    for (const auto& entry : remove_directory ? fs::directory_iterator()
+                                              : fs::directory_iterator(daemon_->journal_dir())) {
       if (entry.path().filename() != ".lock") support::remove_busy_directory(entry.path());
     }
     ASSERT_EQ(write(*client_, "/meanwhile", std::to_string(times)), "");

@@ -13,8 +13,8 @@
 namespace vxs::test {
 namespace {
 
-using daemon::PoisonReports;
 using daemon::PoisonReport;
+using daemon::PoisonReports;
 using testing::HasSubstr;
 
 PoisonReport request() {

@@ -102,7 +102,8 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
     EXPECT_THAT(found, Contains(name));
     const Config after = config::merge_after_crash(next, config_);
     for (const auto& setting : daemon::settings()) {
-      EXPECT_EQ(setting.format(after), setting.format(setting.apply ? next : config_)) << setting.name;
+      EXPECT_EQ(setting.format(after), setting.format(setting.apply ? next : config_))
+          << setting.name;
     }
     // These two keys also change the defaults of other paths.
     if (name != "run-dir" && name != "durability") {

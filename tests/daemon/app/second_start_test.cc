@@ -46,8 +46,8 @@ struct Outcome {
 /// Returns a command line that starts an unsupervised daemon with the same paths as `first`,
 /// followed by `args`. If an option is repeated, the last value wins.
 support::Command second_daemon_command(const support::VxenstoredProcess& first,
-                                const std::vector<std::string>& args, const std::string& output,
-                                const std::string& run_dir = "") {
+                                       const std::vector<std::string>& args,
+                                       const std::string& output, const std::string& run_dir = "") {
   support::Command command;
   command.argv = {support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored",
                   "--xen",
@@ -65,8 +65,8 @@ support::Command second_daemon_command(const support::VxenstoredProcess& first,
   return command;
 }
 
-Outcome start_second_daemon(const support::VxenstoredProcess& first, const std::vector<std::string>& args,
-                     const std::string& run_dir = "") {
+Outcome start_second_daemon(const support::VxenstoredProcess& first,
+                            const std::vector<std::string>& args, const std::string& run_dir = "") {
   const support::TempDir files;
   const auto command = second_daemon_command(first, args, files.path() + "/output", run_dir);
   support::ChildProcess second(command);
@@ -104,7 +104,8 @@ TEST_F(SecondStart, Bug_I8_SucceedsIfStoreIsAlreadyServed) {
   for (const auto& args : variants) {
     const auto second = start_second_daemon(first_, args);
     EXPECT_EQ(second.status, 0) << second.text;
-    EXPECT_THAT(second.text, AllOf(HasSubstr("already served"), HasSubstr(format_pid(first_.pid()))));
+    EXPECT_THAT(second.text,
+                AllOf(HasSubstr("already served"), HasSubstr(format_pid(first_.pid()))));
     expect_served();
   }
 }
@@ -144,8 +145,8 @@ TEST_F(SecondStart, Bug_I8_TakesOverFromDaemonThatIsShuttingDown) {
   support::ChildProcess second(second_daemon_command(first_, {"--no-fork"}, output));
   auto continue_task = run_after_delay([&] { (void)::kill(daemon, SIGCONT); });
   EXPECT_EQ(first_.process().wait(support::kDefaultTimeout), 0);
-  ASSERT_NO_THROW(
-      support::wait_for_daemon_ready(second, first_.socket_path(), output, support::kDefaultTimeout));
+  ASSERT_NO_THROW(support::wait_for_daemon_ready(second, first_.socket_path(), output,
+                                                 support::kDefaultTimeout));
   WireClient client(first_.socket_path());
   EXPECT_EQ(client.call(support::kRead, zstrings({"/kept"})).payload, "1");
   second.signal(SIGTERM);
@@ -162,8 +163,8 @@ TEST_F(SecondStart, Bug_I8_SucceedsAfterDaemonFilesWereRemoved) {
     const auto second = start_second_daemon(first_, {});
     EXPECT_EQ(second.status, 0) << second.text;
     // A rebound socket reports the daemon's pid until it has been passed to the supervisor.
-    EXPECT_THAT(second.text,
-                testing::AnyOf(HasSubstr(format_pid(first_.pid())), HasSubstr(format_pid(first_.daemon()))));
+    EXPECT_THAT(second.text, testing::AnyOf(HasSubstr(format_pid(first_.pid())),
+                                            HasSubstr(format_pid(first_.daemon()))));
     EXPECT_EQ(client_.call(support::kRead, zstrings({"/"})).error(), "");
   }
 }
@@ -192,7 +193,7 @@ TEST_F(SecondStart, Bug_I8_SucceedsWithInvalidConfigurationIfAlreadyServed) {
   const std::string file = first_.dir() + "/faulty.toml";
   std::ofstream(file) << "no-such-key = 1\n";
   const std::vector<std::vector<std::string>> variants{{"--config", file},
-                                                    {"--config", file, "--no-fork"}};
+                                                       {"--config", file, "--no-fork"}};
   for (const auto& args : variants) {
     const auto second = start_second_daemon(first_, args);
     EXPECT_EQ(second.status, 0) << second.text;
@@ -217,17 +218,21 @@ TEST_F(SecondStart, FailsIfAnotherDaemonOwnsSocket) {
   ASSERT_EQ(::rename(stock.socket_path().c_str(), first_.socket_path().c_str()), 0);
   const auto second = start_second_daemon(first_, {});
   EXPECT_EQ(second.status, 1);
-  EXPECT_THAT(second.text, AllOf(HasSubstr(format_pid(first_.pid())), HasSubstr(format_pid(stock.pid()))));
+  EXPECT_THAT(second.text,
+              AllOf(HasSubstr(format_pid(first_.pid())), HasSubstr(format_pid(stock.pid()))));
 }
 
 // The first daemon needs each of these paths again once its supervisor has restarted it.
 TEST_F(SecondStart, Bug_CannotTakeLocksOfRestartingDaemon) {
   ASSERT_EQ(client_.call(support::kWrite, zstrings({"/kept"}) + "1").error(), "");
   const support::TempDir scratch("/dev/shm");
-  const std::vector<std::string> separate_args{
-      "--no-fork",        "--state-dir",           scratch.path() + "/state",
-      "--journal-dir",    scratch.path() + "/journal", "--pid-file",
-      scratch.path() + "/pid"};
+  const std::vector<std::string> separate_args{"--no-fork",
+                                               "--state-dir",
+                                               scratch.path() + "/state",
+                                               "--journal-dir",
+                                               scratch.path() + "/journal",
+                                               "--pid-file",
+                                               scratch.path() + "/pid"};
   const std::pair<std::string, std::string> shared[] = {{"--state-dir", first_.state_dir()},
                                                         {"--journal-dir", first_.journal_dir()},
                                                         {"--pid-file", first_.dir() + "/pid"}};
@@ -261,10 +266,10 @@ TEST_F(SecondStart, Bug_TakingOverRemovedFilesDoesNotBlockRestart) {
   }
   const support::TempDir scratch("/dev/shm");
   const std::string output = scratch.path() + "/output";
-  support::ChildProcess other(
-      second_daemon_command(first_, {"--no-fork", "--journal-dir", scratch.path() + "/journal"}, output));
-  ASSERT_NO_THROW(
-      support::wait_for_daemon_ready(other, first_.socket_path(), output, support::kDefaultTimeout));
+  support::ChildProcess other(second_daemon_command(
+      first_, {"--no-fork", "--journal-dir", scratch.path() + "/journal"}, output));
+  ASSERT_NO_THROW(support::wait_for_daemon_ready(other, first_.socket_path(), output,
+                                                 support::kDefaultTimeout));
   first_.resume_supervisor();
   EXPECT_EQ(client_.call(support::kRead, zstrings({"/kept"})).payload, "1");
   for (const char* lost : {"pid file", "socket lock", "state directory lock"}) {
@@ -281,11 +286,11 @@ TEST_F(SecondStart, Bug_TakingOverRemovedFilesDoesNotBlockRestart) {
 // A stale pid file would prevent Xen's launch script from starting the daemon again.
 TEST_F(SecondStart, Bug_I5_FailedStartLeavesNoPidFile) {
   const support::TempDir scratch("/dev/shm");
-  const auto failed =
-      start_second_daemon(first_,
-                   {"--no-fork", "--xen", "on", "--state-dir", scratch.path() + "/state",
-                    "--journal-dir", scratch.path() + "/journal", "--pid-file", scratch.path() + "/pid"},
-                   scratch.path());
+  const auto failed = start_second_daemon(
+      first_,
+      {"--no-fork", "--xen", "on", "--state-dir", scratch.path() + "/state", "--journal-dir",
+       scratch.path() + "/journal", "--pid-file", scratch.path() + "/pid"},
+      scratch.path());
   EXPECT_EQ(failed.status, 1) << failed.text;
   EXPECT_FALSE(std::filesystem::exists(scratch.path() + "/pid"));
 }

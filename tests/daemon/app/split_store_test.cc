@@ -7,9 +7,9 @@
 #include <optional>
 #include <thread>
 
+#include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/eventually.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -23,12 +23,12 @@ using testing::Not;
 constexpr std::uint32_t kStore = 3;
 
 std::string request(FrameClient& client, std::uint32_t type, std::string_view payload,
-                std::uint32_t tx = 0) {
+                    std::uint32_t tx = 0) {
   const Frame frame = client.call(type, payload, tx);
   return frame.is_error() ? frame.error() : std::string(frame.payload.c_str());
 }
 std::string request(FrameClient& client, std::uint32_t type,
-                std::initializer_list<std::string_view> strings) {
+                    std::initializer_list<std::string_view> strings) {
   return request(client, type, std::string_view(zstrings(strings)));
 }
 std::string write(FrameClient& client, std::string_view path, std::string_view value = "v") {
@@ -157,7 +157,8 @@ TEST_F(SplitStoreWithDom0, B15_B16_F5_StoreAndControlDomainsCannotBeReleasedOrTa
     EXPECT_EQ(request(dom0_, kIntroduce, {domid, "1", "9"}), "EINVAL") << domid;
     EXPECT_EQ(request(dom0_, kIsDomainIntroduced, {domid}), "T") << domid;
   }
-  EXPECT_EQ(request(dom0_, kIntroduce, std::string_view(dom0_.introduce_payload())), "OK") << "unchanged";
+  EXPECT_EQ(request(dom0_, kIntroduce, std::string_view(dom0_.introduce_payload())), "OK")
+      << "unchanged";
   EXPECT_EQ(request(dom0_, kRelease, {"7"}), "ENOENT");
   EXPECT_EQ(request(dom0_, kSetTarget, {"5", "7"}), "ENOENT");
   EXPECT_EQ(request(dom0_, kRelease, {"5"}), "OK");

@@ -30,15 +30,17 @@ class ManualClock final : public daemon::Clock {
 class CollectingObserver final : public daemon::Observer {
  public:
   std::vector<std::string> warnings, infos, errors;
-  std::vector<int> lost_errnos;            // errno of each journal loss (fatal in a real daemon)
+  std::vector<int> lost_errnos;     // errno of each journal loss (fatal in a real daemon)
   std::vector<std::string> traced;  // "acc" and "wrl" trace events, if enabled by enable_trace()
-  void enable_trace(logging::TraceSwitch which) { enabled_switches_ |= static_cast<std::uint8_t>(which); }
+  void enable_trace(logging::TraceSwitch which) {
+    enabled_switches_ |= static_cast<std::uint8_t>(which);
+  }
   void request_in(const daemon::Connection&, const protocol::Header&, std::string_view) override {}
   void message_out(logging::TraceDirection, const daemon::Connection&, const protocol::Header&,
                    std::string_view) override {}
   void object_event(bool, std::string_view, const void*) override {}
   void usage_changed(DomId domid, std::string_view resource, std::uint64_t current,
-             std::int64_t delta) override {
+                     std::int64_t delta) override {
     traced.push_back(fmt::format("{} {} {} ({:+})", domid, resource, current, delta));
   }
   void rate_limited(DomId domid, std::string_view message) override {
@@ -55,7 +57,9 @@ class CoreTest : public testing::Test {
   explicit CoreTest(FakeJournal::Mode mode = FakeJournal::Mode::kImmediate,
                     daemon::ServerOptions options = {}, daemon::Rings* rings = nullptr)
       : journal(mode),
-        head(stats, perms, store::Tree(stats, make_perms({{0}}), make_perms({{0}}), make_perms({{0}, world_readable()})),
+        head(stats, perms,
+             store::Tree(stats, make_perms({{0}}), make_perms({{0}}),
+                         make_perms({{0}, world_readable()})),
              0),
         domains(0, {}),
         server(options, journal, clock, head, domains, observer,
@@ -81,7 +85,7 @@ class CoreTest : public testing::Test {
 
   // Submits a request. Its reply appears in read_stdout() once it has been released.
   void send_request(daemon::Connection& connection, std::uint32_t type, std::string_view payload,
-             std::uint32_t tx_id = 0) {
+                    std::uint32_t tx_id = 0) {
     ASSERT_TRUE(connection.ready());
     server.handle(connection,
                   protocol::Header{.type = type,

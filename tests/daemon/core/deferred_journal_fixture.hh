@@ -15,7 +15,8 @@ namespace vxs::test {
 class DeferredJournalTest : public CoreTest {
  protected:
   DeferredJournalTest() : CoreTest(FakeJournal::Mode::kDeferred) {}
-  explicit DeferredJournalTest(daemon::ServerOptions options) : CoreTest(FakeJournal::Mode::kDeferred, options) {}
+  explicit DeferredJournalTest(daemon::ServerOptions options)
+      : CoreTest(FakeJournal::Mode::kDeferred, options) {}
 
   void make_durable() {
     server.end_iteration();

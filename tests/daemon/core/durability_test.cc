@@ -119,7 +119,8 @@ TEST_F(DeferredJournalTest, HoldsReadReplyUntilHeadIsDurable) {
   send_request(writer, wire::kWrite, zstrings({"/a"}) + "1");
   send_request(reader, wire::kRead, zstrings({"/a"}));
   auto& other = connect();
-  send_request(other, wire::kGetPerms, zstrings({"/"}));  // waits although the write does not affect it
+  send_request(other, wire::kGetPerms,
+               zstrings({"/"}));  // waits although the write does not affect it
   EXPECT_THAT(take_output(reader), IsEmpty());
   EXPECT_THAT(take_output(other), IsEmpty());
   make_durable();

@@ -18,7 +18,7 @@ class FakeJournal final : public store::Journal {
   enum class Mode {
     kImmediate,  // durable when append() returns
     kOnFlush,    // durable when flush() returns, as with pwrite segments
-    kDeferred,      // durable when the test calls mark_durable(), as with a sync thread
+    kDeferred,   // durable when the test calls mark_durable(), as with a sync thread
   };
   explicit FakeJournal(Mode mode) : mode_(mode) {}
 

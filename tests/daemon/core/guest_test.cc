@@ -105,7 +105,8 @@ TEST_F(Guest, Path_C5_LimitIs2048BytesExcludingDomainPath) {
   EXPECT_EQ(write(guest, path_of_length(domain_path, 2049), "1"), "EINVAL");
   EXPECT_EQ(write(guest, path_of_length("/", 2047), "1"), "OK");
   EXPECT_EQ(write(guest, path_of_length("/", 2048), "1"), "EINVAL");
-  EXPECT_EQ(call(guest, wire::kWatch, zstrings({path_of_length(domain_path, 2049), "t"})), "EINVAL");
+  EXPECT_EQ(call(guest, wire::kWatch, zstrings({path_of_length(domain_path, 2049), "t"})),
+            "EINVAL");
   EXPECT_EQ(write(dom0, path_of_length("/", 3071), "1"), "OK");
   EXPECT_EQ(write(dom0, path_of_length("/", 3072), "1"), "EINVAL");
 }
@@ -270,7 +271,8 @@ TEST_F(Guest, Watch_D14_SpecialEventsAreNotMerged) {
   const store::Watch& registered = *domains.watches_in_order(watcher.id()).front();
   server.delivery().send_event(watcher, registered, "@releaseDomain", 0);
   server.delivery().send_event(watcher, registered, "@releaseDomain", 0);
-  EXPECT_THAT(take_output(watcher), ElementsAre("event @releaseDomain t", "event @releaseDomain t"));
+  EXPECT_THAT(take_output(watcher),
+              ElementsAre("event @releaseDomain t", "event @releaseDomain t"));
 }
 
 TEST_F(Guest, Watch_D19_SetPermsOnSpecialNodeFiresNothingAndUnknownNameIsEnoent) {
@@ -324,7 +326,8 @@ TEST_F(Guest, Events_A14_StalledClientStaysConnectedAndQueueIsCoalescedAtLimit) 
   EXPECT_EQ(events.front(), "event /big " + token);
   EXPECT_EQ(events.back(), "event /big/n7999 " + token);
   EXPECT_EQ(write(dom0, "/big/n1", "x"), "OK");
-  EXPECT_THAT(take_output(idle), ElementsAre("event /big/n1 " + token)) << "normal delivery has resumed";
+  EXPECT_THAT(take_output(idle), ElementsAre("event /big/n1 " + token))
+      << "normal delivery has resumed";
 }
 
 TEST_F(Guest, Watch_J9_DropsEventThatExceedsMaxPayload) {

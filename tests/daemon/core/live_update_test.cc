@@ -117,7 +117,8 @@ TEST_F(LiveUpdate, H4_PassesRequestedOptionsToHost) {
 TEST_F(LiveUpdate, H4_RejectsInvalidVersionAndKeepsSession) {
   ASSERT_EQ(control(owner, "-f", "/new"), "OK");
   for (const char* version : {"0", "3", "-1", "4294967298", "garbage", ""}) {
-    EXPECT_EQ(control(owner, "-s", "-v", version), "Migration stream version not supported.") << version;
+    EXPECT_EQ(control(owner, "-s", "-v", version), "Migration stream version not supported.")
+        << version;
   }
   EXPECT_EQ(control(owner, "-s", "-v"), "EINVAL");
   EXPECT_THAT(host.requests, IsEmpty());

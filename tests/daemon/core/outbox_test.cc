@@ -50,7 +50,8 @@ std::vector<std::string> colliding_tokens(std::size_t count) {
   path_state = (0xc70f6907 ^ (32 * kMultiplier) ^ (shift(path_state * kMultiplier) * kMultiplier));
   path_state *= kMultiplier;
   for (std::uint64_t first = 0x0101'0101'0101'0101; tokens.size() < count; ++first) {
-    const std::uint64_t state = (path_state ^ (shift(first * kMultiplier) * kMultiplier)) * kMultiplier;
+    const std::uint64_t state =
+        (path_state ^ (shift(first * kMultiplier) * kMultiplier)) * kMultiplier;
     const std::string token = bytes(first) + bytes(shift(state * inverse) * inverse) + "1234567";
     if (token.find('\0') == std::string::npos) tokens.push_back(token);
   }
@@ -120,7 +121,8 @@ TEST(Outbox, CompactionPreservesHeldMessages) {
   for (int i = 0; i < 100; ++i) reply(outbox, std::string(1000, 's'), 1, 1);
   EXPECT_TRUE(outbox.append_event("/waits", "t", true, 2, 1));
   reply(outbox, "and so does this", 3, 1);
-  EXPECT_EQ(take_payloads(outbox).size(), 100U);  // triggers compaction; the held messages must stay intact
+  EXPECT_EQ(take_payloads(outbox).size(),
+            100U);  // triggers compaction; the held messages must stay intact
   EXPECT_EQ(outbox.unsent(), 2 * protocol::kHeaderSize + 9 + 16);
   outbox.release(2);
   EXPECT_EQ(take_payloads(outbox), Payloads{"/waits|t|"});

@@ -26,7 +26,8 @@ class AttachedOutbox final : public daemon::Outbox {
   // durable.
   bool append_event(std::string_view path, std::string_view token, bool merge, Seq required,
                     Seq durable) {
-    return append_event(path, token, {.merge = merge, .required = required > durable ? required : 0});
+    return append_event(path, token,
+                        {.merge = merge, .required = required > durable ? required : 0});
   }
 };
 

@@ -64,7 +64,8 @@ TEST_F(BaseCountLimitOnDisk, Bug_EndOfIterationDoesNotRebaseTransactions) {
 
 class RebaseStepLimit : public CoreTest {
  protected:
-  RebaseStepLimit() : CoreTest(FakeJournal::Mode::kImmediate, options_with({.age_us = 1000, .steps = 50})) {}
+  RebaseStepLimit()
+      : CoreTest(FakeJournal::Mode::kImmediate, options_with({.age_us = 1000, .steps = 50})) {}
 };
 
 TEST_F(RebaseStepLimit, TickStaysWithinStepBudget) {
@@ -90,7 +91,8 @@ TEST_F(RebaseStepLimit, TickStaysWithinStepBudget) {
 class SnapshotMemoryLimit : public CoreTest {
  protected:
   static constexpr std::size_t kLimit = 1U << 20;
-  SnapshotMemoryLimit() : CoreTest(FakeJournal::Mode::kImmediate, options_with({.bytes = kLimit})) {}
+  SnapshotMemoryLimit()
+      : CoreTest(FakeJournal::Mode::kImmediate, options_with({.bytes = kLimit})) {}
 };
 
 // Memory is bounded by the limit plus the data written between two ticks (here 200 nodes, in
@@ -127,7 +129,8 @@ TEST_F(SnapshotMemoryLimit, TicksBoundMemoryOfThousandTransactions) {
 
 class SnapshotMemoryOverLimit : public CoreTest {
  protected:
-  SnapshotMemoryOverLimit() : CoreTest(FakeJournal::Mode::kImmediate, options_with({.bytes = 16 * 1024, .steps = 2})) {}
+  SnapshotMemoryOverLimit()
+      : CoreTest(FakeJournal::Mode::kImmediate, options_with({.bytes = 16 * 1024, .steps = 2})) {}
 };
 
 TEST_F(SnapshotMemoryOverLimit, RebasesInStepsUntilBelowLimit) {

@@ -27,7 +27,7 @@ class Adoption : public LifecycleTest {
   void restart_with_tree_only() {
     const store::Tree tree = core->head.tree();
     core = std::make_unique<DaemonCore>(journal, &hypervisor, rings, perms, stats, tree,
-                                    journal.last_seq());
+                                        journal.last_seq());
     rings.rings.clear();
     server().recover({}, hypervisor.list(), [this] { return attach_dom0_ring(); });
     server().clean_up_dead_domains();
@@ -60,9 +60,9 @@ TEST_F(Adoption, RunningDomainKeepsItsNodesAndIsServed) {
     EXPECT_EQ(is_introduced(domid), "F") << domid;
   }
   EXPECT_THAT(core->observer.warnings, ElementsAre(HasSubstr("adopted 1 running domain missing"),
-                                                  HasSubstr("removed 1 orphaned node of dom6"),
-                                                  HasSubstr("removed 1 orphaned node of dom7"),
-                                                  HasSubstr("removed 1 orphaned node of dom8")));
+                                                   HasSubstr("removed 1 orphaned node of dom6"),
+                                                   HasSubstr("removed 1 orphaned node of dom7"),
+                                                   HasSubstr("removed 1 orphaned node of dom8")));
   expect_index_matches();
   destroy_domain(5);
   EXPECT_EQ(device(5), "ENOENT");

@@ -334,7 +334,7 @@ TEST_F(Destruction, Bug_RemovesNodesOfUnknownDomainsOnceJournalRecovers) {
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
   const store::Tree tree = core->head.tree();
   core = std::make_unique<DaemonCore>(journal, &hypervisor, rings, perms, stats, tree,
-                                  journal.last_seq());
+                                      journal.last_seq());
   rings.rings.clear();
   journal.append_errno = ENOSPC;
   server().recover({}, hypervisor.list(), [this] { return attach_dom0_ring(); });

@@ -20,7 +20,7 @@ namespace vxs::test {
 class FakeHypervisor final : public daemon::Hypervisor {
  public:
   std::map<DomId, daemon::DomainInfo> domain_table;
-  int query_errno = 0;      // if non-zero, domain queries fail with this errno
+  int query_errno = 0;  // if non-zero, domain queries fail with this errno
   int query_count = 0;  // number of calls to domain()
 
   std::function<bool(DomId)> is_mapped = [](DomId) { return false; };
@@ -38,7 +38,9 @@ class FakeHypervisor final : public daemon::Hypervisor {
     reuse_domids();
   }
   // Simulates XEN_DOMCTL_setdomainhandle.
-  void set_handle(DomId domid, std::uint8_t first_byte) { domain_table.at(domid).handle = {first_byte}; }
+  void set_handle(DomId domid, std::uint8_t first_byte) {
+    domain_table.at(domid).handle = {first_byte};
+  }
   std::vector<daemon::DomainInfo> list() {
     reuse_domids();
     std::vector<daemon::DomainInfo> all;
@@ -94,10 +96,10 @@ class FakeRings final : public daemon::Rings {
     bool operator==(const Ring&) const = default;
   };
   std::map<DomId, Ring> rings;
-  std::set<DomId> broken;               // attach() fails with EINVAL: no such port
-  std::set<DomId> replaced;             // the page and port belong to a new domain
+  std::set<DomId> broken;                    // attach() fails with EINVAL: no such port
+  std::set<DomId> replaced;                  // the page and port belong to a new domain
   std::set<DomId> out_of_memory;             // attach() fails with ENOMEM
-  std::set<daemon::Port> unbindable;    // attach() fails with EINVAL for these ports
+  std::set<daemon::Port> unbindable;         // attach() fails with EINVAL for these ports
   std::map<DomId, daemon::Port> page_ports;  // evtchn_port field of each ring page (A23)
   std::vector<std::string> log;
 

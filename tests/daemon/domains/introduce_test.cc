@@ -311,7 +311,8 @@ TEST_F(Introduce, Bug_SetPermsDoesNotFloodLogOnHypervisorErrors) {
   hypervisor.query_errno = EBUSY;
   core->observer.warnings.clear();
   for (int i = 0; i < 20; ++i) {
-    EXPECT_EQ(set_perms(guest5, "/mine", {"n5", "r100", "r101", "r" + std::to_string(200 + i)}), "OK");
+    EXPECT_EQ(set_perms(guest5, "/mine", {"n5", "r100", "r101", "r" + std::to_string(200 + i)}),
+              "OK");
   }
   EXPECT_EQ(core->observer.warnings.size(), 1U);
   core->clock.now_us += 10'000'000;

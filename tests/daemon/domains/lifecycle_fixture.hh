@@ -21,8 +21,8 @@ namespace vxs::test {
 class DaemonCore {
  public:
   DaemonCore(store::Journal& journal, FakeHypervisor* hypervisor, FakeRings& rings,
-          store::PermTable& perms, store::TreeStats& stats, store::Tree tree, Seq seq,
-          daemon::ServerOptions options = {}, DomId store_domid = 0)
+             store::PermTable& perms, store::TreeStats& stats, store::Tree tree, Seq seq,
+             daemon::ServerOptions options = {}, DomId store_domid = 0)
       : domains(store_domid, {}),
         head(stats, perms, std::move(tree), seq),
         server(options, journal, clock, head, domains, observer,
@@ -38,10 +38,10 @@ class DaemonCore {
 class LifecycleTest : public testing::Test {
  protected:
   explicit LifecycleTest(FakeJournal::Mode mode = FakeJournal::Mode::kImmediate,
-                    daemon::ServerOptions options = {})
+                         daemon::ServerOptions options = {})
       : journal(mode) {
-    core = std::make_unique<DaemonCore>(journal, &hypervisor, rings, perms, stats, initial_tree(), 0,
-                                    options);
+    core = std::make_unique<DaemonCore>(journal, &hypervisor, rings, perms, stats, initial_tree(),
+                                        0, options);
     hypervisor.is_mapped = [this](DomId domid) { return rings.rings.contains(domid); };
     hypervisor.create_domain(0, 0);
     core->server.recover({}, hypervisor.list(), [this] { return attach_dom0_ring(); });
@@ -79,7 +79,7 @@ class LifecycleTest : public testing::Test {
   }
 
   void send_request(daemon::Connection& connection, std::uint32_t type, std::string_view payload,
-             std::uint32_t tx_id = 0) {
+                    std::uint32_t tx_id = 0) {
     ASSERT_TRUE(connection.ready());
     server().handle(connection,
                     protocol::Header{.type = type,
@@ -152,11 +152,12 @@ class LifecycleTest : public testing::Test {
   std::string read(daemon::Connection& connection, const std::string& path) {
     return call(connection, wire::kRead, {path});
   }
-  std::string write(daemon::Connection& connection, const std::string& path, const std::string& value) {
+  std::string write(daemon::Connection& connection, const std::string& path,
+                    const std::string& value) {
     return call(connection, wire::kWrite, std::string_view(zstrings({path}) + value));
   }
-  std::string watch(daemon::Connection& connection, const std::string& path, const std::string& token,
-                    std::optional<int> depth = {}) {
+  std::string watch(daemon::Connection& connection, const std::string& path,
+                    const std::string& token, std::optional<int> depth = {}) {
     std::string payload = zstrings({path, token});
     if (depth) payload += zstrings({std::to_string(*depth)});
     const std::string reply = call(connection, wire::kWatch, std::string_view(payload));
@@ -182,7 +183,8 @@ class LifecycleTest : public testing::Test {
   void expect_index_matches() {
     for (DomId domid = 1; domid < 32; ++domid) {
       if (core->domains.permanent(domid)) continue;
-      EXPECT_EQ(nodes_from_index(server().lifecycle().nodes(), domid), nodes_from_tree(core->head.tree(), domid))
+      EXPECT_EQ(nodes_from_index(server().lifecycle().nodes(), domid),
+                nodes_from_tree(core->head.tree(), domid))
           << domid;
     }
   }

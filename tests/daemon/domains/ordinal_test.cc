@@ -13,7 +13,7 @@ class Ordinals : public LifecycleTest {
   /// Returns the request ids in the records appended since the previous call.
   std::vector<RequestId> executed_requests() {
     std::vector<RequestId> ids(journal.requests.begin() + static_cast<std::ptrdiff_t>(seen_),
-                                journal.requests.end());
+                               journal.requests.end());
     seen_ = journal.requests.size();
     return ids;
   }

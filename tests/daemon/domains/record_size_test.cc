@@ -18,7 +18,8 @@ std::string chain(std::size_t depth, char first = 'a') {
 class RecordSize : public LifecycleTest {
  protected:
   static constexpr DomId kGuest = 30'000;
-  static constexpr std::uint64_t kLargeIncarnation = std::uint64_t{1} << 34;  // realistic after years of uptime
+  static constexpr std::uint64_t kLargeIncarnation = std::uint64_t{1}
+                                                     << 34;  // realistic after years of uptime
 
   RecordSize() {
     core->clock.now_us = 1'800'000'000'000'000;
@@ -29,15 +30,17 @@ class RecordSize : public LifecycleTest {
 
   daemon::Connection& add_guest(DomId domid) {
     hypervisor.create_domain(domid, 1, kLargeIncarnation + domid);
-    core->domains.apply(store::DomainKnown{
-        .domid = domid, .incarnation = kLargeIncarnation + domid, .handle = {1}, .unique_id = kLargeIncarnation + domid});
+    core->domains.apply(store::DomainKnown{.domid = domid,
+                                           .incarnation = kLargeIncarnation + domid,
+                                           .handle = {1},
+                                           .unique_id = kLargeIncarnation + domid});
     EXPECT_EQ(introduce(domid), "OK");
     return *rings.rings.at(domid).connection;
   }
 
   /// Executes a request and checks the size of each resulting record against the bound.
   std::string checked_call(daemon::Connection& client, std::uint32_t type, std::string_view payload,
-                  std::uint32_t tx_id = 0) {
+                           std::uint32_t tx_id = 0) {
     const std::size_t before = journal.frames.size();
     std::string reply = call(client, type, payload, tx_id);
     std::size_t bytes = protocol::kHeaderSize + payload.size();
@@ -47,13 +50,13 @@ class RecordSize : public LifecycleTest {
     }
     return reply;
   }
-  std::string checked_write(daemon::Connection& client, const std::string& path, const std::string& value,
-                       std::uint32_t tx_id = 0) {
+  std::string checked_write(daemon::Connection& client, const std::string& path,
+                            const std::string& value, std::uint32_t tx_id = 0) {
     return checked_call(client, wire::kWrite, zstrings({path}) + value, tx_id);
   }
   std::uint32_t start(daemon::Connection& client) {
-    const auto id =
-        static_cast<std::uint32_t>(std::stoul(checked_call(client, wire::kTransactionStart, zstrings({""}))));
+    const auto id = static_cast<std::uint32_t>(
+        std::stoul(checked_call(client, wire::kTransactionStart, zstrings({""}))));
     transaction_bytes_[id] = protocol::kHeaderSize + 1;
     return id;
   }
@@ -85,9 +88,11 @@ TEST_F(RecordSize, TransactionWithShortRequests) {
   for (char name = 'a'; name <= 'z'; ++name) {
     EXPECT_EQ(checked_write(*guest_, std::string(1, name), "", id), "OK");
     EXPECT_EQ(checked_write(*guest_, std::string(1, name), "1", id), "OK");
-    EXPECT_EQ(checked_call(*guest_, wire::kSetPerms, zstrings({std::string(1, name), "n30000", "r1"}), id),
+    EXPECT_EQ(checked_call(*guest_, wire::kSetPerms,
+                           zstrings({std::string(1, name), "n30000", "r1"}), id),
               "OK");
-    EXPECT_EQ(checked_call(*guest_, wire::kMkdir, zstrings({std::string(1, name) + "/a/b"}), id), "OK");
+    EXPECT_EQ(checked_call(*guest_, wire::kMkdir, zstrings({std::string(1, name) + "/a/b"}), id),
+              "OK");
     EXPECT_EQ(checked_call(*guest_, wire::kRm, zstrings({std::string(1, name)}), id), "OK");
   }
   EXPECT_EQ(end(*guest_, id), "OK");
@@ -108,7 +113,9 @@ TEST_F(RecordSize, PermissionLists) {
   while (list.size() < 4000) list += zstrings({"r" + std::to_string(1 + list.size() % 9)});
   EXPECT_EQ(checked_call(*dom0, wire::kSetPerms, list), "OK");
   EXPECT_EQ(checked_call(*guest_, wire::kMkdir, zstrings({"p"})), "OK");
-  EXPECT_EQ(checked_call(*guest_, wire::kSetPerms, zstrings({"p", "n30000", "r1", "r2", "r3", "r4"})), "OK");
+  EXPECT_EQ(
+      checked_call(*guest_, wire::kSetPerms, zstrings({"p", "n30000", "r1", "r2", "r3", "r4"})),
+      "OK");
   EXPECT_EQ(checked_call(*guest_, wire::kMkdir, zstrings({"p/q"})), "OK");
 }
 
@@ -155,7 +162,8 @@ TEST_F(RecordSize, Bug_ManyNodesInheritingDistinctPermissionLists) {
 
 TEST_F(RecordSize, RequestsThatDoNotModifyTree) {
   EXPECT_EQ(checked_call(*guest_, wire::kWatch, zstrings({"a", "t"})), "OK");
-  EXPECT_EQ(checked_call(*guest_, wire::kWatch, zstrings({chain(900), std::string(1000, 't')})), "OK");
+  EXPECT_EQ(checked_call(*guest_, wire::kWatch, zstrings({chain(900), std::string(1000, 't')})),
+            "OK");
   EXPECT_EQ(checked_call(*guest_, wire::kUnwatch, zstrings({"a", "t"})), "OK");
   EXPECT_EQ(checked_call(*guest_, wire::kResetWatches, zstrings({""})), "OK");
   hypervisor.create_domain(7, 1, kLargeIncarnation);

@@ -56,8 +56,8 @@ class Restart : public LifecycleTest {
     real_journal_ = std::move(*opened);
     ASSERT_TRUE(real_journal_->append_is_durable());
     options.first_connection = report_.last_connection + 1;
-    core = std::make_unique<DaemonCore>(*real_journal_, &hypervisor, rings, perms, stats, std::move(tree),
-                                    real_journal_->last_seq(), options);
+    core = std::make_unique<DaemonCore>(*real_journal_, &hypervisor, rings, perms, stats,
+                                        std::move(tree), real_journal_->last_seq(), options);
     replayed_ = report_.system;
     server().recover(report_.system, hypervisor.list(), [this] { return attach_dom0_ring(); });
     server().clean_up_dead_domains();
@@ -99,7 +99,7 @@ TEST_F(Restart, A25_RestoresRingsWatchesAndTargets) {
   EXPECT_EQ(read(ring(6), "/mine"), "v");
   EXPECT_EQ(write(*dom0, "/local/domain/5/data", "x"), "OK");
   EXPECT_THAT(take_events(ring(5)), ElementsAre("data relative", "/local/domain/5/data absolute",
-                                          "/local/domain/5/data deep"));
+                                                "/local/domain/5/data deep"));
   EXPECT_EQ(call(*dom0, wire::kGetQuota, {"5", "watches"}), "7");
   EXPECT_EQ(call(*dom0, wire::kGetQuota, {"5", "nodes"}), "1000");
   EXPECT_EQ(call(*dom0, wire::kGetQuota, {"nodes"}), "55");
@@ -408,8 +408,8 @@ TEST_F(Restart, RemovesNodesOfUnknownDomains) {
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
   EXPECT_EQ(put("/list", {"n0", "r5"}), "OK");
   const store::Tree tree = core->head.tree();
-  core =
-      std::make_unique<DaemonCore>(*real_journal_, &hypervisor, rings, perms, stats, tree, real_journal_->last_seq());
+  core = std::make_unique<DaemonCore>(*real_journal_, &hypervisor, rings, perms, stats, tree,
+                                      real_journal_->last_seq());
   rings.rings.clear();
   server().recover({}, hypervisor.list(), [this] { return attach_dom0_ring(); });
   server().clean_up_dead_domains();
@@ -430,13 +430,14 @@ TEST_F(Restart, RandomLifecyclesReplayToSameState) {
       const std::string path = fmt::format("/d{}/{}", random_below(6), random_below(5));
       const auto served = rings.rings.find(domid);
       daemon::Connection* client = served != rings.rings.end() &&
-                                        served->second.connection != nullptr &&
-                                        served->second.connection->ready()
-                                    ? served->second.connection
-                                    : nullptr;
+                                           served->second.connection != nullptr &&
+                                           served->second.connection->ready()
+                                       ? served->second.connection
+                                       : nullptr;
       switch (random_below(16)) {
         case 0:
-          hypervisor.create_domain(domid, ++incarnation);  // a new instance, not yet seen by the daemon
+          hypervisor.create_domain(domid,
+                                   ++incarnation);  // a new instance, not yet seen by the daemon
           break;
         case 1:
           hypervisor.domain_table.erase(domid);
@@ -450,10 +451,12 @@ TEST_F(Restart, RandomLifecyclesReplayToSameState) {
           (void)release(domid);
           break;
         case 5:
-          (void)put(path, {random_below(2) == 0 ? "n0" : "b" + text, "r" + std::to_string(1 + random_below(6))});
+          (void)put(path, {random_below(2) == 0 ? "n0" : "b" + text,
+                           "r" + std::to_string(1 + random_below(6))});
           break;
         case 6:
-          if (hypervisor.domain_table.contains(domid)) hypervisor.domain_table[domid].shutdown = random_below(2) == 0;
+          if (hypervisor.domain_table.contains(domid))
+            hypervisor.domain_table[domid].shutdown = random_below(2) == 0;
           scan();
           break;
         case 7:
@@ -469,16 +472,19 @@ TEST_F(Restart, RandomLifecyclesReplayToSameState) {
           break;
         case 10:
           (void)call(*dom0, wire::kSetQuota, {text, "watches", std::to_string(random_below(99))});
-          if (random_below(4) == 0) (void)call(*dom0, wire::kSetQuota, {"nodes", std::to_string(random_below(99))});
+          if (random_below(4) == 0)
+            (void)call(*dom0, wire::kSetQuota, {"nodes", std::to_string(random_below(99))});
           break;
         case 11:
           if (client != nullptr) (void)watch(*client, path, std::to_string(random_below(3)));
           break;
         case 12:
-          if (client != nullptr) (void)call(*client, wire::kUnwatch, {path, std::to_string(random_below(3))});
+          if (client != nullptr)
+            (void)call(*client, wire::kUnwatch, {path, std::to_string(random_below(3))});
           break;
         case 13:
-          if (client != nullptr && random_below(3) == 0) (void)call(*client, wire::kResetWatches, {""});
+          if (client != nullptr && random_below(3) == 0)
+            (void)call(*client, wire::kResetWatches, {""});
           if (client != nullptr) (void)write(*client, path + "/x", "y");
           break;
         case 14:

@@ -8,11 +8,11 @@ vxs_test(daemon_history_boots_test
   LINK vxs_history_thread vxs_history_test_support
   LABELS history)
 
-vxs_test(daemon_history_lives_test
+vxs_test(daemon_history_domain_events_test
   SOURCES layout_version_test.cc domain_events_test.cc attribution_test.cc
   LINK vxs_history_test_support vxs_test_support
   LABELS history)
-add_dependencies(daemon_history_lives_test vxenstored fakexen)
+add_dependencies(daemon_history_domain_events_test vxenstored fakexen)
 
 vxs_test(daemon_history_cost_test
   SOURCES disk_cost_test.cc stop_test.cc

@@ -9,8 +9,8 @@
 #include <thread>
 #include <vector>
 
-#include "tests/support/ext4_disk.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/ext4_disk.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -102,7 +102,8 @@ TEST(DiskCost, AtMostTenKilobytesPerChangeAtFiveChangesPerSecond) {
     }
     publish();
   }
-  const std::uint64_t bytes_per_change = (disk.bytes_written() - before) / static_cast<std::uint64_t>(changes);
+  const std::uint64_t bytes_per_change =
+      (disk.bytes_written() - before) / static_cast<std::uint64_t>(changes);
   std::printf("%d changes, %llu bytes written to disk per change\n", changes,
               static_cast<unsigned long long>(bytes_per_change));
   EXPECT_LE(bytes_per_change, kMaxBytesPerChange);

@@ -203,7 +203,8 @@ TEST_F(HistoryThreadTest, RedactionRuleAppliesToAllLaterRecords) {
   EXPECT_EQ(thread->durable_seq(), last + 100);
   const std::string objects = history_test::git_ok(
       dir_.path() + "/history.git", "cat-file --batch --batch-all-objects --unordered");
-  EXPECT_NE(objects.find("\n" + old_value), std::string::npos) << "existing objects are not redacted";
+  EXPECT_NE(objects.find("\n" + old_value), std::string::npos)
+      << "existing objects are not redacted";
   for (Seq value = last; value < last + 100; ++value) {
     EXPECT_EQ(objects.find("\n" + std::to_string(value) + "x"), std::string::npos) << value;
   }
@@ -256,8 +257,9 @@ TEST_F(HistoryThreadTest, Bug_UnmapsPacksWhenIdle) {
 }
 
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)  // their allocators retain freed memory
-// Regression test: memory used for catching up stayed in the heap. kept_soak exceeded its memory
-// bound after 4,500 kills, because later daemons inherited a larger backlog than earlier ones.
+// Regression test: memory used for catching up stayed in the heap. preserved_soak exceeded its
+// memory bound after 4,500 kills, because later daemons inherited a larger backlog than earlier
+// ones.
 TEST_F(HistoryThreadTest, Bug_ReleasesCatchUpMemoryWhenIdle) {
   constexpr std::int64_t kSlackKb = 2 << 10;
   process::limit_heaps();

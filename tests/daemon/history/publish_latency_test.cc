@@ -121,7 +121,8 @@ std::vector<milliseconds> sample(const support::VxenstoredProcess& daemon) {
     const int seen = mark_on_main(daemon.history_dir());
     const auto now = steady_clock::now();
     for (; !pending.empty() && pending.front().number <= seen; pending.pop_front()) {
-      latencies.push_back(std::chrono::duration_cast<milliseconds>(now - pending.front().acknowledged));
+      latencies.push_back(
+          std::chrono::duration_cast<milliseconds>(now - pending.front().acknowledged));
     }
     if (now > until + std::chrono::minutes(1)) {
       ADD_FAILURE() << pending.size() << " marks never appeared on main";

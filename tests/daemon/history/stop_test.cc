@@ -85,7 +85,8 @@ TEST(Stop, TakesAtMostOneSecondUnderLoadAndRestartCatchesUp) {
   flood.stop();
   std::printf("stopped in %ld ms after %ld writes\n", static_cast<long>(elapsed.count()),
               flood.written());
-  EXPECT_LE(elapsed, enforce_thresholds() ? milliseconds(1000) : milliseconds(support::kDefaultTimeout));
+  EXPECT_LE(elapsed,
+            enforce_thresholds() ? milliseconds(1000) : milliseconds(support::kDefaultTimeout));
 
   daemon.restart();
   WireClient client(daemon.socket_path());

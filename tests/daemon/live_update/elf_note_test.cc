@@ -23,7 +23,9 @@ Descriptor open_file(const std::string& path) {
   return Descriptor(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
 }
 
-std::string build_path(const char* path) { return std::string(std::getenv("VXS_BUILD_DIR")) + path; }
+std::string build_path(const char* path) {
+  return std::string(std::getenv("VXS_BUILD_DIR")) + path;
+}
 
 Descriptor make_memfd(const std::string& bytes) {
   Descriptor fd(::memfd_create("elf", MFD_CLOEXEC));
@@ -44,7 +46,8 @@ std::string note(std::string name, std::uint32_t type, std::string content) {
 }
 
 std::string vxenstored_note(ElfNote contents) {
-  return note({kElfNoteName, sizeof kElfNoteName}, kElfNoteType, bytes_of(&contents, sizeof contents));
+  return note({kElfNoteName, sizeof kElfNoteName}, kElfNoteType,
+              bytes_of(&contents, sizeof contents));
 }
 
 /// Builds an ELF file that contains only a note segment.
@@ -69,7 +72,8 @@ TEST(ElfNote, H4_PresentOnlyInVxenstored) {
   const auto daemon = open_file(build_path("/daemon/vxenstored"));
   ASSERT_TRUE(daemon) << "vxenstored has not been built: run 'ninja vxenstored'";
   EXPECT_EQ(read_elf_note(daemon.get()), daemon::kBuildElfNote);
-  EXPECT_FALSE(read_elf_note(open_file(build_path("/daemon/vxenstored-supervise")).get()).has_value());
+  EXPECT_FALSE(
+      read_elf_note(open_file(build_path("/daemon/vxenstored-supervise")).get()).has_value());
   EXPECT_FALSE(read_elf_note(open_file("/bin/sh").get()).has_value());
   EXPECT_FALSE(read_elf_note(open_file(support::xen_program("xenstored")).get()).has_value());
   EXPECT_FALSE(read_elf_note(open_file("/etc/passwd").get()).has_value());
@@ -96,10 +100,10 @@ TEST(ElfNote, RejectsTruncatedNote) {
       read_elf_note(
           make_memfd(elf(note({kElfNoteName, sizeof kElfNoteName}, kElfNoteType, "short"))).get())
           .has_value());
-  EXPECT_FALSE(
-      read_elf_note(make_memfd(elf(note("vxenstored", kElfNoteType, std::string(20, '\1'))))  // no NUL
-                        .get())
-          .has_value());
+  EXPECT_FALSE(read_elf_note(make_memfd(elf(note("vxenstored", kElfNoteType,
+                                                 std::string(20, '\1'))))  // no NUL
+                                 .get())
+                   .has_value());
 }
 
 // The reader must terminate and stay within bounds on any input.
@@ -109,7 +113,8 @@ TEST(ElfNote, HandlesRandomlyCorruptedFiles) {
   for (int i = 0; i < 20'000; ++i) {
     std::string corrupted = intact;
     for (int flips = 1 + static_cast<int>(random() % 4); flips > 0; --flips) {
-      corrupted[random() % corrupted.size()] = static_cast<char>(random() % 4 == 0 ? 0xFF : random());
+      corrupted[random() % corrupted.size()] =
+          static_cast<char>(random() % 4 == 0 ? 0xFF : random());
     }
     (void)read_elf_note(make_memfd(corrupted).get());
   }

@@ -76,7 +76,8 @@ TEST_F(LiveUpdate, H5_LosesNothingUnderLoad) {
   for (int i = 0; i < kUpdates; ++i) {
     std::this_thread::sleep_for(100ms);
     EXPECT_TRUE(eventually([&] {
-      return std::ranges::all_of(clients, [i](const auto& counter) { return counter->rounds > i + 1; });
+      return std::ranges::all_of(clients,
+                                 [i](const auto& counter) { return counter->rounds > i + 1; });
     }));
     const std::string next = i % 2 == 0 ? even : odd;
     const Result result = update({next});

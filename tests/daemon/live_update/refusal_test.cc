@@ -52,7 +52,8 @@ std::map<std::string, std::string> contents(const std::string& directory) {
 
 class LiveUpdateRefused : public LiveUpdate {
  protected:
-  explicit LiveUpdateRefused(std::vector<std::string> extra_args = {}) : LiveUpdate(std::move(extra_args)) {}
+  explicit LiveUpdateRefused(std::vector<std::string> extra_args = {})
+      : LiveUpdate(std::move(extra_args)) {}
   /// Runs an update whose new binary never becomes ready, and checks that it is rolled back.
   void expect_rollback(std::vector<std::string> args, const std::string& reason) {
     Session session(client());
@@ -115,10 +116,10 @@ TEST_F(LiveUpdateRefused, Bug_H5_RollsBackIfVxenstoredFailsAfterTakeover) {
   const std::string fifo_path = supervisor.dir() + "/fifo";
   ASSERT_EQ(::mkfifo(fifo_path.c_str(), 0600), 0);
   expect_rollback({"-c",
-                    "--xen off --state-dir " + supervisor.state_dir() + " --journal-dir " +
-                        supervisor.journal_dir() + " --pid-file " + fifo_path,
-                    copy_vxenstored("next")},
-                   "the new binary exited with status 1.");
+                   "--xen off --state-dir " + supervisor.state_dir() + " --journal-dir " +
+                       supervisor.journal_dir() + " --pid-file " + fifo_path,
+                   copy_vxenstored("next")},
+                  "the new binary exited with status 1.");
 }
 
 // With an incompatible version, clients would lose their connections or the new daemon would lose
@@ -160,23 +161,23 @@ TEST_F(LiveUpdateRefused, H5_RollsBackTruncatedBinary) {
 
 TEST_F(LiveUpdateRefused, H5_RollsBackIfJournalDiffers) {
   expect_rollback({"-c",
-                    "--xen off --state-dir " + supervisor.state_dir() + " --journal-dir " +
-                        supervisor.dir() + "/other",
-                    copy_vxenstored("next")},
-                   "recovered the state at #0");
+                   "--xen off --state-dir " + supervisor.state_dir() + " --journal-dir " +
+                       supervisor.dir() + "/other",
+                   copy_vxenstored("next")},
+                  "recovered the state at #0");
 }
 
 TEST_F(LiveUpdateRefused, H5_RollsBackIfOptionsWouldDropConnections) {
   expect_rollback({"-c",
-                    "--preserve-connections off --xen off --state-dir " + supervisor.state_dir() +
-                        " --journal-dir " + supervisor.journal_dir(),
-                    copy_vxenstored("next")},
-                   "these options disable preserve-connections");
+                   "--preserve-connections off --xen off --state-dir " + supervisor.state_dir() +
+                       " --journal-dir " + supervisor.journal_dir(),
+                   copy_vxenstored("next")},
+                  "these options disable preserve-connections");
 }
 
 TEST_F(LiveUpdateRefused, H5_RollsBackOnInvalidOptions) {
   expect_rollback({"-c", "--nonsense", copy_vxenstored("next")},
-                   "the new binary exited with status 1: ");
+                  "the new binary exited with status 1: ");
 }
 
 // The two journals have the same number of records but produce different trees.

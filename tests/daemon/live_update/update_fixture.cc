@@ -19,7 +19,7 @@ namespace {
 std::string build_dir() { return std::getenv("VXS_BUILD_DIR"); }
 
 support::Command control_command(const std::string& rundir, const std::vector<std::string>& args,
-                         const std::string& output) {
+                                 const std::string& output) {
   support::Command command;
   command.argv = {support::xen_program("xenstore-control"), "live-update"};
   command.argv.insert(command.argv.end(), args.begin(), args.end());
@@ -29,8 +29,9 @@ support::Command control_command(const std::string& rundir, const std::vector<st
   return command;
 }
 
-support::VxenstoredOptions supervised_options(std::vector<std::string> extra_args, const std::string& parent,
-                                      const std::string& machine) {
+support::VxenstoredOptions supervised_options(std::vector<std::string> extra_args,
+                                              const std::string& parent,
+                                              const std::string& machine) {
   support::VxenstoredOptions options;
   options.wrapper = {build_dir() + "/daemon/vxenstored-supervise", "--backoff-max", "20", "--"};
   options.parent_dir = parent;
@@ -102,7 +103,8 @@ void LiveUpdate::kill_daemon() const {
 std::string LiveUpdate::copy_vxenstored(const std::string& name) const {
   const std::string copy = supervisor.dir() + "/" + name;
   const char* const override_path = std::getenv("VXS_UPDATE_TO");
-  std::filesystem::copy_file(override_path ? override_path : build_dir() + "/daemon/vxenstored", copy);
+  std::filesystem::copy_file(override_path ? override_path : build_dir() + "/daemon/vxenstored",
+                             copy);
   return copy;
 }
 

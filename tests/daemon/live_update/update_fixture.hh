@@ -15,8 +15,8 @@
 #include <vector>
 
 #include "tests/support/child_process.hh"
-#include "tests/support/fake_machine.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/fake_machine.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -52,8 +52,8 @@ class UpdateCommand {
 class LiveUpdate : public testing::Test {
  protected:
   /// `machine` is the directory of a support::FakeMachine, for tests that need guests.
-  explicit LiveUpdate(std::vector<std::string> extra_args = {}, const std::string& parent = "/dev/shm",
-                      const std::string& machine = "");
+  explicit LiveUpdate(std::vector<std::string> extra_args = {},
+                      const std::string& parent = "/dev/shm", const std::string& machine = "");
   ~LiveUpdate() override;
   void TearDown() override;
 

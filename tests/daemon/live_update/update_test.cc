@@ -103,8 +103,8 @@ TEST_F(LiveUpdate, H4_AppliesNewCommandLine) {
   const std::string next = copy_vxenstored("next");
   WireClient writer = client();
   ASSERT_EQ(write(writer, "/a", "1"), "");
-  const std::string command_line = "--xen off --state-dir " + supervisor.state_dir() + "  --journal-dir " +
-                            supervisor.journal_dir() + " -E 77 ";
+  const std::string command_line = "--xen off --state-dir " + supervisor.state_dir() +
+                                   "  --journal-dir " + supervisor.journal_dir() + " -E 77 ";
   const Result result = update({"-c", command_line, "-t", "5", "-F", next});
   EXPECT_EQ(result.code, 0) << result.output;
   EXPECT_EQ(read(writer, "/a"), "1");
@@ -133,9 +133,9 @@ TEST_F(LiveUpdate, H5_RepliesExactlyOnceIfDaemonIsKilled) {
     ASSERT_EQ(requester.call(support::kControl, zstrings({"live-update", "-f", next})).payload,
               std::string("OK\0", 3));
     requester.send({.type = support::kControl,
-                .req_id = 77,
-                .tx_id = 0,
-                .payload = zstrings({"live-update", "-s"})});
+                    .req_id = 77,
+                    .tx_id = 0,
+                    .payload = zstrings({"live-update", "-s"})});
     const bool undisturbed = i % 6 == 5;
     if (!undisturbed) {
       std::this_thread::sleep_for(std::chrono::milliseconds(i * i));

@@ -52,7 +52,8 @@ void Host::start() {
 }
 
 void Host::wait_until_ready() {
-  support::wait_for_daemon_ready(*supervisor_, socket(), dir() + "/output", support::kDefaultTimeout);
+  support::wait_for_daemon_ready(*supervisor_, socket(), dir() + "/output",
+                                 support::kDefaultTimeout);
 }
 
 pid_t Host::daemon() const {

@@ -117,7 +117,8 @@ TEST_F(Quorum, StalledDaemonDoesNotReplyAfterLeaseExpires) {
   send_read(client, "/a");
   std::this_thread::sleep_for(kLeaseDuration + 50ms);
   host_.signal_all(SIGCONT);
-  EXPECT_FALSE(client.receive(2 * kShortWait).has_value()) << "another host may be the leader by now";
+  EXPECT_FALSE(client.receive(2 * kShortWait).has_value())
+      << "another host may be the leader by now";
   EXPECT_TRUE(host_.supervisor().running());
   // No other host took over, so the lease is renewed.
   host_.replicator().reconnect();
@@ -192,7 +193,8 @@ TEST_F(Quorum, RefusesToServeCorruptJournal) {
   ASSERT_EQ(write(client, "/a", "a value that is damaged"), "");
   host_.crash();
   for (auto& [name, bytes] : kept_.files) {
-    if (const auto offset = bytes.find("that is damaged"); offset != std::string::npos) bytes[offset] = 'T';
+    if (const auto offset = bytes.find("that is damaged"); offset != std::string::npos)
+      bytes[offset] = 'T';
   }
   EXPECT_THROW(host_.become_leader(), std::runtime_error);
   expect_exit(1);

@@ -46,7 +46,7 @@ bool is_segment(const std::string& name) { return name.starts_with("segment-"); 
 
 /// Reads the byte range [from, to) of a file. Returns nullopt if the file no longer exists.
 std::optional<std::string> read_range(const std::string& path, std::uint64_t from,
-                                     std::uint64_t to) {
+                                      std::uint64_t to) {
   std::ifstream file(path, std::ios::binary);
   if (!file) return std::nullopt;
   file.seekg(static_cast<std::streamoff>(from));
@@ -167,7 +167,8 @@ bool Replicator::copy() {
 }
 
 void Replicator::send_lease(std::int64_t sent_us) {
-  const std::int64_t duration_us = std::chrono::duration_cast<std::chrono::microseconds>(kLeaseDuration).count();
+  const std::int64_t duration_us =
+      std::chrono::duration_cast<std::chrono::microseconds>(kLeaseDuration).count();
   daemon::LeaseMessage message{.seq = bogus_seq_ ? remote_.seq + 1000 : remote_.seq,
                                .expiry_us = sent_us + duration_us};
   (void)::send(daemon_.get(), &message, sizeof message, MSG_NOSIGNAL);

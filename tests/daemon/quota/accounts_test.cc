@@ -235,7 +235,8 @@ TEST_F(AccountsTest, C13_IncarnationsOfOneDomidHaveSeparateAccounts) {
     const std::vector<protocol::PermEntry> entries{{.domid = domid, .incarnation = incarnation}};
     return table.intern(entries);
   };
-  transactions::Head head(stats, table, store::Tree(stats, owned_by(0, 0), owned_by(0, 0), owned_by(0, 0)), 0);
+  transactions::Head head(stats, table,
+                          store::Tree(stats, owned_by(0, 0), owned_by(0, 0), owned_by(0, 0)), 0);
   accounts.add_tree(head.tree());
   head.set_ledger(&accounts);
   const auto create = [&](std::string_view path, store::PermRef perms) {

@@ -72,7 +72,8 @@ TEST_F(SlowWatcher, D15_EventsForDom0NeverExpire) {
     ASSERT_EQ(write(dom0, "/shared/device", ""), "OK");
     ASSERT_EQ(write(guest, "/shared/state", "4"), "OK");
     for (int i = 0; i < 100; ++i) advance(kSecond);
-    EXPECT_THAT(take_output(*watcher), ElementsAre("event /shared/device t", "event /shared/state t"));
+    EXPECT_THAT(take_output(*watcher),
+                ElementsAre("event /shared/device t", "event /shared/state t"));
     ASSERT_EQ(call(*watcher, wire::kResetWatches, ""), "OK");
   }
   EXPECT_EQ(losses().expired, 0U);
@@ -157,7 +158,8 @@ TEST_F(SlowWatcher, G5_SustainedFloodIsCoalescedEvenIfTheWatcherKeepsUp) {
 TEST_F(SlowWatcher, G5_QueuedCoalescedEventAbsorbsRestOfFlood) {
   auto& watcher = add_watch(connect());
   for (int i = 0; i < 5; ++i) flood(guest, "/shared/front", 300);
-  EXPECT_EQ(level(guest, Quota::kOutstanding).used, 1U) << "coalescing does not release the request";
+  EXPECT_EQ(level(guest, Quota::kOutstanding).used, 1U)
+      << "coalescing does not release the request";
   ASSERT_EQ(write(guest, "/shared/frontier", ""), "OK");
   ASSERT_EQ(write(dom0, "/shared/front/dom0", ""), "OK");
   Texts events = take_output(watcher);

@@ -29,7 +29,7 @@ TEST_F(ControlCheck, H2_ReportsGenerationAboveLatestSeq) {
   const Seq newest = head.seq();
   ASSERT_TRUE(head.commit({}, newest - 1, 0));
   expect_finding(fmt::format("/new: generation {} is greater than the latest sequence number {}",
-                           newest, newest - 1));
+                             newest, newest - 1));
   ASSERT_TRUE(head.commit({}, newest, 0));
   check();
 }

@@ -57,7 +57,9 @@ TEST_F(Cost, Bug_D11_NestedRemovalsCheckEachWatchOnce) {
   const auto id = start(guest);
   for (int levels = kLevels; levels > 0; --levels) ASSERT_EQ(remove(nested_path(levels), id), "OK");
   (void)take_output(guest);
-  EXPECT_EQ(count_permission_checks([&] { send_request(guest, wire::kTransactionEnd, zstrings({"T"}), id); }), 20U);
+  EXPECT_EQ(count_permission_checks(
+                [&] { send_request(guest, wire::kTransactionEnd, zstrings({"T"}), id); }),
+            20U);
   EXPECT_EQ(take_output(guest).size(), 21U) << "expected one event per watch and the reply";
 }
 
@@ -72,7 +74,8 @@ TEST_F(Cost, D11_FirstRemovalOfAncestorFiresDescendantWatches) {
   ASSERT_EQ(remove("d", id), "OK");
   (void)take_output(guest);
   send_request(guest, wire::kTransactionEnd, zstrings({"T"}), id);
-  EXPECT_THAT(take_output(guest), ElementsAre("event d/a/y t", "event d/a/x t", "event d/b t", "OK"));
+  EXPECT_THAT(take_output(guest),
+              ElementsAre("event d/a/y t", "event d/a/x t", "event d/b t", "OK"));
 }
 
 // Regression test: TRANSACTION_END visited every ancestor of every missing path that the

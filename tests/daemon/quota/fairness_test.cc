@@ -327,7 +327,8 @@ TEST_F(Fairness, Bug_E13_ConflictWithOldGuestTransactionCostsNoCredit) {
   };
   EXPECT_EQ(credits_after_conflict(reader, 50'001), 5);
   EXPECT_EQ(credits_after_conflict(reader, 40'000), 4);
-  EXPECT_EQ(credits_after_conflict(dom0, 10'000'000), 4) << "should refill to 5 credits and then lose one";
+  EXPECT_EQ(credits_after_conflict(dom0, 10'000'000), 4)
+      << "should refill to 5 credits and then lose one";
 }
 
 // The target: dom0 can commit a transaction of 8 requests on a node that 16 guests write

@@ -326,10 +326,10 @@ TEST_F(QuotaTest, Bug_VxsQuotaPagesEndAtDomidBoundaries) {
     const std::string path = "/left/" + std::to_string(incarnation);
     ASSERT_EQ(write(dom0, path, ""), "OK");
     const store::Change set_owner{.kind = store::ChangeKind::kSetPerms,
-                             .implicit = false,
-                             .path = path,
-                             .value = {},
-                             .perms = make_perms({{.domid = 6, .incarnation = incarnation}})};
+                                  .implicit = false,
+                                  .path = path,
+                                  .value = {},
+                                  .perms = make_perms({{.domid = 6, .incarnation = incarnation}})};
     ASSERT_TRUE(head.commit(std::span(&set_owner, 1), journal.last_seq(), 0));
   }
   (void)make_guest(7);

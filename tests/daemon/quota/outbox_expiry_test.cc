@@ -9,8 +9,8 @@ namespace vxs::test {
 namespace {
 
 using config::Quota;
-using daemon::RequestRef;
 using daemon::RequestInFlight;
+using daemon::RequestRef;
 
 class OutboxQuota : public testing::Test {
  protected:
@@ -22,7 +22,8 @@ class OutboxQuota : public testing::Test {
   void reply(std::string_view payload, RequestRef cause = {}, Seq required = 0) {
     outbox.append_reply(reply_header(payload.size()), payload, required, std::move(cause));
   }
-  bool event(std::string_view path, std::int64_t time_us, const RequestRef& cause = {}, Seq required = 0) {
+  bool event(std::string_view path, std::int64_t time_us, const RequestRef& cause = {},
+             Seq required = 0) {
     const bool added = outbox.append_event(path, "t", {.required = required, .queued_us = time_us});
     if (added && cause) outbox.hold(cause, time_us);
     return added;
@@ -118,7 +119,8 @@ TEST_F(OutboxQuota, D15_PartlySentEventDoesNotExpire) {
 TEST_F(OutboxQuota, D15_PartlySentEventDoesNotExpireAfterBufferCompaction) {
   const std::string path = "/" + std::string(2990, 'x');
   const std::size_t frame = 16 + path.size() + 1 + 2;
-  for (const std::size_t sent_bytes : {std::size_t{1}, std::size_t{15}, std::size_t{16}, frame - 1}) {
+  for (const std::size_t sent_bytes :
+       {std::size_t{1}, std::size_t{15}, std::size_t{16}, frame - 1}) {
     for (int i = 0; i < 10; ++i) (void)event(path + std::to_string(i), 1);
     const std::size_t event_size = frame + 1;
     for (int i = 0; i < 7; ++i) outbox.sent(event_size);

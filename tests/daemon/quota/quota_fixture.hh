@@ -42,7 +42,8 @@ class QuotaTest : private RingsHolder, public CoreTest {
     domains.apply(store::DomainKnown{.domid = domid});
     const std::string domain_path = "/local/domain/" + std::to_string(domid);
     EXPECT_EQ(write(dom0, domain_path, ""), "OK");
-    EXPECT_EQ(call(dom0, wire::kSetPerms, zstrings({domain_path, "n" + std::to_string(domid)})), "OK");
+    EXPECT_EQ(call(dom0, wire::kSetPerms, zstrings({domain_path, "n" + std::to_string(domid)})),
+              "OK");
     daemon::Connection::Peer peer;
     peer.id = 1000 + domid;
     peer.caller.domid = domid;

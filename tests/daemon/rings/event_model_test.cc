@@ -74,7 +74,7 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
  protected:
   EventModel()
       : PreservedRingTest({.slots = 32, .output_limit = 2 * kQueueLimit, .log_limit = 1U << 20},
-                     kQueueLimit) {}
+                          kQueueLimit) {}
 
   void SetUp() override {
     const char* const seed = std::getenv("VXS_SEED");
@@ -122,7 +122,8 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     }
 
     for (int i = 0; i < 20'000 && writers_busy(); ++i) {
-      if (kills && !injector.armed() && random_below(150) == 0) injector.crash_after(static_cast<int>(random_below(300)));
+      if (kills && !injector.armed() && random_below(150) == 0)
+        injector.crash_after(static_cast<int>(random_below(300)));
       if (kills && random_below(300) == 0) kill();
       if (random_below(200) == 0) introduce_and_release();
       if (time_jumps && random_below(200) == 0) advance_past_timeout();
@@ -160,10 +161,12 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     if (!writer.watches.empty() && &writer != &driver_) return;
     const bool large = writer.floods || (bulk_ && &writer == &toolstack_);
     if (bulk_ && !large && chance(85)) return;
-    const std::string directory = fmt::format("{}/{}", kAreas[random_below(kAreas.size())], writer.domid);
+    const std::string directory =
+        fmt::format("{}/{}", kAreas[random_below(kAreas.size())], writer.domid);
     const std::string batch = fmt::format("{}/{}", directory, ++batches_);
     // Several writers cause these identical events.
-    for (const auto& path : {fmt::format("/front/shared/{}", random_below(3)), directory + "/state"}) {
+    for (const auto& path :
+         {fmt::format("/front/shared/{}", random_below(3)), directory + "/state"}) {
       queue(writer, wire::kWrite, zstrings({path}), 0, {path});
     }
 

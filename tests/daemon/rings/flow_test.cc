@@ -108,7 +108,8 @@ TEST_F(RingFlowTest, A16_SignalsGuestOnlyAfterConsumingOrWriting) {
 TEST_F(RingFlowTest, A11_RepliesAreInRequestOrder) {
   Guest& guest = introduce(1);
   std::string requests;
-  for (int i = 0; i < 40; ++i) requests += request(wire::kGetDomainPath, zstrings({std::to_string(i)}));
+  for (int i = 0; i < 40; ++i)
+    requests += request(wire::kGetDomainPath, zstrings({std::to_string(i)}));
   send(guest, requests);
   for (int i = 0; i < 20; ++i) {
     run_until_idle();

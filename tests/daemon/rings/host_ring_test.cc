@@ -61,7 +61,8 @@ class RingOutOfMemory : public PreservedRingTest, public testing::WithParamInter
  protected:
   static constexpr std::size_t kWrites = 100;
 
-  RingOutOfMemory() : PreservedRingTest({.slots = 8, .output_limit = 65536, .log_limit = 1U << 18}) {
+  RingOutOfMemory()
+      : PreservedRingTest({.slots = 8, .output_limit = 65536, .log_limit = 1U << 18}) {
     introduce(1);
     introduce(2);
     EXPECT_EQ(write(2, "/large", large), "OK");

@@ -72,7 +72,7 @@ class CrashingObserver final : public daemon::Observer {
  public:
   explicit CrashingObserver(CrashInjector& injector) : injector_(injector) {
     enabled_switches_ = static_cast<std::uint8_t>(logging::TraceSwitch::kIo) |
-              static_cast<std::uint8_t>(logging::TraceSwitch::kAcc);
+                        static_cast<std::uint8_t>(logging::TraceSwitch::kAcc);
   }
   std::vector<std::string> messages;
   void request_in(const daemon::Connection&, const protocol::Header&, std::string_view) override {
@@ -101,7 +101,8 @@ class CrashingJournal final : public store::Journal {
  public:
   /// Requests, each identified by its connection and ordinal.
   using Requests = std::multiset<std::pair<ConnectionId, std::uint64_t>>;
-  CrashingJournal(std::unique_ptr<store::Journal> real, CrashInjector& injector, Requests& committed)
+  CrashingJournal(std::unique_ptr<store::Journal> real, CrashInjector& injector,
+                  Requests& committed)
       : real_(std::move(real)), injector_(injector), committed_(committed) {}
   Seq last_seq() const noexcept override { return real_->last_seq(); }
   Seq durable_seq() const noexcept override { return real_->durable_seq(); }
@@ -163,7 +164,7 @@ class PreservedRingTest : public testing::Test {
   };
 
   explicit PreservedRingTest(const daemon::SessionArea::Options& area_options = kArea,
-                        std::size_t max_event_bytes = daemon::ServerOptions().max_event_bytes)
+                             std::size_t max_event_bytes = daemon::ServerOptions().max_event_bytes)
       : max_event_bytes_(max_event_bytes) {
     char name[] = "/dev/shm/vxs-kept-rings-XXXXXX";
     directory_ = ::mkdtemp(name);
@@ -219,10 +220,11 @@ class PreservedRingTest : public testing::Test {
     run->rings.start(run->server,
                      {.sessions = *run->sessions, .report = report, .resets = run->resets});
     const auto live_domains = xen.domains();
-    run->server.recover(report.system, *live_domains, [this] { return run->rings.attach_store_ring(0); });
+    run->server.recover(report.system, *live_domains,
+                        [this] { return run->rings.attach_store_ring(0); });
     run->rings.resume();
-    run->sockets =
-        std::make_unique<daemon::SocketServer>(run->loop, run->server, listener_.get(), *run->sessions);
+    run->sockets = std::make_unique<daemon::SocketServer>(run->loop, run->server, listener_.get(),
+                                                          *run->sessions);
     run->sockets->resume(report);
     run->server.refire_events(replayed);
     run->server.clean_up_dead_domains();
@@ -393,7 +395,7 @@ class PreservedRingTest : public testing::Test {
       // Map the copy at the same address, so that existing pointers to the page refer to it.
       const auto bytes = page->bytes;
       void* const mapping = ::mmap(page->bytes.data(), bytes.size(), PROT_READ | PROT_WRITE,
-                              MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0);
+                                   MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0);
       ASSERT_EQ(mapping, page->bytes.data());
       page->bytes = bytes;
     }
@@ -421,7 +423,7 @@ class PreservedRingTest : public testing::Test {
   CrashInjector injector;
   int crash_count = 0;
   std::optional<std::size_t> restored;  // number of saved rings that the last start restored
-  CrashingJournal::Requests committed;         // requests that made a commit; each must appear only once
+  CrashingJournal::Requests committed;  // requests that made a commit; each must appear only once
   store::PermTable perms;
   store::TreeStats stats;
   ManualClock clock;

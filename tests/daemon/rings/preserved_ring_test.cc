@@ -20,7 +20,7 @@ class PreservedRingCrash : public PreservedRingTest, public testing::WithParamIn
   void TearDown() override {
     for (const auto& request : committed) {
       EXPECT_EQ(committed.count(request), 1U) << "connection " << request.first << " request "
-                                         << request.second << " was executed twice";
+                                              << request.second << " was executed twice";
     }
   }
 };
@@ -79,7 +79,8 @@ TEST_P(PreservedRingCrash, PipelinedRepliesStayInOrder) {
     }
   }
   std::vector<std::uint32_t> expected_ids;
-  for (std::uint32_t id = 1; id <= kRequests; ++id) expected_ids.insert(expected_ids.end(), {id, 100 + id});
+  for (std::uint32_t id = 1; id <= kRequests; ++id)
+    expected_ids.insert(expected_ids.end(), {id, 100 + id});
   EXPECT_EQ(reply_ids, expected_ids);
   EXPECT_EQ(guest.buffered_bytes(), 0U);
 }
@@ -246,8 +247,8 @@ TEST_F(PreservedRingTest, WholeSessionSurvivesRestarts) {
     signal(1);
     iterate();
     while (const auto frame = guest.next()) {
-      received.push_back(frame->header.type == wire::kWatchEvent ? "event"
-                                                            : std::to_string(frame->header.req_id));
+      received.push_back(
+          frame->header.type == wire::kWatchEvent ? "event" : std::to_string(frame->header.req_id));
       if (frame->header.req_id >= 1 && frame->header.req_id <= 3) {
         EXPECT_TRUE(frame->payload == large);
       }
@@ -349,7 +350,8 @@ TEST_F(PreservedRingTest, A16_InvalidRequestIndexAtRestartDisablesRing) {
 TEST_F(PreservedRingTest, IdleGuestMayZeroItsPage) {
   auto& guest = introduce(1);
   const auto zero = [&] {
-    for (std::size_t offset = 0; offset < protocol::kRingPageSize; offset += 4) guest.page().store(offset, 0);
+    for (std::size_t offset = 0; offset < protocol::kRingPageSize; offset += 4)
+      guest.page().store(offset, 0);
   };
   ASSERT_EQ(write(1, "/a", "1"), "OK");
   zero();

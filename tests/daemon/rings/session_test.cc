@@ -45,7 +45,8 @@ class HeldReplySession : public DeferredJournalTest {
     return count;
   }
 
-  std::unique_ptr<daemon::Sessions> sessions = daemon::Sessions::from_area(daemon::test::make_area());
+  std::unique_ptr<daemon::Sessions> sessions =
+      daemon::Sessions::from_area(daemon::test::make_area());
   daemon::Connection& writer = connect();
   daemon::Connection& client = connect();
   daemon::Session session{*sessions, *sessions->add(client.peer(), 1)};

@@ -100,7 +100,7 @@ class SingleStepCrash : public PreservedRingTest {
       const auto& bytes = xen.at(domid).page->bytes;
       data_changed |= update_snapshot(bytes.data(), support::GuestPage::kReqCons);
       control_changed |= update_snapshot(bytes.data() + support::GuestPage::kReqCons,
-                    bytes.size() - support::GuestPage::kReqCons);
+                                         bytes.size() - support::GuestPage::kReqCons);
     }
     return control_changed || (data_changed && data_changes_++ % 16 == 0);
   }

@@ -42,8 +42,9 @@ std::string make_frame(FrameKind kind, std::uint64_t connection, std::uint64_t n
   const std::uint64_t seed = number * 1000 + connection * 100 + static_cast<std::uint32_t>(kind);
   const bool large = kind != FrameKind::kEvent && number % 13 == connection;
   const std::size_t payload = seed * 7919 % (large ? 4080 : 120);
-  const FrameHeader header{
-      .size = static_cast<std::uint32_t>(sizeof(FrameHeader) + payload), .kind = kind, .number = number};
+  const FrameHeader header{.size = static_cast<std::uint32_t>(sizeof(FrameHeader) + payload),
+                           .kind = kind,
+                           .number = number};
   std::string bytes(sizeof header, '\0');
   std::memcpy(bytes.data(), &header, sizeof header);
   return bytes + pattern(seed, payload);
@@ -135,8 +136,8 @@ bool EchoServer::check_log(Client& client) {
     }
     while (next < frame->number && !(is_logged(next) && stays_logged(next))) ++next;
     if (next != frame->number || next > client.handled) {
-      return fail(client, fmt::format("found log entry {}, expected {} ({} handled)",
-                                       frame->number, next, client.handled));
+      return fail(client, fmt::format("found log entry {}, expected {} ({} handled)", frame->number,
+                                      next, client.handled));
     }
     offset += frame->size;
   }

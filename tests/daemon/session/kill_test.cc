@@ -49,7 +49,8 @@ class SessionKill : public testing::Test {
   /// Runs a server and kills it after `lifetime`, measured from the fork if `from_fork` is set and
   /// from the adoption of the area otherwise. If `send_requests` is false, stops as soon as all
   /// outstanding replies have arrived. Returns false on any error.
-  bool run_server(std::uint64_t seed, Clock::duration lifetime, bool from_fork, bool send_requests) {
+  bool run_server(std::uint64_t seed, Clock::duration lifetime, bool from_fork,
+                  bool send_requests) {
     const RawArea raw(area_.get());
     const std::uint64_t before = raw.header().restarts;
     const pid_t child = start(seed);
@@ -115,7 +116,8 @@ TEST_F(SessionKill, NoBytesLostDuplicatedOrReordered) {
   std::uint64_t replies = 0;
   for (const Peer& peer : peers_) replies += peer.reply_count();
   std::printf("%d kills, %llu requests; killed after a receive %d times, after a send %d times\n",
-              kills, static_cast<unsigned long long>(replies), unrecorded_receives_, unrecorded_sends_);
+              kills, static_cast<unsigned long long>(replies), unrecorded_receives_,
+              unrecorded_sends_);
   EXPECT_GT(replies, static_cast<std::uint64_t>(kills));
 }
 

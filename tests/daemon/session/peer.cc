@@ -24,11 +24,13 @@ bool Peer::pump(std::mt19937_64& random, bool send_requests) {
 }
 
 void Peer::write(std::mt19937_64& random, bool send_requests) {
-  while (send_requests && outgoing_.size() < 6000 && request_count_ < reply_count_ + kWindow && random() % 8 != 0) {
+  while (send_requests && outgoing_.size() < 6000 && request_count_ < reply_count_ + kWindow &&
+         random() % 8 != 0) {
     outgoing_ += make_frame(FrameKind::kRequest, id_, ++request_count_);
   }
   if (outgoing_.empty()) return;
-  const std::size_t chunk_size = random() % 2 == 0 ? outgoing_.size() : 1 + random() % outgoing_.size();
+  const std::size_t chunk_size =
+      random() % 2 == 0 ? outgoing_.size() : 1 + random() % outgoing_.size();
   const ssize_t count = ::send(fd_.get(), outgoing_.data(), chunk_size, MSG_NOSIGNAL);
   if (count > 0) outgoing_.erase(0, static_cast<std::size_t>(count));
 }
@@ -45,7 +47,7 @@ bool Peer::read(std::mt19937_64& random) {
     if (!frame) break;
     if (!accept_frame(*frame)) {
       error_ = fmt::format("connection {}: unexpected frame {} of kind {:x} after reply {}", id_,
-                             frame->number, static_cast<unsigned>(frame->kind), reply_count_);
+                           frame->number, static_cast<unsigned>(frame->kind), reply_count_);
     }
     consumed += frame->size;
   }

@@ -18,7 +18,9 @@ class Peer {
   /// Writes and reads a random amount of data, generating new requests only if `send_requests` is
   /// set. Returns false on an error; see error().
   bool pump(std::mt19937_64& random, bool send_requests);
-  [[nodiscard]] bool has_pending() const { return reply_count_ < request_count_ || !outgoing_.empty(); }
+  [[nodiscard]] bool has_pending() const {
+    return reply_count_ < request_count_ || !outgoing_.empty();
+  }
   [[nodiscard]] std::uint64_t reply_count() const { return reply_count_; }
   [[nodiscard]] const std::string& error() const { return error_; }
 
@@ -34,7 +36,7 @@ class Peer {
   std::uint64_t request_count_ = 0;
   std::uint64_t reply_count_ = 0;
   std::uint64_t expected_event_ = 0;  ///< number of the expected event, or 0
-  unsigned reads_to_skip_ = 0;          ///< number of pump() calls that will skip reading
+  unsigned reads_to_skip_ = 0;        ///< number of pump() calls that will skip reading
   std::string error_;
 };
 

@@ -117,9 +117,12 @@ TEST_F(SessionSlotTest, CountsInputBeyondTwoGigabytes) {
   ASSERT_EQ(slot_->receive(pair_.local.get()), 6U);
   // Simulate a gigabyte of input, so that the next receive resets the peek offset.
   const int peek_offset = 0x40000000 + 3;
-  ASSERT_EQ(::setsockopt(pair_.local.get(), SOL_SOCKET, SO_PEEK_OFF, &peek_offset, sizeof peek_offset), 0);
+  ASSERT_EQ(
+      ::setsockopt(pair_.local.get(), SOL_SOCKET, SO_PEEK_OFF, &peek_offset, sizeof peek_offset),
+      0);
   auto& control = raw.control(slot_->index());
-  const std::uint64_t old_counter = control.peek_base = control.in_end + static_cast<unsigned>(peek_offset);
+  const std::uint64_t old_counter = control.peek_base =
+      control.in_end + static_cast<unsigned>(peek_offset);
   restart();
   EXPECT_EQ(unhandled(), "first,");
   write_all(pair_.peer.get(), "second,");
@@ -145,11 +148,14 @@ TEST_F(SessionSlotTest, RejectsInconsistentPeekOffset) {
   slot_ = find_slot(*area_, 1);
   EXPECT_EQ(slot_->attach(area_->fd()).error(), ENOTSOCK);
   const int disabled_offset = -1;
-  ASSERT_EQ(::setsockopt(pair_.local.get(), SOL_SOCKET, SO_PEEK_OFF, &disabled_offset, sizeof disabled_offset), 0);
+  ASSERT_EQ(::setsockopt(pair_.local.get(), SOL_SOCKET, SO_PEEK_OFF, &disabled_offset,
+                         sizeof disabled_offset),
+            0);
   EXPECT_EQ(slot_->attach(pair_.local.get()).error(), EBADMSG);
   EXPECT_EQ(slot_->receive(pair_.local.get()).error(), EBADMSG);
   const int low_offset = 1000;
-  ASSERT_EQ(::setsockopt(pair_.local.get(), SOL_SOCKET, SO_PEEK_OFF, &low_offset, sizeof low_offset), 0);
+  ASSERT_EQ(
+      ::setsockopt(pair_.local.get(), SOL_SOCKET, SO_PEEK_OFF, &low_offset, sizeof low_offset), 0);
   EXPECT_EQ(slot_->attach(pair_.local.get()).error(), EBADMSG);
 }
 

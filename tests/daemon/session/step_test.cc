@@ -63,10 +63,11 @@ class Successor {
  public:
   explicit Successor(const Fixture& fixture) : fixture_(fixture), raw_(fixture.area->fd()) {
     const auto geometry = raw_.geometry();
-    regions_ = {{.offset = 0, .length = geometry.block(1)},
-                {.offset = geometry.data(0), .length = kCopiedBytes},
-                {.offset = geometry.data(0) + kSingleSlot.output_limit * session_layout::kRegionFactor,
-                 .length = kCopiedBytes}};
+    regions_ = {
+        {.offset = 0, .length = geometry.block(1)},
+        {.offset = geometry.data(0), .length = kCopiedBytes},
+        {.offset = geometry.data(0) + kSingleSlot.output_limit * session_layout::kRegionFactor,
+         .length = kCopiedBytes}};
   }
 
   /// Returns true if the area or the sockets have changed since the previous call.
@@ -80,8 +81,10 @@ class Successor {
     }
     int peek_offset = 0;
     socklen_t length = sizeof peek_offset;
-    EXPECT_EQ(::getsockopt(fixture_.pair.local.get(), SOL_SOCKET, SO_PEEK_OFF, &peek_offset, &length), 0);
-    const std::array<int, 3> current = {queued_bytes(fixture_.pair.local), queued_bytes(fixture_.pair.peer), peek_offset};
+    EXPECT_EQ(
+        ::getsockopt(fixture_.pair.local.get(), SOL_SOCKET, SO_PEEK_OFF, &peek_offset, &length), 0);
+    const std::array<int, 3> current = {queued_bytes(fixture_.pair.local),
+                                        queued_bytes(fixture_.pair.peer), peek_offset};
     return std::exchange(sockets_, current) != current || changed;
   }
 
@@ -288,7 +291,8 @@ TEST_F(SessionSingleStep, PeekOffsetResetIsCrashSafe) {
       [](const Fixture& fixture) {
         open(fixture);
         const int peek_offset = 0x40000000 + 3;
-        ASSERT_EQ(::setsockopt(fixture.pair.local.get(), SOL_SOCKET, SO_PEEK_OFF, &peek_offset, sizeof peek_offset),
+        ASSERT_EQ(::setsockopt(fixture.pair.local.get(), SOL_SOCKET, SO_PEEK_OFF, &peek_offset,
+                               sizeof peek_offset),
                   0);
         RawArea(fixture.area->fd()).control(0).peek_base = static_cast<unsigned>(peek_offset);
         write_all(fixture.pair.peer.get(), "request");
@@ -371,14 +375,15 @@ TEST_F(SessionSingleStep, FreeingBurstMemoryIsCrashSafe) {
 }
 
 TEST_F(SessionSingleStep, OpeningAndClosingSlotAreAtomic) {
-  run([](const Fixture&) {}, {[](const Fixture& fixture) { test::open_slot(*fixture.area, 1); },
-                            [](const Fixture& fixture) { fixture.slot().set_next_tx(9); },
-                            [](const Fixture& fixture) {
-                              append("a reply")(fixture);
-                              publish_output(fixture);
-                            },
-                            [](const Fixture& fixture) { fixture.area->close_slot(fixture.slot()); },
-                            [](const Fixture& fixture) { test::open_slot(*fixture.area, 2); }});
+  run([](const Fixture&) {},
+      {[](const Fixture& fixture) { test::open_slot(*fixture.area, 1); },
+       [](const Fixture& fixture) { fixture.slot().set_next_tx(9); },
+       [](const Fixture& fixture) {
+         append("a reply")(fixture);
+         publish_output(fixture);
+       },
+       [](const Fixture& fixture) { fixture.area->close_slot(fixture.slot()); },
+       [](const Fixture& fixture) { test::open_slot(*fixture.area, 2); }});
 }
 
 }  // namespace

@@ -28,12 +28,12 @@ class ConfigTest : public ::testing::Test {
 
   /// Reloads the configuration as SIGHUP does. `before` is the configuration currently in use.
   tl::expected<Config, ConfigError> reload(std::vector<std::string> arguments,
-                                                const Config& before) {
+                                           const Config& before) {
     arguments.insert(arguments.begin(), "vxenstored");
     std::vector<const char*> argv;
     for (const std::string& argument : arguments) argv.push_back(argument.c_str());
     return reparse_config(static_cast<int>(argv.size()), argv.data(), environment_,
-                              before.config_file);
+                          before.config_file);
   }
 
   /// Parses arguments that must be valid. Fails the test if they are not.

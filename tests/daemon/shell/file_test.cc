@@ -76,13 +76,14 @@ TEST_F(File, AppliesEveryKey) {
 
 TEST_F(File, HistoryAcceptsBooleanOrTable) {
   EXPECT_FALSE(parse_valid({"--config", write_file("history = false\n")}).history_enabled);
-  const Config config = parse_valid({"--config", write_file("[history]\nenabled = false\n"
-                                                     "redact = ['/vm/*/pw', '/keys/**']\n")});
+  const Config config =
+      parse_valid({"--config", write_file("[history]\nenabled = false\n"
+                                          "redact = ['/vm/*/pw', '/keys/**']\n")});
   EXPECT_FALSE(config.history_enabled);
   EXPECT_THAT(config.redact, ElementsAre("/vm/*/pw", "/keys/**"));
   EXPECT_TRUE(parse_valid({"--config", write_file("")}).redact.empty());
-  const Config quota_config =
-      parse_valid({"--config", write_file("[history]\nguest-burst = '0M'\nguest-rate = '7M/day'\n")});
+  const Config quota_config = parse_valid(
+      {"--config", write_file("[history]\nguest-burst = '0M'\nguest-rate = '7M/day'\n")});
   EXPECT_EQ(quota_config.guest_burst_bytes, 0U);
   EXPECT_EQ(quota_config.guest_bytes_per_day, 7U << 20);
   EXPECT_THAT(file_error("[history]\nguest-burst = -1\n"),
@@ -114,11 +115,13 @@ TEST_F(File, RedactsKnownSecretsByDefault) {
   std::vector<std::string_view> defaults(kSecretPatterns.begin(), kSecretPatterns.end());
   defaults.push_back(protocol::kCredentialsRule);
   EXPECT_THAT(parse_valid({}).redaction_rules(), ElementsAreArray(defaults));
-  const Config extended = parse_valid({"--config", write_file("[history]\nredact = ['/keys/**']\n")});
+  const Config extended =
+      parse_valid({"--config", write_file("[history]\nredact = ['/keys/**']\n")});
   EXPECT_THAT(extended.redaction_rules(), Contains("/keys/**"));
   EXPECT_THAT(extended.redaction_rules(), IsSupersetOf(kSecretPatterns));
   const std::string off = "[history]\nredact-secrets = false\nredact = ['/keys/**']\n";
-  EXPECT_THAT(parse_valid({"--config", write_file(off)}).redaction_rules(), ElementsAre("/keys/**"));
+  EXPECT_THAT(parse_valid({"--config", write_file(off)}).redaction_rules(),
+              ElementsAre("/keys/**"));
   for (const std::string_view secret : kSecretPatterns) {
     EXPECT_TRUE(protocol::is_path_glob(secret)) << secret;
     EXPECT_THAT(example(), HasSubstr(secret));
@@ -168,7 +171,8 @@ TEST_F(File, SizesAcceptUnits) {
 }
 
 TEST_F(File, UnknownKeySuggestsClosestMatch) {
-  EXPECT_THAT(file_error("[history]\nsize = '1G'\n"), HasSubstr("did you mean 'history.max-size'?"));
+  EXPECT_THAT(file_error("[history]\nsize = '1G'\n"),
+              HasSubstr("did you mean 'history.max-size'?"));
   EXPECT_THAT(file_error("[quota]\nwatchs = 1\n"), HasSubstr("did you mean 'quota.watches'?"));
   EXPECT_THAT(file_error("log_level = 'info'\n"), HasSubstr("did you mean 'log-level'?"));
   EXPECT_THAT(file_error("[shared-store]\n"), HasSubstr("did you mean 'ha-store'?"));
@@ -249,7 +253,8 @@ TEST_F(File, ReloadKeepsCommandLineOverrides) {
   (void)write_file("[quota]\n\nnodes = -2\n");
   const auto invalid = reload(line, before);
   ASSERT_FALSE(invalid);
-  EXPECT_TRUE(invalid.error().text.starts_with(before.config_file + ":3: ")) << invalid.error().text;
+  EXPECT_TRUE(invalid.error().text.starts_with(before.config_file + ":3: "))
+      << invalid.error().text;
 }
 
 TEST_F(File, ReloadAcceptsNewDefaultFileButRejectsRemovedOne) {
@@ -276,7 +281,9 @@ TEST_F(File, ReloadRejectsPipe) {
   EXPECT_THAT(after.error().text, HasSubstr("is a pipe"));
 }
 
-TEST_F(File, AcceptsEmptyFile) { EXPECT_TRUE(parse_valid({"--config", write_file("")}).history_enabled); }
+TEST_F(File, AcceptsEmptyFile) {
+  EXPECT_TRUE(parse_valid({"--config", write_file("")}).history_enabled);
+}
 
 TEST_F(File, ExampleIsValid) {
   ASSERT_FALSE(example().empty());

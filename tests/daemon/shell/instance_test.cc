@@ -28,7 +28,8 @@ class SecondInstance : public TinyDaemonTest {
   std::string start_error(const std::vector<std::string>& arguments, const std::string& rundir) {
     auto all_arguments = arguments;
     all_arguments.insert(all_arguments.begin(), "-N");
-    support::ChildProcess second = start(all_arguments, {{"XENSTORED_RUNDIR", path_of(rundir)}}, "second");
+    support::ChildProcess second =
+        start(all_arguments, {{"XENSTORED_RUNDIR", path_of(rundir)}}, "second");
     EXPECT_EQ(exit_code(second), 1) << support::contents(path_of("second"));
     return support::contents(path_of("second"));
   }
@@ -42,9 +43,11 @@ TEST_F(SecondInstance, SharedSocketErrorNamesHolder) {
   support::ChildProcess first = start_ready({});
   // Only the socket is shared.
   support::ChildProcess second = start(
-      {"-N"}, {{"XENSTORED_RUNDIR", path_of("other")}, {"XENSTORED_PATH", path_of("run/socket")}}, "second");
+      {"-N"}, {{"XENSTORED_RUNDIR", path_of("other")}, {"XENSTORED_PATH", path_of("run/socket")}},
+      "second");
   EXPECT_EQ(exit_code(second), 1);
-  EXPECT_THAT(support::contents(path_of("second")), AllOf(HasSubstr("socket"), names_process(first)));
+  EXPECT_THAT(support::contents(path_of("second")),
+              AllOf(HasSubstr("socket"), names_process(first)));
   EXPECT_TRUE(first.running());
 }
 
@@ -76,9 +79,11 @@ TEST_F(SecondInstance, Bug_I8_RefusedStartDoesNotTouchUnlockedPidFile) {
   for (const char* const file : {"pid", "none"}) {
     support::ChildProcess second =
         start({"-N", "-F", path_of(file)},
-              {{"XENSTORED_RUNDIR", path_of("other")}, {"XENSTORED_PATH", path_of("run/socket")}}, "second");
+              {{"XENSTORED_RUNDIR", path_of("other")}, {"XENSTORED_PATH", path_of("run/socket")}},
+              "second");
     EXPECT_EQ(exit_code(second), 1);
-    EXPECT_THAT(support::contents(path_of("second")), AllOf(HasSubstr("socket"), names_process(first)));
+    EXPECT_THAT(support::contents(path_of("second")),
+                AllOf(HasSubstr("socket"), names_process(first)));
   }
   EXPECT_EQ(support::contents(path_of("pid")), "4711\n");
   EXPECT_FALSE(std::filesystem::exists(path_of("none")));
@@ -105,8 +110,9 @@ TEST_F(SecondInstance, StartsAfterFirstIsKilled) {
 TEST_F(SecondInstance, WaitsForKilledInstanceToExit) {
   for (int round = 0; round < 5; ++round) {
     const std::string name = "round" + std::to_string(round);
-    support::ChildProcess first = start(
-        {"-N", "-F", path_of("pid")}, {{"TINY_LINGER", "1"}, {"TINY_REPORT", path_of(name + ".r")}}, name);
+    support::ChildProcess first =
+        start({"-N", "-F", path_of("pid")},
+              {{"TINY_LINGER", "1"}, {"TINY_REPORT", path_of(name + ".r")}}, name);
     ASSERT_TRUE(eventually([&] {
       return support::contents(path_of(name)).find("ready") != std::string::npos;
     })) << support::contents(path_of(name));

@@ -47,29 +47,29 @@ TEST_F(Options, G1_QuotaDefaultsMatchDocumentation) {
 
 TEST_F(Options, I1_AppliesShortOptions) {
   const Config config = parse_valid({"-F",
-                              "/p/pid",
-                              "-N",
-                              "-T",
-                              "/t/trace",
-                              "-E",
-                              "11",
-                              "-S",
-                              "12",
-                              "-W",
-                              "13",
-                              "-t",
-                              "14",
-                              "-A",
-                              "15",
-                              "-M",
-                              "16",
-                              "-Q",
-                              "outstanding=17",
-                              "-q",
-                              "memory=18",
-                              "-w",
-                              "watch-event=19",
-                              "-K"});
+                                     "/p/pid",
+                                     "-N",
+                                     "-T",
+                                     "/t/trace",
+                                     "-E",
+                                     "11",
+                                     "-S",
+                                     "12",
+                                     "-W",
+                                     "13",
+                                     "-t",
+                                     "14",
+                                     "-A",
+                                     "15",
+                                     "-M",
+                                     "16",
+                                     "-Q",
+                                     "outstanding=17",
+                                     "-q",
+                                     "memory=18",
+                                     "-w",
+                                     "watch-event=19",
+                                     "-K"});
   EXPECT_EQ(config.pid_file, "/p/pid");
   EXPECT_FALSE(config.daemonize);
   EXPECT_EQ(config.trace_file, "/t/trace");
@@ -88,10 +88,10 @@ TEST_F(Options, I1_AppliesShortOptions) {
 TEST_F(Options, I1_AppliesLongOptions) {
   const Config config =
       parse_valid({"--pid-file", "/p/pid", "--no-fork", "--trace-file=/t/trace", "--entry-nb=11",
-            "--entry-size=12", "--watch-nb=13", "--transaction=14", "--perm-nb=15", "--path-max=16",
-            "--quota=transaction-nodes=17", "--quota-soft=memory=18", "--timeout", "watch-event=19",
-            "--keep-orphans", "--large-directory-replies=on", "--trace-control=+wrl",
-            "--trace-control", "-io"});
+                   "--entry-size=12", "--watch-nb=13", "--transaction=14", "--perm-nb=15",
+                   "--path-max=16", "--quota=transaction-nodes=17", "--quota-soft=memory=18",
+                   "--timeout", "watch-event=19", "--keep-orphans", "--large-directory-replies=on",
+                   "--trace-control=+wrl", "--trace-control", "-io"});
   EXPECT_EQ(config.pid_file, "/p/pid");
   EXPECT_FALSE(config.daemonize);
   EXPECT_EQ(config.trace_file, "/t/trace");
@@ -111,7 +111,7 @@ TEST_F(Options, I1_AppliesLongOptions) {
 
 TEST_F(Options, AppliesVxenstoredSpecificOptions) {
   const Config config = parse_valid({"--state-dir=/s", "--journal-dir=/j", "--durability=disk",
-                              "--on-reboot=reset", "--history=off", "--xen=off"});
+                                     "--on-reboot=reset", "--history=off", "--xen=off"});
   EXPECT_EQ(config.state_dir, "/s");
   EXPECT_EQ(config.history_dir(), "/s/history.git");
   EXPECT_EQ(config.journal_dir, "/j");
@@ -140,7 +140,8 @@ TEST_F(Options, QuorumDurabilityDisablesXenAndSurvivesReboot) {
 TEST_F(Options, I1_EveryQuotaCanBeSetByName) {
   for (const QuotaInfo& info : quota_infos()) {
     if (info.soft) continue;
-    EXPECT_EQ(parse_valid({"-Q", std::string(info.name) + "=7"}).quotas[info.quota], 7U) << info.name;
+    EXPECT_EQ(parse_valid({"-Q", std::string(info.name) + "=7"}).quotas[info.quota], 7U)
+        << info.name;
   }
   EXPECT_EQ(parse_valid({"-Q", "permissions=7"}).quotas[Quota::kNodePermissions], 7U);
   EXPECT_EQ(parse_valid({"-Q", "path-length=7"}).quotas[Quota::kPathMax], 7U);
@@ -192,7 +193,8 @@ TEST_F(Options, I1_UnknownOptionsAndPositionalArgumentsAreFatal) {
 TEST_F(Options, H7_AcceptsCXenstoredLiveUpdateOptions) {
   EXPECT_FALSE(parse_valid({}).live_update);
   EXPECT_TRUE(parse_valid({"--live-update"}).live_update);
-  const Config config = parse_valid({"--no-fork", "--pid-file", "/p", "-E", "5", "-I", "off", "-U"});
+  const Config config =
+      parse_valid({"--no-fork", "--pid-file", "/p", "-E", "5", "-I", "off", "-U"});
   EXPECT_TRUE(config.live_update);
   EXPECT_FALSE(config.daemonize);
   EXPECT_EQ(config.quotas[Quota::kNodes], 5U);
@@ -216,13 +218,14 @@ TEST_F(Options, I2_RemovedOptionsWarnAndAreIgnored) {
   EXPECT_EQ(config.warnings.size(), 5U);
   EXPECT_THAT(config.warnings, ::testing::Each(HasSubstr("ignored")));
   EXPECT_FALSE(config.daemonize);
-  EXPECT_EQ(
-      parse_valid({"--no-domain-init", "--output-pid", "--no-recovery", "--verbose"}).warnings.size(), 4U);
+  EXPECT_EQ(parse_valid({"--no-domain-init", "--output-pid", "--no-recovery", "--verbose"})
+                .warnings.size(),
+            4U);
   for (const std::vector<std::string>& arguments : {std::vector<std::string>{"-I", "off", "-N"},
-                                               {"-Ioff", "-N"},
-                                               {"-I", "-N"},
-                                               {"--internal-db", "on", "-N"},
-                                               {"--internal-db=off", "-N"}}) {
+                                                    {"-Ioff", "-N"},
+                                                    {"-I", "-N"},
+                                                    {"--internal-db", "on", "-N"},
+                                                    {"--internal-db=off", "-N"}}) {
     const Config parsed = parse_valid(arguments);
     EXPECT_THAT(parsed.warnings, ElementsAre(HasSubstr("--internal-db"))) << arguments.front();
     EXPECT_FALSE(parsed.daemonize);
@@ -245,7 +248,8 @@ TEST_F(Options, LogLevelOverridesFile) {
   const std::string file = write_file("log-level = 'error'\n");
   EXPECT_EQ(parse_valid({"--config", file}).log_level, LogLevel::kError);
   EXPECT_EQ(parse_valid({"--config", file, "--log-level", "debug"}).log_level, LogLevel::kDebug);
-  EXPECT_THAT(parse_error({"--log-level=loud"}), HasSubstr("expected error, warning, info or debug"));
+  EXPECT_THAT(parse_error({"--log-level=loud"}),
+              HasSubstr("expected error, warning, info or debug"));
 }
 
 TEST_F(Options, CheckConfigReportsResult) {

@@ -19,8 +19,8 @@
 
 #include "daemon/host/process/directories.hh"
 #include "daemon/host/process/file_lock.hh"
-#include "daemon/host/process/lock_holder.hh"
 #include "daemon/host/process/listen_socket.hh"
+#include "daemon/host/process/lock_holder.hh"
 #include "daemon/host/process/signals.hh"
 #include "daemon/host/process/xen_probe.hh"
 #include "tests/support/eventually.hh"
@@ -267,7 +267,9 @@ class XenProbe : public ::testing::Test {
                .capabilities = path_of("capabilities")} {
     std::filesystem::create_directory(files_.hypervisor);
   }
-  [[nodiscard]] std::string path_of(const std::string& name) const { return dir_.path() + "/" + name; }
+  [[nodiscard]] std::string path_of(const std::string& name) const {
+    return dir_.path() + "/" + name;
+  }
   void write(const std::string& name, const std::string& text) const {
     std::ofstream(path_of(name)) << text;
   }

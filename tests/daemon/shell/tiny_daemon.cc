@@ -96,8 +96,8 @@ int main(int argc, char** argv) {
   std::vector<supervisor::KeptDescriptor> unused;
   auto manager = supervisor::ServiceManager::from_environment(unused);
   auto started = config->daemonize
-                  ? process::Startup::in_background()
-                  : process::StartResult<process::Startup>(process::Startup::in_foreground());
+                     ? process::Startup::in_background()
+                     : process::StartResult<process::Startup>(process::Startup::in_foreground());
   if (!started) {
     std::fputs(started.error().text.c_str(), stderr);
     return EXIT_FAILURE;

@@ -26,7 +26,9 @@ using support::eventually;
 
 class TinyDaemonTest : public ::testing::Test {
  protected:
-  [[nodiscard]] std::string path_of(const std::string& name) const { return dir_.path() + "/" + name; }
+  [[nodiscard]] std::string path_of(const std::string& name) const {
+    return dir_.path() + "/" + name;
+  }
   [[nodiscard]] std::string output() const { return support::contents(path_of("output")); }
 
   /// Starts tiny_daemon. Pass a different `output_name` to keep a second instance's output

@@ -70,7 +70,9 @@ TEST(TraceFormat, I10_ObjectAndTextLines) {
 
 class Trace : public ::testing::Test {
  protected:
-  [[nodiscard]] std::string path_of(const std::string& name) const { return dir_.path() + "/" + name; }
+  [[nodiscard]] std::string path_of(const std::string& name) const {
+    return dir_.path() + "/" + name;
+  }
   [[nodiscard]] std::string content(const std::string& name) const {
     return support::contents(path_of(name));
   }

@@ -8,8 +8,8 @@ vxs_test(supervisor_parts_test
 vxs_test(supervisor_test
   SOURCES manager_test.cc real_daemon_test.cc respawner_test.cc supervised.cc supervisor_limits_test.cc
           supervisor_test.cc
-          ${CMAKE_SOURCE_DIR}/tests/crash/kept/crash_points.cc
-          ${CMAKE_SOURCE_DIR}/tests/crash/kept/crash_point_tracer.cc
+          ${CMAKE_SOURCE_DIR}/tests/crash/preserved/crash_points.cc
+          ${CMAKE_SOURCE_DIR}/tests/crash/preserved/crash_point_tracer.cc
   LINK vxs_supervisor_channel vxs_test_support)
 add_dependencies(supervisor_test fake_daemon fakexen vxenstored vxenstored-supervise)
 
@@ -22,7 +22,7 @@ set_tests_properties(supervisor_old_kernel PROPERTIES TIMEOUT 600
 add_dependencies(supervisor_test old_kernel)
 
 vxs_test(supervisor_kill_test
-  SOURCES kill_test.cc supervised.cc ${CMAKE_SOURCE_DIR}/tests/crash/kept/crash_points.cc
+  SOURCES kill_test.cc supervised.cc ${CMAKE_SOURCE_DIR}/tests/crash/preserved/crash_points.cc
   LINK vxs_supervisor_channel vxs_test_support
   TIMEOUT 600)
 add_dependencies(supervisor_kill_test fake_daemon vxenstored-supervise)

@@ -29,10 +29,10 @@ TEST_F(ChannelTest, RoundTripsAllMessageFields) {
   const process::Descriptor file(::memfd_create("file", MFD_CLOEXEC));
   ASSERT_EQ(::write(file.get(), "x", 1), 1);
   local_.queue(Message{.type = MessageType::kKeep,
-                      .flags = 3,
-                      .value = ~std::uint64_t{0},
-                      .extra = 5,
-                      .name = std::string(kMaxNameSize, 'n')});
+                       .flags = 3,
+                       .value = ~std::uint64_t{0},
+                       .extra = 5,
+                       .name = std::string(kMaxNameSize, 'n')});
   EXPECT_FALSE(local_.send_pending([&](const std::string&) { return file.get(); }));
   ASSERT_EQ(peer_.receive(message_), Channel::ReceiveResult::kMessage);
   EXPECT_EQ(message_.type, MessageType::kKeep);

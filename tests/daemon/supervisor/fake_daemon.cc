@@ -42,8 +42,8 @@
 namespace vxs::supervisor_test {
 namespace {
 
-using daemon::EventLoop;
 using daemon::EventHandle;
+using daemon::EventLoop;
 using process::Descriptor;
 
 process::Descriptor listen_at(const std::string& path) {
@@ -153,8 +153,8 @@ class FakeDaemon {
     if (received <= 0) return close_client(name);
     if (received < static_cast<ssize_t>(sizeof(packet))) return;
     const bool has_no_reply = packet.op == Op::kExit || packet.op == Op::kRaise ||
-                         packet.op == Op::kKeepAndCrash || packet.op == Op::kHangUp ||
-                         packet.op == Op::kSwap || packet.op == Op::kUpdate;
+                              packet.op == Op::kKeepAndCrash || packet.op == Op::kHangUp ||
+                              packet.op == Op::kSwap || packet.op == Op::kUpdate;
     if (has_no_reply) {
       (void)!::recv(fd, &packet, sizeof(packet), MSG_DONTWAIT);
       return execute_without_reply(name, packet);

@@ -100,10 +100,10 @@ TEST_F(HandoverExec, FailureRestoresFilesAndDescriptorFlags) {
   std::ofstream(from) << "x";
   const int passed = ::open("/dev/null", O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   const auto error = exec_handover({.file = dir_.path() + "/absent",
-                             .arguments = {"absent"},
-                             .descriptors = {"it"},
-                             .renames = {{from, dir_.path() + "/to"}}},
-                            [&](const std::string&) { return passed; });
+                                    .arguments = {"absent"},
+                                    .descriptors = {"it"},
+                                    .renames = {{from, dir_.path() + "/to"}}},
+                                   [&](const std::string&) { return passed; });
   EXPECT_THAT(error.text, testing::HasSubstr("cannot run"));
   EXPECT_TRUE(std::filesystem::exists(from));
   EXPECT_EQ(::fcntl(passed, F_GETFD), FD_CLOEXEC);
@@ -124,13 +124,14 @@ TEST_F(HandoverExec, RejectsFileReplacedAfterValidation) {
   std::filesystem::copy_file("/bin/true", file + ".new");
   std::filesystem::rename(file + ".new", file);
   const auto error = exec_handover({.file = file, .identity = validated, .arguments = {"program"}},
-                            [](const std::string&) { return -1; });
+                                   [](const std::string&) { return -1; });
   EXPECT_THAT(error.text, testing::HasSubstr("has changed since it was validated"));
 }
 
 TEST_F(HandoverExec, FailsOnUnknownDescriptor) {
-  const auto error = exec_handover({.file = "/bin/true", .arguments = {"true"}, .descriptors = {"it"}},
-                            [](const std::string&) { return -1; });
+  const auto error =
+      exec_handover({.file = "/bin/true", .arguments = {"true"}, .descriptors = {"it"}},
+                    [](const std::string&) { return -1; });
   EXPECT_THAT(error.text, testing::HasSubstr("cannot hand over descriptor"));
 }
 

@@ -157,7 +157,7 @@ TEST_F(SupervisorUnderSystemd, ClientsSurviveSupervisorKillsAtRandomTimes) {
 /// Makes the supervisor reach the crash point `point`, either with a request from `client` or by
 /// opening a new connection. Returns the new connection, if any.
 std::unique_ptr<Client> trigger_crash_point(const std::string& point, Client& client,
-                                const std::string& socket) {
+                                            const std::string& socket) {
   if (point == "supervisor-accepting" || point == "supervisor-accepted" ||
       point == "manager-notified") {
     return std::make_unique<Client>(socket);

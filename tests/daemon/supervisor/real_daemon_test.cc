@@ -18,8 +18,8 @@
 #include <vector>
 
 #include "daemon/supervisor/message.hh"
-#include "tests/crash/kept/crash_points.hh"
-#include "tests/crash/kept/crash_point_tracer.hh"
+#include "tests/crash/preserved/crash_point_tracer.hh"
+#include "tests/crash/preserved/crash_points.hh"
 #include "tests/daemon/supervisor/supervised.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
@@ -70,7 +70,8 @@ class RealDaemonUnderSystemd : public ::testing::Test {
   }
   /// Makes the supervisor reach the crash point `point`. Does not wait for replies to the requests
   /// that it sends.
-  void trigger_crash_point(const std::string& point, WireClient& trigger, std::unique_ptr<WireClient>& new_client) {
+  void trigger_crash_point(const std::string& point, WireClient& trigger,
+                           std::unique_ptr<WireClient>& new_client) {
     const auto control = [&](std::uint32_t id, std::initializer_list<std::string_view> args) {
       trigger.send({.type = 0, .req_id = id, .tx_id = 0, .payload = zstrings(args)});
     };
@@ -129,9 +130,9 @@ TEST_F(RealDaemonUnderSystemd, ClientsSurviveEachSupervisorCrashPoint) {
     }
     ASSERT_TRUE(supervised_->arm_crash_point(point));
     conn->send({.type = support::kWrite,
-               .req_id = 100 + round,
-               .tx_id = 0,
-               .payload = zstrings({"/watched"}) + name});
+                .req_id = 100 + round,
+                .tx_id = 0,
+                .payload = zstrings({"/watched"}) + name});
     std::unique_ptr<WireClient> new_client;
     trigger_crash_point(point, *trigger, new_client);
     const auto status = supervised_->wait();
@@ -284,7 +285,7 @@ TEST_F(GuestsUnderSystemd, ServiceRestartIsTransparent) {
         support::encode({support::kWrite, 70, 0, zstrings({"half" + round}) + large_value});
     const std::size_t sent = guest.send_some(std::string_view(bytes).substr(0, 900));
     ASSERT_TRUE(guest.wait_for_field(support::GuestPage::kReqCons,
-                              guest.page().get(support::GuestPage::kReqProd)));
+                                     guest.page().get(support::GuestPage::kReqProd)));
     supervised_->signal(SIGTERM);
     const auto status = supervised_->wait();
     ASSERT_TRUE(status && WIFEXITED(*status) && WEXITSTATUS(*status) == 0);
@@ -351,8 +352,8 @@ class HotSwapUnderSystemd : public GuestsUnderSystemd {
     std::string file = dir_.path() + (runnable ? "/other" : "/garbage");
     std::ofstream out(file, std::ios::binary);
     runnable ? void(out << std::ifstream("/bin/sleep", std::ios::binary).rdbuf())
-         : void(out << "\x7f"
-                       "ELF, or so it says");
+             : void(out << "\x7f"
+                           "ELF, or so it says");
     out << "state_dump";  // Marks a binary that accepts a state stream.
     out.close();
     std::filesystem::permissions(file, std::filesystem::perms::owner_all);
@@ -413,9 +414,10 @@ TEST_F(HotSwapUnderSystemd, Bug_OrphanedDaemonLogsThatServiceManagerRestartsIt) 
   const std::string file = create_swap_target();
   const std::string binary = std::filesystem::canonical(program_).string();
   {
-    test::preserved::CrashPointTracer suspension(supervised_->daemon(), binary,
-                                 test::preserved::read_crash_points(binary).at("swap-quiesced"),
-                                 test::preserved::CrashPointTracer::Mode::kStopProcess);
+    test::preserved::CrashPointTracer suspension(
+        supervised_->daemon(), binary,
+        test::preserved::read_crash_points(binary).at("swap-quiesced"),
+        test::preserved::CrashPointTracer::Mode::kStopProcess);
     request_update(file, *trigger);
     ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
     supervised_->signal(SIGKILL);

@@ -26,7 +26,8 @@ TEST(SupervisorCrash, DaemonRespawnsSupervisorWithAllDescriptors) {
       return new_supervisor && *new_supervisor != old_pid;
     });
   };
-  ASSERT_TRUE(wait_for_new_supervisor(static_cast<std::uint64_t>(supervised.pid()))) << supervised.output();
+  ASSERT_TRUE(wait_for_new_supervisor(static_cast<std::uint64_t>(supervised.pid())))
+      << supervised.output();
   EXPECT_EQ(client.call(Op::kPid), daemon);
   // The new supervisor accepts clients, holds the descriptors and restarts the daemon.
   Client late_client(supervised.socket());

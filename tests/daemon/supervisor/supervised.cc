@@ -21,7 +21,7 @@
 #include <thread>
 
 #include "daemon/host/process/signals.hh"
-#include "tests/crash/kept/crash_points.hh"
+#include "tests/crash/preserved/crash_points.hh"
 #include "tests/support/contents.hh"
 
 namespace vxs::supervisor_test {
@@ -55,7 +55,7 @@ std::vector<pid_t> children_of(pid_t pid) {
 /// Sets up the forked child and executes the supervisor. The caller must ensure that no other
 /// thread holds a lock at the time of the fork.
 [[noreturn]] void exec_supervisor(const LaunchOptions& launch, std::vector<std::string> args,
-                         const std::string& output) {
+                                  const std::string& output) {
   ::prctl(PR_SET_PDEATHSIG, SIGKILL);
   const int out = ::open(output.c_str(), O_WRONLY | O_CREAT | O_APPEND, 0600);
   ::dup2(out, STDOUT_FILENO);
@@ -188,12 +188,14 @@ bool Supervised::arm_crash_point(const std::string& point) const {
 std::vector<std::string> supervisor_crash_points(bool serving) {
   using test::preserved::DocumentedCrashPoint;
   std::vector<std::string> names;
-  for (const auto& point :
-       test::preserved::parse_crash_point_list(env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
-    const bool is_supervisor_point = point.phase >= DocumentedCrashPoint::Phase::kSupervisorServing &&
-                        point.phase != DocumentedCrashPoint::Phase::kChild &&
-                        point.phase != DocumentedCrashPoint::Phase::kSupervisorSwap;
-    if (is_supervisor_point && (point.phase == DocumentedCrashPoint::Phase::kSupervisorServing) == serving) {
+  for (const auto& point : test::preserved::parse_crash_point_list(
+           env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
+    const bool is_supervisor_point =
+        point.phase >= DocumentedCrashPoint::Phase::kSupervisorServing &&
+        point.phase != DocumentedCrashPoint::Phase::kChild &&
+        point.phase != DocumentedCrashPoint::Phase::kSupervisorSwap;
+    if (is_supervisor_point &&
+        (point.phase == DocumentedCrashPoint::Phase::kSupervisorServing) == serving) {
       names.push_back(point.name);
     }
   }

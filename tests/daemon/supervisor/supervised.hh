@@ -26,10 +26,10 @@ using support::kDefaultTimeout;
 struct LaunchOptions {
   std::vector<std::string> options{};
   std::map<std::string, std::string> env{};
-  std::vector<std::string> command{};          ///< Daemon command; the fake daemon if empty.
-  std::map<std::string, int> passed{};         ///< Passed by name as LISTEN_FDS. Not owned.
+  std::vector<std::string> command{};       ///< Daemon command; the fake daemon if empty.
+  std::map<std::string, int> passed{};      ///< Passed by name as LISTEN_FDS. Not owned.
   std::optional<unsigned long> fd_limit{};  ///< Hard and soft RLIMIT_NOFILE.
-  std::string program{};                       ///< Supervisor binary; this build's if empty.
+  std::string program{};                    ///< Supervisor binary; this build's if empty.
 };
 
 /// Runs a supervisor and its daemon. The destructor kills all child processes of the test.
@@ -116,7 +116,7 @@ class FakeSystemd {
   /// The descriptor store, by name. An attempt to store a name twice increments `collisions`.
   std::map<std::string, process::Descriptor> store;
   std::size_t collisions = 0;
-  std::size_t polled = 0;   ///< Number of descriptors stored without FDPOLL=0.
+  std::size_t polled = 0;            ///< Number of descriptors stored without FDPOLL=0.
   std::size_t unknown_removals = 0;  ///< Number of removals of names that were not in the store.
   /// Names for which removal was requested, in order.
   std::vector<std::string> removed;

@@ -5,8 +5,8 @@ vxs_test(swap_test
   SOURCES crash_points_test.cc guests_test.cc crash_point_on_exec.cc synthetic_stream.cc
     synthetic_stream_test.cc swap_fixture.cc take_over_test.cc round_trip_test.cc
     version_2_test.cc
-    ${CMAKE_SOURCE_DIR}/tests/crash/kept/crash_points.cc
-    ${CMAKE_SOURCE_DIR}/tests/crash/kept/crash_point_tracer.cc
+    ${CMAKE_SOURCE_DIR}/tests/crash/preserved/crash_points.cc
+    ${CMAKE_SOURCE_DIR}/tests/crash/preserved/crash_point_tracer.cc
   LINK vxs_stock_host vxs_config vxs_migration TIMEOUT 300)
 vxs_test(from_oxenstored_test
   SOURCES from_oxenstored_test.cc swap_fixture.cc
@@ -20,7 +20,7 @@ vxs_test(swap_unit_test
 
 vxs_executable(swap_soak
   SOURCES soak.cc
-  LINK vxs_stock_host vxs_kept_clients CLI11::CLI11 Threads::Threads)
+  LINK vxs_stock_host vxs_preserved_clients CLI11::CLI11 Threads::Threads)
 add_dependencies(swap_soak vxenstored fakexen)
 add_test(NAME swap_soak COMMAND swap_soak --swaps 12)
 set_tests_properties(swap_soak PROPERTIES TIMEOUT 1500 LABELS crash

@@ -11,7 +11,7 @@
 #include <stdexcept>
 #include <utility>
 
-#include "tests/crash/kept/crash_points.hh"
+#include "tests/crash/preserved/crash_points.hh"
 #include "tests/support/eventually.hh"
 
 namespace vxs::test {
@@ -30,7 +30,8 @@ void resume(pid_t pid, int status) {
 
 }  // namespace
 
-CrashPointOnExec::CrashPointOnExec(pid_t pid, std::string program, std::vector<std::uint64_t> addresses, Target target)
+CrashPointOnExec::CrashPointOnExec(pid_t pid, std::string program,
+                                   std::vector<std::uint64_t> addresses, Target target)
     : pid_(pid), program_(std::move(program)), addresses_(std::move(addresses)), target_(target) {
   const long options = PTRACE_O_TRACEEXEC | (target == Target::kChild ? PTRACE_O_TRACEFORK : 0);
   if (ptrace(PTRACE_SEIZE, pid, nullptr, options) != 0) fail(std::strerror(errno));

@@ -15,11 +15,12 @@ class CrashPointOnExec {
  public:
   enum class Target : std::uint8_t {
     kProcess,  // The traced process, when it executes `program`.
-    kChild,   // Its first child after that, when the child executes `program`.
+    kChild,    // Its first child after that, when the child executes `program`.
   };
   // Starts tracing `pid`. `addresses` are the locations of the crash point in `program`. Throws
   // std::runtime_error if the process cannot be traced.
-  CrashPointOnExec(pid_t pid, std::string program, std::vector<std::uint64_t> addresses, Target target);
+  CrashPointOnExec(pid_t pid, std::string program, std::vector<std::uint64_t> addresses,
+                   Target target);
   // Waits for the exec, arms the crash point before the program's first instruction, and detaches
   // from all processes. Throws std::runtime_error after 30 s, or if a different program is
   // executed.

@@ -17,7 +17,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/crash/kept/crash_points.hh"
+#include "tests/crash/preserved/crash_points.hh"
 #include "tests/daemon/swap/swap_fixture.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
@@ -56,8 +56,8 @@ inline void kill_and_wait(pid_t pid, int signal = SIGKILL) {
 
 inline std::vector<std::string> crash_points_for(preserved::DocumentedCrashPoint::Phase when) {
   std::vector<std::string> names;
-  for (const auto& point : preserved::parse_crash_point_list(support::required_env("VXS_SOURCE_DIR") +
-                                                     "/docs/internals/crash-points.md")) {
+  for (const auto& point : preserved::parse_crash_point_list(
+           support::required_env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
     if (point.phase == when && point.journal != "disk") names.push_back(point.name);
   }
   return names;
@@ -188,7 +188,8 @@ class SwapCrashPoints : public SwapFixture {
     command.env = {{"XENSTORED_RUNDIR", rundir}};
     command.output = rundir + "/later";
     support::ChildProcess restarted(command);
-    support::wait_for_daemon_ready(restarted, rundir + "/socket", command.output, support::kDefaultTimeout);
+    support::wait_for_daemon_ready(restarted, rundir + "/socket", command.output,
+                                   support::kDefaultTimeout);
     support::WireClient conn(rundir + "/socket");
     std::string found = read(conn, "/kept");
     restarted.signal(SIGTERM);

@@ -11,16 +11,16 @@
 #include <fstream>
 #include <set>
 
-#include "tests/crash/kept/crash_point_tracer.hh"
-#include "tests/daemon/swap/crash_points_fixture.hh"
+#include "tests/crash/preserved/crash_point_tracer.hh"
 #include "tests/daemon/swap/crash_point_on_exec.hh"
+#include "tests/daemon/swap/crash_points_fixture.hh"
 #include "tests/support/eventually.hh"
 
 namespace vxs::test {
 namespace {
 
-using preserved::DocumentedCrashPoint;
 using preserved::CrashPointTracer;
+using preserved::DocumentedCrashPoint;
 using support::eventually;
 using support::kDefaultTimeout;
 using support::WireClient;
@@ -72,7 +72,8 @@ TEST_F(SwapCrashPoints, H5_DaemonIsKilledAtEachSupervisorHandoverStep) {
     start_requests();
     WireClient requester = client();
     {
-      CrashPointTracer suspension(pid(), our_exe(), addresses(point), CrashPointTracer::Mode::kStopProcess);
+      CrashPointTracer suspension(pid(), our_exe(), addresses(point),
+                                  CrashPointTracer::Mode::kStopProcess);
       request_update(requester, stock_binary());
       ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
       // The daemon may have exited already if it has sent the handover plan.
@@ -98,7 +99,8 @@ TEST_F(SwapCrashPoints, Bug_SupervisorIsKilledAtEachDaemonHandoverStep) {
     const pid_t daemon = daemon_of(supervisor);
     WireClient requester = client();
     {
-      CrashPointTracer suspension(daemon, our_exe(), addresses(point), CrashPointTracer::Mode::kStopProcess);
+      CrashPointTracer suspension(daemon, our_exe(), addresses(point),
+                                  CrashPointTracer::Mode::kStopProcess);
       request_update(requester, stock_binary());
       ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
       kill_and_wait(supervisor);
@@ -145,7 +147,7 @@ TEST_F(SwapCrashPoints, Bug_SigtermJustBeforeExecShutsDownCleanly) {
   WireClient requester = client();
   {
     CrashPointTracer suspension(pid(), our_exe(), addresses("supervisor-handover-started"),
-                     CrashPointTracer::Mode::kStopProcess);
+                                CrashPointTracer::Mode::kStopProcess);
     request_update(requester, stock_binary());
     ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
     ASSERT_EQ(::kill(pid(), SIGTERM), 0);
@@ -179,7 +181,8 @@ std::string test_name(const testing::TestParamInfo<CrashCase>& info) {
   return name;
 }
 
-class SupervisorCrashInSwap : public SwapCrashPoints, public testing::WithParamInterface<CrashCase> {
+class SupervisorCrashInSwap : public SwapCrashPoints,
+                              public testing::WithParamInterface<CrashCase> {
  protected:
   // Waits for the supervisor to crash, and checks the outcome against the test parameter.
   void expect_outcome(WireClient& requester, const std::string& reply_text, int signal = SIGTRAP) {
@@ -219,7 +222,8 @@ TEST_P(SupervisorDuringHandover, H5_CrashHasDocumentedOutcome) {
   if (point == "supervisor-hand-over-read") {
     // Kill the supervisor only after the daemon has exited. Otherwise the daemon would respawn it.
     const pid_t daemon = children().front();
-    CrashPointTracer suspension(pid(), our_exe(), addresses(point), CrashPointTracer::Mode::kStopProcess);
+    CrashPointTracer suspension(pid(), our_exe(), addresses(point),
+                                CrashPointTracer::Mode::kStopProcess);
     request_update(requester, file);
     ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
     kill_and_wait(daemon, 0);
@@ -232,9 +236,12 @@ TEST_P(SupervisorDuringHandover, H5_CrashHasDocumentedOutcome) {
 }
 
 constexpr CrashCase kHandoverCrashes[] = {
-    {"supervisor-hold-read", Preserved::kAll},          {"supervisor-held", Preserved::kAll},
-    {"supervisor-hand-over-read", Preserved::kJournal}, {"supervisor-handover-started", Preserved::kJournal},
-    {"supervisor-exec-prepared", Preserved::kJournal},  {"supervisor-renamed", Preserved::kStream},
+    {"supervisor-hold-read", Preserved::kAll},
+    {"supervisor-held", Preserved::kAll},
+    {"supervisor-hand-over-read", Preserved::kJournal},
+    {"supervisor-handover-started", Preserved::kJournal},
+    {"supervisor-exec-prepared", Preserved::kJournal},
+    {"supervisor-renamed", Preserved::kStream},
     {"supervisor-exec-failed", Preserved::kJournal},
 };
 INSTANTIATE_TEST_SUITE_P(Points, SupervisorDuringHandover, testing::ValuesIn(kHandoverCrashes),
@@ -247,7 +254,8 @@ class SupervisorDuringTakeover : public SupervisorCrashInSwap {};
 TEST_P(SupervisorDuringTakeover, H7_CrashHasDocumentedOutcome) {
   start_requests();
   WireClient requester = client();
-  CrashPointOnExec crash_point(pid(), our_exe(), addresses(GetParam().point), CrashPointOnExec::Target::kProcess);
+  CrashPointOnExec crash_point(pid(), our_exe(), addresses(GetParam().point),
+                               CrashPointOnExec::Target::kProcess);
   // Being traced does not stop C xenstored from replying.
   request_update(requester, our_binary());
   crash_point.wait_and_arm();
@@ -281,7 +289,8 @@ TEST(SwapCrashPointsList, AllListedSwapPointsAreTested) {
   for (const auto& crash : kTakeoverCrashes) covered.insert(crash.point);
   // This point needs a service manager, and is tested in tests/daemon/supervisor.
   covered.insert("supervisor-store-cleared");
-  for (const auto when : {DocumentedCrashPoint::Phase::kTakeover, DocumentedCrashPoint::Phase::kSupervisorSwap}) {
+  for (const auto when :
+       {DocumentedCrashPoint::Phase::kTakeover, DocumentedCrashPoint::Phase::kSupervisorSwap}) {
     for (const auto& point : crash_points_for(when)) EXPECT_TRUE(covered.contains(point)) << point;
   }
 }
@@ -298,7 +307,8 @@ TEST_F(SwapCrashPoints, H7_FirstDaemonCrashesAtEachStartupStep) {
     start_requests();
     const std::string before = output();
     WireClient requester = client();
-    CrashPointOnExec crash_point(pid(), our_exe(), addresses(point), CrashPointOnExec::Target::kChild);
+    CrashPointOnExec crash_point(pid(), our_exe(), addresses(point),
+                                 CrashPointOnExec::Target::kChild);
     request_update(requester, our_binary());
     crash_point.wait_and_arm();
     EXPECT_EQ(update_reply(requester), "OK");

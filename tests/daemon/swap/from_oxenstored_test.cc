@@ -35,7 +35,7 @@ using testing::IsEmpty;
 std::string oxenstored() {
   const char* bin_dir = std::getenv("XEN_BIN");
   return bin_dir != nullptr ? std::string(bin_dir) + "/oxenstored"
-                           : support::xen_program("oxenstored");
+                            : support::xen_program("oxenstored");
 }
 
 class FromOxenstored : public SwapFixture {
@@ -63,7 +63,8 @@ TEST_F(FromOxenstored, H13_PreservesPidConnectionsAndNodes) {
   swap();
   EXPECT_EQ(pid(), before);
   EXPECT_EQ(read(conn, "/a/b"), std::string("1\0\n,x", 5));
-  EXPECT_EQ(conn.call(support::kGetPerms, zstrings({"/a/b"})).payload, zstrings({"n0", "r3", "b4"}));
+  EXPECT_EQ(conn.call(support::kGetPerms, zstrings({"/a/b"})).payload,
+            zstrings({"n0", "r3", "b4"}));
   EXPECT_EQ(conn.call(support::kGetPerms, zstrings({"@releaseDomain"})).payload,
             zstrings({"n0", "r3"}));
   EXPECT_EQ(write(conn, "/a/c", "2"), "");
@@ -302,7 +303,8 @@ TEST_F(FromOxenstored, H13_EveryRequestGetsOneReplyUnderLoad) {
   std::vector<std::string> errors(kClients + kGuests);
   std::vector<std::thread> threads;
   const auto run_client = [&](FrameClient& conn, std::size_t number) {
-    const std::string prefix = number < kClients ? "/load/" + std::to_string(number) + "/" : "load/";
+    const std::string prefix =
+        number < kClients ? "/load/" + std::to_string(number) + "/" : "load/";
     try {
       const auto check = [&](bool ok, const char* what) {
         if (!ok) throw support::WireError(what);
@@ -326,7 +328,8 @@ TEST_F(FromOxenstored, H13_EveryRequestGetsOneReplyUnderLoad) {
       errors[number] = error.what();
     }
   };
-  for (std::size_t i = 0; i < kClients; ++i) threads.emplace_back(run_client, std::ref(clients[i]), i);
+  for (std::size_t i = 0; i < kClients; ++i)
+    threads.emplace_back(run_client, std::ref(clients[i]), i);
   for (std::size_t i = 0; i < kGuests; ++i) {
     threads.emplace_back(run_client, std::ref(guests[i]), kClients + i);
   }

@@ -105,8 +105,7 @@ TEST_P(GuestsDuringSwap, H9_DeliversQueuedRepliesIntactAndInOrder) {
   ASSERT_EQ(write(dom3, "large", value), "");
   ASSERT_EQ(write(dom3, "small", "s"), "");
   for (std::uint32_t id = 1; id <= 4; ++id) {
-    dom3.send_bytes(
-        request(support::kRead, 100 + id, zstrings({id % 2 == 1 ? "large" : "small"})));
+    dom3.send_bytes(request(support::kRead, 100 + id, zstrings({id % 2 == 1 ? "large" : "small"})));
   }
   ASSERT_TRUE(wait_until_consumed(dom3));
   swap();
@@ -167,7 +166,8 @@ TEST_P(GuestsDuringSwap, H9_IdleGuestKeepsEventChannel) {
   swap();
   EXPECT_EQ(read(dom3, "name"), "three");
   EXPECT_EQ(port_of(dom3).remote_port, before.remote_port);
-  EXPECT_EQ(remote_port_of(dom3).handle, other.handle) << "the evtchn device should not be reopened";
+  EXPECT_EQ(remote_port_of(dom3).handle, other.handle)
+      << "the evtchn device should not be reopened";
   EXPECT_EQ(write(kernel, "/k", "1"), "");
   EXPECT_EQ(dom3.page().get(GuestPage::kError), 0U);
   // The domain can only disappear if the swap did not leave a second reference to it.

@@ -16,14 +16,14 @@ std::optional<OxenstoredInvocation> parse(const std::vector<const char*>& args) 
 }
 
 TEST(OxenstoredStart, H13_I3_TranslatesOptions) {
-  const auto invocation = parse({"vxenstored", "--live", "--restart", "--pid-file", "/a b",
-                                   "--no-fork", "--config-file", "/conf", "--no-access-log", "-T",
-                                   "/trace", "--state-dir /s -E 5"});
+  const auto invocation =
+      parse({"vxenstored", "--live", "--restart", "--pid-file", "/a b", "--no-fork",
+             "--config-file", "/conf", "--no-access-log", "-T", "/trace", "--state-dir /s -E 5"});
   ASSERT_TRUE(invocation.has_value());
   EXPECT_FALSE(invocation->probe_only);
   EXPECT_EQ(invocation->config_file, "/conf");
-  EXPECT_THAT(invocation->daemon_args, ElementsAre("vxenstored", "-U", "--pid-file", "/a b", "--no-fork",
-                                        "--state-dir", "/s", "-E", "5"));
+  EXPECT_THAT(invocation->daemon_args, ElementsAre("vxenstored", "-U", "--pid-file", "/a b",
+                                                   "--no-fork", "--state-dir", "/s", "-E", "5"));
   EXPECT_THAT(invocation->original_args,
               ElementsAre("vxenstored", "--live", "--restart", "--pid-file", "/a b", "--no-fork",
                           "--config-file", "/conf", "--no-access-log", "-T", "/trace"))

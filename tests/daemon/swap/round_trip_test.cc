@@ -373,7 +373,7 @@ TEST_F(SwapRoundTrip, H8_LogsUntransferredStateByConnectionAndDomain) {
   // Check that the watch has indeed lost its depth.
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif/0", ""), "");
   EXPECT_THAT(dom3.drain(50ms), testing::UnorderedElementsAre(Event{"device/vif/0", "d"},
-                                                               Event{"device/vif/0", "deep"}));
+                                                              Event{"device/vif/0", "deep"}));
 }
 
 TEST_F(SwapRoundTrip, LaterStartDoesNotRecoverHandedOverState) {
@@ -391,7 +391,8 @@ TEST_F(SwapRoundTrip, LaterStartDoesNotRecoverHandedOverState) {
   command.env = {{"XENSTORED_RUNDIR", dir()}};
   command.output = dir() + "/later";
   support::ChildProcess restarted(command);
-  support::wait_for_daemon_ready(restarted, dir() + "/socket", command.output, support::kDefaultTimeout);
+  support::wait_for_daemon_ready(restarted, dir() + "/socket", command.output,
+                                 support::kDefaultTimeout);
   WireClient new_conn = client();
   EXPECT_EQ(read(new_conn, "/old"), "ENOENT");
   EXPECT_EQ(read(new_conn, "/tool/xenstored"), "");

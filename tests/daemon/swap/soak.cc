@@ -1,6 +1,6 @@
 // swap_soak: swaps repeatedly between the packaged C xenstored and this build under load. Socket
 // clients and guests verify every reply and watch event, while a simulated toolstack creates and
-// destroys guests (see tests/crash/kept).
+// destroys guests (see tests/crash/preserved).
 #include <CLI/CLI.hpp>
 #include <atomic>
 #include <chrono>
@@ -11,8 +11,8 @@
 #include <string>
 #include <thread>
 
-#include "tests/crash/kept/client_pool.hh"
-#include "tests/crash/kept/toolstack.hh"
+#include "tests/crash/preserved/client_pool.hh"
+#include "tests/crash/preserved/toolstack.hh"
 #include "tests/crash/store_dump.hh"
 #include "tests/daemon/swap/stock_host.hh"
 
@@ -52,8 +52,8 @@ class Swapper {
   // Returns the error message, or "" on success. Only valid once finished() is true.
   [[nodiscard]] const std::string& failure() const { return failure_; }
   [[nodiscard]] std::string format_durations() const {
-    return "longest swap " + std::to_string(longest_ms_) + " ms, total " + std::to_string(total_ms_) +
-           " ms";
+    return "longest swap " + std::to_string(longest_ms_) + " ms, total " +
+           std::to_string(total_ms_) + " ms";
   }
 
  private:
@@ -67,7 +67,8 @@ class Swapper {
         const auto begin = Clock::now();
         swapping_ = true;
         const auto result = StockHost::live_update(
-            client, to_vxenstored ? StockHost::our_binary() : StockHost::stock_binary(), {"-t", "20"});
+            client, to_vxenstored ? StockHost::our_binary() : StockHost::stock_binary(),
+            {"-t", "20"});
         if (result != "OK") throw std::runtime_error("live-update: " + result);
         const auto reply = client.call(support::kDirectory, zstrings({"/"}));
         if (reply.is_error()) throw std::runtime_error("DIRECTORY: " + reply.error());
@@ -106,7 +107,7 @@ class Soak {
     pool_config.clients = options.clients;
     pool_config.guests = options.guests;
     pool_config.allow_reconnect = false;  // C xenstored does not support ring reconnection.
-    pool_config.use_watch_depth = false;      // Stream version 1 has no watch depths.
+    pool_config.use_watch_depth = false;  // Stream version 1 has no watch depths.
     // While an update is pending, C xenstored delays TRANSACTION_START but not the requests that
     // follow it, so clients must not pipeline requests behind one.
     pool_config.wait_for_tx_start = true;
@@ -120,23 +121,26 @@ class Soak {
       write(client, preserved::client_root(n), "");
       write(client, preserved::heartbeat_path(n), "0");
     }
-    pool_config.root_perms = client.call(support::kGetPerms, zstrings({preserved::client_root(0)})).payload;
-    const preserved::Client::Dump dump = [this](const std::string& root) -> std::optional<StoreDump> {
+    pool_config.root_perms =
+        client.call(support::kGetPerms, zstrings({preserved::client_root(0)})).payload;
+    const preserved::Client::Dump dump =
+        [this](const std::string& root) -> std::optional<StoreDump> {
       WireClient dump_client(host_.socket_path());
       return dump_store(dump_client, root);
     };
     const auto connect = preserved::socket_connector(host_.socket_path(), true);
     client_pool_ = std::make_unique<preserved::ClientPool>(
-        pool_config, connect, dump, [this](std::size_t number) { return toolstack_->connect(number); });
+        pool_config, connect, dump,
+        [this](std::size_t number) { return toolstack_->connect(number); });
     for (std::size_t n = 0; n < client_pool_->shared_state().pairs.size(); ++n) {
       for (const char half : {'a', 'b'}) write(client, preserved::pair_path(n, half), "0");
     }
-    toolstack_ =
-        std::make_unique<preserved::Toolstack>(preserved::ToolstackConfig{.first_index = options.clients,
-                                                                 .guests = options.guests,
-                                                                 .seed = options.seed,
-                                                                 .stock_compatible = true},
-                                          host_.machine().machine(), client_pool_->shared_state(), connect);
+    toolstack_ = std::make_unique<preserved::Toolstack>(
+        preserved::ToolstackConfig{.first_index = options.clients,
+                                   .guests = options.guests,
+                                   .seed = options.seed,
+                                   .stock_compatible = true},
+        host_.machine().machine(), client_pool_->shared_state(), connect);
   }
 
   void run() {
@@ -171,15 +175,16 @@ class Soak {
     while (!client_pool_->is_quiesced() || !toolstack_->is_quiesced()) {
       run_once(10ms);
       if (Clock::now() - begin > 2 * client_pool_->shared_state().timeout) {
-        throw Violation(
-            "timed out waiting for clients to become idle: " +
-            (client_pool_->is_quiesced() ? toolstack_->describe_busy() : client_pool_->describe_busy()));
+        throw Violation("timed out waiting for clients to become idle: " +
+                        (client_pool_->is_quiesced() ? toolstack_->describe_busy()
+                                                     : client_pool_->describe_busy()));
       }
     }
     WireClient client(host_.socket_path());
     for (const auto& checker : client_pool_->clients()) {
       const auto mismatch = checker->tree().compare(dump_store(client, checker->tree().root()));
-      if (!mismatch.empty()) throw Violation(checker->name() + ": " + mismatch + '\n' + checker->transcript());
+      if (!mismatch.empty())
+        throw Violation(checker->name() + ": " + mismatch + '\n' + checker->transcript());
     }
     for (std::size_t n = 0; n < client_pool_->shared_state().pairs.size(); ++n) {
       const auto value = [&](char half) {

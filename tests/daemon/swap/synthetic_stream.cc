@@ -10,8 +10,8 @@
 
 #include "tests/daemon/swap/stock_host.hh"
 #include "tests/support/contents.hh"
-#include "tests/support/fakexen_library.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/fakexen_library.hh"
 
 namespace vxs::test {
 
@@ -53,8 +53,8 @@ void SyntheticStream::begin(wire::Version version, int event_fd) {
 void SyntheticStream::put(const wire::Record& record) { ASSERT_TRUE(writer_->put(record)); }
 
 std::uint32_t SyntheticStream::put_ring(const FakeGuest& guest, std::uint32_t port,
-                                     std::optional<std::uint64_t> unique_id,
-                                     std::string_view input) {
+                                        std::optional<std::uint64_t> unique_id,
+                                        std::string_view input) {
   const auto domid = static_cast<DomId>(guest.domid());
   put(wire::Connection{.id = ++last_id_,
                        .spec = wire::RingSpec{.domid = domid, .local_port = port},
@@ -92,7 +92,7 @@ void SyntheticStream::start_daemon(const std::vector<std::string>& options) {
 }
 
 void SyntheticStream::start(int event_fd, const FakeGuest& guest, std::uint32_t port,
-                         const std::string& input, const std::vector<std::string>& options) {
+                            const std::string& input, const std::vector<std::string>& options) {
   begin(wire::Version::k1, event_fd);
   (void)put_ring(guest, port, {}, input);
   put_domain_paths({&guest});

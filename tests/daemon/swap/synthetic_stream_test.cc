@@ -40,7 +40,7 @@ TEST_F(SyntheticStream, H8_WrongEvtchnDescriptorIsLoggedAndPortsAreRebound) {
   EXPECT_EQ(dom3.reply().req_id, 9U);
   EXPECT_EQ(dom3.call(support::kRead, zstrings({"half"})).payload, "whole");
   EXPECT_TRUE(wait_for_log("rebinding the event channels: descriptor " + std::to_string(in.get()) +
-                   " is not an event-channel device"));
+                           " is not an event-channel device"));
 }
 
 TEST_F(SyntheticStream, H8_MissingEvtchnDescriptorIsLoggedAndPortsAreRebound) {
@@ -58,9 +58,9 @@ TEST_F(SyntheticStream, H9_RingWithOversizedInputIsDisabledUntilReintroduced) {
   start(events_.get(), dom3, bind(dom3), std::string(20'000, 'x'));
   WireClient dom0(socket_path());
   EXPECT_EQ(dom0.call(support::kIsDomainIntroduced, zstrings({"3"})).payload, zstrings({"T"}));
-  EXPECT_TRUE(
-      wait_for_log("dom3: requests or replies were in flight; the ring is disabled until the domain is "
-           "introduced again"));
+  EXPECT_TRUE(wait_for_log(
+      "dom3: requests or replies were in flight; the ring is disabled until the domain is "
+      "introduced again"));
   dom3.send({.type = support::kRead, .req_id = 1, .tx_id = 0, .payload = zstrings({"/"})});
   EXPECT_FALSE(dom3.receive(100ms).has_value());
   ASSERT_EQ(dom0.call(support::kIntroduce, dom3.introduce_payload()).payload, zstrings({"OK"}));
@@ -82,7 +82,8 @@ TEST_F(SyntheticStream, F7_DomainWithReusedDomidInheritsNothing) {
   EXPECT_EQ(dom0.call(support::kRead, zstrings({"/local/domain/3"})).error(), "ENOENT");
   EXPECT_EQ(dom0.call(support::kIsDomainIntroduced, zstrings({"3"})).payload, zstrings({"F"}));
   FakeGuest new_guest(machine_.machine(), 3);
-  ASSERT_EQ(dom0.call(support::kIntroduce, new_guest.introduce_payload()).payload, zstrings({"OK"}));
+  ASSERT_EQ(dom0.call(support::kIntroduce, new_guest.introduce_payload()).payload,
+            zstrings({"OK"}));
   EXPECT_EQ(new_guest.call(support::kWrite, zstrings({"a"}) + "1").error(), "EACCES");
 }
 

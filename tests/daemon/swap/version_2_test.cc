@@ -12,8 +12,8 @@
 #include <optional>
 
 #include "daemon/host/config/quota.hh"
-#include "tests/daemon/swap/synthetic_stream.hh"
 #include "tests/daemon/swap/swap_fixture.hh"
+#include "tests/daemon/swap/synthetic_stream.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/requests.hh"
 
@@ -73,8 +73,8 @@ class FromVersion2 : public SyntheticStream {
     put_domain_paths({&*dom3_, &*dom4_});
     // xenstored 4.22 lists the quotas of every domain. One of these is unknown to vxenstored.
     constexpr std::array kDom3Quotas{wire::QuotaValue{.name = "nodes", .value = 2},
-                                  wire::QuotaValue{.name = "watches", .value = 2},
-                                  wire::QuotaValue{.name = "of-tomorrow", .value = 1}};
+                                     wire::QuotaValue{.name = "watches", .value = 2},
+                                     wire::QuotaValue{.name = "of-tomorrow", .value = 1}};
     constexpr std::array kDom4Quotas{wire::QuotaValue{.name = "nodes", .value = 1000}};
     put(wire::Domain{.domid = 3, .features = kStockFeatures, .quotas = kDom3Quotas});
     put(wire::Domain{.domid = 4, .features = 2, .quotas = kDom4Quotas});

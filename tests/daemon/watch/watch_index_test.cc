@@ -150,7 +150,8 @@ TEST_F(WatchIndexTest, D11_SkipsAlreadyVisitedSubtrees) {
         path, false, [&found](std::uint64_t id) { found.push_back(id); }, &visited);
     return found;
   };
-  EXPECT_THAT(unvisited_below("/a/b/c/e"), IsEmpty());  // only watches strictly below the path match
+  EXPECT_THAT(unvisited_below("/a/b/c/e"),
+              IsEmpty());  // only watches strictly below the path match
   EXPECT_THAT(unvisited_below("/a/b/c"), ElementsAre(1));
   EXPECT_THAT(unvisited_below("/a/b/c"), IsEmpty());
   EXPECT_THAT(unvisited_below("/a"), ElementsAre(3, 4));

@@ -68,7 +68,7 @@ TEST(DumpReader, H13_ParsesOxenstoredDump) {
   const std::vector<NodePerm> root_perms{{.domid = 0}};
   EXPECT_EQ(reader.next(), Record(Node{.perms = root_perms, .path = "/"}));
   const std::vector<NodePerm> guest_perms{{.domid = 5, .access = Access::kBoth},
-                                  {.domid = 0, .access = Access::kRead}};
+                                          {.domid = 0, .access = Access::kRead}};
   EXPECT_EQ(reader.next(),
             Record(Node{.perms = guest_perms, .path = "/a", .value = std::string_view("v\0", 2)}));
   const std::vector<NodePerm> read_perms{{.domid = 0, .access = Access::kRead}};
@@ -127,7 +127,8 @@ TEST(DumpReader, H13_RejectsMalformedDump) {
   }
   const std::string complete_line = node("/a", "n0", "v");
   for (std::size_t size = 1; size < complete_line.size(); ++size) {
-    EXPECT_THAT(parse_error(complete_line.substr(0, size)), HasSubstr("unexpected end of file")) << size;
+    EXPECT_THAT(parse_error(complete_line.substr(0, size)), HasSubstr("unexpected end of file"))
+        << size;
   }
 }
 

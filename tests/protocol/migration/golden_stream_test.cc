@@ -19,7 +19,7 @@ void expect_decodes_to(const std::string& stream, const Sample& sample) {
   const auto result = for_each_record(stream, [&](const Record& record) {
     ASSERT_LT(index, sample.records.size());
     EXPECT_TRUE(record == sample.records[index]) << "record " << index + 1 << "\n"
-                                              << describe_stream(stream);
+                                                 << describe_stream(stream);
     ++index;
   });
   EXPECT_TRUE(result) << describe(result.error());
@@ -64,7 +64,8 @@ TEST(GoldenStream, H10_CXenstoredDumpRoundTripsExactly) {
   const std::string stream = golden_bytes("xenstored-4.17.bin");
   std::string rewritten;
   StreamWriter writer(rewritten, Version::k1, ByteOrder::kLittle);
-  ASSERT_TRUE(for_each_record(stream, [&](const Record& record) { ASSERT_TRUE(writer.put(record)); }));
+  ASSERT_TRUE(
+      for_each_record(stream, [&](const Record& record) { ASSERT_TRUE(writer.put(record)); }));
   EXPECT_EQ(escaped(rewritten), escaped(stream));
 }
 

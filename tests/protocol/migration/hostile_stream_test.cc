@@ -12,7 +12,8 @@ namespace {
 
 class StreamBuilder {
  public:
-  explicit StreamBuilder(Version version = Version::k2) : writer_(bytes_, version, ByteOrder::kLittle) {}
+  explicit StreamBuilder(Version version = Version::k2)
+      : writer_(bytes_, version, ByteOrder::kLittle) {}
 
   StreamBuilder& record(std::uint32_t type, std::string_view body) {
     return raw_record(type, static_cast<std::uint32_t>(body.size()), body);
@@ -38,7 +39,8 @@ class StreamBuilder {
 
 /// Returns the error from reading a stream that contains only the given record.
 StreamError error_of(std::uint32_t type, std::string_view body) {
-  const auto result = for_each_record(StreamBuilder().record(type, body).end(), [](const Record&) {});
+  const auto result =
+      for_each_record(StreamBuilder().record(type, body).end(), [](const Record&) {});
   EXPECT_FALSE(result);
   return result ? StreamError{} : result.error();
 }
@@ -152,7 +154,8 @@ TEST(HostileStream, H9_RejectsInvalidConnections) {
             Fault::kConnection);
   EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\0\0\0\0"), bytes("\1\0\0\0\xff\xff\xff\xff"))),
             Fault::kRecordTooShort);
-  EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\0\0\1\0"), valid_lengths)), Fault::kRecordTooShort);
+  EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\0\0\1\0"), valid_lengths)),
+            Fault::kRecordTooShort);
 }
 
 TEST(HostileStream, H10_ValidatesPathSyntaxAndLength) {
@@ -168,7 +171,8 @@ TEST(HostileStream, H10_ValidatesPathSyntaxAndLength) {
         bytes("/a b\0"), bytes("/a\x80\0"), bytes("")}) {
     EXPECT_EQ(fault_of(5, node(bad)), Fault::kPath) << bad;
   }
-  EXPECT_TRUE(for_each_record(StreamBuilder().record(5, node(bytes("/a\0"))).end(), [](const Record&) {}));
+  EXPECT_TRUE(
+      for_each_record(StreamBuilder().record(5, node(bytes("/a\0"))).end(), [](const Record&) {}));
   std::string long_path = "/" + std::string(kMaxStreamPath, 'x');
   std::string out;
   StreamWriter writer(out, Version::k1);

@@ -71,8 +71,8 @@ struct RecordFormatter {
            " out=" + escaped(record.output);
   }
   std::string operator()(const Watch& record) const {
-    return "WATCH_DATA connection=" + std::to_string(record.connection) + " " + escaped(record.path) +
-           " token=" + escaped(record.token) +
+    return "WATCH_DATA connection=" + std::to_string(record.connection) + " " +
+           escaped(record.path) + " token=" + escaped(record.token) +
            (record.depth ? " depth=" + std::to_string(*record.depth) : "");
   }
   std::string operator()(const Transaction& record) const {
@@ -111,8 +111,8 @@ const Sample& sample_version_1() {
        Watch{.connection = 3, .path = "@releaseDomain", .token = ""},
        Transaction{.connection = 3, .id = 9}, Node{.perms = kRootPerms, .path = "/"},
        Node{.perms = kNodePerms, .path = "/a", .value = bytes("v\0w")},
-       Node{.perms = kReleasePerms, .path = "@releaseDomain"}, GlobalQuota{.domain = kDefaultQuotas},
-       Domain{.domid = 5, .quotas = kDom5Quotas}, End{}}};
+       Node{.perms = kReleasePerms, .path = "@releaseDomain"},
+       GlobalQuota{.domain = kDefaultQuotas}, Domain{.domid = 5, .quotas = kDom5Quotas}, End{}}};
   return sample;
 }
 
@@ -160,7 +160,7 @@ std::string encode(const Sample& sample, ByteOrder order) {
 }
 
 tl::expected<void, StreamError> for_each_record(std::string_view stream,
-                                            const std::function<void(const Record&)>& visitor) {
+                                                const std::function<void(const Record&)>& visitor) {
   auto reader = StreamReader::open(stream);
   if (!reader) return tl::unexpected(reader.error());
   for (;;) {

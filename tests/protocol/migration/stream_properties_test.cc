@@ -45,7 +45,7 @@ class RecordGenerator {
   std::string_view random_bytes(int size_limit) {
     const int size = *rc::gen::inRange(0, size_limit);
     return store_string(*rc::gen::container<std::string>(static_cast<std::size_t>(size),
-                                                 rc::gen::arbitrary<char>()));
+                                                         rc::gen::arbitrary<char>()));
   }
   std::string_view path() {
     std::string path;
@@ -57,14 +57,14 @@ class RecordGenerator {
   }
   Connection connection() {
     Connection record{.id = 1 + *rc::gen::inRange<std::uint32_t>(0, 1000),
-                   .input = random_bytes(50),
-                   .output = random_bytes(50)};
+                      .input = random_bytes(50),
+                      .output = random_bytes(50)};
     record.partial =
         static_cast<std::uint16_t>(*rc::gen::inRange<std::size_t>(0, record.output.size() + 1));
     if (*rc::gen::arbitrary<bool>()) {
       record.spec = RingSpec{.domid = *rc::gen::arbitrary<DomId>(),
-                          .target = *rc::gen::arbitrary<DomId>(),
-                          .local_port = *rc::gen::arbitrary<std::uint32_t>()};
+                             .target = *rc::gen::arbitrary<DomId>(),
+                             .local_port = *rc::gen::arbitrary<std::uint32_t>()};
     } else {
       record.spec = SocketSpec{.fd = *rc::gen::arbitrary<std::int32_t>()};
     }
@@ -108,7 +108,8 @@ class RecordGenerator {
 void check_round_trip(Version version, ByteOrder order) {
   RecordGenerator generator(version);
   Sample sample{version, {}};
-  for (int i = *rc::gen::inRange(0, 12); i > 0; --i) sample.records.push_back(generator.next_record());
+  for (int i = *rc::gen::inRange(0, 12); i > 0; --i)
+    sample.records.push_back(generator.next_record());
   sample.records.emplace_back(End{});
   const std::string stream = encode(sample, order);
   RC_ASSERT(stream.size() % 8 == 0);

@@ -26,9 +26,9 @@ void append(std::string& out, Number value) {
 /// would write.
 std::string make_record(const WatchFields& watch, WatchLayout layout) {
   const std::size_t string_bytes = watch.path.size() + 1 + watch.token.size() + 1;
-  const std::size_t offset = layout == WatchLayout::kSpecified ? 12
-                             : layout == WatchLayout::kWithoutDepth     ? 8
-                                                               : 10;
+  const std::size_t offset = layout == WatchLayout::kSpecified      ? 12
+                             : layout == WatchLayout::kWithoutDepth ? 8
+                                                                    : 10;
   std::string out;
   append(out, static_cast<std::uint32_t>(RecordType::kWatchExtended));
   // C xenstored 4.22 declares 12 bytes before the path but writes only 8.
@@ -123,11 +123,11 @@ TEST(WatchLayoutTest, H11_ShortRecordsAreUnambiguous) {
           bool found = false;
           const auto result = for_each_record(stream, [&](const Record& record) {
             const auto* decoded = std::get_if<Watch>(&record);
-            found = found || (decoded != nullptr && decoded->path == path && decoded->token == token &&
-                              decoded->layout == layout);
+            found = found || (decoded != nullptr && decoded->path == path &&
+                              decoded->token == token && decoded->layout == layout);
           });
           ASSERT_TRUE(result && found) << path << " " << token << " " << depth << "\n"
-                                      << describe_stream(stream);
+                                       << describe_stream(stream);
           ++checked;
         }
       }

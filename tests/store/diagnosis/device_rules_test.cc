@@ -23,7 +23,8 @@ bool contains(const std::string& text, std::string_view part) {
 
 TEST(FailedStart, HotplugScriptReportsError) {
   Scenario scenario;
-  scenario.create().add_vif().backend_state("2").hotplug("error", "Could not find bridge device xenbr1");
+  scenario.create().add_vif().backend_state("2").hotplug("error",
+                                                         "Could not find bridge device xenbr1");
   scenario.after(0.2).remove_device("vif/0", "vif/5/0").destroy();
   std::string text;
   EXPECT_EQ(cause(scenario, &text), "vif0 hotplug_error");
@@ -54,7 +55,13 @@ TEST(FailedStart, RunningHotplugScriptIsReportedAsPending) {
 
 TEST(FailedStart, HotplugErrorIsReportedEvenIfBackendConnects) {
   Scenario scenario;
-  scenario.create().add_vif().backend_state("2").frontend_state("4").backend_state("4").hotplug("error", "no bridge").after(50);
+  scenario.create()
+      .add_vif()
+      .backend_state("2")
+      .frontend_state("4")
+      .backend_state("4")
+      .hotplug("error", "no bridge")
+      .after(50);
   EXPECT_EQ(cause(scenario), "vif0 hotplug_error");
 }
 
@@ -63,7 +70,12 @@ TEST(FailedStart, BlockScriptSucceedsWithoutDisk) {
   Scenario scenario;
   scenario.create().add_vbd().backend_state("2", "vbd/5/51712").by("block[811]").after(0.1);
   scenario.write("/local/domain/0/backend/vbd/5/51712/hotplug-status", "connected");
-  scenario.add_vif().backend_state("2").hotplug("connected").after(3).frontend_state("3", "vbd/51712").after(400);
+  scenario.add_vif()
+      .backend_state("2")
+      .hotplug("connected")
+      .after(3)
+      .frontend_state("3", "vbd/51712")
+      .after(400);
   std::string text;
   EXPECT_EQ(cause(scenario, &text), "xvda image_missing");
   EXPECT_TRUE(contains(text, "/srv/web1.img")) << text;
@@ -85,10 +97,17 @@ TEST(FailedStart, BackendDriverMissing) {
 
 TEST(FailedStart, BackendReportsError) {
   Scenario scenario;
-  scenario.create().add_vif().backend_state("2").hotplug("connected").after(1).frontend_state("4").by("dom0 kernel");
+  scenario.create()
+      .add_vif()
+      .backend_state("2")
+      .hotplug("connected")
+      .after(1)
+      .frontend_state("4")
+      .by("dom0 kernel");
   scenario.write("/local/domain/0/error/backend/vif/5/0/error",
-              "12 mapping shared-frames 8/9 port tx 4");
-  scenario.backend_state("5").frontend_state("5").backend_state("6").frontend_state("6").after(1000);
+                 "12 mapping shared-frames 8/9 port tx 4");
+  scenario.backend_state("5").frontend_state("5").backend_state("6").frontend_state("6").after(
+      1000);
   std::string text;
   EXPECT_EQ(cause(scenario, &text), "vif0 backend_error");
   EXPECT_TRUE(contains(text, "mapping shared-frames")) << text;
@@ -96,13 +115,24 @@ TEST(FailedStart, BackendReportsError) {
 
 TEST(FailedStart, FrontendDriverNeverResponds) {
   Scenario scenario;
-  scenario.create().add_vbd().connect_vbd().add_vif().backend_state("2").hotplug("connected").after(1000);
+  scenario.create()
+      .add_vbd()
+      .connect_vbd()
+      .add_vif()
+      .backend_state("2")
+      .hotplug("connected")
+      .after(1000);
   EXPECT_EQ(cause(scenario), "vif0 frontend_timeout");
 }
 
 TEST(FailedStart, GuestCrashesWhileConnecting) {
   Scenario scenario;
-  scenario.create().add_vbd().backend_state("2", "vbd/5/51712").run_block_script().add_vif().backend_state("2");
+  scenario.create()
+      .add_vbd()
+      .backend_state("2", "vbd/5/51712")
+      .run_block_script()
+      .add_vif()
+      .backend_state("2");
   scenario.hotplug("connected").after(2).frontend_state("3", "vbd/51712").after(0.01);
   scenario.shut_down(Shutdown::kCrash, "crash").after(0.5).destroy();
   std::string text;
@@ -112,21 +142,39 @@ TEST(FailedStart, GuestCrashesWhileConnecting) {
 
 TEST(FailedStart, GuestCrashDoesNotMaskMissingDiskBackend) {
   Scenario scenario;
-  scenario.create().add_vbd().add_vif().backend_state("2").hotplug("connected").after(5).frontend_state("4").backend_state("4");
+  scenario.create()
+      .add_vbd()
+      .add_vif()
+      .backend_state("2")
+      .hotplug("connected")
+      .after(5)
+      .frontend_state("4")
+      .backend_state("4");
   scenario.shut_down(Shutdown::kCrash, "crash").after(0.5).destroy();
   EXPECT_EQ(cause(scenario), "xvda backend_missing");
 }
 
 TEST(FailedStart, FrontendStuckInClosedState) {
   Scenario scenario;
-  scenario.create().add_vif().backend_state("2").hotplug("connected").after(1).frontend_state("6").after(400);
+  scenario.create()
+      .add_vif()
+      .backend_state("2")
+      .hotplug("connected")
+      .after(1)
+      .frontend_state("6")
+      .after(400);
   EXPECT_EQ(cause(scenario), "vif0 frontend_stuck");
 }
 
 TEST(FailedStart, FrontendDirectoryHasWrongOwner) {
   const std::string front = "/local/domain/5/device/vif/0";
   Scenario scenario;
-  scenario.create().add_vif().backend_state("2").hotplug("connected").by("xenstore-chmod[99]").after(0.1);
+  scenario.create()
+      .add_vif()
+      .backend_state("2")
+      .hotplug("connected")
+      .by("xenstore-chmod[99]")
+      .after(0.1);
   scenario.set_permissions(front, {{0, protocol::Access::kNone, 0}});
   scenario.set_permissions(front + "/state", {{0, protocol::Access::kNone, 0}}).after(400);
   std::string text;
@@ -137,7 +185,8 @@ TEST(FailedStart, FrontendDirectoryHasWrongOwner) {
 TEST(FailedStart, GuestCannotReadBackend) {
   Scenario scenario;
   scenario.create().add_vif();
-  scenario.set_permissions("/local/domain/0/backend/vif/5/0/state", {{0, protocol::Access::kNone, 0}});
+  scenario.set_permissions("/local/domain/0/backend/vif/5/0/state",
+                           {{0, protocol::Access::kNone, 0}});
   scenario.backend_state("2").hotplug("connected").after(400);
   EXPECT_EQ(cause(scenario), "vif0 permission_denied");
 }
@@ -172,7 +221,7 @@ TEST(FailedStart, ToolstackExitsBeforeIntroducingDomain) {
 TEST(FailedStart, ToolstackExitsBeforeWritingBackend) {
   Scenario scenario;
   scenario.create().by(kXl).write("/local/domain/5/device/vif/0/backend",
-                               "/local/domain/0/backend/vif/5/0");
+                                  "/local/domain/0/backend/vif/5/0");
   scenario.write("/local/domain/5/device/vif/0/state", "1").after(60);
   EXPECT_EQ(cause(scenario), "vif0 toolstack_exited");
 }
@@ -185,13 +234,18 @@ TEST(FailedStart, ToolstackExitsBeforeRunningHotplugScript) {
 
 TEST(FailedStart, ToolstackAbortsBeforeAddingDevices) {
   Scenario scenario;
-  scenario.by(kXl).write("/local/domain/5/name", "web1").after(0.5).remove("/local/domain/5").after(9);
+  scenario.by(kXl)
+      .write("/local/domain/5/name", "web1")
+      .after(0.5)
+      .remove("/local/domain/5")
+      .after(9);
   EXPECT_EQ(cause(scenario), "VM toolstack_aborted");
 }
 
 TEST(FailedStart, DriverDisconnectsWhileVmIsRunning) {
   Scenario scenario;
-  scenario.create().add_vif().connect_vif().after(500).frontend_state("6").backend_state("6").after(500);
+  scenario.create().add_vif().connect_vif().after(500).frontend_state("6").backend_state("6").after(
+      500);
   std::string text;
   EXPECT_EQ(cause(scenario, &text), "vif0 disconnected");
   EXPECT_TRUE(contains(text, "dom5")) << text;
@@ -199,8 +253,16 @@ TEST(FailedStart, DriverDisconnectsWhileVmIsRunning) {
 
 TEST(FailedStart, EarliestStageIsReportedWhenSeveralDevicesFail) {
   Scenario scenario;
-  scenario.create().add_vbd().add_vif().add_vif(1).backend_state("2", "vbd/5/51712").run_block_script();
-  scenario.backend_state("2").hotplug("error", "no bridge").backend_state("2", "vif/5/1").after(400);
+  scenario.create()
+      .add_vbd()
+      .add_vif()
+      .add_vif(1)
+      .backend_state("2", "vbd/5/51712")
+      .run_block_script();
+  scenario.backend_state("2")
+      .hotplug("error", "no bridge")
+      .backend_state("2", "vif/5/1")
+      .after(400);
   EXPECT_EQ(cause(scenario), "vif0 hotplug_error");
   EXPECT_EQ(scenario.diagnose().devices.size(), 3u);
 }

@@ -45,7 +45,14 @@ TEST(HealthyStart, LaterCrashIsNotStartFailure) {
 TEST(HealthyStart, DriverClosesBeforeConnecting) {
   Scenario scenario;
   scenario.create().add_vif().backend_state("2").hotplug("connected").after(20);
-  scenario.frontend_state("5").backend_state("5").frontend_state("6").backend_state("6").frontend_state("1").backend_state("2").frontend_state("4").backend_state("4");
+  scenario.frontend_state("5")
+      .backend_state("5")
+      .frontend_state("6")
+      .backend_state("6")
+      .frontend_state("1")
+      .backend_state("2")
+      .frontend_state("4")
+      .backend_state("4");
   EXPECT_EQ(outcome(scenario), "vif0 connected");
 }
 
@@ -67,14 +74,17 @@ TEST(HealthyStart, HvmCdromAndKeyboardAreOptional) {
   scenario.create().write("/libxl/5/type", "hvm").add_vbd().connect_vbd();
   scenario.add_device("vbd", 51728, "qdisk")
       .write("/local/domain/5/device/vbd/51728/device-type", "cdrom");
-  scenario.backend_state("2", "qdisk/5/51728").add_device("vkbd", 0, "vkbd").backend_state("2", "vkbd/5/0");
+  scenario.backend_state("2", "qdisk/5/51728")
+      .add_device("vkbd", 0, "vkbd")
+      .backend_state("2", "vkbd/5/0");
   scenario.after(400);
   EXPECT_EQ(outcome(scenario), "xvda connected, xvdb not needed, vkbd0 not needed");
 }
 
 TEST(HealthyStart, PrimaryConsoleHasNoHandshake) {
   Scenario scenario;
-  scenario.create().write("/local/domain/0/backend/console/5/0/frontend", "/local/domain/5/console");
+  scenario.create().write("/local/domain/0/backend/console/5/0/frontend",
+                          "/local/domain/5/console");
   scenario.write("/local/domain/0/backend/console/5/0/state", "1").add_vif().connect_vif();
   EXPECT_EQ(outcome(scenario), "vif0 connected");
 }
@@ -135,7 +145,10 @@ TEST(HealthyStart, IntroductionIsNotRequiredWithoutXen) {
   Scenario scenario;
   scenario.instance.has_domain_events = false;
   scenario.write("/local/domain/5/name", "web1").add_vif().backend_state("2").hotplug("connected");
-  scenario.by("guest[99]").write("/local/domain/5/device/vif/0/state", "4").backend_state("4").after(100);
+  scenario.by("guest[99]")
+      .write("/local/domain/5/device/vif/0/state", "4")
+      .backend_state("4")
+      .after(100);
   EXPECT_EQ(outcome(scenario), "vif0 connected");
 }
 

@@ -60,7 +60,8 @@ Scenario& Scenario::remove(const std::string& path) {
   return *this;
 }
 
-Scenario& Scenario::set_permissions(const std::string& path, std::vector<protocol::PermEntry> permissions) {
+Scenario& Scenario::set_permissions(const std::string& path,
+                                    std::vector<protocol::PermEntry> permissions) {
   NodeChange& node = tree_.at(path);
   node.permissions = std::move(permissions);
   NodeChange change = node;
@@ -86,8 +87,10 @@ Scenario& Scenario::add_device(const std::string& kind, int id, const std::strin
   by(kXl);
   const std::string front = kFrontendPrefix + kind + '/' + std::to_string(id);
   const std::string back = kBackendPrefix + backend_type + "/5/" + std::to_string(id);
-  const std::vector<protocol::PermEntry> frontend_perms{{5, Access::kNone, 7}, {0, Access::kRead, 0}};
-  const std::vector<protocol::PermEntry> backend_perms{{0, Access::kNone, 0}, {5, Access::kRead, 7}};
+  const std::vector<protocol::PermEntry> frontend_perms{{5, Access::kNone, 7},
+                                                        {0, Access::kRead, 0}};
+  const std::vector<protocol::PermEntry> backend_perms{{0, Access::kNone, 0},
+                                                       {5, Access::kRead, 7}};
   write(front, "").set_permissions(front, frontend_perms);
   write(front + "/backend", back).write(front + "/state", "1");
   write(back, "").set_permissions(back, backend_perms);
@@ -107,7 +110,9 @@ Scenario& Scenario::add_vbd(int id) {
 }
 
 Scenario& Scenario::remove_device(const std::string& frontend, const std::string& backend) {
-  by(kXl).write(kBackendPrefix + backend + "/online", "0").write(kBackendPrefix + backend + "/state", "5");
+  by(kXl)
+      .write(kBackendPrefix + backend + "/online", "0")
+      .write(kBackendPrefix + backend + "/state", "5");
   by("dom0 kernel").after(0.01).write(kBackendPrefix + backend + "/state", "6");
   return by(kXl).after(0.01).remove(kFrontendPrefix + frontend).remove(kBackendPrefix + backend);
 }
@@ -138,7 +143,9 @@ Scenario& Scenario::run_block_script() {
   return write(kBackendPrefix + "vbd/5/51712/hotplug-status", "connected");
 }
 
-Scenario& Scenario::connect_vif() { return backend_state("2").hotplug("connected").after(2).frontend_state("4").backend_state("4"); }
+Scenario& Scenario::connect_vif() {
+  return backend_state("2").hotplug("connected").after(2).frontend_state("4").backend_state("4");
+}
 
 Scenario& Scenario::connect_vbd() {
   backend_state("2", "vbd/5/51712").run_block_script().after(2).frontend_state("3", "vbd/51712");

@@ -13,12 +13,12 @@ vxs_test(store_history_fault_test
   LINK vxs_history_test_support
   LABELS history PARTS 2)
 
-vxs_test(store_history_fold_test
+vxs_test(store_history_squash_test
   SOURCES squash_policy_test.cc history_squash_test.cc
   LINK vxs_history_reader vxs_history_test_support
   LABELS history)
 
-vxs_test(store_history_share_test
+vxs_test(store_history_quota_test
   SOURCES history_quota_test.cc history_over_quota_recovery_test.cc history_over_quota_test.cc
   LINK vxs_history_reader vxs_history_test_support
   LABELS history)

@@ -54,7 +54,8 @@ class SimulatedHost {
       if (i % BusyHistoryOptions::kChangesPerVm == 0) {
         ++newest_domid;
         start_vm(newest_domid, "vm" + std::to_string(newest_domid));
-        if (newest_domid > BusyHistoryOptions::kConcurrentVms + 2) stop_vm(newest_domid - BusyHistoryOptions::kConcurrentVms);
+        if (newest_domid > BusyHistoryOptions::kConcurrentVms + 2)
+          stop_vm(newest_domid - BusyHistoryOptions::kConcurrentVms);
         if (newest_domid % 10 == 0) fail_transaction();
         add_all();
       }
@@ -79,7 +80,8 @@ class SimulatedHost {
     scenario_.remove(domain_path(kOrphanedBackendDomid));
     scenario_.state(store::DomainGone{kOrphanedBackendDomid});
     scenario_.write(backend_path(1) + "/0/bridge", "xenbr7");
-    scenario_.set_perms(domain_path(1) + "/data", scenario_.perms({{0, protocol::Access::kRead, 0}}));
+    scenario_.set_perms(domain_path(1) + "/data",
+                        scenario_.perms({{0, protocol::Access::kRead, 0}}));
   }
 
   void start_vm(int domid, const std::string& name) {
@@ -136,7 +138,8 @@ class SimulatedHost {
   }
 
   void write_as_guest(int newest_domid) {
-    const int candidate = newest_domid - static_cast<int>(random_() % BusyHistoryOptions::kConcurrentVms) + 1;
+    const int candidate =
+        newest_domid - static_cast<int>(random_() % BusyHistoryOptions::kConcurrentVms) + 1;
     const int domid = random_() % 20 == 0 ? 1 : std::clamp(candidate, 3, newest_domid);
     const std::string key = domain_path(domid) + "/data/key" + std::to_string(random_() % 6);
     scenario_.write(key, std::to_string(random_() % 1000), static_cast<DomId>(domid));

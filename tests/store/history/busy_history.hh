@@ -13,8 +13,8 @@ struct BusyHistoryOptions {
   int changes = 20'000;
   std::int64_t start_us = 1'700'000'000'000'000;
   static constexpr std::int64_t kStepUs = 20'000;  ///< Time between records.
-  static constexpr int kChangesPerVm = 400;         ///< Guest writes between two VM starts.
-  static constexpr int kConcurrentVms = 50;                  ///< Number of VMs running concurrently.
+  static constexpr int kChangesPerVm = 400;        ///< Guest writes between two VM starts.
+  static constexpr int kConcurrentVms = 50;        ///< Number of VMs running concurrently.
 };
 
 /// Creates a repository with the history of a host on which VMs start and stop while guests write.

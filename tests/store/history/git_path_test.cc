@@ -19,7 +19,8 @@ TEST(GitPath, GroupsNumericNamesInHundreds) {
   EXPECT_EQ(git_path("/local/domain/5", default_fan_out), "local/domain/~0xx/5");
   EXPECT_EQ(git_path("/local/domain/99", default_fan_out), "local/domain/~0xx/99");
   EXPECT_EQ(git_path("/local/domain/100", default_fan_out), "local/domain/~1xx/100");
-  EXPECT_EQ(git_path("/local/domain/1234/device", default_fan_out), "local/domain/~12xx/1234/device");
+  EXPECT_EQ(git_path("/local/domain/1234/device", default_fan_out),
+            "local/domain/~12xx/1234/device");
   EXPECT_EQ(git_path("/local/domain/0/backend/vif/7/0/state", default_fan_out),
             "local/domain/~0xx/0/backend/vif/~0xx/7/0/state");
 }

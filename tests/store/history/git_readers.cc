@@ -27,9 +27,8 @@ struct Reader {
 };
 
 Reader git_reader(const char* command) {
-  return {command, [command](const std::string& repository) {
-            return run_for_errors(repository, command);
-          }};
+  return {command,
+          [command](const std::string& repository) { return run_for_errors(repository, command); }};
 }
 
 /// Returns all readers. Clones are checked for completeness by listing every reachable object.

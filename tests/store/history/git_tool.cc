@@ -41,7 +41,8 @@ std::string indexer_error(const std::string& pack) {
   } else {
     const std::string libgit2_index =
         contents(scratch.path() + "/pack-" + git_indexer_name(indexer) + ".idx");
-    if (libgit2_index.empty() || contents(pack.substr(0, pack.size() - 4) + "idx") != libgit2_index) {
+    if (libgit2_index.empty() ||
+        contents(pack.substr(0, pack.size() - 4) + "idx") != libgit2_index) {
       error = pack + ": index differs from libgit2's\n";
     }
   }
@@ -120,8 +121,7 @@ std::vector<CommittedFile> files_of_commit(const std::string& repository,
   std::vector<CommittedFile> files;
   const auto visit = [](const char* directory, const git_tree_entry* entry, void* payload) {
     if (git_tree_entry_type(entry) != GIT_OBJECT_BLOB) return 0;
-    auto& [repo, found] =
-        *static_cast<std::pair<git_repository*, decltype(files)*>*>(payload);
+    auto& [repo, found] = *static_cast<std::pair<git_repository*, decltype(files)*>*>(payload);
     git_blob* blob = nullptr;
     if (git_blob_lookup(&blob, repo, git_tree_entry_id(entry)) < 0) return -1;
     found->push_back({.path = std::string(directory) + git_tree_entry_name(entry),

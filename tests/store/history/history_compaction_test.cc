@@ -72,7 +72,8 @@ TEST_F(PackCompactionTest, RemovesSupersededPacksAfterGracePeriodAcrossRestart) 
   ASSERT_TRUE(restarted.open());
   EXPECT_EQ(restarted.pack_count(), needed);
   EXPECT_FALSE(*restarted.step(now + store::PackCompactor::kGracePeriod / 2));
-  EXPECT_TRUE(*restarted.step(store::PackCompactor::Clock::now() + store::PackCompactor::kGracePeriod));
+  EXPECT_TRUE(
+      *restarted.step(store::PackCompactor::Clock::now() + store::PackCompactor::kGracePeriod));
   EXPECT_EQ(packs_on_disk(repository), needed);
   EXPECT_EQ(repository_errors(repository), "");
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
@@ -122,8 +123,9 @@ TEST_F(PackCompactionTest, Bug_PacksWithManyObjectsAreCompactedOnlyOnce) {
   EXPECT_EQ(compacted, 17U);
   const std::string superseded = *files.read_state("obsolete");
   std::vector<std::string> full_packs = pack_names();
-  std::erase_if(full_packs,
-                [&](const std::string& name) { return superseded.find(name) != std::string::npos; });
+  std::erase_if(full_packs, [&](const std::string& name) {
+    return superseded.find(name) != std::string::npos;
+  });
   EXPECT_EQ(full_packs.size(), compacted);
   const std::vector<std::string> main_objects =
       lines(git_ok(repository, "rev-list --objects main"));
@@ -142,7 +144,8 @@ TEST_F(PackCompactionTest, Bug_PacksWithManyObjectsAreCompactedOnlyOnce) {
   for (const std::string& name : pack_names()) {
     // A pack index consists of this fixed overhead plus 28 bytes per object.
     constexpr std::size_t kIndexOverhead = 8 + 4 * 256 + 2 * 20;
-    const std::size_t count = (std::filesystem::file_size(pack_path(name) + ".idx") - kIndexOverhead) / 28;
+    const std::size_t count =
+        (std::filesystem::file_size(pack_path(name) + ".idx") - kIndexOverhead) / 28;
     EXPECT_LE(count, kMaxObjects);
   }
   EXPECT_EQ(repository_errors(repository), "");

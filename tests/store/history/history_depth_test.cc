@@ -36,7 +36,8 @@ TEST_F(HistoryDepthTest, Bug_ConflictCreatingDeepPathTakesLinearTime) {
   scenario.write("/k", "1");
   flush();
   for (int i = 0; i < 3; ++i) {
-    scenario.conflict(scenario.write_changes(scenario.at(1), deep_path(kDepth), "x"), 5, 1, "/k", 2);
+    scenario.conflict(scenario.write_changes(scenario.at(1), deep_path(kDepth), "x"), 5, 1, "/k",
+                      2);
   }
   EXPECT_LT(flush_cpu_seconds(), kLimitSeconds);
   EXPECT_EQ(git_ok(repository, "show refs/conflicts/3:" + deep_path(kDepth).substr(1)), "x\n");
@@ -64,7 +65,8 @@ TEST_F(HistoryDepthTest, Bug_BranchWritingToDeepDirectoryTakesLinearTime) {
                       "/k", 2);
   }
   EXPECT_LT(flush_cpu_seconds(), kLimitSeconds);
-  EXPECT_EQ(git_ok(repository, "show refs/conflicts/202:" + deep_path(kDepth).substr(1) + "/a"), "x\n");
+  EXPECT_EQ(git_ok(repository, "show refs/conflicts/202:" + deep_path(kDepth).substr(1) + "/a"),
+            "x\n");
 }
 
 }  // namespace

@@ -104,9 +104,10 @@ TEST_F(HistoryDomainEventsTest, HandleChangeUpdatesExistingDomainFile) {
   const std::string suffix = "\nintroduced 2026-12-19T22:35:38.909123Z\n";
   EXPECT_EQ(git_ok(repository, "show main:.special/domains/~0xx/1"),
             "incarnation 7\nuuid a1000000-0000-0000-0000-000000000000" + suffix);
-  const std::vector<store::DomainSnapshot> current_domains{{.domid = 1, .incarnation = 7, .handle = {0xa2}}};
-  ASSERT_TRUE(writer->add_snapshot(scenario.tree(), next_seq + 9, kStart, next_seq, next_seq + 9, 10,
-                                   "disk full", current_domains));
+  const std::vector<store::DomainSnapshot> current_domains{
+      {.domid = 1, .incarnation = 7, .handle = {0xa2}}};
+  ASSERT_TRUE(writer->add_snapshot(scenario.tree(), next_seq + 9, kStart, next_seq, next_seq + 9,
+                                   10, "disk full", current_domains));
   publish();
   EXPECT_EQ(git_ok(repository, "show main:.special/domains/~0xx/1"),
             "incarnation 7\nuuid a2000000-0000-0000-0000-000000000000" + suffix);
@@ -119,10 +120,11 @@ TEST_F(HistoryDomainEventsTest, SnapshotContainsCurrentDomains) {
     publish();
     return git_ok(repository, "show main:.special/domains/~0xx/1");
   }();
-  const std::vector<store::DomainSnapshot> current_domains{{.domid = 1, .incarnation = 7, .is_shut_down = true},
-                                           {.domid = 5, .incarnation = 90, .handle = kHandle}};
-  ASSERT_TRUE(writer->add_snapshot(scenario.tree(), next_seq + 9, kStart, next_seq, next_seq + 9, 10,
-                                   "disk full", current_domains));
+  const std::vector<store::DomainSnapshot> current_domains{
+      {.domid = 1, .incarnation = 7, .is_shut_down = true},
+      {.domid = 5, .incarnation = 90, .handle = kHandle}};
+  ASSERT_TRUE(writer->add_snapshot(scenario.tree(), next_seq + 9, kStart, next_seq, next_seq + 9,
+                                   10, "disk full", current_domains));
   publish();
   EXPECT_EQ(git_ok(repository, "show main:.special/domains/~0xx/1"),
             before + "shutdown unknown unknown\n");

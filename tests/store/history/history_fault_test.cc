@@ -138,7 +138,7 @@ TEST(HistoryFaults, RecreatesPartiallyCreatedRepository) {
 // Runs in the child process. Writes the records that the repository does not contain yet,
 // publishing and compacting periodically, and then exits.
 [[noreturn]] void run_writer_and_exit(const std::string& repository,
-                                 const std::deque<OwnedRecord>& records) {
+                                      const std::deque<OwnedRecord>& records) {
   const auto env = store::make_posix_env();
   auto writer = store::open_history_writer(*env, options_for(repository, false));
   if (!writer) _exit(3);
@@ -221,7 +221,8 @@ TEST(HistoryFaults, SurvivesRandomKillsWithEveryReaderRunning) {
   EXPECT_EQ(repository_errors(repository), "");
   const support::TempDir reference_dir("/dev/shm");
   const pid_t reference_child = fork();
-  if (reference_child == 0) run_writer_and_exit(reference_dir.path() + "/h.git", scenario.records());
+  if (reference_child == 0)
+    run_writer_and_exit(reference_dir.path() + "/h.git", scenario.records());
   waitpid(reference_child, &status, 0);
   EXPECT_EQ(git_ok(reference_dir.path() + "/h.git", "rev-parse main"),
             git_ok(repository, "rev-parse main"));

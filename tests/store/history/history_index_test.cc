@@ -31,8 +31,8 @@ class HistoryIndexTest : public HistoryFixture {
   }
   void touch_many(int number) {
     const std::string domain_path = "/local/domain/" + std::to_string(number % 7 + 1);
-    std::vector<OwnedChange> changes =
-        scenario.write_changes(scenario.tree(), domain_path + "/name", "vm" + std::to_string(number));
+    std::vector<OwnedChange> changes = scenario.write_changes(
+        scenario.tree(), domain_path + "/name", "vm" + std::to_string(number));
     for (int i = 0; i < 90; ++i) {
       const std::string path = "/many/n" + std::to_string(i);
       const bool exists = scenario.tree().find(path) != nullptr;
@@ -99,7 +99,7 @@ class HistoryIndexTest : public HistoryFixture {
       if (record.kind != OwnedRecord::Kind::kCommit) continue;
       if (i < scenario.records().size() / 2) middle_us = record.commit.time_us;
       const reader::Revision time{reader::Revision::Kind::kTime, 0, record.commit.time_us - 3,
-                                record.commit.time_us - 3, ""};
+                                  record.commit.time_us - 3, ""};
       const reader::Revision seq{reader::Revision::Kind::kSeq, record.commit.seq, 0, 0, ""};
       for (const auto& found :
            {reader::resolve_revision(*opened, time), reader::resolve_revision(*opened, seq),
@@ -146,10 +146,10 @@ class HistoryIndexTest : public HistoryFixture {
     const std::string unindexed = query_results_without_index();
     const auto [indexed_it, unindexed_it] = std::ranges::mismatch(indexed, unindexed);
     const auto offset = static_cast<std::size_t>(indexed_it - indexed.begin());
-    EXPECT_TRUE(indexed == unindexed) << "with index: "
-                                 << indexed.substr(offset - std::min<std::size_t>(offset, 300), 500)
-                                 << "\nwithout index: "
-                                 << unindexed.substr(offset - std::min<std::size_t>(offset, 300), 500);
+    EXPECT_TRUE(indexed == unindexed)
+        << "with index: " << indexed.substr(offset - std::min<std::size_t>(offset, 300), 500)
+        << "\nwithout index: "
+        << unindexed.substr(offset - std::min<std::size_t>(offset, 300), 500);
   }
 
   std::mt19937_64 random{11};
@@ -201,7 +201,8 @@ TEST_F(HistoryIndexTest, IgnoresAndRebuildsDamagedFiles) {
   const std::string before = query_results();
   std::size_t offset = 0;
   for (const std::string& name : index_files()) {
-    std::fstream file(index_directory() + '/' + name, std::ios::in | std::ios::out | std::ios::binary);
+    std::fstream file(index_directory() + '/' + name,
+                      std::ios::in | std::ios::out | std::ios::binary);
     file.seekp(static_cast<std::streamoff>(offset += 37));
     file.put('\x55');
   }

@@ -161,7 +161,8 @@ TEST_F(HistoryMemoryTest, ReleasesIndexingMemoryWhenIdle) {
   };
   (void)idle_heap_bytes();
   const std::size_t indexed = idle_heap_bytes();
-  ASSERT_GT(std::filesystem::remove_all(repository + '/' + std::string(store::kIndexDirectory)), 1U);
+  ASSERT_GT(std::filesystem::remove_all(repository + '/' + std::string(store::kIndexDirectory)),
+            1U);
   EXPECT_LT(idle_heap_bytes(), indexed + kSlack);
 }
 

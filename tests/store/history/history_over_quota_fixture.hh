@@ -46,8 +46,8 @@ class HistoryOverQuotaTest : public HistoryFixture {
     flush();
     const store::StartRecord placeholder = scenario.start("boot-0").start;
     ++added;
-    ASSERT_TRUE(writer->add(
-        store::StateRecord{.seq = placeholder.seq, .time_us = placeholder.time_us, .change = change}));
+    ASSERT_TRUE(writer->add(store::StateRecord{
+        .seq = placeholder.seq, .time_us = placeholder.time_us, .change = change}));
   }
   std::vector<DomId> over_quota_domains() { return writer->stats().over_quota_domains; }
   bool is_over_quota(DomId domid) {

@@ -123,7 +123,8 @@ TEST_F(HistoryOverQuotaTest, ReadersFindChangesInAggregateCommit) {
   const auto revision =
       reader::resolve_revision(opened, {reader::Revision::Kind::kSeq, dom0_seq, 0, 0, ""});
   ASSERT_TRUE(revision);
-  EXPECT_EQ(*revision, head) << "the tree at this revision must include the guest's earlier changes";
+  EXPECT_EQ(*revision, head)
+      << "the tree at this revision must include the guest's earlier changes";
 
   const auto blamed = reader::blame(opened, head, "/local/domain/5/data/n120");
   ASSERT_TRUE(blamed);

@@ -38,7 +38,8 @@ TEST_F(HistoryOverQuotaTest, LimitsValueFloodWithoutAffectingOtherDomains) {
   // Allows for the quota, the record that exceeds it, one aggregate commit, dom0's writes and the
   // indexes of 40 packs.
   EXPECT_LT(writer->stats().bytes, 250'000U);
-  EXPECT_EQ(lines(log("--format=%H --author=dom0@ --since=@1700000000 main")).size(), dom0_writes + 3);
+  EXPECT_EQ(lines(log("--format=%H --author=dom0@ --since=@1700000000 main")).size(),
+            dom0_writes + 3);
   EXPECT_EQ(image_of_commit(repository, "main"), image_with_omitted("^/local/domain/5/data/[0-9]"));
   EXPECT_EQ(writer->take_newly_over_quota(), std::vector<DomId>{5});
   expect_valid_history();
@@ -99,7 +100,8 @@ TEST_F(HistoryOverQuotaTest, AggregatesChangesOncePerMinuteWithOneLinePerNode) {
   };
   expect_line("After-Seq: [0-9]+");
   expect_line("Aggregated: [0-9]+\\.\\.[0-9]+ [0-9]+");
-  expect_line("Record: [0-9]+ time=1700[0-9]+[.][0-9]{6} domain=5 since=1700[0-9]+[.][0-9]{6} "
+  expect_line(
+      "Record: [0-9]+ time=1700[0-9]+[.][0-9]{6} domain=5 since=1700[0-9]+[.][0-9]{6} "
       "connection=17\n"
       "Request: create /local/domain/5/data/new <omitted> 5 bytes [0-9a-f]{12} ×3");
   expect_line("Request: write /local/domain/5/data/old <omitted> 7 bytes [0-9a-f]{12}");
@@ -269,34 +271,36 @@ TEST_F(HistoryOverQuotaTest, ChargesTransactionsConflictsDeepPathsAndSquashedCom
     }
     return ~std::uint64_t{0};
   };
-  const std::uint64_t pack_overhead_factor = 3;  // Allows for the indexes and trailers of tiny packs.
+  const std::uint64_t pack_overhead_factor =
+      3;  // Allows for the indexes and trailers of tiny packs.
   const std::uint64_t max_bytes = burst_bytes * pack_overhead_factor + 300'000;
-  EXPECT_LT(bytes_until_over_quota(7, [&](int i) { scenario.write(deep_path, std::to_string(i), 7); }),
-            max_bytes);
+  EXPECT_LT(
+      bytes_until_over_quota(7, [&](int i) { scenario.write(deep_path, std::to_string(i), 7); }),
+      max_bytes);
   EXPECT_LT(bytes_until_over_quota(8,
-                               [&](int) {
-                                 const Seq base = scenario.last_seq() - 1;
-                                 const std::string path = "/local/domain/8/a";
-                                 scenario.commit(scenario.write_changes(scenario.tree(), path,
-                                                                        random_text(900)),
-                                                 store::CommitKind::kMerge, 8, base);
-                               }),
+                                   [&](int) {
+                                     const Seq base = scenario.last_seq() - 1;
+                                     const std::string path = "/local/domain/8/a";
+                                     scenario.commit(scenario.write_changes(scenario.tree(), path,
+                                                                            random_text(900)),
+                                                     store::CommitKind::kMerge, 8, base);
+                                   }),
             max_bytes);
-  EXPECT_LT(bytes_until_over_quota(9,
-                               [&](int) {
-                                 scenario.conflict(
-                                     {{store::ChangeKind::kWrite, "/tool/x", random_text(900), {}}},
-                                     9, scenario.last_seq(), "/tool/x", scenario.last_seq());
-                               }),
+  EXPECT_LT(bytes_until_over_quota(
+                9,
+                [&](int) {
+                  scenario.conflict({{store::ChangeKind::kWrite, "/tool/x", random_text(900), {}}},
+                                    9, scenario.last_seq(), "/tool/x", scenario.last_seq());
+                }),
             max_bytes);
   writer->set_lag(60'000'000);  // Squashes the records of all domains together.
   EXPECT_LT(bytes_until_over_quota(10,
-                               [&](int) {
-                                 for (int i = 0; i < 10; ++i) {
-                                   scenario.write("/local/domain/10/a", random_text(900), 10);
-                                   scenario.write("/local/domain/11/a", "small", 11);
-                                 }
-                               }),
+                                   [&](int) {
+                                     for (int i = 0; i < 10; ++i) {
+                                       scenario.write("/local/domain/10/a", random_text(900), 10);
+                                       scenario.write("/local/domain/11/a", "small", 11);
+                                     }
+                                   }),
             max_bytes);
   EXPECT_FALSE(is_over_quota(11)) << "dom11 was charged for another domain's writes";
 }

@@ -269,7 +269,8 @@ TEST_F(HistoryPinsTest, WriterCrashWhileRewritingPinLosesNothing) {
     }
     failing.fail_at(fail_index, 1'000'000);
     bool keep_going = crashing_writer->publish().has_value();
-    for (int i = 0; i < 3 && keep_going; ++i) keep_going = crashing_writer->maintain().value_or(false);
+    for (int i = 0; i < 3 && keep_going; ++i)
+      keep_going = crashing_writer->maintain().value_or(false);
     reached_end = failing.operations() <= fail_index;
     crashing_writer.reset();
     ASSERT_EQ(fsck_errors(repository), "");

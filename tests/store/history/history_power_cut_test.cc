@@ -32,7 +32,7 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
     options_.boot_id = "boot-0";
     options_.version = "0.1";
     options_.sync = true;
-    options_.squash_rate = 0;         // Replay would squash records into different commits.
+    options_.squash_rate = 0;       // Replay would squash records into different commits.
     options_.pack_bytes = 1 << 14;  // Makes some packs stream to a file.
   }
 

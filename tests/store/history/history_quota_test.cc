@@ -14,12 +14,13 @@ class HistoryQuotaTest : public testing::Test {
  protected:
   void add_domain(DomId domid, Incarnation incarnation, std::uint8_t handle, std::int64_t time_us) {
     quota.track_lifecycle({.seq = 1,
-                  .time_us = time_us,
-                  .change = store::DomainKnown{
-                      .domid = domid, .incarnation = incarnation, .handle = {handle}}});
+                           .time_us = time_us,
+                           .change = store::DomainKnown{
+                               .domid = domid, .incarnation = incarnation, .handle = {handle}}});
   }
   void remove_domain(DomId domid, std::int64_t time_us) {
-    quota.track_lifecycle({.seq = 1, .time_us = time_us, .change = store::DomainGone{.domid = domid}});
+    quota.track_lifecycle(
+        {.seq = 1, .time_us = time_us, .change = store::DomainGone{.domid = domid}});
   }
 
   HistoryQuota quota{1000, 2400, {0}};  // Refills at 100 bytes per hour.
@@ -104,12 +105,14 @@ TEST_F(HistoryQuotaTest, OverQuotaStateSurvivesRestart) {
   (void)quota.is_over_quota(5, 9, kStartUs);
   HistoryQuota restarted(1000, 2400, {0});
   for (const auto& guest : quota.over_quota_guests()) restarted.restore(guest);
-  restarted.track_lifecycle({.seq = 1,
-               .time_us = kStartUs,
-               .change = store::DomainKnown{.domid = 5, .incarnation = 9, .handle = {77}}});
+  restarted.track_lifecycle(
+      {.seq = 1,
+       .time_us = kStartUs,
+       .change = store::DomainKnown{.domid = 5, .incarnation = 9, .handle = {77}}});
   EXPECT_TRUE(restarted.is_over_quota(5, 9, kStartUs));
   EXPECT_TRUE(restarted.take_newly_over_quota().empty()) << "the guest was already reported";
-  EXPECT_FALSE(restarted.is_over_quota(5, 10, kStartUs)) << "a new domain instance has its own quota";
+  EXPECT_FALSE(restarted.is_over_quota(5, 10, kStartUs))
+      << "a new domain instance has its own quota";
 }
 
 TEST_F(HistoryQuotaTest, RebootAfterRestartDoesNotResetQuota) {

@@ -32,11 +32,12 @@ class HistoryRedactTest : public HistoryFixture {
       if (i % 31 == 0) scenario.write(domain_path + "/data/pw/below", std::to_string(i), domid);
       if (i % 61 == 0) scenario.remove(domain_path + "/data/pw", domid);
       if (i % 11 == 0) {
-        scenario.commit(
-            scenario.write_changes(scenario.tree(), domain_path + "/data/pw", std::string("x") + kSecret),
-            store::CommitKind::kMerge, domid, scenario.last_seq() - 3);
-        scenario.conflict({{store::ChangeKind::kWrite, domain_path + "/data/pw", kSecret, {}, false}},
-                          domid, scenario.last_seq() - 2, "/a", 2);
+        scenario.commit(scenario.write_changes(scenario.tree(), domain_path + "/data/pw",
+                                               std::string("x") + kSecret),
+                        store::CommitKind::kMerge, domid, scenario.last_seq() - 3);
+        scenario.conflict(
+            {{store::ChangeKind::kWrite, domain_path + "/data/pw", kSecret, {}, false}}, domid,
+            scenario.last_seq() - 2, "/a", 2);
       }
       if (scenario.records().size() - added >= kBatchSize) flush();
     }
@@ -281,9 +282,9 @@ TEST(RedactedMessage, RedactsOnlyMatchingValues) {
                                    redaction, branch);
   };
   const std::string trailers = "\n\nSeq: 7\nDomain: 5\n";
-  EXPECT_EQ(
-      redacted("xl: write /tool/x 3→\"a b\"", "Request: write /tool/x 3→\"a b\"\n"),
-      "dom5: update 1 node under /tool/x" + trailers + "Request: write /tool/x <redacted>\nBoot: b\n");
+  EXPECT_EQ(redacted("xl: write /tool/x 3→\"a b\"", "Request: write /tool/x 3→\"a b\"\n"),
+            "dom5: update 1 node under /tool/x" + trailers +
+                "Request: write /tool/x <redacted>\nBoot: b\n");
   EXPECT_EQ(
       redacted("xl: create web2 (dom3)",
                "Request: create+ /tool \"\"\nRequest: create /tool/x pass\nRequest: create /b 1\n"),

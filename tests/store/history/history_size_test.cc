@@ -167,8 +167,8 @@ class HistorySizeTest : public HistoryFixture {
     const auto result = try_add_records(target, from, end);
     ASSERT_TRUE(result) << result.error().message;
   }
-  tl::expected<void, store::HistoryError> try_add_records(store::HistoryWriter& target, std::size_t from,
-                                                     std::size_t end) {
+  tl::expected<void, store::HistoryError> try_add_records(store::HistoryWriter& target,
+                                                          std::size_t from, std::size_t end) {
     std::vector<store::Change> changes;
     for (; from < end; ++from) {
       if (auto result = target.add(scenario.records()[from].view(changes)); !result) return result;
@@ -221,10 +221,11 @@ class HistorySizeTest : public HistoryFixture {
 
   std::uint64_t max_size = kSize;
   std::size_t batch_size = 40;  // Records per publish.
-  bool expect_same_commits = true;  // Whether recovery must reproduce the commit ids of a run without a crash.
+  bool expect_same_commits =
+      true;  // Whether recovery must reproduce the commit ids of a run without a crash.
   std::uint64_t peak_bytes = 0;
   std::vector<std::size_t> publish_ends;  // End index of the records of each publish.
-  std::size_t last_publish_start = 0;        // Index of the first record of the last publish.
+  std::size_t last_publish_start = 0;     // Index of the first record of the last publish.
   std::mt19937_64 random{3};
 };
 
@@ -239,7 +240,8 @@ TEST_F(HistorySizeTest, LogsEveryRecordOnceAcrossEndedAndExpiredEpochs) {
   EXPECT_NE(git(repository, "merge-base --is-ancestor " + first + " main").status, 0);
   git_ok(repository, "merge-base --is-ancestor rollup/1m main");
 
-  run_until([&] { return epoch_files() > 2 && !std::filesystem::exists(repository + '/' + first); });
+  run_until(
+      [&] { return epoch_files() > 2 && !std::filesystem::exists(repository + '/' + first); });
   expect_complete_history();
   EXPECT_GE(epochs().size(), 12U);
   EXPECT_LE(peak_bytes, kSize);
@@ -275,7 +277,8 @@ int scale_factor() { return std::getenv("VXS_WHOLE_MONTH") != nullptr ? 10 : 1; 
 
 // Models a host with 50 changes per second and an 8 GiB limit, at 1/40 of the change rate and
 // 1/1200 of the size. One simulated day then goes through as many epochs as a month on that host.
-// By default the test covers three days of that host; `tests/long month` covers the whole month.
+// By default the test covers three days of that host; `tests/long retention` covers the whole
+// month.
 TEST_F(HistorySizeTest, StaysWithinLimitForOneMonthWithoutGaps) {
   const int changes = 10'800 * scale_factor();
   max_size = (std::uint64_t{8} << 30U) / 1200;
@@ -299,7 +302,7 @@ TEST_F(HistorySizeTest, StaysWithinLimitForOneMonthWithoutGaps) {
 }
 
 // Models twelve days with both the size and the number of changes scaled to 1/400 (1/40 under
-// `tests/long month`).
+// `tests/long retention`).
 TEST_F(HistorySizeTest, KeepsFourDaysAtFiveChangesPerSecond) {
   const int changes_per_day = 5 * 86'400 / 400 * scale_factor();
   max_size = (std::uint64_t{8} << 30U) / 400 * static_cast<std::uint64_t>(scale_factor());
@@ -315,12 +318,14 @@ TEST_F(HistorySizeTest, KeepsFourDaysAtFiveChangesPerSecond) {
   flush();
   // Count only full-resolution commits. Rollup commits have a Squashed trailer.
   const auto individual_commits = lines(git_ok(repository,
-                                   "log --format=%h --invert-grep --grep='^Squashed: ' "
-                                   "main --glob='refs/epochs/*' --not rollup/1m"))
-                          .size();
-  EXPECT_LT(individual_commits, std::size_t{12} * static_cast<std::size_t>(changes_per_day)) << "no commits expired";
+                                               "log --format=%h --invert-grep --grep='^Squashed: ' "
+                                               "main --glob='refs/epochs/*' --not rollup/1m"))
+                                      .size();
+  EXPECT_LT(individual_commits, std::size_t{12} * static_cast<std::size_t>(changes_per_day))
+      << "no commits expired";
   EXPECT_GE(individual_commits, std::size_t{4} * static_cast<std::size_t>(changes_per_day));
-  RecordProperty("days", static_cast<int>(individual_commits / static_cast<std::size_t>(changes_per_day)));
+  RecordProperty("days",
+                 static_cast<int>(individual_commits / static_cast<std::size_t>(changes_per_day)));
 }
 
 // rollup/1h has one commit per hour, and its oldest commits are eventually trimmed too.

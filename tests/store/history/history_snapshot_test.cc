@@ -13,8 +13,9 @@ using HistorySnapshotTest = HistoryFixture;
 constexpr Seq kJump = Seq{1} << 32U;
 
 void snapshot(store::HistoryWriter& writer, const Scenario& scenario, Seq from, Seq to) {
-  const auto result = writer.add_snapshot(scenario.tree(), scenario.last_seq(), 1'700'000'100'000'000,
-                                        from, to, from == 0 ? 0 : to - from + 1, "disk\nfull");
+  const auto result =
+      writer.add_snapshot(scenario.tree(), scenario.last_seq(), 1'700'000'100'000'000, from, to,
+                          from == 0 ? 0 : to - from + 1, "disk\nfull");
   ASSERT_TRUE(result) << result.error().message;
 }
 

@@ -7,8 +7,8 @@
 #include "store/history_reader/change_log.hh"
 #include "store/history_reader/check.hh"
 #include "store/history_reader/commit_records.hh"
-#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/requests.hh"
+#include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/tree_view.hh"
 #include "tests/store/history/history_fixture.hh"
 
@@ -36,8 +36,9 @@ class HistorySquashTest : public HistoryFixture {
   void flood(int rate, int seconds) {
     for (int i = 0; i < rate * seconds; ++i) {
       now_us += 1'000'000 / rate;
-      set_time(scenario.write("/local/domain/5/data/" + std::to_string(i % 7), std::to_string(i), 5),
-         now_us);
+      set_time(
+          scenario.write("/local/domain/5/data/" + std::to_string(i % 7), std::to_string(i), 5),
+          now_us);
       if (i % (rate / 10) == 0) {
         set_time(scenario.write("/local/domain/6/state", std::to_string(i), 6), now_us);
         quiet_seqs.insert(scenario.last_seq());
@@ -48,10 +49,11 @@ class HistorySquashTest : public HistoryFixture {
   std::vector<reader::HistoryCommit> walk(const reader::LogFilter& filter) {
     const auto opened = open();
     std::vector<reader::HistoryCommit> found;
-    const auto result = reader::walk_log(opened, *opened.main_head(), filter, [&](const auto& entry) {
-      found.push_back(entry.commit);
-      return true;
-    });
+    const auto result =
+        reader::walk_log(opened, *opened.main_head(), filter, [&](const auto& entry) {
+          found.push_back(entry.commit);
+          return true;
+        });
     EXPECT_TRUE(result);
     return found;
   }
@@ -126,7 +128,8 @@ TEST_F(HistorySquashTest, SquashesFloodButNotOtherDomains) {
 TEST_F(HistorySquashTest, Bug_SquashesDeepWritesBySize) {
   std::string path;
   for (int i = 0; i < 300; ++i) path += "/d";
-  for (int i = 0; i < 600; ++i) set_time(scenario.write(path, std::to_string(i), 5), now_us += 5000);
+  for (int i = 0; i < 600; ++i)
+    set_time(scenario.write(path, std::to_string(i), 5), now_us += 5000);
   flush();
   EXPECT_LT(writer->stats().bytes, 5U << 20U);
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));

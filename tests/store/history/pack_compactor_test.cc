@@ -54,7 +54,8 @@ TEST_F(PackCompactionTest, Bug_KeepsSupersededPacksForReadersUntilTimeout) {
     EXPECT_FALSE(*compactor.step(due));
     EXPECT_EQ(packs_on_disk(repository), total_packs);
     if (reader_exits) reader.reset();
-    EXPECT_TRUE(*compactor.step(due + (reader_exits ? seconds(1) : store::PackCompactor::kMaxReaderWait)));
+    EXPECT_TRUE(
+        *compactor.step(due + (reader_exits ? seconds(1) : store::PackCompactor::kMaxReaderWait)));
     EXPECT_EQ(packs_on_disk(repository), compactor.pack_count());
     reopen();
   }
@@ -266,7 +267,9 @@ TEST_F(PackCompactionTest, Bug_RemovesStaleMultiPackIndex) {
   StandaloneCompactor packs(*env, repository);
   while (*packs.compactor.step()) continue;
   git_ok(repository, "multi-pack-index write");
-  while (*packs.compactor.step(store::PackCompactor::Clock::now() + store::PackCompactor::kGracePeriod)) continue;
+  while (*packs.compactor.step(store::PackCompactor::Clock::now() +
+                               store::PackCompactor::kGracePeriod))
+    continue;
   EXPECT_EQ(packs_on_disk(repository), 1U);
   EXPECT_FALSE(std::filesystem::exists(pack_path("multi-pack-index")));
   EXPECT_EQ(fsck_errors(repository), "");

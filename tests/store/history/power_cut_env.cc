@@ -148,7 +148,8 @@ IoResult<std::vector<std::string>> PowerCutEnv::list_directory(const std::string
 IoResult<void> PowerCutEnv::make_directories(const std::string& path) {
   if (is_cut()) return tl::unexpected(store::make_io_error(EIO, "make directory", path));
   std::vector<std::string> created;
-  for (std::string name = path; !real_->exists(name); name = parent_of(name)) created.push_back(name);
+  for (std::string name = path; !real_->exists(name); name = parent_of(name))
+    created.push_back(name);
   synced_directories().clear();
   if (auto result = real_->make_directories(path); !result) return result;
   for (const std::string& name : created) {

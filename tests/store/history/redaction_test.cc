@@ -58,8 +58,9 @@ TEST_F(RedactionTest, RedactsSquashedCommitsAndSnapshots) {
   scenario.time_step_us = 10;
   for (int i = 0; i < 50; ++i) scenario.write("/vm/1/password", kSecret + std::to_string(i), 1);
   flush();
-  const auto result = writer->add_snapshot(scenario.tree(), scenario.last_seq() + 10, 0,
-                                         scenario.last_seq(), scenario.last_seq() + 10, 1, "test");
+  const auto result =
+      writer->add_snapshot(scenario.tree(), scenario.last_seq() + 10, 0, scenario.last_seq(),
+                           scenario.last_seq() + 10, 1, "test");
   ASSERT_TRUE(result) << result.error().message;
   publish();
   EXPECT_EQ(all_objects().find("hunter2"), std::string::npos);

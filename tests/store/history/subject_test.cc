@@ -24,26 +24,27 @@ class SubjectTest : public HistoryFixture {
             implicit};
   }
   static OwnedRecord& set_process(OwnedRecord& record, std::string_view command,
-                         std::string_view started_by = {}) {
+                                  std::string_view started_by = {}) {
     record.commit.origin.pid = 812;
     record.commit.origin.command = command;
     record.commit.origin.started_by = started_by;
     return record;
   }
   void create_vm(const std::string& name) {
-    set_process(scenario.commit({create(kDomainPath), create(kDomainPath + "/name", name), create(kDomainPath + "/device"),
-                        create("/libxl/3"), create("/vm/1a2b"), create("/vm/1a2b/uuid", "1a2b")},
-                       CommitKind::kTransaction),
-       "xl");
+    set_process(scenario.commit({create(kDomainPath), create(kDomainPath + "/name", name),
+                                 create(kDomainPath + "/device"), create("/libxl/3"),
+                                 create("/vm/1a2b"), create("/vm/1a2b/uuid", "1a2b")},
+                                CommitKind::kTransaction),
+                "xl");
   }
   void add_vif() {
-    set_process(scenario.commit(
-           {create(kDomainPath + "/device/vif", "", true), create(kFrontend), create(kFrontend + "/state", "1"),
-            create("/local/domain/0/backend/vif", "", true),
-            create("/local/domain/0/backend/vif/3", "", true), create(kBackend),
-            create(kBackend + "/state", "1")},
-           CommitKind::kTransaction),
-       "xl");
+    set_process(scenario.commit({create(kDomainPath + "/device/vif", "", true), create(kFrontend),
+                                 create(kFrontend + "/state", "1"),
+                                 create("/local/domain/0/backend/vif", "", true),
+                                 create("/local/domain/0/backend/vif/3", "", true),
+                                 create(kBackend), create(kBackend + "/state", "1")},
+                                CommitKind::kTransaction),
+                "xl");
   }
   std::string subject() {
     flush();
@@ -59,10 +60,10 @@ TEST_F(SubjectTest, DescribesVmLifecycle) {
   scenario.write(kBackend + "/state", "2");
   EXPECT_EQ(subject(), "dom0: set vif0 backend to InitWait on web2 (dom3)\n");
   set_process(scenario.write(kBackend + "/hotplug-status", "connected"), "xenstore-write",
-     "unit=systemd-udevd.service pid=790 command=vif-bridge");
+              "unit=systemd-udevd.service pid=790 command=vif-bridge");
   EXPECT_EQ(subject(), "vif-bridge: set vif0 hotplug-status to connected on web2 (dom3)\n");
   set_process(scenario.write("/tool/x", "1"), "xenstore-write",
-     "unit=command=xl.service pid=790 command=sh");
+              "unit=command=xl.service pid=790 command=sh");
   EXPECT_EQ(subject(), "sh: create /tool/x 1\n") << "unit names are untrusted";
   scenario.write(kFrontend + "/state", "4", 3);
   EXPECT_EQ(subject(), "web2 (dom3): set vif0 frontend to Connected\n");
@@ -71,9 +72,9 @@ TEST_F(SubjectTest, DescribesVmLifecycle) {
   scenario.write(kDomainPath + "/data/ready", "1", 3);
   EXPECT_EQ(subject(), "web2 (dom3): create data/ready 1\n");
   set_process(scenario.commit({{ChangeKind::kRemove, kFrontend, "", {}, false},
-                      {ChangeKind::kRemove, kBackend, "", {}, false}},
-                     CommitKind::kTransaction),
-     "xl");
+                               {ChangeKind::kRemove, kBackend, "", {}, false}},
+                              CommitKind::kTransaction),
+              "xl");
   EXPECT_EQ(subject(), "xl: remove vif0 from web2 (dom3)\n");
   set_process(scenario.remove(kDomainPath), "xl");
   EXPECT_EQ(subject(), "xl: remove web2 (dom3)\n");
@@ -115,13 +116,15 @@ TEST_F(SubjectTest, MultiNodeCommitNamesTheVmAndTheDevice) {
   };
   EXPECT_EQ(update(kBackend, "a", 0), "dom0: update 2 nodes of vif0 backend on web2 (dom3)\n");
   EXPECT_EQ(update(kFrontend, "a", 3), "web2 (dom3): update 2 nodes of vif0 frontend\n");
-  EXPECT_EQ(update(kDomainPath, "a", 0), "dom0: update 2 nodes of web2 (dom3) under /local/domain/3\n");
+  EXPECT_EQ(update(kDomainPath, "a", 0),
+            "dom0: update 2 nodes of web2 (dom3) under /local/domain/3\n");
   EXPECT_EQ(update(kDomainPath, "b", 3), "web2 (dom3): update 2 nodes under /local/domain/3\n");
 }
 
 TEST_F(SubjectTest, TruncatesLongGuestControlledNames) {
   create_vm("web2");
-  scenario.write(kDomainPath + "/device/" + std::string(200, 'x') + "/" + std::string(300, 'y'), "1", 3);
+  scenario.write(kDomainPath + "/device/" + std::string(200, 'x') + "/" + std::string(300, 'y'),
+                 "1", 3);
   EXPECT_EQ(subject(), "web2 (dom3): add " + std::string(32, 'x') + "…/" + std::string(32, 'y') +
                            "… to web2 (dom3)\n");
 }

@@ -1,5 +1,5 @@
 // Converts a Tree or a Git commit to a plain representation for comparison. The commit decoder is
-// based only on docs/git-layout.md, so that the tests also verify that document.
+// based only on docs/reference/git-format.md, so that the tests also verify that document.
 #pragma once
 
 #include <map>

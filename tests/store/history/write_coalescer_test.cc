@@ -14,7 +14,7 @@ using store::coalesce_writes;
 /// Returns the message lines for a run of writes 1→2, 2→3, ..., with sequence numbers starting at
 /// `first`.
 std::string write_run(Seq first, int writes, const std::string& origin, int value = 1,
-                const std::string& path = "/a") {
+                      const std::string& path = "/a") {
   std::string lines;
   for (int i = 0; i < writes; ++i) {
     const std::string seq = std::to_string(first + static_cast<Seq>(i));
@@ -39,9 +39,9 @@ TEST(WriteCoalescer, KeepsShortRun) {
 
 TEST(WriteCoalescer, CoalescesItsOwnOutput) {
   EXPECT_EQ(coalesce_writes("Record: 13 time=4 domain=5 connection=17\n"
-                        "Request: write /a 1→9 ×11\n"
-                        "Record: 99 time=8 domain=5 connection=17\n"
-                        "Request: write /a 9→\"two ×5\" ×40\n"),
+                            "Request: write /a 1→9 ×11\n"
+                            "Record: 99 time=8 domain=5 connection=17\n"
+                            "Request: write /a 9→\"two ×5\" ×40\n"),
             "Record: 99 time=8 domain=5 connection=17\n"
             "Request: write /a 1→\"two ×5\" ×51\n");
 }
@@ -49,7 +49,8 @@ TEST(WriteCoalescer, CoalescesItsOwnOutput) {
 TEST(WriteCoalescer, CoalescesOnlyWritesFromSameOrigin) {
   const std::string next_instance = "domain=5 incarnation=4 connection=18";
   const std::string xl = "domain=0 connection=19 pid=9 uid=0 command=xl";
-  EXPECT_EQ(coalesce_writes(write_run(1, 9, kGuest) + write_run(10, 9, next_instance) + write_run(19, 9, xl)),
+  EXPECT_EQ(coalesce_writes(write_run(1, 9, kGuest) + write_run(10, 9, next_instance) +
+                            write_run(19, 9, xl)),
             "Record: 9 time=9.5 " + kGuest + "\nRequest: write /a 1→10 ×9\n" +
                 "Record: 18 time=18.5 " + next_instance + "\nRequest: write /a 1→10 ×9\n" +
                 "Record: 27 time=27.5 " + xl + "\nRequest: write /a 1→10 ×9\n");
@@ -65,27 +66,28 @@ TEST(WriteCoalescer, DistinguishesScriptsCallingSameTool) {
   for (int i = 1; i <= 9; ++i) lines += write_run(static_cast<Seq>(i), 1, call(i, "one"), i);
   lines += write_run(10, 1, call(10, "other"), 10);
   EXPECT_EQ(coalesce_writes(lines), "Record: 9 time=9.5 " + call(9, "one") +
-                                    "\nRequest: write /a 1→10 ×9\n" +
-                                    write_run(10, 1, call(10, "other"), 10));
+                                        "\nRequest: write /a 1→10 ×9\n" +
+                                        write_run(10, 1, call(10, "other"), 10));
 }
 
 TEST(WriteCoalescer, RemovalEndsRun) {
   const std::string lines = write_run(1, 5, kGuest) + "Record: 6 time=6 " + kGuest +
                             "\nRequest: rm /a\nRequest: create /a 7\n" + write_run(7, 5, kGuest, 7);
   EXPECT_EQ(coalesce_writes(lines), lines);
-  const std::string parent_removed = write_run(1, 5, kGuest, 1, "/a/b") + "Record: 6 time=6 " + kGuest +
-                            "\nRequest: rm /a\n" + write_run(7, 5, kGuest, 1, "/a/b");
+  const std::string parent_removed = write_run(1, 5, kGuest, 1, "/a/b") + "Record: 6 time=6 " +
+                                     kGuest + "\nRequest: rm /a\n" +
+                                     write_run(7, 5, kGuest, 1, "/a/b");
   EXPECT_EQ(coalesce_writes(parent_removed), parent_removed);
 }
 
 TEST(WriteCoalescer, MovesOnlyOverwrittenRequestOutOfTransaction) {
   EXPECT_EQ(coalesce_writes("Record: 1 time=1 domain=5 transaction=3 base=0 connection=17\n"
-                        "Started-By: pid=1 command=init\n"
-                        "Request: write /a 0→1\n"
-                        "Request: create /new 1\n" +
-                        write_run(2, 8, "domain=5 connection=17") +
-                        "Record: 10 time=10 domain=5 connection=17\n"
-                        "Domain-Event: shutdown crash\n"),
+                            "Started-By: pid=1 command=init\n"
+                            "Request: write /a 0→1\n"
+                            "Request: create /new 1\n" +
+                            write_run(2, 8, "domain=5 connection=17") +
+                            "Record: 10 time=10 domain=5 connection=17\n"
+                            "Domain-Event: shutdown crash\n"),
             "Record: 1 time=1 domain=5 transaction=3 base=0 connection=17\n"
             "Started-By: pid=1 command=init\n"
             "Request: create /new 1\n"
@@ -98,10 +100,10 @@ TEST(WriteCoalescer, MovesOnlyOverwrittenRequestOutOfTransaction) {
 
 TEST(WriteCoalescer, CountsOmittedValues) {
   EXPECT_EQ(coalesce_writes("Record: 1 time=1 domain=5 since=0 connection=17\n"
-                        "Request: write /a <omitted> 2000 bytes 1a2b3c4d5e6f ×118\n"
-                        "Request: … and 12 more\n"
-                        "Record: 2 time=2 domain=5 since=1 connection=17\n"
-                        "Request: write /a <omitted> 20 bytes 0a2b3c4d5e6f\n"),
+                            "Request: write /a <omitted> 2000 bytes 1a2b3c4d5e6f ×118\n"
+                            "Request: … and 12 more\n"
+                            "Record: 2 time=2 domain=5 since=1 connection=17\n"
+                            "Request: write /a <omitted> 20 bytes 0a2b3c4d5e6f\n"),
             "Record: 1 time=1 domain=5 since=0 connection=17\n"
             "Request: … and 12 more\n"
             "Record: 2 time=2 domain=5 since=1 connection=17\n"

@@ -45,7 +45,8 @@ class JournalCrashes : public ::testing::TestWithParam<Mode> {
       } else if (roll < 94) {
         (void)w.wait_durable();
       } else if (roll < 96) {
-        if (w.checkpoint() && w.random() % 2 == 0) w.journal->history_done(w.journal->durable_seq());
+        if (w.checkpoint() && w.random() % 2 == 0)
+          w.journal->history_done(w.journal->durable_seq());
       } else if (roll < 98) {
         if (w.journal->wants_preparation()) w.journal->prepare();
       } else {
@@ -94,7 +95,8 @@ TEST_P(JournalCrashes, AcknowledgedRecordsSurviveEveryCrash) {
     for (int run = 0; run < 6; ++run) {
       SCOPED_TRACE("run " + std::to_string(run));
       run_random_steps(env, w, seed % 2 == 0);
-      // A power cut also erases the information about which records were lost (docs/journal.md).
+      // A power cut also erases the information about which records were lost
+      // (docs/internals/journal-format.md).
       const Seq last = w.journal->failing() ? w.trees.rbegin()->first : w.journal->last_seq();
       env.freeze();
       w.close_journal();
@@ -107,9 +109,9 @@ TEST_P(JournalCrashes, AcknowledgedRecordsSurviveEveryCrash) {
       }
       ASSERT_TRUE(w.open()) << w.error.message;
       const Seq recovered = w.journal->last_seq();
-      const bool guarantees_durability = mode.durability == Durability::kDisk ||
-                                 mode.durability == Durability::kQuorum ||
-                                 (mode.durability == Durability::kProcess && !mode.power_cuts);
+      const bool guarantees_durability =
+          mode.durability == Durability::kDisk || mode.durability == Durability::kQuorum ||
+          (mode.durability == Durability::kProcess && !mode.power_cuts);
       if (guarantees_durability) {
         ASSERT_GE(recovered, w.acknowledged);
       }

@@ -84,7 +84,9 @@ TEST_P(PosixJournal, G4_CheckpointsOverflowToDiskWhenSpaceIsLow) {
   ASSERT_TRUE(w.open()) << w.error.message;
   CheckpointLocation location(w.options.directory);
   location.overflow_directory = directory + "/disk/checkpoints";
-  location.segment_reserve = [] { return ~std::uint64_t{0} / 2; };  // never enough space for a checkpoint
+  location.segment_reserve = [] {
+    return ~std::uint64_t{0} / 2;
+  };  // never enough space for a checkpoint
   const auto on_disk = [&] { return env->list_directory(location.overflow_directory)->size(); };
   for (int i = 1; i <= 900; ++i) {
     ASSERT_TRUE(w.commit());
@@ -156,8 +158,8 @@ TEST_P(PosixJournal, SigkillLosesNoAcknowledgedRecord) {
     ::close(pipe_fds[1]);
     Seq durable = 0;
     const auto kill_after = 1 + random() % 300;
-    for (std::uint64_t i = 0; i < kill_after && ::read(pipe_fds[0], &durable, sizeof durable) == sizeof durable;
-         ++i) {
+    for (std::uint64_t i = 0;
+         i < kill_after && ::read(pipe_fds[0], &durable, sizeof durable) == sizeof durable; ++i) {
       acknowledged = durable;
     }
     ::kill(child, SIGKILL);

@@ -36,8 +36,7 @@ class JournalModes : public ::testing::TestWithParam<Mode> {
 };
 
 INSTANTIATE_TEST_SUITE_P(Policies, JournalModes,
-                         ::testing::Values(kMemory, kProcessMapped, kProcessFile, kDisk,
-                                           kQuorum),
+                         ::testing::Values(kMemory, kProcessMapped, kProcessFile, kDisk, kQuorum),
                          mode_name);
 
 // The modes whose records survive a kill.

@@ -108,7 +108,8 @@ struct RandomChanges {
                              static_cast<protocol::Access>(random() % 4),
                              random() % 3 == 0 ? kIncarnationStale : random() % 3});
         }
-        change.perms = is_child && changes.back().perms ? changes.back().perms : table.intern(entries);
+        change.perms =
+            is_child && changes.back().perms ? changes.back().perms : table.intern(entries);
       }
       changes.push_back(std::move(change));
     }
@@ -228,8 +229,8 @@ TEST(RecordCodec, ConflictsAndStartsRoundTripThroughProtobufAndDecoder) {
   EXPECT_EQ(std::get<StartRecord>(**decoded).history, start.history);
 }
 
-// Checks the example bytes in docs/journal.md, so that an accidental format change breaks this test
-// instead of a user's journal.
+// Checks the example bytes in docs/internals/journal-format.md, so that an accidental format change
+// breaks this test instead of a user's journal.
 TEST(RecordCodec, WriteMatchesGoldenBytes) {
   Change change;
   change.kind = ChangeKind::kWrite;

@@ -46,7 +46,8 @@ class RecoveryTest : public ::testing::Test {
     const std::string bytes = env.contents(file);
     SegmentIdentity identity;
     EXPECT_EQ(decode_identity(bytes, identity), HeaderState::kGood);
-    for (std::size_t offset = kSegmentHeaderBytes; offset + kFrameHeaderBytes < bytes.size(); offset += 8) {
+    for (std::size_t offset = kSegmentHeaderBytes; offset + kFrameHeaderBytes < bytes.size();
+         offset += 8) {
       const auto frame = parse_frame(std::string_view(bytes).substr(offset), identity.seed());
       if (frame && frame->seq == seq) return offset;
     }

@@ -88,9 +88,10 @@ TEST_F(RecoveryTest, CorruptByteInMappedSegmentIsDetectedOrHarmless) {
   const std::string good = env.contents(file);
   const auto end = decode_published(good);
   for (std::uint64_t offset = 0; offset < end; ++offset) {
-    const bool is_checked =
-        offset < kIdentityBytes || (offset >= kOpeningOffset && offset < kOpeningOffset + kOpeningBytes) ||
-        (offset >= kPublishedOffset && offset < kPublishedOffset + 8) || offset >= kSegmentHeaderBytes;
+    const bool is_checked = offset < kIdentityBytes ||
+                            (offset >= kOpeningOffset && offset < kOpeningOffset + kOpeningBytes) ||
+                            (offset >= kPublishedOffset && offset < kPublishedOffset + 8) ||
+                            offset >= kSegmentHeaderBytes;
     if (!is_checked) continue;
     env.put_file(file, good);
     env.damage(file, offset);
@@ -132,7 +133,8 @@ TEST_F(RecoveryTest, ProcessModeTruncatesDamagedRecordFromEarlierBoot) {
     kill(w);
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.journal->last_seq(), 40U);
-    EXPECT_EQ(w.report.bytes_truncated, 0U) << "the first recovery should have truncated the journal";
+    EXPECT_EQ(w.report.bytes_truncated, 0U)
+        << "the first recovery should have truncated the journal";
     EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(40));
   }
 }

@@ -34,8 +34,8 @@ void install_hook(Workload& w, Seq from, std::vector<HookCall>& calls) {
   w.replay.on_record = [&w, &calls](const ReplayedRecord& replayed) {
     const Seq seq = record_seq(replayed.record);
     calls.push_back({seq, std::holds_alternative<CommitRecord>(replayed.record),
-                    replayed.before.state_hash(), replayed.after.state_hash(),
-                    replayed.system == *w.systems.at(seq)});
+                     replayed.before.state_hash(), replayed.after.state_hash(),
+                     replayed.system == *w.systems.at(seq)});
   };
 }
 
@@ -66,7 +66,9 @@ class ReplayHookTest : public RecoveryTest {
         requests[connection] = executed.seq;
         EXPECT_EQ(executed.ordinal, w.requests.at(executed.seq).ordinal);
         EXPECT_EQ(executed.conflict, kinds.at(executed.seq) == 1);
-        EXPECT_EQ(executed.tx_id, kinds.at(executed.seq) == 0 ? 1U : kinds.at(executed.seq) == 1 ? 8U : 0U);
+        EXPECT_EQ(executed.tx_id, kinds.at(executed.seq) == 0   ? 1U
+                                  : kinds.at(executed.seq) == 1 ? 8U
+                                                                : 0U);
       }
       EXPECT_EQ(requests, newest_requests(w, from, last)) << "after sequence number " << from;
       kill(w);
@@ -120,7 +122,8 @@ TEST_F(ReplayHookTest, DoesNotReportRecordsCoveredByCheckpoint) {
   EXPECT_GT(w.report.checkpoint_seq, *w.replay.from);
   ASSERT_FALSE(calls.empty());
   EXPECT_GT(calls.front().seq, 30U);
-  for (const auto& [connection, executed] : w.report.executed_requests) EXPECT_GT(executed.seq, 30U);
+  for (const auto& [connection, executed] : w.report.executed_requests)
+    EXPECT_GT(executed.seq, 30U);
 }
 
 TEST_F(ReplayHookTest, SkipsInapplicableRecordAndReportsEarlierOnesOnce) {
@@ -175,7 +178,9 @@ TEST_F(ReplayHookTest, ReportsWhetherDomainWasAlreadyIntroduced) {
   kill(w);
   std::vector<bool> was_introduced;
   w.replay.from = 0;
-  w.replay.on_record = [&was_introduced](const ReplayedRecord& r) { was_introduced.push_back(r.was_introduced); };
+  w.replay.on_record = [&was_introduced](const ReplayedRecord& r) {
+    was_introduced.push_back(r.was_introduced);
+  };
   ASSERT_TRUE(w.open());
   EXPECT_EQ(was_introduced, (std::vector<bool>{false, false, true, true, false, false}));
 }

@@ -162,7 +162,7 @@ TEST(StateCodec, EveryChangeRoundTripsThroughDecoder) {
   }
 }
 
-// Checks the example bytes in docs/journal.md.
+// Checks the example bytes in docs/internals/journal-format.md.
 TEST(StateCodec, WatchMatchesGoldenBytes) {
   const StateRecord record{
       9, 1000,

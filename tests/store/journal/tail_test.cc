@@ -19,8 +19,7 @@ class TailModes : public ::testing::TestWithParam<Mode> {
 };
 
 INSTANTIATE_TEST_SUITE_P(Policies, TailModes,
-                         ::testing::Values(kMemory, kProcessMapped, kProcessFile, kDisk,
-                                           kQuorum),
+                         ::testing::Values(kMemory, kProcessMapped, kProcessFile, kDisk, kQuorum),
                          mode_name);
 
 // The modes whose records survive a restart.

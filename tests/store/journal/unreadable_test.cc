@@ -44,7 +44,8 @@ TEST_F(Unreadable, Bug_BadSectorInSegmentIsTreatedAsCorruption) {
         const std::string file = segments().front();
         const std::uint64_t begin = page * 4096;
         if (!flipped) env.make_unreadable(file, begin + 512);
-        for (std::uint64_t offset = 0; flipped && offset < 4096; ++offset) env.damage(file, begin + offset);
+        for (std::uint64_t offset = 0; flipped && offset < 4096; ++offset)
+          env.damage(file, begin + offset);
         w.options.accept_damage = true;
         ASSERT_TRUE(w.open()) << w.error.message;
         outcome[flipped ? 1 : 0] = std::to_string(w.journal->last_seq()) + " " + w.report.damage;

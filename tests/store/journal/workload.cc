@@ -108,7 +108,8 @@ RequestId Workload::record_request(Seq seq, ConnectionId connection, std::size_t
 bool Workload::commit_state(Seq seq) {
   OwnedStateChange generated;
   make_valid_change(random, system, generated);
-  if (!journal->append(StateRecord{seq, 11, generated.change, record_request(seq, 1 + seq % 50, 3)}))
+  if (!journal->append(
+          StateRecord{seq, 11, generated.change, record_request(seq, 1 + seq % 50, 3)}))
     return false;
   if (!system.apply(generated.change)) std::abort();  // bug in the generator
   record_tree(seq);
@@ -181,14 +182,17 @@ bool Workload::commit(std::size_t changes, std::size_t value_bytes) {
   return true;
 }
 
-void Workload::update_acknowledged() { acknowledged = std::max(acknowledged, journal->durable_seq()); }
+void Workload::update_acknowledged() {
+  acknowledged = std::max(acknowledged, journal->durable_seq());
+}
 
 bool Workload::flush() {
   const auto flushed = journal->flush();
   update_acknowledged();
   if (flushed) return true;
   ++losses;
-  options.lost = LostRecords{.start_number = report.start_count + 1, .durable_seq = journal->durable_seq()};
+  options.lost =
+      LostRecords{.start_number = report.start_count + 1, .durable_seq = journal->durable_seq()};
   if (!open()) std::abort();  // recovery must work even on a failing disk
   return false;
 }

@@ -79,7 +79,7 @@ class Workload {
   /// The request that each record executed, if any.
   std::map<Seq, RequestId> requests;
   std::map<Seq, std::size_t> kinds;  ///< each record's index in the Record variant
-  Seq acknowledged = 0;                  ///< highest durable sequence number observed
+  Seq acknowledged = 0;              ///< highest durable sequence number observed
 
   Env& env;
   JournalOptions options;

@@ -70,19 +70,19 @@ TEST(ExportTest, H9_ControlDomainRingIsExportedOnceAndFirst) {
   std::string with_ring;
   ASSERT_TRUE(export_to(with_ring, state, rings_from_state(state.system), wire::Version::k1));
   EXPECT_THAT(record_labels(with_ring), ElementsAre("global", "connection", "/", "@releaseDomain",
-                                          "@introduceDomain", "domain"));
+                                                    "@introduceDomain", "domain"));
 }
 
 TEST(ExportTest, H10_PermissionsOfPreviousInstancesAreStale) {
   State state;
   state.system.domains[5].incarnation = 8;
   state.add_node("/a", "",
-             {{.domid = 5, .access = Access::kRead, .incarnation = 8},
-              {.domid = 5, .access = Access::kRead, .incarnation = 7},
-              {.domid = 6, .access = Access::kRead, .incarnation = 3},
-              {.domid = 7, .access = Access::kRead, .incarnation = kIncarnationStale},
-              {.domid = 9, .access = Access::kRead, .incarnation = 0},
-              {.domid = kDomIdAny, .access = Access::kRead}});
+                 {{.domid = 5, .access = Access::kRead, .incarnation = 8},
+                  {.domid = 5, .access = Access::kRead, .incarnation = 7},
+                  {.domid = 6, .access = Access::kRead, .incarnation = 3},
+                  {.domid = 7, .access = Access::kRead, .incarnation = kIncarnationStale},
+                  {.domid = 9, .access = Access::kRead, .incarnation = 0},
+                  {.domid = kDomIdAny, .access = Access::kRead}});
   std::string stream;
   ASSERT_TRUE(export_to(stream, state, {}, wire::Version::k2));
   std::vector<bool> stale;

@@ -18,7 +18,7 @@ constexpr std::array kOwnedByDom5{wire::NodePerm{.domid = 5}};
 
 /// Returns a complete stream that contains `records`.
 std::string make_stream(const std::vector<wire::Record>& records,
-                      wire::Version version = wire::Version::k2) {
+                        wire::Version version = wire::Version::k2) {
   std::string out;
   wire::StreamWriter writer(out, version);
   for (const auto& record : records) EXPECT_TRUE(writer.put(record));
@@ -58,8 +58,7 @@ TEST(ImportTest, H8_RejectsRecordBeforeItsDependency) {
 }
 
 TEST(ImportTest, H8_RejectsDuplicateRecords) {
-  EXPECT_THAT(import_error({wire::Global{}, wire::Global{}}),
-              HasSubstr("duplicate GLOBAL_DATA"));
+  EXPECT_THAT(import_error({wire::Global{}, wire::Global{}}), HasSubstr("duplicate GLOBAL_DATA"));
   EXPECT_THAT(import_error({ring(1, 5), ring(1, 6)}), HasSubstr("duplicate connection 1"));
   EXPECT_THAT(import_error({ring(1, 5), ring(2, 5)}), HasSubstr("duplicate ring for dom5"));
   EXPECT_THAT(import_error({node("/"), node("/")}), HasSubstr("duplicate node /"));
@@ -77,11 +76,11 @@ TEST(ImportTest, H9_RejectsRingWithReservedDomid) {
 
 TEST(ImportTest, H8_ReportsSkippedRecords) {
   EXPECT_THAT(import_notes({ring(1, 5), wire::Transaction{.connection = 1, .id = 7},
-                           wire::Node{.connection = 1, .path = "/gone"}}),
+                            wire::Node{.connection = 1, .path = "/gone"}}),
               ElementsAre("discarded 1 open transaction"));
   EXPECT_THAT(import_notes({node("@mine")}), ElementsAre("skipped unsupported special node @mine"));
   EXPECT_THAT(import_notes({ring(1, 5), wire::Watch{.connection = 1, .path = "/a", .token = "t"},
-                           wire::Watch{.connection = 1, .path = "/a", .token = "t"}}),
+                            wire::Watch{.connection = 1, .path = "/a", .token = "t"}}),
               ElementsAre("connection 1: skipped a duplicate watch on /a"));
   EXPECT_THAT(import_notes({wire::Domain{.domid = kDomIdAny}}),
               ElementsAre(HasSubstr("skipped a domain record with reserved domid 32757")));
@@ -138,7 +137,8 @@ TEST(ImportTest, H10_IncarnationIsConsistentInAnyRecordOrder) {
   State state;
   wire::Connection late_ring = ring(1, 5);
   late_ring.unique_id = 77;
-  ASSERT_TRUE(import_from(make_stream({wire::Node{.perms = kOwnedByDom5, .path = "/a"}, late_ring}), state));
+  ASSERT_TRUE(import_from(make_stream({wire::Node{.perms = kOwnedByDom5, .path = "/a"}, late_ring}),
+                          state));
   EXPECT_EQ(state.tree.find("/a")->perms()->entries()[0].incarnation,
             state.system.domains.at(5).incarnation);
 }

@@ -48,7 +48,8 @@ class RandomState {
     }
     for (auto& [domid, domain] : state.system.domains) {
       const DomId target = random_below<DomId>(7);
-      const bool can_have_target = domid != 0 && domain.introduced && state.system.domains.contains(target);
+      const bool can_have_target =
+          domid != 0 && domain.introduced && state.system.domains.contains(target);
       if (can_have_target && random_bool()) domain.target = target;
     }
   }
@@ -81,11 +82,13 @@ class RandomState {
   std::vector<PermEntry> entries(DomId owner) {
     std::vector<PermEntry> list{entry(owner)};
     for (int i = random_below(3); i > 0; --i) {
-      const auto it = std::next(state.system.domains.begin(),
-                                static_cast<std::ptrdiff_t>(random_below(state.system.domains.size())));
+      const auto it =
+          std::next(state.system.domains.begin(),
+                    static_cast<std::ptrdiff_t>(random_below(state.system.domains.size())));
       list.push_back(entry(it->first));
       if (random_bool()) list.back() = {.domid = kDomIdAny, .access = Access::kRead};
-      if (random_bool()) list.back() = {.domid = random_below<DomId>(9), .incarnation = kIncarnationStale};
+      if (random_bool())
+        list.back() = {.domid = random_below<DomId>(9), .incarnation = kIncarnationStale};
     }
     return list;
   }
@@ -105,7 +108,8 @@ class RandomState {
     for (int i = random_below(30); i > 0; --i) {
       const std::string parent = paths[random_below(paths.size())];
       paths.push_back(parent + "/n" + std::to_string(i));
-      state.add_node(paths.back(), std::string(random_below(20U), static_cast<char>(i)), entries(0));
+      state.add_node(paths.back(), std::string(random_below(20U), static_cast<char>(i)),
+                     entries(0));
     }
     state.add_node("@releaseDomain", "", entries(0));
     state.add_node("@introduceDomain", "", entries(0));
@@ -174,7 +178,8 @@ RC_GTEST_PROP(StateStream, H8_CorruptStreamLeavesTreeUnchangedOrConsistent, ()) 
   const RandomState original;
   std::string stream;
   RC_ASSERT(export_to(stream, original.state, original.connections, wire::Version::k2).has_value());
-  for (int i = random_below(4); i >= 0; --i) stream[random_below(stream.size())] = *rc::gen::arbitrary<char>();
+  for (int i = random_below(4); i >= 0; --i)
+    stream[random_below(stream.size())] = *rc::gen::arbitrary<char>();
   State restored;
   const auto before = restored.tree.state_hash();
   const auto imported = import_from(stream, restored);

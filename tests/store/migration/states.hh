@@ -20,19 +20,21 @@ constexpr std::uint32_t kOfferedFeatures = 15;
 
 struct State {
   PermRef intern_perms(const std::vector<PermEntry>& entries) { return perms.intern(entries); }
-  void add_node(std::string_view path, std::string_view value, const std::vector<PermEntry>& entries) {
+  void add_node(std::string_view path, std::string_view value,
+                const std::vector<PermEntry>& entries) {
     EXPECT_TRUE(tree.load(path, value, intern_perms(entries), 1)) << path;
   }
 
   TreeStats stats{};
   PermTable perms;
-  Tree tree{stats, intern_perms({{.domid = 0}}), intern_perms({{.domid = 0}}), intern_perms({{.domid = 0}})};
+  Tree tree{stats, intern_perms({{.domid = 0}}), intern_perms({{.domid = 0}}),
+            intern_perms({{.domid = 0}})};
   SystemState system;
 };
 
-inline tl::expected<ExportResult, std::string> export_to(std::string& stream, const State& state,
-                                                     const std::vector<LiveConnection>& connections,
-                                                     wire::Version version) {
+inline tl::expected<ExportResult, std::string> export_to(
+    std::string& stream, const State& state, const std::vector<LiveConnection>& connections,
+    wire::Version version) {
   auto exported = export_state(state.tree, state.system, connections,
                                {.version = version, .offered_features = kOfferedFeatures});
   if (exported) stream += exported->stream;
@@ -40,9 +42,9 @@ inline tl::expected<ExportResult, std::string> export_to(std::string& stream, co
 }
 
 inline tl::expected<ImportResult, ImportError> import_from(std::string_view stream, State& state,
-                                                       Seq seq = 1) {
-  auto imported =
-      import_state(stream, {.seq = seq, .offered_features = kOfferedFeatures}, state.perms, state.tree);
+                                                           Seq seq = 1) {
+  auto imported = import_state(stream, {.seq = seq, .offered_features = kOfferedFeatures},
+                               state.perms, state.tree);
   if (imported) state.system = imported->system;
   return imported;
 }
