@@ -5,7 +5,7 @@ if(VXS_MOLD AND VXS_SANITIZE STREQUAL "" AND NOT CMAKE_CROSSCOMPILING)
 endif()
 
 foreach(folder support protocol store transactions daemon replication tools conformance fakexen differential
-        crash fuzz abuse scene web xen)
+        crash fuzz abuse scenario web xen)
   add_subdirectory(${folder})
 endforeach()
 # Sanitizer builds are neither benchmarked nor packaged.

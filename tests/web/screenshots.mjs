@@ -10,7 +10,7 @@ for (const colorScheme of ['light', 'dark']) {
   const page = await openPage(browser, server, { path, colorScheme });
   await page.locator('.view [data-row]').first().waitFor();
   await page.waitForTimeout(3000);
-  await page.screenshot({ path: `${dir}/page-${colorScheme}.png` });
+  await page.screenshot({ path: `${dir}/web-ui-${colorScheme}.png` });
 }
 await browser.close();
 await server.stop();
