@@ -14,8 +14,8 @@ constexpr std::size_t kNone = std::string_view::npos;
 /// A name that contains one of these words denotes a credential: "target_password", "chappassword".
 constexpr std::array<std::string_view, 7> kNameParts{
     "password", "passwd", "passphrase", "secret", "apikey", "accesskey", "authkey"};
-/// These count only as the last word of a name: "key" and "auth_key", but not "monkey" or
-/// "keyring".
+/// These words denote a credential only at the end of a name: "key" and "auth_key" match, but
+/// "monkey" and "keyring" do not.
 constexpr std::array<std::string_view, 7> kLastWords{"key",    "pass", "pwd",      "psk",
                                                      "cookie", "sig",  "signature"};
 /// Disk formats and protocols, which are not user names: "aio:rbd:image@snapshot".
@@ -169,7 +169,8 @@ class Scanner {
     if (separator == ',') terminators = ",";
     if (separator == ';') terminators = ";";
     if (separator == '?' || separator == '&') terminators = "&";
-    // A Ceph key is base64. Before other names, a colon may be the end of libxl's format prefix.
+    // A Ceph key is base64, so a colon ends it. For other names, the colon before the name may
+    // instead belong to libxl's format prefix, so it does not identify the syntax.
     if (separator == ':' && name == "key") terminators = ": \"";
     if (const auto string = quoted(i)) i = skip(string->end, "\\") + 1;
     for (; i < text_.size(); ++i) {
@@ -289,8 +290,8 @@ class Scanner {
       if (is_truncated_ && limit == text_.size()) return Span{begin, limit};
       return std::nullopt;
     }
-    // Lenient parsers accept an '@' in the password: the host follows the last one before the
-    // query.
+    // Lenient parsers accept an '@' in the password, so the host follows the last '@' before the
+    // query string.
     std::size_t i = end;
     for (const std::size_t last = end_of_word(end, syntax);
          i < last && !(at(i) == '?' && is_option(i + 1)); ++i) {

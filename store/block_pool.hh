@@ -1,5 +1,6 @@
-// A cache of freed small blocks, with one free list per size. A change that copies a path frees as
-// many blocks as it allocates, which is more than malloc's own cache holds.
+// A cache of freed small blocks, with one free list per size. A copy-on-write update of the tree
+// allocates and frees a block for every node on the path, which is more than malloc's per-thread
+// cache holds.
 #pragma once
 
 #include <array>
@@ -25,7 +26,8 @@ class BlockPool {
   }
   [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 
-  /// Returns a cached block whose chunk size is exactly `chunk` (a multiple of 16), or nullptr.
+  /// Returns a cached block whose malloc chunk size is exactly `chunk` (a multiple of 16; see
+  /// chunk_size() in tree_block.hh), or nullptr.
   [[nodiscard]] void* take(std::size_t chunk) noexcept {
     if (chunk > kMaxChunkSize) return nullptr;
     FreeBlock*& head = heads_[chunk / 16];

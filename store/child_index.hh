@@ -29,6 +29,7 @@ struct IndexBlock {
   std::uint32_t references = 1;
   std::uint32_t entries = 0;     ///< bitmap of the digits that have an entry
   std::uint32_t sub_blocks = 0;  ///< bitmap of the digits that have a sub-block
+  /// Size of this block in multiples of kUnit.
   std::uint32_t units = 0;
 
   [[nodiscard]] IndexEntry* entry(std::size_t i) noexcept {

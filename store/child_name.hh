@@ -45,8 +45,8 @@ inline std::uint64_t load_word(const char* bytes) noexcept {
   return little_endian(word);
 }
 
-/// Loads `size` bytes, where size < 8, into a word. It is safe to read `before` bytes preceding
-/// `bytes`.
+/// Loads `size` bytes, where size < 8, into a word. `before` is the number of readable bytes that
+/// precede `bytes`.
 inline std::uint64_t load_tail(const char* bytes, std::size_t size, std::size_t before) noexcept {
   if (size == 0) return 0;
   if (before + size >= 8) return load_word(bytes + size - 8) >> (8 * (8 - size));

@@ -1,5 +1,5 @@
-// Reads whole files from /proc, the configuration or other programs. The daemon reads its own state
-// through Env instead, so that tests can inject failures.
+// Reads whole files that do not belong to the store, such as /proc entries and configuration files.
+// The daemon reads its own state through Env instead, so that tests can inject failures.
 #pragma once
 
 #include <array>

@@ -86,7 +86,7 @@ struct ConflictRecord {
 /// daemon.
 struct HistoryMark {
   bool off = false;  ///< this run does not write a history
-  /// If `off` is set, the history matches this state up to this sequence number. Otherwise it
+  /// If `disabled` is set, the history matches this state up to this sequence number. Otherwise it
   /// matches from this sequence number onwards, and earlier commits belong to a state that was lost
   /// or replaced; 0 then means that the whole history matches.
   Seq seq = 0;

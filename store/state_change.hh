@@ -76,12 +76,14 @@ struct DomainShutdown {
   friend bool operator==(const DomainShutdown&, const DomainShutdown&) = default;
 };
 
+/// SET_TARGET gave `domid` the access rights of `target`.
 struct DomainTarget {
   DomId domid = 0;
   DomId target = kDomIdInvalid;
   friend bool operator==(const DomainTarget&, const DomainTarget&) = default;
 };
 
+/// SET_FEATURE set the ring features that are offered to the domain.
 struct DomainFeatures {
   DomId domid = 0;
   std::uint32_t features = 0;

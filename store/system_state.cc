@@ -47,7 +47,7 @@ class ChangeApplier {
     const auto [found, is_new] = state_.domains.try_emplace(change.domid);
     auto& domain = found->second;
     if (!is_new && domain.incarnation != change.incarnation) {
-      // This is a new instance of the domain. The previous instance's DomainGone record may be
+      // This is a new instance of the domain. The previous instance's DomainRemoved record may be
       // missing if the journal could not accept it.
       if (domain.introduced) state_.connections.erase(domain.connection);
       domain = {};

@@ -38,7 +38,7 @@ struct Conflict {
   std::string path;
   OperationKind request = OperationKind::kRead;
   Seq blocking_seq = 0;                  ///< 0 if unknown (detected while resuming after a restart)
-  DomId blocking_domid = kDomIdInvalid;  ///< author of that commit; kDomIdInvalid if it is too old
+  DomId blocking_domid = kDomIdInvalid;  ///< author of that commit; kDomIdInvalid if unknown
 };
 
 /// The outcome of TRANSACTION_END, as computed by Branch::decide().
@@ -50,7 +50,7 @@ struct Decision {
     kConflict,        ///< fail with EAGAIN
     kRefused,         ///< fail with `error`: a quota is exceeded
   } kind = Kind::kNoChanges;
-  /// for kCommit: kTransaction or kMerge
+  /// For kCommit, either kTransaction or kMerge.
   store::CommitKind commit = store::CommitKind::kTransaction;
   Seq base_seq = 0;
   /// For kCommit, the changes to apply to the head. For kConflict, the changes that the transaction
@@ -58,8 +58,8 @@ struct Decision {
   std::span<const store::Change> changes{};
   const Conflict* conflict = nullptr;  ///< set for kConflict
   /// For kRefused: kNospc if the caller would own too many nodes (B13). kNomem if the transaction
-  /// accessed too many nodes, or if it would push another guest that owns its nodes over the memory
-  /// quota.
+  /// accessed too many nodes, or if it would push another guest, whose nodes it modifies, over that
+  /// guest's memory quota.
   protocol::Error error = protocol::Error::kNospc;
 };
 

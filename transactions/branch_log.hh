@@ -3,7 +3,7 @@
 //
 // A log holds the transactions of one connection, interleaved in arrival order. There is one entry
 // for the start of a transaction, one for each operation and one for the end. The log does not
-// store its own length; its owner tracks that. The reader validates every entry and is safe on
+// store its length, so the caller must track it. The reader validates every entry and is safe on
 // arbitrary input.
 //
 // Integers are little-endian. Every entry starts with these fields (offset, size, meaning):

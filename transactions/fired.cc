@@ -29,7 +29,7 @@ struct ChangedPath {
 };
 
 /// If an operation's path extends more than this many bytes beyond its nearest existing ancestor,
-/// the path is cached so that the walk is not repeated.
+/// sort_by_first_access() remembers the path so that it does not walk the same ancestors again.
 constexpr std::size_t kLongWalkBytes = 16;
 
 /// Sorts `changed` by first access. Each request accesses its own node first, then the ancestors up

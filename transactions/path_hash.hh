@@ -60,7 +60,7 @@ class HashCache {
         path, [](PathHash parent, std::string_view name) { return parent.child(name); });
   }
   /// Calls visit(hash, path length) for the path last passed to of() and then for each of its
-  /// ancestors, until `visit` returns false. See store::PathCache::upwards().
+  /// ancestors, until `visit` returns false. See store::PathCache::visit_upwards().
   template <typename Visit>
   void walk_up(const Visit& visit) const {
     cache_.visit_upwards(visit);

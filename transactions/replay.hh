@@ -63,7 +63,7 @@ class Replay {
     store::Tree work;
     std::vector<store::Change> changes{};
     WriteDeduplicator deduplicator{};
-    NodeUsage usage_delta{};  ///< change in usage per owner; requires count_nodes()
+    NodeUsage usage_delta{};  ///< usage change per owner; see enable_usage_tracking()
     Seq generations_used = 0;
   };
   /// Moves the outcome out; the object must not be used afterwards. REQUIRES: advance() returned

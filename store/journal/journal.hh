@@ -70,7 +70,7 @@ struct ReplayedRecord {
   const Tree& before;         ///< The tree before the record.
   const Tree& after;          ///< The tree after the record; unchanged for a StateRecord.
   const SystemState& system;  ///< The system state after the record.
-  /// For DomainIntroduced and DomainGone: true if the domain was introduced before this record.
+  /// For DomainIntroduced and DomainRemoved: true if the domain was introduced before this record.
   bool was_introduced = false;
 };
 

@@ -54,7 +54,7 @@ void Recovery::record_executed_request(const Record& record) {
   if (executed.ordinal >= newest.ordinal) newest = executed;
 }
 
-/// Returns true if `record` is a DomainIntroduced or DomainGone for a domain that is currently
+/// Returns true if `record` is a DomainIntroduced or DomainRemoved for a domain that is currently
 /// introduced.
 bool Recovery::is_domain_introduced(const Record& record) const {
   const auto* state = std::get_if<StateRecord>(&record);

@@ -53,9 +53,10 @@ class Importer {
     DomId domid = 0;
   };
 
-  /// First pass: collects the domains that have a ring, own a node or have a domain record.
-  /// Permission entries after the owner do not prove that a domain exists, because a guest can put
-  /// any domid there, and the proof may come later in the stream.
+  /// First pass: collects the domains that have a ring, own a node or have a domain record. Other
+  /// permission entries do not prove that a domain exists, because a guest can name any domid in
+  /// them. A separate pass is needed because such an entry may precede the record that declares its
+  /// domain.
   template <class Reader>
   void collect_known_domains(Reader reader) {
     for (;;) {

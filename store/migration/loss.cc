@@ -24,7 +24,8 @@ std::string format_detail(const Loss& loss) {
   const std::string number = std::to_string(loss.number);
   switch (loss.kind) {
     case Loss::Kind::kWatchDepth:
-      return format_watch(loss) + " loses its depth of " + number + ": it fires at any depth";
+      return format_watch(loss) + " loses its depth limit (" + number +
+             ") and will fire at any depth";
     case Loss::Kind::kFeatures:
       return "the feature setting (" + number + ") is lost";
     case Loss::Kind::kDomainQuota:

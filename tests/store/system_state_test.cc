@@ -210,9 +210,9 @@ TEST_F(SystemStateRules, RemovingDomainRemovesItsConnectionAndWatches) {
 }
 
 // Regression test: without Xen, the daemon removed a domain even though the journal had rejected
-// its DomainGone record. When the domid was used again, the next recovery reported the new
-// DomainKnown record as damage.
-TEST_F(SystemStateRules, Bug_AcceptsNewInstanceWithoutPrecedingDomainGone) {
+// its DomainRemoved record. When the domid was used again, the next recovery reported the new
+// DomainDiscovered record as damage.
+TEST_F(SystemStateRules, Bug_AcceptsNewInstanceWithoutPrecedingDomainRemoved) {
   apply(QuotaSet{7, "nodes", 5});
   apply(DomainKnown{7, 0, {}, 0});
   EXPECT_EQ(state.domains.at(7), SystemState::DomainState{});

@@ -329,12 +329,13 @@ TEST_F(ExportToStock, H8_StockDaemonStartsFromExportedStream) {
   const auto json = nlohmann::json::parse(run.out);
   std::vector<std::string> messages;
   for (const auto& loss : json["losses"]) messages.push_back(loss["message"]);
-  EXPECT_THAT(messages, testing::UnorderedElementsAre(
-                            testing::MatchesRegex(
-                                "dom5, connection [0-9]+: the watch on "
-                                "/local/domain/5/data \\(token token\\) loses its depth of 1.*"),
-                            "dom5: the quota nodes = 7 requires C xenstored 4.22 or later",
-                            "dom5: the feature setting (6) is lost"));
+  EXPECT_THAT(messages,
+              testing::UnorderedElementsAre(
+                  testing::MatchesRegex(
+                      "dom5, connection [0-9]+: the watch on "
+                      "/local/domain/5/data \\(token token\\) loses its depth limit \\(1\\).*"),
+                  "dom5: the quota nodes = 7 requires C xenstored 4.22 or later",
+                  "dom5: the feature setting (6) is lost"));
 
   StockDaemon stock = start_stock(machine);
   EXPECT_EQ(list_nodes(rundir_.path()), before);

@@ -359,10 +359,10 @@ TEST_F(SwapRoundTrip, H8_LogsUntransferredStateByConnectionAndDomain) {
       lines,
       testing::UnorderedElementsAre(
           testing::MatchesRegex("not transferred: dom3, connection [0-9]+: the watch on "
-                                "/local/domain/3/device \\(token d\\) loses its depth of 1: it "
-                                "fires at any depth"),
+                                "/local/domain/3/device \\(token d\\) loses its depth limit "
+                                "\\(1\\) and will fire at any depth"),
           testing::MatchesRegex("not transferred: connection [0-9]+: the watch on /tool \\(token "
-                                "dom0\\) loses its depth of 2: it fires at any depth"),
+                                "dom0\\) loses its depth limit \\(2\\) and will fire at any depth"),
           "not transferred: dom3: the quota nodes = 7 requires C xenstored 4.22 or later",
           "not transferred: all domains: the quota watches = 50 requires C xenstored 4.22 or later",
           "not transferred: dom4: the feature setting (6) is lost",

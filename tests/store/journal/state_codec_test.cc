@@ -66,7 +66,7 @@ struct ProtobufChecker {
     EXPECT_EQ(m.frozen(), change.ring_disabled);
   }
   void operator()(const DomainKnown& change) const {
-    pb::DomainKnown m;
+    pb::DomainDiscovered m;
     expect_canonical(m, record, bytes);
     EXPECT_EQ(type, pb::RECORD_TYPE_DOMAIN_KNOWN);
     EXPECT_EQ(m.domid(), change.domid);
@@ -88,7 +88,7 @@ struct ProtobufChecker {
     EXPECT_EQ(m.handle(), handle == std::string(16, '\0') ? "" : handle);
   }
   void operator()(const DomainGone& change) const {
-    pb::DomainGone m;
+    pb::DomainRemoved m;
     expect_canonical(m, record, bytes);
     EXPECT_EQ(type, pb::RECORD_TYPE_DOMAIN_GONE);
     EXPECT_EQ(m.domid(), change.domid);
