@@ -21,8 +21,8 @@ struct Vm {
   bool has_console = false;
   bool is_removed = false;         ///< The domain path was removed and not recreated.
   std::optional<Stamp> removed{};  ///< The last removal of the domain path.
-  /// When a shutdown was requested or, failing that, the earliest time at which it may have
-  /// started.
+  /// When a shutdown was requested. If no request was recorded, the earliest time at which the
+  /// shutdown may have started.
   std::optional<std::int64_t> stop_us{};
 };
 

@@ -48,8 +48,7 @@ struct InstanceHistory {
   std::vector<NodeChange> orphaned_nodes;
   std::vector<NodeChange> changes;  ///< Oldest first.
 
-  /// Whether the history records domain introductions. It does not when the daemon runs without
-  /// Xen.
+  /// Whether the history records domain events. False if the daemon ran without a hypervisor.
   bool has_domain_events = false;
   std::optional<Stamp> introduced;
   std::optional<Stamp> shut_down;

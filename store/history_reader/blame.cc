@@ -118,9 +118,10 @@ class Blamer {
     if (!pending.value && !pending.perms) pending_.erase(found);
   }
 
-  /// Returns the newest of `records` that created the node or applied `op` to it. Long request
-  /// lists are truncated, so the change may not be listed: if no record lists it, or the listed
-  /// value differs from `value`, the newest record with a truncated list is preferred.
+  /// Returns the newest of `records` that created the node or applied `op` to it. A record's
+  /// request list may be truncated and omit the change. If no record lists the change, or the
+  /// listed value differs from `value`, the newest record with a truncated list is therefore
+  /// preferred.
   static const HistoryCommit& find_last_change(const std::vector<HistoryCommit>& records,
                                                std::string_view path, std::string_view op,
                                                const std::string* value) {

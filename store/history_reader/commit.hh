@@ -61,14 +61,15 @@ struct CommitHead {
   std::int64_t time_us = 0;         ///< Time of the change, in microseconds since 1970.
   std::int64_t committer_time = 0;  ///< Seconds since 1970; never decreases along main.
   Seq seq = 0;                      ///< `Seq:` or `After-Seq:`; 0 if both are missing.
-  bool is_after_seq =
-      false;          ///< `seq` comes from `After-Seq:`, so this is not the commit of that record.
-  Seq first_seq = 0;  ///< The first record of a squashed commit; otherwise equal to `seq`.
+  /// True if `seq` comes from `After-Seq:`: the commit follows that record and does not contain it.
+  bool is_after_seq = false;
+  Seq first_seq = 0;         ///< The first record of a squashed commit; otherwise equal to `seq`.
   bool is_squashed = false;  ///< Contains several records.
   /// Changes no node: the commit splits a directory into buckets, or joins the chain to a rollup.
   bool is_structural = false;
-  /// The epoch that ended here, or 0. refs/epochs/SEQ has the individual commits that the parents
-  /// contain only in rolled-up form.
+  /// The sequence number that identifies the epoch that ended here, or 0. The ref
+  /// refs/epochs/<previous_epoch> has that epoch's individual commits, which this commit's
+  /// ancestors contain only in rolled-up form.
   Seq previous_epoch = 0;
   /// Set for an aggregate commit, which records earlier changes of over-quota guests.
   std::optional<RecordRange> aggregated;

@@ -153,8 +153,8 @@ ReadResult<ChainPosition> find_position(const Repository& repository, const Obje
   return position;
 }
 
-/// Returns true if all commits in the part are after the query's range. The oldest commit may still
-/// be an exception: its first record is bounded only by its parent, which is in the next part.
+/// Returns true if all commits in the part are after the query's range. The caller must still check
+/// the oldest commit: it may be a squashed commit whose first record is inside the range.
 bool is_after_range(const IndexPart& part, const ChainQuery& query) {
   const bool is_past_end = (query.up_to_seq && part.oldest_seq() > *query.up_to_seq) ||
                            (query.until_us && part.earliest_us() > *query.until_us);
@@ -225,8 +225,9 @@ class CommitSelector {
     return query_.index_visitor({id_of(commit), time_us, keys_});
   }
 
-  /// Returns true if all records of the commit are after the query's range, using its parent as the
-  /// lower bound. Returns false for the oldest commit, whose parent is not in this part.
+  /// Returns true if all records of the commit are after the query's range. The index has only each
+  /// commit's last record, so the parent commit serves as the lower bound. Returns false for the
+  /// oldest commit, whose parent is not in this part.
   [[nodiscard]] bool is_past_end(std::size_t commit) const {
     if (stamps_.empty() || commit + 1 >= stamps_.size() || aggregates_.contains(commit)) {
       return false;

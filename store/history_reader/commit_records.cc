@@ -52,7 +52,7 @@ std::string subject_of(const HistoryCommit& record) {
     return "dom" + std::string(record.trailer("Domain")) + ": " + std::string(event);
   }
   const CommitView view(record);
-  // An aggregate's "… and N more" line.
+  // This record holds only the "… and N more" line of an aggregate commit.
   if (view.parts().changes.empty() && !view.complete()) {
     return actor_of(view.parts()) + ": " + std::string(record.trailer("Request"));
   }

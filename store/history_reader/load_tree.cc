@@ -84,7 +84,8 @@ class TreeLoader {
     const Node* const older =
         older_ != nullptr && created <= older_->seq ? older_->tree.find(path) : nullptr;
     if (older == nullptr) return {};
-    // The readable part of a masked value must match: the older value may name another disk.
+    // If credentials were masked, the rest of the value must match. Otherwise the older value
+    // could, for example, refer to a different disk.
     const bool is_masked = value && *value != kRedacted && !value->starts_with(kOmitted);
     if (is_masked && protocol::mask_credentials(older->value()) != *value) return {};
     return std::string(older->value());

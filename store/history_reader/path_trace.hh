@@ -29,7 +29,7 @@ class TracedPath {
 
   struct Component {
     std::string git_name;
-    std::string bucket;  ///< The bucket that holds this entry if its parent is fanned out.
+    std::string bucket;  ///< The bucket that holds this entry if its parent is split into buckets.
   };
   [[nodiscard]] const std::vector<Component>& components() const noexcept { return components_; }
   [[nodiscard]] bool special() const noexcept { return special_; }

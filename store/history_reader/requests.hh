@@ -72,8 +72,8 @@ struct CommitConnection {
   std::optional<std::uint64_t> id;
   std::string peer;     ///< For example "pid=812 uid=0 command=xenstore-write"; empty for a ring.
   std::string command;  ///< For example "xenstore-write". Escaped.
-  /// The commit that has this connection's `Started-By:` trailer; 0 if it is this commit or if
-  /// there is none.
+  /// Sequence number of the record that has this connection's `Started-By:` trailer. 0 if this
+  /// commit has the trailer, or if no record does.
   Seq first_seq = 0;
 };
 [[nodiscard]] CommitConnection connection_of(const HistoryCommit& commit);

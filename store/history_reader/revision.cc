@@ -38,7 +38,7 @@ std::string_view consume_all(std::string_view& text, std::string_view set) {
 /// The fractional seconds of a timestamp.
 struct Fraction {
   std::int64_t value_us = 0;
-  std::int64_t precision_us = kSecondUs;  ///< the weight of the last digit
+  std::int64_t precision_us = kSecondUs;  ///< Place value of the last digit.
 };
 
 /// Removes the fractional seconds (".324") from a timestamp. Digits beyond microseconds are

@@ -13,8 +13,8 @@ namespace vxs::store::reader {
 /// Reads and parses a commit. Errors: kUnreadable.
 [[nodiscard]] ReadResult<HistoryCommit> read_commit(const Repository& repository,
                                                     const ObjectId& id);
-/// Returns the last commit of an epoch, or nullopt if the epoch has expired, was not cloned, or is
-/// 0.
+/// Returns the last commit of an epoch. Returns nullopt if `epoch` is 0, or if the epoch has
+/// expired or was not cloned.
 [[nodiscard]] std::optional<ObjectId> epoch_end(const Repository& repository, Seq epoch);
 /// Reads the CommitHead of `id`. If that commit joins main to `rollup/1m` and the previous epoch
 /// still exists, reads the epoch's last commit instead, which has the same tree. Following first

@@ -114,8 +114,8 @@ class Differ {
     return change;
   }
 
-  /// Adds the children of one side to `sides`, skipping those known to be the same on the other
-  /// side.
+  /// Adds the old children (if `is_from`) or the new children to `child_pairs`, skipping those
+  /// known to be identical in both trees.
   static ReadResult<void> add_side(const Repository& repository,
                                    const std::vector<ChildContainer>& containers,
                                    const std::vector<ChildContainer>& others, bool is_from,

@@ -136,7 +136,8 @@ ReadResult<std::string> TreeView::value(const HistoryNode& node, bool* is_omitte
   }
   auto value = read_value(*repository_, blob, escaped);
   if (is_omitted != nullptr) {
-    // Unescaping loses the difference between a marker and the same text written by a guest.
+    // Check the raw blob: after unescaping, a placeholder such as `<omitted>` looks the same as a
+    // value in which a guest wrote that text.
     *is_omitted =
         !value || (escaped && repository_->blob(blob).map(is_incomplete_value).value_or(true));
   }

@@ -160,7 +160,7 @@ class InstanceFinder {
     return DomainInstance{.domid = *domid, .from = *from};
   }
 
-  /// Searches backwards from `now_` for the most recent matching instance.
+  /// Searches backwards from `as_of_` for the most recent matching instance.
   ReadResult<std::optional<DomainInstance>> find_in_history() {
     std::optional<DomainInstance> found;
     ReadResult<Seq> from = Seq{0};
@@ -204,7 +204,8 @@ class InstanceFinder {
       return request.op == "rm" && request.path == domain_path;
     };
     const auto done = walk_records(repository_, now_, query, [&](const HistoryCommit& commit) {
-      // Stop at older records in the squashed commit that created the instance.
+      // The instance may have been created inside a squashed commit. Ignore that commit's earlier
+      // records.
       if (commit.seq() <= instance.from) return false;
       if (std::ranges::any_of(requests_of(commit).requests, is_removal)) instance.to = commit.seq();
       return true;

@@ -17,7 +17,7 @@ namespace vxs::store::reader {
 /// A domain instance: a domid and the range of sequence numbers during which it belonged to one VM.
 struct DomainInstance {
   DomId domid = 0;
-  Seq from = 0;      ///< 0 selects all instances of the domid up to `to`.
+  Seq from = 0;      ///< 0 selects all instances of the domid up to `to_seq`.
   Seq to = ~Seq{0};  ///< ~0 if the instance still exists.
   friend bool operator==(const DomainInstance&, const DomainInstance&) = default;
 };
@@ -29,7 +29,7 @@ struct DomainInstance {
 ///   dom5#161       the instance with that incarnation
 /// Each form may be followed by @REV to select the instance that existed at that revision.
 ///
-/// `now` is the commit that determines which VMs exist. Finding a name that no longer exists
+/// `as_of` is the commit that determines which VMs exist. Finding a name that no longer exists
 /// requires a search of all earlier commits; if `search_history` is false, the lookup fails
 /// instead. Errors: kNotFound, kUsage, kUnreadable.
 [[nodiscard]] ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId& now,
@@ -66,7 +66,8 @@ struct NameAndDomid {
 class VmLabels {
  public:
   explicit VmLabels(const Repository& repository) : repository_(repository) {}
-  /// Returns the label of a VM that existed just after `commit` or just before it.
+  /// Returns the label of the VM that had `domid` just after `commit` or, failing that, just
+  /// before.
   [[nodiscard]] std::string label(const HistoryCommit& commit, DomId domid);
   /// Abbreviates a path under a guest's domain path, as in "web1:device/vif/0/state". Uses "domN:"
   /// if the name is unknown or contains special characters. Other paths are returned unchanged.

@@ -13,8 +13,8 @@ namespace vxs::store {
 
 class BatchWriter {
  public:
-  /// `carried_over` holds the frames of recovered records, ending at durable_seq, that may have
-  /// been read from the page cache only. They are written again at the start of the first segment.
+  /// `carried_over` holds the frames of the last recovered records, up to durable_seq. They may
+  /// exist only in the page cache, so they are written again at the start of the first segment.
   BatchWriter(std::shared_ptr<SegmentStore> store, bool sync, std::string carried_over = {})
       : store_(std::move(store)), sync_(sync), carried_over_(std::move(carried_over)) {}
   ~BatchWriter();

@@ -142,8 +142,7 @@ class BlockWriter {
   std::uint64_t node_count_ = 0;
   std::size_t last_depth_ = 0;
   bool first_ = true;
-  Section entry_section_ =
-      Section::kEnd;  ///< Section of the last add_entry() call; kEnd initially.
+  Section entry_section_ = Section::kEnd;  ///< Section of the last add_entry() call.
   std::unordered_map<const PermSet*, std::size_t> lists_;
   const PermSet* last_set_ = nullptr;
   std::size_t last_number_ = 0;

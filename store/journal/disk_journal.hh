@@ -55,7 +55,7 @@ class DiskJournal final : public JournalCore {
   std::uint64_t appended_ = 0;  ///< Total bytes of all frames accepted so far.
 
   std::atomic<bool> failed_{false};
-  /// Value of appended_ at which the existing segments are full.
+  /// Value of bytes_appended_ at which the existing segments are full.
   std::atomic<std::uint64_t> limit_{0};
 
   mutable std::mutex mutex_;

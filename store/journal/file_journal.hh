@@ -29,6 +29,7 @@ class FileJournal final : public JournalCore {
 
   BatchWriter writer_;
   std::string pending_;  ///< Frames appended since the last flush, without checksums.
+  /// After a failed prepare(), the next attempt waits until the free capacity drops to this value.
   std::uint64_t retry_preparation_below_ = ~std::uint64_t{0};
   IoError failure_;            ///< The code is 0 unless failing().
   bool records_lost_ = false;  ///< Records were lost, so no more are accepted.

@@ -49,7 +49,7 @@ inline constexpr std::size_t kBootIdBytes = 64;
 enum class SegmentKind : std::uint32_t {
   /// Memory-mapped: consecutive frames, up to the published length in the header page.
   kMapped = 1,
-  kWritten = 2,  ///< Written with pwrite(): batches of frames.
+  kWritten = 2,  ///< Batches of frames, written with pwrite() by BatchWriter.
 };
 
 /// The identity block of the header page (block A). Written when the file is created.

@@ -100,8 +100,8 @@ tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
   }
   report.interrupted_checkpoint = !scan.temporary_files.empty();
   for (const std::string& path : scan.temporary_files) (void)env.remove_file(path);
-  // Remove the corrupt checkpoints, which the replayed records have replaced. Otherwise the next
-  // checkpoint would keep one of them as its predecessor and delete the valid one.
+  // Remove the corrupt checkpoints, now that the state has been recovered without them. Otherwise
+  // the next checkpoint would keep a corrupt one as its fallback and delete the valid one.
   for (const Seq seq : recovery.bad_checkpoints()) {
     (void)env.remove_file(options.directory + "/" + checkpoint_name(seq));
   }

@@ -40,7 +40,7 @@ enum class Durability : std::uint8_t {
 struct LostRecords {
   /// That daemon's start number: the RecoveryReport::start_count that it recovered, plus 1.
   std::uint64_t start_number = 0;
-  Seq durable_seq = 0;  ///< The records that it appended after this one are lost.
+  Seq durable_seq = 0;  ///< That daemon's records after this sequence number are lost.
 };
 
 struct JournalOptions {
@@ -112,7 +112,7 @@ struct RecoveryReport {
   std::uint64_t bytes_truncated = 0;  ///< Bytes discarded from a torn tail.
   /// Number of segments replayed. Each start adds one, which remains until checkpoints cover it.
   std::size_t segments = 0;
-  bool interrupted_checkpoint = false;  ///< The previous run died while writing a checkpoint.
+  bool interrupted_checkpoint = false;  ///< The previous run crashed during a checkpoint.
   std::uint64_t start_count = 0;        ///< Number of the last start (StartRecord::incarnation).
   ConnectionId last_connection = 0;     ///< Highest connection ID seen.
   HistoryMark history{};                ///< History state of the previous run.

@@ -28,8 +28,8 @@ bool was_activated(std::string_view file, const SegmentIdentity& identity) {
          find_max_durable_seq(file, kSegmentHeaderBytes + kBatchHeaderBytes, identity.seed()) != 0;
 }
 
-// Reconstructs an unreadable opening block from the segment's first record. `absent` is true if the
-// block is all zeros.
+// Reconstructs an unreadable opening block from the segment's first record. `is_block_zero` is true
+// if the block is all zeros.
 IoResult<void> infer_opening(Env& env, FoundSegment& segment, bool absent) {
   auto file = read_tolerating_errors(env, segment.path);
   if (!file) return tl::unexpected(file.error());

@@ -12,8 +12,8 @@
 namespace vxs::store {
 
 /// Loads the state after record report.last_seq into `tree` and report.system, even if it is from
-/// another boot. On entry, `tree` must be the initial tree. Sets report.fresh if there is no state
-/// or the directory does not exist.
+/// another boot. On entry, `tree` must be the initial tree. Sets report.is_fresh if there is no
+/// state or the directory does not exist.
 ///
 /// Records that a running daemon appends during the call may or may not be included. If the daemon
 /// removes a file during the call, the call can fail and should be retried. Errors are those of

@@ -42,8 +42,8 @@ enum class RecordType : std::uint16_t {
 /// thread-safe.
 class RecordEncoder {
  public:
-  /// Sets `size` to the payload size in bytes. Returns false if the record could not be decoded
-  /// again: a change lacks its path or required permissions, a kind is out of range, or a state
+  /// Sets `size` to the payload size in bytes. Returns false if the decoder would reject the
+  /// record: a change lacks its path or required permissions, a kind is out of range, or a state
   /// change lacks its watch path or quota name.
   [[nodiscard]] bool measure(const Record& record, std::size_t& size);
   /// Writes exactly the measured number of bytes. REQUIRES: the last call to measure() was for the
@@ -64,7 +64,7 @@ class RecordEncoder {
   struct EncodedChange {
     const Change* change;
     std::uint32_t list;           ///< 1-based index into lists_, or 0 if there is no list.
-    std::uint32_t ancestors;      ///< Number of preceding changes that do the same to ancestors.
+    std::uint32_t ancestors;      ///< Number of implicit ancestor changes that this one implies.
     std::uint32_t prefix_length;  ///< Length of the prefix shared with the previous path.
   };
   std::size_t origin_size_ = 0;        ///< Encoded size of the measured record's origin.

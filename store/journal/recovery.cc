@@ -359,8 +359,8 @@ bool Recovery::handle_segment_end(std::size_t index, Seq last_read, bool torn, b
   }
   const bool clean = !torn && !damaged;
   if (clean && limits_[index] == kNoLimit) return true;
-  // If a clean end is followed by an unreadable segment, the missing records are in that segment,
-  // so report that one instead.
+  // If a clean end is followed by an unreadable segment, the missing records are in the unreadable
+  // segment. Continue, so that the problem is reported there.
   if (clean && index + 1 < journal_scan_.segments.size() &&
       journal_scan_.segments[index + 1].state == State::kBad) {
     return true;

@@ -93,7 +93,7 @@ class Recovery {
   const ReplayHook& hook_;
   RecordDecoder decoder_;
   JournalScan journal_scan_;
-  std::vector<Seq> limits_;  ///< For each segment, the record after which all others are abandoned.
+  std::vector<Seq> limits_;  ///< Per segment: records after this one are abandoned.
   std::vector<SegmentPlan> plans_;
   std::size_t base_segment_ = 0;  ///< Index of the segment that starts at the last state reset.
   Seq base_seq_ = 1;              ///< First sequence number after that reset.

@@ -104,8 +104,8 @@ SegmentScan::Step SegmentScan::classify_bad_batch() {
     return stop(Step::kTorn, "a record from a previous boot is damaged");
   }
   const Seq durable = std::max(durable_up_to_, find_max_durable_seq(file_, offset_, seed_));
-  // If expected_ is 0, no record of this segment was readable, so any later batch that reports a
-  // durable record proves that data was lost.
+  // If expected_seq_ is 0, no record of this segment was readable, so any later batch that reports
+  // a durable record proves that data was lost.
   if (durable != 0 && (expected_ == 0 || expected_ <= durable)) {
     return stop(Step::kDamaged, "a record is damaged, although records up to #" +
                                     std::to_string(durable) + " were durable");

@@ -12,10 +12,10 @@ namespace vxs::store {
 
 class SegmentScan {
  public:
-  /// `file` is the contents of the segment file. It and `identity` must outlive the scan.
-  /// `same_boot` is true if the segment was written during the current boot, in which case no
-  /// published or written data can have been lost. `first_seq` is the expected sequence number of
-  /// the first record, or 0 if unknown.
+  /// `file` is the contents of the segment file. `file` and `identity` must outlive the scan.
+  /// `same_boot` is true if the segment was written during the current boot, so that a reboot
+  /// cannot explain missing data. `first_seq` is the expected sequence number of the first record,
+  /// or 0 if unknown.
   SegmentScan(std::string_view file, const SegmentIdentity& identity, Seq first_seq,
               bool same_boot);
 
@@ -29,7 +29,7 @@ class SegmentScan {
 
   [[nodiscard]] const Frame& frame() const noexcept { return frame_; }
   /// Returns the frames of the current batch, up to and including frame(). Valid after kRecord, for
-  /// SegmentKind::kWritten only.
+  /// SegmentKind::kBatched only.
   [[nodiscard]] std::string_view batch_frames() const noexcept;
   /// Returns the offset of the next frame or batch, or the offset at which reading stopped.
   [[nodiscard]] std::uint64_t offset() const noexcept { return offset_; }

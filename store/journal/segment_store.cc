@@ -19,7 +19,7 @@ std::uint64_t segment_size_for(std::uint64_t default_size, std::size_t frame_byt
 }
 
 /// Returns true if a closed segment is no longer needed. A segment that marks a state reset is kept
-/// until `covered` reaches its first sequence number, even if it contains no records.
+/// until `covered_seq` reaches its first sequence number, even if it contains no records.
 bool is_covered(const Segment& segment, Seq covered) noexcept {
   const Seq first = segment.opening.first_seq;
   if (segment.opening.starts_empty) return std::max(segment.last_seq, first) <= covered;

@@ -21,7 +21,7 @@ struct Segment {
   std::uint32_t seed = 0;
   std::string path;                     ///< Empty for anonymous memory.
   std::unique_ptr<EnvMapping> mapping;  ///< Set for a kMapped segment created by this process.
-  /// Set for a kWritten segment created by this process. Used only by the writer.
+  /// Set for a kBatched segment created by this process. Used only by the writer.
   std::unique_ptr<EnvFile> file;
 
   // The remaining members are guarded by the SegmentStore's mutex.
@@ -36,7 +36,8 @@ class SegmentStore {
   ~SegmentStore();
   SegmentStore(const SegmentStore&) = delete;
   SegmentStore& operator=(const SegmentStore&) = delete;
-  /// New segments record `incarnation` and are numbered from `first_number`.
+  /// `incarnation` is the number of this daemon start, which is stored in each new segment. New
+  /// segments are numbered from `first_number`.
   SegmentStore(Env& env, const JournalOptions& options, SegmentKind kind, std::uint64_t incarnation,
                std::uint64_t first_number);
 
@@ -62,7 +63,7 @@ class SegmentStore {
   [[nodiscard]] IoResult<void> sync_directory();
   /// Closes the open segment at `last_seq` without opening another.
   void close_open(Seq last_seq);
-  /// Truncates a closed kWritten segment to `bytes` and returns the space to the budget. Best
+  /// Truncates a closed kBatched segment to `bytes` and returns the space to the budget. Best
   /// effort.
   void truncate(Segment& segment, std::uint64_t bytes);
   /// Removes a segment that was never activated. Accepts null.
@@ -72,10 +73,10 @@ class SegmentStore {
   [[nodiscard]] bool remove_abandoned(const std::shared_ptr<Segment>& segment);
   /// Adds a closed segment found by recovery. Segments must be added in log order.
   void adopt(std::shared_ptr<Segment> segment);
-  /// Removes the segments that have no record after `covered`. Writer thread only.
+  /// Removes the segments that have no record after `covered_seq`. Writer thread only.
   void remove_covered(Seq covered);
-  /// Removes closed segments that contain no records. Call it only after a later segment has
-  /// recorded the position of the log.
+  /// Removes closed segments that contain no records. Call it only after the opening block of a
+  /// later segment has been written.
   void remove_empty();
 
   /// Returns false if the open segment is backed by a file that has been deleted.

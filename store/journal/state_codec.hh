@@ -16,8 +16,8 @@ inline constexpr unsigned kByOrdinal = 13;
 
 [[nodiscard]] RecordType type_of_change(const StateChange& change) noexcept;
 
-/// Sets `size` to the payload size. Like RecordEncoder::measure(), returns false if the record
-/// could not be decoded again.
+/// Sets `size` to the payload size. Like RecordEncoder::measure(), returns false if the decoder
+/// would reject the record.
 [[nodiscard]] bool measure_state(const StateRecord& record, std::size_t& size) noexcept;
 /// Writes exactly the number of bytes that measure_state() computed.
 void write_state(const StateRecord& record, char* out) noexcept;

@@ -163,9 +163,8 @@ class Tail final : public JournalTail {
   RecordDecoder decoder_;
   Seq position_;
   std::optional<SegmentReader> reader_;
-  bool reset_pending_ =
-      false;            ///< The state is reset at position_, and this has not been reported.
-  Seq known_last_ = 0;  ///< reader_'s segment contains the records up to this one.
+  bool reset_pending_ = false;  ///< A state reset at position_ has not been reported yet.
+  Seq known_last_ = 0;          ///< reader_'s segment contains the records up to this one.
   std::uint64_t offset_ = 0;
 };
 

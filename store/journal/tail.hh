@@ -1,5 +1,6 @@
-// Follows the journal as it grows, for the history and replication. A tail may be used on any one
-// thread. It shares only the segments with the writer.
+// Reads records from the journal as it grows, for the history writer and for replication. A tail
+// can run on any thread, but is not itself thread-safe. It shares only the segments with the
+// writer.
 #pragma once
 
 #include <functional>
