@@ -61,7 +61,7 @@ inline constexpr std::size_t kMaxRequestBytes = 8192;
 void append_record_lines(std::string& out, const MessageParts& parts);
 
 struct SquashParts {
-  const MessageParts& first;  ///< The first record, with the changes of all records.
+  const MessageParts& first;  ///< Describes the first record, but holds the changes of all records.
   Seq last_seq = 0;
   std::int64_t last_us = 0;
   std::size_t count = 0;      ///< Number of records.
@@ -76,7 +76,7 @@ void append_more_requests(std::string& out, std::size_t count);
 /// Input for the message of an aggregate commit, which holds the changes of over-quota guests
 /// (pending_aggregate.hh).
 struct AggregateParts {
-  const MessageParts& first;  ///< Its changes list the paths of all nodes.
+  const MessageParts& first;  ///< The first guest's domid, the boot ID and the changed paths.
   Seq after_seq = 0;          ///< Newest record included in the tree.
   Seq first_seq = 0;          ///< First aggregated record.
   Seq last_seq = 0;

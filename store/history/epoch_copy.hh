@@ -70,9 +70,9 @@ class EpochCopy {
   ObjectId snapshot_;
   Seq base_seq_ = 0;
   std::deque<ObjectId> pending_;  // Oldest first.
-  // The last kMaxBaseDistance commits, by original ID.
+  // The copies of the last kMaxBaseDistance commits, by original ID.
   std::unordered_map<ObjectId, CopiedCommit, ObjectIdHash> copied_;
-  std::deque<ObjectId> order_;  // Insertion order of copied_.
+  std::deque<ObjectId> order_;  // Insertion order of copies_.
   std::string scratch_, branch_;
 };
 

@@ -13,7 +13,7 @@
 namespace vxs::store {
 
 HistoryResult<void> HistoryWriter::open() {
-  // This comes first because prepare() already deletes files.
+  // Check the version first, because prepare() deletes files.
   if (auto result = check_layout_version(files_.env(), options_.repository); !result) return result;
   if (auto result = files_.prepare(options_); !result) return result;
   if (auto result = read_rules(); !result) return result;

@@ -11,8 +11,8 @@
 
 namespace vxs::store {
 
-/// The number of sequence numbers to skip past the end of the history when it is unknown which
-/// numbers have been assigned since.
+/// The number of sequence numbers to skip past the end of the history when later records may have
+/// been lost, so that their numbers are not reused.
 inline constexpr Seq kSeqJump = Seq{1} << 32U;
 
 struct HistoryOptions {
@@ -28,7 +28,8 @@ struct HistoryOptions {
   /// of one second's worth. Above this rate, or when the history lags (see set_lag()), up to 64
   /// records are squashed into one commit that lists them. 0 disables squashing.
   std::uint32_t squash_rate = 200;
-  /// Domains exempt from `squash_rate` and the history quota: the control and store domains (G1).
+  /// Domains exempt from `squash_rate` and the history quota: the control and store domains
+  /// (conformance item G1).
   std::vector<DomId> exempt_domains{0};
   /// The history quota: the bytes that one guest's commits may add to the packs in a burst (0 for
   /// unlimited) and per day, measured by record timestamps. An over-quota guest's values are stored
@@ -53,8 +54,14 @@ struct HistoryOptions {
 };
 
 struct HistoryError {
-  enum class Kind : std::uint8_t { kIo, kDamaged, kMismatch } kind = Kind::kIo;
-  int code = 0;
+  enum class Kind : std::uint8_t {
+    kIo,       ///< A file operation failed.
+    kDamaged,  ///< The repository is corrupt.
+    /// The operation is invalid or not possible in the current state: for example, a pin does not
+    /// exist, a change is inconsistent with the tree, or a rewrite would not fit on the disk.
+    kMismatch,
+  } kind = Kind::kIo;
+  int code = 0;  ///< For kIo: an errno value or HistoryWriter::kRewritten.
   std::string message;
 };
 

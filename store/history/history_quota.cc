@@ -51,9 +51,9 @@ void HistoryQuota::track_lifecycle(const StateRecord& record) {
   if (current != budgets_.end() && current->second.incarnation == known->incarnation) {
     Budget& budget = current->second;
     if (budget.handle == known->handle) return;
-    // xenopsd changes the handle before it destroys a domain, and after a migration. The debt stays
-    // with the old handle too, and the debt of the new handle applies, so that a reboot or a local
-    // migration does not reset the quota.
+    // xenopsd changes a domain's handle (UUID) before it destroys the domain, and after a
+    // migration. Save the balance under the old handle, and adopt any lower balance saved under the
+    // new one, so that a reboot or a local migration does not reset the quota.
     refill(budget, record.time_us);
     if (budget.handle != Handle{}) retired_.insert_or_assign(budget.handle, budget);
     if (const auto retired = retired_.extract(known->handle)) {

@@ -20,7 +20,7 @@ class HistoryQuota {
   static constexpr double kRecoveryFraction = 0.25;
 
   /// `burst_bytes` is the bucket size; 0 disables the quota. `exempt_domains` are never limited
-  /// (G1).
+  /// (conformance item G1).
   HistoryQuota(std::uint64_t burst_bytes, std::uint64_t bytes_per_day,
                std::vector<DomId> exempt_domains)
       : burst_bytes_(static_cast<double>(burst_bytes)),
@@ -36,7 +36,7 @@ class HistoryQuota {
   /// capped at one day.
   [[nodiscard]] std::int64_t refill_time_us(double bytes, std::size_t guests) const noexcept;
   /// Tracks domain creation and destruction, so that a guest keeps its balance across a reboot. A
-  /// rebooted guest has a new domid but the same handle.
+  /// rebooted guest has a new domid but the same Xen domain handle (UUID).
   void track_lifecycle(const StateRecord& record);
 
   /// Returns the guests that exceeded their quota since the last call. Each guest is reported only
@@ -48,7 +48,7 @@ class HistoryQuota {
   struct Guest {
     DomId domid = 0;
     Incarnation incarnation = 0;
-    std::uint64_t burst_bytes = 0;  ///< The burst size that the guest has used up.
+    std::uint64_t burst_bytes = 0;  ///< The bucket size at the time when the guest was over quota.
     Handle handle{};                ///< All zeros if unknown.
   };
   /// Returns the over-quota guests, sorted by domid.
@@ -74,7 +74,8 @@ class HistoryQuota {
   double bytes_per_day_;
   std::vector<DomId> exempt_domains_;
   std::unordered_map<DomId, Budget> budgets_;  // At most one entry per domid (65,536).
-  // Destroyed guests, kept until their buckets are full again in case they return.
+  // The budgets of destroyed guests. Each is kept until its bucket is full again, in case the VM
+  // restarts.
   std::map<Handle, Budget> retired_;
   std::vector<DomId> newly_over_quota_;
 };

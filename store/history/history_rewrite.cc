@@ -309,7 +309,7 @@ HistoryResult<void> move_refs(RepositoryFiles& files,
 HistoryResult<void> remove_old_objects(RepositoryFiles& files,
                                        const std::vector<std::string>& packs) {
   if (auto result = files.remove_commit_graph(); !result) return result;
-  // The index holds values too. The next writer rebuilds it.
+  // The commit index also contains values. The next writer rebuilds it.
   if (auto result = clear_directory(files, std::string(kIndexDirectory)); !result) return result;
   const auto names = files.pack_names();
   if (!names) return tl::unexpected(names.error());

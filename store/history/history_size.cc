@@ -20,8 +20,8 @@ constexpr std::uint64_t kLimitBytesPerRecord = 100'000;
 /// are very large, or after the limit was set or lowered. A clone of main, including its rollup
 /// commits, stays below this threshold.
 constexpr std::uint64_t kMaxEpochDivisor = 4;
-/// Commits that the rollup may process to catch up at the end of an epoch. This is large enough
-/// that a host also ends the epoch directly after a failover.
+/// Commits that the rollup may process to catch up at the end of an epoch. The limit is large
+/// enough for a host that has just taken over in a failover to end the epoch at the same record.
 constexpr std::size_t kMaxCatchUpCommits = 200'000;
 
 /// An epoch ends before each record whose sequence number is a multiple of the result. Every host
@@ -101,8 +101,8 @@ HistoryResult<void> HistoryWriter::end_epoch_before(Seq seq) {
 }
 
 HistoryResult<void> HistoryWriter::end_epoch() {
-  if (head_.commit == minute_rollup_->tip().commit)
-    return {};  // No commits since the last epoch ended.
+  // Do nothing if there are no commits since the last epoch ended.
+  if (head_.commit == minute_rollup_->tip().commit) return {};
   // Conflicts recorded after main's last commit also belong to this epoch.
   const Seq last = last_added_;
   const auto existing = files_.read_ref(epoch_ref(last));

@@ -68,7 +68,7 @@ class HistoryWriter {
   /// Subsequent calls to publish() and maintain() rewrite the history incrementally, and a crash
   /// does not cancel the request. When the rewrite is complete, calls fail with the code
   /// kRewritten, and the caller must open a new writer, which installs the new history. Errors:
-  /// kMismatch if the request is rejected (nothing has changed), kIo.
+  /// kRejected (nothing has changed), kIo.
   [[nodiscard]] HistoryResult<void> redact_history(const std::string& glob);
   static constexpr int kRewritten = -1;  ///< A HistoryError::code that is not an errno value.
   /// Returns true while a rewrite is pending. During that time, maintain() may be called between
@@ -116,8 +116,8 @@ class HistoryWriter {
   /// missing. Later records apply to the empty tree.
   [[nodiscard]] HistoryResult<void> add_reset(const StartRecord& start, Seq from);
   /// Preserves a published commit and the ten minutes before it. Before their epoch expires, these
-  /// commits are copied, as far as the space allotted to pins allows. Errors: kMismatch if the
-  /// request is rejected (nothing has changed), kIo, kDamaged.
+  /// commits are copied, as far as the space allotted to pins allows. Errors: kRejected
+  /// (nothing has changed), kIo, kDamaged.
   [[nodiscard]] HistoryResult<void> pin(const std::string& name, const ObjectId& commit);
   [[nodiscard]] HistoryResult<void> unpin(const std::string& name);
   /// Runs one bounded step of background work: redaction, size enforcement, indexing or compaction.
@@ -291,7 +291,8 @@ class HistoryWriter {
       partial_aggregate_;  // The part of aggregate_ that the current record depends on.
   bool has_lost_aggregate_ = false;
   std::string saved_quota_state_;  // Contents of the `over-quota` file.
-  // Pack size before the open squashed commit or the current record.
+  // Size of the open pack before the current record or the open squashed commit. Later bytes have
+  // not been charged to a domain yet.
   std::uint64_t pack_bytes_ = 0;
   std::int64_t lag_us_ = 0;
   std::optional<HistoryError> fatal_error_;  // A fatal error; only a new writer can continue.

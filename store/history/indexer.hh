@@ -82,14 +82,15 @@ class Indexer {
 
   std::vector<ObjectId> queue_;
   IndexBuilder current_;
-  ObjectId current_parent_;  // the parent of the oldest commit in current_
-  ObjectId written_;         // the newest commit of current_ that is on disk; null if none is
+  ObjectId current_parent_;  // the parent of the oldest commit in current_part_
+  ObjectId written_;         // the newest commit of current_part_ that is on disk, or null
   std::size_t written_size_ = 0;
 
   enum class ScanState : std::uint8_t { kIdle, kScheduled, kRunning } state_ = ScanState::kIdle;
   std::uint64_t scan_id_ = 0;         // identifies the current scan
   std::vector<ObjectId> chain_tips_;  // tips of the chains that remain to be scanned
   ObjectId cursor_;                   // the next commit to scan; null at the end of a chain
+  /// The part being built for existing commits that the scan found unindexed.
   IndexBuilder missing_;
 };
 

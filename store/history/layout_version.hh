@@ -18,7 +18,7 @@ inline constexpr std::string_view kLayoutVersion = "2";
 /// Returns the contents of an object, or nullopt if it is missing or corrupt.
 using ObjectReader = std::function<std::optional<std::string>(const ObjectId&, ObjectType)>;
 
-/// Fails with kMismatch if the commit `head` has another layout version. Succeeds if the version
+/// Fails with kRejected if the commit `head` has another layout version. Succeeds if the version
 /// cannot be read: callers report corruption themselves, and `vxs fsck` must be able to open a
 /// corrupt repository. `repository` is the path to show in the error message.
 [[nodiscard]] HistoryResult<void> check_layout_version(const std::string& repository,

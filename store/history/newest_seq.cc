@@ -26,7 +26,8 @@ HistoryResult<Seq> newest_history_seq(Env& env, const std::string& repository) {
                     last_seq_file->data() + last_seq_file->size(), seq);
   }
   if (seq != 0) return seq;
-  // Version 1 has no last-seq file, so such a repository always reaches this check.
+  // Layout version 1 has no last-seq file, so a repository of that version always reaches this
+  // check.
   if (auto result = check_layout_version(env, repository); !result)
     return tl::unexpected(result.error());
   // The writer crashed after updating main but before updating last-seq, so read the commit.

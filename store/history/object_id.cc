@@ -106,7 +106,8 @@ ObjectId ObjectHasher::hash(ObjectType type, std::string_view data) {
 std::optional<ObjectId> ObjectHasher::hash_guest_blob(std::string_view data) const {
   git_oid oid;
   if (simulated_collision_ == data) return std::nullopt;
-  // Skip collision detection for short values, which are the common case. It is ten times slower.
+  // Collision detection is ten times slower, so skip it for short values, which are the common
+  // case.
   if (data.size() <= kMaxSingleBlockBlob) return impl_->hash(ObjectType::kBlob, data);
   if (git_odb_hash(&oid, data.data(), data.size(), GIT_OBJECT_BLOB) != 0) return std::nullopt;
   ObjectId id;

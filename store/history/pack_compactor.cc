@@ -330,7 +330,8 @@ std::vector<std::string> PackCompactor::pick_compaction() const {
     const bool sealed = is_sealed(pack.pack_group);  // merge the whole group into one pack
     const std::size_t level = sealed ? 0 : tier_of(pack.bytes);
     Tier& tier = tiers[{pack.pack_group, level}];
-    // Include as many packs as there is space for, so that none is copied twice.
+    // Merge as much of a sealed group as there is space for in one pass, so that no pack is copied
+    // twice.
     if (sealed && !tier.names.empty() &&
         !fits(tier.bytes + pack.bytes, tier.objects + pack.objects)) {
       continue;
@@ -338,7 +339,8 @@ std::vector<std::string> PackCompactor::pick_compaction() const {
     tier.names.push_back(pack.name);
     tier.bytes += pack.bytes;
     tier.objects += pack.objects;
-    // Also merge when the inputs add up to a full pack. A single input never does.
+    // Also merge when the inputs add up to a full pack. This needs at least two inputs, because
+    // full packs were skipped above.
     const bool is_due = (!sealed && tier.names.size() == kPacksPerTier.at(level)) ||
                         tier.bytes > full_pack_bytes() || tier.objects > max_objects_ / 2;
     if (!is_due) continue;
@@ -396,8 +398,8 @@ HistoryResult<bool> PackCompactor::run_compaction_step(Clock::time_point now) {
   // Persist any entries that open() recovered from repack-state before that file is overwritten.
   if (auto result = write_obsolete(); !result) return tl::unexpected(result.error());
   // Record the merge, in case of a crash between publishing the new pack and superseding its
-  // inputs. Merging them again in another order would create a duplicate pack, and a full pack is
-  // never merged away.
+  // inputs. Merging the inputs again in another order would create a duplicate pack, which would
+  // remain indefinitely if it is full.
   std::string state = "pack-" + merged->pack.checksum.hex() + '\n';
   for (const std::string& name : compaction.names) {
     state += name + ' ' + std::to_string(unix_seconds() + kGraceSeconds) + '\n';

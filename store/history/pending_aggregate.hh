@@ -30,7 +30,7 @@ class PendingAggregate {
   [[nodiscard]] bool contains(std::string_view path) const { return nodes_.contains(path); }
   /// Call this before applying changes that are not part of the aggregate. Entries for nodes that
   /// they remove are discarded. For all other changes, the entries for the node and its ancestors
-  /// are moved to `touched` and must be applied to the tree first. `touched` must not outlive this
+  /// are moved to `overlapping`, which must be applied to the tree first and must not outlive this
   /// object. Returns true if an entry was discarded, in which case the tree may lack a node that
   /// the changes remove.
   [[nodiscard]] bool extract_overlapping(std::span<const Change> changes,

@@ -13,12 +13,15 @@ namespace vxs::store {
 template <typename T>
 using HistoryResult = tl::expected<T, HistoryError>;
 
+/// Returns a kIo error.
 [[nodiscard]] inline tl::unexpected<HistoryError> io_failed(const IoError& error) {
   return tl::unexpected(HistoryError{HistoryError::Kind::kIo, error.code, error.what});
 }
+/// Returns a kDamaged error.
 [[nodiscard]] inline tl::unexpected<HistoryError> damaged(std::string message) {
   return tl::unexpected(HistoryError{HistoryError::Kind::kDamaged, 0, std::move(message)});
 }
+/// Returns a kRejected error.
 [[nodiscard]] inline tl::unexpected<HistoryError> mismatch(std::string message) {
   return tl::unexpected(HistoryError{HistoryError::Kind::kMismatch, 0, std::move(message)});
 }

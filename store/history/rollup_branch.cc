@@ -110,8 +110,8 @@ HistoryResult<void> RollupBranch::walk_back() {
   const bool is_covered = seq < tip().seq || (seq == tip().seq && commit->tree == tip().tree);
   if (!is_covered) {
     queue_.push_front(cursor_);
-    // A repository cloned from main only has no rollup refs. From an epoch boundary backwards, main
-    // is identical to rollup/1m, so those commits are copied unchanged. rollup/1h is rebuilt.
+    // A clone that fetched only main has no rollup refs. From an epoch boundary backwards, main is
+    // identical to rollup/1m, so those commits are copied unchanged. rollup/1h is rebuilt.
     const bool is_epoch_end = coarser_ && number_trailer(commit->message, kPreviousEpoch) != 0;
     if (queued_rollups_ != 0 || is_epoch_end) ++queued_rollups_;
   }
@@ -261,7 +261,7 @@ HistoryResult<void> RollupBranch::maybe_start_trim() {
           kLargeRollupDivisor * compactor_.group_bytes(writer_->pack_group())) {
     return {};
   }
-  // wait while the previous pack group is in use
+  // Wait while the pack group that the previous trim replaced is still in use.
   for (const std::string& pack_group : compactor_.pack_groups()) {
     if (group_number(pack_group) && pack_group != writer_->pack_group()) return {};
   }

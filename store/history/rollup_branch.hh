@@ -108,7 +108,7 @@ class RollupBranch {
   ObjectId cursor_;  // the next source commit of the backward walk; null when the walk is complete
   std::deque<ObjectId> queue_;
   // Number of commits at the front of queue_ that are already commits of this rollup. This happens
-  // in a repository that was cloned from main only.
+  // in a clone that fetched only main.
   std::size_t queued_rollups_ = 0;
   RollupMessage message_;
   ParsedCommit last_commit_;  // the last source commit in the current interval

@@ -10,7 +10,8 @@
 namespace vxs::store {
 namespace {
 
-// A hashed name starts with the digits of its bucket. Any other Git name equals the Xenstore name.
+// Returns the bucket for a Git name. A hashed name starts with the digits of its bucket, and any
+// other Git name equals the Xenstore name.
 std::string bucket_of(std::string_view git_name) {
   if (is_hashed_name(git_name)) return "~" + std::string(git_name.substr(2, 2));
   return bucket_name(git_name);

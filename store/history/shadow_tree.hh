@@ -51,7 +51,7 @@ class ShadowTree {
   /// Resets the tree to the Git tree `root`. Subdirectories are loaded on demand. Error: kDamaged.
   [[nodiscard]] HistoryResult<void> open(const ObjectId& root);
 
-  /// Applies a change from record `seq`. Fails with kMismatch if the change is inconsistent with
+  /// Applies a change from record `seq`. Fails with kRejected if the change is inconsistent with
   /// the tree, which must then be reopened. The views in `change` need not outlive the call.
   [[nodiscard]] HistoryResult<ChangeInfo> apply(const Change& change, Seq seq);
   /// Applies a change to a tree that it was not computed for, such as a transaction's base. Creates

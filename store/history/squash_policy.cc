@@ -61,8 +61,8 @@ unsigned SquashPolicy::admit(DomId domid, std::int64_t time_us, std::int64_t lag
     if (budget.balance <= 0) limit = limit_for_lag(lag_us);
   } else {
     limit = limit_for_budget(budget.balance, capacity);
-    // With so little recent work, the lag cannot be attributed to any domain, so it applies to all
-    // of them.
+    // If there is too little recent work to attribute the lag to one domain, it applies to all of
+    // them.
     const bool causes_lag = total_work_ < kMinCommitsToAttributeLag * kBytesPerCommit ||
                             budget.work * active_domains_ >= total_work_;
     if (causes_lag) limit = std::max(limit, limit_for_lag(lag_us));

@@ -21,8 +21,8 @@ class SquashPolicy {
   static constexpr std::uint64_t kBytesPerCommit = 4096;
 
   /// `per_second` is the commit rate allowed for each domain; 0 disables squashing.
-  /// `exempt_domains` are the domains without quotas (G1), whose records are squashed only while
-  /// the history lags.
+  /// `exempt_domains` are the domains without quotas (conformance item G1), whose records are
+  /// squashed only while the history lags.
   explicit SquashPolicy(std::uint32_t per_second, std::vector<DomId> exempt_domains = {0})
       : rate_(per_second), exempt_domains_(std::move(exempt_domains)) {}
 

@@ -58,7 +58,7 @@ HistoryResult<void> copy_tree(ObjectStore& objects, PackBuilder& pack, const Obj
   while (!pending.empty()) {
     const CopyItem item = pending.back();
     pending.pop_back();
-    // Its descendants were either copied along with it or already present.
+    // If the object is already in the pack, its descendants need no copying either.
     if (pack.find(item.id)) continue;
     const ObjectType type = item.is_tree ? ObjectType::kTree : ObjectType::kBlob;
     if (auto read = objects.read(item.id, type, current); !read) return read;
