@@ -141,8 +141,8 @@ void Account::update_throttling() {
   accounts_.dirty_.push_back(shared_from_this());
 }
 
-/// The `outstanding` quota is enforced by throttling, so that counts as exceeding it. No warning is
-/// logged.
+/// Counts throttling for the `outstanding` quota as exceeding that quota, because throttling is how
+/// it is enforced. No warning is logged.
 void Account::record_throttling() {
   if ((throttle_reasons() & kThrottleOutstanding) == 0) return;
   Usage& entry = usage_[static_cast<std::size_t>(Quota::kOutstanding)];

@@ -39,7 +39,7 @@ class DecayingSum {
 enum ThrottleReason : std::uint8_t {
   kThrottleOutstanding = 1,  ///< too many outstanding requests (G5)
   kThrottleMemory = 2,       ///< over the memory quota, with output still queued (G6)
-  kThrottleCredits = 4,      ///< no conflict credits left (E13)
+  kThrottleCredits = 4,      ///< no conflict credits left; see charge_credit() (E13)
   kThrottleJournal = 8,      ///< exhausted its share of a nearly full journal
 };
 
@@ -104,8 +104,9 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   /// Returns a mask of ThrottleReason bits, or 0 if the guest's requests may be read.
   [[nodiscard]] std::uint8_t throttle_reasons() const noexcept;
   /// Charges one credit because the guest's commit `seq` caused a conflict in another domain's
-  /// transaction. A commit is charged once, however many transactions it caused to fail (E13).
-  /// Commits older than the last one charged are ignored.
+  /// transaction. Credits are replenished over time, and a guest that has none left is throttled. A
+  /// commit is charged once, however many transactions it caused to fail (E13). Commits older than
+  /// the last one charged are ignored.
   void charge_credit(std::int64_t now_us, Seq seq);
   [[nodiscard]] std::int64_t credits() const noexcept { return credits_; }
   /// Encodes the credit deficit in a form that survives a restart: the low 32 bits of the monotonic
@@ -157,12 +158,12 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   Seq last_charged_seq_ = 0;  ///< the latest commit that was charged a credit
   std::uint64_t journal_used_ = 0;
   DecayingSum recent_writes_;
-  std::uint64_t journal_round_ = 0;
+  std::uint64_t journal_round_ = 0;  ///< the Accounts::round_ that journal_used_ refers to
   std::optional<std::int64_t> last_warning_us_;  ///< monotonic time of the last warning
   bool above_soft_limit_ = false;
   bool throttled_ = false;
-  bool dirty_ = false;
-  bool refilling_ = false;
+  bool dirty_ = false;      ///< listed in Accounts::dirty_
+  bool refilling_ = false;  ///< listed in Accounts::refilling_
 
  public:
   static constexpr std::int64_t kMaxCredits = 5;             ///< maximum balance

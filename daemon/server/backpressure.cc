@@ -18,13 +18,14 @@ using config::Quota;
 /// about a thousand typical events. The watcher's replies have to queue behind them.
 constexpr std::size_t kFloodBytes = 64 * 1024;
 /// A guest whose large transactions change more paths than this in about a second is flooding all
-/// its watchers. Their queues here may stay short, but Linux and xenopsd queue events internally.
+/// its watchers. Their queues in this daemon may stay short, but the backlog then builds up inside
+/// Linux and xenopsd.
 constexpr std::uint64_t kFloodPaths = 4096;
 /// If each of a guest's watches has fewer events than this, the backlog can only be large because
 /// the guest chose long tokens.
 constexpr std::size_t kFloodEventsPerWatch = 32;
-/// A ring that keeps a guest waiting this long, or a dom0 client that reads nothing for this long,
-/// no longer throttles writers.
+/// Writers are no longer throttled on behalf of a ring that has kept a guest waiting this long, or
+/// of a dom0 client that has read nothing for this long.
 constexpr std::int64_t kStallUs = 1'000'000;
 
 /// A guest that reads just often enough could throttle its driver domain indefinitely. It therefore

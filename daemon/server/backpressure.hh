@@ -76,7 +76,8 @@ class Backpressure {
   /// Records that `guest` committed a large transaction with `paths` changed paths. Returns whether
   /// it does so at a rate that amounts to a flood.
   [[nodiscard]] bool is_sustained_flood(Connection& guest, std::size_t paths);
-  /// Coalesces the events that such a flood has queued for `watcher`, however few they are.
+  /// Coalesces the events that `guest`, for which is_sustained_flood() returned true, has queued
+  /// for `watcher`, however few they are.
   void coalesce_sustained_flood(Connection& watcher, EventSource guest);
 
   /// Resumes the dom0 clients whose watchers have caught up. Call it once per loop iteration.
@@ -100,14 +101,15 @@ class Backpressure {
     std::uint64_t position = 0;      ///< outbox position at `progress_us`
     std::int64_t progress_us = 0;    ///< when the watcher last read any output
     std::int64_t unattached_us = 0;  ///< when its ring was last found unattached
-    /// The watcher kept a guest waiting too long. It throttles no guest until it has read all
-    /// events.
+    /// The watcher kept a guest waiting too long. Guests are not throttled on its behalf until it
+    /// has read all its events.
     bool stalled = false;
     /// The number of recent ticks at which the watcher was keeping a guest waiting, and the time of
     /// the last one.
     unsigned strikes = 0;
     std::int64_t strike_us = 0;
-    /// The watcher has read nothing for a second. It throttles no dom0 client until it reads again.
+    /// The watcher has read nothing for a second. dom0 clients are not throttled on its behalf
+    /// until it reads again.
     bool idle = false;
     /// Events dropped for a guest, while it is not yet known whether the guest reads its ring.
     std::uint64_t dropped = 0;
@@ -134,8 +136,8 @@ class Backpressure {
   /// Throttles `writer`, a dom0 client, if the watcher is a congested dom0 client that is still
   /// reading.
   void throttle(const Backlog& backlog, Connection& writer);
-  /// Ends each wait for which `done` returns true. Its arguments are the watcher and the start of
-  /// the wait.
+  /// Ends each wait for which `done` returns true. `done` is passed the watcher's Backlog and the
+  /// start time of the wait.
   void unthrottle_if(const std::function<bool(const Backlog&, std::int64_t since_us)>& done);
   void record_missed(const Connection& watcher, std::uint64_t count);
   void record(EventLosses::Incident& incident, std::uint64_t count, DomId domid,

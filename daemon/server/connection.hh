@@ -41,7 +41,9 @@ enum Feature : std::uint32_t {
   return 0x4000'0000U | ((static_cast<std::uint32_t>(run) * 0x9E37'79B9U) >> 2);
 }
 
+/// The Feature bits of a socket client: all except kFeatureReconnect.
 inline constexpr std::uint32_t kSocketFeatures = 14;
+/// The Feature bits that are offered to a ring by default: all of them.
 inline constexpr std::uint32_t kOfferedFeatures = 15;
 
 /// The limit, in bytes, on unsent output caused by a client's own requests. See
@@ -186,6 +188,7 @@ class Connection {
   // --- managed by the Server and its components ----------------------------
   /// The number of the latest request on this connection, starting at 1.
   std::uint64_t ordinal = 0;
+  /// The open transactions. Each one is a branch of the tree.
   std::map<TxId, std::unique_ptr<transactions::Branch>> branches;
   /// Logs open transactions so that they survive a restart. If nullptr, they are not preserved.
   TransactionLog* log = nullptr;

@@ -119,13 +119,13 @@ class Delivery {
     std::size_t processed = 0;                       ///< entries of `fired` already processed
     std::unique_ptr<transactions::Branch> branch{};  ///< owns the paths in `fired`
     ConnectionId connection = 0;                     ///< awaits the TRANSACTION_END reply
-    std::uint64_t ordinal = 0;                       ///< of the TRANSACTION_END request
-    protocol::Header end{};                          ///< of the TRANSACTION_END request
+    std::uint64_t ordinal = 0;                       ///< ordinal of the TRANSACTION_END request
+    protocol::Header end{};                          ///< header of the TRANSACTION_END request
     RequestRef request_ref{};
     bool floods = false;  ///< Backpressure::is_sustained_flood()
   };
   /// All events of record `seq` are queued, but some may follow output that is held for record
-  /// `behind`. They would not survive a crash until that record is durable.
+  /// `blocking_seq`. They would not survive a crash until that record is durable.
   struct Gated {
     Seq seq;
     Seq behind;

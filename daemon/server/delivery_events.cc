@@ -76,7 +76,8 @@ void Delivery::fire(const store::CommitRecord& commit, const std::optional<store
   const auto emit = [&](Connection& watcher, const store::Watch& watch, std::string_view path) {
     send_event(watcher, watch, path, commit.seq, source);
   };
-  // Committing this many changes has already used up the time for this loop iteration.
+  // If a transaction changed more paths than one batch, committing it has already used up the time
+  // for this loop iteration, so all its events are deferred.
   const std::size_t first_batch = fired_.size() > kEventBatchSize ? 0 : kEventBatchSize;
   const std::size_t max_events = is_transaction && request_ref_ ? first_batch : ~std::size_t{0};
   const std::size_t processed = watches_.fire(fired_, old, head_.tree(), emit, max_events);

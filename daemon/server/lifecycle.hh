@@ -96,8 +96,8 @@ class Lifecycle {
   void scan(std::span<const DomainInfo> domain_list);
   /// Fetches the domain list from Xen and calls scan(). If the query fails, retry() repeats it.
   void rescan();
-  /// Records the handles that have changed. Xen does not signal such a change, and after a full
-  /// restart the recorded handle is all that identifies a domain.
+  /// Records the domain handles (UUIDs) that have changed. Xen does not signal such a change, and
+  /// after a full restart the recorded handle is all that identifies a domain.
   void refresh_handles();
   /// Calls refresh_handles() at most once every two seconds. Call this from an existing timer.
   void refresh_handles_if_due();
@@ -154,7 +154,8 @@ class Lifecycle {
   /// Returns whether the live domain `info` is the known domain with that domid. Records a changed
   /// handle if it is, and logs the reason if it is not.
   [[nodiscard]] bool confirm_identity(const DomainInfo& info);
-  /// The decision behind confirm_identity(). identify() neither records nor logs it.
+  /// The result of comparing a live domain with the recorded one. Unlike confirm_identity(),
+  /// identify() neither records nor logs anything.
   enum class Identity : std::uint8_t { kSame, kUniqueIdChanged, kRingReplaced, kHandleChanged };
   [[nodiscard]] Identity identify(const Domain& domain, const DomainInfo& info);
   /// Records the domain's handle if it has changed, and its unique id if none was recorded before.
@@ -244,18 +245,18 @@ class Lifecycle {
   bool cleanup_pending_ = false;
   /// The reason of each domain's last announced shutdown, until the next RESUME or INTRODUCE.
   std::map<DomId, std::uint8_t> shutdown_reasons_;
-  /// running domains whose rings could not be attached after the restart
+  /// Running domains whose rings could not be attached after the restart.
   std::set<DomId> unattached_;
-  std::map<DomId, AttachHostRing>
-      host_ring_attachers_;  ///< for domains that no toolstack introduces
+  /// For the domains that no toolstack introduces.
+  std::map<DomId, AttachHostRing> host_ring_attachers_;
   std::int64_t next_attach_us_ = 0;
   logging::RateLimiter limiter_;  ///< used by warn()
   bool rescan_needed_ = false;    ///< the last scan failed or was not fully applied
   /// True if every VIRQ_DOM_EXC handled so far has been followed by a complete scan().
   bool scan_up_to_date_ = false;
   std::int64_t next_handle_check_us_ = 0;
-  bool unknown_cleanup_pending_ =
-      false;  ///< a journal error interrupted clean_up_unknown_domains()
+  /// True if a journal error interrupted clean_up_unknown_domains().
+  bool unknown_cleanup_pending_ = false;
 };
 
 }  // namespace vxs::daemon

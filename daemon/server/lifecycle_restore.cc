@@ -137,8 +137,8 @@ Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
   }
   // A missing port does not show that the domain is gone: a soft reset closes all ports.
   if (!bound_port) return Reattached::kNotYet;
-  // From now on the mapping counts as proof of identity, but the domid may have been reused between
-  // the check above and the mapping.
+  // From now on the mapped page counts as proof of identity. Check once more, because the domid may
+  // have been reused between the identity check above and the mapping.
   const bool same_channel =
       had_channel && rings_.is_connected(domid) &&
       hypervisor_->inherited_channel(domid).state != InheritedChannel::State::kClosed;

@@ -331,7 +331,8 @@ Outbox::Coalesced Outbox::coalesce(std::span<const EventSource> sources) {
 bool Outbox::rewrite(std::span<const Edit> edits) {
   if (edits.empty()) return true;
 
-  // Build the new bytes, and record each shift: positions at or after `from` decrease by `by`.
+  // Build the new bytes, and record each shift: positions at or after `from` decrease by
+  // `distance`.
   struct Shift {
     std::uint64_t from;
     std::uint64_t by;

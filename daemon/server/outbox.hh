@@ -211,13 +211,13 @@ class Outbox {
     std::string payload;
     RequestRef cause;
   };
-  /// The properties of an event that change when another one is merged into it.
+  /// The properties of a queued event that change when another event is merged into it.
   struct Firing {
     std::int64_t time_us = 0;
     std::size_t watch_path_size = 0;
 
-    /// Identical events can come from nested watches that share a token. The result belongs to the
-    /// deeper one, so that coalescing never goes above the path of either.
+    /// Identical events can come from nested watches that share a token. The merged event belongs
+    /// to the deeper watch, so that coalescing never goes above the path of either watch.
     void merge(const Firing& other) noexcept {
       time_us = std::max(time_us, other.time_us);
       watch_path_size = std::max(watch_path_size, other.watch_path_size);
@@ -230,7 +230,7 @@ class Outbox {
   /// The key is the source and payload of a queued event, or the source and watch of a replacement.
   /// The map is ordered because guests choose the payloads and could force hash collisions.
   using MergeIndex = std::map<std::pair<EventSource, std::string>, IndexEntry>;
-  /// An unsent event, or an unsent reply that is charged to an account or holds a Cause.
+  /// An unsent event, or an unsent reply that is charged to an account or has a `cause`.
   struct Message {
     std::uint64_t end = 0;
     std::uint32_t size = 0;  ///< header and payload

@@ -29,8 +29,8 @@ class RecordLog {
     store::Tree tree;
   };
 
-  /// All references must outlive this object. retry() does not probe a failing journal during the
-  /// first `retry_delay_us` after construction.
+  /// All references must outlive this object. `head` is the current version of the tree. retry()
+  /// does not probe a failing journal during the first `retry_delay_us` after construction.
   RecordLog(store::Journal& journal, const transactions::Head& head, Clock& clock,
             Observer& observer, std::int64_t retry_delay_us);
 

@@ -33,9 +33,10 @@ struct Reply {
   protocol::Error error = protocol::Error::kInval;
   std::string_view data;
   bool sent = false;  ///< the handler queues the reply itself (e.g. WATCH, before its event, B0.8)
-  /// True if the reply is based on the head, and must therefore be held until all records in the
-  /// head are durable. False if it depends only on durable data. This includes requests within a
-  /// transaction, whose base was durable by the time the TRANSACTION_START reply was sent.
+  /// True if the reply is based on the head (the current version of the tree), and must therefore
+  /// be held until all records in the head are durable. False if it depends only on durable data.
+  /// This includes requests within a transaction, whose base was durable by the time the
+  /// TRANSACTION_START reply was sent.
   bool from_head = false;
 };
 

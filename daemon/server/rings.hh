@@ -75,10 +75,10 @@ class Rings {
   /// the journal was rejecting records.
   virtual void reset_recorded(DomId, Seq) {}
 
-  /// Saves the domain's credit debt (Account::credits_back()), so that it survives a restart.
+  /// Saves the domain's credit deficit (Account::credits_full_ms()), so that it survives a restart.
   virtual void save_credit_debt(DomId, std::uint32_t) {}
 
-  /// Stops or resumes reading requests from the ring (quotas: G5, G6; credits: E12). Output is
+  /// Stops or resumes reading requests from the ring (quotas: G5, G6; credits: E13). Output is
   /// still sent while the ring is throttled.
   virtual void set_throttled(DomId domid, bool throttled) = 0;
 };

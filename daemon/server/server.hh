@@ -151,7 +151,7 @@ class Server {
   /// returns whether it succeeded. After a failure, it is called again once the journal is
   /// writable.
   void start(std::function<bool()> write_records);
-  /// Restores the domains; see Lifecycle::recover(). Call this once, after start_number(). Then
+  /// Restores the domains; see Lifecycle::recover(). Call this once, after start(). Then
   /// resume the connections, and finally call clean_up_dead_domains() to clean up after the domains
   /// that died while the daemon was down.
   void recover(store::SystemState state, std::span<const DomainInfo> domain_list,
@@ -317,7 +317,7 @@ class Server {
   /// ENOSPC if it tries to modify the tree.
   bool journal_full_ = false;
   ServerCounters counters_;
-  std::function<bool()> startup_writer_;  ///< set by start_number(), and cleared once it succeeds
+  std::function<bool()> startup_writer_;  ///< set by start(), and cleared once it succeeds
 
   // Scratch buffers, reused by every request. They carry no state between requests.
   std::vector<store::Change> changes_;

@@ -81,7 +81,8 @@ tl::expected<void, Error> Server::write_deferred_records() {
 }
 
 tl::expected<void, Error> Server::append(const store::StateChange& change, Completes completes) {
-  // A ring reset is not a request, so take the payer from the record instead.
+  // A ring reset is not a request, so charge the guest that the record names instead of the
+  // requester.
   const auto* reset = std::get_if<store::ConnectionReset>(&change);
   return append(
       store::StateRecord{

@@ -209,7 +209,7 @@ void Server::charge_for_conflict(Connection& connection, const transactions::Bra
   // credits by reading those nodes and deliberately losing transactions.
   const std::int64_t now = clock_.monotonic_us();
   if (!connection.caller().privileged) {
-    // Long-running transactions are not protected (E13).
+    // No credit is charged for conflicting with a long-running guest transaction (E13).
     if (now - branch.started_us() > kProtectedUs) return;
     const auto found = head_.tree().lookup(conflict.path);
     if (transactions::owner_of(*found.ancestor->perms()) == blocker->owner()) return;

@@ -177,7 +177,7 @@ class SessionSlot {
     session_layout::store_word(control_->ring_reset_seq, seq);
   }
   /// The time at which the ring's domain regains all its credits, as encoded by
-  /// Account::credit_refill_time(). 0 if the domain has all its credits.
+  /// Account::credits_full_ms(). 0 if the domain has all its credits.
   [[nodiscard]] std::uint32_t credit_refill_time() const noexcept {
     return control_->credit_refill_time;
   }

@@ -204,7 +204,8 @@ HypervisorResult<std::optional<DomainInfo>> DomainList::find(DomId domid) const 
   // The hypercall returns the first domain whose id is at least `domid`.
   if (*count == 0 || hypercalls_->records()->domid != domid) return std::nullopt;
   DomainInfo info = translate(*hypercalls_->records());
-  // Read last: if the domid is reused between the two calls, the result identifies the new domain.
+  // Read the unique id last, so that it identifies the new domain if the domid is reused between
+  // the two hypercalls.
   if (hypercalls_->has_unique_ids) info.unique_id = hypercalls_->unique_id(domid);
   return info;
 }
