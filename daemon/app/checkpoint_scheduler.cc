@@ -73,7 +73,8 @@ bool CheckpointScheduler::should_reclaim_space() const {
   const std::uint64_t max_bytes = deps_.config.journal_max_bytes;
   const bool is_blocked = journal.failing() || deps_.server.admission().has_space_waiters();
   if (!is_blocked && journal.bytes() <= max_bytes / 2) return false;
-  // A blocked journal cannot grow to the byte threshold, so any uncovered record is enough then.
+  // A blocked journal cannot grow to the byte threshold, so in that case a single record after the
+  // last checkpoint is enough.
   const bool frees_enough = journal.bytes_since_checkpoint() > kTriggerBytes / 8 ||
                             (is_blocked && journal.last_seq() > checkpoint_seq_);
   return frees_enough &&

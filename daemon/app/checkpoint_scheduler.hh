@@ -36,7 +36,7 @@ class CheckpointScheduler {
     /// that the record's segment cannot be removed.
     std::function<bool(Seq)> history_needs;
   };
-  /// `base_meta` holds the boot ID, start number and history mark of this run of the daemon.
+  /// `base_meta` holds the boot ID, start number and HistoryMark of this run of the daemon.
   CheckpointScheduler(Dependencies deps, store::CheckpointMeta base_meta,
                       const store::RecoveryReport& report);
 

@@ -156,7 +156,8 @@ process::StartResult<std::unique_ptr<Daemon>> Daemon::create(
 
 process::StartResult<void> Daemon::open_xen(supervisor::InheritedState& inherited, bool required) {
   XenHypervisor::Paths paths;
-  // In a split store, --event is the port of the control domain's ring instead.
+  // If the daemon runs outside the control domain (a split store), --event is the port of the
+  // control domain's ring, not of the daemon's own.
   if (!is_split_store()) paths.port = config_.event_port;
   auto opened = XenHypervisor::open(std::move(paths), inherited.take(kEventFdName));
   if (!opened) {
@@ -337,7 +338,8 @@ process::StartResult<void> Daemon::start_services(StartTimes& times) {
       store::CheckpointMeta{
           .boot_id = boot_id(), .start_count = start_number(), .history = recovered_.history_mark},
       recovered_.report);
-  // Open the trace after the server has built its accounts, so that recovered usage is not traced.
+  // Open the trace only after the server has computed the quota usage of the recovered state, so
+  // that those accounting updates are not traced.
   open_trace();
   restore_rings();
   const store::Tree& tree = recovered_.head->tree();

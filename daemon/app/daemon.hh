@@ -178,8 +178,8 @@ class Daemon {
   std::unique_ptr<SocketServer> sockets_;
   std::unique_ptr<CheckpointScheduler> checkpoints_;
   std::unique_ptr<HistoryThread> history_;  ///< null if no history is written
-  bool deferred_work_due_ =
-      true;  ///< Call run_deferred_work() at the end of the current loop iteration.
+  /// If set, run_deferred_work() is called at the end of the current loop iteration.
+  bool deferred_work_due_ = true;
   bool stopping_ = false;
 };
 

@@ -87,8 +87,8 @@ void Daemon::resume_connections() {
   // Clients are restored now, so their watches fire for domains destroyed during the restart.
   server_->clean_up_dead_domains();
   if (hypervisor_) {
-    // This must not happen earlier: until a domain's destruction is recorded, its closed event
-    // channel may be the only evidence of it.
+    // Do not drop the channels earlier: until a domain's destruction is recorded, its closed event
+    // channel may be the only evidence that the domain was destroyed.
     server_->lifecycle().drop_unclaimed_channels();
     server_->lifecycle().rescan();
   }

@@ -83,7 +83,7 @@ void Daemon::run_iteration() {
 }
 
 void Daemon::flush_output() {
-  // Do not use Journal::safe_seq() here. Another thread can advance it at any time, and the
+  // Do not use Journal::durable_seq() here. Another thread can advance it at any time, and the
   // outboxes contain only the output of released records.
   const Seq released = server_->end_iteration();
   if (lease_) lease_->request(journal().last_seq());
@@ -102,8 +102,9 @@ void Daemon::run_deferred_work() {
   flush_output();  // the updater may have queued its reply
 }
 
-/// Starts and ends the throttling of guests. A separate timer ends it, because the housekeeping
-/// interval is too coarse. Socket clients have no limits, so this is needed only with rings.
+/// Starts and ends the throttling of guests. A dedicated timer ends the throttling, because the
+/// housekeeping interval is too coarse. Socket clients have no limits, so this function is needed
+/// only if the daemon serves rings.
 void Daemon::update_throttling() {
   server_->apply_throttling();
   const auto next_wake = server_->next_wake_us();
@@ -233,8 +234,8 @@ void Daemon::stop_reading() {
   if (rings_) rings_->stop_reading();
 }
 
-/// Serialises the in-flight data of the rings for the final checkpoint. The session area cannot
-/// preserve it, because the supervisor exits too.
+/// Serialises the in-flight data of the rings for the final checkpoint. The session area (shared
+/// memory that the supervisor holds) cannot preserve that data, because the supervisor exits too.
 std::string Daemon::save_rings() {
   rings_->record_indices();
   SavedRings saved = sessions_->save(store::kMaxRingsBytes);
@@ -252,7 +253,8 @@ std::string Daemon::save_rings() {
   return std::move(saved.bytes);
 }
 
-/// The wait matters with --durability disk and quorum, where records become durable asynchronously.
+/// Waiting is necessary with --durability disk and quorum, where records become durable
+/// asynchronously.
 bool Daemon::sync_and_flush() {
   server_->delivery().finish_events();
   flush_output();

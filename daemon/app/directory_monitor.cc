@@ -36,7 +36,7 @@ void DirectoryMonitor::check(process::LockedDirectory& directory, const char* lo
                   recreated.error().text);
     return;
   }
-  spdlog::error("directory {} was removed or replaced; using it again", directory.path());
+  spdlog::error("directory {} was removed or replaced; locked the new directory", directory.path());
   if (supervisor_ != nullptr) supervisor_->keep(lock_name, directory.lock_fd());
 }
 

@@ -32,7 +32,7 @@ class DirectoryMonitor {
   [[nodiscard]] bool is_journal_lost(const store::Journal& journal) const {
     return journal_lost_ || !journal_.is_owned() || !journal.segment_file_exists();
   }
-  /// Returns true once after each check_ownership() that found the journal lost and its directory
+  /// Returns true once after each check() that found the journal lost and its directory
   /// usable. The caller must then write the state there and call on_journal_recreated().
   [[nodiscard]] bool take_recreate_request() noexcept {
     return std::exchange(recreate_requested_, false);

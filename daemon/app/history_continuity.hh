@@ -12,9 +12,9 @@
 namespace vxs::daemon {
 
 enum class HistoryContinuity : std::uint8_t {
-  kContinuous,  ///< belongs to this state and has no record that the journal lacks
-  kAhead,       ///< belongs to this state but extends past the end of the journal
-  kDiverged,    ///< its newest commits do not lead to this state
+  kContinuous,  ///< the history belongs to this state and has no record that the journal lacks
+  kAhead,       ///< the history belongs to this state but extends past the end of the journal
+  kDiverged,    ///< the newest commits do not lead to this state
 };
 
 /// Compares the history with the journal. `mark` was recorded by the previous run. `history_seq` is

@@ -1,5 +1,5 @@
-// Saves the incidents in EventLosses to a small file next to the socket, so that `vxs status` still
-// reports them after a live update, a restart or a crash.
+// Saves the incidents in EventLosses (lost watch events and event floods) to a small file next to
+// the socket, so that `vxs status` still reports them after a live update, a restart or a crash.
 #pragma once
 
 #include <cstdint>

@@ -21,7 +21,7 @@ inline constexpr const char* kJournalLossName = "journal-end";
 struct JournalLossMarker {
   store::LostRecords lost;
   std::int64_t exit_time_us = 0;  ///< monotonic time at which the daemon exited
-  bool repeated = false;          ///< the daemon before it had also just exited for this reason
+  bool repeated = false;          ///< this loss followed another one within kRecentWindowUs
 
   /// A second loss within this window counts as repeated. This detects a disk that fails again
   /// immediately, which must not cause a restart loop.

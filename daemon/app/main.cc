@@ -162,9 +162,9 @@ void report_already_running(const std::string& message, supervisor::ServiceManag
   (void)manager.notify_sync("READY=1");
 }
 
-/// Reports a configuration error on a first start and returns the exit status. The status is 0 if a
-/// daemon is already serving the socket, because that daemon continues with its own configuration
-/// and a package upgrade must not fail.
+/// Reports a configuration error when this process is not a restarted daemon, and returns the exit
+/// status. The status is 0 if a daemon is already serving the socket, because that daemon continues
+/// with its own configuration and a package upgrade must not fail.
 int handle_config_error(const ConfigLoader& loader, const config::EarlyExit& exit) {
   const int code = print_early_exit(exit);
   const auto without_file = loader.read_with_file(daemon::ConfigurationFile());
@@ -234,7 +234,7 @@ int serve(ConfigLoader& loader, const tl::expected<config::Config, config::Early
   daemon::Listener listener(config, supervisor);
   auto instance = process::Instance::acquire(config, listener.take_inherited(inherited),
                                              take_inherited_locks(inherited));
-  // A restarted daemon has inherited clients, so it must not defer to another daemon.
+  // A restarted daemon has inherited clients, so it must not exit in favour of another daemon.
   if (!instance && inherited.descriptors.empty()) {
     auto second_start = process::resolve_start_conflict(config, std::move(instance).error());
     if (!second_start) return fail(second_start.error().text);
@@ -266,7 +266,8 @@ int serve(ConfigLoader& loader, const tl::expected<config::Config, config::Early
     const bool marker_saved = supervisor != nullptr &&
                               supervisor->keep(daemon::kJournalLossName, marker_fd) &&
                               supervisor->await_supervisor();
-    // Release the service manager or parent now, because the next daemon cannot notify them.
+    // Report readiness to the waiting service manager or parent now, because the next daemon cannot
+    // notify them.
     (void)manager.notify_sync("READY=1");
     startup.succeed();
     logging::stop();

@@ -11,8 +11,8 @@
 namespace vxs::daemon {
 namespace {
 
-/// Escapes the payload one byte at a time, because processing it as a whole has already crashed two
-/// daemons.
+/// Escapes the payload one byte at a time, because processing it as a whole has already crashed the
+/// daemon twice.
 std::string escape_bytewise(std::string_view payload) {
   std::string text;
   for (std::size_t i = 0; i < payload.size(); ++i) {

@@ -44,7 +44,7 @@ struct Setting {
 /// changed, failed or requires a restart. Must not be called during a request.
 void reconfigure(const ReloadTargets& targets, const config::Config& next);
 
-/// Sets the log level of this process. Call it after logging::start_number().
+/// Sets the log level of this process. Call it after logging::start().
 void set_log_level(config::LogLevel level);
 
 }  // namespace vxs::daemon

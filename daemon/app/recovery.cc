@@ -67,8 +67,8 @@ process::StartResult<void> Recovery::open_journal() {
     replay.from = published;
     replay.on_record = [this, published](const store::ReplayedRecord& record) {
       state_.events->add(record);
-      // If nothing was ever published, the session area is new and has no rings for these records
-      // to affect.
+      // If no output was ever published to the session area, the area is new and has no rings for
+      // these records to affect.
       if (published != 0) state_.ring_resets.add(record);
     };
   }
@@ -245,7 +245,7 @@ bool Recovery::history_is_from_current_boot() const {
          published < *history_seq + store::kSeqJump / 2;
 }
 
-/// The StartRecord tells the history writer that a new state starts here.
+/// No commit is written here: the history writer detects the reset from this run's StartRecord.
 void Recovery::start_empty_after_history() {
   const auto history_seq = last_history_seq();
   if (!history_seq) {
@@ -258,8 +258,8 @@ void Recovery::start_empty_after_history() {
 }
 
 /// Disables history for this run, because its highest sequence number is unknown. The resulting
-/// HistoryMark tells the next start, which may be able to read the history, that higher sequence
-/// numbers there do not make it newer than the state.
+/// HistoryMark ensures that a later start that can read the history does not treat it as newer than
+/// the state, even if it has higher sequence numbers.
 void Recovery::continue_without_history(std::string_view fallback, std::string_view error) {
   const auto history_seq = last_history_seq();
   if (history_seq && *history_seq == 0) return;  // the history is merely empty
@@ -271,8 +271,8 @@ void Recovery::continue_without_history(std::string_view fallback, std::string_v
 }
 
 /// Serves the restored tree read-only. Accepting writes on top of the journal's older state or an
-/// empty one is not safe, because the next start would then not recover the acknowledged changes in
-/// the history.
+/// empty one is not safe, because the next start would then not recover the acknowledged changes
+/// that exist only in the history.
 void Recovery::enter_read_only_mode(Seq seq, store::Tree tree, const store::IoError& error) {
   store::RecoveryReport& report = state_.report;
   report.damage = fmt::format("cannot write the state restored from the history to {} ({})",

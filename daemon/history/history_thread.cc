@@ -23,13 +23,13 @@ constexpr std::int64_t kBusyPauseMs = 20;
 constexpr std::int64_t kDisabledPauseMs = 10'000;
 constexpr std::int64_t kRetryPauseMs = 2000;
 constexpr int kRecordsPerBatch = 512;
-/// A backlog that takes at least 0.1 s to process.
+/// Number of unread records that take at least 0.1 s to process.
 constexpr Seq kLargeBacklog = 4000;
 /// Gives the main thread priority when CPU time is scarce.
 constexpr int kNiceness = 5;
-/// Consecutive crashes at one record after which it is skipped, and after which the history is
-/// disabled.
+/// A record is skipped after this many consecutive crashes at that record.
 constexpr unsigned kSkipAfterCrashes = 2;
+/// The history is disabled after this many consecutive crashes at one record.
 constexpr unsigned kDisableAfterCrashes = 3;
 
 /// Returns microseconds since the Unix epoch, the time base of journal records.
@@ -498,8 +498,8 @@ bool HistoryThread::follow(store::HistoryWriter& writer) {
       const auto more = maintain(writer);
       if (!more) return fail(more.error());
       if (*more) {
-        scheduler.request_publish();  // Maintenance runs only when everything is published, so
-                                      // publish early.
+        // Maintenance runs only when everything is published, so publish early.
+        scheduler.request_publish();
         continue;
       }
       scheduler.release_memory_if_idle(writer);

@@ -1,6 +1,7 @@
 // The history thread, which converts journal records into Git commits
 // (docs/explanation/architecture.md, "History"). It reads the journal asynchronously: the main
-// thread never waits for it, and requests succeed even if the history cannot be written.
+// thread never waits for it, and requests succeed even if the history cannot be written. README.md
+// defines the terms "publish" and "gap commit".
 #pragma once
 
 #include <algorithm>
@@ -38,8 +39,8 @@ struct HistorySnapshot {
   const store::Tree* tree = nullptr;  ///< Valid and immutable until Hooks::unpin().
   Seq seq = 0;
   std::int64_t time_us = 0;
-  std::vector<store::DomainSnapshot>
-      domains{};  ///< Domains that are introduced and not yet released.
+  /// Domains that are introduced and not yet released.
+  std::vector<store::DomainSnapshot> domains{};
 };
 
 /// Describes changes that are missing from the repository at start-up for a reason other than lost
@@ -165,8 +166,8 @@ class HistoryThread {
   bool publish_if_due(store::HistoryWriter& writer, BatchResult batch_result, bool last,
                       PublishScheduler& scheduler);
   bool publish(store::HistoryWriter& writer);
-  /// If the writer lost an aggregate commit in a crash, pins the current tree and writes it as a
-  /// snapshot once `tail` has reached that tree's sequence number.
+  /// If a crash lost an aggregate commit (the combined changes of over-quota guests), pins the
+  /// current tree and writes it as a snapshot once `tail` has reached that tree's sequence number.
   bool recover_lost_aggregate(store::HistoryWriter& writer, const store::JournalTail& tail,
                               PublishScheduler& scheduler);
   /// Passes the patterns from the latest redact() call to the writer. Must be called before adding
@@ -181,8 +182,8 @@ class HistoryThread {
   bool write_gap_commit(store::HistoryWriter& writer, Seq from);
   [[nodiscard]] Gap explain_gap(Seq from, std::uint64_t missing) const;
 
-  /// Replaces `tree_` with the main thread's newest durable tree. Returns false if the thread must
-  /// exit.
+  /// Replaces `pinned_snapshot_` with the main thread's newest durable tree. Returns false if the
+  /// thread must exit.
   bool pin_tree();
   void unpin_tree();
   /// Logs quota warnings and passes the writer's progress and statistics to the main thread.
@@ -213,7 +214,7 @@ class HistoryThread {
   std::thread thread_;
   std::atomic<Seq> durable_{0};
   std::atomic<State> state_{State::kWriting};
-  std::atomic<bool> redact_changed_{false};  ///< redact_ has not been applied to the writer yet.
+  std::atomic<bool> redact_changed_{false};  ///< The writer does not have the new rules yet.
   std::atomic<bool> stopping_{false};        ///< Set while holding mutex_.
   std::atomic<bool> finished_{false};
   HistoryCommandQueue commands_;
@@ -232,14 +233,14 @@ class HistoryThread {
   bool reopen_immediately_ = false;
   /// If not empty, the reason for replacing the next records with a gap commit.
   std::string_view skip_reason_;
-  Seq suspended_until_seq_ =
-      0;  ///< The journal's last durable record when the latest suspension ended.
+  /// The journal's last durable record when the latest suspension ended.
+  Seq suspended_until_seq_ = 0;
   std::optional<HistorySnapshot> tree_;  ///< Pinned until unpin_tree().
 
   mutable std::mutex mutex_;
   std::condition_variable wake_;
-  std::chrono::steady_clock::time_point
-      backlog_deadline_;                     // guarded by mutex_; see is_too_far_behind()
+  // guarded by mutex_; see is_too_far_behind()
+  std::chrono::steady_clock::time_point backlog_deadline_;
   bool publish_requested_ = false;           // guarded by mutex_; set by publish_soon()
   std::optional<HistorySnapshot> snapshot_;  // guarded by mutex_
   std::vector<std::string> redact_;          // guarded by mutex_

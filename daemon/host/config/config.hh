@@ -86,7 +86,8 @@ struct Config {
   bool history_enabled = true;
   /// Space that the history must leave free on its file system.
   store::KeepFree keep_free;
-  /// Maximum size of the history, relative to its file system. 0 MiB means unlimited.
+  /// Maximum size of the history: the smaller of a percentage of its file system and an absolute
+  /// size. 0 MiB means unlimited.
   store::KeepFree history_max_size{.percent = 10, .mib = 8192};
   /// Patterns (protocol/path_glob.hh) for paths whose values are not written to the history. At
   /// most kMaxRedactPatterns.

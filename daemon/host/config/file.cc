@@ -65,8 +65,7 @@ std::optional<std::string> scalar_text(const toml::node& node) {
 /// Applies a TOML document to a Config and records the first error.
 class ConfigReader {
  public:
-  ConfigReader(std::string read_path, Config& config)
-      : path_(std::move(read_path)), config_(config) {}
+  ConfigReader(std::string path, Config& config) : path_(std::move(path)), config_(config) {}
 
   void read(const toml::table& document) { read_table(document, &ConfigReader::top_level_key); }
 

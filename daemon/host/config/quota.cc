@@ -4,11 +4,11 @@ namespace vxs::config {
 namespace {
 
 constexpr std::array<QuotaInfo, kQuotaCount> kInfos{{
-    {Quota::kNodes, "nodes", "", 1000, "nodes owned by a domain", false},
+    {Quota::kNodes, "nodes", "", 1000, "nodes owned per domain", false},
     {Quota::kWatches, "watches", "", 128, "watches per domain", false},
     {Quota::kOutstanding, "outstanding", "", 20,
-     "requests of a domain with an undelivered reply or watch event", false},
-    {Quota::kMemory, "memory", "", 2621440, "bytes of memory accounted to a domain", false},
+     "requests per domain whose reply or watch events are undelivered", false},
+    {Quota::kMemory, "memory", "", 2621440, "bytes of accounted memory per domain", false},
     {Quota::kTransactions, "transactions", "transaction", 10, "open transactions per domain",
      false},
     {Quota::kTransactionNodes, "transaction-nodes", "", 1024, "nodes accessed per transaction",

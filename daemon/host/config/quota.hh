@@ -14,7 +14,7 @@ namespace vxs::config {
 enum class Quota : std::uint8_t {
   kNodes,             ///< number of nodes owned
   kWatches,           ///< number of watches on a connection
-  kOutstanding,       ///< number of requests with an undelivered reply or watch event (G5)
+  kOutstanding,       ///< number of requests whose reply or watch events are undelivered (G5)
   kMemory,            ///< bytes of memory accounted to a domain (G6)
   kTransactions,      ///< number of open transactions
   kTransactionNodes,  ///< number of distinct nodes accessed by a transaction

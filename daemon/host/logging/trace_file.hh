@@ -133,10 +133,8 @@ class TraceFile {
   std::uint8_t switches_ = kDefaultTraceSwitches;
   std::uint8_t active_ = 0;  ///< the switches in effect; 0 unless a file is open
   std::uint64_t lost_lines_ = 0;
-  std::uint64_t bytes_until_space_check_ =
-      0;  ///< bytes that may be written before free space is checked again
-  std::uint64_t bytes_until_rotation_ =
-      0;  ///< bytes that may be written before the file is rotated
+  std::uint64_t bytes_until_space_check_ = 0;
+  std::uint64_t bytes_until_rotation_ = 0;
 };
 
 }  // namespace vxs::logging

@@ -15,7 +15,7 @@ inline constexpr std::int64_t kCrashSeriesGapUs = 3'600'000'000;
 
 /// Times are wall-clock microseconds.
 struct CrashRecord {
-  std::uint64_t total = 0;    ///< since the file was created, normally since boot
+  std::uint64_t total = 0;    ///< crashes since the file was created, normally at boot
   std::uint64_t series = 0;   ///< crashes in the latest series
   std::int64_t first_us = 0;  ///< first crash of that series
   std::int64_t last_us = 0;

@@ -6,14 +6,14 @@
 
 namespace vxs::process {
 
-/// Fixes malloc's thresholds: allocations of 1 MiB or more are mapped individually, and at most 1
-/// MiB of free memory is retained at the top of a heap. By default malloc raises these thresholds,
-/// up to 64 MiB, whenever a large block is freed, so a single peak would determine the idle memory
-/// usage. Call this at the start of main().
+/// Sets constant malloc thresholds: allocations of 1 MiB or more are mapped individually, and at
+/// most 1 MiB of free memory is retained at the top of a heap. By default malloc raises these
+/// thresholds, up to 64 MiB, whenever a large block is freed, so a single peak would determine the
+/// idle memory usage. Call this at the start of main().
 void limit_heaps() noexcept;
 
-/// Returns free pages to the kernel, including those between allocated blocks. Thread-safe. Other
-/// threads that allocate block during the call, which is slow after a peak in memory usage and fast
+/// Returns free pages to the kernel, including those between allocated blocks. Thread-safe. The
+/// call blocks allocations in other threads. It is slow after a peak in memory usage and fast
 /// otherwise.
 void trim_heaps() noexcept;
 

@@ -27,14 +27,14 @@ class PidFile {
   /// Undoes open() by removing the file if it is empty. Call this if another daemon is running.
   void remove_if_empty() noexcept;
 
-  /// Writes `pid` in decimal, followed by a newline. Uses a single write, so that the launcher
-  /// never reads a partial pid. Call this once the socket is listening.
+  /// Writes `pid` in decimal, followed by a newline. Uses a single write, so that Xen's
+  /// launch-xenstore script never reads a partial pid. Call this once the socket is listening.
   [[nodiscard]] StartResult<void> publish(pid_t pid);
 
   [[nodiscard]] int fd() const noexcept { return lock_.fd(); }
 
-  /// Removes the file on a clean shutdown, because the launcher refuses to start while it exists
-  /// (I5). Does nothing if another daemon has replaced the file.
+  /// Removes the file on a clean shutdown, because launch-xenstore does not start a daemon while
+  /// the file exists (I5). Does nothing if another daemon has replaced the file.
   void remove() noexcept;
 
  private:
