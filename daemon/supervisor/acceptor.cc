@@ -20,9 +20,9 @@ constexpr std::chrono::milliseconds kMinAcceptBackoff{10};
 constexpr std::chrono::milliseconds kMaxBackoff{1000};
 constexpr int kAcceptsPerIteration = 64;
 
-/// Returns the first client number. No earlier supervisor can have used it since boot, because a
-/// supervisor accepts fewer than a million connections per second. Names must be unique because a
-/// daemon may treat two descriptors with the same name as the same connection.
+/// Used as the first client number. No earlier supervisor can have reached this number since boot,
+/// because a supervisor accepts fewer than a million connections per second. Names must be unique
+/// because a daemon may treat two descriptors with the same name as the same connection.
 std::uint64_t microseconds_since_boot() {
   timespec now{};
   ::clock_gettime(CLOCK_BOOTTIME, &now);
@@ -65,7 +65,7 @@ void Acceptor::accept(int listener, Channel& daemon) {
 }
 
 void Acceptor::back_off(const char* reason) {
-  // Rate-limited, because short-lived clients could otherwise trigger one line each.
+  // Rate-limit the warning, because each short-lived client could otherwise trigger one.
   const auto text = fmt::format("supervisor: cannot accept new clients: {}; retrying", reason);
   if (const auto line = limiter_.filter(0, Clock::now(), text)) spdlog::warn("{}", *line);
   backoff_ = std::clamp(2 * backoff_, kMinAcceptBackoff, kMaxBackoff);

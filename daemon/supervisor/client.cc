@@ -365,8 +365,8 @@ void Client::handle(Message& message) {
 void Client::send_current_program() {
   const auto args = current_args();
   if (!fits_in_exec(args)) {
-    // A live update cannot have passed such a long command line, so it must be the original one,
-    // which the new supervisor already has.
+    // A live update cannot have passed such a long command line. This must therefore be the
+    // original command line, which the new supervisor already has.
     spdlog::warn(
         "cannot send the current binary to the new supervisor: the command line is too long");
     return;
@@ -395,8 +395,8 @@ void Client::handle_disconnect() {
   held_ = false;
   ++disconnects_;
   // Do not respawn a supervisor that exited before sending HELLO, because the next one would fail
-  // in the same way. A failed re-exec is an exception, because the previous binary is spawned
-  // instead.
+  // in the same way. The exception is a failed re-exec, where respawning starts the previous
+  // supervisor binary.
   const bool should_respawn =
       (std::exchange(hello_received_, false) || reexec_in_progress_) && !managed_;
   reexec_in_progress_ = reexec_channel_ && !is_closed(reexec_channel_.get());

@@ -39,8 +39,8 @@ class KeptDescriptors {
   /// Takes ownership of the descriptors listed in kKeptVariable and removes the variable from the
   /// environment. Returns false if it was not set, which means that this is not a re-exec.
   bool restore_after_exec();
-  /// Releases the restored descriptors that have not been passed to keep() since. The daemon closed
-  /// those during the re-exec.
+  /// Releases the restored descriptors that the daemon has not resent with KEEP. The daemon closed
+  /// these during the re-exec.
   void release_unclaimed();
   /// Retains all restored descriptors for the next daemon. Used when the daemon exits before it has
   /// resent all of its descriptors.

@@ -14,8 +14,8 @@ void ProgramSelector::add_argument(std::string argument) {
 
 void ProgramSelector::handle_exec(Message& message) {
   auto args = std::exchange(pending_args_, {});
-  // If the request is invalid, the current binary is restarted when the daemon exits. It then
-  // detects that the new binary was never started.
+  // If the request is invalid, the current binary is restarted when the daemon exits. The restarted
+  // daemon then detects that the new binary was never started.
   if (!message.fd || args.empty() || previous_) {
     spdlog::error("supervisor: ignoring an invalid request to start a new binary");
     return;

@@ -311,8 +311,9 @@ void Supervisor::handle_exit() {
     return;
   }
   if (selector_.is_on_trial()) return roll_back_update(status);
-  // Another instance is already running (process/second_start.hh). Report readiness so that the
-  // service manager or parent process stops waiting.
+  // A clean exit before the first READY means that another instance is already running
+  // (daemon/host/process/second_start.hh). Report readiness so that the service manager or parent
+  // process stops waiting.
   if (status == 0 && !ever_ready_ && !stopping_) notify_ready();
   const bool restartable = may_have_clients() || is_journal_failure(status);
   if (status != 0 && restartable) record_crash(known_status);

@@ -20,7 +20,8 @@ namespace vxs::supervisor {
 
 namespace {
 
-/// The history skips a record after two crashes on that record, so a third attempt can succeed.
+/// The history writer skips a journal record after crashing on it twice, so the third restart can
+/// complete the shutdown.
 constexpr int kMaxShutdownRestarts = 3;
 /// How long a hot swap waits for a busy service manager.
 constexpr std::chrono::seconds kManagerTimeout{2};
@@ -66,8 +67,8 @@ void Supervisor::handle_signal() {
   }
 }
 
-/// The signal would kill a daemon that is not ready, so the first one is deferred until READY. A
-/// second signal is forwarded immediately.
+/// Handles SIGTERM and SIGINT. The signal would kill a daemon that is not ready, so the first one
+/// is deferred until READY. A second signal is forwarded immediately.
 void Supervisor::handle_stop(int number) {
   const bool defer = !is_ready() && !stopping_;
   begin_shutdown();

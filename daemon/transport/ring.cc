@@ -32,7 +32,8 @@ std::size_t frame_size(std::string_view frames) {
 Ring::Ring(DomId domid, std::unique_ptr<RingPage> page)
     : domid_(domid), page_(std::move(page)), view_(page_->bytes()) {}
 
-// req_cons in the page lags behind the slot only briefly, and the slot records when it does.
+// req_cons in the page lags behind the slot's copy only inside consume(). The slot records this
+// interval, so that restore_indices() can repair the page after a crash.
 RingInput Ring::receive(DecodeResult& frame) {
   auto reader = RingReader::load(view_, RingDirection::kRequests);
   if (!reader) return RingInput::kBadIndex;

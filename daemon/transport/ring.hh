@@ -95,7 +95,8 @@ class Ring {
   bool throttled = false;
   bool queued = false;       ///< waiting for a turn
   std::int64_t used_us = 0;  ///< total duration of the ring's turns
-  bool is_slow = false;  ///< the last turn used half of the time slice, or the next will be longer
+  /// the last turn used at least half of the time slice, or a large commit is pending
+  bool is_slow = false;
   std::pair<std::int64_t, std::uint64_t> backlog_key{};  ///< key in RingServer::backlog_, if queued
   bool needs_notify = false;  ///< an index moved; signal the guest at the end of the loop iteration
   bool in_notify_list = false;  ///< listed in RingServer::notify_list_

@@ -143,7 +143,8 @@ bool RingServer::was_replaced(DomId domid, Port remote_port) {
   if (channel == State::kConnected) return false;
   if (const auto page = hypervisor_.map_ring(domid)) {
     if (was_served(protocol::RingPageView((*page)->bytes()))) return false;
-    // A clean shutdown republishes the features, so the guest cannot merely have cleared them.
+    // The previous daemon rewrote the feature bits at its clean shutdown. If the page is zeroed
+    // now, it belongs to a new domain.
     const auto waiting = waiting_.find(domid);
     const bool saved_with_features =
         waiting == waiting_.end()

@@ -63,8 +63,9 @@ class RingServer final : public Rings {
   /// is an errno value.
   [[nodiscard]] HypervisorResult<void> watch_domains(std::function<void()> on_change);
 
-  /// Maps the store domain's own ring and binds its port, like attach() (A24). Serve it as an
-  /// ordinary ring of `domid` with a privileged caller. The error is an errno value.
+  /// Maps the store domain's own ring and binds its port, like attach() (A24). The caller then
+  /// serves it as an ordinary ring of `domid`, on a privileged connection. The error is an errno
+  /// value.
   [[nodiscard]] HypervisorResult<Port> attach_store_ring(DomId domid);
 
   // --- Rings interface ---------------------------------------------------------
@@ -215,8 +216,8 @@ class RingServer final : public Rings {
   /// Rings that are waiting for a turn, ordered by time used and then by arrival (A11).
   std::map<std::pair<std::int64_t, std::uint64_t>, Ring*> backlog_;
   std::uint64_t queue_counter_ = 0;  ///< incremented whenever a ring is queued
-  /// The time used by the ring that had the most recent turn. A ring that was idle is raised to
-  /// this value when it is queued, so that it cannot accumulate an advantage.
+  /// The total time used by the ring that had the most recent turn. When an idle ring is queued,
+  /// its `used_us` is raised to this value, so that it cannot build up priority while idle.
   std::int64_t min_used_us_ = 0;
   /// Rings to poll, ordered by due time. Polling is needed because Linux does not always signal
   /// after writing the rest of a request or freeing space for a reply. Rings whose reply is

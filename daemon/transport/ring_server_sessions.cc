@@ -49,7 +49,8 @@ std::optional<RingServer::WaitingSession> RingServer::take_session(Connection& c
       begin == StartMode::kFresh || reset_seq > (inherited ? slot->ring_reset_seq() : 0);
   if (inherited) {
     const auto executed = recovered_->report.executed_requests.find(connection.id());
-    // Never reuse an ordinal: after a crash, it identifies the request that was executed.
+    // Never reuse a request ordinal, because recovery uses it to identify the request that was
+    // executed before a crash.
     const bool skip_executed = reset && executed != recovered_->report.executed_requests.end();
     const std::uint64_t handled = slot->progress().handled;
     connection.ordinal = skip_executed ? std::max(handled, executed->second.ordinal) : handled;
@@ -93,8 +94,8 @@ std::optional<bool> RingServer::open_session(Ring& ring, StartMode begin) {
     ring.session->slot().finish_send(0);
     connection.outbox.clear();
   } else {
-    // If an index has moved since the session was saved, the ring was used without it and it is
-    // stale.
+    // If a ring index has moved since the session was saved, another process has used the ring and
+    // the saved session is stale.
     const SessionSlot& saved = ring.session->slot();
     const bool stale =
         opened->saved && (saved.req_cons() != ring.page().load(protocol::kRingReqCons) ||

@@ -121,7 +121,7 @@ void Session::reply_to_executed(Server& server,
 
 void Session::publish(Server& server) {
   Connection& connection = *connection_;
-  // Fast path, usual before send(): handle() has already published everything.
+  // Fast path for the call before send(): handle() has usually published everything already.
   if (handled_published_ && slot_.output().published_end() == connection.outbox.sendable_end())
     return;
   if (connection.outbox.has_deferred_reply() && !connection.pending) {

@@ -1,9 +1,9 @@
 // Executes the requests of one connection and records their progress in the connection's slot of
 // the session area, so that the next process can resume. Used by both SocketServer and RingServer.
 //
-// A single store marks a request as handled and its reply as sendable. After a crash, a request is
-// therefore in one of three states: not started; replied to; or recorded in the journal, in which
-// case the next process replies without executing it again.
+// A single atomic write to the slot marks a request as handled and its reply as sendable. After a
+// crash, a request is therefore in one of three states: not started; replied to; or recorded in the
+// journal, in which case the next process replies without executing it again.
 #pragma once
 
 #include <cstdint>

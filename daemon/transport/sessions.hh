@@ -113,8 +113,8 @@ class Sessions {
   // record. Slots from the previous process remain unclaimed until take_ring() or
   // close_unclaimed_rings().
 
-  /// Returns whether the ring of `domid` has an unclaimed slot or can get a new one. For
-  /// `host_ring`, see SessionArea::NewSlot.
+  /// Returns whether the ring of `domid` has an unclaimed slot or can get a new one. `host_ring` is
+  /// true for the ring of the store domain or the control domain.
   [[nodiscard]] bool has_slot_for(DomId domid, bool host_ring) const {
     return area_->has_free_slot(!host_ring) || rings_.contains(domid);
   }

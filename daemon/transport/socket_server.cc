@@ -334,8 +334,9 @@ void SocketServer::send(Client& client) {
 }
 
 void SocketServer::update_polling(Client& client) {
-  // A queued client will be served soon, so disabling read polling is not worth a system call. With
-  // a long backlog it is, because epoll would report every queued client in each iteration.
+  // A queued client will be served soon, so disabling read polling is normally not worth a system
+  // call. The exception is a long backlog, where epoll would report every queued client in each
+  // iteration.
   const bool want_read =
       client.queued ? client.reading && backlog_.size() <= kMaxPolledBacklog : may_read(client);
   if (want_read != client.reading) {

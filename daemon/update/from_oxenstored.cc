@@ -188,7 +188,8 @@ bool reply_to_update_request(int fd, std::string_view text) {
   return ::send(fd, reply.data(), reply.size(), MSG_DONTWAIT | MSG_NOSIGNAL) > 0;
 }
 
-/// Sends the error to the client that requested the update. The resumed oxenstored would reply OK.
+/// Sends the error to the client that requested the update. Otherwise the resumed oxenstored would
+/// reply OK although the update failed.
 void notify_requester(std::vector<pollfd> clients, std::string_view text) {
   const auto deadline = std::chrono::steady_clock::now() + kRequesterTimeout;
   for (;;) {

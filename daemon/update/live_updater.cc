@@ -99,8 +99,9 @@ tl::expected<void, std::string> LiveUpdater::begin(const UpdateRequest& request)
   same_formats_ = note->state_format == kBuildElfNote.state_format &&
                   note->session_area == kBuildElfNote.session_area;
   checkpoint_requested_ = false;
-  // The deadline ensures that the requester gets a reply even if the disk hangs. -t only concerns
-  // transactions, so it can extend the deadline but not shorten it.
+  // The deadline ensures that the requester gets a reply even if the disk hangs. The timeout given
+  // with `live-update -t` is meant for open transactions, so it can extend the deadline but not
+  // shorten it.
   checkpoint_deadline_ = std::chrono::steady_clock::now() +
                          std::max(std::chrono::seconds(request.timeout_s), start_timeout_);
   hooks_.schedule_step();

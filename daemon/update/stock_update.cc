@@ -30,8 +30,9 @@ using store::migration::LiveConnection;
 
 namespace {
 
-/// Returns the error for a binary that cannot load the state stream. -F does not override this
-/// check: it only concerns transactions, and the host would be left without a store.
+/// Returns the error for a binary that cannot load the state stream. `live-update -F` does not
+/// override this check, because the host would be left without a store. That option only stops the
+/// update from waiting for open transactions.
 std::string unsupported_binary_error() {
   const std::string names = swap::installed_daemons();
   return fmt::format(
@@ -56,8 +57,8 @@ tl::expected<void, std::string> StockUpdate::begin(const UpdateRequest& request,
   struct stat status {};
   if (::fstat(binary.get(), &status) != 0) return tl::make_unexpected("File not accessible.");
   if (auto allowed = deps_.check_update_allowed(); !allowed) return allowed;
-  // The transaction may belong to another process, because the dom0 kernel multiplexes all its
-  // clients over one ring.
+  // Reject the request if its connection has an open transaction. The transaction may belong to
+  // another process, because the dom0 kernel multiplexes all its clients over one ring.
   const Connection* requester = deps_.server.find_connection(request.connection);
   if (!request.force && requester != nullptr && !requester->branches.empty()) {
     return tl::make_unexpected(

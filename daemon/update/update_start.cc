@@ -65,8 +65,8 @@ tl::expected<void, std::string> UpdateStart::confirm(const store::Tree& tree,
         std::string("the recovered domains, watches or quotas differ from the old daemon's"));
   }
   VXS_CRASH_POINT("trial-confirmed");
-  // Update the marker before notifying the supervisor. A daemon that later finds this stage, and is
-  // not told of a failure, can then conclude that it is the new binary.
+  // Update the marker before notifying the supervisor. A daemon that later finds kTakenOver, with
+  // no failure flag in its START message, can then conclude that the update succeeded.
   marker_->stage = Stage::kTakenOver;
   marker_->text = "OK";
   bool notified = marker_->write_to(marker_fd_.get());
