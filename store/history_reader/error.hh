@@ -13,6 +13,7 @@ struct ReadError {
     kNotFound,    ///< The revision, path or object does not exist.
     kUsage,       ///< The argument is malformed or ambiguous.
     kUnreadable,  ///< A file or object is missing, corrupt or inaccessible.
+    kRefused,     ///< A precondition does not hold, so the operation was not attempted.
   } kind = Kind::kUnreadable;
   /// Human-readable description. It may quote input, so escape it before printing to a terminal.
   std::string message;
@@ -33,6 +34,9 @@ using ReadResult = tl::expected<T, ReadError>;
 }
 [[nodiscard]] inline tl::unexpected<ReadError> unreadable(std::string message) {
   return read_error(ReadError::Kind::kUnreadable, std::move(message));
+}
+[[nodiscard]] inline tl::unexpected<ReadError> refused(std::string message) {
+  return read_error(ReadError::Kind::kRefused, std::move(message));
 }
 
 }  // namespace vxs::store::reader

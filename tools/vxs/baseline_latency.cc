@@ -29,7 +29,7 @@ std::string describe_step(const store::XenPath& path, std::string_view value) {
 }  // namespace
 
 void BaselineLatency::record_commit(std::string_view commit, std::int64_t time_us) {
-  // Skip squashed commits, whose records have their own timestamps.
+  // Skip squashed commits: `time_us` does not apply to their individual records.
   if (commit.find("\nSquashed: ") != std::string_view::npos) return;
   for (const std::string_view key : {"/state ", "/hotplug-status "}) {
     for (std::size_t pos = commit.find(key); pos != std::string_view::npos;

@@ -156,6 +156,7 @@ int report(Context& context, const reader::ReadError& error) {
   print_error(error.message);
   switch (error.kind) {
     case reader::ReadError::Kind::kNotFound:
+    case reader::ReadError::Kind::kRefused:
       return kExitFinding;
     case reader::ReadError::Kind::kUsage:
       return kExitUsage;

@@ -97,8 +97,8 @@ QueryResult send_control_command(const std::string& socket, const std::string& c
                                  const std::string& arguments, std::chrono::milliseconds timeout) {
   return query_with_timeout(
       socket, timeout, [socket, command, arguments](xs_handle* handle) -> QueryResult {
-        std::string name =
-            command;  // libxenstore takes non-const pointers but does not write to them.
+        // libxenstore takes non-const pointers but does not write to them.
+        std::string name = command;
         std::string data = arguments;
         const MallocPtr<char> text(xs_control_command(handle, name.data(), data.data(),
                                                       static_cast<unsigned int>(data.size())));

@@ -19,12 +19,12 @@ struct ResourceUsage {
   std::uint64_t limit = 0;  ///< 0 means unlimited.
   std::uint64_t peak = 0;
   std::uint64_t exceeded_count = 0;    ///< Number of times that the domain exceeded the quota.
-  std::uint64_t last_exceeded_us = 0;  ///< Time of the last one, in microseconds since 1970.
+  std::uint64_t last_exceeded_us = 0;  ///< When it last did so, in microseconds since 1970.
 };
 
 struct DomainUsage {
   std::uint64_t domid = 0;
-  bool limited = false;
+  bool limited = false;                       ///< Quotas apply: the domain is a connected guest.
   std::vector<std::string> throttle_reasons;  ///< Empty unless the domain is throttled.
   std::vector<ResourceUsage> resources;
 };

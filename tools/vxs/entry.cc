@@ -203,8 +203,8 @@ reader::ReadResult<Json> entry_json(const reader::Repository& repository,
             {"aggregated", nullptr},
             {"requests", nullptr},
             {"changes", nullptr}};
-  if (commit.enclosing_range) {  // "changes" stays null: the tree diff would cover all records of
-                                 // the commit.
+  if (commit.enclosing_range) {
+    // "changes" stays null, because a tree diff would cover all records of the commit.
     json[commit.enclosing_range->is_aggregate ? "aggregated" : "squashed"] = {
         {"first_seq", commit.enclosing_range->first}, {"last_seq", commit.enclosing_range->last}};
     json["requests"] = Json::array();

@@ -43,7 +43,7 @@ void write_change(Output& out, const reader::NodeChange& change);
 /// cannot be used, because it would include the changes of the other records.
 void write_requests(Output& out, const reader::HistoryCommit& commit);
 
-/// The op of a change: create, write, rm, perms, write_perms or replace.
+/// Returns the operation name of a change: create, write, rm, perms, write_perms or replace.
 [[nodiscard]] std::string change_op(const reader::NodeChange& change);
 [[nodiscard]] Json change_json(const reader::NodeChange& change);
 

@@ -35,7 +35,7 @@ class HistoryWatcher {
   bool watch_directories();
 
   std::string repository_;
-  process::Descriptor inotify_fd_;  ///< the inotify descriptor
+  process::Descriptor inotify_fd_;
   std::chrono::steady_clock::time_point next_query_time_;
 };
 

@@ -46,7 +46,7 @@ reader::ReadResult<void> check_directories_empty(const std::string& journal,
   for (const std::string& directory : {journal, history}) {
     if (const auto denied = read_denied(directory)) return reader::unreadable(*denied);
     if (!has_contents(directory)) continue;
-    return reader::not_found(
+    return reader::refused(
         fmt::format("cannot import: {} is not empty; stop the daemon and move the directory away, "
                     "or use --journal-dir and --state-dir to import elsewhere",
                     directory));
@@ -62,7 +62,7 @@ reader::ReadResult<std::optional<process::FileLock>> lock_journal_directory(
   std::error_code ignored;  // If the directory is inaccessible, writing to it reports the error.
   if (!std::filesystem::exists(path, ignored)) return std::nullopt;
   auto lock = process::FileLock::acquire(path, "journal directory lock");
-  if (!lock) return reader::not_found(lock.error().text);
+  if (!lock) return reader::refused(lock.error().text);
   return std::optional(*std::move(lock));
 }
 

@@ -149,6 +149,8 @@ class InstanceFinder {
                                });
   }
 
+  // Scans one part of the index, starting at the commit at position `first`. Returns false once the
+  // scan has passed the start of the query's range.
   bool scan(const store::IndexPart& part, std::size_t first,
             const reader::CommitIdLookup& commit_id_at) {
     if (part.newest_seq() <= query_.range.after_seq) return false;

@@ -19,8 +19,8 @@ namespace {
 
 using Kind = store::CommitKey::Kind;
 
-constexpr std::string_view kTruncationMarker =
-    "…";  // Ends a value that the commit message truncates.
+/// Marks the end of a truncated value in a commit message.
+constexpr std::string_view kTruncationMarker = "…";
 
 /// A numeric --by argument is a process ID, never a domid.
 bool is_number(std::string_view text) {

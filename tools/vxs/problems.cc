@@ -153,9 +153,9 @@ class ProblemFinder {
         "the number of slots.");
   }
 
-  /// Reports missed watch events from the status lines that start with `key`. `watchers` is the
-  /// value of the metric label. The daemon excludes events that a guest lost by not reading its own
-  /// ring.
+  /// Reports missed watch events from the status lines that start with `key`. `watchers` ("host" or
+  /// "guest") becomes the metric label of that name. The count excludes events that a guest lost by
+  /// not reading its own ring.
   void check_missed_events(const DaemonStatus& daemon, const std::string& key,
                            const std::string& watchers) {
     const std::uint64_t count = status_number(daemon, key);

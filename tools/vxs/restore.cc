@@ -458,7 +458,7 @@ int run(Context& context, const RestoreOptions& options) {
   if (!location) return report(context, location.error());
   if (const std::string message = foreign_history_error(*location);
       !message.empty() && !options.force) {
-    return report(context, {reader::ReadError::Kind::kNotFound, message});
+    return report(context, {reader::ReadError::Kind::kRefused, message});
   }
   constexpr int kMaxAttempts = 20;
   for (int i = 0; i < kMaxAttempts; ++i) {

@@ -28,9 +28,10 @@ struct RetentionRow {
   }
 };
 
-/// A rollup uses 1.5 times its allocation just before trimming deletes its older half, and retains
-/// only half of its allocation afterwards. The space that remains at that peak, minus the reserve,
-/// is available to the full-resolution history.
+/// Builds one row for each resolution, with the fraction of max-size that it can count on. A rollup
+/// grows to 1.5 times its nominal allocation before it is trimmed, and shrinks to half of that
+/// allocation afterwards. The full-resolution history gets the space that remains when both rollups
+/// are at their peak, minus the reserve.
 std::array<RetentionRow, 3> make_rows(const reader::HistorySize& size) {
   constexpr double kMinuteFraction = 1.0 / store::kMinuteRollupDivisor;
   constexpr double kHourFraction = 1.0 / store::kHourRollupDivisor;

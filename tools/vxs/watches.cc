@@ -28,7 +28,7 @@ struct Watcher {
   DomId domid = 0;
   bool is_descendant = false;
   std::string path, token, command;
-  std::string client{};
+  std::string client{};  ///< display name; see add_client_names()
 };
 
 std::uint64_t parse_number(std::string_view field) {
