@@ -84,7 +84,7 @@ std::string fit_to_width(const std::string& text, std::size_t width) {
 
 class Explanation {
  public:
-  /// `devices` are the ones to report; `is_selection` is true if the user named them.
+  /// `devices` are the ones to report; `has_device_filter` is true if the user named them.
   Explanation(Context& context, const InstanceHistory& instance, const Diagnosis& diagnosis,
               const BaselineLatency& baseline, std::vector<const Device*> devices,
               bool is_selection)
