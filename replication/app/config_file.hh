@@ -12,7 +12,7 @@ namespace vxs::replication {
 struct ConfigValue {
   std::string section;  ///< "replication", "ha-store" or "fleet.NAME"
   std::string key;
-  /// one string per array element; booleans are "true" or "false"
+  /// One string per array element. Booleans are "true" or "false".
   std::vector<std::string> values;
 };
 /// Returns the values in [replication], [ha-store] and every [fleet.NAME]. Fails with "LINE:

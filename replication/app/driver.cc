@@ -64,7 +64,7 @@ class Compactor {
 
  private:
   static constexpr Time kInterval = std::chrono::minutes(1);
-  /// minutes of history to keep, so that paged reads can finish
+  /// Minutes of history to keep, so that paginated reads can finish.
   static constexpr std::size_t kRetainedIntervals = 5;
   Etcd& etcd_;
   std::deque<std::int64_t> revisions_;

@@ -37,7 +37,7 @@ std::optional<LeaderKey> LeaderMarker::load() const { return read_leader_key(pat
 
 void LeaderMarker::save(const LeaderKey& key) {
   if (key.term == term_ && now() - written_at_ < kMinSaveInterval) return;
-  // the directory is gone, so the marker would be meaningless
+  // A failure is ignored: if the directory has been removed, the marker is meaningless.
   if (!write_leader_key(path_, key)) return;
   term_ = key.term;
   written_at_ = now();

@@ -87,7 +87,8 @@ class TomlConfigReader final : public CLI::ConfigBase {
       item.inputs = std::move(value.values);
       items.push_back(std::move(item));
     }
-    if (etcd_.count() > 0) pools_.clear();  // at this point, only the command line can have set it
+    // The file has not been applied yet, so --etcd can only have come from the command line.
+    if (etcd_.count() > 0) pools_.clear();
     return items;
   }
 
@@ -255,7 +256,7 @@ void add_fleet(CLI::App& app, ParsedArgs& parsed) {
   vms->add_flag("--last-boot", parsed.vms.last_boot,
                 "List the VMs that ran before the last reboot");
   fleet->add_subcommand("watch", "Print all VMs, then each change, as JSON lines")
-      ->footer("Examples:\n  vxs fleet watch | jq .name\n");
+      ->footer("Examples:\n  vxs fleet watch | jq .vm\n");
   CLI::App* open = fleet->add_subcommand("open", "Run a command on a temporary copy of a store");
   open->footer(
       "Starts a temporary vxenstored on the copy. Writes affect only the copy.\n\n"
@@ -298,7 +299,7 @@ std::vector<const CLI::App*> subcommands_of(const CLI::App& command) {
   return command.get_subcommands([](const CLI::App*) { return true; });
 }
 
-/// Returns the command as users type it. They reach the fleet commands through vxs.
+/// Returns the command as users type it. The fleet commands are normally run through vxs.
 std::string full_name(const CLI::App& command) {
   if (command.get_name() == "fleet") return "vxs fleet";
   const CLI::App* const parent = command.get_parent();

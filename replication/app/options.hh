@@ -26,7 +26,7 @@ struct ServeOptions {
   std::string run_dir = "/run/vxenstored-ha";
   std::string state_dir = "/var/lib/vxenstored-ha";
   std::chrono::milliseconds ttl{1500};
-  /// shell command; {host} expands to the previous leader; empty to disable fencing
+  /// Shell command in which {host} expands to the previous leader. Empty to disable fencing.
   std::string fence;
   bool force_failover = false;
 };
@@ -66,7 +66,7 @@ struct Options {
   /// other commands use this host's cluster.
   std::vector<PoolOptions> pools;
   std::string name;  ///< name of this host and of its store
-  /// path of the configuration file, which need not exist if it is the default
+  /// Path of the configuration file. The default file need not exist.
   std::string config;
   std::variant<MirrorOptions, ServeOptions, ListOptions, VmsOptions, WatchOptions, OpenOptions,
                BootstrapOptions>

@@ -15,7 +15,7 @@ namespace vxs::replication {
 
 struct Command {
   std::vector<std::string> arguments;  ///< argv; the program is looked up in PATH
-  /// added to the inherited environment
+  /// Variables to add to the inherited environment.
   std::vector<std::pair<std::string, std::string>> environment{};
   bool survives_parent =
       false;             ///< if false, the child is killed when the parent's main thread exits

@@ -157,7 +157,8 @@ class ServingHost final : public Host {
     shutdown_deadline_ = std::min(shutdown_deadline_, now() + kShutdownTimeout);
     if (supervisor_) {
       if (!socket_->has_daemon()) return stop_daemon(), leader.resign();
-      // Keep replicating, because the daemon's last replies wait for their records.
+      // Keep replicating, because the daemon holds its last replies until their records are in
+      // etcd.
       supervisor_->signal(SIGTERM);
     } else {
       leader.resign();

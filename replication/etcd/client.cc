@@ -140,7 +140,7 @@ class Client final : public Etcd {
     pb::RangeResponse response;
     std::string error;
     for (std::size_t attempt = 0; attempt < members_.size(); ++attempt) {
-      if (call(&pb::KV::Stub::Range, request, response, error)) return page(response);
+      if (call(&pb::KV::Stub::Range, request, response, error)) return to_page(response);
     }
     return tl::unexpected(error);
   }
@@ -211,7 +211,7 @@ class Client final : public Etcd {
     return false;
   }
 
-  static Page page(pb::RangeResponse& response) {
+  static Page to_page(pb::RangeResponse& response) {
     Page page;
     page.more = response.more();
     page.revision = response.header().revision();

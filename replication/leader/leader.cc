@@ -108,8 +108,8 @@ Action Leader::prepare_commit(const std::string& timestamp, std::optional<Batch>
   transaction_ = {
       .guard = key_name_, .guard_revision = revision_, .deleted_prefixes = {}, .puts = {}};
   if (batch) {
-    // A batch may not cover the whole journal, so its `seq` can be lower than the previous one.
-    // etcd still has those records.
+    // A batch may not cover the whole journal, so its `seq` can be lower than the previous one. The
+    // earlier records are still in etcd, so keep the higher value.
     pending_key_.seq = std::max(pending_key_.seq, batch->seq);
     const bool can_resign =
         options_.role == Role::kBootstrap ? batch->is_complete : batch->has_all_records;

@@ -212,7 +212,7 @@ class Leader {
   bool woken_ = false;
   std::optional<JournalMirror> mirror_;  ///< unset if the journal is not replicated
   Batch queued_;                         ///< from queue_changes()
-  bool sending_queued_ = false;          ///< the most recent transaction contains `queue_counter_`
+  bool sending_queued_ = false;          ///< the most recent transaction contains `queued_`
   std::optional<JournalRestorer> restorer_;
 };
 

@@ -43,7 +43,7 @@ struct LeaderKey {
 }
 [[nodiscard]] std::string_view state_name(LeaderKey::State state);
 
-/// Return the etcd key name of a store's leader key, and the key prefix of its journal.
+/// These return the name of a store's leader key in etcd, and the key prefix of its journal.
 [[nodiscard]] std::string leader_key_name(std::string_view store);
 [[nodiscard]] std::string journal_prefix(std::string_view store);
 

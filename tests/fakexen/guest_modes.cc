@@ -44,10 +44,10 @@ Frame make_overlong_frame(std::mt19937_64& random) {
 }
 
 size_t send_without_reading(FakeGuest& guest, std::mt19937_64& random) {
-  const std::string path = "deaf/" + std::to_string(random() % 16);
+  const std::string path = "load/" + std::to_string(random() % 16);
   std::string bytes = encode({support::kWrite, 1, 0, zstrings({path}) + std::string(1000, 'd')});
   bytes += encode({support::kRead, 2, 0, zstrings({path})});
-  bytes += encode({support::kWatch, 3, 0, zstrings({"deaf", std::to_string(random() % 200)})});
+  bytes += encode({support::kWatch, 3, 0, zstrings({"load", std::to_string(random() % 200)})});
   return guest.send_some(bytes);
 }
 

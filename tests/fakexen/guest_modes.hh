@@ -53,8 +53,9 @@ enum class Abuse {
 // ring page.
 size_t abuse(support::FakeGuest& guest, Abuse kind, std::mt19937_64& random);
 
-// Resets the ring with the reconnection handshake (A20). Returns false if the daemon does not
-// advertise the feature or does not complete the handshake within `timeout`.
+// Resets the ring with the reconnection handshake (A20 in docs/internals/conformance.md). Returns
+// false if the daemon does not advertise the feature or does not complete the handshake within
+// `timeout`.
 bool reconnect(support::FakeGuest& guest, std::chrono::milliseconds timeout);
 
 }  // namespace vxs::fakexen

@@ -20,7 +20,7 @@ constexpr uint32_t kHandles = 64;       // maximum number of open event channel 
 constexpr uint32_t kVirqs = 24;
 constexpr uint32_t kMappers = 4;         // maximum number of processes that map one page
 constexpr uint32_t kPages = 1U << 20;    // pages are allocated sequentially and wrap around
-constexpr uint32_t kStorePage = kPages;  // stands for the file `store-page`
+constexpr uint32_t kStorePage = kPages;  // page index that selects the file `store-page`
 constexpr size_t kPageSize = 4096;
 
 // The values match EVTCHNSTAT_* in xen/event_channel.h.

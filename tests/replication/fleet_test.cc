@@ -33,9 +33,9 @@ class Fleet : public testing::Test {
     return start_replicate(
         etcd_.addresses(), host,
         {"mirror", "--journal", "--interval-ms", "100", "--journal-dir", host_.journal_dir()},
-        host_.dir() + "/copy.log");
+        host_.dir() + "/mirror.log");
   }
-  std::string mirror_log() const { return support::contents(host_.dir() + "/copy.log"); }
+  std::string mirror_log() const { return support::contents(host_.dir() + "/mirror.log"); }
   CompletedProcess fleet(std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), "fleet");
     return run_fleet(replicate_command(etcd_.addresses(), "host-b", arguments));
@@ -54,8 +54,8 @@ TEST_F(Fleet, OpensLatestStateOfCrashedHost) {
   write("/vm/web1", "running");
   const std::string large(3'000, 'x');
   for (int i = 0; i < 300; ++i) write(fmt::format("/large/{}", i), large);
-  write("/vm/web1", "its last words");
-  ASSERT_TRUE(eventually([&] { return read_mirror("/vm/web1") == "its last words\n"; }))
+  write("/vm/web1", "final contents");
+  ASSERT_TRUE(eventually([&] { return read_mirror("/vm/web1") == "final contents\n"; }))
       << mirror_log();
   host_.kill9();
   EXPECT_EQ(read_mirror("/large/299"), large + "\n");
@@ -99,7 +99,8 @@ TEST_F(Fleet, MirrorRecoversFromEtcdOutageAndDataLoss) {
   ASSERT_TRUE(eventually([&] { return read_mirror("/a") == "2\n"; })) << mirror_log();
 }
 
-// Regression test: a successful read was treated as proof that etcd was healthy.
+// Regression test: when etcd was full, each successful read cleared the write error, so the error
+// was never logged.
 TEST(FullEtcd, Bug_ReportsFullDatabaseAlthoughReadsSucceed) {
   EtcdCluster etcd(1, {"--quota-backend-bytes", "300000"});
   const auto client = etcd.connect_with_retries();
@@ -113,7 +114,7 @@ TEST(FullEtcd, Bug_ReportsFullDatabaseAlthoughReadsSucceed) {
   while (fill(keys).outcome == replication::CommitResult::Outcome::kCommitted)
     ASSERT_LT(++keys, 100);
   const support::VxenstoredProcess host({.parent_dir = "/dev/shm"});
-  const std::string log = host.dir() + "/copy.log";
+  const std::string log = host.dir() + "/mirror.log";
   const auto mirror =
       start_replicate(etcd.addresses(), "host-a",
                       {"mirror", "--journal", "--journal-dir", host.journal_dir()}, log);
@@ -170,7 +171,7 @@ TEST_F(Fleet, OpenPropagatesExitStatusAndCleansUp) {
 
 TEST_F(Fleet, RunsAsVxsSubcommand) {
   std::ofstream(host_.dir() + "/vxs.toml")
-      << "xen = \"off\"\n[replication]  # of this host\netcd = [\"" << etcd_.addresses()[0]
+      << "xen = \"off\"\n[replication]  # a comment\netcd = [\"" << etcd_.addresses()[0]
       << "\"]\nname = \"host-c\"\n";
   const std::string config = host_.dir() + "/vxs.toml";
   write("/a/b", "c d");
@@ -185,7 +186,7 @@ TEST_F(Fleet, RunsAsVxsSubcommand) {
               HasSubstr(R"("host":"host-c")"));
 }
 
-// Regression test: the program used to abort.
+// Regression test: the program aborted if reading a certificate or configuration file failed.
 TEST(ReplicateOptions, Bug_ReportsFileThatOpensButCannotBeRead) {
   const CompletedProcess ca =
       run_program(replicate_command({"https://127.0.0.1:1"}, "a", {"--ca", "/etc", "fleet"}));

@@ -31,8 +31,8 @@ using testing::Not;
 
 constexpr const char* kWeb = "11111111-2222-3333-4444-555555555555";
 constexpr const char* kDb = "99999999-2222-3333-4444-555555555555";
-// Heartbeat age, in seconds, for a reachable host. It lies in the future because a host is
-// considered unreachable after 10 s, and a test may run for longer than that.
+// Heartbeat age, in seconds, for a reachable host. It is negative, which puts the heartbeat in the
+// future, because a host is considered unreachable after 10 s and a test may run for longer.
 constexpr std::int64_t kReachableAge = -120;
 
 std::string timestamp_ago(std::int64_t seconds) {
@@ -47,7 +47,7 @@ class FleetVms : public testing::Test {
  protected:
   CompletedProcess fleet(std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), "fleet");
-    return run_fleet(replicate_command(etcd_.addresses(), "here", arguments));
+    return run_fleet(replicate_command(etcd_.addresses(), "admin", arguments));
   }
   // Starts the mirror for `host`, whose Xenstore daemon listens on `socket`.
   ChildProcess start_mirror(const std::string& host, const std::string& socket) {
@@ -103,7 +103,7 @@ TEST_F(FleetVms, ListsVmsOnVxenstoredAndStockHosts) {
   auto mirror_a = start_mirror("host-a", host_a.socket_path());
   const auto mirror_b = start_mirror("host-b", host_b.socket_path());
   const auto watch =
-      start_replicate(etcd_.addresses(), "here", {"fleet", "watch"}, dir_.path() + "/watch");
+      start_replicate(etcd_.addresses(), "admin", {"fleet", "watch"}, dir_.path() + "/watch");
   ASSERT_TRUE(eventually([&] {
     return fleet({"vms", "web*"}).exit_code == 0 && fleet({"vms", kDb}).exit_code == 0;
   })) << read_file("host-a")
@@ -227,11 +227,11 @@ TEST_F(FleetVms, WebUiListsVmsAndHostReachability) {
   const auto web_server = start_program(
       {required_env("VXS_BUILD_DIR") + "/tools/vxs", "--config", config, "--state-dir",
        local_daemon.state_dir(), "--json", "web", "--listen", "127.0.0.1:0"},
-      dir_.path() + "/page");
-  ASSERT_TRUE(eventually([&] { return read_file("page").find("token=") != std::string::npos; }))
-      << read_file("page");
+      dir_.path() + "/web-ui");
+  ASSERT_TRUE(eventually([&] { return read_file("web-ui").find("token=") != std::string::npos; }))
+      << read_file("web-ui");
   // The output looks like {...,"url":"http://localhost:PORT/#host=...&token=...",...
-  const std::string output = read_file("page");
+  const std::string output = read_file("web-ui");
   const std::size_t address = output.find("http://"), token = output.find("token=") + 6;
   CompletedProcess response;
   // Retry, because the web UI lists no VMs if a call to etcd times out.

@@ -137,9 +137,10 @@ TEST(HaStore, CorruptJournalIsNeitherServedNorModified) {
   EXPECT_TRUE(contents(client->read(journal)->keys) == contents(damaged)) << b.log();
 }
 
-// In production, a timer runs the archive script on each host. A candidate's commits differ from
-// the leader's only if it fetched some of them too late. A different host name or boot ID must not
-// change any commit.
+// After a failover, the new leader must recreate the previous leader's commits with the same
+// hashes, although its host name and boot ID differ. The test runs the archive script by hand; in
+// production, a timer runs it on each host. The standby's commits differ from the leader's only if
+// it fetched some of them too late.
 TEST(HaStore, HistoryContinuesWithSameCommitsAfterFailover) {
   EtcdCluster etcd(1);
   const support::TempDir dir;
@@ -177,7 +178,7 @@ TEST(HaStore, HistoryContinuesWithSameCommitsAfterFailover) {
 
   EXPECT_EQ(archive(a).err, "");
   EXPECT_EQ(archive(b).err, "");
-  const std::string fetched = head(b);  // read it now: b starts committing once a stops
+  const std::string fetched = head(b);  // read it now: host b starts committing once host a stops
   EXPECT_EQ(fetched, head(a));
   for (int i = 0; i < 20; ++i) ASSERT_TRUE(write(a, "/a", std::to_string(i)));
   a.replicator().signal(SIGTERM);
@@ -192,7 +193,7 @@ TEST(HaStore, HistoryContinuesWithSameCommitsAfterFailover) {
   EXPECT_EQ(git(history(b), {"merge-base", "--is-ancestor", last, "main"}).exit_code, 0)
       << git(history(b), {"log", "--all", "--format=fuller"}).out;
 
-  // Reverse the roles: the first host is now the candidate.
+  // Reverse the roles: the first host is now the standby.
   a.start();
   EXPECT_EQ(archive(b).err, "");
   EXPECT_EQ(archive(a).err, "");

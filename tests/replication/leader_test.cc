@@ -40,12 +40,12 @@ struct Host {
   void start() { leader.emplace(env, options()); }
 
   // Executes the state machine's actions for `duration`, in steps of 1 ms. Returns nullopt if it is
-  // still running, "end" if it has exited, and the reason if it has failed.
+  // still running, "exited" if it has exited, and the reason if it has failed.
   std::optional<std::string> run(Time duration) {
     for (const Time end = now + duration; now < end; now += milliseconds(1)) {
       Action action = leader->next_action(now, "t");
       if (auto* failure = std::get_if<Fail>(&action)) return failure->reason;
-      if (std::holds_alternative<Exit>(action)) return "end";
+      if (std::holds_alternative<Exit>(action)) return "exited";
       if (auto* read = std::get_if<ReadRequest>(&action))
         leader->on_reply(now, now, etcd.read(*read));
       if (auto* commit = std::get_if<Commit>(&action)) {
@@ -115,7 +115,7 @@ TEST_F(LeaderTest, FailsOverOnlyAfterTtlExpires) {
 TEST_F(LeaderTest, FailsOverImmediatelyAfterResignation) {
   a_.journal.append(3, "three");
   a_.leader->resign();
-  EXPECT_EQ(a_.run(milliseconds(50)), "end");
+  EXPECT_EQ(a_.run(milliseconds(50)), "exited");
   b_.start();
   EXPECT_EQ(b_.run(milliseconds(50)), std::nullopt);
   EXPECT_TRUE(b_.leader->is_active());
@@ -123,11 +123,11 @@ TEST_F(LeaderTest, FailsOverImmediatelyAfterResignation) {
 }
 
 TEST_F(LeaderTest, RestartedLeaderResumesWithoutRestore) {
-  a_.journal.append(3, "not copied yet");
+  a_.journal.append(3, "not replicated");
   a_.start();
   EXPECT_EQ(a_.run(milliseconds(50)), std::nullopt);
   EXPECT_TRUE(a_.leader->is_active());
-  EXPECT_EQ(a_.restores, 1);  // only the initial start restored
+  EXPECT_EQ(a_.restores, 1);  // the only restore was during the initial start
   EXPECT_EQ(a_.leader->lease().seq, 3u);
 }
 
@@ -143,7 +143,8 @@ TEST_F(LeaderTest, WipedEtcdIsNotMistakenForEmptyStore) {
   EXPECT_EQ(*last_seq(a_.env, "/d"), 2u);
 }
 
-// Regression test: a host that had only been a candidate created an empty store after restarting.
+// Regression test: if etcd was wiped, a host that had only ever been a standby created an empty
+// store after restarting.
 TEST_F(LeaderTest, Bug_CandidateRemembersLastSeenLeaderKey) {
   const auto backup = etcd_.keys();
   a_.journal.append(3, "three");
@@ -162,7 +163,8 @@ TEST_F(LeaderTest, Bug_CandidateRemembersLastSeenLeaderKey) {
   EXPECT_THAT(b_.run(2 * kTtl).value_or(""), HasSubstr("etcd was probably restored from a backup"));
 }
 
-// Regression test: the bootstrapped store had a lower term than its host had already seen.
+// Regression test: after etcd was wiped, bootstrapping used a lower term than the host had already
+// seen, so the host then rejected the store as outdated.
 TEST_F(LeaderTest, Bug_BootstrapUsesHigherTermThanHostHasSeen) {
   for (int starts = 0; starts < 3; ++starts) {
     a_.start();
@@ -172,7 +174,7 @@ TEST_F(LeaderTest, Bug_BootstrapUsesHigherTermThanHostHasSeen) {
   etcd_.keys().clear();
   a_.leader.emplace(a_.env, a_.options(LeaderOptions::Role::kBootstrap));
   a_.leader->resign();
-  EXPECT_EQ(a_.run(kTtl), "end");
+  EXPECT_EQ(a_.run(kTtl), "exited");
   EXPECT_EQ(a_.leader->key().term, 5u);
   a_.start();
   EXPECT_EQ(a_.run(milliseconds(50)), std::nullopt);
@@ -180,7 +182,8 @@ TEST_F(LeaderTest, Bug_BootstrapUsesHigherTermThanHostHasSeen) {
   EXPECT_EQ(a_.leader->lease().seq, 2u);
 }
 
-// Regression test: a host whose `ttl-ms` had not been raised yet deposed a healthy leader.
+// Regression test: a standby with a shorter `ttl-ms` than the leader's failed over while the leader
+// was healthy.
 TEST_F(LeaderTest, Bug_CandidateHonoursLongerTtlOfLeader) {
   LeaderOptions long_ttl = a_.options();
   long_ttl.ttl = 5 * kTtl;
@@ -221,7 +224,7 @@ TEST_F(LeaderTest, RejectsEtcdRestoredFromBackup) {
   a_.leader->wake();
   EXPECT_EQ(a_.run(milliseconds(400)), std::nullopt);
   b_.start();
-  EXPECT_EQ(b_.run(milliseconds(50)), std::nullopt);  // the candidate sees #3 too
+  EXPECT_EQ(b_.run(milliseconds(50)), std::nullopt);  // the standby sees #3 too
   etcd_.keys() = backup;
   for (Host* host : {&a_, &b_}) {
     EXPECT_THAT(
@@ -258,7 +261,7 @@ TEST_F(LeaderTest, CommitsQueuedChangesWithOrWithoutJournal) {
   b_.journal.append(2, "two");
   b_.leader->queue_changes({.deleted_prefixes = {}, .puts = {{"/x", "1"}, {"/y", "2"}}});
   b_.leader->resign();
-  EXPECT_EQ(b_.run(milliseconds(50)), "end");
+  EXPECT_EQ(b_.run(milliseconds(50)), "exited");
   EXPECT_EQ(value("/x").at(0).value, "1");
   EXPECT_EQ(b_.leader->key().seq, 2u);  // the last record was uploaded too
 
@@ -313,7 +316,7 @@ TEST(LeaderKeyTest, RoundTripsAsTextAndIgnoresUnknownFields) {
   EXPECT_EQ(parse_leader_key(text + " new=1"), key);
   for (const char* bad :
        {"", "format=2 host=a", "format=2 host=a id=b term=x state=serving",
-        "format=2 host=a id=b term=1 state=dancing", "format=2 id=b term=1 state=serving",
+        "format=2 host=a id=b term=1 state=unknown", "format=2 id=b term=1 state=serving",
         "host=a id=b term=1 state=serving", "format=3 host=a id=b term=1 state=serving"}) {
     EXPECT_EQ(parse_leader_key(bad), std::nullopt) << bad;
   }
@@ -368,7 +371,7 @@ TEST_F(LeaderTest, LargeCheckpointDelaysWritesByAtMostFourTransactions) {
     if (a_.leader->lease().seq == seq) waits = 0;
   }
   EXPECT_GT(transactions, 480);
-  std::printf("%d transactions at most, of %d\n", max_waits, transactions);
+  std::printf("longest wait: %d of %d transactions\n", max_waits, transactions);
   EXPECT_LE(max_waits, 4);
 }
 

@@ -107,7 +107,7 @@ struct Simulator {
   void handle_action(SimulatedHost& host, const Commit& commit);
   void handle_action(SimulatedHost& host, const Fence& fence);
   void handle_action(SimulatedHost& host, const Install& install);
-  void handle_action(SimulatedHost& host, const StepDown& stop);
+  void handle_action(SimulatedHost& host, const StepDown& step_down);
   void handle_action(SimulatedHost& host, const Fail& failure);
   void handle_action(SimulatedHost& host, const Exit& action);
   template <typename Reply>
@@ -133,8 +133,8 @@ struct Simulator {
   std::uint64_t next_id = 0, next_value = 0;
   FakeEtcd etcd;
   Time etcd_unavailable_until{};
-  // Vary the share of writes. Every read waits behind a write that is not yet durable, so runs with
-  // few writes have more reads that could be stale.
+  // Vary the proportion of writes. A read is held behind any write that is not yet durable, so runs
+  // with few writes have more reads that could be stale.
   unsigned write_percent = static_cast<unsigned>(5 + random() % 45);
   std::array<SimulatedHost, kHosts> hosts;
   std::vector<Operation> history;
@@ -337,7 +337,7 @@ void Simulator::call_etcd(SimulatedHost& host, std::function<Reply()> execute,
 
 void Simulator::handle_action(SimulatedHost& host, const ReadRequest& read) {
   call_etcd<tl::expected<Page, std::string>>(
-      host, [this, read] { return etcd.read(read); }, tl::unexpected(std::string("late")));
+      host, [this, read] { return etcd.read(read); }, tl::unexpected(std::string("timeout")));
 }
 void Simulator::handle_action(SimulatedHost& host, const Commit& commit) {
   call_etcd<CommitResult>(
@@ -358,7 +358,7 @@ void Simulator::handle_action(SimulatedHost& host, const Install& /*install*/) {
   host.leader->on_installed();
   step(host);
 }
-void Simulator::handle_action(SimulatedHost& host, const StepDown& /*stop*/) {
+void Simulator::handle_action(SimulatedHost& host, const StepDown& /*step_down*/) {
   if (host.daemon) host.daemon->stop();
   host.daemon.reset();
   host.leader->on_stepped_down();
@@ -367,7 +367,7 @@ void Simulator::handle_action(SimulatedHost& host, const StepDown& /*stop*/) {
 void Simulator::handle_action(SimulatedHost& /*host*/, const Fail& failure) {
   fail(failure.reason);
 }
-void Simulator::handle_action(SimulatedHost& /*host*/, const Exit& /*end*/) {
+void Simulator::handle_action(SimulatedHost& /*host*/, const Exit& /*action*/) {
   fail("a replicator exited unexpectedly");
 }
 

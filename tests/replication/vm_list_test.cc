@@ -160,16 +160,16 @@ TEST_F(VmListTest, RepublishesInBatchesAfterEtcdIsWiped) {
 }
 
 TEST_F(VmListTest, ToleratesUnknownAndMalformedKeys) {
-  etcd_ = {{"/vxs/vm/a/" + uuid(1), "no JSON"},
+  etcd_ = {{"/vxs/vm/a/" + uuid(1), "not JSON"},
            {"/vxs/vm/a/" + uuid(2), "[1]"},
            {"/vxs/vm/a/last-boot", "{}"},
-           {"/vxs/vm/a/of a later version", "x"}};
+           {"/vxs/vm/a/unknown-future-key", "x"}};
   list_.load(keys());
   list_.update({{5, web(2)}}, "t1");
   commit(list_);
   EXPECT_EQ(value(uuid(1)), "none");
   EXPECT_EQ(value(uuid(2)), json("web", 5, "t1"));
-  EXPECT_EQ(value("of a later version"), "x");
+  EXPECT_EQ(value("unknown-future-key"), "x");
 }
 
 TEST_F(VmListTest, EscapesGuestValuesAndLimitsLastBootSize) {
