@@ -80,7 +80,7 @@ struct Simulator {
   explicit Simulator(const Schedule& initial_schedule)
       : schedule(initial_schedule), random(initial_schedule.seed) {}
 
-  VxsResult run();
+  SimulationResult run();
   void schedule_at(Time when, std::function<void()> handler) {
     events.push({when, ++next_id, std::move(handler)});
   }
@@ -138,7 +138,7 @@ struct Simulator {
   unsigned write_percent = static_cast<unsigned>(5 + random() % 45);
   std::array<SimulatedHost, kHosts> hosts;
   std::vector<Operation> history;
-  VxsResult result;
+  SimulationResult result;
 };
 
 std::string encode(int key, std::uint64_t value) {
@@ -411,7 +411,7 @@ void Simulator::send_client_request() {
   }
 }
 
-VxsResult Simulator::run() {
+SimulationResult Simulator::run() {
   for (int i = 0; i < kHosts; ++i) {
     SimulatedHost& host = hosts.at(static_cast<std::size_t>(i));
     host.number = i;
@@ -443,6 +443,6 @@ VxsResult Simulator::run() {
 
 }  // namespace
 
-VxsResult simulate(const Schedule& schedule) { return Simulator(schedule).run(); }
+SimulationResult simulate(const Schedule& schedule) { return Simulator(schedule).run(); }
 
 }  // namespace vxs::test

@@ -18,12 +18,12 @@ struct Schedule {
   bool ignores_lease_expiry = false, ignores_lease_seq = false;
 };
 
-struct VxsResult {
+struct SimulationResult {
   std::string violation;  // a linearizability violation or journal inconsistency; empty if none
   std::size_t replies = 0, failovers = 0;
   bool recovered = false;  // whether requests were being served again after the last fault
 };
 
-VxsResult simulate(const Schedule& schedule);
+SimulationResult simulate(const Schedule& schedule);
 
 }  // namespace vxs::test

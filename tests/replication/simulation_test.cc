@@ -27,7 +27,7 @@ TEST_P(Schedules, RepliesAreLinearizable) {
   const std::uint64_t count = schedule_count() / kParts;
   std::size_t replies = 0, failovers = 0, recovered = 0;
   for (std::uint64_t seed = GetParam() * count + 1; seed <= (GetParam() + 1) * count; ++seed) {
-    const VxsResult result = simulate({.seed = seed});
+    const SimulationResult result = simulate({.seed = seed});
     ASSERT_EQ(result.violation, "") << "seed " << seed;
     replies += result.replies;
     failovers += result.failovers;
