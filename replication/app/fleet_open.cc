@@ -77,17 +77,17 @@ tl::expected<StoreLocation, int> locate_store(const std::vector<Pool>& pools,
 tl::expected<RestoreResult, std::string> restore(Etcd& etcd, const std::string& store,
                                                  const std::string& directory) {
   const auto env = store::make_posix_env();
-  JournalRestorer restore(*env, directory, journal_prefix(store));
+  JournalRestorer restorer(*env, directory, journal_prefix(store));
   for (int attempts = 1;;) {
-    const auto page = etcd.read(restore.next());
+    const auto page = etcd.read(restorer.next());
     if (!page && ++attempts > kMaxReadAttempts) return tl::unexpected(page.error());
     if (!page) {
-      restore.reduce_page_size();
+      restorer.reduce_page_size();
       continue;
     }
-    const auto is_last = restore.add_page(*page);
+    const auto is_last = restorer.add_page(*page);
     if (!is_last) return tl::unexpected(is_last.error());
-    if (*is_last) return restore.result();
+    if (*is_last) return restorer.result();
   }
 }
 
