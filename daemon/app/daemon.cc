@@ -227,7 +227,7 @@ void Daemon::handle_signals() {
   // this process.
   for (const int signal_number : {SIGUSR1, SIGUSR2}) {
     add_handler(signal_number, [] {
-      spdlog::info("ignoring SIGUSR1/SIGUSR2; use `vxs export` to dump the store");
+      spdlog::info("ignoring SIGUSR1/SIGUSR2; use 'vxs export' to dump the store");
     });
   }
 }
@@ -238,7 +238,7 @@ void Daemon::handle_sighup() {
   // If the reload changed the trace file, the new file is already open.
   if (trace_.file() == previous_file && !trace_.reopen()) {
     spdlog::warn(
-        "cannot reopen trace file {}; tracing is disabled. Use `xenstore-control logfile` to "
+        "cannot reopen trace file {}; tracing is disabled. Use 'xenstore-control logfile' to "
         "choose another file",
         previous_file);
   }
@@ -259,7 +259,7 @@ ReloadTargets Daemon::reload_targets() {
 void Daemon::open_trace() {
   if (!config_.trace_file.empty() && !trace_.set_file(config_.trace_file)) {
     spdlog::error(
-        "cannot open trace file {}; tracing is disabled. Use `xenstore-control logfile` to choose "
+        "cannot open trace file {}; tracing is disabled. Use 'xenstore-control logfile' to choose "
         "another file",
         config_.trace_file);
   }

@@ -69,7 +69,7 @@ void IncidentFile::save(const EventLosses& losses) {
   if (written) {
     saved_ = std::move(text);
   } else if (!failing_) {
-    spdlog::warn("cannot write {}: {}; `vxs status` may omit lost watch events after a restart",
+    spdlog::warn("cannot write {}: {}; 'vxs status' may omit lost watch events after a restart",
                  path_, std::strerror(written.error()));
   }
   failing_ = !written;

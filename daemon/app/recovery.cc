@@ -46,7 +46,7 @@ process::StartResult<RecoveredState> Recovery::run() {
     if (!report.fresh || !deps_.env.exists(dump_file)) continue;
     spdlog::warn(
         "starting with an empty store, but {} contains the previous daemon's state; load it with "
-        "`vxs import`",
+        "'vxs import'",
         dump_file);
   }
   spdlog::info("recovered {} at #{} (checkpoint #{}, {} replayed, {} truncated)",
@@ -97,7 +97,7 @@ process::StartResult<void> Recovery::open_journal() {
   if (!state_.report.damage.empty()) {
     spdlog::error(
         "THE JOURNAL IS DAMAGED: {}. Serving the last intact state (#{}) read-only; writes fail "
-        "with EIO and {} is left unchanged. Run `vxs fsck` for details. To recover, move that "
+        "with EIO and {} is left unchanged. Run 'vxs fsck' for details. To recover, move that "
         "directory away and restart: {}",
         state_.report.damage, state_.report.last_seq, options_.directory,
         describe_restart_without_journal());

@@ -290,7 +290,7 @@ void HistoryThread::report_progress(store::HistoryWriter& writer) {
     hooks_.log(true, fmt::format(
                          "history: dom{0} exceeded its history quota (burst {1}, then {2} per "
                          "day). Its values are omitted, and the nodes it creates and removes are "
-                         "aggregated into one commit per minute. Run `vxs log --domain {0}` to see "
+                         "aggregated into one commit per minute. Run 'vxs log --domain {0}' to see "
                          "its changes; raise guest-burst and guest-rate in [history] to allow more",
                          domid, store::format_size(options_.guest_burst_bytes),
                          store::format_size(options_.guest_bytes_per_day)));
@@ -309,7 +309,7 @@ tl::expected<bool, store::HistoryError> HistoryThread::maintain(store::HistoryWr
   if (!more && more.error().kind == store::HistoryError::Kind::kDamaged) {
     // Logged once per damaged pack, because the writer skips that pack afterwards.
     hooks_.log(true, fmt::format("history maintenance failed: {}. New changes are still recorded; "
-                                 "run `vxs fsck` to check the repository",
+                                 "run 'vxs fsck' to check the repository",
                                  more.error().message));
     return true;
   }

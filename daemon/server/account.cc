@@ -79,7 +79,7 @@ void Account::record_exceeded(Quota quota) {
   ++entry.exceeded;
   entry.last_exceeded_us = accounts_.clock_.wall_us();
   accounts_.log_warning(*this, [&] {
-    return fmt::format("domain {} exceeded its {} quota (limit {}); see `vxs quota {}`",
+    return fmt::format("domain {} exceeded its {} quota (limit {}); see 'vxs quota {}'",
                        owner_.domid, config::quota_info(quota).name, limit(quota), owner_.domid);
   });
 }

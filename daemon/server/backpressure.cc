@@ -206,7 +206,7 @@ void Backpressure::record_dropped(Connection& watcher, EventSource source) {
   }
   warn(Warning::kQuota,
        fmt::format("dropping watch events for domain {0}: memory quota exceeded; see "
-                   "`vxs quota {0}`",
+                   "'vxs quota {0}'",
                    watcher.caller().domid));
 }
 

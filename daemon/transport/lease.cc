@@ -21,7 +21,7 @@ process::StartResult<std::unique_ptr<Lease>> Lease::connect(const std::string& r
   if (!socket ||
       ::connect(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
     return process::start_error(
-        "--durability quorum requires the daemon to be started by `vxenstored-replicate serve`: "
+        "--durability quorum requires the daemon to be started by 'vxenstored-replicate serve': "
         "cannot connect to " +
             path,
         errno);

@@ -62,7 +62,7 @@ int run(Context& context, const BootstrapOptions& options) {
     return report_error(
         kExitUnavailable,
         fmt::format("interrupted; store '{0}' is incomplete and will not be served. Run "
-                    "`vxs fleet bootstrap {0} --replace {1}` to retry",
+                    "'vxs fleet bootstrap {0} --replace {1}' to retry",
                     options.store, leader.key().term));
   }
   fmt::print("bootstrapped store {} at #{} (term {})\n", options.store, leader.key().seq,

@@ -66,7 +66,7 @@ tl::expected<StoreLocation, int> locate_store(const std::vector<Pool>& pools,
   if (locations.empty()) {
     return tl::unexpected(
         report_error(kExitRefused,
-                     fmt::format("store '{}' not found in etcd; run `vxs fleet` to list the stores",
+                     fmt::format("store '{}' not found in etcd; run 'vxs fleet' to list the stores",
                                  requested)));
   }
   return tl::unexpected(report_error(

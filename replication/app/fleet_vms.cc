@@ -222,7 +222,7 @@ int run(Context& context, const VmsOptions& options) {
     if (std::all_of(hosts.begin(), hosts.end(), is_other_host)) {
       return exit_code(
           report_error(kExitRefused,
-                       fmt::format("host '{}' not found in etcd; run `vxs fleet` to list the hosts",
+                       fmt::format("host '{}' not found in etcd; run 'vxs fleet' to list the hosts",
                                    options.host)));
     }
   }

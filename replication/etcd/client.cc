@@ -27,8 +27,8 @@ constexpr int kMinReconnectBackoffMs = 50;
 constexpr int kMaxReconnectBackoffMs = 200;
 
 constexpr const char* kNoSpaceHint =
-    ". To free space, run `etcdctl compact REVISION`, then `etcdctl defrag` on each member, then "
-    "`etcdctl alarm disarm`";
+    ". To free space, run 'etcdctl compact REVISION', then 'etcdctl defrag' on each member, then "
+    "'etcdctl alarm disarm'";
 
 struct Address {
   std::string target;  ///< "host:port"
@@ -115,7 +115,7 @@ std::string permission_hint(const grpc::Status& status, const std::string& key) 
   for (int slashes = 0; slashes < 4 && end < key.size(); ++end) slashes += key[end] == '/' ? 1 : 0;
   return fmt::format(
       " for {0}. The etcd user is the certificate's common name: use another certificate, or run "
-      "`etcdctl role grant-permission ROLE --prefix=true readwrite {0}` for one of the user's "
+      "'etcdctl role grant-permission ROLE --prefix=true readwrite {0}' for one of the user's "
       "roles (read is enough to query)",
       key.substr(0, end));
 }

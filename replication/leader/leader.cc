@@ -290,9 +290,9 @@ tl::expected<void, std::string> Leader::check_can_acquire(
         is_local ? "this host has records" : latest_seen_.host + " had records";
     const std::string location = is_local ? "on this host" : "on " + latest_seen_.host;
     return tl::unexpected(fmt::format(
-        "store '{0}' is missing from etcd, but {1} up to #{2}: run `vxs fleet bootstrap {0} "
-        "--journal-dir {3}` {4} to upload them. To start with an empty store instead, remove that "
-        "directory and the file `last-leader` in the state directory on every host",
+        "store '{0}' is missing from etcd, but {1} up to #{2}: run 'vxs fleet bootstrap {0} "
+        "--journal-dir {3}' {4} to upload them. To start with an empty store instead, remove that "
+        "directory and the file 'last-leader' in the state directory on every host",
         options_.store, owner, seq, options_.journal_dir, location));
   }
   const bool is_older = key && (key->term < latest_seen_.term ||
@@ -300,8 +300,8 @@ tl::expected<void, std::string> Leader::check_can_acquire(
   if (!is_older) return {};
   return tl::unexpected(
       fmt::format("etcd has term {} and #{} for store '{}', but this host has seen term {} and "
-                  "#{}: etcd was probably restored from a backup. Run `vxs fleet bootstrap {} "
-                  "--replace {} --journal-dir {}` to upload this host's journal",
+                  "#{}: etcd was probably restored from a backup. Run 'vxs fleet bootstrap {} "
+                  "--replace {} --journal-dir {}' to upload this host's journal",
                   key->term, key->seq, options_.store, latest_seen_.term, latest_seen_.seq,
                   options_.store, key->term, options_.journal_dir));
 }

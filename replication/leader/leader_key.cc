@@ -101,8 +101,8 @@ tl::expected<std::optional<LeaderKey>, std::string> parse_leader_reply(std::stri
   return tl::unexpected(fmt::format(
       "unsupported format of store '{0}' in etcd ({1} = '{2}'): run the same version of "
       "vxenstored-replicate on all hosts. If the data is from an older version, delete it with "
-      "`etcdctl del --prefix /vxs/store/{0}/`; a mirror then uploads its store again, and an HA "
-      "store must be recreated from its last leader's journal with `vxs fleet bootstrap`",
+      "'etcdctl del --prefix /vxs/store/{0}/'; a mirror then uploads its store again, and an HA "
+      "store must be recreated from its last leader's journal with 'vxs fleet bootstrap'",
       store, last.key, protocol::escaped(last.value)));
 }
 

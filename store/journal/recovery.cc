@@ -40,7 +40,7 @@ void Recovery::set_damage(const std::string& path, std::uint64_t offset,
   error.kind = JournalError::Kind::kDamaged;
   error.message = path + " at byte " + std::to_string(offset) + ": " + problem +
                   "; the state can only be recovered up to #" + std::to_string(next_seq_ - 1) +
-                  " (no files were modified). Run `vxs fsck` for details";
+                  " (no files were modified). Run 'vxs fsck' for details";
   damage_ = std::move(error);
 }
 

@@ -94,7 +94,7 @@ TEST(HaStore, StopsServingAndSuggestsBootstrapIfEtcdIsWiped) {
           .outcome,
       replication::CommitResult::Outcome::kCommitted);
   EXPECT_NE(a.replicator().wait(support::kDefaultTimeout).value_or(0), 0);
-  EXPECT_THAT(a.log(), HasSubstr("`vxs fleet bootstrap ha --journal-dir "));
+  EXPECT_THAT(a.log(), HasSubstr("'vxs fleet bootstrap ha --journal-dir "));
   EXPECT_EQ(read(a, "/a"), "");
 }
 

@@ -135,9 +135,9 @@ TEST_F(LeaderTest, WipedEtcdIsNotMistakenForEmptyStore) {
   etcd_.keys().clear();
   a_.start();
   EXPECT_EQ(a_.run(kTtl),
-            "store 's' is missing from etcd, but this host has records up to #2: run `vxs fleet "
-            "bootstrap s --journal-dir /d` on this host to upload them. To start with an empty "
-            "store instead, remove that directory and the file `last-leader` in the state "
+            "store 's' is missing from etcd, but this host has records up to #2: run 'vxs fleet "
+            "bootstrap s --journal-dir /d' on this host to upload them. To start with an empty "
+            "store instead, remove that directory and the file 'last-leader' in the state "
             "directory on every host");
   EXPECT_TRUE(etcd_.keys().empty());
   EXPECT_EQ(*last_seq(a_.env, "/d"), 2u);

@@ -277,7 +277,7 @@ TEST(WatchEventProblems, AdviceDependsOnWatcher) {
   EXPECT_THAT(client.message, testing::ContainsRegex("^3 watch events .* 2023-11-1.*pid 123 xl"));
   EXPECT_THAT(client.advice, HasSubstr("Restart that client"));
   EXPECT_THAT(problem(missed_at(kNowUs, "dom0 connection 1")).advice, HasSubstr("Re-attach"));
-  EXPECT_THAT(problem(missed_at(kNowUs, "dom4", 4)).advice, HasSubstr("`vxs quota 4`, raise"));
+  EXPECT_THAT(problem(missed_at(kNowUs, "dom4", 4)).advice, HasSubstr("'vxs quota 4', raise"));
 
   const auto flood = problem(flooded_at(kNowUs));
   EXPECT_FALSE(flood.is_critical());

@@ -93,7 +93,7 @@ TEST_F(StatusTest, ReportsMissingDaemonAndShowsHistory) {
   EXPECT_EQ(run.exit_code, 1) << run.err;
   EXPECT_THAT(unwrap_lines(run.out), HasSubstr("! cannot connect to " + socket_path()));
   EXPECT_THAT(unwrap_lines(run.out),
-              HasSubstr("If no daemon is running, run `systemctl start xenstored`"));
+              HasSubstr("If no daemon is running, run 'systemctl start xenstored'"));
   EXPECT_THAT(run.out, HasSubstr("last change #11 at "));
   const VxsResult all = vxs({"status", "--all"});
   EXPECT_THAT(all.out, HasSubstr("  seq:                         11\n"));
@@ -204,7 +204,7 @@ TEST_F(StatusTest, FitsOnScreenWithCriticalProblemsFirst) {
   const VxsResult run = vxs({"status"});
   EXPECT_EQ(run.exit_code, 1);
   EXPECT_THAT(run.out, testing::StartsWith("! The history is suspended: "));
-  EXPECT_THAT(run.out, HasSubstr(" more problems not shown; run `vxs status --all`.\n"));
+  EXPECT_THAT(run.out, HasSubstr(" more problems not shown; run 'vxs status --all'.\n"));
   EXPECT_LE(lines(run.out).size(), 23u) << "one row is reserved for the prompt\n" << run.out;
   const VxsResult all = vxs({"status", "--all"});
   EXPECT_THAT(unwrap_lines(all.out),

@@ -72,18 +72,18 @@ class ProblemFinder {
   void check_down(const std::string& error) {
     if (error == not_vxenstored_error(health_.location.socket)) {
       add("daemon-down", error + ".",
-          "Xenstore works, but no history is recorded. Run `vxenstored-enable` to switch to "
+          "Xenstore works, but no history is recorded. Run 'vxenstored-enable' to switch to "
           "vxenstored without disconnecting clients or guests.");
     } else if (is_unresponsive_error(error, health_.location.socket)) {
       add("daemon-down", error + ".",
           "The daemon or its supervisor is running, and stopping it would disconnect all clients. "
-          "See `journalctl -t xenstored`. If the daemon cannot accept clients, close idle ones "
-          "(`ss -xp` lists them) or shut down a domain.");
+          "See 'journalctl -t xenstored'. If the daemon cannot accept clients, close idle ones "
+          "('ss -xp' lists them) or shut down a domain.");
     } else {
       add("daemon-down", error + ".",
           "Xenstore requests block or fail until the daemon is back; guests keep running. See "
-          "`journalctl -t xenstored`. If no daemon is running, run `systemctl start xenstored` (on "
-          "Debian, `systemctl restart xen`).");
+          "'journalctl -t xenstored'. If no daemon is running, run 'systemctl start xenstored' (on "
+          "Debian, 'systemctl restart xen').");
     }
   }
 
@@ -97,8 +97,8 @@ class ProblemFinder {
             ? fmt::format("The daemon crashed at {}.", last)
             : fmt::format("The daemon crashed {} times since {}, most recently at {}.",
                           crashes.series, format_time_to_second(crashes.first_us), last),
-        fmt::format("{} Find the cause with `journalctl -t xenstored`, and attach the output of "
-                    "`vxs report` to a bug report.",
+        fmt::format("{} Find the cause with 'journalctl -t xenstored', and attach the output of "
+                    "'vxs report' to a bug report.",
                     health_.daemon ? "It has been restarted."
                                    : "If the supervisor is running, do not stop it: it holds the "
                                      "connections and keeps restarting the daemon."),
@@ -116,10 +116,10 @@ class ProblemFinder {
         fmt::format("Its kernel cannot use Xenstore, so its backends cannot connect devices. {}",
                     state == "disabled"
                         ? "The ring stays disabled until the kernel resets it; restarting the "
-                          "daemon does not help. Save the output of `dmesg` and `vxs report`, then "
+                          "daemon does not help. Save the output of 'dmesg' and 'vxs report', then "
                           "reboot the host."
                         : "The daemon retries every second. Check that xenfs is mounted on "
-                          "/proc/xen, and see `journalctl -t xenstored`."),
+                          "/proc/xen, and see 'journalctl -t xenstored'."),
         since_us);
   }
 
@@ -133,7 +133,7 @@ class ProblemFinder {
                     status_value(daemon, "unserved-rings-domains"), count == 1 ? "has" : "have",
                     format_time_to_second(since_us), status_value(daemon, "unserved-rings-cause")),
         "The daemon could not attach the ring after a restart, and retries every second. See "
-        "`journalctl -t xenstored`. A guest can cause this by revoking the grant of its ring page. "
+        "'journalctl -t xenstored'. A guest can cause this by revoking the grant of its ring page. "
         "If the error persists, restart the guest.",
         since_us);
   }
@@ -166,7 +166,7 @@ class ProblemFinder {
     std::string advice;
     if (domid != health_.location.control_domid && domid != health_.location.store_domid) {
       advice = fmt::format(
-          "dom{0} exceeded its memory quota. Check `vxs quota {0}`, raise `memory` in the "
+          "dom{0} exceeded its memory quota. Check 'vxs quota {0}', raise 'memory' in the "
           "[quota] section of the configuration, and re-attach devices that did not connect.",
           domid);
     } else if (watcher.find("(pid ") != std::string_view::npos) {
@@ -192,7 +192,7 @@ class ProblemFinder {
                     status_number(daemon, "event-flood-domid"),
                     status_value(daemon, "event-flood-watcher"), format_time_to_second(time_us),
                     quantity(count, "flood")),
-        "Only the events that this guest caused were coalesced. Run `vxs top` to see what it "
+        "Only the events that this guest caused were coalesced. Run 'vxs top' to see what it "
         "writes, and inspect the guest.",
         time_us);
   }
@@ -205,8 +205,8 @@ class ProblemFinder {
       add("journal-failing",
           fmt::format("All writes are rejected: cannot write the journal in {}.",
                       health_.journal_dir),
-          "Reads still work. If the filesystem is full, free some space. If `vxs fsck` reports "
-          "corruption, see `journalctl -t xenstored` for recovery instructions.");
+          "Reads still work. If the filesystem is full, free some space. If 'vxs fsck' reports "
+          "corruption, see 'journalctl -t xenstored' for recovery instructions.");
     }
     if (space.total != 0 && space.free + bytes < limit) {
       add("journal-disk-low",
@@ -240,7 +240,7 @@ class ProblemFinder {
                       format_size(min_free)));
     } else if (state == "failing" || state == "unavailable") {
       add("history-not-written", fmt::format("The history in {} cannot be written.", directory),
-          "Xenstore is unaffected. See `journalctl -t xenstored` for the error.");
+          "Xenstore is unaffected. See 'journalctl -t xenstored' for the error.");
     } else if (state == "crashed") {
       add("history-not-written",
           "The history is disabled because it repeatedly crashed the daemon.",
@@ -259,7 +259,7 @@ class ProblemFinder {
     if (!over_quota.empty() && over_quota != "none") {
       add("history-quota-exceeded",
           fmt::format("The history quota was exceeded by {}.", over_quota),
-          "Values written over the quota are omitted from the history. Run `vxs top` to see the "
+          "Values written over the quota are omitted from the history. Run 'vxs top' to see the "
           "writes, or raise guest-rate in the [history] section of the configuration.");
     }
   }
@@ -268,8 +268,8 @@ class ProblemFinder {
     if (status_value(daemon, "supervisor") == "none") {
       add("unsupervised",
           "No supervisor is running: all clients will be disconnected if the daemon exits.",
-          "Start the daemon with vxenstored.service, or as `vxenstored-supervise -- vxenstored -N "
-          "…`.");
+          "Start the daemon with vxenstored.service, or as 'vxenstored-supervise -- vxenstored -N "
+          "…'.");
     }
     if (const auto count = status_number(daemon, "poison-requests"); count != 0) {
       add("poison-requests",
@@ -287,8 +287,8 @@ class ProblemFinder {
     const std::string_view etcd = status_value(*health_.replicator, "etcd");
     if (!error.empty()) {
       add("replication-lagging", fmt::format("Replication to etcd has stopped: {}.", error),
-          "Check that the replicator is running, and see its log: `systemctl status "
-          "vxenstored-replicate vxenstored-ha`.");
+          "Check that the replicator is running, and see its log: 'systemctl status "
+          "vxenstored-replicate vxenstored-ha'.");
     } else if (etcd.starts_with("no quorum")) {
       add("replication-no-quorum", fmt::format("Replication to etcd has stopped: {}.", etcd),
           "Requests to an HA store block until etcd has a quorum again. Check the health of etcd.");
@@ -310,7 +310,7 @@ class ProblemFinder {
       const auto last_us = static_cast<std::int64_t>(latest.last_exceeded_us);
       if (!is_recent(last_us)) continue;
       add("guest-quota-exceeded", format_quota_exceeded(domain.label(), latest) + ".",
-          fmt::format("Run `vxs quota {}` to see its usage.", domain.domid), last_us);
+          fmt::format("Run 'vxs quota {}' to see its usage.", domain.domid), last_us);
       problems_.back().labels = {
           {"domid", std::to_string(domain.domid)}, {"name", domain.name}, {"quota", latest.name}};
     }

@@ -19,7 +19,7 @@ constexpr const char* kCompletionMessage =
     "Removed {0} from the history in {1}. New commits are redacted too.\n"
     "All commit IDs have changed. Existing clones still contain the old values: clone again.\n"
     "An archive also keeps them. New commits go to new branches there: delete the other branches\n"
-    "and refs/epochs in the archive, then run `git gc --prune=now`.\n"
+    "and refs/epochs in the archive, then run 'git gc --prune=now'.\n"
     "The live store, its journal and its checkpoints still contain the current values:\n"
     "change any secret that was exposed.\n";
 

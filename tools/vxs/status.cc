@@ -117,7 +117,7 @@ void write_problems(Output& out, const std::vector<Problem>& problems, bool comp
     const auto advice = wrap_text("  ", printable(problem.advice));
     const std::size_t needed = message.size() + advice.size();
     if (needed + (i + 1 < problems.size() ? 1 : 0) > rows) {
-      out.write(fmt::format("! {} not shown; run `vxs status --all`.\n",
+      out.write(fmt::format("! {} not shown; run 'vxs status --all'.\n",
                             quantity(problems.size() - i, "more problem")));
       break;
     }
@@ -146,7 +146,7 @@ class SummaryWriter {
       row("history", history ? describe_history(*history) : history.error().message);
     }
     if (health_.replicator) write_replicator(*health_.replicator);
-    row("", "Run `vxs status --all` for details.");
+    row("", "Run 'vxs status --all' for details.");
   }
 
  private:

@@ -114,7 +114,7 @@ void add_general_options(CLI::App& app, std::optional<std::string>& config_file,
       "Run in the foreground and log to standard error");
   app.add_flag_callback(
       "-U,--live-update", [&] { config.live_update = true; },
-      "Resume the state of the previous daemon (added by `xenstore-control live-update`)");
+      "Resume the state of the previous daemon (added by 'xenstore-control live-update')");
   add_value_option(app, "--config", "FILE",
                    "Read the configuration from FILE (default /etc/vxenstored/vxenstored.toml)",
                    [&](const std::string& file) { config_file = file; });
