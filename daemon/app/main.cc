@@ -391,7 +391,7 @@ int abort_hot_swap(const swap::OxenstoredInvocation* oxenstored, std::string rea
   }
   spdlog::critical(
       "live update: {}. The previous daemon has exited and cannot be replaced. Its state is in {}; "
-      "load it with 'vxs import'",
+      "move the journal directory and history.git aside, then load it with 'vxs import'",
       reason, oxenstored != nullptr ? swap::dump_path() : swap::stream_path());
   return 1;
 }

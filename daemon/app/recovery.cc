@@ -45,8 +45,8 @@ process::StartResult<RecoveredState> Recovery::run() {
   for (const std::string& dump_file : {swap::stream_path(), swap::dump_path()}) {
     if (!report.fresh || !deps_.env.exists(dump_file)) continue;
     spdlog::warn(
-        "starting with an empty store, but {} contains the previous daemon's state; load it with "
-        "'vxs import'",
+        "starting with an empty store, but {} contains the previous daemon's state. To load it, "
+        "stop the daemon, move the journal directory and history.git aside, and run 'vxs import'",
         dump_file);
   }
   spdlog::info("recovered {} at #{} (checkpoint #{}, {} replayed, {} truncated)",

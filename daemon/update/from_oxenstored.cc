@@ -274,9 +274,10 @@ std::vector<std::string> compatibility_options(const OxenstoredInvocation& invoc
     if (!number || *number == mapping.packaged_default || overridden) continue;
     const std::string setting = std::string(info.name) + "=" + std::string(value);
     options.insert(options.end(), {"-Q", setting});
-    warnings.push_back(std::string(mapping.key) + " = " + std::string(value) + " from " +
-                       invocation.config_file +
-                       " remains in effect; to keep it after a reboot, add -Q " + setting);
+    warnings.push_back(
+        std::string(mapping.key) + " = " + std::string(value) + " from " + invocation.config_file +
+        " remains in effect; to keep it after a reboot, set " + std::string(info.name) + " = " +
+        std::to_string(*number) + " in the [quota] table of vxenstored.toml");
   }
   const std::string_view pid_file = value_of(text, "pid-file");
   if (config.pid_file.empty() && !pid_file.empty()) {
@@ -285,10 +286,9 @@ std::vector<std::string> compatibility_options(const OxenstoredInvocation& invoc
   const std::string directory = config.large_directory_replies ? "" : find_large_directory(tree);
   if (!directory.empty()) {
     options.insert(options.end(), {"--large-directory-replies", "on"});
-    warnings.push_back(
-        "directory " + protocol::escaped(directory) +
-        " needs large replies, which remain enabled; to keep them after a reboot, add "
-        "--large-directory-replies on");
+    warnings.push_back("directory " + protocol::escaped(directory) +
+                       " needs large replies, which remain enabled; to keep them after a reboot, "
+                       "set large-directory-replies = true in vxenstored.toml");
   }
   return options;
 }

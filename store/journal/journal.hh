@@ -143,8 +143,8 @@ struct JournalError {
       JournalError::Kind::kUnsupportedVersion, 0,
       "cannot read " + path + ": " + cause +
           ". The file is unchanged. Run the vxenstored version that wrote it, or save the state "
-          "with that version's 'vxs export', move the journal directory away and run 'vxs "
-          "import'"});
+          "with that version's 'vxs export', move the journal directory and history.git aside, and "
+          "run 'vxs import'"});
 }
 [[nodiscard]] inline tl::unexpected<JournalError> io_error(const IoError& error) {
   return tl::unexpected(JournalError{JournalError::Kind::kIo, error.code, error.what});

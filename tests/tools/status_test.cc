@@ -93,7 +93,7 @@ TEST_F(StatusTest, ReportsMissingDaemonAndShowsHistory) {
   EXPECT_EQ(run.exit_code, 1) << run.err;
   EXPECT_THAT(unwrap_lines(run.out), HasSubstr("! cannot connect to " + socket_path()));
   EXPECT_THAT(unwrap_lines(run.out),
-              HasSubstr("If no daemon is running, run 'systemctl start xenstored'"));
+              HasSubstr("If no daemon is running, run 'systemctl start vxenstored'"));
   EXPECT_THAT(run.out, HasSubstr("last change #11 at "));
   const VxsResult all = vxs({"status", "--all"});
   EXPECT_THAT(all.out, HasSubstr("  seq:                         11\n"));

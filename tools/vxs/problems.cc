@@ -82,8 +82,9 @@ class ProblemFinder {
     } else {
       add("daemon-down", error + ".",
           "Xenstore requests block or fail until the daemon is back; guests keep running. See "
-          "'journalctl -t xenstored'. If no daemon is running, run 'systemctl start xenstored' (on "
-          "Debian, 'systemctl restart xen').");
+          "'journalctl -t xenstored'. If no daemon is running, run 'systemctl start vxenstored' if "
+          "that unit is enabled. Otherwise, run 'systemctl restart xen' on Debian, or Xen's "
+          "launch-xenstore script ('systemctl cat xenstored' shows its path).");
     }
   }
 
