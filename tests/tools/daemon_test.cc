@@ -178,6 +178,7 @@ TEST_F(DaemonTest, PinsRevisionAndResolvesItByName) {
   EXPECT_EQ(vxs({"pin", "add", "1234"}).exit_code, 2);
   EXPECT_EQ(vxs({"pin", "add", "a/b"}).exit_code, 3);
   EXPECT_EQ(vxs({"pin", "rm", "before-upgrade"}).exit_code, 0);
+  EXPECT_EQ(vxs({"pin", "rm", "before-upgrade"}).exit_code, 1);
   EXPECT_EQ(vxs({"pin", "list"}).out, "");
   daemon_->kill9();
   EXPECT_THAT(vxs({"pin", "add", "late"}).err, HasSubstr("start vxenstored first"));

@@ -19,7 +19,10 @@ int execute_in_daemon(const Location& location, const std::vector<std::string>& 
   const auto result = run_history_command(location, args, [](auto, auto) {});
   if (result) return kExitOk;
   print_error(result.error());
-  return kExitUnreadable;
+  // The daemon reports errors only as text. This message is from HistoryWriter::unpin().
+  const bool is_missing_pin =
+      args.front() == "unpin" && result.error().ends_with("' does not exist");
+  return is_missing_pin ? kExitFinding : kExitUnreadable;
 }
 
 }  // namespace
