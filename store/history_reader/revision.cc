@@ -69,6 +69,18 @@ std::optional<std::int64_t> parse_zone(const char* text) {
   return zone.tm_gmtoff;
 }
 
+/// Parses the local zone's abbreviation at the time `fields`, such as " CET", into seconds east of
+/// UTC. Other abbreviations are rejected, because they are ambiguous.
+std::optional<std::int64_t> parse_local_zone(std::string_view text, const std::tm& fields) {
+  if (!consume_prefix(text, " ")) return std::nullopt;
+  for (const int is_dst : {0, 1}) {  // Both are valid in the hour that repeats when DST ends.
+    std::tm local = fields;
+    local.tm_isdst = is_dst;
+    if (std::mktime(&local) != -1 && text == local.tm_zone) return local.tm_gmtoff;
+  }
+  return std::nullopt;
+}
+
 /// Parses an absolute time without fractional seconds into seconds since 1970.
 std::optional<std::int64_t> parse_time(std::string_view input, std::time_t now) {
   if (consume_prefix(input, "@")) return parse_integer<std::uint32_t>(input);
@@ -77,7 +89,7 @@ std::optional<std::int64_t> parse_time(std::string_view input, std::time_t now) 
   const bool is_yesterday = consume_prefix(input, "yesterday");
   const bool names_day = is_yesterday || consume_prefix(input, "today");
   std::string text(names_day && input.empty() ? "00:00" : input);
-  if (text.size() > 10 && (text[10] == 'T' || text[10] == 't')) text[10] = ' ';
+  if (text.size() > 10 && text[4] == '-' && (text[10] == 'T' || text[10] == 't')) text[10] = ' ';
   // The last three are printed by systemctl, git log and journalctl.
   for (const char* const format :
        {"%H:%M", "%H:%M:%S", "%Y-%m-%d", "%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S",
@@ -88,9 +100,10 @@ std::optional<std::int64_t> parse_time(std::string_view input, std::time_t now) 
     fields.tm_hour = fields.tm_min = fields.tm_sec = 0;
     const char* const end = strptime(text.c_str(), format, &fields);
     if (end == nullptr) continue;
-    const auto utc_offset = parse_zone(end);
-    if (*end != '\0' && (is_utc || !utc_offset)) continue;
     if (is_yesterday) --fields.tm_mday;
+    auto utc_offset = parse_zone(end);
+    if (!utc_offset) utc_offset = parse_local_zone(end, fields);
+    if (*end != '\0' && (is_utc || !utc_offset)) continue;
     const int day = fields.tm_mday;
     fields.tm_isdst = -1;
     const std::int64_t time =

@@ -133,6 +133,17 @@ TEST_F(RevisionTest, AcceptsRelativeTimesOfJournalctlGitAndKubectl) {
   EXPECT_EQ(parse_time("2.days.ago"), kNow - 2 * 86'400);
 }
 
+TEST_F(RevisionTest, AcceptsOnlyLocalZoneAbbreviations) {
+  setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
+  tzset();
+  EXPECT_EQ(parse_time("Tue 2023-11-14 23:13:20 CET"), kNow);
+  EXPECT_EQ(parse_time("7:24:05 CET"), parse_time("06:24:05 UTC"));
+  // This local time occurs twice.
+  EXPECT_EQ(parse_time("2023-10-29 02:30 CEST"), parse_time("2023-10-29 00:30 UTC"));
+  EXPECT_EQ(parse_time("2023-10-29 02:30 CET"), parse_time("2023-10-29 01:30 UTC"));
+  EXPECT_FALSE(parse_simple_revision("2023-11-14 23:13:20 EST", kNow));
+}
+
 TEST_F(RevisionTest, AcceptsDayNamesZonesAndDatesOfOtherTools) {
   const std::int64_t midnight = parse_time("2023-11-14");
   EXPECT_EQ(parse_time("today"), midnight);
