@@ -100,7 +100,12 @@ TEST(Investigation, TopReportsBusiestWriter) {
   const auto lines = split_lines(vxs_output({"top"}));
   ASSERT_GT(lines.size(), 2U);
   EXPECT_THAT(lines[2], ContainsRegex("20[0-9] +[12][0-9]  web2 \\(dom3\\) +web2:data/load$"));
-  EXPECT_THAT(split_lines(vxs_output({"top", "--by", "path"})).at(2), HasSubstr("web2:data/load"));
+  const auto by_path = split_lines(vxs_output({"top", "--by", "path"}));
+  EXPECT_THAT(by_path.at(2), HasSubstr("web2:data/load"));
+  const std::size_t column = by_path.at(1).find("TOP CLIENT");
+  for (std::size_t i = 2; i < by_path.size(); ++i) {
+    EXPECT_EQ(by_path[i].find_first_not_of(' ', column - 2), column) << by_path[i];
+  }
 }
 
 TEST(Investigation, LogShowsCrashTimeAndPrecedingChange) {

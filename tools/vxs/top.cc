@@ -128,12 +128,16 @@ class Top {
       return std::tie(b->second.changes, a->first) < std::tie(a->second.changes, b->first);
     });
     if (options_.limit != 0 && rows.size() > options_.limit) rows.resize(options_.limit);
-    if (!context_.json()) print_header();
+    std::vector<reader::HistoryCommit> commits;
     for (const auto* const row : rows) {
-      const auto commit = reader::read_commit(repository_, row->second.newest_commit);
+      auto commit = reader::read_commit(repository_, row->second.newest_commit);
       if (!commit) return tl::make_unexpected(commit.error());
-      print(*commit, row->first, row->second);
+      name_width_ = std::max(name_width_, display_name(*commit, row->first).size());
+      commits.push_back(*std::move(commit));
     }
+    if (!context_.json()) print_header();
+    for (std::size_t i = 0; i < rows.size(); ++i)
+      print(commits[i], rows[i]->first, rows[i]->second);
     return {};
   }
 
@@ -186,8 +190,9 @@ class Top {
                                    changes_ == 1 ? "" : "s", format_timestamp_ms(first_us_),
                                    format_timestamp_ms(last_us_)));
     TerminalLine(context_.out)
-        .write(Colour::kBold, by_path_ ? " CHANGES    PEAK/S  PATH                  TOP WRITER"
-                                       : " CHANGES    PEAK/S  WRITER                TOP PATH");
+        .write(Colour::kBold,
+               fmt::format(" CHANGES    PEAK/S  {:<{}}  {}", by_path_ ? "PATH" : "CLIENT",
+                           name_width_, by_path_ ? "TOP CLIENT" : "TOP PATH"));
     context_.out.write("\n");
   }
 
@@ -216,7 +221,7 @@ class Top {
     }
     TerminalLine line(context_.out);
     line.write(Colour::kNone, fmt::format("{:>8}  {:>8}  ", tally.changes, tally.peak));
-    line.write(Colour::kCyan, fmt::format("{:<20}", display_name(commit, key)));
+    line.write(Colour::kCyan, fmt::format("{:<{}}", display_name(commit, key), name_width_));
     line.write(Colour::kNone, "  " + display_name(commit, top_key));
     context_.out.write("\n");
   }
@@ -226,6 +231,7 @@ class Top {
   const reader::Repository& repository_;
   reader::VmLabels labels_;
   bool by_path_;
+  std::size_t name_width_ = 20;  ///< width of the CLIENT or PATH column; grows to fit
   Tallies tallies_;
   /// The writer_key() of each guest at the current position of the walk.
   std::unordered_map<DomId, std::string> guests_;
