@@ -39,7 +39,7 @@ std::string summarize(const HistoryCommit& commit, const std::vector<CommitReque
       std::all_of(requests.begin(), requests.end(),
                   [&](const CommitRequest& request) { return request.op == requests.front().op; });
   if (all_same_op) return requests.front().op;
-  return commit.trailer("Transaction").empty() ? "several" : "transaction";
+  return commit.trailer("Transaction").empty() ? "mixed" : "transaction";
 }
 
 }  // namespace

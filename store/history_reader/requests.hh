@@ -26,7 +26,7 @@ struct CommitRequests {
   bool complete = true;  ///< False if the commit's request list is truncated.
 
   /// Classifies the commit as a whole:
-  /// - the common `op` of all requests, or "transaction" or "several" if they differ;
+  /// - the common `op` of all requests, or "transaction" or "mixed" if they differ;
   /// - "split", "snapshot" or "gap" for a bookkeeping commit;
   /// - "introduced", "shutdown", "resumed", "uuid-changed" or "released" for a domain event;
   /// - "" if none of these applies.

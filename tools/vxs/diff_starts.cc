@@ -251,7 +251,7 @@ int diff_starts(Context& context, const DiffOptions& options) {
     }
   }
   context.out.flush();
-  if (differences.empty()) std::cerr << "vxs: no differences between the two starts\n";
+  if (differences.empty()) std::cerr << "no differences between the two starts\n";
   return kExitOk;
 }
 

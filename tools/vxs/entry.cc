@@ -34,10 +34,6 @@ Json process_json(std::string_view process) {
           {"command", or_null(store::process_field(process, "command"))}};
 }
 
-Json op_json(std::string_view summary) {
-  return summary == "several" ? Json("mixed") : or_null(snake_case(summary));
-}
-
 Json conflict_json(const reader::HistoryCommit& commit) {
   const auto cause = reader::conflict_cause(commit);
   if (!cause) return {};
@@ -190,7 +186,7 @@ reader::ReadResult<Json> entry_json(const reader::Repository& repository,
             {"description", summary.description},
             {"domid", or_null(reader::domain_of(commit))},
             {"connection", or_null(connection.id)},
-            {"op", op_json(requests.summary)},
+            {"op", or_null(snake_case(requests.summary))},
             {"paths", std::move(paths)},
             {"transaction", or_null(commit.number("Transaction"))},
             {"conflicts_with", conflict_json(commit)},

@@ -135,7 +135,7 @@ void list_keys(const reader::HistoryCommit& commit, const store::MessageParts& p
     summary.heading = first.names.front() + (first.is_frontend ? " frontend" : " backend");
     summary.description = summary.heading + ' ' + summary.description;
   } else {
-    summary.heading = fmt::format("{} key{}", actions.size(), actions.size() == 1 ? "" : "s");
+    summary.heading = fmt::format("{} node{}", actions.size(), actions.size() == 1 ? "" : "s");
   }
 }
 

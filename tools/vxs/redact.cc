@@ -41,7 +41,7 @@ reader::ReadResult<std::string> resolve_pattern(const Context& context, const st
 void show_progress(std::uint64_t done, std::uint64_t total, std::uint64_t& last_tenths) {
   const std::uint64_t tenths = 10 * done / std::max<std::uint64_t>(1, total);
   if (std::exchange(last_tenths, tenths) == tenths) return;
-  std::cerr << fmt::format("vxs: rewriting the history: {} of about {}\n", store::format_size(done),
+  std::cerr << fmt::format("rewriting the history: {} of about {}\n", store::format_size(done),
                            store::format_size(total));
 }
 

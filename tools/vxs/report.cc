@@ -43,6 +43,19 @@ std::string first_line(const std::string& file) {
   return line;
 }
 
+/// Returns PRETTY_NAME from os-release(5) without its quotes, or "" if it is missing.
+std::string os_name() {
+  constexpr std::string_view kKey = "PRETTY_NAME=";
+  std::ifstream stream("/etc/os-release");
+  for (std::string line; std::getline(stream, line);) {
+    if (!line.starts_with(kKey)) continue;
+    const std::string name = line.substr(kKey.size());
+    const bool is_quoted = name.starts_with('"') || name.starts_with('\'');
+    return is_quoted ? name.substr(1, name.size() - 2) : name;
+  }
+  return {};
+}
+
 std::vector<std::pair<std::string, std::string>> host_details() {
   utsname host{};
   uname(&host);
@@ -53,7 +66,7 @@ std::vector<std::pair<std::string, std::string>> host_details() {
   return {{"vxs", std::string(daemon::kVersion)},
           {"time", reader::format_utc_time(
                        std::chrono::duration_cast<std::chrono::microseconds>(now).count())},
-          {"system", first_line("/etc/os-release")},
+          {"system", os_name()},
           {"kernel", fmt::format("{} {} {}", host.sysname, host.release, host.machine)},
           {"xen", version.empty() ? "none" : version},
           {"boot", current_boot_id()}};

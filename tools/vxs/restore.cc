@@ -422,16 +422,15 @@ reader::ReadResult<std::optional<int>> try_restore(Context& context, const Resto
   print_steps(context, *steps, should_apply);
   for (const std::string& message : skipped) std::cerr << "vxs: " << printable(message) << '\n';
   if (steps->empty()) {
-    std::cerr << (skipped.empty()
-                      ? "vxs: nothing to restore: the nodes already match that revision\n"
-                      : "vxs: nothing else to restore\n");
+    std::cerr << (skipped.empty() ? "nothing to restore: the nodes already match that revision\n"
+                                  : "nothing else to restore\n");
   } else if (refused != 0 && !options.force) {
     std::cerr << "vxs: nothing was changed because "
               << quantity(static_cast<std::uint64_t>(refused), "node was", "nodes were")
               << " refused; restore a narrower path or use --force\n";
     return kExitFinding;
   } else if (!options.apply) {
-    std::cerr << "vxs: dry run, nothing was changed; use --apply to restore\n";
+    std::cerr << "dry run, nothing was changed; use --apply to restore\n";
   }
   return kExitOk;
 }
