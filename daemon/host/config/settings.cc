@@ -94,6 +94,7 @@ Config merge_after_crash(Config current, const Config& startup) {
   current.state_dir = startup.state_dir;
   current.journal_dir = startup.journal_dir;
   current.durability = startup.durability;
+  current.journal_max_bytes = std::max(current.journal_max_bytes, startup.journal_max_bytes);
   current.on_reboot = startup.on_reboot;
   current.preserve_connections = startup.preserve_connections;
   current.xen = startup.xen;

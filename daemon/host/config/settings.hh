@@ -45,7 +45,8 @@ struct ConfigError {
                                                          std::string_view text, Config& config);
 
 /// Returns the configuration for a daemon that is restarted after a crash: `current`, except that
-/// the settings that require a clean restart are taken from `startup`.
+/// the settings that require a clean restart are taken from `startup`, and journal-max-size is at
+/// least its value in `startup`.
 [[nodiscard]] Config merge_after_crash(Config current, const Config& startup);
 
 /// Applies command-line options to a Config; may be empty. Relative paths are resolved against the

@@ -115,6 +115,12 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
   EXPECT_EQ(names, in_example);
 }
 
+TEST_F(Reconfigure, CrashDoesNotReduceJournalMaxSize) {
+  const Config small = read("journal-max-size = '8M'\n");
+  const Config large = read("journal-max-size = '300M'\n");
+  EXPECT_EQ(config::merge_after_crash(small, large).journal_max_bytes, large.journal_max_bytes);
+}
+
 TEST_F(Reconfigure, ManPageListsSettingsThatRequireRestart) {
   const std::string page = source_file("tools/man/vxenstored.toml.5");
   const auto from = page.find("need a restart:");
