@@ -422,7 +422,7 @@ void queue_update_reply(swap::TakeoverResult& handover) {
 /// clients stay connected, so there is no socket to create and no process is waiting for READY.
 int take_over(int argc, char** argv, const config::Config& config,
               const swap::OxenstoredInvocation* oxenstored) {
-  VXS_CRASH_POINT("take-over-executed");
+  VXS_CRASH_POINT("takeover-executed");
   auto options = make_supervisor_options(argc, argv, config.daemonize);
   logging::start(config.daemonize ? logging::Target::kSyslog : logging::Target::kStandardError);
   daemon::set_log_level(config.log_level);
@@ -454,7 +454,7 @@ int take_over(int argc, char** argv, const config::Config& config,
     if (const auto removed = env->remove_file(handover->stream); !removed) {
       spdlog::warn("live update: {}", removed.error().what);
     }
-    VXS_CRASH_POINT("take-over-ended");
+    VXS_CRASH_POINT("takeover-ended");
   };
   const auto exit_status = supervisor::run(options);
   if (!exit_status) {

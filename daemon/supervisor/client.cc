@@ -126,7 +126,7 @@ process::StartResult<void> Client::receive_inherited_state(InheritedState& inher
       }
       kept_[message.name] = message.fd.get();
       inherited.descriptors.push_back({message.name, std::move(message.fd)});
-      VXS_CRASH_POINT("start-handed");
+      VXS_CRASH_POINT("start-fd-received");
     }
     if (message.type == MessageType::kStart) {
       inherited.starts = message.value;
@@ -250,7 +250,7 @@ process::StartResult<void> Client::hand_over(const HandoverPlan& plan) {
   if (!drain())
     return process::start_error(
         "cannot send the handover plan: the supervisor has exited or is not responding");
-  VXS_CRASH_POINT("swap-hand-over-sent");
+  VXS_CRASH_POINT("swap-handover-sent");
   return {};
 }
 
@@ -348,7 +348,7 @@ void Client::handle(Message& message) {
       if (line) spdlog::error("{}", *line);
       return release(message.name);
     }
-    VXS_CRASH_POINT("client-handed-over");
+    VXS_CRASH_POINT("client-fd-received");
     return callbacks_.accepted(std::move(message.name), std::move(message.fd));
   }
   if (message.type == MessageType::kFdNumber) {

@@ -14,7 +14,7 @@ namespace vxs::supervisor {
 
 /// Passes the kept descriptors across a supervisor re-exec. The value contains "NUMBER=NAME:" for
 /// each descriptor.
-inline constexpr const char* kKeptVariable = "VXENSTORED_SUPERVISOR_KEPT";
+inline constexpr const char* kKeptVariable = "VXENSTORED_SUPERVISOR_FDS";
 
 /// Owns descriptors by name. Each one is also stored with the service manager, so that it survives
 /// a supervisor crash. Not thread-safe.

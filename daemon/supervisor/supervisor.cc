@@ -239,7 +239,7 @@ void Supervisor::handle(Message& message) {
     case MessageType::kHandover:
       handover_plan_ = message.fd ? read_handover_plan(message.fd.get()) : std::nullopt;
       handover_invalid_ = !handover_plan_;
-      VXS_CRASH_POINT("supervisor-hand-over-read");
+      VXS_CRASH_POINT("supervisor-handover-read");
       return;
     case MessageType::kReexec:
       reexec_channel_ = std::move(message.fd);

@@ -71,9 +71,9 @@ bool Ring::consume(RingReader& reader, std::size_t count) {
   if (reader.cons() != slot.req_cons()) slot.set_ring_indices(reader.cons(), slot.rsp_prod());
   reader.read(buffer);
   slot.begin_consume(count);
-  VXS_CRASH_POINT("ring-taking");
+  VXS_CRASH_POINT("ring-receive-begun");
   reader.publish();
-  VXS_CRASH_POINT("ring-taken");
+  VXS_CRASH_POINT("ring-received");
   slot.finish_consume();
   needs_notify = true;
   last_available_ = 0;

@@ -97,7 +97,7 @@ void Session::handle(Server& server, const protocol::DecodeResult& frame) {
   } else {
     VXS_CRASH_POINT("request-begun");
     server.handle(connection, frame.header, frame.payload);
-    VXS_CRASH_POINT("request-carried-out");
+    VXS_CRASH_POINT("request-executed");
   }
   area_.end_request();
   if (!attached()) return;

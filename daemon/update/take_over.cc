@@ -67,13 +67,13 @@ class Takeover {
     if (auto locked = lock(); !locked) return tl::unexpected(locked.error());
     read_old_counters();
     if (auto read = read_state(*stream); !read) return tl::unexpected(read.error());
-    VXS_CRASH_POINT("take-over-stream-read");
+    VXS_CRASH_POINT("takeover-stream-read");
     if (auto filled = fill_area(); !filled) return tl::unexpected(filled.error());
-    VXS_CRASH_POINT("take-over-area-filled");
+    VXS_CRASH_POINT("takeover-area-filled");
     if (auto written = write_state(); !written) return tl::unexpected(written.error());
-    VXS_CRASH_POINT("take-over-state-written");
+    VXS_CRASH_POINT("takeover-state-written");
     keep_descriptors();
-    VXS_CRASH_POINT("take-over-descriptors-kept");
+    VXS_CRASH_POINT("takeover-descriptors-kept");
     return std::move(result_);
   }
 

@@ -66,7 +66,7 @@ IoResult<void> BatchWriter::open(const SegmentOpening& opening) {
       store_->discard(std::exchange(next_, nullptr));
       return written;
     }
-    VXS_CRASH_POINT("start-batch-carried");
+    VXS_CRASH_POINT("start-batch-copied");
     write_offset += kBatchOverhead + carried_over_.size();
   }
   if (auto switched = switch_to(std::exchange(next_, nullptr), opening, write_offset); !switched)

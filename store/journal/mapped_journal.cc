@@ -39,7 +39,7 @@ void MappedJournal::switch_to(std::shared_ptr<Segment> segment, const SegmentOpe
   write_offset_ = kSegmentHeaderBytes;
   prepare_at_ = size_ / 2;
   publish(base_, write_offset_);
-  VXS_CRASH_POINT("start-segment-entered");
+  VXS_CRASH_POINT("start-segment-opened");
 }
 
 void MappedJournal::start(const SegmentOpening& opening, StartMode /*mode*/) {

@@ -19,7 +19,7 @@ namespace {
 constexpr char kReady = 'R';
 constexpr char kFailed = 'F';
 
-constexpr const char* kModeVariable = "VXENSTORED_FORM";
+constexpr const char* kModeVariable = "VXENSTORED_MODE";
 constexpr const char* kDaemonMode = "daemon";
 
 void write_all(int fd, std::string_view bytes) noexcept {
@@ -75,8 +75,8 @@ std::string describe_exit() {
 }  // namespace
 
 bool is_daemon_mode() noexcept {
-  const char* form = std::getenv(kModeVariable);
-  return form != nullptr && std::string_view(form) == kDaemonMode;
+  const char* mode = std::getenv(kModeVariable);
+  return mode != nullptr && std::string_view(mode) == kDaemonMode;
 }
 
 void set_daemon_mode() { ::setenv(kModeVariable, kDaemonMode, 1); }

@@ -74,7 +74,7 @@ class HandoverExec : public testing::Test {
 TEST_F(HandoverExec, PassesOnlyListedDescriptorsAndResetsProcessState) {
   const int passed = ::open("/dev/null", O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   const int other = ::open("/dev/null", O_RDONLY | O_CLOEXEC);
-  ::setenv("VXENSTORED_FORM", "daemon", 1);
+  ::setenv("VXENSTORED_MODE", "daemon", 1);
   const std::string script = "test -e /proc/$$/fd/" + std::to_string(passed) +
                              " || exit 1; test -e /proc/$$/fd/" + std::to_string(other) +
                              " && exit 2; env | grep -q VXENSTORED_ && exit 3; "
@@ -82,7 +82,7 @@ TEST_F(HandoverExec, PassesOnlyListedDescriptorsAndResetsProcessState) {
                              "grep -q 'flags:.*0100000' /proc/$$/fdinfo/" +
                              std::to_string(passed) + " || exit 5; exit 42";
   EXPECT_EQ(exec_in_child(script, {.descriptors = {"it"}}, passed), 42);
-  ::unsetenv("VXENSTORED_FORM");
+  ::unsetenv("VXENSTORED_MODE");
   ::close(passed);
   ::close(other);
 }

@@ -388,7 +388,7 @@ TEST_F(HotSwapUnderSystemd, ClientsSurviveSupervisorCrashDuringHotSwap) {
   ASSERT_EQ(conn->call(support::kWatch, zstrings({"/w", "t"})).error(), "");
   ASSERT_EQ(conn->drain().size(), 1U);
   for (const std::string point : {"supervisor-hold-read", "supervisor-held",
-                                  "supervisor-hand-over-read", "supervisor-handover-started"}) {
+                                  "supervisor-handover-read", "supervisor-handover-started"}) {
     SCOPED_TRACE(point);
     const auto trigger = client();
     ASSERT_EQ(conn->call(support::kWrite, zstrings({"/w"}) + point).error(), "");

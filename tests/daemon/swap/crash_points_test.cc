@@ -46,7 +46,7 @@ TEST_F(SwapCrashPoints, H5_DaemonCrashesAtEachHandoverStep) {
     WireClient requester = client();
     request_update(requester, stock_binary());
     const std::string reply_text = update_reply(requester);
-    if (point == "swap-hand-over-sent") {
+    if (point == "swap-handover-sent") {
       EXPECT_EQ(reply_text, "OK");
       EXPECT_EQ(program(), stock_binary());
       EXPECT_THAT(children(), IsEmpty());
@@ -67,7 +67,7 @@ TEST_F(SwapCrashPoints, H5_DaemonCrashesAtEachHandoverStep) {
 TEST_F(SwapCrashPoints, H5_DaemonIsKilledAtEachSupervisorHandoverStep) {
   swap_to_vxenstored();
   for (const std::string point :
-       {"supervisor-hold-read", "supervisor-held", "supervisor-hand-over-read"}) {
+       {"supervisor-hold-read", "supervisor-held", "supervisor-handover-read"}) {
     SCOPED_TRACE(point);
     start_requests();
     WireClient requester = client();
@@ -79,7 +79,7 @@ TEST_F(SwapCrashPoints, H5_DaemonIsKilledAtEachSupervisorHandoverStep) {
       // The daemon may have exited already if it has sent the handover plan.
       for (const pid_t daemon : children()) (void)::kill(daemon, SIGKILL);
     }
-    const bool handed_over = point == "supervisor-hand-over-read";
+    const bool handed_over = point == "supervisor-handover-read";
     EXPECT_EQ(update_reply(requester), handed_over ? "OK" : kNoSession);
     EXPECT_EQ(program(), handed_over ? stock_binary() : our_exe());
     expect_clients_unaffected();
@@ -92,7 +92,7 @@ TEST_F(SwapCrashPoints, H5_DaemonIsKilledAtEachSupervisorHandoverStep) {
 TEST_F(SwapCrashPoints, Bug_SupervisorIsKilledAtEachDaemonHandoverStep) {
   swap_to_vxenstored();
   for (const auto& point : crash_points_for(DocumentedCrashPoint::Phase::kHandover)) {
-    if (point == "swap-hand-over-sent") continue;  // Both are about to be replaced.
+    if (point == "swap-handover-sent") continue;  // Both are about to be replaced.
     SCOPED_TRACE(point);
     start_requests();
     const pid_t supervisor = published_pid();
@@ -219,7 +219,7 @@ TEST_P(SupervisorDuringHandover, H5_CrashHasDocumentedOutcome) {
     std::filesystem::permissions(file, std::filesystem::perms::owner_all);
   }
   WireClient requester = client();
-  if (point == "supervisor-hand-over-read") {
+  if (point == "supervisor-handover-read") {
     // Kill the supervisor only after the daemon has exited. Otherwise the daemon would respawn it.
     const pid_t daemon = children().front();
     CrashPointTracer suspension(pid(), our_exe(), addresses(point),
@@ -238,7 +238,7 @@ TEST_P(SupervisorDuringHandover, H5_CrashHasDocumentedOutcome) {
 constexpr CrashCase kHandoverCrashes[] = {
     {"supervisor-hold-read", Preserved::kAll},
     {"supervisor-held", Preserved::kAll},
-    {"supervisor-hand-over-read", Preserved::kJournal},
+    {"supervisor-handover-read", Preserved::kJournal},
     {"supervisor-handover-started", Preserved::kJournal},
     {"supervisor-exec-prepared", Preserved::kJournal},
     {"supervisor-renamed", Preserved::kStream},
@@ -265,20 +265,20 @@ TEST_P(SupervisorDuringTakeover, H7_CrashHasDocumentedOutcome) {
 // The crash points of the takeover itself, of the checkpoint that it writes, and of the supervisor
 // while it starts the daemon.
 constexpr CrashCase kTakeoverCrashes[] = {
-    {"take-over-executed", Preserved::kStream},
-    {"take-over-stream-read", Preserved::kStream},
-    {"take-over-area-filled", Preserved::kStream},
+    {"takeover-executed", Preserved::kStream},
+    {"takeover-stream-read", Preserved::kStream},
+    {"takeover-area-filled", Preserved::kStream},
     {"checkpoint-written", Preserved::kStream},
     {"checkpoint-renamed", Preserved::kJournal},
-    {"take-over-state-written", Preserved::kJournal},
-    {"take-over-descriptors-kept", Preserved::kJournal},
+    {"takeover-state-written", Preserved::kJournal},
+    {"takeover-descriptors-kept", Preserved::kJournal},
     {"supervisor-restarting", Preserved::kJournal},
     {"supervisor-forked", Preserved::kJournal},
     {"supervisor-sending-fd", Preserved::kJournal},
     {"supervisor-keep-read", Preserved::kAll},
     {"supervisor-kept", Preserved::kAll},
     {"supervisor-ready", Preserved::kAll},
-    {"take-over-ended", Preserved::kAll},
+    {"takeover-ended", Preserved::kAll},
 };
 INSTANTIATE_TEST_SUITE_P(Points, SupervisorDuringTakeover, testing::ValuesIn(kTakeoverCrashes),
                          test_name);
