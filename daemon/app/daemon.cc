@@ -14,12 +14,12 @@
 #include "daemon/app/host.hh"
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/log_commands.hh"
-#include "daemon/app/plural.hh"
 #include "daemon/host/config/values.hh"
 #include "daemon/host/version.hh"
 #include "daemon/server/control_quota.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/crash_point.hh"
+#include "store/plural.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -208,8 +208,8 @@ process::StartResult<void> Daemon::recover_domains() {
             std::strerror(watching.error())),
         watching.error());
   }
-  spdlog::info("serving {} for {}", plural(rings_->ring_count(), "ring"),
-               plural(live_domains->size(), "domain"));
+  spdlog::info("serving {} for {}", store::plural(rings_->ring_count(), "ring"),
+               store::plural(live_domains->size(), "domain"));
   return {};
 }
 

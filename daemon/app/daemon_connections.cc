@@ -8,10 +8,10 @@
 #include <utility>
 
 #include "daemon/app/daemon.hh"
-#include "daemon/app/plural.hh"
 #include "daemon/host/version.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/crash_point.hh"
+#include "store/plural.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -47,7 +47,7 @@ process::StartResult<void> Daemon::open_connections(supervisor::InheritedState& 
     save_poison_request(connection, header, payload, exit_cause);
   });
   if (sessions_->restarts() != 0) {
-    spdlog::info("restoring {} after {}", plural(sessions_->open_count(), "connection"),
+    spdlog::info("restoring {} after {}", store::plural(sessions_->open_count(), "connection"),
                  exit_cause);
   }
   return {};
@@ -65,7 +65,7 @@ void Daemon::restore_rings() {
         "cannot read the ring state saved by the previous daemon: guests lose their open "
         "transactions and their unread replies and watch events");
   } else if (*restored > 0) {
-    spdlog::info("restored {} saved by the previous daemon", plural(*restored, "ring"));
+    spdlog::info("restored {} saved by the previous daemon", store::plural(*restored, "ring"));
   }
 }
 
@@ -77,7 +77,7 @@ void Daemon::resume_connections() {
     spdlog::error(
         "closing {} because the previous state is lost; restart any client that does not reconnect "
         "automatically",
-        plural(closed, "connection"));
+        store::plural(closed, "connection"));
   }
   if (rings_) rings_->resume();
   sockets_->resume(recovered_.report);

@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "daemon/app/daemon.hh"
-#include "daemon/app/plural.hh"
 #include "store/byte_size.hh"
 #include "store/crash_point.hh"
+#include "store/plural.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -241,13 +241,13 @@ std::string Daemon::save_rings() {
   if (saved.lost_events != 0) {
     spdlog::warn(
         "in-flight guest data exceeds {}: dropping the unread watch events of {}, largest first",
-        store::format_size(store::kMaxRingsBytes), plural(saved.lost_events, "guest"));
+        store::format_size(store::kMaxRingsBytes), store::plural(saved.lost_events, "guest"));
   }
   if (saved.omitted != 0) {
     spdlog::warn(
         "in-flight guest data exceeds the limit: dropping the open transactions and unread replies "
         "of {}, largest first",
-        plural(saved.omitted, "guest"));
+        store::plural(saved.omitted, "guest"));
   }
   return std::move(saved.bytes);
 }

@@ -23,7 +23,6 @@
 #include "daemon/app/host.hh"
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/listener.hh"
-#include "daemon/app/plural.hh"
 #include "daemon/app/reconfigure.hh"
 #include "daemon/app/saved_configuration.hh"
 #include "daemon/app/start_times.hh"
@@ -44,6 +43,7 @@
 #include "daemon/update/update_marker.hh"
 #include "daemon/xen/domain_list.hh"
 #include "store/crash_point.hh"
+#include "store/plural.hh"
 
 namespace {
 
@@ -180,9 +180,8 @@ void log_ready(daemon::Server& server, const config::Config& config) {
   const auto introduced =
       std::ranges::count_if(domains.ids(), [&](DomId domid) { return domains.introduced(domid); });
   spdlog::info("vxenstored {} ready: {}, {}, socket {}", daemon::kVersion,
-               daemon::plural(server.head().tree().node_count(), "node"),
-               daemon::plural(static_cast<std::uint64_t>(introduced), "domain"),
-               config.socket_path);
+               store::plural(server.head().tree().node_count(), "node"),
+               store::plural(static_cast<std::uint64_t>(introduced), "domain"), config.socket_path);
 }
 
 /// Starts and runs the daemon, and returns the exit status. Start-up errors are reported through

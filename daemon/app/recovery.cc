@@ -8,10 +8,10 @@
 
 #include "daemon/app/checkpoint_scheduler.hh"
 #include "daemon/app/initial_tree.hh"
-#include "daemon/app/plural.hh"
 #include "daemon/update/from_oxenstored.hh"
 #include "daemon/update/take_over.hh"
 #include "store/byte_size.hh"
+#include "store/plural.hh"
 
 namespace vxs::daemon {
 
@@ -50,8 +50,8 @@ process::StartResult<RecoveredState> Recovery::run() {
         dump_file);
   }
   spdlog::info("recovered {} at #{} (checkpoint #{}, {} replayed, {} truncated)",
-               plural(state_.head->tree().node_count(), "node"), report.last_seq,
-               report.checkpoint_seq, plural(report.records_replayed, "record"),
+               store::plural(state_.head->tree().node_count(), "node"), report.last_seq,
+               report.checkpoint_seq, store::plural(report.records_replayed, "record"),
                store::format_size(report.bytes_truncated));
   return std::move(state_);
 }

@@ -8,6 +8,7 @@
 
 #include "protocol/ring_page.hh"
 #include "store/byte_size.hh"
+#include "store/plural.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -38,10 +39,6 @@ constexpr std::int64_t kStrikeResetUs = 30'000'000;
 constexpr std::int64_t kMaxThrottleUs = 2'000'000;
 
 std::int64_t as_signed(std::uint64_t bytes) { return static_cast<std::int64_t>(bytes); }
-
-std::string format_event_count(std::size_t count) {
-  return fmt::format("{} watch event{}", count, count == 1 ? "" : "s");
-}
 
 // Coalescing rewrites the whole queue, so it is deferred until it can free a fixed fraction of the
 // queue. This keeps the amortised cost per event constant. At a memory limit the fraction is small,
@@ -167,7 +164,7 @@ void Backpressure::coalesce_flood(Connection& watcher, std::span<const EventSour
   const DomId domid = gone ? kDomIdInvalid : guest->second->caller().domid;
   warn(Warning::kFlood,
        fmt::format("coalesced {} that {} caused for {}; other domains' events are unaffected",
-                   format_event_count(count),
+                   store::plural(count, "watch event"),
                    gone ? "a destroyed domain" : fmt::format("domain {}", domid),
                    watcher.describe()));
   // Do not blame the writing domain for a backlog that a guest caused through its own watches or by
@@ -184,7 +181,7 @@ void Backpressure::coalesce_host_events(Connection& watcher) {
   losses_.coalesced += count;
   warn(Warning::kQueueLimit, fmt::format("coalesced {} for {}: its unread events reached "
                                          "the limit of {}",
-                                         format_event_count(count), watcher.describe(),
+                                         store::plural(count, "watch event"), watcher.describe(),
                                          store::format_size(max_event_bytes_)));
   if (!watcher.account) record_missed(watcher, count);
 }
@@ -335,9 +332,9 @@ void Backpressure::expire(const Backlog& backlog, std::int64_t now_us) {
   if (count == 0) return;
   losses_.expired += count;
   wake_(watcher);
-  warn(Warning::kExpired,
-       fmt::format("dropped {} for domain {}: it has not read its ring for {} s",
-                   format_event_count(count), watcher.caller().domid, watch_event_us_ / 1'000'000));
+  warn(Warning::kExpired, fmt::format("dropped {} for domain {}: it has not read its ring for {} s",
+                                      store::plural(count, "watch event"), watcher.caller().domid,
+                                      watch_event_us_ / 1'000'000));
 }
 
 // Dropped events are reported to the administrator only if the guest is reading its ring, because

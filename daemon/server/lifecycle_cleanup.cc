@@ -7,6 +7,7 @@
 
 #include "daemon/server/lifecycle.hh"
 #include "daemon/server/server.hh"
+#include "store/plural.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -210,10 +211,10 @@ void Lifecycle::clean_up_unknown_domains() {
       unknown_cleanup_pending_ = true;
       continue;
     }
-    server_.observer().warn(fmt::format(
-        "removed {} orphaned node{} of dom{}: the domain is not in the recovered state, and "
-        "/local/domain/{}/vm does not match a running domain with this domid",
-        count, count == 1 ? "" : "s", domid, domid));
+    server_.observer().warn(
+        fmt::format("removed {} of dom{}: the domain is not in the recovered state, and "
+                    "/local/domain/{}/vm does not match a running domain with this domid",
+                    store::plural(count, "orphaned node"), domid, domid));
   }
 }
 

@@ -8,6 +8,7 @@
 
 #include "daemon/server/lifecycle.hh"
 #include "daemon/server/server.hh"
+#include "store/plural.hh"
 #include "store/toolstack_nodes.hh"
 
 namespace vxs::daemon {
@@ -98,11 +99,11 @@ void Lifecycle::adopt_unknown_domains(std::span<const DomainInfo> domain_list) {
   }
   if (count == 0) return;
   server_.observer().warn(fmt::format(
-      "adopted {} running domain{} missing from the recovered state (the journal may have been "
+      "adopted {} missing from the recovered state (the journal may have been "
       "lost). Domains whose handle matches the tree keep their nodes and rings, but their watches "
       "and those of the host kernel are lost. To restore the watches, migrate, restore or reboot "
       "each guest, and reboot the host",
-      count, count == 1 ? "" : "s"));
+      store::plural(count, "running domain")));
 }
 
 const NodeIndex& Lifecycle::nodes() {

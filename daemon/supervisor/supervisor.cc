@@ -18,6 +18,7 @@
 #include "daemon/host/process/crash_record.hh"
 #include "daemon/host/process/signals.hh"
 #include "store/crash_point.hh"
+#include "store/plural.hh"
 
 namespace vxs::supervisor {
 namespace {
@@ -103,8 +104,8 @@ Supervisor::Supervisor(const Options& options, Binary binary, process::Descripto
   std::vector<KeptDescriptor> passed;
   manager_ = ServiceManager::from_environment(passed);
   if (!passed.empty()) {
-    spdlog::info("supervisor: restored {} descriptor{} from the service manager", passed.size(),
-                 passed.size() == 1 ? "" : "s");
+    spdlog::info("supervisor: restored {} from the service manager",
+                 store::plural(passed.size(), "descriptor"));
   }
   kept_.adopt_stored(std::move(passed));
   for (const auto& [name, fd] : options_.inherited) {
@@ -325,8 +326,8 @@ void Supervisor::handle_exit() {
   previous_status_ = status;
   spdlog::error(
       "supervisor: daemon (pid {}) exited unexpectedly ({}); clients stay connected ({} "
-      "descriptor{} kept); restarting{}",
-      pid, describe_status(status), kept_.all().size(), kept_.all().size() == 1 ? "" : "s",
+      "kept); restarting{}",
+      pid, describe_status(status), store::plural(kept_.all().size(), "descriptor"),
       backoff_ == 0ms ? std::string() : " in " + std::to_string(backoff_.count()) + " ms");
   schedule_restart();
 }

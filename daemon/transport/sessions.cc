@@ -13,6 +13,7 @@
 
 #include "daemon/supervisor/message.hh"
 #include "store/crash_point.hh"
+#include "store/plural.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -185,8 +186,8 @@ std::map<std::uint64_t, process::Descriptor> Sessions::take_new_clients() {
     ++lost;
   }
   if (lost > 0)
-    spdlog::warn("closing {} connection{}: session state was lost in the restart", lost,
-                 lost == 1 ? "" : "s");
+    spdlog::warn("closing {}: session state was lost in the restart",
+                 store::plural(lost, "connection"));
   return new_clients;
 }
 

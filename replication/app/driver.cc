@@ -10,6 +10,7 @@
 #include "replication/app/os.hh"
 #include "replication/app/status_file.hh"
 #include "store/byte_size.hh"
+#include "store/plural.hh"
 
 namespace vxs::replication {
 namespace {
@@ -115,8 +116,8 @@ class Loop {
     leader_.on_fence_result(now(), host_.fence(fence.previous_leader));
   }
   void execute(const Install& install) {
-    spdlog::info("restored the journal from etcd up to #{} ({} {}, {})", install.restored.seq,
-                 install.restored.files, install.restored.files == 1 ? "file" : "files",
+    spdlog::info("restored the journal from etcd up to #{} ({}, {})", install.restored.seq,
+                 store::plural(install.restored.files, "file"),
                  store::format_size(install.restored.bytes));
     if (const auto installed = host_.install(); !installed)
       return exit_with_error(installed.error());

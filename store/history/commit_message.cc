@@ -6,6 +6,7 @@
 #include "protocol/escape.hh"
 #include "store/history/subject.hh"
 #include "store/history/time_text.hh"
+#include "store/plural.hh"
 
 namespace vxs::store {
 namespace {
@@ -217,7 +218,7 @@ void append_more_requests(std::string& out, std::size_t count) {
 std::string make_aggregate_message(const AggregateParts& parts) {
   const MessageParts& first = parts.first;
   std::string out = parts.single_domain ? vm_label(first, first.origin.domid) : "multiple domains";
-  out += ": aggregate " + format_count(parts.count, "request") + " (over history quota), " +
+  out += ": aggregate " + plural(parts.count, "request") + " (over history quota), " +
          summarise_nodes(first) + "\n\n";
   append_seq_and_time(out, "After-Seq", parts.after_seq, parts.last_us);
   append_trailer(
@@ -286,7 +287,7 @@ bool is_boundary_commit(std::string_view message) noexcept {
 std::string make_snapshot_message(const SnapshotParts& parts) {
   std::string out;
   if (parts.gap_from != 0) {
-    out = "gap: " + format_count(parts.changes, "change") + " missing (" +
+    out = "gap: " + plural(parts.changes, "change") + " missing (" +
           format_seq_range(parts.gap_from, parts.gap_to) + ')';
     if (!parts.reason.empty()) out += ": " + protocol::escaped(parts.reason);
   } else {

@@ -7,6 +7,7 @@
 #include "protocol/escape.hh"
 #include "store/history/change_description.hh"
 #include "store/history/xen_path.hh"
+#include "store/plural.hh"
 
 namespace vxs::store {
 namespace {
@@ -177,10 +178,6 @@ std::string vm_label(const MessageParts& parts, DomId domid) {
   return vm_label(name, domid);
 }
 
-std::string format_count(std::uint64_t count, std::string_view noun) {
-  return std::to_string(count).append(" ").append(noun).append(count == 1 ? "" : "s");
-}
-
 std::string format_seq_range(Seq first, Seq last) {
   return '#' + std::to_string(first) + "..#" + std::to_string(last);
 }
@@ -200,7 +197,7 @@ std::string summarise_nodes(const MessageParts& parts, bool follows_actor) {
   const std::string_view common = common_directory(paths);
   if (paths.size() == 1) return "1 node" + format_under(common);
   if (is_specific(common)) {
-    return format_count(paths.size(), "node") + describe_directory(parts, common, follows_actor);
+    return plural(paths.size(), "node") + describe_directory(parts, common, follows_actor);
   }
   // Group the paths by VM or, if they belong to none, by their first two components.
   struct Group {
@@ -227,7 +224,7 @@ std::string summarise_nodes(const MessageParts& parts, bool follows_actor) {
   std::string text;
   std::size_t remaining = paths.size();
   if (largest.front()->paths.size() == 1) {
-    text = format_count(remaining, "node") + ':';
+    text = plural(remaining, "node") + ':';
     for (std::size_t i = 0; i < kMaxListed; ++i) {
       text += (i == 0 ? " " : ", ") + subject_path(largest[i]->paths.front(), parts);
     }
@@ -238,8 +235,7 @@ std::string summarise_nodes(const MessageParts& parts, bool follows_actor) {
   for (std::size_t i = 0; i < largest.size() && i < kMaxListed; ++i) {
     const Group& group = *largest[i];
     remaining -= group.paths.size();
-    text += i == 0 ? format_count(group.paths.size(), "node")
-                   : ", " + std::to_string(group.paths.size());
+    text += i == 0 ? plural(group.paths.size(), "node") : ", " + std::to_string(group.paths.size());
     text += group.domid ? " of " + vm_label(parts, *group.domid)
                         : format_under(common_directory(group.paths));
   }
@@ -255,7 +251,7 @@ std::string make_subject(const MessageParts& parts) {
 
 std::string squashed_subject(std::string_view actor, std::size_t count, Seq last,
                              const MessageParts& first) {
-  return std::string(actor) + ": squash " + format_count(count, "commit") + " (" +
+  return std::string(actor) + ": squash " + plural(count, "commit") + " (" +
          format_seq_range(first.seq, last) + "), " + summarise_nodes(first);
 }
 

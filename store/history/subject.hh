@@ -24,8 +24,6 @@ inline constexpr std::string_view kEllipsis = "…";
 /// As above, with the name that the VM has in this commit. Domain 0 is always "dom0".
 [[nodiscard]] std::string vm_label(const MessageParts& parts, DomId domid);
 
-/// Returns "1 node" or "2 nodes".
-[[nodiscard]] std::string format_count(std::uint64_t count, std::string_view noun);
 /// Returns "#1235..#1250".
 [[nodiscard]] std::string format_seq_range(Seq first, Seq last);
 

@@ -3,6 +3,7 @@
 #include <string>
 #include <string_view>
 
+#include "store/plural.hh"
 #include "store/toolstack_nodes.hh"
 
 namespace vxs::store::migration {
@@ -51,8 +52,7 @@ class ImportFinaliser {
     }
     imported_.connections = std::move(remaining);
     if (sockets != 0) {
-      add_note(imported_, "dropped " + std::to_string(sockets) +
-                              (sockets == 1 ? " socket connection" : " socket connections"));
+      add_note(imported_, "dropped " + plural(sockets, "socket connection"));
     }
   }
 

@@ -8,6 +8,7 @@
 #include "protocol/escape.hh"
 #include "protocol/migration/dump_reader.hh"
 #include "protocol/path.hh"
+#include "store/plural.hh"
 
 namespace vxs::store::migration {
 namespace {
@@ -309,8 +310,7 @@ class Importer {
   void finish() {
     remove_default_quotas();
     if (transactions_ != 0) {
-      add_note("discarded " + std::to_string(transactions_) +
-               (transactions_ == 1 ? " open transaction" : " open transactions"));
+      add_note("discarded " + plural(transactions_, "open transaction"));
     }
     // Clear targets that no longer exist.
     for (auto& [domid, state] : out_.system.domains) {

@@ -10,6 +10,7 @@
 #include "store/history/xen_path.hh"
 #include "store/history_reader/change_log.hh"
 #include "store/history_reader/requests.hh"
+#include "store/plural.hh"
 #include "tools/vxs/entry.hh"
 
 namespace vxs::tools {
@@ -135,7 +136,7 @@ void list_keys(const reader::HistoryCommit& commit, const store::MessageParts& p
     summary.heading = first.names.front() + (first.is_frontend ? " frontend" : " backend");
     summary.description = summary.heading + ' ' + summary.description;
   } else {
-    summary.heading = fmt::format("{} node{}", actions.size(), actions.size() == 1 ? "" : "s");
+    summary.heading = store::plural(actions.size(), "node");
   }
 }
 

@@ -6,6 +6,7 @@
 
 #include "daemon/server/connection.hh"
 #include "store/migration/export_state.hh"
+#include "store/plural.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/daemon_status.hh"
@@ -76,10 +77,11 @@ void print(Context& context, const ExportOptions& options, Seq seq,
   }
   context.out.write(fmt::format(
       "Exported {}, {}, {} and {} at #{} to {} (stream version {}); {} not exported\n",
-      quantity(exported.nodes, "node"), quantity(exported.connections, "ring"),
-      quantity(exported.watches, "watch", "watches"), quantity(exported.domains, "domain"), seq,
+      store::plural(exported.nodes, "node"), store::plural(exported.connections, "ring"),
+      store::plural(exported.watches, "watch", "watches"),
+      store::plural(exported.domains, "domain"), seq,
       options.file == "-" ? "standard output" : options.file, options.version,
-      quantity(exported.losses.size(), "item")));
+      store::plural(exported.losses.size(), "item")));
 }
 
 }  // namespace

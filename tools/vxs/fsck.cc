@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "store/history_reader/check.hh"
+#include "store/plural.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/exit_code.hh"
@@ -50,11 +51,11 @@ class ProblemReporter {
     } else {
       if (problem_count_ > kMaxPrinted)
         print_note(fmt::format("... and {} more", problem_count_ - kMaxPrinted));
-      print_note(
-          fmt::format("history: {}, {}, {}, {}: {} found", quantity(counts.commits, "commit"),
-                      quantity(counts.conflicts, "failed transaction"),
-                      quantity(counts.trees, "tree"), quantity(counts.blobs, "value"),
-                      problem_count_ == 0 ? "no problems" : quantity(problem_count_, "problem")));
+      print_note(fmt::format(
+          "history: {}, {}, {}, {}: {} found", store::plural(counts.commits, "commit"),
+          store::plural(counts.conflicts, "failed transaction"),
+          store::plural(counts.trees, "tree"), store::plural(counts.blobs, "value"),
+          problem_count_ == 0 ? "no problems" : store::plural(problem_count_, "problem")));
     }
     return problem_count_ == 0 ? kExitOk : kExitFinding;
   }
@@ -89,10 +90,10 @@ reader::ReadResult<bool> check_journal(const std::string& directory, const Locat
   }
   for (const std::string& note : loaded->notes) reporter.print_note("journal: " + note);
   reporter.print_note(fmt::format("journal: {} and {} at #{} (checkpoint at #{} plus {}) in {}",
-                                  quantity(state.tree().node_count(), "node"),
-                                  quantity(loaded->system.domains.size(), "domain"),
+                                  store::plural(state.tree().node_count(), "node"),
+                                  store::plural(loaded->system.domains.size(), "domain"),
                                   loaded->last_seq, loaded->checkpoint_seq,
-                                  quantity(loaded->records_replayed, "record"), directory));
+                                  store::plural(loaded->records_replayed, "record"), directory));
   return true;
 }
 

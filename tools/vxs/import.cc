@@ -18,6 +18,7 @@
 #include "store/journal/checkpoint.hh"
 #include "store/migration/finalise_import.hh"
 #include "store/migration/import_state.hh"
+#include "store/plural.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/exit_code.hh"
@@ -142,9 +143,10 @@ void print(Context& context, const std::string& directory,
     context.out.write(note + "\n");
   }
   context.out.write(fmt::format(
-      "Imported {}, {}, {} and {} into {} (stream version {})\n", quantity(imported.nodes, "node"),
-      quantity(imported.connections.size(), "ring"), quantity(imported.watches, "watch", "watches"),
-      quantity(imported.system.domains.size(), "domain"), directory, version));
+      "Imported {}, {}, {} and {} into {} (stream version {})\n",
+      store::plural(imported.nodes, "node"), store::plural(imported.connections.size(), "ring"),
+      store::plural(imported.watches, "watch", "watches"),
+      store::plural(imported.system.domains.size(), "domain"), directory, version));
 }
 
 }  // namespace

@@ -68,12 +68,6 @@ std::string printable(std::string_view text) {
   return out;
 }
 
-std::string quantity(std::uint64_t count, std::string_view noun, std::string_view plural) {
-  const std::string text = std::to_string(count) + ' ';
-  if (count == 1) return text + std::string(noun);
-  return text + (plural.empty() ? std::string(noun) + 's' : std::string(plural));
-}
-
 Output::Output(ColourMode mode, int fd) : fd_(fd), last_flush_(std::chrono::steady_clock::now()) {
   const char* const no_color = std::getenv("NO_COLOR");
   is_terminal_ = isatty(fd_) == 1;

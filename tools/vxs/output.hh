@@ -97,8 +97,4 @@ class TerminalLine {
 /// Escapes `text` as Output::write() does. Use it for other streams, such as standard error.
 [[nodiscard]] std::string printable(std::string_view text);
 
-/// Returns "1 node" or "2 nodes". `plural` defaults to `noun` + "s".
-[[nodiscard]] std::string quantity(std::uint64_t count, std::string_view noun,
-                                   std::string_view plural = {});
-
 }  // namespace vxs::tools

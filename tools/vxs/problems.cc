@@ -7,6 +7,7 @@
 
 #include "store/byte_size.hh"
 #include "store/history_reader/revision.hh"
+#include "store/plural.hh"
 #include "tools/vxs/daemon_state.hh"
 
 namespace vxs::tools {
@@ -130,7 +131,7 @@ class ProblemFinder {
     const std::int64_t since_us = status_time(daemon, "unserved-rings-time-us");
     add("guest-rings-unserved",
         fmt::format("{} ({}) {} been unable to use Xenstore since {}: {}.",
-                    quantity(count, "running guest"),
+                    store::plural(count, "running guest"),
                     status_value(daemon, "unserved-rings-domains"), count == 1 ? "has" : "have",
                     format_time_to_second(since_us), status_value(daemon, "unserved-rings-cause")),
         "The daemon could not attach the ring after a restart, and retries every second. See "
@@ -146,8 +147,8 @@ class ProblemFinder {
     const std::uint64_t rings = status_number(daemon, "rings");
     add("ring-slots-low",
         fmt::format("{} can be started: the daemon has {} of at most {}{}.",
-                    free == 0 ? "No more domains" : "Only " + quantity(free, "more domain"),
-                    quantity(rings, "ring"), limit,
+                    free == 0 ? "No more domains" : "Only " + store::plural(free, "more domain"),
+                    store::plural(rings, "ring"), limit,
                     rings + free < limit ? ", and socket clients use the other slots" : ""),
         "Without a free connection slot, INTRODUCE fails with ENOSPC. Shut down or migrate "
         "domains, or close idle clients. An address space limit (LimitAS) on the daemon reduces "
@@ -179,7 +180,7 @@ class ProblemFinder {
     }
     add("events-missed",
         fmt::format("{} could not be delivered, most recently at {} to {}.",
-                    quantity(count, "watch event"), format_time_to_second(time_us), watcher),
+                    store::plural(count, "watch event"), format_time_to_second(time_us), watcher),
         std::move(advice), time_us);
     problems_.back().labels = {{"watchers", watchers}};
   }
@@ -192,7 +193,7 @@ class ProblemFinder {
         fmt::format("dom{} flooded {} with watch events at {} ({} in total).",
                     status_number(daemon, "event-flood-domid"),
                     status_value(daemon, "event-flood-watcher"), format_time_to_second(time_us),
-                    quantity(count, "flood")),
+                    store::plural(count, "flood")),
         "Only the events that this guest caused were coalesced. Run 'vxs top' to see what it "
         "writes, and inspect the guest.",
         time_us);
@@ -275,7 +276,7 @@ class ProblemFinder {
     if (const auto count = status_number(daemon, "poison-requests"); count != 0) {
       add("poison-requests",
           fmt::format("{} repeatedly crashed the daemon and had to be rejected.",
-                      quantity(count, "request")),
+                      store::plural(count, "request")),
           fmt::format("Each request is saved in a file; the latest is {}. Attach the files to a "
                       "bug report, then delete them.",
                       status_value(daemon, "poison-request-file")));

@@ -20,6 +20,7 @@
 #include "store/history_reader/requests.hh"
 #include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/vm.hh"
+#include "store/plural.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/entry.hh"
@@ -426,7 +427,7 @@ reader::ReadResult<std::optional<int>> try_restore(Context& context, const Resto
                                   : "nothing else to restore\n");
   } else if (refused != 0 && !options.force) {
     std::cerr << "vxs: nothing was changed because "
-              << quantity(static_cast<std::uint64_t>(refused), "node was", "nodes were")
+              << store::plural(static_cast<std::uint64_t>(refused), "node was", "nodes were")
               << " refused; restore a narrower path or use --force\n";
     return kExitFinding;
   } else if (!options.apply) {

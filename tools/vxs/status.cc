@@ -9,6 +9,7 @@
 #include "store/byte_size.hh"
 #include "store/history_reader/parse_integer.hh"
 #include "store/history_reader/revision_lookup.hh"
+#include "store/plural.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/exit_code.hh"
@@ -118,7 +119,7 @@ void write_problems(Output& out, const std::vector<Problem>& problems, bool comp
     const std::size_t needed = message.size() + advice.size();
     if (needed + (i + 1 < problems.size() ? 1 : 0) > rows) {
       out.write(fmt::format("! {} not shown; run 'vxs status --all'.\n",
-                            quantity(problems.size() - i, "more problem")));
+                            store::plural(problems.size() - i, "more problem")));
       break;
     }
     rows -= needed;
@@ -141,7 +142,7 @@ class SummaryWriter {
       write_daemon(*health_.daemon);
     } else {
       const FileTotals segments = count_files(health_.journal_dir, "segment-", "");
-      row("journal", fmt::format("{}, {} in {}", quantity(segments.count, "segment"),
+      row("journal", fmt::format("{}, {} in {}", store::plural(segments.count, "segment"),
                                  store::format_size(segments.bytes), health_.journal_dir));
       row("history", history ? describe_history(*history) : history.error().message);
     }
@@ -171,14 +172,14 @@ class SummaryWriter {
       return store::format_size(status_number(daemon, key));
     };
     const auto count = [&](std::string_view key, std::string_view noun) {
-      return quantity(status_number(daemon, key), noun);
+      return store::plural(status_number(daemon, key), noun);
     };
     const std::uint64_t watches = status_number(daemon, "watches");
     row("store", fmt::format("{}, {}, last change #{}", count("nodes", "node"), size("tree-bytes"),
                              text("seq")));
-    row("clients",
-        fmt::format("{}, {} {}, {}", count("connections", "connection"), watches,
-                    watches == 1 ? "watch" : "watches", count("transactions", "open transaction")));
+    row("clients", fmt::format("{}, {}, {}", count("connections", "connection"),
+                               store::plural(watches, "watch", "watches"),
+                               count("transactions", "open transaction")));
     row("since start",
         fmt::format("{}, {}, {}, {}", count("requests", "request"), count("commits", "change"),
                     count("conflicts", "conflict"), count("rejected-writes", "rejected write")));

@@ -13,6 +13,7 @@
 #include "store/history_reader/parse_integer.hh"
 #include "store/history_reader/requests.hh"
 #include "store/history_reader/revision_lookup.hh"
+#include "store/plural.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"
@@ -186,9 +187,8 @@ class Top {
   }
 
   void print_header() {
-    context_.out.write(fmt::format("{} change{} from {} to {}\n", changes_,
-                                   changes_ == 1 ? "" : "s", format_timestamp_ms(first_us_),
-                                   format_timestamp_ms(last_us_)));
+    context_.out.write(fmt::format("{} from {} to {}\n", store::plural(changes_, "change"),
+                                   format_timestamp_ms(first_us_), format_timestamp_ms(last_us_)));
     TerminalLine(context_.out)
         .write(Colour::kBold,
                fmt::format(" CHANGES    PEAK/S  {:<{}}  {}", by_path_ ? "PATH" : "CLIENT",

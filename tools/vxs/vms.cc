@@ -14,6 +14,7 @@
 #include "store/history_reader/change_log.hh"
 #include "store/history_reader/revision_lookup.hh"
 #include "store/history_reader/vm.hh"
+#include "store/plural.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/instance_finder.hh"
@@ -256,8 +257,7 @@ class VmLister {
     std::string state = describe_state(row.instance, row.has_ended);
     if (state.empty()) state = "running";
     if (!row.orphaned_paths.empty()) {
-      state += fmt::format(", {} orphaned node{}", row.orphaned_paths.size(),
-                           row.orphaned_paths.size() == 1 ? "" : "s");
+      state += ", " + store::plural(row.orphaned_paths.size(), "orphaned node");
     }
     TerminalLine line(context_.out);
     line.write(Colour::kGreen, fmt::format("{:<18} ", instance_label(row.instance)));
@@ -269,7 +269,7 @@ class VmLister {
     context_.out.write("\n");
     if (!options_.orphans) return;
     for (const auto& [path, nodes] : group_by_subtree(row.orphaned_paths)) {
-      context_.out.write(fmt::format("    {}  {} node{}\n", path, nodes, nodes == 1 ? "" : "s"));
+      context_.out.write(fmt::format("    {}  {}\n", path, store::plural(nodes, "node")));
     }
   }
 
