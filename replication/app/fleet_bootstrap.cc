@@ -37,6 +37,8 @@ int run(Context& context, const BootstrapOptions& options) {
     directory = *std::move(daemon_dir);
   }
   const auto env = store::make_posix_env();
+  if (const auto checked = check_uploadable(*env, directory); !checked)
+    return report_error(kExitRefused, checked.error());
   const auto seq = last_seq(*env, directory);
   if (!seq) return report_error(kExitUnavailable, seq.error().what);
   if (*seq == 0)

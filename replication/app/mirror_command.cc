@@ -11,6 +11,7 @@
 #include "replication/app/driver.hh"
 #include "replication/app/leader_marker.hh"
 #include "replication/app/vm_publisher.hh"
+#include "replication/mirror/journal_chunks.hh"
 
 namespace vxs::replication {
 namespace {
@@ -63,6 +64,7 @@ int run(Context& context, const MirrorOptions& options) {
         "nothing to mirror: set vms = true or journal = true in [replication], or pass "
         "--vms or --journal");
   }
+  const auto env = store::make_posix_env();
   std::string directory;
   std::optional<LeaderMarker> marker;
   if (options.journal) {
@@ -72,11 +74,12 @@ int run(Context& context, const MirrorOptions& options) {
       if (!daemon_dir) return report_error(2, daemon_dir.error());
       directory = *std::move(daemon_dir);
     }
+    if (const auto checked = check_uploadable(*env, directory); !checked)
+      return report_error(kExitRefused, checked.error());
     auto opened = LeaderMarker::open(directory);
     if (!opened) return report_error(kExitUnavailable, opened.error());
     marker = *std::move(opened);
   }
-  const auto env = store::make_posix_env();
   Leader leader(*env, {.store = context.options.name,
                        .host = context.options.name,
                        .id = fmt::format("{:016x}", env->random_bits()),

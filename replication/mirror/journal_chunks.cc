@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <charconv>
+#include <functional>
 
 #include "store/journal/format.hh"
 
@@ -108,6 +109,29 @@ store::IoResult<Seq> last_seq(store::Env& env, const std::string& directory) {
     last = std::max(last, records.seq);
   }
   return last;
+}
+
+tl::expected<void, std::string> check_uploadable(store::Env& env, const std::string& directory) {
+  auto names = env.list_directory(directory);
+  if (!names) return {};
+  std::sort(names->begin(), names->end(), std::greater<>());  // newest first
+  for (const std::string& name : *names) {
+    if (!store::parse_segment_name(name)) continue;
+    const auto file = env.open_file(directory + "/" + name, false);
+    std::string head;
+    store::SegmentIdentity identity;
+    if (!file || !(*file)->read_at(0, kHeaderPrefixBytes, head) ||
+        head.size() < store::kIdentityBytes ||
+        store::decode_identity(head, identity) != store::HeaderState::kGood) {
+      continue;
+    }
+    if (identity.kind == store::SegmentKind::kMapped) return {};
+    return tl::unexpected(
+        fmt::format("cannot upload the journal in {}: only a journal on a tmpfs with durability = "
+                    "\"process\" is supported",
+                    directory));
+  }
+  return {};
 }
 
 }  // namespace vxs::replication

@@ -64,4 +64,10 @@ using Extents = std::map<std::string, Extent>;
 /// directory has neither or does not exist.
 [[nodiscard]] store::IoResult<Seq> last_seq(store::Env& env, const std::string& directory);
 
+/// Fails if the newest segment in `directory` is not memory-mapped. Other segments have no
+/// published length, so their records would never be uploaded. A missing or unreadable directory
+/// passes.
+[[nodiscard]] tl::expected<void, std::string> check_uploadable(store::Env& env,
+                                                               const std::string& directory);
+
 }  // namespace vxs::replication
