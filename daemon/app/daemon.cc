@@ -14,12 +14,12 @@
 #include "daemon/app/host.hh"
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/log_commands.hh"
-#include "daemon/app/plural.hh"
 #include "daemon/host/config/values.hh"
 #include "daemon/host/version.hh"
 #include "daemon/server/control_quota.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/crash_point.hh"
+#include "store/plural.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -209,8 +209,8 @@ process::StartResult<void> Daemon::recover_domains() {
             std::strerror(watching.error())),
         watching.error());
   }
-  spdlog::info("serving {} for {}", plural(rings_->ring_count(), "ring"),
-               plural(live_domains->size(), "domain"));
+  spdlog::info("serving {} for {}", store::plural(rings_->ring_count(), "ring"),
+               store::plural(live_domains->size(), "domain"));
   return {};
 }
 
@@ -228,7 +228,7 @@ void Daemon::handle_signals() {
   // this process.
   for (const int signal_number : {SIGUSR1, SIGUSR2}) {
     add_handler(signal_number, [] {
-      spdlog::info("ignoring SIGUSR1/SIGUSR2; use `vxs export` to dump the store");
+      spdlog::info("ignoring SIGUSR1/SIGUSR2; use 'vxs export' to dump the store");
     });
   }
 }
@@ -239,7 +239,7 @@ void Daemon::handle_sighup() {
   // If the reload changed the trace file, the new file is already open.
   if (trace_.file() == previous_file && !trace_.reopen()) {
     spdlog::warn(
-        "cannot reopen trace file {}; tracing is disabled. Use `xenstore-control logfile` to "
+        "cannot reopen trace file {}; tracing is disabled. Use 'xenstore-control logfile' to "
         "choose another file",
         previous_file);
   }
@@ -260,7 +260,7 @@ ReloadTargets Daemon::reload_targets() {
 void Daemon::open_trace() {
   if (!config_.trace_file.empty() && !trace_.set_file(config_.trace_file)) {
     spdlog::error(
-        "cannot open trace file {}; tracing is disabled. Use `xenstore-control logfile` to choose "
+        "cannot open trace file {}; tracing is disabled. Use 'xenstore-control logfile' to choose "
         "another file",
         config_.trace_file);
   }

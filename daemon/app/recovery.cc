@@ -8,10 +8,10 @@
 
 #include "daemon/app/checkpoint_scheduler.hh"
 #include "daemon/app/initial_tree.hh"
-#include "daemon/app/plural.hh"
 #include "daemon/update/from_oxenstored.hh"
 #include "daemon/update/take_over.hh"
 #include "store/byte_size.hh"
+#include "store/plural.hh"
 
 namespace vxs::daemon {
 
@@ -45,13 +45,13 @@ process::StartResult<RecoveredState> Recovery::run() {
   for (const std::string& dump_file : {swap::stream_path(), swap::dump_path()}) {
     if (!report.fresh || !deps_.env.exists(dump_file)) continue;
     spdlog::warn(
-        "starting with an empty store, but {} contains the previous daemon's state; load it with "
-        "`vxs import`",
+        "starting with an empty store, but {} contains the previous daemon's state. To load it, "
+        "stop the daemon, move the journal directory and history.git aside, and run 'vxs import'",
         dump_file);
   }
   spdlog::info("recovered {} at #{} (checkpoint #{}, {} replayed, {} truncated)",
-               plural(state_.head->tree().node_count(), "node"), report.last_seq,
-               report.checkpoint_seq, plural(report.records_replayed, "record"),
+               store::plural(state_.head->tree().node_count(), "node"), report.last_seq,
+               report.checkpoint_seq, store::plural(report.records_replayed, "record"),
                store::format_size(report.bytes_truncated));
   return std::move(state_);
 }
@@ -97,7 +97,7 @@ process::StartResult<void> Recovery::open_journal() {
   if (!state_.report.damage.empty()) {
     spdlog::error(
         "THE JOURNAL IS DAMAGED: {}. Serving the last intact state (#{}) read-only; writes fail "
-        "with EIO and {} is left unchanged. Run `vxs fsck` for details. To recover, move that "
+        "with EIO and {} is left unchanged. Run 'vxs fsck' for details. To recover, move that "
         "directory away and restart: {}",
         state_.report.damage, state_.report.last_seq, options_.directory,
         describe_restart_without_journal());

@@ -37,6 +37,8 @@ int run(Context& context, const BootstrapOptions& options) {
     directory = *std::move(daemon_dir);
   }
   const auto env = store::make_posix_env();
+  if (const auto checked = check_uploadable(*env, directory); !checked)
+    return report_error(kExitRefused, checked.error());
   const auto seq = last_seq(*env, directory);
   if (!seq) return report_error(kExitUnavailable, seq.error().what);
   if (*seq == 0)
@@ -62,7 +64,7 @@ int run(Context& context, const BootstrapOptions& options) {
     return report_error(
         kExitUnavailable,
         fmt::format("interrupted; store '{0}' is incomplete and will not be served. Run "
-                    "`vxs fleet bootstrap {0} --replace {1}` to retry",
+                    "'vxs fleet bootstrap {0} --replace {1}' to retry",
                     options.store, leader.key().term));
   }
   fmt::print("bootstrapped store {} at #{} (term {})\n", options.store, leader.key().seq,
