@@ -1,4 +1,6 @@
 // End-to-end tests of reloading the configuration file on SIGHUP (I9).
+//
+// Ids such as I9 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -155,9 +157,9 @@ TEST_F(Hangup, I9_CommandLineOverridesReloadedFile) {
 
 TEST_F(Hangup, I9_InvalidFileChangesNothingAndReportsLine) {
   start("[quota]\nnodes = 100\n");
-  const std::string messages = reload("[quota]\nnodes = 200\n\nsheep = 3\n", ": " + file_ + ":4: ");
+  const std::string messages = reload("[quota]\nnodes = 200\n\nbogus = 3\n", ": " + file_ + ":4: ");
   EXPECT_THAT(messages, HasSubstr("error: configuration: reload failed"));
-  EXPECT_THAT(messages, HasSubstr("unknown key 'quota.sheep'"));
+  EXPECT_THAT(messages, HasSubstr("unknown key 'quota.bogus'"));
   EXPECT_EQ(std::count(messages.begin(), messages.end(), '\n'), 1) << messages;
   EXPECT_EQ(global("nodes"), "100");
   (void)reload("[quota]\nnodes = 200\n", "quota.nodes: 100 -> 200");
@@ -202,11 +204,11 @@ TEST_F(Hangup, Bug_CrashWithInvalidFileRestartsWithPreviousConfiguration) {
   start("[quota]\nwatches = 7\n");
   (void)reload("[quota]\nwatches = 8\n", "quota.watches: 7 -> 8");
   const auto before = daemon_->output().size();
-  write_file("sheep = 3\n");
+  write_file("bogus = 3\n");
   for (int i = 0; i < 2; ++i) {
     daemon_->kill_daemon();
     EXPECT_EQ(global("watches"), "8") << daemon_->output();
-    EXPECT_TRUE(wait_for_log(file_ + ":1: unknown key 'sheep'", before)) << daemon_->output();
+    EXPECT_TRUE(wait_for_log(file_ + ":1: unknown key 'bogus'", before)) << daemon_->output();
   }
   (void)reload("[quota]\nwatches = 9\n", "quota.watches: 8 -> 9");
   std::filesystem::remove(file_);
@@ -235,7 +237,7 @@ TEST_F(Hangup, Bug_CrashDoesNotApplyRestartOnlySettings) {
 TEST_F(Hangup, Bug_ReloadedValuesSurviveCrashDespitePendingRestartOnlySetting) {
   start("");
   (void)reload("on-reboot = 'reset'\n[quota]\nnodes = 5000\n", "quota.nodes: 1000 -> 5000");
-  write_file("sheep = 3\n");
+  write_file("bogus = 3\n");
   for (int i = 0; i < 2; ++i) {
     daemon_->kill_daemon();
     EXPECT_EQ(global("nodes"), "5000") << daemon_->output();
@@ -263,7 +265,7 @@ TEST_F(Hangup, Bug_UnopenableTraceFileDoesNotPreventRestartAfterCrash) {
 TEST_F(Hangup, CleanRestartRejectsInvalidFile) {
   start("[quota]\nnodes = 100\n");
   EXPECT_EQ(daemon_->terminate(), 0);
-  write_file("sheep = 3\n");
+  write_file("bogus = 3\n");
   EXPECT_THROW(daemon_->restart(), std::runtime_error);
 }
 

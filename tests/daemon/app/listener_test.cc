@@ -1,6 +1,8 @@
 // Tests for a socket file that is removed, or replaced by another Xenstore daemon. Existing clients
 // stay connected, and the daemon binds the path again as soon as no other daemon is listening
 // there.
+//
+// Ids such as A1 in test names refer to docs/internals/conformance.md.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -151,7 +153,7 @@ TEST_P(SocketPathInEachMode, A1_RebindsOnlyAfterStockDaemonExits) {
     SCOPED_TRACE(kind);
     StockProcess stock(kind, daemon_->dir());
     ASSERT_TRUE(eventually([&] { return read_as_new_client() == "ENOENT"; }))
-        << "the stock daemon serves";
+        << "new clients should reach the stock daemon";
     ++events;
     ASSERT_TRUE(
         eventually([&] { return count(daemon_->output(), kUnreachableMessage) == events; }));

@@ -1,3 +1,7 @@
+// Tests for LiveUpdater.
+//
+// Ids such as H5 in test names refer to docs/internals/conformance.md.
+
 #include "daemon/update/live_updater.hh"
 
 #include <gtest/gtest.h>

@@ -83,12 +83,12 @@ TEST_P(LostDirectory, RecreatesJournalWithCurrentState) {
                                               : fs::directory_iterator(daemon_->journal_dir())) {
       if (entry.path().filename() != ".lock") support::remove_busy_directory(entry.path());
     }
-    ASSERT_EQ(write(*client_, "/meanwhile", std::to_string(times)), "");
+    ASSERT_EQ(write(*client_, "/during", std::to_string(times)), "");
     ASSERT_TRUE(wait_for_log(kRecreatedMessage, ++times));
     ASSERT_EQ(write(*client_, "/after", std::to_string(times)), "");
     daemon_->kill_daemon();
     EXPECT_EQ(read(*client_, "/before"), "1");
-    EXPECT_EQ(read(*client_, "/meanwhile"), std::to_string(times - 1));
+    EXPECT_EQ(read(*client_, "/during"), std::to_string(times - 1));
     EXPECT_EQ(read(*client_, "/after"), std::to_string(times));
   }
 }

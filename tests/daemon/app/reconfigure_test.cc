@@ -1,4 +1,6 @@
 // Tests how a changed value of each configuration key is applied to a running daemon.
+//
+// Ids such as D15 in test names refer to docs/internals/conformance.md.
 #include "daemon/app/reconfigure.hh"
 
 #include <gmock/gmock.h>
@@ -196,11 +198,11 @@ TEST_F(Reconfigure, KeepsPreviousTraceFileIfNewOneCannotBeOpened) {
   const std::string good = dir_.path() + "/trace";
   reload("[trace]\nfile = '" + good + "'\n");
   EXPECT_EQ(trace_.file(), good);
-  reload("[trace]\nfile = '/nowhere/at/all'\n");
+  reload("[trace]\nfile = '/no/such/directory'\n");
   ASSERT_TRUE(trace_.is_open());
-  ASSERT_TRUE(trace_.append("goes on\n"));
-  EXPECT_THAT(support::contents(good), HasSubstr("goes on"));
-  EXPECT_EQ(config_.trace_file, good) << "so that the next reload retries";
+  ASSERT_TRUE(trace_.append("test line\n"));
+  EXPECT_THAT(support::contents(good), HasSubstr("test line"));
+  EXPECT_EQ(config_.trace_file, good) << "the next reload must retry the new file";
   reload("");
   EXPECT_FALSE(trace_.is_open());
   reload("log-dir = '" + dir_.path() + "/logs'\n[trace]\nfile = 'new'\n");

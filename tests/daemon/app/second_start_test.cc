@@ -1,6 +1,8 @@
 // Tests for starting a second daemon while one is running. The second start succeeds without doing
 // anything if the first daemon serves the same store, and fails otherwise. This must hold even
 // while the first daemon is restarting or shutting down.
+//
+// Ids such as I8 in test names refer to docs/internals/conformance.md.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -136,7 +138,7 @@ TEST_F(SecondStart, Bug_I8_FailsIfDaemonIsUnresponsive) {
 // Regression test: the second start reported success, and the host was left without Xenstore once
 // the first daemon had exited.
 TEST_F(SecondStart, Bug_I8_TakesOverFromDaemonThatIsShuttingDown) {
-  ASSERT_EQ(client_.call(support::kWrite, zstrings({"/kept"}) + "1").error(), "");
+  ASSERT_EQ(client_.call(support::kWrite, zstrings({"/data"}) + "1").error(), "");
   const pid_t daemon = first_.daemon();
   ASSERT_EQ(::kill(daemon, SIGSTOP), 0);
   first_.process().signal(SIGTERM);
@@ -148,7 +150,7 @@ TEST_F(SecondStart, Bug_I8_TakesOverFromDaemonThatIsShuttingDown) {
   ASSERT_NO_THROW(support::wait_for_daemon_ready(second, first_.socket_path(), output,
                                                  support::kDefaultTimeout));
   WireClient client(first_.socket_path());
-  EXPECT_EQ(client.call(support::kRead, zstrings({"/kept"})).payload, "1");
+  EXPECT_EQ(client.call(support::kRead, zstrings({"/data"})).payload, "1");
   second.signal(SIGTERM);
   EXPECT_EQ(second.wait(support::kDefaultTimeout), 0);
 }
@@ -169,7 +171,7 @@ TEST_F(SecondStart, Bug_I8_SucceedsAfterDaemonFilesWereRemoved) {
   }
 }
 
-// The socket was bound by the daemon that crashed.
+// The listening socket was bound by the daemon that crashed, not by its successor.
 TEST(SecondStartWithoutPreservedConnections, Bug_I8_SucceedsAfterDaemonCrash) {
   const support::SupervisedDaemon first(
       {.args = {"--preserve-connections", "off"}, .parent_dir = "/dev/shm"});
@@ -181,7 +183,7 @@ TEST(SecondStartWithoutPreservedConnections, Bug_I8_SucceedsAfterDaemonCrash) {
 TEST(SecondStartWithoutStateDirectory, Bug_I8_SucceedsOnceStateDirectoryCanBeCreated) {
   const support::TempDir scratch("/dev/shm");
   const std::string state = scratch.path() + "/state";
-  std::ofstream(state) << "in the way";
+  std::ofstream(state) << "not a directory";
   const support::SupervisedDaemon first({.args = {"--state-dir", state}, .parent_dir = "/dev/shm"});
   std::filesystem::remove(state);
   const auto second = start_second_daemon(first, {"--state-dir", state});
@@ -224,7 +226,7 @@ TEST_F(SecondStart, FailsIfAnotherDaemonOwnsSocket) {
 
 // The first daemon needs each of these paths again once its supervisor has restarted it.
 TEST_F(SecondStart, Bug_CannotTakeLocksOfRestartingDaemon) {
-  ASSERT_EQ(client_.call(support::kWrite, zstrings({"/kept"}) + "1").error(), "");
+  ASSERT_EQ(client_.call(support::kWrite, zstrings({"/data"}) + "1").error(), "");
   const support::TempDir scratch("/dev/shm");
   const std::vector<std::string> separate_args{"--no-fork",
                                                "--state-dir",
@@ -245,7 +247,7 @@ TEST_F(SecondStart, Bug_CannotTakeLocksOfRestartingDaemon) {
     EXPECT_EQ(second.status, 1) << second.text;
     EXPECT_THAT(second.text, AllOf(HasSubstr(file), HasSubstr(format_pid(first_.pid()))));
     first_.resume_supervisor();
-    EXPECT_EQ(client_.call(support::kRead, zstrings({"/kept"})).payload, "1");
+    EXPECT_EQ(client_.call(support::kRead, zstrings({"/data"})).payload, "1");
     expect_served();
   }
   first_.kill_and_hold();
@@ -254,12 +256,12 @@ TEST_F(SecondStart, Bug_CannotTakeLocksOfRestartingDaemon) {
   EXPECT_EQ(second.status, 1) << second.text;
   EXPECT_THAT(second.text, AllOf(HasSubstr("socket lock"), HasSubstr(format_pid(first_.pid()))));
   first_.resume_supervisor();
-  EXPECT_EQ(client_.call(support::kRead, zstrings({"/kept"})).payload, "1");
+  EXPECT_EQ(client_.call(support::kRead, zstrings({"/data"})).payload, "1");
 }
 
 // The first daemon must restart regardless, because its clients are waiting for it.
 TEST_F(SecondStart, Bug_TakingOverRemovedFilesDoesNotBlockRestart) {
-  ASSERT_EQ(client_.call(support::kWrite, zstrings({"/kept"}) + "1").error(), "");
+  ASSERT_EQ(client_.call(support::kWrite, zstrings({"/data"}) + "1").error(), "");
   first_.kill_and_hold();
   for (const char* file : {"/pid", "/state", "/socket", "/socket.lock"}) {
     std::filesystem::remove_all(first_.dir() + file);
@@ -271,7 +273,7 @@ TEST_F(SecondStart, Bug_TakingOverRemovedFilesDoesNotBlockRestart) {
   ASSERT_NO_THROW(support::wait_for_daemon_ready(other, first_.socket_path(), output,
                                                  support::kDefaultTimeout));
   first_.resume_supervisor();
-  EXPECT_EQ(client_.call(support::kRead, zstrings({"/kept"})).payload, "1");
+  EXPECT_EQ(client_.call(support::kRead, zstrings({"/data"})).payload, "1");
   for (const char* lost : {"pid file", "socket lock", "state directory lock"}) {
     const std::string line = std::string(lost) + " " + first_.dir();
     EXPECT_TRUE(support::eventually([&] {
@@ -301,7 +303,8 @@ TEST_F(SecondStart, ServesAfterCleanShutdown) {
   EXPECT_NO_THROW(first_.restart());
 }
 
-// Xen's launch script would mistake such a file for a running daemon.
+// A stale pid file names a live but unrelated process. Xen's launch script would mistake that
+// process for a running daemon.
 TEST_F(SecondStart, I5_StalePidFileDoesNotPreventStart) {
   ASSERT_EQ(first_.terminate(), 0);
   std::ofstream(first_.dir() + "/pid") << ::getpid() << "\n";

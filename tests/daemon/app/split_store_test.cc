@@ -1,5 +1,7 @@
 // Tests for a split store (A4, I1), where the daemon runs in a domain other than the privileged
 // control domain. They use a fake Xen machine that provides the rings of both domains.
+//
+// Ids such as A4 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -97,7 +99,7 @@ void expect_no_privilege(FrameClient& client) {
   EXPECT_EQ(request(client, kGetQuota, ""), "EACCES");
   EXPECT_EQ(request(client, kSetQuota, {"nodes", "1"}), "EACCES");
   EXPECT_EQ(request(client, kRead, {"/"}), "EACCES");
-  EXPECT_EQ(write(client, "/of-the-store"), "EACCES");
+  EXPECT_EQ(write(client, "/denied"), "EACCES");
   EXPECT_EQ(request(client, kSetPerms, {"@releaseDomain", "b0"}), "EACCES");
 }
 
@@ -158,17 +160,17 @@ TEST_F(SplitStoreWithDom0, B15_B16_F5_StoreAndControlDomainsCannotBeReleasedOrTa
     EXPECT_EQ(request(dom0_, kIsDomainIntroduced, {domid}), "T") << domid;
   }
   EXPECT_EQ(request(dom0_, kIntroduce, std::string_view(dom0_.introduce_payload())), "OK")
-      << "unchanged";
+      << "an INTRODUCE with the current port is accepted";
   EXPECT_EQ(request(dom0_, kRelease, {"7"}), "ENOENT");
   EXPECT_EQ(request(dom0_, kSetTarget, {"5", "7"}), "ENOENT");
   EXPECT_EQ(request(dom0_, kRelease, {"5"}), "OK");
-  EXPECT_EQ(write(dom0_, "/still-here"), "OK");
+  EXPECT_EQ(write(dom0_, "/after"), "OK");
 }
 
 TEST_F(SplitStoreWithDom0, F7_F9_StoreDomainDetectsDomainDestruction) {
   std::optional<FakeGuest> guest5(guest(dom0_, 5));
   EXPECT_EQ(write(*guest5, "data"), "OK");
-  EXPECT_EQ(request(dom0_, kWatch, {"@releaseDomain", "gone"}), "OK");
+  EXPECT_EQ(request(dom0_, kWatch, {"@releaseDomain", "release"}), "OK");
   (void)dom0_.drain();
   guest5.reset();
   machine_.destroy(5);
@@ -181,16 +183,16 @@ TEST_F(SplitStoreWithDom0, A25_BothRingsKeepWatchesAcrossCrash) {
   auto kernel = kernel_of(kStore);
   make_domain_path(dom0_, kStore);
   auto guest5 = guest(dom0_, 5);
-  EXPECT_EQ(request(dom0_, kWatch, {"/local/domain/5/data", "of dom0"}), "OK");
-  EXPECT_EQ(request(kernel, kWatch, {"mine", "of the store domain"}), "OK");
+  EXPECT_EQ(request(dom0_, kWatch, {"/local/domain/5/data", "dom0-token"}), "OK");
+  EXPECT_EQ(request(kernel, kWatch, {"mine", "store-token"}), "OK");
   (void)dom0_.drain();
   (void)kernel.drain();
   daemon_->restart();
   EXPECT_EQ(write(guest5, "data", "new"), "OK");
-  EXPECT_EQ(next_event(dom0_).token, "of dom0");
+  EXPECT_EQ(next_event(dom0_).token, "dom0-token");
   EXPECT_EQ(request(dom0_, kRead, {"/local/domain/5/data"}), "new");
   EXPECT_EQ(write(dom0_, "/local/domain/3/mine"), "OK");
-  EXPECT_EQ(next_event(kernel).token, "of the store domain");
+  EXPECT_EQ(next_event(kernel).token, "store-token");
   expect_no_privilege(kernel);
   EXPECT_THAT(request(dom0_, kControl, {"check"}), HasSubstr("OK"));
 }

@@ -1,5 +1,5 @@
 // Fixture that runs a Server in-process, without a transport. Send requests with call() or
-// send_request(), and collect replies and watch events with read_stdout().
+// send_request(), and collect replies and watch events with take_output().
 #pragma once
 
 #include <fmt/format.h>
@@ -83,7 +83,7 @@ class CoreTest : public testing::Test {
     return with_output(server.add_connection(std::move(peer)));
   }
 
-  // Submits a request. Its reply appears in read_stdout() once it has been released.
+  // Submits a request. Its reply appears in take_output() once it has been released.
   void send_request(daemon::Connection& connection, std::uint32_t type, std::string_view payload,
                     std::uint32_t tx_id = 0) {
     ASSERT_TRUE(connection.ready());

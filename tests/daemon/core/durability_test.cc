@@ -178,12 +178,12 @@ TEST_F(DeferredJournalTest, RebasesEvenIfHeadIsNeverDurable) {
   auto& client = connect();
   auto& writer = connect();
   const auto id = start_durably(client);
-  put(writer, "/a", "safe");
-  send_request(writer, wire::kWrite, zstrings({"/a"}) + "unsafe");
+  put(writer, "/a", "durable");
+  send_request(writer, wire::kWrite, zstrings({"/a"}) + "pending");
   server.end_iteration();
   clock.now_us += 60'000'000;
   (void)server.tick();
-  EXPECT_EQ(read(client, "/a", id), "safe");
+  EXPECT_EQ(read(client, "/a", id), "durable");
 }
 
 TEST_F(DeferredJournalTest, TracksNewestDurableVersion) {
@@ -209,7 +209,7 @@ TEST_F(DeferredJournalTest, HandlesDisconnectWhileReplyIsHeld) {
   EXPECT_EQ(read(other, "/a"), "1");
 }
 
-// A real daemon exits at this point (see tests/crash/preserved_disk_test.cc).
+// A real daemon exits when its journal loses records (see tests/crash/preserved_disk_test.cc).
 TEST_F(DeferredJournalTest, ReleasesNothingAfterJournalLosesRecords) {
   auto& writer = connect();
   auto& watcher = connect();

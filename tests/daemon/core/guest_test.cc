@@ -1,5 +1,7 @@
 // Tests for unprivileged callers, which socket clients cannot exercise: permission checks and the
 // watch events that guests may receive.
+//
+// Ids such as B0 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/core/core_fixture.hh"
@@ -141,8 +143,8 @@ TEST_F(Guest, Perms_C9_StubDomainHasRightsOfTarget) {
   auto& stubdom = connect(9, 8);
   EXPECT_EQ(read(stubdom, "/a"), "v");
   EXPECT_EQ(call(stubdom, wire::kSetPerms, zstrings({"/a", "n8", "r9"})), "OK");  // C12
-  EXPECT_EQ(write(stubdom, "/a/made", "1"), "OK");
-  EXPECT_EQ(call(dom0, wire::kGetPerms, zstrings({"/a/made"})), std::string("n9\0r9", 5));
+  EXPECT_EQ(write(stubdom, "/a/child", "1"), "OK");
+  EXPECT_EQ(call(dom0, wire::kGetPerms, zstrings({"/a/child"})), std::string("n9\0r9", 5));
 }
 
 TEST_F(Guest, Perms_C10_GuestOwnsNewNodesButDom0KeepsParentOwner) {
@@ -156,10 +158,10 @@ TEST_F(Guest, Perms_C10_GuestOwnsNewNodesButDom0KeepsParentOwner) {
 
 TEST_F(Guest, Perms_B8_OwnershipRules) {
   put("/mine", {"n5"});
-  put("/his", {"n6", "b5"});
+  put("/other", {"n6", "b5"});
   EXPECT_EQ(call(guest, wire::kSetPerms, zstrings({"/mine", "n5", "r6"})), "OK");
   EXPECT_EQ(call(guest, wire::kSetPerms, zstrings({"/mine", "n6"})), "EPERM");
-  EXPECT_EQ(call(guest, wire::kSetPerms, zstrings({"/his", "n6"})), "EACCES");
+  EXPECT_EQ(call(guest, wire::kSetPerms, zstrings({"/other", "n6"})), "EACCES");
 }
 
 TEST_F(Guest, Perms_B8_DomidAnyMatchesAllDomainsButCannotBeOwner) {
@@ -181,10 +183,10 @@ TEST_F(Guest, Rm_B4_RejectsRootAndRemovesChildrenOfOtherOwners) {
   EXPECT_EQ(call(guest, wire::kRm, zstrings({"/"})), "EACCES");
   EXPECT_EQ(call(dom0, wire::kRm, zstrings({"/"})), "EINVAL");
   put("/a", {"n5"});
-  put("/a/his", {"n6"});
+  put("/a/other", {"n6"});
   // also removes children of other owners
   EXPECT_EQ(call(guest, wire::kRm, zstrings({"/a"})), "OK");
-  EXPECT_EQ(read(dom0, "/a/his"), "ENOENT");
+  EXPECT_EQ(read(dom0, "/a/other"), "ENOENT");
 }
 
 TEST_F(Guest, Watch_D8_FiresOnlyForReadableNodes) {
@@ -260,7 +262,7 @@ TEST_F(Guest, Watch_D14_IdenticalQueuedEventsMerge) {
   watch(guest, "/a");
   for (int i = 0; i < 200; ++i) EXPECT_EQ(write(dom0, "/a", std::to_string(i)), "OK");
   EXPECT_THAT(take_output(guest), ElementsAre("event /a t"));
-  EXPECT_EQ(write(dom0, "/a", "once more"), "OK");
+  EXPECT_EQ(write(dom0, "/a", "new"), "OK");
   EXPECT_THAT(take_output(guest), ElementsAre("event /a t"));
 }
 

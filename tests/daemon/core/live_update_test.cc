@@ -1,4 +1,6 @@
 // Tests for `CONTROL live-update`: session ownership, and the content and timing of replies.
+//
+// Ids such as H4 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/core/core_fixture.hh"
@@ -100,8 +102,8 @@ TEST_F(LiveUpdate, H4_GuestsGetEacces) {
 TEST_F(LiveUpdate, H4_PassesRequestedOptionsToHost) {
   ASSERT_EQ(control(owner, "-f", "/new"), "OK");
   ASSERT_EQ(control(owner, "-c", "-E 5"), "OK");
-  host.refusal = "Not today.";
-  EXPECT_EQ(control(owner, "-s", "-t", "17", "-F", "-v", "2"), "Not today.");
+  host.refusal = "Update refused.";
+  EXPECT_EQ(control(owner, "-s", "-t", "17", "-F", "-v", "2"), "Update refused.");
   ASSERT_EQ(host.requests.size(), 1U);
   const auto& update = host.requests.front();
   EXPECT_EQ(update.connection, owner.id());
@@ -122,19 +124,19 @@ TEST_F(LiveUpdate, H4_RejectsInvalidVersionAndKeepsSession) {
   }
   EXPECT_EQ(control(owner, "-s", "-v"), "EINVAL");
   EXPECT_THAT(host.requests, IsEmpty());
-  host.refusal = "Not today.";
-  EXPECT_EQ(control(owner, "-s", "-v", "1"), "Not today.");
+  host.refusal = "Update refused.";
+  EXPECT_EQ(control(owner, "-s", "-v", "1"), "Update refused.");
 }
 
 TEST_F(LiveUpdate, H5_L12_StartBlocksConnectionUntilUpdateFinishes) {
   start_update(owner);
   EXPECT_FALSE(owner.ready());
   EXPECT_EQ(write(other, "/a", "1"), "OK") << "other clients are still served";
-  server.live_update().finish("It did not work.");
-  EXPECT_THAT(take_output(owner), ElementsAre("It did not work."));
+  server.live_update().finish("Update failed.");
+  EXPECT_THAT(take_output(owner), ElementsAre("Update failed."));
   EXPECT_TRUE(owner.ready());
   EXPECT_EQ(control(owner, "-a"), "No live-update session active.");
-  server.live_update().finish("Twice.");
+  server.live_update().finish("Duplicate reply.");
   EXPECT_THAT(take_output(owner), IsEmpty());
 }
 
@@ -176,8 +178,8 @@ TEST_F(LiveUpdate, H13_OutcomeWithoutRequesterGoesToNextStartRequest) {
   server.live_update().set_outcome({0, 0, "OK"});
   ASSERT_EQ(control(owner, "-f", "/new"), "OK");
   EXPECT_EQ(host.outcomes_consumed, 2) << "a new session discards the outcome";
-  host.refusal = "Not today.";
-  EXPECT_EQ(control(owner, "-s"), "Not today.");
+  host.refusal = "Update refused.";
+  EXPECT_EQ(control(owner, "-s"), "Update refused.");
 }
 
 TEST_F(LiveUpdate, H2_HelpListsParameters) {

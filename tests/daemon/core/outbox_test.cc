@@ -1,3 +1,7 @@
+// Tests for Outbox.
+//
+// Ids such as D14 in test names refer to docs/internals/conformance.md.
+
 #include "daemon/server/outbox.hh"
 
 #include <gtest/gtest.h>
@@ -86,15 +90,15 @@ TEST(Outbox, ReleasesRepliesWithDurableDependenciesImmediately) {
 
 TEST(Outbox, ReleasesInOrderOnceDurable) {
   test::AttachedOutbox outbox;
-  reply(outbox, "safe", 5, 5);
+  reply(outbox, "five", 5, 5);
   reply(outbox, "six", 6, 5);
-  reply(outbox, "none, but behind six", 0, 5);
+  reply(outbox, "queued after six", 0, 5);
   reply(outbox, "eight", 8, 5);
-  EXPECT_EQ(take_payloads(outbox), Payloads{"safe"});
+  EXPECT_EQ(take_payloads(outbox), Payloads{"five"});
   outbox.release(5);
   EXPECT_EQ(take_payloads(outbox), Payloads{});
   outbox.release(7);
-  EXPECT_EQ(take_payloads(outbox), (Payloads{"six", "none, but behind six"}));
+  EXPECT_EQ(take_payloads(outbox), (Payloads{"six", "queued after six"}));
   outbox.release(8);
   EXPECT_EQ(take_payloads(outbox), Payloads{"eight"});
   EXPECT_TRUE(outbox.empty());
@@ -119,15 +123,15 @@ TEST(Outbox, DoesNotMergeDurableEventIntoHeldEvent) {
 TEST(Outbox, CompactionPreservesHeldMessages) {
   test::AttachedOutbox outbox;
   for (int i = 0; i < 100; ++i) reply(outbox, std::string(1000, 's'), 1, 1);
-  EXPECT_TRUE(outbox.append_event("/waits", "t", true, 2, 1));
-  reply(outbox, "and so does this", 3, 1);
+  EXPECT_TRUE(outbox.append_event("/event", "t", true, 2, 1));
+  reply(outbox, "a second message", 3, 1);
   EXPECT_EQ(take_payloads(outbox).size(),
             100U);  // triggers compaction; the held messages must stay intact
   EXPECT_EQ(outbox.unsent(), 2 * protocol::kHeaderSize + 9 + 16);
   outbox.release(2);
-  EXPECT_EQ(take_payloads(outbox), Payloads{"/waits|t|"});
+  EXPECT_EQ(take_payloads(outbox), Payloads{"/event|t|"});
   outbox.release(3);
-  EXPECT_EQ(take_payloads(outbox), Payloads{"and so does this"});
+  EXPECT_EQ(take_payloads(outbox), Payloads{"a second message"});
 }
 
 TEST(Outbox, PartialSendsOfAnySizePreserveStream) {
@@ -155,14 +159,14 @@ TEST(Outbox, PartialSendsOfAnySizePreserveStream) {
 TEST(Outbox, Bug_A18_A20_ClearRecoversFromOverflow) {
   test::AttachedOutbox outbox;
   reply(outbox, std::string(SessionArea::Options().output_limit, 'x'), 0, 0);
-  reply(outbox, "incomplete without it", 0, 0);
+  reply(outbox, "deferred reply", 0, 0);
   EXPECT_TRUE(outbox.has_deferred_reply());
   outbox.clear();
   EXPECT_FALSE(outbox.has_deferred_reply());
   EXPECT_FALSE(outbox.overflowed());
-  reply(outbox, "anew", 0, 0);
+  reply(outbox, "next", 0, 0);
   EXPECT_TRUE(outbox.append_event("/a", "t", true, 0, 0));
-  EXPECT_EQ(take_payloads(outbox), (Payloads{"anew", "/a|t|"}));
+  EXPECT_EQ(take_payloads(outbox), (Payloads{"next", "/a|t|"}));
 }
 
 }  // namespace

@@ -1,5 +1,7 @@
 // Tests for domain shutdown and destruction, and for the resulting watch events (F6..F12, C16,
 // D17..D19).
+//
+// Ids such as F9 in test names refer to docs/internals/conformance.md.
 #include "tests/daemon/domains/lifecycle_fixture.hh"
 
 namespace vxs::test {

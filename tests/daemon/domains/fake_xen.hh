@@ -126,7 +126,7 @@ class FakeRings final : public daemon::Rings {
   }
   void reintroduce(DomId domid, daemon::Port port) override {
     rings.at(domid).port = port;
-    log.push_back("again " + std::to_string(domid) + " " + std::to_string(port));
+    log.push_back("reintroduce " + std::to_string(domid) + " " + std::to_string(port));
   }
   void detach(DomId domid) override {
     if (rings.erase(domid) != 0) log.push_back("detach " + std::to_string(domid));

@@ -1,4 +1,6 @@
 // Tests for INTRODUCE, RELEASE, RESUME, SET_TARGET and the feature requests (B14..B20, F1..F6).
+//
+// Ids such as A24 in test names refer to docs/internals/conformance.md.
 #include "tests/daemon/domains/lifecycle_fixture.hh"
 
 namespace vxs::test {
@@ -74,7 +76,7 @@ TEST_F(Introduce, F3_SecondIntroductionResetsSessionWithoutEvent) {
   EXPECT_EQ(tx, "1");
   (void)rings.take_log();
   EXPECT_EQ(introduce(5, 8), "OK");
-  EXPECT_THAT(rings.take_log(), ElementsAre("again 5 8"));
+  EXPECT_THAT(rings.take_log(), ElementsAre("reintroduce 5 8"));
   EXPECT_THAT(take_events(*dom0), IsEmpty());
   EXPECT_EQ(rings.rings.at(5).connection, &guest5);
   EXPECT_EQ(server().branch_count(), 0U);

@@ -173,7 +173,8 @@ TEST_F(RecordSize, RequestsThatDoNotModifyTree) {
   EXPECT_EQ(checked_call(*dom0, wire::kRelease, zstrings({"7"})), "OK");
 }
 
-// These records have no request, but a guest can cause them at will by rebooting.
+// The clean-up records of a destroyed domain belong to no request, but a guest can cause them at
+// will by rebooting.
 TEST_F(RecordSize, Bug_CleanupOfDomainReferencedByDeepPath) {
   (void)add_guest(6);
   const std::string domain_path = "/local/domain/" + std::to_string(kGuest);
@@ -189,8 +190,8 @@ TEST_F(RecordSize, Bug_CleanupOfDomainReferencedByDeepPath) {
   }
 }
 
-// A single record would not fit into the smallest journal, and every attempt to append it would
-// block all writes.
+// A single clean-up record for all of these paths would not fit into the smallest journal, and
+// every attempt to append it would block all writes.
 TEST_F(RecordSize, Bug_CleanupOfManyLongPathsIsSplitIntoSeveralRecords) {
   (void)add_guest(6);
   for (int i = 0; i < 1'200; ++i) {

@@ -1,6 +1,8 @@
 // Tests for domain state across a daemon restart. Replaying a real journal must reproduce the
 // previous state, and domains that are still running must get back their rings, watches and
 // permissions (A25).
+//
+// Ids such as A25 in test names refer to docs/internals/conformance.md.
 #include <cstdlib>
 #include <filesystem>
 #include <random>
@@ -115,8 +117,8 @@ TEST_F(Restart, ReloadedQuotaAppliesToDomainsWithoutOverride) {
   const auto quota = [this](const char* domid) {
     return call(*dom0, wire::kGetQuota, {domid, "nodes"});
   };
-  // Simulate a reload. The second one restores the default, which restart() also uses as the
-  // configured value.
+  // configure_quota() simulates a reload. The second call restores the default, which restart()
+  // also uses as the configured value.
   ASSERT_TRUE(server().lifecycle().configure_quota(Quota::kNodes, 700));
   EXPECT_EQ(call(*dom0, wire::kGetQuota, {"nodes"}), "700");
   EXPECT_EQ(quota("5"), "700");

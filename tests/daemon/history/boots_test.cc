@@ -99,7 +99,7 @@ TEST_F(BootsTest, Bug_RecordsEveryRebootEvenIfItsDaemonCrashed) {
   boot("one", "/a");
   run_history_thread();
   boot("two", "/a");
-  boot("three", "/dead", true);
+  boot("three", "/lost", true);
   boot("three", "/b");
   boot("four", "/a");
   run_history_thread();
@@ -115,7 +115,8 @@ TEST_F(BootsTest, Bug_RecordsEveryRebootEvenIfItsDaemonCrashed) {
   EXPECT_EQ(repository_errors(repository_), "");
 }
 
-// The sequence numbers continue from the history, and only the first journal segment records this.
+// After a reset, sequence numbers continue above the last one in the history. Only the first
+// journal segment records this starting point, so it must not be deleted early.
 TEST_F(BootsTest, KeepsEmptyFirstSegmentUntilHistoryHasRecordedReset) {
   options_.reset_above = 1000;
   boot("one", "", true);
@@ -138,13 +139,13 @@ TEST_F(BootsTest, RecoversLostAggregateWithoutNewRecord) {
     ASSERT_TRUE(tree_->apply({.kind = store::ChangeKind::kCreate,
                               .implicit = false,
                               .path = path,
-                              .value = "held back",
+                              .value = "aggregated",
                               .perms = default_perms_},
                              journal_->last_seq()));
     lose_aggregate();
     run_history_thread(stop_immediately);
     EXPECT_FALSE(aggregate_pending());
-    EXPECT_EQ(git_ok(repository_, "cat-file blob main:" + path.substr(1)), "held back\n");
+    EXPECT_EQ(git_ok(repository_, "cat-file blob main:" + path.substr(1)), "aggregated\n");
   }
 }
 

@@ -39,7 +39,7 @@ class HistoryCrashCounterTest : public testing::Test {
     return status;
   }
   support::TempDir dir_;
-  std::string file_ = dir_.path() + "/deaths";
+  std::string file_ = dir_.path() + "/history-crash-count";
 };
 
 TEST_F(HistoryCrashCounterTest, CountsConsecutiveCrashesAtSameSeq) {

@@ -257,9 +257,9 @@ TEST_F(HistoryThreadTest, Bug_UnmapsPacksWhenIdle) {
 }
 
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)  // their allocators retain freed memory
-// Regression test: memory used for catching up stayed in the heap. preserved_soak exceeded its
-// memory bound after 4,500 kills, because later daemons inherited a larger backlog than earlier
-// ones.
+// Regression test: memory used for catching up stayed in the heap. The soak test (preserved_soak)
+// exceeded its memory bound after 4,500 kills, because later daemons inherited a larger backlog
+// than earlier ones.
 TEST_F(HistoryThreadTest, Bug_ReleasesCatchUpMemoryWhenIdle) {
   constexpr std::int64_t kSlackKb = 2 << 10;
   process::limit_heaps();
@@ -402,7 +402,8 @@ TEST_F(HistoryThreadTest, SuspendsBelowKeepFreeAndResumesAtTwiceThatSpace) {
   }
 }
 
-// Twice this reserve is the whole disk, which can never be free.
+// The history normally resumes once twice the keep-free reserve is free. With a reserve of 50%,
+// that would be the whole disk.
 TEST_F(HistoryThreadTest, Bug_ResumesWhenKeepFreeIsHalfTheDisk) {
   constexpr std::uint64_t kMib = 1U << 20;
   errors_expected_ = true;

@@ -113,7 +113,7 @@ class Failover : public testing::Test {
     }
   }
 
-  /// Writes the register and its twin in one transaction.
+  /// Writes `value` to the register's node and to its child "twin" in one transaction.
   void write_next(WireClient& client, std::size_t index, std::uint64_t value) {
     const std::string path = "/register/" + std::to_string(index);
     for (std::string result = "EAGAIN"; result == "EAGAIN";) {

@@ -205,7 +205,7 @@ TEST_F(Quorum, CleanShutdownReplicatesPendingWrites) {
   host_.become_leader();
   WireClient client = host_.client();
   host_.replicator().pause_copying();
-  write_without_reply(client, "/a", "the last one");
+  write_without_reply(client, "/a", "final value");
   host_.supervisor().signal(SIGTERM);
   std::this_thread::sleep_for(50ms);
   host_.replicator().resume_copying();
@@ -214,11 +214,11 @@ TEST_F(Quorum, CleanShutdownReplicatesPendingWrites) {
   Host other(kept_);
   other.become_leader();
   WireClient new_client = other.client();
-  EXPECT_EQ(read(new_client, "/a"), "the last one");
+  EXPECT_EQ(read(new_client, "/a"), "final value");
 }
 
-// Regression test: after the replicated store was recreated, this host replaced it with the state
-// from its old Git history.
+// Regression test: after the replicated store had been recreated empty, the host overwrote the new
+// store with the state from its old Git history.
 TEST_F(Quorum, Bug_DoesNotRestoreStateFromHistoryOfEarlierTerm) {
   host_.become_leader();
   {

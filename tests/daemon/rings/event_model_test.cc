@@ -5,6 +5,8 @@
 // Each round picks a reading speed for every watcher, and whether guests flood, dom0 writes in
 // bulk, a quota is small, time jumps or the daemon is killed. At the end of the round all watchers
 // catch up, and their events are compared with the model's. Set VXS_SEED=N to vary the seeds.
+//
+// Ids such as D14 in test names refer to docs/internals/conformance.md.
 #include <fmt/format.h>
 
 #include <random>
@@ -81,7 +83,9 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     random_.seed(GetParam() + (seed == nullptr ? 0 : 1000 * std::stoul(seed)));
     toolstack_.socket = connect_socket();
     socket_.socket = connect_socket();
-    restart();  // without a supervisor, only resumed sockets log their open transactions
+    // The fixture has no supervisor, so a socket logs its open transactions only after it has been
+    // resumed by a restart.
+    restart();
     kernel_.ring = &kernel_ring_;
     for (Client* client : clients_) {
       if (client->domid != 0) client->ring = &introduce(client->domid);
@@ -107,7 +111,8 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
   void run_round(int round) {
     const bool bulk = round % 6 == 2;
     const bool small_quota = round % 6 == 4;
-    // Events that survive a restart are not coalesced, so at the queue limit they displace others.
+    // Bulk rounds do not kill the daemon: events that survive a restart are not coalesced, so at
+    // the queue limit they would displace other events.
     const bool kills = !bulk && chance(70);
     const bool expiry = round % 6 == 0;
     const bool time_jumps = expiry || (!bulk && chance(50));
@@ -321,8 +326,9 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     }
   }
 
-  /// Whether the rule allows an event to be replaced by one for an ancestor. Besides floods, that
-  /// happens at the queue limit, which dom0's watchers reach only if they stop reading.
+  /// Returns whether an event from `writer` may be replaced by an event for an ancestor path. This
+  /// is allowed if the writer floods, or if the watcher reaches the queue limit. dom0's watchers
+  /// reach that limit only if they stop reading.
   [[nodiscard]] bool may_coalesce(const Client& watcher, const Client& writer) const {
     return writer.floods || (bulk_ && (watcher.domid != 0 || stalled_.contains(&watcher)));
   }
@@ -372,7 +378,8 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     }
   }
 
-  /// Any other event must be the deepest common ancestor of two events that may be coalesced.
+  /// Checks that each event that the model did not predict is for the deepest common ancestor of
+  /// two expected events that may be coalesced.
   void verify_none_spurious(const Client& watcher) {
     std::set<std::pair<std::string, std::string>> others(watcher.received.begin(),
                                                          watcher.received.end());

@@ -1,4 +1,6 @@
 // Tests guests that violate the ring protocol.
+//
+// Ids such as A17 in test names refer to docs/internals/conformance.md.
 #include <atomic>
 #include <cstdlib>
 #include <random>
@@ -162,8 +164,8 @@ class LowJournalSpaceRingTest : public RingTest {
   }
 };
 
-// Regression test: the record for a reconnect was not charged to the guest, so a guest that had
-// used up its journal share could keep reconnecting indefinitely.
+// Regression test: the journal record for a reconnect was not charged to the guest, so a guest that
+// had reached its limit on journal space could keep reconnecting indefinitely.
 TEST_F(LowJournalSpaceRingTest, Bug_RepeatedReconnectsDoNotFillJournal) {
   domains.apply(store::DomainKnown{.domid = 1});
   domains.apply(store::DomainKnown{.domid = 2});
@@ -227,8 +229,9 @@ std::uint64_t random_byte_count() {
   return text == nullptr ? 8'000'000 : std::strtoull(text, nullptr, 10);
 }
 
-// Regression test: each check of an empty ring with a partly consumed request counted as progress,
-// and the daemon signalled the guest.
+// Regression test: a request that is larger than the ring is consumed in parts. While the daemon
+// waited for the next part, it treated every signal from the guest as progress and signalled back,
+// even though the ring was empty.
 TEST_F(HostileRingTest, Bug_IgnoresSpuriousSignalsDuringLargeRequest) {
   Guest& guest = introduce(1);
   const std::string bytes =

@@ -1,5 +1,7 @@
 // Tests domain identity. A domain whose handle (UUID) changes is still the same domain, whereas a
 // domain that reuses a domid is a new one.
+//
+// Ids such as F8 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/rings/preserved_ring_fixture.hh"
@@ -103,7 +105,8 @@ TEST_F(Identity, F8_InheritedChannelProvesIdentity) {
   xen.set_handle(1, kNewHandle);
   start();
   expect_same_domain();
-  restart(false);  // the new handle was recorded
+  // the previous daemon recorded the new handle, so the inherited channel is no longer needed
+  restart(false);
   expect_same_domain();
 }
 

@@ -166,7 +166,7 @@ class PreservedRingTest : public testing::Test {
   explicit PreservedRingTest(const daemon::SessionArea::Options& area_options = kArea,
                              std::size_t max_event_bytes = daemon::ServerOptions().max_event_bytes)
       : max_event_bytes_(max_event_bytes) {
-    char name[] = "/dev/shm/vxs-kept-rings-XXXXXX";
+    char name[] = "/dev/shm/vxs-preserved-rings-XXXXXX";
     directory_ = ::mkdtemp(name);
     pages_[0] = xen.add_domain(0, kDom0Port).page;
     xen.host_port = kDom0Port;

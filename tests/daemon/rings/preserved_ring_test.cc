@@ -1,5 +1,7 @@
 // Tests that rings survive daemon crashes. A crash is injected at each crash point in turn, and
 // must not be visible to guests.
+//
+// Ids such as A20 in test names refer to docs/internals/conformance.md.
 #include <algorithm>
 
 #include "tests/daemon/rings/preserved_ring_fixture.hh"
@@ -34,11 +36,11 @@ TEST_P(PreservedRingCrash, EachRequestGetsOneReplyAndNoEventIsLost) {
   const auto tx =
       static_cast<std::uint32_t>(std::stoul(call(1, wire::kTransactionStart, zstrings({""}))));
   EXPECT_EQ(read(1, "/w/a", tx), "1");
-  EXPECT_EQ(write(1, "/t", "made", tx), "OK");
+  EXPECT_EQ(write(1, "/t", "data", tx), "OK");
   EXPECT_EQ(write(2, "/w/b", "2"), "OK");
   EXPECT_EQ(read(2, "/t"), "ENOENT");
   EXPECT_EQ(call(1, wire::kTransactionEnd, zstrings({"T"}), tx), "OK");
-  EXPECT_EQ(read(2, "/t"), "made");
+  EXPECT_EQ(read(2, "/t"), "data");
   const std::string large(1900, 'x');
   EXPECT_EQ(write(1, "/w/large", large), "OK");
   EXPECT_EQ(read(2, "/w/large"), large);
@@ -219,7 +221,7 @@ TEST_F(PreservedRingTest, WholeSessionSurvivesRestarts) {
   ASSERT_EQ(call(1, wire::kWatch, zstrings({"/w", "t", "1"})), "OK");
   const auto tx =
       static_cast<std::uint32_t>(std::stoul(call(1, wire::kTransactionStart, zstrings({""}))));
-  ASSERT_EQ(write(1, "/made", "in it", tx), "OK");
+  ASSERT_EQ(write(1, "/node", "in-tx", tx), "OK");
   events.clear();
   const std::string large(1900, 'z');
   ASSERT_EQ(write(2, "/large", large), "OK");
@@ -260,7 +262,7 @@ TEST_F(PreservedRingTest, WholeSessionSurvivesRestarts) {
   EXPECT_TRUE(contains(received, "event"));
   EXPECT_TRUE(read(1, "/half") == large);
   EXPECT_EQ(call(1, wire::kTransactionEnd, zstrings({"T"}), tx), "OK");
-  EXPECT_EQ(read(2, "/made"), "in it");
+  EXPECT_EQ(read(2, "/node"), "in-tx");
 }
 
 TEST_F(PreservedRingTest, RestartCompletesInterruptedConsumerIndexUpdate) {
@@ -346,7 +348,7 @@ TEST_F(PreservedRingTest, A16_InvalidRequestIndexAtRestartDisablesRing) {
   EXPECT_EQ(write(2, "/a", "2"), "OK");
 }
 
-// hvmloader does this before it hands over to the guest's own drivers.
+// hvmloader zeroes the ring page before it hands over to the guest's own drivers.
 TEST_F(PreservedRingTest, IdleGuestMayZeroItsPage) {
   auto& guest = introduce(1);
   const auto zero = [&] {

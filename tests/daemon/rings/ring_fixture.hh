@@ -71,7 +71,7 @@ class RingTest : public testing::Test {
     std::shared_ptr<MemoryHypervisor::Page> memory;
     std::unique_ptr<support::RingGuest> ring;
     daemon::Connection* connection = nullptr;
-    std::vector<std::string> received;  // messages, formatted as in CoreTest::take()
+    std::vector<std::string> received;  // messages, formatted as in CoreTest::take_output()
   };
 
   // Creates a domain with a ring page, but does not attach the ring.

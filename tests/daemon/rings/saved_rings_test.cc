@@ -1,5 +1,7 @@
 // Tests rings across a clean shutdown, after which their state exists only in the checkpoint. Also
 // tests that transaction ids and credits are not reset when a session is lost.
+//
+// Ids such as E13 in test names refer to docs/internals/conformance.md.
 #include "daemon/transport/saved_rings.hh"
 
 #include <random>
@@ -25,7 +27,8 @@ class SavedRings : public PreservedRingTest {
   std::string end(DomId domid, std::uint32_t tx) {
     return call(domid, wire::kTransactionEnd, zstrings({"T"}), tx);
   }
-  // Makes domain 1 cause a conflict in a transaction of domain 2, which costs it a credit (E13).
+  // Makes domain 1 cause a conflict in a transaction of domain 2. This costs domain 1 a credit
+  // (E13).
   void cause_conflict() {
     const auto tx = begin(2);
     (void)read(2, "/hot", tx);
@@ -46,7 +49,7 @@ TEST_F(SavedRings, WholeSessionSurvivesCleanShutdown) {
     const std::string name = std::to_string(round);
     ASSERT_EQ(call(1, wire::kWatch, zstrings({"/w" + name, "t"})), "OK");
     const auto tx = begin(1);
-    ASSERT_EQ(write(1, "/made" + name, "in it", tx), "OK");
+    ASSERT_EQ(write(1, "/node" + name, "in-tx", tx), "OK");
     std::string requests;
     for (std::uint32_t id = 1; id <= 3; ++id) {
       requests += RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, id);
@@ -82,14 +85,14 @@ TEST_F(SavedRings, WholeSessionSurvivesCleanShutdown) {
     EXPECT_EQ(received, "123e4");
     EXPECT_TRUE(read(1, "/half" + name) == large);
     EXPECT_EQ(end(1, tx), "OK");
-    EXPECT_EQ(read(2, "/made" + name), "in it");
+    EXPECT_EQ(read(2, "/node" + name), "in-tx");
     restart();  // a restored slot survives a crash like any other
     EXPECT_NE(begin(1), tx);
   }
 }
 
-// Simulates another daemon serving the ring in between without writing to the journal (--durability
-// memory).
+// Simulates another daemon that served the ring between the shutdown and this start, without
+// writing to the journal (--durability memory).
 TEST_F(SavedRings, DiscardsSavedSessionIfRingHasAdvanced) {
   auto& guest = introduce(1);
   const auto tx = begin(1);
@@ -118,7 +121,7 @@ TEST_F(SavedRings, Bug_TransactionIdsOfLostSessionAreNotReused) {
     cold_start();
     const auto next = begin(1);
     for (const auto old : used_ids) {
-      EXPECT_EQ(write(1, "/of-the-old-one", "v", old), "ENOENT");
+      EXPECT_EQ(write(1, "/stale-tx-write", "v", old), "ENOENT");
       EXPECT_EQ(end(1, old), "ENOENT");
     }
     EXPECT_LT(next, 1U << 31) << "some clients would parse the id as negative";
@@ -128,7 +131,7 @@ TEST_F(SavedRings, Bug_TransactionIdsOfLostSessionAreNotReused) {
     // Also test a crash before the next request.
     if (round % 4 == 0) restart();
   }
-  EXPECT_EQ(read(1, "/of-the-old-one"), "ENOENT");
+  EXPECT_EQ(read(1, "/stale-tx-write"), "ENOENT");
 }
 
 TEST(FirstUnusedTx, IsFarFromIdsOfPreviousRuns) {

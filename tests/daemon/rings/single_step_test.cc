@@ -1,8 +1,10 @@
 // Tests that rings survive a crash at any machine instruction. A child process serves the rings
 // under ptrace, one instruction at a time. After each instruction that changes a ring page or the
 // session area, a new daemon starts on a copy of the state, as if the child had crashed there, and
-// the guests continue with that daemon. Of the instructions that only copy data that no index
-// covers yet, every sixteenth is tested.
+// the guests continue with that daemon. To save time, only every sixteenth instruction is tested
+// while message data is being copied, because that data is not visible until an index is advanced.
+//
+// Ids such as A20 in test names refer to docs/internals/conformance.md.
 #include <sys/ptrace.h>
 #include <sys/wait.h>
 
@@ -173,7 +175,7 @@ TEST_F(SingleStepCrash, A20_ReconnectIsAtomic) {
   introduce(2);
   ASSERT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "OK");
   ASSERT_EQ(write(2, "/w", "1"), "OK");
-  guest.put(RingGuest::frame(wire::kWrite, zstrings({"/of-before"}) + "1", 0, 51));
+  guest.put(RingGuest::frame(wire::kWrite, zstrings({"/discarded"}) + "1", 0, 51));
   guest.page().set_connection(protocol::kRingReconnect);
   run_steps([this] { serve(); },
             [&] {
@@ -181,7 +183,7 @@ TEST_F(SingleStepCrash, A20_ReconnectIsAtomic) {
               EXPECT_EQ(guest.page().connection(), protocol::kRingConnected);
               guest.clear_buffer();
               EXPECT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "OK");
-              EXPECT_EQ(read(1, "/of-before"), "ENOENT");
+              EXPECT_EQ(read(1, "/discarded"), "ENOENT");
             });
 }
 

@@ -136,13 +136,13 @@ TEST_P(WaitingRing, NewEventDoesNotMergeIntoPossiblyDeliveredEvent) {
 TEST_P(WaitingRing, KeepsOpenTransaction) {
   const auto tx = static_cast<std::uint32_t>(
       std::stoul(call(watcher, wire::kTransactionStart, zstrings({""}))));
-  EXPECT_EQ(write(watcher, "/b", "in it", tx), "OK");
+  EXPECT_EQ(write(watcher, "/b", "in-tx", tx), "OK");
   restart_unattached();
   EXPECT_EQ(write(2, "/a/1", "1"), "OK");
   restart();
   attach();
   EXPECT_EQ(call(watcher, wire::kTransactionEnd, zstrings({"T"}), tx), "OK");
-  EXPECT_EQ(read(2, "/b"), "in it");
+  EXPECT_EQ(read(2, "/b"), "in-tx");
 }
 
 TEST_P(WaitingRing, EventsDoNotExpireAndThrottleWritersForOnlyOneSecond) {
