@@ -1,4 +1,6 @@
 // Tests for the ELF note that identifies a binary as vxenstored.
+//
+// IDs such as H4 in test names refer to docs/internals/conformance.md.
 #include "daemon/host/process/elf_note.hh"
 
 #include <elf.h>

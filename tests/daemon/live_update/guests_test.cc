@@ -1,5 +1,7 @@
 // Tests live update with guests connected. Each ring must resume at the exact byte where it
 // stopped.
+//
+// IDs such as F8 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 
 #include <atomic>
@@ -143,7 +145,7 @@ TEST_F(LiveUpdateGuests, H5_PreservesInFlightGuestState) {
 TEST_F(LiveUpdateGuests, H5_PreservesInFlightGuestStateOnRollback) {
   for (const std::uint32_t domid : {1U, 2U, 3U}) add(domid);
   int round = 0;
-  for (const char* const mode : {"inherited exit 7", "taken-over signal 9", "at-once exit 1"}) {
+  for (const char* const mode : {"inherited exit 7", "taken-over signal 9", "immediately exit 1"}) {
     SCOPED_TRACE(mode);
     set_dummy_mode(mode);
     start_in_flight(std::to_string(round++));
@@ -203,7 +205,7 @@ TEST_F(LiveUpdateGuests, H12_UnmappableRingIsRetriedAndDomainIsKept) {
   EXPECT_EQ(read(dom0_, "/local/domain/1/watched"), "before");
   EXPECT_EQ(write(*guests_.at(2), "a", "b"), "") << "other guests should be unaffected";
   // The event is queued while the ring is unmapped, and survives a crash.
-  ASSERT_EQ(write(dom0_, "/local/domain/1/watched", "meanwhile"), "");
+  ASSERT_EQ(write(dom0_, "/local/domain/1/watched", "while unmapped"), "");
   kill_daemon();
   EXPECT_EQ(is_introduced("1"), zstrings({"T"}));
   guests_.at(1)->send(
@@ -219,7 +221,7 @@ TEST_F(LiveUpdateGuests, H12_UnmappableRingIsRetriedAndDomainIsKept) {
     return events >= 1 && reply.has_value();  // a crash may repeat the event
   }));
   EXPECT_EQ(reply->req_id, 7U);
-  EXPECT_EQ(reply->payload, "meanwhile");
+  EXPECT_EQ(reply->payload, "while unmapped");
   EXPECT_EQ(write(*guests_.at(1), "after", "1"), "");
   EXPECT_EQ(guests_.at(1)->page().get(GuestPage::kError), 0U);
 }

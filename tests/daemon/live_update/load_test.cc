@@ -1,4 +1,6 @@
 // Tests live update under load. Clients verify every reply and event, and must see no errors.
+//
+// IDs such as H5 in test names refer to docs/internals/conformance.md.
 #include <algorithm>
 #include <atomic>
 #include <thread>

@@ -1,4 +1,6 @@
 // Tests live updates that are refused or rolled back. The old binary must keep serving.
+//
+// IDs such as H4 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <sys/stat.h>
 
@@ -27,15 +29,15 @@ using testing::Not;
 /// A client with a committed write and an open transaction, both of which must survive.
 struct Session {
   explicit Session(WireClient connected) : client(std::move(connected)) {
-    (void)client.call(support::kWrite, zstrings({"/mine"}) + "1");
+    (void)client.call(support::kWrite, zstrings({"/committed"}) + "1");
     tx = static_cast<std::uint32_t>(
         std::stoul(client.call(support::kTransactionStart, zstrings({""})).payload));
-    (void)client.call(support::kWrite, zstrings({"/later"}) + "2", tx);
+    (void)client.call(support::kWrite, zstrings({"/pending"}) + "2", tx);
   }
   void expect_nothing_lost() {
-    EXPECT_EQ(client.call(support::kRead, zstrings({"/mine"})).payload, "1");
+    EXPECT_EQ(client.call(support::kRead, zstrings({"/committed"})).payload, "1");
     EXPECT_EQ(client.call(support::kTransactionEnd, zstrings({"T"}), tx).error(), "");
-    EXPECT_EQ(client.call(support::kRead, zstrings({"/later"})).payload, "2");
+    EXPECT_EQ(client.call(support::kRead, zstrings({"/pending"})).payload, "2");
   }
   WireClient client;
   std::uint32_t tx = 0;
@@ -98,7 +100,7 @@ TEST_F(LiveUpdateRefused, H4_RejectsConcurrentSession) {
 
 // Regression test: a binary that failed after taking over was restarted indefinitely.
 TEST_F(LiveUpdateRefused, Bug_H5_RollsBackIfBinaryExitsBeforeServing) {
-  for (const std::string when : {"at-once", "inherited", "taken-over"}) {
+  for (const std::string when : {"immediately", "inherited", "taken-over"}) {
     SCOPED_TRACE(when);
     set_dummy_mode(when + " exit 7");
     expect_rollback({dummy()}, "the new binary exited with status 7");
@@ -154,7 +156,7 @@ TEST_F(LiveUpdateRefused, H5_RejectsIncompatibleVersions) {
 }
 
 TEST_F(LiveUpdateRefused, H5_RollsBackTruncatedBinary) {
-  const std::string truncated = copy_vxenstored("cut");
+  const std::string truncated = copy_vxenstored("truncated");
   std::filesystem::resize_file(truncated, 256 * 1024);  // keeps the ELF note and part of the code
   expect_rollback({truncated}, "the new binary ");
 }
@@ -237,7 +239,7 @@ class LiveUpdateHangs : public LiveUpdateRefused {
 };
 
 TEST_F(LiveUpdateHangs, Bug_H5_KillsHungBinary) {
-  for (const std::string when : {"at-once", "inherited", "taken-over"}) {
+  for (const std::string when : {"immediately", "inherited", "taken-over"}) {
     SCOPED_TRACE(when);
     set_dummy_mode(when + " hang");
     expect_rollback({dummy()}, "the new binary was not ready in time");

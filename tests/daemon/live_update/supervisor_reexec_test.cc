@@ -1,5 +1,7 @@
 // A package upgrade also replaces the supervisor binary. After a live update, the running
 // supervisor must re-execute the new one.
+//
+// IDs such as H7 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include <csignal>

@@ -1,6 +1,9 @@
 // A stand-in for a new binary that fails during a live update. It carries vxenstored's ELF note but
-// never serves. The file update-mode in the run directory specifies when it fails ("at-once",
-// "inherited" or "taken-over") and how ("exit N", "signal N" or "hang").
+// never serves. The file update-mode in the run directory specifies when and how it fails, for
+// example "inherited exit 7":
+// - When: "immediately", "inherited" (after receiving the supervisor's descriptors) or
+//   "taken-over" (after reporting the takeover).
+// - How: "exit N", "signal N" or "hang".
 #include <signal.h>
 #include <unistd.h>
 
@@ -30,7 +33,7 @@ int main() {
   std::string mode;
   int number = 0;
   file >> when >> mode >> number;
-  if (when != "at-once" && !connect_to_supervisor(when == "taken-over")) return 99;
+  if (when != "immediately" && !connect_to_supervisor(when == "taken-over")) return 99;
   if (mode == "hang") {
     for (;;) ::pause();
   }

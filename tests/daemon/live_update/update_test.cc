@@ -1,4 +1,6 @@
 // Tests live update from one vxenstored to another, using xenstore-control (H4 to H7).
+//
+// IDs such as H5 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <signal.h>
 
@@ -112,8 +114,8 @@ TEST_F(LiveUpdate, H4_AppliesNewCommandLine) {
   EXPECT_THAT(quota.payload, HasSubstr("77"));
 }
 
-// The update request outlives the process. It gets exactly one reply regardless of when the daemon
-// is killed.
+// The live-update request gets exactly one reply, regardless of when the daemon is killed during
+// the update.
 TEST_F(LiveUpdate, H5_RepliesExactlyOnceIfDaemonIsKilled) {
   const std::string even = copy_vxenstored("even");
   const std::string odd = copy_vxenstored("odd");
@@ -121,7 +123,7 @@ TEST_F(LiveUpdate, H5_RepliesExactlyOnceIfDaemonIsKilled) {
   WireClient watcher = client();
   ASSERT_EQ(watcher.call(support::kWatch, zstrings({"/n", "t"})).error(), "");
   const std::uint32_t tx = start_tx(writer);
-  ASSERT_EQ(write(writer, "/kept", "open all the time", tx), "");
+  ASSERT_EQ(write(writer, "/in-tx", "uncommitted value", tx), "");
   int succeeded = 0;
   int failed = 0;
   constexpr int kRounds = 24;
@@ -153,7 +155,7 @@ TEST_F(LiveUpdate, H5_RepliesExactlyOnceIfDaemonIsKilled) {
   }
   std::printf("%d updates succeeded, %d failed\n", succeeded, failed);
   EXPECT_EQ(commit(writer, tx), "");
-  EXPECT_EQ(read(writer, "/kept"), "open all the time");
+  EXPECT_EQ(read(writer, "/in-tx"), "uncommitted value");
   EXPECT_GT(failed, 0) << "no kill came early enough to make an update fail";
 }
 

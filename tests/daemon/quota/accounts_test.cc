@@ -1,4 +1,6 @@
 // Unit tests for Accounts: usage accounting, quota checks and throttling.
+//
+// IDs such as G2 in test names refer to docs/internals/conformance.md.
 #include "daemon/server/accounts.hh"
 
 #include <gmock/gmock.h>
@@ -25,7 +27,7 @@ class AccountsTest : public testing::Test {
   std::vector<std::string> throttle_changes() {
     std::vector<std::string> changes;
     accounts.apply_throttling([&](DomId domid, bool paused) {
-      changes.push_back((paused ? "pause " : "resume ") + std::to_string(domid));
+      changes.push_back((paused ? "throttle " : "resume ") + std::to_string(domid));
     });
     return changes;
   }
@@ -61,7 +63,7 @@ TEST_F(AccountsTest, G5_ThrottlesAtOutstandingLimitAndResumesBelowIt) {
   EXPECT_THAT(throttle_changes(), IsEmpty());
   causes.push_back(std::make_shared<RequestInFlight>(guest));
   EXPECT_EQ(guest->throttle_reasons(), daemon::kThrottleOutstanding);
-  EXPECT_THAT(throttle_changes(), ElementsAre("pause 5"));
+  EXPECT_THAT(throttle_changes(), ElementsAre("throttle 5"));
   EXPECT_THAT(throttle_changes(), IsEmpty());
   const daemon::RequestRef also_held = causes.back();
   causes.pop_back();
@@ -92,7 +94,7 @@ TEST_F(AccountsTest, G6_ThrottlesAboveMemoryLimitOnlyWhileOutputIsQueued) {
   EXPECT_EQ(guest->throttle_reasons(), 0);  // exactly at the limit
   guest->add_queued(1);
   EXPECT_EQ(guest->throttle_reasons(), daemon::kThrottleMemory);
-  EXPECT_THAT(throttle_changes(), ElementsAre("pause 5"));
+  EXPECT_THAT(throttle_changes(), ElementsAre("throttle 5"));
   guest->add_queued(-11);
   EXPECT_THAT(throttle_changes(), ElementsAre("resume 5"));
   // Nodes assigned by dom0 (G4) must not throttle the guest, or it could never remove them.
@@ -132,7 +134,7 @@ TEST_F(AccountsTest, E13_ThrottlesAtZeroCreditsUntilTheyRefill) {
   EXPECT_EQ(guest->throttle_reasons(), 0);
   guest->charge_credit(clock.now_us, 5);
   EXPECT_EQ(guest->throttle_reasons(), daemon::kThrottleCredits);
-  EXPECT_THAT(throttle_changes(), ElementsAre("pause 5"));
+  EXPECT_THAT(throttle_changes(), ElementsAre("throttle 5"));
   EXPECT_EQ(accounts.next_deadline_us(), 10'000'000 + Account::kCreditIntervalUs);
   clock.now_us += Account::kCreditIntervalUs - 1;
   accounts.advance(0);
@@ -163,13 +165,13 @@ TEST_F(AccountsTest, ThrottlesAfterJournalShareIsUsedUntilSpaceIsFreed) {
   EXPECT_EQ(guest->throttle_reasons(), 0);
   guest->record_write(1, 600'000);
   EXPECT_EQ(guest->throttle_reasons(), daemon::kThrottleJournal);
-  EXPECT_THAT(throttle_changes(), ElementsAre("pause 5"));
+  EXPECT_THAT(throttle_changes(), ElementsAre("throttle 5"));
   quiet->record_write(100, 650'000);
   EXPECT_EQ(quiet->throttle_reasons(), 0);
   accounts.advance(600'000);  // space was freed, so the shares are recalculated
   EXPECT_THAT(throttle_changes(), ElementsAre("resume 5"));
   guest->record_write(accounts.journal_share(), 610'000);
-  EXPECT_THAT(throttle_changes(), ElementsAre("pause 5"));
+  EXPECT_THAT(throttle_changes(), ElementsAre("throttle 5"));
   accounts.advance(100'000);
   EXPECT_THAT(throttle_changes(), ElementsAre("resume 5"));
   EXPECT_FALSE(accounts.journal_space_low());
@@ -222,7 +224,7 @@ TEST_F(AccountsTest, G3_ThrottlesGuestsWhenHistoryLags) {
   }
   EXPECT_EQ(guest->throttle_reasons(), daemon::kThrottleJournal);
   EXPECT_EQ(quiet->throttle_reasons(), 0);
-  EXPECT_THAT(throttle_changes(), ElementsAre("pause 5"));
+  EXPECT_THAT(throttle_changes(), ElementsAre("throttle 5"));
   accounts.trim_history_backlog(100);
   accounts.advance(10'000);
   EXPECT_THAT(throttle_changes(), ElementsAre("resume 5"));

@@ -1,6 +1,8 @@
 // Tests the handling of slow watchers: throttling, coalescing, expiry and memory limits
 // (daemon/server/backpressure.hh). tests/daemon/rings/event_model_test.cc checks the same rules on
 // random workloads.
+//
+// IDs such as D15 in test names refer to docs/internals/conformance.md.
 #include <algorithm>
 
 #include "tests/daemon/quota/quota_fixture.hh"
@@ -370,7 +372,8 @@ TEST_F(SlowJournal, G7_RecordIsUndeliveredWhileItsEventsWaitBehindLaterRecord) {
 
   send_request(dom0, wire::kWrite, zstrings({"/later"}));
   server.delivery().finish_events();
-  EXPECT_LT(server.end_iteration(), transaction) << "a crash now must fire its events again";
+  EXPECT_LT(server.end_iteration(), transaction)
+      << "after a crash here, the transaction's events must be fired again";
   journal.mark_durable(journal.last_seq());
   EXPECT_EQ(server.end_iteration(), journal.last_seq());
   EXPECT_EQ(take_output(watcher).size(), 251U);

@@ -1,6 +1,8 @@
 // Tests that CONTROL check detects inconsistencies (conformance H2). Each test injects one kind of
 // mismatch through public interfaces. The tree's internal counters are not covered, because they
 // cannot be corrupted from outside.
+//
+// IDs such as H2 in test names refer to docs/internals/conformance.md.
 #include "tests/daemon/quota/quota_fixture.hh"
 
 namespace vxs::test {

@@ -1,5 +1,7 @@
 // Tests that a guest within its quotas cannot make the daemon do excessive work. Each test either
 // counts operations or compares CPU time with that of a workload known to be cheap.
+//
+// IDs such as D11 in test names refer to docs/internals/conformance.md.
 #include <ctime>
 
 #include "tests/daemon/quota/quota_fixture.hh"
@@ -81,7 +83,7 @@ TEST_F(Cost, D11_FirstRemovalOfAncestorFiresDescendantWatches) {
 // Regression test: TRANSACTION_END visited every ancestor of every missing path that the
 // transaction had read, and looked up each one by its full path.
 TEST_F(Cost, Bug_D11_CommitCostIsProportionalToReads) {
-  ASSERT_EQ(watch(dom0, "/elsewhere", "t"), "OK");
+  ASSERT_EQ(watch(dom0, "/unrelated", "t"), "OK");
   const auto id = start(guest);
   ASSERT_EQ(write(guest, "x", "", id), "OK");
   const auto read_time = cpu_time([&] {
@@ -94,7 +96,7 @@ TEST_F(Cost, Bug_D11_CommitCostIsProportionalToReads) {
 // Regression test: each removal of a node revisited all the descendants that earlier removals had
 // already deleted.
 TEST_F(Cost, Bug_D13_RepeatedRemovalSkipsDeletedNodes) {
-  ASSERT_EQ(watch(dom0, "/elsewhere", "t"), "OK");
+  ASSERT_EQ(watch(dom0, "/unrelated", "t"), "OK");
   const auto id = start(dom0);
   const auto request_time = cpu_time([&] {
     for (int i = 0; i < 5000; ++i) {

@@ -1,5 +1,7 @@
 // Tests fairness between clients: outstanding requests, event expiry, conflict credits and guarded
 // transactions.
+//
+// IDs such as G5 in test names refer to docs/internals/conformance.md.
 #include <memory>
 
 #include "tests/daemon/quota/quota_fixture.hh"
@@ -150,7 +152,8 @@ TEST_F(Fairness, Bug_G5_SingleChangeFiresEachOfManyWatches) {
   EXPECT_THAT(events, Each(StartsWith("event /shared/x ")));
 }
 
-// Regression test: a guest's large transaction was blocked by its own guard.
+// Regression test: a guest's large transaction was blocked by its own guard, which should delay
+// only the conflicting writes of other guests.
 TEST_F(Fairness, Bug_G7_LargeTransactionCommitsDespiteContinuousWritesToReadSet) {
   auto& other = make_guest(6);
   make_world_writable("/shared");
@@ -246,7 +249,7 @@ TEST_F(Fairness, E13_EachConflictWithDom0CostsOneCredit) {
     const auto id = start(dom0);
     ASSERT_EQ(read(dom0, "/shared", id), std::to_string(i));
     ASSERT_EQ(write(guest, "/shared", "x"), "OK");
-    // one conflict costs one credit
+    // The second write belongs to the same conflict, so it costs no further credit.
     ASSERT_EQ(write(guest, "/shared", std::to_string(i + 1)), "OK");
     ASSERT_EQ(write(dom0, "/result", "", id), "OK");
     ASSERT_EQ(end(dom0, id), "EAGAIN");
@@ -275,7 +278,7 @@ TEST_F(Fairness, E13_ConflictOnWritersOwnNodeCostsNoCredit) {
     const auto id = start(reader);
     (void)read(reader, path, id);
     EXPECT_EQ(write(guest, path, value), "OK");
-    EXPECT_EQ(write(reader, "mine", "", id), "OK");
+    EXPECT_EQ(write(reader, "data", "", id), "OK");
     EXPECT_EQ(end(reader, id), "EAGAIN");
   };
   for (int i = 1; i < 4; ++i) cause_conflict("/local/domain/5/state", std::to_string(i));
@@ -301,7 +304,7 @@ TEST_F(Fairness, Bug_E13_CommitCostsAtMostOneCredit) {
       EXPECT_EQ(write(guest, "/shared", std::to_string(clock.now_us++)), "OK");
     }
     for (const auto id : ids) {
-      EXPECT_EQ(write(reader, "mine", std::to_string(id), id), "OK");
+      EXPECT_EQ(write(reader, "data", std::to_string(id), id), "OK");
       EXPECT_EQ(end(reader, id), "EAGAIN");
     }
   };
@@ -311,8 +314,8 @@ TEST_F(Fairness, Bug_E13_CommitCostsAtMostOneCredit) {
   EXPECT_EQ(guest.account->credits(), 3);
 }
 
-// Regression test: a guest could keep a transaction open indefinitely, and other guests were
-// charged when it failed.
+// Regression test: a guest could keep a transaction open indefinitely, and other guests lost
+// conflict credits when it failed.
 TEST_F(Fairness, Bug_E13_ConflictWithOldGuestTransactionCostsNoCredit) {
   auto& reader = make_guest(6);
   make_world_writable("/shared");
@@ -321,7 +324,7 @@ TEST_F(Fairness, Bug_E13_ConflictWithOldGuestTransactionCostsNoCredit) {
     (void)read(loser, "/shared", id);
     EXPECT_EQ(write(guest, "/shared", std::to_string(clock.now_us)), "OK");
     clock.now_us += age_us;
-    EXPECT_EQ(write(loser, "mine", std::to_string(clock.now_us), id), "OK");
+    EXPECT_EQ(write(loser, "data", std::to_string(clock.now_us), id), "OK");
     EXPECT_EQ(end(loser, id), "EAGAIN");
     return guest.account->credits();
   };
@@ -331,7 +334,7 @@ TEST_F(Fairness, Bug_E13_ConflictWithOldGuestTransactionCostsNoCredit) {
       << "should refill to 5 credits and then lose one";
 }
 
-// The target: dom0 can commit a transaction of 8 requests on a node that 16 guests write
+// Fairness requirement: dom0 can commit a transaction of 8 requests on a node that 16 guests write
 // continuously.
 TEST_F(Fairness, J3_Dom0CommitsWithin10TriesAnd1SecondAgainst16Writers) {
   std::vector<daemon::Connection*> guests;
@@ -385,7 +388,7 @@ TEST_F(Fairness, GuardDelaysOnlyConflictingGuestWritesForAtMost50Ms) {
   const auto id = start(dom0);
   EXPECT_EQ(write(guest, "/cold", "1"), "OK");
   EXPECT_EQ(read(guest, "/hot"), "w2");
-  EXPECT_EQ(write(dom0, "/hot", "dom0 itself"), "OK");
+  EXPECT_EQ(write(dom0, "/hot", "from dom0"), "OK");
   send_request(guest, wire::kWrite, zstrings({"/hot"}) + "late");
   EXPECT_TRUE(take_output(guest).empty());
   EXPECT_FALSE(guest.ready());
@@ -445,7 +448,7 @@ TEST_F(Fairness, GuestTransactionIsNotGuardedAfterConflicts) {
     ASSERT_EQ(end(loser, id), "EAGAIN");
   }
   (void)start(loser);
-  EXPECT_EQ(write(guest, "/hot", "at once"), "OK");
+  EXPECT_EQ(write(guest, "/hot", "undelayed"), "OK");
   EXPECT_EQ(server.admission().delayed_writes(), 0U);
 }
 

@@ -25,7 +25,7 @@ TEST_F(QuotaTest, G2_NodeQuotaAllows1000Nodes) {
   EXPECT_EQ(level(guest, Quota::kNodes).used, 1000U);
   EXPECT_EQ(mkdir(guest, "more"), "ENOSPC");
   EXPECT_EQ(level(guest, Quota::kNodes).exceeded, 1U);
-  EXPECT_EQ(write(guest, "d1/0", "rewriting goes on"), "OK");  // G4
+  EXPECT_EQ(write(guest, "d1/0", "overwritten value"), "OK");  // G4
   EXPECT_EQ(call(guest, wire::kRm, zstrings({"d1/0"})), "OK");
   EXPECT_EQ(mkdir(guest, "more"), "OK");
   EXPECT_EQ(write(dom0, "/local/domain/5/d2/by-dom0", ""), "OK");  // counted, but not rejected
@@ -43,11 +43,11 @@ TEST_F(QuotaTest, G10_J5_J24_NodeCountStaysCorrectAfterErrorsAbortsChownAndRelea
   EXPECT_EQ(end(guest, id, "F"), "OK");
   EXPECT_EQ(level(guest, Quota::kNodes).used, 4U);
   auto& other = make_guest(6);
-  // the node now counts for domain 6 (G4)
+  // The node is now charged to domain 6 (G4).
   EXPECT_EQ(set_perms(dom0, "/local/domain/5/a/b", {"n6"}), "OK");
   EXPECT_EQ(level(guest, Quota::kNodes).used, 3U);
   EXPECT_EQ(level(other, Quota::kNodes).used, 2U);
-  // removes nodes of both owners
+  // This removes nodes of both owners.
   EXPECT_EQ(call(dom0, wire::kRm, zstrings({"/local/domain/5/a"})), "OK");
   EXPECT_EQ(level(guest, Quota::kNodes).used, 1U);
   EXPECT_EQ(level(other, Quota::kNodes).used, 1U);
@@ -82,7 +82,7 @@ TEST_F(QuotaTest, G2_E10_TransactionQuotaAllows10Transactions) {
 
 TEST_F(QuotaTest, G2_E10_Accessing1025NodesPoisonsTransaction) {
   const auto id = start(guest);
-  // the 1024th is the domain path, as the nearest existing ancestor
+  // The 1024th accessed node is the domain path, which is the nearest existing ancestor.
   for (int i = 0; i < 1023; ++i) {
     ASSERT_EQ(read(guest, "n" + std::to_string(i), id), "ENOENT");
   }
@@ -323,7 +323,7 @@ TEST_F(QuotaTest, ListsDomainsThatExceededQuotaMostRecentFirst) {
 // again.
 TEST_F(QuotaTest, Bug_VxsQuotaPagesEndAtDomidBoundaries) {
   for (Incarnation incarnation = 1; incarnation <= 20; ++incarnation) {
-    const std::string path = "/left/" + std::to_string(incarnation);
+    const std::string path = "/orphan/" + std::to_string(incarnation);
     ASSERT_EQ(write(dom0, path, ""), "OK");
     const store::Change set_owner{.kind = store::ChangeKind::kSetPerms,
                                   .implicit = false,

@@ -1,5 +1,7 @@
 // Tests a nearly full journal: heavy writers are throttled before other clients' writes are
 // rejected.
+//
+// IDs such as G4 in test names refer to docs/internals/conformance.md.
 #include "tests/daemon/quota/quota_fixture.hh"
 
 namespace vxs::test {
@@ -30,7 +32,7 @@ TEST_F(LowJournalSpace, ThrottlesFloodingGuestBeforeOthersGetEnospc) {
   while (write_if_ready(guest, "flood", std::string(1000, 'x'))) {
     written += 1000;
     journal.journal_bytes += 1100;
-    // each of the two guests gets half of the guests' space
+    // Each of the two guests gets half of the space available to guests.
     ASSERT_LT(journal.journal_bytes, 640'000U);
   }
   EXPECT_GT(written, 45'000U);
@@ -95,7 +97,8 @@ TEST_F(LowJournalSpace, G4_LargeTransactionWaitsForSpaceWithoutBlockingOthers) {
   EXPECT_EQ(read(dom0, "/local/domain/5/large0"), std::string(1900, 'x'));
 }
 
-// Regression test: after such a request, the event loop never slept again and used 100% of a CPU.
+// Regression test: after a request had waited for journal space, the event loop never slept again
+// and used 100% of a CPU.
 TEST_F(LowJournalSpace, Bug_LoopSleepsOnceNoRequestWaitsForSpace) {
   ASSERT_NO_FATAL_FAILURE(commit_transaction_that_does_not_fit());
   journal.journal_bytes = 130'000;

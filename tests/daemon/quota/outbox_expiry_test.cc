@@ -1,5 +1,7 @@
 // Tests a guest's outbox: memory accounting, the requests that it keeps outstanding, and the expiry
 // of unread events.
+//
+// IDs such as G6 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include "daemon/server/accounts.hh"
@@ -82,12 +84,12 @@ TEST_F(OutboxQuota, G5_RequestIsOutstandingUntilLastMessageIsWritten) {
 TEST_F(OutboxQuota, D15_ExpiresEventsButNotReplies) {
   reply("first");
   event("/old", 100, request());
-  event("/young", 101, request());
+  event("/newer", 101, request());
   reply("second");
   EXPECT_EQ(outbox.oldest_event_us(), 100);
   EXPECT_EQ(outbox.expire(99), 0U);
   EXPECT_EQ(outbox.expire(100), 1U);
-  EXPECT_EQ(sendable_payloads(), (Texts{"first", "/young", "second"}));
+  EXPECT_EQ(sendable_payloads(), (Texts{"first", "/newer", "second"}));
   EXPECT_EQ(charged(), outbox.unsent());
   EXPECT_EQ(outbox.expire(1000), 1U);
   EXPECT_EQ(sendable_payloads(), (Texts{"first", "second"}));
@@ -100,7 +102,7 @@ TEST_F(OutboxQuota, D15_ExpiresEventsButNotReplies) {
 }
 
 TEST_F(OutboxQuota, D15_PartlySentEventDoesNotExpire) {
-  event("/begun", 1);
+  event("/first", 1);
   event("/waiting", 1);
   const std::size_t total_size = outbox.sendable().size();
   outbox.sent(1);
@@ -137,8 +139,8 @@ TEST_F(OutboxQuota, D15_PartlySentEventDoesNotExpireAfterBufferCompaction) {
 // the writer's request outstanding indefinitely. Twenty such watchers blocked the writer
 // permanently.
 TEST_F(OutboxQuota, Bug_D15_PartlySentEventCanReleaseItsRequest) {
-  event("/begun", 1, request());
-  event("/young", 500, request());
+  event("/first", 1, request());
+  event("/newer", 500, request());
   const std::size_t total_size = outbox.sendable().size();
   outbox.sent(1);
   EXPECT_EQ(outbox.expire(0), 0U);

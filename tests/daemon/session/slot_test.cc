@@ -1,5 +1,7 @@
 // Tests for SessionSlot: receiving, sending, and recovery after a crash between a system call and
 // the store that records its result.
+//
+// IDs such as A12 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -80,7 +82,7 @@ TEST_F(SessionSlotTest, ReceiveKeepsReturningZeroAtEof) {
 }
 
 TEST_F(SessionSlotTest, A12_DeliversPendingInputBeforeConnectionReset) {
-  write_all(pair_.local.get(), "a reply nobody reads");
+  write_all(pair_.local.get(), "an unread reply text");
   write_all(pair_.peer.get(), "request");
   pair_.peer.reset();
   EXPECT_EQ(slot_->receive(pair_.local.get()), 7U);
@@ -251,7 +253,7 @@ TEST_F(SessionSlotTest, IdleConnectionUsesFourPages) {
     write_all(pair_.peer.get(), "a request of an ordinary length");
     ASSERT_TRUE(slot.receive(pair_.local.get()).has_value());
     ASSERT_TRUE(slot.output().append("a reply"));
-    ASSERT_TRUE(slot.log().append("an operation of its transaction"));
+    ASSERT_TRUE(slot.log().append("a logged transaction operation."));
     auto progress = slot.progress();
     progress.in_begin = slot.in_end();
     progress.out_begin = slot.sent();

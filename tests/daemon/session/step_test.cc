@@ -329,7 +329,7 @@ TEST_F(SessionSingleStep, OutputCompactionIsCrashSafe) {
        },
        send,
        [](const Fixture& fixture) {
-         append("over what was sent")(fixture);
+         append("replacement output")(fixture);
          publish_output(fixture);
        }});
 }

@@ -89,8 +89,8 @@ TEST_F(SessionStreamTest, RewritingUnpublishedTailPreservesPublishedBytes) {
   ASSERT_TRUE(output().rewrite(5, output().view(10, 15), 5));
   EXPECT_EQ(output().view(), "keep,later");
   EXPECT_EQ(sendable(), "keep,");
-  ASSERT_TRUE(output().rewrite(5, "a longer one than before", 5 + 8));
-  EXPECT_EQ(output().view(), "keep,a longer one than before");
+  ASSERT_TRUE(output().rewrite(5, "a longer replacement str", 5 + 8));
+  EXPECT_EQ(output().view(), "keep,a longer replacement str");
   EXPECT_EQ(sendable(), "keep,a longer");
 }
 

@@ -1,4 +1,6 @@
 // Tests daemon mode. The foreground parent must report accurately whether the daemon started.
+//
+// IDs such as I5 in test names refer to docs/internals/conformance.md.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <signal.h>
@@ -102,7 +104,7 @@ TEST_F(DaemonMode, I5_ParentPrintsDaemonErrorAndExitsWithOne) {
 }
 
 TEST_F(DaemonMode, I5_ParentReportsFatalSignal) {
-  support::ChildProcess parent = start({"-F", path_of("pid")}, {{"TINY_DIE", "9"}});
+  support::ChildProcess parent = start({"-F", path_of("pid")}, {{"TINY_SIGNAL", "9"}});
   EXPECT_EQ(exit_code(parent), 1);
   EXPECT_THAT(output(), HasSubstr("killed by signal 9 during start-up"));
 }
@@ -170,7 +172,7 @@ TEST_F(DaemonMode, I6_SendsReadyToAbstractNotifySocket) {
 
 TEST_F(DaemonMode, I6_MissingNotifySocketIsNotFatal) {
   auto env = with_report();
-  env["NOTIFY_SOCKET"] = path_of("nobody");
+  env["NOTIFY_SOCKET"] = path_of("missing");
   support::ChildProcess daemon = start({"-N"}, env);
   EXPECT_TRUE(eventually([&] { return can_connect(path_of("run/socket")); }));
   EXPECT_TRUE(eventually([&] { return output().find("cannot notify") != std::string::npos; }));

@@ -209,8 +209,8 @@ TEST_F(File, IgnoresReplicatorTables) {
 TEST_F(File, BadValuesAreErrorsWithFileAndLine) {
   EXPECT_EQ(file_error("\nhistory = \"yes\"\n"),
             ":2: invalid value 'yes' for 'history': expected true or false, without quotes");
-  EXPECT_EQ(file_error("durability = 'iron'\n"),
-            ":1: invalid value 'iron' for 'durability': expected memory, process, disk or quorum");
+  EXPECT_EQ(file_error("durability = 'fast'\n"),
+            ":1: invalid value 'fast' for 'durability': expected memory, process, disk or quorum");
   EXPECT_EQ(file_error("xen = true\n"),
             ":1: invalid value 'true' for 'xen': expected auto, on or off");
   EXPECT_EQ(file_error("state-dir = 7\n"),

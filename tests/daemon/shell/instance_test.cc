@@ -1,5 +1,7 @@
 // Only one instance may use a given socket, state directory, journal directory or pid file. A
 // second instance must fail with an error that identifies the first.
+//
+// IDs such as I8 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <signal.h>
 #include <sys/socket.h>
@@ -149,7 +151,8 @@ TEST_F(Directories, CreationErrorIncludesPath) {
   EXPECT_THAT(output(), AllOf(HasSubstr(path_of("file")), HasSubstr("Not a directory")));
 }
 
-// The service manager may hold the descriptor slightly longer than the daemon that is handing over.
+// During a handover, the service manager may still hold a duplicate of the lock descriptor after
+// the daemon has released the lock.
 TEST(FileLock, Bug_ReleaseUnlocksDespiteDuplicateDescriptor) {
   const support::TempDir dir;
   const std::string path = dir.path() + "/lock";

@@ -1,4 +1,6 @@
 // Tests path resolution. The order of precedence is options, environment, file, defaults.
+//
+// IDs such as A1 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/shell/config_fixture.hh"

@@ -20,7 +20,7 @@ TEST_F(Log, FlushesQueuedLinesOnCleanShutdown) {
   support::ChildProcess daemon = start_ready({});
   daemon.signal(SIGTERM);
   EXPECT_EQ(exit_code(daemon), 0);
-  EXPECT_THAT(output(), ::testing::HasSubstr("info: leaving\n"));
+  EXPECT_THAT(output(), ::testing::HasSubstr("info: exiting\n"));
 }
 
 TEST_F(Log, DaemonModeWritesNothingToStandardError) {

@@ -1,4 +1,6 @@
 // Tests for the command line: the effect of every option, and the rejection of invalid ones.
+//
+// IDs such as G1 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/shell/config_fixture.hh"
@@ -174,11 +176,11 @@ TEST_F(Options, I1_RejectsAndReportsInvalidValues) {
   EXPECT_THAT(parse_error({"-Q", "sheep=3"}), HasSubstr("unknown quota 'sheep'"));
   EXPECT_THAT(parse_error({"-Q", "soft-memory=3"}), HasSubstr("soft-memory"));
   EXPECT_THAT(parse_error({"-q", "nodes=3"}), HasSubstr("unknown soft quota 'nodes'"));
-  EXPECT_THAT(parse_error({"-w", "tea=3"}), HasSubstr("unknown timeout 'tea'"));
+  EXPECT_THAT(parse_error({"-w", "bad=3"}), HasSubstr("unknown timeout 'bad'"));
   EXPECT_THAT(parse_error({"--trace-control=io"}), HasSubstr("'io'"));
-  EXPECT_THAT(parse_error({"--trace-control=+tea"}), HasSubstr("'+tea'"));
-  EXPECT_THAT(parse_error({"--durability=iron"}),
-              HasSubstr("'iron' for --durability: expected memory, process, disk or quorum"));
+  EXPECT_THAT(parse_error({"--trace-control=+bad"}), HasSubstr("'+bad'"));
+  EXPECT_THAT(parse_error({"--durability=fast"}),
+              HasSubstr("'fast' for --durability: expected memory, process, disk or quorum"));
   EXPECT_THAT(parse_error({"--on-reboot=auto"}), HasSubstr("reset or restore"));
   EXPECT_THAT(parse_error({"--history=yes"}), HasSubstr("on or off"));
   EXPECT_THAT(parse_error({"--xen=maybe"}), HasSubstr("auto, on or off"));

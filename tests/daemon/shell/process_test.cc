@@ -1,4 +1,6 @@
 // Tests for the parts of daemon start-up that can run inside the test process.
+//
+// IDs such as A3 in test names refer to docs/internals/conformance.md.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <linux/sched.h>
@@ -115,7 +117,7 @@ TEST_F(Listen, TreatsSocketWithFullBacklogAsInUse) {
 }
 
 TEST_F(Listen, KeepsFileThatIsNotAStreamSocket) {
-  { std::ofstream(path_) << "precious"; }
+  { std::ofstream(path_) << "contents"; }
   EXPECT_THAT(ListenSocket::open(path_).error().text, HasSubstr("not a socket"));
   EXPECT_EQ(::access(path_.c_str(), F_OK), 0);
   ASSERT_EQ(::unlink(path_.c_str()), 0);
@@ -167,7 +169,7 @@ TEST(Holder, DetectsExitingProcesses) {
   EXPECT_FALSE(is_exiting(child));
 }
 
-// Regression test: a second start identified the daemon instead of its supervisor as the lock
+// Regression test: a second instance identified the daemon instead of its supervisor as the lock
 // holder, and sent it the signal meant for the supervisor.
 TEST(Holder, Bug_ReportsParentEvenIfChildHasLowerPid) {
   const support::TempDir directory;
@@ -307,7 +309,7 @@ TEST_F(XenProbe, AutoRequiresXenInControlDomain) {
   EXPECT_FALSE(required());
 }
 
-// Regression test: the failed read threw an exception.
+// Regression test: failing to read the hypervisor's uuid file threw an exception.
 TEST_F(XenProbe, Bug_TreatsUnreadableUuidAsMissing) {
   write("sys/type", "xen\n");
   std::filesystem::create_directory(path_of("sys/uuid"));

@@ -2,7 +2,7 @@
 // connections until it receives SIGTERM. Tests control it through environment variables:
 //
 // - TINY_FAIL=<text>: fail during start-up with this message.
-// - TINY_DIE=<signal>: raise this signal during start-up.
+// - TINY_SIGNAL=<signal>: raise this signal during start-up.
 // - TINY_SLOW=<ms>: delay readiness by this many milliseconds.
 // - TINY_LINGER=1: allocate 200 MB, so that the process takes a while to exit.
 // - TINY_REPORT=<file>: write out process state that tests cannot observe from outside.
@@ -39,7 +39,7 @@ void inject_faults(process::Startup& startup) {
   if (const char* milliseconds = std::getenv("TINY_SLOW")) {
     std::this_thread::sleep_for(std::chrono::milliseconds(std::atoi(milliseconds)));
   }
-  if (const char* number = std::getenv("TINY_DIE")) {
+  if (const char* number = std::getenv("TINY_SIGNAL")) {
     ::signal(std::atoi(number), SIG_DFL);
     ::raise(std::atoi(number));
   }
@@ -125,7 +125,7 @@ int main(int argc, char** argv) {
   }
   const int code = serve(*instance, sigterm_fd);
   instance->remove_pid_file();
-  spdlog::info("leaving");
+  spdlog::info("exiting");
   logging::stop();
   return code;
 }

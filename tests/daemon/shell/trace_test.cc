@@ -1,4 +1,6 @@
 // Tests for the trace file: C xenstored's line format, switches, reopening and write errors.
+//
+// IDs such as I10 in test names refer to docs/internals/conformance.md.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <sys/stat.h>
@@ -137,14 +139,14 @@ TEST_F(Trace, H2_LogTurnsSwitchesOnAndOff) {
   ASSERT_TRUE(trace_.control("-obj").has_value());
   trace_.created("watch", pointer(1));
   trace_.text(TraceSwitch::kWrl, "slow");
-  trace_.text(TraceSwitch::kAcc, "not wanted");
+  trace_.text(TraceSwitch::kAcc, "disabled");
   EXPECT_EQ(content("t"), "\n***\nwrl: slow\n");
   EXPECT_EQ(trace_.settings_text(),
             "Log switch settings:\nobj: off\nio: on\nwrl: on\nacc: off\ntdb: off\n");
 }
 
 TEST_F(Trace, H2_BadSwitchesAreInvalid) {
-  for (const char* invalid : {"", "io", "+", "+tea", "-tea", "On", "+io "}) {
+  for (const char* invalid : {"", "io", "+", "+bad", "-bad", "On", "+io "}) {
     EXPECT_EQ(trace_.control(invalid), tl::make_unexpected(Error::kInval)) << invalid;
   }
   EXPECT_EQ(trace_.control("on"), tl::make_unexpected(Error::kInval));  // no file has been set

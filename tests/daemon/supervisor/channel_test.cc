@@ -46,7 +46,7 @@ TEST_F(ChannelTest, RoundTripsAllMessageFields) {
 }
 
 TEST_F(ChannelTest, SkipsQueuedMessageWhoseDescriptorWasReleased) {
-  local_.queue(Message{.type = MessageType::kKept, .name = "gone"});
+  local_.queue(Message{.type = MessageType::kKept, .name = "released"});
   local_.queue(Message{.type = MessageType::kStart, .value = 1});
   EXPECT_FALSE(local_.send_pending(no_fd));
   ASSERT_EQ(peer_.receive(message_), Channel::ReceiveResult::kMessage);

@@ -11,8 +11,8 @@
 // - FAKE_FAIL=<file>: while the file exists, fail before becoming ready. The file contains an exit
 //   code, or the negated number of a signal to raise.
 // - FAKE_HELD=<n>: on the nth start, do not become ready until <FAKE_STARTS>.go exists.
-// - FAKE_END=<ms>: sleep for this long between sending STOPPING and exiting.
-// - FAKE_DIE_TAKEN_OVER: as the new binary of a live update, crash just after taking over.
+// - FAKE_EXIT_DELAY=<ms>: sleep for this long between sending STOPPING and exiting.
+// - FAKE_CRASH_AFTER_TAKEOVER: as the new binary of a live update, crash just after taking over.
 // - FAKE_TEST=<pid>: exit when this process has exited.
 #include <fcntl.h>
 #include <signal.h>
@@ -76,7 +76,7 @@ class FakeDaemon {
         inherited_count_(state.descriptors.size()) {
     if (state.update == supervisor::UpdateRole::kTrial) {
       if (!supervisor_->taken_over()) std::exit(1);
-      if (std::getenv("FAKE_DIE_TAKEN_OVER")) ::raise(SIGKILL);
+      if (std::getenv("FAKE_CRASH_AFTER_TAKEOVER")) ::raise(SIGKILL);
     }
     for (auto& [name, fd] : state.descriptors) {
       if (name == "listen") {
@@ -118,7 +118,7 @@ class FakeDaemon {
       closed_clients_.clear();
     }
     supervisor_->stopping();
-    sleep_from_env("FAKE_END");
+    sleep_from_env("FAKE_EXIT_DELAY");
     return 0;
   }
 

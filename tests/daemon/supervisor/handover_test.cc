@@ -50,7 +50,7 @@ TEST(HandoverPlanFile, RejectsEmbeddedNul) {
 class HandoverExec : public testing::Test {
  protected:
   // Forks a child that executes `base_plan` with the shell command `script` as the program, and
-  // returns the child's exit code. `passed` is the descriptor named "it".
+  // returns the child's exit code. `passed` is the descriptor named "fd".
   int exec_in_child(const std::string& script, const HandoverPlan& base_plan, int passed) {
     const pid_t pid = ::fork();
     if (pid == 0) {
@@ -61,7 +61,7 @@ class HandoverExec : public testing::Test {
       plan.file = "/bin/sh";
       plan.arguments = {"sh", "-c", script};
       const auto error =
-          exec_handover(plan, [&](const std::string& name) { return name == "it" ? passed : -1; });
+          exec_handover(plan, [&](const std::string& name) { return name == "fd" ? passed : -1; });
       ::_exit(error.text.empty() ? 98 : 99);
     }
     int status = 0;
@@ -81,7 +81,7 @@ TEST_F(HandoverExec, PassesOnlyListedDescriptorsAndResetsProcessState) {
                              "grep -q 'SigBlk:.0000000000000000' /proc/self/status || exit 4; "
                              "grep -q 'flags:.*0100000' /proc/$$/fdinfo/" +
                              std::to_string(passed) + " || exit 5; exit 42";
-  EXPECT_EQ(exec_in_child(script, {.descriptors = {"it"}}, passed), 42);
+  EXPECT_EQ(exec_in_child(script, {.descriptors = {"fd"}}, passed), 42);
   ::unsetenv("VXENSTORED_FORM");
   ::close(passed);
   ::close(other);
@@ -101,7 +101,7 @@ TEST_F(HandoverExec, FailureRestoresFilesAndDescriptorFlags) {
   const int passed = ::open("/dev/null", O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   const auto error = exec_handover({.file = dir_.path() + "/absent",
                                     .arguments = {"absent"},
-                                    .descriptors = {"it"},
+                                    .descriptors = {"fd"},
                                     .renames = {{from, dir_.path() + "/to"}}},
                                    [&](const std::string&) { return passed; });
   EXPECT_THAT(error.text, testing::HasSubstr("cannot run"));
@@ -130,7 +130,7 @@ TEST_F(HandoverExec, RejectsFileReplacedAfterValidation) {
 
 TEST_F(HandoverExec, FailsOnUnknownDescriptor) {
   const auto error =
-      exec_handover({.file = "/bin/true", .arguments = {"true"}, .descriptors = {"it"}},
+      exec_handover({.file = "/bin/true", .arguments = {"true"}, .descriptors = {"fd"}},
                     [](const std::string&) { return -1; });
   EXPECT_THAT(error.text, testing::HasSubstr("cannot hand over descriptor"));
 }

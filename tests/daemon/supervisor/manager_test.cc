@@ -1,4 +1,6 @@
 // Tests for the supervisor under systemd, which is simulated by a datagram socket (FakeSystemd).
+//
+// IDs such as I6 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <signal.h>
 #include <sys/wait.h>

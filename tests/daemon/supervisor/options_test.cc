@@ -43,7 +43,7 @@ TEST(SuperviseOptions, ReportsUsageErrors) {
     return line ? std::string() : line.error().text;
   };
   EXPECT_THAT(error_text({}), HasSubstr("COMMAND is required"));
-  EXPECT_THAT(error_text({"--nothing", "x"}), HasSubstr("--nothing"));
+  EXPECT_THAT(error_text({"--unknown", "x"}), HasSubstr("--unknown"));
   EXPECT_THAT(error_text({"--watchdog"}), HasSubstr("--watchdog: 1 required"));
   EXPECT_THAT(error_text({"-w", "5s", "x"}), HasSubstr("--watchdog"));
   EXPECT_THAT(error_text({"-w", "86400001", "x"}), HasSubstr("--watchdog"));

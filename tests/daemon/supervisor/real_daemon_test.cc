@@ -1,5 +1,7 @@
 // Tests for supervisor crashes, re-exec and hot swaps with the real daemon under a simulated
 // systemd. Each request must receive exactly one reply, in order (docs/explanation/durability.md).
+//
+// IDs such as H7 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <linux/kcmp.h>
 #include <signal.h>
@@ -119,7 +121,7 @@ TEST_F(RealDaemonUnderSystemd, ClientsSurviveEachSupervisorCrashPoint) {
     const std::string name = std::to_string(++round);
     const auto tx = static_cast<std::uint32_t>(
         std::stoul(conn->call(support::kTransactionStart, zstrings({""})).payload));
-    ASSERT_EQ(conn->call(support::kWrite, zstrings({"/kept"}) + name, tx).error(), "");
+    ASSERT_EQ(conn->call(support::kWrite, zstrings({"/data"}) + name, tx).error(), "");
     // Wait until the previous round's clients have been removed from the store. Otherwise their
     // removal could trigger the crash point.
     if (point == "manager-notified") {
@@ -142,7 +144,7 @@ TEST_F(RealDaemonUnderSystemd, ClientsSurviveEachSupervisorCrashPoint) {
     EXPECT_EQ(conn->reply(kDefaultTimeout).req_id, 100 + round);
     EXPECT_EQ(conn->call(support::kRead, zstrings({"/watched"})).payload, name);
     EXPECT_EQ(conn->call(support::kTransactionEnd, zstrings({"T"}), tx).error(), "");
-    EXPECT_EQ(conn->call(support::kRead, zstrings({"/kept"})).payload, name);
+    EXPECT_EQ(conn->call(support::kRead, zstrings({"/data"})).payload, name);
     EXPECT_FALSE(conn->receive(milliseconds(0)).has_value()) << "unexpected extra reply";
     // The watch event is delivered at least once, and may be duplicated (D14).
     EXPECT_FALSE(other->drain().empty());
@@ -280,7 +282,7 @@ TEST_F(GuestsUnderSystemd, ServiceRestartIsTransparent) {
   const std::string large_value(1900, 'm');
   for (const std::string round : {"1", "2", "3"}) {
     const auto tx = begin(guest);
-    ASSERT_EQ(write(guest, "in" + round, "it", tx), "");
+    ASSERT_EQ(write(guest, "in" + round, "value", tx), "");
     const std::string bytes =
         support::encode({support::kWrite, 70, 0, zstrings({"half" + round}) + large_value});
     const std::size_t sent = guest.send_some(std::string_view(bytes).substr(0, 900));
@@ -295,7 +297,8 @@ TEST_F(GuestsUnderSystemd, ServiceRestartIsTransparent) {
     EXPECT_EQ(guest.reply(kDefaultTimeout).req_id, 70U);
     EXPECT_EQ(end(guest, tx), "");
     EXPECT_TRUE(read(guest, "half" + round) == large_value);
-    EXPECT_EQ(read(*dom0, "/local/domain/1/in" + round), "it") << "dom0 should still be connected";
+    EXPECT_EQ(read(*dom0, "/local/domain/1/in" + round), "value")
+        << "dom0 should still be connected";
   }
 }
 
@@ -353,7 +356,7 @@ class HotSwapUnderSystemd : public GuestsUnderSystemd {
     std::ofstream out(file, std::ios::binary);
     runnable ? void(out << std::ifstream("/bin/sleep", std::ios::binary).rdbuf())
              : void(out << "\x7f"
-                           "ELF, or so it says");
+                           "ELF invalid header");
     out << "state_dump";  // Marks a binary that accepts a state stream.
     out.close();
     std::filesystem::permissions(file, std::filesystem::perms::owner_all);

@@ -120,7 +120,8 @@ class FakeSystemd {
   std::size_t unknown_removals = 0;  ///< Number of removals of names that were not in the store.
   /// Names for which removal was requested, in order.
   std::vector<std::string> removed;
-  /// Returns the stored descriptors for use as LaunchOptions::passed. The store still owns them.
+  /// Returns the stored descriptors for use as LaunchOptions::listen_fds. The store still owns
+  /// them.
   [[nodiscard]] std::map<std::string, int> passed() const;
 
  private:

@@ -1,5 +1,7 @@
 // Tests for the supervisor's resource limits, which it propagates to the daemon and which bound the
 // number of clients.
+//
+// IDs such as I5 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <sys/resource.h>

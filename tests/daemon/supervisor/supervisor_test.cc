@@ -1,4 +1,6 @@
 // Tests for how the supervisor handles a daemon that crashes, hangs, fails to start or shuts down.
+//
+// IDs such as H5 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <sys/socket.h>
@@ -224,7 +226,8 @@ TEST(Supervisor, ForwardsSignals) {
   EXPECT_EQ(supervised.starts(), 1U);
 }
 
-// The daemon is started once more, because it may be able to save the guests' in-flight data.
+// After a SIGTERM between restarts, the supervisor starts the daemon once more, because the daemon
+// may be able to save the guests' in-flight data.
 TEST(Supervisor, Bug_SigtermDuringBackoffStartsDaemonForCleanShutdown) {
   Supervised supervised({.options = {"--backoff-max", "60000"}});
   Client client(supervised.socket());
@@ -262,7 +265,7 @@ TEST(Supervisor, Bug_DefersShutdownUntilReadyOrSecondSigterm) {
     ASSERT_TRUE(supervised.wait_for_log("shutdown deferred until the daemon is ready"));
     EXPECT_FALSE(supervised.wait(milliseconds(400)));
     second_sigterm ? supervised.signal(SIGTERM) : supervised.unblock_daemon();
-    // Use a shorter timeout, because a held daemon continues automatically after kPatience.
+    // Use a shorter timeout, because a held daemon continues automatically after kDefaultTimeout.
     EXPECT_TRUE(exited_with(supervised.wait(kDefaultTimeout / 2), 0)) << supervised.output();
     EXPECT_EQ(supervised.starts(), 1U);
   }
@@ -341,7 +344,7 @@ TEST(Supervisor, Bug_DefersShutdownUntilLiveUpdateCompletes) {
 // The fake daemon does not declare that both binaries use the same formats, so the old binary might
 // not be able to read the state and there is no rollback.
 TEST(Supervisor, H5_RestartsNewBinaryAfterTakeoverIfFormatsDiffer) {
-  Supervised supervised({.env = {{"FAKE_DIE_TAKEN_OVER", "1"}}});
+  Supervised supervised({.env = {{"FAKE_CRASH_AFTER_TAKEOVER", "1"}}});
   Client client(supervised.socket());
   ASSERT_EQ(client.call(Op::kPing, 1), 1U);
   client.send(Op::kUpdate, 1);
@@ -363,7 +366,8 @@ TEST(Supervisor, DefersSighupUntilDaemonIsReady) {
   EXPECT_TRUE(eventually([&] { return client.call(Op::kSignals) == 1U; }));
 }
 
-// Otherwise an administrator's fix to the configuration file would never be read.
+// If the daemon kept inheriting the saved configuration, it would never read an administrator's fix
+// to the configuration file.
 TEST(Supervisor, SighupDropsSavedConfigurationIfDaemonCannotStart) {
   Supervised supervised({.options = {"--backoff-max", "60000"}});
   Client client(supervised.socket());
@@ -432,7 +436,7 @@ TEST(Supervisor, KillsDaemonThatStopsSendingHeartbeats) {
 // Regression test: the watchdog killed the daemon during its final checkpoint, which lost the
 // guests' in-flight data.
 TEST(Supervisor, Bug_ExtendsWatchdogTimeoutDuringShutdown) {
-  Supervised supervised({.options = {"--watchdog", "1500"}, .env = {{"FAKE_END", "2500"}}});
+  Supervised supervised({.options = {"--watchdog", "1500"}, .env = {{"FAKE_EXIT_DELAY", "2500"}}});
   Client client(supervised.socket());
   ASSERT_EQ(client.call(Op::kPing, 1), 1U);
   supervised.signal(SIGTERM);
@@ -476,7 +480,8 @@ TEST(Supervisor, Bug_DiscardsNewBinaryOfAbandonedUpdate) {
   EXPECT_EQ(supervised.output().find("live update"), std::string::npos) << supervised.output();
 }
 
-// The daemon exits with status 0, which normally means that it must not be restarted.
+// After sending a handover plan, the daemon exits with status 0. That status normally prevents a
+// restart.
 TEST(Supervisor, Bug_RestartsDaemonIfHandoverPlanIsInvalid) {
   Supervised supervised;
   Client client(supervised.socket());

@@ -12,8 +12,8 @@ vxs_test(from_oxenstored_test
   SOURCES from_oxenstored_test.cc swap_fixture.cc
   LINK vxs_stock_host vxs_process TIMEOUT 300)
 add_dependencies(from_oxenstored_test vxenstored fakexen)
-vxs_executable(stand_in_for_422 SOURCES stand_in_for_422.cc)
-add_dependencies(swap_test vxenstored vxs fakexen stand_in_for_422)
+vxs_executable(fake_xenstored_4_22 SOURCES fake_xenstored_4_22.cc)
+add_dependencies(swap_test vxenstored vxs fakexen fake_xenstored_4_22)
 vxs_test(swap_unit_test
   SOURCES handover_to_stock_test.cc oxenstored_start_test.cc slot_stream_test.cc
   LINK vxs_update TIMEOUT 60)

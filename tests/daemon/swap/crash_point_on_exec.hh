@@ -22,7 +22,7 @@ class CrashPointOnExec {
   CrashPointOnExec(pid_t pid, std::string program, std::vector<std::uint64_t> addresses,
                    Target target);
   // Waits for the exec, arms the crash point before the program's first instruction, and detaches
-  // from all processes. Throws std::runtime_error after 30 s, or if a different program is
+  // from all processes. Throws std::runtime_error on timeout, or if a different program is
   // executed.
   void wait_and_arm();
 

@@ -108,7 +108,7 @@ class SwapCrashPoints : public SwapFixture {
   // request outstanding.
   void start_requests() {
     value_ = std::to_string(++round_);
-    ASSERT_EQ(write(*writer_, "/kept", value_), "");
+    ASSERT_EQ(write(*writer_, "/data", value_), "");
     ASSERT_EQ(write(*writer_, "/w/" + value_, ""), "");
     frame_ = support::encode({.type = support::kWrite,
                               .req_id = 1000 + round_,
@@ -117,7 +117,7 @@ class SwapCrashPoints : public SwapFixture {
     partial_sender_ = std::make_unique<support::WireClient>(client());
     // Complete one request first, because a connection that has not reached the daemon is lost if
     // the supervisor crashes (docs/explanation/durability.md).
-    ASSERT_EQ(read(*partial_sender_, "/kept"), value_);
+    ASSERT_EQ(read(*partial_sender_, "/data"), value_);
     partial_sender_->send_bytes(std::string_view(frame_).substr(0, 20));
     guest_->send({.type = support::kRead,
                   .req_id = 2000 + round_,
@@ -131,8 +131,8 @@ class SwapCrashPoints : public SwapFixture {
     EXPECT_EQ(completed.req_id, 1000 + round_);
     EXPECT_EQ(completed.error(), "");
     EXPECT_EQ(read(*partial_sender_, "/half"), value_);
-    EXPECT_EQ(read(*writer_, "/kept"), value_);
-    EXPECT_EQ(write(*writer_, "/kept", value_ + "+"), "");
+    EXPECT_EQ(read(*writer_, "/data"), value_);
+    EXPECT_EQ(write(*writer_, "/data", value_ + "+"), "");
     const auto events = watcher_->drain();
     EXPECT_THAT(events, testing::Not(testing::IsEmpty()));  // May be duplicated (D14).
     EXPECT_THAT(events, testing::Each(support::Event{"/w/" + value_, "t"}));
@@ -140,7 +140,7 @@ class SwapCrashPoints : public SwapFixture {
     EXPECT_EQ(write(*guest_, "round", value_), "");
     EXPECT_EQ(read(*guest_, "round"), value_);
     support::WireClient late_client = client();
-    EXPECT_EQ(read(late_client, "/kept"), value_ + "+");
+    EXPECT_EQ(read(late_client, "/data"), value_ + "+");
     for (auto* conn : {partial_sender_.get(), writer_.get(), &late_client}) {
       EXPECT_FALSE(conn->receive(std::chrono::milliseconds(0)).has_value())
           << "unexpected extra reply";
@@ -169,7 +169,7 @@ class SwapCrashPoints : public SwapFixture {
   void swap_to(const std::string& file) {
     support::WireClient requester = client();
     ASSERT_EQ(live_update(requester, file), "OK");
-    ASSERT_EQ(read(requester, "/kept"), value_ + "+");
+    ASSERT_EQ(read(requester, "/data"), value_ + "+");
     ASSERT_EQ(program_of(published_pid()), file == stock_binary() ? file : our_exe());
   }
 
@@ -180,23 +180,23 @@ class SwapCrashPoints : public SwapFixture {
       EXPECT_TRUE(conn->closed_by_peer(support::kDefaultTimeout));
     ASSERT_TRUE(support::eventually([this] { return host().processes().empty(); }));
   }
-  // Starts vxenstored in `rundir` and returns the value of /kept, or the error from reading it.
+  // Starts vxenstored in `rundir` and returns the value of /data, or the error from reading it.
   [[nodiscard]] static std::string read_after_restart(const std::string& rundir) {
     std::filesystem::create_directories(rundir);
     support::Command command;
     command.argv = {our_binary(), "-N", "--xen", "off"};
     command.env = {{"XENSTORED_RUNDIR", rundir}};
-    command.output = rundir + "/later";
+    command.output = rundir + "/restart-output";
     support::ChildProcess restarted(command);
     support::wait_for_daemon_ready(restarted, rundir + "/socket", command.output,
                                    support::kDefaultTimeout);
     support::WireClient conn(rundir + "/socket");
-    std::string found = read(conn, "/kept");
+    std::string found = read(conn, "/data");
     restarted.signal(SIGTERM);
     EXPECT_TRUE(restarted.wait(support::kDefaultTimeout).has_value());
     return found;
   }
-  // Imports state_dump with `vxs import` and returns the value of /kept in the result.
+  // Imports state_dump with `vxs import` and returns the value of /data in the result.
   [[nodiscard]] std::string read_after_import() const {
     const std::string rundir = dir() + "/imported";
     std::filesystem::create_directories(rundir);

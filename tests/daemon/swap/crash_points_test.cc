@@ -1,6 +1,8 @@
 // Crashes the daemon or the supervisor at each step of a hot swap, in both directions, while
 // clients and a guest have requests in flight. The crash points are listed in
 // docs/internals/crash-points.md, and the guarantees in docs/explanation/durability.md.
+//
+// IDs such as H5 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <sys/wait.h>
@@ -92,7 +94,7 @@ TEST_F(SwapCrashPoints, H5_DaemonIsKilledAtEachSupervisorHandoverStep) {
 TEST_F(SwapCrashPoints, Bug_SupervisorIsKilledAtEachDaemonHandoverStep) {
   swap_to_vxenstored();
   for (const auto& point : crash_points_for(DocumentedCrashPoint::Phase::kHandover)) {
-    if (point == "swap-hand-over-sent") continue;  // Both are about to be replaced.
+    if (point == "swap-hand-over-sent") continue;  // Both processes are exiting.
     SCOPED_TRACE(point);
     start_requests();
     const pid_t supervisor = published_pid();
@@ -215,7 +217,7 @@ TEST_P(SupervisorDuringHandover, H5_CrashHasDocumentedOutcome) {
   if (point == "supervisor-exec-failed") {
     file = dir() + "/garbage";
     std::ofstream(file) << "\x7f"
-                           "ELF, or so it says, and state_dump";
+                           "ELF invalid header, and state_dump";
     std::filesystem::permissions(file, std::filesystem::perms::owner_all);
   }
   WireClient requester = client();

@@ -1,5 +1,7 @@
 // Tests for a hot swap from the packaged oxenstored to this build (H13). To use an oxenstored other
 // than the installed one, set $XEN_BIN to its directory.
+//
+// IDs such as H13 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -261,7 +263,7 @@ TEST_F(FromOxenstored, H13_FailedProbeLeavesOxenstoredRunning) {
   EXPECT_EQ(read(conn, "/a"), "1");
 }
 
-// The probe succeeds, but the takeover itself then fails.
+// oxenstored's trial run of the new binary (the probe) succeeds, but the takeover then fails.
 TEST_F(FromOxenstored, H13_FailedTakeoverResumesOxenstored) {
   FakeGuest dom3 = guest(3);
   WireClient conn = client();

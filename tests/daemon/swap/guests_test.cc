@@ -1,5 +1,7 @@
 // Tests for guests during a hot swap in either direction. Each ring must resume at the same byte
 // and keep its event channel, without any action by the guest or the toolstack (H7..H12).
+//
+// IDs such as H9 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -170,7 +172,7 @@ TEST_P(GuestsDuringSwap, H9_IdleGuestKeepsEventChannel) {
       << "the evtchn device should not be reopened";
   EXPECT_EQ(write(kernel, "/k", "1"), "");
   EXPECT_EQ(dom3.page().get(GuestPage::kError), 0U);
-  // The domain can only disappear if the swap did not leave a second reference to it.
+  // Xen can only finish destroying the domain if the swap did not leak a reference to it.
   machine().destroy(3);
   EXPECT_TRUE(machine().wait_until_gone(3));
 }
@@ -328,10 +330,10 @@ TEST_F(UnintroducedGuest, Bug_H7_BlocksHandoverWhileItOwnsNodes) {
   WireClient dom0 = client();
   ASSERT_EQ(write(dom0, "/read", "1"), "");
   ASSERT_EQ(dom0.call(support::kSetPerms, zstrings({"/read", "n0", "r9"})).error(), "");
-  ASSERT_EQ(write(dom0, "/own", "1"), "");
-  ASSERT_EQ(dom0.call(support::kSetPerms, zstrings({"/own", "n9"})).error(), "");
+  ASSERT_EQ(write(dom0, "/owned", "1"), "");
+  ASSERT_EQ(dom0.call(support::kSetPerms, zstrings({"/owned", "n9"})).error(), "");
   EXPECT_THAT(live_update(dom0, stock_binary()), testing::HasSubstr("Domain 9 owns nodes"));
-  ASSERT_EQ(dom0.call(support::kSetPerms, zstrings({"/own", "n0"})).error(), "");
+  ASSERT_EQ(dom0.call(support::kSetPerms, zstrings({"/owned", "n0"})).error(), "");
   swap_to_stock();
   EXPECT_EQ(read(dom0, "/read"), "1");
 }

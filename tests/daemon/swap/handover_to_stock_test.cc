@@ -1,5 +1,7 @@
 // Unit tests for the handover to C xenstored: its command line, the checks of its binary, and the
 // reply to the update request (H5, H7).
+//
+// IDs such as H7 in test names refer to docs/internals/conformance.md.
 #include "daemon/update/handover_to_stock.hh"
 
 #include <fcntl.h>

@@ -1,4 +1,6 @@
 // Tests for parsing the command line that oxenstored passes to vxenstored in a live update.
+//
+// IDs such as H13 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -1,5 +1,7 @@
 // Tests that swap from C xenstored to this build and back, and check the replies and watch events
 // that clients and guests receive (H4..H7).
+//
+// IDs such as H7 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -136,7 +138,8 @@ TEST_F(SwapRoundTrip, H5_WaitsForAndReportsLongTransactions) {
   EXPECT_EQ(read(owner, "/t"), "1");
 }
 
-// Regression test: the program was executed and exited immediately, which closed all connections.
+// Regression test: a binary that could not take over was executed anyway and exited immediately,
+// which closed all connections.
 TEST_F(SwapRoundTrip, Bug_H4_RejectsBinaryThatCannotTakeOver) {
   swap_to_vxenstored();
   WireClient requester = client();
@@ -389,7 +392,7 @@ TEST_F(SwapRoundTrip, LaterStartDoesNotRecoverHandedOverState) {
   support::Command command;
   command.argv = {our_binary(), "-N", "--xen", "off"};
   command.env = {{"XENSTORED_RUNDIR", dir()}};
-  command.output = dir() + "/later";
+  command.output = dir() + "/restart-output";
   support::ChildProcess restarted(command);
   support::wait_for_daemon_ready(restarted, dir() + "/socket", command.output,
                                  support::kDefaultTimeout);
@@ -404,7 +407,7 @@ TEST_F(SwapRoundTrip, ExecFailureIsReportedAndServiceResumes) {
   swap_to_vxenstored();
   const std::string garbage = dir() + "/garbage";
   std::ofstream(garbage) << "\x7f"
-                            "ELF, or so it says, and state_dump";
+                            "ELF invalid header, and state_dump";
   std::filesystem::permissions(garbage, std::filesystem::perms::owner_all);
   WireClient conn = client();
   ASSERT_EQ(write(conn, "/a", "1"), "");

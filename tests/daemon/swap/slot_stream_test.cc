@@ -1,4 +1,6 @@
 // Tests for converting a connection between the state stream and a session slot (H9).
+//
+// IDs such as H9 in test names refer to docs/internals/conformance.md.
 #include "daemon/update/slot_stream.hh"
 
 #include <gtest/gtest.h>

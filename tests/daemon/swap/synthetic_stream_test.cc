@@ -1,6 +1,8 @@
 // Tests with state streams that the packaged C xenstored does not normally produce: invalid
 // descriptors, a ring with more in-flight data than a slot can hold (H8, H9), and the unique domain
 // IDs of Xen 4.21.
+//
+// IDs such as H8 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <unistd.h>
 
@@ -99,11 +101,11 @@ TEST_F(SyntheticStream, Bug_H9_UnverifiableUniqueIdDoesNotReleaseDomain) {
   start_daemon();
   events_.reset();
   WireClient dom0(socket_path());
-  ASSERT_EQ(support::write(dom3, "mine", "1"), "");
-  for (const char* const daemon : {"the first", "the next", "and one more"}) {
+  ASSERT_EQ(support::write(dom3, "data", "1"), "");
+  for (const char* const daemon : {"daemon 1", "daemon 2", "daemon 3"}) {
     SCOPED_TRACE(daemon);
     EXPECT_EQ(dom0.call(support::kIsDomainIntroduced, zstrings({"3"})).payload, zstrings({"T"}));
-    EXPECT_EQ(support::read(dom3, "mine"), "1");
+    EXPECT_EQ(support::read(dom3, "data"), "1");
     ASSERT_EQ(support::write(dom0, "/local/domain/3/device", daemon), "");
     EXPECT_THAT(dom3.drain(20ms), testing::Contains(Event{"device", "d"}));
     kill_daemon();

@@ -1,4 +1,6 @@
 // Tests for a hot swap from the packaged C xenstored to this build (H4..H12).
+//
+// IDs such as H7 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -1,6 +1,8 @@
 // Tests for hot swaps with stream version 2, which C xenstored supports since Xen 4.21. The
 // settings that only this version carries must still apply to the same guests and clients after the
 // swap (H8..H11).
+//
+// IDs such as H11 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <sys/socket.h>
@@ -74,7 +76,7 @@ class FromVersion2 : public SyntheticStream {
     // xenstored 4.22 lists the quotas of every domain. One of these is unknown to vxenstored.
     constexpr std::array kDom3Quotas{wire::QuotaValue{.name = "nodes", .value = 2},
                                      wire::QuotaValue{.name = "watches", .value = 2},
-                                     wire::QuotaValue{.name = "of-tomorrow", .value = 1}};
+                                     wire::QuotaValue{.name = "future-name", .value = 1}};
     constexpr std::array kDom4Quotas{wire::QuotaValue{.name = "nodes", .value = 1000}};
     put(wire::Domain{.domid = 3, .features = kStockFeatures, .quotas = kDom3Quotas});
     put(wire::Domain{.domid = 4, .features = 2, .quotas = kDom4Quotas});
@@ -89,7 +91,7 @@ class FromVersion2 : public SyntheticStream {
 
 TEST_F(FromVersion2, H11_PreservesWatchDepth) {
   WireClient dom0(socket_path());
-  for (const char* const daemon : {"the first", "the next"}) {
+  for (const char* const daemon : {"daemon 1", "daemon 2"}) {
     SCOPED_TRACE(daemon);
     const std::string device_path = "/local/domain/3/device";
     for (const std::string& path : {device_path + "/vif/0", device_path + "/vif", device_path}) {
@@ -119,7 +121,7 @@ TEST_F(FromVersion2, H10_PreservesGuestFeatures) {
 
 TEST_F(FromVersion2, H10_PreservesPerDomainQuotas) {
   WireClient dom0(socket_path());
-  for (const char* const daemon : {"the first", "the next"}) {
+  for (const char* const daemon : {"daemon 1", "daemon 2"}) {
     SCOPED_TRACE(daemon);
     EXPECT_EQ(quota(dom0, {"3", "nodes"}), "2");
     EXPECT_EQ(write(*dom3_, "one", ""), "") << "second node, counting the domain path";
@@ -147,7 +149,7 @@ TEST_F(FromVersion2, H10_GlobalQuotasApplyToNewDomains) {
 // xenstored 4.22 lists every quota, both globally and for each domain, even if it was never set.
 class From422 : public SyntheticStream {};
 
-// Regression test: all of these quotas were treated as explicitly set. They overrode the
+// Regression test: all quotas in such a stream were treated as explicitly set. They overrode the
 // configuration, and a later handover reported each of them as lost.
 TEST_F(From422, Bug_H10_DefaultQuotasDoNotOverrideConfiguration) {
   machine_.create_domain(3);
@@ -186,12 +188,12 @@ TEST_F(From422, Bug_H10_DefaultQuotasDoNotOverrideConfiguration) {
 
 // --- Swap to C xenstored -----------------------------------------------------
 
-// Swaps to `stand_in_for_422` instead of C xenstored. That program parses the stream according to
-// the upstream specification, saves the results in found.json, and executes this build again.
+// Swaps to `fake_xenstored_4_22` instead of C xenstored. That program parses the stream according
+// to the upstream specification, saves the results in found.json, and executes this build again.
 class ToVersion2 : public SwapFixture {
  protected:
   static std::string stand_in() {
-    return support::required_env("VXS_BUILD_DIR") + "/tests/daemon/swap/stand_in_for_422";
+    return support::required_env("VXS_BUILD_DIR") + "/tests/daemon/swap/fake_xenstored_4_22";
   }
   [[nodiscard]] json parsed_stream() const {
     std::ifstream file(dir() + "/found.json");

@@ -1,6 +1,6 @@
-// A stand-in for the C xenstored 4.22 binary, which is not packaged. It executes the script
-// `stand_in_for_422` in this directory. The wrapper is needed because vxenstored only hands over to
-// an ELF binary, and recognises C xenstored by the strings in the error message below.
+// A fake C xenstored 4.22 binary, which is not packaged. It executes the script
+// `fake_xenstored_4_22` in this directory. The wrapper is needed because vxenstored only hands over
+// to an ELF binary, and recognises C xenstored by the strings in the error message below.
 #include <unistd.h>
 
 #include <cstdio>
@@ -10,7 +10,7 @@
 int main(int, char** argv) {
   const char* const source = std::getenv("VXS_SOURCE_DIR");
   std::string script(source != nullptr ? source : ".");
-  script += "/tests/daemon/swap/stand_in_for_422";
+  script += "/tests/daemon/swap/fake_xenstored_4_22";
   argv[0] = script.data();
   ::execv(argv[0], argv);
   std::perror("state_dump: Migration stream version not supported.");
