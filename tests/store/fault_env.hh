@@ -55,7 +55,7 @@ class FaultEnv final : public Env {
   void freeze();
   void thaw();
   /// Simulates a power cut. Unsynced data (in 512-byte sectors), file sizes and directory entries
-  /// are each kept or lost at random. If `keep_warm` is false, all of them are lost. A memory file
+  /// are each kept or lost at random. If `keep_some` is false, all of them are lost. A memory file
   /// system is emptied. Existing file handles and mappings become invalid.
   void power_cut(bool keep_some = true);
 

@@ -27,7 +27,7 @@ TEST(KeepFreeEnv, RejectsWritesThatWouldUseReservedSpace) {
   EXPECT_EQ(env.space("/").free, 0U);
 
   // Other writers can still use the reserved space.
-  const auto other_file = disk.create_file("/theirs");
+  const auto other_file = disk.create_file("/other");
   EXPECT_TRUE((*other_file)->write_at(0, std::string(100, 'x')));
   EXPECT_TRUE(env.remove_file("/f")) << "removing a file must always be allowed";
   EXPECT_EQ(env.space("/").free, 800U);

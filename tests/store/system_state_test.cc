@@ -1,3 +1,5 @@
+// Tests SystemState. Ids such as D10 in test names refer to docs/internals/conformance.md.
+
 #include "store/system_state.hh"
 
 #include <gtest/gtest.h>

@@ -183,7 +183,8 @@ class VersionSet {
     change(handle,
            {ChangeKind::kCreate, false, path, make_value(extra), perms_[extra % perms_.size()]});
   }
-  /// Applies a run to the tree in one call, and to the model one change at a time.
+  /// Applies a run of nested creates (see run_length()) to the tree in one call, and to the model
+  /// one change at a time.
   void create_run(Handle& handle, std::string path, unsigned name, unsigned extra) {
     const unsigned count = 2 + extra % 4;
     const Seq step = extra % 2;

@@ -1,4 +1,5 @@
-// Unit tests for the public interface of Tree and PermTable.
+// Unit tests for the public interface of Tree and PermTable. Ids such as C7 refer to
+// docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include <algorithm>

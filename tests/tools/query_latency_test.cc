@@ -68,7 +68,7 @@ TEST_F(QueryLatencyTest, QueriesStayWithinCpuThreshold) {
   measure({"blame", "/local/domain/1"}, "/local/domain/1/name = first");
   measure({"vms", "-n", "10"}, "vm");
   measure({"vms", "early"}, "early (dom2)");
-  measure({"vms", "--orphans"}, "left (dom32000)");
+  measure({"vms", "--orphans"}, "orphan (dom32000)");
   measure({"top"}, "changes");
   measure({"diff", "--starts", "first", "early"}, "");
   measure({"why", "first"}, "first (dom1)");

@@ -76,7 +76,7 @@ class SimulatedHost {
     start_vm(1, "first");
     start_vm(2, "early");
     stop_vm(2);
-    start_vm(kOrphanedBackendDomid, "left");
+    start_vm(kOrphanedBackendDomid, "orphan");
     scenario_.remove(domain_path(kOrphanedBackendDomid));
     scenario_.state(store::DomainGone{kOrphanedBackendDomid});
     scenario_.write(backend_path(1) + "/0/bridge", "xenbr7");

@@ -24,7 +24,7 @@ struct BusyHistoryOptions {
 /// Returns the last sequence number. Throws std::runtime_error on failure.
 Seq write_busy_history(const std::string& repository, const BusyHistoryOptions& params);
 
-/// The VM named "left", whose backend nodes are orphaned when it is destroyed.
+/// The VM named "orphan", whose backend nodes are orphaned when it is destroyed.
 inline constexpr DomId kOrphanedBackendDomid = 32'000;
 
 }  // namespace vxs::history_test

@@ -206,7 +206,7 @@ TEST_F(HistoryIndexTest, IgnoresAndRebuildsDamagedFiles) {
     file.seekp(static_cast<std::streamoff>(offset += 37));
     file.put('\x55');
   }
-  std::ofstream(index_directory() + "/notes") << "somebody's";
+  std::ofstream(index_directory() + "/notes") << "other data";
   EXPECT_EQ(query_results(), before);
   reopen();
   run_maintenance(*writer);

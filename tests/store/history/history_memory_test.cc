@@ -122,7 +122,7 @@ TEST_F(HistoryMemoryTest, ReleasesCachedValuesWhenIdle) {
   constexpr std::size_t kSlack = 256U << 10U;
   scenario.keep_versions = false;
   scenario.write("/a", "first");
-  for (const std::string name : {"the one value, ", "the other one, "}) {
+  for (const std::string name : {"value number 1 ", "value number 2 "}) {
     std::vector<OwnedChange> changes;
     for (int i = 0; i < kValues; ++i) {
       changes.push_back({.kind = store::ChangeKind::kWrite,

@@ -22,8 +22,8 @@ class HistoryOverQuotaTest : public HistoryFixture {
     };
     reopen();
     scenario.time_step_us = 1000;
-    scenario.write("/local/domain/5/data/old", "as it was");
-    scenario.write("/local/domain/5/gone/below", "1");
+    scenario.write("/local/domain/5/data/old", "old value");
+    scenario.write("/local/domain/5/misc/child", "1");
     scenario.write("/tool/x", "0");
     flush();
   }

@@ -19,14 +19,14 @@ namespace reader = store::reader;
 TEST_F(HistoryOverQuotaTest, RecoversAggregateLostInCrash) {
   exhaust_quota();
   scenario.write("/local/domain/5/data/new", "by the guest", 5);
-  scenario.remove("/local/domain/5/gone", 5);
+  scenario.remove("/local/domain/5/misc", 5);
   flush();
   reopen();  // Simulates kill -9.
   ASSERT_TRUE(writer->has_lost_aggregate());
   EXPECT_EQ(over_quota_domains(), std::vector<DomId>{5}) << "a restart must not reset the quota";
   scenario.write("/local/domain/5/data/new", "by dom0", 0);
   scenario.write("/tool/x", "1", 0);
-  scenario.write("/local/domain/5/gone/below", "by dom0", 0);
+  scenario.write("/local/domain/5/misc/child", "by dom0", 0);
   scenario.write("/local/domain/5/data/newer", "by the guest", 5);
   flush();
   EXPECT_EQ(lines(log("-3 --format=%s --author=dom0@")).size(), 3U);
@@ -54,7 +54,7 @@ TEST_F(HistoryOverQuotaTest, AggregateRecoveryKeepsStoredValues) {
   ASSERT_TRUE(writer->recover_aggregate(scenario.tree(), scenario.last_seq(), 0));
   publish();
   const std::string data = "cat-file blob main:local/domain/~0xx/5/data/";
-  EXPECT_EQ(git_ok(repository, data + "old"), "as it was\n");
+  EXPECT_EQ(git_ok(repository, data + "old"), "old value\n");
   EXPECT_EQ(git_ok(repository, data + "new"), "<omitted>\n");
 }
 
@@ -145,7 +145,7 @@ TEST_F(HistoryOverQuotaTest, LoadingTreeReportsOmittedValues) {
   ASSERT_TRUE(store::load_tree_from_history(repository, perms, loaded, missing));
   EXPECT_EQ(missing, std::vector<std::string>{"/local/domain/5/data/full"});
   EXPECT_EQ(loaded.find("/local/domain/5/data/full")->value(), "");
-  EXPECT_EQ(loaded.find("/local/domain/5/data/old")->value(), "as it was");
+  EXPECT_EQ(loaded.find("/local/domain/5/data/old")->value(), "old value");
 }
 
 }  // namespace

@@ -76,7 +76,7 @@ TEST_F(HistoryOverQuotaTest, AggregatesChangesOncePerMinuteWithOneLinePerNode) {
   scenario.write("/local/domain/5/data/old", "another", 5);
   scenario.write("/local/domain/5/data/short-lived", "x", 5);
   scenario.remove("/local/domain/5/data/short-lived", 5);
-  scenario.remove("/local/domain/5/gone", 5);
+  scenario.remove("/local/domain/5/misc", 5);
   scenario.write("/local/domain/5/secret/a", "hunter2", 5);
   scenario.set_perms("/local/domain/5/data/full", scenario.perms({{5, protocol::Access::kRead, 0}}),
                      5);
@@ -105,7 +105,7 @@ TEST_F(HistoryOverQuotaTest, AggregatesChangesOncePerMinuteWithOneLinePerNode) {
       "connection=17\n"
       "Request: create /local/domain/5/data/new <omitted> 5 bytes [0-9a-f]{12} ×3");
   expect_line("Request: write /local/domain/5/data/old <omitted> 7 bytes [0-9a-f]{12}");
-  expect_line("Request: rm /local/domain/5/gone");
+  expect_line("Request: rm /local/domain/5/misc");
   expect_line("Request: create /local/domain/5/secret/a <redacted>");
   expect_line("Request: perms /local/domain/5/data/full r5");
   EXPECT_EQ(message.find("short-lived"), std::string::npos);
@@ -121,17 +121,17 @@ TEST_F(HistoryOverQuotaTest, OtherDomainsWritingPendingNodesGetOwnCommits) {
   const auto before = commit_count();
   scenario.write("/local/domain/5/data/new", "by the guest", 5);
   scenario.write("/local/domain/5/data/new", "by dom0", 0);  // Forces an aggregate commit.
-  scenario.remove("/local/domain/5/gone", 5);
-  scenario.write("/local/domain/5/gone/below", "by dom0 again", 0);
+  scenario.remove("/local/domain/5/misc", 5);
+  scenario.write("/local/domain/5/misc/child", "by dom0 again", 0);
   scenario.write("/local/domain/5/data/deep/er", "x", 5);
-  scenario.write("/local/domain/5/other", "beside it", 0);  // Unrelated to pending changes.
+  scenario.write("/local/domain/5/other", "new value", 0);  // Unrelated to pending changes.
   scenario.remove("/local/domain/5/data", 0);               // Needs no aggregate commit.
   flush();
   EXPECT_EQ(commit_count(), before + 4 + 2);
   EXPECT_EQ(log("-4 --author=dom0@ --format=%s main"),
             "dom0: rm /local/domain/5/data\n"
-            "dom0: create /local/domain/5/other \"beside it\"\n"
-            "dom0: create /local/domain/5/gone/below \"by dom0 again\"\n"
+            "dom0: create /local/domain/5/other \"new value\"\n"
+            "dom0: create /local/domain/5/misc/child \"by dom0 again\"\n"
             "dom0: write /local/domain/5/data/new <omitted>→\"by dom0\"\n");
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
   expect_valid_history();

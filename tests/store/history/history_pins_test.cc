@@ -23,7 +23,8 @@ class HistoryPinsTest : public HistoryFixture {
   }
   template <typename Predicate>
   void run_until(Predicate&& condition) {
-    // Below 16, so that even an epoch of 16 records is observed.
+    // Smaller than 16, so that `condition` is checked at least once even during an epoch of only 16
+    // records.
     constexpr std::size_t kBatchSize = 13;
     for (int i = 0; i < 50'000 && !HasFatalFailure(); ++i) {
       step();
@@ -75,14 +76,14 @@ class HistoryPinsTest : public HistoryFixture {
     publish();
   }
 
-  // Creates the pin "mine" at a revision that is preceded by ten minutes of full-resolution commits
+  // Creates the pin "pin1" at a revision that is preceded by ten minutes of full-resolution commits
   // on main.
   void create_test_pin() {
     run_until([&] {
       return refs("refs/epochs").size() > 1 &&
              lines(git_ok(repository, "rev-list --first-parent main --not rollup/1m")).size() > 11;
     });
-    ASSERT_TRUE(writer->pin("mine", id_of("main")));
+    ASSERT_TRUE(writer->pin("pin1", id_of("main")));
   }
 
   std::mt19937_64 random{3};
@@ -93,20 +94,21 @@ TEST_F(HistoryPinsTest, PinKeepsTenMinutesOfCommitsAfterEpochExpires) {
   create_test_pin();
   const std::string before = recent_log("main");
   run_until_epochs_expire();
-  EXPECT_EQ(recent_log("refs/pinned/mine"), before);
+  EXPECT_EQ(recent_log("refs/pinned/pin1"), before);
   EXPECT_EQ(fsck_errors(repository), "");
-  const std::string root = git_ok(repository, "log --max-parents=0 --format=%s refs/pinned/mine");
+  const std::string root = git_ok(repository, "log --max-parents=0 --format=%s refs/pinned/pin1");
   EXPECT_TRUE(root.starts_with("snapshot: full tree at #")) << root;
   // The pin is self-contained, and nothing else depends on it.
   reopen();
-  EXPECT_EQ(recent_log("refs/pinned/mine"), before);
-  ASSERT_TRUE(writer->unpin("mine"));
+  EXPECT_EQ(recent_log("refs/pinned/pin1"), before);
+  ASSERT_TRUE(writer->unpin("pin1"));
   EXPECT_EQ(refs("refs/pinned").size(), 0U);
   EXPECT_EQ(fsck_errors(repository), "");
 }
 
-// Regression test. Pins whose copies start at the same commit were copied endlessly and deleted
-// together. Two of the pins here also end at the same commit.
+// Regression test. A pin's commits are copied when their epoch expires. If the copies for two pins
+// started at the same commit, they were copied endlessly and deleted together. Pins "one" and "two"
+// also end at the same commit.
 TEST_F(HistoryPinsTest, Bug_PinsOfSameRevisionAreIndependent) {
   for (int i = 0; i < 5; ++i) scenario.write("/a/" + std::to_string(i), "1");
   flush();
@@ -144,13 +146,13 @@ TEST_F(HistoryPinsTest, Bug_RejectsPinWhileEpochIsBeingTruncated) {
   while (refs("refs/epochs").empty()) ASSERT_TRUE(writer->maintain().value_or(false));
   const std::string epoch = *refs("refs/epochs").begin();
   const store::ObjectId end = id_of(epoch);
-  const auto rejected = writer->pin("mine", end);
+  const auto rejected = writer->pin("pin1", end);
   ASSERT_FALSE(rejected);
   EXPECT_NE(rejected.error().message.find("try again"), std::string::npos);
   while (writer->maintain().value_or(false)) {
   }
   ASSERT_NE(id_of(epoch), end);
-  EXPECT_TRUE(writer->pin("mine", id_of(epoch)));
+  EXPECT_TRUE(writer->pin("pin1", id_of(epoch)));
 }
 
 TEST_F(HistoryPinsTest, RejectsInvalidPins) {
@@ -178,7 +180,7 @@ TEST_F(HistoryPinsTest, CrashCreatesPinAndCrashLoopEvictsNoOtherPins) {
   scenario.write("/local/domain/1/name", "web1");
   scenario.write("/local/domain/2/name", "../../heads/main");
   flush();
-  ASSERT_TRUE(writer->pin("mine", id_of("main")));
+  ASSERT_TRUE(writer->pin("pin1", id_of("main")));
   crash(2);
   for (int i = 0; i < 20; ++i) {
     crash(1);
@@ -195,7 +197,7 @@ TEST_F(HistoryPinsTest, CrashCreatesPinAndCrashLoopEvictsNoOtherPins) {
   }
   const auto pins = refs("refs/pinned");
   EXPECT_EQ(pins.size(), 5U);
-  EXPECT_TRUE(pins.contains("refs/pinned/mine"));
+  EXPECT_TRUE(pins.contains("refs/pinned/pin1"));
   EXPECT_EQ(std::ranges::count_if(
                 pins, [](const auto& pin) { return pin.starts_with("refs/pinned/crash-web1-"); }),
             3);
@@ -210,7 +212,7 @@ TEST_F(HistoryPinsTest, EvictsOldestCrashPinAtSizeLimit) {
     scenario.write("/a/" + std::to_string(random() % 20), std::to_string(random()));
   };
   run_until([&] { return refs("refs/epochs").size() >= 2; });
-  ASSERT_TRUE(writer->pin("mine", id_of("main")));
+  ASSERT_TRUE(writer->pin("pin1", id_of("main")));
   for (DomId domid = 1; domid <= kCrashes; ++domid) {
     crash(domid);
     for (int i = 0; i < 5; ++i) step();
@@ -222,7 +224,7 @@ TEST_F(HistoryPinsTest, EvictsOldestCrashPinAtSizeLimit) {
   const auto has_pin = [&pins](const std::string& prefix) {
     return std::ranges::any_of(pins, [&](const auto& pin) { return pin.starts_with(prefix); });
   };
-  EXPECT_TRUE(has_pin("refs/pinned/mine"));
+  EXPECT_TRUE(has_pin("refs/pinned/pin1"));
   EXPECT_TRUE(has_pin("refs/pinned/crash-dom" + std::to_string(kCrashes) + "-"));
   EXPECT_FALSE(has_pin("refs/pinned/crash-dom1-")) << pins.size();
   EXPECT_EQ(fsck_errors(repository), "");
@@ -231,7 +233,7 @@ TEST_F(HistoryPinsTest, EvictsOldestCrashPinAtSizeLimit) {
 TEST_F(HistoryPinsTest, WriterCrashWhileRewritingPinLosesNothing) {
   create_test_pin();
   const std::string before = recent_log("main");
-  const std::string name = "refs/pinned/mine";
+  const std::string name = "refs/pinned/pin1";
   const store::ObjectId old = id_of(name);
   // Find the publish during which the pin's epoch expires, and save a copy of the repository from
   // just before it.

@@ -82,7 +82,7 @@ class HistoryRedactTest : public HistoryFixture {
   void expect_redacted() {
     add_records(800);
     const std::string head = git_ok(repository, "rev-parse main~9").substr(0, 40);
-    ASSERT_TRUE(writer->pin("mine", *store::ObjectId::from_hex(head)));
+    ASSERT_TRUE(writer->pin("pin1", *store::ObjectId::from_hex(head)));
     EXPECT_NE(objects_with_secret(), "0\n");
     const std::string before = commit_metadata();
     const std::string refs = ref_names();
@@ -305,7 +305,7 @@ TEST(RedactedMessage, RedactsOnlyMatchingValues) {
   }
 }
 
-TEST(Redaction, ReachesMatchingPathsAndTheirAncestors) {
+TEST(Redaction, AffectsMatchingPathsAndTheirAncestors) {
   const auto reaches = [](const std::string& glob, const std::string& path) {
     return store::Redaction({glob}).affects_subtree(path);
   };

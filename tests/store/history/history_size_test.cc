@@ -258,7 +258,7 @@ TEST_F(HistorySizeTest, LogsEveryRecordOnceAcrossEndedAndExpiredEpochs) {
 // The new host fetches main from an archive and gets the latest records from a copy of the journal.
 TEST_F(HistorySizeTest, FailoverWithinEpochProducesSameCommits) {
   run_until([&] { return epoch_files() >= 3; });
-  const std::string standby_repository = scratch.path() + "/taken.git";
+  const std::string standby_repository = scratch.path() + "/standby.git";
   git_ok(repository, "clone -q --bare --single-branch --branch main . " + standby_repository);
   const auto next_writer = open_writer(*env, standby_repository, "other", "boot-of-other");
   ASSERT_TRUE(next_writer);
@@ -410,8 +410,8 @@ TEST_F(HistorySizeTest, LoweringTheLimitTruncatesTheEpochAndKeepsItsNewestCommit
   EXPECT_LE(peak_bytes, kLarge);
 }
 
-// Regression test. Every new writer restarted the same failing copy, so the size limit was never
-// enforced.
+// Regression test. Truncating an epoch copies its newest commits, which fails if one is damaged.
+// Every new writer restarted that copy, so the size limit was never enforced.
 TEST_F(HistorySizeTest, Bug_EpochWithDamagedCommitExpiresEntirely) {
   constexpr std::uint64_t kLarge = 3 * kSize;
   scenario.time_step_us = 50'000;

@@ -10,6 +10,7 @@ namespace vxs::history_test {
 namespace {
 
 using HistorySnapshotTest = HistoryFixture;
+// load_tree_from_history() advances the sequence number by this amount.
 constexpr Seq kJump = Seq{1} << 32U;
 
 void snapshot(store::HistoryWriter& writer, const Scenario& scenario, Seq from, Seq to) {
@@ -25,7 +26,7 @@ TEST_F(HistorySnapshotTest, LoadsTreeWithFreshGenerations) {
   for (int i = 0; i < 600; ++i) scenario.write("/wide/" + std::to_string(i * 7 % 600), "v");
   flush();
   Scenario other;
-  other.write("/leftover", "must go");
+  other.write("/unrelated", "ignored");
   store::PermTable perms;
   store::TreeStats stats;
   const auto owner = perms.intern(std::array{protocol::PermEntry{3, protocol::Access::kBoth, 0}});

@@ -1,4 +1,5 @@
 // Tests which records are squashed into one commit, and that readers can still find each record.
+// Ids such as G1 in test names refer to docs/internals/conformance.md.
 #include <map>
 #include <random>
 #include <set>

@@ -148,7 +148,7 @@ TEST_F(HistoryWriterTest, LimitsConflictRefsAndPreservesOtherRefs) {
   scenario.keep_versions = false;
   scenario.write("/a", "1");
   flush();
-  git_ok(repository, "update-ref refs/tags/mine main");
+  git_ok(repository, "update-ref refs/tags/user main");
   git_ok(repository, "pack-refs --all");
   reopen();
   for (int i = 0; i < 60; ++i) scenario.conflict({}, 9, 1, "/a", 1);
@@ -164,7 +164,7 @@ TEST_F(HistoryWriterTest, LimitsConflictRefsAndPreservesOtherRefs) {
   }
   flush();
   EXPECT_EQ(lines(git_ok(repository, "for-each-ref refs/conflicts")).size(), 1000U);
-  EXPECT_EQ(git_ok(repository, "rev-parse refs/tags/mine"), git_ok(repository, "rev-parse main"));
+  EXPECT_EQ(git_ok(repository, "rev-parse refs/tags/user"), git_ok(repository, "rev-parse main"));
   EXPECT_EQ(repository_errors(repository), "");
   scenario.write("/a", "2");
   flush();

@@ -61,7 +61,8 @@ TEST_F(PackCompactionTest, Bug_KeepsSupersededPacksForReadersUntilTimeout) {
   }
 }
 
-// Each byte is copied once per tier, and a flood passes through all tiers within the grace period.
+// Compaction copies each byte once per size tier. A flood of writes can pass through all tiers
+// within one grace period, so the total size of the superseded packs must be limited.
 TEST_F(PackCompactionTest, LimitsSizeOfSupersededPacks) {
   make_packs(14, 512U << 10U, 8);
   StandaloneCompactor packs(*env, repository);
@@ -71,7 +72,8 @@ TEST_F(PackCompactionTest, LimitsSizeOfSupersededPacks) {
   EXPECT_EQ(fsck_errors(repository), "");
 }
 
-// Every copy writes the full size of the packs to disk again.
+// Regression test. The packs of an ended epoch must be compacted in a single merge, because every
+// further merge writes all their data to disk again.
 TEST_F(PackCompactionTest, Bug_CopiesPacksOfEndedEpochOnce) {
   make_packs(30, 200);
   StandaloneCompactor packs(*env, repository);
@@ -81,7 +83,7 @@ TEST_F(PackCompactionTest, Bug_CopiesPacksOfEndedEpochOnce) {
   EXPECT_EQ(packs_on_disk(repository), 30U + 1U);
 }
 
-// A host with five changes per second produces a pack of this size every ten seconds.
+// A host with five changes per second produces a 45 KB pack every ten seconds.
 TEST_F(PackCompactionTest, Bug_DoesNotMergeCompactedPackWithLowerTier) {
   make_packs(2 * 24, 45'000);
   StandaloneCompactor packs(*env, repository);
@@ -301,7 +303,7 @@ TEST_F(PackCompactionTest, Bug_RepeatedCompactionDoesNotDuplicatePack) {
     ASSERT_TRUE(compactor.open());
     EXPECT_EQ(compactor.pack_count(), 1U) << "repack-state identifies the superseded packs";
   }
-  ASSERT_TRUE(files.write_state("repack-state", "pack-that-never-came\n" + obsolete));
+  ASSERT_TRUE(files.write_state("repack-state", "pack-nonexistent\n" + obsolete));
   store::PackCompactor compactor(files, *objects);
   ASSERT_TRUE(compactor.open());
   EXPECT_EQ(compactor.pack_count(), 9U);

@@ -67,19 +67,19 @@ TEST_F(RedactionTest, RedactsSquashedCommitsAndSnapshots) {
 }
 
 TEST_F(RedactionTest, NewRulesApplyFromNextRecord) {
-  scenario.write("/new/name", "was-known-before");
+  scenario.write("/new/name", "written-earlier");
   scenario.write("/vm/1/password", kSecret);
   flush();
   writer->redact({"/new/**"});
   scenario.write("/new/name", kSecret);
   scenario.write("/new/other", kSecret);
-  scenario.write("/vm/1/password", "public-by-now");
+  scenario.write("/vm/1/password", "not-a-secret");
   flush();
   const std::string objects = all_objects();
   EXPECT_EQ(objects.find("hunter2"), std::string::npos);
-  EXPECT_NE(objects.find("was-known-before"), std::string::npos)
+  EXPECT_NE(objects.find("written-earlier"), std::string::npos)
       << "existing history must not change";
-  EXPECT_NE(objects.find("public-by-now"), std::string::npos);
+  EXPECT_NE(objects.find("not-a-secret"), std::string::npos);
   EXPECT_EQ(repository_errors(repository), "");
 }
 
@@ -163,7 +163,7 @@ TEST_F(RedactionTest, Bug_LoadingTreeRestoresRedactedValuesFromOlderState) {
   const store::OlderState older{tree, scenario.last_seq()};
   scenario.write("/vm/1/name", "later");
   scenario.remove("/vm/2");
-  scenario.write("/vm/2/password", "of another guest, also hunter2");
+  scenario.write("/vm/2/password", "second guest's secret: hunter2");
   flush();
   store::PermTable perms;
   store::TreeStats stats;

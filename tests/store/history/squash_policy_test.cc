@@ -1,3 +1,5 @@
+// Tests SquashPolicy. Ids such as G1 in test names refer to docs/internals/conformance.md.
+
 #include "store/history/squash_policy.hh"
 
 #include <gtest/gtest.h>

@@ -50,7 +50,7 @@ void fill(TestStore& store) {
   change.kind = ChangeKind::kRemove;
   change.path = "/wide-1";
   ASSERT_TRUE(store.tree.apply(change, ++seq));
-  create(store, "/wide-1", "again, now last", ++seq);
+  create(store, "/wide-1", "recreated node", ++seq);
   change.kind = ChangeKind::kSetPerms;
   change.path = "@introduceDomain";
   change.perms = make_perms(store.perms, 7, 8);
@@ -188,7 +188,7 @@ TEST(Checkpoint, DetectsCorruptionAndTruncationWithoutModifyingTree) {
   ASSERT_TRUE(write_checkpoint(env, kDirectory, make_meta(77), store.tree).has_value());
   const std::string good = env.contents(kPath);
   TestStore loaded;
-  create(loaded, "/mine", "x", 1);
+  create(loaded, "/node", "x", 1);
   const std::uint64_t before = loaded.tree.state_hash();
   for (std::size_t i = 0; i < good.size(); ++i) {
     std::string bad = good;

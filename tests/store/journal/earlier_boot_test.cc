@@ -29,7 +29,7 @@ class EarlierBoot : public RecoveryTest {
     ASSERT_FALSE(w.open());
     EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
     EXPECT_EQ(segments(), before) << "segments with records acknowledged in this boot must be kept";
-    w.options.boot_id = "a third";
+    w.options.boot_id = "boot-03";
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_LT(w.journal->last_seq(), 300U) << "records need not survive a reboot";
   }

@@ -145,8 +145,8 @@ TEST_P(JournalFaults, FullDiskRejectsAppendsUntilProbeFindsSpace) {
   expect_recovered(env, w, "full disk");
 }
 
-// The opening header of the next segment reaches the disk although the write reports an error, and
-// the file cannot be removed. That header marks later records in the previous segment as abandoned.
+// The opening block of the next segment reaches the disk although the write reports an error, and
+// the file cannot be removed. That block marks later records in the previous segment as abandoned.
 TEST_P(JournalFaults, OpeningStoredByFailedWriteDoesNotHideLaterRecords) {
   for (std::uint64_t nth = 1; nth < 40; ++nth) {
     FaultEnv env(nth);
@@ -168,8 +168,8 @@ TEST_P(JournalFaults, OpeningStoredByFailedWriteDoesNotHideLaterRecords) {
   }
 }
 
-// append() waits for space while writing the records queued before it fails. It must detect the
-// failure and not append after a gap.
+// The records that are already queued fail to be written while append() is waiting for space.
+// append() must detect the failure instead of appending after a gap.
 TEST_P(JournalFaults, BlockedAppendIsRejectedIfQueuedRecordsFail) {
   for (std::uint64_t seed = 1; seed <= 300; seed += kStride) {
     FaultEnv env(seed);

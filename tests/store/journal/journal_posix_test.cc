@@ -1,4 +1,5 @@
-// Tests the journal with the POSIX Env on tmpfs and on disk, including real SIGKILLs.
+// Tests the journal with the POSIX Env on tmpfs and on disk, including real SIGKILLs. Ids such as
+// G4 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 #include <poll.h>
 #include <signal.h>

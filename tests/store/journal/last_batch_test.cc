@@ -16,8 +16,8 @@ constexpr Seq kWritten = 23;
 
 class LastBatch : public RecoveryTest {
  protected:
-  // Leaves the records up to kSynced on the disk, and the rest up to kWritten only in the page
-  // cache.
+  // Leaves the records up to kLastSyncedSeq on the disk, and the rest up to kLastWrittenSeq only in
+  // the page cache.
   void write_without_sync(Workload& w) {
     ASSERT_TRUE(w.open()) << w.error.message;
     while (w.journal->last_seq() < kSynced) ASSERT_TRUE(w.commit());

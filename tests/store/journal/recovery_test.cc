@@ -96,7 +96,7 @@ TEST_F(RecoveryTest, CorruptByteInMappedSegmentIsDetectedOrHarmless) {
     env.put_file(file, good);
     env.damage(file, offset);
     if (!w.open()) continue;
-    // Recovery succeeded, so the byte was in padding, in a reserved field, or in an opening header
+    // Recovery succeeded, so the byte was in padding, in a reserved field, or in an opening block
     // that can be derived from the first record.
     EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(w.journal->last_seq())) << offset;
     EXPECT_TRUE(w.system_state_matches());
@@ -383,7 +383,7 @@ TEST_F(RecoveryTest, InapplicableStateRecordIsDamageAndEarlierStateIsServed) {
 TEST_F(RecoveryTest, Bug_SegmentsCoveredByCheckpointAreNotCounted) {
   Workload w(env, small_options(Durability::kDisk), 5);
   for (std::size_t starts = 0; starts < 4; ++starts) {
-    fill(w, 8);  // two batches, because the next segment carries over the last one
+    fill(w, 8);  // two batches, because recovery copies the last batch into the next segment
     EXPECT_EQ(w.report.segments, starts);
   }
   ASSERT_TRUE(w.open());

@@ -78,8 +78,9 @@ class Workload {
   std::map<Seq, std::shared_ptr<const SystemState>> systems;
   /// The request that each record executed, if any.
   std::map<Seq, RequestId> requests;
-  std::map<Seq, std::size_t> kinds;  ///< each record's index in the Record variant
-  Seq acknowledged = 0;              ///< highest durable sequence number observed
+  /// Each record's index in the Record variant: 0 commit, 1 conflict, 2 start, 3 state.
+  std::map<Seq, std::size_t> kinds;
+  Seq acknowledged = 0;  ///< highest durable sequence number observed
 
   Env& env;
   JournalOptions options;

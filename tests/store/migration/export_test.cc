@@ -1,3 +1,5 @@
+// Tests export_state(). Ids such as H8 in test names refer to docs/internals/conformance.md.
+
 #include "store/migration/export_state.hh"
 
 #include <gmock/gmock.h>

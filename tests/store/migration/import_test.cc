@@ -1,3 +1,6 @@
+// Tests import_state() and finalise_offline_import(). Ids such as H8 in test names refer to
+// docs/internals/conformance.md.
+
 #include "store/migration/import_state.hh"
 
 #include <gmock/gmock.h>
@@ -76,9 +79,9 @@ TEST(ImportTest, H9_RejectsRingWithReservedDomid) {
 
 TEST(ImportTest, H8_ReportsSkippedRecords) {
   EXPECT_THAT(import_notes({ring(1, 5), wire::Transaction{.connection = 1, .id = 7},
-                            wire::Node{.connection = 1, .path = "/gone"}}),
+                            wire::Node{.connection = 1, .path = "/node"}}),
               ElementsAre("discarded 1 open transaction"));
-  EXPECT_THAT(import_notes({node("@mine")}), ElementsAre("skipped unsupported special node @mine"));
+  EXPECT_THAT(import_notes({node("@test")}), ElementsAre("skipped unsupported special node @test"));
   EXPECT_THAT(import_notes({ring(1, 5), wire::Watch{.connection = 1, .path = "/a", .token = "t"},
                             wire::Watch{.connection = 1, .path = "/a", .token = "t"}}),
               ElementsAre("connection 1: skipped a duplicate watch on /a"));

@@ -1,4 +1,5 @@
-// Property tests that export a random state to a stream and import it again.
+// Property tests that export a random state to a stream and import it again. Ids such as H8 in test
+// names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
