@@ -185,8 +185,8 @@ TEST_P(DiskFault, JournalDiskFull_RestartsAfterKillAndServesReads) {
   expect_history_catches_up();
 }
 
-// Regression test: if the start record and the initial tree could not be written during start-up,
-// they were never written.
+// Regression test: if the journal disk was full at the first start, the daemon never wrote the
+// start record and the initial tree, even after space was freed.
 TEST_P(DiskFault, Bug_JournalDiskFullAtFirstStart_CreatesInitialTreeOnceSpaceIsFreed) {
   start_on_tmpfs("journal", 40 * kMiB, GetParam());
   client_.reset();
@@ -217,8 +217,8 @@ TEST_P(DiskFault, Bug_JournalDiskFullAtFirstStart_CreatesInitialTreeOnceSpaceIsF
   expect_acknowledged_writes();
 }
 
-// Regression test: start-up failed because the state restored from the history had to be written to
-// disk first.
+// Regression test: with a full journal disk, start-up failed because the state restored from the
+// history had to be written to disk first.
 TEST_P(DiskFault, Bug_JournalDiskFull_ServesReadsAfterRestoreFromHistory) {
   start_on_tmpfs("journal", 40 * kMiB, GetParam());
   ASSERT_NO_FATAL_FAILURE(write_and_lose_journal());
@@ -238,8 +238,8 @@ TEST_P(DiskFault, Bug_JournalDiskFull_ServesReadsAfterRestoreFromHistory) {
   expect_history_catches_up();
 }
 
-// Regression test: start-up failed because the state first had to be rewritten with sequence
-// numbers above those of the stale history.
+// Regression test: the history is stale but has higher sequence numbers than the journal. Start-up
+// failed on a full journal disk, because the state first had to be rewritten with higher numbers.
 TEST_P(DiskFault, Bug_JournalDiskFull_ServesCurrentStateDespiteStaleHistory) {
   start_on_tmpfs("journal", 40 * kMiB, GetParam());
   ASSERT_NO_FATAL_FAILURE(write_and_lose_journal());

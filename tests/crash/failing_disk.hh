@@ -26,8 +26,8 @@ enum class DiskFaultKind : std::uint32_t {
 struct FailingDisk {
   std::atomic<DiskFaultKind> kind;
   std::atomic<DiskFaultKind> next;  // Becomes `kind` when a fault kills the process.
-  std::atomic<std::int32_t>
-      calls_to_skip;                    // Matching calls to let through before the fault starts.
+  // Matching calls to let through before the fault starts.
+  std::atomic<std::int32_t> calls_to_skip;
   std::atomic<std::uint32_t> injected;  // Number of faults injected.
 };
 

@@ -44,7 +44,7 @@ class LoadClient {
   // in-flight request. On success, adopts that state and returns "". Otherwise describes the
   // mismatch.
   std::string verify(const StoreDump& dump);
-  // Returns the number of modifying requests acknowledged since the previous call.
+  // Returns the number of modifying requests acknowledged since the previous call, and resets it.
   std::uint64_t take_acknowledged();
 
  private:

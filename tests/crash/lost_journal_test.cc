@@ -54,11 +54,11 @@ class LostJournal : public testing::Test {
     create_node(domain_path + "/store/port", std::to_string(guest->port()), "n0", "r" + number);
     create_node(domain_path + "/device", "", "n" + number);
     EXPECT_EQ(dom0.call(support::kIntroduce, guest->introduce_payload()).error(), "");
-    EXPECT_EQ(write(*guest, "device/mine", number), "");
+    EXPECT_EQ(write(*guest, "device/node", number), "");
     return *guest;
   }
   void expect_served(FakeGuest& guest) {
-    EXPECT_EQ(read(guest, "device/mine"), std::to_string(guest.domid()));
+    EXPECT_EQ(read(guest, "device/node"), std::to_string(guest.domid()));
     EXPECT_EQ(write(guest, "device/more", "x"), "");
     EXPECT_EQ(guest.call(support::kWatch, zstrings({"device/more", "t"})).error(), "");
     (void)guest.drain();
@@ -77,7 +77,8 @@ class LostJournal : public testing::Test {
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;
 };
 
-// Regression test: the nodes of all running guests were silently removed.
+// Regression test: after the journal was lost, the nodes of all running guests were silently
+// removed.
 TEST_F(LostJournal, Bug_KeepsNodesOfRunningDomainsAndRemovesOrphans) {
   FakeGuest& guest5 = add_guest(5);
   for (const std::uint32_t domid : {6U, 7U}) (void)add_guest(domid);
@@ -110,8 +111,8 @@ TEST_F(LostJournal, Bug_KeepsNodesOfRunningDomainsAndRemovesOrphans) {
   EXPECT_EQ(read(dom0, "/local/domain/5/device"), "ENOENT");
 }
 
-// Regression test: the nodes were also removed after an intermediate start without Xen, because
-// such a daemon does not track domains.
+// Regression test: the nodes of running guests were removed if the previous daemon had run without
+// Xen, because such a daemon does not track domains.
 TEST_F(LostJournal, Bug_KeepsGuestNodesAcrossStartWithoutXen) {
   FakeGuest& guest5 = add_guest(5);
   ASSERT_EQ(daemon_.terminate(), 0);

@@ -14,7 +14,7 @@
 #include <cstring>
 
 namespace {
-constexpr char kTrigger[] = "here the planted bug is met";
+constexpr char kTrigger[] = "trigger for the planted bug";
 
 bool is_triggered(const void* from, std::size_t size) {
   if (size < sizeof kTrigger - 1) return false;

@@ -81,9 +81,10 @@ TEST_F(PowerCut, Bug_HistoryStaysValidAndKeepsPublishedCommits) {
       return seq != 0 && std::chrono::steady_clock::now() >= deadline;
     }));
     snapshot_disk(daemon);
-    const Ext4Disk snapshot_mount(snapshot_, dir_.path() + "/left");
-    const std::string repository =
-        dir_.path() + "/left/" + fs::path(daemon.dir()).filename().string() + "/state/history.git";
+    const Ext4Disk snapshot_mount(snapshot_, dir_.path() + "/snapshot");
+    const std::string repository = dir_.path() + "/snapshot/" +
+                                   fs::path(daemon.dir()).filename().string() +
+                                   "/state/history.git";
     EXPECT_EQ(fsck(repository), "");
     const auto env = store::make_posix_env();
     const auto newest = store::newest_history_seq(*env, repository);
@@ -127,9 +128,9 @@ TEST_F(PowerCut, AcknowledgedWritesSurviveReboot) {
     const StoreDump before = dump_store(client);
 
     std::ofstream(boot_id_file) << "boot-2\n";
-    const Ext4Disk snapshot_mount(snapshot_, dir_.path() + "/left");
+    const Ext4Disk snapshot_mount(snapshot_, dir_.path() + "/snapshot");
     const std::string snapshot_dir =
-        dir_.path() + "/left/" + fs::path(daemon.dir()).filename().string();
+        dir_.path() + "/snapshot/" + fs::path(daemon.dir()).filename().string();
     VxenstoredProcess next(
         {.args = {"--durability", "disk", "--on-reboot", "restore", "--state-dir",
                   snapshot_dir + "/state", "--journal-dir", snapshot_dir + "/journal"},

@@ -80,7 +80,7 @@ TEST_P(PreservedClients, RequestsSentWhileDownGetOneReplyEachInOrder) {
 TEST_P(PreservedClients, CompletesPartialRequestAfterKill) {
   WireClient conn = connect_client();
   const std::string frame = support::encode(
-      {.type = support::kWrite, .req_id = 7, .tx_id = 0, .payload = zstrings({"/half"}) + "whole"});
+      {.type = support::kWrite, .req_id = 7, .tx_id = 0, .payload = zstrings({"/part"}) + "value"});
   for (const std::size_t cut :
        {std::size_t{1}, std::size_t{15}, std::size_t{17}, frame.size() - 1}) {
     conn.send_bytes(std::string_view(frame).substr(0, cut));
@@ -89,7 +89,7 @@ TEST_P(PreservedClients, CompletesPartialRequestAfterKill) {
     conn.send_bytes(std::string_view(frame).substr(cut));
     EXPECT_EQ(conn.reply().req_id, 7U) << cut;
   }
-  EXPECT_EQ(read(conn, "/half"), "whole");
+  EXPECT_EQ(read(conn, "/part"), "value");
 }
 
 TEST_P(PreservedClients, DeliversUnreadEventsAfterKill) {
@@ -112,8 +112,8 @@ TEST_P(PreservedClients, DeliversUnreadEventsAfterKill) {
   EXPECT_EQ(paths.size(), 600U);
 }
 
-// Regression test: a slot kept the memory of its largest backlog until the connection was closed,
-// and that memory was not charged to any quota.
+// Regression test: a connection's slot in the session area retained the memory of its largest
+// output backlog until the connection was closed, and that memory was not charged to any quota.
 TEST_P(PreservedClients, Bug_ReleasesMemoryAfterBurstIsRead) {
   WireClient slow_reader = connect_client();
   WireClient other = connect_client();
@@ -140,19 +140,19 @@ TEST_P(PreservedClients, PreservesWatchTokenAndDepth) {
   ASSERT_EQ(conn.call(support::kWatch, zstrings({"/d", "deep", "1"})).error(), "");
   ASSERT_EQ(conn.call(support::kWatch, zstrings({"/d", "plain"})).error(), "");
   ASSERT_EQ(conn.call(support::kWatch, zstrings({"@releaseDomain", "special"})).error(), "");
-  ASSERT_EQ(conn.call(support::kWatch, zstrings({"gone", "relative"})).error(), "");
-  ASSERT_EQ(conn.call(support::kUnwatch, zstrings({"gone", "relative"})).error(), "");
+  ASSERT_EQ(conn.call(support::kWatch, zstrings({"temp", "relative"})).error(), "");
+  ASSERT_EQ(conn.call(support::kUnwatch, zstrings({"temp", "relative"})).error(), "");
   (void)conn.drain();
   supervised_.kill_daemon();
-  ASSERT_EQ(write(other, "/d/below/deeper", "v"), "");
+  ASSERT_EQ(write(other, "/d/child/nested", "v"), "");
   auto events = conn.drain();
   // The event may be delivered twice after a restart, so ignore duplicates.
   std::set<Event> seen(events.begin(), events.end());
-  EXPECT_EQ(seen, (std::set<Event>{{"/d/below/deeper", "plain"}}));
+  EXPECT_EQ(seen, (std::set<Event>{{"/d/child/nested", "plain"}}));
   EXPECT_EQ(conn.call(support::kWatch, zstrings({"/d", "deep"})).error(), "EEXIST");
   EXPECT_EQ(conn.call(support::kUnwatch, zstrings({"@releaseDomain", "special"})).error(), "");
-  EXPECT_EQ(conn.call(support::kUnwatch, zstrings({"gone", "relative"})).error(), "ENOENT");
-  ASSERT_EQ(write(other, "/d/below", "v"), "");
+  EXPECT_EQ(conn.call(support::kUnwatch, zstrings({"temp", "relative"})).error(), "ENOENT");
+  ASSERT_EQ(write(other, "/d/child", "v"), "");
   EXPECT_EQ(conn.drain().size(), 2U);
 }
 
@@ -161,14 +161,14 @@ TEST_P(PreservedClients, TransactionSurvivesKill) {
   ASSERT_EQ(write(conn, "/read", "before"), "");
   const std::uint32_t tx = begin(conn);
   EXPECT_EQ(read(conn, "/read", tx), "before");
-  ASSERT_EQ(write(conn, "/made", "in it", tx), "");
+  ASSERT_EQ(write(conn, "/new", "value", tx), "");
   supervised_.kill_daemon();
-  EXPECT_EQ(read(conn, "/made"), "ENOENT");
-  EXPECT_EQ(read(conn, "/made", tx), "in it");
-  ASSERT_EQ(write(conn, "/made/later", "too", tx), "");
+  EXPECT_EQ(read(conn, "/new"), "ENOENT");
+  EXPECT_EQ(read(conn, "/new", tx), "value");
+  ASSERT_EQ(write(conn, "/new/child", "v2", tx), "");
   supervised_.kill_daemon();
   EXPECT_EQ(end(conn, tx), "");
-  EXPECT_EQ(read(conn, "/made/later"), "too");
+  EXPECT_EQ(read(conn, "/new/child"), "v2");
   EXPECT_EQ(end(conn, tx), "ENOENT");
   const std::uint32_t next = begin(conn);
   EXPECT_NE(next, tx);
@@ -182,11 +182,11 @@ TEST_P(PreservedClients, DetectsTransactionConflictAfterKill) {
   ASSERT_EQ(write(conn, "/read", "before"), "");
   const std::uint32_t tx = begin(conn);
   EXPECT_EQ(read(conn, "/read", tx), "before");
-  ASSERT_EQ(write(conn, "/made", "in it", tx), "");
+  ASSERT_EQ(write(conn, "/new", "value", tx), "");
   ASSERT_EQ(write(other, "/read", "after"), "");
   supervised_.kill_daemon();
   EXPECT_EQ(end(conn, tx), "EAGAIN");
-  EXPECT_EQ(read(conn, "/made"), "ENOENT");
+  EXPECT_EQ(read(conn, "/new"), "ENOENT");
 }
 
 TEST_P(PreservedClients, ServesClientsThatConnectWhileDown) {
@@ -228,7 +228,7 @@ TEST_P(PreservedClients, Bug_DisconnectWithUnreadEventsAndOpenTransactionIsSafe)
       ASSERT_EQ(departing.call(support::kWatch, zstrings({"/w", "token"})).error(), "");
       const std::uint32_t tx = begin(departing);
       ASSERT_EQ(read(departing, "/w", tx), "v");
-      ASSERT_EQ(write(departing, "/made", "in it", tx), "");
+      ASSERT_EQ(write(departing, "/new", "value", tx), "");
       // Overflow the socket buffer, so that identical events are coalesced in the outbox.
       for (int i = 0; i < 600; ++i) {
         const std::string path = "/w/" + name + std::to_string(i / 2);
@@ -238,7 +238,7 @@ TEST_P(PreservedClients, Bug_DisconnectWithUnreadEventsAndOpenTransactionIsSafe)
     }
     EXPECT_TRUE(eventually([&] { return connections(other) == "1"; })) << connections(other);
     EXPECT_EQ(supervised_.daemon(), before);
-    EXPECT_EQ(read(other, "/made"), "ENOENT");
+    EXPECT_EQ(read(other, "/new"), "ENOENT");
   }
 }
 
@@ -297,7 +297,7 @@ TEST_P(PreservedClients, SigtermStopsSupervisorAndDaemon) {
 INSTANTIATE_TEST_SUITE_P(Durability, PreservedClients, testing::Values("process", "disk"),
                          [](const auto& info) { return std::string(info.param); });
 
-// --- --preserve-connections off ---
+// --- Connections that are not preserved ---
 
 TEST(UnpreservedClients, KillClosesConnectionsAndNewClientsAreServed) {
   VxenstoredOptions options = options_for("process");

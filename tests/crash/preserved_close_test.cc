@@ -16,8 +16,8 @@ using support::SupervisedDaemon;
 using support::WireClient;
 using support::zstrings;
 
-// Regression test: the final bytes sent to a client were not recorded in its slot, so the next
-// daemon sent them again. This affected the EIO reply to a poison request and the reply that
+// Regression test: the final bytes sent to a client were not recorded in its session slot, so the
+// next daemon sent them again. This affected the EIO reply to a poison request and the reply that
 // precedes a malformed request.
 TEST(CrashDuringClose, Bug_DoesNotResendFinalReply) {
   SupervisedDaemon supervisor({.parent_dir = "/dev/shm"});

@@ -1,5 +1,6 @@
-// Tests recovery from a session area that a crashing daemon corrupted, or that has the layout of
-// another version. A connection whose slot is lost must be closed, not treated as a new client.
+// Tests recovery from a session area (the shared memory with one slot of state per connection) that
+// a crashing daemon corrupted, or that has the layout of another version. A connection whose slot
+// is lost must be closed, not treated as a new client.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 
@@ -28,18 +29,18 @@ using support::zstrings;
 class DamagedSession : public testing::Test {
  protected:
   void SetUp() override {
-    ASSERT_EQ(bystander_.call(support::kWrite, zstrings({"/a"}) + "kept").error(), "");
+    ASSERT_EQ(bystander_.call(support::kWrite, zstrings({"/a"}) + "init").error(), "");
     ASSERT_EQ(victim_.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
     begin_write(victim_);
     // The reply to this later request shows that the daemon has read the partial WRITE.
-    ASSERT_EQ(bystander_.call(support::kWrite, zstrings({"/a"}) + "again").error(), "");
+    ASSERT_EQ(bystander_.call(support::kWrite, zstrings({"/a"}) + "value").error(), "");
   }
   void TearDown() override {
     if (HasFailure()) std::printf("daemon output:\n%s\n", supervised_.output().c_str());
   }
 
   static std::string embedded_request() {
-    return support::encode({support::kWrite, 9, 0, zstrings({"/evil"}) + "made"});
+    return support::encode({support::kWrite, 9, 0, zstrings({"/evil"}) + "data"});
   }
   void begin_write(WireClient& client) {
     const std::string frame =
@@ -80,14 +81,14 @@ class DamagedSession : public testing::Test {
   WireClient victim_{supervised_.socket_path()};
 };
 
-// Regression test (also the next one): the connection was treated as a new client, and the rest of
-// its partial request was parsed as a new request.
+// Regression tests (this one and the next): a connection whose slot was lost was treated as a new
+// client, and the rest of its partial request was parsed as a new request.
 TEST_F(DamagedSession, Bug_ClosesOnlyClientWithDamagedSlot) {
   damage([](const RawArea& area) { newest(area).selector = 7; });
   end_write(victim_);
   supervised_.resume_supervisor();
   EXPECT_TRUE(victim_.closed_by_peer(support::kDefaultTimeout));
-  EXPECT_EQ(bystander_.call(support::kRead, zstrings({"/a"})).payload, "again");
+  EXPECT_EQ(bystander_.call(support::kRead, zstrings({"/a"})).payload, "value");
   EXPECT_EQ(bystander_.call(support::kRead, zstrings({"/evil"})).error(), "ENOENT");
   EXPECT_EQ(bystander_.call(support::kRead, zstrings({"/value"})).error(), "ENOENT");
 }
@@ -99,12 +100,12 @@ TEST_F(DamagedSession, Bug_LayoutMismatchClosesExistingClientsAndServesNewOnes) 
   supervised_.resume_supervisor();
   EXPECT_TRUE(victim_.closed_by_peer(support::kDefaultTimeout));
   EXPECT_TRUE(bystander_.closed_by_peer(support::kDefaultTimeout));
-  EXPECT_EQ(new_client.call(support::kRead, zstrings({"/a"})).payload, "again");
+  EXPECT_EQ(new_client.call(support::kRead, zstrings({"/a"})).payload, "value");
   EXPECT_EQ(new_client.call(support::kRead, zstrings({"/evil"})).error(), "ENOENT");
   EXPECT_EQ(new_client.call(support::kRead, zstrings({"/value"})).error(), "ENOENT");
   // The new connection is preserved like any other.
   supervised_.kill_daemon();
-  EXPECT_EQ(new_client.call(support::kRead, zstrings({"/a"})).payload, "again");
+  EXPECT_EQ(new_client.call(support::kRead, zstrings({"/a"})).payload, "value");
 }
 
 }  // namespace

@@ -198,8 +198,8 @@ class FailingDiskTest : public PreservedDiskFault {
     connect();
   }
   [[nodiscard]] VxenstoredOptions options_with_failing_disk() const {
-    VxenstoredOptions daemon_options =
-        options();  // Uses /tmp, which is on a disk rather than a tmpfs.
+    // Uses /tmp, which is on a disk rather than a tmpfs.
+    VxenstoredOptions daemon_options = options();
     daemon_options.env["LD_PRELOAD"] =
         support::required_env("VXS_BUILD_DIR") + "/tests/crash/libfailing_disk.so";
     daemon_options.env["FAILING_DISK"] = page_file_;
@@ -305,7 +305,7 @@ TEST_P(FailingDiskTest, FaultDuringBatchRestartsDaemonTransparently) {
   EXPECT_GT(restart_count(), 0);
 }
 
-// The daemon must not restart in a loop, serving no requests, for as long as the disk fails.
+// While the disk fails, the daemon must keep serving requests instead of restarting in a loop.
 TEST_P(FailingDiskTest, ServesReadsWhenOnlyRecordWritesFail) {
   set_fault(DiskFaultKind::kBatchFails, DiskFaultKind::kNone, 0);
   const auto deadline = Clock::now() + 3s;

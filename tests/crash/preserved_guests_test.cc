@@ -1,5 +1,5 @@
 // Tests that a restarted daemon handles the changes to domains, rings and socket clients that
-// occurred while it was down.
+// occurred while it was down. IDs such as F8 refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -40,7 +40,8 @@ class WhileDown : public testing::Test {
     add(kOther);
     add(kGuest);
     // With a depth argument, the event path includes the domid (D18).
-    ASSERT_EQ(dom0_.call(support::kWatch, zstrings({"@releaseDomain", "gone", "1"})).error(), "");
+    ASSERT_EQ(dom0_.call(support::kWatch, zstrings({"@releaseDomain", "release", "1"})).error(),
+              "");
     (void)dom0_.drain();
   }
 
@@ -106,11 +107,11 @@ class WhileDown : public testing::Test {
   /// Registers a watch, writes in a transaction that stays open, and sends a partial request.
   /// Returns the transaction ID.
   std::uint32_t create_session_state(FrameClient& client) {
-    EXPECT_EQ(watch(client, "/shared", "of-before"), "");
+    EXPECT_EQ(watch(client, "/shared", "old-token"), "");
     const std::uint32_t tx = begin(client);
     EXPECT_EQ(write(client, "/shared/in-tx", "v", tx), "");
     (void)client.drain();
-    client.send_bytes(encode_write("/shared/half").substr(0, 25));
+    client.send_bytes(encode_write("/shared/part").substr(0, 25));
     return tx;
   }
 
@@ -123,29 +124,29 @@ class WhileDown : public testing::Test {
 // --- Domains ---
 
 TEST_F(WhileDown, F9_CleansUpDestroyedDomain) {
-  ASSERT_EQ(write(guest(), "/shared/of-5/below", "v"), "");
-  ASSERT_EQ(write(dom0_, "/for-5", "v"), "");
-  ASSERT_EQ(set_perms("/for-5", {"n0", "r5"}), "");
+  ASSERT_EQ(write(guest(), "/shared/dom5/child", "v"), "");
+  ASSERT_EQ(write(dom0_, "/acl-5", "v"), "");
+  ASSERT_EQ(set_perms("/acl-5", {"n0", "r5"}), "");
   (void)create_session_state(guest());
   const auto watches = status("watches");
   kill_and_hold();
   destroy(kGuest);
   resume_supervisor();
-  EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "gone"}));
+  EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "release"}));
   EXPECT_FALSE(is_introduced(kGuest));
   EXPECT_TRUE(is_introduced(kOther));
-  EXPECT_EQ(read(dom0_, "/shared/of-5"), "ENOENT");
+  EXPECT_EQ(read(dom0_, "/shared/dom5"), "ENOENT");
   EXPECT_EQ(read(dom0_, "/shared/in-tx"), "ENOENT");
-  EXPECT_EQ(dom0_.call(support::kGetPerms, zstrings({"/for-5"})).payload, zstrings({"n0"}));
+  EXPECT_EQ(dom0_.call(support::kGetPerms, zstrings({"/acl-5"})).payload, zstrings({"n0"}));
   EXPECT_EQ(status("watches"), watches - 1);
   EXPECT_EQ(status("transactions"), 0U);
-  EXPECT_EQ(write(other(), "/shared/of-6", "v"), "");
+  EXPECT_EQ(write(other(), "/shared/dom6", "v"), "");
 }
 
 TEST_F(WhileDown, F8_NewDomainWithSameDomidInheritsNothing) {
-  ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
-  ASSERT_EQ(write(dom0_, "/for-5", "v"), "");
-  ASSERT_EQ(set_perms("/for-5", {"n0", "b5"}), "");
+  ASSERT_EQ(write(guest(), "/shared/dom5", "v"), "");
+  ASSERT_EQ(write(dom0_, "/acl-5", "v"), "");
+  ASSERT_EQ(set_perms("/acl-5", {"n0", "b5"}), "");
   const std::uint32_t tx = create_session_state(guest());
   const auto watches = status("watches");
   kill_and_hold();
@@ -158,27 +159,27 @@ TEST_F(WhileDown, F8_NewDomainWithSameDomidInheritsNothing) {
     (void)successor.send_some(encode_write("/shared/too-early"));
   }
   resume_supervisor();
-  EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "gone"}));
+  EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "release"}));
   EXPECT_FALSE(is_introduced(kGuest));
   EXPECT_EQ(status("watches"), watches - 1);
   FakeGuest& successor = introduce(kGuest);
   EXPECT_EQ(read(dom0_, "/shared/too-early"), "ENOENT");
-  EXPECT_EQ(read(dom0_, "/shared/half"), "ENOENT");
-  EXPECT_EQ(read(dom0_, "/shared/of-5"), "ENOENT");
-  EXPECT_EQ(read(successor, "/for-5"), "EACCES");
-  EXPECT_EQ(write(successor, "/for-5", "x"), "EACCES");
+  EXPECT_EQ(read(dom0_, "/shared/part"), "ENOENT");
+  EXPECT_EQ(read(dom0_, "/shared/dom5"), "ENOENT");
+  EXPECT_EQ(read(successor, "/acl-5"), "EACCES");
+  EXPECT_EQ(write(successor, "/acl-5", "x"), "EACCES");
   EXPECT_EQ(end(successor, tx), "ENOENT");
   EXPECT_EQ(write(successor, "/shared/new", "v"), "");
-  EXPECT_EQ(watch(successor, "/shared", "of-before"), "")
+  EXPECT_EQ(watch(successor, "/shared", "old-token"), "")
       << "EEXIST means that the old domain's watch was inherited";
-  EXPECT_EQ(successor.drain(), (std::vector<Event>{{"/shared", "of-before"}}));
+  EXPECT_EQ(successor.drain(), (std::vector<Event>{{"/shared", "old-token"}}));
   EXPECT_EQ(begin(successor), 1U);
 }
 
 TEST_F(WhileDown, F8_NewDomainWithQueuedIntroduceInheritsNothing) {
-  ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
-  ASSERT_EQ(write(dom0_, "/for-5", "v"), "");
-  ASSERT_EQ(set_perms("/for-5", {"n0", "b5"}), "");
+  ASSERT_EQ(write(guest(), "/shared/dom5", "v"), "");
+  ASSERT_EQ(write(dom0_, "/acl-5", "v"), "");
+  ASSERT_EQ(set_perms("/acl-5", {"n0", "b5"}), "");
   const std::uint32_t tx = create_session_state(guest());
   kill_and_hold();
   destroy(kGuest);
@@ -192,25 +193,25 @@ TEST_F(WhileDown, F8_NewDomainWithQueuedIntroduceInheritsNothing) {
   const Frame reply = dom0_.reply();
   EXPECT_EQ(reply.req_id, 77U);
   EXPECT_EQ(reply.error(), "");
-  EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "gone"}));
+  EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "release"}));
   EXPECT_TRUE(is_introduced(kGuest));
-  EXPECT_EQ(read(dom0_, "/shared/of-5"), "ENOENT");
-  EXPECT_EQ(read(successor, "/for-5"), "EACCES");
+  EXPECT_EQ(read(dom0_, "/shared/dom5"), "ENOENT");
+  EXPECT_EQ(read(successor, "/acl-5"), "EACCES");
   EXPECT_EQ(end(successor, tx), "ENOENT");
-  EXPECT_EQ(watch(successor, "/shared", "of-before"), "");
+  EXPECT_EQ(watch(successor, "/shared", "old-token"), "");
   EXPECT_EQ(write(successor, "/shared/new", "v"), "");
 }
 
 TEST_F(WhileDown, F7_ReportsShutdownAndKeepsDomain) {
-  ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
+  ASSERT_EQ(write(guest(), "/shared/dom5", "v"), "");
   kill_and_hold();
   machine_.shutdown(kGuest);
   resume_supervisor();
-  EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "gone"}));
+  EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "release"}));
   EXPECT_TRUE(is_introduced(kGuest));
-  EXPECT_EQ(read(dom0_, "/shared/of-5"), "v");
+  EXPECT_EQ(read(dom0_, "/shared/dom5"), "v");
   machine_.destroy(kGuest);
-  EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "gone"}));
+  EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "release"}));
 }
 
 TEST_F(WhileDown, F7_IgnoresLifecycleOfUnintroducedDomain) {
@@ -220,13 +221,13 @@ TEST_F(WhileDown, F7_IgnoresLifecycleOfUnintroducedDomain) {
   machine_.create_domain(9);
   resume_supervisor();
   FakeGuest& late = introduce(9);
-  EXPECT_EQ(write(late, "/shared/of-9", "v"), "");
+  EXPECT_EQ(write(late, "/shared/dom9", "v"), "");
 }
 
 // --- Rings ---
 
 TEST_F(WhileDown, A20_ReconnectResetsSession) {
-  ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
+  ASSERT_EQ(write(guest(), "/shared/dom5", "v"), "");
   const std::uint32_t tx = create_session_state(guest());
   kill_and_hold();
   guest().page().set(GuestPage::kConnection, 1);
@@ -241,20 +242,20 @@ TEST_F(WhileDown, A20_ReconnectResetsSession) {
   EXPECT_EQ(end(guest(), tx), "ENOENT");
   EXPECT_EQ(write(guest(), "/shared/new", "v"), "");
   EXPECT_EQ(guest().drain(100ms), std::vector<Event>{}) << "the guest's watches must be removed";
-  EXPECT_EQ(read(guest(), "/shared/half"), "ENOENT");
-  EXPECT_EQ(read(guest(), "/shared/of-5"), "v") << "the guest's nodes must be kept";
+  EXPECT_EQ(read(guest(), "/shared/part"), "ENOENT");
+  EXPECT_EQ(read(guest(), "/shared/dom5"), "v") << "the guest's nodes must be kept";
 }
 
 TEST_F(WhileDown, F3_SoftResetAndReintroductionResetSession) {
-  ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
+  ASSERT_EQ(write(guest(), "/shared/dom5", "v"), "");
   const std::uint32_t tx = create_session_state(guest());
   machine_.shutdown(kGuest, support::kSoftReset);
-  ASSERT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "gone"}));
+  ASSERT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "release"}));
   kill_and_hold();
   ASSERT_TRUE(machine_.machine().soft_reset(kGuest));
   resume_supervisor();
   // xenopsd reads from the store before it allocates the new port.
-  EXPECT_EQ(read(dom0_, "/shared/of-5"), "v");
+  EXPECT_EQ(read(dom0_, "/shared/dom5"), "v");
   ASSERT_TRUE(machine_.machine().alloc_store_port(kGuest));
   guest().reinitialise();
   EXPECT_EQ(dom0_.call(support::kIntroduce, guest().introduce_payload()).error(), "");
@@ -262,54 +263,54 @@ TEST_F(WhileDown, F3_SoftResetAndReintroductionResetSession) {
   EXPECT_EQ(end(guest(), tx), "ENOENT");
   EXPECT_EQ(write(guest(), "/shared/new", "v"), "");
   EXPECT_EQ(guest().drain(100ms), std::vector<Event>{}) << "the guest's watches must be removed";
-  EXPECT_EQ(read(guest(), "/shared/half"), "ENOENT");
-  EXPECT_EQ(read(guest(), "/shared/of-5"), "v");
+  EXPECT_EQ(read(guest(), "/shared/part"), "ENOENT");
+  EXPECT_EQ(read(guest(), "/shared/dom5"), "v");
   machine_.shutdown(kGuest, support::kReboot);
-  EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "gone"}));
+  EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "release"}));
 }
 
 TEST_F(WhileDown, F3_CancelledSuspendKeepsWatchesAndTransactions) {
-  ASSERT_EQ(watch(guest(), "/shared/watched", "kept"), "");
+  ASSERT_EQ(watch(guest(), "/shared/watched", "token"), "");
   const std::uint32_t tx = begin(guest());
   machine_.shutdown(kGuest, support::kSuspend);
-  ASSERT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "gone"}));
+  ASSERT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "release"}));
   kill_and_hold();
   machine_.resume(kGuest);
   resume_supervisor();
   EXPECT_EQ(dom0_.call(support::kIntroduce, guest().introduce_payload()).error(), "");
-  EXPECT_EQ(watch(guest(), "/shared/watched", "kept"), "EEXIST");
+  EXPECT_EQ(watch(guest(), "/shared/watched", "token"), "EEXIST");
   EXPECT_EQ(end(guest(), tx), "");
 }
 
 TEST_F(WhileDown, ServesGuestThatMovedToAnotherPort) {
-  ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
+  ASSERT_EQ(write(guest(), "/shared/dom5", "v"), "");
   const auto port = machine_.machine().move_store_port(kGuest);
   ASSERT_TRUE(port);
   guest().reinitialise();
   kill_and_hold();
   resume_supervisor();
-  EXPECT_EQ(read(guest(), "/shared/of-5"), "v");
+  EXPECT_EQ(read(guest(), "/shared/dom5"), "v");
   EXPECT_EQ(machine_.machine().port_status(kGuest, *port)->kind, fakexen::kInterdomain);
 }
 
 TEST_F(WhileDown, A10_QueuedRequestsGetOneReplyEachInOrder) {
   const std::uint32_t tx = begin(guest());
   ASSERT_EQ(write(guest(), "/shared/in-tx", "v", tx), "");
-  ASSERT_EQ(watch(guest(), "/shared/told", "t"), "");
+  ASSERT_EQ(watch(guest(), "/shared/node", "t"), "");
   (void)guest().drain();
   kill_and_hold();
   for (std::uint32_t id = 101; id <= 108; ++id) {
     guest().send_bytes(encode_write("/shared/n" + std::to_string(id), id));
   }
-  const std::string half = encode_write("/shared/half", 109);
+  const std::string half = encode_write("/shared/part", 109);
   guest().send_bytes(half.substr(0, 20));
   resume_supervisor();
   for (std::uint32_t id = 101; id <= 108; ++id) EXPECT_EQ(guest().reply().req_id, id);
   guest().send_bytes(half.substr(20));
   EXPECT_EQ(guest().reply().req_id, 109U);
-  EXPECT_EQ(read(guest(), "/shared/half"), "written");
-  ASSERT_EQ(write(dom0_, "/shared/told", "v"), "");
-  EXPECT_TRUE(wait_for_event(guest(), {"/shared/told", "t"}));
+  EXPECT_EQ(read(guest(), "/shared/part"), "written");
+  ASSERT_EQ(write(dom0_, "/shared/node", "v"), "");
+  EXPECT_TRUE(wait_for_event(guest(), {"/shared/node", "t"}));
   EXPECT_EQ(end(guest(), tx), "");
   EXPECT_EQ(read(dom0_, "/shared/in-tx"), "v");
   EXPECT_FALSE(guest().receive(100ms).has_value()) << "unexpected extra reply";
@@ -322,13 +323,13 @@ TEST_F(WhileDown, A12_ExecutesCompleteRequestsOfClosedClientAndDropsItsSession) 
   const auto connections = status("connections");
   {
     WireClient client(supervised_.socket_path());
-    EXPECT_EQ(watch(client, "/shared", "of-before"), "");
+    EXPECT_EQ(watch(client, "/shared", "old-token"), "");
     const std::uint32_t tx = begin(client);
     EXPECT_EQ(write(client, "/shared/in-tx", "v", tx), "");
     kill_and_hold();
     client.send_bytes(encode_write("/shared/one", 1));
     client.send_bytes(encode_write("/shared/two", 2));
-    client.send_bytes(encode_write("/shared/half", 3).substr(0, 25));
+    client.send_bytes(encode_write("/shared/part", 3).substr(0, 25));
   }
   resume_supervisor();
   EXPECT_TRUE(support::eventually([&] { return status("connections") == connections; }));
@@ -336,7 +337,7 @@ TEST_F(WhileDown, A12_ExecutesCompleteRequestsOfClosedClientAndDropsItsSession) 
   EXPECT_EQ(status("transactions"), 0U);
   EXPECT_EQ(read(dom0_, "/shared/one"), "written");
   EXPECT_EQ(read(dom0_, "/shared/two"), "written");
-  EXPECT_EQ(read(dom0_, "/shared/half"), "ENOENT");
+  EXPECT_EQ(read(dom0_, "/shared/part"), "ENOENT");
   EXPECT_EQ(read(dom0_, "/shared/in-tx"), "ENOENT");
 }
 
@@ -344,37 +345,37 @@ TEST_F(WhileDown, A12_ExecutesRequestOfClientThatConnectedAndClosed) {
   kill_and_hold();
   {
     WireClient client(supervised_.socket_path());
-    client.send_bytes(encode_write("/shared/passing"));
+    client.send_bytes(encode_write("/shared/oneshot"));
   }
   resume_supervisor();
-  EXPECT_TRUE(support::eventually([&] { return read(dom0_, "/shared/passing") == "written"; }));
+  EXPECT_TRUE(support::eventually([&] { return read(dom0_, "/shared/oneshot") == "written"; }));
 }
 
 // --- Domain identity ---
 
 TEST_F(WhileDown, F8_HandleChangeKeepsDomainState) {
-  ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
-  ASSERT_EQ(watch(guest(), "/shared/watched", "kept"), "");
+  ASSERT_EQ(write(guest(), "/shared/dom5", "v"), "");
+  ASSERT_EQ(watch(guest(), "/shared/watched", "token"), "");
   machine_.set_handle(kGuest, {0xa1});
   ASSERT_EQ(set_perms("/shared", {"b0", "b5"}), "");
   kill_and_hold();
   machine_.set_handle(kGuest, {0xa2});
   resume_supervisor();
-  EXPECT_EQ(read(guest(), "/shared/of-5"), "v");
-  EXPECT_EQ(watch(guest(), "/shared/watched", "kept"), "EEXIST");
+  EXPECT_EQ(read(guest(), "/shared/dom5"), "v");
+  EXPECT_EQ(watch(guest(), "/shared/watched", "token"), "EEXIST");
   EXPECT_TRUE(dom0_.drain().empty()) << "unexpected @releaseDomain event";
 }
 
 TEST_F(WhileDown, F8_J7_DomainReusingDomidAndHandleInheritsNothing) {
-  ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
+  ASSERT_EQ(write(guest(), "/shared/dom5", "v"), "");
   const fakexen::Uuid handle = machine_.machine().domain(kGuest)->handle;
   kill_and_hold();
   destroy(kGuest);
   machine_.create_domain(kGuest, handle);
   resume_supervisor();
-  EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "gone"}));
+  EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "release"}));
   EXPECT_FALSE(is_introduced(kGuest));
-  EXPECT_EQ(read(dom0_, "/shared/of-5"), "ENOENT");
+  EXPECT_EQ(read(dom0_, "/shared/dom5"), "ENOENT");
 }
 
 // Restarts without a supervisor, so the event channels do not stay bound.
@@ -384,7 +385,7 @@ class FullRestart : public testing::Test {
     WireClient dom0(daemon_.socket_path());
     EXPECT_EQ(support::create_domain_path(dom0, 5), "");
     EXPECT_EQ(dom0.call(support::kIntroduce, guest_.introduce_payload()).error(), "");
-    EXPECT_EQ(write(guest_, "mine", "v"), "");
+    EXPECT_EQ(write(guest_, "node", "v"), "");
   }
   bool wait_for_log(std::string_view text) {
     return support::eventually([&] { return daemon_.output().find(text) != std::string::npos; });
@@ -399,16 +400,16 @@ TEST_F(FullRestart, CleanShutdownRecordsNewHandle) {
   machine_.set_handle(5, {0xa1});
   ASSERT_TRUE(daemon_.terminate());
   daemon_.restart();
-  EXPECT_EQ(read(guest_, "mine"), "v");
+  EXPECT_EQ(read(guest_, "node"), "v");
 }
 
 TEST_F(FullRestart, IdleDaemonRecordsNewHandle) {
   machine_.set_handle(5, {0xa1});
   ASSERT_TRUE(wait_for_log("dom5 changed its handle"));
   // The reply shows that the new handle has been journalled.
-  ASSERT_EQ(write(guest_, "mine", "w"), "");
+  ASSERT_EQ(write(guest_, "node", "w"), "");
   daemon_.restart();
-  EXPECT_EQ(read(guest_, "mine"), "w");
+  EXPECT_EQ(read(guest_, "node"), "w");
 }
 
 TEST_F(FullRestart, F8_UnverifiedHandleChangeIsLoggedAsNewDomain) {
@@ -416,7 +417,7 @@ TEST_F(FullRestart, F8_UnverifiedHandleChangeIsLoggedAsNewDomain) {
   machine_.set_handle(5, {0xa1});
   daemon_.restart();
   WireClient dom0(daemon_.socket_path());
-  EXPECT_EQ(read(dom0, "/local/domain/5/mine"), "ENOENT");
+  EXPECT_EQ(read(dom0, "/local/domain/5/node"), "ENOENT");
   EXPECT_TRUE(wait_for_log("dom5 is treated as a new domain: its handle changed"));
 }
 
@@ -427,14 +428,14 @@ TEST(UniqueId, F8_J7_IdentifiesDomainAfterFullRestart) {
   support::VxenstoredProcess daemon(options);
   const auto read_node = [&] {
     WireClient dom0(daemon.socket_path());
-    return read(dom0, "/local/domain/5/mine");
+    return read(dom0, "/local/domain/5/node");
   };
   {
     FakeGuest guest(machine.machine(), machine.create_domain(5).domid);
     WireClient dom0(daemon.socket_path());
     ASSERT_EQ(support::create_domain_path(dom0, 5), "");
     ASSERT_EQ(dom0.call(support::kIntroduce, guest.introduce_payload()).error(), "");
-    ASSERT_EQ(write(guest, "mine", "v"), "");
+    ASSERT_EQ(write(guest, "node", "v"), "");
   }
   ASSERT_TRUE(daemon.terminate());
   machine.set_handle(5, {0xa1});

@@ -1,4 +1,5 @@
-// Tests repeated crashes caused by a poison request, the history writer or a checkpoint.
+// Tests repeated crashes caused by a poison request (one that crashes the daemon whenever it is
+// executed), the history writer or a checkpoint.
 #include <gtest/gtest.h>
 
 #include <csignal>
@@ -49,14 +50,14 @@ void expect_crashes(const SupervisedDaemon& process, std::size_t expected) {
 TEST(PoisonRequest, RejectsRequestAfterTwoCrashesAndServesOtherClients) {
   SupervisedDaemon supervisor(with_planted_bug());
   WireClient bystander(supervisor.socket_path());
-  ASSERT_EQ(bystander.call(support::kWrite, zstrings({"/a"}) + "kept").error(), "");
+  ASSERT_EQ(bystander.call(support::kWrite, zstrings({"/a"}) + "data").error(), "");
   WireClient culprit(supervisor.socket_path());
-  ASSERT_EQ(culprit.call(support::kWrite, zstrings({"/b"}) + "kept").error(), "");
+  ASSERT_EQ(culprit.call(support::kWrite, zstrings({"/b"}) + "data").error(), "");
   const Frame reply =
-      culprit.call(support::kWrite, zstrings({"/c"}) + "here the planted bug is met");
+      culprit.call(support::kWrite, zstrings({"/c"}) + "trigger for the planted bug");
   EXPECT_EQ(reply.error(), "EIO");
   EXPECT_TRUE(culprit.closed_by_peer(support::kDefaultTimeout));
-  EXPECT_EQ(bystander.call(support::kRead, zstrings({"/a"})).payload, "kept");
+  EXPECT_EQ(bystander.call(support::kRead, zstrings({"/a"})).payload, "data");
   EXPECT_EQ(bystander.call(support::kRead, zstrings({"/c"})).error(), "ENOENT");
   std::string output;
   EXPECT_TRUE(eventually([&] {
@@ -75,22 +76,22 @@ TEST(PoisonRequest, RejectsRequestAfterTwoCrashesAndServesOtherClients) {
   for (const auto& entry :
        std::filesystem::directory_iterator(supervisor.state_dir() + "/poison")) {
     const std::string text = support::contents(entry.path());
-    EXPECT_NE(text.find("payload: /c\\0here the planted"), std::string::npos) << text;
+    EXPECT_NE(text.find("payload: /c\\0trigger for the "), std::string::npos) << text;
     EXPECT_NE(text.find("crash-cause: a crash (signal 6)\n"), std::string::npos) << text;
     EXPECT_NE(output.find("poison request saved to " + entry.path().string()), std::string::npos)
         << output;
   }
 }
 
-// Regression test: two consecutive external kills during the same request got it classified as a
-// poison request. Found by preserved_soak after 8,338 kills.
+// Regression test: a request was classified as a poison request if two consecutive external kills
+// occurred while it was executing. Found by preserved_soak after 8,338 kills.
 TEST(PoisonRequest, Bug_ExternalKillsAreNotBlamedOnRequest) {
   VxenstoredOptions options = with_planted_bug();
   const support::TempDir directory;
   options.env["PLANTED_BUG_KILL_FILE"] = directory.path() + "/kills";
   SupervisedDaemon supervisor(options);
   WireClient client(supervisor.socket_path());
-  EXPECT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "here the planted bug is met").error(),
+  EXPECT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "trigger for the planted bug").error(),
             "");
   EXPECT_GE(std::filesystem::file_size(directory.path() + "/kills"), 3U);
 }
@@ -110,7 +111,7 @@ class HistoryCrash : public testing::Test {
       return status.find(line) != std::string::npos;
     });
   }
-  static constexpr const char* kTrigger = "here the planted bug is met";
+  static constexpr const char* kTrigger = "trigger for the planted bug";
 };
 
 TEST_F(HistoryCrash, WritesGapAfterRecordCrashesWriterTwice) {
@@ -205,7 +206,7 @@ TEST(RapidRestarts, Bug_DelaysCheckpointAfterCheckpointCrash) {
   options.env["PLANTED_BUG_THREAD"] = "vxs-checkpoint";
   SupervisedDaemon supervisor(options, 0ms);
   WireClient client(supervisor.socket_path());
-  ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "here the planted bug is met").error(),
+  ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "trigger for the planted bug").error(),
             "");
   const auto checkpoint_crashes = [&] {
     return count_crashes(supervisor, "exited unexpectedly (signal 6");

@@ -1,5 +1,6 @@
 // Tests that killing the daemon is transparent to guests on rings. The daemon and its supervisor
-// run as real processes on a fake machine, and the test process acts as the guests.
+// run as real processes on a fake machine, and the test process acts as the guests. IDs such as A20
+// refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include <atomic>
@@ -59,12 +60,12 @@ TEST_P(PreservedRings, PreservesInFlightGuestState) {
     const std::string name = std::to_string(round);
     const auto tx = static_cast<std::uint32_t>(
         std::stoul(guest.call(support::kTransactionStart, zstrings({""})).payload));
-    ASSERT_EQ(write(guest, "in/" + name, "it", tx), "");
+    ASSERT_EQ(write(guest, "tx/" + name, "v1", tx), "");
 
     // Send part of a request that is larger than the ring, and kill the daemon once it has consumed
     // that part.
     const std::string request =
-        support::encode({support::kWrite, 70, 0, zstrings({"half"}) + name + guest_value});
+        support::encode({support::kWrite, 70, 0, zstrings({"part"}) + name + guest_value});
     std::size_t sent = guest.send_some(std::string_view(request).substr(0, 900));
     ASSERT_TRUE(eventually([&] {
       return guest.page().get(GuestPage::kReqCons) == guest.page().get(GuestPage::kReqProd);
@@ -92,12 +93,12 @@ TEST_P(PreservedRings, PreservesInFlightGuestState) {
     for (const auto& event : guest.drain()) events.insert(event.path + " " + event.token);
     EXPECT_TRUE(events.contains("watched/" + name + " token"));
 
-    EXPECT_EQ(read(guest, "in/" + name, tx), "it");
-    EXPECT_EQ(read(guest, "in/" + name), "ENOENT");
+    EXPECT_EQ(read(guest, "tx/" + name, tx), "v1");
+    EXPECT_EQ(read(guest, "tx/" + name), "ENOENT");
     supervised_.kill_daemon();
     EXPECT_EQ(guest.call(support::kTransactionEnd, zstrings({"T"}), tx).error(), "");
-    EXPECT_EQ(read(guest, "in/" + name), "it");
-    EXPECT_TRUE(read(guest, "half") == name + guest_value);
+    EXPECT_EQ(read(guest, "tx/" + name), "v1");
+    EXPECT_TRUE(read(guest, "part") == name + guest_value);
     EXPECT_FALSE(guest.receive(20ms).has_value()) << "unexpected extra reply";
   }
 }
@@ -142,7 +143,7 @@ TEST_P(PreservedRings, A24_PreservesDom0KernelRing) {
     supervised_.kill_daemon();
     const std::string name = "/local/domain/0/backend/" + std::to_string(i);
     ASSERT_EQ(write(dom0_, name, "v"), "");
-    ASSERT_EQ(write(kernel, "/mine", std::to_string(i)), "");
+    ASSERT_EQ(write(kernel, "/node", std::to_string(i)), "");
     bool received = false;
     for (const auto& event : kernel.drain())
       received |= event.path == "backend/" + std::to_string(i);
@@ -169,24 +170,24 @@ TEST_P(PreservedRings, A20_ReconnectAfterKillResetsSession) {
 TEST_P(PreservedRings, F8_HandlesDomainDestructionAndDomidReuseAcrossKills) {
   add_guest(1);
   add_guest(2);
-  ASSERT_EQ(dom0_.call(support::kWatch, zstrings({"@releaseDomain", "gone"})).error(), "");
+  ASSERT_EQ(dom0_.call(support::kWatch, zstrings({"@releaseDomain", "release"})).error(), "");
   (void)dom0_.drain();
-  ASSERT_EQ(write(*guests_.at(1), "secret", "of the first life"), "");
+  ASSERT_EQ(write(*guests_.at(1), "secret", "old domain secret"), "");
   supervised_.kill_daemon();
   guests_.erase(1);
   machine_.destroy(1);
   EXPECT_TRUE(machine_.wait_until_gone(1));
   std::size_t released = 0;
   EXPECT_TRUE(eventually([&] {
-    for (const auto& event : dom0_.drain()) released += event.token == "gone" ? 1 : 0;
+    for (const auto& event : dom0_.drain()) released += event.token == "release" ? 1 : 0;
     return released > 0;
   }));
   EXPECT_EQ(read(dom0_, "/local/domain/1/secret"), "ENOENT");
   FakeGuest& second = add_guest(1);
   EXPECT_EQ(read(second, "secret"), "ENOENT");
   supervised_.kill_daemon();
-  EXPECT_EQ(write(second, "own", "1"), "");
-  EXPECT_EQ(write(*guests_.at(2), "own", "1"), "");
+  EXPECT_EQ(write(second, "key", "1"), "");
+  EXPECT_EQ(write(*guests_.at(2), "key", "1"), "");
 }
 
 TEST_P(PreservedRings, RepeatedKillsLeakNoEventChannels) {

@@ -102,8 +102,8 @@ class Reboot : public testing::TestWithParam<JournalSetup> {
   VxenstoredProcess daemon_;
 };
 
-// Regression test: with the journal on a tmpfs, the history reported 2^32 lost changes. With any
-// journal, new commits carried the ID of the previous boot.
+// Regression test: after a reboot with the journal on a tmpfs, the history reported 2^32 lost
+// changes. With any journal, new commits carried the ID of the previous boot.
 TEST_P(Reboot, Bug_HistoryRecordsResetAndAllChangesOfNewBoot) {
   write("/a");
   catch_up();
@@ -149,9 +149,9 @@ TEST_P(Reboot, Bug_NextDaemonRecordsMissedReset) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Kinds, Reboot,
-                         testing::Values(JournalSetup{"Lost", "/dev/shm", "process", false},
+                         testing::Values(JournalSetup{"LostOnReboot", "/dev/shm", "process", false},
                                          JournalSetup{"Mapped", "/dev/shm", "process", true},
-                                         JournalSetup{"Written", "/tmp", "process", true},
+                                         JournalSetup{"File", "/tmp", "process", true},
                                          JournalSetup{"Disk", "/tmp", "disk", true}),
                          [](const auto& info) { return info.param.name; });
 
@@ -174,7 +174,7 @@ class LostJournal : public testing::Test {
     const std::string tmp = daemon.history_dir() + "/vxenstored/tmp";
     if (!history_writable) {
       std::filesystem::remove(tmp);
-      std::ofstream(tmp) << "no directory";
+      std::ofstream(tmp) << "not a directory";
       daemon.restart();
       daemon.kill9();
       std::filesystem::remove(tmp);
@@ -197,7 +197,8 @@ TEST_F(LostJournal, Bug_EmptyStartIsNotReportedAsLostChanges) {
   }
 }
 
-// Regression test: the second daemon reported 2^32 lost changes.
+// Regression test: if the daemon that restored the state could not write the history, the next
+// daemon reported 2^32 lost changes.
 TEST_F(LostJournal, Bug_NextDaemonRecordsRestoreFromHistory) {
   const std::string log = log_after_journal_loss("restore", false);
   EXPECT_NE(log.find("gap: 0 changes missing ("), std::string::npos) << log;
@@ -207,7 +208,8 @@ TEST_F(LostJournal, Bug_NextDaemonRecordsRestoreFromHistory) {
 }
 
 // Regression test: writes made while the history was unreadable got lower sequence numbers than the
-// history had. Once it was readable again, the next daemon replaced them with the old state.
+// history had. Once the history was readable again, the next daemon replaced these writes with the
+// history's older state.
 TEST_F(LostJournal, Bug_KeepsWritesMadeWhileHistoryWasUnreadable) {
   for (const std::string on_reboot : {"reset", "restore"}) {
     SCOPED_TRACE(on_reboot);

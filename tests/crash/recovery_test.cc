@@ -110,13 +110,13 @@ class Recovery : public testing::TestWithParam<JournalSetup> {
     assert_ok(conn.call(support::kRm, zstrings({root + "/dir1/k39"})));
     assert_ok(conn.call(support::kSetPerms, zstrings({root + "/dir2", "n5", "r7", "b9"})));
     assert_ok(conn.call(support::kSetPerms, zstrings({"@introduceDomain", "n0", "r3"})));
-    assert_ok(conn.call(support::kMkdir, zstrings({root + "/dir2/made"})));
+    assert_ok(conn.call(support::kMkdir, zstrings({root + "/dir2/node"})));
     for (const bool conflict : {false, true}) {
       const auto id = static_cast<std::uint32_t>(
           std::stoul(conn.call(support::kTransactionStart, zstrings({""})).payload));
       assert_ok(conn.call(support::kRead, zstrings({root + "/dir4/k1"}), id));
       ASSERT_EQ(write(conn, root + "/tx/a", "from the transaction", id), "");
-      ASSERT_EQ(write(other, root + (conflict ? "/dir4/k1" : "/beside"), "meanwhile"), "");
+      ASSERT_EQ(write(other, root + (conflict ? "/dir4/k1" : "/common"), "competing"), "");
       const auto end_reply = conn.call(support::kTransactionEnd, zstrings({"T"}), id);
       ASSERT_EQ(end_reply.error(), conflict ? "EAGAIN" : "");
     }
@@ -133,7 +133,7 @@ class Recovery : public testing::TestWithParam<JournalSetup> {
   void expect_history_matches_store() {
     catch_up();
     EXPECT_EQ(fsck(daemon_.history_dir()), "");
-    EXPECT_EQ(compare_with_history(daemon_.history_dir(), dump(), "/a/beside"), "");
+    EXPECT_EQ(compare_with_history(daemon_.history_dir(), dump(), "/a/common"), "");
   }
 
   void expect_still_on_main(const std::string& commit) {
@@ -144,8 +144,8 @@ class Recovery : public testing::TestWithParam<JournalSetup> {
   void expect_writes_continue(std::uint64_t min_generation) {
     {
       auto conn = client();
-      ASSERT_EQ(write(conn, "/a/beside", "later"), "");
-      EXPECT_GT(dump_store(conn, "/a/beside").begin()->second.generation, min_generation);
+      ASSERT_EQ(write(conn, "/a/common", "later"), "");
+      EXPECT_GT(dump_store(conn, "/a/common").begin()->second.generation, min_generation);
     }
     expect_history_matches_store();
   }
@@ -299,8 +299,8 @@ TEST_P(Recovery, AfterLossOfJournalAndHistory_StartsWithInitialTree) {
   expect_writes_continue(0);
 }
 
-// Regression test: the state was replaced with that of the older history, which had higher sequence
-// numbers.
+// Regression test: the current state was replaced with that of a stale history, because the history
+// had higher sequence numbers.
 TEST_P(Recovery, Bug_StaleHistoryDoesNotReplaceNewerState) {
   populate("/a");
   populate("/old");
@@ -313,7 +313,7 @@ TEST_P(Recovery, Bug_StaleHistoryDoesNotReplaceNewerState) {
   daemon_.restart();
   {
     auto conn = client();
-    ASSERT_EQ(write(conn, "/a/beside", "of the run without history"), "");
+    ASSERT_EQ(write(conn, "/a/common", "written with --history off"), "");
   }
   const auto before = dump();
   ASSERT_FALSE(before.contains("/old"));
@@ -366,7 +366,7 @@ TEST_P(Recovery, HistoryRecordsChangesMadeWhileDisabled) {
   daemon_.restart();
   {
     auto conn = client();
-    ASSERT_EQ(write(conn, "/a/meanwhile", "1"), "");
+    ASSERT_EQ(write(conn, "/a/untracked", "1"), "");
   }
   const auto before = dump();
   daemon_.options().args = args;
@@ -374,7 +374,7 @@ TEST_P(Recovery, HistoryRecordsChangesMadeWhileDisabled) {
   EXPECT_EQ(difference(before, dump()), "");
   expect_writes_continue(highest_generation(before));
   const auto log = git(daemon_.history_dir(), "log --format=%s main").out;
-  EXPECT_NE(log.find(" create /a/meanwhile"), std::string::npos) << log;
+  EXPECT_NE(log.find(" create /a/untracked"), std::string::npos) << log;
 }
 
 TEST_P(Recovery, DamagedJournal_ServesReadOnlyAndLeavesFilesUnchanged) {
@@ -457,7 +457,7 @@ TEST_P(Recovery, DamagedNewestCheckpoint_FallsBackToOlderCheckpoint) {
 
 INSTANTIATE_TEST_SUITE_P(Kinds, Recovery,
                          testing::Values(JournalSetup{"Mapped", "/dev/shm", "process"},
-                                         JournalSetup{"Written", "/tmp", "process"},
+                                         JournalSetup{"File", "/tmp", "process"},
                                          JournalSetup{"Disk", "/tmp", "disk"}),
                          [](const auto& info) { return info.param.name; });
 
@@ -470,7 +470,7 @@ TEST_P(MemoryRecovery, AfterKill9_RestoresLatestCommitInsteadOfOlderCheckpoint) 
   for (int i = 0; i < 3; ++i) {
     {
       auto conn = client();
-      ASSERT_EQ(write(conn, "/a/beside", "life " + std::to_string(i)), "");
+      ASSERT_EQ(write(conn, "/a/common", "run " + std::to_string(i)), "");
     }
     catch_up();
     const auto before = dump();

@@ -84,11 +84,10 @@ class Scenario {
       const std::string path = "/client/" + std::to_string(i);
       checked_call(clients_[i], kWrite, zstrings({path}) + std::to_string(number));
     }
-    for (auto& guest : guests_)
-      checked_call(guest, kRead, zstrings({"domid-of-nobody"}), 0, "ENOENT");
+    for (auto& guest : guests_) checked_call(guest, kRead, zstrings({"no-such-node"}), 0, "ENOENT");
     // Short-lived connections must not leak either.
     WireClient transient(process_.socket_path());
-    checked_call(transient, kWatch, zstrings({"/passing", "token"}));
+    checked_call(transient, kWatch, zstrings({"/oneshot", "token"}));
   }
 
   /// Waits until the history has caught up and the daemon is idle, then takes a sample.
@@ -171,7 +170,7 @@ std::string describe_growth(const char* process_name, const ResourceUsage& first
   return lines;
 }
 
-int compare(Scenario& scenario, const Options& options) {
+int check_for_leaks(Scenario& scenario, const Options& options) {
   for (unsigned i = 1; i <= kWarmUpRestarts; ++i) scenario.restart(i);
   const Sample first = scenario.sample_when_idle();
   print(kWarmUpRestarts, first);
@@ -213,7 +212,7 @@ int compare(Scenario& scenario, const Options& options) {
 int run(const Options& options) {
   Scenario scenario(options);
   try {
-    return compare(scenario, options);
+    return check_for_leaks(scenario, options);
   } catch (const std::exception&) {
     std::printf("Daemon output:\n%s\n", scenario.output().c_str());
     throw;

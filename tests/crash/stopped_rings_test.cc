@@ -102,12 +102,12 @@ class StoppedRings : public testing::TestWithParam<const char*> {
     ASSERT_EQ(guest.call(support::kWatch, zstrings({"watched" + name, "token"})).error(), "");
     (void)guest.drain();
     tx_ = begin(guest);
-    ASSERT_EQ(write(guest, "in/" + name, "it", tx_), "");
+    ASSERT_EQ(write(guest, "tx/" + name, "v1", tx_), "");
     for (std::uint32_t id = 1; id <= 3; ++id) {
       guest.send({support::kRead, 80 + id, 0, zstrings({"large"})});
     }
     const std::string request =
-        support::encode({support::kWrite, 84, 0, zstrings({"half" + name}) + guest_value_});
+        support::encode({support::kWrite, 84, 0, zstrings({"part" + name}) + guest_value_});
     ASSERT_TRUE(wait_until_consumed(guest));
     unsent_ = request.substr(guest.send_some(std::string_view(request).substr(0, 900)));
     ASSERT_TRUE(wait_until_consumed(guest));
@@ -126,12 +126,12 @@ class StoppedRings : public testing::TestWithParam<const char*> {
     bool event_received = false;
     for (const auto& event : guest.drain()) event_received |= event.path == "watched" + name;
     EXPECT_TRUE(event_received);
-    EXPECT_TRUE(read(guest, "half" + name) == guest_value_);
-    EXPECT_EQ(read(guest, "in/" + name, tx_), "it");
-    EXPECT_EQ(read(guest, "in/" + name), "ENOENT");
+    EXPECT_TRUE(read(guest, "part" + name) == guest_value_);
+    EXPECT_EQ(read(guest, "tx/" + name, tx_), "v1");
+    EXPECT_EQ(read(guest, "tx/" + name), "ENOENT");
     EXPECT_NE(begin(guest), tx_);
     EXPECT_EQ(end(guest, tx_), "");
-    EXPECT_EQ(read(guest, "in/" + name), "it");
+    EXPECT_EQ(read(guest, "tx/" + name), "v1");
     EXPECT_EQ(guest.call(support::kWatch, zstrings({"watched" + name, "token"})).error(), "EEXIST");
     EXPECT_FALSE(guest.receive(20ms).has_value()) << "unexpected extra reply";
     EXPECT_EQ(guest.page().get(GuestPage::kError), 0U);
@@ -178,8 +178,8 @@ TEST_P(StoppedRings, CrashDuringShutdownLosesNothing) {
   }
 }
 
-// Saved ring state is restored only once, but a start that crashes before it is recorded in the
-// journal does not count.
+// The ring state saved at shutdown is restored by only one start. A start that crashes before
+// writing its start record to the journal must not use up that state.
 TEST_P(StoppedRings, CrashBeforeStartIsRecordedLosesNothing) {
   FakeGuest& guest = add_guest(1);
   for (const std::string point : {"start-state-recovered", "start-rings-restored"}) {
@@ -206,11 +206,11 @@ class UnpreservedRings : public StoppedRings {
 
 TEST_P(UnpreservedRings, PreservesGuestStateAcrossCleanShutdown) {
   FakeGuest& guest = add_guest(1);
-  create_in_flight_state(guest, "it");
+  create_in_flight_state(guest, "v1");
   if (HasFatalFailure()) return;
   stop();
   start();
-  verify_in_flight_state(guest, "it");
+  verify_in_flight_state(guest, "v1");
 }
 
 // A kill discards the session, so IDs of old transactions must not become valid again.
@@ -224,7 +224,7 @@ TEST_P(UnpreservedRings, Bug_OldTransactionIdIsInvalidAfterKill) {
     ASSERT_TRUE(eventually([&] { return daemon() != 0 && daemon() != killed; }));
     connect();
     const std::uint32_t new_tx = begin(guest);
-    EXPECT_EQ(write(guest, "a", "of who does not know", old_tx), "ENOENT");
+    EXPECT_EQ(write(guest, "a", "stale", old_tx), "ENOENT");
     EXPECT_EQ(end(guest, old_tx), "ENOENT");
     EXPECT_EQ(write(guest, "b", "new", new_tx), "");
     EXPECT_EQ(end(guest, new_tx), "");

@@ -17,7 +17,7 @@ bool is_ready(const std::string& socket_path) {
   try {
     WireClient client(socket_path);
     const Frame reply = client.call(kRead, zstrings({"/"}));
-    // A4: in a split store, socket clients are not allowed to read the root node.
+    // Socket clients may not read the root node unless they act for the control domain (A4).
     return reply.error().empty() || reply.error() == "EACCES";
   } catch (const WireError&) {
     return false;

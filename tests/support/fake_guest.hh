@@ -33,7 +33,7 @@ class FakeGuest : public FrameClient {
   void notify();
 
   // Writes as much of `bytes` as fits in the ring and returns the number of bytes written. Notifies
-  // the daemon unless `silent` is set.
+  // the daemon unless `skip_notify` is set.
   size_t send_some(std::string_view bytes, bool silent = false);
   void send_bytes(std::string_view bytes) override;
 

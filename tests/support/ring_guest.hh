@@ -67,7 +67,7 @@ class RingGuest {
     return frame;
   }
 
-  // Returns the number of buffered bytes that next() has not yet returned as a frame.
+  // Returns the number of buffered bytes that next_frame() has not yet returned.
   [[nodiscard]] std::size_t buffered_bytes() const noexcept { return buffer_.size(); }
   // Discards the buffered bytes, as a guest does when it reconnects.
   void clear_buffer() { buffer_.clear(); }

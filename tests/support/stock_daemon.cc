@@ -24,8 +24,8 @@ Command command_for(const std::string& kind, const std::string& rundir, const st
   command.argv.insert(command.argv.end(), options.begin(), options.end());
   command.env = {{"FAKEXEN_LIB", fakexen_library()}, {"FAKEXEN_DOMAINS", domains}};
   if (!machine.empty()) command.env["FAKEXEN_DIR"] = machine;
-  disable_asan_link_order_check(
-      command);  // A hot swap may execute an ASan build of vxenstored in this process.
+  // A hot swap may execute an ASan build of vxenstored in the daemon's process.
+  disable_asan_link_order_check(command);
   command.output = rundir + "/output";
   return command;
 }

@@ -1,3 +1,4 @@
+// Tests StockDaemon. IDs such as C7 refer to docs/internals/conformance.md.
 #include "tests/support/stock_daemon.hh"
 
 #include <gtest/gtest.h>
@@ -17,7 +18,7 @@ class StockDaemonTest : public ::testing::Test {
   TempDir dir_;
 };
 
-TEST_F(StockDaemonTest, CDaemonServesInitialTreeOfC7) {
+TEST_F(StockDaemonTest, C7_CDaemonServesInitialTree) {
   const StockDaemon daemon = StockDaemon::start_c(dir_.path());
   WireClient client(daemon.socket_path());
   EXPECT_EQ(client.call(kRead, zstrings({"/"})), (Frame{kRead, 1, 0, ""}));
@@ -25,7 +26,7 @@ TEST_F(StockDaemonTest, CDaemonServesInitialTreeOfC7) {
   EXPECT_EQ(client.call(kRead, zstrings({"/tool/xenstored"})).payload, "");
 }
 
-TEST_F(StockDaemonTest, OxenstoredServesInitialTreeOfC7) {
+TEST_F(StockDaemonTest, C7_OxenstoredServesInitialTree) {
   const StockDaemon daemon = StockDaemon::start_oxenstored(dir_.path());
   WireClient client(daemon.socket_path());
   EXPECT_EQ(client.call(kRead, zstrings({"/"})), (Frame{kRead, 1, 0, ""}));
@@ -56,8 +57,8 @@ TEST_F(StockDaemonTest, MultipleDaemonsRunIndependently) {
   const StockDaemon o2 = StockDaemon::start_oxenstored(dir_.path() + "/o2");
   for (const StockDaemon* daemon : {&c1, &c2, &o1, &o2}) {
     WireClient client(daemon->socket_path());
-    EXPECT_EQ(client.call(kRead, zstrings({"/mine"})).error(), "ENOENT");
-    EXPECT_FALSE(client.call(kWrite, std::string("/mine\0v", 7)).is_error());
+    EXPECT_EQ(client.call(kRead, zstrings({"/node"})).error(), "ENOENT");
+    EXPECT_FALSE(client.call(kWrite, std::string("/node\0v", 7)).is_error());
   }
 }
 

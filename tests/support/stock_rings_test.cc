@@ -1,4 +1,5 @@
 // Validates FakeMachine and FakeGuest against the stock daemons, which were written for real Xen.
+// IDs such as A24 refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include <optional>
@@ -87,11 +88,11 @@ TEST_F(StockRings, B14_IntroduceFailsWithoutPageOrPort) {
 TEST_F(StockRings, C9_EnforcesGuestPermissions) {
   FakeGuest guest5 = guest(5);
   FakeGuest guest6 = guest(6);
-  guest5.call(kWrite, write_payload("mine", "v"));
-  EXPECT_EQ(guest6.call(kRead, zstrings({"/local/domain/5/mine"})).error(), "EACCES");
-  EXPECT_EQ(guest5.call(kSetPerms, zstrings({"mine", "n5", "r6"})).payload, zstrings({"OK"}));
-  EXPECT_EQ(guest6.call(kRead, zstrings({"/local/domain/5/mine"})).payload, "v");
-  EXPECT_EQ(guest6.call(kWrite, write_payload("/local/domain/5/mine", "w")).error(), "EACCES");
+  guest5.call(kWrite, write_payload("node", "v"));
+  EXPECT_EQ(guest6.call(kRead, zstrings({"/local/domain/5/node"})).error(), "EACCES");
+  EXPECT_EQ(guest5.call(kSetPerms, zstrings({"node", "n5", "r6"})).payload, zstrings({"OK"}));
+  EXPECT_EQ(guest6.call(kRead, zstrings({"/local/domain/5/node"})).payload, "v");
+  EXPECT_EQ(guest6.call(kWrite, write_payload("/local/domain/5/node", "w")).error(), "EACCES");
   EXPECT_EQ(guest5.call(kIntroduce, guest5.introduce_payload()).error(), "EACCES");
 }
 

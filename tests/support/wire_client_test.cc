@@ -1,3 +1,4 @@
+// Tests WireClient against C xenstored. IDs such as A7 refer to docs/internals/conformance.md.
 #include "tests/support/wire_client.hh"
 
 #include <gtest/gtest.h>
@@ -19,7 +20,7 @@ class WireClientTest : public ::testing::Test {
   std::optional<StockDaemon> daemon_;
 };
 
-TEST(WireFormat, EncodesHeaderAsInA5) {
+TEST(WireFormat, A5_EncodesHeader) {
   EXPECT_EQ(encode({kRead, 0x01020304, 7, "ab"}),
             std::string("\x02\0\0\0\x04\x03\x02\x01\x07\0\0\0\x02\0\0\0ab", 18));
 }

@@ -30,8 +30,8 @@ struct ClientConfig {
   ClientProfile profile = ClientProfile::kBusy;
   bool unique_req_ids = true;   // If false, every request has req_id 0.
   bool use_watch_depth = true;  // The daemon supports the depth argument of WATCH.
-  bool wait_for_tx_start =
-      false;  // Send nothing after a TRANSACTION_START until its reply arrives.
+  // Send nothing after a TRANSACTION_START until its reply arrives.
+  bool wait_for_tx_start = false;
   bool preserve_connections = true;  // A closed connection is a violation.
   bool guest = false;                // The client uses a ring, and its domain may be destroyed.
   bool allow_reconnect = true;       // A guest may also reconnect its ring (A20).
@@ -126,7 +126,7 @@ class Client {
   bool quiescing_ = false, disconnecting_ = false, abandon_transactions_ = false;
   bool domain_dies_ = false;  // The coming disconnect destroys the domain.
   bool domain_dead_ = false;  // The guest has no domain yet, or its domain was destroyed.
-  // Number of kills before the daemon that accepted this connection.
+  // Value of SharedState::kills while the daemon that accepted this connection was running.
   std::uint64_t kills_at_connect_ = 0;
   std::size_t operations_left_ = 0;  // Operations left in the current transaction.
   Time connect_at_{}, disconnect_at_{}, next_request_at_{}, stall_reads_until_{}, next_wakeup_{},

@@ -76,11 +76,11 @@ std::vector<CrashStep> crash_steps(const Options& options) {
   }
   // Run the checkpoint points last, right after a live update. That update has just written a
   // checkpoint, so no periodic checkpoint can reach the point first, and no kill has left a partial
-  // one.
+  // checkpoint behind.
   std::ranges::stable_partition(
       steps, [](const CrashStep& step) { return step.point.phase != Phase::kCheckpoint; });
-  // A daemon that finds a partial checkpoint writes no new one for ten seconds, so this point must
-  // be the very last.
+  // A daemon that finds a partial checkpoint writes no new checkpoint for ten seconds. A crash at
+  // checkpoint-written leaves a partial one, so that point must be the very last.
   std::ranges::stable_partition(
       steps, [](const CrashStep& step) { return step.point.name != "checkpoint-written"; });
   return steps;

@@ -29,8 +29,9 @@ class CrashPointPlan {
   // missing from the binaries.
   CrashPointPlan(const Options& options, const Host& host);
 
-  // Arms the next crash point. If the point is reached during a restart, also kills `victim`.
-  // Returns true if the caller must now request a live update with the arguments below.
+  // Arms the next crash point. If the point is reached during a restart, also kills `victim`, the
+  // current daemon. Returns true if the caller must now request a live update with update_file()
+  // and update_command_line().
   [[nodiscard]] bool arm_next(const Pidfd& victim, Time now);
   // Arguments for `live-update -f` and `live-update -c`.
   [[nodiscard]] const std::string& update_file() const { return runner_; }

@@ -28,20 +28,21 @@ bool clear_crash_point(pid_t pid, const std::string& program,
 
 // One row of the tables in docs/internals/crash-points.md.
 struct DocumentedCrashPoint {
+  /// The scenario in which the point is reached.
   enum class Phase : std::uint8_t {
     kServing,
     kCheckpoint,
     kStart,
-    kRestart,    // Start-up, but not as part of a live update.
+    kRestart,    // Start-up after a kill, but not after a live update.
     kRing,       // Serving guests.
     kRingReset,  // A ring is reset or a domain is destroyed.
-    kUpdate,     // Live update: in the old daemon.
-    kTrial,      // Live update: in the new daemon, until it has taken over.
-    kOutcome,    // Live update: in the daemon that reports the outcome.
-    // Hot swap (tests/daemon/swap).
-    kHandover,  // In the daemon that hands over to C xenstored.
-    kTakeover,  // In the process that was C xenstored.
-    // Points in the supervisor. These must come last.
+    kUpdate,     // Live update: the old daemon is starting the update.
+    kTrial,      // Live update: the new daemon is starting and has not yet taken over.
+    kOutcome,    // Live update: the daemon is about to report the result to the requester.
+    // Hot swap between vxenstored and C xenstored (see tests/daemon/swap).
+    kHandover,  // vxenstored is handing its state over to C xenstored.
+    kTakeover,  // C xenstored has executed vxenstored, which is importing its state.
+    // Points in the supervisor. These must come last, because a test selects them by order.
     kSupervisorServing,
     kSupervisorStart,     // The daemon is starting.
     kSupervisorUpdate,    // The old daemon is waiting for its successor in a live update.
@@ -53,7 +54,7 @@ struct DocumentedCrashPoint {
   };
   std::string name;
   Phase phase = Phase::kServing;
-  std::string journal;  // "any", "mapped" or "disk".
+  std::string journal;  // Journal type in which the point is reached: "any", "mapped" or "disk".
 };
 // Parses the tables in `file`. Throws std::runtime_error if the file is unreadable or malformed.
 std::vector<DocumentedCrashPoint> parse_crash_point_list(const std::string& file);

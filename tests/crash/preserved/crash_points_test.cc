@@ -91,8 +91,8 @@ std::vector<std::uint64_t> test_point_offsets() {
 }
 
 // A child process that passes the crash point each time it receives a byte, and then replies with
-// one byte. If `forks`, it passes the point in a new child of its own, and replies 'd' if that
-// child died of SIGTRAP. Otherwise the reply is 'w'.
+// one byte. If `use_child` is set, it forks and passes the point in the new process, and replies
+// 'd' if that process died of SIGTRAP. Otherwise the reply is 'w'.
 struct TargetProcess {
   explicit TargetProcess(bool forks) {
     if (pipe(command_pipe) != 0 || pipe(result_pipe) != 0) throw std::runtime_error("pipe");

@@ -31,7 +31,7 @@ class ScriptedRing {
   void reset_ring();
   void rebind(fakexen::Port remote);
 
-  // Appends the available request bytes. If `silent`, does not notify the guest.
+  // Appends the available request bytes. Notifies the guest unless `skip_notify` is set.
   void receive(std::string& bytes, bool silent);
   // Writes as many bytes as fit, and returns their number.
   std::size_t send(std::string_view bytes, bool silent);

@@ -379,7 +379,7 @@ void ScriptedServer::fire(const std::string& path) {
     for (const auto& [token, watch] : peer->watches) {
       if (!matches(watch.path, watch.depth, path)) continue;
       if (path.ends_with("/beat") && should_inject(Fault::kDropEvent)) continue;
-      queue_event(*peer, path, should_inject(Fault::kSpuriousEvent) ? "nobody" : token);
+      queue_event(*peer, path, should_inject(Fault::kSpuriousEvent) ? "bogus" : token);
       if (should_inject(Fault::kDuplicateEvents)) queue_event(*peer, path, token);
     }
   }

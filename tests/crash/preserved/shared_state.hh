@@ -88,7 +88,7 @@ struct SharedState {
   Clock::duration timeout;
   std::uint64_t kills = 0;
   bool daemon_down = false;  // The daemon was killed and is not serving yet.
-  // The toolstack has an overdue operation; see ClientPool::has_overdue().
+  // Set while a toolstack operation is overdue; see ClientPool::has_overdue_operation().
   bool has_overdue = false;
   Time up_since{};
   std::vector<CounterPair> pairs;

@@ -45,8 +45,8 @@ class Soak {
   Options options_;
   std::unique_ptr<support::FakeMachine> machine_;
   Host host_;
-  std::uint64_t baseline_connections_ =
-      0;  // Connections that the daemon starts with (the dom0 kernel).
+  // Connections that the daemon starts with (the dom0 kernel).
+  std::uint64_t baseline_connections_ = 0;
   std::unique_ptr<Toolstack> toolstack_;
   std::unique_ptr<ClientPool> pool_;
   std::unique_ptr<Killer> killer_;

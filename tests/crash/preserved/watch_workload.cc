@@ -53,7 +53,7 @@ void WatchWorkload::add(RequestTracker& tracker) {
               .kills = shared_.kills,
               .since = {}};
   if (random_below(4) == 0) {
-    watch.path = "/soak/still/s" + std::to_string(random_below(50));  // This path never exists.
+    watch.path = "/soak/empty/s" + std::to_string(random_below(50));  // This path never exists.
     if (use_watch_depth_ && random_below(2) == 0) watch.depth = random_below(3);
   } else {
     // Often watch the client's own heartbeat, whose event arrives together with the reply to the
