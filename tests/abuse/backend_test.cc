@@ -1,6 +1,8 @@
 // A kernel that serves backends must receive an event for each new device, whatever guests do. The
-// watches are those of Linux: "backend", and each frontend's state. Linux ignores an event whose
-// path does not name a device.
+// tests set the same watches as Linux: one on "backend" and one on each frontend's state. Linux
+// ignores an event whose path does not name a device.
+//
+// IDs in test names, such as D15, refer to docs/internals/conformance.md.
 #include <set>
 #include <thread>
 
@@ -68,7 +70,7 @@ INSTANTIATE_TEST_SUITE_P(Domain, Backend, testing::Values(0U, kDriver),
 TEST_P(Backend, Bug_D15_BusyKernelReceivesEveryDevice) {
   for (int i = 0; i < kDevices; ++i) add_device(i);
   ASSERT_EQ(write(guest(kBad), "state", "4"), kOk);
-  std::this_thread::sleep_for(milliseconds(1300));  // several ticks, and past the stall timeout
+  std::this_thread::sleep_for(milliseconds(1300));  // exceeds the timeout for stalled watchers
   EXPECT_EQ(devices_seen(), kDevices);
   EXPECT_EQ(status(dom0(), "expired-events"), 0);
 }

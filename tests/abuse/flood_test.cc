@@ -1,6 +1,8 @@
 // Tests that guests which stay within their quotas cannot delay other clients (see "Floods" in
 // docs/internals/security-tests.md). Concurrent READs must have a p99 below 2 ms and a maximum
 // below 10 ms, excluding the time that either side spent waiting for a CPU.
+//
+// IDs in test names, such as G7, refer to docs/internals/conformance.md.
 #include <atomic>
 #include <set>
 #include <thread>
@@ -68,7 +70,8 @@ TEST_P(Flood, Bug_G7_TransactionsWithEightyThousandEvents) {
   });
 }
 
-// Regression test: requests from several guests, taking 0.5 ms each, all ran in one loop iteration.
+// Regression test: each of these requests takes 0.5 ms. The daemon executed one from every guest in
+// a single loop iteration, which delayed other clients.
 TEST_P(Flood, G7_PathsWithNineHundredComponents) {
   add_attackers();
   std::string deep_path = "a";

@@ -245,9 +245,10 @@ TEST_F(History, GuestDataCannotInjectIntoMessagesRefsOrTerminals) {
   EXPECT_EQ(test::fsck(daemon().history_dir()), "");
 }
 
-/// Tests the per-guest history quota. By default the quota is a sixteenth of the standard one, and
-/// the flood writes four times the allowed disk usage. VXS_FLOOD_SECONDS=600 runs the full test:
-/// ten minutes with the standard quota must use less than 200 MB.
+/// Tests the per-guest history quota. By default, the test scales the quota and the allowed disk
+/// usage down to a sixteenth, and the flood writes four times that disk usage.
+/// VXS_FLOOD_SECONDS=600 runs the full test: ten minutes with the standard quota must use less than
+/// 200 MB.
 class HistoryQuota : public History {
  protected:
   static constexpr int kScaleDivisor = 16;
@@ -302,8 +303,8 @@ TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
   std::atomic<bool> stop = false;
   std::atomic<bool> has_created = false;
   std::atomic<bool> killed = false;
-  // The last node that the guest created before the kill. Later nodes are not committed for a
-  // minute.
+  // The last node that the guest created before the kill. Nodes that it creates after the restart
+  // take a minute to reach the history, so the test does not wait for them.
   std::string newest;
   std::thread guest([&] {
     try {

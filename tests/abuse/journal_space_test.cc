@@ -1,5 +1,7 @@
 // Guests generate journal records as fast as they can while journal space is scarce and the history
 // writer is short of CPU time. dom0's writes must still succeed, and each must appear in Git.
+//
+// IDs in test names, such as G3, refer to docs/internals/conformance.md.
 #include <algorithm>
 #include <array>
 #include <atomic>
@@ -114,8 +116,8 @@ class JournalSpace : public Abuse {
         "  history caught up after %ld ms\n",
         static_cast<long>(
             std::chrono::duration_cast<milliseconds>(steady_clock::now() - started).count()));
-    // An epoch may have ended (docs/reference/git-format.md). The rollup/1m branch may not exist
-    // yet, so it is excluded with a glob.
+    // Older commits may have moved from main to refs/epochs (docs/reference/git-format.md). The
+    // rollup/1m branch may not exist yet, so it is excluded with a glob.
     const std::string revisions = " main --glob='refs/epochs/*' --not --branches='rollup/1[m]'";
     const std::string log =
         run("git -C " + daemon().history_dir() + " log --author='^dom0 ' --format=%B" + revisions);
@@ -147,7 +149,7 @@ class JournalSpace : public Abuse {
 /// Writes a configuration file that sets the minimum journal size, and returns its path.
 std::string minimal_journal_config() {
   static const TempDir directory("/dev/shm");
-  std::string path = directory.path() + "/budget.toml";
+  std::string path = directory.path() + "/config.toml";
   std::ofstream(path) << "journal-max-size = '4M'\n";
   return path;
 }
@@ -195,7 +197,7 @@ TEST_F(MinimalJournal, G3_LargeValueFloodHidesNoDom0Writes) {
 
 // --- Small /run ------------------------------------------------------------------
 
-/// Mounts a file system the size of /run in a 512 MB dom0, which is a tenth of its memory.
+/// Mounts a 51 MiB file system. That is the size of /run in a 512 MiB dom0 (a tenth of its memory).
 class SmallRunMount {
  protected:
   SmallRunMount() {

@@ -1,4 +1,6 @@
 // Tests domain creation, destruction and domid reuse. Permissions must not outlive their domain.
+//
+// IDs in test names, such as J4, refer to docs/internals/conformance.md.
 #include "tests/abuse/fixture.hh"
 
 namespace vxs::abuse {
@@ -64,7 +66,7 @@ TEST_F(Lifecycle, J6_XSA115_WatchesReportOnlyReadableNodes) {
   EXPECT_EQ(call(bad, kIsDomainIntroduced, {"1"}), "!EACCES");
   add_guest(7);
   EXPECT_THAT(bad.drain(), IsEmpty());
-  // A failed create is not counted.
+  // A failed create does not change the node count.
   const long nodes = status(dom0(), "nodes");
   EXPECT_EQ(mkdir(bad, "/secret/mine"), "!EACCES");
   EXPECT_EQ(status(dom0(), "nodes"), nodes);
@@ -75,13 +77,13 @@ TEST_F(Lifecycle, J6_XSA115_WatchesReportOnlyReadableNodes) {
 TEST_F(Lifecycle, J7_XSA322_ReusedDomidInheritsNoPermissions) {
   add_guest(kBad);
   create_secret("/for-2", "n0 b2");
-  create_secret("/of-2", "n2");
+  create_secret("/by-2", "n2");
   ASSERT_EQ(set_perms(dom0(), "@introduceDomain", "n0 r2"), kOk);
   ASSERT_EQ(read(guest(kBad), "/for-2"), "secret");
   FakeGuest& new_guest = recreate(kBad);
   EXPECT_EQ(read(new_guest, "/for-2"), "!EACCES");
   EXPECT_EQ(write(new_guest, "/for-2", "x"), "!EACCES");
-  EXPECT_THAT(read(new_guest, "/of-2"), AnyOf("!EACCES", "!ENOENT"));
+  EXPECT_THAT(read(new_guest, "/by-2"), AnyOf("!EACCES", "!ENOENT"));
   ASSERT_EQ(watch(new_guest, "@introduceDomain", "t"), kOk);
   ASSERT_EQ(new_guest.drain().size(), 1U);
   add_guest(7);
@@ -162,12 +164,12 @@ TEST_F(Lifecycle, J21_XSA421_CommitsTransactionThatCreatesAndRemovesNode) {
   measure_during([&] {
     const std::uint32_t tx = start_tx(bad);
     ASSERT_NE(tx, 0U);
-    EXPECT_EQ(write(bad, "t/made/below", "x", tx), kOk);
-    EXPECT_EQ(write(bad, "t/kept", "x", tx), kOk);
-    EXPECT_EQ(rm(bad, "t/made", tx), kOk);
+    EXPECT_EQ(write(bad, "t/temp/below", "x", tx), kOk);
+    EXPECT_EQ(write(bad, "t/keep", "x", tx), kOk);
+    EXPECT_EQ(rm(bad, "t/temp", tx), kOk);
     EXPECT_EQ(commit(bad, tx), kOk);
-    EXPECT_EQ(read(bad, "t/made"), "!ENOENT");
-    EXPECT_EQ(read(bad, "t/kept"), "x");
+    EXPECT_EQ(read(bad, "t/temp"), "!ENOENT");
+    EXPECT_EQ(read(bad, "t/keep"), "x");
   });
 }
 

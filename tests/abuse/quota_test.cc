@@ -1,5 +1,6 @@
-// Tests that a guest cannot make the daemon store more than its quotas allow (conformance section
-// G).
+// Tests that a guest cannot make the daemon store more than its quotas allow.
+//
+// IDs in test names, such as J3 or G2, refer to docs/internals/conformance.md.
 #include <algorithm>
 #include <atomic>
 #include <cstdlib>
@@ -71,8 +72,8 @@ TEST_F(Quota, J3_XSA206_Dom0TransactionCommitsDespiteSixteenConflictingGuests) {
         (void)write(toolstack, "/contended", std::to_string(i), tx);
       }
       reply = commit(toolstack, tx);
-      // On a busy machine an attempt may outlast the guard period and then conflict. Do not count
-      // it.
+      // The daemon protects a retried transaction from guest writes for only kGuardPeriod. On a
+      // busy machine an attempt may take longer and then conflict, so do not count such attempts.
       if (steady_clock::now() < guard_deadline) ++attempts;
     }
     max_attempts = std::max(max_attempts, attempts);

@@ -10,7 +10,7 @@
 
 namespace vxs::abuse {
 
-/// The reply to a successful request that returns no data (B0.5).
+/// The reply to a successful request that returns no data (docs/internals/conformance.md, B0.5).
 inline const std::string kOk("OK\0", 3);
 
 /// Sends a request and returns the reply's payload. An error is returned as its name prefixed with

@@ -1,4 +1,6 @@
 // Attacks that use a corrupt ring page or malformed messages.
+//
+// IDs in test names, such as J1, refer to docs/internals/conformance.md.
 #include <random>
 
 #include "tests/abuse/fixture.hh"
@@ -89,7 +91,7 @@ TEST_F(Rings, J9_XSA324_DropsOversizedEventAndKeepsRing) {
 
 TEST_F(Rings, J10_XSA325_DisabledRingStillFiresReleaseEvent) {
   WireClient toolstack(daemon().socket_path());
-  ASSERT_EQ(watch(toolstack, "@releaseDomain", "gone"), kOk);
+  ASSERT_EQ(watch(toolstack, "@releaseDomain", "token"), kOk);
   ASSERT_EQ(toolstack.drain().size(), 1U);
   bad().send_some(std::string(16, '\xff'));
   EXPECT_TRUE(bad().wait_for_field(GuestPage::kError, 3))

@@ -1,4 +1,4 @@
-# Records the history of a simulated host on which some VMs start and others fail. README.md lists
+# Records the history of a simulated host on which some VMs start and others fail. starts.cc lists
 # the VMs.
 add_library(scenario_clock SHARED clock.c)
 target_compile_options(scenario_clock PRIVATE -fno-sanitize=all)

@@ -52,7 +52,7 @@ bool step_frontend(support::FrameClient& guest, const Device& device) {
     if (is_net) support::write(guest, device.frontend + "/rx-ring-ref", "769", tx);
     support::write(guest, device.frontend + "/event-channel", "9", tx);
     support::end(guest, tx);
-    // As on a real host, the guest may lack write permission.
+    // The write fails if the scenario has revoked the guest's permission.
     return support::write(guest, device.frontend + "/state", is_net ? "4" : "3").empty();
   }
   if (current_state == "3" && peer_state == "4") {

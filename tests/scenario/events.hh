@@ -8,10 +8,10 @@
 
 namespace vxs::scenario {
 
-/// Simulates these events:
+/// Simulates these events, in which web1 and web2 are VMs and the other names are dom0 processes:
 /// - netadmin moves the vif of web1 to bridge xenbr7.
-/// - A transaction of xenopsd fails because xl changes a node that it has read.
-/// - web2 writes its load 20 times per second for ten seconds.
+/// - A transaction of xenopsd fails because xl changes a node that the transaction has read.
+/// - web2 writes its data/load node 20 times per second for ten seconds.
 /// - tidy revokes web2's access to its data directory.
 /// - backupd creates /tool/backup with a node that web1 may read, and cleanup removes the
 ///   directory.

@@ -58,8 +58,8 @@ Vm::Vm(Host& host, std::uint32_t domid, std::string name)
       domid_string_(std::to_string(domid)),
       name_(std::move(name)),
       xl_(host.start("xl")) {
-  host_.machine().wait_until_gone(
-      domid_);  // Wait for any previous domain with this domid to disappear.
+  // Wait for any previous domain with this domid to disappear.
+  host_.machine().wait_until_gone(domid_);
   host_.machine().create_domain(domid_);
   guest_ = std::make_unique<support::FakeGuest>(host_.machine().machine(), domid_);
 }

@@ -165,7 +165,7 @@ std::vector<Scenario> scenarios() {
       {"replication lag",
        replicating({{"etcd", "ok"}, {"lag-seconds", "60.1"}}),
        {"replication-lagging"}},
-      {"replicator not responding", replicating({{"error", "silent"}}), {"replication-lagging"}},
+      {"replicator not responding", replicating({{"error", "no reply"}}), {"replication-lagging"}},
       {"no quorum", replicating({{"etcd", "no quorum"}}), {"replication-no-quorum"}},
   };
 }

@@ -95,13 +95,14 @@ TEST_F(DaemonTest, ShowsWritesAndConflicts) {
   EXPECT_EQ(fsck.exit_code, 0) << fsck.out << fsck.err;
 }
 
-// Commits are normally published every ten seconds, but vxs triggers an immediate publication.
+// The daemon normally updates the refs only every ten seconds, but vxs requests an immediate
+// update.
 TEST_F(DaemonTest, LogIncludesMostRecentChanges) {
   support::WireClient dom0(daemon_->socket_path());
   for (int i = 0; i < 5; ++i) {
     const std::string value = std::to_string(i);
     ASSERT_FALSE(dom0.call(support::kWrite, zstrings({"/tool/example"}) + value).is_error());
-    // --state-dir does not locate the socket, so vxs must read its path from the history
+    // --state-dir does not locate the socket, so vxs must read the socket's path from the history
     // repository.
     const VxsResult read =
         run_vxs({"--state-dir", daemon_->state_dir(), "at", "now", "read", "/tool/example"},

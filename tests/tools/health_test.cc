@@ -163,7 +163,8 @@ class Health : public testing::Test {
     }
     return stalled_client;
   }
-  /// Disk space depends on the test machine, so those warnings are ignored.
+  /// Checks that `vxs status` reports no problems, except for low disk space, which depends on the
+  /// test machine.
   void expect_healthy() const {
     const VxsResult run = vxs({"status", "--json"});
     EXPECT_EQ(run.exit_code, 0) << run.out << run.err;

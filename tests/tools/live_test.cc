@@ -129,7 +129,8 @@ TEST_F(LiveTest, RestoreRefusesNodesChangedByOtherClients) {
   EXPECT_THAT(vxs({"restore", "/tool/b", "--at", later_revision, "--dry-run"}).err,
               HasSubstr("dry run"));
   EXPECT_EQ(read(client_, "/tool/b"), value_before_dry_run);
-  // The history now records vxs as a writer.
+  // Make vxs the first writer after the revision. The test's next write then counts as a change by
+  // another client.
   outcome = vxs({"restore", "/tool/b", "--at", later_revision, "--apply"});
   EXPECT_EQ(read(client_, "/tool/b"), "1") << outcome.out << outcome.err;
   await_history("/tool/b", "1");

@@ -231,7 +231,7 @@ class VxsAggregateTest : public VxsSquashedTest {
       options.guest_bytes_per_day = 0;
     };
     reopen();
-    scenario.write("/g", "was known", 7);
+    scenario.write("/g", "old value", 7);
     scenario.write("/g", "secret", 7);
     scenario.write("/h", "x", 7);
     scenario.write("/a", "4");
@@ -258,7 +258,7 @@ TEST_F(VxsAggregateTest, ShowAtBlameAndDiffFindAggregatedChanges) {
   EXPECT_THAT(show_output, HasSubstr("dom7: write /g <omitted> 6 bytes "));
   EXPECT_THAT(vxs({"show", "11"}).out, HasSubstr("dom0: write /a 3→4"));
   EXPECT_EQ(vxs({"at", "11", "read", "/h"}).out, "<omitted>\n");
-  EXPECT_EQ(vxs({"at", "8", "read", "/g"}).out, "was known\n");
+  EXPECT_EQ(vxs({"at", "8", "read", "/g"}).out, "old value\n");
   const auto blame = parse_json_lines(vxs({"--json", "blame", "/g"}).out);
   ASSERT_EQ(blame.size(), 1U);
   EXPECT_EQ(blame[0]["value"], "<omitted>");

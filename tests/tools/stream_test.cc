@@ -1,5 +1,7 @@
 // Tests of `vxs export` and `vxs import`, including exchanges of state with the packaged C
 // xenstored.
+//
+// IDs in test names, such as H8, refer to docs/internals/conformance.md.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <sys/socket.h>
@@ -139,10 +141,10 @@ class ImportFromStock : public StreamTest {
     }
   }
 
-  /// Saves the state of C xenstored to `file_`, which terminates the daemon. `client` requests the
-  /// live update, so the stream's pending reply is addressed to it.
+  /// Saves the state of C xenstored to `file_`. The daemon exits as a result. `client` requests the
+  /// live update, so the stream's pending reply is addressed to that client.
   void dump(WireClient& client) {
-    const std::string script = files_.path() + "/take";
+    const std::string script = files_.path() + "/save";
     write_file(script,
                "#!/bin/sh\ncd \"$XENSTORED_RUNDIR\" && cp state_dump copy && mv copy dump\n");
     std::filesystem::permissions(script, std::filesystem::perms::owner_all);
@@ -241,10 +243,10 @@ TEST_F(ImportFromStock, H8_DoesNotGuessDomainIdentityWithoutToolstackNodes) {
 }
 
 // Regression test: the daemon does not get unique domain IDs from Xen, so it treated every imported
-// domain that had one as destroyed.
+// domain that had a unique ID as destroyed.
 TEST_F(ImportFromStock, Bug_H9_PreservesDomainsWithUniqueId) {
   WireClient dom0(stock_->socket_path());
-  for (FakeGuest& guest : guests_) write(guest, "data/mine", "its own");
+  for (FakeGuest& guest : guests_) write(guest, "data/mine", "a value");
   call_ok(guests_[0], kWatch, zstrings({"data", "token"}));
   (void)guests_[0].drain();
   const std::string before = list_nodes(rundir_.path());
@@ -263,10 +265,10 @@ TEST_F(ImportFromStock, Bug_H9_PreservesDomainsWithUniqueId) {
     vxenstored_->restart();
     EXPECT_EQ(list_nodes(vxenstored_->dir()), before);
     for (FakeGuest& guest : guests_) {
-      EXPECT_EQ(guest.call(kRead, zstrings({"data/mine"})).payload, "its own");
+      EXPECT_EQ(guest.call(kRead, zstrings({"data/mine"})).payload, "a value");
     }
     (void)guests_[0].drain(std::chrono::milliseconds(100));
-    write(guests_[0], "data/mine", "its own");
+    write(guests_[0], "data/mine", "a value");
     EXPECT_THAT(guests_[0].drain(std::chrono::milliseconds(100)),
                 testing::ElementsAre(Event{"data/mine", "token"}));
   }
@@ -411,7 +413,8 @@ TEST_F(StreamTest, ImportRefusesToOverwriteExistingState) {
       vxs(vxenstored.dir(), {"import", "--journal-dir", files_.path() + "/j", file_}).exit_code, 1);
 }
 
-// The journal directory of such a daemon contains no state.
+// A memory-only daemon stores no state in its journal directory, so an empty directory does not
+// show that the import is safe.
 TEST_F(StreamTest, ImportRefusesWhileMemoryOnlyDaemonRuns) {
   const VxenstoredProcess other({.parent_dir = "/dev/shm"});
   ASSERT_EQ(vxs(other.dir(), {"export", file_}).exit_code, 0);

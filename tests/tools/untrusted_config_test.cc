@@ -65,7 +65,7 @@ class UntrustedConfigTest : public SampleTest {
     fs::remove(repository_.path() + "/objects/" + hex.substr(0, 2) + "/" + hex.substr(2));
   }
 
-  std::string execution_log_ = dir_.path() + "/marks";
+  std::string execution_log_ = dir_.path() + "/executed";
 };
 
 TEST_F(UntrustedConfigTest, NoCommandExecutesConfiguredPrograms) {

@@ -108,7 +108,7 @@ TEST_F(VxsVmTest, DestroyedVmDoesNotResolveToReusedDomid) {
 TEST_F(VxsVmTest, TopCountsInstancesSeparatelyAndHonoursRange) {
   Seq before = 0;
   for (const Incarnation incarnation : {5U, 7U}) {
-    create_vm(3, "life" + std::to_string(incarnation));
+    create_vm(3, "test" + std::to_string(incarnation));
     scenario.state(store::DomainIntroduced{
         .domid = 3, .incarnation = incarnation, .connection = incarnation, .handle = {}});
     before = scenario.last_seq();
@@ -123,10 +123,10 @@ TEST_F(VxsVmTest, TopCountsInstancesSeparatelyAndHonoursRange) {
   const std::string output = vxs({"--json", "top"}).out;
   EXPECT_THAT(
       output,
-      HasSubstr(R"-("author":"life5 (dom3)","path":"/local/domain/3/x","change_count":50,)-"));
+      HasSubstr(R"-("author":"test5 (dom3)","path":"/local/domain/3/x","change_count":50,)-"));
   EXPECT_THAT(
       output,
-      HasSubstr(R"-("author":"life7 (dom3)","path":"/local/domain/3/x","change_count":70,)-"));
+      HasSubstr(R"-("author":"test7 (dom3)","path":"/local/domain/3/x","change_count":70,)-"));
   EXPECT_THAT(
       vxs({"top", "--since", std::to_string(before + 10), "--until", std::to_string(before + 40)})
           .out,
@@ -188,12 +188,12 @@ TEST_F(VxsVmTest, WhyFindsVmCreatedInSquashedCommit) {
   writer->set_lag(600'000);
   constexpr DomId kToolstack = 7;  // Not dom0, whose changes are not squashed immediately.
   scenario.write("/a", "1", kToolstack);
-  scenario.write("/local/domain/3/name", "folded", kToolstack);
+  scenario.write("/local/domain/3/name", "proxy1", kToolstack);
   scenario.write("/local/domain/3/device/vif/0/state", "1", kToolstack);
   scenario.write("/a", "2", kToolstack);
   flush();
   ASSERT_THAT(log("-1 --format=%B"), HasSubstr("Squashed: "));
-  EXPECT_THAT(vxs({"why", "folded"}).out, HasSubstr("folded (dom3)")) << vxs({"why", "folded"}).err;
+  EXPECT_THAT(vxs({"why", "proxy1"}).out, HasSubstr("proxy1 (dom3)")) << vxs({"why", "proxy1"}).err;
 }
 
 TEST_F(VxsVmTest, WhyAcceptsUnconnectedOptionalDevice) {

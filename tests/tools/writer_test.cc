@@ -77,7 +77,8 @@ class WriterRoundTripTest : public HistoryFixture {
   }
 };
 
-// After the clock steps back, committer times stay at their previous maximum until it catches up.
+// After the clock steps back, committer times stay at their previous maximum until the clock
+// catches up.
 TEST_F(WriterRoundTripTest, Bug_ResolvesTimesAfterClockStepsBack) {
   constexpr std::int64_t kStart = 1'800'000'000;
   constexpr std::int64_t kMinute = 60;
@@ -183,7 +184,8 @@ TEST_F(WriterRoundTripTest, EveryRevisionMatchesModel) {
     revision.kind = reader::Revision::Kind::kSeq;
     revision.seq = seq;
     const auto commit = reader::resolve_revision(*repo, revision);
-    if (!commit) continue;  // Before the first commit, or a conflict after the last.
+    // `seq` precedes the first commit, or is a failed transaction after the last commit.
+    if (!commit) continue;
     const auto head = reader::read_commit_head(*repo, *commit);
     ASSERT_EQ(history_image(reader::TreeView(*repo, head->tree)), image) << seq;
     ++compared;

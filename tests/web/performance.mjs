@@ -17,7 +17,7 @@ let daemon;
 let server;
 let browser;
 let newestSeq; // Taken from the generated history, before any test writes.
-let newestVm;
+let newestDomid;
 
 /// The thresholds assume an idle machine. They are ten times higher outside strict mode.
 const assertBelow = (value, threshold, label) =>
@@ -69,8 +69,8 @@ before(async () => {
   daemon = await startDaemon(dir);
   server = await startServer([], daemon.environment);
   const { rows } = await query('vms', { limit: 1 });
-  newestVm = rows[0].domid;
-  newestSeq = (await query('log', { vm: `dom${newestVm}`, limit: 1 })).rows[0].seq;
+  newestDomid = rows[0].domid;
+  newestSeq = (await query('log', { vm: `dom${newestDomid}`, limit: 1 })).rows[0].seq;
 });
 after(async () => {
   await browser?.close();
@@ -80,7 +80,7 @@ after(async () => {
 
 /// The revision and the VM for repetition `i`, spread evenly over the history.
 const seq = (i) => Math.floor((newestSeq * (i + 1)) / (repeats + 1));
-const vm = (i) => `dom${3 + Math.floor(((newestVm - 3) * i) / repeats)}`;
+const vm = (i) => `dom${3 + Math.floor(((newestDomid - 3) * i) / repeats)}`;
 
 /// The queries that the UI sends, with the parameters that it uses.
 const queries = {
@@ -102,7 +102,7 @@ const queries = {
   'failed transactions': () => ['conflicts'],
   'top writers': () => ['top', { limit: 50 }],
   'top paths': () => ['top', { by: 'path', limit: 100 }],
-  // Uses a sequence number because the history ended some minutes ago. It has 50 changes per second.
+  // The history ended some minutes ago, so the range is a sequence number: ten minutes at 50 changes per second.
   'top writers in ten minutes': () => ['top', { since: Math.max(1, newestSeq - 30_000), limit: 100 }],
   'other hosts': () => ['fleet'],
 };

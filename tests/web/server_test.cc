@@ -96,7 +96,7 @@ TEST(WebQuery, RejectsDisallowedCommandsAndOptions) {
   for (const char* const field : {"repository", "config", "state-dir", "json", "", "limit=1"}) {
     EXPECT_FALSE(query_to_args("log", {{field, "1"}})) << field;
   }
-  EXPECT_FALSE(query_to_args("fleet", {{"command", "put"}}));
+  EXPECT_FALSE(query_to_args("fleet", {{"command", "bootstrap"}}));
 }
 
 TEST(WebListener, SocketIsAccessibleOnlyToOwner) {
