@@ -16,9 +16,9 @@ struct CpuTimes {
 // nanosecond resolution; /proc/PID/stat reports the same value in 10 ms ticks.
 [[nodiscard]] CpuTimes read_cpu_times(pid_t pid);
 
-// These return the total time that the main thread of `pid`, or the calling thread, has spent
-// runnable but waiting for a CPU. This delay is caused by other load on the machine, so benchmarks
-// subtract it from latencies.
+// Return the total time that the main thread of `pid` (or, for self_*, the calling thread) has
+// spent runnable but waiting for a CPU. This delay is caused by other load on the machine, so
+// benchmarks subtract it from latencies.
 [[nodiscard]] double run_queue_wait_ms(pid_t pid);
 [[nodiscard]] double self_run_queue_wait_ms();
 

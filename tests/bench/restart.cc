@@ -1,6 +1,6 @@
-// Kills a supervised daemon that has many guests and a tail of journal records, and measures how
-// long a connected client waits for the reply to a request sent at that moment. Prints a breakdown
-// of the time.
+// Kills a supervised daemon that has many guests, and measures how long a connected client waits
+// for the reply to a request sent at that moment. Prints a breakdown of the time. The "tail" is the
+// number of journal records written since the last checkpoint, which the new daemon must replay.
 //
 // Exit status: 0 on success, 1 if --limit-ms was exceeded, 2 on error.
 
@@ -56,7 +56,7 @@ struct RunResult {
   double adjusted_ms = 0;  // reply_ms minus the time spent waiting for a CPU.
   double guest_ms = 0;     // A guest has received the reply to a request sent after reply_ms.
   std::string steps;       // Start-up timings from the daemon's log.
-  std::string replayed;
+  std::string replayed;    // Number of replayed journal records, from the daemon's log.
 };
 
 class Host {

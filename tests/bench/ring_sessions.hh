@@ -12,16 +12,16 @@ namespace vxs::bench {
 // otherwise empty.
 [[nodiscard]] std::unique_ptr<Session> make_ring_loop(const ScriptFactory& script, unsigned guests);
 
-// Measures RingGuests::start() on a host with `existing` idle guests that were started in the same
-// way. An operation is one VM start.
+// Measures RingGuests::start() on a host with `existing_guests` idle guests that were started in
+// the same way. An operation is one VM start.
 [[nodiscard]] std::unique_ptr<Session> make_ring_vm_start(unsigned existing);
 
 // Measures RingGuests::stop() (node removal, RELEASE and domain destruction) on a host with
-// `existing` other guests. An operation is one VM stop.
+// `existing_guests` other guests. An operation is one VM stop.
 [[nodiscard]] std::unique_ptr<Session> make_ring_vm_stop(unsigned existing);
 
-// Runs a closed loop in one of `existing` guests while the others are idle. `script` accesses the
-// state node of that guest's vif.
+// Runs a closed loop in one of `existing_guests` guests while the others are idle. `script`
+// accesses the state node of that guest's vif.
 [[nodiscard]] std::unique_ptr<Session> make_ring_single_guest(const ScriptFactory& script,
                                                               unsigned existing);
 

@@ -19,8 +19,9 @@ inline constexpr std::uint64_t kNodesPerDomain = 60;
 // Throws BenchError if a WRITE fails.
 std::uint64_t write_domains(Connection& connection, std::uint64_t domains);
 
-// Sends `count` more WRITEs, cycling through the domains. The last one stores last_tail_value() at
-// last_tail_path(), which callers can read to verify that no write was lost.
+// Sends `count` more WRITEs, cycling through the domains, to create a journal tail (records after
+// the checkpoint). The last WRITE stores last_tail_value() at last_tail_path(), which callers can
+// read to verify that no write was lost.
 void write_tail(Connection& connection, std::uint64_t domains, std::uint64_t count);
 [[nodiscard]] std::string last_tail_path(std::uint64_t domains, std::uint64_t count);
 [[nodiscard]] std::string last_tail_value(std::uint64_t count);

@@ -108,7 +108,7 @@ struct RunResult {
   double guest_ms = 0;
   double cpu_wait_ms = 0;  // Time that the new daemon spent waiting for a CPU.
   std::string daemon_ms;   // Duration of the pause in service, according to the log.
-  std::string stop_ms;     // The part of daemon_ms that the old daemon took to stop.
+  std::string stop_ms;     // The part of the pause that the old daemon took to stop.
   std::string steps;       // Start-up timings of the new daemon.
 };
 

@@ -1,7 +1,7 @@
 #pragma once
-// The subset of the Xenstore wire protocol that the load generator needs (conformance A5, B). It is
-// deliberately independent of protocol/, so that a bug there cannot affect both the daemon and the
-// benchmark.
+// The subset of the Xenstore wire protocol that the load generator needs (A5 and chapter B of
+// docs/internals/conformance.md). It is deliberately independent of protocol/, so that a bug there
+// cannot affect both the daemon and the benchmark.
 
 #include <cstdint>
 #include <initializer_list>

@@ -1,5 +1,5 @@
 // Tests with stock clients: Debian's command-line tools and all their options, libxenstore and
-// pyxs.
+// pyxs. IDs in test names refer to docs/internals/conformance.md.
 #include <unistd.h>
 
 #include <fstream>

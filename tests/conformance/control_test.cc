@@ -1,4 +1,5 @@
-// Tests for CONTROL commands (conformance chapter H).
+// Tests for CONTROL commands (conformance chapter H). IDs in test names refer to
+// docs/internals/conformance.md.
 #include <sys/stat.h>
 
 #include "tests/conformance/fixture.hh"

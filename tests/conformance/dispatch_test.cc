@@ -1,4 +1,5 @@
-// Tests for the rules that apply to all message types (conformance section B0).
+// Tests for the rules that apply to all message types (conformance section B0). IDs in test names
+// refer to docs/internals/conformance.md.
 #include "tests/conformance/fixture.hh"
 
 namespace vxs::conformance {

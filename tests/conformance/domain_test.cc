@@ -1,4 +1,5 @@
-// Tests for domain management requests (B14 to B23), using a daemon that runs without Xen.
+// Tests for domain management requests (B14 to B23), using a daemon that runs without Xen. IDs in
+// test names refer to docs/internals/conformance.md.
 #include "tests/conformance/fixture.hh"
 
 namespace vxs::conformance {

@@ -1,5 +1,5 @@
 // Tests for the rules that apply to unprivileged guests. Socket clients are always privileged, so
-// these tests drive Server directly.
+// these tests drive Server directly. IDs in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -54,8 +54,8 @@ class Guest : public testing::Test {
     dom0(MessageType::kSetPerms, "/pub|n0|r5|");
     dom0(MessageType::kWrite, "/pub/priv|secret");
     dom0(MessageType::kSetPerms, "/pub/priv|n0|");
-    dom0(MessageType::kWrite, "/home|");
-    dom0(MessageType::kSetPerms, "/home|n5|");
+    dom0(MessageType::kWrite, "/dom5|");
+    dom0(MessageType::kSetPerms, "/dom5|n5|");
   }
 
   Connection& add(transactions::Caller caller) {
@@ -155,7 +155,7 @@ TEST_F(Guest, B1_B2_B4_C9_EnforcesNodePermissions) {
   EXPECT_EQ(request(guest_, MessageType::kRm, "/pub|"), "!EACCES");
   EXPECT_EQ(request(guest_, MessageType::kMkdir, "/pub|"), "!EACCES")
       << "B3: even if the node exists";
-  EXPECT_EQ(request(guest_, MessageType::kWrite, "/home|x"), "OK|");
+  EXPECT_EQ(request(guest_, MessageType::kWrite, "/dom5|x"), "OK|");
   EXPECT_EQ(request(guest_, MessageType::kRm, "/|"), "!EACCES");
 }
 
@@ -166,22 +166,22 @@ TEST_F(Guest, C11_C12_OwnsEveryNodeItCreates) {
   transactions::Caller stub = guest(6);
   stub.target = 5;
   Connection& stub_domain = add(stub);
-  EXPECT_EQ(request(stub_domain, MessageType::kWrite, "/home/stub|x"), "OK|");
-  EXPECT_EQ(request(stub_domain, MessageType::kGetPerms, "/home/stub|"), "n6|");
-  EXPECT_EQ(request(stub_domain, MessageType::kSetPerms, "/home|n5|r9|"), "OK|");
+  EXPECT_EQ(request(stub_domain, MessageType::kWrite, "/dom5/stub|x"), "OK|");
+  EXPECT_EQ(request(stub_domain, MessageType::kGetPerms, "/dom5/stub|"), "n6|");
+  EXPECT_EQ(request(stub_domain, MessageType::kSetPerms, "/dom5|n5|r9|"), "OK|");
 }
 
 TEST_F(Guest, B8_6_J12_XSA352_CannotChangeNodeOwner) {
-  EXPECT_EQ(request(guest_, MessageType::kSetPerms, "/home|n6|"), "!EPERM");
-  EXPECT_EQ(request(guest_, MessageType::kSetPerms, "/home|n5|w6|"), "OK|");
+  EXPECT_EQ(request(guest_, MessageType::kSetPerms, "/dom5|n6|"), "!EPERM");
+  EXPECT_EQ(request(guest_, MessageType::kSetPerms, "/dom5|n5|w6|"), "OK|");
   EXPECT_EQ(request(guest_, MessageType::kSetPerms, "/pub|n5|"), "!EACCES");
-  EXPECT_EQ(dom0(MessageType::kGetPerms, "/home|"), "n5|w6|");
+  EXPECT_EQ(dom0(MessageType::kGetPerms, "/dom5|"), "n5|w6|");
 }
 
 TEST_F(Guest, C14_EnoentRequiresReadableAncestor) {
   EXPECT_EQ(request(guest_, MessageType::kRead, "/pub/missing|"), "!ENOENT");
   EXPECT_EQ(request(guest_, MessageType::kRead, "/tool/missing|"), "!EACCES");
-  EXPECT_EQ(request(guest_, MessageType::kRead, "/home/a/b|"), "!ENOENT");
+  EXPECT_EQ(request(guest_, MessageType::kRead, "/dom5/a/b|"), "!ENOENT");
 }
 
 TEST_F(Guest, C4_K3_RelativePathsResolveAgainstDomainPath) {
@@ -196,7 +196,7 @@ TEST_F(Guest, C4_K3_RelativePathsResolveAgainstDomainPath) {
 }
 
 TEST_F(Guest, B9_CanWatchAnyPathAndReceivesInitialEvent) {
-  for (const char* path : {"/", "/pub/priv", "/not/there", "@introduceDomain"}) {
+  for (const char* path : {"/", "/pub/priv", "/no/such/node", "@introduceDomain"}) {
     EXPECT_EQ(request(guest_, MessageType::kWatch, std::string(path) + "|t|"), "OK|");
     EXPECT_THAT(take_event_paths(guest_), ElementsAre(path));
   }

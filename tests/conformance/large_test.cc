@@ -1,4 +1,5 @@
-// Tests for very large directories and very deep paths.
+// Tests for very large directories and very deep paths. IDs in test names refer to
+// docs/internals/conformance.md.
 #include <algorithm>
 #include <cstdio>
 #include <fstream>

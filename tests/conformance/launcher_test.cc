@@ -1,5 +1,6 @@
 // Runs Debian's Xen init script and the packaged daemons as they are run at boot and during a
-// package upgrade. Only the paths in the script are modified.
+// package upgrade. Only the paths in the script are modified. IDs in test names refer to
+// docs/internals/conformance.md.
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/prctl.h>
@@ -142,7 +143,7 @@ class DebianHost : public ::testing::Test {
 
 // During an upgrade, xen-utils stops the script's daemons, replaces its files and starts the
 // daemons again. The script recognises only the packaged binaries as a running xenstored, so it
-// starts vxenstored a second time.
+// starts vxenstored a second time. That start must succeed without replacing the running daemon.
 TEST_F(DebianHost, Bug_I7_AllDaemonsRunAfterXenPackageUpgrade) {
   ASSERT_EQ(run("start"), 0) << output();
   const pid_t xenstored = pid_of("xenstore");

@@ -1,6 +1,7 @@
 // Tests that misbehaving clients have a bounded effect on other clients' latency and on the
 // daemon's memory usage. Sanitizer builds run the same workloads but skip the latency and memory
-// checks. The latency threshold is relaxed tenfold unless VXS_THRESHOLDS=1 is set.
+// checks. The latency threshold is relaxed tenfold unless VXS_THRESHOLDS=1 is set. IDs in test
+// names refer to docs/internals/conformance.md.
 #include <fcntl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -362,7 +363,8 @@ TEST_F(DescriptorLimit, AcceptBacksOffWithoutDescriptorsAndRecovers) {
   EXPECT_EQ(clients.back().write("/b", "w"), kOk);
 }
 
-// The accept queue drains between shortages, so without rate limiting each one would be logged.
+// Runs out of descriptors five times. The accept queue drains in between, so without rate limiting
+// each shortage would be logged.
 TEST_F(DescriptorLimit, G6_ShortageIsLoggedAtMostEveryTenSeconds) {
   const auto begin = std::chrono::steady_clock::now();
   for (int shortage = 1; shortage <= 5; ++shortage) {
@@ -370,7 +372,7 @@ TEST_F(DescriptorLimit, G6_ShortageIsLoggedAtMostEveryTenSeconds) {
     for (int i = 0; i < 100; ++i) clients.emplace_back(daemon.socket_path());
     std::this_thread::sleep_for(milliseconds(200));
     clients.clear();
-    for (int i = 0; i < 2; ++i) EXPECT_EQ(Client(daemon.socket_path()).list("/nowhere"), "!ENOENT");
+    for (int i = 0; i < 2; ++i) EXPECT_EQ(Client(daemon.socket_path()).list("/missing"), "!ENOENT");
   }
   EXPECT_GE(shortages_logged(), 1);
   EXPECT_LE(shortages_logged(), 1 + (std::chrono::steady_clock::now() - begin) / seconds(10));
@@ -421,7 +423,8 @@ class ResourceExhaustion : public testing::TestWithParam<ResourceLimit> {
   std::deque<Client> clients;
 };
 
-// Regression test: excess clients used to be accepted and then disconnected.
+// Regression test: clients beyond the limit must wait in the accept queue. They used to be accepted
+// and then disconnected.
 TEST_P(ResourceExhaustion, Bug_ExcessClientsWaitUntilOthersDisconnect) {
   for (std::size_t i = 0; i < GetParam().clients; ++i) add_client();
   const std::size_t served = count_served();

@@ -1,4 +1,5 @@
-// Tests for path syntax, path limits and the initial tree (conformance chapter C).
+// Tests for path syntax, path limits and the initial tree (conformance chapter C). IDs in test
+// names refer to docs/internals/conformance.md.
 #include "tests/conformance/fixture.hh"
 
 namespace vxs::conformance {

@@ -1,5 +1,5 @@
 // Tests for SET_PERMS (B8) and for the parts of conformance chapters C and G that are observable
-// over a privileged socket.
+// over a privileged socket. IDs in test names refer to docs/internals/conformance.md.
 #include "tests/conformance/fixture.hh"
 
 namespace vxs::conformance {

@@ -1,5 +1,6 @@
 // End-to-end tests for options, daemon mode, signals and files (conformance chapter I). The unit
-// tests for this code are in tests/daemon/shell.
+// tests for this code are in tests/daemon/shell. IDs in test names refer to
+// docs/internals/conformance.md.
 #include <fcntl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -77,12 +78,12 @@ TEST(DaemonProcess, I9_SigtermExitsCleanlyAndPreservesTree) {
   auto daemon = start_daemon({});
   {
     Client client(daemon.socket_path());
-    ASSERT_EQ(client.write("/kept", "v"), kOk);
+    ASSERT_EQ(client.write("/node", "v"), kOk);
   }
   EXPECT_EQ(daemon.terminate(), 0);
   EXPECT_NE(access((daemon.dir() + "/pid").c_str(), F_OK), 0) << "the PID file must be removed";
   daemon.restart();
-  EXPECT_EQ(Client(daemon.socket_path()).read("/kept"), "v");
+  EXPECT_EQ(Client(daemon.socket_path()).read("/node"), "v");
 }
 
 TEST(DaemonProcess, Bug_I9_UserSignalsDoNotTerminateDaemon) {
@@ -148,7 +149,7 @@ TEST(DaemonProcess, I5_I8_DaemonModeIsReadyWhenParentExits) {
 
 TEST(DaemonProcess, I12_A1_XenstoredPathOverridesSocketPath) {
   const TempDir dir("/dev/shm");
-  const std::string socket_path = dir.path() + "/elsewhere";
+  const std::string socket_path = dir.path() + "/alternate";
   ChildProcess daemon(
       {.argv = {required_env("VXS_BUILD_DIR") + "/daemon/vxenstored", "--no-fork", "--xen", "off"},
        .env = {{"XENSTORED_RUNDIR", dir.path()}, {"XENSTORED_PATH", socket_path}},

@@ -11,8 +11,8 @@ struct ClientResult {
   std::string output;  ///< Combined stdout and stderr.
 };
 
-/// Runs `argv` with XENSTORED_RUNDIR set to `rundir` and waits up to support::kPatience for it to
-/// exit. `environment` contains additional "NAME=value" entries.
+/// Runs `argv` with XENSTORED_RUNDIR set to `rundir` and waits up to support::kDefaultTimeout for
+/// it to exit. `environment` contains additional "NAME=value" entries.
 ClientResult run_client(const std::string& rundir, const std::vector<std::string>& argv,
                         const std::vector<std::string>& environment = {});
 

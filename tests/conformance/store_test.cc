@@ -1,4 +1,5 @@
-// Tests for the requests that read and modify nodes (B1 to B7).
+// Tests for the requests that read and modify nodes (B1 to B7). IDs in test names refer to
+// docs/internals/conformance.md.
 #include "tests/conformance/fixture.hh"
 
 namespace vxs::conformance {

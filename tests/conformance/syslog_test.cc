@@ -1,5 +1,6 @@
 // Tests that the log is sent to syslog in daemon mode (I8). The tests listen on /dev/log in a
-// private mount namespace, which requires root.
+// private mount namespace, which requires root. IDs in test names refer to
+// docs/internals/conformance.md.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <sys/mount.h>
@@ -198,12 +199,12 @@ TEST_P(DaemonLog, Bug_I8_LogsCauseOfFailedRestart) {
   // Stop the running daemon first. Otherwise it would recreate the directory, or log the error that
   // the test expects from its successor.
   ASSERT_EQ(::kill(ready->pid, SIGSTOP), 0);
-  std::filesystem::rename(journal, journal + "-aside");
-  std::ofstream(journal) << "in the way";
+  std::filesystem::rename(journal, journal + "-moved");
+  std::ofstream(journal) << "plain file";
   ASSERT_EQ(::kill(ready->pid, SIGKILL), 0);
   const auto failure = syslog_.next(journal + ": Not a directory");
   std::filesystem::remove(journal);
-  std::filesystem::rename(journal + "-aside", journal);
+  std::filesystem::rename(journal + "-moved", journal);
   ASSERT_TRUE(failure);
   EXPECT_EQ(failure->priority, kCritical);
   EXPECT_TRUE(syslog_.next(" ready: "));

@@ -1,5 +1,5 @@
 // End-to-end tests for each kind of line in the trace file. The line format is unit-tested in
-// tests/daemon/shell/trace_test.cc.
+// tests/daemon/shell/trace_test.cc. IDs in test names refer to docs/internals/conformance.md.
 #include <csignal>
 #include <regex>
 #include <set>
@@ -80,8 +80,8 @@ TEST_F(TraceLines, I10_EachCreatedWatchIsDestroyedOnce) {
     ASSERT_EQ(client.watch("/w", "reset"), kOk);
     ASSERT_EQ(client.request(kResetWatches, ""), kOk);
     EXPECT_EQ(find_matches("obj: DESTROY watch (.*)").size(), 2U);
-    ASSERT_EQ(client.watch("/w", "left"), kOk);
-    ASSERT_EQ(client.watch("/w", "left too"), kOk);
+    ASSERT_EQ(client.watch("/w", "active 1"), kOk);
+    ASSERT_EQ(client.watch("/w", "active 2"), kOk);
   }
   ASSERT_TRUE(wait_for_lines("obj: DESTROY watch (.*)", 4)) << text();
   auto created = find_matches("obj: CREATE watch (.*)");

@@ -1,4 +1,5 @@
-// Tests for client-visible transaction behaviour (B12, B13 and conformance chapter E).
+// Tests for client-visible transaction behaviour (B12, B13 and conformance chapter E). IDs in test
+// names refer to docs/internals/conformance.md.
 #include "tests/conformance/fixture.hh"
 
 namespace vxs::conformance {

@@ -1,4 +1,5 @@
-// Tests for the socket transport and message framing (conformance chapter A).
+// Tests for the socket transport and message framing (conformance chapter A). IDs in test names
+// refer to docs/internals/conformance.md.
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -42,12 +43,12 @@ TEST_F(Transport, A4_AnySocketClientIsPrivileged) {
   ASSERT_EQ(chmod(other.socket_path().c_str(), 0666), 0);
   ChildProcess unprivileged_client(
       {.argv = {"/usr/bin/setpriv", "--reuid=65534", "--regid=65534", "--clear-groups",
-                "/usr/bin/xenstore-write", "/byNobody", "1"},
+                "/usr/bin/xenstore-write", "/non-root", "1"},
        .env = {{"XENSTORED_RUNDIR", other.dir()}},
        .unset = {"XENSTORED_PATH"},
        .output = {}});
   EXPECT_EQ(unprivileged_client.wait(support::kDefaultTimeout), 0);
-  EXPECT_EQ(Client(other.socket_path()).read("/byNobody"), "1");
+  EXPECT_EQ(Client(other.socket_path()).read("/non-root"), "1");
 }
 
 TEST_F(Transport, A5_ReplyEchoesRequestIdsAndType) {

@@ -1,4 +1,5 @@
-// Tests for the watch events that each kind of change fires (conformance chapter D).
+// Tests for the watch events that each kind of change fires (conformance chapter D). IDs in test
+// names refer to docs/internals/conformance.md.
 #include "tests/conformance/watcher_fixture.hh"
 
 namespace vxs::conformance {
@@ -155,13 +156,13 @@ TEST_P(WatchEvent, D11_TransactionalRemoveFiresSubtreeRootFirst) {
 }
 
 TEST_P(WatchEvent, D12_NoEventsForExistingMkdirOrImplicitParents) {
-  ASSERT_EQ(client_.mkdir(test_path("/there")), kOk);
+  ASSERT_EQ(client_.mkdir(test_path("/existing")), kOk);
   add_watch(test_path());
   const std::uint32_t tx = client_.start();
-  ASSERT_EQ(client_.mkdir(test_path("/there"), tx), kOk);
+  ASSERT_EQ(client_.mkdir(test_path("/existing"), tx), kOk);
   ASSERT_EQ(client_.write(test_path("/new/deep/leaf"), "v", tx), kOk);
   ASSERT_EQ(client_.commit(tx), kOk);
-  EXPECT_EQ(client_.mkdir(test_path("/there")), kOk);
+  EXPECT_EQ(client_.mkdir(test_path("/existing")), kOk);
   EXPECT_THAT(client_.take_event_paths(), ElementsAre(test_path("/new/deep/leaf")));
 }
 
@@ -213,7 +214,7 @@ TEST_P(WatchEvent, D14_DuplicateQueuedEventsCoalesceWithoutLosingLast) {
   EXPECT_GE(received.size(), 1U);
   EXPECT_LE(received.size(), 2000U);
   EXPECT_EQ(client_.read(test_path()), "1999");
-  ASSERT_EQ(other.write(test_path(), "once more"), kOk);
+  ASSERT_EQ(other.write(test_path(), "final"), kOk);
   EXPECT_EQ(client_.take_event_paths().size(), 1U);
 }
 

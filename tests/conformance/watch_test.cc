@@ -1,4 +1,5 @@
-// Tests for WATCH, UNWATCH and RESET_WATCHES (B9 to B11).
+// Tests for WATCH, UNWATCH and RESET_WATCHES (B9 to B11). IDs in test names refer to
+// docs/internals/conformance.md.
 #include "tests/conformance/watcher_fixture.hh"
 
 namespace vxs::conformance {
@@ -86,8 +87,8 @@ TEST_P(Watch, B10_UnwatchValidatesArgumentsPathAndToken) {
 }
 
 TEST_P(Watch, B10_RelativeAndAbsolutePathsAreEquivalent) {
-  ASSERT_EQ(client_.watch("spelling", "t"), kOk);
-  EXPECT_EQ(client_.unwatch("/local/domain/0/spelling", "t"), kOk);
+  ASSERT_EQ(client_.watch("relative", "t"), kOk);
+  EXPECT_EQ(client_.unwatch("/local/domain/0/relative", "t"), kOk);
 }
 
 TEST_P(Watch, B10_K2_QueuedEventsStayQueued) {

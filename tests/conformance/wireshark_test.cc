@@ -87,10 +87,10 @@ void send_and_disconnect(VxenstoredProcess& daemon, const std::string& trace) {
   daemon.process().signal(SIGSTOP);
   {
     Client short_lived(daemon.socket_path());
-    short_lived.send({kRead, 1, 0, zstrings({"/unheard"})});
+    short_lived.send({kRead, 1, 0, zstrings({"/noreply"})});
   }
   daemon.process().signal(SIGCONT);
-  EXPECT_TRUE(eventually([&] { return contents(trace).find("/unheard") != std::string::npos; }));
+  EXPECT_TRUE(eventually([&] { return contents(trace).find("/noreply") != std::string::npos; }));
 }
 
 /// Extracts the filters from the table in docs/how-to/packet-trace.md.
@@ -150,7 +150,7 @@ TEST_F(Wireshark, DocumentedFiltersMatchExpectedMessages) {
   const std::string event = "0 event WATCH_EVENT " + data;
   Rows xl_rows = transaction_rows;
   xl_rows.insert(xl_rows.end(), {"0 request WATCH " + data, "0 reply WATCH " + data, event, event,
-                                 "0 request READ /unheard", "0 request CONTROL"});
+                                 "0 request READ /noreply", "0 request CONTROL"});
   // Client::watch() uses this round trip to wait for the initial event.
   xl_rows.insert(xl_rows.end(), {"0 request GET_DOMAIN_PATH", "0 reply GET_DOMAIN_PATH"});
   // The reply to `logfile` is sent after tracing has started.
@@ -172,7 +172,7 @@ TEST_F(Wireshark, DocumentedFiltersMatchExpectedMessages) {
       {R"(xenstore.kind == "reply" && xenstore.time > 0.01)",
        Contains("5 reply READ " + domain_path + "large")},
       {R"(xenstore.kind == "request" && !xenstore.reply_in)",
-       ElementsAre("0 request READ /unheard", "0 request CONTROL")},
+       ElementsAre("0 request READ /noreply", "0 request CONTROL")},
       {R"(xenstore.kind == "event" && xenstore.domid == 0)", ElementsAre(event, event)},
       {R"(xenstore.type == "WRITE" && xenstore.path matches "/vif/.*/state$" && xenstore.value == "4")",
        ElementsAre("5 request WRITE " + state)},

@@ -1,4 +1,5 @@
-// Entry points of the differential tests. See README.md for the design.
+// Entry points of the differential tests. See README.md for the design. IDs in test names,
+// such as G1, refer to docs/internals/conformance.md.
 
 #include <gtest/gtest.h>
 

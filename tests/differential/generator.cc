@@ -312,7 +312,7 @@ std::string Generator::control_payload() {
     case 3:
       return zstrings({"quota"});
     case 4:
-      return zstrings({"log", "sideways"});
+      return zstrings({"log", "nonsense"});
     case 5:
       return zstrings({"print"});
     case 6:

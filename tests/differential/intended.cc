@@ -1,3 +1,5 @@
+// Each entry in kIntendedDifferences, at the end of this file, has a predicate that recognises the
+// difference. "4.17" is C xenstored 4.17. IDs such as B9 refer to docs/internals/conformance.md.
 #include "tests/differential/intended.hh"
 
 #include <algorithm>
@@ -390,13 +392,15 @@ void set_same_permissions(Lockstep& pair, const Difference& d) {
 }
 
 constexpr std::array<IntendedDifference, 28> kIntended{{
-    {"B9", "WATCH with a depth: 4.17 returns EINVAL; vxenstored accepts it (feature 4)",
+    {"B9", "WATCH with a depth: 4.17 returns EINVAL; vxenstored accepts it (feature bit 0x4)",
      depth_watch, unwatch},
     {"C5", "path of 2049 to 3072 bytes: 4.17 returns EINVAL; vxenstored allows it for dom0",
      long_path, unwatch},
     {"B18", "GET_DOMAIN_PATH with invalid domid: 4.17 uses atoi(); vxenstored returns EINVAL",
      domain_path_with_bad_domid, nullptr},
-    {"L18", "query or release with invalid domid: 4.17 uses atoi(); vxenstored returns EINVAL",
+    {"L18",
+     "IS_DOMAIN_INTRODUCED, RELEASE or RESUME with invalid domid: 4.17 uses atoi(); vxenstored "
+     "returns EINVAL",
      query_with_bad_domid, nullptr},
     {"B16", "SET_TARGET with invalid domid: 4.17 uses atoi(); vxenstored returns EINVAL",
      set_target_with_bad_domid, nullptr},

@@ -209,7 +209,7 @@ void Side::record_transaction_id(const Step& step, Observation& observation) {
   if (step.kind != Kind::kStart || observation.reply.is_error()) return;
   transaction_ids_[step.client][static_cast<size_t>(step.slot)] =
       static_cast<uint32_t>(std::strtoul(observation.reply.payload.c_str(), nullptr, 10));
-  observation.reply.payload = "an id";
+  observation.reply.payload = "<id>";
 }
 
 void Side::normalise_generation(const Step& step, Observation& observation) {

@@ -127,7 +127,7 @@ class Comparison {
     expected_events_ = {};
     if (step.kind == Kind::kStart) {
       slot->emplace(head_);
-      return {support::kTransactionStart, 0, 0, "an id"};
+      return {support::kTransactionStart, 0, 0, "<id>"};
     }
     if (step.kind == Kind::kEnd) return end(step, *slot);
     if (slot != nullptr) return (*slot)->execute(step.type, step.payload);
