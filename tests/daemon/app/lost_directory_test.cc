@@ -164,7 +164,7 @@ TEST_P(LostDirectory, ShutdownLeavesFilesOfNewOwnerUntouched) {
 
 INSTANTIATE_TEST_SUITE_P(Journal, LostDirectory,
                          testing::Values(JournalSetup{"Mapped", "/dev/shm", "process"},
-                                         JournalSetup{"Written", "/tmp", "process"},
+                                         JournalSetup{"File", "/tmp", "process"},
                                          JournalSetup{"Disk", "/tmp", "disk"}),
                          [](const auto& info) { return info.param.name; });
 
