@@ -22,7 +22,7 @@ constexpr Seq kFirstSeq = 100;
 constexpr std::uint16_t kType = 1;
 
 enum : unsigned {
-  kWrittenFlag = 1,
+  kWrittenFlag = 1,  // a segment written in batches with pwrite(), instead of a mapped one
   kSameBootFlag = 2,
   kDiskFlag = 4,
   kFaultFlag = 8,

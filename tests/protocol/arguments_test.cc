@@ -1,3 +1,7 @@
+// Tests the parsing of request arguments.
+//
+// Ids such as B0 in test names refer to docs/internals/conformance.md.
+
 #include "protocol/arguments.hh"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,7 @@
+// Tests the parsing of CONTROL requests.
+//
+// Ids such as H1 in test names refer to docs/internals/conformance.md.
+
 #include "protocol/control_arguments.hh"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,5 @@
+// Tests the masking of credentials in node values.
+
 #include "protocol/credentials.hh"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,5 @@
+// Tests the escaping of arbitrary bytes as printable text.
+
 #include "protocol/escape.hh"
 
 #include <gtest/gtest.h>

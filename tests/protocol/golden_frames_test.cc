@@ -2,6 +2,8 @@
 // golden/<name>.bin holds one exchange and golden/<name>.txt shows the same exchange as text. Set
 // VXS_ACCEPT=1 to regenerate both files, and review the diff before committing. The files are
 // little-endian, like all platforms that Xen currently supports.
+//
+// Ids such as A5 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include <algorithm>

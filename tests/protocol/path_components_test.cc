@@ -1,3 +1,7 @@
+// Tests the helpers that split paths into components.
+//
+// Ids such as D19 in test names refer to docs/internals/conformance.md.
+
 #include <gtest/gtest.h>
 
 #include <string>

@@ -1,3 +1,5 @@
+// Tests the validation and matching of path patterns.
+
 #include "protocol/path_glob.hh"
 
 #include <gtest/gtest.h>

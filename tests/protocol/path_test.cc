@@ -1,3 +1,7 @@
+// Tests path validation and canonicalisation.
+//
+// Ids such as C1 in test names refer to docs/internals/conformance.md.
+
 #include "protocol/path.hh"
 
 #include <gtest/gtest.h>

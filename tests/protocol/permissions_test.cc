@@ -1,3 +1,7 @@
+// Tests the parsing and printing of permission lists.
+//
+// Ids such as B7 in test names refer to docs/internals/conformance.md.
+
 #include "protocol/permissions.hh"
 
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
-// A simple reference implementation of the path rules (conformance C1 to C5), used to verify the
-// optimised implementation in protocol/path.cc.
+// A simple reference implementation of the path rules (C1 to C5 in docs/internals/conformance.md),
+// used to verify the optimised implementation in protocol/path.cc.
 #pragma once
 
 #include <string>

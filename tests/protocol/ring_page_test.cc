@@ -1,3 +1,7 @@
+// Tests access to the ring page that a guest shares with the daemon.
+//
+// Ids such as A15 in test names refer to docs/internals/conformance.md.
+
 #include "protocol/ring_page.hh"
 
 #include <gtest/gtest.h>

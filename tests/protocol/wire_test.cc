@@ -1,3 +1,7 @@
+// Tests the encoding and decoding of message frames.
+//
+// Ids such as A5 in test names refer to docs/internals/conformance.md.
+
 #include "protocol/wire.hh"
 
 #include <gtest/gtest.h>

@@ -175,10 +175,10 @@ TEST_F(BranchLogTest, ReturnsOnlyOpenTransactions) {
   const auto add = [&](const BranchLogEntry& entry) { bytes += encoded(entry); };
   add({.tx_id = 3, .kind = Kind::kStarted});
   add({.tx_id = 2, .kind = Kind::kStarted});
-  add(write_entry(2, "/of2", "x"));
-  add(write_entry(3, "/of3", "x"));
+  add(write_entry(2, "/tx2", "x"));
+  add(write_entry(3, "/tx3", "x"));
   add({.tx_id = 9, .kind = Kind::kStarted});
-  add(write_entry(2, "/of2/again", "x"));
+  add(write_entry(2, "/tx2/child", "x"));
   add({.tx_id = 3, .kind = Kind::kEnded});
   add({.tx_id = 3, .kind = Kind::kStarted});
   const auto open = read_branch_log(bytes, table_);
@@ -186,7 +186,7 @@ TEST_F(BranchLogTest, ReturnsOnlyOpenTransactions) {
   ASSERT_EQ(open->size(), 3U);
   EXPECT_EQ((*open)[0].id, 2U);
   ASSERT_EQ((*open)[0].entries.size(), 2U);
-  EXPECT_EQ((*open)[0].entries[1].operation.path, "/of2/again");
+  EXPECT_EQ((*open)[0].entries[1].operation.path, "/tx2/child");
   EXPECT_EQ((*open)[1].id, 9U);
   EXPECT_TRUE((*open)[1].entries.empty());
   EXPECT_EQ((*open)[2].id, 3U);
@@ -230,7 +230,7 @@ TEST_F(BranchLogTest, RejectsInvalidFields) {
   EXPECT_NE(error_with_byte(10, 7), "no error") << "SET_PERMS without permissions";
   EXPECT_NE(error_with_byte(11, 1), "no error");
   EXPECT_NE(error_with_byte(12, 5), "no error") << "an ancestor longer than the path";
-  EXPECT_NE(error_with_byte(14, 1), "no error") << "a WRITE with a names capacity";
+  EXPECT_NE(error_with_byte(14, 1), "no error") << "a WRITE with a non-zero names_capacity";
   EXPECT_NE(error_with_byte(24, 1), "no error");
   EXPECT_NE(error_with_byte(32, 3), "no error");
   EXPECT_NE(error_with_byte(35, 17), "no error");

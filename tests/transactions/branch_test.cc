@@ -1,3 +1,7 @@
+// Tests transactions: isolation, merging, conflicts, rebasing and snapshot limits.
+//
+// Ids such as E5 in test names refer to docs/internals/conformance.md.
+
 #include "transactions/branch.hh"
 
 #include <gtest/gtest.h>
@@ -106,7 +110,7 @@ TEST_F(BranchTest, Transaction_E5_StaleReadConflictsAndReportsCause) {
   EXPECT_EQ(head_.tree().find("/b"), nullptr);
 }
 
-TEST_F(BranchTest, Transaction_Design4_ConflictIsNotAttributedToLaterUnrelatedCommit) {
+TEST_F(BranchTest, Transaction_ConflictIsNotAttributedToLaterUnrelatedCommit) {
   run_outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});
   (void)run_in(branch, OperationKind::kRead, "/a");
@@ -120,7 +124,7 @@ TEST_F(BranchTest, Transaction_Design4_ConflictIsNotAttributedToLaterUnrelatedCo
 }
 
 // Regression test: every node on a newly created path used a slot in RecentChanges, so 17 long
-// paths evicted all other entries.
+// paths evicted all other entries, and a conflict could no longer be attributed to its cause.
 TEST_F(BranchTest, Bug_E13_LongPathsDoNotEvictConflictCause) {
   run_outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});
@@ -137,7 +141,7 @@ TEST_F(BranchTest, Bug_E13_LongPathsDoNotEvictConflictCause) {
   EXPECT_EQ(last_decision_.conflict->blocking_domid, 5);
 }
 
-TEST_F(BranchTest, Transaction_Design4_ConflictIsAttributedToCreatorOfImplicitNodes) {
+TEST_F(BranchTest, Transaction_ConflictIsAttributedToCreatorOfImplicitNodes) {
   run_outside(OperationKind::kMkdir, "/a");
   using K = OperationKind;
   for (const auto& [kind, path] :
@@ -158,7 +162,7 @@ TEST_F(BranchTest, Transaction_Design4_ConflictIsAttributedToCreatorOfImplicitNo
   }
 }
 
-TEST_F(BranchTest, Transaction_Design4_MergesConcurrentlyCreatedSiblings) {
+TEST_F(BranchTest, Transaction_MergesConcurrentlyCreatedSiblings) {
   run_outside(OperationKind::kMkdir, "/p");
   Branch first(1, head_, Caller{});
   Branch second(2, head_, Caller{});
@@ -170,7 +174,7 @@ TEST_F(BranchTest, Transaction_Design4_MergesConcurrentlyCreatedSiblings) {
   EXPECT_EQ(head_.tree().find("/p")->child_count(), 2U);
 }
 
-TEST_F(BranchTest, Transaction_Design4_ConcurrentWriteOfSameValueDoesNotConflict) {
+TEST_F(BranchTest, Transaction_ConcurrentWriteOfSameValueDoesNotConflict) {
   run_outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});
   (void)run_in(branch, OperationKind::kRead, "/a");
@@ -179,7 +183,7 @@ TEST_F(BranchTest, Transaction_Design4_ConcurrentWriteOfSameValueDoesNotConflict
   EXPECT_EQ(end_transaction(branch), Decision::Kind::kCommit);
 }
 
-TEST_F(BranchTest, Transaction_Design4_RevertedConcurrentWriteDoesNotConflict) {
+TEST_F(BranchTest, Transaction_RevertedConcurrentWriteDoesNotConflict) {
   run_outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});
   (void)run_in(branch, OperationKind::kRead, "/a");
@@ -189,7 +193,7 @@ TEST_F(BranchTest, Transaction_Design4_RevertedConcurrentWriteDoesNotConflict) {
   EXPECT_EQ(end_transaction(branch), Decision::Kind::kCommit);
 }
 
-TEST_F(BranchTest, Transaction_Design4_ReadOnlyTransactionNeverConflicts) {
+TEST_F(BranchTest, Transaction_ReadOnlyTransactionNeverConflicts) {
   run_outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});
   EXPECT_EQ(run_in(branch, OperationKind::kRead, "/a"), "1");
@@ -205,7 +209,7 @@ TEST_F(BranchTest, Transaction_E11_FailedRequestDoesNotPoisonTransaction) {
   EXPECT_EQ(end_transaction(branch), Decision::Kind::kCommit);
 }
 
-TEST_F(BranchTest, Transaction_Design4_FailedReadCanCauseConflict) {
+TEST_F(BranchTest, Transaction_FailedReadCanCauseConflict) {
   Branch branch(1, head_, Caller{});
   EXPECT_EQ(run_in(branch, OperationKind::kRead, "/a"), "ENOENT");
   (void)run_in(branch, OperationKind::kWrite, "/b");
@@ -214,8 +218,8 @@ TEST_F(BranchTest, Transaction_Design4_FailedReadCanCauseConflict) {
   EXPECT_EQ(last_decision_.conflict->path, "/a");
 }
 
-// Regression test for a bug found by the oracle. The removed node is identical in the base and the
-// head, but the permissions that the recreated node inherits differ.
+// Regression test for a bug found by oracle_test.cc. The removed node is identical in the base and
+// the head, but the permissions that the recreated node inherits differ.
 TEST_F(BranchTest, Bug_RecreatedNodeInheritsPermissionsFromHead) {
   run_outside(OperationKind::kWrite, "/c/d");
   Branch branch(1, head_, Caller{});
@@ -232,7 +236,7 @@ TEST_F(BranchTest, Bug_RecreatedNodeInheritsPermissionsFromHead) {
   EXPECT_EQ(head_.tree().find("/c/d")->perms()->owner(), 5);
 }
 
-TEST_F(BranchTest, Rebase_Design4_DoomedBranchFailsEvenIfChangeIsReverted) {
+TEST_F(BranchTest, Rebase_DoomedBranchFailsEvenIfChangeIsReverted) {
   run_outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});
   (void)run_in(branch, OperationKind::kRead, "/a");
@@ -245,7 +249,7 @@ TEST_F(BranchTest, Rebase_Design4_DoomedBranchFailsEvenIfChangeIsReverted) {
   EXPECT_EQ(last_decision_.conflict->path, "/a");
 }
 
-TEST_F(BranchTest, Snapshots_Design4_MemoryIsBoundedWithThousandOpenTransactions) {
+TEST_F(BranchTest, Snapshots_MemoryIsBoundedWithThousandOpenTransactions) {
   constexpr int kNodes = 2000;
   constexpr std::size_t kLimit = 1U << 20;
   for (int i = 0; i < kNodes; ++i) {
@@ -281,7 +285,7 @@ TEST_F(BranchTest, Snapshots_Design4_MemoryIsBoundedWithThousandOpenTransactions
   EXPECT_EQ(head_.snapshot_bytes(), 0U);
 }
 
-TEST_F(BranchTest, Snapshots_Design4_NumberOfBasesIsBounded) {
+TEST_F(BranchTest, Snapshots_NumberOfBasesIsBounded) {
   SnapshotLimits limits;
   limits.bases = 4;
   BranchSet set(limits);
@@ -295,7 +299,7 @@ TEST_F(BranchTest, Snapshots_Design4_NumberOfBasesIsBounded) {
   }
 }
 
-TEST_F(BranchTest, Snapshots_Design4_OldBranchIsRebasedTransparently) {
+TEST_F(BranchTest, Snapshots_OldBranchIsRebasedTransparently) {
   BranchSet set(SnapshotLimits{});
   run_outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});

@@ -1,5 +1,7 @@
 // Tests quota enforcement for a guest's requests and transactions, both at and just above each
 // limit.
+//
+// Ids such as G2 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include <memory>
@@ -113,15 +115,15 @@ TEST_F(LimitsTest, Nodes_G2_LimitIsInclusiveAndExcessIsEnospc) {
 
 TEST_F(LimitsTest, Nodes_G4_TransferredNodesCountButBlockOnlyCreation) {
   limits_.max_nodes = 2;
-  as_dom0(kWrite, "/gift1");
-  as_dom0(kWrite, "/gift2");
-  set_owner("/gift1", kGuest);
-  set_owner("/gift2", kGuest);
+  as_dom0(kWrite, "/node1");
+  as_dom0(kWrite, "/node2");
+  set_owner("/node1", kGuest);
+  set_owner("/node2", kGuest);
   EXPECT_EQ(usage_.totals_for(kGuest).nodes, 3);
   EXPECT_EQ(as_guest(kWrite, "/g/a"), Error::kNospc);
-  EXPECT_EQ(as_guest(kWrite, "/gift1", "v"), std::nullopt);
-  EXPECT_EQ(as_guest(kRm, "/gift1"), std::nullopt);
-  EXPECT_EQ(as_guest(kRm, "/gift2"), std::nullopt);
+  EXPECT_EQ(as_guest(kWrite, "/node1", "v"), std::nullopt);
+  EXPECT_EQ(as_guest(kRm, "/node1"), std::nullopt);
+  EXPECT_EQ(as_guest(kRm, "/node2"), std::nullopt);
   EXPECT_EQ(as_guest(kWrite, "/g/a"), std::nullopt);
   expect_usage_matches_recount();
 }
@@ -134,7 +136,7 @@ TEST_F(LimitsTest, NodeSize_G2_G3_LimitIsInclusive) {
 }
 
 TEST_F(LimitsTest, NodeSize_G3_ChildNamesCountTowardsParent) {
-  limits_.max_node_size = 64;  // 16 + 8 bytes of overhead leave 40 bytes for names
+  limits_.max_node_size = 64;  // the header (16) and one permission (8) leave 40 bytes for names
   for (char name = 'a'; name < 'a' + 20; ++name) {
     EXPECT_EQ(as_guest(kWrite, "/g/" + std::string(1, name)), std::nullopt);
   }
@@ -276,7 +278,7 @@ TEST_F(LimitsTest, Transaction_B13_MergeChecksAndCountsEachImplicitNodeOnce) {
   Branch too_many(3, head_, guest_);
   EXPECT_TRUE(run_in(too_many, kWrite, "/g/e/f/h").ok);
   as_dom0(kWrite, "/elsewhere");
-  EXPECT_EQ(decide(too_many).kind, Decision::Kind::kCommit);  // fits without the other two
+  EXPECT_EQ(decide(too_many).kind, Decision::Kind::kCommit);  // the others are not committed yet
   const Decision decision = decide(fits);
   ASSERT_EQ(decision.kind, Decision::Kind::kCommit);
   fits.release_trees();
@@ -307,12 +309,12 @@ TEST_F(LimitsTest, Transaction_DeniedRequestHasNoEffectAndCausesNoConflict) {
 }
 
 TEST_F(LimitsTest, Transaction_ConflictTakesPrecedenceOverQuota) {
-  as_dom0(kWrite, "/g/seen", "1");
-  set_owner("/g/seen", kGuest);
+  as_dom0(kWrite, "/g/read", "1");
+  set_owner("/g/read", kGuest);
   Branch branch(1, head_, guest_);
-  EXPECT_TRUE(run_in(branch, kRead, "/g/seen").ok);
+  EXPECT_TRUE(run_in(branch, kRead, "/g/read").ok);
   EXPECT_TRUE(run_in(branch, kWrite, "/g/a").ok);
-  as_dom0(kWrite, "/g/seen", "2");
+  as_dom0(kWrite, "/g/read", "2");
   limits_.max_nodes = 1;
   EXPECT_EQ(decide(branch).kind, Decision::Kind::kConflict);
 }
@@ -350,21 +352,21 @@ TEST_F(LimitsTest, Transaction_RebasePreservesPendingNodeCount) {
 // not the caller.
 TEST_F(LimitsTest, Bug_G6_CommitChecksMemoryQuotaOfOtherOwners) {
   const std::string value(100, 'x');
-  as_dom0(kWrite, "/theirs", "short");
+  as_dom0(kWrite, "/shared", "short");
   ASSERT_TRUE(
-      as_dom0(OperationKind::kSetPerms, "/theirs", {},
+      as_dom0(OperationKind::kSetPerms, "/shared", {},
               intern_perms({PermEntry{6, Access::kNone, 1}, PermEntry{5, Access::kBoth, 7}}))
           .ok);
   limits_.exhausted_owner = Owner{6, 1};
-  EXPECT_EQ(as_guest(kWrite, "/theirs", value), Error::kNomem);
+  EXPECT_EQ(as_guest(kWrite, "/shared", value), Error::kNomem);
   const int before = limits_.exceeded_count;
   Branch direct(1, head_, guest_);
   Branch merged(2, head_, guest_);
   Branch shrinking(3, head_, guest_);
-  EXPECT_TRUE(run_in(direct, kWrite, "/theirs", value).ok);
-  EXPECT_TRUE(run_in(merged, kWrite, "/theirs", value).ok);
-  EXPECT_TRUE(run_in(shrinking, kWrite, "/theirs", value).ok);
-  EXPECT_TRUE(run_in(shrinking, kWrite, "/theirs", "s").ok);
+  EXPECT_TRUE(run_in(direct, kWrite, "/shared", value).ok);
+  EXPECT_TRUE(run_in(merged, kWrite, "/shared", value).ok);
+  EXPECT_TRUE(run_in(shrinking, kWrite, "/shared", value).ok);
+  EXPECT_TRUE(run_in(shrinking, kWrite, "/shared", "s").ok);
   EXPECT_EQ(decide(shrinking).kind, Decision::Kind::kCommit)
       << "shrinking a value is always allowed (G4)";
   EXPECT_EQ(decide(direct).kind, Decision::Kind::kRefused);

@@ -1,3 +1,7 @@
+// Tests the evaluation of single requests outside a transaction.
+//
+// Ids such as B2 in test names refer to docs/internals/conformance.md.
+
 #include "transactions/operation.hh"
 
 #include <gtest/gtest.h>

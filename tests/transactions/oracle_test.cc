@@ -187,7 +187,7 @@ constexpr std::size_t kSteps = 100'000;
 constexpr std::size_t kSteps = 1'000'000;
 #endif
 
-TEST(Oracle, Transactions_Design4_CommitsIfAndOnlyIfReplayGivesSameReplies) {
+TEST(Oracle, Transactions_CommitsIfAndOnlyIfReplayGivesSameReplies) {
   const char* text = std::getenv("VXS_ORACLE_STEPS");
   const std::size_t steps = text != nullptr ? std::strtoull(text, nullptr, 10) : kSteps;
   const auto cases = static_cast<int>(steps / kMeanSteps);

@@ -24,7 +24,7 @@ inline std::string encoded(const BranchLogEntry& entry) {
   return bytes;
 }
 
-/// Returns the encoded start entry for transaction kId, with which every log begins.
+/// Returns the encoded start entry for transaction kTxId, with which every log begins.
 inline std::string start_entry() {
   return encoded({.tx_id = kId, .kind = BranchLogEntry::Kind::kStarted});
 }

@@ -162,7 +162,8 @@ class BranchPair {
   FakeLimits original_limits_, resumed_limits_;
   std::unique_ptr<Branch> original_;
   std::unique_ptr<Branch> resumed_;
-  /// the original was doomed before a restart, so the conflict causes may differ
+  /// True if the original branch was doomed before a restart. The two branches may then report
+  /// different causes for the conflict.
   bool doomed_before_restart_ = false;
   std::string log_;
   std::string scratch_;

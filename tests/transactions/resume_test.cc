@@ -1,6 +1,8 @@
 // Tests Branch::resume(). A branch that is resumed from its log on a later head must behave as if
 // it had stayed open and been rebased onto that head. resume_property_test.cc checks the same
 // property on random histories.
+//
+// Ids such as B6 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -115,19 +117,19 @@ TEST_F(ResumeTest, RestoresReadsAndWritesAndCommits) {
   start_transaction({});
   EXPECT_EQ(format_reply(run_in(kRead, "/a")), "=old");
   EXPECT_TRUE(run_in(kWrite, "/a", "new").ok);
-  EXPECT_TRUE(run_in(kWrite, "/b/c", "made").ok);
+  EXPECT_TRUE(run_in(kWrite, "/b/c", "val1").ok);
   run_outside(kWrite, "/elsewhere", "x");
   restart();
   EXPECT_FALSE(branch_->doomed());
   EXPECT_EQ(branch_->base_seq(), head_->seq());
   EXPECT_EQ(branch_->id(), kId);
   EXPECT_EQ(format_reply(run_in(kRead, "/a")), "=new");
-  EXPECT_TRUE(run_in(kWrite, "/b/d", "more").ok);
+  EXPECT_TRUE(run_in(kWrite, "/b/d", "val2").ok);
   restart();
   EXPECT_EQ(end_transaction().kind, Decision::Kind::kCommit);
   EXPECT_EQ(value("/a"), "new");
-  EXPECT_EQ(value("/b/c"), "made");
-  EXPECT_EQ(value("/b/d"), "more");
+  EXPECT_EQ(value("/b/c"), "val1");
+  EXPECT_EQ(value("/b/d"), "val2");
 }
 
 TEST_F(ResumeTest, RestoresEmptyTransaction) {
@@ -153,7 +155,7 @@ TEST_F(ResumeTest, ChangedReplyDoomsBranchAndReportsFirstMismatch) {
   // The branch now sees the head with its own writes applied.
   EXPECT_EQ(format_reply(run_in(kRead, "/a")), "=2");
   EXPECT_EQ(format_reply(run_in(kRead, "/mine")), "=m");
-  EXPECT_TRUE(run_in(kWrite, "/mine/too", "t").ok);
+  EXPECT_TRUE(run_in(kWrite, "/mine/sub", "t").ok);
   const Decision decision = end_transaction();
   ASSERT_EQ(decision.kind, Decision::Kind::kConflict);
   EXPECT_EQ(decision.conflict->path, "/a");

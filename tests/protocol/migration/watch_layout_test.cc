@@ -1,4 +1,6 @@
-// Tests detection of the three WATCH_DATA_EXTENDED layouts (conformance H11).
+// Tests detection of the three WATCH_DATA_EXTENDED layouts.
+//
+// Ids such as H11 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
@@ -31,7 +33,7 @@ std::string make_record(const WatchFields& watch, WatchLayout layout) {
                                                                     : 10;
   std::string out;
   append(out, static_cast<std::uint32_t>(RecordType::kWatchExtended));
-  // C xenstored 4.22 declares 12 bytes before the path but writes only 8.
+  // C xenstored 4.22 counts 12 bytes before the path in the record length, but writes only 8.
   const std::size_t declared_offset = layout == WatchLayout::kWithoutDepth ? 12 : offset;
   append(out, static_cast<std::uint32_t>(padded(declared_offset + string_bytes)));
   append(out, std::uint32_t{1});
@@ -51,7 +53,7 @@ std::string make_stream(const WatchFields& watch, WatchLayout layout) {
   StreamWriter writer(out, Version::k2);
   EXPECT_TRUE(writer.put(Connection{.id = 1, .spec = SocketSpec{.fd = 3}}));
   out += make_record(watch, layout);
-  EXPECT_TRUE(writer.put(Watch{.connection = 1, .path = "/behind", .token = "b"}));
+  EXPECT_TRUE(writer.put(Watch{.connection = 1, .path = "/second", .token = "b"}));
   EXPECT_TRUE(writer.put(End{}));
   return out;
 }
@@ -69,7 +71,7 @@ void expect_round_trip(const WatchFields& watch, WatchLayout layout) {
   RC_ASSERT(watches[0].layout == layout);
   const bool has_depth = layout != WatchLayout::kWithoutDepth && watch.depth != kUnlimitedDepth;
   RC_ASSERT(watches[0].depth == (has_depth ? std::optional(watch.depth) : std::nullopt));
-  RC_ASSERT(watches[1].path == "/behind");
+  RC_ASSERT(watches[1].path == "/second");
 }
 
 /// Generates mostly short watches, for which the layouts are the hardest to distinguish.

@@ -18,7 +18,7 @@
 #include <xenstore.h>
 
 // The volume is limited on purpose. The backends' requests wait behind the backlog, and with five
-// times the padding libxl's 10 s timeout for a backend can expire even with the C daemon.
+// times the padding libxl's 10 s timeout for a backend can expire even with C xenstored.
 enum { kTransactions = 10, kWrites = 100, kPadding = 200 };
 enum { kPollUs = 200000, kCommitIntervalUs = 750000 };
 
@@ -80,7 +80,7 @@ int main(int argc, char** argv) {
     while (control_is("ready")) usleep(kPollUs);
     for (int slot = 0; slot < kTransactions; ++slot) {
       require(xs_transaction_end(xs, transactions[slot], false), "commit a transaction");
-      require(xs_rm(xs, XBT_NULL, subtree(slot)), "remove a subtree");  // for the node quota
+      require(xs_rm(xs, XBT_NULL, subtree(slot)), "remove a subtree");  // stay within the quota
       char text[16];
       snprintf(text, sizeof text, "%u", ++commits);
       write_node(XBT_NULL, counter, text);

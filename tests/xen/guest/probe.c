@@ -100,7 +100,7 @@ static void test_transactions(struct xs_handle* xs) {
 
   t = xs_transaction_start(xs);
   bool read_ok = has_value(xs, t, "data/probe/t", "inside");
-  write_node(xs, XBT_NULL, "data/probe/t", "changed meanwhile");
+  write_node(xs, XBT_NULL, "data/probe/t", "concurrent change");
   write_node(xs, t, "data/probe/derived", "from inside");
   errno = 0;
   bool conflicted = !xs_transaction_end(xs, t, false) && errno == EAGAIN;

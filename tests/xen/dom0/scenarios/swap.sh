@@ -2,10 +2,10 @@
 # xenstored, or vice versa, and a second live update switches back. No client is notified or
 # restarted.
 # checks: guest
-# checks: forward forward-same-process forward-same-store forward-port-kept
+# checks: forward forward-same-process forward-same-store forward-same-ports
 # checks: forward-request-completed forward-old-watch forward-guest-replies forward-kernel-ring
 # checks: forward-xl-list forward-console-daemon forward-disk-attached forward-new-guest
-# checks: forward-new-guest-gone back back-same-process back-same-store back-port-kept
+# checks: forward-new-guest-gone back back-same-process back-same-store back-same-ports
 # checks: back-request-completed back-old-watch back-guest-replies back-kernel-ring back-xl-list
 # checks: back-console-daemon back-disk-attached back-new-guest back-new-guest-gone
 # checks: old-guest-shut-down old-guest-gone
@@ -40,7 +40,7 @@ swap() {
   check "$1-same-process" [ "$(daemon_pid)" = "$pid" ]
   check "$1-same-store" nodes_unchanged "$id" /tmp/before
   event_channels "$id"
-  check "$1-port-kept" [ "${ports:-none}" = "$(event_channels "$id")" ]
+  check "$1-same-ports" [ "${ports:-none}" = "$(event_channels "$id")" ]
   check "$1-request-completed" within 30 guest_wrote "$3"
   xs write "$(domain_path "$id")/data/old" "$3"
   check "$1-old-watch" wait "$watcher"
