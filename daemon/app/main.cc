@@ -23,7 +23,6 @@
 #include "daemon/app/host.hh"
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/listener.hh"
-#include "daemon/app/plural.hh"
 #include "daemon/app/reconfigure.hh"
 #include "daemon/app/saved_configuration.hh"
 #include "daemon/app/start_times.hh"
@@ -44,6 +43,7 @@
 #include "daemon/update/update_marker.hh"
 #include "daemon/xen/domain_list.hh"
 #include "store/crash_point.hh"
+#include "store/plural.hh"
 
 namespace {
 
@@ -180,9 +180,8 @@ void log_ready(daemon::Server& server, const config::Config& config) {
   const auto introduced =
       std::ranges::count_if(domains.ids(), [&](DomId domid) { return domains.introduced(domid); });
   spdlog::info("vxenstored {} ready: {}, {}, socket {}", daemon::kVersion,
-               daemon::plural(server.head().tree().node_count(), "node"),
-               daemon::plural(static_cast<std::uint64_t>(introduced), "domain"),
-               config.socket_path);
+               store::plural(server.head().tree().node_count(), "node"),
+               store::plural(static_cast<std::uint64_t>(introduced), "domain"), config.socket_path);
 }
 
 /// Starts and runs the daemon, and returns the exit status. Start-up errors are reported through
@@ -392,7 +391,7 @@ int abort_hot_swap(const swap::OxenstoredInvocation* oxenstored, std::string rea
   }
   spdlog::critical(
       "live update: {}. The previous daemon has exited and cannot be replaced. Its state is in {}; "
-      "load it with `vxs import`",
+      "move the journal directory and history.git aside, then load it with 'vxs import'",
       reason, oxenstored != nullptr ? swap::dump_path() : swap::stream_path());
   return 1;
 }
@@ -423,7 +422,7 @@ void queue_update_reply(swap::TakeoverResult& handover) {
 /// clients stay connected, so there is no socket to create and no process is waiting for READY.
 int take_over(int argc, char** argv, const config::Config& config,
               const swap::OxenstoredInvocation* oxenstored) {
-  VXS_CRASH_POINT("take-over-executed");
+  VXS_CRASH_POINT("takeover-executed");
   auto options = make_supervisor_options(argc, argv, config.daemonize);
   logging::start(config.daemonize ? logging::Target::kSyslog : logging::Target::kStandardError);
   daemon::set_log_level(config.log_level);
@@ -455,7 +454,7 @@ int take_over(int argc, char** argv, const config::Config& config,
     if (const auto removed = env->remove_file(handover->stream); !removed) {
       spdlog::warn("live update: {}", removed.error().what);
     }
-    VXS_CRASH_POINT("take-over-ended");
+    VXS_CRASH_POINT("takeover-ended");
   };
   const auto exit_status = supervisor::run(options);
   if (!exit_status) {

@@ -18,6 +18,7 @@
 #include "daemon/host/process/crash_record.hh"
 #include "daemon/host/process/signals.hh"
 #include "store/crash_point.hh"
+#include "store/plural.hh"
 
 namespace vxs::supervisor {
 namespace {
@@ -103,8 +104,8 @@ Supervisor::Supervisor(const Options& options, Binary binary, process::Descripto
   std::vector<KeptDescriptor> passed;
   manager_ = ServiceManager::from_environment(passed);
   if (!passed.empty()) {
-    spdlog::info("supervisor: restored {} descriptor{} from the service manager", passed.size(),
-                 passed.size() == 1 ? "" : "s");
+    spdlog::info("supervisor: restored {} from the service manager",
+                 store::plural(passed.size(), "descriptor"));
   }
   kept_.adopt_stored(std::move(passed));
   for (const auto& [name, fd] : options_.inherited) {
@@ -239,7 +240,7 @@ void Supervisor::handle(Message& message) {
     case MessageType::kHandover:
       handover_plan_ = message.fd ? read_handover_plan(message.fd.get()) : std::nullopt;
       handover_invalid_ = !handover_plan_;
-      VXS_CRASH_POINT("supervisor-hand-over-read");
+      VXS_CRASH_POINT("supervisor-handover-read");
       return;
     case MessageType::kReexec:
       reexec_channel_ = std::move(message.fd);
@@ -326,8 +327,8 @@ void Supervisor::handle_exit() {
   previous_status_ = status;
   spdlog::error(
       "supervisor: daemon (pid {}) exited unexpectedly ({}); clients stay connected ({} "
-      "descriptor{} kept); restarting{}",
-      pid, describe_status(status), kept_.all().size(), kept_.all().size() == 1 ? "" : "s",
+      "kept); restarting{}",
+      pid, describe_status(status), store::plural(kept_.all().size(), "descriptor"),
       backoff_ == 0ms ? std::string() : " in " + std::to_string(backoff_.count()) + " ms");
   schedule_restart();
 }

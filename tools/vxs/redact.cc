@@ -19,7 +19,7 @@ constexpr const char* kCompletionMessage =
     "Removed {0} from the history in {1}. New commits are redacted too.\n"
     "All commit IDs have changed. Existing clones still contain the old values: clone again.\n"
     "An archive also keeps them. New commits go to new branches there: delete the other branches\n"
-    "and refs/epochs in the archive, then run `git gc --prune=now`.\n"
+    "and refs/epochs in the archive, then run 'git gc --prune=now'.\n"
     "The live store, its journal and its checkpoints still contain the current values:\n"
     "change any secret that was exposed.\n";
 
@@ -41,7 +41,7 @@ reader::ReadResult<std::string> resolve_pattern(const Context& context, const st
 void show_progress(std::uint64_t done, std::uint64_t total, std::uint64_t& last_tenths) {
   const std::uint64_t tenths = 10 * done / std::max<std::uint64_t>(1, total);
   if (std::exchange(last_tenths, tenths) == tenths) return;
-  std::cerr << fmt::format("vxs: rewriting the history: {} of about {}\n", store::format_size(done),
+  std::cerr << fmt::format("rewriting the history: {} of about {}\n", store::format_size(done),
                            store::format_size(total));
 }
 
