@@ -49,6 +49,10 @@ process::StartResult<RecoveredState> Recovery::run() {
         "stop the daemon, move the journal directory and history.git aside, and run 'vxs import'",
         dump_file);
   }
+  if (report.fresh && !is_from_history_) {
+    spdlog::info("created a new store");
+    return std::move(state_);
+  }
   spdlog::info("recovered {} at #{} (checkpoint #{}, {} replayed, {} truncated)",
                store::plural(state_.head->tree().node_count(), "node"), report.last_seq,
                report.checkpoint_seq, store::plural(report.records_replayed, "record"),

@@ -7,6 +7,8 @@
 
 #include "replication/app/config_file.hh"
 
+#include "daemon/host/config/toml_limits.hh"
+
 namespace vxs::replication {
 namespace {
 
@@ -50,6 +52,8 @@ tl::expected<void, std::string> append_section(const toml::table& table, const s
 }  // namespace
 
 tl::expected<std::vector<ConfigValue>, std::string> parse_config_text(std::string_view text) {
+  if (config::has_too_many_dots(text))
+    return tl::unexpected(fmt::format("1: {}", config::kTooManyDots));
   const toml::parse_result document = toml::parse(text);
   if (!document) {
     const toml::parse_error& error = document.error();

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "daemon/host/config/settings.hh"
+#include "daemon/host/config/toml_limits.hh"
 #include "daemon/host/config/values.hh"
 #include "protocol/escape.hh"
 #include "protocol/path_glob.hh"
@@ -273,10 +274,19 @@ class ConfigReader {
 
 tl::expected<void, ConfigError> parse_text(const std::string& path, std::string_view text,
                                            Config& config) {
+  if (has_too_many_dots(text))
+    return tl::make_unexpected(ConfigError{path + ": " + std::string(kTooManyDots)});
   const toml::parse_result result = toml::parse(text, path);
   ConfigReader reader(path, config);
   if (!result) {
-    reader.fail(result.error().source(), std::string(result.error().description()));
+    std::string message(result.error().description());
+    // toml++ parses a bare word as a boolean, inf or nan if it starts like one.
+    for (const char* const symptom :
+         {"could not determine value type", "parsing boolean", "parsing floating-point"}) {
+      if (message.find(symptom) != std::string::npos)
+        message = "invalid value: expected a number, true, false or a string in quotes";
+    }
+    reader.fail(result.error().source(), message);
   } else {
     reader.read(result.table());
   }

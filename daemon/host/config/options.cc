@@ -26,10 +26,16 @@ constexpr const char* kCheckOption = "--check-config";
 
 using OnValue = std::function<void(const std::string&)>;
 
+/// Converts CLI11's "-Q,--quota" to "-Q/--quota".
+std::string display_names(std::string names) {
+  std::ranges::replace(names, ',', '/');
+  return names;
+}
+
 CLI::ValidationError invalid_value(const std::string& option, const std::string& value,
                                    std::string_view expected) {
-  return CLI::ValidationError("invalid value '" + value + "' for " + option + ": expected " +
-                              std::string(expected));
+  return CLI::ValidationError("invalid value '" + value + "' for " + display_names(option) +
+                              ": expected " + std::string(expected));
 }
 
 /// Adds an option with one argument. `on_value` runs as soon as the option is parsed, so that later
@@ -99,7 +105,8 @@ void add_named_quota_option(CLI::App& app, const char* names, const std::string&
     const auto quota = soft ? soft_quota_from_name(name) : quota_from_name(name);
     if (!quota || quota_info(*quota).soft != soft) {
       throw CLI::ValidationError("unknown " + std::string(soft ? "soft " : "") + "quota '" + name +
-                                 "' for " + names + ": expected one of " + quota_names(soft));
+                                 "' for " + display_names(names) + ": expected one of " +
+                                 quota_names(soft));
     }
     config.quotas[*quota] = value;
   });
@@ -228,7 +235,7 @@ void add_quota_options(CLI::App& app, Config& config) {
           config.update_timeout = std::chrono::seconds(value);
         } else {
           throw CLI::ValidationError("unknown timeout '" + name +
-                                     "' for -w,--timeout: expected watch-event or update");
+                                     "' for -w/--timeout: expected watch-event or update");
         }
       });
 }
@@ -278,6 +285,45 @@ EarlyExit usage_error(const std::string& text) {
       std::string(kProgram) + ": " + text + "\nTry '" + std::string(kProgram) + " --help'.\n", 1};
 }
 
+EarlyExit config_error(const std::string& text) {
+  return EarlyExit{std::string(kProgram) + ": " + text + "\nSee vxenstored.toml(5).\n", 1};
+}
+
+/// Rewords the messages of CLI11, which exposes the details of an error only as text.
+std::string describe_parse_error(const CLI::App& app, const CLI::ParseError& error) {
+  const std::string text = error.what();
+  if (error.get_name() == "ArgumentMismatch" && text.ends_with("missing")) {
+    return "option " + text.substr(0, text.find(':')) + " requires a value";
+  }
+  if (error.get_name() != "ExtrasError" || app.remaining().empty()) return text;
+  const std::string extra = app.remaining().front();
+  if (extra.starts_with('-')) return "unknown option '" + extra + "'";
+  return "unexpected argument '" + extra + "'" +
+         (extra.ends_with(".toml") ? "; did you mean '--config " + extra + "'?" : "");
+}
+
+/// Whether `path` or one of its ancestors exists and is not a directory.
+bool cannot_be_directory(const std::string& path) {
+  std::error_code error;
+  const auto status = std::filesystem::status(path, error);
+  return error == std::errc::not_a_directory ||
+         (std::filesystem::exists(status) && !std::filesystem::is_directory(status));
+}
+
+/// Returns the reason why a valid `config` cannot be used on this host, or "". No side effects.
+std::string find_startup_error(const Config& config) {
+  if (config.durability == store::Durability::kQuorum) {
+    return "cannot start with durability 'quorum': only vxenstored-replicate can set it";
+  }
+  for (const auto& [key, path] :
+       {std::pair("run-dir", config.run_dir), std::pair("state-dir", config.state_dir),
+        std::pair("journal-dir", config.journal_dir)}) {
+    if (cannot_be_directory(path))
+      return "invalid " + std::string(key) + " '" + path + "': not a directory";
+  }
+  return {};
+}
+
 /// The command line is parsed twice: first to find the configuration file, and then again to
 /// override the values from that file.
 class CommandLine {
@@ -314,7 +360,7 @@ class CommandLine {
     } catch (const CLI::CallForVersion& version) {
       return tl::make_unexpected(EarlyExit{std::string(version.what()) + "\n", 0});
     } catch (const CLI::ParseError& error) {
-      return tl::make_unexpected(usage_error(error.what()));
+      return tl::make_unexpected(usage_error(describe_parse_error(app_, error)));
     }
     return {};
   }
@@ -364,7 +410,7 @@ tl::expected<Config, EarlyExit> parse_config(int argc, const char* const* argv,
   CommandLine command_line(argc, argv);
   if (auto result = command_line.parse(); !result) return tl::make_unexpected(result.error());
   auto config = command_line.build_config(environment);
-  if (!config) return tl::make_unexpected(usage_error(config.error().text));
+  if (!config) return tl::make_unexpected(config_error(config.error().text));
   return *std::move(config);
 }
 
@@ -377,9 +423,15 @@ std::optional<EarlyExit> check_config(int argc, const char* const* argv,
   if (std::none_of(argv, argv + argc, is_check)) return std::nullopt;
   const auto config = parse_config(argc, argv, environment);
   if (!config) return config.error();
+  if (const std::string error = find_startup_error(*config); !error.empty())
+    return config_error(error);
   const std::string prefix = std::string(kProgram) + ": ";
   std::string text;
   for (const std::string& warning : config->warnings) text += prefix + "warning: " + warning + "\n";
+  for (const char* const table : {"[replication]", "[ha-store]", "[fleet]"}) {
+    if (('\n' + config->config_text).find('\n' + std::string(table)) == std::string::npos) continue;
+    text += prefix + "note: " + table + " was not checked; vxenstored-replicate validates it\n";
+  }
   text += prefix + "configuration is valid (" +
           (config->config_file.empty() ? "no configuration file" : config->config_file) + ")\n";
   return EarlyExit{text, 0};

@@ -147,6 +147,10 @@ tl::expected<Config, ConfigError> resolve(const Options& options,
     config.journal_max_bytes = default_journal_max_bytes(environment, config.journal_dir);
   }
   std::uint32_t& path = config.quotas[Quota::kPathMax];
+  if (path > kPathLimit) {
+    config.warnings.push_back("quota path-max is reduced from " + std::to_string(path) +
+                              " to its maximum, " + std::to_string(kPathLimit));
+  }
   path = path == 0 ? kPathLimit : std::min(path, kPathLimit);
   if (config.journal_dir == config.state_dir) {
     return tl::make_unexpected(ConfigError{"journal-dir and state-dir are both " +

@@ -1,6 +1,8 @@
 #include "daemon/host/config/values.hh"
 
+#include <algorithm>
 #include <array>
+#include <cctype>
 #include <charconv>
 
 #include "store/byte_size.hh"
@@ -59,7 +61,13 @@ std::optional<XenMode> parse_xen_mode(std::string_view text) noexcept {
   return find_value(kXenModes, text);
 }
 std::optional<LogLevel> parse_log_level(std::string_view text) noexcept {
-  return find_value(kLogLevels, text);
+  const auto matches = [text](std::string_view name) {
+    return std::ranges::equal(text, name, {}, [](unsigned char c) { return std::tolower(c); });
+  };
+  for (const auto& [name, level] : kLogLevels) {
+    if (matches(name)) return level;
+  }
+  return matches("warn") ? std::optional(LogLevel::kWarning) : std::nullopt;
 }
 std::optional<bool> parse_on_off(std::string_view text) noexcept {
   return find_value(kOnOff, text);

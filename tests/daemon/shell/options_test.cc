@@ -164,7 +164,7 @@ TEST_F(Options, I1_PathLimitIsCappedAndZeroMeansMaximum) {
 
 TEST_F(Options, I1_RejectsAndReportsInvalidValues) {
   EXPECT_THAT(parse_error({"-E", "many"}),
-              HasSubstr("invalid value 'many' for -E,--entry-nb: expected an integer"));
+              HasSubstr("invalid value 'many' for -E/--entry-nb: expected an integer"));
   EXPECT_THAT(parse_error({"-E", "-1"}), HasSubstr("'-1'"));
   EXPECT_THAT(parse_error({"-E", "2147483648"}), HasSubstr("2147483648"));
   EXPECT_THAT(parse_error({"-E", "1x"}), HasSubstr("'1x'"));
@@ -262,6 +262,14 @@ TEST_F(Options, CheckConfigReportsResult) {
   EXPECT_EQ(check({"--check-config"}).exit_code, 0);
   EXPECT_THAT(check({"--check-config", "-V"}).text, HasSubstr("warning: option -V,--verbose"));
   EXPECT_EQ(check({"--frobnicate", "--check-config"}).exit_code, 1);
+  EXPECT_EQ(check({"--check-config", "--durability=quorum"}).exit_code, 1);
+  EXPECT_THAT(check({"--check-config", "--state-dir=/etc/passwd"}).text,
+              HasSubstr("not a directory"));
+  EXPECT_THAT(check({"--check-config", "-M", "9999"}).text, HasSubstr("warning: quota path-max"));
+  EXPECT_THAT(
+      check({"--check-config", "--config", write_file("[replication]\nbogus = 1\n", "other.toml")})
+          .text,
+      HasSubstr("[replication] was not checked"));
   EXPECT_EQ(check({"--check-config", "--durability=quorum", "--xen=on"}).exit_code, 1);
   environment_.default_config_file = write_file("\nxen = 'maybe'\n");
   const EarlyExit invalid = check({"--check-config"});
@@ -280,6 +288,25 @@ TEST_F(Options, HelpAndVersionExitSuccessfully) {
   ASSERT_FALSE(version.has_value());
   EXPECT_EQ(version.error().exit_code, 0);
   EXPECT_THAT(version.error().text, ::testing::MatchesRegex("vxenstored [0-9.]+\n"));
+}
+
+TEST_F(Options, ParserErrorsAreReworded) {
+  EXPECT_THAT(parse_error({"--log-level"}), HasSubstr("option --log-level requires a value"));
+  EXPECT_THAT(parse_error({"-h"}), HasSubstr("unknown option '-h'"));
+  EXPECT_THAT(parse_error({"c.toml"}), HasSubstr("did you mean '--config c.toml'?"));
+  EXPECT_THAT(parse_error({"--config", write_file("durability = disk\n")}),
+              HasSubstr("a string in quotes\nSee vxenstored.toml(5)."));
+}
+
+TEST_F(Options, LogLevelIgnoresCaseAndAcceptsWarn) {
+  EXPECT_EQ(parse_valid({"--log-level", "DEBUG"}).log_level, LogLevel::kDebug);
+  EXPECT_EQ(parse_valid({"--log-level", "warn"}).log_level, LogLevel::kWarning);
+}
+
+TEST_F(Options, DeeplyDottedKeyIsAnError) {
+  std::string text;
+  for (int i = 0; i < 100'000; ++i) text += "a.";
+  EXPECT_THAT(parse_error({"--config", write_file(text + "a = 1")}), HasSubstr("too many dotted"));
 }
 
 }  // namespace
