@@ -22,7 +22,10 @@ ReadResult<Repository> Repository::open(const std::string& path) {
   result.library_ = std::make_unique<GitLibrary>();
   for (const char* const part : {"/HEAD", "/objects", "/refs"}) {
     if (::access((path + part).c_str(), R_OK) == 0) continue;
-    const char* const reason = std::strerror(errno);
+    const int error = errno;
+    const bool is_other_file =
+        (error == ENOENT || error == ENOTDIR) && ::access(path.c_str(), F_OK) == 0;
+    const char* const reason = is_other_file ? "not a bare Git repository" : std::strerror(error);
     return unreadable(fmt::format("cannot open the history repository {}: {}", path, reason));
   }
   // Open only the object database: opening the repository would make libgit2 read its

@@ -27,6 +27,15 @@ Seq read_last_seq(const Repository& repository, const ObjectId& head) {
   return file >> commit >> seq && commit == head.hex() ? seq : 0;
 }
 
+/// Fails if `seq` is beyond the end of the history.
+ReadResult<void> check_recorded(const Repository& repository, const ObjectId& head, Seq seq) {
+  const auto newest = read_commit_head(repository, head);
+  if (!newest) return tl::make_unexpected(newest.error());
+  const Seq last = std::max(newest->seq, read_last_seq(repository, head));
+  if (seq <= last) return {};
+  return not_found(fmt::format("cannot find #{}: the history ends at #{}", seq, last));
+}
+
 /// Returns the commit with the latest timestamp at or before `time_us`, or the null ID if there is
 /// none.
 ReadResult<ObjectId> find_time(const Repository& repository, const ObjectId& newest,
@@ -161,6 +170,13 @@ ReadResult<CommitHead> read_commit_head(const Repository& repository, const Obje
 ReadResult<ObjectId> resolve_revision(const Repository& repository, const Revision& revision) {
   if (revision.kind == Revision::Kind::kCommit) {
     const auto id = repository.expand(revision.commit);
+    // An age in days that is too large to parse is also a valid hexadecimal number.
+    const bool looks_like_age =
+        revision.commit.ends_with('d') &&
+        revision.commit.find_first_not_of("0123456789") == revision.commit.size() - 1;
+    if (!id && looks_like_age)
+      return read_error(id.error().kind,
+                        id.error().message + ", and it is too large for an age in days");
     if (!id) return id;
     const auto commit = repository.object(*id, GIT_OBJECT_COMMIT);
     if (!commit) return not_found(fmt::format("object {} is not a commit", revision.commit));
@@ -169,20 +185,26 @@ ReadResult<ObjectId> resolve_revision(const Repository& repository, const Revisi
   const auto head = repository.main_head();
   if (!head || revision.kind == Revision::Kind::kHead) return head;
   if (revision.kind == Revision::Kind::kSeq) {
-    const auto newest = read_commit_head(repository, *head);
-    if (!newest) return tl::make_unexpected(newest.error());
-    const Seq last = std::max(newest->seq, read_last_seq(repository, *head));
-    if (revision.seq > last) {
-      return not_found(fmt::format("cannot find #{}: the history ends at #{}", revision.seq, last));
-    }
+    if (const auto recorded = check_recorded(repository, *head, revision.seq); !recorded)
+      return tl::make_unexpected(recorded.error());
   }
   auto found = revision.kind == Revision::Kind::kTime ? find_time(repository, *head, revision.to_us)
                                                       : find_state(repository, *head, revision.seq);
   if (!found || !found->is_null()) return found;
   const auto oldest = find_oldest(repository, *head);
   if (!oldest) return tl::make_unexpected(oldest.error());
-  return not_found(fmt::format("revision is older than the history, which starts with #{} at {}",
-                               oldest->seq, format_local_time(oldest->time_us)));
+  const std::string name = revision.kind == Revision::Kind::kTime
+                               ? format_local_time(revision.from_us)
+                               : fmt::format("#{}", revision.seq);
+  return not_found(
+      fmt::format("cannot find {0}: revision is older than the history, which starts with #{1} at "
+                  "{2}; use {1} or a later revision",
+                  name, oldest->seq, format_local_time(oldest->time_us)));
+}
+
+ReadResult<CommitHead> oldest_commit(const Repository& repository) {
+  return repository.main_head().and_then(
+      [&](const ObjectId& head) { return find_oldest(repository, head); });
 }
 
 ReadResult<Revision> parse_revision(const Repository& repository, std::string_view text) {
@@ -191,7 +213,8 @@ ReadResult<Revision> parse_revision(const Repository& repository, std::string_vi
   if (!base || suffix == std::string_view::npos) return base;
   const auto steps = parse_ancestry(text.substr(suffix));
   if (!steps) {
-    return bad_request(fmt::format("invalid revision '{}': expected a number after ^ or ~", text));
+    return bad_request(fmt::format(
+        "invalid revision '{}': expected a number after ^ or ~, up to 4294967295", text));
   }
   const auto start = base->kind == Revision::Kind::kSeq ? find_seq(repository, base->seq)
                                                         : resolve_revision(repository, *base);
@@ -241,10 +264,10 @@ ReadResult<ObjectId> find_seq(const Repository& repository, Seq seq) {
   }
   if (!done) return tl::make_unexpected(done.error());
   if (found.is_null()) {
-    return not_found(
-        fmt::format("cannot find a commit for #{}: it is not in the history yet, has expired, or "
-                    "did not change any node",
-                    seq));
+    if (const auto recorded = check_recorded(repository, *head, seq); !recorded)
+      return tl::make_unexpected(recorded.error());
+    return not_found(fmt::format(
+        "cannot find a commit for #{}: it has expired or did not change any node", seq));
   }
   return found;
 }

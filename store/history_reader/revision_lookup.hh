@@ -47,4 +47,7 @@ namespace vxs::store::reader {
 /// kUnreadable.
 [[nodiscard]] ReadResult<ObjectId> find_seq(const Repository& repository, Seq seq);
 
+/// Returns the oldest commit of the history. Errors: kNotFound (empty history), kUnreadable.
+[[nodiscard]] ReadResult<CommitHead> oldest_commit(const Repository& repository);
+
 }  // namespace vxs::store::reader

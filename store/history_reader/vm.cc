@@ -64,9 +64,10 @@ struct VmSpec {
   }
 };
 
-std::optional<VmSpec> parse_vm_spec(std::string_view text) {
+/// Unless `allow_revision` is set, an "@" is part of the name.
+std::optional<VmSpec> parse_vm_spec(std::string_view text, bool allow_revision) {
   VmSpec spec;
-  if (const std::size_t at = text.find('@', 1); at != std::string_view::npos) {
+  if (const std::size_t at = text.find('@', 1); allow_revision && at != std::string_view::npos) {
     spec.revision = text.substr(at + 1);
     if (spec.revision.empty()) return std::nullopt;
     text = text.substr(0, at);
@@ -304,9 +305,11 @@ ReadResult<bool> instance_exists(const TreeView& tree, const DomainInstance& vm)
   return creation_seq(tree, vm.domid).map([&](Seq created) { return created == vm.from; });
 }
 
-ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId& now,
-                                   std::string_view text, bool search_history) {
-  const auto spec = parse_vm_spec(text);
+namespace {
+
+ReadResult<DomainInstance> find_by_spec(const Repository& repository, const ObjectId& now,
+                                        std::string_view text, const std::optional<VmSpec>& spec,
+                                        bool search_history) {
   if (!spec) {
     return bad_request(fmt::format(
         "invalid VM '{}': expected a name (web1), a domid (7, dom7), both ('web1 (dom7)', web1/7), "
@@ -346,6 +349,17 @@ ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId&
                     text));
   }
   return finder.with_end(**instance);
+}
+
+}  // namespace
+
+ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId& now,
+                                   std::string_view text, bool search_history) {
+  const auto vm = find_by_spec(repository, now, text, parse_vm_spec(text, true), search_history);
+  if (vm || text.find('@', 1) == std::string_view::npos) return vm;
+  const auto named =
+      find_by_spec(repository, now, text, parse_vm_spec(text, false), search_history);
+  return named ? named : vm;
 }
 
 const std::string& VmLabels::name(const HistoryCommit& commit, DomId domid) {

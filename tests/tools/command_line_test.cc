@@ -1,6 +1,9 @@
 // Tests of command-line parsing: help, usage errors, global options and exit codes.
 
 #include <gmock/gmock.h>
+#include <sys/wait.h>
+
+#include <cstdlib>
 
 #include "tests/tools/fixture.hh"
 
@@ -149,6 +152,53 @@ TEST_F(CommandLineTest, ReadsCloneWithoutStateDirectory) {
   ASSERT_EQ(std::system(("git clone -q --mirror " + repository_.path() + " " + clone).c_str()), 0);
   EXPECT_EQ(run_vxs({"--repository", clone, "log"}, {}).out, vxs({"log"}).out);
   EXPECT_EQ(run_vxs({"--repository", clone, "conflicts"}, {}).out, vxs({"conflicts"}).out);
+}
+
+TEST_F(CommandLineTest, RejectsValuesThatWouldBeIgnored) {
+  EXPECT_THAT(vxs({"log", "-n", "-1"}).err, HasSubstr("expected a non-negative integer"));
+  EXPECT_THAT(vxs({"log", "--since", ""}).err, HasSubstr("invalid value '' for --since"));
+  EXPECT_THAT(vxs({"--json", "version"}).err, HasSubstr("does not support --json"));
+  EXPECT_EQ(vxs({"--json", "metrics"}).exit_code, 2);
+}
+
+TEST_F(CommandLineTest, AcceptsAliases) {
+  EXPECT_EQ(vxs({"log", "-r"}).out, vxs({"log", "--reverse"}).out);
+  EXPECT_EQ(vxs({"log", "--author", "dom5"}).out, vxs({"log", "--by", "dom5"}).out);
+  EXPECT_THAT(vxs({"log", "--color"}).out, HasSubstr("\x1b[33m"));
+  EXPECT_THAT(vxs({"--color", "log"}).out, HasSubstr("\x1b[33m"));
+}
+
+TEST_F(CommandLineTest, FailsIfStandardOutputIsFull) {
+  for (const std::string command : {"log", "--help"}) {
+    const std::string line =
+        vxs_binary() + " --state-dir " + dir_.path() + ' ' + command + " >/dev/full 2>&1";
+    const int status = std::system(line.c_str());
+    EXPECT_EQ(WEXITSTATUS(status), 3) << command;
+  }
+}
+
+TEST_F(CommandLineTest, GrepRejectsOnlyDangerousPatterns) {
+  for (const std::string& pattern : std::vector<std::string>{
+           "(|)(\\1\\1)*", std::string(15000, '('), std::string(30, '(') + std::string(30, ')'),
+           "((a{255}){255}){255}", "a" + std::string(30, '+')}) {
+    EXPECT_THAT(vxs({"log", "--grep", pattern}).err, HasSubstr("invalid regular expression for"));
+  }
+  EXPECT_EQ(vxs({"log", "--grep", "([[:alpha:]\\1]{1,20}/)+example"}).exit_code, 0);
+}
+
+TEST_F(CommandLineTest, ErrorsNameTheCauseAndARemedy) {
+  EXPECT_THAT(vxs({"--repository", dir_.path(), "log"}).err,
+              HasSubstr("not a bare Git repository"));
+  EXPECT_THAT(vxs({"show", "9999"}).err, HasSubstr("the history ends at #11"));
+  EXPECT_THAT(vxs({"at", "2001-01-01", "ls", "/"}).err, HasSubstr("use 1 or a later revision"));
+  EXPECT_THAT(vxs({"web", "--listen", "99999"}).err, HasSubstr("address '99999'"));
+  EXPECT_THAT(vxs({"redact"}).err, HasSubstr("--history, which confirms"));
+}
+
+TEST_F(CommandLineTest, DiffFromBeforeTheHistoryStartsAtTheOldestCommit) {
+  const VxsResult run = vxs({"diff", "2001-01-01", "now"});
+  EXPECT_EQ(run.out, vxs({"diff", "1", "now"}).out);
+  EXPECT_THAT(run.err, HasSubstr("note: '2001-01-01' is older than the history"));
 }
 
 }  // namespace

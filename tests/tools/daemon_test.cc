@@ -166,6 +166,7 @@ TEST_F(DaemonTest, PinsRevisionAndResolvesItByName) {
   ASSERT_EQ(eventually({"log", "/tool/x"}).exit_code, 0);
   const VxsResult pinned = vxs({"pin", "add", "before-upgrade"});
   EXPECT_EQ(pinned.exit_code, 0) << pinned.err;
+  EXPECT_THAT(pinned.out, testing::MatchesRegex("Pinned #[0-9]+ as before-upgrade\n"));
   ASSERT_FALSE(dom0.call(support::kWrite, std::string("/tool/x\0after", 13)).is_error());
   EXPECT_EQ(vxs({"at", "before-upgrade", "read", "/tool/x"}).out, "before\n");
   EXPECT_THAT(vxs({"log", "--pin", "before-upgrade", "/tool/x"}).out, HasSubstr("/tool/x before"));
@@ -176,7 +177,9 @@ TEST_F(DaemonTest, PinsRevisionAndResolvesItByName) {
   EXPECT_THAT(vxs({"pin", "add", "before-upgrade"}).err,
               HasSubstr("pin 'before-upgrade' already exists"));
   EXPECT_EQ(vxs({"pin", "add", "1234"}).exit_code, 2);
-  EXPECT_EQ(vxs({"pin", "add", "a/b"}).exit_code, 3);
+  EXPECT_EQ(vxs({"pin", "add", "a/b"}).exit_code, 2);
+  EXPECT_EQ(vxs({"pin", "add", "before-upgrade"}).exit_code, 1);
+  EXPECT_THAT(vxs({"pin", "ls"}).out, HasSubstr("before-upgrade"));
   EXPECT_EQ(vxs({"pin", "rm", "before-upgrade"}).exit_code, 0);
   EXPECT_EQ(vxs({"pin", "rm", "before-upgrade"}).exit_code, 1);
   EXPECT_EQ(vxs({"pin", "list"}).out, "");

@@ -205,7 +205,7 @@ class OutputTest(unittest.TestCase):
         self.vxs("blame", "/tool/x")
         self.assertTrue(self.vxs("wait", "/tool/x")[0]["satisfied"])
         self.assertIsNone(self.vxs("wait", "--timeout", "1s", "/missing")[0]["value"])
-        self.assertEqual(self.vxs("pin add", "before", may_be_empty=True), [])
+        self.assertEqual(self.vxs("pin add", "before")[0]["name"], "before")
         eventually(lambda: self.vxs("pin list", may_be_empty=True))
         write(b"b")
         eventually(lambda: history_has("b"))

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <cstdlib>
+#include <filesystem>
 #include <future>
 #include <nlohmann/json.hpp>
 
@@ -224,6 +225,55 @@ TEST_F(LiveTest, ReportHidesValues) {
   for (const auto& object : SampleTest::parse_json_lines(vxs({"--json", "report"}).out)) {
     EXPECT_TRUE(object.is_object());
   }
+}
+
+TEST_F(LiveTest, WaitAcceptsDoubleEquals) {
+  ASSERT_EQ(write(client_, "/tool/x", "1"), "");
+  EXPECT_EQ(vxs({"wait", "/tool/x == 1", "--timeout", "10s"}).exit_code, 0);
+}
+
+TEST_F(LiveTest, OutputFilesReplaceOnlyRegularFiles) {
+  const std::string link = daemon_.dir() + "/link";
+  std::filesystem::create_symlink("/dev/null", link);
+  EXPECT_THAT(vxs({"export", link}).err, HasSubstr("not a regular file"));
+  EXPECT_THAT(vxs({"metrics", "--output", link}).err, HasSubstr("not a regular file"));
+  EXPECT_TRUE(std::filesystem::is_symlink(link));
+  EXPECT_THAT(vxs({"export", "/nonexistent/x"}).err, HasSubstr("cannot write /nonexistent/x: "));
+  EXPECT_THAT(vxs({"metrics", "--output", "-"}).out, HasSubstr("# HELP"));
+}
+
+TEST_F(LiveTest, VmNamesThatResembleOtherArguments) {
+  int domid = 0;
+  for (const std::string name : {"main", "today", "a@b", "a:b", "a..b", "mail"}) {
+    const std::string path = "/local/domain/" + std::to_string(++domid);
+    ASSERT_EQ(write(client_, path + "/name", name), "");
+    ASSERT_EQ(write(client_, path + "/data", "/local/domain/0"), "");
+    await_history(path + "/name", name);
+  }
+  for (const std::string name : {"main", "today"}) {
+    EXPECT_THAT(vxs({"log", name}).err, HasSubstr("use '--vm " + name + "' or '--until "));
+  }
+  for (const std::string name : {"a@b", "a:b", "a..b"}) {
+    EXPECT_EQ(vxs({"log", name}).exit_code, 0) << name;
+  }
+  EXPECT_THAT(vxs({"why", "a@b"}).out, HasSubstr("(dom3)"));
+  EXPECT_THAT(vxs({"blame", "mail"}).err, HasSubstr("did you mean 'mail:'?"));
+  EXPECT_THAT(vxs({"diff", "HEAD", "HEAD", "mail"}).err, HasSubstr("did you mean 'mail:'?"));
+  EXPECT_THAT(vxs({"restore", "mail", "--at", "HEAD"}).err, HasSubstr("did you mean 'mail:'?"));
+  const VxsResult starts = vxs({"diff", "--starts", "mail", "main"});
+  EXPECT_THAT(starts.out, HasSubstr("main (dom1)")) << starts.err;
+  EXPECT_THAT(starts.out, Not(HasSubstr("/data")));
+}
+
+TEST_F(LiveTest, OnelineLogShowsHotplugErrorOfNewDevice) {
+  const std::string backend = "/local/domain/0/backend/vif/7/0/";
+  ASSERT_EQ(write(client_, "/local/domain/7/name", "web1"), "");
+  const std::string script = "XENSTORED_PATH=" + daemon_.socket_path() + " xenstore-write " +
+                             backend + "frontend /local/domain/7/device/vif/0 " + backend +
+                             "state 1 " + backend + "hotplug-status error";
+  ASSERT_EQ(std::system(script.c_str()), 0);
+  await_history(backend + "state", "1");
+  EXPECT_THAT(vxs({"log", "--oneline", "-n", "1"}).out, HasSubstr("hotplug-status=error"));
 }
 
 }  // namespace

@@ -61,10 +61,10 @@ int run(Context& context, const BlameOptions& options) {
   const auto node = tree->find(resolved->path);
   if (!node) return report(context, node.error());
   if (!*node) {
-    return report(context,
-                  {reader::ReadError::Kind::kNotFound,
-                   "cannot blame " + options.path + ": path does not exist; run 'vxs log " +
-                       options.path + "' to see whether it was removed"});
+    std::string hint = vm_path_hint(*repository, options.path);
+    if (hint.empty()) hint = "; run 'vxs log " + options.path + "' to see whether it was removed";
+    return report(context, {reader::ReadError::Kind::kNotFound,
+                            "cannot blame " + options.path + ": path does not exist" + hint});
   }
   const auto nodes = reader::blame(*repository, *head, resolved->path);
   if (!nodes) return report(context, nodes.error());

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdio>
+#include <cstring>
+#include <filesystem>
 #include <iostream>
 
 #include "daemon/host/config/options.hh"
@@ -145,6 +147,25 @@ reader::ReadResult<ResolvedPath> resolve_path(const reader::Repository& reposito
   auto path = canonical_path(full_path);
   if (!path) return tl::make_unexpected(path.error());
   return ResolvedPath{.path = *std::move(path), .vm = *vm};
+}
+
+std::string vm_path_hint(const reader::Repository& repository, std::string_view text) {
+  const bool is_vm =
+      text.find_first_of("/:") == std::string_view::npos && find_vm(repository, text);
+  return is_vm ? fmt::format("; did you mean '{}:'?", text) : "";
+}
+
+reader::ReadResult<void> check_replaceable(const std::string& path) {
+  std::error_code ignored;  // Writing the file reports any error.
+  const auto status = std::filesystem::symlink_status(path, ignored);
+  if (!std::filesystem::exists(status) || std::filesystem::is_regular_file(status)) return {};
+  return reader::unreadable("cannot write " + path +
+                            ": not a regular file; use - for standard output");
+}
+
+reader::ReadError write_error(const std::string& path, int error) {
+  return {reader::ReadError::Kind::kUnreadable,
+          fmt::format("cannot write {}: {}", path, std::strerror(error))};
 }
 
 void print_error(const std::string& message) {

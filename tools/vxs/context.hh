@@ -72,6 +72,8 @@ struct ResolvedPath {
 [[nodiscard]] reader::ReadResult<ResolvedPath> resolve_path(const reader::Repository& repository,
                                                             const store::ObjectId& head,
                                                             std::string_view text);
+/// Returns "; did you mean 'web1:'?" if the PATH argument `text` is the name of a VM, otherwise "".
+[[nodiscard]] std::string vm_path_hint(const reader::Repository& repository, std::string_view text);
 /// Returns the tree of `commit`, or an empty tree if `resolved` names a domain instance that does
 /// not exist in that commit.
 [[nodiscard]] reader::ReadResult<reader::TreeView> tree_at(const reader::Repository& repository,
@@ -81,6 +83,12 @@ struct ResolvedPath {
 /// Canonicalises a Xenstore path that is absolute or relative to /local/domain/0. A trailing slash
 /// is ignored. Errors: kUsage.
 [[nodiscard]] reader::ReadResult<std::string> canonical_path(std::string_view path);
+
+/// Checks that `path` is a regular file or does not exist. Renaming a temporary file over anything
+/// else would destroy a device, FIFO or symbolic link. Errors: kUnreadable.
+[[nodiscard]] reader::ReadResult<void> check_replaceable(const std::string& path);
+/// Returns the error for a failure to write the output file `path`, given the errno value.
+[[nodiscard]] reader::ReadError write_error(const std::string& path, int error);
 
 /// Prints "vxs: <message>" on stderr, with the hint for permission errors (permission.hh).
 void print_error(const std::string& message);

@@ -1,6 +1,8 @@
 // `vxs diff`: shows the differences between the trees at two revisions.
 #include "store/history_reader/tree_diff.hh"
 
+#include <fmt/format.h>
+
 #include <utility>
 
 #include "store/history_reader/revision_lookup.hh"
@@ -16,6 +18,21 @@ reader::ReadResult<store::ObjectId> commit_at(const reader::Repository& reposito
   const auto commit = find_revision(repository, revision);
   if (!commit) return commit;
   return warn_if_squashed(repository, *commit, revision).map([&] { return *commit; });
+}
+
+/// Like commit_at(), but a time before the start of the history selects the oldest commit.
+reader::ReadResult<store::ObjectId> commit_at_or_oldest(const reader::Repository& repository,
+                                                        const std::string& revision) {
+  const auto commit = commit_at(repository, revision);
+  if (commit || commit.error().kind != reader::ReadError::Kind::kNotFound) return commit;
+  const auto parsed = reader::parse_simple_revision(revision);
+  if (!parsed || parsed->kind != reader::Revision::Kind::kTime) return commit;
+  return reader::oldest_commit(repository).map([&](const reader::CommitHead& oldest) {
+    print_error(fmt::format(
+        "note: '{}' is older than the history; comparing from its first commit, #{} at {}",
+        revision, oldest.seq, reader::format_local_time(oldest.time_us)));
+    return oldest.id;
+  });
 }
 
 /// Rewrites the operands "A", "A PATH", "A..B" and "A..B PATH" as "A B PATH". An omitted revision
@@ -51,10 +68,10 @@ int run(Context& context, const DiffOptions& raw_options) {
   const auto expanded = expand_operands(*repository, raw_options);
   if (!expanded) return report(context, expanded.error());
   const DiffOptions& options = *expanded;
-  const auto older = commit_at(*repository, options.from);
-  if (!older) return report(context, older.error());
   const auto newer = commit_at(*repository, options.to);
   if (!newer) return report(context, newer.error());
+  const auto older = commit_at_or_oldest(*repository, options.from);
+  if (!older) return report(context, older.error());
   const auto resolved =
       resolve_path(*repository, *newer, options.path.empty() ? "/" : options.path);
   if (!resolved) return report(context, resolved.error());
@@ -69,7 +86,8 @@ int run(Context& context, const DiffOptions& raw_options) {
   if (!to_node) return report(context, to_node.error());
   if (!*from_node && !*to_node) {
     return report(context, {reader::ReadError::Kind::kNotFound,
-                            options.path + " does not exist at either revision"});
+                            options.path + " does not exist at either revision" +
+                                vm_path_hint(*repository, options.path)});
   }
   const auto result = reader::diff_trees(*from, *to, path, [&](const reader::NodeChange& change) {
     if (context.json()) {

@@ -94,8 +94,9 @@ class StartSnapshot {
 
   [[nodiscard]] const std::map<std::string, Node>& nodes() const noexcept { return nodes_; }
 
-  /// Returns the value with the VM's name, its domid and any UUIDs replaced by placeholders.
-  [[nodiscard]] std::string normalised_value(const Node& node) const {
+  /// Returns the value with the domid, any UUIDs and, if `replace_name` is set, the VM's name
+  /// replaced by placeholders.
+  [[nodiscard]] std::string normalised_value(const Node& node, bool replace_name) const {
     std::string value = node.value;
     replace_uuids(value);
     const std::string domid = std::to_string(instance_.domid);
@@ -104,7 +105,7 @@ class StartSnapshot {
       value += '/';
       replace_all(value, '/' + domid + '/', "/DOMID/");
     }
-    if (!name_.empty() && node.path.find("/state") == std::string::npos) {
+    if (replace_name && !name_.empty() && node.path.find("/state") == std::string::npos) {
       replace_all(value, name_, "NAME");
     }
     return value;
@@ -208,7 +209,9 @@ std::vector<Difference> compare(const StartSnapshot& good, const StartSnapshot& 
     }
     Difference diff = make_difference(&node, &other->second);
     reader::NodeChange& change = diff.change;
-    if (good.normalised_value(node) == bad.normalised_value(other->second)) {
+    // A name can occur in a value by coincidence, as "main" does in "/local/domain".
+    if (good.normalised_value(node, false) == bad.normalised_value(other->second, false) ||
+        good.normalised_value(node, true) == bad.normalised_value(other->second, true)) {
       change.old_value = change.new_value;
     }
     if (good.normalised_perms(node) == bad.normalised_perms(other->second)) {

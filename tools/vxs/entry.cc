@@ -82,6 +82,9 @@ void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmL
   const std::size_t space = std::min(commit.subject.find(' '), commit.subject.size());
   out.write(Colour::kCyan, commit.subject.substr(0, space));
   out.write(commit.subject.substr(space));
+  if (const std::string errors = list_errors(labels.repository(), commit); !errors.empty()) {
+    out.write(Colour::kRed, ": " + errors);
+  }
 }
 
 void write_entry_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels) {

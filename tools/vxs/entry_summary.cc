@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
 #include <span>
 
 #include "store/history/change_description.hh"
@@ -147,6 +148,25 @@ bool lists_keys(const reader::HistoryCommit& commit) {
   const reader::CommitView view(commit);
   const store::MessageParts& parts = view.parts();
   return should_list_keys(view, store::describe_changes(parts.changes, parts.origin.domid));
+}
+
+std::string list_errors(const reader::Repository& repository, const reader::HistoryCommit& commit) {
+  // Avoid parsing the changes of the many commits that cannot contain an error.
+  const auto may_be_error = [](std::string_view text) {
+    return text.find("error") != std::string_view::npos ||
+           text.find("busy") != std::string_view::npos;
+  };
+  if (!may_be_error(commit.body) &&
+      std::ranges::none_of(commit.trailers | std::views::values, may_be_error))
+    return {};
+  const reader::CommitView view(commit);
+  std::vector<std::string> errors;
+  for (const store::FormattedChange& change : view.parts().changes) {
+    if (!reports_error(change)) continue;
+    errors.push_back(std::string(change.path.substr(change.path.rfind('/') + 1)) +
+                     format_key_value(repository, commit, change));
+  }
+  return join_with_commas(errors);
 }
 
 EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabels& labels) {

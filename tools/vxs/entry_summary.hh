@@ -27,4 +27,9 @@ struct EntrySummary {
 [[nodiscard]] EntrySummary summarise_entry(const store::reader::HistoryCommit& commit,
                                            store::reader::VmLabels& labels);
 
+/// Lists the errors that a driver or hotplug script reported in `commit`, such as
+/// "hotplug-status=error". Returns "" if there are none.
+[[nodiscard]] std::string list_errors(const store::reader::Repository& repository,
+                                      const store::reader::HistoryCommit& commit);
+
 }  // namespace vxs::tools

@@ -28,14 +28,15 @@ Seq parse_durable_seq(const DaemonStatus& daemon) {
 
 /// Replaces `path` atomically by writing a temporary file and renaming it.
 reader::ReadResult<void> write_stream(const std::string& path, std::string_view stream) {
+  if (auto replaceable = check_replaceable(path); !replaceable) return replaceable;
   const auto env = store::make_posix_env();
   const std::string temp_path = path + ".tmp";
   if (const auto written = store::write_file(*env, temp_path, stream); !written) {
-    return reader::unreadable(written.error().what);
+    return tl::make_unexpected(write_error(path, written.error().code));
   }
   if (const auto renamed = env->rename_file(temp_path, path); !renamed) {
     (void)env->remove_file(temp_path);
-    return reader::unreadable(renamed.error().what);
+    return tl::make_unexpected(write_error(path, renamed.error().code));
   }
   return {};
 }
@@ -76,12 +77,12 @@ void print(Context& context, const ExportOptions& options, Seq seq,
     context.out.write(migration::describe(loss) + "\n");
   }
   context.out.write(fmt::format(
-      "Exported {}, {}, {} and {} at #{} to {} (stream version {}); {} not exported\n",
+      "Exported {}, {}, {} and {} at #{} to {} (stream version {}){}\n",
       store::plural(exported.nodes, "node"), store::plural(exported.connections, "ring"),
       store::plural(exported.watches, "watch", "watches"),
       store::plural(exported.domains, "domain"), seq,
       options.file == "-" ? "standard output" : options.file, options.version,
-      store::plural(exported.losses.size(), "item")));
+      exported.losses.empty() ? "" : "; skipped " + store::plural(exported.losses.size(), "item")));
 }
 
 }  // namespace

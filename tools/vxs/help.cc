@@ -262,7 +262,7 @@ const CLI::App& selected_command(const CLI::App& root) {
 
 const CLI::App* find_subcommand(const CLI::App& parent, const std::string& name) {
   for (const CLI::App* const subcommand : subcommands_of(parent)) {
-    if (subcommand->get_name() == name) return subcommand;
+    if (subcommand->check_name(name)) return subcommand;
   }
   return nullptr;
 }
@@ -277,11 +277,12 @@ std::string format_help(const CLI::App& command) {
 
   HelpRows arguments;
   HelpRows options;
-  std::string synopses;
+  std::string synopses;  // and the descriptions of arguments, which may use placeholders too
   for (const CLI::Option* const option : visible_options(command)) {
     const std::string synopsis = option_synopsis(*option);
     synopses += synopsis + ' ';
     if (option->get_positional()) {
+      synopses += option->get_description() + ' ';
       arguments.emplace_back(synopsis, option->get_description());
       continue;
     }
@@ -331,6 +332,10 @@ std::string describe_parse_error(const CLI::App& root, const CLI::ParseError& er
   if (&command == &root) return "missing command";
   for (const CLI::Option* const option : command.get_options()) {
     if (!option->get_required() || option->count() != 0) continue;
+    if (option->get_items_expected_max() == 0) {  // A required flag is a confirmation.
+      return fmt::format("missing option {}, which confirms that this cannot be undone",
+                         option->get_name());
+    }
     return fmt::format("missing {} {}", option->get_positional() ? "argument" : "option",
                        option_synopsis(*option));
   }

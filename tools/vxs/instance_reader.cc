@@ -146,12 +146,17 @@ class InstanceReader {
       // This instance is too new. Continue with the commits that precede it.
       query.up_to_seq = position == Position::kBefore ? last.seq : last.first_seq - 1;
     }
-    return reader::not_found(fmt::format("cannot find dom{} in the history", domid_));
+    return domain_not_found();
   }
 
  private:
   /// Position of a commit relative to the instance being read.
   enum class Position : std::uint8_t { kWithin, kAtStart, kBefore };
+
+  [[nodiscard]] tl::unexpected<reader::ReadError> domain_not_found() const {
+    return reader::not_found(fmt::format(
+        "cannot find dom{0} in the history; for a VM named {0}, write {0}/DOMID", domid_));
+  }
 
   /// Whether commits with this key may be relevant to the VM.
   [[nodiscard]] bool may_be_relevant(const store::CommitKey& key) const {
@@ -298,7 +303,7 @@ class InstanceReader {
       }
     }
     if (instance.changes.empty() && !instance.introduced) {
-      return reader::not_found(fmt::format("cannot find dom{} in the history", domid_));
+      return domain_not_found();
     }
     label_guest_changes(instance);
     return instance;

@@ -256,8 +256,23 @@ reader::ReadResult<void> set_once(std::string& option, const std::string& value,
   return {};
 }
 
+/// Whether `text` is a VM name such as "a..b" or "a:b", and is not valid as a range or as VM:PATH.
+bool is_punctuated_vm_name(const reader::Repository& repository, const std::string& text) {
+  if (text.find_first_of("/@") != std::string::npos) return false;
+  if (const auto range = reader::split_range(text)) {
+    const auto is_valid = [&](const std::string& end) {
+      return end.empty() || reader::parse_revision(repository, end);
+    };
+    return !(is_valid(range->from) && is_valid(range->to)) && find_vm(repository, text);
+  }
+  const std::size_t colon = text.rfind(':');
+  return colon != std::string::npos && !reader::parse_simple_revision(text) &&
+         !find_vm(repository, text.substr(0, colon)) && find_vm(repository, text);
+}
+
 /// Applies one operand to `options`. The interpretations are tried in this order: -COUNT; a range;
-/// a sequence number, HEAD or a time; a VM; any other revision; a path.
+/// a sequence number; a VM; any other revision; a path. A VM name that is also a revision is an
+/// error.
 reader::ReadResult<void> apply_operand(const reader::Repository& repository,
                                        const std::string& text, LogOptions& options) {
   using Kind = reader::ReadError::Kind;
@@ -270,18 +285,25 @@ reader::ReadResult<void> apply_operand(const reader::Repository& repository,
   const auto set_end = [&](const std::string& revision) {
     return set_once(options.until, revision, "end of the range", text);
   };
+  if (is_punctuated_vm_name(repository, text)) return set_once(options.vm, text, "VM", text);
   if (const auto range = reader::split_range(text)) {
     return set_once(options.since, range->from, "start of the range", text).and_then([&] {
       return set_end(range->to);
     });
   }
   const auto simple_revision = reader::parse_simple_revision(text);
-  if (simple_revision && simple_revision->kind != reader::Revision::Kind::kCommit)
+  if (simple_revision && simple_revision->kind == reader::Revision::Kind::kSeq)
     return set_end(text);
   // A "^" or "~" after the "@" of VM@REV belongs to the VM argument.
   const bool has_ancestry = text.find_first_of("^~") < text.find('@', 1);
   if (!text.starts_with('/') && !has_ancestry && text.find_first_of(":*") == std::string::npos) {
     const auto vm = find_vm(repository, text);
+    const bool is_time = simple_revision && simple_revision->kind == reader::Revision::Kind::kTime;
+    if (vm && (is_time || find_revision(repository, text))) {
+      return reader::bad_request(fmt::format(
+          "ambiguous argument '{0}': both a VM and a revision; use '--vm {0}' or '--until {0}'",
+          text));
+    }
     if (vm) return set_once(options.vm, text, "VM", text);
     const bool is_vm_syntax = text.find_first_of("#(") != std::string::npos;
     if (is_vm_syntax || vm.error().kind == Kind::kUnreadable)

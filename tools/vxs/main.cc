@@ -1,6 +1,8 @@
 // Entry point of vxs, the tool that inspects the state and history of vxenstored. See
 // tools/man/vxs.1.
+#include <cerrno>
 #include <csignal>
+#include <cstring>
 #include <exception>
 #include <iostream>
 #include <variant>
@@ -28,6 +30,15 @@ bool uses_pager(const CommandOptions& command) {
                    ReportOptions>(command);
 }
 
+/// Reports a failed write to standard output, given its errno value, and returns the exit code. A
+/// closed pipe is not an error, and a command that returned kExitUnreadable has already reported
+/// one.
+int check_output(int error, int exit_code) {
+  if (error == 0 || error == EPIPE || exit_code == kExitUnreadable) return exit_code;
+  print_error(std::string("cannot write to standard output: ") + std::strerror(error));
+  return kExitUnreadable;
+}
+
 }  // namespace
 }  // namespace vxs::tools
 
@@ -36,7 +47,7 @@ int main(int argc, char** argv) {
   try {
     int exit_code = kExitOk;
     const auto options = parse_command_line(argc, argv, exit_code);
-    if (!options) return exit_code;
+    if (!options) return check_output(std::cout.flush() ? 0 : errno, exit_code);
     Output out(options->common.colour);
     if (!options->common.no_pager && uses_pager(options->command)) out.start_pager();
     std::signal(SIGPIPE, SIG_IGN);  // Report a closed pipe as a failed write.
@@ -47,7 +58,8 @@ int main(int argc, char** argv) {
     if (exit_code == kExitUsage && !context.json() && resolve_location(context.common)) {
       std::cerr << options->usage;
     }
-    return exit_code;
+    out.flush();
+    return check_output(out.error(), exit_code);
   } catch (const std::exception& error) {
     print_error(error.what());
     return kExitUnreadable;

@@ -56,13 +56,16 @@ int run(Context& context, const MetricsOptions& options) {
   const auto health = take_health_snapshot(context.common);
   if (!health) return report(context, health.error());
   for (const std::string& denied : health->permission_errors) print_error(denied);
-  if (options.output.empty()) {
+  if (options.output.empty() || options.output == "-") {
     context.out.write(format_metrics(*health));
     return kExitOk;
   }
+  if (const auto replaceable = check_replaceable(options.output); !replaceable) {
+    return report(context, replaceable.error());
+  }
   const auto written = replace_file(options.output, format_metrics(*health));
   if (written) return kExitOk;
-  return report(context, {reader::ReadError::Kind::kUnreadable, written.error().what});
+  return report(context, write_error(options.output, written.error().code));
 }
 
 }  // namespace vxs::tools

@@ -7,6 +7,7 @@
 #include <CLI/CLI.hpp>
 
 #include "daemon/host/version.hh"
+#include "store/history_reader/parse_integer.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/help.hh"
 
@@ -18,7 +19,7 @@ std::string with_loopback_host(std::string address) {
   const std::size_t port = address.rfind(':') + 1;  // 0 if there is no colon
   const std::string host = address.substr(0, port);
   const bool has_port =
-      port < address.size() && address.find_first_not_of("0123456789", port) == std::string::npos;
+      store::reader::parse_integer<std::uint16_t>(address.substr(port)).has_value();
   if (has_port && (host.empty() || host == ":" || host == "localhost:")) {
     address.replace(0, port, "127.0.0.1:");
   }
@@ -35,7 +36,8 @@ void add_common_options(CLI::App& app, CommonOptions& common, std::string& colou
                  "Read this history repository, such as a clone (default: "
                  "<state-dir>/history.git)")
       ->type_name("DIR");
-  app.add_option("--color", colour, "Use colour: auto (default), always or never")
+  app.add_option("--color", colour,
+                 "Use colour: auto (default), always or never; always if WHEN is omitted")
       ->type_name("WHEN")
       ->check(CLI::IsMember({"auto", "always", "never"}));
   app.add_flag_callback(
@@ -82,15 +84,22 @@ struct ParsedArguments {
 };
 
 void add_log(CLI::App& app, ParsedArguments& parsed) {
-  CLI::App* log = app.add_subcommand("log", "List changes, newest first");
+  CLI::App* log = app.add_subcommand(
+      "log",
+      "List changes, newest first\n\n"
+      "On a terminal, the columns are the time, sequence number, author, VM and change. In a pipe "
+      "or file, they are the sequence number, full time, commit ID and subject.");
   log->add_option("FILTER", parsed.log.paths,
-                  "Select a path, glob, VM, range (A..B) or last revision to show");
+                  "Select a PATH, glob, VM, range (A..B) or last REV to show. A number is a REV; "
+                  "write dom7 for a domain. A PATH includes its descendants, but a glob does not: "
+                  "* matches within one component and ** any number of components");
   log->add_flag("-p,--patch", parsed.log.patch, "Show the changed values and permissions");
   log->add_option("--since", parsed.log.since, "Show changes after this revision or time")
       ->type_name("REV");
   log->add_option("--until", parsed.log.until, "Show changes up to this revision or time")
       ->type_name("REV");
-  log->add_option("--by", parsed.log.by, "Show changes made by this command, process or VM")
+  log->add_option("--by,--author", parsed.log.by,
+                  "Show changes made by this command, process or VM (alias: --author)")
       ->type_name("COMMAND|PID|VM");
   log->add_option("--domain", parsed.log.domain, "Show changes made by this domain")
       ->type_name("VM");
@@ -109,8 +118,9 @@ void add_log(CLI::App& app, ParsedArguments& parsed) {
   log->add_flag("-i,--ignore-case", parsed.log.ignore_case, "Ignore case in --grep");
   log->add_flag("--commits", parsed.log.commits, "Show commit IDs on a terminal too");
   log->add_flag("--oneline", parsed.log.oneline, "Show only sequence numbers and subjects");
-  log->add_flag("--reverse", parsed.log.reverse, "Show the oldest change first");
-  log->add_option("-n,--limit", parsed.log.limit, "Show only the newest COUNT changes (or -COUNT)")
+  log->add_flag("-r,--reverse", parsed.log.reverse, "Show the oldest change first");
+  log->add_option("-n,--limit", parsed.log.limit,
+                  "Show only the newest COUNT changes (or -COUNT; 0: all)")
       ->type_name("COUNT");
   log->add_option("--pin", parsed.log.pin, "Show the changes that this pin retains")
       ->type_name("NAME");
@@ -141,7 +151,7 @@ void add_revision_commands(CLI::App& app, ParsedArguments& parsed) {
   at->add_option("PATH", parsed.at.path, "Xenstore path")->required();
   at->add_flag("--raw", parsed.at.raw, "Print the value without escaping or a newline (read)");
   at->add_flag("-p,--permissions", parsed.at.permissions, "Show permissions (ls)");
-  at->add_option("--depth", parsed.at.depth, "Descend at most COUNT levels (ls)")
+  at->add_option("--depth", parsed.at.depth, "Descend at most COUNT levels (ls; 0: all)")
       ->type_name("COUNT");
   at->footer(
       "Examples:\n"
@@ -149,8 +159,10 @@ void add_revision_commands(CLI::App& app, ParsedArguments& parsed) {
       "  vxs at 83^ read /local/domain/1/name");
 
   CLI::App* diff = app.add_subcommand("diff", "Compare two revisions or two VM starts");
-  diff->add_option("A", parsed.diff.from, "Old revision, or a range A..B")->required();
-  CLI::Option* const to = diff->add_option("B", parsed.diff.to, "New revision (default: HEAD)");
+  diff->add_option("A", parsed.diff.from, "Old REV, or a range A..B; with --starts, a VM")
+      ->required();
+  CLI::Option* const to =
+      diff->add_option("B", parsed.diff.to, "New REV (default: HEAD); with --starts, a VM");
   CLI::Option* const path = diff->add_option("PATH", parsed.diff.path, "Compare only this subtree");
   diff->add_flag("--starts", parsed.diff.starts,
                  "Compare the starts of VMs A and B, such as a good and a failed one")
@@ -199,7 +211,7 @@ void add_other_commands(CLI::App& app, ParsedArguments& parsed) {
   path->footer(
       "Examples:\n"
       "  vxs path web1:name\n"
-      "  git show main:$(vxs path /tool/example)");
+      "  git -C /var/lib/vxenstored/history.git show main:$(vxs path /tool/a)");
 
   CLI::App* status = app.add_subcommand(
       "status",
@@ -217,9 +229,10 @@ void add_other_commands(CLI::App& app, ParsedArguments& parsed) {
       "Export Prometheus metrics\n\n"
       "Prints the metrics once, writes them to a file for node_exporter's textfile collector, or "
       "serves them over HTTP at /metrics.");
-  CLI::Option* const output =
-      metrics->add_option("--output", parsed.metrics.output, "Replace this file atomically")
-          ->type_name("FILE");
+  CLI::Option* const output = metrics
+                                  ->add_option("--output", parsed.metrics.output,
+                                               "Replace this file atomically (-: standard output)")
+                                  ->type_name("FILE");
   metrics
       ->add_option("--listen", parsed.metrics.listen,
                    "Serve HTTP on [HOST:]PORT (default host: 127.0.0.1)")
@@ -311,7 +324,8 @@ void add_pin(CLI::App& app, ParsedArguments& parsed) {
       "  vxs pin add before-upgrade\n"
       "  vxs pin add outage 07:24");
 
-  pin->add_subcommand("list", "List pins, newest first")
+  pin->add_subcommand("list", "List pins, newest first (alias: ls)")
+      ->alias("ls")
       ->footer(
           "Examples:\n"
           "  vxs pin list");
@@ -355,7 +369,8 @@ void add_vms(CLI::App& app, ParsedArguments& parsed) {
   vms->add_option("VM", parsed.vms.vm, "List only the instances of this VM");
   vms->add_option("--since", parsed.vms.since, "List only VMs that existed after this revision")
       ->type_name("REV");
-  vms->add_option("-n,--limit", parsed.vms.limit, "List at most COUNT VMs")->type_name("COUNT");
+  vms->add_option("-n,--limit", parsed.vms.limit, "List at most COUNT VMs (0: all)")
+      ->type_name("COUNT");
   vms->add_flag("--orphans", parsed.vms.orphans,
                 "List only destroyed VMs with orphaned nodes, and those nodes");
   vms->footer(
@@ -393,8 +408,9 @@ void add_live_commands(CLI::App& app, ParsedArguments& parsed) {
       "Restore nodes and their permissions from the history\n\n"
       "Restores PATH and its descendants in one transaction. Nodes created after the revision are "
       "kept. Without --apply, only prints the changes.\n\n"
-      "Undoes the changes of the first client that wrote to PATH after the revision. Refuses to "
-      "restore nodes that another client has changed since, that a driver uses, that belonged to a "
+      "Undoes one client's changes: the first client to change PATH after the revision. To protect "
+      "other work, refuses nodes that a second client has changed, that a driver uses, that "
+      "belonged to a "
       "destroyed domain, or whose value is not in the history. If any node is refused, changes "
       "nothing and exits with status 1.");
   restore->add_option("PATH", parsed.restore.path, "Subtree to restore")->required();
@@ -554,6 +570,36 @@ void add_help_commands(CLI::App& app, ParsedArguments& parsed) {
           "  vxs version");
 }
 
+/// Rejects values that CLI11 accepts: an empty string, which usually comes from an unset shell
+/// variable, and a negative count, which would wrap around.
+void add_value_checks(CLI::App& command) {
+  for (CLI::Option* const option : command.get_options()) {
+    if (option->get_positional() || option->get_items_expected_max() == 0) continue;
+    const bool is_count = option->get_type_name() == "COUNT";
+    option->check([is_count, name = option->get_name()](const std::string& value) -> std::string {
+      if (!value.empty() && !(is_count && value.starts_with('-'))) return {};
+      return "invalid value '" + value + "' for " + name + ": expected " +
+             (is_count ? "a non-negative integer" : "a non-empty value");
+    });
+  }
+  for (CLI::App* const subcommand : command.get_subcommands([](CLI::App*) { return true; }))
+    add_value_checks(*subcommand);
+}
+
+/// Replaces --color without a value by --color=always. An option with an optional value would
+/// consume the command name in `vxs --color log`.
+std::vector<const char*> expand_bare_colour(const CLI::App& app, int argc,
+                                            const char* const* argv) {
+  std::vector<const char*> args(argv, argv + argc);
+  for (std::size_t i = 1; i < args.size() && std::string_view(args[i]) != "--"; ++i) {
+    if (std::string_view(args[i]) != "--color") continue;
+    const bool is_bare = i + 1 == args.size() || args[i + 1][0] == '-' || args[i + 1][0] == '/' ||
+                         find_subcommand(app, args[i + 1]) != nullptr;
+    if (is_bare) args[i] = "--color=always";
+  }
+  return args;
+}
+
 int print_usage_error(const CLI::App& command, const std::string& message) {
   std::cerr << "vxs: " << printable(message) << '\n' << format_short_usage(command);
   return kExitUsage;
@@ -634,6 +680,7 @@ std::optional<Options> parse_command_line(int argc, const char* const* argv, int
   add_stream_commands(app, parsed);
   add_fleet(app, parsed);
   add_help_commands(app, parsed);
+  add_value_checks(app);
   // Set last, because subcommands inherit the footer when they are created.
   app.footer(
       "Exit status:\n"
@@ -647,7 +694,7 @@ std::optional<Options> parse_command_line(int argc, const char* const* argv, int
     return std::nullopt;
   }
   try {
-    app.parse(argc, argv);
+    app.parse(argc, expand_bare_colour(app, argc, argv).data());
   } catch (const CLI::ParseError& error) {
     const CLI::App& command = selected_command(app);
     // `vxs lgo --help` and `vxs export --version 1 FILE` are mistakes and must not succeed.
@@ -659,6 +706,12 @@ std::optional<Options> parse_command_line(int argc, const char* const* argv, int
     } else {
       exit_code = print_usage_error(command, describe_parse_error(app, error));
     }
+    return std::nullopt;
+  }
+  for (const char* const name : {"help", "version", "metrics"}) {
+    if (!parsed.options.common.json || !app.got_subcommand(name)) continue;
+    exit_code = print_usage_error(selected_command(app),
+                                  std::string("'") + name + "' does not support --json");
     return std::nullopt;
   }
   if (app.got_subcommand("help")) {

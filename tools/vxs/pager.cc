@@ -9,6 +9,7 @@
 #include <atomic>
 #include <cerrno>
 #include <csignal>
+#include <cstdio>
 #include <cstdlib>
 #include <string>
 #include <string_view>
@@ -52,11 +53,14 @@ pid_t spawn_pager(const std::string& command, int input) {
   return error == 0 ? pid : 0;
 }
 
-void wait_for_pager() {
+/// Returns the pager's wait status, or 0 if there is no pager.
+int wait_for_pager() {
+  int status = 0;
   const pid_t pid = pager_pid;
-  while (pid != 0 && ::waitpid(pid, nullptr, 0) < 0 && errno == EINTR) {
+  while (pid != 0 && ::waitpid(pid, &status, 0) < 0 && errno == EINTR) {
   }
   pager_pid = 0;
+  return status;
 }
 
 /// Delays termination until the pager has exited. Otherwise the pager and the user's shell would
@@ -106,7 +110,10 @@ Pager::Pager() {
 Pager::~Pager() {
   restore_descriptor(STDOUT_FILENO, saved_stdout_);
   restore_descriptor(STDERR_FILENO, saved_stderr_);
-  wait_for_pager();
+  if (const int status = wait_for_pager(); WIFEXITED(status) && WEXITSTATUS(status) != 0) {
+    std::fprintf(stderr, "vxs: warning: the pager exited with status %d; try --no-pager\n",
+                 WEXITSTATUS(status));
+  }
 }
 
 }  // namespace vxs::tools

@@ -390,7 +390,10 @@ reader::ReadResult<RestoreSource> read_source(const Context& context, const Rest
   }
   OldTreeReader old(*repository, head_commit->tree, *tree);
   auto nodes = old.read(target->path);
-  if (!nodes) return tl::make_unexpected(nodes.error());
+  if (!nodes) {
+    return reader::read_error(nodes.error().kind,
+                              nodes.error().message + vm_path_hint(*repository, options.path));
+  }
   auto writers = LaterWriters::read(*repository, *head, target->path, old_commit->seq);
   if (!writers) return tl::make_unexpected(writers.error());
   return RestoreSource{*std::move(nodes), old.ancestor_count(), *std::move(writers)};
@@ -432,6 +435,8 @@ reader::ReadResult<std::optional<int>> try_restore(Context& context, const Resto
     return kExitFinding;
   } else if (!options.apply) {
     std::cerr << "dry run, nothing was changed; use --apply to restore\n";
+  } else if (!context.json()) {
+    std::cerr << "restored " << store::plural(steps->size(), "node") << '\n';
   }
   return kExitOk;
 }

@@ -60,7 +60,8 @@ reader::ReadResult<Condition> parse_condition(std::string_view text) {
   Condition condition;
   std::string_view target = trim(text);
   if (const std::size_t equals = target.find('='); equals != std::string_view::npos) {
-    condition.value = trim(target.substr(equals + 1));
+    condition.value =
+        trim(target.substr(equals + (target.substr(equals).starts_with("==") ? 2 : 1)));
     target = target.substr(0, equals);
     const bool is_negated = target.ends_with('!');
     condition.kind = is_negated ? Condition::Kind::kNotEquals : Condition::Kind::kEquals;

@@ -83,10 +83,10 @@ Result listen_on(const std::string& address) {
         store::reader::parse_integer<std::uint16_t>(std::string_view(address).substr(host.size()));
     if (port) return listen_on_port(address, *port);
   }
-  return tl::make_unexpected(
-      fmt::format("invalid listen address '{}': expected PORT, 127.0.0.1:PORT or an absolute "
-                  "socket path; use an SSH tunnel for remote access",
-                  address));
+  return tl::make_unexpected(fmt::format(
+      "invalid listen address '{}': expected PORT (0 to 65535), 127.0.0.1:PORT or an absolute "
+      "socket path; use an SSH tunnel for remote access",
+      address));
 }
 
 }  // namespace vxs::web
