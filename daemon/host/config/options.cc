@@ -295,7 +295,8 @@ std::string describe_parse_error(const CLI::App& app, const CLI::ParseError& err
   if (error.get_name() == "ArgumentMismatch" && text.ends_with("missing")) {
     return "option " + text.substr(0, text.find(':')) + " requires a value";
   }
-  if (error.get_name() != "ExtrasError" || app.remaining().empty()) return text;
+  if (dynamic_cast<const CLI::ExtrasError*>(&error) == nullptr || app.remaining().empty())
+    return text;
   const std::string extra = app.remaining().front();
   if (extra.starts_with('-')) return "unknown option '" + extra + "'";
   return "unexpected argument '" + extra + "'" +

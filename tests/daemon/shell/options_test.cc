@@ -266,10 +266,10 @@ TEST_F(Options, CheckConfigReportsResult) {
   EXPECT_THAT(check({"--check-config", "--state-dir=/etc/passwd"}).text,
               HasSubstr("not a directory"));
   EXPECT_THAT(check({"--check-config", "-M", "9999"}).text, HasSubstr("warning: quota path-max"));
-  EXPECT_THAT(
-      check({"--check-config", "--config", write_file("[replication]\nbogus = 1\n", "other.toml")})
-          .text,
-      HasSubstr("[replication] was not checked"));
+  EXPECT_THAT(check({"--check-config", "--config",
+                     write_file("[replication]\nbogus = 1\n", "other.toml").c_str()})
+                  .text,
+              HasSubstr("[replication] was not checked"));
   EXPECT_EQ(check({"--check-config", "--durability=quorum", "--xen=on"}).exit_code, 1);
   environment_.default_config_file = write_file("\nxen = 'maybe'\n");
   const EarlyExit invalid = check({"--check-config"});
