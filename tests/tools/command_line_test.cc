@@ -6,6 +6,7 @@
 #include <cstdlib>
 
 #include "tests/tools/fixture.hh"
+#include "tools/web/listen.hh"
 
 namespace vxs::test {
 namespace {
@@ -94,9 +95,14 @@ TEST_F(CommandLineTest, UsageErrorsShowCauseAndUsageLine) {
 }
 
 TEST_F(CommandLineTest, WebListensOnLoopbackByDefault) {
-  // The port is out of range, so the command exits and reports the address that it tried.
-  for (const char* const address : {"70000", ":70000", "localhost:70000"}) {
-    EXPECT_THAT(vxs({"web", "--listen", address}).err, HasSubstr("'127.0.0.1:70000'"));
+  // The port is busy, so the command exits and reports the address that it tried.
+  const auto busy = web::listen_on("127.0.0.1:0");
+  ASSERT_TRUE(busy);
+  const std::string port = std::to_string(busy->port);
+  for (const std::string host : {"", ":", "localhost:"}) {
+    const VxsResult run = vxs({"web", "--listen", host + port});
+    EXPECT_THAT(run.err, HasSubstr("cannot listen on 127.0.0.1:" + port));
+    EXPECT_EQ(run.exit_code, 3);
   }
 }
 
