@@ -295,9 +295,10 @@ std::string describe_parse_error(const CLI::App& app, const CLI::ParseError& err
   if (error.get_name() == "ArgumentMismatch" && text.ends_with("missing")) {
     return "option " + text.substr(0, text.find(':')) + " requires a value";
   }
-  if (dynamic_cast<const CLI::ExtrasError*>(&error) == nullptr || app.remaining().empty())
-    return text;
-  const std::string extra = app.remaining().front();
+  std::vector<std::string> extras = app.remaining();
+  std::erase(extras, "--");
+  if (dynamic_cast<const CLI::ExtrasError*>(&error) == nullptr || extras.empty()) return text;
+  const std::string& extra = extras.front();
   if (extra.starts_with('-')) return "unknown option '" + extra + "'";
   return "unexpected argument '" + extra + "'" +
          (extra.ends_with(".toml") ? "; did you mean '--config " + extra + "'?" : "");
