@@ -19,10 +19,10 @@ tl::expected<std::string_view, Error> one_argument(std::string_view payload) noe
   return payload.substr(0, payload.size() - 1);
 }
 
-tl::expected<FirstAndRest, Error> split_first(std::string_view payload) noexcept {
+tl::expected<SplitPayload, Error> split_first(std::string_view payload) noexcept {
   const std::size_t nul = payload.find('\0');
   if (nul == std::string_view::npos) return tl::unexpected(Error::kInval);
-  return FirstAndRest{.first = payload.substr(0, nul), .rest = payload.substr(nul + 1)};
+  return SplitPayload{.first = payload.substr(0, nul), .rest = payload.substr(nul + 1)};
 }
 
 std::size_t count_strings(std::string_view payload) noexcept {

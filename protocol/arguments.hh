@@ -21,13 +21,13 @@ namespace vxs::protocol {
 [[nodiscard]] tl::expected<std::string_view, Error> one_argument(std::string_view payload) noexcept;
 
 /// The first string of a payload and the bytes after its NUL, as used by WRITE and SET_PERMS.
-struct FirstAndRest {
+struct SplitPayload {
   std::string_view first;
   std::string_view rest;
 };
 
 /// Splits `payload` at the first NUL (B2, B8.1). Errors: kInval if it contains no NUL.
-[[nodiscard]] tl::expected<FirstAndRest, Error> split_first(std::string_view payload) noexcept;
+[[nodiscard]] tl::expected<SplitPayload, Error> split_first(std::string_view payload) noexcept;
 
 /// Returns the number of NUL-terminated strings in `payload`. Bytes after the last NUL do not count
 /// as a string (B0.7).

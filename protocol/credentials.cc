@@ -209,7 +209,7 @@ class Scanner {
         syntax.in_disk = true;
       } else if (c == ':' || c == '%') {
         // libiscsi does not decode the password, so in a URL it may contain anything but '@'.
-        if (starts_password(i, syntax)) span = up_to_host(i + 1, syntax, syntax.in_authority);
+        if (starts_password(i, syntax)) span = span_before_host(i + 1, syntax, syntax.in_authority);
       } else if (c == ' ') {
         syntax = {};
       } else if (!is_name_char(c)) {
@@ -242,7 +242,7 @@ class Scanner {
   std::optional<Span> http_user_info(std::size_t begin, const Syntax& syntax) {
     const std::size_t end = text_.find_first_of(":%@/?[ ", begin);
     if (is_one_of(at(end), "/?[ ")) return std::nullopt;
-    return up_to_host(begin, syntax, end != kNone && !is_port(end));
+    return span_before_host(begin, syntax, end != kNone && !is_port(end));
   }
 
   /// True if the ':' or '%' at `i` may separate a user from a password.
@@ -283,7 +283,8 @@ class Scanner {
 
   /// Returns the text from `begin` to the '@' before the host. Returns nullopt if there is no such
   /// '@', unless truncation may have removed it.
-  std::optional<Span> up_to_host(std::size_t begin, const Syntax& syntax, bool may_span_words) {
+  std::optional<Span> span_before_host(std::size_t begin, const Syntax& syntax,
+                                       bool may_span_words) {
     const std::size_t limit = may_span_words ? text_.size() : end_of_word(begin, syntax);
     std::size_t end = at_signs_.from(begin, [this](std::size_t i) { return at(i) == '@'; });
     if (end >= limit) {

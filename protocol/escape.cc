@@ -44,7 +44,7 @@ constexpr int hex_value(char c) noexcept {
 
 /// Consumes and decodes one escape sequence at the start of `rest`. The caller has already consumed
 /// the backslash.
-std::optional<char> take_escape(std::string_view& rest) noexcept {
+std::optional<char> consume_escape(std::string_view& rest) noexcept {
   if (rest.empty()) return std::nullopt;
   const char kind = rest.front();
   rest.remove_prefix(1);
@@ -104,7 +104,7 @@ std::optional<std::string> unescape(std::string_view text) {
       out += c;
       continue;
     }
-    const std::optional<char> byte = take_escape(text);
+    const std::optional<char> byte = consume_escape(text);
     if (!byte) return std::nullopt;
     out += *byte;
   }

@@ -66,7 +66,7 @@ bool is_path_glob(std::string_view text) noexcept {
   return true;
 }
 
-bool path_glob_reaches(std::string_view glob, std::string_view path) noexcept {
+bool path_glob_matches_subtree(std::string_view glob, std::string_view path) noexcept {
   assert(glob.starts_with('/'));  // a full is_path_glob() check per path is too slow
   if (!path.starts_with('/')) return false;
   if (path == "/") return true;

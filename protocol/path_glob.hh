@@ -19,6 +19,6 @@ namespace vxs::protocol {
 
 /// Returns true if `glob` can match `path` or one of its descendants.
 /// REQUIRES: is_path_glob(glob).
-[[nodiscard]] bool path_glob_reaches(std::string_view glob, std::string_view path) noexcept;
+[[nodiscard]] bool path_glob_matches_subtree(std::string_view glob, std::string_view path) noexcept;
 
 }  // namespace vxs::protocol

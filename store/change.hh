@@ -55,7 +55,7 @@ struct Change {
 }
 
 /// Removes the first run from `rest` and returns it. REQUIRES: !rest.empty().
-[[nodiscard]] inline std::span<const Change> take_run(std::span<const Change>& rest) noexcept {
+[[nodiscard]] inline std::span<const Change> pop_run(std::span<const Change>& rest) noexcept {
   assert(!rest.empty());
   const auto run = rest.first(run_length(rest));
   rest = rest.subspan(run.size());

@@ -17,13 +17,13 @@ constexpr std::size_t slot_index(std::uint32_t map, std::uint32_t bit) noexcept 
 std::size_t entry_count(const IndexBlock& block, unsigned level) noexcept {
   return level == kIndexLevels ? block.entries : count_bits(block.entries);
 }
-std::size_t chunk_of(const IndexBlock& block) noexcept { return block.units * kUnit; }
+std::size_t block_chunk_size(const IndexBlock& block) noexcept { return block.units * kUnit; }
 
 constexpr std::size_t bytes_needed(std::size_t entries, std::size_t sub_blocks) noexcept {
   return sizeof(IndexBlock) + entries * sizeof(IndexEntry) + sub_blocks * sizeof(IndexBlock*);
 }
 bool fits(const IndexBlock& block, std::size_t entries, std::size_t sub_blocks) noexcept {
-  return bytes_needed(entries, sub_blocks) <= usable_size(chunk_of(block));
+  return bytes_needed(entries, sub_blocks) <= usable_size(block_chunk_size(block));
 }
 
 IndexBlock* construct(void* memory, std::size_t chunk) noexcept {
@@ -49,7 +49,7 @@ void copy_content(IndexBlock& from, IndexBlock& to, unsigned level) noexcept {
 void unshare(IndexBlock*& link, unsigned level, Allocator& allocator) {
   IndexBlock& shared = *link;
   if (shared.references == 1) return;
-  const std::size_t chunk = chunk_of(shared);
+  const std::size_t chunk = block_chunk_size(shared);
   IndexBlock* block = construct(allocator.allocate(chunk), chunk);
   copy_content(shared, *block, level);
   const std::size_t entries = entry_count(*block, level);
@@ -66,7 +66,7 @@ void move_content(IndexBlock*& link, void* memory, std::size_t chunk, unsigned l
                   Allocator& allocator) noexcept {
   IndexBlock* block = construct(memory, chunk);
   copy_content(*link, *block, level);
-  allocator.free(link, chunk_of(*link));
+  allocator.free(link, block_chunk_size(*link));
   link = block;
 }
 
@@ -95,7 +95,7 @@ bool try_ensure_capacity(IndexBlock*& link, std::size_t entries, std::size_t sub
 void shrink(IndexBlock*& link, unsigned level, Allocator& allocator) noexcept {
   const std::size_t min_chunk =
       chunk_size(bytes_needed(entry_count(*link, level), count_bits(link->sub_blocks)));
-  if (chunk_of(*link) < 128 || min_chunk * 2 > chunk_of(*link)) return;
+  if (block_chunk_size(*link) < 128 || min_chunk * 2 > block_chunk_size(*link)) return;
   void* memory = allocator.try_allocate(min_chunk);
   if (memory != nullptr) move_content(link, memory, min_chunk, level, allocator);
 }
@@ -153,7 +153,7 @@ IndexBlock* make_pair(const IndexEntry& a, const IndexEntry& b, unsigned level,
         i == last ? chunk_size(bytes_needed(2, 0)) : chunk_size(bytes_needed(0, 1));
     void* memory = allocator.try_allocate(chunk);
     if (memory == nullptr) {
-      while (i-- > level) allocator.free(chain[i], chunk_of(*chain[i]));
+      while (i-- > level) allocator.free(chain[i], block_chunk_size(*chain[i]));
       throw std::bad_alloc();
     }
     chain[i] = construct(memory, chunk);
@@ -297,7 +297,7 @@ void index_remove(IndexBlock*& root, const ChildName& name, Allocator& allocator
       insert_entry(*parent, slot_index(parent->entries, bit), parent_entries, *child->entry(0));
       parent->entries |= bit;
     }
-    allocator.free(child, chunk_of(*child));
+    allocator.free(child, block_chunk_size(*child));
   }
   shrink(*path[level], level, allocator);
 }
@@ -308,7 +308,7 @@ void index_drop(IndexBlock* root, Reaper& reaper, unsigned level) noexcept {
   for (std::size_t i = 0; i < entries; ++i) reaper.drop(root->entry(i)->node);
   const std::size_t sub_blocks = count_bits(root->sub_blocks);
   for (std::size_t i = 0; i < sub_blocks; ++i) index_drop(*root->link(i), reaper, level + 1);
-  reaper.free(root, chunk_of(*root));
+  reaper.free(root, block_chunk_size(*root));
 }
 
 }  // namespace vxs::store

@@ -18,10 +18,10 @@ constexpr std::size_t kInnerChunk = chunk_size(sizeof(OrderInner));
 
 OrderLeaf& as_leaf(OrderBlock& block) noexcept { return static_cast<OrderLeaf&>(block); }
 OrderInner& as_inner(OrderBlock& block) noexcept { return static_cast<OrderInner&>(block); }
-std::size_t chunk_of(OrderBlock& block) noexcept {
+std::size_t block_chunk_size(OrderBlock& block) noexcept {
   return block.level == 0 ? as_leaf(block).units * kUnit : kInnerChunk;
 }
-std::size_t capacity_of(OrderLeaf& leaf) noexcept {
+std::size_t name_capacity(OrderLeaf& leaf) noexcept {
   return usable_size(leaf.units * kUnit) - sizeof(OrderLeaf);
 }
 std::size_t leaf_chunk(std::size_t name_bytes) noexcept {
@@ -58,7 +58,7 @@ void copy_content(const OrderInner& from, OrderInner& to) noexcept {
 bool try_unshare(OrderBlock*& link, Allocator& allocator) noexcept {
   OrderBlock& shared = *link;
   if (shared.references == 1) return true;
-  const std::size_t chunk = chunk_of(shared);
+  const std::size_t chunk = block_chunk_size(shared);
   void* memory = allocator.try_allocate(chunk);
   if (memory == nullptr) return false;
   if (shared.level == 0) {
@@ -103,7 +103,7 @@ bool try_resize(OrderBlock*& link, std::size_t name_bytes, Allocator& allocator)
   if (memory == nullptr) return false;
   OrderLeaf* leaf = construct_leaf(memory, chunk);
   copy_content(as_leaf(*link), *leaf);
-  allocator.free(link, chunk_of(*link));
+  allocator.free(link, block_chunk_size(*link));
   link = leaf;
   return true;
 }
@@ -158,7 +158,7 @@ void try_merge(OrderInner& parent, std::size_t pos, Allocator& allocator) noexce
   if (left->level == 0 && bytes > kOrderLeafBytes) return;
   if (!try_unshare(left, allocator) || !try_unshare(right, allocator)) return;
   if (left->level == 0) {
-    if (bytes > capacity_of(as_leaf(*left)) && !try_resize(left, bytes, allocator)) return;
+    if (bytes > name_capacity(as_leaf(*left)) && !try_resize(left, bytes, allocator)) return;
     OrderLeaf& from = as_leaf(*right);
     for (std::size_t i = 0; i < from.count; ++i) {
       append_name(as_leaf(*left), from.numbers[i], from.name(i));
@@ -171,7 +171,7 @@ void try_merge(OrderInner& parent, std::size_t pos, Allocator& allocator) noexce
     std::memcpy(to.children + to.count, from.children, from.count * sizeof from.children[0]);
     to.count = static_cast<std::uint16_t>(to.count + from.count);
   }
-  allocator.free(right, chunk_of(*right));
+  allocator.free(right, block_chunk_size(*right));
   parent.bytes[pos] = bytes;
   erase_child(parent, pos + 1);
 }
@@ -233,7 +233,7 @@ void order_append(OrderBlock*& root, std::uint64_t number, std::string_view name
     OrderLeaf& leaf = as_leaf(**link);
     if (leaf.count < kOrderFanout && leaf.used + size <= kOrderLeafBytes) {
       const std::size_t needed = leaf.used + size;
-      if (needed > capacity_of(leaf) && !try_resize(*link, needed + needed / 2, allocator)) {
+      if (needed > name_capacity(leaf) && !try_resize(*link, needed + needed / 2, allocator)) {
         throw std::bad_alloc();
       }
       append_name(as_leaf(**link), number, name);
@@ -286,7 +286,7 @@ void order_remove(OrderBlock*& root, std::uint64_t number, Allocator& allocator)
     const std::size_t i = pos[depth];
     OrderBlock* child = parent.children[i];
     if (child->count == 0) {
-      allocator.free(child, chunk_of(*child));
+      allocator.free(child, block_chunk_size(*child));
       erase_child(parent, i);
     } else if (child->count <= kSparseCount) {
       try_merge(parent, i, allocator);
@@ -296,7 +296,7 @@ void order_remove(OrderBlock*& root, std::uint64_t number, Allocator& allocator)
   while (root != nullptr && (root->count == 0 || (root->level != 0 && root->count == 1))) {
     OrderBlock* old = root;
     root = old->count == 0 ? nullptr : as_inner(*old).children[0];
-    allocator.free(old, chunk_of(*old));
+    allocator.free(old, block_chunk_size(*old));
     // The new root may be shared with another version, in which case it must not be modified.
     if (root != nullptr && root->references != 1) break;
   }
@@ -356,7 +356,7 @@ void order_drop(OrderBlock* root, Reaper& reaper) noexcept {
     // The recursion is bounded by the height of the B+-tree, which is a few levels.
     for (std::size_t i = 0; i < root->count; ++i) order_drop(as_inner(*root).children[i], reaper);
   }
-  reaper.free(root, chunk_of(*root));
+  reaper.free(root, block_chunk_size(*root));
 }
 
 }  // namespace vxs::store

@@ -23,7 +23,7 @@ constexpr std::size_t kLargeChunk = chunk_size(sizeof(LargeSet));
 SmallSet& small(ChildSet& set) noexcept { return static_cast<SmallSet&>(set); }
 LargeSet& large(ChildSet& set) noexcept { return static_cast<LargeSet&>(set); }
 
-std::size_t chunk_of(const ChildSet& set) noexcept {
+std::size_t block_chunk_size(const ChildSet& set) noexcept {
   return set.kind == ChildSetKind::kSmall ? small_chunk(set.capacity) : kLargeChunk;
 }
 
@@ -52,9 +52,9 @@ void unshare_small(ChildSet*& link, std::size_t count, Allocator& allocator) {
   if (shared) {
     for (std::size_t i = 0; i < set->count; ++i) TreeImpl::add_ref(set->children()[i]);
     --old.references;
-    allocator.remove_reachable(chunk_of(old));
+    allocator.remove_reachable(block_chunk_size(old));
   } else {
-    allocator.free(&old, chunk_of(old));
+    allocator.free(&old, block_chunk_size(old));
   }
   link = set;
 }
@@ -127,7 +127,7 @@ void promote(ChildSet*& link, Node* child, Allocator& allocator) {
     child_set_drop(set, reaper);
     throw;
   }
-  allocator.remove_reachable(chunk_of(old));
+  allocator.remove_reachable(block_chunk_size(old));
   Reaper reaper(allocator.stats());
   child_set_drop(&old, reaper);
   link = set;
@@ -176,7 +176,7 @@ Node* remove_small(ChildSet*& link, const ChildName& name, Allocator& allocator)
   --set.count;
   set.names_bytes -= name.size + 1;
   if (set.count == 0) {
-    allocator.free(&set, chunk_of(set));
+    allocator.free(&set, block_chunk_size(set));
     link = nullptr;
   } else if (capacity_for(set.count) + 8 <= set.capacity) {
     // Shrink the block. Allocation failure is ignored.
@@ -185,7 +185,7 @@ Node* remove_small(ChildSet*& link, const ChildName& name, Allocator& allocator)
     if (memory != nullptr) {
       SmallSet* shrunk = construct_small(memory, capacity);
       copy_content(set, *shrunk);
-      allocator.free(&set, chunk_of(set));
+      allocator.free(&set, block_chunk_size(set));
       link = shrunk;
     }
   }
@@ -270,7 +270,7 @@ bool child_names(const ChildSet* set, std::string& out, std::size_t offset, std:
 }
 
 std::size_t child_set_bytes(const ChildSet& set) noexcept {
-  std::size_t bytes = chunk_of(set);
+  std::size_t bytes = block_chunk_size(set);
   if (set.kind == ChildSetKind::kLarge) bytes += static_cast<const LargeSet&>(set).structure_bytes;
   return bytes;
 }
@@ -283,7 +283,7 @@ void child_set_drop(ChildSet* set, Reaper& reaper) noexcept {
     index_drop(large(*set).index, reaper);
     order_drop(large(*set).order, reaper);
   }
-  reaper.free(set, chunk_of(*set));
+  reaper.free(set, block_chunk_size(*set));
 }
 
 }  // namespace vxs::store

@@ -114,7 +114,7 @@ void child_for_each(ChildSet* set, const Visit& visit) {
   for (std::size_t i = 0; i < set->count; ++i) visit(*children[i]);
 }
 
-inline void child_set_reference(ChildSet* set) noexcept {
+inline void child_set_add_ref(ChildSet* set) noexcept {
   if (set != nullptr) ++set->references;
 }
 /// Releases one reference to `set`, which may be nullptr.

@@ -85,7 +85,7 @@ struct ConflictRecord {
 /// Records which part of the Git history belongs to the current state, as known to one run of the
 /// daemon.
 struct HistoryMark {
-  bool off = false;  ///< this run does not write a history
+  bool disabled = false;  ///< this run does not write a history
   /// If `disabled` is set, the history matches this state up to this sequence number. Otherwise it
   /// matches from this sequence number onwards, and earlier commits belong to a state that was lost
   /// or replaced; 0 then means that the whole history matches.

@@ -52,19 +52,19 @@ struct DomainIntroduced {
 /// The daemon encountered a new domain instance through SET_PERMS, a quota or feature request, or
 /// INTRODUCE (F1). The fields distinguish it from later instances with the same domid. It replaces
 /// any previous instance.
-struct DomainKnown {
+struct DomainDiscovered {
   DomId domid = 0;
   Incarnation incarnation = 0;            ///< assigned by the daemon or Xen; never 0 for a guest
   std::array<std::uint8_t, 16> handle{};  ///< the domain's UUID
   std::uint64_t unique_id = 0;            ///< assigned by Xen; 0 if unknown
-  friend bool operator==(const DomainKnown&, const DomainKnown&) = default;
+  friend bool operator==(const DomainDiscovered&, const DomainDiscovered&) = default;
 };
 
 /// The domain was released, was destroyed or is unknown to Xen. All state of that instance is
 /// discarded.
-struct DomainGone {
+struct DomainRemoved {
   DomId domid = 0;
-  friend bool operator==(const DomainGone&, const DomainGone&) = default;
+  friend bool operator==(const DomainRemoved&, const DomainRemoved&) = default;
 };
 
 /// The domain's shutdown was detected and reported (F7), or RESUME cleared the flag (F13).
@@ -103,7 +103,7 @@ struct QuotaSet {
 };
 
 using StateChange =
-    std::variant<WatchAdded, WatchRemoved, ConnectionReset, DomainKnown, DomainIntroduced,
-                 DomainGone, DomainShutdown, DomainTarget, DomainFeatures, QuotaSet>;
+    std::variant<WatchAdded, WatchRemoved, ConnectionReset, DomainDiscovered, DomainIntroduced,
+                 DomainRemoved, DomainShutdown, DomainTarget, DomainFeatures, QuotaSet>;
 
 }  // namespace vxs::store

@@ -43,7 +43,7 @@ class ChangeApplier {
     return true;
   }
 
-  bool operator()(const DomainKnown& change) {
+  bool operator()(const DomainDiscovered& change) {
     const auto [found, is_new] = state_.domains.try_emplace(change.domid);
     auto& domain = found->second;
     if (!is_new && domain.incarnation != change.incarnation) {
@@ -69,7 +69,7 @@ class ChangeApplier {
     return true;
   }
 
-  bool operator()(const DomainGone& change) {
+  bool operator()(const DomainRemoved& change) {
     const auto found = state_.domains.find(change.domid);
     if (found == state_.domains.end()) return false;
     if (found->second.introduced) state_.connections.erase(found->second.connection);

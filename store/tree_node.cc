@@ -94,7 +94,7 @@ Node* TreeImpl::clone(const Node& node, std::string_view value, Seq generation,
                          allocator);
   copy->perms_ = node.perms_;
   copy->children_ = node.children_;
-  child_set_reference(copy->children_);
+  child_set_add_ref(copy->children_);
   return copy;
 }
 

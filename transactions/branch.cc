@@ -136,7 +136,7 @@ OperationReply Branch::execute(store::PermTable& table, const Operation& operati
     }
   }
   for (auto rest = std::span<const store::Change>(changes_).subspan(first_new); !rest.empty();) {
-    const auto run = store::take_run(rest);
+    const auto run = store::pop_run(rest);
     if (limits != nullptr) usage_delta_.record_request(*work_, run);
     (void)work_->apply_run(run, reserve_generations(run.size()), 1);
   }
@@ -293,7 +293,7 @@ std::size_t Branch::rebase(const Head& head, std::size_t steps) {
     if (!state.replay) {
       state.replay = doomed_ ? Replay(state.target, state.seq)
                              : Replay(*base_, base_seq_, state.target, state.seq);
-      if (has_quotas_) state.replay->count_nodes();
+      if (has_quotas_) state.replay->enable_usage_tracking();
     }
     if (!state.replay->advance(head.perm_table(), caller_, log_, steps)) return steps;
     valid = !state.replay->differs();
@@ -358,7 +358,7 @@ void Branch::replay_entries(store::PermTable& table, std::span<const BranchLogEn
     }
     if (logged.refused) changes_.resize(first_new);
     for (auto rest = std::span<const store::Change>(changes_).subspan(first_new); !rest.empty();) {
-      const auto run = store::take_run(rest);
+      const auto run = store::pop_run(rest);
       if (has_quotas_) usage_delta_.record_request(*work_, run);
       (void)work_->apply_run(run, reserve_generations(run.size()), 1);
     }

@@ -71,11 +71,11 @@ class Reader {
 };
 
 // These two helpers omit fields that the operation's kind does not use.
-std::string_view value_of(const Operation& operation) noexcept {
+std::string_view encoded_value(const Operation& operation) noexcept {
   return operation.kind == OperationKind::kWrite ? operation.value : std::string_view{};
 }
 
-std::span<const protocol::PermEntry> perms_of(const Operation& operation) noexcept {
+std::span<const protocol::PermEntry> encoded_perms(const Operation& operation) noexcept {
   if (operation.kind != OperationKind::kSetPerms || !operation.perms) return {};
   return operation.perms->entries();
 }
@@ -179,8 +179,8 @@ tl::unexpected<BranchLogError> failure(std::size_t offset, std::string_view reas
 std::size_t encoded_size(const BranchLogEntry& entry) noexcept {
   if (!entry.has_operation()) return kEntryHeaderSize;
   const Operation& operation = entry.operation;
-  const std::size_t value = value_of(operation).size();
-  const std::size_t perms = perms_of(operation).size();
+  const std::size_t value = encoded_value(operation).size();
+  const std::size_t perms = encoded_perms(operation).size();
   if (operation.path.size() > kMaxPath || value > kMaxValue || perms > kMaxPerms) return 0;
   return kOperationHeaderSize + operation.path.size() + value + perms * kPermEntrySize;
 }
@@ -197,8 +197,8 @@ void encode(const BranchLogEntry& entry, char* out) noexcept {
   writer.number(static_cast<std::uint8_t>(has_operation ? operation.kind : OperationKind::kRead));
   writer.number(std::uint8_t{0});
   if (!has_operation) return;
-  const auto value = value_of(operation);
-  const auto perms = perms_of(operation);
+  const auto value = encoded_value(operation);
+  const auto perms = encoded_perms(operation);
   const bool is_directory_part = operation.kind == OperationKind::kDirectoryPart;
   writer.number(static_cast<std::uint16_t>(entry.ancestor_length));
   writer.number(static_cast<std::uint16_t>(operation.names_capacity));

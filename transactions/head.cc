@@ -7,7 +7,7 @@ Head::Head(store::TreeStats& stats, store::PermTable& table, store::Tree tree, S
 
 bool Head::commit(std::span<const store::Change> changes, Seq seq, DomId author) {
   for (auto rest = changes; !rest.empty();) {
-    const auto run = store::take_run(rest);
+    const auto run = store::pop_run(rest);
     if (ledger_ != nullptr) ledger_->record_request(tree_, run);
     if (!tree_.apply_run(run, seq)) return false;
     recent_.add(run, seq, author);

@@ -107,7 +107,7 @@ std::optional<Error> check_merge_limits(Limits& limits, const Caller& caller, st
   NodeUsage delta;
   Seq generation = 0;
   while (!changes.empty()) {
-    const auto run = store::take_run(changes);
+    const auto run = store::pop_run(changes);
     if (run.front().path.front() == '/' &&
         node_too_large(limits, {caller.domid, caller.incarnation}, head, run)) {
       return Error::kNospc;

@@ -122,7 +122,7 @@ void Replay::Side::apply(bool refused) {
   if (refused) outcome_.changes.resize(first_new_);
   auto rest = std::span<const store::Change>(outcome_.changes).subspan(first_new_);
   while (!rest.empty()) {
-    const auto run = store::take_run(rest);
+    const auto run = store::pop_run(rest);
     if (tracks_usage_) outcome_.usage_delta.record_request(outcome_.work, run);
     (void)outcome_.work.apply_run(run, seq_ + outcome_.generations_used + 1, 1);
     outcome_.generations_used += run.size();

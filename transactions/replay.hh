@@ -46,7 +46,7 @@ class Replay {
   Replay(store::Tree head, Seq head_seq) : head_side_(std::move(head), head_seq) {}
 
   /// Enables the computation of Outcome::usage_delta. Call before advance().
-  void count_nodes() noexcept { head_side_.tracks_usage_ = true; }
+  void enable_usage_tracking() noexcept { head_side_.tracks_usage_ = true; }
 
   /// Continues to replay `log`, deducting the work from `steps`. Entries that were already replayed
   /// must be unchanged. Returns true if the replay is complete or a reply differs, and false if

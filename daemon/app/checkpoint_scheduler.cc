@@ -54,7 +54,7 @@ CheckpointScheduler::CheckpointScheduler(Dependencies deps, store::CheckpointMet
                      .done = [this](Seq seq, const auto& result) { on_finished(seq, result); },
                      .now_us = [this] { return deps_.server.clock().monotonic_us(); }}),
       checkpoint_seq_(report.checkpoint_seq),
-      old_segments_(report.segments) {
+      old_segments_(report.segments_replayed) {
   if (!report.interrupted_checkpoint) return;
   checkpointer_.back_off();
   spdlog::warn(

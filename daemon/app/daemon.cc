@@ -411,8 +411,9 @@ void Daemon::start_history() {
   history_ = std::make_unique<HistoryThread>(env, options, journal(), std::move(hooks),
                                              config_.state_dir + "/history-crash-count");
   history_->set_keep_free(config_.keep_free);
-  const bool exists = env.exists(options.repository);
-  if (on_same_file_system(config_.journal_dir, exists ? options.repository : config_.state_dir)) {
+  const bool has_repository = env.exists(options.repository);
+  if (on_same_file_system(config_.journal_dir,
+                          has_repository ? options.repository : config_.state_dir)) {
     history_->reserve_for_journal(config_.journal_max_bytes);
   }
 }

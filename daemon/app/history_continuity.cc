@@ -6,7 +6,7 @@ using store::HistoryMark;
 
 HistoryContinuity check_continuity(const HistoryMark& mark, Seq history_seq, Seq journal_seq) {
   if (history_seq == 0) return HistoryContinuity::kContinuous;
-  const bool same_state = mark.off ? history_seq <= mark.seq : history_seq >= mark.seq;
+  const bool same_state = mark.disabled ? history_seq <= mark.seq : history_seq >= mark.seq;
   if (!same_state) return HistoryContinuity::kDiverged;
   return history_seq > journal_seq ? HistoryContinuity::kAhead : HistoryContinuity::kContinuous;
 }
@@ -15,14 +15,14 @@ HistoryMark mark_with_history(const HistoryMark& mark, std::optional<HistoryCont
                               Seq journal_seq) {
   const bool same_state = continuity && *continuity != HistoryContinuity::kDiverged;
   if (same_state || mark == HistoryMark{}) return {};
-  return {.off = false, .seq = journal_seq + 1};
+  return {.disabled = false, .seq = journal_seq + 1};
 }
 
 HistoryMark mark_without_history(const HistoryMark& mark, Seq journal_seq) {
-  if (mark.off) return mark;
+  if (mark.disabled) return mark;
   // If part of the history has already diverged from this state, treat all of it as diverged. That
   // costs only one more gap commit.
-  return {.off = true, .seq = mark.seq == 0 ? journal_seq : 0};
+  return {.disabled = true, .seq = mark.seq == 0 ? journal_seq : 0};
 }
 
 }  // namespace vxs::daemon

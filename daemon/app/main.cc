@@ -73,7 +73,7 @@ void register_locks(supervisor::Client& supervisor, const process::Instance& ins
 process::Descriptor dup_update_marker(const supervisor::InheritedState& inherited) {
   if (inherited.update != supervisor::UpdateRole::kTrial) return {};
   for (const auto& entry : inherited.descriptors) {
-    if (entry.name == daemon::kUpdateName) {
+    if (entry.name == daemon::kUpdateMarkerName) {
       return process::Descriptor(::fcntl(entry.fd.get(), F_DUPFD_CLOEXEC, 0));
     }
   }
@@ -177,8 +177,8 @@ int handle_config_error(const ConfigLoader& loader, const config::EarlyExit& exi
 
 void log_ready(daemon::Server& server, const config::Config& config) {
   const daemon::Domains& domains = server.domains();
-  const auto introduced =
-      std::ranges::count_if(domains.ids(), [&](DomId domid) { return domains.introduced(domid); });
+  const auto introduced = std::ranges::count_if(
+      domains.ids(), [&](DomId domid) { return domains.is_introduced(domid); });
   spdlog::info("vxenstored {} ready: {}, {}, socket {}", daemon::kVersion,
                store::plural(server.head().tree().node_count(), "node"),
                store::plural(static_cast<std::uint64_t>(introduced), "domain"), config.socket_path);
@@ -189,7 +189,7 @@ void log_ready(daemon::Server& server, const config::Config& config) {
 /// current configuration.
 int serve(ConfigLoader& loader, const tl::expected<config::Config, config::EarlyExit>& parsed,
           process::Startup& startup, daemon::StartTimes& times) {
-  std::optional<process::ScopedHugePages> large_pages(std::in_place);
+  std::optional<process::ScopedHugePages> huge_pages(std::in_place);
   process::Descriptor update_marker;
   const bool daemon_mode = process::is_daemon_mode();
   const bool detached = startup.background() || daemon_mode;
@@ -251,8 +251,8 @@ int serve(ConfigLoader& loader, const tl::expected<config::Config, config::Early
                   instance->state_lock().error().text);
   }
   spdlog::info("{}", xen.message);
-  for (const auto& lost : instance->lock_errors()) {
-    spdlog::error("{}; continuing without it", lost);
+  for (const auto& lock_error : instance->lock_errors()) {
+    spdlog::error("{}; continuing without it", lock_error);
   }
   listener.set_socket(instance->socket());
   // In a live update the supervisor already holds the socket and locks, so leave them unchanged.
@@ -271,7 +271,7 @@ int serve(ConfigLoader& loader, const tl::expected<config::Config, config::Early
     startup.succeed();
     logging::stop();
     if (!marker_saved && marker_fd >= 0) daemon::reexec_self(marker_fd);
-    ::_exit(supervisor::kJournalFailed);
+    ::_exit(supervisor::kJournalFailureExitCode);
   };
   auto daemon = daemon::Daemon::create(config, xen, listener, times, exit_process, supervisor,
                                        std::move(inherited));
@@ -307,7 +307,7 @@ int serve(ConfigLoader& loader, const tl::expected<config::Config, config::Early
         "cannot send the readiness notification; the service manager may terminate the daemon");
   }
   startup.succeed();
-  large_pages.reset();
+  huge_pages.reset();
   times.mark("ready");
   log_ready((*daemon)->reload_targets().server, config);
   spdlog::debug("{}", times.summary());
@@ -415,7 +415,7 @@ void queue_update_reply(swap::TakeoverResult& handover) {
   daemon::UpdateMarker marker{.stage = daemon::UpdateMarker::Stage::kTakenOver};
   marker.text = "OK";
   auto fd = marker.write();
-  if (fd) handover.descriptors.emplace_back(daemon::kUpdateName, fd.release());
+  if (fd) handover.descriptors.emplace_back(daemon::kUpdateMarkerName, fd.release());
 }
 
 /// Implements -U: a stock daemon has executed this binary, which continues with its state (H7). The

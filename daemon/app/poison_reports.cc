@@ -23,18 +23,18 @@ std::string escape_bytewise(std::string_view payload) {
 
 }  // namespace
 
-store::IoResult<std::string> PoisonReports::write(const PoisonReport& request) {
-  const std::tm utc_time = fmt::gmtime(static_cast<std::time_t>(request.time_us / 1'000'000));
+store::IoResult<std::string> PoisonReports::write(const PoisonReport& report) {
+  const std::tm utc_time = fmt::gmtime(static_cast<std::time_t>(report.time_us / 1'000'000));
   const std::string text = fmt::format(
       "This request crashed vxenstored twice in a row. It failed with EIO and its connection\n"
       "was closed. The data below was sent by a client and may be confidential.\n\n"
       "time: {:%Y-%m-%dT%H:%M:%SZ}\nversion: {}\ncrash-cause: {}\nconnection: {}\nordinal: {}\n"
       "type: {} {}\nreq-id: {}\ntx-id: {}\npayload-bytes: {}\npayload: {}\n",
-      utc_time, request.version, request.crash_cause, request.client, request.ordinal,
-      request.header.type, protocol::message_name(request.header.type), request.header.req_id,
-      request.header.tx_id, request.payload.size(), escape_bytewise(request.payload));
+      utc_time, report.version, report.crash_cause, report.client, report.ordinal,
+      report.header.type, protocol::message_name(report.header.type), report.header.req_id,
+      report.header.tx_id, report.payload.size(), escape_bytewise(report.payload));
   std::string path = fmt::format("{}/{:%Y%m%dT%H%M%SZ}-{}-{}", directory_, utc_time,
-                                 request.connection, request.ordinal);
+                                 report.connection, report.ordinal);
   auto written = env_.make_directories(directory_);
   if (written) written = store::write_file(env_, path, text);
   if (!written) return tl::unexpected(written.error());

@@ -39,7 +39,7 @@ class PoisonReports {
 
   /// Writes `<directory>/<time>-<connection>-<ordinal>` and returns that path. Removes the oldest
   /// reports if there are more than kMaxFiles.
-  [[nodiscard]] store::IoResult<std::string> write(const PoisonReport& request);
+  [[nodiscard]] store::IoResult<std::string> write(const PoisonReport& report);
   /// Returns the paths of the existing reports, oldest first.
   [[nodiscard]] std::vector<std::string> list();
 

@@ -189,7 +189,7 @@ std::vector<Setting> settings() {
       needs_restart("replication.journal", &Config::replicate_journal),
       reloadable_with_setter(
           "keep-orphans", &Config::keep_orphans,
-          [](Targets targets, bool keep) { targets.server.lifecycle().keep_orphans(keep); }),
+          [](Targets targets, bool value) { targets.server.lifecycle().set_keep_orphans(value); }),
       reloadable_with_setter("large-directory-replies", &Config::large_directory_replies,
                              [](Targets targets, bool allowed) {
                                targets.server.delivery().set_large_directory_replies(allowed);
@@ -206,8 +206,9 @@ std::vector<Setting> settings() {
       as_size(needs_restart("history.guest-rate", &Config::guest_bytes_per_day),
               &Config::guest_bytes_per_day, "/day"),
       reloadable_with_setter("history.keep-free", &Config::keep_free,
-                             [](Targets targets, store::KeepFree keep) {
-                               if (targets.history != nullptr) targets.history->set_keep_free(keep);
+                             [](Targets targets, store::KeepFree value) {
+                               if (targets.history != nullptr)
+                                 targets.history->set_keep_free(value);
                              }),
       reloadable("history.redact", &Config::redact, apply_redaction),
       reloadable("history.redact-secrets", &Config::redact_secrets, apply_redaction),
@@ -215,7 +216,7 @@ std::vector<Setting> settings() {
       reloadable("trace.control", &Config::trace_control, apply_trace_control),
       reloadable_with_setter("timeout.watch-event", &Config::watch_event_timeout,
                              [](Targets targets, std::chrono::microseconds timeout) {
-                               targets.server.delivery().backpressure().set_watch_event_us(
+                               targets.server.delivery().backpressure().set_watch_event_timeout_us(
                                    timeout.count());
                              }),
       reloadable_with_setter("timeout.update", &Config::update_timeout,

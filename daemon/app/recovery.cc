@@ -39,17 +39,17 @@ process::StartResult<RecoveredState> Recovery::run() {
                             ? mark_with_history(report.history, continuity, journal_seq)
                             : mark_without_history(report.history, journal_seq);
   state_.can_resume_connections =
-      !report.fresh && !is_from_history_ && !is_renumbered_ && !state_.journal->damaged();
+      !report.is_fresh && !is_from_history_ && !is_renumbered_ && !state_.journal->damaged();
   for (const auto& note : report.notes) spdlog::warn("recovery: {}", note);
   // This is only a warning, because oxenstored also leaves a dump behind after a clean shutdown.
   for (const std::string& dump_file : {swap::stream_path(), swap::dump_path()}) {
-    if (!report.fresh || !deps_.env.exists(dump_file)) continue;
+    if (!report.is_fresh || !deps_.env.exists(dump_file)) continue;
     spdlog::warn(
         "starting with an empty store, but {} contains the previous daemon's state. To load it, "
         "stop the daemon, move the journal directory and history.git aside, and run 'vxs import'",
         dump_file);
   }
-  if (report.fresh && !is_from_history_) {
+  if (report.is_fresh && !is_from_history_) {
     spdlog::info("created a new store");
     return std::move(state_);
   }
@@ -128,7 +128,7 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
   const store::RecoveryReport& report = state_.report;
   if (!deps_.config.history_enabled || !report.damage.empty())
     return HistoryContinuity::kContinuous;
-  if (report.fresh) {
+  if (report.is_fresh) {
     return deps_.env.exists(deps_.config.history_dir()) ? HistoryContinuity::kAhead
                                                         : HistoryContinuity::kContinuous;
   }
@@ -202,7 +202,8 @@ process::StartResult<void> Recovery::recover_from_history() {
   state_.head.reset();
   // Without a journal, preserved connections are the only evidence that the host has not rebooted.
   const store::RecoveryReport& report = state_.report;
-  const bool rebooted = report.from_other_boot || (report.fresh && !history_is_from_current_boot());
+  const bool rebooted =
+      report.from_other_boot || (report.is_fresh && !history_is_from_current_boot());
   if (rebooted && !options_.restore_on_reboot) {
     start_empty_after_history();
   } else {
@@ -210,7 +211,7 @@ process::StartResult<void> Recovery::recover_from_history() {
   }
   if (state_.journal) return {};
   if (auto opened = open_journal(); !opened) return opened;
-  state_.report.fresh = !options_.restore_on_reboot && !is_from_history_;
+  state_.report.is_fresh = !options_.restore_on_reboot && !is_from_history_;
   return {};
 }
 
@@ -220,8 +221,8 @@ void Recovery::restore_tree_from_history(const store::OlderState& older) {
   std::vector<std::string> missing;
   const auto seq = store::load_tree_from_history(repository, deps_.perms, tree, missing, &older);
   if (!seq) {
-    continue_without_history(state_.report.fresh ? "starting with an empty store"
-                                                 : "using the older state from the journal",
+    continue_without_history(state_.report.is_fresh ? "starting with an empty store"
+                                                    : "using the older state from the journal",
                              seq.error().message);
     return;
   }
@@ -281,7 +282,7 @@ void Recovery::enter_read_only_mode(Seq seq, store::Tree tree, const store::IoEr
   store::RecoveryReport& report = state_.report;
   report.damage = fmt::format("cannot write the state restored from the history to {} ({})",
                               options_.directory, error.what);
-  report.fresh = false;
+  report.is_fresh = false;
   report.last_seq = seq;
   spdlog::error("READ-ONLY: {}. Writes fail until the daemon is restarted with enough free space",
                 report.damage);

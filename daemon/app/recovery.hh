@@ -84,8 +84,8 @@ class Recovery {
   }
   /// Describes why the state has to be recovered from the history, for log messages.
   [[nodiscard]] std::string_view describe_loss() const noexcept {
-    return state_.report.fresh ? "no journal or checkpoint found"
-                               : "the journal is missing the latest records";
+    return state_.report.is_fresh ? "no journal or checkpoint found"
+                                  : "the journal is missing the latest records";
   }
 
   Dependencies deps_;

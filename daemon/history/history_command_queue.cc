@@ -28,7 +28,7 @@ tl::expected<void, store::HistoryError> execute(store::HistoryWriter& writer,
     }
     return {};
   }
-  return store::mismatch(
+  return store::rejected(
       "invalid history command: expected status <id>, pin <name> <commit>, unpin <name> or redact "
       "<pattern>...");
 }

@@ -85,7 +85,7 @@ void HistoryThread::stop(std::int64_t timeout_ms, const std::function<void()>& p
 
 void HistoryThread::redact(std::vector<std::string> globs) {
   const std::lock_guard lock(mutex_);
-  redact_ = std::move(globs);
+  redaction_rules_ = std::move(globs);
   // The history thread sees this store before it reads any record appended later, because the
   // journal publishes that record's sequence number with a subsequent release store.
   redact_changed_.store(true, std::memory_order_release);
@@ -96,7 +96,7 @@ void HistoryThread::update_redaction_rules(store::HistoryWriter& writer) {
   {
     const std::lock_guard lock(mutex_);
     redact_changed_.store(false, std::memory_order_relaxed);
-    options_.redact = redact_;  // Also applies to future writers.
+    options_.redact = redaction_rules_;  // Also applies to future writers.
   }
   writer.redact(options_.redact);
 }
@@ -191,7 +191,7 @@ std::uint64_t HistoryThread::space_shortfall() {
   constexpr std::uint64_t kGitBytesPerHeapByte = 2;
   std::uint64_t needed = 0;
   if (pin_tree()) {
-    needed = tree_->tree->bytes() * kGitBytesPerHeapByte;
+    needed = pinned_snapshot_->tree->bytes() * kGitBytesPerHeapByte;
     unpin_tree();
   }
   const store::DiskSpace space = env_.space(options_.repository);
@@ -284,7 +284,7 @@ void HistoryThread::clear_failure() {
 }
 
 void HistoryThread::report_progress(store::HistoryWriter& writer) {
-  durable_.store(writer.durable_seq(), std::memory_order_relaxed);
+  durable_seq_.store(writer.durable_seq(), std::memory_order_relaxed);
   set_crash_position(writer.durable_seq() + 1);
   for (const DomId domid : writer.take_newly_over_quota()) {
     hooks_.log(true, fmt::format(
@@ -353,19 +353,19 @@ bool HistoryThread::pin_tree() {
   hooks_.post([this] {
     const HistorySnapshot pinned = hooks_.pin();
     const std::lock_guard lock(mutex_);
-    snapshot_ = pinned;
+    pending_snapshot_ = pinned;
     wake_.notify_all();
   });
   // A clean shutdown waits for the tree, just as it waits for all durable records.
   std::unique_lock lock(mutex_);
-  wake_.wait(lock, [this] { return snapshot_.has_value() || aborted_.load(); });
-  tree_ = std::exchange(snapshot_, std::nullopt);
-  return tree_.has_value();
+  wake_.wait(lock, [this] { return pending_snapshot_.has_value() || aborted_.load(); });
+  pinned_snapshot_ = std::exchange(pending_snapshot_, std::nullopt);
+  return pinned_snapshot_.has_value();
 }
 
 void HistoryThread::unpin_tree() {
-  if (!tree_) return;
-  tree_.reset();
+  if (!pinned_snapshot_) return;
+  pinned_snapshot_.reset();
   hooks_.post([this] { hooks_.unpin(); });
 }
 
@@ -376,13 +376,14 @@ bool HistoryThread::recover_lost_aggregate(store::HistoryWriter& writer,
     unpin_tree();  // A reset to the empty tree may have made the pinned tree unnecessary.
     return true;
   }
-  if (!tree_ && !pin_tree()) return true;
-  if (tail.position() <= tree_->seq) return true;
+  if (!pinned_snapshot_ && !pin_tree()) return true;
+  if (tail.position() <= pinned_snapshot_->seq) return true;
   tl::expected<void, store::HistoryError> result;
   // If the tail is already past the pinned tree, discard the tree and pin a newer one next time.
-  if (tail.position() == tree_->seq + 1) {
+  if (tail.position() == pinned_snapshot_->seq + 1) {
     update_redaction_rules(writer);
-    result = writer.recover_aggregate(*tree_->tree, tree_->seq, tree_->time_us, tree_->domains);
+    result = writer.recover_aggregate(*pinned_snapshot_->tree, pinned_snapshot_->seq,
+                                      pinned_snapshot_->time_us, pinned_snapshot_->domains);
     scheduler.mark_unpublished();
   }
   unpin_tree();
@@ -401,7 +402,7 @@ HistoryThread::Gap HistoryThread::explain_gap(Seq from, std::uint64_t missing) c
 
 bool HistoryThread::write_gap_commit(store::HistoryWriter& writer, Seq from) {
   if (!pin_tree()) return true;  // The next start handles the gap.
-  const HistorySnapshot snapshot = *tree_;
+  const HistorySnapshot snapshot = *pinned_snapshot_;
   if (!skip_reason_.empty() && snapshot.seq < from) {  // There are no records to skip.
     unpin_tree();
     return true;
@@ -437,23 +438,24 @@ tl::expected<HistoryThread::BatchResult, store::HistoryError> HistoryThread::rea
     if (!added) return tl::unexpected(added.error());
     if (next == store::JournalTail::Next::kEnd) return BatchResult::kEnd;
     if (next != store::JournalTail::Next::kRecord) return BatchResult::kGap;
-    if (writer.pack_is_full() || (tree_ && tail.position() > tree_->seq)) break;
+    if (writer.pack_is_full() || (pinned_snapshot_ && tail.position() > pinned_snapshot_->seq))
+      break;
   }
   return BatchResult::kMore;
 }
 
 bool HistoryThread::publish_if_due(store::HistoryWriter& writer, BatchResult batch_result,
-                                   bool last, PublishScheduler& scheduler) {
+                                   bool is_final, PublishScheduler& scheduler) {
   const bool at_end = batch_result == BatchResult::kEnd;
-  if (at_end && (last || !scheduler.has_unpublished())) {
+  if (at_end && (is_final || !scheduler.has_unpublished())) {
     const auto written =
-        writer.flush_aggregate(last ? store::HistoryWriter::kShutdownTime : wall_us());
+        writer.flush_aggregate(is_final ? store::HistoryWriter::kShutdownTime : wall_us());
     if (!written) return fail(written.error());
     if (*written) scheduler.mark_unpublished();
   }
-  const bool immediately = batch_result == BatchResult::kGap || writer.pack_is_full() || last;
+  const bool immediately = batch_result == BatchResult::kGap || writer.pack_is_full() || is_final;
   if (!scheduler.has_unpublished() || !(immediately || scheduler.is_due())) return true;
-  scheduler.published(at_end);
+  scheduler.on_publish(at_end);
   return publish(writer);
 }
 
@@ -474,10 +476,10 @@ bool HistoryThread::follow(store::HistoryWriter& writer) {
         !skip_reason_.empty() ? BatchResult::kGap : read_records(writer, *tail, scheduler);
     if (!batch_result) return fail(batch_result.error());
     if (aborted_.load(std::memory_order_relaxed)) return true;
-    const bool last = (stopping && *batch_result == BatchResult::kEnd) ||
-                      (*batch_result == BatchResult::kMore && is_too_far_behind(*tail));
-    if (!publish_if_due(writer, *batch_result, last, scheduler)) return false;
-    if (last) {
+    const bool is_final = (stopping && *batch_result == BatchResult::kEnd) ||
+                          (*batch_result == BatchResult::kMore && is_too_far_behind(*tail));
+    if (!publish_if_due(writer, *batch_result, is_final, scheduler)) return false;
+    if (is_final) {
       if (*batch_result == BatchResult::kEnd) writer.remove_socket_file();
       return true;
     }
@@ -487,13 +489,13 @@ bool HistoryThread::follow(store::HistoryWriter& writer) {
       skip_reason_ = {};
       if (stopping && writer.durable_seq() == previous_seq) return true;
       tail = store::open_tail(env_, journal_, perms_, writer.durable_seq() + 1);
-      scheduler.caught_up();  // Restart the lag measurement after the gap.
+      scheduler.mark_caught_up();  // Restart the lag measurement after the gap.
     }
     if (*batch_result != BatchResult::kEnd) {
-      scheduler.fell_behind();
+      scheduler.mark_behind();
       continue;
     }
-    scheduler.caught_up();
+    scheduler.mark_caught_up();
     if (!scheduler.has_unpublished() || writer.is_redacting()) {
       const auto more = maintain(writer);
       if (!more) return fail(more.error());

@@ -97,7 +97,7 @@ class HistoryThread {
   void publish_soon();
   /// Sets how much disk space the history leaves free, effective from the next write. May be called
   /// on any thread.
-  void set_keep_free(store::KeepFree keep) noexcept { keep_free_env_.set_limit(keep); }
+  void set_keep_free(store::KeepFree keep_free) noexcept { keep_free_env_.set_limit(keep_free); }
   /// Reserves disk space for a journal that is on the same file system and may grow to `budget`
   /// bytes. Must be called before start().
   void reserve_for_journal(std::uint64_t budget) {
@@ -116,7 +116,7 @@ class HistoryThread {
 
   // The following accessors may be called on any thread.
   [[nodiscard]] Seq durable_seq() const noexcept {
-    return durable_.load(std::memory_order_relaxed);
+    return durable_seq_.load(std::memory_order_relaxed);
   }
   /// Returns true while the history cannot be written.
   [[nodiscard]] bool failing() const noexcept {
@@ -161,9 +161,9 @@ class HistoryThread {
   tl::expected<BatchResult, store::HistoryError> read_records(store::HistoryWriter& writer,
                                                               store::JournalTail& tail,
                                                               PublishScheduler& scheduler);
-  /// Publishes the added records if publication is due. `last` means that the thread is about to
-  /// exit.
-  bool publish_if_due(store::HistoryWriter& writer, BatchResult batch_result, bool last,
+  /// Publishes the added records if publication is due. `is_final` means that the thread is about
+  /// to exit.
+  bool publish_if_due(store::HistoryWriter& writer, BatchResult batch_result, bool is_final,
                       PublishScheduler& scheduler);
   bool publish(store::HistoryWriter& writer);
   /// If a crash lost an aggregate commit (the combined changes of over-quota guests), pins the
@@ -212,7 +212,7 @@ class HistoryThread {
   Hooks hooks_;
   std::string crash_count_file_;
   std::thread thread_;
-  std::atomic<Seq> durable_{0};
+  std::atomic<Seq> durable_seq_{0};
   std::atomic<State> state_{State::kWriting};
   std::atomic<bool> redact_changed_{false};  ///< The writer does not have the new rules yet.
   std::atomic<bool> stopping_{false};        ///< Set while holding mutex_.
@@ -235,16 +235,16 @@ class HistoryThread {
   std::string_view skip_reason_;
   /// The journal's last durable record when the latest suspension ended.
   Seq suspended_until_seq_ = 0;
-  std::optional<HistorySnapshot> tree_;  ///< Pinned until unpin_tree().
+  std::optional<HistorySnapshot> pinned_snapshot_;  ///< Pinned until unpin_tree().
 
   mutable std::mutex mutex_;
   std::condition_variable wake_;
   // guarded by mutex_; see is_too_far_behind()
   std::chrono::steady_clock::time_point backlog_deadline_;
-  bool publish_requested_ = false;           // guarded by mutex_; set by publish_soon()
-  std::optional<HistorySnapshot> snapshot_;  // guarded by mutex_
-  std::vector<std::string> redact_;          // guarded by mutex_
-  store::HistoryStats stats_;                // guarded by mutex_
+  bool publish_requested_ = false;                   // guarded by mutex_; set by publish_soon()
+  std::optional<HistorySnapshot> pending_snapshot_;  // guarded by mutex_
+  std::vector<std::string> redaction_rules_;         // guarded by mutex_
+  store::HistoryStats stats_;                        // guarded by mutex_
 };
 
 }  // namespace vxs::daemon

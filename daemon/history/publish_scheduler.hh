@@ -39,11 +39,12 @@ class PublishScheduler {
   }
   /// Requests early publication of the records that are currently in the journal.
   void request_publish() noexcept { publish_requested_ = true; }
-  /// Call when publishing. `all` means that the writer has received every record in the journal.
-  void published(bool all) {
+  /// Call when publishing. `is_caught_up` means that the writer has received every record in the
+  /// journal.
+  void on_publish(bool is_caught_up) {
     unpublished_since_.reset();
     active_at_ = published_at_ = Clock::now();
-    if (all) publish_requested_ = false;
+    if (is_caught_up) publish_requested_ = false;
   }
   [[nodiscard]] bool has_unpublished() const noexcept { return unpublished_since_.has_value(); }
   /// REQUIRES: has_unpublished().
@@ -60,10 +61,10 @@ class PublishScheduler {
   }
 
   /// Call when a batch reaches the end of the journal.
-  void caught_up() noexcept { behind_since_.reset(); }
+  void mark_caught_up() noexcept { behind_since_.reset(); }
   /// Call when a batch does not reach the end of the journal. Lag is measured from the first such
   /// batch, so a backlog that fits into one batch never counts as lag, even on a slow machine.
-  void fell_behind() {
+  void mark_behind() {
     if (!behind_since_) behind_since_ = Clock::now();
   }
   [[nodiscard]] std::chrono::microseconds lag() const {

@@ -92,7 +92,7 @@ bool Account::has_memory(const transactions::Owner& owner, std::uint64_t bytes) 
 
 namespace {
 
-Quota quota_of(transactions::Resource resource) noexcept {
+Quota to_quota(transactions::Resource resource) noexcept {
   switch (resource) {
     case transactions::Resource::kNodes:
       return Quota::kNodes;
@@ -109,12 +109,12 @@ Quota quota_of(transactions::Resource resource) noexcept {
 }  // namespace
 
 void Account::record_peak(transactions::Resource resource, std::uint64_t value) noexcept {
-  record_peak(quota_of(resource), value);
+  record_peak(to_quota(resource), value);
 }
 
 void Account::record_exceeded(transactions::Resource resource, const transactions::Owner& owner) {
   Account* other = owner == owner_ ? this : accounts_.find(owner);
-  if (other != nullptr) other->record_exceeded(quota_of(resource));
+  if (other != nullptr) other->record_exceeded(to_quota(resource));
 }
 
 // --- throttling ----------------------------------------------------------------

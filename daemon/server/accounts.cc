@@ -20,7 +20,7 @@ constexpr std::uint64_t kMaxHistoryBacklog = 64U << 20;
 constexpr std::uint64_t kBacklogEntryBytes = 64U << 10;
 /// The largest record that a single request can produce (docs/internals/journal-format.md,
 /// "Frames").
-constexpr std::uint64_t kSmallRecord = 2 * 4096 + 200;
+constexpr std::uint64_t kMaxSingleRequestRecordBytes = 2 * 4096 + 200;
 
 /// Formats a mask of ThrottleReason bits as a comma-separated list.
 std::string format_reasons(std::uint8_t reasons) {
@@ -63,7 +63,7 @@ void Accounts::close(const Owner& owner) {
   account.credits_ = Account::kMaxCredits;
   account.above_soft_limit_ = false;
   if (account.usage(Quota::kNodes).used != 0) return;
-  if (last_ == &account) last_ = nullptr;
+  if (cached_account_ == &account) cached_account_ = nullptr;
   accounts_.erase(found);
 }
 
@@ -90,14 +90,15 @@ Account* Accounts::find_open(DomId domid) const {
 // --- usage accounting ------------------------------------------------------------
 
 void Accounts::adjust(const Owner& owner, std::int64_t nodes, std::int64_t bytes) {
-  if (last_ == nullptr || last_->owner() != owner) {
+  if (cached_account_ == nullptr || cached_account_->owner() != owner) {
     auto& account = accounts_[owner];
     if (!account) account = std::make_shared<Account>(*this, owner);
-    last_ = account.get();
+    cached_account_ = account.get();
   }
-  last_->add_nodes(nodes, bytes);
-  if (nodes < 0 && !last_->has_limits() && last_->usage(Quota::kNodes).used == 0) {
-    last_ = nullptr;
+  cached_account_->add_nodes(nodes, bytes);
+  if (nodes < 0 && !cached_account_->has_limits() &&
+      cached_account_->usage(Quota::kNodes).used == 0) {
+    cached_account_ = nullptr;
     accounts_.erase(owner);
   }
 }
@@ -132,7 +133,7 @@ std::vector<std::string> Accounts::check(const store::Tree& tree) const {
 }
 
 void Accounts::update_peak(const Account& account, Quota quota, std::uint64_t value) noexcept {
-  if (domains_.permanent(account.owner().domid)) return;
+  if (domains_.is_permanent(account.owner().domid)) return;
   auto& current_peak = peaks_[static_cast<std::size_t>(quota)];
   current_peak = std::max(current_peak, value);
 }
@@ -236,8 +237,8 @@ Accounts::Space Accounts::check_space(const Account& account, std::uint64_t byte
   if (!space_low_ || is_light_writer(account)) return Space::kFits;
   const std::uint64_t used = account.journal_round_ == round_ ? account.journal_used_ : 0;
   // Allow one small record per round, so that every guest makes progress even with a tiny share.
-  const bool first = used == 0 && bytes <= kSmallRecord;
-  return first || used + bytes <= share_ ? Space::kFits : Space::kLater;
+  const bool is_first_small_record = used == 0 && bytes <= kMaxSingleRequestRecordBytes;
+  return is_first_small_record || used + bytes <= share_ ? Space::kFits : Space::kLater;
 }
 
 bool Accounts::is_light_writer(const Account& account) const {
@@ -249,16 +250,16 @@ void Accounts::add_history_backlog(Seq seq, std::uint64_t work) {
   if (!tracking_history_) return;
   history_bytes_ += work;
   if (history_backlog_.empty() || history_backlog_.back().bytes >= kBacklogEntryBytes) {
-    history_backlog_.push_back({.last = seq, .bytes = work});
+    history_backlog_.push_back({.last_seq = seq, .bytes = work});
     return;
   }
-  history_backlog_.back().last = seq;
+  history_backlog_.back().last_seq = seq;
   history_backlog_.back().bytes += work;
 }
 
 void Accounts::trim_history_backlog(Seq seq) {
   tracking_history_ = true;
-  while (!history_backlog_.empty() && history_backlog_.front().last <= seq) {
+  while (!history_backlog_.empty() && history_backlog_.front().last_seq <= seq) {
     history_bytes_ -= history_backlog_.front().bytes;
     history_backlog_.pop_front();
   }

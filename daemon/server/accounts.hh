@@ -123,7 +123,7 @@ class Accounts final : public transactions::NodeLedger {
   const Domains& domains_;
   std::uint64_t journal_budget_;
   Map accounts_;
-  Account* last_ = nullptr;  ///< caches the account last used by adjust()
+  Account* cached_account_ = nullptr;  ///< caches the account last used by adjust()
   std::size_t open_count_ = 0;
   std::array<std::uint64_t, config::kQuotaCount> peaks_{};
   std::vector<std::shared_ptr<Account>> dirty_;      ///< pending for apply_throttling()
@@ -137,7 +137,7 @@ class Accounts final : public transactions::NodeLedger {
 
   /// The cost of writing a batch of guest records to history.
   struct BacklogEntry {
-    Seq last = 0;  ///< the last record in the batch
+    Seq last_seq = 0;  ///< the last record in the batch
     std::uint64_t bytes = 0;
   };
   std::deque<BacklogEntry> history_backlog_;

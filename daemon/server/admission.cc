@@ -47,8 +47,8 @@ std::uint64_t max_record_size(const Connection& connection, const Header& header
       return header.tx_id != 0 ? 0 : payload.size() + 200;
     case MessageType::kTransactionEnd: {
       const auto found = connection.branches.find(header.tx_id);
-      const bool commits = found != connection.branches.end() && payload.starts_with('T');
-      return commits && found->second->has_changes() ? found->second->log_bytes() : 0;
+      const bool is_commit = found != connection.branches.end() && payload.starts_with('T');
+      return is_commit && found->second->has_changes() ? found->second->log_bytes() : 0;
     }
     default:
       return 0;
@@ -65,13 +65,16 @@ void Admission::hold(Connection& connection, Connection::HeldRequest request) {
   held_.push_back(&connection);
 }
 
-bool Admission::hold_start(Connection& connection, const Header& header, std::string_view payload) {
+bool Admission::hold_transaction_start(Connection& connection, const Header& header,
+                                       std::string_view payload) {
   if (static_cast<MessageType>(header.type) != MessageType::kTransactionStart ||
       !connection.branches.empty()) {
     return false;
   }
-  hold(connection,
-       {.header = header, .payload = std::string(payload), .until_us = 0, .start = true});
+  hold(connection, {.header = header,
+                    .payload = std::string(payload),
+                    .until_us = 0,
+                    .is_transaction_start = true});
   return true;
 }
 
@@ -149,12 +152,12 @@ bool Admission::has_space_waiters() const noexcept {
   });
 }
 
-std::vector<ConnectionId> Admission::due(std::int64_t now_us) {
+std::vector<ConnectionId> Admission::due_connections(std::int64_t now_us) {
   admitted_space_waiter_ = false;
   std::vector<ConnectionId> ids;
   for (const Connection* connection : held_) {
     const Connection::HeldRequest& held = connection->held;
-    const bool is_due = held.start                ? !starts_held_
+    const bool is_due = held.is_transaction_start ? !transaction_starts_held_
                         : held.until_us <= now_us ? true
                         : held.record_bytes != 0  ? has_journal_space(*connection)
                                                   : guards_.empty();
@@ -188,7 +191,7 @@ std::optional<std::int64_t> Admission::next_deadline_us() const noexcept {
   if (admitted_space_waiter_ && has_held_requests()) return 0;  // immediately
   std::optional<std::int64_t> next;
   for (const Connection* connection : held_) {
-    if (connection->held.start) continue;  // has no deadline
+    if (connection->held.is_transaction_start) continue;  // has no deadline
     next = std::min(next.value_or(connection->held.until_us), connection->held.until_us);
   }
   return next;

@@ -35,7 +35,8 @@ class Admission {
   /// Checks a new request. If it must wait, stores a copy in the connection.
   [[nodiscard]] Verdict admit(Connection& connection, const protocol::Header& header,
                               std::string_view payload) {
-    if (starts_held_ && hold_start(connection, header, payload)) return Verdict::kWait;
+    if (transaction_starts_held_ && hold_transaction_start(connection, header, payload))
+      return Verdict::kWait;
     if (connection.account == nullptr) return Verdict::kExecute;
     if (hold_for_guards(connection, header, payload)) return Verdict::kWait;
     return check_journal_space(connection, header, payload);
@@ -45,9 +46,9 @@ class Admission {
   /// Returns the connections whose held requests may be ready, oldest first. Call it once per loop
   /// iteration. It returns ids rather than pointers, because executing one request can destroy
   /// another connection (J22).
-  [[nodiscard]] std::vector<ConnectionId> due(std::int64_t now_us);
-  /// Rechecks a request from due() just before it is executed. The request remains held until
-  /// take().
+  [[nodiscard]] std::vector<ConnectionId> due_connections(std::int64_t now_us);
+  /// Rechecks a request from due_connections() just before it is executed. The request remains held
+  /// until take().
   [[nodiscard]] Verdict admit_held(const Connection& connection, std::int64_t now_us);
   /// Ends the wait and returns the held request, or an empty request if there is none.
   Connection::HeldRequest take(Connection& connection);
@@ -56,7 +57,7 @@ class Admission {
   [[nodiscard]] std::optional<std::int64_t> next_deadline_us() const noexcept;
 
   /// While `held` is true, holds TRANSACTION_START on connections that have no open transaction.
-  void hold_starts(bool held) noexcept { starts_held_ = held; }
+  void hold_transaction_starts(bool held) noexcept { transaction_starts_held_ = held; }
   /// Returns whether any guest's request is waiting for a checkpoint to free journal space.
   [[nodiscard]] bool has_space_waiters() const noexcept;
   [[nodiscard]] TransactionGuards& guards() noexcept { return guards_; }
@@ -65,8 +66,8 @@ class Admission {
 
  private:
   void hold(Connection& connection, Connection::HeldRequest request);
-  [[nodiscard]] bool hold_start(Connection& connection, const protocol::Header& header,
-                                std::string_view payload);
+  [[nodiscard]] bool hold_transaction_start(Connection& connection, const protocol::Header& header,
+                                            std::string_view payload);
   [[nodiscard]] bool hold_for_guards(Connection& connection, const protocol::Header& header,
                                      std::string_view payload);
   [[nodiscard]] std::optional<std::int64_t> guarded_until(const Connection& connection,
@@ -82,7 +83,7 @@ class Admission {
   Observer& observer_;
   TransactionGuards guards_;
   std::vector<Connection*> held_;  ///< oldest first
-  bool starts_held_ = false;
+  bool transaction_starts_held_ = false;
   /// Set when this loop iteration has admitted a request that was waiting for journal space. The
   /// next iteration tries another.
   bool admitted_space_waiter_ = false;

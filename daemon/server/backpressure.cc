@@ -45,25 +45,25 @@ std::int64_t as_signed(std::uint64_t bytes) { return static_cast<std::int64_t>(b
 // queue. This keeps the amortised cost per event constant. At a memory limit the fraction is small,
 // because the limit can be overshot by that fraction.
 bool worth_coalescing(const Outbox& outbox, std::size_t bytes) {
-  return bytes > outbox.unsent() / 2;
+  return bytes > outbox.unsent_bytes() / 2;
 }
 bool worth_coalescing_at_limit(const Outbox& outbox, std::size_t bytes) {
-  return bytes > outbox.unsent() / 16;
+  return bytes > outbox.unsent_bytes() / 16;
 }
 
 }  // namespace
 
 Backpressure::Backpressure(const Watches::Connections& connections, Clock& clock,
                            Observer& observer, Wake wake, std::size_t max_event_bytes,
-                           std::int64_t watch_event_us)
+                           std::int64_t watch_event_timeout_us)
     : connections_(connections),
       clock_(clock),
       observer_(observer),
       wake_(std::move(wake)),
       max_event_bytes_(max_event_bytes),
-      watch_event_us_(watch_event_us) {}
+      watch_event_timeout_us_(watch_event_timeout_us) {}
 
-Backpressure::Backlog& Backpressure::backlog_of(Connection& watcher) {
+Backpressure::Backlog& Backpressure::backlog_for(Connection& watcher) {
   const auto [entry, added] = backlogs_.try_emplace(watcher.id());
   Backlog& backlog = entry->second;
   backlog.watcher = &watcher;
@@ -77,7 +77,7 @@ Backpressure::Backlog& Backpressure::backlog_of(Connection& watcher) {
 
 void Backpressure::add_connection(Connection& client) {
   if (client.account) {
-    (void)backlog_of(client);  // so that inherited events expire
+    (void)backlog_for(client);  // so that inherited events expire
     return;
   }
   // Throttle new connections too. Otherwise clients that reconnect for each write, such as
@@ -93,25 +93,25 @@ void Backpressure::remove_connection(Connection& watcher) {
 // --- memory limits -----------------------------------------------------------------
 
 std::int64_t Backpressure::free_bytes(const Connection& watcher) const noexcept {
-  const std::int64_t in_queue =
+  const std::int64_t queue_capacity_left =
       as_signed(max_event_bytes_) - as_signed(watcher.outbox.unsent_event_bytes());
   const std::uint32_t quota = watcher.account ? watcher.account->limit(Quota::kMemory) : 0;
-  if (quota == 0) return in_queue;
+  if (quota == 0) return queue_capacity_left;
   // Events inherited across a restart cannot be coalesced, so exempt them, up to half of the quota.
   const std::uint64_t exempt = std::min<std::uint64_t>(watcher.outbox.inherited_bytes(), quota / 2);
-  return std::min(
-      in_queue, as_signed(quota + exempt) - as_signed(watcher.account->usage(Quota::kMemory).used));
+  return std::min(queue_capacity_left, as_signed(quota + exempt) -
+                                           as_signed(watcher.account->usage(Quota::kMemory).used));
 }
 
 bool Backpressure::reserve_space(Connection& watcher, EventSource source, std::size_t bytes) {
   const Outbox& outbox = watcher.outbox;
-  const auto floods = [&](EventSource guest) {
+  const auto is_flooding = [&](EventSource guest) {
     return outbox.coalescible_bytes(guest) > kFloodBytes;
   };
-  if (source != kHostSource && floods(source) &&
+  if (source != kHostSource && is_flooding(source) &&
       worth_coalescing(outbox, outbox.coalescible_guest_bytes())) {
     std::vector<EventSource> guests = outbox.guest_sources();
-    std::erase_if(guests, std::not_fn(floods));
+    std::erase_if(guests, std::not_fn(is_flooding));
     coalesce_flood(watcher, guests);
   }
 
@@ -161,19 +161,19 @@ void Backpressure::coalesce_flood(Connection& watcher, std::span<const EventSour
   if (count == 0) return;
   losses_.coalesced += count;
   const auto guest = connections_.find(guests.front());
-  const bool gone = guest == connections_.end();
-  const DomId domid = gone ? kDomIdInvalid : guest->second->caller().domid;
+  const bool guest_destroyed = guest == connections_.end();
+  const DomId domid = guest_destroyed ? kDomIdInvalid : guest->second->caller().domid;
   warn(Warning::kFlood,
        fmt::format("coalesced {} that {} caused for {}; other domains' events are unaffected",
                    store::plural(count, "watch event"),
-                   gone ? "a destroyed domain" : fmt::format("domain {}", domid),
+                   guest_destroyed ? "a destroyed domain" : fmt::format("domain {}", domid),
                    watcher.describe()));
   // Do not blame the writing domain for a backlog that a guest caused through its own watches or by
   // not reading its ring.
-  const bool watchers_fault =
-      watcher.account && (guests.front() == watcher.id() || backlog_of(watcher).stalled ||
+  const bool caused_by_watcher =
+      watcher.account && (guests.front() == watcher.id() || backlog_for(watcher).stalled ||
                           max_per_watch < kFloodEventsPerWatch);
-  if (!gone && !watchers_fault) record(losses_.floods, 1, domid, watcher);
+  if (!guest_destroyed && !caused_by_watcher) record(losses_.floods, 1, domid, watcher);
 }
 
 void Backpressure::coalesce_host_events(Connection& watcher) {
@@ -197,9 +197,9 @@ void Backpressure::record_dropped(Connection& watcher, EventSource source) {
                      watcher.describe(), store::format_size(max_event_bytes_)));
     return record_missed(watcher, 1);
   }
-  Backlog& backlog = backlog_of(watcher);
+  Backlog& backlog = backlog_for(watcher);
   if (source != watcher.id()) {
-    if (backlog.dropped == 0) backlog.dropped_at = watcher.outbox.position();
+    if (backlog.dropped == 0) backlog.first_drop_position = watcher.outbox.position();
     ++backlog.dropped;
   }
   warn(Warning::kQuota,
@@ -235,12 +235,12 @@ bool Backpressure::is_congested(const Connection& watcher) const noexcept {
 
 void Backpressure::on_event_queued(Connection& watcher, Connection* writer,
                                    const RequestRef& request) {
-  Backlog& backlog = backlog_of(watcher);
+  Backlog& backlog = backlog_for(watcher);
   if (watcher.outbox.unsent_events() == 1) backlog.stalled = false;  // the watcher had caught up
   if (writer == &watcher) return;
   if (request) {
-    const bool throttles = !backlog.stalled && backlog.strikes < kMaxStrikes;
-    if (throttles) watcher.outbox.hold(request, clock_.monotonic_us());  // G5
+    const bool should_throttle = !backlog.stalled && backlog.strikes < kMaxStrikes;
+    if (should_throttle) watcher.outbox.hold(request, clock_.monotonic_us());  // G5
   } else if (writer != nullptr) {
     throttle(backlog, *writer);
   }
@@ -251,7 +251,7 @@ void Backpressure::throttle(const Backlog& backlog, Connection& writer) {
   if (watcher.account) return;  // dom0 never waits for a guest
   if (backlog.idle || !is_congested(watcher)) return;
   if (throttled_.try_emplace({watcher.id(), writer.id()}, clock_.monotonic_us()).second) {
-    ++writer.throttled_by;
+    ++writer.congested_watchers;
   }
 }
 
@@ -266,7 +266,7 @@ void Backpressure::unthrottle_if(const std::function<bool(const Backlog&, std::i
     const auto [watcher, client] = wait.first;
     if (!done(backlogs_.at(watcher), wait.second)) return false;
     if (const auto writer = connections_.find(client); writer != connections_.end()) {
-      --writer->second->throttled_by;
+      --writer->second->congested_watchers;
       wake_(*writer->second);
     }
     return true;
@@ -315,7 +315,7 @@ void Backpressure::release_stalled(Backlog& backlog, std::int64_t now_us) {
     ++backlog.strikes;
     backlog.strike_us = now_us;
   }
-  const std::int64_t timeout = watcher.peer().ring ? kStallUs : watch_event_us_;
+  const std::int64_t timeout = watcher.peer().ring ? kStallUs : watch_event_timeout_us_;
   if (backlog.strikes < kMaxStrikes && (timeout == 0 || now_us - *since < timeout)) return;
   backlog.stalled = true;
   watcher.outbox.release_holds();
@@ -325,9 +325,9 @@ void Backpressure::release_stalled(Backlog& backlog, std::int64_t now_us) {
 // domains' events until they expire. The time during which its ring was unattached does not count.
 void Backpressure::expire(const Backlog& backlog, std::int64_t now_us) {
   Connection& watcher = *backlog.watcher;
-  const std::int64_t until_us = now_us - watch_event_us_;
+  const std::int64_t until_us = now_us - watch_event_timeout_us_;
   const std::int64_t active_us = std::max(backlog.progress_us, backlog.unattached_us);
-  if (watch_event_us_ == 0 || active_us > until_us) return;
+  if (watch_event_timeout_us_ == 0 || active_us > until_us) return;
   const auto oldest = watcher.outbox.oldest_event_us();
   const std::size_t count = oldest && *oldest <= until_us ? watcher.outbox.expire(until_us) : 0;
   if (count == 0) return;
@@ -335,7 +335,7 @@ void Backpressure::expire(const Backlog& backlog, std::int64_t now_us) {
   wake_(watcher);
   warn(Warning::kExpired, fmt::format("dropped {} for domain {}: it has not read its ring for {} s",
                                       store::plural(count, "watch event"), watcher.caller().domid,
-                                      watch_event_us_ / 1'000'000));
+                                      watch_event_timeout_us_ / 1'000'000));
 }
 
 // Dropped events are reported to the administrator only if the guest is reading its ring, because
@@ -344,10 +344,10 @@ void Backpressure::expire(const Backlog& backlog, std::int64_t now_us) {
 void Backpressure::classify_drops(Backlog& backlog) {
   if (backlog.dropped == 0) return;
   Connection& watcher = *backlog.watcher;
-  const bool reads = backlog.position > backlog.dropped_at + protocol::kRingSize;
-  if (reads) record_missed(watcher, backlog.dropped);
+  const bool is_reading = backlog.position > backlog.first_drop_position + protocol::kRingSize;
+  if (is_reading) record_missed(watcher, backlog.dropped);
   // If nothing is queued, the guest's other usage must be what exhausts the quota.
-  const bool over_quota = reads || watcher.outbox.empty();
+  const bool over_quota = is_reading || watcher.outbox.empty();
   if (over_quota) watcher.account->record_exceeded(Quota::kMemory);
   if (over_quota || backlog.idle) backlog.dropped = 0;
 }

@@ -57,7 +57,7 @@ class Backpressure {
 
   /// All references must outlive this object. See ServerOptions for the last two parameters.
   Backpressure(const Watches::Connections& connections, Clock& clock, Observer& observer, Wake wake,
-               std::size_t max_event_bytes, std::int64_t watch_event_us);
+               std::size_t max_event_bytes, std::int64_t watch_event_timeout_us);
 
   /// Coalesces queued events where necessary. Returns whether `watcher` may be given another event
   /// of `bytes` bytes from `source`. Amortised cost: proportional to `bytes`.
@@ -89,7 +89,9 @@ class Backpressure {
   /// Must be called before a connection is destroyed.
   void remove_connection(Connection& watcher);
 
-  void set_watch_event_us(std::int64_t timeout) noexcept { watch_event_us_ = timeout; }
+  void set_watch_event_timeout_us(std::int64_t timeout) noexcept {
+    watch_event_timeout_us_ = timeout;
+  }
   /// Restores the losses recorded by the previous process. Must be called before the first event.
   void restore_losses(EventLosses losses) noexcept { losses_ = std::move(losses); }
   [[nodiscard]] const EventLosses& losses() const noexcept { return losses_; }
@@ -113,13 +115,13 @@ class Backpressure {
     bool idle = false;
     /// Events dropped for a guest, while it is not yet known whether the guest reads its ring.
     std::uint64_t dropped = 0;
-    std::uint64_t dropped_at = 0;  ///< outbox position at the first of these drops
+    std::uint64_t first_drop_position = 0;  ///< outbox position at the first of these drops
   };
   /// Each kind of warning is logged at most once every ten seconds.
   enum class Warning : std::uint8_t { kFlood, kQuota, kQueueLimit, kExpired, kTooLong, kNoMemory };
 
   /// Finds or creates the watcher's Backlog, and updates its progress.
-  [[nodiscard]] Backlog& backlog_of(Connection& watcher);
+  [[nodiscard]] Backlog& backlog_for(Connection& watcher);
   /// Bytes until the watcher reaches its memory quota or the queue limit. May be negative.
   [[nodiscard]] std::int64_t free_bytes(const Connection& watcher) const noexcept;
   /// Whether the watcher's queue is long enough to throttle dom0 clients.
@@ -149,7 +151,7 @@ class Backpressure {
   Observer& observer_;
   const Wake wake_;
   const std::size_t max_event_bytes_;
-  std::int64_t watch_event_us_;
+  std::int64_t watch_event_timeout_us_;
   std::map<ConnectionId, Backlog> backlogs_;
   /// The start time of each wait, keyed by the watcher (which has a Backlog) and the dom0 client
   /// that is waiting for it.

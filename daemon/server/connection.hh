@@ -167,13 +167,14 @@ class Connection {
   /// Returns whether the next request may be executed: the previous reply has been released and the
   /// client is not throttled (G5, G6, E13).
   [[nodiscard]] bool ready() const noexcept {
-    return !pending && is_open() && wait_ == Wait::kNone && !has_deferred_events &&
+    return !pending_seq && is_open() && wait_ == Wait::kNone && !has_deferred_events &&
            (account == nullptr || account->throttle_reasons() == 0);
   }
   /// Whether the transport should stop reading requests until output has drained. Events caused by
   /// other clients do not count here, or a flood would block the watcher's own requests.
   [[nodiscard]] bool is_backed_up() const noexcept {
-    return outbox.unsent() >= kMaxUnsent + outbox.foreign_event_bytes() || throttled_by != 0;
+    return outbox.unsent_bytes() >= kMaxUnsent + outbox.foreign_event_bytes() ||
+           congested_watchers != 0;
   }
   /// Returns whether the guest may reset its ring now (A20). Each reset appends a record, so a
   /// guest that has exhausted its share of the journal has to wait.
@@ -206,11 +207,11 @@ class Connection {
   /// iteration.
   bool dirty = false;
   /// Whether the connection is listed as having output that is waiting for the journal.
-  bool waiting = false;
+  bool waiting_for_journal = false;
 
   /// The record that must be durable before the last reply is released and the next request is
   /// executed, or 0 if there is none.
-  Seq pending = 0;
+  Seq pending_seq = 0;
 
   /// The number of times that Server::prepare() has rebased the transaction that is being
   /// committed.
@@ -226,14 +227,15 @@ class Connection {
     protocol::Header header;
     std::string payload;
     std::int64_t until_us = 0;  ///< monotonic deadline of the wait
-    bool start = false;         ///< TRANSACTION_START, held until Admission::hold_starts(false)
+    bool is_transaction_start =
+        false;  ///< TRANSACTION_START, held until Admission::hold_transaction_starts(false)
     std::uint64_t record_bytes = 0;  ///< if non-zero, the journal space that the request needs
   };
   HeldRequest held{};
   /// Guests only: the number of paths recently changed by large transactions (see Backpressure).
   DecayingSum bulk_changes;
   /// dom0 clients only: the number of congested watchers that the next request waits for.
-  unsigned throttled_by = 0;
+  unsigned congested_watchers = 0;
   /// Privileged clients only: the number of consecutive transactions that failed with EAGAIN, and
   /// the read set of the last one.
   unsigned consecutive_conflicts = 0;

@@ -74,7 +74,7 @@ Control::Control(Server& server) {
     line("commits", counters.commits);
     line("merges", counters.merges);
     line("conflicts", counters.conflicts);
-    line("events", server.delivery().events());
+    line("events", server.delivery().event_count());
     line("rejected-writes", server.log().rejected_count());
     line("delayed-writes", server.admission().delayed_writes());
     const EventLosses& losses = server.delivery().backpressure().losses();

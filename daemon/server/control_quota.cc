@@ -11,18 +11,18 @@ namespace {
 using protocol::Error;
 
 /// Returns the quota's name in CONTROL, where soft quotas have a separate command and no prefix.
-std::string_view plain_name(const config::QuotaInfo& info) {
+std::string_view unprefixed_name(const config::QuotaInfo& info) {
   constexpr std::string_view kSoft = "soft-";
   return info.name.starts_with(kSoft) ? info.name.substr(kSoft.size()) : info.name;
 }
 
 std::string list_limits(Server& server, bool soft) {
   std::string text = soft ? "Soft quota settings:\n" : "Quota settings:\n";
-  const config::QuotaSettings globals = server.domains().globals();
+  const config::QuotaSettings globals = server.domains().global_quotas();
   for (const auto& info : config::quota_infos()) {
     if (info.soft != soft) continue;
-    text +=
-        fmt::format("{:<17}: {:8} {}\n", plain_name(info), globals[info.quota], info.description);
+    text += fmt::format("{:<17}: {:8} {}\n", unprefixed_name(info), globals[info.quota],
+                        info.description);
   }
   return text;
 }

@@ -30,7 +30,7 @@ std::string format_throttle_reasons(std::uint8_t reasons) {
   return text;
 }
 
-std::string describe(const Account& account) {
+std::string describe_account(const Account& account) {
   const auto& memory = account.memory();
   std::string text =
       fmt::format("domid {}\nlimited {}\nthrottled{}\ncredits {}\nmemory-parts {} {} {} {}\n",
@@ -58,7 +58,7 @@ std::string describe_instances(const Accounts::Map& accounts, Accounts::Map::con
                         [](const Account* account) { return account->has_limits(); });
   std::string text;
   for (std::size_t i = 0; i < instances.size(); ++i) {
-    const std::string entry = describe(*instances[i]);
+    const std::string entry = describe_account(*instances[i]);
     if (text.size() + entry.size() + kLongestOmittedLine.size() + kLongestQuotaMoreLine.size() >=
         protocol::kMaxPayload) {
       return text + fmt::format("omitted {}\n", instances.size() - i);

@@ -13,7 +13,7 @@ using protocol::MessageType;
 namespace {
 
 /// Replies up to this size, which covers OK and all errors, are exempt from the memory quota (G6).
-constexpr std::size_t kSmallReply = 16;
+constexpr std::size_t kMaxExemptReplyBytes = 16;
 constexpr std::string_view kNoMemory{"ENOMEM\0", 7};
 
 }  // namespace
@@ -21,7 +21,7 @@ constexpr std::string_view kNoMemory{"ENOMEM\0", 7};
 Delivery::Delivery(const Watches::Connections& connections, Watches& watches,
                    const Domains& domains, const transactions::Head& head, const RecordLog& log,
                    Clock& clock, Observer& observer, std::size_t max_event_bytes,
-                   std::int64_t watch_event_us)
+                   std::int64_t watch_event_timeout_us)
     : connections_(connections),
       watches_(watches),
       domains_(domains),
@@ -30,8 +30,8 @@ Delivery::Delivery(const Watches::Connections& connections, Watches& watches,
       clock_(clock),
       observer_(observer),
       backpressure_(
-          connections, clock, observer, [this](Connection& woken) { mark_dirty(woken); },
-          max_event_bytes, watch_event_us) {}
+          connections, clock, observer, [this](Connection& connection) { mark_dirty(connection); },
+          max_event_bytes, watch_event_timeout_us) {}
 
 void Delivery::begin_request(Connection& client) {
   requester_ = &client;
@@ -46,7 +46,7 @@ void Delivery::end_request() noexcept {
 // --- replies -----------------------------------------------------------------
 
 void Delivery::respond(const Request& request, const Reply& reply) {
-  if (reply.from_head) request.connection.pending = log_.pending_seq();
+  if (reply.from_head) request.connection.pending_seq = log_.pending_seq();
   send_reply(request.connection, request.header, reply);
 }
 
@@ -62,7 +62,7 @@ void Delivery::send_reply(Connection& connection, const Header& request, const R
   }
   std::string_view payload = ok ? reply.data : std::string_view(error);
   std::uint32_t type = ok ? request.type : static_cast<std::uint32_t>(MessageType::kError);
-  if (connection.account && payload.size() > kSmallReply &&
+  if (connection.account && payload.size() > kMaxExemptReplyBytes &&
       !connection.account->fits(config::Quota::kMemory, payload.size() + protocol::kHeaderSize)) {
     connection.account->record_exceeded(config::Quota::kMemory);
     payload = kNoMemory;
@@ -80,7 +80,7 @@ void Delivery::send_reply(Connection& connection, const Header& request, const R
   // If the reply could not be stored for lack of memory, close a socket, because its client can
   // reconnect. A kernel cannot, so its ring waits for memory instead.
   const bool reply_lost = connection.outbox.has_deferred_reply() && !connection.peer().ring;
-  if (reply_lost || connection.outbox.overflowed()) overflow(connection);
+  if (reply_lost || connection.outbox.overflowed()) close_on_overflow(connection);
 }
 
 void Delivery::complete(Connection& connection, const Header& request, const Reply& reply) {
@@ -88,11 +88,12 @@ void Delivery::complete(Connection& connection, const Header& request, const Rep
   respond({.connection = connection, .header = request, .payload = {}}, reply);
 }
 
-void Delivery::overflow(Connection& connection) {
+void Delivery::close_on_overflow(Connection& connection) {
   if (!connection.is_open()) return;
-  const auto line = limiter_.filter(0, logging::RateLimiter::to_time_point(clock_.monotonic_us()),
-                                    fmt::format("closing {}: out of memory with {} bytes unsent",
-                                                connection.describe(), connection.outbox.unsent()));
+  const auto line =
+      limiter_.filter(0, logging::RateLimiter::to_time_point(clock_.monotonic_us()),
+                      fmt::format("closing {}: out of memory with {} bytes unsent",
+                                  connection.describe(), connection.outbox.unsent_bytes()));
   if (line) observer_.warn(*line);
   connection.close();
 }
@@ -100,27 +101,29 @@ void Delivery::overflow(Connection& connection) {
 // --- held and released output --------------------------------------------------
 
 void Delivery::mark_waiting(Connection& connection, Seq required) {
-  if (connection.waiting || required == 0) return;
-  connection.waiting = true;
+  if (connection.waiting_for_journal || required == 0) return;
+  connection.waiting_for_journal = true;
   waiting_.push_back(&connection);
 }
 
 void Delivery::release() {
-  const Seq released = log_.released();
-  while (!gated_.empty() && gated_.front().behind <= released) gated_.pop_front();
+  const Seq released = log_.released_seq();
+  while (!blocked_events_.empty() && blocked_events_.front().blocking_seq <= released)
+    blocked_events_.pop_front();
   std::erase_if(waiting_, [&](Connection* connection) {
     connection->outbox.release(released);
-    if (connection->pending <= released) connection->pending = 0;
+    if (connection->pending_seq <= released) connection->pending_seq = 0;
     mark_dirty(*connection);
-    connection->waiting = connection->outbox.waits_for_journal() || connection->pending != 0;
-    return !connection->waiting;
+    connection->waiting_for_journal =
+        connection->outbox.waits_for_journal() || connection->pending_seq != 0;
+    return !connection->waiting_for_journal;
   });
 }
 
 Seq Delivery::delivered_seq() const noexcept {
-  Seq released = log_.released();
+  Seq released = log_.released_seq();
   for (const auto& deferred : deferred_) released = std::min(released, deferred.seq - 1);
-  for (const auto& gated : gated_) released = std::min(released, gated.seq - 1);
+  for (const auto& blocked : blocked_events_) released = std::min(released, blocked.seq - 1);
   return released;
 }
 
@@ -147,10 +150,10 @@ void Delivery::take_dirty_rings(std::vector<Connection*>& out) {
 }
 
 void Delivery::drop_output(Connection& connection) {
-  connection.pending = 0;
+  connection.pending_seq = 0;
   connection.outbox.clear();
-  if (connection.waiting) {
-    connection.waiting = false;
+  if (connection.waiting_for_journal) {
+    connection.waiting_for_journal = false;
     std::erase(waiting_, &connection);
   }
   mark_dirty(connection);

@@ -26,7 +26,7 @@ class Delivery {
   /// All references must outlive this object. See ServerOptions for the last two parameters.
   Delivery(const Watches::Connections& connections, Watches& watches, const Domains& domains,
            const transactions::Head& head, const RecordLog& log, Clock& clock, Observer& observer,
-           std::size_t max_event_bytes, std::int64_t watch_event_us);
+           std::size_t max_event_bytes, std::int64_t watch_event_timeout_us);
 
   /// Attributes the following replies and events to a request from `client`, until end_request(). A
   /// guest's request stays outstanding until they have been sent (G5).
@@ -75,7 +75,7 @@ class Delivery {
   }
   /// Defers the remaining events to later loop iterations. Takes ownership of `branch`, which owns
   /// the events' paths. The reply to TRANSACTION_END is queued after the last event.
-  void defer_events(Connection& connection, const protocol::Header& end,
+  void defer_events(Connection& connection, const protocol::Header& end_header,
                     std::unique_ptr<transactions::Branch> branch);
   [[nodiscard]] bool has_deferred_events() const noexcept { return !deferred_.empty(); }
   /// Queues the next batch of deferred events. REQUIRES: has_deferred_events().
@@ -86,11 +86,11 @@ class Delivery {
     while (has_deferred_events()) queue_deferred_batch();
   }
   /// The number of events queued since the process started.
-  [[nodiscard]] std::uint64_t events() const noexcept { return events_; }
+  [[nodiscard]] std::uint64_t event_count() const noexcept { return event_count_; }
   [[nodiscard]] Backpressure& backpressure() noexcept { return backpressure_; }
 
   // --- end of a loop iteration -----------------------------------------------
-  /// Releases the output that was held for records up to RecordLog::released().
+  /// Releases the output that was held for records up to RecordLog::released_seq().
   void release();
   /// The highest sequence number up to which all records are durable and all their events are
   /// queued.
@@ -120,21 +120,21 @@ class Delivery {
     std::unique_ptr<transactions::Branch> branch{};  ///< owns the paths in `fired`
     ConnectionId connection = 0;                     ///< awaits the TRANSACTION_END reply
     std::uint64_t ordinal = 0;                       ///< ordinal of the TRANSACTION_END request
-    protocol::Header end{};                          ///< header of the TRANSACTION_END request
+    protocol::Header end_header{};                   ///< header of the TRANSACTION_END request
     RequestRef request_ref{};
-    bool floods = false;  ///< Backpressure::is_sustained_flood()
+    bool is_flood = false;  ///< Backpressure::is_sustained_flood()
   };
   /// All events of record `seq` are queued, but some may follow output that is held for record
   /// `blocking_seq`. They would not survive a crash until that record is durable.
-  struct Gated {
+  struct BlockedEvents {
     Seq seq;
-    Seq behind;
+    Seq blocking_seq;
   };
 
   /// Lists the connection for the next take_dirty() or take_dirty_rings().
   void mark_dirty(Connection& connection);
   /// Closes a connection whose output cannot be stored for lack of memory.
-  void overflow(Connection& connection);
+  void close_on_overflow(Connection& connection);
   [[nodiscard]] std::vector<Connection*>& dirty_list(const Connection& connection) noexcept;
   /// Records that the connection has output that may be held for record `required`.
   void mark_waiting(Connection& connection, Seq required);
@@ -153,10 +153,10 @@ class Delivery {
   std::vector<Connection*> waiting_;            ///< connections with Connection::waiting set
   std::vector<transactions::FiredPath> fired_;  ///< passed from collect_events() to fire()
   std::deque<DeferredEvents> deferred_;
-  std::deque<Gated> gated_;
+  std::deque<BlockedEvents> blocked_events_;
   Connection* requester_ = nullptr;  ///< the client whose request is being executed
   RequestRef request_ref_;           ///< that request, if the client is a guest
-  std::uint64_t events_ = 0;
+  std::uint64_t event_count_ = 0;
   logging::RateLimiter limiter_;
 };
 

@@ -26,21 +26,21 @@ void Delivery::send_event(Connection& watcher, const store::Watch& watch, std::s
     return backpressure_.record_too_long(watcher);  // XSA-324
   const Outbox::EventOptions options{
       .merge = !protocol::is_special(path),
-      .required = required <= log_.released() ? 0 : required,
+      .required = required <= log_.released_seq() ? 0 : required,
       .source = source,
       .watch_path_size = Watches::visible_path(watch, watch.path).size(),
       .queued_us = watcher.account ? clock_.monotonic_us() : 0,  // only guests' events expire
       .self_caused = &watcher == requester_};
   Outbox& outbox = watcher.outbox;
-  const Outbox::Merged merged = outbox.merge_event(path, watch.token, options);
-  if (merged == Outbox::Merged::kAncestor) backpressure_.count_coalesced();
-  if (merged != Outbox::Merged::kNo) return;
+  const Outbox::MergeResult merged = outbox.merge_event(path, watch.token, options);
+  if (merged == Outbox::MergeResult::kAncestor) backpressure_.count_coalesced();
+  if (merged != Outbox::MergeResult::kNo) return;
   if (!backpressure_.reserve_space(watcher, source, protocol::kHeaderSize + payload_size)) {
     return backpressure_.record_dropped(watcher, source);
   }
   if (!outbox.append_event(path, watch.token, options))
     return backpressure_.record_out_of_memory(watcher);
-  ++events_;
+  ++event_count_;
   backpressure_.on_event_queued(watcher, requester_, request_ref_);
   mark_waiting(watcher, options.required);
   mark_dirty(watcher);
@@ -62,9 +62,9 @@ std::optional<store::Tree> Delivery::collect_events(std::span<const store::Chang
   }
   // Only removals need the old tree. Avoid copying it otherwise, so that nodes can be modified in
   // place.
-  const bool removes =
+  const bool has_removals =
       std::any_of(fired_.begin(), fired_.end(), [](const auto& entry) { return entry.removed; });
-  if (!removes) return std::nullopt;
+  if (!has_removals) return std::nullopt;
   return head_.tree();
 }
 
@@ -90,15 +90,15 @@ void Delivery::fire(const store::CommitRecord& commit, const std::optional<store
                                      .processed = processed});
 }
 
-void Delivery::defer_events(Connection& connection, const Header& end,
+void Delivery::defer_events(Connection& connection, const Header& end_header,
                             std::unique_ptr<transactions::Branch> branch) {
   DeferredEvents& deferred = deferred_.back();
   deferred.branch = std::move(branch);
   deferred.connection = connection.id();
   deferred.ordinal = connection.ordinal;
-  deferred.end = end;
+  deferred.end_header = end_header;
   deferred.request_ref = request_ref_;
-  deferred.floods = backpressure_.is_sustained_flood(connection, deferred.fired.size());
+  deferred.is_flood = backpressure_.is_sustained_flood(connection, deferred.fired.size());
   connection.set_wait_reason(Connection::Wait::kCompletion);
   connection.has_deferred_events = true;
 }
@@ -110,26 +110,26 @@ void Delivery::queue_deferred_batch() {
   Connection* const connection = found == connections_.end() ? nullptr : found->second.get();
   requester_ = connection;
   request_ref_ = deferred.request_ref;
-  std::map<ConnectionId, Connection*> flooded;
+  std::map<ConnectionId, Connection*> flooded_watchers;
   const auto emit = [&](Connection& watcher, const store::Watch& watch, std::string_view path) {
     send_event(watcher, watch, path, deferred.seq, deferred.source);
-    if (deferred.floods) flooded.try_emplace(watcher.id(), &watcher);
+    if (deferred.is_flood) flooded_watchers.try_emplace(watcher.id(), &watcher);
   };
   const auto remaining = std::span(deferred.fired).subspan(deferred.processed);
   deferred.processed +=
       watches_.fire(remaining, deferred.before, deferred.after, emit, kEventBatchSize);
-  for (const auto& [id, watcher] : flooded)
+  for (const auto& [id, watcher] : flooded_watchers)
     backpressure_.coalesce_sustained_flood(*watcher, deferred.source);
   if (deferred.processed == deferred.fired.size()) {
     if (log_.pending_seq() != 0)
-      gated_.push_back({.seq = deferred.seq, .behind = log_.pending_seq()});
+      blocked_events_.push_back({.seq = deferred.seq, .blocking_seq = log_.pending_seq()});
     if (connection != nullptr) connection->has_deferred_events = false;
     // The ring may have been reset in the meantime.
     if (connection != nullptr && connection->wait_reason() == Connection::Wait::kCompletion &&
         connection->ordinal == deferred.ordinal) {
       Reply reply = reply_data();
       reply.from_head = true;
-      complete(*connection, deferred.end, reply);
+      complete(*connection, deferred.end_header, reply);
     }
     if (connection != nullptr) mark_dirty(*connection);
   } else {

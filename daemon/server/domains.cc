@@ -15,8 +15,9 @@ void Domains::restore(store::SystemState state) {
 
 void Domains::apply(const store::StateChange& change) {
   std::optional<DomId> stub;
-  if (const auto* known = std::get_if<store::DomainKnown>(&change)) stub = known->domid;
-  if (const auto* gone = std::get_if<store::DomainGone>(&change)) stub = gone->domid;
+  if (const auto* discovered = std::get_if<store::DomainDiscovered>(&change))
+    stub = discovered->domid;
+  if (const auto* removed = std::get_if<store::DomainRemoved>(&change)) stub = removed->domid;
   if (const auto* target = std::get_if<store::DomainTarget>(&change)) stub = target->domid;
   if (const Domain* domain = stub ? find(*stub) : nullptr) targets_.erase({domain->target, *stub});
   [[maybe_unused]] const bool applied = state_.apply(change);
@@ -37,7 +38,7 @@ std::vector<DomId> Domains::ids() const {
   return ids;
 }
 
-std::vector<DomId> Domains::stubs_of(DomId domid) const {
+std::vector<DomId> Domains::stub_domains_for(DomId domid) const {
   std::vector<DomId> stubs;
   for (auto it = targets_.lower_bound({domid, 0}); it != targets_.end() && it->first == domid;
        ++it) {
@@ -62,19 +63,21 @@ std::vector<const store::Watch*> Domains::watches_in_order(ConnectionId id) cons
 std::optional<ConnectionId> Domains::session_ended_by(
     const store::StateChange& change) const noexcept {
   if (const auto* reset = std::get_if<store::ConnectionReset>(&change)) return reset->connection;
-  const Domain* ended = nullptr;
-  if (const auto* gone = std::get_if<store::DomainGone>(&change)) ended = find(gone->domid);
-  if (const auto* known = std::get_if<store::DomainKnown>(&change)) {
-    ended = find(known->domid);
-    if (ended != nullptr && ended->incarnation == known->incarnation) ended = nullptr;
+  const Domain* removed_domain = nullptr;
+  if (const auto* removed = std::get_if<store::DomainRemoved>(&change))
+    removed_domain = find(removed->domid);
+  if (const auto* discovered = std::get_if<store::DomainDiscovered>(&change)) {
+    removed_domain = find(discovered->domid);
+    if (removed_domain != nullptr && removed_domain->incarnation == discovered->incarnation)
+      removed_domain = nullptr;
   }
-  if (ended == nullptr || !ended->introduced) return std::nullopt;
-  return ended->connection;
+  if (removed_domain == nullptr || !removed_domain->introduced) return std::nullopt;
+  return removed_domain->connection;
 }
 
 config::QuotaSettings Domains::with_overrides(
     const std::map<std::string, std::uint32_t>& quotas) const {
-  config::QuotaSettings settings = configured_;
+  config::QuotaSettings settings = configured_quotas_;
   for (const auto& [name, value] : quotas) {
     if (const auto quota = config::quota_from_name(name)) settings[*quota] = value;
   }

@@ -22,10 +22,12 @@ using Domain = store::SystemState::DomainState;
 /// Not thread-safe.
 class Domains {
  public:
-  /// `configured` holds the quotas from the configuration. `control_domid` is the privileged domain
-  /// (A4).
-  Domains(DomId store_domid, config::QuotaSettings configured, DomId control_domid = 0)
-      : store_domid_(store_domid), control_domid_(control_domid), configured_(configured) {}
+  /// `configured_quotas` holds the quotas from the configuration. `control_domid` is the privileged
+  /// domain (A4).
+  Domains(DomId store_domid, config::QuotaSettings configured_quotas, DomId control_domid = 0)
+      : store_domid_(store_domid),
+        control_domid_(control_domid),
+        configured_quotas_(configured_quotas) {}
 
   /// The domain in which the daemon runs. Socket clients act as this domain.
   [[nodiscard]] DomId store_domid() const noexcept { return store_domid_; }
@@ -38,10 +40,10 @@ class Domains {
     return domid == store_domid_ || domid == control_domid_;
   }
   /// Returns whether the domain can never be released or removed (F12).
-  [[nodiscard]] bool permanent(DomId domid) const noexcept {
+  [[nodiscard]] bool is_permanent(DomId domid) const noexcept {
     return domid == 0 || served_from_startup(domid);
   }
-  [[nodiscard]] bool introduced(DomId domid) const noexcept {
+  [[nodiscard]] bool is_introduced(DomId domid) const noexcept {
     const Domain* domain = find(domid);
     return domid == store_domid_ || (domain != nullptr && domain->introduced);
   }
@@ -59,7 +61,7 @@ class Domains {
   [[nodiscard]] std::vector<DomId> ids() const;
   /// Returns the domains that have `domid` as their target, even if `domid` is unknown. Uses an
   /// index, so removing a domain does not require a scan of all the others.
-  [[nodiscard]] std::vector<DomId> stubs_of(DomId domid) const;
+  [[nodiscard]] std::vector<DomId> stub_domains_for(DomId domid) const;
 
   /// Returns a connection's watches, or an empty state if it has none. The reference is valid until
   /// the next change.
@@ -70,11 +72,15 @@ class Domains {
   [[nodiscard]] std::optional<ConnectionId> session_ended_by(
       const store::StateChange& change) const noexcept;
 
-  [[nodiscard]] const config::QuotaSettings& configured() const noexcept { return configured_; }
+  [[nodiscard]] const config::QuotaSettings& configured_quotas() const noexcept {
+    return configured_quotas_;
+  }
   /// Sets a quota's configured value, which applies to domains that do not override it.
-  void configure(config::Quota quota, std::uint32_t value) noexcept { configured_[quota] = value; }
+  void configure(config::Quota quota, std::uint32_t value) noexcept {
+    configured_quotas_[quota] = value;
+  }
   /// The global quotas. A change affects only domains that are created afterwards (B22).
-  [[nodiscard]] config::QuotaSettings globals() const {
+  [[nodiscard]] config::QuotaSettings global_quotas() const {
     return with_overrides(state_.global_quotas);
   }
   [[nodiscard]] config::QuotaSettings quotas_of(const Domain& domain) const {
@@ -87,7 +93,7 @@ class Domains {
 
   DomId store_domid_;
   DomId control_domid_;
-  config::QuotaSettings configured_;
+  config::QuotaSettings configured_quotas_;
   store::SystemState state_;
   const store::SystemState::ConnectionState no_session_;
   std::set<std::pair<DomId, DomId>> targets_;  ///< (target, stub domain) pairs

@@ -19,12 +19,12 @@ tl::expected<DomId, Error> parse_domid_argument(const Request& request, EmptyDom
 
 /// Parses the domid of RELEASE or RESUME. B15 specifies the order of the checks: the argument is
 /// valid, the domain is not permanent, and it has been introduced.
-tl::expected<DomId, Error> introduced_guest(Server& server, const Request& request) {
+tl::expected<DomId, Error> parse_introduced_guest(Server& server, const Request& request) {
   const auto domid = parse_domid_argument(request, EmptyDomId::kReject);
   if (!domid) return domid;
   const Domains& domains = server.domains();
-  if (domains.permanent(*domid)) return tl::unexpected(Error::kInval);  // F12, L16
-  if (!domains.introduced(*domid)) return tl::unexpected(Error::kNoent);
+  if (domains.is_permanent(*domid)) return tl::unexpected(Error::kInval);  // F12, L16
+  if (!domains.is_introduced(*domid)) return tl::unexpected(Error::kNoent);
   return domid;
 }
 
@@ -49,7 +49,7 @@ Reply text_reply(Server& server, std::string_view text) {
   return reply_data(server.scratch());
 }
 
-tl::expected<std::uint32_t, Error> quota_value(std::string_view text) {
+tl::expected<std::uint32_t, Error> parse_quota_value(std::string_view text) {
   const auto value = protocol::parse_decimal(text, config::kQuotaValueMax);
   if (!value) return tl::unexpected(Error::kInval);
   return static_cast<std::uint32_t>(*value);
@@ -71,12 +71,12 @@ Reply handle_introduce(Server& server, const Request& request) {
 }
 
 Reply handle_release(Server& server, const Request& request) {
-  const auto domid = introduced_guest(server, request);
+  const auto domid = parse_introduced_guest(server, request);
   return domid ? change_reply(server.lifecycle().release(*domid)) : reply_error(domid.error());
 }
 
 Reply handle_resume(Server& server, const Request& request) {
-  const auto domid = introduced_guest(server, request);
+  const auto domid = parse_introduced_guest(server, request);
   return domid ? change_reply(server.lifecycle().resume(*domid)) : reply_error(domid.error());
 }
 
@@ -93,7 +93,7 @@ Reply handle_set_target(Server& server, const Request& request) {
 Reply handle_is_domain_introduced(Server& server, const Request& request) {
   const auto domid = parse_domid_argument(request, EmptyDomId::kReject);
   if (!domid) return reply_error(domid.error());
-  const bool introduced = *domid == kDomIdSelf || server.domains().introduced(*domid);
+  const bool introduced = *domid == kDomIdSelf || server.domains().is_introduced(*domid);
   return held_until_durable(text_reply(server, introduced ? "T" : "F"));
 }
 
@@ -130,7 +130,7 @@ Reply handle_set_feature(Server& server, const Request& request) {
   if (!value) return reply_error(Error::kInval);
   const auto domain = server.lifecycle().ensure_known(*domid, Lifecycle::VerifyIdentity::kYes);
   if (!domain) return held_until_durable(reply_error(domain.error()));
-  if (server.domains().introduced(*domid)) return held_until_durable(reply_error(Error::kBusy));
+  if (server.domains().is_introduced(*domid)) return held_until_durable(reply_error(Error::kBusy));
   if ((*value & ~std::uint64_t{kOfferedFeatures}) != 0)
     return held_until_durable(reply_error(Error::kInval));
   return change_reply(server.lifecycle().set_features(*domid, static_cast<std::uint32_t>(*value)));
@@ -147,7 +147,7 @@ Reply handle_get_quota(Server& server, const Request& request) {
   }
   const auto strings = protocol::split_strings<2>(request.payload);
   if (strings.count < 1 || strings.count > 2) return reply_error(Error::kInval);
-  config::QuotaSettings settings = server.domains().globals();
+  config::QuotaSettings settings = server.domains().global_quotas();
   if (strings.count == 2) {
     const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
     if (!domid) return reply_error(domid.error());
@@ -173,7 +173,7 @@ Reply handle_set_quota(Server& server, const Request& request) {
   }
   const auto quota = config::quota_from_name(strings.items[strings.count - 2]);
   if (!quota) return held_until_durable(reply_error(Error::kInval));
-  const auto value = quota_value(strings.items[strings.count - 1]);
+  const auto value = parse_quota_value(strings.items[strings.count - 1]);
   if (!value) return held_until_durable(reply_error(value.error()));
   return change_reply(server.lifecycle().set_quota(domid, *quota, *value));
 }

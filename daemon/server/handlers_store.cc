@@ -30,21 +30,22 @@ ParseResult parse_path(Server& server, const Request& request, OperationKind kin
 tl::expected<void, Error> bind_incarnations(Server& server, const Connection& connection,
                                             std::vector<protocol::PermEntry>& entries) {
   // A toolstack may just have reused a domid, so check with Xen when the caller is privileged.
-  const auto check = connection.caller().privileged ? Lifecycle::VerifyIdentity::kYes
-                                                    : Lifecycle::VerifyIdentity::kNo;
-  bool first = true;
+  const auto verify = connection.caller().privileged ? Lifecycle::VerifyIdentity::kYes
+                                                     : Lifecycle::VerifyIdentity::kNo;
+  bool is_owner_entry = true;
   for (auto& entry : entries) {
-    const bool any = entry.domid == kDomIdAny && connection.has_feature(kFeatureDomIdAny);
-    if (any) {
-      if (first) return tl::unexpected(Error::kInval);
+    const bool is_domid_any = entry.domid == kDomIdAny && connection.has_feature(kFeatureDomIdAny);
+    if (is_domid_any) {
+      if (is_owner_entry) return tl::unexpected(Error::kInval);
       entry.incarnation = 0;
-    } else if (const auto incarnation = server.lifecycle().incarnation_of(entry.domid, check)) {
+    } else if (const auto incarnation = server.lifecycle().incarnation_of(entry.domid, verify)) {
       entry.incarnation = *incarnation;
     } else {
-      if (incarnation.error() != Error::kNoent || first) return tl::unexpected(incarnation.error());
+      if (incarnation.error() != Error::kNoent || is_owner_entry)
+        return tl::unexpected(incarnation.error());
       entry.incarnation = kIncarnationStale;
     }
-    first = false;
+    is_owner_entry = false;
   }
   return {};
 }

@@ -51,7 +51,7 @@ void Lifecycle::warn(Warning kind, std::string_view message) {
 Lifecycle::Result<const Domain*> Lifecycle::ensure_known(DomId domid, VerifyIdentity verify) {
   if (domid >= kDomIdFirstReserved) return tl::unexpected(Error::kNoent);
   const Domain* domain = domains_.find(domid);
-  const bool query_xen = hypervisor_ != nullptr && !domains_.permanent(domid);
+  const bool query_xen = hypervisor_ != nullptr && !domains_.is_permanent(domid);
   if (domain != nullptr && (!query_xen || verify == VerifyIdentity::kNo)) return domain;
   DomainInfo info;
   info.domid = domid;
@@ -66,11 +66,11 @@ Lifecycle::Result<const Domain*> Lifecycle::ensure_known(DomId domid, VerifyIden
     info = **queried;
   }
   if (domain != nullptr) {
-    if (!dead_.contains(domid) && confirm_identity(info)) return domain;
+    if (!dead_domains_.contains(domid) && confirm_identity(info)) return domain;
     // F8: the domid was reused. Remove the old instance first, so the new one inherits nothing.
     rings_.detach(domid);
     if (const auto destroyed = destroy(domid, "destroyed"); !destroyed) {
-      dead_.insert(domid);
+      dead_domains_.insert(domid);
       return tl::unexpected(destroyed.error());
     }
   }
@@ -78,14 +78,15 @@ Lifecycle::Result<const Domain*> Lifecycle::ensure_known(DomId domid, VerifyIden
 }
 
 Lifecycle::Result<const Domain*> Lifecycle::add_domain(const DomainInfo& info) {
-  store::DomainKnown known{
+  store::DomainDiscovered discovery{
       .domid = info.domid, .incarnation = 0, .handle = info.handle, .unique_id = info.unique_id};
-  if (has_xen() && !domains_.permanent(info.domid)) {
+  if (has_xen() && !domains_.is_permanent(info.domid)) {
     // Xen's unique id cannot be used here, because a domain that is released and introduced again
     // must get a new incarnation.
-    known.incarnation = server_.journal().last_seq() + 1;
+    discovery.incarnation = server_.journal().last_seq() + 1;
   }
-  if (const auto recorded = record_step(known); !recorded) return tl::unexpected(recorded.error());
+  if (const auto recorded = record_step(discovery); !recorded)
+    return tl::unexpected(recorded.error());
   // Copy the global quotas that were set at run time to the domain, so that they survive a restart.
   // Quotas from the configuration are not copied, because they may change across a restart.
   const auto& runtime_quotas = domains_.state().global_quotas;
@@ -100,7 +101,7 @@ Lifecycle::Result<const Domain*> Lifecycle::add_domain(const DomainInfo& info) {
 
 Lifecycle::Result<Incarnation> Lifecycle::incarnation_of(DomId domid, VerifyIdentity verify) {
   if (domid >= kDomIdFirstReserved) return tl::unexpected(Error::kNoent);
-  if (!has_xen() || domains_.permanent(domid)) return Incarnation{0};
+  if (!has_xen() || domains_.is_permanent(domid)) return Incarnation{0};
   const auto domain = ensure_known(domid, verify);
   if (!domain) return tl::unexpected(domain.error());
   return (*domain)->incarnation;
@@ -115,7 +116,7 @@ Lifecycle::Result<void> Lifecycle::introduce(DomId domid, std::uint64_t gfn, Por
                      domid));
     return tl::unexpected(Error::kInval);
   }
-  if (domains_.permanent(domid)) {
+  if (domains_.is_permanent(domid)) {
     const Domain* domain = domains_.find(domid);
     const bool unchanged =
         domain != nullptr && domain->introduced && domain->remote_port == remote_port;
@@ -184,7 +185,7 @@ Lifecycle::Result<void> Lifecycle::reintroduce(DomId domid, std::uint64_t gfn, P
 /// Like reintroduce(), for a domain whose ring could not be attached since the restart.
 Lifecycle::Result<void> Lifecycle::reintroduce_unattached(DomId domid, std::uint64_t gfn,
                                                           Port remote_port) {
-  if (!unattached_.contains(domid)) return tl::unexpected(Error::kInval);
+  if (!unattached_domains_.contains(domid)) return tl::unexpected(Error::kInval);
   const auto bound_port = rings_.attach(domid, remote_port, true);
   if (!bound_port) return tl::unexpected(introduce_error(bound_port.error()));
   const Domain& domain = *domains_.find(domid);
@@ -216,20 +217,20 @@ Connection& Lifecycle::open_connection(DomId domid, Rings::StartMode mode) {
   peer.ring = true;
   server_.reserve_connection_id(peer.id);
   Connection& connection = server_.add_connection(std::move(peer));
-  if (mode == Rings::StartMode::kResumed) connection.next_tx = server_.unused_tx();
+  if (mode == Rings::StartMode::kResumed) connection.next_tx = server_.unused_tx_id();
   return connection;
 }
 
 void Lifecycle::connect(DomId domid, Rings::StartMode mode) {
   Connection& connection = open_connection(domid, mode);
   connection.unattached = false;
-  unattached_.erase(domid);
+  unattached_domains_.erase(domid);
   rings_.serve(domid, connection, mode);
 }
 
 Lifecycle::Result<void> Lifecycle::release(DomId domid) {
-  assert(!domains_.permanent(domid));
-  if (!domains_.introduced(domid)) return tl::unexpected(Error::kNoent);
+  assert(!domains_.is_permanent(domid));
+  if (!domains_.is_introduced(domid)) return tl::unexpected(Error::kNoent);
   return destroy(domid, "released", true);
 }
 
@@ -267,8 +268,10 @@ Lifecycle::ShutdownState Lifecycle::shutdown_state(DomId domid) {
 Lifecycle::Result<void> Lifecycle::end_shutdown(DomId domid, const ShutdownState& state,
                                                 bool completes_request) {
   if (domains_.find(domid)->shutdown_seen) {
-    const store::DomainShutdown ended{.domid = domid, .seen = false};
-    if (const auto recorded = completes_request ? record(ended) : record_step(ended); !recorded)
+    const store::DomainShutdown shutdown_ended{.domid = domid, .seen = false};
+    if (const auto recorded =
+            completes_request ? record(shutdown_ended) : record_step(shutdown_ended);
+        !recorded)
       return recorded;
   }
   shutdown_reasons_.erase(domid);
@@ -294,10 +297,11 @@ bool Lifecycle::cancels_suspend(DomId domid, Port remote_port) {
 
 Lifecycle::Result<void> Lifecycle::set_target(DomId domid, DomId target) {
   for (const DomId id : {domid, target}) {
-    if (!domains_.introduced(id)) return tl::unexpected(Error::kNoent);
+    if (!domains_.is_introduced(id)) return tl::unexpected(Error::kNoent);
   }
   // A permanent domain such as dom0 can neither be a target nor have one.
-  if (domains_.permanent(domid) || domains_.permanent(target)) return tl::unexpected(Error::kInval);
+  if (domains_.is_permanent(domid) || domains_.is_permanent(target))
+    return tl::unexpected(Error::kInval);
   for (const DomId id : {domid, target}) {
     if (connection_of(*domains_.find(id)) == nullptr) return tl::unexpected(Error::kInval);
   }

@@ -88,7 +88,7 @@ class Lifecycle {
   /// Applies a quota value that changed in a configuration reload. See Domains::configure().
   [[nodiscard]] Result<void> configure_quota(config::Quota quota, std::uint32_t value);
   /// Changes the -K setting for future clean-ups.
-  void keep_orphans(bool keep) noexcept { options_.keep_orphans = keep; }
+  void set_keep_orphans(bool keep) noexcept { options_.keep_orphans = keep; }
 
   // --- rings and Xen -----------------------------------------------------------
   /// Compares the known domains with Xen's list of all domains, and handles shutdowns and destroyed
@@ -124,13 +124,13 @@ class Lifecycle {
   void recover(std::span<const DomainInfo> domain_list, const AttachHostRing& attach_store_ring);
   /// Unbinds the inherited event channels that are no longer needed. A ring that waits to be
   /// attached keeps its channel, as proof of its domain's identity.
-  void drop_unclaimed_channels() { hypervisor_->drop_unclaimed(unattached_); }
+  void drop_unclaimed_channels() { hypervisor_->drop_unclaimed(unattached_domains_); }
   /// Cleans up after the domains that recover() found to be dead, and removes the nodes of unknown
   /// domains, logging each domain. Call this before the first request but after all connections
   /// have been resumed, so that they receive the watch events.
   void clean_up_dead_domains();
   /// Returns the running domains whose rings could not be attached since the restart.
-  [[nodiscard]] const std::set<DomId>& unattached() const noexcept { return unattached_; }
+  [[nodiscard]] const std::set<DomId>& unattached() const noexcept { return unattached_domains_; }
 
   // --- called by Server --------------------------------------------------------
   /// Updates the node index after a commit.
@@ -190,9 +190,9 @@ class Lifecycle {
   /// Marks a ring that cannot be attached yet for retry, and queues its watch events in the
   /// meantime. May be called repeatedly.
   void defer_attach(DomId domid);
-  enum class Reattached : std::uint8_t { kYes, kNotYet, kDomainGone };
+  enum class ReattachResult : std::uint8_t { kYes, kNotYet, kDomainGone };
   /// Checks the identity of an introduced domain, and resumes its ring.
-  [[nodiscard]] Reattached reattach(DomId domid);
+  [[nodiscard]] ReattachResult reattach(DomId domid);
   /// Resumes the ring of an introduced domain, or schedules a retry if it cannot be attached yet.
   /// Returns false if the domain no longer exists.
   [[nodiscard]] bool restore_ring(DomId domid);
@@ -241,12 +241,12 @@ class Lifecycle {
   Rings& rings_;
   LifecycleOptions options_;
   NodeIndex nodes_;
-  std::set<DomId> dead_;  ///< dead domains to clean up once the journal accepts records
+  std::set<DomId> dead_domains_;  ///< dead domains to clean up once the journal accepts records
   bool cleanup_pending_ = false;
   /// The reason of each domain's last announced shutdown, until the next RESUME or INTRODUCE.
   std::map<DomId, std::uint8_t> shutdown_reasons_;
   /// Running domains whose rings could not be attached after the restart.
-  std::set<DomId> unattached_;
+  std::set<DomId> unattached_domains_;
   /// For the domains that no toolstack introduces.
   std::map<DomId, AttachHostRing> host_ring_attachers_;
   std::int64_t next_attach_us_ = 0;

@@ -106,14 +106,14 @@ Lifecycle::Result<bool> Lifecycle::clean_nodes(DomId domid, std::string_view rea
   }
   removed.insert(removed.end(), changed.begin(), changed.end());
 
-  const std::string note = fmt::format("clean up after dom{} ({})", domid, reason);
+  const std::string message = fmt::format("clean up after dom{} ({})", domid, reason);
   for (auto begin = removed.begin(); begin != removed.end();) {
     auto end = begin;
     for (std::size_t bytes = 0; end != removed.end() && bytes < kMaxCommitBytes; ++end) {
       bytes += end->path.size() + kBytesPerChange;
       if (end->perms) bytes += end->perms->entries().size() * sizeof(PermEntry);
     }
-    const auto committed = server_.commit_daemon({begin, end}, note);
+    const auto committed = server_.commit_daemon({begin, end}, message);
     if (!committed) return tl::unexpected(committed.error());
     begin = end;
   }
@@ -131,22 +131,22 @@ Lifecycle::Result<void> Lifecycle::destroy(DomId domid, std::string_view reason,
   if (const auto cleaned = clean_nodes(domid, reason); !cleaned) {
     result = tl::unexpected(cleaned.error());
   }
-  for (const DomId id : domains_.stubs_of(domid)) {
+  for (const DomId id : domains_.stub_domains_for(domid)) {
     if (result) result = record_step(store::DomainTarget{.domid = id, .target = kDomIdInvalid});
     if (!result) break;
     apply_target(id);
   }
   const bool was_introduced = domain.introduced;
-  const store::DomainGone gone{.domid = domid};
-  if (result) result = completes_request ? record(gone) : record_step(gone);
+  const store::DomainRemoved removal{.domid = domid};
+  if (result) result = completes_request ? record(removal) : record_step(removal);
   if (!result) {
     if (connection != nullptr) connection->receives_events = events_were_enabled;
     return result;
   }
   rings_.detach(domid);
   if (connection != nullptr) server_.remove_connection(*connection);
-  if (unattached_.erase(domid) != 0) drop_unclaimed_channels();
-  dead_.erase(domid);
+  if (unattached_domains_.erase(domid) != 0) drop_unclaimed_channels();
+  dead_domains_.erase(domid);
   shutdown_reasons_.erase(domid);
   if (was_introduced) {
     fire("@releaseDomain");
@@ -162,18 +162,18 @@ void Lifecycle::mark_dead(DomId domid) {
     connection->receives_events = false;
     connection->outbox.clear();
   }
-  dead_.insert(domid);
+  dead_domains_.insert(domid);
 }
 
 void Lifecycle::clean_up_batch() {
   // The node index may still be incomplete after a restart.
-  cleanup_pending_ = !dead_.empty() && !build_index();
+  cleanup_pending_ = !dead_domains_.empty() && !build_index();
   if (cleanup_pending_) return;
   std::uint64_t work = 0;
-  while (!dead_.empty() && work < kNodesPerBatch) {
-    const DomId domid = *dead_.begin();
+  while (!dead_domains_.empty() && work < kNodesPerBatch) {
+    const DomId domid = *dead_domains_.begin();
     if (domains_.find(domid) == nullptr) {
-      dead_.erase(domid);
+      dead_domains_.erase(domid);
       continue;
     }
     // Charge one unit for each node that refers to the domain, which can be very many, plus one for
@@ -185,12 +185,12 @@ void Lifecycle::clean_up_batch() {
     if (cleaned) cleanup_pending_ = destroy(domid, kReasonDestroyed).has_value();
     if (!cleanup_pending_) return;  // retry() resumes the clean-up
   }
-  cleanup_pending_ = !dead_.empty();
+  cleanup_pending_ = !dead_domains_.empty();
 }
 
 void Lifecycle::clean_up_dead_domains() {
   if (!has_xen()) return;
-  for (const DomId domid : dead_) mark_dead(domid);
+  for (const DomId domid : dead_domains_) mark_dead(domid);
   do {
     clean_up_batch();
   } while (cleanup_pending_);
@@ -200,7 +200,7 @@ void Lifecycle::clean_up_dead_domains() {
 void Lifecycle::clean_up_unknown_domains() {
   std::map<DomId, std::uint64_t> node_counts;
   for (const auto& [owner, account] : server_.accounts().all()) {
-    const bool is_guest = owner.domid < kDomIdFirstReserved && !domains_.permanent(owner.domid);
+    const bool is_guest = owner.domid < kDomIdFirstReserved && !domains_.is_permanent(owner.domid);
     if (!is_guest || domains_.find(owner.domid) != nullptr) continue;
     const std::uint64_t count = account->usage(config::Quota::kNodes).used;
     if (count != 0) node_counts[owner.domid] += count;
@@ -234,10 +234,10 @@ void Lifecycle::scan(std::span<const DomainInfo> domain_list) {
   std::vector<DomainInfo> changed;
   auto info = domain_list.begin();
   for (const auto& [domid, domain] : domains_.state().domains) {
-    if (domains_.permanent(domid)) continue;
+    if (domains_.is_permanent(domid)) continue;
     while (info != domain_list.end() && info->domid < domid) ++info;
-    if (info == domain_list.end() || info->domid != domid || info->dying || dead_.contains(domid) ||
-        !confirm_identity(*info)) {
+    if (info == domain_list.end() || info->domid != domid || info->dying ||
+        dead_domains_.contains(domid) || !confirm_identity(*info)) {
       dead.push_back(domid);
     } else if (info->shutdown != domain.shutdown_seen && domain.introduced) {
       changed.push_back(*info);
@@ -271,7 +271,9 @@ void Lifecycle::rescan() {
 }
 
 void Lifecycle::retry() {
-  if (dead_.empty() && unattached_.empty() && !unknown_cleanup_pending_ && !rescan_needed_) return;
+  if (dead_domains_.empty() && unattached_domains_.empty() && !unknown_cleanup_pending_ &&
+      !rescan_needed_)
+    return;
   if (server_.journal().failing()) return;
   retry_unattached();
   if (!cleanup_pending_) clean_up_batch();

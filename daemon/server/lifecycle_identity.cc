@@ -75,15 +75,15 @@ void Lifecycle::record_identity(const Domain& domain, const DomainInfo& info) {
   } else if (unique_id == domain.unique_id) {
     return;
   }
-  server_.force_record_state(store::DomainKnown{.domid = info.domid,
-                                                .incarnation = domain.incarnation,
-                                                .handle = info.handle,
-                                                .unique_id = unique_id});
+  server_.force_record_state(store::DomainDiscovered{.domid = info.domid,
+                                                     .incarnation = domain.incarnation,
+                                                     .handle = info.handle,
+                                                     .unique_id = unique_id});
 }
 
 void Lifecycle::refresh_handles() {
   const auto& known = domains_.state().domains;
-  const auto is_guest = [this](const auto& entry) { return !domains_.permanent(entry.first); };
+  const auto is_guest = [this](const auto& entry) { return !domains_.is_permanent(entry.first); };
   if (!has_xen() || std::none_of(known.begin(), known.end(), is_guest)) return;
   const auto domain_list = hypervisor_->domains();
   if (!domain_list) {
@@ -94,7 +94,8 @@ void Lifecycle::refresh_handles() {
   for (const DomainInfo& info : *domain_list) {
     const Domain* domain = domains_.find(info.domid);
     if (domain == nullptr || domain->handle == info.handle) continue;
-    if (info.dying || domains_.permanent(info.domid) || dead_.contains(info.domid)) continue;
+    if (info.dying || domains_.is_permanent(info.domid) || dead_domains_.contains(info.domid))
+      continue;
     // If the domid was reused, leave it to scan(), which the old domain's VIRQ_DOM_EXC triggers.
     if (identify(*domain, info) == Identity::kSame) record_identity(*domain, info);
   }

@@ -33,7 +33,7 @@ void Lifecycle::recover(std::span<const DomainInfo> domain_list,
     for (const DomId domid : domains_.ids()) {
       const Domain& domain = *domains_.find(domid);
       const bool is_xen_domain = domain.incarnation != 0 || domain.introduced;
-      if (is_xen_domain) server_.force_record_state(store::DomainGone{.domid = domid});
+      if (is_xen_domain) server_.force_record_state(store::DomainRemoved{.domid = domid});
     }
     return;
   }
@@ -55,12 +55,12 @@ void Lifecycle::recover(std::span<const DomainInfo> domain_list,
         std::lower_bound(domain_list.begin(), domain_list.end(), domid,
                          [](const DomainInfo& entry, DomId id) { return entry.domid < id; });
     bool alive = info != domain_list.end() && info->domid == domid && !info->dying &&
-                 (domain.incarnation != 0 || domains_.permanent(domid));
+                 (domain.incarnation != 0 || domains_.is_permanent(domid));
     if (alive) alive = domain.introduced ? restore_ring(domid) : confirm_identity(*info);
     if (!alive) {
       server_.observer().info(fmt::format(
           "dom{} was destroyed or replaced while the daemon was down; cleaning up", domid));
-      dead_.insert(domid);
+      dead_domains_.insert(domid);
     } else if (domain.shutdown_seen) {
       // The shutdown reason is not part of the recovered state. Assume a suspend, the only reason
       // after which the ring must be preserved.
@@ -75,7 +75,7 @@ void Lifecycle::adopt_unknown_domains(std::span<const DomainInfo> domain_list) {
   const store::Tree tree = server_.head().tree();
   std::size_t count = 0;
   for (const DomainInfo& info : domain_list) {
-    if (info.dying || domains_.permanent(info.domid) || domains_.find(info.domid) != nullptr) {
+    if (info.dying || domains_.is_permanent(info.domid) || domains_.find(info.domid) != nullptr) {
       continue;
     }
     const store::ToolstackNodes nodes = store::read_toolstack_nodes(tree, info.domid);
@@ -84,10 +84,10 @@ void Lifecycle::adopt_unknown_domains(std::span<const DomainInfo> domain_list) {
     if (nodes.handle != info.handle || incarnation == 0) continue;
     if (rings_.was_replaced(info.domid, nodes.port)) continue;
     ++count;
-    server_.force_record_state(store::DomainKnown{.domid = info.domid,
-                                                  .incarnation = incarnation,
-                                                  .handle = info.handle,
-                                                  .unique_id = info.unique_id});
+    server_.force_record_state(store::DomainDiscovered{.domid = info.domid,
+                                                       .incarnation = incarnation,
+                                                       .handle = info.handle,
+                                                       .unique_id = info.unique_id});
     if (nodes.port == 0) continue;
     server_.force_record_state(store::DomainIntroduced{.domid = info.domid,
                                                        .incarnation = incarnation,
@@ -95,7 +95,7 @@ void Lifecycle::adopt_unknown_domains(std::span<const DomainInfo> domain_list) {
                                                        .gfn = nodes.gfn,
                                                        .remote_port = nodes.port,
                                                        .handle = info.handle});
-    if (!restore_ring(info.domid)) dead_.insert(info.domid);
+    if (!restore_ring(info.domid)) dead_domains_.insert(info.domid);
   }
   if (count == 0) return;
   server_.observer().warn(fmt::format(
@@ -121,14 +121,14 @@ bool Lifecycle::build_index() {
          nodes_.build(head, std::max(kMinBatchSize, head.node_count() / kTargetBatches));
 }
 
-Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
-  if (dead_.contains(domid)) return Reattached::kDomainGone;
+Lifecycle::ReattachResult Lifecycle::reattach(DomId domid) {
+  if (dead_domains_.contains(domid)) return ReattachResult::kDomainGone;
   const bool had_channel = rings_.is_connected(domid);
   const auto info = hypervisor_->domain(domid);
-  if (!info) return Reattached::kNotYet;
-  if (!*info || (*info)->dying || !confirm_identity(**info)) return Reattached::kDomainGone;
+  if (!info) return ReattachResult::kNotYet;
+  if (!*info || (*info)->dying || !confirm_identity(**info)) return ReattachResult::kDomainGone;
   const Domain& domain = *domains_.find(domid);
-  if (domain.remote_port == 0) return Reattached::kNotYet;
+  if (domain.remote_port == 0) return ReattachResult::kNotYet;
   auto bound_port = rings_.attach(domid, domain.remote_port, false);
   if (!bound_port) {
     // A guest that resets its event channels may reconnect to our end from another port.
@@ -137,27 +137,28 @@ Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
       bound_port = rings_.attach(domid, new_port, false);
   }
   // A missing port does not show that the domain is gone: a soft reset closes all ports.
-  if (!bound_port) return Reattached::kNotYet;
+  if (!bound_port) return ReattachResult::kNotYet;
   // From now on the mapped page counts as proof of identity. Check once more, because the domid may
   // have been reused between the identity check above and the mapping.
   const bool same_channel =
       had_channel && rings_.is_connected(domid) &&
       hypervisor_->inherited_channel(domid).state != InheritedChannel::State::kClosed;
   if (!same_channel) {
-    const auto mapped = hypervisor_->domain(domid);
-    if (mapped && *mapped &&
-        ((*mapped)->handle != (*info)->handle || (*mapped)->unique_id != (*info)->unique_id)) {
+    const auto info_after_mapping = hypervisor_->domain(domid);
+    if (info_after_mapping && *info_after_mapping &&
+        ((*info_after_mapping)->handle != (*info)->handle ||
+         (*info_after_mapping)->unique_id != (*info)->unique_id)) {
       rings_.detach(domid);
-      return Reattached::kDomainGone;
+      return ReattachResult::kDomainGone;
     }
   }
   connect(domid, Rings::StartMode::kResumed);
-  return Reattached::kYes;
+  return ReattachResult::kYes;
 }
 
 bool Lifecycle::restore_ring(DomId domid) {
-  const Reattached result = reattach(domid);
-  if (result != Reattached::kNotYet) return result == Reattached::kYes;
+  const ReattachResult result = reattach(domid);
+  if (result != ReattachResult::kNotYet) return result == ReattachResult::kYes;
   server_.observer().error(fmt::format(
       "cannot reattach the ring of dom{}, so it cannot use Xenstore; retrying every second. "
       "The toolstack can also introduce the domain again",
@@ -167,7 +168,7 @@ bool Lifecycle::restore_ring(DomId domid) {
 }
 
 void Lifecycle::defer_attach(DomId domid) {
-  unattached_.insert(domid);
+  unattached_domains_.insert(domid);
   if (!domains_.find(domid)->introduced) return;  // a host ring that has never been served
   Connection& connection = open_connection(domid, Rings::StartMode::kResumed);
   connection.unattached = true;
@@ -182,19 +183,20 @@ bool Lifecycle::retry_attach(DomId domid) {
     connect_host_ring(domid, *port);
     return true;
   }
-  const Reattached result = reattach(domid);
-  if (result == Reattached::kDomainGone) mark_dead(domid);
-  return result == Reattached::kYes;
+  const ReattachResult result = reattach(domid);
+  if (result == ReattachResult::kDomainGone) mark_dead(domid);
+  return result == ReattachResult::kYes;
 }
 
 void Lifecycle::retry_unattached() {
   constexpr std::int64_t kRetryIntervalUs = 1'000'000;
   const std::int64_t now = server_.clock().monotonic_us();
-  if (unattached_.empty() || now < next_attach_us_) return;
+  if (unattached_domains_.empty() || now < next_attach_us_) return;
   next_attach_us_ = now + kRetryIntervalUs;
-  for (const DomId domid : std::vector<DomId>(unattached_.begin(), unattached_.end())) {
+  for (const DomId domid :
+       std::vector<DomId>(unattached_domains_.begin(), unattached_domains_.end())) {
     // A session slot may have become free.
-    if (!retry_attach(domid) && !dead_.contains(domid)) defer_attach(domid);
+    if (!retry_attach(domid) && !dead_domains_.contains(domid)) defer_attach(domid);
   }
   drop_unclaimed_channels();
 }
@@ -214,7 +216,7 @@ HypervisorResult<Port> Lifecycle::attach_control_ring() {
 
 void Lifecycle::recover_host_ring(DomId domid, std::string_view consequence) {
   if (domains_.find(domid) == nullptr)
-    server_.force_record_state(store::DomainKnown{.domid = domid});
+    server_.force_record_state(store::DomainDiscovered{.domid = domid});
   const auto attach = host_ring_attachers_.find(domid);
   if (attach == host_ring_attachers_.end()) return;
   const auto port = attach->second();

@@ -73,7 +73,7 @@ ControlResult LiveUpdate::set_command_line(const Connection& requester, std::str
 
 ControlResult LiveUpdate::abort_session() {
   if (!session_) return kNoActiveSession;
-  if (parked_) {
+  if (parked_header_) {
     host_->cancel();
     finish("Live update was aborted.");
   }
@@ -113,14 +113,14 @@ std::optional<ControlResult> LiveUpdate::start(Connection& requester,
     session_.reset();
     return std::move(started.error());
   }
-  parked_ = header;
+  parked_header_ = header;
   requester.set_wait_reason(Connection::Wait::kCompletion);
   return std::nullopt;
 }
 
 void LiveUpdate::finish(std::string_view text) {
-  if (!parked_) return;
-  const protocol::Header header = *std::exchange(parked_, std::nullopt);
+  if (!parked_header_) return;
+  const protocol::Header header = *std::exchange(parked_header_, std::nullopt);
   Connection* requester = server_.find_connection(session_->connection);
   session_.reset();
   if (requester == nullptr) return;
@@ -132,8 +132,8 @@ void LiveUpdate::finish(std::string_view text) {
 
 void LiveUpdate::on_connection_closed(ConnectionId connection) {
   if (session_ && session_->connection == connection) {
-    if (parked_) host_->cancel();
-    parked_.reset();
+    if (parked_header_) host_->cancel();
+    parked_header_.reset();
     session_.reset();
   }
   if (outcome_ && outcome_->connection == connection) {

@@ -71,7 +71,9 @@ class LiveUpdate {
   void on_connection_closed(ConnectionId connection);
 
   /// Returns the header of the parked `-s` request, which the new daemon needs for its reply.
-  [[nodiscard]] const std::optional<protocol::Header>& parked() const noexcept { return parked_; }
+  [[nodiscard]] const std::optional<protocol::Header>& parked_header() const noexcept {
+    return parked_header_;
+  }
 
   /// The result of an update that the previous process started. It is set at start-up, and `text`
   /// becomes the reply when the `-s` request is executed again. If `connection` is 0, the reply
@@ -101,7 +103,7 @@ class LiveUpdate {
   Server& server_;
   UpdateHost* host_ = nullptr;
   std::optional<UpdateSession> session_;
-  std::optional<protocol::Header> parked_;  ///< the header of the session's pending `-s`
+  std::optional<protocol::Header> parked_header_;  ///< the header of the session's pending `-s`
   std::optional<Outcome> outcome_;
 };
 

@@ -72,7 +72,7 @@ class NodeIndex {
 
   /// Whether `domid` is a domain that can be destroyed, and therefore needs to be indexed.
   [[nodiscard]] bool is_guest(DomId domid) const noexcept {
-    return domid < kDomIdFirstReserved && !domains_.permanent(domid);
+    return domid < kDomIdFirstReserved && !domains_.is_permanent(domid);
   }
   void insert_from_head(const store::Tree& head, std::string_view path);
   /// Indexes a node if it refers to a guest. Insertion is fast if `hint` is the right position.

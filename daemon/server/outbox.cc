@@ -55,7 +55,7 @@ Outbox::~Outbox() {
 void Outbox::attach(SessionStream& bytes, std::uint64_t sent, std::int64_t now_us,
                     std::size_t maybe_sent) {
   bytes_ = &bytes;
-  frame_ = sent_ = bytes_->begin();
+  frame_begin_ = sent_ = bytes_->begin();
   end_ = bytes_->end();
   response_end_ = 0;
   for (std::uint64_t offset = sent_; offset < end_;) {
@@ -70,7 +70,7 @@ void Outbox::attach(SessionStream& bytes, std::uint64_t sent, std::int64_t now_u
                     .size = message_size(frame.payload),
                     .event = event,
                     .inherited = event,
-                    .first = {.time_us = now_us}};
+                    .first_firing = {.time_us = now_us}};
     if (event && offset > sent + maybe_sent && !protocol::is_special(frame.payload))
       add_to_index(message, std::string(frame.payload));
     track(std::move(message));
@@ -126,14 +126,14 @@ void Outbox::clear_coalescible(Message& message) {
 
 void Outbox::add_to_index(Message& message, std::string key, std::string_view ancestor) {
   const auto [entry, added] = merge_index_.try_emplace(
-      {message.source, std::move(key)}, IndexEntry{message.first, std::string(ancestor)});
+      {message.source, std::move(key)}, IndexEntry{message.first_firing, std::string(ancestor)});
   message.entry = entry;
   message.indexed = added;
 }
 
 void Outbox::remove_from_index(Message& message) {
   if (!message.indexed) return;
-  message.first = message.latest();
+  message.first_firing = message.latest_firing();
   merge_index_.erase(message.entry);
   message.indexed = false;
 }
@@ -161,7 +161,7 @@ std::size_t Outbox::charged_bytes() const noexcept {
 
 std::optional<std::int64_t> Outbox::oldest_event_us() const noexcept {
   for (const auto& message : messages_) {
-    if (message.event) return message.first.time_us;
+    if (message.event) return message.first_firing.time_us;
   }
   return std::nullopt;
 }
@@ -185,7 +185,7 @@ void Outbox::append_reply(const protocol::Header& header, std::string_view paylo
                           RequestRef cause) {
   if (bytes_ == nullptr) return;
   if (!append(header, payload, required)) {
-    deferred_ = std::make_unique<DeferredReply>(DeferredReply{
+    deferred_reply_ = std::make_unique<DeferredReply>(DeferredReply{
         .header = header, .payload = std::string(payload), .cause = std::move(cause)});
     return;
   }
@@ -194,7 +194,7 @@ void Outbox::append_reply(const protocol::Header& header, std::string_view paylo
 }
 
 void Outbox::retry_reply() {
-  const auto reply = std::move(deferred_);
+  const auto reply = std::move(deferred_reply_);
   append_reply(reply->header, reply->payload, 0, std::move(reply->cause));
   end_response();
 }
@@ -205,9 +205,9 @@ bool Outbox::may_merge(const EventOptions& options) const noexcept {
   return options.merge && (options.required != 0 || marks_.empty());
 }
 
-Outbox::Merged Outbox::merge_event(std::string_view path, std::string_view token,
-                                   const EventOptions& options) {
-  if (!may_merge(options) || merge_index_.empty()) return Merged::kNo;
+Outbox::MergeResult Outbox::merge_event(std::string_view path, std::string_view token,
+                                        const EventOptions& options) {
+  if (!may_merge(options) || merge_index_.empty()) return MergeResult::kNo;
   const Firing firing{options.queued_us, options.watch_path_size};
   if (options.source != kHostSource) {
     const std::string_view watch_path = path.substr(0, options.watch_path_size);
@@ -216,14 +216,14 @@ Outbox::Merged Outbox::merge_event(std::string_view path, std::string_view token
         protocol::common_ancestor(found->second.ancestor, path) == found->second.ancestor) {
       found->second.firing.merge(firing);
       ++counts_.coalesced;
-      return Merged::kAncestor;
+      return MergeResult::kAncestor;
     }
   }
   const auto found = merge_index_.find({options.source, event_payload(path, token)});
-  if (found == merge_index_.end()) return Merged::kNo;
+  if (found == merge_index_.end()) return MergeResult::kNo;
   found->second.firing.merge(firing);
   ++counts_.merged;
-  return Merged::kIdentical;
+  return MergeResult::kIdentical;
 }
 
 bool Outbox::append_event(std::string_view path, std::string_view token,
@@ -238,7 +238,7 @@ bool Outbox::append_event(std::string_view path, std::string_view token,
                   .mergeable = options.merge,
                   .coalescible = options.merge,
                   .source = options.source,
-                  .first = {options.queued_us, options.watch_path_size}};
+                  .first_firing = {options.queued_us, options.watch_path_size}};
   if (options.merge) add_to_index(message, std::move(payload));
   track(std::move(message));
   return true;
@@ -267,7 +267,7 @@ std::size_t Outbox::expire(std::int64_t until_us) {
   std::vector<Edit> edits;
   for (std::size_t index = 0; index < messages_.size(); ++index) {
     Message& message = messages_[index];
-    if (message.event && message.begin() >= sent_ && message.latest().time_us <= until_us) {
+    if (message.event && message.begin() >= sent_ && message.latest_firing().time_us <= until_us) {
       edits.push_back({.index = index, .path_size = 0});
     }
   }
@@ -279,7 +279,7 @@ std::size_t Outbox::expire(std::int64_t until_us) {
 // The replacement takes the first event's position, so it is durable whenever any of the replaced
 // events was. It may be sent before the later changes are durable, which is harmless: the replies
 // to the watcher's reads wait for the journal.
-Outbox::Coalesced Outbox::coalesce(std::span<const EventSource> sources) {
+Outbox::CoalesceResult Outbox::coalesce(std::span<const EventSource> sources) {
   std::vector<EventSource> sorted(sources.begin(), sources.end());
   std::ranges::sort(sorted);
   struct Group {
@@ -297,14 +297,14 @@ Outbox::Coalesced Outbox::coalesce(std::span<const EventSource> sources) {
     if (message.begin() < sent_) continue;
     const auto [path, token] = split_event(payload_of(message));
     const auto [group, added] = groups.try_emplace(
-        {message.source, path.substr(0, message.latest().watch_path_size), token},
+        {message.source, path.substr(0, message.latest_firing().watch_path_size), token},
         Group{.first = index, .ancestor = path});
     if (added) continue;
     ++group->second.count;
     group->second.ancestor = protocol::common_ancestor(group->second.ancestor, path);
     edits.push_back({.index = index, .path_size = 0});
     // The replacement expires no earlier than the newest event that it stands for.
-    messages_[group->second.first].latest().merge(message.latest());
+    messages_[group->second.first].latest_firing().merge(message.latest_firing());
   }
   std::size_t max_per_watch = 0;
   for (const auto& [watch, group] : groups) {
@@ -335,7 +335,7 @@ bool Outbox::rewrite(std::span<const Edit> edits) {
   // `distance`.
   struct Shift {
     std::uint64_t from;
-    std::uint64_t by;
+    std::uint64_t distance;
   };
   std::vector<Shift> shifts;
   shifts.reserve(edits.size());
@@ -351,12 +351,12 @@ bool Outbox::rewrite(std::span<const Edit> edits) {
       new_bytes.append(header.data(), header.size()).append(path, 0, edit.path_size).append(token);
     }
     copied = message.end;
-    shifts.push_back({.from = copied, .by = copied - begin - new_bytes.size()});
+    shifts.push_back({.from = copied, .distance = copied - begin - new_bytes.size()});
   }
   new_bytes.append(bytes_->view(copied, end_));
   const auto new_position = [&shifts](std::uint64_t position) {
     const auto next = std::ranges::upper_bound(shifts, position, {}, &Shift::from);
-    return next == shifts.begin() ? position : position - std::prev(next)->by;
+    return next == shifts.begin() ? position : position - std::prev(next)->distance;
   };
 
   // Publish exactly the messages that were published before. A reply may only be published together
@@ -397,10 +397,10 @@ void Outbox::clear() noexcept {
   messages_.clear();
   holds_.clear();
   marks_.clear();
-  deferred_.reset();
+  deferred_reply_.reset();
   overflowed_ = false;
   response_end_ = 0;
-  frame_ = sent_;
+  frame_begin_ = sent_;
   if (bytes_ == nullptr) return;
   if (bytes_->rewrite(sent_, {}, std::min(bytes_->published_end(), sent_))) {
     end_ = sent_;
@@ -418,7 +418,7 @@ void Outbox::sent(std::size_t count) {
 
 void Outbox::trace_sent(std::size_t count) const {
   const std::uint64_t sent_end = sent_ + count;
-  for (std::uint64_t offset = frame_; offset < sent_end;) {
+  for (std::uint64_t offset = frame_begin_; offset < sent_end;) {
     const auto frame = protocol::decode_outgoing_frame(bytes_->view(offset, end_));
     if (frame.status != protocol::DecodeStatus::kFrame) return;  // damaged by a crashing process
     const bool partly_sent = offset < sent_;
@@ -432,18 +432,18 @@ void Outbox::trace_sent(std::size_t count) const {
 
 void Outbox::trace_send_failure() const {
   if (observer_ == nullptr || !observer_->wants(TraceSwitch::kIo)) return;
-  const auto frame = protocol::decode_outgoing_frame(bytes_->view(frame_, end_));
+  const auto frame = protocol::decode_outgoing_frame(bytes_->view(frame_begin_, end_));
   if (frame.status != protocol::DecodeStatus::kFrame) return;
   observer_->message_out(TraceDirection::kOutError, *connection_, frame.header, frame.payload);
 }
 
 void Outbox::discard(std::size_t count) {
   sent_ += count;
-  if (sent_ == end_) frame_ = end_;  // the usual case
-  while (frame_ < sent_) {
-    const auto frame = protocol::decode_outgoing_frame(bytes_->view(frame_, sent_));
+  if (sent_ == end_) frame_begin_ = end_;  // the usual case
+  while (frame_begin_ < sent_) {
+    const auto frame = protocol::decode_outgoing_frame(bytes_->view(frame_begin_, sent_));
     if (frame.status != protocol::DecodeStatus::kFrame) break;
-    frame_ += frame.consumed;
+    frame_begin_ += frame.consumed;
   }
   while (!messages_.empty() && messages_.front().end <= sent_) {
     if (messages_.front().event) ++counts_.sent;

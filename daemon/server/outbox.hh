@@ -71,7 +71,7 @@ class Outbox {
   /// sent (G5). If the stream has no memory for the reply, it is deferred until retry_reply().
   void append_reply(const protocol::Header& header, std::string_view payload, Seq required,
                     RequestRef cause = {});
-  [[nodiscard]] bool has_deferred_reply() const noexcept { return deferred_ != nullptr; }
+  [[nodiscard]] bool has_deferred_reply() const noexcept { return deferred_reply_ != nullptr; }
   /// Tries again to append the deferred reply.
   /// REQUIRES: has_deferred_reply(), and the reply's record is durable.
   void retry_reply();
@@ -89,15 +89,15 @@ class Outbox {
     /// Whether the watcher's own request fired the event.
     bool self_caused = false;
   };
-  enum class Merged : std::uint8_t {
+  enum class MergeResult : std::uint8_t {
     kNo,
     kIdentical,  ///< into an identical event (D14)
     kAncestor,   ///< into the replacement that coalesce() left for this guest and watch
   };
   /// Merges an event into a queued one, if possible. Events from different sources never merge, so
   /// coalescing one source's events cannot affect another's.
-  [[nodiscard]] Merged merge_event(std::string_view path, std::string_view token,
-                                   const EventOptions& options);
+  [[nodiscard]] MergeResult merge_event(std::string_view path, std::string_view token,
+                                        const EventOptions& options);
   /// Appends an event that could not be merged. Returns false if there is no memory.
   [[nodiscard]] bool append_event(std::string_view path, std::string_view token,
                                   const EventOptions& options);
@@ -116,14 +116,14 @@ class Outbox {
 
   /// Drops the events that last fired at or before `until_us` (D15), and returns their number.
   std::size_t expire(std::int64_t until_us);
-  struct Coalesced {
+  struct CoalesceResult {
     std::size_t events = 0;         ///< the number of events removed or changed
     std::size_t max_per_watch = 0;  ///< the largest number of events replaced by a single one
   };
   /// For each of `sources` and each watch, replaces the queued events with one event for their
   /// deepest common ancestor, at the position of the first. Takes time proportional to the size of
   /// the whole queue.
-  Coalesced coalesce(std::span<const EventSource> sources);
+  CoalesceResult coalesce(std::span<const EventSource> sources);
   /// Discards all unsent output, including the rest of a partly sent message.
   void clear() noexcept;
 
@@ -153,7 +153,7 @@ class Outbox {
   /// All bytes before this position were sent.
   [[nodiscard]] std::uint64_t position() const noexcept { return sent_; }
   /// The start of the next message to send, even if it is partly sent.
-  [[nodiscard]] std::uint64_t frame_begin() const noexcept { return frame_; }
+  [[nodiscard]] std::uint64_t frame_begin() const noexcept { return frame_begin_; }
   /// Bytes before this position may be sent. Later ones wait for the journal.
   [[nodiscard]] std::uint64_t sendable_end() const noexcept {
     return marks_.empty() ? end_ : marks_.front().begin;
@@ -161,14 +161,14 @@ class Outbox {
   [[nodiscard]] std::uint64_t end() const noexcept { return end_; }
   /// Whether all output up to the last end_response() may be sent.
   [[nodiscard]] bool response_sendable() const noexcept {
-    return !deferred_ && sendable_end() >= response_end_;
+    return !deferred_reply_ && sendable_end() >= response_end_;
   }
 
   // --- state ---------------------------------------------------------------------
   /// Whether any output waits for the journal.
   [[nodiscard]] bool waits_for_journal() const noexcept { return !marks_.empty(); }
   [[nodiscard]] bool empty() const noexcept { return sent_ == end_; }
-  [[nodiscard]] std::size_t unsent() const noexcept { return end_ - sent_; }
+  [[nodiscard]] std::size_t unsent_bytes() const noexcept { return end_ - sent_; }
   /// Whether clear() failed for lack of memory, leaving stale output. If so, the connection must be
   /// closed or cleared again.
   [[nodiscard]] bool overflowed() const noexcept { return overflowed_; }
@@ -241,12 +241,14 @@ class Outbox {
     bool coalescible : 1 = false;  ///< counted in coalescible_bytes()
     bool indexed : 1 = false;      ///< `entry` is valid
     EventSource source = kHostSource;
-    Firing first{};
+    Firing first_firing{};
     MergeIndex::iterator entry{};
     RequestRef cause{};
 
     [[nodiscard]] std::uint64_t begin() const noexcept { return end - size; }
-    [[nodiscard]] Firing& latest() noexcept { return indexed ? entry->second.firing : first; }
+    [[nodiscard]] Firing& latest_firing() noexcept {
+      return indexed ? entry->second.firing : first_firing;
+    }
   };
   /// Shortens the path of the event messages_[index] to `path_size` bytes. 0 removes the event.
   struct Edit {
@@ -278,10 +280,10 @@ class Outbox {
   SessionStream* bytes_ = nullptr;  ///< nullptr before attach() and after detach()
   std::uint64_t end_ = 0;
   std::uint64_t sent_ = 0;
-  std::uint64_t frame_ = 0;
+  std::uint64_t frame_begin_ = 0;
   std::uint64_t response_end_ = 0;
   bool overflowed_ = false;
-  std::unique_ptr<DeferredReply> deferred_;
+  std::unique_ptr<DeferredReply> deferred_reply_;
   std::deque<Mark> marks_;
   std::deque<Message> messages_;
   std::list<Hold> holds_;

@@ -16,19 +16,19 @@ RecordLog::RecordLog(store::Journal& journal, const transactions::Head& head, Cl
       clock_(clock),
       observer_(observer),
       retry_after_us_(clock.monotonic_us() + retry_delay_us),
-      released_(journal.durable_seq()) {
+      released_seq_(journal.durable_seq()) {
   if (!journal_.append_is_durable()) versions_.push_back(newest_version());
 }
 
 Seq RecordLog::next_seq() const noexcept { return journal_.last_seq() + 1; }
 
-Seq RecordLog::released() const noexcept {
-  return journal_.append_is_durable() ? journal_.last_seq() : released_;
+Seq RecordLog::released_seq() const noexcept {
+  return journal_.append_is_durable() ? journal_.last_seq() : released_seq_;
 }
 
 Seq RecordLog::pending_seq() const noexcept {
   if (journal_.append_is_durable()) return 0;
-  return journal_.last_seq() > released_ ? journal_.last_seq() : 0;
+  return journal_.last_seq() > released_seq_ ? journal_.last_seq() : 0;
 }
 
 tl::expected<std::uint64_t, Error> RecordLog::append(const store::Record& record) {
@@ -87,8 +87,8 @@ RecordLog::FlushResult RecordLog::flush() {
   const Seq durable_seq = journal_.durable_seq();
   while (versions_.size() > 1 && versions_[1].record_seq <= durable_seq) versions_.pop_front();
   // With quorum durability, the newest durable record can lie between two saved versions.
-  const Seq before = std::exchange(released_, versions_.front().record_seq);
-  return released_ != before ? FlushResult::kAdvanced : FlushResult::kNoProgress;
+  const Seq before = std::exchange(released_seq_, versions_.front().record_seq);
+  return released_seq_ != before ? FlushResult::kAdvanced : FlushResult::kNoProgress;
 }
 
 RecordLog::Version RecordLog::newest_version() const {

@@ -44,15 +44,15 @@ class RecordLog {
   /// Probes the journal if it is failing. Returns false if it still cannot accept records.
   [[nodiscard]] bool retry();
 
-  /// Whether flush() advanced released().
+  /// Whether flush() advanced released_seq().
   enum class FlushResult : std::uint8_t { kNoProgress, kAdvanced };
   /// Flushes the appended records. Call this at the end of each loop iteration. If the journal lost
-  /// records, calls Observer::records_lost(), and released() never advances again.
+  /// records, calls Observer::records_lost(), and released_seq() never advances again.
   [[nodiscard]] FlushResult flush();
   /// Replies and events that depend on records up to this sequence number may be sent. A background
   /// thread can make records durable at any time, but only flush() advances this value, because it
   /// must not change between two checks of a waiting connection.
-  [[nodiscard]] Seq released() const noexcept;
+  [[nodiscard]] Seq released_seq() const noexcept;
   /// Returns the record that a reply based on the head must wait for: the newest record, or 0 if
   /// all records are durable.
   [[nodiscard]] Seq pending_seq() const noexcept;
@@ -76,7 +76,7 @@ class RecordLog {
   /// The newest durable version, followed by the later versions as of the end of each loop
   /// iteration. Empty if every append is immediately durable.
   std::deque<Version> versions_;
-  Seq released_;
+  Seq released_seq_;
   std::uint64_t rejected_count_ = 0;
   bool rejecting_ = false;
   bool rejection_logged_ = false;  ///< false if the rate limiter suppressed the message

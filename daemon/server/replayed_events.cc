@@ -19,10 +19,10 @@ void ReplayedEvents::add(const store::ReplayedRecord& replayed) {
       if (replayed.was_introduced || introduced->domid == control_domid_) return;
       event.special = "@introduceDomain";
       event.domid = introduced->domid;
-    } else if (const auto* gone = std::get_if<store::DomainGone>(&record->change)) {
+    } else if (const auto* removed = std::get_if<store::DomainRemoved>(&record->change)) {
       if (!replayed.was_introduced) return;
       event.special = "@releaseDomain";
-      event.domid = gone->domid;
+      event.domid = removed->domid;
     } else if (const auto* shutdown_change = std::get_if<store::DomainShutdown>(&record->change)) {
       if (!shutdown_change->seen) return;
       event.special = "@releaseDomain";

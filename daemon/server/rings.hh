@@ -76,7 +76,7 @@ class Rings {
   virtual void reset_recorded(DomId, Seq) {}
 
   /// Saves the domain's credit deficit (Account::credits_full_ms()), so that it survives a restart.
-  virtual void save_credit_debt(DomId, std::uint32_t) {}
+  virtual void save_credit_deficit(DomId, std::uint32_t) {}
 
   /// Stops or resumes reading requests from the ring (quotas: G5, G6; credits: E13). Output is
   /// still sent while the ring is throttled.

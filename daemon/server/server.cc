@@ -45,7 +45,7 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
       observer_(observer),
       log_(journal, head, clock, observer, options.journal_retry_delay_us),
       accounts_(clock, observer, domains, options.journal_budget_bytes),
-      branches_(options.pins),
+      branches_(options.snapshot_limits),
       live_update_(*this),
       control_(*this),
       has_xen_(xen.hypervisor != nullptr),
@@ -54,7 +54,7 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
       admission_(accounts_, journal, clock, observer),
       delivery_(connections_, watches_, domains, head, log_, clock, observer,
                 options.max_event_bytes, options.watch_event_timeout_us),
-      unused_tx_(first_unused_tx(options.start_count)),
+      unused_tx_id_(first_unused_tx(options.start_count)),
       next_connection_(options.first_connection) {
   accounts_.add_tree(head_.tree());
   head_.set_ledger(&accounts_);
@@ -77,12 +77,12 @@ void Server::handle(Connection& connection, const Header& header, std::string_vi
 void Server::execute(Connection& connection, const Header& header, std::string_view payload,
                      Admission::Verdict verdict) {
   Request request{.connection = connection, .header = header, .payload = payload};
-  current_ = {connection.id(), connection.ordinal};
+  current_request_ = {connection.id(), connection.ordinal};
   delivery_.begin_request(connection);
   journal_full_ = connection.account && verdict == Admission::Verdict::kNoSpace;
   // Every return path calls this to queue the reply.
   const auto finish = [&](const Reply& reply) {
-    current_ = {};
+    current_request_ = {};
     if (!reply.sent) delivery_.respond(request, reply);
     journal_full_ = false;
     delivery_.end_request();
@@ -162,7 +162,7 @@ bool Server::has_more_work() const noexcept {
 
 void Server::execute_held() {
   const std::int64_t now = clock_.monotonic_us();
-  for (const ConnectionId id : admission_.due(now)) {
+  for (const ConnectionId id : admission_.due_connections(now)) {
     Connection* connection = find_connection(id);
     if (connection == nullptr) continue;
     const Admission::Verdict verdict = admission_.admit_held(*connection, now);
@@ -176,11 +176,12 @@ void Server::execute_held() {
 
 tl::expected<std::string_view, Error> Server::canonical_path(const Connection& connection,
                                                              std::string_view raw,
-                                                             PathKinds names) {
+                                                             PathKinds kinds) {
   // Call globals() only if its result is needed, because it rebuilds all quota settings.
   const bool use_global_limit = !connection.caller().privileged && connection.account == nullptr;
-  const std::uint32_t limit = use_global_limit ? domains_.globals()[config::Quota::kPathMax] : 0;
-  return connection.canonical_path(raw, names, limit, path_scratch_);
+  const std::uint32_t limit =
+      use_global_limit ? domains_.global_quotas()[config::Quota::kPathMax] : 0;
+  return connection.canonical_path(raw, kinds, limit, path_scratch_);
 }
 
 tl::expected<void, Error> Server::check_quotas(const Connection& connection,

@@ -44,7 +44,7 @@ struct ServerOptions {
   std::uint64_t start_count = 0;
   /// The limit on one connection's unread events, in bytes (A14). See Backpressure.
   std::size_t max_event_bytes = 16U << 20;
-  transactions::SnapshotLimits pins = {};
+  transactions::SnapshotLimits snapshot_limits = {};
   LifecycleOptions lifecycle = {};
   /// How long a guest can leave its ring unread before its events expire (D15), and how long a
   /// socket client may throttle a guest (G5). 0 means no limit.
@@ -113,7 +113,7 @@ class Server {
   }
   /// Returns the first transaction id for a ring that stays connected although its session was
   /// lost.
-  [[nodiscard]] TxId unused_tx() const noexcept { return unused_tx_; }
+  [[nodiscard]] TxId unused_tx_id() const noexcept { return unused_tx_id_; }
   /// Returns the id that new_connection_id() will allocate next.
   [[nodiscard]] ConnectionId next_connection_id() const noexcept { return next_connection_; }
 
@@ -218,7 +218,7 @@ class Server {
   /// Calls Connection::canonical_path(). The result may point into a buffer that the next call
   /// overwrites.
   [[nodiscard]] tl::expected<std::string_view, protocol::Error> canonical_path(
-      const Connection& connection, std::string_view raw, PathKinds names);
+      const Connection& connection, std::string_view raw, PathKinds kinds);
   [[nodiscard]] Reply start_transaction(Connection& connection);
   [[nodiscard]] Reply end_transaction(const Request& request, bool commit);
   void drop_branches(Connection& connection);
@@ -310,9 +310,9 @@ class Server {
   Lifecycle lifecycle_;
   Admission admission_;
   Delivery delivery_;
-  const TxId unused_tx_;
+  const TxId unused_tx_id_;
   ConnectionId next_connection_;
-  store::RequestId current_;  ///< the request being executed, if any
+  store::RequestId current_request_;  ///< the request being executed, if any
   /// Set if guests have used up their part of the journal. The current request then fails with
   /// ENOSPC if it tries to modify the tree.
   bool journal_full_ = false;

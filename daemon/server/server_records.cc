@@ -89,7 +89,7 @@ tl::expected<void, Error> Server::append(const store::StateChange& change, Compl
           .seq = log_.next_seq(),
           .time_us = clock_.wall_us(),
           .change = change,
-          .request = completes == Completes::kRequest ? current_ : store::RequestId{}},
+          .request = completes == Completes::kRequest ? current_request_ : store::RequestId{}},
       reset != nullptr ? find_connection(reset->connection) : delivery_.requesting_guest());
 }
 

@@ -19,7 +19,7 @@ constexpr std::size_t kRebaseStepsPerCall = 250;
 constexpr unsigned kMaxRebases = 4;
 /// For this long after a guest's transaction starts, other guests are charged for conflicting with
 /// it (E13).
-constexpr std::int64_t kProtectedUs = 50'000;
+constexpr std::int64_t kConflictChargeWindowUs = 50'000;
 
 }  // namespace
 
@@ -187,9 +187,9 @@ Reply Server::end_transaction(const Request& request, bool commit) {
   // kAlreadyApplied must wait too, because the records that wrote those values may not be durable
   // yet.
   reply.from_head = decision.kind != Decision::Kind::kNoChanges;
-  auto ended = take_branch(connection, id);
+  auto ended_branch = take_branch(connection, id);
   if (delivery_.needs_deferral()) {
-    delivery_.defer_events(connection, request.header, std::move(ended));
+    delivery_.defer_events(connection, request.header, std::move(ended_branch));
     reply.sent = true;
   }
   return reply;
@@ -210,12 +210,12 @@ void Server::charge_for_conflict(Connection& connection, const transactions::Bra
   const std::int64_t now = clock_.monotonic_us();
   if (!connection.caller().privileged) {
     // No credit is charged for conflicting with a long-running guest transaction (E13).
-    if (now - branch.started_us() > kProtectedUs) return;
+    if (now - branch.started_us() > kConflictChargeWindowUs) return;
     const auto found = head_.tree().lookup(conflict.path);
     if (transactions::owner_of(*found.ancestor->perms()) == blocker->owner()) return;
   }
   blocker->charge_credit(now, conflict.blocking_seq);
-  rings_.save_credit_debt(blocker->owner().domid, blocker->credits_full_ms());
+  rings_.save_credit_deficit(blocker->owner().domid, blocker->credits_full_ms());
 }
 
 std::vector<std::pair<const Connection*, std::int64_t>> Server::open_transactions() const {

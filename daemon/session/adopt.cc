@@ -29,11 +29,11 @@ bool is_valid_input(const Control& control, const PositionSet& set) noexcept {
   return control.in_end - control.in_origin <= session_layout::kInputSize;
 }
 
-bool is_valid_stream(std::uint64_t begin, std::uint64_t used, std::uint64_t end,
+bool is_valid_stream(std::uint64_t begin, std::uint64_t consumed, std::uint64_t end,
                      std::uint64_t origin, std::uint64_t limit) noexcept {
   // A corrupt origin yields an offset far beyond the region.
   const std::uint64_t offset = begin - origin;
-  return end <= kMaxPosition && begin <= used && used <= end && end - begin <= limit &&
+  return end <= kMaxPosition && begin <= consumed && consumed <= end && end - begin <= limit &&
          offset <= limit * kRegionFactor - (end - begin);
 }
 
@@ -118,8 +118,9 @@ void SessionArea::adopt_slots() {
       ++open_count_;
       if (slot(index).kind() == SessionKind::kRing) ++ring_count_;
     } else {
-      damage_.push_back(fmt::format("slot {} (connection {}, descriptor client-{}): {}", index,
-                                    control.connection, control.descriptor, valid.error()));
+      corruption_messages_.push_back(
+          fmt::format("slot {} (connection {}, descriptor client-{}): {}", index,
+                      control.connection, control.descriptor, valid.error()));
       session_layout::store_word(states()[index], kFree);
     }
   }
@@ -140,7 +141,7 @@ void SessionArea::release_free_slots() noexcept {
     begin = index + 1;
   }
   for (std::uint32_t index = count; index-- > 0;) {
-    if (states()[index] == kFree) free_.push_back(index);
+    if (states()[index] == kFree) free_slots_.push_back(index);
   }
 }
 

@@ -68,7 +68,7 @@ tl::expected<std::unique_ptr<SessionArea>, std::string> SessionArea::create(
   }
   file->exclude_from_core_dumps(geometry.data(0));
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(*file)));
-  area->private_ = options.is_private;
+  area->is_private_ = options.is_private;
   Header& header = area->header();
   header = Header{};
   header.magic = session_layout::kMagic;
@@ -79,7 +79,7 @@ tl::expected<std::unique_ptr<SessionArea>, std::string> SessionArea::create(
   header.log_limit = geometry.log_limit;
   header.checksum = session_layout::checksum(header);
   area->slots_.resize(geometry.slots);
-  for (std::uint32_t index = header.slots; index-- > 0;) area->free_.push_back(index);
+  for (std::uint32_t index = header.slots; index-- > 0;) area->free_slots_.push_back(index);
   return area;
 }
 
@@ -94,7 +94,7 @@ SessionSlot& SessionArea::slot(std::uint32_t index) {
   if (!slot) {
     const Geometry layout = geometry();
     slot.reset(new SessionSlot(file_, index, layout.block(index), layout.data(index),
-                               layout.output_limit, layout.log_limit, private_));
+                               layout.output_limit, layout.log_limit, is_private_));
   }
   return *slot;
 }
@@ -102,10 +102,10 @@ SessionSlot& SessionArea::slot(std::uint32_t index) {
 tl::expected<SessionSlot*, int> SessionArea::open_slot(const NewSlot& params) {
   const bool is_ring = params.kind == SessionKind::kRing;
   const bool is_guest = is_ring && !params.host_ring && params.peer.domid != 0;
-  auto& free_list = warm_.empty() ? free_ : warm_;
+  auto& free_list = warm_slots_.empty() ? free_slots_ : warm_slots_;
   if (free_list.empty() || !has_free_slot(is_guest)) return tl::make_unexpected(ENOSPC);
   const std::uint32_t index = free_list.back();
-  if (warm_.empty() && !file_.reserve(geometry().block(index), kPage)) {
+  if (warm_slots_.empty() && !file_.reserve(geometry().block(index), kPage)) {
     return tl::make_unexpected(ENOMEM);
   }
   SessionSlot& opened = slot(index);
@@ -136,10 +136,10 @@ void SessionArea::close_slot(SessionSlot& slot) noexcept {
   VXS_CRASH_POINT("slot-freed");
   --open_count_;
   if (crash_ && crash_->slot == index) crash_.reset();
-  const bool keep_warm = warm_.size() < kWarmSlots;
+  const bool keep_warm = warm_slots_.size() < kWarmSlots;
   slot.release(keep_warm);
   set_access(file_, geometry(), index, false);
-  (keep_warm ? warm_ : free_).push_back(index);
+  (keep_warm ? warm_slots_ : free_slots_).push_back(index);
 }
 
 std::vector<SessionSlot*> SessionArea::open_slots() const {
@@ -164,11 +164,12 @@ void SessionArea::adopt_crash() {
     return;
   }
   const std::uint64_t handled = slots_[index]->progress().handled;
-  const std::uint64_t ahead = (word - handled) & kOrdinalMask;
-  if (ahead == 0 || ahead > kOrdinalMask / 2) return;  // the reply was already published
+  const std::uint64_t ordinal_distance = (word - handled) & kOrdinalMask;
+  if (ordinal_distance == 0 || ordinal_distance > kOrdinalMask / 2)
+    return;  // the reply was already published
   const auto count = static_cast<unsigned>(word >> kOrdinalBits) & kMaxCount;
   crash_ = Crash{.slot = static_cast<std::uint32_t>(index),
-                 .ordinal = handled + ahead,
+                 .ordinal = handled + ordinal_distance,
                  .count = std::min(count + 1, kMaxCount)};
 }
 

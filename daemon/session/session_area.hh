@@ -42,8 +42,8 @@ class SessionArea {
       const Options& options);
   /// Adopts the area of the previous process, and accounts for bytes that it had sent but not yet
   /// recorded. SessionSlot::attach() does the same for received bytes. Corrupt slots are freed and
-  /// reported by damage(). Fails if `fd` is not a session area, has an unsupported layout or has a
-  /// corrupt header.
+  /// reported by corruption_messages(). Fails if `fd` is not a session area, has an unsupported
+  /// layout or has a corrupt header.
   [[nodiscard]] static tl::expected<std::unique_ptr<SessionArea>, std::string> adopt(
       process::Descriptor fd);
 
@@ -56,7 +56,9 @@ class SessionArea {
   /// open.
   [[nodiscard]] int fd() const noexcept { return file_.fd(); }
   /// One message for each corrupt slot that adopt() freed.
-  [[nodiscard]] const std::vector<std::string>& damage() const noexcept { return damage_; }
+  [[nodiscard]] const std::vector<std::string>& corruption_messages() const noexcept {
+    return corruption_messages_;
+  }
 
   struct NewSlot {
     ConnectionId connection = 0;
@@ -139,13 +141,13 @@ class SessionArea {
 
   AreaFile file_;
   session_layout::Header* header_;
-  bool private_ = false;
+  bool is_private_ = false;
   std::vector<std::unique_ptr<SessionSlot>> slots_;  ///< by index; nullptr if never used
-  std::vector<std::uint32_t> free_;                  ///< free slots that have no pages
-  std::vector<std::uint32_t> warm_;                  ///< free slots that retain a few pages
+  std::vector<std::uint32_t> free_slots_;            ///< free slots that have no pages
+  std::vector<std::uint32_t> warm_slots_;            ///< free slots that retain a few pages
   std::uint32_t open_count_ = 0;
   std::uint32_t ring_count_ = 0;
-  std::vector<std::string> damage_;
+  std::vector<std::string> corruption_messages_;
   std::optional<Crash> crash_;
 };
 

@@ -43,7 +43,7 @@ SessionSlot::SessionSlot(const AreaFile& file, std::uint32_t index, std::uint64_
                &Control::out_sent}),
       log_(file, data + output_limit * kRegionFactor, log_limit, *control_,
            {&PositionSet::log_begin, &PositionSet::log_end, &PositionSet::log_origin, nullptr}),
-      private_(is_private) {}
+      is_private_(is_private) {}
 
 void SessionSlot::initialize() noexcept {
   *control_ = Control{};
@@ -51,7 +51,7 @@ void SessionSlot::initialize() noexcept {
     stream->begin_ = stream->end_ = stream->origin_ = 0;
   }
   init_send_header();
-  attached_ = private_;
+  attached_ = is_private_;
 }
 
 void SessionSlot::restore() noexcept {
@@ -199,7 +199,7 @@ tl::expected<std::size_t, int> SessionSlot::receive(int fd) {
   if (count < 0) return tl::make_unexpected(errno == EFAULT ? ENOMEM : errno);
   VXS_CRASH_POINT("received");
   store_word(control.in_end, control.in_end + static_cast<std::size_t>(count));
-  if (!private_ && control.peek_base - control.in_end < kPeekOffsetResetThreshold)
+  if (!is_private_ && control.peek_base - control.in_end < kPeekOffsetResetThreshold)
     (void)reset_peek_offset(fd);
   return static_cast<std::size_t>(count);
 }
@@ -227,7 +227,7 @@ tl::expected<std::size_t, int> SessionSlot::send(int fd) {
   Control& control = *control_;
   const std::string_view bytes = sendable();
   if (bytes.empty()) return std::size_t{0};
-  if (private_) {
+  if (is_private_) {
     const ssize_t count = ::send(fd, bytes.data(), bytes.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
     if (count < 0) return tl::make_unexpected(errno);
     control.out_sent += static_cast<std::size_t>(count);

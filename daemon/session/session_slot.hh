@@ -214,7 +214,7 @@ class SessionSlot {
   SessionStream output_;
   SessionStream log_;
   bool block_reserved_ = false;  ///< the whole block is allocated, not just its control page
-  bool private_;                 ///< SessionArea::Options::is_private
+  bool is_private_;              ///< SessionArea::Options::is_private
   bool attached_ = false;
 };
 

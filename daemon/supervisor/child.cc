@@ -23,7 +23,7 @@ namespace {
 
 constexpr int kExecFailedStatus = 127;
 
-std::vector<std::string> environment_for(int channel) {
+std::vector<std::string> environment_with_channel(int channel) {
   std::vector<std::string> result;
   std::string prefix = kChannelVariable;
   prefix.push_back('=');
@@ -113,7 +113,7 @@ process::StartResult<Child> Child::start(const Binary& binary,
                                          const std::vector<std::string>& arguments, int channel) {
   std::vector<std::string> args = arguments;
   args.front() = kDaemonName;
-  std::vector<std::string> variables = environment_for(channel);
+  std::vector<std::string> variables = environment_with_channel(channel);
   const auto argv = process::c_strings(args);
   const auto envp = process::c_strings(variables);
   const pid_t pid = ::fork();

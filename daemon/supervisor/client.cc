@@ -142,7 +142,7 @@ void Client::handle_hello(const Message& hello) {
   hello_received_ = true;
   supervisor_pid_ = static_cast<pid_t>(hello.value);
   watchdog_timeout_ = std::chrono::microseconds(hello.extra);
-  managed_ = (hello.flags & kManaged) != 0;
+  managed_ = (hello.flags & kManagedFlag) != 0;
 }
 
 Client::~Client() = default;
@@ -197,7 +197,7 @@ void Client::send(Message message) {
   send_pending();
 }
 
-int Client::kept(const std::string& name) const noexcept {
+int Client::find_kept(const std::string& name) const noexcept {
   const auto found = kept_.find(name);
   return found == kept_.end() ? -1 : found->second;
 }
@@ -210,7 +210,7 @@ void Client::send_pending() {
       return program_.get();
     }
     if (name == kReexecName) return reexec_peer_.get();
-    return kept(name);
+    return find_kept(name);
   });
   if (!pending) reexec_peer_.reset();
   if (loop_ == nullptr || !channel_) return;
@@ -373,8 +373,8 @@ void Client::send_current_program() {
   }
   program_.reset(::open("/proc/self/exe", O_PATH | O_CLOEXEC));
   queue_args(args);
-  channel_.queue(
-      Message{.type = MessageType::kExec, .flags = kInUse, .name = std::string(kProgramName)});
+  channel_.queue(Message{
+      .type = MessageType::kExec, .flags = kAlreadyRunningFlag, .name = std::string(kProgramName)});
 }
 
 void Client::request_reexec() {

@@ -93,7 +93,7 @@ class Client {
   /// shutdown(SHUT_RDWR), journal the disconnection, call release(), and then call close().
   void release(const std::string& name);
   /// Returns the descriptor that was passed to keep() under `name`, or -1.
-  [[nodiscard]] int kept(const std::string& name) const noexcept;
+  [[nodiscard]] int find_kept(const std::string& name) const noexcept;
 
   /// Reports that the daemon is serving requests. systemd, and the parent process in daemon mode,
   /// wait for this. `capacity` limits the number of concurrent clients that the supervisor accepts;

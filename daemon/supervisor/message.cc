@@ -34,7 +34,7 @@ bool carries_descriptor(MessageType type) noexcept {
 }
 
 bool is_journal_failure(int wait_status) noexcept {
-  return WIFEXITED(wait_status) && WEXITSTATUS(wait_status) == kJournalFailed;
+  return WIFEXITED(wait_status) && WEXITSTATUS(wait_status) == kJournalFailureExitCode;
 }
 
 std::string describe_status(int wait_status) {

@@ -56,7 +56,8 @@
 //
 // A supervisor that adopts a running daemon, after a supervisor crash or a re-exec, finds its end
 // of the channel in VXENSTORED_SUPERVISOR_ADOPT and sends only HELLO. The daemon sends KEEP for
-// each of its descriptors, ARGUMENT and EXEC with kInUse to identify its binary, and READY.
+// each of its descriptors, ARGUMENT and EXEC with kAlreadyRunningFlag to identify its binary, and
+// READY.
 #pragma once
 
 #include <cstdint>
@@ -73,7 +74,7 @@ inline constexpr const char* kChannelVariable = "VXENSTORED_SUPERVISOR_FD";
 /// The daemon's exit status when the journal has lost records that were not yet acknowledged to any
 /// client. The supervisor treats it as a crash and restarts the daemon, even if no daemon has been
 /// ready yet.
-inline constexpr int kJournalFailed = 74;
+inline constexpr int kJournalFailureExitCode = 74;
 /// Holds a replacement supervisor's end of the channel to the daemon that it adopts.
 inline constexpr const char* kAdoptVariable = "VXENSTORED_SUPERVISOR_ADOPT";
 
@@ -93,7 +94,7 @@ inline constexpr std::string_view kConfigurationName = "configuration";
 enum class MessageType : std::uint16_t {
   // Supervisor to daemon.
   /// `value` is the supervisor's pid. `extra` is the watchdog timeout in microseconds, or 0 if the
-  /// watchdog is disabled. `flags` may contain kManaged.
+  /// watchdog is disabled. `flags` may contain kManagedFlag.
   kHello = 1,
   kKept = 2,  ///< Carries the name and a copy of one kept descriptor.
   /// `value` is the number of daemons that this supervisor has started, including this one. `extra`
@@ -114,7 +115,8 @@ enum class MessageType : std::uint16_t {
 
   // Daemon to supervisor, for a live update.
   /// Carries the descriptor of an executable, whose command line is given by the preceding ARGUMENT
-  /// messages. `value` is the start-up timeout in microseconds. `flags` may contain kInUse or
+  /// messages. `value` is the start-up timeout in microseconds. `flags` may contain
+  /// kAlreadyRunningFlag or
   /// kSameFormats.
   kExec = 32,
   kTakenOver = 33,  ///< The new binary is about to modify the state.
@@ -138,7 +140,7 @@ inline constexpr std::uint16_t kUpdateFailed = 2;
 /// START flag, set together with kUpdateFailed: the new binary was not ready in time.
 inline constexpr std::uint16_t kUpdateTimedOut = 4;
 /// EXEC flag: the binary is the one that is already running. Use it for future restarts.
-inline constexpr std::uint16_t kInUse = 1;
+inline constexpr std::uint16_t kAlreadyRunningFlag = 1;
 /// EXEC flag: the old binary can read the state that the new one writes.
 inline constexpr std::uint16_t kSameFormats = 4;
 /// Name of the descriptor attached to EXEC. This name and the next two are used only in transit;
@@ -150,7 +152,7 @@ inline constexpr std::string_view kHandoverName = "hand-over";
 inline constexpr std::string_view kReexecName = "reexec";
 
 /// HELLO flag: a service manager restarts both processes if the supervisor exits.
-inline constexpr std::uint16_t kManaged = 1;
+inline constexpr std::uint16_t kManagedFlag = 1;
 
 struct Message {
   MessageType type{};
@@ -180,7 +182,7 @@ struct KeptDescriptor {
 /// Returns true if messages of this type have a descriptor attached.
 [[nodiscard]] bool carries_descriptor(MessageType type) noexcept;
 
-/// Returns true if the process exited with status kJournalFailed.
+/// Returns true if the process exited with status kJournalFailureExitCode.
 [[nodiscard]] bool is_journal_failure(int wait_status) noexcept;
 /// Formats a wait status, for example as "exit status 1" or "signal 9".
 [[nodiscard]] std::string describe_status(int wait_status);

@@ -21,7 +21,7 @@ void ProgramSelector::handle_exec(Message& message) {
     return;
   }
   Program requested{Binary(std::move(message.fd)), std::move(args)};
-  if ((message.flags & kInUse) != 0) {
+  if ((message.flags & kAlreadyRunningFlag) != 0) {
     current_ = std::move(requested);
     return;
   }

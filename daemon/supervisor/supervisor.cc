@@ -53,7 +53,7 @@ bool is_child(pid_t pid) {
   return ::waitid(P_PID, static_cast<id_t>(pid), &unused, WEXITED | WNOHANG | WNOWAIT) == 0;
 }
 
-int exit_code_of(int wait_status) {
+int to_exit_code(int wait_status) {
   return WIFSIGNALED(wait_status) ? 128 + WTERMSIG(wait_status) : WEXITSTATUS(wait_status);
 }
 
@@ -185,7 +185,7 @@ void Supervisor::start_child() {
 void Supervisor::send_hello() {
   const auto interval = std::chrono::duration_cast<std::chrono::microseconds>(options_.watchdog);
   channel_.queue(Message{.type = MessageType::kHello,
-                         .flags = manager_.is_managed() ? kManaged : std::uint16_t{0},
+                         .flags = manager_.is_managed() ? kManagedFlag : std::uint16_t{0},
                          .value = static_cast<std::uint64_t>(::getpid()),
                          .extra = static_cast<std::uint64_t>(interval.count())});
   watchdog_.reset();
@@ -320,7 +320,7 @@ void Supervisor::handle_exit() {
   if (status != 0 && restartable) record_crash(known_status);
   if (!must_resume_shutdown(status) &&
       (stopping_ || !restartable || (status == 0 && !handover_invalid_))) {
-    exit_code_ = exit_code_of(status);
+    exit_code_ = to_exit_code(status);
     return;
   }
   if (is_ready() && Clock::now() - *ready_since_ >= kBackoffResetUptime) backoff_ = 0ms;
@@ -339,9 +339,10 @@ void Supervisor::record_crash(std::optional<int> status) const {
   const std::string path = process::crash_record_path(socket);
   const auto now = std::chrono::duration_cast<std::chrono::microseconds>(
       std::chrono::system_clock::now().time_since_epoch());
-  if (const auto done = process::record_crash(path, now.count(), crash_cause(status)); !done) {
+  if (const auto recorded = process::record_crash(path, now.count(), crash_cause(status));
+      !recorded) {
     spdlog::warn("supervisor: cannot record the crash in {}: {}", path,
-                 std::strerror(done.error()));
+                 std::strerror(recorded.error()));
   }
 }
 

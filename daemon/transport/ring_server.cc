@@ -50,7 +50,7 @@ RingServer::~RingServer() {
   if (virq_) hypervisor_.unbind(*virq_);
 }
 
-void RingServer::start(Server& server, const Recovered& recovered) {
+void RingServer::start(Server& server, const RecoveryContext& recovered) {
   server_ = &server;
   recovered_.emplace(recovered);
   started_us_ = server.clock().wall_us();
@@ -100,7 +100,7 @@ tl::expected<Port, AttachError> RingServer::attach(DomId domid, Port remote_port
                                                    bool honour_page_port) {
   if (find(domid) != nullptr) return tl::unexpected(AttachError{.code = EBUSY});
   Sessions& sessions = recovered_->sessions;
-  if (!waiting_.contains(domid) &&
+  if (!waiting_sessions_.contains(domid) &&
       !sessions.has_slot_for(domid, server_->domains().served_from_startup(domid))) {
     const SessionArea& area = sessions.area();
     warn(domid,
@@ -145,11 +145,11 @@ bool RingServer::was_replaced(DomId domid, Port remote_port) {
     if (was_served(protocol::RingPageView((*page)->bytes()))) return false;
     // The previous daemon rewrote the feature bits at its clean shutdown. If the page is zeroed
     // now, it belongs to a new domain.
-    const auto waiting = waiting_.find(domid);
+    const auto waiting = waiting_sessions_.find(domid);
     const bool saved_with_features =
-        waiting == waiting_.end()
+        waiting == waiting_sessions_.end()
             ? recovered_->sessions.was_saved_with_feature(domid, kFeatureReconnect)
-            : waiting->second.saved &&
+            : waiting->second.from_checkpoint &&
                   (waiting->second.session->slot().peer().features & kFeatureReconnect) != 0;
     if (saved_with_features) return true;
   } else if (page.error() != EINVAL) {
@@ -178,12 +178,12 @@ HypervisorResult<Port> RingServer::attach_store_ring(DomId domid) {
   return add(domid, std::move(store_ring->page), store_ring->remote_port);
 }
 
-void RingServer::serve(DomId domid, Connection& connection, StartMode begin) {
+void RingServer::serve(DomId domid, Connection& connection, StartMode mode) {
   Ring* const ring = find(domid);
   if (ring == nullptr) return;
   by_connection_.erase(ring->connection);
   ring->connection = &connection;
-  const auto needs_reset = open_session(*ring, begin);
+  const auto needs_reset = open_session(*ring, mode);
   if (!needs_reset) {
     ring->connection = nullptr;
     record_attach_failure(domid, "cannot create a session: out of memory");
@@ -197,7 +197,7 @@ void RingServer::serve(DomId domid, Connection& connection, StartMode begin) {
 
   const auto page = ring->page();
   const std::uint32_t features = connection.peer().features;
-  page.set_features(begin == StartMode::kFresh ? features : page.features() | features);
+  page.set_features(mode == StartMode::kFresh ? features : page.features() | features);
   if (*needs_reset) {
     reset_ring(*ring);
   } else {
@@ -255,7 +255,8 @@ void RingServer::reintroduce(DomId domid, Port remote_port) {
 void RingServer::detach(DomId domid) {
   outages_.erase(domid);
   const auto found = rings_.find(domid);
-  if (const auto waiting = waiting_.extract(domid)) close_session(*waiting.mapped().session);
+  if (const auto waiting = waiting_sessions_.extract(domid))
+    close_session(*waiting.mapped().session);
   if (found == rings_.end()) {
     recovered_->sessions.close_unclaimed_rings(
         [domid](const SessionSlot& slot) { return slot.peer().domid != domid; });
@@ -553,8 +554,8 @@ void RingServer::flush() {
     const auto found = by_connection_.find(connection);
     if (found == by_connection_.end()) {
       // Publish the events of an unattached ring so that they survive a restart.
-      const auto waiting = waiting_.find(connection->caller().domid);
-      if (waiting != waiting_.end()) waiting->second.session->publish(*server_);
+      const auto waiting = waiting_sessions_.find(connection->caller().domid);
+      if (waiting != waiting_sessions_.end()) waiting->second.session->publish(*server_);
       continue;
     }
     Ring& ring = *found->second;

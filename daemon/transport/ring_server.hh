@@ -46,13 +46,13 @@ class RingServer final : public Rings {
   ~RingServer() override;
 
   /// The sessions and the results of recovery. All must outlive the RingServer.
-  struct Recovered {
+  struct RecoveryContext {
     Sessions& sessions;
     const store::RecoveryReport& report;
     RingResets& resets;
   };
   /// Starts listening for event channel notifications. Call it once, before attach().
-  void start(Server& server, const Recovered& recovered);
+  void start(Server& server, const RecoveryContext& recovered);
   /// Resumes the sessions of the previous process, including those of rings that cannot be attached
   /// yet, and closes the slots of domains that no longer exist. Call it once, after
   /// Server::recover().
@@ -74,12 +74,12 @@ class RingServer final : public Rings {
   [[nodiscard]] bool was_replaced(DomId domid, Port remote_port) override;
   [[nodiscard]] bool is_connected(DomId domid) override;
   [[nodiscard]] bool domain_exception_pending() override;
-  void serve(DomId domid, Connection& connection, StartMode begin) override;
+  void serve(DomId domid, Connection& connection, StartMode mode) override;
   void buffer_output(DomId domid, Connection& connection) override;
   void reintroduce(DomId domid, Port remote_port) override;
   void detach(DomId domid) override;
   void set_throttled(DomId domid, bool throttled) override;
-  void save_credit_debt(DomId domid, std::uint32_t credit_refill_time) override;
+  void save_credit_deficit(DomId domid, std::uint32_t credit_refill_time) override;
   void reset_recorded(DomId domid, Seq seq) override;
 
   // --- event loop interface ----------------------------------------------------
@@ -138,19 +138,19 @@ class RingServer final : public Rings {
   struct WaitingSession {
     Connection* connection = nullptr;
     std::unique_ptr<Session> session;
-    bool needs_reset = false;   ///< the ring indices must be reset
-    bool needs_resume = false;  ///< inherited from the previous process; see resume_session()
-    bool saved = false;         ///< saved by the previous daemon at a clean shutdown
+    bool needs_reset = false;      ///< the ring indices must be reset
+    bool needs_resume = false;     ///< inherited from the previous process; see resume_session()
+    bool from_checkpoint = false;  ///< saved by the previous daemon at a clean shutdown
   };
 
   // Session handling, defined in ring_server_sessions.cc.
   /// Finds or creates the session of a ring's connection. Returns nullopt if out of slots or
   /// memory.
-  [[nodiscard]] std::optional<WaitingSession> take_session(Connection& connection, StartMode begin);
+  [[nodiscard]] std::optional<WaitingSession> take_session(Connection& connection, StartMode mode);
   [[nodiscard]] SessionSlot* add_slot(const Connection& connection, Seq reset_seq);
   /// Assigns a session to a ring. Returns true if the session is new, so that the ring indices must
   /// be reset, or nullopt if out of memory.
-  [[nodiscard]] std::optional<bool> open_session(Ring& ring, StartMode begin);
+  [[nodiscard]] std::optional<bool> open_session(Ring& ring, StartMode mode);
   /// Replaces a ring's session with a new one that contains only its unsent watch events. Returns
   /// false if out of memory.
   [[nodiscard]] bool replace_session(Ring& ring);
@@ -201,7 +201,7 @@ class RingServer final : public Rings {
   EventLoop& loop_;
   Hypervisor& hypervisor_;
   Server* server_ = nullptr;
-  std::optional<Recovered> recovered_;  ///< set by start()
+  std::optional<RecoveryContext> recovered_;  ///< set by start()
   bool resumed_ = false;
   EventHandle events_;
   EventHandle scan_timer_;
@@ -210,7 +210,8 @@ class RingServer final : public Rings {
   bool virq_pending_ = false;  ///< VIRQ_DOM_EXC was read, but domains_changed_ has not run yet
   EventHandle virq_timer_;     ///< calls on_events() if the VIRQ was read elsewhere
   std::map<DomId, std::unique_ptr<Ring>> rings_;
-  std::map<DomId, WaitingSession> waiting_;  ///< sessions of rings that cannot be attached yet
+  std::map<DomId, WaitingSession>
+      waiting_sessions_;  ///< sessions of rings that cannot be attached yet
   std::unordered_map<Port, Ring*> by_port_;
   std::unordered_map<const Connection*, Ring*> by_connection_;
   /// Rings that are waiting for a turn, ordered by time used and then by arrival (A11).

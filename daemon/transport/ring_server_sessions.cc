@@ -40,13 +40,13 @@ SessionSlot* RingServer::add_slot(const Connection& connection, Seq reset_seq) {
 }
 
 std::optional<RingServer::WaitingSession> RingServer::take_session(Connection& connection,
-                                                                   StartMode begin) {
+                                                                   StartMode mode) {
   Sessions& sessions = recovered_->sessions;
   SessionSlot* slot = sessions.take_ring(connection.id(), connection.caller().domid);
   const bool inherited = slot != nullptr;
   const Seq reset_seq = recovered_->resets.take(connection.id());
   const bool reset =
-      begin == StartMode::kFresh || reset_seq > (inherited ? slot->ring_reset_seq() : 0);
+      mode == StartMode::kFresh || reset_seq > (inherited ? slot->ring_reset_seq() : 0);
   if (inherited) {
     const auto executed = recovered_->report.executed_requests.find(connection.id());
     // Never reuse a request ordinal, because recovery uses it to identify the request that was
@@ -56,7 +56,7 @@ std::optional<RingServer::WaitingSession> RingServer::take_session(Connection& c
     connection.ordinal = skip_executed ? std::max(handled, executed->second.ordinal) : handled;
     connection.next_tx = slot->next_tx();
   } else {
-    slot = add_slot(connection, reset ? Seq{0} : server_->log().released());
+    slot = add_slot(connection, reset ? Seq{0} : server_->log().released_seq());
     if (slot == nullptr) return std::nullopt;
   }
   const std::int64_t now = server_->clock().monotonic_us();
@@ -67,11 +67,11 @@ std::optional<RingServer::WaitingSession> RingServer::take_session(Connection& c
                         .session = std::move(session),
                         .needs_reset = reset,
                         .needs_resume = inherited && !reset,
-                        .saved = inherited && sessions.restored_from_checkpoint()};
+                        .from_checkpoint = inherited && sessions.restored_from_checkpoint()};
 }
 
 void RingServer::buffer_output(DomId domid, Connection& connection) {
-  if (waiting_.contains(domid)) return;
+  if (waiting_sessions_.contains(domid)) return;
   auto waiting = take_session(connection, StartMode::kResumed);
   if (!waiting) return;
   if (waiting->needs_reset) {
@@ -79,17 +79,17 @@ void RingServer::buffer_output(DomId domid, Connection& connection) {
     connection.outbox.clear();
     waiting->session->reset_state(*server_);
   }
-  waiting_.emplace(domid, std::move(*waiting));
+  waiting_sessions_.emplace(domid, std::move(*waiting));
 }
 
-std::optional<bool> RingServer::open_session(Ring& ring, StartMode begin) {
+std::optional<bool> RingServer::open_session(Ring& ring, StartMode mode) {
   Connection& connection = *ring.connection;
-  auto waiting = waiting_.extract(ring.domid());
-  auto opened = waiting ? std::move(waiting.mapped()) : take_session(connection, begin);
+  auto waiting = waiting_sessions_.extract(ring.domid());
+  auto opened = waiting ? std::move(waiting.mapped()) : take_session(connection, mode);
   if (!opened) return std::nullopt;
   ring.session = std::move(opened->session);
   ring.needs_resume = opened->needs_resume;
-  const bool reset = opened->needs_reset || begin == StartMode::kFresh;
+  const bool reset = opened->needs_reset || mode == StartMode::kFresh;
   if (reset) {
     ring.session->slot().finish_send(0);
     connection.outbox.clear();
@@ -98,8 +98,8 @@ std::optional<bool> RingServer::open_session(Ring& ring, StartMode begin) {
     // the saved session is stale.
     const SessionSlot& saved = ring.session->slot();
     const bool stale =
-        opened->saved && (saved.req_cons() != ring.page().load(protocol::kRingReqCons) ||
-                          saved.rsp_prod() != ring.page().load(protocol::kRingRspProd));
+        opened->from_checkpoint && (saved.req_cons() != ring.page().load(protocol::kRingReqCons) ||
+                                    saved.rsp_prod() != ring.page().load(protocol::kRingRspProd));
     if (stale && !replace_session(ring)) return std::nullopt;
     ring.restore_failed = !ring.restore_indices();
     connection.outbox.discard(ring.session->slot().sent() - connection.outbox.position());
@@ -119,8 +119,8 @@ bool RingServer::replace_session(Ring& ring) {
   close_session(*std::exchange(ring.session, nullptr));
   ring.needs_resume = false;
   connection.ordinal = 0;
-  connection.next_tx = server_->unused_tx();
-  SessionSlot* const slot = add_slot(connection, server_->log().released());
+  connection.next_tx = server_->unused_tx_id();
+  SessionSlot* const slot = add_slot(connection, server_->log().released_seq());
   if (slot == nullptr) return false;
   slot->set_credit_refill_time(credit_refill_time);
   if (!slot->output().append(events))
@@ -136,7 +136,7 @@ void RingServer::resume() {
   for (const auto& [domid, ring] : rings_) {
     if (ring->needs_resume) resume(*ring);
   }
-  for (auto& [domid, waiting] : waiting_) {
+  for (auto& [domid, waiting] : waiting_sessions_) {
     if (std::exchange(waiting.needs_resume, false)) {
       resume_session(*waiting.connection, *waiting.session);
     }
@@ -189,7 +189,7 @@ void RingServer::record_indices() {
   }
 }
 
-void RingServer::save_credit_debt(DomId domid, std::uint32_t credit_refill_time) {
+void RingServer::save_credit_deficit(DomId domid, std::uint32_t credit_refill_time) {
   const Ring* const ring = find(domid);
   if (ring != nullptr && ring->session)
     ring->session->slot().set_credit_refill_time(credit_refill_time);

@@ -59,7 +59,7 @@ bool Session::has_request() const noexcept {
 // A reply whose own record is durable may still be queued behind an event whose record is not.
 bool Session::is_reply_released() const noexcept {
   if (handled_published_) return true;
-  return !connection_->pending && !reply_pending_ && connection_->outbox.response_sendable();
+  return !connection_->pending_seq && !reply_pending_ && connection_->outbox.response_sendable();
 }
 
 std::size_t Session::partial_message_remaining() const noexcept {
@@ -124,7 +124,7 @@ void Session::publish(Server& server) {
   // Fast path for the call before send(): handle() has usually published everything already.
   if (handled_published_ && slot_.output().published_end() == connection.outbox.sendable_end())
     return;
-  if (connection.outbox.has_deferred_reply() && !connection.pending) {
+  if (connection.outbox.has_deferred_reply() && !connection.pending_seq) {
     connection.outbox.retry_reply();
   }
   if (reply_pending_ && !is_waiting(connection)) {

@@ -54,7 +54,7 @@ tl::expected<std::unique_ptr<Sessions>, std::string> Sessions::open(
     auto adopted = SessionArea::adopt(std::move(area_fd));
     if (adopted) {
       area = std::move(*adopted);
-      for (const auto& damage : area->damage()) {
+      for (const auto& damage : area->corruption_messages()) {
         spdlog::error("cannot restore a connection after the restart, closing it: {}", damage);
       }
     } else if (adopt_only) {
@@ -63,9 +63,9 @@ tl::expected<std::unique_ptr<Sessions>, std::string> Sessions::open(
       spdlog::error("cannot restore connections: {}; closing all of them", adopted.error());
     }
   }
-  if (adopt_only && (!area || !area->damage().empty())) {
+  if (adopt_only && (!area || !area->corruption_messages().empty())) {
     return tl::unexpected(fmt::format("cannot restore the session area: {}",
-                                      area ? area->damage().front() : "not found"));
+                                      area ? area->corruption_messages().front() : "not found"));
   }
   if (!area) {
     auto created = create_area(supervisor == nullptr);
@@ -101,12 +101,12 @@ std::unique_ptr<Sessions> Sessions::from_area(std::unique_ptr<SessionArea> area)
 
 Sessions::Sessions(supervisor::Client* supervisor, std::unique_ptr<SessionArea> area)
     : supervisor_(supervisor), area_(std::move(area)), poison_threshold_(kPoisonCrashes) {
-  find_rings();
+  index_unclaimed_rings();
 }
 
-void Sessions::find_rings() {
+void Sessions::index_unclaimed_rings() {
   for (SessionSlot* slot : area_->open_slots()) {
-    if (slot->kind() == SessionKind::kRing) rings_.emplace(slot->peer().domid, slot);
+    if (slot->kind() == SessionKind::kRing) unclaimed_rings_.emplace(slot->peer().domid, slot);
   }
 }
 
@@ -116,7 +116,7 @@ std::optional<std::size_t> Sessions::store_area(std::string_view saved, Seq seq)
   if (is_new && !saved.empty()) {
     count = restore_rings(saved, *area_);
     area_->set_published_seq(seq);
-    find_rings();
+    index_unclaimed_rings();
     restored_from_checkpoint_ = true;
   }
   VXS_CRASH_POINT("start-rings-restored");
@@ -132,7 +132,7 @@ void Sessions::take_clients(supervisor::InheritedState& inherited_state) {
   for (auto& entry : inherited_state.descriptors) {
     if (!entry.fd) continue;
     if (const auto number = supervisor::client_number(entry.name)) {
-      inherited_.emplace(*number, std::move(entry.fd));
+      inherited_sockets_.emplace(*number, std::move(entry.fd));
     }
   }
 }
@@ -152,7 +152,7 @@ std::size_t Sessions::close_all_clients() {
   std::size_t count = 0;
   for (SessionSlot* slot : area_->open_slots()) {
     if (slot->kind() != SessionKind::kSocket) continue;
-    auto found = inherited_.extract(slot->descriptor());
+    auto found = inherited_sockets_.extract(slot->descriptor());
     close_client(*slot, found.empty() ? process::Descriptor() : std::move(found.mapped()));
     ++count;
   }
@@ -163,7 +163,7 @@ std::vector<Sessions::RestoredClient> Sessions::take_restored_clients() {
   std::vector<RestoredClient> clients;
   for (SessionSlot* slot : area_->open_slots()) {
     if (slot->kind() != SessionKind::kSocket) continue;
-    auto found = inherited_.extract(slot->descriptor());
+    auto found = inherited_sockets_.extract(slot->descriptor());
     if (found.empty()) {
       area_->close_slot(*slot);
     } else {
@@ -174,7 +174,7 @@ std::vector<Sessions::RestoredClient> Sessions::take_restored_clients() {
 }
 
 std::map<std::uint64_t, process::Descriptor> Sessions::take_new_clients() {
-  auto new_clients = std::exchange(inherited_, {});
+  auto new_clients = std::exchange(inherited_sockets_, {});
   std::size_t lost = 0;
   for (auto it = new_clients.begin(); it != new_clients.end();) {
     if (!SessionSlot::has_received(it->second.get())) {
@@ -221,11 +221,11 @@ void Sessions::reject(std::uint64_t number, process::Descriptor fd) {
 // --- rings -----------------------------------------------------------------------
 
 SessionSlot* Sessions::take_ring(ConnectionId connection, DomId domid) {
-  const auto [begin, end] = rings_.equal_range(domid);
+  const auto [begin, end] = unclaimed_rings_.equal_range(domid);
   for (auto it = begin; it != end; ++it) {
     SessionSlot* const slot = it->second;
     if (slot->connection() != connection) continue;
-    rings_.erase(it);
+    unclaimed_rings_.erase(it);
     return slot;
   }
   return nullptr;
@@ -246,7 +246,7 @@ SessionSlot* Sessions::add_ring(const Connection::Peer& peer, Seq reset_seq, boo
 }
 
 void Sessions::close_unclaimed_rings(const std::function<bool(const SessionSlot&)>& keep) {
-  std::erase_if(rings_, [&](const auto& entry) {
+  std::erase_if(unclaimed_rings_, [&](const auto& entry) {
     if (keep && keep(*entry.second)) return false;
     area_->close_slot(*entry.second);
     return true;

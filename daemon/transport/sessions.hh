@@ -116,13 +116,13 @@ class Sessions {
   /// Returns whether the ring of `domid` has an unclaimed slot or can get a new one. `host_ring` is
   /// true for the ring of the store domain or the control domain.
   [[nodiscard]] bool has_slot_for(DomId domid, bool host_ring) const {
-    return area_->has_free_slot(!host_ring) || rings_.contains(domid);
+    return area_->has_free_slot(!host_ring) || unclaimed_rings_.contains(domid);
   }
   /// Returns whether the previous daemon saved the ring of `domid` at a clean shutdown and had
   /// offered `feature` on it.
   [[nodiscard]] bool was_saved_with_feature(DomId domid, std::uint32_t feature) const {
-    const auto found = rings_.find(domid);
-    return restored_from_checkpoint_ && found != rings_.end() &&
+    const auto found = unclaimed_rings_.find(domid);
+    return restored_from_checkpoint_ && found != unclaimed_rings_.end() &&
            (found->second->peer().features & feature) != 0;
   }
   /// Claims the slot of this connection of `domid`. Returns nullptr if there is no unclaimed slot.
@@ -155,13 +155,13 @@ class Sessions {
  private:
   Sessions(supervisor::Client* supervisor, std::unique_ptr<SessionArea> area);
   void release(std::uint64_t number);
-  void find_rings();
+  void index_unclaimed_rings();
   void take_clients(supervisor::InheritedState& inherited_state);
 
   supervisor::Client* supervisor_;  ///< nullptr if the sessions are private
   std::unique_ptr<SessionArea> area_;
-  std::map<std::uint64_t, process::Descriptor> inherited_;  ///< client sockets, by number
-  std::multimap<DomId, SessionSlot*> rings_;                ///< unclaimed ring slots
+  std::map<std::uint64_t, process::Descriptor> inherited_sockets_;  ///< client sockets, by number
+  std::multimap<DomId, SessionSlot*> unclaimed_rings_;              ///< unclaimed ring slots
   bool restored_from_checkpoint_ = false;
   /// consecutive crashes that make a request poison; depends on the last exit status
   unsigned poison_threshold_;

@@ -127,10 +127,10 @@ void SocketServer::add_client(process::Descriptor fd, std::uint64_t number) {
   auto client = std::make_unique<Client>(sessions_, *slot, std::move(fd));
   client->connection = &server_.add_connection(std::move(peer));
   client->session.attach(*client->connection, server_.clock().monotonic_us());
-  insert(std::move(client)).read.enable();
+  register_client(std::move(client)).read.enable();
 }
 
-SocketServer::Client& SocketServer::insert(std::unique_ptr<Client> client) {
+SocketServer::Client& SocketServer::register_client(std::unique_ptr<Client> client) {
   Client& added = *client;
   if (const auto& peer = added.connection->peer(); peer.pid != 0) {
     added.connection->set_started_by_lookup(
@@ -175,7 +175,7 @@ void SocketServer::resume(Sessions::RestoredClient restored, const store::Recove
   Session& session = client->session;
   client->connection = &server_.resume_connection(std::move(peer), session.preserved_state());
   session.attach(*client->connection, server_.clock().monotonic_us());
-  Client& added = insert(std::move(client));
+  Client& added = register_client(std::move(client));
   session.reply_to_executed(server_, report.executed_requests);
   VXS_CRASH_POINT("start-client-resumed");
   session.publish(server_);
@@ -197,7 +197,7 @@ void SocketServer::look_up_command(Client& client) {
   client.command_known = true;
   const auto pid = client.connection->peer().pid;
   if (pid == 0) return;
-  client.connection->set_command(process::command_of(pid));
+  client.connection->set_command(process::read_command_name(pid));
   client.session.slot().set_command(client.connection->peer().command);
 }
 
@@ -210,7 +210,7 @@ void SocketServer::warn(WarningKind kind, std::string_view message) {
 bool SocketServer::may_read(const Client& client) const {
   return !stopping_ && !client.input_closed && !client.broken && !client.connection->is_closing() &&
          has_output_capacity(client) && !client.session.has_request() &&
-         !client.connection->pending;
+         !client.connection->pending_seq;
 }
 
 bool SocketServer::has_output_capacity(const Client& client) const {
@@ -385,7 +385,7 @@ void SocketServer::send_final_output(Client& client) {
 bool SocketServer::is_done(const Client& client) {
   const Connection& connection = *client.connection;
   if (client.broken || connection.is_closing()) return true;
-  return client.input_closed && !client.session.has_request() && !connection.pending &&
+  return client.input_closed && !client.session.has_request() && !connection.pending_seq &&
          connection.outbox.empty();
 }
 

@@ -96,7 +96,7 @@ class SocketServer {
   /// `number` is the client number assigned by the supervisor, if the supervisor accepted the
   /// client.
   void add_client(process::Descriptor fd, std::uint64_t number);
-  Client& insert(std::unique_ptr<Client> client);
+  Client& register_client(std::unique_ptr<Client> client);
   void resume(Sessions::RestoredClient restored, const store::RecoveryReport& report);
   void look_up_command(Client& client);
   void on_readable(Client& client);

@@ -101,7 +101,7 @@ std::string_view trimmed(std::string_view text) {
 }
 
 /// Returns the value of the last "key = value" line for `key`, or an empty string.
-std::string_view value_of(std::string_view text, std::string_view key) {
+std::string_view find_setting(std::string_view text, std::string_view key) {
   std::string_view found;
   while (!text.empty()) {
     std::string_view line = text.substr(0, text.find('\n'));
@@ -175,8 +175,8 @@ bool reply_to_update_request(int fd, std::string_view text) {
   const ssize_t received = ::recv(fd, bytes.data(), bytes.size(), MSG_PEEK | MSG_DONTWAIT);
   if (received <= 0) return false;
   const auto frame = protocol::decode_frame({bytes.data(), static_cast<std::size_t>(received)});
-  constexpr std::string_view kStart("live-update\0-s\0", 15);
-  if (frame.status != protocol::DecodeStatus::kFrame || !frame.payload.starts_with(kStart) ||
+  constexpr std::string_view kStartCommand("live-update\0-s\0", 15);
+  if (frame.status != protocol::DecodeStatus::kFrame || !frame.payload.starts_with(kStartCommand) ||
       frame.header.type != static_cast<std::uint32_t>(protocol::MessageType::kControl)) {
     return false;
   }
@@ -269,7 +269,7 @@ std::vector<std::string> compatibility_options(const OxenstoredInvocation& invoc
   const std::string text = env->read_file(invocation.config_file).value_or("");
   for (const QuotaMapping& mapping : kQuotaMappings) {
     const config::QuotaInfo& info = config::quota_info(mapping.quota);
-    const std::string_view value = value_of(text, mapping.key);
+    const std::string_view value = find_setting(text, mapping.key);
     const auto number = config::parse_number(value, config::kQuotaValueMax);
     const bool overridden = config.quotas[mapping.quota] != info.default_value;
     if (!number || *number == mapping.packaged_default || overridden) continue;
@@ -280,7 +280,7 @@ std::vector<std::string> compatibility_options(const OxenstoredInvocation& invoc
         " remains in effect; to keep it after a reboot, set " + std::string(info.name) + " = " +
         std::to_string(*number) + " in the [quota] table of vxenstored.toml");
   }
-  const std::string_view pid_file = value_of(text, "pid-file");
+  const std::string_view pid_file = find_setting(text, "pid-file");
   if (config.pid_file.empty() && !pid_file.empty()) {
     options.insert(options.end(), {"--pid-file", std::string(pid_file)});
   }

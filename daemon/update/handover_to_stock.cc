@@ -29,7 +29,7 @@ constexpr std::string_view kLiveUpdateFlag = "-U";
 constexpr std::string_view kStreamFile = "state_dump";
 
 /// Returns true if the file contains `needle`.
-bool contains(int fd, std::string_view needle) {
+bool file_contains(int fd, std::string_view needle) {
   constexpr std::size_t kChunkSize = std::size_t{1} << 16;
   // A typical binary is about 200 KiB.
   constexpr std::uint64_t kMaxScanBytes = std::uint64_t{64} << 20;
@@ -119,12 +119,12 @@ std::vector<std::string> stock_command(const config::Config& config, bool in_for
   return args;
 }
 
-bool supports_stream_v2(int fd) { return contains(fd, daemon::kVersionNotSupported); }
+bool supports_stream_v2(int fd) { return file_contains(fd, daemon::kVersionNotSupported); }
 
 bool elf_contains(int fd, std::string_view needle) {
   std::array<char, SELFMAG> magic{};
   return ::pread(fd, magic.data(), magic.size(), 0) == SELFMAG &&
-         std::memcmp(magic.data(), ELFMAG, SELFMAG) == 0 && contains(fd, needle);
+         std::memcmp(magic.data(), ELFMAG, SELFMAG) == 0 && file_contains(fd, needle);
 }
 
 bool accepts_state_stream(int fd) { return elf_contains(fd, kStreamFile); }
@@ -166,8 +166,8 @@ StartResult<store::migration::ExportResult> write_stream(const HandoverState& st
 
 StartResult<std::pair<std::string, std::string>> stage_empty_checkpoint(
     store::Env& env, const std::string& journal_dir, const store::CheckpointMeta& meta,
-    const store::Tree& empty) {
-  const auto prepared = store::prepare_checkpoint(env, journal_dir, meta, empty, {});
+    const store::Tree& empty_tree) {
+  const auto prepared = store::prepare_checkpoint(env, journal_dir, meta, empty_tree, {});
   if (!prepared) return start_error(prepared.error().what);
   const std::string name = journal_dir + "/" + store::checkpoint_name(meta.seq);
   return std::pair(name + ".tmp", name);

@@ -76,7 +76,7 @@ struct HandoverState {
 /// only in the history. `meta.seq` must exceed every sequence number in the journal.
 [[nodiscard]] process::StartResult<std::pair<std::string, std::string>> stage_empty_checkpoint(
     store::Env& env, const std::string& journal_dir, const store::CheckpointMeta& meta,
-    const store::Tree& empty);
+    const store::Tree& empty_tree);
 
 /// Completes the requester's pending request in the exported state (H5): removes the request from
 /// the front of its input, if it is there, and appends an OK reply to its output.

@@ -162,10 +162,10 @@ void LiveUpdater::hand_over() {
   marker->version = kVersion;
   const auto fd = marker->write();
   if (!fd) return fail("Cannot create the update marker: out of memory or file descriptors.");
-  (void)supervisor_->keep(kUpdateName, fd.get());
+  (void)supervisor_->keep(kUpdateMarkerName, fd.get());
   VXS_CRASH_POINT("update-marker-stored");
   if (!supervisor_->exec(std::move(program_), new_command_line(), start_timeout_, same_formats_)) {
-    supervisor_->release(kUpdateName);
+    supervisor_->release(kUpdateMarkerName);
     return fail(
         "Cannot send the new binary to the supervisor: the supervisor is not responding, or the "
         "command line is too long.");

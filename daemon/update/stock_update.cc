@@ -68,14 +68,14 @@ tl::expected<void, std::string> StockUpdate::begin(const UpdateRequest& request,
   request_ = request;
   identity_ = supervisor::file_identity(status);
   started_us_ = deps_.server.clock().monotonic_us();
-  deps_.server.admission().hold_starts(true);
+  deps_.server.admission().hold_transaction_starts(true);
   VXS_CRASH_POINT("swap-begun");
   return {};
 }
 
 void StockUpdate::cancel() {
   request_.reset();
-  deps_.server.admission().hold_starts(false);
+  deps_.server.admission().hold_transaction_starts(false);
 }
 
 /// The wording matches C xenstored.
@@ -101,13 +101,13 @@ bool StockUpdate::step() {
 }
 
 tl::expected<bool, std::string> StockUpdate::transactions_finished() const {
-  const auto open = deps_.server.open_transactions();
+  const auto transactions = deps_.server.open_transactions();
   const std::int64_t now = deps_.server.clock().monotonic_us();
   const std::int64_t timeout_us = std::int64_t{request_->timeout_s} * 1'000'000;
-  const bool all_timed_out = std::all_of(open.begin(), open.end(), [&](const auto& entry) {
-    return now - entry.second >= timeout_us;
-  });
-  if (!open.empty() && !(request_->force && all_timed_out)) {
+  const bool all_timed_out =
+      std::all_of(transactions.begin(), transactions.end(),
+                  [&](const auto& entry) { return now - entry.second >= timeout_us; });
+  if (!transactions.empty() && !(request_->force && all_timed_out)) {
     if (now < started_us_ + timeout_us) return false;
     if (!request_->force) return tl::unexpected(format_long_transactions());
   }
@@ -142,7 +142,7 @@ std::string StockUpdate::hand_over() {
     // service manager may hold copies of the locked descriptors for a little longer.
     for (const char* lock : {process::kStateLock, process::kJournalLock, process::kPidFileLock,
                              process::kSocketLock}) {
-      process::FileLock::release(deps_.supervisor.kept(lock));
+      process::FileLock::release(deps_.supervisor.find_kept(lock));
     }
     exit_process(EXIT_SUCCESS);
   }
@@ -209,7 +209,7 @@ StartResult<void> StockUpdate::write_handover(const std::map<std::string, int>& 
     if (live.fd >= 0) state.connections.push_back(std::move(live));
   }
   for (LiveConnection& entry : state.connections) {
-    const auto& request = deps_.server.live_update().parked();
+    const auto& request = deps_.server.live_update().parked_header();
     if (entry.id == request_->connection && request) swap::append_ok_reply(*request, entry);
   }
   const auto exported = swap::write_stream(state);
@@ -276,7 +276,7 @@ void StockUpdate::store_failure_marker() {
   marker.version = kVersion;
   marker.text = "Error activating new binary.";
   marker_fd_ = marker.write();
-  if (marker_fd_) deps_.supervisor.keep(kUpdateName, marker_fd_.get());
+  if (marker_fd_) deps_.supervisor.keep(kUpdateMarkerName, marker_fd_.get());
 }
 
 /// Exits without running destructors, because the ports and connections must stay open for the next

@@ -97,18 +97,18 @@ class Takeover {
     store::RecoveryReport report;
     const auto loaded = store::load_state(initial_.env, config_.journal_dir, initial_.boot_id,
                                           initial_.perms, tree, report);
-    Seq last = report.last_seq;
+    Seq last_seq = report.last_seq;
     if (!loaded) {
       old_journal_corrupt_ = true;
-      last += kUnknownSeqGap;
+      last_seq += kUnknownSeqGap;
       add_warning(fmt::format("cannot read the existing journal ({}); moving it to {}/{}",
                               loaded.error().message, config_.journal_dir, kSetAsideDir));
     }
     if (config_.history_enabled && initial_.env.exists(config_.history_dir())) {
       const auto newest = store::newest_history_seq(initial_.env, config_.history_dir());
-      last = std::max(last, newest.value_or(last + kUnknownSeqGap));
+      last_seq = std::max(last_seq, newest.value_or(last_seq + kUnknownSeqGap));
     }
-    meta_.seq = last + 1;
+    meta_.seq = last_seq + 1;
     meta_.start_count = report.start_count;
     meta_.last_connection = report.last_connection;
   }
@@ -144,9 +144,10 @@ class Takeover {
   }
 
   StartResult<void> apply_oxenstored_settings() {
-    const auto& all = imported_.connections;
-    const bool has_rings = std::any_of(
-        all.begin(), all.end(), [](const auto& connection) { return connection.ring.has_value(); });
+    const auto& connections = imported_.connections;
+    const bool has_rings =
+        std::any_of(connections.begin(), connections.end(),
+                    [](const auto& connection) { return connection.ring.has_value(); });
     if (has_rings && !initial_.xen) {
       return start_error("cannot take over guest connections: Xen is not available");
     }
@@ -291,13 +292,13 @@ class Takeover {
 
   void set_aside_old_journal() {
     store::Env& env = initial_.env;
-    const std::string aside = fmt::format("{}/{}", config_.journal_dir, kSetAsideDir);
-    (void)env.make_directories(aside);
+    const std::string set_aside_dir = fmt::format("{}/{}", config_.journal_dir, kSetAsideDir);
+    (void)env.make_directories(set_aside_dir);
     const auto names = env.list_directory(config_.journal_dir);
     if (!names) return;
     for (const std::string& name : *names) {
       if (!name.starts_with("segment-") && !name.starts_with("checkpoint-")) continue;
-      (void)env.rename_file(config_.journal_dir + "/" + name, aside + "/" + name);
+      (void)env.rename_file(config_.journal_dir + "/" + name, set_aside_dir + "/" + name);
     }
   }
 

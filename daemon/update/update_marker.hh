@@ -13,7 +13,7 @@
 namespace vxs::daemon {
 
 /// The name under which the supervisor keeps the marker.
-inline constexpr const char* kUpdateName = "update";
+inline constexpr const char* kUpdateMarkerName = "update";
 
 struct UpdateMarker {
   enum class Stage : std::uint32_t {

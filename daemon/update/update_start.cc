@@ -28,13 +28,13 @@ std::string describe_failure(UpdateRole role, int status) {
 
 process::StartResult<void> UpdateStart::load_marker(supervisor::InheritedState& inherited) {
   role_ = inherited.update;
-  marker_fd_ = inherited.take(kUpdateName);
+  marker_fd_ = inherited.take(kUpdateMarkerName);
   if (marker_fd_) marker_ = UpdateMarker::read(marker_fd_.get());
   if (!marker_) {
     if (role_ == UpdateRole::kTrial) {
       return process::start_error("cannot read the update marker from the old daemon");
     }
-    if (marker_fd_) supervisor_->release(kUpdateName);
+    if (marker_fd_) supervisor_->release(kUpdateMarkerName);
     return {};
   }
   if (role_ == UpdateRole::kTrial || marker_->stage == Stage::kFailed) return {};
@@ -103,7 +103,7 @@ void UpdateStart::log_pause(std::int64_t now_us) const {
 }
 
 void UpdateStart::release_marker() {
-  if (supervisor_ != nullptr) supervisor_->release(kUpdateName);
+  if (supervisor_ != nullptr) supervisor_->release(kUpdateMarkerName);
   marker_fd_.reset();
 }
 

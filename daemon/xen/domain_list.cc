@@ -90,24 +90,24 @@ constexpr std::uint16_t kStateExists = 1U << 0U;
 constexpr Port kMaxPorts = 1U << 17;
 
 /// The number of domains requested per hypercall.
-constexpr std::uint32_t kBatch = 256;
+constexpr std::uint32_t kDomainsPerCall = 256;
 
 // The hypercall buffer is allocated by libxencall. It has one page for the request, because Xen's
 // structure is larger than the part defined here, followed by the pages for the results.
 constexpr std::size_t kPage = 4096;
-constexpr std::size_t kPages = 1 + (kBatch * sizeof(DomainRecord) + kPage - 1) / kPage;
+constexpr std::size_t kPages = 1 + (kDomainsPerCall * sizeof(DomainRecord) + kPage - 1) / kPage;
 
-DomainInfo translate(const DomainRecord& from) {
+DomainInfo to_domain_info(const DomainRecord& record) {
   DomainInfo info;
-  info.domid = from.domid;
-  info.handle = from.handle;
-  info.shutdown = (from.flags & kShutdown) != 0;
-  info.shutdown_reason = static_cast<std::uint8_t>(from.flags >> kReasonShift);
-  info.dying = (from.flags & kDying) != 0;
+  info.domid = record.domid;
+  info.handle = record.handle;
+  info.shutdown = (record.flags & kShutdown) != 0;
+  info.shutdown_reason = static_cast<std::uint8_t>(record.flags >> kReasonShift);
+  info.dying = (record.flags & kDying) != 0;
   return info;
 }
 
-constexpr const char* kHint =
+constexpr const char* kPrivilegeHint =
     ". hint: a store domain that is not Xen's control domain needs the privilege for "
     "XEN_SYSCTL_getdomaininfolist; see --master-domid in vxenstored(8)";
 
@@ -166,7 +166,7 @@ struct DomainList::Hypercalls {
   }
 };
 
-void DomainList::Close::operator()(Hypercalls* hypercalls) const noexcept {
+void DomainList::CloseHypercalls::operator()(Hypercalls* hypercalls) const noexcept {
   const std::unique_ptr<Hypercalls> owned(hypercalls);
   if (owned->memory != nullptr) xencall_free_buffer_pages(owned->handle, owned->memory, kPages);
   (void)xencall_close(owned->handle);
@@ -175,7 +175,7 @@ void DomainList::Close::operator()(Hypercalls* hypercalls) const noexcept {
 tl::expected<DomainList, std::string> DomainList::open() {
   xencall_handle* const handle = xencall_open(nullptr, 0);
   if (handle == nullptr) return errno_error("cannot open the Xen hypercall device");
-  std::unique_ptr<Hypercalls, Close> hypercalls(
+  std::unique_ptr<Hypercalls, CloseHypercalls> hypercalls(
       std::make_unique<Hypercalls>(Hypercalls{.handle = handle}).release());
   hypercalls->memory = static_cast<std::byte*>(xencall_alloc_buffer_pages(handle, kPages));
   if (hypercalls->memory == nullptr) return errno_error("cannot allocate a Xen hypercall buffer");
@@ -189,13 +189,13 @@ tl::expected<DomainList, std::string> DomainList::open() {
     }
     errno = count.error();
     if (errno == EPERM)
-      return tl::unexpected(errno_error("cannot list Xen domains").value() + kHint);
+      return tl::unexpected(errno_error("cannot list Xen domains").value() + kPrivilegeHint);
     if (errno != EACCES) return errno_error("cannot list Xen domains");
   }
   // FLASK also denies a hypercall with EACCES.
   const auto error =
       errno_error("cannot list Xen domains with sysctl version 0x15 or 0x16 (Xen 4.17 to 4.22)");
-  return tl::unexpected(error.value() + kHint);
+  return tl::unexpected(error.value() + kPrivilegeHint);
 }
 
 HypervisorResult<std::optional<DomainInfo>> DomainList::find(DomId domid) const {
@@ -203,7 +203,7 @@ HypervisorResult<std::optional<DomainInfo>> DomainList::find(DomId domid) const 
   if (!count) return tl::unexpected(count.error());
   // The hypercall returns the first domain whose id is at least `domid`.
   if (*count == 0 || hypercalls_->records()->domid != domid) return std::nullopt;
-  DomainInfo info = translate(*hypercalls_->records());
+  DomainInfo info = to_domain_info(*hypercalls_->records());
   // Read the unique id last, so that it identifies the new domain if the domid is reused between
   // the two hypercalls.
   if (hypercalls_->has_unique_ids) info.unique_id = hypercalls_->unique_id(domid);
@@ -214,11 +214,11 @@ HypervisorResult<std::vector<DomainInfo>> DomainList::all() const {
   std::vector<DomainInfo> domains;
   std::uint32_t next = 0;
   while (next < kDomIdFirstReserved) {
-    const auto count = hypercalls_->list(static_cast<DomId>(next), kBatch);
+    const auto count = hypercalls_->list(static_cast<DomId>(next), kDomainsPerCall);
     if (!count) return tl::unexpected(count.error());
     const DomainRecord* const records = hypercalls_->records();
-    std::transform(records, records + *count, std::back_inserter(domains), translate);
-    if (*count < kBatch) break;
+    std::transform(records, records + *count, std::back_inserter(domains), to_domain_info);
+    if (*count < kDomainsPerCall) break;
     next = std::uint32_t{domains.back().domid} + 1;
   }
   return domains;

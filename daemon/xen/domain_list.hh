@@ -45,13 +45,13 @@ class DomainList {
 
  private:
   struct Hypercalls;
-  struct Close {
+  struct CloseHypercalls {
     void operator()(Hypercalls* hypercalls) const noexcept;
   };
-  explicit DomainList(std::unique_ptr<Hypercalls, Close> hypercalls)
+  explicit DomainList(std::unique_ptr<Hypercalls, CloseHypercalls> hypercalls)
       : hypercalls_(std::move(hypercalls)) {}
 
-  std::unique_ptr<Hypercalls, Close> hypercalls_;
+  std::unique_ptr<Hypercalls, CloseHypercalls> hypercalls_;
 };
 
 }  // namespace vxs::daemon

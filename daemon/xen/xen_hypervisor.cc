@@ -116,7 +116,7 @@ tl::expected<std::unique_ptr<XenHypervisor>, std::string> XenHypervisor::open(
 
   xengnttab_handle* const grants = xengnttab_open(nullptr, 0);
   if (grants == nullptr) return tl::unexpected(errno_message("open the Xen grant-table device"));
-  std::shared_ptr<xengntdev_handle> owned(
+  std::shared_ptr<xengntdev_handle> grants_handle(
       grants, [](xengntdev_handle* handle) { (void)xengnttab_close(handle); });
   // Allow one ring mapping for every possible domain (A26). Ignore errors, because kernels that
   // have no limit reject this call.
@@ -133,8 +133,8 @@ tl::expected<std::unique_ptr<XenHypervisor>, std::string> XenHypervisor::open(
     }
     for (const EventChannel& entry : *found) channels.emplace(entry.domid, entry);
   }
-  std::unique_ptr<XenHypervisor> xen(
-      new XenHypervisor(std::move(paths), std::move(events), std::move(owned), std::move(*list)));
+  std::unique_ptr<XenHypervisor> xen(new XenHypervisor(std::move(paths), std::move(events),
+                                                       std::move(grants_handle), std::move(*list)));
   xen->unclaimed_ = std::move(channels);
   return xen;
 }

@@ -69,19 +69,19 @@ class StreamReader::Body {
   [[nodiscard]] std::string_view bytes() const noexcept { return bytes_; }
 
   template <typename... Numbers>
-  [[nodiscard]] bool take(Numbers&... out) noexcept {
+  [[nodiscard]] bool read(Numbers&... out) noexcept {
     if ((sizeof out + ...) > remaining()) return false;
     ((out = load_number<Numbers>(bytes_.data() + pos_, order_), pos_ += sizeof out), ...);
     return true;
   }
-  [[nodiscard]] bool take_bytes(std::size_t size, std::string_view& out) noexcept {
+  [[nodiscard]] bool read_bytes(std::size_t size, std::string_view& out) noexcept {
     if (size > remaining()) return false;
     out = bytes_.substr(pos_, size);
     pos_ += size;
     return true;
   }
   /// Reads a NUL-terminated string. `out` excludes the NUL.
-  [[nodiscard]] bool take_string(std::string_view& out) noexcept {
+  [[nodiscard]] bool read_string(std::string_view& out) noexcept {
     const std::size_t end = bytes_.find('\0', pos_);
     if (end == std::string_view::npos) return false;
     out = bytes_.substr(pos_, end - pos_);
@@ -180,7 +180,7 @@ StreamReader::Result StreamReader::decode(std::uint32_t type, Body& body) {
 
 StreamReader::Result StreamReader::decode_global(Body& body) {
   Global global;
-  if (!body.take(global.socket_fd, global.event_fd)) return tl::unexpected(Fault::kRecordTooShort);
+  if (!body.read(global.socket_fd, global.event_fd)) return tl::unexpected(Fault::kRecordTooShort);
   return Record(global);
 }
 
@@ -188,32 +188,32 @@ StreamReader::Result StreamReader::decode_connection(Body& body) {
   Connection connection;
   std::uint16_t kind = 0;
   std::uint16_t fields = 0;
-  if (!body.take(connection.id, kind, fields)) return tl::unexpected(Fault::kRecordTooShort);
+  if (!body.read(connection.id, kind, fields)) return tl::unexpected(Fault::kRecordTooShort);
   if (connection.id == 0 || kind > kSocket || fields > kHasUniqueId) {
     body.skip_to(0);
     return tl::unexpected(Fault::kConnection);
   }
   if (kind == kRing) {
     RingSpec ring;
-    if (!body.take(ring.domid, ring.target, ring.local_port))
+    if (!body.read(ring.domid, ring.target, ring.local_port))
       return tl::unexpected(Fault::kRecordTooShort);
     connection.spec = ring;
   } else {
     SocketSpec socket;
     std::uint32_t unused = 0;
-    if (!body.take(socket.fd, unused)) return tl::unexpected(Fault::kRecordTooShort);
+    if (!body.read(socket.fd, unused)) return tl::unexpected(Fault::kRecordTooShort);
     connection.spec = socket;
   }
   std::uint16_t input = 0;
   std::uint32_t output = 0;
-  if (!body.take(input, connection.partial, output)) return tl::unexpected(Fault::kRecordTooShort);
+  if (!body.read(input, connection.partial, output)) return tl::unexpected(Fault::kRecordTooShort);
   if (connection.partial > output) return tl::unexpected(Fault::kConnection);
-  if (!body.take_bytes(input, connection.input) || !body.take_bytes(output, connection.output)) {
+  if (!body.read_bytes(input, connection.input) || !body.read_bytes(output, connection.output)) {
     return tl::unexpected(Fault::kRecordTooShort);
   }
   if (fields == kHasUniqueId) {
     std::uint64_t unique_id = 0;
-    if (!body.align() || !body.take(unique_id)) return tl::unexpected(Fault::kRecordTooShort);
+    if (!body.align() || !body.read(unique_id)) return tl::unexpected(Fault::kRecordTooShort);
     connection.unique_id = unique_id;
   }
   return Record(connection);
@@ -223,11 +223,11 @@ StreamReader::Result StreamReader::decode_watch(Body& body) {
   Watch watch;
   std::uint16_t path_length = 0;
   std::uint16_t token_length = 0;
-  if (!body.take(watch.connection, path_length, token_length)) {
+  if (!body.read(watch.connection, path_length, token_length)) {
     return tl::unexpected(Fault::kRecordTooShort);
   }
   std::string_view strings;
-  if (!body.take_bytes(std::size_t{path_length} + token_length, strings)) {
+  if (!body.read_bytes(std::size_t{path_length} + token_length, strings)) {
     return tl::unexpected(Fault::kRecordTooShort);
   }
   body.skip_to(8);
@@ -251,7 +251,7 @@ StreamReader::Result StreamReader::decode_extended_watch(Body& body) {
   std::uint16_t path_length = 0;
   std::uint16_t token_length = 0;
   std::uint16_t depth = 0;
-  if (!body.take(watch.connection, path_length, token_length, depth)) {
+  if (!body.read(watch.connection, path_length, token_length, depth)) {
     return tl::unexpected(Fault::kRecordTooShort);
   }
   const auto found = find_watch_strings(body.bytes(), path_length, token_length);
@@ -268,7 +268,7 @@ StreamReader::Result StreamReader::decode_extended_watch(Body& body) {
 
 StreamReader::Result StreamReader::decode_transaction(Body& body) {
   Transaction transaction;
-  if (!body.take(transaction.connection, transaction.id))
+  if (!body.read(transaction.connection, transaction.id))
     return tl::unexpected(Fault::kRecordTooShort);
   return Record(transaction);
 }
@@ -278,7 +278,7 @@ StreamReader::Result StreamReader::decode_node(Body& body) {
   std::uint16_t path_length = 0;
   std::uint16_t value_length = 0;
   std::uint16_t perm_count = 0;
-  if (!body.take(node.connection, node.transaction, path_length, value_length, node.access,
+  if (!body.read(node.connection, node.transaction, path_length, value_length, node.access,
                  perm_count)) {
     return tl::unexpected(Fault::kRecordTooShort);
   }
@@ -289,7 +289,7 @@ StreamReader::Result StreamReader::decode_node(Body& body) {
     std::uint8_t letter = 0;
     std::uint8_t flags = 0;
     NodePerm perm;
-    if (!body.take(letter, flags, perm.domid)) return tl::unexpected(Fault::kRecordTooShort);
+    if (!body.read(letter, flags, perm.domid)) return tl::unexpected(Fault::kRecordTooShort);
     const auto access = access_from_letter(static_cast<char>(letter));
     if (!access) return tl::unexpected(Fault::kPermission);
     perm.access = *access;
@@ -297,7 +297,7 @@ StreamReader::Result StreamReader::decode_node(Body& body) {
     perms_.push_back(perm);
   }
   const std::size_t path_offset = body.position();
-  if (!body.take_bytes(path_length, node.path) || !body.take_bytes(value_length, node.value)) {
+  if (!body.read_bytes(path_length, node.path) || !body.read_bytes(value_length, node.value)) {
     return tl::unexpected(Fault::kRecordTooShort);
   }
   const bool is_absolute =
@@ -318,10 +318,10 @@ tl::expected<void, Fault> StreamReader::read_quotas(Body& body, std::size_t coun
   if (count > body.remaining() / kMinQuotaBytes) return tl::unexpected(Fault::kRecordTooShort);
   quotas_.assign(count, {});
   for (QuotaValue& quota : quotas_) {
-    if (!body.take(quota.value)) return tl::unexpected(Fault::kRecordTooShort);
+    if (!body.read(quota.value)) return tl::unexpected(Fault::kRecordTooShort);
   }
   for (QuotaValue& quota : quotas_) {
-    if (!body.take_string(quota.name)) return tl::unexpected(Fault::kRecordTooShort);
+    if (!body.read_string(quota.name)) return tl::unexpected(Fault::kRecordTooShort);
     if (quota.name.empty()) return tl::unexpected(Fault::kQuota);
   }
   return {};
@@ -330,7 +330,7 @@ tl::expected<void, Fault> StreamReader::read_quotas(Body& body, std::size_t coun
 StreamReader::Result StreamReader::decode_global_quota(Body& body) {
   std::uint16_t domain = 0;
   std::uint16_t global = 0;
-  if (!body.take(domain, global)) return tl::unexpected(Fault::kRecordTooShort);
+  if (!body.read(domain, global)) return tl::unexpected(Fault::kRecordTooShort);
   if (const auto status = read_quotas(body, std::size_t{domain} + global); !status) {
     return tl::unexpected(status.error());
   }
@@ -342,7 +342,7 @@ StreamReader::Result StreamReader::decode_domain(Body& body) {
   Domain domain;
   std::uint16_t count = 0;
   std::uint32_t features = 0;
-  if (!body.take(domain.domid, count, features)) return tl::unexpected(Fault::kRecordTooShort);
+  if (!body.read(domain.domid, count, features)) return tl::unexpected(Fault::kRecordTooShort);
   if (version_ != Version::k1) domain.features = features;
   if (const auto status = read_quotas(body, count); !status) return tl::unexpected(status.error());
   domain.quotas = quotas_;

@@ -50,10 +50,10 @@ class Compactor {
   void maybe_compact(std::int64_t revision) {
     if (now() < next_run_) return;
     next_run_ = now() + kInterval;
-    revisions_.push_back(revision);
-    if (revisions_.size() <= kRetainedIntervals) return;
-    const auto result = etcd_.compact(revisions_.front());
-    revisions_.pop_front();
+    recent_revisions_.push_back(revision);
+    if (recent_revisions_.size() <= kRetainedIntervals) return;
+    const auto result = etcd_.compact(recent_revisions_.front());
+    recent_revisions_.pop_front();
     // An "already compacted" error is expected, because other hosts compact the same cluster.
     if (result || has_warned_ || result.error().find("compacted") != std::string::npos) return;
     has_warned_ = true;
@@ -68,7 +68,7 @@ class Compactor {
   /// Minutes of history to keep, so that paginated reads can finish.
   static constexpr std::size_t kRetainedIntervals = 5;
   Etcd& etcd_;
-  std::deque<std::int64_t> revisions_;
+  std::deque<std::int64_t> recent_revisions_;
   Time next_run_{};
   bool has_warned_ = false;
 };

@@ -52,7 +52,7 @@ int run(Context& context, const BootstrapOptions& options) {
                        .journal_dir = directory,
                        .last_written = read_leader_key(directory + "/.leader"),
                        .local_seq = *seq,
-                       .replace_term = options.replace});
+                       .replace_term = options.replace_term});
   leader.resign();  // takes effect once the whole journal is uploaded
   BootstrapHost host(context.signals);
   const auto result = run(leader, context.etcd, host);

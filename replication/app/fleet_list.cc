@@ -20,7 +20,7 @@ constexpr const char* kRowFormat = "{:<20} {:<20} {:<11} {:>12} {:>5} {:>12} {:>
 struct Row {
   std::string name;  ///< from Pool::qualified_name()
   LeaderKey leader;
-  int vms = 0;
+  int vm_count = 0;
   XenstoreStatus xenstore;  ///< status of the daemon on the leader's host
 };
 using Rows = std::vector<Row>;
@@ -74,7 +74,7 @@ void print_json(const Row& row) {
                          {"host_reachable", age <= kUnreachableAfterSeconds},
                          {"state", state_name(leader.state)},
                          {"last_seen_time", time(leader.time)},
-                         {"vms", row.vms},
+                         {"vms", row.vm_count},
                          {"seq", leader.seq},
                          {"term", leader.term},
                          {"xenstore_version", tools::or_null(row.xenstore.version)},
@@ -93,7 +93,7 @@ void print_row(const Row& row) {
   const auto& [version, xenstore_down_since] = row.xenstore;
   fmt::print(kRowFormat, row.name, leader.host,
              is_unreachable ? "unreachable" : state_name(leader.state),
-             last_seen ? format_age(age) + " ago" : "?", row.vms, leader.seq, leader.term,
+             last_seen ? format_age(age) + " ago" : "?", row.vm_count, leader.seq, leader.term,
              version.empty() ? "-" : protocol::escaped(version));
   fmt::print("{}\n", xenstore_down_since.empty() ? ""
                                                  : "  Xenstore unreachable since " +

@@ -168,12 +168,12 @@ int print_vms(const Hosts& hosts, const VmsOptions& options) {
   const auto is_selected = [&](const std::string& host) {
     return options.host.empty() || matches_store_name(host, options.host);
   };
-  std::size_t listed = 0, errors = 0;
+  std::size_t listed_count = 0, errors = 0;
   for (const FleetHost& host : hosts) {
     if (!is_selected(host.store)) continue;
     for (const VmEntry& vm : host.vms) {
       if (!matches_pattern(vm, options.pattern)) continue;
-      if (listed++ == 0 && !options.json) {
+      if (listed_count++ == 0 && !options.json) {
         fmt::print("{:<24} {:<36} {:<20} {:>5} {}\n", "NAME", "UUID", "HOST", "DOMID", "SINCE");
       }
       if (options.json) {
@@ -197,8 +197,9 @@ int print_vms(const Hosts& hosts, const VmsOptions& options) {
         "corrupt its disks: stop all but one immediately",
         duplicate.uuid, describe_domains(duplicate, hosts), format_age(duplicate.seconds)));
   }
-  if (listed == 0 && options.pattern.empty()) return report_error(kExitRefused, "no VMs found");
-  if (listed == 0) {
+  if (listed_count == 0 && options.pattern.empty())
+    return report_error(kExitRefused, "no VMs found");
+  if (listed_count == 0) {
     return report_error(
         kExitRefused, fmt::format("no VM name or UUID matches '{0}'; try '{0}*'", options.pattern));
   }
@@ -226,8 +227,8 @@ int run(Context& context, const VmsOptions& options) {
                                    options.host)));
     }
   }
-  const int listed = print_vms(hosts, options);
-  if (options.host.empty()) return exit_code(listed);
+  const int vms_status = print_vms(hosts, options);
+  if (options.host.empty()) return exit_code(vms_status);
   for (const FleetHost& host : hosts) {
     if (!matches_store_name(host.store, options.host) || host.is_reachable()) continue;
     fmt::print(stderr,
@@ -235,7 +236,7 @@ int run(Context& context, const VmsOptions& options) {
                "start its VMs on another host\n",
                host.store, format_age(host.seconds_since_seen));
   }
-  return exit_code(listed);
+  return exit_code(vms_status);
 }
 
 int run(Context& context, const WatchOptions& /*options*/) {

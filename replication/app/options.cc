@@ -281,7 +281,7 @@ void add_fleet(CLI::App& app, ParsedArgs& parsed) {
                    "Read the journal from DIR (default: the daemon's)")
       ->type_name("DIR");
   bootstrap
-      ->add_option("--replace", parsed.bootstrap.replace,
+      ->add_option("--replace", parsed.bootstrap.replace_term,
                    "Overwrite the existing store if its term is TERM")
       ->type_name("TERM")
       ->check(check_range(1, std::numeric_limits<std::uint64_t>::max()));
@@ -295,7 +295,7 @@ const CLI::App& selected_command(const CLI::App& app) {
 }
 
 /// Returns the subcommands that `command` defines, selected or not.
-std::vector<const CLI::App*> subcommands_of(const CLI::App& command) {
+std::vector<const CLI::App*> defined_subcommands(const CLI::App& command) {
   return command.get_subcommands([](const CLI::App*) { return true; });
 }
 
@@ -317,7 +317,7 @@ std::string usage_line(const CLI::App& command) {
       text += option->get_expected_max() > 1 ? " [-- " + name + "...]" : " [" + name + "]";
     }
   }
-  if (!subcommands_of(command).empty()) {
+  if (!defined_subcommands(command).empty()) {
     text += command.get_parent() == nullptr ? " COMMAND" : " [COMMAND]";
   }
   return text + "\n";
@@ -354,7 +354,7 @@ std::string help_text(const CLI::App& app, const CLI::App& command) {
     if (!rows.empty()) text += fmt::format("\n{}:\n{}", title, rows);
   };
   std::string commands;
-  for (const CLI::App* subcommand : subcommands_of(command)) {
+  for (const CLI::App* subcommand : defined_subcommands(command)) {
     commands += help_row(subcommand->get_name(), subcommand->get_description());
   }
   add_section("Commands", commands);
@@ -378,7 +378,7 @@ std::string describe_error(const CLI::ParseError& error, const CLI::App& command
                            const std::string& unparsed) {
   if (unparsed.starts_with('-')) return fmt::format("unknown option '{}'", unparsed);
   std::vector<std::string> commands;
-  for (const CLI::App* subcommand : subcommands_of(command))
+  for (const CLI::App* subcommand : defined_subcommands(command))
     commands.push_back(subcommand->get_name());
   if (!unparsed.empty()) {
     if (commands.empty()) return fmt::format("unexpected argument '{}'", unparsed);
@@ -480,8 +480,9 @@ tl::expected<Options, EarlyExit> parse_command_line(int argc, const char* const*
     app.parse(argc, argv);
   } catch (const CLI::ConfigError& error) {
     std::string message = error.what();
-    constexpr std::string_view kUnknown = "INI was not able to parse ";
-    if (message.starts_with(kUnknown)) message.replace(0, kUnknown.size(), "unknown key ");
+    constexpr std::string_view kUnknownKeyPrefix = "INI was not able to parse ";
+    if (message.starts_with(kUnknownKeyPrefix))
+      message.replace(0, kUnknownKeyPrefix.size(), "unknown key ");
     return tl::unexpected(
         EarlyExit{2, "vxenstored-replicate: " + config_file() + ": " + message + "\n"});
   } catch (const CLI::FileError&) {

@@ -51,8 +51,8 @@ struct OpenOptions {
 /// `fleet bootstrap`: creates an HA store in etcd from a journal.
 struct BootstrapOptions {
   std::string store;
-  std::string journal_dir;               ///< empty to use the daemon's journal directory
-  std::optional<std::uint64_t> replace;  ///< overwrite an existing store that has this term
+  std::string journal_dir;                    ///< empty to use the daemon's journal directory
+  std::optional<std::uint64_t> replace_term;  ///< overwrite an existing store that has this term
 };
 
 /// The etcd cluster of one pool of hosts.

@@ -103,9 +103,9 @@ grpc::ChannelArguments channel_arguments() {
 }
 
 /// Returns the key that a request accesses, for use in error messages.
-const std::string& key_of(const pb::RangeRequest& request) { return request.key(); }
-const std::string& key_of(const pb::TxnRequest& request) { return request.compare(0).key(); }
-std::string key_of(const pb::CompactionRequest& /*request*/) { return {}; }
+const std::string& request_key(const pb::RangeRequest& request) { return request.key(); }
+const std::string& request_key(const pb::TxnRequest& request) { return request.compare(0).key(); }
+std::string request_key(const pb::CompactionRequest& /*request*/) { return {}; }
 
 /// Returns advice for a "permission denied" error, or "" for any other error. The advice names the
 /// prefix that the user needs, e.g. "/vxs/store/host-a/" for the key "/vxs/store/host-a/leader".
@@ -207,7 +207,7 @@ class Client final : public Etcd {
     error = fmt::format("etcd at {}: {}", member.target, status.error_message());
     if (error.find("space exceeded") != std::string::npos) error += kNoSpaceHint;
     current_ = (current_ + 1) % members_.size();
-    error += permission_hint(status, key_of(request));
+    error += permission_hint(status, request_key(request));
     return false;
   }
 

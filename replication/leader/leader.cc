@@ -51,7 +51,7 @@ Action Leader::next_action(Time now, const std::string& timestamp) {
       if (now < next_poll_) return Wait{next_poll_, {}};
       return leader_request(options_.store);
     case Phase::kFencing:
-      return Fence{*observed_};
+      return Fence{*observed_key_};
     case Phase::kAcquiring:  // not reached: this phase always has a pending transaction
     case Phase::kRestoring:
       if (resigning_ || now >= next_heartbeat()) return prepare_commit(timestamp, {});
@@ -76,13 +76,13 @@ Action Leader::next_action(Time now, const std::string& timestamp) {
 /// Returns a Commit with new journal data or a heartbeat, or a Wait if neither is due.
 Action Leader::replicate(Time now, const std::string& timestamp) {
   const bool heartbeat_due =
-      resigning_ || now >= next_heartbeat() || confirmed_.state != desired_state();
+      resigning_ || now >= next_heartbeat() || confirmed_key_.state != desired_state();
   // Queued changes get their own transaction, because etcd accepts at most 128 operations.
   if (has_queued_changes() || (heartbeat_due && !mirror_)) return prepare_commit(timestamp, {});
   if (!mirror_) return Wait{next_heartbeat(), {}};
-  if (!heartbeat_due && !woken_ && now < next_scan_)
+  if (!heartbeat_due && !wake_requested_ && now < next_scan_)
     return Wait{std::min(next_scan_, next_heartbeat()), {}};
-  woken_ = false;
+  wake_requested_ = false;
   auto batch = mirror_->next();
   if (!batch && options_.role == Role::kBootstrap) return Fail{batch.error().what};
   if (!batch) {
@@ -99,7 +99,7 @@ Action Leader::replicate(Time now, const std::string& timestamp) {
 }
 
 Action Leader::prepare_commit(const std::string& timestamp, std::optional<Batch> batch) {
-  pending_key_ = confirmed_;
+  pending_key_ = confirmed_key_;
   pending_key_.time = timestamp;
   ++pending_key_.heartbeat;
   pending_key_.state = desired_state();
@@ -113,12 +113,12 @@ Action Leader::prepare_commit(const std::string& timestamp, std::optional<Batch>
     pending_key_.seq = std::max(pending_key_.seq, batch->seq);
     const bool can_resign =
         options_.role == Role::kBootstrap ? batch->is_complete : batch->has_all_records;
-    if (resigning_ && !can_resign) pending_key_.state = confirmed_.state;
+    if (resigning_ && !can_resign) pending_key_.state = confirmed_key_.state;
     transaction_.deleted_prefixes = std::move(batch->deleted_prefixes);
     transaction_.puts = std::move(batch->puts);
   } else if (has_queued_changes()) {
     // Do not resign yet: the journal's last records may still have to be uploaded.
-    pending_key_.state = confirmed_.state;
+    pending_key_.state = confirmed_key_.state;
     transaction_.deleted_prefixes = queued_.deleted_prefixes;
     transaction_.puts = queued_.puts;
     sending_queued_ = true;
@@ -195,10 +195,10 @@ void Leader::on_committed(Time sent_at, std::int64_t revision) {
   pending_step_ = PendingStep::kNone;
   backoff_ = kInitialBackoff;
   revision_ = revision;
-  confirmed_ = latest_seen_ = pending_key_;
+  confirmed_key_ = latest_seen_ = pending_key_;
   confirmed_at_ = sent_at;
   if (std::exchange(sending_queued_, false)) queued_ = {};
-  if (is_released(confirmed_.state)) {
+  if (is_released(confirmed_key_.state)) {
     phase_ = Phase::kFinished;
   } else if (phase_ == Phase::kAcquiring) {
     start_term();
@@ -224,11 +224,11 @@ void Leader::start_term() {
 }
 
 void Leader::check_restored() {
-  if (restorer_->result().seq < confirmed_.seq) {
+  if (restorer_->result().seq < confirmed_key_.seq) {
     return fail(fmt::format(
         "cannot restore store '{}': its journal in etcd ends at #{}, but the last leader committed "
         "#{}. Its keys were modified externally; the local journal is unchanged",
-        options_.store, restorer_->result().seq, confirmed_.seq));
+        options_.store, restorer_->result().seq, confirmed_key_.seq));
   }
   phase_ = Phase::kInstalling;
 }
@@ -238,27 +238,27 @@ void Leader::evaluate_leader_key(Time sent_at, Time now, const Page& page) {
   if (!leader) return fail(leader.error());
   const std::optional<LeaderKey>& key = *leader;
   const std::int64_t revision = key ? page.keys.front().revision : 0;
-  const bool is_first = revision_ < 0, has_changed = revision != revision_;
+  const bool is_first_read = revision_ < 0, has_changed = revision != revision_;
   if (has_changed) unchanged_since_ = now;
   // The current leader may be configured with a longer TTL than ours.
   const Time ttl = std::max<Time>(options_.ttl, std::chrono::milliseconds(key ? key->ttl_ms : 0));
   if (read_failed_) unchanged_since_ = std::max(unchanged_since_, now - ttl + kGracePeriod);
   read_failed_ = false;
   revision_ = revision;
-  observed_ = key;
+  observed_key_ = key;
   next_poll_ = now + options_.ttl / 10;
   if (auto allowed = check_can_acquire(key); !allowed) return fail(std::move(allowed.error()));
   owns_journal_ = options_.role != Role::kBootstrap && key && last_written_ &&
                   key->id == last_written_->id && key->term == last_written_->term;
   if (key && key->term >= latest_seen_.term) latest_seen_ = *key;
   if (!key || owns_journal_ || is_released(key->state) || force_failover_) return acquire();
-  if (options_.role == Role::kMirror && has_changed && !is_first) {
+  if (options_.role == Role::kMirror && has_changed && !is_first_read) {
     return fail(
         fmt::format("store '{}' is already being mirrored by {} (id {}): either two hosts have the "
                     "same name, or another vxenstored-replicate is running on this host",
                     options_.store, key->host, key->id));
   }
-  if (options_.role == Role::kBootstrap && has_changed && !is_first) {
+  if (options_.role == Role::kBootstrap && has_changed && !is_first_read) {
     return fail(
         fmt::format("{} is serving store '{}': stop vxenstored-ha.service on that host first",
                     key->host, options_.store));
@@ -312,11 +312,11 @@ void Leader::acquire() {
   phase_ = Phase::kAcquiring;
   pending_key_ = {.host = options_.host,
                   .id = options_.id,
-                  .term = std::max(observed_ ? observed_->term : 0, latest_seen_.term) + 1,
+                  .term = std::max(observed_key_ ? observed_key_->term : 0, latest_seen_.term) + 1,
                   .heartbeat = 1,
-                  .seq = keep_journal && observed_ ? observed_->seq : 0,
+                  .seq = keep_journal && observed_key_ ? observed_key_->seq : 0,
                   .state = options_.role == Role::kMirror ? State::kMirroring : State::kRestoring,
-                  .time = observed_ ? observed_->time : std::string()};
+                  .time = observed_key_ ? observed_key_->time : std::string()};
   if (options_.role != Role::kMirror) {
     pending_key_.ttl_ms = static_cast<std::uint64_t>(options_.ttl / std::chrono::milliseconds(1));
   }
@@ -352,7 +352,7 @@ void Leader::on_stepped_down() {
   next_poll_ = Time::min();
   // A mirror can resume where it stopped. The journal of an HA store may contain records that the
   // new leader does not have, so it must be restored from etcd.
-  last_written_ = options_.role == Role::kMirror ? std::optional(confirmed_) : std::nullopt;
+  last_written_ = options_.role == Role::kMirror ? std::optional(confirmed_key_) : std::nullopt;
 }
 
 void Leader::abandon() noexcept {
@@ -367,7 +367,7 @@ void Leader::fail(std::string reason) {
 }
 
 Lease Leader::lease() const {
-  return {confirmed_.seq, confirmed_at_ + options_.ttl * kLeaseTenths / 10};
+  return {confirmed_key_.seq, confirmed_at_ + options_.ttl * kLeaseTenths / 10};
 }
 
 LeaderKey::State Leader::desired_state() const noexcept {

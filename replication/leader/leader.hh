@@ -113,7 +113,7 @@ class Leader {
   void on_stepped_down();
 
   /// Signals that the daemon is waiting for new records to be replicated.
-  void wake() noexcept { woken_ = true; }
+  void wake() noexcept { wake_requested_ = true; }
   /// Queues changes to other keys of this host, such as its VM list, for the next transaction.
   /// REQUIRES: is_active() && !has_queued_changes()
   void queue_changes(Batch changes) {
@@ -140,7 +140,7 @@ class Leader {
   [[nodiscard]] const LeaderKey& latest_seen() const noexcept { return latest_seen_; }
   /// Returns the last leader key that this process committed; valid once is_active(). Save it for
   /// LeaderOptions::last_written.
-  [[nodiscard]] const LeaderKey& key() const noexcept { return confirmed_; }
+  [[nodiscard]] const LeaderKey& key() const noexcept { return confirmed_key_; }
 
  private:
   enum class Phase : std::uint8_t {
@@ -182,7 +182,7 @@ class Leader {
   /// Revision of the leader key when it was last read or written. 0 if the key does not exist, and
   /// -1 if it has not been read yet.
   std::int64_t revision_ = -1;
-  std::optional<LeaderKey> observed_;  ///< the key as last read
+  std::optional<LeaderKey> observed_key_;  ///< the key as last read
   std::optional<LeaderKey>
       last_written_;           ///< LeaderOptions::last_written, for as long as it is valid
   bool owns_journal_ = false;  ///< the journal in etcd was uploaded from `journal_dir`
@@ -204,12 +204,12 @@ class Leader {
   Time next_retry_ = Time::min();
   Time backoff_;  ///< delay before the retry after the next error
 
-  LeaderKey confirmed_;  ///< leader key of the last committed transaction
-  Time confirmed_at_{};  ///< when that transaction was sent
+  LeaderKey confirmed_key_;  ///< leader key of the last committed transaction
+  Time confirmed_at_{};      ///< when that transaction was sent
   Time next_scan_ = Time::min();
   bool has_all_records_ = false;  ///< the most recent transaction brings etcd up to date
   std::optional<Time> caught_up_at_;
-  bool woken_ = false;
+  bool wake_requested_ = false;
   std::optional<JournalMirror> mirror_;  ///< unset if the journal is not replicated
   Batch queued_;                         ///< from queue_changes()
   bool sending_queued_ = false;          ///< the most recent transaction contains `queued_`

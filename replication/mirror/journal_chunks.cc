@@ -63,7 +63,7 @@ store::IoResult<JournalFile> open_journal_file(store::Env& env, const std::strin
   store::SegmentIdentity identity;
   if (store::decode_identity(head, identity) == store::HeaderState::kGood &&
       store::decode_opening(head, identity.seed(), result.opening) == store::HeaderState::kGood) {
-    result.bytes = std::min(*size, store::decode_published(head));
+    result.bytes = std::min(*size, store::decode_published_length(head));
   }
   return result;
 }

@@ -97,9 +97,9 @@ class Connection {
     shared_.record_request();
     while (has_events && handle_event(xs_check_watch(handle_.get()))) {
     }
-    const bool has_changed = is_list_stale_ || !changed_.empty();
+    const bool has_changed = is_list_stale_ || !changed_domids_.empty();
     if (std::exchange(is_list_stale_, false)) refresh_domain_list();
-    for (const std::uint32_t domid : std::exchange(changed_, {})) {
+    for (const std::uint32_t domid : std::exchange(changed_domids_, {})) {
       if (const auto domain = domains_.find(domid); domain != domains_.end()) read(*domain);
     }
     if (Clock::now() >= next_version_query_) {
@@ -150,7 +150,7 @@ class Connection {
     const std::unique_ptr<char*, FreeDeleter> strings(event);
     if (!strings) return false;
     const std::string_view token = event[XS_WATCH_TOKEN];
-    if (const auto domid = parse_domid(token)) changed_.insert(*domid);
+    if (const auto domid = parse_domid(token)) changed_domids_.insert(*domid);
     if (token == kDomainListToken) is_list_stale_ = true;
     return true;
   }
@@ -175,7 +175,7 @@ class Connection {
     for (const std::uint32_t domid : introduced) {
       if (!domains_.try_emplace(domid).second) continue;
       update_watches(domid, xs_watch);
-      changed_.insert(domid);
+      changed_domids_.insert(domid);
     }
   }
 
@@ -213,7 +213,7 @@ class Connection {
   bool is_watching_ = false, is_list_stale_ = false;
   std::string version_;
   Clock::time_point next_version_query_{};
-  std::set<std::uint32_t> changed_;
+  std::set<std::uint32_t> changed_domids_;
   Domains domains_;
 };
 

@@ -35,20 +35,20 @@ std::string state_text(std::string_view state) {
 
 /// Starts a new connection attempt, discarding the results of the previous one.
 void start_attempt(DeviceRecord& device, const Stamp& stamp) {
-  device.created = stamp;
-  device.connected.reset();
-  device.disconnected.reset();
-  device.removed.reset();
+  device.created_at = stamp;
+  device.connected_at.reset();
+  device.disconnected_at.reset();
+  device.removed_at.reset();
   for (Endpoint* const endpoint : {&device.frontend, &device.backend}) {
-    endpoint->error.reset();
+    endpoint->error_at.reset();
     endpoint->replaced_orphan = false;
   }
   device.steps.clear();
 }
 
 void start_removal(DeviceRecord& device, const Stamp& stamp) {
-  if (device.removed) return;
-  device.removed = stamp;
+  if (device.removed_at) return;
+  device.removed_at = stamp;
   add_step(device, stamp, std::string(kRemoved));
 }
 
@@ -56,9 +56,9 @@ void record_permissions(Endpoint& endpoint, std::vector<protocol::PermEntry>& cu
                         const NodeChange& change) {
   if (change.permissions.empty()) return;
   if (change.is_new) {
-    endpoint.permissions_changed.reset();
+    endpoint.permissions_changed_at.reset();
   } else if (!current.empty() && current != change.permissions) {
-    endpoint.permissions_changed = change.stamp;
+    endpoint.permissions_changed_at = change.stamp;
   }
   current = change.permissions;
 }
@@ -66,10 +66,10 @@ void record_permissions(Endpoint& endpoint, std::vector<protocol::PermEntry>& cu
 void check_connection(DeviceRecord& device, const Stamp& stamp) {
   const bool is_connected = device.frontend.state == "4" && device.backend.state == "4";
   if (is_connected) {
-    if (!device.connected) device.connected = stamp;
-    device.disconnected.reset();
-  } else if (device.connected && !device.disconnected) {
-    device.disconnected = stamp;
+    if (!device.connected_at) device.connected_at = stamp;
+    device.disconnected_at.reset();
+  } else if (device.connected_at && !device.disconnected_at) {
+    device.disconnected_at = stamp;
   }
 }
 
@@ -77,7 +77,7 @@ void check_connection(DeviceRecord& device, const Stamp& stamp) {
 void load_orphaned_state(Endpoint& endpoint, const NodeChange& change) {
   endpoint.exists = endpoint.is_orphaned = true;
   endpoint.state = change.value.value_or("");
-  endpoint.entered = change.stamp;
+  endpoint.state_entered_at = change.stamp;
   endpoint.state_permissions = change.permissions;
 }
 
@@ -95,21 +95,22 @@ void set_state(DeviceRecord& device, bool is_frontend, const NodeChange& change)
   Endpoint& endpoint = is_frontend ? device.frontend : device.backend;
   const std::string& state = *change.value;
   if (change.is_new) {
-    const bool is_new_attempt = device.removed || (endpoint.exists && !endpoint.is_orphaned);
-    if (device.created.seq == 0 || (is_new_attempt && device.created.seq != change.stamp.seq)) {
+    const bool is_new_attempt = device.removed_at || (endpoint.exists && !endpoint.is_orphaned);
+    if (device.created_at.seq == 0 ||
+        (is_new_attempt && device.created_at.seq != change.stamp.seq)) {
       start_attempt(device, change.stamp);
     }
     endpoint.was_ready = false;
   }
   record_permissions(endpoint, endpoint.state_permissions, change);
   const bool is_unchanged = !change.is_new && endpoint.state == state;
-  if (device.removed || is_unchanged) return;
-  if (device.created.seq == 0) device.created = change.stamp;
+  if (device.removed_at || is_unchanged) return;
+  if (device.created_at.seq == 0) device.created_at = change.stamp;
   endpoint.replaced_orphan = endpoint.replaced_orphan || endpoint.is_orphaned;
   endpoint.is_orphaned = false;
   endpoint.exists = true;
   endpoint.state = state;
-  endpoint.entered = change.stamp;
+  endpoint.state_entered_at = change.stamp;
   endpoint.was_ready = endpoint.was_ready || state == "2" || state == "3" || state == "4";
   const std::string description = (is_frontend ? "frontend " : "backend ") + state_text(state);
   // Toolstacks create the frontend and backend together, so report both as one step.
@@ -123,10 +124,10 @@ void set_state(DeviceRecord& device, bool is_frontend, const NodeChange& change)
 /// Records the hotplug script's result: "hotplug-status", or "hotplug-error" with the reason.
 void record_hotplug(DeviceRecord& device, std::string_view key, const NodeChange& change) {
   const bool is_status = key == "hotplug-status";
-  if (is_status) device.hotplug.reset();
+  if (is_status) device.hotplug_reported_at.reset();
   if (!change.value || change.value->empty()) return;
-  device.hotplug = change.stamp;
-  if (is_status && !device.removed) {
+  device.hotplug_reported_at = change.stamp;
+  if (is_status && !device.removed_at) {
     add_step(device, change.stamp, "hotplug " + *change.value);
   }
 }
@@ -134,7 +135,7 @@ void record_hotplug(DeviceRecord& device, std::string_view key, const NodeChange
 void set_backend_node(DeviceRecord& device, std::string_view key, const NodeChange& change,
                       bool is_orphaned) {
   // Keep the last known values while the device is being removed.
-  if (device.removed && !change.value) return;
+  if (device.removed_at && !change.value) return;
   if (change.value) {
     device.backend_nodes.insert_or_assign(std::string(key), *change.value);
   } else if (const auto found = device.backend_nodes.find(key);
@@ -159,9 +160,9 @@ DeviceTable::DeviceTable(const InstanceHistory& instance) : domid_(instance.domi
   for (const NodeChange& change : instance.orphaned_nodes) apply(change, true);
   for (const NodeChange& change : instance.changes) apply(change, false);
   // Drop orphaned devices that this instance never reused.
-  std::erase_if(devices_, [](const DeviceRecord& device) { return device.created.seq == 0; });
+  std::erase_if(devices_, [](const DeviceRecord& device) { return device.created_at.seq == 0; });
   std::ranges::stable_sort(devices_, {},
-                           [](const DeviceRecord& record) { return record.created.seq; });
+                           [](const DeviceRecord& record) { return record.created_at.seq; });
 }
 
 /// Records which frontend a backend belongs to. Their classes may differ: a "qdisk" backend serves
@@ -182,7 +183,7 @@ void DeviceTable::record_pair(const NodeChange& change) {
   const bool is_truncated = change.value->ends_with("…");
   if (is_truncated && !is_device) return;
   const std::string_view id = is_truncated ? backend.device : frontend.device;
-  pairs_[{backend.host_domid, device_key(backend.device_class, backend.device)}] =
+  frontend_by_backend_[{backend.host_domid, device_key(backend.device_class, backend.device)}] =
       is_device ? std::pair(std::string(frontend.device_class), std::string(id))
                 : std::pair<std::string, std::string>();
 }
@@ -192,8 +193,9 @@ DeviceRecord* DeviceTable::find(DomId host_domid, bool is_frontend, std::string_
   std::string name(device_class);
   std::string number(id);
   if (!is_frontend) {
-    const auto pair = pairs_.find(std::pair(host_domid, device_key(device_class, id)));
-    if (pair != pairs_.end()) std::tie(name, number) = pair->second;
+    const auto pair =
+        frontend_by_backend_.find(std::pair(host_domid, device_key(device_class, id)));
+    if (pair != frontend_by_backend_.end()) std::tie(name, number) = pair->second;
   }
   if (name.empty() || (name == "console" && number == "0")) return nullptr;
   const auto found = std::ranges::find_if(devices_, [&](const DeviceRecord& record) {
@@ -227,7 +229,7 @@ void DeviceTable::apply(const NodeChange& change, bool is_orphaned) {
       start_removal(*device, change.stamp);
     if (change.is_new && !is_frontend) {
       device->backend_nodes.clear();
-      device->hotplug.reset();
+      device->hotplug_reported_at.reset();
     }
     record_permissions(endpoint, endpoint.directory_permissions, change);
   } else if (path.subpath != "state") {
@@ -235,7 +237,8 @@ void DeviceTable::apply(const NodeChange& change, bool is_orphaned) {
     // writes a state node.
     const bool is_peer_link =
         (path.subpath == "backend" || path.subpath == "frontend") && change.value;
-    if (is_peer_link && !is_orphaned && device->created.seq == 0) device->created = change.stamp;
+    if (is_peer_link && !is_orphaned && device->created_at.seq == 0)
+      device->created_at = change.stamp;
     if (!is_frontend) set_backend_node(*device, path.subpath, change, is_orphaned);
   } else if (!change.value) {
     remove_state(*device, endpoint, change.stamp);
@@ -267,13 +270,13 @@ void DeviceTable::apply_error(const NodeChange& change) {
   // Accept backend errors only from the real backend.
   const auto pair =
       std::pair(endpoint.host_domid, device_key(endpoint.device_class, endpoint.device));
-  if (!is_frontend && !pairs_.contains(pair)) return;
+  if (!is_frontend && !frontend_by_backend_.contains(pair)) return;
   DeviceRecord* const device =
       find(endpoint.host_domid, is_frontend, endpoint.device_class, endpoint.device, false);
-  if (device == nullptr || device->removed) return;
+  if (device == nullptr || device->removed_at) return;
   Endpoint& side = is_frontend ? device->frontend : device->backend;
-  if (side.error) return;  // Later errors are consequences of the first.
-  side.error = change.stamp;
+  if (side.error_at) return;  // Later errors are consequences of the first.
+  side.error_at = change.stamp;
   side.error_text = *change.value;
   add_step(*device, change.stamp,
            (is_frontend ? "frontend error: " : "backend error: ") + *change.value);

@@ -22,13 +22,13 @@ struct Endpoint {
   bool replaced_orphan = false;  ///< The state node replaced an orphaned one.
   bool was_ready = false;        ///< Reached InitWait, Initialised or Connected in this attempt.
   std::string state;             ///< Value of the state node, such as "4".
-  Stamp entered;                 ///< When the current state was entered.
+  Stamp state_entered_at;        ///< When the current state was entered.
   /// Permissions of the directory and of its state node; empty if unknown.
   std::vector<protocol::PermEntry> directory_permissions, state_permissions;
   /// The last permission change after the nodes were created.
-  std::optional<Stamp> permissions_changed;
-  std::optional<Stamp> error;  ///< When the driver first reported an error.
-  std::string error_text;      ///< For example "2 reading script".
+  std::optional<Stamp> permissions_changed_at;
+  std::optional<Stamp> error_at;  ///< When the driver first reported an error.
+  std::string error_text;         ///< For example "2 reading script".
 };
 
 /// The most recent attempt to connect one device.
@@ -37,15 +37,16 @@ struct DeviceRecord {
   /// The backend's class, which may differ: "qdisk" for a vbd that QEMU serves.
   std::string backend_class;
   /// Creation of the first node of this attempt. `seq` is 0 if this instance has created none.
-  Stamp created;
+  Stamp created_at;
   Endpoint frontend, backend;
   /// The backend's nodes other than `state`, by relative path.
   std::map<std::string, std::string, std::less<>> backend_nodes;
   bool is_cdrom = false;
-  std::optional<Stamp> hotplug;    ///< When the hotplug script last reported a status or an error.
-  std::optional<Stamp> connected;  ///< When both sides first reached Connected.
-  std::optional<Stamp> disconnected;  ///< When either side left Connected.
-  std::optional<Stamp> removed;       ///< When the toolstack started to remove the device.
+  std::optional<Stamp>
+      hotplug_reported_at;  ///< When the hotplug script last reported a status or an error.
+  std::optional<Stamp> connected_at;     ///< When both sides first reached Connected.
+  std::optional<Stamp> disconnected_at;  ///< When either side left Connected.
+  std::optional<Stamp> removed_at;       ///< When the toolstack started to remove the device.
   std::vector<Step> steps;
 
   [[nodiscard]] std::string name() const { return store::device_name(device_class, id); }
@@ -69,7 +70,8 @@ class DeviceTable {
 
   DomId domid_;
   /// Maps a backend's domid and "class/id" to the class and ID of its frontend.
-  std::map<std::pair<DomId, std::string>, std::pair<std::string, std::string>, std::less<>> pairs_;
+  std::map<std::pair<DomId, std::string>, std::pair<std::string, std::string>, std::less<>>
+      frontend_by_backend_;
   std::vector<DeviceRecord> devices_;
 };
 

@@ -51,10 +51,10 @@ std::string describe_script(const DeviceRecord& device) {
 class Rules {
  public:
   Rules(const DeviceRecord& device, const VmFacts& vm) : device_(device), vm_(vm) {
-    end_us_ = device.removed ? std::min(device.removed->time_us, vm.end_us) : vm.end_us;
+    end_us_ = device.removed_at ? std::min(device.removed_at->time_us, vm.end_us) : vm.end_us;
   }
 
-  [[nodiscard]] Finding find() const {
+  [[nodiscard]] Finding first_match() const {
     if (auto reported = first_error()) return *std::move(reported);
     for (const auto rule :
          {&Rules::incomplete_setup, &Rules::orphaned_nodes, &Rules::backend_missing,
@@ -85,19 +85,20 @@ class Rules {
   [[nodiscard]] std::optional<Finding> first_error() const {
     std::vector<Finding> errors;
     if (auto failed = script_error(device_)) errors.push_back(*std::move(failed));
-    if (lacks_disk() && device_.backend_value("hotplug-status") == "connected" && device_.hotplug) {
-      errors.push_back(event_finding(Cause::kImageMissing, *device_.hotplug,
+    if (lacks_disk() && device_.backend_value("hotplug-status") == "connected" &&
+        device_.hotplug_reported_at) {
+      errors.push_back(event_finding(Cause::kImageMissing, *device_.hotplug_reported_at,
                                      describe_script(device_) + " found no disk. Check that " +
                                          std::string(device_.backend_value("params")) + " exists"));
     }
-    if (device_.backend.error) {
+    if (device_.backend.error_at) {
       errors.push_back(
-          event_finding(Cause::kBackendError, *device_.backend.error,
+          event_finding(Cause::kBackendError, *device_.backend.error_at,
                         "the backend driver reported an error: " + device_.backend.error_text));
     }
-    if (device_.frontend.error) {
+    if (device_.frontend.error_at) {
       errors.push_back(
-          event_finding(Cause::kFrontendError, *device_.frontend.error,
+          event_finding(Cause::kFrontendError, *device_.frontend.error_at,
                         "the frontend driver reported an error: " + device_.frontend.error_text));
     }
     const auto first = std::ranges::min_element(errors, {}, &Finding::time_us);
@@ -115,13 +116,13 @@ class Rules {
     const bool has_frontend = !device_.frontend.state.empty();
     if (has_frontend && !device_.backend.state.empty()) return std::nullopt;
     const std::string problem = has_frontend ? "has no backend" : "is incomplete";
-    if (device_.removed) {
+    if (device_.removed_at) {
       return event_finding(
-          Cause::kToolstackAborted, *device_.removed,
-          device_.removed->actor.name + " removed the device before its setup was complete");
+          Cause::kToolstackAborted, *device_.removed_at,
+          device_.removed_at->actor.name + " removed the device before its setup was complete");
     }
-    return event_finding(Cause::kToolstackExited, device_.created,
-                         device_.created.actor.name + " probably exited or hung during setup: " +
+    return event_finding(Cause::kToolstackExited, device_.created_at,
+                         device_.created_at.actor.name + " probably exited or hung during setup: " +
                              device_.name() + ' ' + problem);
   }
 
@@ -134,7 +135,7 @@ class Rules {
                              (is_backend_orphaned ? "backend" : "frontend") +
                              " nodes of an earlier " + dom(vm_.instance.domid) +
                              " still existed, so the driver did not reinitialise the device";
-    return event_finding(Cause::kOrphanedNodes, device_.created, text);
+    return event_finding(Cause::kOrphanedNodes, device_.created_at, text);
   }
 
   [[nodiscard]] std::optional<Finding> backend_missing() const {
@@ -144,22 +145,23 @@ class Rules {
     text += driver_hint(driver);
     if (driver == "qdisk")
       text += " and that " + std::string(device_.backend_value("params")) + " exists";
-    return timeout_finding(Cause::kBackendMissing, device_.backend.entered,
+    return timeout_finding(Cause::kBackendMissing, device_.backend.state_entered_at,
                            is_kernel_backend(driver) ? kBackendInitTimeout : kDeviceModelTimeout,
                            std::move(text));
   }
 
   [[nodiscard]] std::optional<Finding> hotplug_pending() const {
     const bool has_script = !device_.backend_value("script").empty();
-    const bool is_awaited = device_.backend_class == "vif"
-                                ? has_script || device_.backend_nodes.contains("hotplug-status")
-                                : lacks_disk() && has_script;
-    if (!is_awaited || device_.hotplug || device_.backend.state != "2") return std::nullopt;
-    const Stamp& since = device_.backend.entered;
+    const bool needs_hotplug = device_.backend_class == "vif"
+                                   ? has_script || device_.backend_nodes.contains("hotplug-status")
+                                   : lacks_disk() && has_script;
+    if (!needs_hotplug || device_.hotplug_reported_at || device_.backend.state != "2")
+      return std::nullopt;
+    const Stamp& since = device_.backend.state_entered_at;
     // libxl runs the script and kills it on timeout, so if libxl did nothing it must have exited or
     // hung. Only scripts started by udev can still be running while the guest runs.
-    const bool is_abandoned = !device_.removed && !vm_.guest_wrote &&
-                              vm_.toolstack_us <= since.time_us &&
+    const bool is_abandoned = !device_.removed_at && !vm_.guest_wrote &&
+                              vm_.toolstack_last_change_us <= since.time_us &&
                               vm_.end_us > since.time_us + kHotplugScriptTimeout + kGracePeriod;
     if (is_abandoned) {
       return event_finding(Cause::kToolstackExited, since,
@@ -190,7 +192,7 @@ class Rules {
       return std::nullopt;
     }
     const Stamp& stamp =
-        endpoint->permissions_changed ? *endpoint->permissions_changed : device_.created;
+        endpoint->permissions_changed_at ? *endpoint->permissions_changed_at : device_.created_at;
     return event_finding(Cause::kPermissionDenied, stamp,
                          "the guest cannot " + operation + ": the permissions set by " +
                              stamp.actor.name + " deny access");
@@ -198,25 +200,26 @@ class Rules {
 
   [[nodiscard]] std::optional<Finding> backend_closed() const {
     const bool is_closed = device_.backend.state == "5" || device_.backend.state == "6";
-    const bool by_guest = is_closing(device_.frontend.state) &&
-                          device_.frontend.entered.time_us <= device_.backend.entered.time_us;
+    const bool by_guest =
+        is_closing(device_.frontend.state) &&
+        device_.frontend.state_entered_at.time_us <= device_.backend.state_entered_at.time_us;
     if (!is_closed || by_guest) return std::nullopt;
     return event_finding(
-        Cause::kBackendError, device_.backend.entered,
+        Cause::kBackendError, device_.backend.state_entered_at,
         "the backend closed without reporting an error. Check the kernel log of the "
         "backend domain");
   }
 
   [[nodiscard]] std::optional<Finding> guest_shut_down() const {
     const InstanceHistory& instance = vm_.instance;
-    if (!instance.shut_down || instance.shutdown == Shutdown::kNone) return std::nullopt;
-    if (device_.removed && device_.removed->time_us < instance.shut_down->time_us)
+    if (!instance.shut_down_at || instance.shutdown_kind == Shutdown::kNone) return std::nullopt;
+    if (device_.removed_at && device_.removed_at->time_us < instance.shut_down_at->time_us)
       return std::nullopt;
-    const bool has_crashed = instance.shutdown == Shutdown::kCrash;
+    const bool has_crashed = instance.shutdown_kind == Shutdown::kCrash;
     std::string description = has_crashed ? "the guest crashed" : "the guest shut down";
     if (instance.shutdown_reason != "crash") description += " (" + instance.shutdown_reason + ")";
     return event_finding(has_crashed ? Cause::kGuestCrashed : Cause::kGuestShutdown,
-                         *instance.shut_down,
+                         *instance.shut_down_at,
                          description + " before the frontend driver connected");
   }
 
@@ -227,10 +230,10 @@ class Rules {
     if (state == "1" || state == "2" || state == "3" || state == "4") return std::nullopt;
     // Some drivers pass through Closed before they initialise, so do not blame the frontend if the
     // guest shut down within a second.
-    const auto& shutdown = vm_.instance.shut_down;
-    if (shutdown && shutdown->time_us < device_.frontend.entered.time_us + kSecond)
+    const auto& shutdown = vm_.instance.shut_down_at;
+    if (shutdown && shutdown->time_us < device_.frontend.state_entered_at.time_us + kSecond)
       return std::nullopt;
-    return event_finding(Cause::kFrontendStuck, device_.frontend.entered,
+    return event_finding(Cause::kFrontendStuck, device_.frontend.state_entered_at,
                          "the frontend is stuck in state " + state_name(state) +
                              "; a driver can only start from Initialising");
   }
@@ -240,10 +243,11 @@ class Rules {
     const bool waits_for_guest = front == "1" || front == "2" || device_.backend.state == "4";
     if (!waits_for_guest) {
       return timeout_finding(
-          Cause::kBackendTimeout, device_.frontend.entered, kBackendInitTimeout,
+          Cause::kBackendTimeout, device_.frontend.state_entered_at, kBackendInitTimeout,
           "the backend did not respond after the frontend entered " + state_name(front));
     }
-    const Stamp& since = front == "1" ? device_.backend.entered : device_.frontend.entered;
+    const Stamp& since =
+        front == "1" ? device_.backend.state_entered_at : device_.frontend.state_entered_at;
     std::string text = front == "1" ? "the frontend driver never responded"
                                     : "the frontend driver stalled in " + state_name(front);
     if (!vm_.guest_wrote) {
@@ -265,20 +269,21 @@ std::optional<Finding> script_error(const DeviceRecord& device) {
   const std::string_view status = device.backend_value("hotplug-status");
   const std::string reason(device.backend_value("hotplug-error"));
   const bool has_failed = status != "connected" && !(status.empty() && reason.empty());
-  if (!device.hotplug || !has_failed) return std::nullopt;
+  if (!device.hotplug_reported_at || !has_failed) return std::nullopt;
   const std::string text =
       describe_script(device) +
       (reason.empty() ? " failed without an error message" : " failed: " + reason);
-  const std::int64_t time_us = device.hotplug->time_us;
+  const std::int64_t time_us = device.hotplug_reported_at->time_us;
   return Finding{Cause::kHotplugError, device.name(), text, time_us, time_us};
 }
 
 Finding diagnose_unconnected(const DeviceRecord& device, const VmFacts& vm) {
-  return Rules(device, vm).find();
+  return Rules(device, vm).first_match();
 }
 
 bool is_optional(const DeviceRecord& device, const VmFacts& vm) {
-  if (device.frontend.state != "1" || device.frontend.error || device.backend.error) return false;
+  if (device.frontend.state != "1" || device.frontend.error_at || device.backend.error_at)
+    return false;
   const std::string& kind = device.device_class;
   // Linux does not wait for these devices, and Linux HVM guests use emulated CD-ROM and PCI
   // devices.

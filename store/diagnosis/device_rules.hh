@@ -15,9 +15,9 @@ namespace vxs::diagnosis {
 /// Facts about the whole VM that the device rules need. Times are microseconds since 1970.
 struct VmFacts {
   const InstanceHistory& instance;
-  std::string toolstack;          ///< The process that created the VM, such as "xl[7963]".
-  std::int64_t toolstack_us = 0;  ///< Time of the toolstack's last change.
-  bool guest_wrote = false;       ///< The guest wrote a node, or one of its frontends became ready.
+  std::string toolstack;  ///< The process that created the VM, such as "xl[7963]".
+  std::int64_t toolstack_last_change_us = 0;  ///< Time of the toolstack's last change.
+  bool guest_wrote = false;  ///< The guest wrote a node, or one of its frontends became ready.
   bool is_hvm = false;
   std::int64_t end_us = 0;  ///< End of the domain instance or of the observed period.
 };

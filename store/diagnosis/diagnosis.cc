@@ -19,11 +19,11 @@ std::string domain_path_of(const InstanceHistory& instance) {
 struct Vm {
   VmFacts facts;
   bool has_console = false;
-  bool is_removed = false;         ///< The domain path was removed and not recreated.
-  std::optional<Stamp> removed{};  ///< The last removal of the domain path.
+  bool is_removed = false;            ///< The domain path was removed and not recreated.
+  std::optional<Stamp> removed_at{};  ///< The last removal of the domain path.
   /// When a shutdown was requested. If no request was recorded, the earliest time at which the
   /// shutdown may have started.
-  std::optional<std::int64_t> stop_us{};
+  std::optional<std::int64_t> shutdown_start_us{};
 };
 
 void apply_change(Vm& vm, const NodeChange& change, const std::string& domain_path) {
@@ -31,10 +31,10 @@ void apply_change(Vm& vm, const NodeChange& change, const std::string& domain_pa
   const Stamp& stamp = change.stamp;
   if (stamp.actor.domid == facts.instance.domid) facts.guest_wrote = true;
   if (facts.toolstack.empty()) facts.toolstack = stamp.actor.name;
-  if (stamp.actor.name == facts.toolstack) facts.toolstack_us = stamp.time_us;
+  if (stamp.actor.name == facts.toolstack) facts.toolstack_last_change_us = stamp.time_us;
   if (change.path == domain_path) {
     vm.is_removed = !change.value;
-    if (vm.is_removed) vm.removed = stamp;
+    if (vm.is_removed) vm.removed_at = stamp;
   }
   if (!change.path.starts_with(domain_path + '/')) {
     if (change.path.ends_with("/type") && change.path.starts_with("/libxl/")) {
@@ -47,8 +47,8 @@ void apply_change(Vm& vm, const NodeChange& change, const std::string& domain_pa
   if (relative_path.starts_with("console/")) vm.has_console = true;
   if (relative_path.starts_with("hvmloader")) facts.is_hvm = true;
   if (relative_path == "control/shutdown" && change.value && !change.value->empty() &&
-      !vm.stop_us) {
-    vm.stop_us = stamp.time_us;
+      !vm.shutdown_start_us) {
+    vm.shutdown_start_us = stamp.time_us;
   }
 }
 
@@ -56,15 +56,15 @@ Vm collect_vm_state(const InstanceHistory& instance) {
   Vm vm{.facts = {.instance = instance, .toolstack = {}, .end_us = instance.until_us}};
   const std::string domain_path = domain_path_of(instance);
   for (const NodeChange& change : instance.changes) apply_change(vm, change, domain_path);
-  for (const auto& event : {instance.shut_down, instance.released}) {
+  for (const auto& event : {instance.shut_down_at, instance.released_at}) {
     if (!event) continue;
     vm.facts.end_us = std::min(vm.facts.end_us, event->time_us);
-    vm.stop_us =
-        std::min(vm.stop_us.value_or(event->time_us), event->time_us - kMaxShutdownDuration);
+    vm.shutdown_start_us = std::min(vm.shutdown_start_us.value_or(event->time_us),
+                                    event->time_us - kMaxShutdownDuration);
   }
-  if (vm.is_removed && vm.removed) {
-    vm.facts.end_us = std::min(vm.facts.end_us, vm.removed->time_us);
-    if (!vm.stop_us) vm.stop_us = vm.removed->time_us - kMaxShutdownDuration;
+  if (vm.is_removed && vm.removed_at) {
+    vm.facts.end_us = std::min(vm.facts.end_us, vm.removed_at->time_us);
+    if (!vm.shutdown_start_us) vm.shutdown_start_us = vm.removed_at->time_us - kMaxShutdownDuration;
   }
   return vm;
 }
@@ -78,30 +78,30 @@ std::optional<Finding> toolstack_failure(const Vm& vm, bool has_devices) {
   const VmFacts& facts = vm.facts;
   const InstanceHistory& instance = facts.instance;
   if (instance.domid == 0 || facts.guest_wrote || facts.toolstack.empty()) return std::nullopt;
-  const bool is_introduced = instance.introduced || (has_devices && !instance.has_domain_events);
+  const bool is_introduced = instance.introduced_at || (has_devices && !instance.has_domain_events);
   if (is_introduced && (has_devices || vm.has_console)) return std::nullopt;
   const std::string stage = is_introduced ? "before adding devices" : "before starting the guest";
   if (vm.is_removed) {
-    return vm_finding(Cause::kToolstackAborted, vm.removed->time_us,
-                      vm.removed->actor.name + " destroyed the domain " + stage +
+    return vm_finding(Cause::kToolstackAborted, vm.removed_at->time_us,
+                      vm.removed_at->actor.name + " destroyed the domain " + stage +
                           ". Check the toolstack's output or log for the reason");
   }
-  return vm_finding(Cause::kToolstackExited, facts.toolstack_us,
+  return vm_finding(Cause::kToolstackExited, facts.toolstack_last_change_us,
                     facts.toolstack + " probably exited or hung " + stage +
                         "; the domain's nodes were not cleaned up");
 }
 
 /// Detects a device that was disconnected while the VM kept running.
 std::optional<Finding> find_disconnection(const DeviceRecord& device, const Vm& vm) {
-  if (!device.disconnected ||
-      (device.removed && device.removed->time_us <= device.disconnected->time_us)) {
+  if (!device.disconnected_at ||
+      (device.removed_at && device.removed_at->time_us <= device.disconnected_at->time_us)) {
     return std::nullopt;
   }
-  const Stamp& disconnected = *device.disconnected;
-  if (vm.stop_us && *vm.stop_us <= disconnected.time_us) return std::nullopt;
+  const Stamp& disconnected = *device.disconnected_at;
+  if (vm.shutdown_start_us && *vm.shutdown_start_us <= disconnected.time_us) return std::nullopt;
   std::string text = disconnected.actor.name + " closed the device while the VM was running";
   for (const Endpoint* const endpoint : {&device.backend, &device.frontend}) {
-    if (endpoint->error) text += ": " + endpoint->error_text;
+    if (endpoint->error_at) text += ": " + endpoint->error_text;
   }
   return Finding{Cause::kDisconnected, device.name(), text, disconnected.time_us,
                  disconnected.time_us};
@@ -113,8 +113,8 @@ void blame_exited_toolstack(Finding& finding, const DeviceRecord& device, const 
   const InstanceHistory& instance = vm.facts.instance;
   const bool is_timeout =
       finding.cause == Cause::kFrontendTimeout || finding.cause == Cause::kHotplugTimeout;
-  if (!is_timeout || !instance.released || device.removed ||
-      instance.until_us < instance.released->time_us + kGracePeriod) {
+  if (!is_timeout || !instance.released_at || device.removed_at ||
+      instance.until_us < instance.released_at->time_us + kGracePeriod) {
     return;
   }
   finding.cause = Cause::kToolstackExited;
@@ -127,14 +127,15 @@ Device diagnose_device(const DeviceRecord& record, const Vm& vm, std::vector<Fin
   device.device_class = record.device_class;
   device.id = record.id;
   device.steps = record.steps;
-  if (record.connected) {
-    device.connect_duration_us = record.connected->time_us - record.created.time_us;
+  if (record.connected_at) {
+    device.connect_duration_us = record.connected_at->time_us - record.created_at.time_us;
     device.outcome = Device::Outcome::kConnected;
     const bool was_running =
-        !vm.stop_us || (record.removed && record.removed->time_us < *vm.stop_us);
-    if (record.removed && was_running) device.outcome = Device::Outcome::kRemoved;
+        !vm.shutdown_start_us ||
+        (record.removed_at && record.removed_at->time_us < *vm.shutdown_start_us);
+    if (record.removed_at && was_running) device.outcome = Device::Outcome::kRemoved;
     auto failure = find_disconnection(record, vm);
-    if (!failure && !record.removed) failure = script_error(record);
+    if (!failure && !record.removed_at) failure = script_error(record);
     if (failure) {
       device.outcome = Device::Outcome::kFailed;
       findings.push_back(*std::move(failure));

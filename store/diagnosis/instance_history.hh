@@ -50,11 +50,11 @@ struct InstanceHistory {
 
   /// Whether the history records domain events. False if the daemon ran without a hypervisor.
   bool has_domain_events = false;
-  std::optional<Stamp> introduced;
-  std::optional<Stamp> shut_down;
-  Shutdown shutdown = Shutdown::kNone;
+  std::optional<Stamp> introduced_at;
+  std::optional<Stamp> shut_down_at;
+  Shutdown shutdown_kind = Shutdown::kNone;
   std::string shutdown_reason;  ///< For example "crash" or "poweroff".
-  std::optional<Stamp> released;
+  std::optional<Stamp> released_at;
   /// End of the observed period, in microseconds since 1970: the current time, or the time of the
   /// revision being examined.
   std::int64_t until_us = 0;

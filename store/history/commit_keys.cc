@@ -21,10 +21,10 @@ namespace {
 
 using Kind = CommitKey::Kind;
 
-std::string_view take_until(std::string_view& rest, char end) noexcept {
-  const std::string_view taken = rest.substr(0, rest.find(end));
-  rest.remove_prefix(std::min(rest.size(), taken.size() + 1));
-  return taken;
+std::string_view consume_until(std::string_view& rest, char end) noexcept {
+  const std::string_view field = rest.substr(0, rest.find(end));
+  rest.remove_prefix(std::min(rest.size(), field.size() + 1));
+  return field;
 }
 
 std::uint64_t parse_uint(std::string_view text) noexcept {
@@ -100,10 +100,10 @@ class TreeDiffer {
                                     const ObjectId& old_id, const ObjectId& new_id) {
     const bool in_both = !old_id.is_null() && !new_id.is_null();
     if (entry.name == ".special") {
-      on_key_({Kind::kCreated, "@introduceDomain"});
-      on_key_({Kind::kCreated, "@releaseDomain"});
+      on_key_({Kind::kNodeCreated, "@introduceDomain"});
+      on_key_({Kind::kNodeCreated, "@releaseDomain"});
     } else if (entry.name == ".value") {
-      emit(Kind::kWritten, path);
+      emit(Kind::kNodeWritten, path);
     } else if (entry.name == ".meta") {
       return compare_meta(path, old_id, new_id);
     } else if (is_hashed_name(entry.name) || (!in_both && is_bucket_name(entry.name))) {
@@ -113,7 +113,7 @@ class TreeDiffer {
       pending_.push_back(
           {is_bucket_name(entry.name) ? path : join_path(path, entry.name), old_id, new_id});
     } else {
-      emit(in_both ? Kind::kWritten : Kind::kSubtree, join_path(path, entry.name));
+      emit(in_both ? Kind::kNodeWritten : Kind::kSubtree, join_path(path, entry.name));
     }
     return {};
   }
@@ -125,15 +125,16 @@ class TreeDiffer {
     if (auto result = read(old_id, ObjectType::kBlob, before); !result) return result;
     if (auto result = read(new_id, ObjectType::kBlob, after); !result) return result;
     std::unordered_set<std::string_view> old_lines;
-    for (std::string_view rest = before; !rest.empty();) old_lines.insert(take_until(rest, '\n'));
+    for (std::string_view rest = before; !rest.empty();)
+      old_lines.insert(consume_until(rest, '\n'));
     for (std::string_view rest = after; !rest.empty();) {
-      std::string_view line = take_until(rest, '\n');
+      std::string_view line = consume_until(rest, '\n');
       if (old_lines.contains(line)) continue;
-      const std::string_view name = take_until(line, ' ');
+      const std::string_view name = consume_until(line, ' ');
       if (is_hashed_name(name)) {
         emit(Kind::kSubtree, path);
       } else {
-        emit(Kind::kCreated, name == "." ? path : join_path(path, name));
+        emit(Kind::kNodeCreated, name == "." ? path : join_path(path, name));
       }
     }
     return {};
@@ -157,7 +158,7 @@ class TrailerParser {
     const std::size_t begin = message.find("\n\n");
     if (begin == std::string_view::npos) return;
     for (std::string_view rest = message.substr(begin + 2); !rest.empty();) {
-      const std::string_view line = take_until(rest, '\n');
+      const std::string_view line = consume_until(rest, '\n');
       const std::size_t colon = line.find(": ");
       if (colon != std::string_view::npos) parse(line.substr(0, colon), line.substr(colon + 2));
     }
@@ -217,17 +218,17 @@ class TrailerParser {
 
   /// Example input: "write /a/b 3→4"
   void parse_request(std::string_view text) {
-    const std::string_view op = take_until(text, ' ');
-    const std::string_view path = take_until(text, ' ');
+    const std::string_view op = consume_until(text, ' ');
+    const std::string_view path = consume_until(text, ' ');
     if (!path.starts_with('/') && !path.starts_with('@')) {
       is_complete = false;
       return;
     }
     describes_changes = true;
     if (op == "write") {
-      on_key_({Kind::kWritten, path});
+      on_key_({Kind::kNodeWritten, path});
     } else {
-      on_key_({op == "rm" ? Kind::kSubtree : Kind::kCreated, path});
+      on_key_({op == "rm" ? Kind::kSubtree : Kind::kNodeCreated, path});
     }
     if (op == "rm" || op == "perms") return;
     FormattedChange change;
@@ -276,8 +277,8 @@ bool may_touch(const CommitKey& key, std::string_view path) noexcept {
   if (key.kind == Kind::kSubtree && is_descendant(path, key.text)) return true;
   switch (key.kind) {
     case Kind::kSubtree:
-    case Kind::kCreated:
-    case Kind::kWritten:
+    case Kind::kNodeCreated:
+    case Kind::kNodeWritten:
       return key.text == path || is_descendant(key.text, path);
     case Kind::kDomainEvent:
       return path == "/";

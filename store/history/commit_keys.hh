@@ -21,19 +21,19 @@ struct CommitKey {
     /// An aggregate commit, whose records may predate earlier commits. `text` is empty.
     kAggregate = 'e',
     kDomainEvent =
-        'l',         ///< The domain with ID `text` was introduced, shut down, resumed or released.
-    kCreated = 'm',  ///< The node `text` was created or its permissions changed.
-    kVmName = 'n',   ///< A VM was named `text`, formatted as in commit messages.
-    kProcess = 'p',  ///< This process ("pid=812" or "command=xl") or its child made the change.
+        'l',  ///< The domain with ID `text` was introduced, shut down, resumed or released.
+    kNodeCreated = 'm',  ///< The node `text` was created or its permissions changed.
+    kVmName = 'n',       ///< A VM was named `text`, formatted as in commit messages.
+    kProcess = 'p',      ///< This process ("pid=812" or "command=xl") or its child made the change.
     /// A node was set to the value `text` (see is_indexed_value()). "…" stands for any value that
     /// the message does not show in full.
     kValue = 'v',
-    kWritten = 'w',  ///< The node `text` was written.
+    kNodeWritten = 'w',  ///< The node `text` was written.
   } kind = Kind::kSubtree;
   std::string_view text;
 
   [[nodiscard]] bool is_node() const noexcept {
-    return kind == Kind::kSubtree || kind == Kind::kCreated || kind == Kind::kWritten;
+    return kind == Kind::kSubtree || kind == Kind::kNodeCreated || kind == Kind::kNodeWritten;
   }
 };
 

@@ -75,13 +75,13 @@ HistoryResult<bool> CommitWindow::extend() {
 HistoryResult<CommitWindow::Match> CommitWindow::find(Seq seq) {
   assert(!empty());
   while (at(0).seq > seq) {
-    const auto more = extend();
-    if (!more) return tl::unexpected(more.error());
-    if (!*more) return Match{at(0), false};
+    const auto extended = extend();
+    if (!extended) return tl::unexpected(extended.error());
+    if (!*extended) return Match{at(0), false};
   }
-  const auto seq_of = [this](std::size_t index) { return at(index).seq; };
+  const auto seq_at = [this](std::size_t index) { return at(index).seq; };
   const auto indices = std::views::iota(std::size_t{0}, count_);
-  const auto after = static_cast<std::size_t>(std::ranges::upper_bound(indices, seq, {}, seq_of) -
+  const auto after = static_cast<std::size_t>(std::ranges::upper_bound(indices, seq, {}, seq_at) -
                                               indices.begin());
   return Match{at(after - 1), after != count_ && at(after).first_seq <= seq};
 }

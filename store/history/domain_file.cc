@@ -70,12 +70,12 @@ class UpdateVisitor {
     append_line(text, "shutdown", format_timestamp(time_us_) + ' ' + reason);
     return DomainFileUpdate{change.domid, std::move(text), "shutdown " + reason};
   }
-  std::optional<DomainFileUpdate> operator()(const DomainGone& change) const {
+  std::optional<DomainFileUpdate> operator()(const DomainRemoved& change) const {
     return release(change.domid);
   }
   /// A new incarnation implies that the previous one was released, even if the journal has no
   /// record of that.
-  std::optional<DomainFileUpdate> operator()(const DomainKnown& change) const {
+  std::optional<DomainFileUpdate> operator()(const DomainDiscovered& change) const {
     const std::string_view old_incarnation = domain_file_value(text_, "incarnation");
     if (old_incarnation != std::to_string(change.incarnation)) return release(change.domid);
     std::string text = with_identity(text_, change.incarnation, change.handle);
@@ -105,10 +105,10 @@ std::string domain_file_path(DomId domid) {
 }
 
 std::optional<DomId> affected_domain(const StateChange& change) noexcept {
-  if (const auto* known = std::get_if<DomainKnown>(&change)) return known->domid;
+  if (const auto* discovered = std::get_if<DomainDiscovered>(&change)) return discovered->domid;
   if (const auto* introduced = std::get_if<DomainIntroduced>(&change)) return introduced->domid;
   if (const auto* shutdown = std::get_if<DomainShutdown>(&change)) return shutdown->domid;
-  if (const auto* gone = std::get_if<DomainGone>(&change)) return gone->domid;
+  if (const auto* destroyed = std::get_if<DomainRemoved>(&change)) return destroyed->domid;
   return std::nullopt;
 }
 

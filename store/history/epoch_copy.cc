@@ -70,7 +70,7 @@ HistoryResult<void> EpochCopy::write_initial_snapshot() {
                              .reason = writer_->pack_group() + ": earlier history expired",
                              .boot_id = text_trailer(commit->message, "Boot")});
   if (auto result = writer_->write(*commit, message); !result) return result;
-  copied_[snapshot_] = {writer_->tip().commit, commit->tree};
+  copies_[snapshot_] = {writer_->tip().commit, commit->tree};
   snapshot_ = {};
   return {};
 }
@@ -119,14 +119,14 @@ HistoryResult<void> EpochCopy::copy(const ObjectId& id) {
   const auto commit = read_commit(objects_, id, scratch_);
   if (!commit) return tl::unexpected(commit.error());
   // Skip commits that the base rollup commit already covers.
-  if (copied_.empty() && newest_seq_trailer(commit->message) <= base_seq_) return {};
+  if (copies_.empty() && newest_seq_trailer(commit->message) <= base_seq_) return {};
   std::string_view message = commit->message;
   ObjectId second_parent;
   if (commit->parents.size() > 1) {
     const auto branch = read_commit(objects_, commit->parents[1], branch_);
     if (!branch) return tl::unexpected(branch.error());
-    const auto base = copied_.find(branch->parents.front());
-    if (base == copied_.end()) {
+    const auto base = copies_.find(branch->parents.front());
+    if (base == copies_.end()) {
       // The transaction's base is not in the copy, so drop the branch commit and use its message,
       // which lists the changes.
       message = branch->message;
@@ -139,11 +139,11 @@ HistoryResult<void> EpochCopy::copy(const ObjectId& id) {
   }
   if (auto result = writer_->write(*commit, std::string(message), second_parent); !result)
     return result;
-  copied_[id] = {writer_->tip().commit, commit->tree};
-  order_.push_back(id);
-  if (order_.size() > kMaxBaseDistance) {
-    copied_.erase(order_.front());
-    order_.pop_front();
+  copies_[id] = {writer_->tip().commit, commit->tree};
+  eviction_order_.push_back(id);
+  if (eviction_order_.size() > kMaxBaseDistance) {
+    copies_.erase(eviction_order_.front());
+    eviction_order_.pop_front();
   }
   if (writer_->bytes() < kMaxCopiedPackBytes) return {};
   const auto flushed = writer_->flush();

@@ -44,7 +44,7 @@ class EpochCopy {
   /// written to packs. After an error, the object must be discarded.
   [[nodiscard]] HistoryResult<bool> step(std::size_t max_commits);
   /// Returns true if there was nothing to copy.
-  [[nodiscard]] bool is_empty() const noexcept { return copied_.empty(); }
+  [[nodiscard]] bool is_empty() const noexcept { return copies_.empty(); }
   /// Returns the last commit of the finished copy.
   [[nodiscard]] const ObjectId& end() const noexcept { return writer_->tip().commit; }
   [[nodiscard]] const std::string& pack_group() const noexcept { return writer_->pack_group(); }
@@ -71,8 +71,8 @@ class EpochCopy {
   Seq base_seq_ = 0;
   std::deque<ObjectId> pending_;  // Oldest first.
   // The copies of the last kMaxBaseDistance commits, by original ID.
-  std::unordered_map<ObjectId, CopiedCommit, ObjectIdHash> copied_;
-  std::deque<ObjectId> order_;  // Insertion order of copies_.
+  std::unordered_map<ObjectId, CopiedCommit, ObjectIdHash> copies_;
+  std::deque<ObjectId> eviction_order_;  // Insertion order of copies_.
   std::string scratch_, branch_;
 };
 

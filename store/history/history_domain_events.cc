@@ -18,7 +18,7 @@ HistoryResult<void> HistoryWriter::add_state(const StateRecord& record) {
   const auto root = shadow_->flush();
   if (!root) return tl::unexpected(root.error());
   const std::string_view contents = update->text.empty() ? *text : update->text;
-  const std::string name = *domid == 0 ? std::string() : names_->lookup(*domid);
+  const std::string name = *domid == 0 ? std::string() : vm_names_->lookup(*domid);
   add_daemon_commit(
       *root, record.seq, record.time_us,
       make_domain_event_message({.seq = record.seq,

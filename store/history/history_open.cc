@@ -24,7 +24,7 @@ HistoryResult<void> HistoryWriter::open() {
   objects_->pack().spool_to(files_.spool("open", options_.pack_bytes));
   shadow_ = std::make_unique<ShadowTree>(*objects_);
   shadow_->set_redaction(&redaction_);
-  names_ = std::make_unique<VmNames>(*shadow_, *objects_);
+  vm_names_ = std::make_unique<VmNames>(*shadow_, *objects_);
   window_ = std::make_unique<CommitWindow>(*objects_);
   compactor_ = std::make_unique<PackCompactor>(files_, *objects_);
   set_boot_id(options_.boot_id);
@@ -35,8 +35,8 @@ HistoryResult<void> HistoryWriter::open() {
   // reaches maintain().
   defer_error(compactor_->remove_expired());
   stats_.packs = compactor_->pack_count();
-  index_ = std::make_unique<Indexer>(files_, *objects_);
-  defer_error(index_->start_at(head_.commit));
+  indexer_ = std::make_unique<Indexer>(files_, *objects_);
+  defer_error(indexer_->start_at(head_.commit));
   return open_rollups();
 }
 
@@ -70,7 +70,7 @@ HistoryResult<void> HistoryWriter::read_head() {
     host_ = parse_commit(scratch_)->host;
     set_boot_id(boot->empty() ? options_.boot_id : *boot);
   }
-  last_added_ = head_.seq;
+  last_added_seq_ = head_.seq;
   // The line "<head> <seq> <boot>" also covers records after the head that produced no commit.
   const std::size_t pos = main->is_null() ? std::string::npos : saved->find(main->hex() + ' ');
   if (pos != std::string::npos) {
@@ -80,10 +80,10 @@ HistoryResult<void> HistoryWriter::read_head() {
     const std::string_view number = next_word();
     Seq seq = 0;
     std::from_chars(number.data(), number.data() + number.size(), seq);
-    last_added_ = std::max(last_added_, seq);
+    last_added_seq_ = std::max(last_added_seq_, seq);
     if (const auto boot = next_word(); !boot.empty()) set_boot_id(boot);
   }
-  durable_seq_ = last_added_;
+  durable_seq_ = last_added_seq_;
   return {};
 }
 
@@ -102,11 +102,12 @@ HistoryResult<std::string> HistoryWriter::load_head(const ObjectId& id) {
 }
 
 HistoryResult<void> HistoryWriter::save_last_seq() {
-  std::string line = head_.commit.hex() + ' ' + std::to_string(last_added_) + ' ' + boot_id_ + '\n';
+  std::string line =
+      head_.commit.hex() + ' ' + std::to_string(last_added_seq_) + ' ' + boot_id_ + '\n';
   // Sync only if the file is ahead of the head commit; otherwise it merely speeds up the next
   // start. A power failure may preserve this file but lose the update of main, so also keep the
   // line for the previous head.
-  auto result = files_.write_state("last-seq", line + last_seq_line_, last_added_ > head_.seq);
+  auto result = files_.write_state("last-seq", line + last_seq_line_, last_added_seq_ > head_.seq);
   if (result) last_seq_line_ = std::move(line);
   return result;
 }

@@ -59,7 +59,7 @@ struct HistoryError {
     kDamaged,  ///< The repository is corrupt.
     /// The operation is invalid or not possible in the current state: for example, a pin does not
     /// exist, a change is inconsistent with the tree, or a rewrite would not fit on the disk.
-    kMismatch,
+    kRejected,
   } kind = Kind::kIo;
   int code = 0;  ///< For kIo: an errno value or HistoryWriter::kRewritten.
   std::string message;

@@ -110,7 +110,7 @@ HistoryResult<void> HistoryWriter::write_aggregate(PendingAggregate& aggregate,
   if (auto ready = prepare_shadow(); !ready) return ready;
   const std::uint64_t bytes_before = objects_->pack().bytes();
   HistoryResult<ObjectId> root;
-  names_->clear();
+  vm_names_->clear();
   shadow_->set_omit_values(true);
   for (const PendingAggregate::NetChange& step : aggregate.net_changes()) {
     shadow_->set_next_creation_number(step.seq, step.number);
@@ -136,7 +136,7 @@ HistoryResult<void> HistoryWriter::write_aggregate(PendingAggregate& aggregate,
   });
   aggregate_.postpone(time_us, quota_.refill_time_us(bytes, guests));
   aggregate.clear();
-  pack_bytes_ = objects_->pack().bytes();  // These bytes have been charged above.
+  charged_pack_bytes_ = objects_->pack().bytes();  // These bytes have been charged above.
   return {};
 }
 
@@ -153,8 +153,8 @@ void HistoryWriter::commit_aggregate(const PendingAggregate& aggregate, const Ob
   const ObjectId parent = head_.commit;
   const std::int64_t time_us = aggregate.last_us();
   const ObjectId commit = write_commit(tree, {&parent, 1}, format_author(author), time_us,
-                                       aggregate.message(last_added_, boot_id_));
-  advance_head(commit, tree, last_added_, time_us);
+                                       aggregate.message(last_added_seq_, boot_id_));
+  advance_head(commit, tree, last_added_seq_, time_us);
 }
 
 }  // namespace vxs::store

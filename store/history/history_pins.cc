@@ -28,7 +28,7 @@ HistoryResult<void> HistoryWriter::pin(const std::string& name, const ObjectId& 
   // If a rewrite has completed, the new history would replace this one and lose the pin.
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (!is_pin_name(name) || name.starts_with(kCrashPinPrefix)) {
-    return mismatch(
+    return rejected(
         "invalid pin name '" + protocol::escaped(name) +
         "': expected up to 100 letters, digits, '-', '_' or '.', starting with a letter; it must "
         "not start with 'crash-', contain '..' or end with '.' or '.lock'");
@@ -36,25 +36,25 @@ HistoryResult<void> HistoryWriter::pin(const std::string& name, const ObjectId& 
   const auto names = files_.ref_names(std::string(kPinRefPrefix));
   if (!names) return tl::unexpected(names.error());
   if (std::ranges::binary_search(*names, name)) {
-    return mismatch("pin '" + name + "' already exists; remove it first or choose another name");
+    return rejected("pin '" + name + "' already exists; remove it first or choose another name");
   }
   if (const auto manual_pins = std::ranges::count_if(
           *names,
           [](const std::string& existing) { return !existing.starts_with(kCrashPinPrefix); });
       manual_pins >= kMaxPins) {
-    return mismatch("cannot create pin '" + name + "': the limit of " + std::to_string(kMaxPins) +
+    return rejected("cannot create pin '" + name + "': the limit of " + std::to_string(kMaxPins) +
                     " pins is reached; remove a pin first");
   }
   const auto group = PackGroupFinder(files_, *compactor_).find(commit);
   if (!group) return tl::unexpected(group.error());
   const auto parsed = read_commit(*objects_, commit, scratch_);
   if (!*group || !parsed || newest_seq_trailer(parsed->message) == 0) {
-    return mismatch("cannot pin commit " + commit.hex() +
+    return rejected("cannot pin commit " + commit.hex() +
                     ": it is not in the history or has expired");
   }
   // The epoch is being truncated, and the copy that will replace it does not account for this pin.
   if (copy_ && copying_pin_.empty() && *group == epoch_pack_group(truncating_epoch_)) {
-    return mismatch("cannot pin commit " + commit.hex() +
+    return rejected("cannot pin commit " + commit.hex() +
                     ": its epoch is being rewritten with new commit IDs; try again in a minute");
   }
   return files_.write_ref(pin_ref(name), commit);
@@ -64,7 +64,7 @@ HistoryResult<void> HistoryWriter::unpin(const std::string& name) {
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   const auto commit = is_pin_name(name) ? files_.read_ref(pin_ref(name)) : ObjectId{};
   if (!commit) return tl::unexpected(commit.error());
-  if (commit->is_null()) return mismatch("pin '" + protocol::escaped(name) + "' does not exist");
+  if (commit->is_null()) return rejected("pin '" + protocol::escaped(name) + "' does not exist");
   return remove_pin(name);
 }
 
@@ -80,7 +80,8 @@ HistoryResult<void> HistoryWriter::remove_pin(const std::string& name) {
 }
 
 void HistoryWriter::pin_crash(DomId domid, Seq seq) {
-  pending_crash_pins_.push_back({crash_pin_name(names_->lookup(domid), domid, seq), head_.commit});
+  pending_crash_pins_.push_back(
+      {crash_pin_name(vm_names_->lookup(domid), domid, seq), head_.commit});
 }
 
 HistoryResult<void> HistoryWriter::publish_crash_pins() {

@@ -42,34 +42,34 @@ std::int64_t HistoryQuota::refill_time_us(double bytes, std::size_t guests) cons
 
 void HistoryQuota::track_lifecycle(const StateRecord& record) {
   if (burst_bytes_ == 0) return;
-  if (const auto* gone = std::get_if<DomainGone>(&record.change)) {
-    return retire_domain(gone->domid, record.time_us);
+  if (const auto* destroyed = std::get_if<DomainRemoved>(&record.change)) {
+    return retire_domain(destroyed->domid, record.time_us);
   }
-  const auto* known = std::get_if<DomainKnown>(&record.change);
-  if (known == nullptr) return;
-  const auto current = budgets_.find(known->domid);
-  if (current != budgets_.end() && current->second.incarnation == known->incarnation) {
+  const auto* discovered = std::get_if<DomainDiscovered>(&record.change);
+  if (discovered == nullptr) return;
+  const auto current = budgets_.find(discovered->domid);
+  if (current != budgets_.end() && current->second.incarnation == discovered->incarnation) {
     Budget& budget = current->second;
-    if (budget.handle == known->handle) return;
+    if (budget.handle == discovered->handle) return;
     // xenopsd changes a domain's handle (UUID) before it destroys the domain, and after a
     // migration. Save the balance under the old handle, and adopt any lower balance saved under the
     // new one, so that a reboot or a local migration does not reset the quota.
     refill(budget, record.time_us);
     if (budget.handle != Handle{}) retired_.insert_or_assign(budget.handle, budget);
-    if (const auto retired = retired_.extract(known->handle)) {
+    if (const auto retired = retired_.extract(discovered->handle)) {
       refill(retired.mapped(), record.time_us);
       if (retired.mapped().balance < budget.balance) budget = retired.mapped();
     }
-    budget.incarnation = known->incarnation;
-    budget.handle = known->handle;
+    budget.incarnation = discovered->incarnation;
+    budget.handle = discovered->handle;
     return;
   }
-  retire_domain(known->domid, record.time_us);
+  retire_domain(discovered->domid, record.time_us);
   Budget budget{.balance = burst_bytes_, .time_us = record.time_us};
-  if (const auto retired = retired_.extract(known->handle)) budget = retired.mapped();
-  budget.incarnation = known->incarnation;
-  budget.handle = known->handle;
-  budgets_.insert_or_assign(known->domid, budget);
+  if (const auto retired = retired_.extract(discovered->handle)) budget = retired.mapped();
+  budget.incarnation = discovered->incarnation;
+  budget.handle = discovered->handle;
+  budgets_.insert_or_assign(discovered->domid, budget);
 }
 
 void HistoryQuota::retire_domain(DomId domid, std::int64_t time_us) {

@@ -55,14 +55,14 @@ void HistoryWriter::redact(std::vector<std::string> globs) {
 HistoryResult<void> HistoryWriter::redact_history(const std::string& glob) {
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (glob != protocol::kCredentialsRule && !protocol::is_path_glob(glob)) {
-    return mismatch("invalid path pattern '" + glob +
+    return rejected("invalid path pattern '" + glob +
                     "': expected an absolute path, in which * matches within a component and ** "
                     "matches any number of components");
   }
   const std::uint64_t needed = compactor_->bytes_in_use();
   const std::uint64_t free = files_.env().space(files_.path()).free;
   if (free < needed) {
-    return mismatch("cannot rewrite the history: the new copy needs " + format_size(needed) +
+    return rejected("cannot rewrite the history: the new copy needs " + format_size(needed) +
                     " of disk space, but only " + format_size(free) + " is free");
   }
   std::erase_if(rules_, [&glob](const Rule& rule) { return rule.glob == glob; });

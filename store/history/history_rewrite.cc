@@ -24,9 +24,9 @@ constexpr std::string_view kPackDirectory = "/objects/pack/";
 constexpr std::string_view kRewriteStateFile = "rewrite-state";
 constexpr std::array<const char*, 3> kPackSuffixes{".keep", ".pack", ".idx"};
 constexpr std::size_t kNewPackMemory = 4U << 20U;
-constexpr std::uint64_t kNewPackBytes = 256U << 20U;
+constexpr std::uint64_t kMaxNewPackBytes = 256U << 20U;
 /// Large enough that PackCompactor treats the pack as full and does not compact it again.
-constexpr std::size_t kNewPackObjects = PackCompactor::kMaxObjects / 2 + 1;
+constexpr std::size_t kMaxNewPackObjects = PackCompactor::kMaxObjects / 2 + 1;
 
 HistoryResult<void> clear_directory(RepositoryFiles& files, const std::string& directory) {
   const std::string path = files.path() + '/' + directory;
@@ -55,7 +55,7 @@ HistoryRewrite::HistoryRewrite(RepositoryFiles& files, ObjectStore& objects,
       objects_(objects),
       finder_(files, compactor),
       redaction_(std::move(redaction)),
-      trees_(objects, redaction_) {
+      tree_redactor_(objects, redaction_) {
   pack_.spool_to(staging_files_.spool("pack", kNewPackMemory));
   pack_.compress_commits();
 }
@@ -81,11 +81,11 @@ HistoryResult<bool> HistoryRewrite::scan_refs() {
     // A ref that was created manually may not point to a readable commit. Such refs are dropped.
     if (!commit || !read_commit(objects_, *commit, scratch_)) continue;
     refs_.push_back({"refs/" + name, *commit});
-    retained_.insert(*commit);
+    referenced_commits_.insert(*commit);
     if (!rewritten_.contains(*commit)) tips_.push_back(*commit);
     if (!name.starts_with("conflicts/")) continue;
     const auto conflict = read_commit(objects_, *commit, scratch_);
-    retained_.insert(conflict->parents.begin(), conflict->parents.end());
+    referenced_commits_.insert(conflict->parents.begin(), conflict->parents.end());
   }
   return !tips_.empty();
 }
@@ -102,9 +102,9 @@ HistoryResult<bool> HistoryRewrite::step(std::size_t max_commits) {
       cursor_ = tips_.back();
       tips_.pop_back();
     } else {
-      const auto more = scan_refs();
-      if (!more) return more;
-      if (*more) continue;
+      const auto has_new_refs = scan_refs();
+      if (!has_new_refs) return has_new_refs;
+      if (*has_new_refs) continue;
       if (result = finish(); result) return true;
     }
     if (!result) return tl::unexpected(result.error());
@@ -148,13 +148,13 @@ HistoryResult<void> HistoryRewrite::write_commit(const ObjectId& id, const std::
   const auto parent =
       commit.parents.empty() ? rewritten_.end() : rewritten_.find(commit.parents[0]);
   if (parent == rewritten_.end()) {
-    trees_.reset();
-  } else if (trees_.last() != parent->second.tree) {
-    if (const auto result = trees_.redact(parent->second.tree, nullptr); !result) {
+    tree_redactor_.reset();
+  } else if (tree_redactor_.last() != parent->second.tree) {
+    if (const auto result = tree_redactor_.redact(parent->second.tree, nullptr); !result) {
       return tl::unexpected(result.error());
     }
   }
-  const auto tree = trees_.redact(commit.tree, &pack_);
+  const auto tree = tree_redactor_.redact(commit.tree, &pack_);
   if (!tree) return tl::unexpected(tree.error());
   std::string out = "tree " + tree->hex() + '\n';
   for (const ObjectId& old_parent : commit.parents) {
@@ -179,7 +179,8 @@ HistoryResult<void> HistoryRewrite::choose_pack(const ObjectId& id) {
   auto group = finder_.find(id);
   if (!group) return tl::unexpected(group.error());
   std::string name = group->value_or("");
-  const bool is_full = pack_.bytes() >= kNewPackBytes || pack_.object_count() >= kNewPackObjects;
+  const bool is_full =
+      pack_.bytes() >= kMaxNewPackBytes || pack_.object_count() >= kMaxNewPackObjects;
   if (name == pack_group_ && !is_full) return {};
   if (auto result = flush(); !result) return result;
   pack_group_ = std::move(name);
@@ -189,10 +190,11 @@ HistoryResult<void> HistoryRewrite::choose_pack(const ObjectId& id) {
 void HistoryRewrite::record_rewritten(const ObjectId& id, const RewrittenCommit& rewritten) {
   rewritten_[id] = rewritten;
   const bool is_individual = pack_group_.empty() || pack_group_.starts_with(kEpochGroupPrefix);
-  if (!is_individual || retained_.contains(id)) return;
+  if (!is_individual || referenced_commits_.contains(id)) return;
   eviction_order_.push_back(id);
   if (eviction_order_.size() <= 2 * CommitWindow::kCapacity) return;
-  if (!retained_.contains(eviction_order_.front())) rewritten_.erase(eviction_order_.front());
+  if (!referenced_commits_.contains(eviction_order_.front()))
+    rewritten_.erase(eviction_order_.front());
   eviction_order_.pop_front();
 }
 

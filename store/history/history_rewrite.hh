@@ -65,7 +65,7 @@ class HistoryRewrite {
   ObjectStore& objects_;
   PackGroupFinder finder_;
   Redaction redaction_;
-  TreeRedactor trees_;
+  TreeRedactor tree_redactor_;
   PackBuilder pack_;
   std::string pack_group_;  // Pack group of pack_.
   std::vector<std::string> packs_;
@@ -78,7 +78,7 @@ class HistoryRewrite {
   // Rewritten commits by original ID. An individual commit is evicted once it is too old to be the
   // base of a transaction, unless a ref needs it.
   std::unordered_map<ObjectId, RewrittenCommit, ObjectIdHash> rewritten_;
-  std::unordered_set<ObjectId, ObjectIdHash> retained_;
+  std::unordered_set<ObjectId, ObjectIdHash> referenced_commits_;
   std::deque<ObjectId> eviction_order_;
   std::string scratch_, branch_;
 };

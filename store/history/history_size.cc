@@ -65,8 +65,8 @@ HistoryResult<void> HistoryWriter::open_rollups() {
 }
 
 HistoryResult<void> HistoryWriter::enforce_size_limit() {
-  if (options_.max_size == 0 || minute_rollup_->is_behind() || main_moved_) return {};
-  compactor_->set_size_limit(options_.max_size - std::min(options_.max_size, index_->bytes()));
+  if (options_.max_size == 0 || minute_rollup_->is_behind() || has_unpublished_commits_) return {};
+  compactor_->set_size_limit(options_.max_size - std::min(options_.max_size, indexer_->bytes()));
   const auto enforce = [this]() -> HistoryResult<void> {
     if (auto result = minute_rollup_->publish_if_due(); !result) return result;
     if (compactor_->group_bytes({}) >= options_.max_size / kMaxEpochDivisor) {
@@ -83,7 +83,7 @@ HistoryResult<void> HistoryWriter::enforce_size_limit() {
 
 HistoryResult<void> HistoryWriter::end_epoch_before(Seq seq) {
   const Seq records = records_per_epoch(options_.max_size);
-  if (options_.max_size == 0 || seq / records == last_added_ / records) return {};
+  if (options_.max_size == 0 || seq / records == last_added_seq_ / records) return {};
   // A rewrite keeps each commit in the pack group where it found it, so commits must not change
   // groups while it runs. This epoch is merged into the next one.
   if (is_redacting()) return {};
@@ -104,7 +104,7 @@ HistoryResult<void> HistoryWriter::end_epoch() {
   // Do nothing if there are no commits since the last epoch ended.
   if (head_.commit == minute_rollup_->tip().commit) return {};
   // Conflicts recorded after main's last commit also belong to this epoch.
-  const Seq last = last_added_;
+  const Seq last = last_added_seq_;
   const auto existing = files_.read_ref(epoch_ref(last));
   if (!existing) return tl::unexpected(existing.error());
   if (!existing->is_null()) return {};  // No records since the last epoch ended.
@@ -123,7 +123,7 @@ HistoryResult<void> HistoryWriter::start_epoch(Seq epoch) {
   // commits will eventually be deleted.
   window_ = std::make_unique<CommitWindow>(*objects_);
   if (const auto loaded = load_head(tip); !loaded) return tl::unexpected(loaded.error());
-  defer_error(index_->start_at(tip));
+  defer_error(indexer_->start_at(tip));
   return save_last_seq();
 }
 
@@ -164,7 +164,7 @@ HistoryResult<void> HistoryWriter::drop_epoch(Seq epoch) {
   for (const std::string& group : {epoch_pack_group(epoch), copy_pack_group(epoch)}) {
     if (auto result = compactor_->drop_group(group); !result) return result;
   }
-  index_->schedule_scan();
+  indexer_->schedule_scan();
   if (auto result = drop_unused_rollups(); !result) return result;
   const auto removed = compactor_->remove_expired();
   return removed ? HistoryResult<void>{} : tl::unexpected(removed.error());

@@ -20,7 +20,7 @@ HistoryResult<ObjectId> HistoryWriter::import_tree(const Tree& tree, Seq seq,
       build_snapshot(tree, seq, *shadow_, *objects_, options_.cache_bytes, should_omit_values);
   if (!root) return root;
   shadow_ready_ = false;
-  names_->clear();
+  vm_names_->clear();
   if (auto result = shadow_->open(*root); !result) return tl::unexpected(result.error());
   for (std::size_t i = 0; i < domains.size(); ++i) {
     const auto result = shadow_->write_file(domain_file_path(domains[i].domid), domain_files[i]);
@@ -44,8 +44,8 @@ HistoryResult<void> HistoryWriter::recover_aggregate(const Tree& tree, Seq seq,
   if (!root) return tl::unexpected(root.error());
   if (*root == head_.tree) return {};
   add_daemon_commit(
-      *root, last_added_, time_us,
-      make_snapshot_message({.seq = last_added_,
+      *root, last_added_seq_, time_us,
+      make_snapshot_message({.seq = last_added_seq_,
                              .has_commit = true,
                              .time_us = time_us,
                              .reason = "a pending aggregate commit of over-quota guests was lost",
@@ -58,7 +58,7 @@ HistoryResult<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::
                                                 std::string_view reason,
                                                 std::span<const DomainSnapshot> domains) {
   if (fatal_error_) return tl::unexpected(*fatal_error_);
-  if (seq <= last_added_ && !head_.commit.is_null()) return {};
+  if (seq <= last_added_seq_ && !head_.commit.is_null()) return {};
   if (auto ready = prepare_shadow(); !ready) return ready;
   if (auto result = flush_squash(); !result) return result;
   set_boot_id(options_.boot_id);  // The start record of this boot may be among the skipped records.
@@ -84,37 +84,37 @@ void HistoryWriter::add_daemon_commit(const ObjectId& tree, Seq seq, std::int64_
   const ObjectId commit = write_commit(tree, std::span(&parent, 1).first(parents),
                                        format_author(daemon), time_us, message);
   advance_head(commit, tree, seq, time_us);
-  last_added_ = seq;
+  last_added_seq_ = seq;
 }
 
 HistoryResult<void> HistoryWriter::add_reset(const StartRecord& start, Seq from) {
   if (fatal_error_) return tl::unexpected(*fatal_error_);
-  if (start.seq <= last_added_) return {};
+  if (start.seq <= last_added_seq_) return {};
   if (auto result =
           aggregate_.empty() ? flush_squash() : write_aggregate(aggregate_, start.time_us);
       !result)
     return result;
-  const std::string previous = boot_id_;
+  const std::string previous_boot_id = boot_id_;
   set_boot_id(sanitise_name(start.boot_id));
   shadow_ready_ = has_lost_aggregate_ = false;
   aggregate_.clear();
-  names_->clear();
+  vm_names_->clear();
   shadow_->start_empty();
   const auto root = shadow_->flush();
   if (!root) return tl::unexpected(root.error());
-  const std::uint64_t lost = (start.seq - from) % kSeqJump;
+  const std::uint64_t lost_records = (start.seq - from) % kSeqJump;
   std::string_view reason = "host rebooted";
   if (head_.commit.is_null()) {
     reason = "earlier history is unavailable";
-  } else if (previous == boot_id_) {
+  } else if (previous_boot_id == boot_id_) {
     reason = "journal and checkpoints were lost";
   }
   add_daemon_commit(*root, start.seq, start.time_us,
                     make_reset_message({.seq = start.seq,
                                         .time_us = start.time_us,
-                                        .gap_from = lost == 0 ? 0 : from,
+                                        .gap_from = lost_records == 0 ? 0 : from,
                                         .gap_to = start.seq - 1,
-                                        .changes = lost,
+                                        .changes = lost_records,
                                         .reason = reason,
                                         .boot_id = boot_id_}));
   shadow_ready_ = true;

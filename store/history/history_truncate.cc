@@ -81,7 +81,7 @@ HistoryResult<void> HistoryWriter::run_copy_step() {
   if (auto result = files_.write_state(kTruncateStateFile, state); !result) return result;
   if (auto result = files_.write_ref(epoch_ref(truncating_epoch_), end); !result) return result;
   if (auto result = files_.remove_commit_graph(); !result) return result;
-  index_->schedule_scan();
+  indexer_->schedule_scan();
   // The remaining steps are the same as recovery after a crash at this point.
   return finish_truncation();
 }

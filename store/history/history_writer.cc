@@ -24,8 +24,8 @@ constexpr std::size_t kMaxCachedValues = 32768;
 /// Approximate size of a directory that is stored as a delta.
 constexpr std::uint64_t kBytesPerDirectory = 112;
 /// Existing commits to index per published pack and per maintenance step.
-constexpr std::size_t kIndexedPerPack = 100;
-constexpr std::size_t kIndexedPerStep = 4000;
+constexpr std::size_t kCommitsIndexedPerPack = 100;
+constexpr std::size_t kCommitsIndexedPerStep = 4000;
 
 /// Converts a timestamp to Git's format, which is non-negative seconds.
 std::int64_t git_seconds(std::int64_t time_us) noexcept {
@@ -49,7 +49,7 @@ HistoryWriter::~HistoryWriter() = default;
 
 HistoryResult<void> HistoryWriter::prepare_shadow() {
   if (shadow_ready_) return {};
-  names_->clear();
+  vm_names_->clear();
   if (head_.commit.is_null()) {
     shadow_->start_empty();
   } else if (auto result = shadow_->open(head_.tree); !result) {
@@ -64,17 +64,17 @@ HistoryResult<void> HistoryWriter::add(const Record& record) {
       [](const auto& typed_record) { return std::pair(typed_record.seq, typed_record.time_us); },
       record);
   if (fatal_error_) return tl::unexpected(*fatal_error_);
-  if (seq <= last_added_) return {};
+  if (seq <= last_added_seq_) return {};
   if (auto result = end_epoch_before(seq); !result) return result;
   if (const auto result = flush_aggregate(time_us); !result) return tl::unexpected(result.error());
-  if (squash_.empty()) pack_bytes_ = objects_->pack().bytes();
+  if (squash_.empty()) charged_pack_bytes_ = objects_->pack().bytes();
   auto result = add_record(record);
   if (!result) {
     shadow_ready_ = false;  // The record may have been partially applied.
     if (!squash_.empty()) fatal_error_ = result.error();
     return result;
   }
-  last_added_ = seq;
+  last_added_seq_ = seq;
   if (!squash_.empty()) return {};  // The shadow tree has unflushed changes and cannot be trimmed.
   if (shadow_->memory() > options_.cache_bytes / 4 * 5) shadow_->trim(options_.cache_bytes);
   return {};
@@ -127,10 +127,10 @@ void HistoryWriter::advance_head(const ObjectId& commit, const ObjectId& tree, S
                                  std::int64_t time_us, Seq first_seq) {
   head_ = {commit, tree, seq, std::max(git_seconds(time_us), head_.time)};
   window_->push({seq, commit, tree, first_seq == 0 ? seq : first_seq});
-  main_moved_ = true;
-  index_->enqueue(commit);
+  has_unpublished_commits_ = true;
+  indexer_->enqueue(commit);
   queue_for_rollup(commit);
-  if (open_commits_++ == 0) open_since_ = head_.time;
+  if (open_pack_commits_++ == 0) open_pack_start_time_ = head_.time;
   ++stats_.commits;
 }
 
@@ -193,13 +193,14 @@ HistoryResult<std::vector<FormattedChange>> HistoryWriter::apply_all(
     const auto masked = redaction_.mask(change.path, change.value);
     if (!masked) cache_formatted_value(applied->new_value, change.value);
     if (change.kind == ChangeKind::kWrite) {
-      auto old = format_stored_value(change.path, applied->old_value);
-      if (!old) return tl::unexpected(old.error());
+      auto old_value = format_stored_value(change.path, applied->old_value);
+      if (!old_value) return tl::unexpected(old_value.error());
       // An empty value is never hidden, but the value that it replaces must be.
-      if (change.value.empty() && *old != format_value({}) && redaction_.hides(change.path, *old)) {
-        *old = kRedacted;
+      if (change.value.empty() && *old_value != format_value({}) &&
+          redaction_.hides(change.path, *old_value)) {
+        *old_value = kRedacted;
       }
-      entry.value = *std::move(old) + "→";
+      entry.value = *std::move(old_value) + "→";
     }
     entry.value += format_value(masked ? *masked : change.value);
   }
@@ -255,7 +256,7 @@ HistoryResult<void> HistoryWriter::add_commit(const CommitRecord& record) {
   }
   if (auto result = flush_squash(); !result) return result;
   // This must follow flush_squash(), whose commit message may look up VM names.
-  names_->begin_record(record.changes);
+  vm_names_->begin_record(record.changes);
   std::array<ObjectId, 2> parents{head_.commit, ObjectId{}};
   std::size_t parent_count = head_.commit.is_null() ? 0 : 1;
   if (record.kind == CommitKind::kMerge && parent_count == 1) {
@@ -278,7 +279,7 @@ HistoryResult<void> HistoryWriter::add_commit(const CommitRecord& record) {
   parts.changes = *formatted;
   const ObjectId commit = write_commit(*root, std::span(parents).first(parent_count),
                                        format_author(parts), record.time_us, make_message(parts));
-  names_->end_record();
+  vm_names_->end_record();
   advance_head(commit, *root, record.seq, record.time_us);
   const auto result = add_splits(record.seq, record.time_us);
   if (!parts.by_daemon) charge(record.origin.domid);
@@ -287,7 +288,7 @@ HistoryResult<void> HistoryWriter::add_commit(const CommitRecord& record) {
 
 void HistoryWriter::charge(std::span<const DomId> domains, std::span<const std::uint64_t> costs) {
   const std::uint64_t pack_size = objects_->pack().bytes();
-  const std::uint64_t bytes = pack_size - std::exchange(pack_bytes_, pack_size);
+  const std::uint64_t bytes = pack_size - std::exchange(charged_pack_bytes_, pack_size);
   squash_policy_.charge(domains, bytes);
   const double total_cost = std::accumulate(costs.begin(), costs.end(), 0.0);
   for (std::size_t i = 0; i < domains.size(); ++i) {
@@ -306,7 +307,7 @@ HistoryResult<void> HistoryWriter::add_to_squash(const CommitRecord& record,
                                                  bool best_effort) {
   const std::size_t directories = shadow_->changed_directories();
   const std::uint64_t bytes = objects_->pack().bytes();
-  names_->begin_record(record.changes);
+  vm_names_->begin_record(record.changes);
   const auto formatted = apply_all(*shadow_, record.changes, record.seq, best_effort, true);
   if (!formatted) return tl::unexpected(formatted.error());
   // The changed directories are not written until the flush, so estimate their size.
@@ -314,7 +315,7 @@ HistoryResult<void> HistoryWriter::add_to_squash(const CommitRecord& record,
       objects_->pack().bytes() - bytes +
       kBytesPerDirectory * (1 + shadow_->changed_directories() - directories);
   squash_.add(parts, *formatted, cost);
-  names_->end_record();
+  vm_names_->end_record();
   return squash_.count() >= max_records || squash_.is_full() ? flush_squash()
                                                              : HistoryResult<void>{};
 }
@@ -343,7 +344,7 @@ HistoryResult<void> HistoryWriter::flush_squash() {
 }
 
 HistoryResult<void> HistoryWriter::add_splits(Seq seq, std::int64_t time_us) {
-  for (const std::string& path : shadow_->take_splits()) {
+  for (const std::string& path : shadow_->take_pending_splits()) {
     const auto split = shadow_->split(path);
     if (!split) return tl::unexpected(split.error());
     if (!*split) continue;
@@ -360,7 +361,7 @@ HistoryResult<void> HistoryWriter::add_splits(Seq seq, std::int64_t time_us) {
 }
 
 bool HistoryWriter::pack_is_full() const noexcept {
-  return open_commits_ >= kMaxPackCommits || objects_->pack().bytes() >= kMaxPackBytes;
+  return open_pack_commits_ >= kMaxPackCommits || objects_->pack().bytes() >= kMaxPackBytes;
 }
 
 HistoryResult<void> HistoryWriter::publish() {
@@ -375,7 +376,7 @@ HistoryResult<void> HistoryWriter::publish() {
   if (auto result = aggregate_pending ? save_quota_state() : HistoryResult<void>{}; !result)
     return result;
   // Index the new commits while they are still in memory.
-  defer_error(index_->process_queue());
+  defer_error(indexer_->process_queue());
   if (!is_stopping()) {
     if (auto result = update_rollups(kCommitsPerStep); !result) return result;
   }
@@ -384,10 +385,10 @@ HistoryResult<void> HistoryWriter::publish() {
     const auto finished = pack.finish(objects_->hasher());
     if (!finished) return tl::unexpected(finished.error());
     if (auto result = files_.publish_pack(*finished); !result) return result;
-    open_commits_ = 0;
+    open_pack_commits_ = 0;
     stats_.objects += finished->objects;
     stats_.bytes += finished->pack.size + finished->index.size();
-    compactor_->add_pack(*finished, open_since_);
+    compactor_->add_pack(*finished, open_pack_start_time_);
     pack.reset();
     stats_.packs = compactor_->pack_count();
   }
@@ -396,18 +397,18 @@ HistoryResult<void> HistoryWriter::publish() {
   // Save the last sequence number, so that the next start can read it without opening the
   // repository.
   const auto save_position = [this] {
-    return last_added_ > durable_seq_ ? save_last_seq() : HistoryResult<void>{};
+    return last_added_seq_ > durable_seq_ ? save_last_seq() : HistoryResult<void>{};
   };
-  const auto updated = main_moved_
+  const auto updated = has_unpublished_commits_
                            ? files_.write_ref(RepositoryFiles::kMain, head_.commit, save_position)
                            : save_position();
   if (!updated) return updated;
-  main_moved_ = false;
+  has_unpublished_commits_ = false;
   if (auto result = save_quota_state(); !result) return result;
-  durable_seq_ = last_added_;
+  durable_seq_ = last_added_seq_;
   if (is_stopping()) return {};
   if (shadow_ready_) shadow_->trim(options_.cache_bytes);
-  defer_error(index_->publish());
+  defer_error(indexer_->publish());
   if (auto result = is_redacting() ? run_redaction_step() : enforce_size_limit(); !result)
     return result;
   if (fatal_error_) return {};  // A rewrite has completed and includes all published commits.
@@ -416,7 +417,7 @@ HistoryResult<void> HistoryWriter::publish() {
   while (needs_compaction && *needs_compaction && !is_stopping())
     needs_compaction = compactor_->reduce_backlog();
   defer_error(needs_compaction);
-  defer_error(index_->step(kIndexedPerPack));
+  defer_error(indexer_->step(kCommitsIndexedPerPack));
   stats_.packs = compactor_->pack_count();
   return {};
 }
@@ -429,14 +430,14 @@ HistoryResult<bool> HistoryWriter::maintain() {
     return !fatal_error_ ? HistoryResult<bool>(true) : tl::unexpected(*fatal_error_);
   }
   if (const auto result = run_retention_step(); !result || *result) return result;
-  if (const auto result = index_->step(kIndexedPerStep); !result || *result) return result;
+  if (const auto result = indexer_->step(kCommitsIndexedPerStep); !result || *result) return result;
   auto more = compactor_->step();
   stats_.packs = compactor_->pack_count();
   return more;
 }
 
 void HistoryWriter::release_memory() noexcept {
-  index_->release_memory();
+  indexer_->release_memory();
   if (minute_rollup_) minute_rollup_->release_memory();
   objects_->close();
   objects_->pack().shrink();

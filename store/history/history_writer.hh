@@ -267,13 +267,13 @@ class HistoryWriter {
   std::string last_seq_line_;  ///< The line for main's head in the `last-seq` file.
   std::unique_ptr<ObjectStore> objects_;
   std::unique_ptr<ShadowTree> shadow_;
-  std::unique_ptr<VmNames> names_;
+  std::unique_ptr<VmNames> vm_names_;
   const std::function<std::string(DomId)> lookup_vm_name_ = [this](DomId id) {
-    return names_->lookup(id);
+    return vm_names_->lookup(id);
   };
   std::unique_ptr<CommitWindow> window_;
   std::unique_ptr<PackCompactor> compactor_;
-  std::unique_ptr<Indexer> index_;
+  std::unique_ptr<Indexer> indexer_;
   std::unique_ptr<RollupBranch> minute_rollup_;
   // Copies either copying_pin_ or the newest part of truncating_epoch_.
   std::unique_ptr<EpochCopy> copy_;
@@ -293,16 +293,16 @@ class HistoryWriter {
   std::string saved_quota_state_;  // Contents of the `over-quota` file.
   // Size of the open pack before the current record or the open squashed commit. Later bytes have
   // not been charged to a domain yet.
-  std::uint64_t pack_bytes_ = 0;
+  std::uint64_t charged_pack_bytes_ = 0;
   std::int64_t lag_us_ = 0;
   std::optional<HistoryError> fatal_error_;  // A fatal error; only a new writer can continue.
   Head head_;
-  Seq last_added_ = 0;
+  Seq last_added_seq_ = 0;
   Seq durable_seq_ = 0;
-  std::uint64_t open_commits_ = 0;
-  std::int64_t open_since_ = 0;  // Time of the first commit in the open pack, in seconds.
+  std::uint64_t open_pack_commits_ = 0;
+  std::int64_t open_pack_start_time_ = 0;  // Time of the first commit in the open pack, in seconds.
   bool shadow_ready_ = false;
-  bool main_moved_ = false;
+  bool has_unpublished_commits_ = false;
   bool conflicts_loaded_ = false;
   bool conflicts_changed_ = false;
   std::unordered_map<ObjectId, std::string, ObjectIdHash> formatted_values_;

@@ -200,13 +200,13 @@ std::string IndexBuilder::encode() const {
     if (!commits.empty()) sorted.emplace_back(key, commits);
   }
   std::vector<Value> values = values_;
-  std::ranges::stable_sort(values, {}, [this](const Value& value) { return text_of(value); });
+  std::ranges::stable_sort(values, {}, [this](const Value& value) { return key_text(value); });
   std::vector<std::uint32_t> numbers(values.size());
   for (std::size_t i = 0; i < values.size();) {
-    const std::string_view text = text_of(values[i]);
+    const std::string_view text = key_text(values[i]);
     const std::size_t begin = i;
     std::size_t end = i;
-    for (; i < values.size() && text_of(values[i]) == text; ++i) {
+    for (; i < values.size() && key_text(values[i]) == text; ++i) {
       if (end == begin || numbers[end - 1] != values[i].commit) numbers[end++] = values[i].commit;
     }
     sorted.emplace_back(text, std::span(numbers).subspan(begin, end - begin));

@@ -130,7 +130,7 @@ class IndexBuilder {
     std::uint32_t offset = 0, size = 0;  ///< range within value_text_
     std::uint32_t commit = 0;
   };
-  [[nodiscard]] std::string_view text_of(const Value& value) const noexcept {
+  [[nodiscard]] std::string_view key_text(const Value& value) const noexcept {
     return std::string_view(value_text_).substr(value.offset, value.size);
   }
 

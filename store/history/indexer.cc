@@ -33,27 +33,27 @@ ReadObject make_reader(ObjectStore& objects) {
 Indexer::Indexer(RepositoryFiles& files, ObjectStore& objects)
     : files_(files),
       objects_(objects),
-      current_(make_reader(objects)),
-      missing_(make_reader(objects)) {}
+      current_part_(make_reader(objects)),
+      backfill_(make_reader(objects)) {}
 
 tl::unexpected<HistoryError> Indexer::disable(HistoryError error) {
   disabled_ = true;
   queue_.clear();
-  current_.clear();
-  missing_.clear();
+  current_part_.clear();
+  backfill_.clear();
   error.message = "cannot index commits, so queries will be slower: " + error.message;
   return tl::unexpected(std::move(error));
 }
 
 HistoryResult<void> Indexer::start_at(const ObjectId& head) {
   if (disabled_) return {};
-  if (current_.size() > written_size_) {
+  if (current_part_.size() > written_commit_count_) {
     if (const auto result = write_current(); !result) return disable(result.error());
   }
-  current_.clear();
+  current_part_.clear();
   current_parent_ = head;
-  written_ = {};
-  written_size_ = 0;
+  last_written_commit_ = {};
+  written_commit_count_ = 0;
   schedule_scan();
   return {};
 }
@@ -62,27 +62,28 @@ HistoryResult<void> Indexer::process_queue() {
   for (const ObjectId& id : queue_) {
     const auto read = objects_.read(id, ObjectType::kCommit, scratch_);
     if (!read) return disable(read.error());
-    if (const auto added = current_.add(id, scratch_); !added) return disable(added.error());
+    if (const auto added = current_part_.add(id, scratch_); !added) return disable(added.error());
   }
   queue_.clear();
   return {};
 }
 
 HistoryResult<void> Indexer::publish() {
-  if (disabled_ || (current_.size() < written_size_ + kMaxUnindexedCommits && !is_full(current_)))
+  if (disabled_ || (current_part_.size() < written_commit_count_ + kMaxUnindexedCommits &&
+                    !is_full(current_part_)))
     return {};
   if (const auto result = write_current(); !result) return disable(result.error());
-  if (!is_full(current_)) return {};
-  current_.clear();
-  current_parent_ = std::exchange(written_, {});
-  written_size_ = 0;
+  if (!is_full(current_part_)) return {};
+  current_part_.clear();
+  current_parent_ = std::exchange(last_written_commit_, {});
+  written_commit_count_ = 0;
   return {};
 }
 
 HistoryResult<void> Indexer::write_current() {
-  if (auto result = write(current_); !result) return result;
-  const ObjectId previous = std::exchange(written_, current_.newest().id);
-  written_size_ = current_.size();
+  if (auto result = write(current_part_); !result) return result;
+  const ObjectId previous = std::exchange(last_written_commit_, current_part_.newest().id);
+  written_commit_count_ = current_part_.size();
   // The new file contains everything that the previous file did.
   return previous.is_null() ? HistoryResult<void>{} : remove(previous);
 }
@@ -132,7 +133,7 @@ HistoryResult<bool> Indexer::step(std::size_t budget) {
 }
 
 HistoryResult<void> Indexer::start_scan() {
-  if (auto result = write_missing(); !result) return result;  // left over from an interrupted scan
+  if (auto result = write_backfill(); !result) return result;  // left over from an interrupted scan
   const auto epochs = files_.numbered_refs(std::string(kEpochRefPrefix));
   if (!epochs) return tl::unexpected(epochs.error());
   for (const Seq epoch : *epochs) {
@@ -148,7 +149,7 @@ HistoryResult<void> Indexer::start_scan() {
 
 HistoryResult<void> Indexer::scan_next(std::size_t& budget) {
   if (cursor_.is_null()) {
-    if (auto result = write_missing(); !result) return result;
+    if (auto result = write_backfill(); !result) return result;
     if (chain_tips_.empty()) return finish_scan();
     cursor_ = chain_tips_.back();
     chain_tips_.pop_back();
@@ -158,29 +159,29 @@ HistoryResult<void> Indexer::scan_next(std::size_t& budget) {
   if (!part) return tl::unexpected(part.error());
   if (*part == nullptr) {
     budget -= std::min<std::size_t>(budget, 1);
-    return index_missing(cursor_);
+    return backfill_commit(cursor_);
   }
   const bool already_scanned = std::exchange((*part)->scan_id, scan_id_) == scan_id_;
   cursor_ = already_scanned ? ObjectId{} : (*part)->parent;
-  return write_missing();
+  return write_backfill();
 }
 
-HistoryResult<void> Indexer::index_missing(const ObjectId& id) {
+HistoryResult<void> Indexer::backfill_commit(const ObjectId& id) {
   if (auto read = objects_.read(id, ObjectType::kCommit, scratch_); !read) return read;
   // Main continues from this commit after an epoch, so readers expect a part to end here.
   if (number_trailer(scratch_, "Previous-Epoch") != 0) {
-    if (auto result = write_missing(); !result) return result;
+    if (auto result = write_backfill(); !result) return result;
   }
-  const auto added = missing_.add(id, scratch_);
+  const auto added = backfill_.add(id, scratch_);
   if (!added) return tl::unexpected(added.error());
   cursor_ = added->parent;
-  return is_full(missing_) ? write_missing() : HistoryResult<void>{};
+  return is_full(backfill_) ? write_backfill() : HistoryResult<void>{};
 }
 
-HistoryResult<void> Indexer::write_missing() {
-  if (missing_.size() == 0) return {};
-  auto result = write(missing_);
-  missing_.clear();
+HistoryResult<void> Indexer::write_backfill() {
+  if (backfill_.size() == 0) return {};
+  auto result = write(backfill_);
+  backfill_.clear();
   return result;
 }
 
@@ -193,7 +194,8 @@ HistoryResult<void> Indexer::finish_scan() {
   for (const std::string& name : *names) {
     const auto id = ObjectId::from_hex(name);
     const auto part = id ? parts_.find(*id) : parts_.end();
-    if (part != parts_.end() && (part->second.scan_id == scan_id_ || *id == written_)) continue;
+    if (part != parts_.end() && (part->second.scan_id == scan_id_ || *id == last_written_commit_))
+      continue;
     if (id) {
       if (auto result = remove(*id); !result) return result;
     } else if (auto result = files_.remove(std::string(kIndexDirectory) + '/' + name); !result) {

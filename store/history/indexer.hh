@@ -44,7 +44,7 @@ class Indexer {
   [[nodiscard]] HistoryResult<bool> step(std::size_t budget);
   /// Frees unused buffers. Call it when the writer is idle.
   void release_memory() {
-    current_.shrink();
+    current_part_.shrink();
     decltype(queue_)().swap(queue_);
     std::string().swap(scratch_);
   }
@@ -66,8 +66,8 @@ class Indexer {
   // part.
   HistoryResult<void> start_scan();
   HistoryResult<void> scan_next(std::size_t& budget);
-  HistoryResult<void> index_missing(const ObjectId& id);
-  HistoryResult<void> write_missing();
+  HistoryResult<void> backfill_commit(const ObjectId& id);
+  HistoryResult<void> write_backfill();
   HistoryResult<void> finish_scan();
   /// Returns the part whose newest commit is `newest`, or nullptr if it is missing or corrupt. A
   /// corrupt file is deleted. The cost of reading the file is subtracted from `budget`.
@@ -81,17 +81,17 @@ class Indexer {
   bool disabled_ = false;
 
   std::vector<ObjectId> queue_;
-  IndexBuilder current_;
-  ObjectId current_parent_;  // the parent of the oldest commit in current_part_
-  ObjectId written_;         // the newest commit of current_part_ that is on disk, or null
-  std::size_t written_size_ = 0;
+  IndexBuilder current_part_;
+  ObjectId current_parent_;       // the parent of the oldest commit in current_part_
+  ObjectId last_written_commit_;  // the newest commit of current_part_ that is on disk, or null
+  std::size_t written_commit_count_ = 0;
 
   enum class ScanState : std::uint8_t { kIdle, kScheduled, kRunning } state_ = ScanState::kIdle;
   std::uint64_t scan_id_ = 0;         // identifies the current scan
   std::vector<ObjectId> chain_tips_;  // tips of the chains that remain to be scanned
   ObjectId cursor_;                   // the next commit to scan; null at the end of a chain
   /// The part being built for existing commits that the scan found unindexed.
-  IndexBuilder missing_;
+  IndexBuilder backfill_;
 };
 
 }  // namespace vxs::store

@@ -27,7 +27,7 @@ HistoryResult<void> check_layout_version(const std::string& repository, const Ob
                                          const ObjectReader& read) {
   const std::string version = read_version(head, read);
   if (version.empty() || version == kLayoutVersion) return {};
-  return mismatch("unsupported history layout version " + protocol::escaped(version) + " in " +
+  return rejected("unsupported history layout version " + protocol::escaped(version) + " in " +
                   repository + ": expected version " + std::string(kLayoutVersion) +
                   "; read it with git or with the vxs release that matches it, or move it aside "
                   "and restart vxenstored to start a new history");

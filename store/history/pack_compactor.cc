@@ -48,7 +48,7 @@ bool is_sealed(std::string_view pack_group) noexcept {
   return pack_group.starts_with(kEpochGroupPrefix) || pack_group.starts_with(kPinGroupPrefix);
 }
 
-std::size_t tier_of(std::uint64_t bytes) noexcept {
+std::size_t size_tier(std::uint64_t bytes) noexcept {
   return static_cast<std::size_t>(std::ranges::upper_bound(kTierLimits, bytes) -
                                   kTierLimits.begin());
 }
@@ -328,7 +328,7 @@ std::vector<std::string> PackCompactor::pick_compaction() const {
   for (const Pack& pack : packs_) {
     if (is_final(pack)) continue;
     const bool sealed = is_sealed(pack.pack_group);  // merge the whole group into one pack
-    const std::size_t level = sealed ? 0 : tier_of(pack.bytes);
+    const std::size_t level = sealed ? 0 : size_tier(pack.bytes);
     Tier& tier = tiers[{pack.pack_group, level}];
     // Merge as much of a sealed group as there is space for in one pass, so that no pack is copied
     // twice.

@@ -13,7 +13,7 @@ namespace {
 constexpr std::array<std::string_view, 3> kGroupsByRank{kHourRollup, kMinuteRollup,
                                                         kEpochGroupPrefix};
 
-std::size_t rank_of(std::string_view group) noexcept {
+std::size_t group_rank(std::string_view group) noexcept {
   const auto it = std::ranges::find_if(
       kGroupsByRank, [group](std::string_view name) { return group.starts_with(name); });
   const auto rank = static_cast<std::size_t>(it - kGroupsByRank.begin());
@@ -40,7 +40,7 @@ HistoryResult<void> PackGroupFinder::reload() {
       return damaged("cannot open " + index + ": " + git_last_message());
     }
   }
-  std::ranges::stable_sort(groups_, {}, [](const Group& group) { return rank_of(group.name); });
+  std::ranges::stable_sort(groups_, {}, [](const Group& group) { return group_rank(group.name); });
   return {};
 }
 
@@ -55,8 +55,8 @@ HistoryResult<std::optional<std::string>> PackGroupFinder::find(const ObjectId& 
     found = std::ranges::find_if(groups_, has_commit);
   }
   if (found == groups_.end()) return std::optional<std::string>();
-  const auto first = std::ranges::find(groups_, rank_of(found->name),
-                                       [](const Group& group) { return rank_of(group.name); });
+  const auto first = std::ranges::find(groups_, group_rank(found->name),
+                                       [](const Group& group) { return group_rank(group.name); });
   std::rotate(first, found, found + 1);
   return std::optional(first->name);
 }

@@ -34,7 +34,7 @@ PendingAggregate::Nodes::iterator PendingAggregate::nearest(std::string_view pat
 }
 
 bool PendingAggregate::extract_overlapping(std::span<const Change> changes,
-                                           PendingAggregate& touched) {
+                                           PendingAggregate& overlapping) {
   bool discarded = false;
   for (const Change& change : changes) {
     if (nodes_.empty()) break;
@@ -46,13 +46,13 @@ bool PendingAggregate::extract_overlapping(std::span<const Change> changes,
       continue;
     }
     for (auto it = nearest(change.path); it != nodes_.end(); it = nearest(change.path)) {
-      touched.last_us_ = std::max(touched.last_us_, it->second.last_us);
-      touched.records_ += std::max<std::uint64_t>(1, it->second.writes);
-      touched.nodes_.insert(nodes_.extract(it));
+      overlapping.last_us_ = std::max(overlapping.last_us_, it->second.last_us);
+      overlapping.records_ += std::max<std::uint64_t>(1, it->second.writes);
+      overlapping.nodes_.insert(nodes_.extract(it));
     }
   }
-  touched.first_seq_ = first_seq_;
-  touched.last_seq_ = last_seq_;
+  overlapping.first_seq_ = first_seq_;
+  overlapping.last_seq_ = last_seq_;
   if (nodes_.empty()) clear();
   return discarded;
 }
@@ -162,7 +162,7 @@ void PendingAggregate::for_each_guest(
 std::string PendingAggregate::message(Seq after_seq, std::string_view boot_id) const {
   std::vector<FormattedChange> all_changes;
   std::string lines;
-  std::size_t shown = 0;
+  std::size_t listed_count = 0;
   struct Unlisted {
     const Node* last = nullptr;
     std::size_t count = 0;
@@ -171,9 +171,9 @@ std::string PendingAggregate::message(Seq after_seq, std::string_view boot_id) c
   for (const auto& [path, node] : nodes_) {
     all_changes.push_back({.path = path, .value = {}});
     Unlisted& unlisted = guests[node.origin.domid];
-    if (shown < kMaxRequests && lines.size() + path.size() <= kMaxRequestBytes) {
+    if (listed_count < kMaxRequests && lines.size() + path.size() <= kMaxRequestBytes) {
       append_lines(lines, path, node);
-      ++shown;
+      ++listed_count;
       continue;
     }
     if (unlisted.last == nullptr || unlisted.last->seq < node.seq) unlisted.last = &node;

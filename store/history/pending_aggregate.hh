@@ -34,7 +34,7 @@ class PendingAggregate {
   /// object. Returns true if an entry was discarded, in which case the tree may lack a node that
   /// the changes remove.
   [[nodiscard]] bool extract_overlapping(std::span<const Change> changes,
-                                         PendingAggregate& touched);
+                                         PendingAggregate& overlapping);
 
   /// Counts a record of an over-quota guest. Call it even if none of the record's changes is added.
   void count_record(const CommitRecord& record);

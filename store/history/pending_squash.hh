@@ -13,11 +13,11 @@ namespace vxs::store {
 class PendingSquash {
  public:
   /// The squash is full once its record list reaches this size.
-  static constexpr std::size_t kMostBytes = 64U << 10U;
+  static constexpr std::size_t kMaxBytes = 64U << 10U;
 
   [[nodiscard]] bool empty() const noexcept { return count_ == 0; }
   [[nodiscard]] std::size_t count() const noexcept { return count_; }
-  [[nodiscard]] bool is_full() const noexcept { return lines_.size() >= kMostBytes; }
+  [[nodiscard]] bool is_full() const noexcept { return lines_.size() >= kMaxBytes; }
   [[nodiscard]] bool single_domain() const noexcept { return single_domain_; }
   /// The domain and the relative cost of each record, used to charge the history quotas.
   [[nodiscard]] std::span<const DomId> domains() const noexcept { return domains_; }

@@ -54,11 +54,12 @@ std::vector<std::string> crash_pins_by_age(const std::vector<std::string>& names
 
 std::vector<std::string> excess_crash_pins(const std::vector<std::string>& names) {
   std::vector<std::string> excess;
-  std::map<std::string, std::size_t, std::less<>> kept;  // number of retained pins for each VM name
+  std::map<std::string, std::size_t, std::less<>>
+      pins_per_vm;  // number of retained pins for each VM name
   std::ptrdiff_t total = 0;
   const std::vector<std::string> crashes = crash_pins_by_age(names);
   for (const std::string& name : crashes | std::views::reverse) {
-    std::size_t& vm_count = kept[name.substr(0, name.rfind('-'))];
+    std::size_t& vm_count = pins_per_vm[name.substr(0, name.rfind('-'))];
     if (vm_count == kMaxCrashPinsPerVm || total == kMaxPins) {
       excess.push_back(name);
     } else {

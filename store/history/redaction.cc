@@ -60,8 +60,9 @@ std::optional<std::string> Redaction::mask(std::string_view path, std::string_vi
 
 bool Redaction::affects_subtree(std::string_view path) const noexcept {
   if (masks_credentials_) return true;  // `params` may be anywhere
-  return std::any_of(globs_.begin(), globs_.end(),
-                     [path](const auto& glob) { return protocol::path_glob_reaches(glob, path); });
+  return std::any_of(globs_.begin(), globs_.end(), [path](const auto& glob) {
+    return protocol::path_glob_matches_subtree(glob, path);
+  });
 }
 
 }  // namespace vxs::store

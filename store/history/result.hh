@@ -22,8 +22,8 @@ using HistoryResult = tl::expected<T, HistoryError>;
   return tl::unexpected(HistoryError{HistoryError::Kind::kDamaged, 0, std::move(message)});
 }
 /// Returns a kRejected error.
-[[nodiscard]] inline tl::unexpected<HistoryError> mismatch(std::string message) {
-  return tl::unexpected(HistoryError{HistoryError::Kind::kMismatch, 0, std::move(message)});
+[[nodiscard]] inline tl::unexpected<HistoryError> rejected(std::string message) {
+  return tl::unexpected(HistoryError{HistoryError::Kind::kRejected, 0, std::move(message)});
 }
 
 }  // namespace vxs::store

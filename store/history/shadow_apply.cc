@@ -93,7 +93,7 @@ HistoryResult<ChangeInfo> ShadowTree::apply(const Change& change, Seq seq) {
     case ChangeKind::kSetPerms:
       return set_permissions(change);
   }
-  return mismatch(apply_error(change, "unknown change type"));
+  return rejected(apply_error(change, "unknown change type"));
 }
 
 HistoryResult<bool> ShadowTree::exists(std::string_view path) {
@@ -179,17 +179,17 @@ HistoryResult<ShadowDir*> ShadowTree::convert_to_directory(Lookup& found, std::s
 
 HistoryResult<ChangeInfo> ShadowTree::create(const Change& change, Seq seq) {
   if (change.path == "/" || protocol::is_special(change.path)) {
-    return mismatch(apply_error(change, "the root and special nodes cannot be created"));
+    return rejected(apply_error(change, "the root and special nodes cannot be created"));
   }
   ChangeInfo info;
   const std::string_view parent = protocol::parent_path(change.path);
   const auto directory = directory_for_child(parent, seq, info);
   if (!directory) return tl::unexpected(directory.error());
-  if (*directory == nullptr) return mismatch(apply_error(change, "parent node does not exist"));
+  if (*directory == nullptr) return rejected(apply_error(change, "parent node does not exist"));
   const std::string_view name = protocol::base_name(change.path);
   auto found = locate_in(**directory, name);
   if (!found) return tl::unexpected(found.error());
-  if (found->entry) return mismatch(apply_error(change, "node already exists"));
+  if (found->entry) return rejected(apply_error(change, "node already exists"));
   if (found->container == nullptr) found->container = &make_child(**directory, bucket_name(name));
 
   ShadowDir& container = *found->container;
@@ -229,7 +229,7 @@ HistoryResult<ChangeInfo> ShadowTree::write(const Change& change) {
   } else {
     auto found = locate(change.path);
     if (!found) return tl::unexpected(found.error());
-    if (!found->entry) return mismatch(apply_error(change, "node does not exist"));
+    if (!found->entry) return rejected(apply_error(change, "node does not exist"));
     if (found->entry->mode != EntryMode::kDirectory) {
       const StoredValue value = put_value(change.path, change.value, found->entry->id);
       info.old_value = {found->entry->id, found->entry->mode};
@@ -261,11 +261,11 @@ HistoryResult<ChangeInfo> ShadowTree::write(const Change& change) {
 
 HistoryResult<ChangeInfo> ShadowTree::remove(const Change& change) {
   if (change.path == "/" || protocol::is_special(change.path)) {
-    return mismatch(apply_error(change, "the root and special nodes cannot be removed"));
+    return rejected(apply_error(change, "the root and special nodes cannot be removed"));
   }
   auto found = locate(change.path);
   if (!found) return tl::unexpected(found.error());
-  if (!found->entry) return mismatch(apply_error(change, "node does not exist"));
+  if (!found->entry) return rejected(apply_error(change, "node does not exist"));
   ShadowDir& container = *found->container;
   if (found->entry->mode == EntryMode::kDirectory) {
     drop_child(container, found->name);
@@ -309,7 +309,7 @@ HistoryResult<void> ShadowTree::set_special(const Change& change) {
   if (!special) return tl::unexpected(special.error());
   if (*special == nullptr) return damaged("corrupt tree: missing .special directory");
   const auto entry = find_entry((*special)->tree.bytes(), change.path.substr(1));
-  if (!entry) return mismatch(apply_error(change, "unknown special node"));
+  if (!entry) return rejected(apply_error(change, "unknown special node"));
   const std::string text = permissions_text(change.perms) + '\n';
   const ObjectId id = objects_.hasher().hash(ObjectType::kBlob, text);
   objects_.pack().add(id, ObjectType::kBlob, text);
@@ -387,7 +387,7 @@ HistoryResult<ChangeInfo> ShadowTree::set_permissions(const Change& change) {
   } else {
     auto found = locate(change.path);
     if (!found) return tl::unexpected(found.error());
-    if (!found->entry) return mismatch(apply_error(change, "node does not exist"));
+    if (!found->entry) return rejected(apply_error(change, "node does not exist"));
     if (found->entry->mode == EntryMode::kDirectory) {
       const auto subdir = child(*found->container, found->name);
       if (!subdir) return tl::unexpected(subdir.error());

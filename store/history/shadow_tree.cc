@@ -12,7 +12,7 @@ namespace {
 
 // Returns the bucket for a Git name. A hashed name starts with the digits of its bucket, and any
 // other Git name equals the Xenstore name.
-std::string bucket_of(std::string_view git_name) {
+std::string bucket_for_git_name(std::string_view git_name) {
   if (is_hashed_name(git_name)) return "~" + std::string(git_name.substr(2, 2));
   return bucket_name(git_name);
 }
@@ -107,9 +107,9 @@ HistoryResult<void> ShadowTree::load(ShadowDir& dir, const ObjectId& id) {
     return {};
   }
   std::string bytes;
-  PackLocation place;
-  if (const auto read = objects_.read(id, ObjectType::kTree, bytes, &place); !read) return read;
-  dir.tree.load(std::move(bytes), id, place);
+  PackLocation location;
+  if (const auto read = objects_.read(id, ObjectType::kTree, bytes, &location); !read) return read;
+  dir.tree.load(std::move(bytes), id, location);
   const std::string_view text = dir.tree.bytes();
   std::string_view last_name;
   std::size_t offset = 0;
@@ -133,10 +133,10 @@ HistoryResult<void> ShadowTree::load_meta(ShadowDir& dir) {
   if (dir.meta_loaded) return {};
   if (const auto entry = find_entry(dir.tree.bytes(), ".meta")) {
     std::string bytes;
-    PackLocation place;
-    const auto read = objects_.read(entry->id, ObjectType::kBlob, bytes, &place);
+    PackLocation location;
+    const auto read = objects_.read(entry->id, ObjectType::kBlob, bytes, &location);
     if (!read) return read;
-    dir.meta.load(std::move(bytes), entry->id, place);
+    dir.meta.load(std::move(bytes), entry->id, location);
     update_memory_usage(dir);
   }
   dir.meta_loaded = true;
@@ -150,12 +150,12 @@ HistoryResult<ShadowDir*> ShadowTree::child(ShadowDir& dir, std::string_view git
   }
   const auto entry = find_entry(dir.tree.bytes(), git_name);
   if (!entry || entry->mode != EntryMode::kDirectory) return nullptr;
-  auto fresh = std::make_unique<ShadowDir>(std::string(git_name), &dir);
-  if (const auto loaded = load(*fresh, entry->id); !loaded) {
-    memory_ -= fresh->accounted_bytes;
+  auto subdir = std::make_unique<ShadowDir>(std::string(git_name), &dir);
+  if (const auto loaded = load(*subdir, entry->id); !loaded) {
+    memory_ -= subdir->accounted_bytes;
     return tl::unexpected(loaded.error());
   }
-  ShadowDir& added = dir.add_child(std::move(fresh));
+  ShadowDir& added = dir.add_child(std::move(subdir));
   update_memory_usage(dir);
   return &added;
 }
@@ -208,9 +208,9 @@ HistoryResult<ShadowDir*> ShadowTree::find_directory(std::string_view path) {
       if (!bucket || *bucket == nullptr) return bucket;
       dir = *bucket;
     }
-    std::string_view stored = name;
-    if (name.size() > kMaxPlainName) stored = long_name = git_name(name);
-    const auto subdir = child(*dir, stored);
+    std::string_view stored_name = name;
+    if (name.size() > kMaxPlainName) stored_name = long_name = git_name(name);
+    const auto subdir = child(*dir, stored_name);
     if (!subdir || *subdir == nullptr) return subdir;
     cursor_ = *subdir;
     cursor_path_ += '/';
@@ -270,7 +270,7 @@ HistoryResult<ObjectId> ShadowTree::flush() {
   return root_->tree.id();
 }
 
-std::vector<std::string> ShadowTree::take_splits() { return std::exchange(splits_, {}); }
+std::vector<std::string> ShadowTree::take_pending_splits() { return std::exchange(splits_, {}); }
 
 HistoryResult<bool> ShadowTree::split(std::string_view path) {
   assert(dirty_.empty());
@@ -296,7 +296,7 @@ HistoryResult<bool> ShadowTree::split(std::string_view path) {
       append_entry(dot_entries, entry->mode, entry->name, entry->id);
       continue;
     }
-    Bucket& bucket = buckets[bucket_of(entry->name)];
+    Bucket& bucket = buckets[bucket_for_git_name(entry->name)];
     append_entry(bucket.tree, entry->mode, entry->name, entry->id);
     ++bucket.count;
   }
@@ -305,7 +305,7 @@ HistoryResult<bool> ShadowTree::split(std::string_view path) {
   while (const auto line = meta_line_at(old_meta, offset)) {
     offset += line->size;
     if (line->name != ".") {
-      buckets[bucket_of(line->name)].meta += old_meta.substr(line->offset, line->size);
+      buckets[bucket_for_git_name(line->name)].meta += old_meta.substr(line->offset, line->size);
       continue;
     }
     append_meta_line(dir_meta, {.name = ".",

@@ -77,7 +77,7 @@ class ShadowTree {
 
   /// Returns the Xenstore paths of the directories that have grown beyond kMaxFlatChildren since
   /// the last call.
-  [[nodiscard]] std::vector<std::string> take_splits();
+  [[nodiscard]] std::vector<std::string> take_pending_splits();
   /// Splits a directory into buckets. Returns false if that is no longer necessary. REQUIRES: no
   /// changes since flush().
   [[nodiscard]] HistoryResult<bool> split(std::string_view path);

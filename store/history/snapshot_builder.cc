@@ -90,7 +90,7 @@ class SnapshotBuilder {
     return last = {seq_, next_number_++};
   }
 
-  static std::string permissions_of(const Node& node) {
+  static std::string format_node_permissions(const Node& node) {
     return format_permissions(node.perms()->entries());
   }
 
@@ -116,7 +116,7 @@ class SnapshotBuilder {
     append_meta_line(
         meta, {.name = ".",
                .created = key,
-               .permissions = permissions_of(node),
+               .permissions = format_node_permissions(node),
                .with_layout = path == "/",
                .fanned_out = dir.is_fanned_out,
                .full_name = node.name().size() > kMaxPlainName ? node.name() : std::string_view{}});
@@ -199,16 +199,16 @@ class SnapshotBuilder {
       return {};
     }
     const StoredValue value = put_value(path, node, *old_node);
-    const std::string stored = git_name(name);
-    insert_entry(container.tree, value.mode, stored, value.id);
+    const std::string stored_name = git_name(name);
+    insert_entry(container.tree, value.mode, stored_name, value.id);
     ++container.child_count;
     std::string line;
-    append_meta_line(line, {.name = stored,
+    append_meta_line(line, {.name = stored_name,
                             .created = key,
-                            .permissions = permissions_of(node),
+                            .permissions = format_node_permissions(node),
                             .with_layout = false,
                             .fanned_out = false,
-                            .full_name = stored == name ? std::string_view{} : name});
+                            .full_name = stored_name == name ? std::string_view{} : name});
     container.meta.replace(container.meta.bytes().size(), 0, line);
     return {};
   }
@@ -218,8 +218,8 @@ class SnapshotBuilder {
     for (const std::string_view name : {"@introduceDomain", "@releaseDomain"}) {
       const Node* node = tree.find(name);
       if (node == nullptr)
-        return mismatch("cannot write snapshot: missing special node " + std::string(name));
-      const std::string text = permissions_of(*node) + '\n';
+        return rejected("cannot write snapshot: missing special node " + std::string(name));
+      const std::string text = format_node_permissions(*node) + '\n';
       const ObjectId id = objects_.hasher().hash(ObjectType::kBlob, text);
       objects_.pack().add(id, ObjectType::kBlob, text);
       insert_entry(special.tree, EntryMode::kFile, name.substr(1), id);

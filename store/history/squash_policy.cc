@@ -13,13 +13,13 @@ constexpr std::uint64_t kMinCommitsToAttributeLag = 64;
 unsigned limit_for_lag(std::int64_t lag_us) noexcept {
   if (lag_us <= SquashPolicy::kLagThresholdUs) return 1;
   if (lag_us <= 4 * SquashPolicy::kLagThresholdUs) return 4;
-  return lag_us <= 16 * SquashPolicy::kLagThresholdUs ? 16 : SquashPolicy::kMaxSquashed;
+  return lag_us <= 16 * SquashPolicy::kLagThresholdUs ? 16 : SquashPolicy::kMaxSquashedRecords;
 }
 
 unsigned limit_for_budget(std::int64_t balance, std::int64_t capacity) noexcept {
   if (balance > 0) return 1;
   if (balance > -capacity / 4) return 4;
-  return balance > -capacity / 2 ? 16 : SquashPolicy::kMaxSquashed;
+  return balance > -capacity / 2 ? 16 : SquashPolicy::kMaxSquashedRecords;
 }
 
 }  // namespace

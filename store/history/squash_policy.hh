@@ -17,7 +17,7 @@ class SquashPolicy {
  public:
   /// The lag above which records are squashed.
   static constexpr std::int64_t kLagThresholdUs = 500'000;
-  static constexpr unsigned kMaxSquashed = 64;
+  static constexpr unsigned kMaxSquashedRecords = 64;
   static constexpr std::uint64_t kBytesPerCommit = 4096;
 
   /// `per_second` is the commit rate allowed for each domain; 0 disables squashing.

@@ -34,7 +34,7 @@ std::string subject_path(std::string_view path, const MessageParts& parts) {
 }
 
 /// Returns " on web2 (dom3)", or "" if that VM is the actor and so already starts the subject.
-std::string on_vm(const MessageParts& parts, DomId domid) {
+std::string format_on_vm(const MessageParts& parts, DomId domid) {
   const bool is_actor =
       !parts.by_daemon && parts.origin.command.empty() && parts.origin.domid == domid;
   return is_actor ? std::string() : " on " + vm_label(parts, domid);
@@ -52,7 +52,7 @@ std::string describe_device_state(const MessageParts& parts, const ChangeDescrip
     if (state.empty()) return {};
     text.append(description.is_frontend ? " frontend to " : " backend to ").append(state);
   }
-  return text + on_vm(parts, *description.domid);
+  return text + format_on_vm(parts, *description.domid);
 }
 
 /// Returns text such as "add vif0 to web2 (dom3)".
@@ -127,7 +127,7 @@ std::string describe_directory(const MessageParts& parts, std::string_view direc
   const XenPath path = parse_xen_path(directory);
   if (!path.domid) return format_under(directory);
   const std::string vm = vm_label(parts, *path.domid);
-  const std::string owner = follows_actor ? on_vm(parts, *path.domid) : " on " + vm;
+  const std::string owner = follows_actor ? format_on_vm(parts, *path.domid) : " on " + vm;
   if (path.side == XenPath::Side::kFrontend || path.side == XenPath::Side::kBackend) {
     return " of " + escaped_device_name(path.device_class, path.device) +
            (path.side == XenPath::Side::kFrontend ? " frontend" : " backend") + owner;
@@ -182,7 +182,7 @@ std::string format_seq_range(Seq first, Seq last) {
   return '#' + std::to_string(first) + "..#" + std::to_string(last);
 }
 
-std::string actor_of(const MessageParts& parts) {
+std::string format_actor(const MessageParts& parts) {
   if (parts.by_daemon) return "daemon";
   const Origin& origin = parts.origin;
   if (origin.command.empty()) return vm_label(parts, origin.domid);
@@ -243,7 +243,7 @@ std::string summarise_nodes(const MessageParts& parts, bool follows_actor) {
 }
 
 std::string make_subject(const MessageParts& parts) {
-  std::string subject = actor_of(parts) + ": " + describe_action(parts);
+  std::string subject = format_actor(parts) + ": " + describe_action(parts);
   if (parts.kind != MessageKind::kMerge && parts.kind != MessageKind::kConflict) return subject;
   return (parts.kind == MessageKind::kMerge ? "merge transaction " : "conflict in transaction ") +
          std::to_string(parts.tx_id) + ": " + subject;

@@ -29,7 +29,7 @@ inline constexpr std::string_view kEllipsis = "…";
 
 /// Returns the escaped name of the actor that made a change: the client's command, the script that
 /// called xenstore-write, a guest's label, "dom0" if nothing more is known, or "daemon".
-[[nodiscard]] std::string actor_of(const MessageParts& parts);
+[[nodiscard]] std::string format_actor(const MessageParts& parts);
 
 /// Returns the subject of a single record in the form "ACTOR: VERB OBJECT", for example
 /// "xl: add vif0 to web2 (dom3)" or "xl: write /tool/x 1→2". Merges and failed transactions have

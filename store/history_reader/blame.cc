@@ -33,7 +33,7 @@ class Blamer {
       if (!value) return tl::make_unexpected(value.error());
       auto meta = tree.meta(node);
       if (!meta) return tl::make_unexpected(meta.error());
-      pending_.emplace(path, Pending{nodes_.size()});
+      pending_.emplace(path, PendingNode{nodes_.size()});
       nodes_.push_back({path, *std::move(value), std::move(meta->perms), {}, {}});
       auto children = tree.children_in_order(node);
       if (!children) return tl::make_unexpected(children.error());
@@ -59,9 +59,9 @@ class Blamer {
   std::vector<BlamedNode> take_nodes() { return std::move(nodes_); }
 
  private:
-  struct Pending {
+  struct PendingNode {
     std::size_t index = 0;
-    bool value = true, perms = true;  // True while not yet attributed.
+    bool needs_value = true, needs_perms = true;  // True while not yet attributed.
   };
 
   /// Returns true if a commit with this key may have changed a pending node.
@@ -75,10 +75,10 @@ class Blamer {
       const auto first = pending_.lower_bound(below);
       return first != pending_.end() && first->first.starts_with(below);
     }
-    const bool is_creation = key.kind == CommitKey::Kind::kCreated;
-    if (!is_creation && key.kind != CommitKey::Kind::kWritten) return false;
+    const bool is_creation = key.kind == CommitKey::Kind::kNodeCreated;
+    if (!is_creation && key.kind != CommitKey::Kind::kNodeWritten) return false;
     const auto node = pending_.find(key.text);
-    return node != pending_.end() && (is_creation || node->second.value);
+    return node != pending_.end() && (is_creation || node->second.needs_value);
   }
 
   ReadResult<void> visit_commit(const CommitHead& head) {
@@ -103,19 +103,19 @@ class Blamer {
                  const ObjectId& merge) {
     const auto found = pending_.find(change.path);
     if (found == pending_.end()) return;
-    Pending& pending = found->second;
-    if (pending.value && (change.created || change.value_changed())) {
+    PendingNode& pending = found->second;
+    if (pending.needs_value && (change.created || change.value_changed())) {
       const std::string value = format_value(nodes_[pending.index].value);
       nodes_[pending.index].value_change = {find_last_change(records, change.path, "write", &value),
                                             merge};
-      pending.value = false;
+      pending.needs_value = false;
     }
-    if (pending.perms && (change.created || change.perms_changed())) {
+    if (pending.needs_perms && (change.created || change.perms_changed())) {
       nodes_[pending.index].perms_change = {
           find_last_change(records, change.path, "perms", nullptr), merge};
-      pending.perms = false;
+      pending.needs_perms = false;
     }
-    if (!pending.value && !pending.perms) pending_.erase(found);
+    if (!pending.needs_value && !pending.needs_perms) pending_.erase(found);
   }
 
   /// Returns the newest of `records` that created the node or applied `op` to it. A record's
@@ -127,7 +127,7 @@ class Blamer {
                                                const std::string* value) {
     const HistoryCommit* truncated = nullptr;
     for (const HistoryCommit& record : records) {
-      const CommitRequests listed = requests_of(record);
+      const CommitRequests listed = parse_requests(record);
       const auto last = std::ranges::find_if(
           listed.requests.rbegin(), listed.requests.rend(),
           [&](const auto& r) { return r.path == path && (r.op == "create" || r.op == op); });
@@ -146,7 +146,7 @@ class Blamer {
   const Repository& repository_;
   std::string path_;
   std::vector<BlamedNode> nodes_;
-  std::map<std::string, Pending, std::less<>> pending_;
+  std::map<std::string, PendingNode, std::less<>> pending_;
 };
 
 }  // namespace

@@ -65,12 +65,12 @@ class Checker {
     }
   }
 
-  static Seq position(const HistoryCommit& commit) {
+  static Seq seq_or_after_seq(const HistoryCommit& commit) {
     return commit.number("Seq").value_or(commit.number("After-Seq").value_or(0));
   }
 
   void check_commit(const HistoryCommit& commit) {
-    if (position(commit) == 0) {
+    if (seq_or_after_seq(commit) == 0) {
       add_finding(fmt::format("commit {} has no sequence number", commit.id.hex()),
                   kModifiedAdvice);
     }
@@ -82,11 +82,12 @@ class Checker {
 
   void check_order(const HistoryCommit& parent, const HistoryCommit& child) {
     const bool is_after_seq = !child.number("Seq");
-    if (position(parent) > position(child) ||
-        (!is_after_seq && position(parent) == position(child))) {
-      add_finding(fmt::format("commit {} (#{}) is out of order with its parent {} (#{})",
-                              child.id.hex(), position(child), parent.id.hex(), position(parent)),
-                  kModifiedAdvice);
+    if (seq_or_after_seq(parent) > seq_or_after_seq(child) ||
+        (!is_after_seq && seq_or_after_seq(parent) == seq_or_after_seq(child))) {
+      add_finding(
+          fmt::format("commit {} (#{}) is out of order with its parent {} (#{})", child.id.hex(),
+                      seq_or_after_seq(child), parent.id.hex(), seq_or_after_seq(parent)),
+          kModifiedAdvice);
     }
     if (parent.committer_time > child.committer_time) {
       add_finding(

@@ -78,7 +78,7 @@ void split_message(std::string_view message, HistoryCommit& commit) {
 }
 
 /// Returns the `Time:` trailer, or the author time if the trailer is missing.
-std::int64_t time_of(const ParsedCommit& commit) {
+std::int64_t commit_time_us(const ParsedCommit& commit) {
   return parse_utc_time(text_trailer(commit.message, "Time"))
       .value_or(commit.author_time * kSecondUs);
 }
@@ -111,7 +111,7 @@ ReadResult<HistoryCommit> parse_commit(const ObjectId& id, std::string_view byte
   commit.id = id;
   commit.tree = parsed->tree;
   commit.parents = std::move(parsed->parents);
-  commit.time_us = time_of(*parsed);
+  commit.time_us = commit_time_us(*parsed);
   commit.committer_time = parsed->committer_time;
   split_message(parsed->message, commit);
   return commit;
@@ -126,7 +126,7 @@ ReadResult<CommitHead> parse_commit_head(const ObjectId& id, std::string_view by
   head.tree = parsed->tree;
   if (!parsed->parents.empty()) head.first_parent = parsed->parents[0];
   if (parsed->parents.size() > 1) head.second_parent = parsed->parents[1];
-  head.time_us = time_of(*parsed);
+  head.time_us = commit_time_us(*parsed);
   head.committer_time = parsed->committer_time;
   head.seq = newest_seq_trailer(message);
   head.first_seq = first_seq_trailer(message, head.seq);

@@ -178,7 +178,7 @@ class CommitSelector {
       while (aggregates_.empty() && is_past_end(first_)) ++first_;
     }
     if (query.key_filters.empty() && !query.index_visitor) return;
-    found_ = part.find([&](const CommitKey& key) {
+    key_search_ = part.find([&](const CommitKey& key) {
       if (query.index_visitor && key.kind != CommitKey::Kind::kValue) return true;
       return std::ranges::any_of(query.key_filters,
                                  [&](const KeyPredicate& accepts) { return accepts(key); });
@@ -188,13 +188,13 @@ class CommitSelector {
   /// Calls `read(id)` for each selected commit. Stops and returns false as soon as `read` does.
   template <typename Read>
   bool for_each(const CommitIdLookup& id_of, Read&& read) {
-    if (!found_) {
+    if (!key_search_) {
       for (std::size_t i = first_; i < part_.size(); ++i) {
         if (!is_past_end(i) && !read(id_of(i))) return false;
       }
       return true;
     }
-    const auto& matches = found_->matches;
+    const auto& matches = key_search_->matches;
     for (auto it = matches.begin(); it != matches.end();) {
       const std::size_t commit = it->commit;
       const auto begin = it;
@@ -203,7 +203,7 @@ class CommitSelector {
       const bool is_selected =
           std::ranges::all_of(query_.key_filters, [&](const KeyPredicate& filter) {
             return std::any_of(begin, it,
-                               [&](const auto& match) { return filter(found_->key(match)); });
+                               [&](const auto& match) { return filter(key_search_->key(match)); });
           });
       if (!is_selected || try_index_visitor(commit, id_of, {begin, it})) continue;
       if (!read(id_of(commit))) return false;
@@ -221,7 +221,7 @@ class CommitSelector {
                              time_us <= query_.until_us.value_or(time_us);
     if (!is_in_range || seq != stamps_[commit + 1].seq + 1) return false;
     keys_.clear();
-    for (const auto& match : matches) keys_.push_back(found_->key(match));
+    for (const auto& match : matches) keys_.push_back(key_search_->key(match));
     return query_.index_visitor({id_of(commit), time_us, keys_});
   }
 
@@ -241,7 +241,7 @@ class CommitSelector {
   const IndexPart& part_;
   const ChainQuery& query_;
   std::size_t first_;
-  std::optional<IndexPart::SearchResult> found_;  // Key matches; nullopt selects all commits.
+  std::optional<IndexPart::SearchResult> key_search_;  // Key matches; nullopt selects all commits.
   std::vector<IndexPart::Stamp> stamps_;  // Loaded only for an upper bound or an index visitor.
   std::unordered_set<std::size_t> aggregates_;
   std::vector<CommitKey> keys_;  // Scratch buffer for try_index_visitor().

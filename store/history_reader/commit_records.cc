@@ -47,14 +47,14 @@ HistoryCommit parse_record(const HistoryCommit& enclosing, const RecordRange& ra
 }
 
 /// Builds the subject that the record would have had as a separate commit, but without VM names.
-std::string subject_of(const HistoryCommit& record) {
+std::string record_subject(const HistoryCommit& record) {
   if (const std::string_view event = record.trailer("Domain-Event"); !event.empty()) {
     return "dom" + std::string(record.trailer("Domain")) + ": " + std::string(event);
   }
   const CommitView view(record);
   // This record holds only the "… and N more" line of an aggregate commit.
   if (view.parts().changes.empty() && !view.complete()) {
-    return actor_of(view.parts()) + ": " + std::string(record.trailer("Request"));
+    return format_actor(view.parts()) + ": " + std::string(record.trailer("Request"));
   }
   const std::string repeat_suffix =
       view.repeat_count() > 1 ? " ×" + std::to_string(view.repeat_count()) : "";
@@ -76,7 +76,7 @@ std::vector<HistoryCommit> expand_records(const HistoryCommit& commit) {
     }
   }
   if (records.empty()) return {commit};
-  for (HistoryCommit& record : records) record.subject = subject_of(record);
+  for (HistoryCommit& record : records) record.subject = record_subject(record);
   std::ranges::stable_sort(records, std::ranges::greater{}, &HistoryCommit::seq);
   return records;
 }
@@ -90,7 +90,7 @@ std::optional<HistoryCommit> find_record(const HistoryCommit& commit, Seq seq) {
 
 bool may_touch(const HistoryCommit& commit, std::string_view path) {
   if (path == "/" || path.empty()) return true;
-  const CommitRequests requests = requests_of(commit);
+  const CommitRequests requests = parse_requests(commit);
   if (!requests.complete) return true;
   const auto is_below = [](std::string_view inner, std::string_view outer) {
     return inner.starts_with(outer) && inner.size() > outer.size() && inner[outer.size()] == '/';

@@ -50,7 +50,7 @@ class TreeLoader {
   ReadResult<void> load_node(const std::string& path, const HistoryNode& node) {
     const auto meta = view_.meta(node);
     if (!meta) return tl::make_unexpected(meta.error());
-    const std::string value = value_of(path, node, meta->created.seq);
+    const std::string value = load_value(path, node, meta->created.seq);
     const PermRef perms = perms_.intern(meta->perms);
     const bool already_exists = path == "/" || node.kind == HistoryNode::Kind::kSpecial;
     const bool loaded = already_exists ? (path != "/" || apply(ChangeKind::kWrite, path, value)) &&
@@ -74,7 +74,7 @@ class TreeLoader {
     return tree_.apply({.kind = kind, .path = path, .value = value, .perms = perms}, seq_);
   }
 
-  std::string value_of(const std::string& path, const HistoryNode& node, Seq created) {
+  std::string load_value(const std::string& path, const HistoryNode& node, Seq created) {
     bool is_omitted = false;
     auto value = view_.value(node, &is_omitted);
     if (value && !is_omitted) return *std::move(value);

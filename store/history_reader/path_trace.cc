@@ -22,13 +22,15 @@ void append_name(std::string& path, std::string_view name) {
 }
 
 /// Completes the Git path of a missing node by appending the components from index `from` onwards.
-void append_missing(const TracedPath& path, std::size_t from, bool fanned, std::string& git_path) {
+void append_missing(const TracedPath& path, std::size_t from, bool parent_has_buckets,
+                    std::string& git_path) {
   std::string parent_path;
   for (std::size_t i = 0; i < path.components().size(); ++i) {
     const TracedPath::Component& component = path.components()[i];
     if (i >= from) {
-      const bool in_buckets =
-          i == from ? fanned : is_always_fanned_out(parent_path.empty() ? "/" : parent_path);
+      const bool in_buckets = i == from
+                                  ? parent_has_buckets
+                                  : is_always_fanned_out(parent_path.empty() ? "/" : parent_path);
       if (in_buckets) append_name(git_path, component.bucket);
       append_name(git_path, component.git_name);
     }
@@ -110,8 +112,8 @@ ReadResult<PathTrace> trace_path(const Repository& repository, const TracedPath&
       step = {bucket->id, step.component, true};
       continue;
     }
-    const bool fanned = !step.in_bucket && is_fanned_out(repository, *tree);
-    append_missing(path, step.component, fanned, trace.git_path);
+    const bool parent_has_buckets = !step.in_bucket && is_fanned_out(repository, *tree);
+    append_missing(path, step.component, parent_has_buckets, trace.git_path);
     return trace;
   }
 }

@@ -22,13 +22,14 @@ bool parse_or_unknown(std::string_view text, std::optional<Number>& value) {
   return parse_exact(text, value.emplace());
 }
 
-ChangeKind kind_of(std::string_view op) noexcept {
+ChangeKind parse_change_kind(std::string_view op) noexcept {
   if (op.starts_with("create")) return ChangeKind::kCreate;
   if (op == "write") return ChangeKind::kWrite;
   return op == "rm" ? ChangeKind::kRemove : ChangeKind::kSetPerms;
 }
 
-std::string summarize(const HistoryCommit& commit, const std::vector<CommitRequest>& requests) {
+std::string classify_commit(const HistoryCommit& commit,
+                            const std::vector<CommitRequest>& requests) {
   if (!commit.trailer("Split").empty()) return "split";
   if (!commit.trailer("Gap").empty()) return "gap";
   if (const std::string_view event = commit.trailer("Domain-Event"); !event.empty()) {
@@ -51,7 +52,7 @@ std::string_view take_word(std::string_view& rest) {
   return word;
 }
 
-CommitRequests requests_of(const HistoryCommit& commit) {
+CommitRequests parse_requests(const HistoryCommit& commit) {
   CommitRequests result;
   for (const auto& [key, value] : commit.trailers) {
     if (key != "Request") continue;
@@ -76,12 +77,12 @@ CommitRequests requests_of(const HistoryCommit& commit) {
       result.complete = false;  // The "… and 12 more" line.
     }
   }
-  result.summary = summarize(commit, result.requests);
+  result.category = classify_commit(commit, result.requests);
   return result;
 }
 
 CommitView::CommitView(const HistoryCommit& commit) {
-  const std::string escaped_command = connection_of(commit).command;
+  const std::string escaped_command = parse_connection_trailer(commit).command;
   command_ = protocol::unescape(escaped_command).value_or(escaped_command);
   for (const auto& [key, value] : commit.trailers) {
     if (key != "Request") continue;
@@ -92,7 +93,7 @@ CommitView::CommitView(const HistoryCommit& commit) {
     complete_ = path.starts_with('/') || path.starts_with('@');
     if (!complete_) break;  // The "… and 12 more" line.
     FormattedChange& change = changes_.emplace_back();
-    change.kind = kind_of(op);
+    change.kind = parse_change_kind(op);
     change.implicit = op.ends_with('+');
     change.path = path;
     change.value = rest;
@@ -122,7 +123,7 @@ std::optional<ConflictCause> conflict_cause(const HistoryCommit& commit) {
   return cause;
 }
 
-CommitConnection connection_of(const HistoryCommit& commit) {
+CommitConnection parse_connection_trailer(const HistoryCommit& commit) {
   CommitConnection connection;
   std::string_view rest = commit.trailer("Connection");
   std::uint64_t id = 0;

@@ -30,9 +30,9 @@ struct CommitRequests {
   /// - "split", "snapshot" or "gap" for a bookkeeping commit;
   /// - "introduced", "shutdown", "resumed", "uuid-changed" or "released" for a domain event;
   /// - "" if none of these applies.
-  std::string summary;
+  std::string category;
 };
-[[nodiscard]] CommitRequests requests_of(const HistoryCommit& commit);
+[[nodiscard]] CommitRequests parse_requests(const HistoryCommit& commit);
 
 /// Converts a parsed commit back into the MessageParts that the history writer uses, so that
 /// readers can reuse the writer's code to describe the commit.
@@ -76,7 +76,7 @@ struct CommitConnection {
   /// commit has the trailer, or if no record does.
   Seq first_seq = 0;
 };
-[[nodiscard]] CommitConnection connection_of(const HistoryCommit& commit);
+[[nodiscard]] CommitConnection parse_connection_trailer(const HistoryCommit& commit);
 
 /// Removes the first word and the following space from `rest`, and returns the word.
 [[nodiscard]] std::string_view take_word(std::string_view& rest);

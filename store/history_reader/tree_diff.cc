@@ -16,7 +16,7 @@ struct NodePair {
 };
 
 /// Maps each child name to its old and new node while two directories are compared.
-using Sides = std::map<std::string, std::pair<MaybeNode, MaybeNode>, std::less<>>;
+using ChildPairs = std::map<std::string, std::pair<MaybeNode, MaybeNode>, std::less<>>;
 
 class Differ {
  public:
@@ -95,19 +95,19 @@ class Differ {
     const auto is_same = only_children_differ(pair);
     if (!is_same) return tl::make_unexpected(is_same.error());
     if (*is_same) return change;
-    CreationKey old_order;
-    CreationKey new_order;
+    CreationKey old_creation_key;
+    CreationKey new_creation_key;
     if (pair.from) {
-      const auto order = read_side(from_, *pair.from, change.old_value, change.old_perms);
-      if (!order) return tl::make_unexpected(order.error());
-      old_order = *order;
+      const auto creation_key = read_side(from_, *pair.from, change.old_value, change.old_perms);
+      if (!creation_key) return tl::make_unexpected(creation_key.error());
+      old_creation_key = *creation_key;
     }
     if (pair.to) {
-      const auto order = read_side(to_, *pair.to, change.new_value, change.new_perms);
-      if (!order) return tl::make_unexpected(order.error());
-      new_order = *order;
+      const auto creation_key = read_side(to_, *pair.to, change.new_value, change.new_perms);
+      if (!creation_key) return tl::make_unexpected(creation_key.error());
+      new_creation_key = *creation_key;
     }
-    const bool recreated = pair.from && pair.to && old_order != new_order;
+    const bool recreated = pair.from && pair.to && old_creation_key != new_creation_key;
     change.created = !pair.from || recreated;
     change.removed = !pair.to || recreated;
     change.parent_removed = pair.parent_removed;
@@ -119,7 +119,7 @@ class Differ {
   static ReadResult<void> add_side(const Repository& repository,
                                    const std::vector<ChildContainer>& containers,
                                    const std::vector<ChildContainer>& others, bool is_from,
-                                   Sides& sides) {
+                                   ChildPairs& child_pairs) {
     for (const ChildContainer& container : containers) {
       const auto other = std::ranges::find(others, container.bucket, &ChildContainer::bucket);
       const ObjectId other_tree = other == others.end() ? ObjectId{} : other->tree;
@@ -128,7 +128,7 @@ class Differ {
       const auto done = append_children(repository, container.tree, children, other_tree);
       if (!done) return done;
       for (HistoryChild& child : children) {
-        auto& side = sides[std::move(child.name)];
+        auto& side = child_pairs[std::move(child.name)];
         (is_from ? side.first : side.second) = std::move(child.node);
       }
     }
@@ -146,12 +146,12 @@ class Differ {
     if (!from) return tl::make_unexpected(from.error());
     const auto to = containers(to_.repository(), pair.to);
     if (!to) return tl::make_unexpected(to.error());
-    Sides sides;
-    if (auto done = add_side(from_.repository(), *from, *to, true, sides); !done) return done;
-    if (auto done = add_side(to_.repository(), *to, *from, false, sides); !done) return done;
+    ChildPairs child_pairs;
+    if (auto done = add_side(from_.repository(), *from, *to, true, child_pairs); !done) return done;
+    if (auto done = add_side(to_.repository(), *to, *from, false, child_pairs); !done) return done;
     const std::string prefix = pair.path == "/" ? "/" : pair.path + "/";
     // Push in reverse, so that the children are popped in name order.
-    for (auto side = sides.rbegin(); side != sides.rend(); ++side) {
+    for (auto side = child_pairs.rbegin(); side != child_pairs.rend(); ++side) {
       auto& [from_node, to_node] = side->second;
       if (from_node == to_node) continue;
       stack_.push_back({prefix + side->first, std::move(from_node), std::move(to_node), !pair.to});

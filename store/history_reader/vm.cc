@@ -119,9 +119,9 @@ ReadResult<void> walk_records(const Repository& repository, const ObjectId& newe
 
 /// Returns the domids to which `commit` gave the requested name, or a name that is identical after
 /// truncation.
-std::vector<DomId> named_by(const HistoryCommit& commit, const VmSpec& spec) {
+std::vector<DomId> domids_named_by(const HistoryCommit& commit, const VmSpec& spec) {
   std::vector<DomId> named;
-  for (const CommitRequest& request : requests_of(commit).requests) {
+  for (const CommitRequest& request : parse_requests(commit).requests) {
     const XenPath node = parse_xen_path(request.path);
     const bool is_name_node = node.domid && request.path == domain_path_of(*node.domid) + "/name";
     if (is_name_node && request.new_value == spec.name &&
@@ -140,8 +140,8 @@ bool introduces(const HistoryCommit& commit, const VmSpec& spec) {
 
 class InstanceFinder {
  public:
-  InstanceFinder(const Repository& repository, const ObjectId& now, const VmSpec& spec)
-      : repository_(repository), now_(now), spec_(spec) {}
+  InstanceFinder(const Repository& repository, const ObjectId& as_of, const VmSpec& spec)
+      : repository_(repository), as_of_(as_of), spec_(spec) {}
 
   /// Returns the matching instance in the tree of `commit`, or nullopt if there is none.
   ReadResult<std::optional<DomainInstance>> find_in_commit(const ObjectId& commit) {
@@ -158,7 +158,7 @@ class InstanceFinder {
     const auto from = creation_seq(tree, *domid);
     if (!from) return tl::make_unexpected(from.error());
     if (*from == 0) return std::nullopt;
-    return DomainInstance{.domid = *domid, .from = *from};
+    return DomainInstance{.domid = *domid, .from_seq = *from};
   }
 
   /// Searches backwards from `as_of_` for the most recent matching instance.
@@ -166,7 +166,7 @@ class InstanceFinder {
     std::optional<DomainInstance> found;
     ReadResult<Seq> from = Seq{0};
     const auto done = walk_records(
-        repository_, now_,
+        repository_, as_of_,
         {.key_filters = {[this](const CommitKey& key) { return may_start_instance(key); }}},
         [&](const HistoryCommit& commit) {
           const TreeView tree(repository_, commit.tree);
@@ -177,7 +177,7 @@ class InstanceFinder {
             const auto event_domid = static_cast<DomId>(commit.number("Domain").value_or(0));
             if (has_uuid(commit.tree, event_domid)) domid = event_domid;
           } else {
-            const std::vector<DomId> named = named_by(commit, spec_);
+            const std::vector<DomId> named = domids_named_by(commit, spec_);
             const auto has_name = [&](DomId candidate) {
               return spec_.matches_name_in(tree, candidate);
             };
@@ -186,7 +186,7 @@ class InstanceFinder {
           }
           if (!domid) return true;
           from = creation_seq(tree, *domid);
-          if (from && *from != 0) found = DomainInstance{.domid = *domid, .from = *from};
+          if (from && *from != 0) found = DomainInstance{.domid = *domid, .from_seq = *from};
           return !found && from;
         });
     if (!done) return tl::make_unexpected(done.error());
@@ -195,20 +195,21 @@ class InstanceFinder {
   }
 
   /// Returns `instance` with the sequence number of its removal filled in, if it was removed.
-  ReadResult<DomainInstance> with_end(DomainInstance instance) {
+  ReadResult<DomainInstance> with_end_seq(DomainInstance instance) {
     const std::string domain_path = domain_path_of(instance.domid);
-    ChainQuery query{.after_seq = instance.from};
+    ChainQuery query{.after_seq = instance.from_seq};
     query.key_filters.emplace_back([&](const CommitKey& key) {
       return key.kind == CommitKey::Kind::kSubtree && key.text == domain_path;
     });
     const auto is_removal = [&](const CommitRequest& request) {
       return request.op == "rm" && request.path == domain_path;
     };
-    const auto done = walk_records(repository_, now_, query, [&](const HistoryCommit& commit) {
+    const auto done = walk_records(repository_, as_of_, query, [&](const HistoryCommit& commit) {
       // The instance may have been created inside a squashed commit. Ignore that commit's earlier
       // records.
-      if (commit.seq() <= instance.from) return false;
-      if (std::ranges::any_of(requests_of(commit).requests, is_removal)) instance.to = commit.seq();
+      if (commit.seq() <= instance.from_seq) return false;
+      if (std::ranges::any_of(parse_requests(commit).requests, is_removal))
+        instance.to_seq = commit.seq();
       return true;
     });
     if (!done) return tl::make_unexpected(done.error());
@@ -251,7 +252,7 @@ class InstanceFinder {
   }
 
   const Repository& repository_;
-  ObjectId now_;
+  ObjectId as_of_;
   const VmSpec& spec_;
 };
 
@@ -301,13 +302,13 @@ std::string vm_name_in(const TreeView& tree, DomId domid) {
 }
 
 ReadResult<bool> instance_exists(const TreeView& tree, const DomainInstance& vm) {
-  if (vm.from == 0) return true;
-  return creation_seq(tree, vm.domid).map([&](Seq created) { return created == vm.from; });
+  if (vm.from_seq == 0) return true;
+  return creation_seq(tree, vm.domid).map([&](Seq created) { return created == vm.from_seq; });
 }
 
 namespace {
 
-ReadResult<DomainInstance> find_by_spec(const Repository& repository, const ObjectId& now,
+ReadResult<DomainInstance> find_by_spec(const Repository& repository, const ObjectId& as_of,
                                         std::string_view text, const std::optional<VmSpec>& spec,
                                         bool search_history) {
   if (!spec) {
@@ -321,7 +322,7 @@ ReadResult<DomainInstance> find_by_spec(const Repository& repository, const Obje
     all.domid = *spec->domid;
     return all;
   }
-  InstanceFinder finder(repository, now, *spec);
+  InstanceFinder finder(repository, as_of, *spec);
   if (!spec->revision.empty()) {
     const auto revision = parse_revision(repository, spec->revision);
     if (!revision) return tl::make_unexpected(revision.error());
@@ -331,10 +332,10 @@ ReadResult<DomainInstance> find_by_spec(const Repository& repository, const Obje
     if (!instance) return tl::make_unexpected(instance.error());
     if (!*instance)
       return not_found(fmt::format("cannot find VM '{}': it did not exist at that revision", text));
-    return finder.with_end(**instance);
+    return finder.with_end_seq(**instance);
   }
   if (!spec->incarnation) {
-    const auto instance = finder.find_in_commit(now);
+    const auto instance = finder.find_in_commit(as_of);
     if (!instance) return tl::make_unexpected(instance.error());
     if (*instance) return **instance;
   }
@@ -348,17 +349,17 @@ ReadResult<DomainInstance> find_by_spec(const Repository& repository, const Obje
                     "from /local/domain/N/name)",
                     text));
   }
-  return finder.with_end(**instance);
+  return finder.with_end_seq(**instance);
 }
 
 }  // namespace
 
-ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId& now,
+ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId& as_of,
                                    std::string_view text, bool search_history) {
-  const auto vm = find_by_spec(repository, now, text, parse_vm_spec(text, true), search_history);
+  const auto vm = find_by_spec(repository, as_of, text, parse_vm_spec(text, true), search_history);
   if (vm || text.find('@', 1) == std::string_view::npos) return vm;
   const auto named =
-      find_by_spec(repository, now, text, parse_vm_spec(text, false), search_history);
+      find_by_spec(repository, as_of, text, parse_vm_spec(text, false), search_history);
   return named ? named : vm;
 }
 

@@ -17,8 +17,8 @@ namespace vxs::store::reader {
 /// A domain instance: a domid and the range of sequence numbers during which it belonged to one VM.
 struct DomainInstance {
   DomId domid = 0;
-  Seq from = 0;      ///< 0 selects all instances of the domid up to `to_seq`.
-  Seq to = ~Seq{0};  ///< ~0 if the instance still exists.
+  Seq from_seq = 0;      ///< 0 selects all instances of the domid up to `to_seq`.
+  Seq to_seq = ~Seq{0};  ///< ~0 if the instance still exists.
   friend bool operator==(const DomainInstance&, const DomainInstance&) = default;
 };
 
@@ -32,8 +32,9 @@ struct DomainInstance {
 /// `as_of` is the commit that determines which VMs exist. Finding a name that no longer exists
 /// requires a search of all earlier commits; if `search_history` is false, the lookup fails
 /// instead. Errors: kNotFound, kUsage, kUnreadable.
-[[nodiscard]] ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId& now,
-                                                 std::string_view text, bool search_history = true);
+[[nodiscard]] ReadResult<DomainInstance> find_vm(const Repository& repository,
+                                                 const ObjectId& as_of, std::string_view text,
+                                                 bool search_history = true);
 
 /// Returns "web1 (dom1)", or "dom1" if `name` is empty. `name` must already be escaped.
 [[nodiscard]] std::string vm_label(std::string_view name, DomId domid);

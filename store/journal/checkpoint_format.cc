@@ -25,8 +25,8 @@ std::string encode_checkpoint_header(const CheckpointMeta& meta) {
   store_le(p + 24, meta.time_us);
   store_le(p + 32, meta.start_count);
   store_le(p + 40, meta.last_connection);
-  store_le(p + 48,
-           (meta.clean_shutdown ? kCleanShutdown : 0U) | (meta.history.off ? kHistoryOff : 0U));
+  store_le(p + 48, (meta.clean_shutdown ? kCleanShutdown : 0U) |
+                       (meta.history.disabled ? kHistoryOff : 0U));
   store_le(p + 56, meta.history.seq);
   std::memcpy(p + kCheckpointBootIdOffset, meta.boot_id.data(),
               std::min(meta.boot_id.size(), kBootIdBytes));
@@ -49,7 +49,7 @@ HeaderState decode_checkpoint_header(std::string_view bytes, CheckpointMeta& out
   out.last_connection = load_le<std::uint64_t>(p + 40);
   const auto flags = load_le<std::uint32_t>(p + 48);
   out.clean_shutdown = (flags & kCleanShutdown) != 0;
-  out.history.off = (flags & kHistoryOff) != 0;
+  out.history.disabled = (flags & kHistoryOff) != 0;
   out.history.seq = load_le<std::uint64_t>(p + 56);
   const std::string_view boot = bytes.substr(kCheckpointBootIdOffset, kBootIdBytes);
   out.boot_id = boot.substr(0, boot.find('\0'));

@@ -26,8 +26,8 @@ class BlockWriter {
   void add_node(std::size_t depth, const Node& node) {
     const std::size_t entry_start = block_.size();
     // Position relative to the previous node: 0 for its child, 1 for its sibling, and so on.
-    append_varint(block_, first_ ? 0 : last_depth_ + 1 - depth);
-    first_ = false;
+    append_varint(block_, is_first_node_ ? 0 : last_depth_ + 1 - depth);
+    is_first_node_ = false;
     last_depth_ = depth;
     append_bytes(node.name());
     append_bytes(node.value());
@@ -141,7 +141,7 @@ class BlockWriter {
   std::uint32_t index_ = 0;
   std::uint64_t node_count_ = 0;
   std::size_t last_depth_ = 0;
-  bool first_ = true;
+  bool is_first_node_ = true;
   Section entry_section_ = Section::kEnd;  ///< Section of the last add_entry() call.
   std::unordered_map<const PermSet*, std::size_t> lists_;
   const PermSet* last_set_ = nullptr;

@@ -54,7 +54,7 @@ IoError DiskJournal::current_failure() const {
 }
 
 void DiskJournal::publish_limit() {
-  limit_.store(written_ + writer_.capacity(), std::memory_order_release);
+  limit_.store(bytes_written_ + writer_.capacity(), std::memory_order_release);
 }
 
 bool DiskJournal::failing() const noexcept { return failed_.load(std::memory_order_acquire); }
@@ -64,13 +64,13 @@ IoResult<void> DiskJournal::append(const Record& record) {
   std::size_t payload_size = 0;
   std::size_t frame_size = 0;
   if (auto measured = measure(record, payload_size, frame_size); !measured) return measured;
-  if (appended_ + frame_size > limit_.load(std::memory_order_acquire)) {
+  if (bytes_appended_ + frame_size > limit_.load(std::memory_order_acquire)) {
     if (auto reserved = wait_for_space(frame_size); !reserved) return reserved;
   }
   const std::size_t offset = pending_.size();
   pending_.resize(offset + frame_size);
   put_frame(record, payload_size, pending_.data() + offset);
-  appended_ += frame_size;
+  bytes_appended_ += frame_size;
   count_append(record_seq(record), frame_size);
   return {};
 }
@@ -147,11 +147,11 @@ void DiskJournal::run() {
 }
 
 void DiskJournal::write_queued(std::unique_lock<std::mutex>& lock) {
-  writing_.clear();
-  writing_.swap(queue_);
+  write_buffer_.clear();
+  write_buffer_.swap(queue_);
   lock.unlock();
-  const auto written = writer_.write(writing_);
-  written_ += writing_.size();
+  const auto written = writer_.write(write_buffer_);
+  bytes_written_ += write_buffer_.size();
   publish_limit();
   if (!written) {
     lock.lock();

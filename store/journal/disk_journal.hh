@@ -52,7 +52,7 @@ class DiskJournal final : public JournalCore {
 
   // Accessed only by the main thread.
   std::string pending_;
-  std::uint64_t appended_ = 0;  ///< Total bytes of all frames accepted so far.
+  std::uint64_t bytes_appended_ = 0;  ///< Total bytes of all frames accepted so far.
 
   std::atomic<bool> failed_{false};
   /// Value of bytes_appended_ at which the existing segments are full.
@@ -69,8 +69,8 @@ class DiskJournal final : public JournalCore {
   std::size_t space_requested_ = 0;  ///< Size of a frame that is waiting for space, or 0.
   bool stop_ = false;
 
-  std::string writing_;        ///< Frames being written. Sync thread only.
-  std::uint64_t written_ = 0;  ///< Total bytes of frames written. Sync thread only.
+  std::string write_buffer_;         ///< Frames being written. Sync thread only.
+  std::uint64_t bytes_written_ = 0;  ///< Total bytes of frames written. Sync thread only.
   std::thread thread_;
 };
 

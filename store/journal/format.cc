@@ -126,7 +126,7 @@ HeaderState decode_opening(std::string_view page, std::uint32_t seed, SegmentOpe
   return HeaderState::kGood;
 }
 
-std::uint64_t decode_published(std::string_view page) noexcept {
+std::uint64_t decode_published_length(std::string_view page) noexcept {
   return page.size() < kPublishedOffset + 8
              ? 0
              : load_le<std::uint64_t>(page.data() + kPublishedOffset);

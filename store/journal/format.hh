@@ -49,7 +49,7 @@ inline constexpr std::size_t kBootIdBytes = 64;
 enum class SegmentKind : std::uint32_t {
   /// Memory-mapped: consecutive frames, up to the published length in the header page.
   kMapped = 1,
-  kWritten = 2,  ///< Batches of frames, written with pwrite() by BatchWriter.
+  kBatched = 2,  ///< Batches of frames, written with pwrite() by BatchWriter.
 };
 
 /// The identity block of the header page (block A). Written when the file is created.
@@ -90,7 +90,7 @@ enum class HeaderState : std::uint8_t { kGood, kZero, kBad, kUnsupportedVersion 
                                          SegmentOpening& out);
 /// Returns the published length of a mapped segment, which is the file offset up to which its
 /// frames are complete. `page` must be a copy of the header page, not the live mapping.
-[[nodiscard]] std::uint64_t decode_published(std::string_view page) noexcept;
+[[nodiscard]] std::uint64_t decode_published_length(std::string_view page) noexcept;
 
 /// Returns the size of a frame with `payload` bytes of payload, padded to a multiple of 8.
 [[nodiscard]] constexpr std::size_t frame_bytes(std::size_t payload) noexcept {

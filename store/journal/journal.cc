@@ -88,7 +88,7 @@ tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
                       (options.durability != Durability::kDisk && in_memory);
   const std::uint64_t next_number = scan.segments.empty() ? 1 : scan.segments.back().number + 1;
   auto store = std::make_shared<SegmentStore>(env, options,
-                                              mapped ? SegmentKind::kMapped : SegmentKind::kWritten,
+                                              mapped ? SegmentKind::kMapped : SegmentKind::kBatched,
                                               report.start_count + 1, next_number);
   adopt_segments(env, recovery, *store, !recovery.damage());
   // The previous run may have had a larger budget, and this run needs a new segment immediately.
@@ -137,7 +137,7 @@ tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
 
 std::unique_ptr<Journal> make_read_only_journal(Env& env, const JournalOptions& options,
                                                 Seq last_seq, IoError failure) {
-  auto store = std::make_shared<SegmentStore>(env, options, SegmentKind::kWritten, 0, 1);
+  auto store = std::make_shared<SegmentStore>(env, options, SegmentKind::kBatched, 0, 1);
   return std::make_unique<DamagedJournal>(std::move(store), last_seq, std::move(failure));
 }
 

@@ -104,14 +104,14 @@ struct ExecutedRequest {
 
 /// Result of recovery. Used for the log, `vxs status` and the first commit.
 struct RecoveryReport {
-  bool fresh = false;            ///< No state was found, so the tree starts empty.
+  bool is_fresh = false;         ///< No state was found, so the tree starts empty.
   bool from_other_boot = false;  ///< The state was written during another boot.
   Seq checkpoint_seq = 0;        ///< The checkpoint that was loaded, or 0.
   Seq last_seq = 0;              ///< The last record that was recovered, or 0.
   std::uint64_t records_replayed = 0;
   std::uint64_t bytes_truncated = 0;  ///< Bytes discarded from a torn tail.
   /// Number of segments replayed. Each start adds one, which remains until checkpoints cover it.
-  std::size_t segments = 0;
+  std::size_t segments_replayed = 0;
   bool interrupted_checkpoint = false;  ///< The previous run crashed during a checkpoint.
   std::uint64_t start_count = 0;        ///< Number of the last start (StartRecord::incarnation).
   ConnectionId last_connection = 0;     ///< Highest connection ID seen.

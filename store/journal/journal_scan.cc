@@ -30,10 +30,10 @@ bool was_activated(std::string_view file, const SegmentIdentity& identity) {
 
 // Reconstructs an unreadable opening block from the segment's first record. `is_block_zero` is true
 // if the block is all zeros.
-IoResult<void> infer_opening(Env& env, FoundSegment& segment, bool absent) {
+IoResult<void> infer_opening(Env& env, FoundSegment& segment, bool is_block_zero) {
   auto file = read_tolerating_errors(env, segment.path);
   if (!file) return tl::unexpected(file.error());
-  if (absent && !was_activated(*file, segment.identity)) {
+  if (is_block_zero && !was_activated(*file, segment.identity)) {
     segment.state = State::kUnused;
     return {};
   }
@@ -60,7 +60,7 @@ IoResult<void> read_header(Env& env, FoundSegment& segment) {
   segment.file_bytes = *size;
   const auto page = read_tolerating_errors(env, segment.path, kSegmentHeaderBytes);
   if (!page) return tl::unexpected(page.error());
-  segment.published = decode_published(*page);
+  segment.published_length = decode_published_length(*page);
 
   switch (decode_identity(*page, segment.identity)) {
     case HeaderState::kUnsupportedVersion:
@@ -79,7 +79,7 @@ IoResult<void> read_header(Env& env, FoundSegment& segment) {
   const HeaderState opening = decode_opening(*page, segment.identity.seed(), segment.opening);
   if (opening == HeaderState::kGood) return {};
   if (opening == HeaderState::kZero && segment.identity.kind == SegmentKind::kMapped &&
-      segment.published == 0) {
+      segment.published_length == 0) {
     segment.state = State::kUnused;
     return {};
   }

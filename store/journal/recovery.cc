@@ -63,7 +63,7 @@ tl::expected<void, JournalError> Recovery::run() {
       report_.start_count = std::max(report_.start_count, segment.identity.incarnation);
     }
   }
-  compute_limits();
+  compute_seq_limits();
   if (auto loaded = load_newest_checkpoint(); !loaded) return loaded;
   detect_other_boot();
   if (options_.reset_above != 0 || (report_.from_other_boot && !options_.restore_on_reboot)) {
@@ -89,15 +89,15 @@ tl::expected<void, JournalError> Recovery::run() {
     set_damage(checkpoint_path(*bad_checkpoints_.rbegin()), 0,
                "the checkpoint is damaged, and the records needed to rebuild it are missing");
   }
-  report_.fresh = last_seq_ == 0 && !damage_;
+  report_.is_fresh = last_seq_ == 0 && !damage_;
   const bool rings_are_stale =
       report_.from_other_boot || damage_ || last_seq_ != report_.checkpoint_seq;
   if (!rings_are_stale) report_.rings = std::move(rings_);
   return {};
 }
 
-void Recovery::compute_limits() {
-  limits_.assign(journal_scan_.segments.size(), kNoLimit);
+void Recovery::compute_seq_limits() {
+  seq_limits_.assign(journal_scan_.segments.size(), kNoLimit);
   Seq limit = kNoLimit;
   for (std::size_t i = journal_scan_.segments.size(); i-- > 0;) {
     const FoundSegment& segment = journal_scan_.segments[i];
@@ -106,7 +106,7 @@ void Recovery::compute_limits() {
         segment.identity.incarnation <= lost->start_number) {
       limit = std::min(limit, lost->durable_seq);
     }
-    limits_[i] = limit;
+    seq_limits_[i] = limit;
     if (segment.state == State::kActive) limit = std::min(limit, segment.opening.continues_from);
   }
   for (std::size_t i = journal_scan_.segments.size(); i-- > 0;) {
@@ -179,12 +179,12 @@ void Recovery::find_highest_seq() {
       }
       valid_bytes = scan.offset();
     }
-    plans_[i].last_seq = std::min(last_read, limits_[i]);
+    plans_[i].last_seq = std::min(last_read, seq_limits_[i]);
     plans_[i].valid_bytes = valid_bytes;
     last_seq_ = std::max(last_seq_, last_read);
   }
   report_.checkpoint_seq = 0;
-  report_.fresh = false;
+  report_.is_fresh = false;
   if (options_.reset_above != 0) {  // The caller requested the reset, so no note is needed.
     last_seq_ = std::max(last_seq_, options_.reset_above);
     return;
@@ -197,13 +197,13 @@ void Recovery::find_highest_seq() {
 
 tl::expected<void, JournalError> Recovery::replay() {
   replayed_bytes_ = 0;
-  report_.segments = 0;
+  report_.segments_replayed = 0;
   bool has_base_state = report_.checkpoint_seq != 0;
   for (std::size_t i = 0; i < journal_scan_.segments.size(); ++i) {
     const FoundSegment& segment = journal_scan_.segments[i];
     if (segment.state == State::kUnused) continue;
-    plans_[i].last_seq = limits_[i];
-    const bool covered = limits_[i] != kNoLimit && limits_[i] < next_seq_;
+    plans_[i].last_seq = seq_limits_[i];
+    const bool covered = seq_limits_[i] != kNoLimit && seq_limits_[i] < next_seq_;
     if (i < base_segment_ || covered) continue;
     if (segment.state == State::kBad) {
       handle_unreadable_segment(i);
@@ -214,7 +214,7 @@ tl::expected<void, JournalError> Recovery::replay() {
       return {};
     }
     has_base_state = true;
-    ++report_.segments;  // Excludes segments that are kept only for the history.
+    ++report_.segments_replayed;  // Excludes segments that are kept only for the history.
     auto should_continue = replay_segment(i);
     if (!should_continue) return tl::unexpected(should_continue.error());
     if (!*should_continue) return {};
@@ -292,10 +292,11 @@ void Recovery::drop_segments_from(std::size_t index) {
 // MiB, is unused.
 IoResult<std::string> Recovery::read_segment(const FoundSegment& segment) const {
   const bool bounded = segment.identity.kind == SegmentKind::kMapped &&
-                       same_boot(segment.identity) && segment.published >= kSegmentHeaderBytes &&
-                       segment.published < segment.file_bytes;
+                       same_boot(segment.identity) &&
+                       segment.published_length >= kSegmentHeaderBytes &&
+                       segment.published_length < segment.file_bytes;
   return read_tolerating_errors(env_, segment.path,
-                                bounded ? segment.published : segment.file_bytes);
+                                bounded ? segment.published_length : segment.file_bytes);
 }
 
 tl::expected<bool, JournalError> Recovery::replay_segment(std::size_t index) {
@@ -307,13 +308,13 @@ tl::expected<bool, JournalError> Recovery::replay_segment(std::size_t index) {
         segment.path + ": the opening block is unreadable; reconstructed it from the first record");
   }
   SegmentScan scan(*file, segment.identity, segment.opening.first_seq, same_boot(segment.identity));
-  const bool has_batches = segment.identity.kind == SegmentKind::kWritten;
+  const bool has_batches = segment.identity.kind == SegmentKind::kBatched;
   Seq last_read = segment.opening.first_seq - 1;
   std::string_view batch;
   for (;;) {
     const std::uint64_t frame_offset = scan.offset();
     const SegmentScan::Step step = scan.next();
-    if (step == SegmentScan::Step::kRecord && scan.frame().seq <= limits_[index]) {
+    if (step == SegmentScan::Step::kRecord && scan.frame().seq <= seq_limits_[index]) {
       auto replayed = replay_frame(segment, scan.frame(), frame_offset);
       if (!replayed) return tl::unexpected(replayed.error());
       if (!*replayed) return false;
@@ -350,15 +351,15 @@ bool Recovery::handle_segment_end(std::size_t index, Seq last_read, bool torn, b
                                   const std::string& reason) {
   const FoundSegment& segment = journal_scan_.segments[index];
   const bool is_last =
-      limits_[index] == kNoLimit &&
+      seq_limits_[index] == kNoLimit &&
       std::none_of(journal_scan_.segments.begin() + static_cast<std::ptrdiff_t>(index) + 1,
                    journal_scan_.segments.end(),
                    [](const FoundSegment& s) { return s.state == State::kBad; });
-  if (limits_[index] != kNoLimit && last_read >= limits_[index]) {
+  if (seq_limits_[index] != kNoLimit && last_read >= seq_limits_[index]) {
     return true;  // Any corruption is in the abandoned tail.
   }
   const bool clean = !torn && !damaged;
-  if (clean && limits_[index] == kNoLimit) return true;
+  if (clean && seq_limits_[index] == kNoLimit) return true;
   // If a clean end is followed by an unreadable segment, the missing records are in the unreadable
   // segment. Continue, so that the problem is reported there.
   if (clean && index + 1 < journal_scan_.segments.size() &&
@@ -371,10 +372,10 @@ bool Recovery::handle_segment_end(std::size_t index, Seq last_read, bool torn, b
       !damaged && (torn || !is_last) && (is_last || may_be_lost_in_reboot(index, segment.identity));
   if (!may_truncate) {
     set_damage(segment.path, offset,
-               reason.empty()
-                   ? "the segment ends at #" + std::to_string(last_read) +
-                         ", but a later segment continues from #" + std::to_string(limits_[index])
-                   : reason);
+               reason.empty() ? "the segment ends at #" + std::to_string(last_read) +
+                                    ", but a later segment continues from #" +
+                                    std::to_string(seq_limits_[index])
+                              : reason);
     return false;
   }
   report_.bytes_truncated += tail_bytes;
@@ -435,7 +436,7 @@ bool Recovery::apply(const Record& record) {
   const auto* commit = std::get_if<CommitRecord>(&record);
   if (commit == nullptr) return true;
   for (std::span<const Change> remaining = commit->changes; !remaining.empty();) {
-    if (!tree_.apply_run(take_run(remaining), commit->seq)) return false;
+    if (!tree_.apply_run(pop_run(remaining), commit->seq)) return false;
   }
   return true;
 }

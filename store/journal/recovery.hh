@@ -56,7 +56,7 @@ class Recovery {
  private:
   [[nodiscard]] bool same_boot(const SegmentIdentity& identity) const noexcept;
   [[nodiscard]] std::string checkpoint_path(Seq checkpoint) const;
-  void compute_limits();
+  void compute_seq_limits();
   void detect_other_boot();
   void find_highest_seq();
   [[nodiscard]] tl::expected<void, JournalError> load_newest_checkpoint();
@@ -93,7 +93,7 @@ class Recovery {
   const ReplayHook& hook_;
   RecordDecoder decoder_;
   JournalScan journal_scan_;
-  std::vector<Seq> limits_;  ///< Per segment: records after this one are abandoned.
+  std::vector<Seq> seq_limits_;  ///< Per segment: records after this one are abandoned.
   std::vector<SegmentPlan> plans_;
   std::size_t base_segment_ = 0;  ///< Index of the segment that starts at the last state reset.
   Seq base_seq_ = 1;              ///< First sequence number after that reset.

@@ -60,7 +60,7 @@ bool Recovery::is_domain_introduced(const Record& record) const {
   const auto* state = std::get_if<StateRecord>(&record);
   if (state == nullptr) return false;
   std::optional<DomId> domid;
-  if (const auto* gone = std::get_if<DomainGone>(&state->change)) domid = gone->domid;
+  if (const auto* gone = std::get_if<DomainRemoved>(&state->change)) domid = gone->domid;
   if (const auto* introduced = std::get_if<DomainIntroduced>(&state->change))
     domid = introduced->domid;
   if (!domid) return false;

@@ -19,8 +19,8 @@ SegmentScan::SegmentScan(std::string_view file, const SegmentIdentity& identity,
       identity_(identity),
       same_boot_(same_boot),
       seed_(identity.seed()),
-      expected_(first_seq) {
-  end_ = identity.kind == SegmentKind::kMapped ? decode_published(file) : file.size();
+      expected_seq_(first_seq) {
+  end_ = identity.kind == SegmentKind::kMapped ? decode_published_length(file) : file.size();
   if (end_ == 0) end_ = kSegmentHeaderBytes;  // A mapped segment with nothing published.
 }
 
@@ -31,7 +31,7 @@ SegmentScan::Step SegmentScan::stop(Step step, std::string reason) {
 }
 
 SegmentScan::Step SegmentScan::next() {
-  return identity_.kind == SegmentKind::kMapped ? next_mapped() : next_written();
+  return identity_.kind == SegmentKind::kMapped ? next_mapped() : next_batched();
 }
 
 SegmentScan::Step SegmentScan::next_mapped() {
@@ -39,7 +39,7 @@ SegmentScan::Step SegmentScan::next_mapped() {
   const std::uint64_t readable = std::min<std::uint64_t>(end_, file_.size());
   std::optional<Frame> frame;
   if (offset_ < readable) frame = parse_frame(file_.substr(offset_, readable - offset_), seed_);
-  if (!frame || (expected_ != 0 && frame->seq != expected_)) {
+  if (!frame || (expected_seq_ != 0 && frame->seq != expected_seq_)) {
     // Frames are complete before their length is published, and the mapped data survives a daemon
     // crash. Data replicated to a quorum also survives a reboot, but a restored copy may end in the
     // middle of a record.
@@ -51,7 +51,7 @@ SegmentScan::Step SegmentScan::next_mapped() {
   }
   frame_ = *frame;
   offset_ += frame_.bytes;
-  expected_ = frame_.seq + 1;
+  expected_seq_ = frame_.seq + 1;
   return Step::kRecord;
 }
 
@@ -64,19 +64,20 @@ std::string_view SegmentScan::batch_frames() const noexcept {
 bool SegmentScan::enter_batch() {
   if (offset_ + kBatchHeaderBytes > file_.size()) return false;
   const auto header = parse_batch_header(file_.substr(offset_), seed_);
-  if (!header || header->records == 0 || (expected_ != 0 && header->first_seq != expected_)) {
+  if (!header || header->records == 0 ||
+      (expected_seq_ != 0 && header->first_seq != expected_seq_)) {
     return false;
   }
   batch_ = *header;
   batch_offset_ = offset_;
   batch_remaining_ = header->records;
   durable_up_to_ = std::max(durable_up_to_, header->durable_up_to);
-  expected_ = header->first_seq;
+  expected_seq_ = header->first_seq;
   offset_ += kBatchHeaderBytes;
   return true;
 }
 
-SegmentScan::Step SegmentScan::next_written() {
+SegmentScan::Step SegmentScan::next_batched() {
   if (batch_remaining_ == 0) {
     if (all_zero(file_.substr(std::min<std::uint64_t>(offset_, file_.size()), kBatchHeaderBytes)) &&
         all_zero(file_.substr(std::min<std::uint64_t>(offset_, file_.size())))) {
@@ -86,10 +87,10 @@ SegmentScan::Step SegmentScan::next_written() {
     if (!enter_batch()) return classify_bad_batch();
   }
   const auto frame = parse_frame(file_.substr(offset_), seed_);
-  if (!frame || frame->seq != expected_) return classify_bad_batch();
+  if (!frame || frame->seq != expected_seq_) return classify_bad_batch();
   frame_ = *frame;
   offset_ += frame_.bytes;
-  ++expected_;
+  ++expected_seq_;
   if (--batch_remaining_ == 0) {
     if (offset_ != batch_offset_ + kBatchHeaderBytes + batch_.payload_bytes)
       return classify_bad_batch();
@@ -106,7 +107,7 @@ SegmentScan::Step SegmentScan::classify_bad_batch() {
   const Seq durable = std::max(durable_up_to_, find_max_durable_seq(file_, offset_, seed_));
   // If expected_seq_ is 0, no record of this segment was readable, so any later batch that reports
   // a durable record proves that data was lost.
-  if (durable != 0 && (expected_ == 0 || expected_ <= durable)) {
+  if (durable != 0 && (expected_seq_ == 0 || expected_seq_ <= durable)) {
     return stop(Step::kDamaged, "a record is damaged, although records up to #" +
                                     std::to_string(durable) + " were durable");
   }

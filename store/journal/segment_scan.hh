@@ -40,7 +40,7 @@ class SegmentScan {
 
  private:
   [[nodiscard]] Step next_mapped();
-  [[nodiscard]] Step next_written();
+  [[nodiscard]] Step next_batched();
   [[nodiscard]] bool enter_batch();
   [[nodiscard]] Step classify_bad_batch();
   [[nodiscard]] Step stop(Step step, std::string reason);
@@ -51,7 +51,7 @@ class SegmentScan {
   std::uint32_t seed_;
   std::uint64_t offset_ = kSegmentHeaderBytes;
   std::uint64_t end_ = 0;
-  Seq expected_;           ///< Next sequence number, or 0 to accept any.
+  Seq expected_seq_;       ///< Next sequence number, or 0 to accept any.
   Seq durable_up_to_ = 0;  ///< Highest value seen in a batch header.
   std::uint64_t batch_offset_ = 0;
   BatchHeader batch_;

@@ -20,10 +20,10 @@ std::uint64_t segment_size_for(std::uint64_t default_size, std::size_t frame_byt
 
 /// Returns true if a closed segment is no longer needed. A segment that marks a state reset is kept
 /// until `covered_seq` reaches its first sequence number, even if it contains no records.
-bool is_covered(const Segment& segment, Seq covered) noexcept {
+bool is_covered(const Segment& segment, Seq covered_seq) noexcept {
   const Seq first = segment.opening.first_seq;
-  if (segment.opening.starts_empty) return std::max(segment.last_seq, first) <= covered;
-  return segment.last_seq <= covered || segment.last_seq < first;
+  if (segment.opening.starts_empty) return std::max(segment.last_seq, first) <= covered_seq;
+  return segment.last_seq <= covered_seq || segment.last_seq < first;
 }
 
 }  // namespace
@@ -184,13 +184,13 @@ void SegmentStore::adopt(std::shared_ptr<Segment> segment) {
   segments_.push_back(std::move(segment));
 }
 
-void SegmentStore::remove_covered(Seq covered) {
+void SegmentStore::remove_covered(Seq covered_seq) {
   std::vector<std::shared_ptr<Segment>> removed_segments;
   {
     const std::scoped_lock lock(mutex_);
     std::size_t count = 0;
     while (count < segments_.size() && !segments_[count]->open &&
-           is_covered(*segments_[count], covered)) {
+           is_covered(*segments_[count], covered_seq)) {
       ++count;
     }
     const auto end = segments_.begin() + static_cast<std::ptrdiff_t>(count);

@@ -74,7 +74,7 @@ class SegmentStore {
   /// Adds a closed segment found by recovery. Segments must be added in log order.
   void adopt(std::shared_ptr<Segment> segment);
   /// Removes the segments that have no record after `covered_seq`. Writer thread only.
-  void remove_covered(Seq covered);
+  void remove_covered(Seq covered_seq);
   /// Removes closed segments that contain no records. Call it only after the opening block of a
   /// later segment has been written.
   void remove_empty();

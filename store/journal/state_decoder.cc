@@ -54,7 +54,7 @@ bool decode_number(ConnectionReset& change, const FieldReader& in) noexcept {
   return in.field() != 2 || read_number(in, change.connection);
 }
 
-bool decode_number(DomainKnown& change, const FieldReader& in) noexcept {
+bool decode_number(DomainDiscovered& change, const FieldReader& in) noexcept {
   switch (in.field()) {
     case 2:
       return read_number(in, change.domid);
@@ -71,7 +71,7 @@ bool decode_handle(const FieldReader& in, std::array<std::uint8_t, 16>& handle) 
   std::copy(in.bytes().begin(), in.bytes().end(), handle.begin());
   return true;
 }
-bool decode_bytes(DomainKnown& change, const FieldReader& in) noexcept {
+bool decode_bytes(DomainDiscovered& change, const FieldReader& in) noexcept {
   return in.field() != 4 || decode_handle(in, change.handle);
 }
 
@@ -96,7 +96,7 @@ bool decode_bytes(DomainIntroduced& change, const FieldReader& in) noexcept {
   return in.field() != 7 || decode_handle(in, change.handle);
 }
 
-bool decode_number(DomainGone& change, const FieldReader& in) noexcept {
+bool decode_number(DomainRemoved& change, const FieldReader& in) noexcept {
   return in.field() != 2 || read_number(in, change.domid);
 }
 
@@ -170,12 +170,12 @@ StateDecodeResult decode_state(RecordType type, std::string_view payload,
       return decode_change<WatchRemoved>(payload, out);
     case RecordType::kConnectionReset:
       return decode_change<ConnectionReset>(payload, out);
-    case RecordType::kDomainKnown:
-      return decode_change<DomainKnown>(payload, out);
+    case RecordType::kDomainDiscovered:
+      return decode_change<DomainDiscovered>(payload, out);
     case RecordType::kDomainIntroduced:
       return decode_change<DomainIntroduced>(payload, out);
-    case RecordType::kDomainGone:
-      return decode_change<DomainGone>(payload, out);
+    case RecordType::kDomainRemoved:
+      return decode_change<DomainRemoved>(payload, out);
     case RecordType::kDomainShutdown:
       return decode_change<DomainShutdown>(payload, out);
     case RecordType::kDomainTarget:

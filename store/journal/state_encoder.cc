@@ -72,7 +72,7 @@ void put_handle(unsigned field, const std::array<std::uint8_t, 16>& handle, Sink
 }
 
 template <typename Sink>
-void emit_fields(const DomainKnown& change, Sink& sink) noexcept {
+void emit_fields(const DomainDiscovered& change, Sink& sink) noexcept {
   sink.number(2, change.domid);
   sink.number(3, change.incarnation);
   put_handle(4, change.handle, sink);
@@ -90,7 +90,7 @@ void emit_fields(const DomainIntroduced& change, Sink& sink) noexcept {
 }
 
 template <typename Sink>
-void emit_fields(const DomainGone& change, Sink& sink) noexcept {
+void emit_fields(const DomainRemoved& change, Sink& sink) noexcept {
   sink.number(2, change.domid);
 }
 
@@ -145,11 +145,13 @@ struct TypeOf {
   RecordType operator()(const ConnectionReset&) const noexcept {
     return RecordType::kConnectionReset;
   }
-  RecordType operator()(const DomainKnown&) const noexcept { return RecordType::kDomainKnown; }
+  RecordType operator()(const DomainDiscovered&) const noexcept {
+    return RecordType::kDomainDiscovered;
+  }
   RecordType operator()(const DomainIntroduced&) const noexcept {
     return RecordType::kDomainIntroduced;
   }
-  RecordType operator()(const DomainGone&) const noexcept { return RecordType::kDomainGone; }
+  RecordType operator()(const DomainRemoved&) const noexcept { return RecordType::kDomainRemoved; }
   RecordType operator()(const DomainShutdown&) const noexcept {
     return RecordType::kDomainShutdown;
   }

@@ -103,12 +103,12 @@ class Tail final : public JournalTail {
  private:
   /// Points reader_ at the segment that contains record position_.
   bool enter_segment(Seq durable_seq) {
-    if (reader_ && position_ <= known_last_) return true;
+    if (reader_ && position_ <= last_known_seq_) return true;
     auto found = store_->find(position_);
     if (!found.segment) return false;
     // An open segment contains at least the records that are durable now. A closed segment may end
     // with records that are not durable yet.
-    known_last_ = found.open ? position_ : std::min(found.last_seq, durable_seq);
+    last_known_seq_ = found.open ? position_ : std::min(found.last_seq, durable_seq);
     if (reader_ && &reader_->segment() == found.segment.get()) return true;
     reader_.emplace(env_, std::move(found.segment));
     reset_pending_ = next_reset() == position_;
@@ -136,7 +136,7 @@ class Tail final : public JournalTail {
   std::optional<Frame> read_frame(bool refresh) {
     const Segment& segment = reader_->segment();
     std::string_view bytes = reader_->read(offset_, kFrameHeaderBytes, refresh);
-    if (segment.identity.kind == SegmentKind::kWritten) {
+    if (segment.identity.kind == SegmentKind::kBatched) {
       // The frame may be preceded by a batch trailer and the next batch header.
       std::uint64_t skip = 0;
       bytes = reader_->read(offset_, kBatchTrailerBytes + kBatchHeaderBytes, refresh);
@@ -164,7 +164,7 @@ class Tail final : public JournalTail {
   Seq position_;
   std::optional<SegmentReader> reader_;
   bool reset_pending_ = false;  ///< A state reset at position_ has not been reported yet.
-  Seq known_last_ = 0;          ///< reader_'s segment contains the records up to this one.
+  Seq last_known_seq_ = 0;      ///< reader_'s segment contains the records up to this one.
   std::uint64_t offset_ = 0;
 };
 

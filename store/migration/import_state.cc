@@ -233,7 +233,7 @@ class Importer {
     entries_.clear();
     for (const wire::NodePerm& perm : node.perms) {
       entries_.push_back(
-          {.domid = perm.domid, .access = perm.access, .incarnation = incarnation_of(perm)});
+          {.domid = perm.domid, .access = perm.access, .incarnation = resolve_incarnation(perm)});
     }
     PermRef list = perms_.intern(entries_);
     if (node.path.front() == '@') {
@@ -255,7 +255,7 @@ class Importer {
     return {};
   }
 
-  Incarnation incarnation_of(const wire::NodePerm& perm) {
+  Incarnation resolve_incarnation(const wire::NodePerm& perm) {
     if (perm.stale) return kIncarnationStale;
     if (perm.domid >= kDomIdFirstReserved || is_permanent(perm.domid)) return 0;
     if (!known_domains_.contains(perm.domid)) return kIncarnationStale;

@@ -11,7 +11,7 @@
 namespace vxs::abuse {
 namespace {
 
-constexpr std::uint32_t kDriver = 7;
+constexpr std::uint32_t kDriverDomid = 7;
 constexpr int kDevices = 20;
 
 /// The test parameter is the domid of the backend domain.
@@ -20,14 +20,15 @@ class Backend : public Abuse, public testing::WithParamInterface<std::uint32_t> 
   void SetUp() override {
     Abuse::SetUp();
     if (GetParam() == 0) dom0_kernel_.emplace(machine().machine(), 0);
-    kernel_ = GetParam() == 0 ? &*dom0_kernel_ : &add_guest(kDriver);
-    add_guest(kBad);
+    kernel_ = GetParam() == 0 ? &*dom0_kernel_ : &add_guest(kDriverDomid);
+    add_guest(kBadDomid);
     ASSERT_EQ(mkdir(dom0(), domain_path(GetParam(), "/backend")), kOk);
-    ASSERT_EQ(mkdir(dom0(), domain_path(kBad, "/state")), kOk);
-    ASSERT_EQ(set_perms(dom0(), domain_path(kBad, "/state"), "n2 r" + std::to_string(GetParam())),
-              kOk);
+    ASSERT_EQ(mkdir(dom0(), domain_path(kBadDomid, "/state")), kOk);
+    ASSERT_EQ(
+        set_perms(dom0(), domain_path(kBadDomid, "/state"), "n2 r" + std::to_string(GetParam())),
+        kOk);
     ASSERT_EQ(watch(*kernel_, "backend", "b"), kOk);
-    ASSERT_EQ(watch(*kernel_, domain_path(kBad, "/state"), "f"), kOk);
+    ASSERT_EQ(watch(*kernel_, domain_path(kBadDomid, "/state"), "f"), kOk);
     (void)kernel_->drain();
   }
   void TearDown() override {
@@ -46,11 +47,11 @@ class Backend : public Abuse, public testing::WithParamInterface<std::uint32_t> 
   }
 
   /// Reads all queued events, and returns how many devices they name.
-  std::size_t devices_seen() {
+  std::size_t count_notified_devices() {
     std::set<std::string> devices;
     for (const Event& event : kernel_->drain()) {
       if (event.token == "f") {
-        EXPECT_THAT(event.path, testing::StartsWith(domain_path(kBad, "/state")));
+        EXPECT_THAT(event.path, testing::StartsWith(domain_path(kBadDomid, "/state")));
       } else {
         EXPECT_THAT(event.path, testing::StartsWith("backend/vif/"));
         devices.insert(event.path.substr(0, event.path.rfind('/')));
@@ -64,21 +65,21 @@ class Backend : public Abuse, public testing::WithParamInterface<std::uint32_t> 
   FakeGuest* kernel_ = nullptr;
 };
 
-INSTANTIATE_TEST_SUITE_P(Domain, Backend, testing::Values(0U, kDriver),
+INSTANTIATE_TEST_SUITE_P(Domain, Backend, testing::Values(0U, kDriverDomid),
                          testing::PrintToStringParamName());
 
 TEST_P(Backend, Bug_D15_BusyKernelReceivesEveryDevice) {
   for (int i = 0; i < kDevices; ++i) add_device(i);
-  ASSERT_EQ(write(guest(kBad), "state", "4"), kOk);
+  ASSERT_EQ(write(guest(kBadDomid), "state", "4"), kOk);
   std::this_thread::sleep_for(milliseconds(1300));  // exceeds the timeout for stalled watchers
-  EXPECT_EQ(devices_seen(), kDevices);
+  EXPECT_EQ(count_notified_devices(), kDevices);
   EXPECT_EQ(status(dom0(), "expired-events"), 0);
 }
 
 TEST_P(Backend, Bug_G5_FloodBelowFrontendStateHidesNoDevice) {
   for (int i = 0; i < kDevices; ++i) {
     add_device(i);
-    FakeGuest& flooder = guest(kBad);
+    FakeGuest& flooder = guest(kBadDomid);
     const std::uint32_t tx = start_tx(flooder);
     if (i > 0) {
       ASSERT_EQ(rm(flooder, "state/" + std::to_string(i - 1), tx), kOk);
@@ -90,9 +91,9 @@ TEST_P(Backend, Bug_G5_FloodBelowFrontendStateHidesNoDevice) {
     }
     ASSERT_EQ(commit(flooder, tx), kOk);
   }
-  EXPECT_EQ(devices_seen(), kDevices);
+  EXPECT_EQ(count_notified_devices(), kDevices);
   EXPECT_GT(status(dom0(), "coalesced-events"), 0);
-  EXPECT_EQ(status(dom0(), "event-flood-domid"), kBad);
+  EXPECT_EQ(status(dom0(), "event-flood-domid"), kBadDomid);
   EXPECT_EQ(status(dom0(), "missed-events"), 0);
 }
 

@@ -24,22 +24,22 @@ Latency latency_limit(const Latency& baseline) {
   return {.median = limit(baseline.median), .p99 = limit(baseline.p99), .longest = {}};
 }
 
-bool within(const Latency& limit, const Latency& loaded) {
+bool is_within_limit(const Latency& limit, const Latency& loaded) {
   return loaded.median <= limit.median && loaded.p99 <= limit.p99;
 }
 
 /// Scheduler statistics of a thread: its time on a CPU and its time waiting on a run queue.
 struct SchedStat {
-  microseconds ran{};
-  microseconds waited{};
+  microseconds cpu_time{};
+  microseconds wait_time{};
 };
 
 SchedStat read_schedstat(const std::string& task) {
   std::ifstream file("/proc/" + task + "/schedstat");
-  long ran = 0;
-  long waited = 0;
-  file >> ran >> waited;
-  return {.ran = microseconds(ran / 1000), .waited = microseconds(waited / 1000)};
+  long cpu_time = 0;
+  long wait_time = 0;
+  file >> cpu_time >> wait_time;
+  return {.cpu_time = microseconds(cpu_time / 1000), .wait_time = microseconds(wait_time / 1000)};
 }
 
 }  // namespace
@@ -57,10 +57,10 @@ void Abuse::SetUp() {
   ASSERT_EQ(mkdir(dom0(), "/local/domain"), kOk);
   nodes_before_ = status(dom0(), "nodes");
   watches_before_ = status(dom0(), "watches");
-  add_guest(kGood);
-  ASSERT_EQ(write(good(), "key", "value"), kOk);
-  dom0_baseline_ = latency(dom0(), domain_path(kGood, "/key"));
-  good_baseline_ = latency(good(), "key");
+  add_guest(kGoodDomid);
+  ASSERT_EQ(write(good_guest(), "key", "value"), kOk);
+  dom0_baseline_ = latency(dom0(), domain_path(kGoodDomid, "/key"));
+  good_baseline_ = latency(good_guest(), "key");
 }
 
 void Abuse::reconnect_dom0() {
@@ -132,7 +132,7 @@ long Abuse::memory() const {
 }
 
 microseconds Abuse::daemon_cpu_wait() const {
-  return read_schedstat(std::to_string(daemon_->pid())).waited;
+  return read_schedstat(std::to_string(daemon_->pid())).wait_time;
 }
 
 Latency Abuse::latency(FrameClient& client, const std::string& path, int samples) {
@@ -146,12 +146,13 @@ Latency Abuse::latency(FrameClient& client, const std::string& path, int samples
     const auto elapsed = std::chrono::duration_cast<microseconds>(steady_clock::now() - begin);
     const SchedStat server_after = read_schedstat(server);
     const SchedStat self_after = read_schedstat("thread-self");
-    const auto server_waited = server_after.waited - server_before.waited;
-    const auto waited = server_waited + self_after.waited - self_before.waited;
+    const auto server_waited = server_after.wait_time - server_before.wait_time;
+    const auto wait_time = server_waited + self_after.wait_time - self_before.wait_time;
     // The two waits may overlap, so use the daemon's CPU time as a lower bound. The kernel updates
     // that counter only every 4 ms, so it may include earlier work and has to be capped.
-    const auto cpu_time = std::min(server_after.ran - server_before.ran, elapsed - server_waited);
-    times.push_back(std::max(elapsed - waited, cpu_time));
+    const auto cpu_time =
+        std::min(server_after.cpu_time - server_before.cpu_time, elapsed - server_waited);
+    times.push_back(std::max(elapsed - wait_time, cpu_time));
   }
   std::sort(times.begin(), times.end());
   return {.median = times[times.size() / 2],
@@ -162,8 +163,8 @@ Latency Abuse::latency(FrameClient& client, const std::string& path, int samples
 void Abuse::expect_low_latency() {
   constexpr int kReads = kEnforceLimits ? 2000 : 100;
   const int factor = std::getenv("VXS_THRESHOLDS") != nullptr ? 1 : 10;
-  const std::pair<FrameClient*, std::string> readers[] = {{&dom0(), domain_path(kGood, "/key")},
-                                                          {&good(), "key"}};
+  const std::pair<FrameClient*, std::string> readers[] = {
+      {&dom0(), domain_path(kGoodDomid, "/key")}, {&good_guest(), "key"}};
   for (const auto& [reader, path] : readers) {
     const Latency loaded = latency(*reader, path, kReads);
     std::printf("  %s: median %ld us, p99 %ld us, max %ld us\n",
@@ -177,7 +178,7 @@ void Abuse::expect_low_latency() {
 
 Latency Abuse::best_latency(FrameClient& client, const std::string& path, const Latency& limit) {
   Latency best = latency(client, path);
-  for (int round = 1; round < kRounds && !within(limit, best); ++round) {
+  for (int round = 1; round < kRounds && !is_within_limit(limit, best); ++round) {
     const Latency next = latency(client, path);
     best = {.median = std::min(best.median, next.median),
             .p99 = std::min(best.p99, next.p99),
@@ -193,7 +194,7 @@ void Abuse::expect_within_limit(const char* client_name, const Latency& baseline
               static_cast<long>(loaded.median.count()), static_cast<long>(baseline.p99.count()),
               static_cast<long>(loaded.p99.count()));
   if (kEnforceLimits) {
-    EXPECT_TRUE(within(limit, loaded)) << client_name;
+    EXPECT_TRUE(is_within_limit(limit, loaded)) << client_name;
   }
 }
 
@@ -216,8 +217,8 @@ long Abuse::measure_during(const std::function<void()>& attack, long memory_boun
   Latency good_loaded;
   Latency dom0_loaded;
   try {
-    dom0_loaded = best_latency(dom0(), domain_path(kGood, "/key"), dom0_limit);
-    good_loaded = best_latency(good(), "key", good_limit);
+    dom0_loaded = best_latency(dom0(), domain_path(kGoodDomid, "/key"), dom0_limit);
+    good_loaded = best_latency(good_guest(), "key", good_limit);
   } catch (const WireError& error) {
     ADD_FAILURE() << "other clients were not served: " << error.what();
   }

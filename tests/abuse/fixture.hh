@@ -43,8 +43,8 @@ struct Latency {
 class Abuse : public testing::Test {
  protected:
   /// The domids of the well-behaved guest and of the first malicious guest.
-  static constexpr std::uint32_t kGood = 1;
-  static constexpr std::uint32_t kBad = 2;
+  static constexpr std::uint32_t kGoodDomid = 1;
+  static constexpr std::uint32_t kBadDomid = 2;
 
   /// `args` are added to the daemon's command line.
   explicit Abuse(std::vector<std::string> args = {});
@@ -61,7 +61,7 @@ class Abuse : public testing::Test {
   /// Creates /local/domain/<domid>, owned by the guest, as required before INTRODUCE.
   void create_domain_path(std::uint32_t domid);
   [[nodiscard]] FakeGuest& guest(std::uint32_t domid) { return *guests_.at(domid); }
-  [[nodiscard]] FakeGuest& good() { return guest(kGood); }
+  [[nodiscard]] FakeGuest& good_guest() { return guest(kGoodDomid); }
   [[nodiscard]] WireClient& dom0() { return *dom0_; }
   /// A second dom0 connection, for use on the attack thread of measure_during().
   [[nodiscard]] WireClient& toolstack() { return *toolstack_; }

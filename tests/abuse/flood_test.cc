@@ -16,7 +16,7 @@ constexpr int kWriters = 8;
 
 /// Returns one of 800 paths. They are spread over several directories because the names of a node's
 /// children count towards its size limit.
-std::string node(int number) {
+std::string node_path(int number) {
   return "w/" + std::to_string(number / 100 % 8) + "/" + std::to_string(number % 100);
 }
 
@@ -27,7 +27,8 @@ class Flood : public Abuse, public testing::WithParamInterface<int> {
   /// Runs `attack` in GetParam() guests concurrently and checks the latency of other clients.
   void flood(const std::function<void(FakeGuest&)>& attack) {
     std::vector<std::uint32_t> domids;
-    for (int i = 0; i < GetParam(); ++i) domids.push_back(kBad + static_cast<std::uint32_t>(i));
+    for (int i = 0; i < GetParam(); ++i)
+      domids.push_back(kBadDomid + static_cast<std::uint32_t>(i));
     std::atomic<bool> stop = false;
     std::vector<std::thread> threads;
     for (const auto domid : domids) {
@@ -44,7 +45,7 @@ class Flood : public Abuse, public testing::WithParamInterface<int> {
     for (auto& thread : threads) thread.join();
   }
   void add_attackers() {
-    for (int i = 0; i < GetParam(); ++i) add_guest(kBad + static_cast<std::uint32_t>(i));
+    for (int i = 0; i < GetParam(); ++i) add_guest(kBadDomid + static_cast<std::uint32_t>(i));
   }
 };
 
@@ -55,14 +56,14 @@ INSTANTIATE_TEST_SUITE_P(Guests, Flood, testing::Values(1, kWriters),
 TEST_P(Flood, Bug_G7_TransactionsWithEightyThousandEvents) {
   add_attackers();
   for (int i = 0; i < GetParam(); ++i) {
-    FakeGuest& attacker = guest(kBad + static_cast<std::uint32_t>(i));
+    FakeGuest& attacker = guest(kBadDomid + static_cast<std::uint32_t>(i));
     ASSERT_EQ(mkdir(attacker, "w"), kOk);
     for (int k = 0; k < 100; ++k) ASSERT_EQ(watch(attacker, "w", std::to_string(k)), kOk);
     (void)attacker.drain();
   }
   flood([](FakeGuest& attacker) {
     const std::uint32_t tx = start_tx(attacker);
-    for (int i = 0; i < 800; ++i) (void)write(attacker, node(i), "v", tx);
+    for (int i = 0; i < 800; ++i) (void)write(attacker, node_path(i), "v", tx);
     (void)commit(attacker, tx);
     (void)rm(attacker, "w");
     (void)mkdir(attacker, "w");
@@ -87,7 +88,7 @@ TEST_P(Flood, G7_PathsWithNineHundredComponents) {
 TEST_P(Flood, Bug_G8_TenOpenTransactionsWithLongLogs) {
   add_attackers();
   for (int i = 0; i < GetParam(); ++i) {
-    FakeGuest& attacker = guest(kBad + static_cast<std::uint32_t>(i));
+    FakeGuest& attacker = guest(kBadDomid + static_cast<std::uint32_t>(i));
     for (int k = 0; k < 10; ++k) {
       const std::uint32_t tx = start_tx(attacker);
       for (int n = 0; n < 1200; ++n) (void)write(attacker, "n" + std::to_string(n % 90), "v", tx);
@@ -110,7 +111,7 @@ class Unread : public Abuse {
     const auto until = steady_clock::now() + time;
     int count = 0;
     for (; steady_clock::now() < until; ++count) {
-      EXPECT_EQ(write(guest, node(written_++), "v"), kOk);
+      EXPECT_EQ(write(guest, node_path(write_count_++), "v"), kOk);
     }
     return count;
   }
@@ -124,68 +125,68 @@ class Unread : public Abuse {
     return count;
   }
 
-  [[nodiscard]] int written() const { return written_; }
+  [[nodiscard]] int write_count() const { return write_count_; }
 
  private:
-  int written_ = 0;
+  int write_count_ = 0;
 };
 
 // Regression test: a dom0 client that did not read for 2 s was disconnected, and xenstore-watch
 // kept running without receiving events.
 TEST_F(Unread, Bug_G5_StoppedClientStaysConnectedAndGuestResumes) {
-  add_guest(kBad);
-  WireClient stopped(daemon().socket_path());
-  ASSERT_EQ(watch(stopped, domain_path(kBad), "t"), kOk);
-  ASSERT_EQ(watch(stopped, "@releaseDomain", "r"), kOk);
-  const int while_throttled = count_writes(guest(kBad), seconds(5));
-  const int afterwards = best_write_rate(guest(kBad), 100);
-  std::printf("  %d writes in 5 s, then %d in 1 s\n", while_throttled, afterwards);
-  EXPECT_GT(afterwards, 100);
+  add_guest(kBadDomid);
+  WireClient stopped_client(daemon().socket_path());
+  ASSERT_EQ(watch(stopped_client, domain_path(kBadDomid), "t"), kOk);
+  ASSERT_EQ(watch(stopped_client, "@releaseDomain", "r"), kOk);
+  const int throttled_writes = count_writes(guest(kBadDomid), seconds(5));
+  const int rate_after_timeout = best_write_rate(guest(kBadDomid), 100);
+  std::printf("  %d writes in 5 s, then %d in 1 s\n", throttled_writes, rate_after_timeout);
+  EXPECT_GT(rate_after_timeout, 100);
   // Every node must have its own event or be covered by an event for the common ancestor.
-  const std::vector<Event> unread = stopped.drain();
+  const std::vector<Event> unread = stopped_client.drain();
   const std::set<Event> events(unread.begin(), unread.end());
-  for (int i = 0; i < std::min(written(), 800); ++i) {
-    ASSERT_TRUE(events.contains({domain_path(kBad, "/" + node(i)), "t"}) ||
-                events.contains({domain_path(kBad, "/w"), "t"}))
-        << node(i);
+  for (int i = 0; i < std::min(write_count(), 800); ++i) {
+    ASSERT_TRUE(events.contains({domain_path(kBadDomid, "/" + node_path(i)), "t"}) ||
+                events.contains({domain_path(kBadDomid, "/w"), "t"}))
+        << node_path(i);
   }
-  EXPECT_EQ(write(guest(kBad), node(1), "again"), kOk);
-  const auto event = stopped.receive(kDefaultTimeout);
+  EXPECT_EQ(write(guest(kBadDomid), node_path(1), "again"), kOk);
+  const auto event = stopped_client.receive(kDefaultTimeout);
   ASSERT_TRUE(event);
-  EXPECT_EQ(event->payload, zstrings({domain_path(kBad, "/" + node(1)), "t"}))
+  EXPECT_EQ(event->payload, zstrings({domain_path(kBadDomid, "/" + node_path(1)), "t"}))
       << "the client should have caught up";
 }
 
 // Regression test: a driver domain completed only 20 writes in 20 s when its frontend did not read
 // its ring.
 TEST_F(Unread, Bug_G6_StalledFrontendDoesNotThrottleDriverDomain) {
-  constexpr std::uint32_t kDriver = 3;
-  add_guest(kBad);
-  add_guest(kDriver);
-  ASSERT_EQ(set_perms(dom0(), domain_path(kDriver), "n3 r2"), kOk);
-  ASSERT_EQ(watch(guest(kBad), domain_path(kDriver), "t"), kOk);
-  const int first = count_writes(guest(kDriver), seconds(2));
-  const int rate = best_write_rate(guest(kDriver), 100);
+  constexpr std::uint32_t kDriverDomid = 3;
+  add_guest(kBadDomid);
+  add_guest(kDriverDomid);
+  ASSERT_EQ(set_perms(dom0(), domain_path(kDriverDomid), "n3 r2"), kOk);
+  ASSERT_EQ(watch(guest(kBadDomid), domain_path(kDriverDomid), "t"), kOk);
+  const int first = count_writes(guest(kDriverDomid), seconds(2));
+  const int rate = best_write_rate(guest(kDriverDomid), 100);
   std::printf("  %d writes in 2 s, then %d in 1 s\n", first, rate);
   EXPECT_GT(rate, 100);
 }
 
 // Regression test: a frontend that read an event occasionally still throttled its driver domain.
 TEST_F(Unread, Bug_G6_SlowFrontendDoesNotThrottleDriverDomain) {
-  constexpr std::uint32_t kDriver = 3;
-  add_guest(kBad);
-  add_guest(kDriver);
-  ASSERT_EQ(set_perms(dom0(), domain_path(kDriver), "n3 r2"), kOk);
-  ASSERT_EQ(watch(guest(kBad), domain_path(kDriver), "t"), kOk);
+  constexpr std::uint32_t kDriverDomid = 3;
+  add_guest(kBadDomid);
+  add_guest(kDriverDomid);
+  ASSERT_EQ(set_perms(dom0(), domain_path(kDriverDomid), "n3 r2"), kOk);
+  ASSERT_EQ(watch(guest(kBadDomid), domain_path(kDriverDomid), "t"), kOk);
   std::atomic<bool> stop = false;
   std::thread reader([&] {
     while (!stop) {
-      (void)guest(kBad).receive(milliseconds(0));
+      (void)guest(kBadDomid).receive(milliseconds(0));
       std::this_thread::sleep_for(milliseconds(300));
     }
   });
-  (void)count_writes(guest(kDriver), seconds(2));
-  const int rate = best_write_rate(guest(kDriver), 60);
+  (void)count_writes(guest(kDriverDomid), seconds(2));
+  const int rate = best_write_rate(guest(kDriverDomid), 60);
   stop = true;
   reader.join();
   std::printf("  %d writes in 1 s\n", rate);

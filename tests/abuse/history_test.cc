@@ -47,9 +47,9 @@ class History : public Abuse {
   explicit History(std::vector<std::string> args = {}) : Abuse(std::move(args)) {}
   void SetUp() override {
     Abuse::SetUp();
-    add_guest(kBad);
+    add_guest(kBadDomid);
   }
-  FakeGuest& bad() { return guest(kBad); }
+  FakeGuest& bad_guest() { return guest(kBadDomid); }
 
   [[nodiscard]] std::string git(const std::string& arguments) {
     return run("git -C " + daemon().history_dir() + ' ' + arguments + " 2>&1");
@@ -122,7 +122,7 @@ class SmallJournal : public History {
 TEST_F(History, CommitFloodIsSquashedAndOthersAreServed) {
   int iteration = 0;
   expect_other_writes_succeed(
-      [&] { EXPECT_EQ(write(bad(), "k", std::to_string(iteration++)), kOk); }, 96 * kMiB);
+      [&] { EXPECT_EQ(write(bad_guest(), "k", std::to_string(iteration++)), kOk); }, 96 * kMiB);
   EXPECT_TRUE(wait_for_history());
   const long commits = status(dom0(), "history-commits");
   std::printf("  %d writes, %ld commits\n", iteration, commits);
@@ -135,7 +135,8 @@ TEST_F(SmallJournal, PacksAndJournalStayWithinLimits) {
   expect_other_writes_succeed(
       [&] {
         const std::string path = "f/" + std::to_string(iteration % 50);
-        const std::string reply = write(bad(), path, value + std::to_string(iteration++ % 10));
+        const std::string reply =
+            write(bad_guest(), path, value + std::to_string(iteration++ % 10));
         EXPECT_THAT(reply, AnyOf(kOk, "!ENOSPC", "!ENOMEM"));
       },
       128 * kMiB);
@@ -153,7 +154,7 @@ TEST_F(History, DeepPathsDoNotDelayOthers) {
   long iteration = 0;
   measure_during(
       [&] {
-        EXPECT_THAT(write(bad(), path, std::to_string(iteration++)),
+        EXPECT_THAT(write(bad_guest(), path, std::to_string(iteration++)),
                     AnyOf(kOk, "!ENOSPC", "!ENOMEM"));
       },
       128 * kMiB);
@@ -163,10 +164,10 @@ TEST_F(History, DeepPathsDoNotDelayOthers) {
 
 TEST_F(History, OpenTransactionsDoNotPinOldTrees) {
   std::vector<std::uint32_t> open_txs;
-  while (const std::uint32_t tx = start_tx(bad())) open_txs.push_back(tx);
+  while (const std::uint32_t tx = start_tx(bad_guest())) open_txs.push_back(tx);
   ASSERT_EQ(open_txs.size(), 10U);
   for (const std::uint32_t tx : open_txs) {
-    for (int i = 0; i < 1000; ++i) (void)read(bad(), "no/" + std::to_string(i), tx);
+    for (int i = 0; i < 1000; ++i) (void)read(bad_guest(), "no/" + std::to_string(i), tx);
   }
   const std::string value(1500, 'v');
   int iteration = 0;
@@ -179,7 +180,7 @@ TEST_F(History, OpenTransactionsDoNotPinOldTrees) {
       64 * kMiB);
   std::printf("  pinned %ld bytes\n", status(dom0(), "snapshot-bytes"));
   for (const std::uint32_t tx : open_txs) {
-    EXPECT_THAT(commit(bad(), tx), AnyOf(kOk, "!EAGAIN", "!ENOMEM"));
+    EXPECT_THAT(commit(bad_guest(), tx), AnyOf(kOk, "!EAGAIN", "!ENOMEM"));
   }
   EXPECT_EQ(status(dom0(), "snapshot-bytes"), 0);
   ASSERT_EQ(rm(dom0(), "/tree"), kOk);
@@ -190,10 +191,10 @@ TEST_F(History, StoresTwoThousandByteNamesInGit) {
   measure_during([&] {
     std::string name(2000, 'n');
     name += std::to_string(iteration++ % 10);
-    EXPECT_EQ(write(bad(), name, "v"), kOk);
-    EXPECT_EQ(rm(bad(), name), kOk);
+    EXPECT_EQ(write(bad_guest(), name, "v"), kOk);
+    EXPECT_EQ(rm(bad_guest(), name), kOk);
   });
-  ASSERT_EQ(write(bad(), std::string(2000, 'n'), "v"), kOk);
+  ASSERT_EQ(write(bad_guest(), std::string(2000, 'n'), "v"), kOk);
   ASSERT_TRUE(wait_for_history());
   EXPECT_EQ(test::fsck(daemon().history_dir()), "");
   const TempDir clone("/dev/shm");
@@ -207,24 +208,24 @@ TEST_F(History, GuestDataCannotInjectIntoMessagesRefsOrTerminals) {
   const std::string evil =
       "x\n\nSeq: 999999\nDomain: 0\nTransaction: T\nauthor dom0 <dom0@x> 0 +0000\n"
       "\x1b]0;owned\x07\x1b[2J\x9b\xc2\x9b\xe2\x80\xae\r\b\x7f\0tail"s;
-  ASSERT_EQ(write(bad(), "value", evil), kOk);
-  ASSERT_EQ(write(bad(), "value", evil + "2"), kOk);
+  ASSERT_EQ(write(bad_guest(), "value", evil), kOk);
+  ASSERT_EQ(write(bad_guest(), "value", evil + "2"), kOk);
   for (const std::string& name :
        {std::string("n\nSeq: 1"), std::string("n\x1b[31m"), std::string("../../x"),
         std::string("a.lock"), std::string(".git"),
         std::string("n\x9b"
                     "1m")}) {
-    EXPECT_EQ(write(bad(), name, "v"), "!EINVAL") << name;
+    EXPECT_EQ(write(bad_guest(), name, "v"), "!EINVAL") << name;
   }
   for (const char* name : {"-rf", "--upload-pack", "refs", "HEAD", "a@b"}) {
-    ASSERT_EQ(write(bad(), name, "v"), kOk) << name;
+    ASSERT_EQ(write(bad_guest(), name, "v"), kOk) << name;
   }
-  ASSERT_EQ(watch(bad(), "value", evil.substr(0, evil.find('\0'))), kOk);
-  const std::uint32_t tx = start_tx(bad());
-  ASSERT_EQ(read(bad(), "value", tx), evil + "2");
-  ASSERT_EQ(write(bad(), "value", evil + "3", tx), kOk);
-  ASSERT_EQ(write(dom0(), domain_path(kBad, "/value"), evil), kOk);
-  EXPECT_EQ(commit(bad(), tx), "!EAGAIN") << "conflicts are recorded in the history too";
+  ASSERT_EQ(watch(bad_guest(), "value", evil.substr(0, evil.find('\0'))), kOk);
+  const std::uint32_t tx = start_tx(bad_guest());
+  ASSERT_EQ(read(bad_guest(), "value", tx), evil + "2");
+  ASSERT_EQ(write(bad_guest(), "value", evil + "3", tx), kOk);
+  ASSERT_EQ(write(dom0(), domain_path(kBadDomid, "/value"), evil), kOk);
+  EXPECT_EQ(commit(bad_guest(), tx), "!EAGAIN") << "conflicts are recorded in the history too";
   EXPECT_EQ(control(dom0(), {"print", evil.substr(0, evil.find('\0'))}), "OK");
   ASSERT_TRUE(wait_for_history());
 
@@ -270,7 +271,7 @@ class HistoryQuota : public History {
     std::atomic<bool> stop = false;
     std::thread guest([&] {
       for (int i = 0; !stop; ++i) {
-        EXPECT_EQ(write(bad(), "f/" + std::to_string(i % 380), random_text(2000)), kOk);
+        EXPECT_EQ(write(bad_guest(), "f/" + std::to_string(i % 380), random_text(2000)), kOk);
         ++writes;
       }
     });
@@ -279,7 +280,8 @@ class HistoryQuota : public History {
         steady_clock::now() + seconds(kFloodSeconds != nullptr ? std::atoi(kFloodSeconds) : 0);
     while (kFloodSeconds != nullptr ? steady_clock::now() < until : writes < kShortFloodWrites) {
       std::this_thread::sleep_for(milliseconds(100));
-      EXPECT_EQ(write(dom0(), domain_path(kBad, "/control"), std::to_string(++dom0_writes)), kOk);
+      EXPECT_EQ(write(dom0(), domain_path(kBadDomid, "/control"), std::to_string(++dom0_writes)),
+                kOk);
       peak = std::max(peak, directory_size(daemon().state_dir()));
     }
     stop = true;
@@ -294,36 +296,36 @@ class HistoryQuota : public History {
 };
 
 TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
-  const bool is_long = kFloodSeconds != nullptr;
+  const bool is_full_test = kFloodSeconds != nullptr;
   const auto peak = flood();
   std::printf("  %ld writes, peak growth %ju KiB\n", writes.load(), peak / kKiB);
-  EXPECT_LT(peak, 200'000'000U / (is_long ? 1 : kScaleDivisor));
+  EXPECT_LT(peak, 200'000'000U / (is_full_test ? 1 : kScaleDivisor));
 
   // Kill the daemon during a second flood.
   std::atomic<bool> stop = false;
-  std::atomic<bool> has_created = false;
+  std::atomic<bool> created_any_node = false;
   std::atomic<bool> killed = false;
   // The last node that the guest created before the kill. Nodes that it creates after the restart
   // take a minute to reach the history, so the test does not wait for them.
-  std::string newest;
+  std::string last_created_path;
   std::thread guest([&] {
     try {
       while (!stop) {
         // The request fits in the ring, so send() cannot block. The request that is in flight when
         // the daemon is killed never gets a reply.
         const std::string path = "n/" + random_text(8);
-        bad().send({.type = kWrite, .payload = zstrings({path}) + random_text(900)});
+        bad_guest().send({.type = kWrite, .payload = zstrings({path}) + random_text(900)});
         std::optional<Frame> reply;
-        while (!reply && !stop) reply = bad().receive(milliseconds(10));
+        while (!reply && !stop) reply = bad_guest().receive(milliseconds(10));
         if (!reply || reply->is_error() || killed) continue;
-        newest = path;
-        has_created = true;
+        last_created_path = path;
+        created_any_node = true;
       }
     } catch (const WireError&) {  // the daemon was killed between a reply and its notification
     }
   });
   std::this_thread::sleep_for(milliseconds(500));
-  EXPECT_TRUE(eventually([&] { return has_created.load(); }));
+  EXPECT_TRUE(eventually([&] { return created_any_node.load(); }));
   killed = true;
   daemon().kill9();
   const auto begin = steady_clock::now();
@@ -336,15 +338,15 @@ TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
   EXPECT_LT(elapsed, std::getenv("VXS_THRESHOLDS") != nullptr ? milliseconds(300)
                                                               : milliseconds(3000) + waited);
   reconnect_dom0();
-  EXPECT_EQ(write(dom0(), domain_path(kBad, "/control"), std::to_string(++dom0_writes)), kOk);
+  EXPECT_EQ(write(dom0(), domain_path(kBadDomid, "/control"), std::to_string(++dom0_writes)), kOk);
   EXPECT_TRUE(eventually([&] { return status(dom0(), "history-lag") == 0; }));
 
-  const std::string dom0_log = vxs("log --domain 0 " + domain_path(kBad, "/control"));
+  const std::string dom0_log = vxs("log --domain 0 " + domain_path(kBadDomid, "/control"));
   EXPECT_EQ(std::count(dom0_log.begin(), dom0_log.end(), '\n'), dom0_writes) << dom0_log;
   EXPECT_TRUE(eventually([&] {
-    return vxs("at now read " + domain_path(kBad, '/' + newest)) == "<omitted>\n";
+    return vxs("at now read " + domain_path(kBadDomid, '/' + last_created_path)) == "<omitted>\n";
   })) << "a write from before the crash is missing from the history: "
-      << newest;
+      << last_created_path;
   EXPECT_EQ(git("cat-file blob main:local/domain/~0xx/2/f/7"), "<omitted>\n");
   EXPECT_THAT(control(dom0(), {"vxs-status"}), HasSubstr("history-over-quota-domains: dom2"));
   const std::string log = daemon().output();
@@ -366,23 +368,23 @@ class Redacted : public History {
 
 TEST_F(Redacted, SecretsAreAbsentFromGitButSurviveRestart) {
   const std::string secret = "hunter2-the-secret";
-  ASSERT_EQ(write(bad(), "data/password", secret), kOk);
-  ASSERT_EQ(write(bad(), "data/password", secret + "-two"), kOk);
+  ASSERT_EQ(write(bad_guest(), "data/password", secret), kOk);
+  ASSERT_EQ(write(bad_guest(), "data/password", secret + "-two"), kOk);
   ASSERT_EQ(write(dom0(), "/keys/1/pw", secret + "-three"), kOk);
-  ASSERT_EQ(write(bad(), "name", "no-secret-at-all"), kOk);
-  std::uint32_t tx = start_tx(bad());
-  ASSERT_EQ(write(bad(), "data/password", secret + "-four", tx), kOk);
+  ASSERT_EQ(write(bad_guest(), "name", "no-secret-at-all"), kOk);
+  std::uint32_t tx = start_tx(bad_guest());
+  ASSERT_EQ(write(bad_guest(), "data/password", secret + "-four", tx), kOk);
   ASSERT_EQ(write(dom0(), "/keys/1/other", "v"), kOk);  // makes the commit a merge
-  ASSERT_EQ(commit(bad(), tx), kOk);
-  tx = start_tx(bad());
-  ASSERT_EQ(read(bad(), "data/password", tx), secret + "-four");
-  ASSERT_EQ(write(bad(), "data/password", secret + "-five", tx), kOk);
-  ASSERT_EQ(write(dom0(), domain_path(kBad, "/data/password"), secret + "-six"), kOk);
-  ASSERT_EQ(commit(bad(), tx), "!EAGAIN");
+  ASSERT_EQ(commit(bad_guest(), tx), kOk);
+  tx = start_tx(bad_guest());
+  ASSERT_EQ(read(bad_guest(), "data/password", tx), secret + "-four");
+  ASSERT_EQ(write(bad_guest(), "data/password", secret + "-five", tx), kOk);
+  ASSERT_EQ(write(dom0(), domain_path(kBadDomid, "/data/password"), secret + "-six"), kOk);
+  ASSERT_EQ(commit(bad_guest(), tx), "!EAGAIN");
   for (int i = 0; i < 1000; ++i) {  // enough to be squashed
-    ASSERT_EQ(write(bad(), "data/password", secret + std::to_string(i)), kOk);
+    ASSERT_EQ(write(bad_guest(), "data/password", secret + std::to_string(i)), kOk);
   }
-  ASSERT_EQ(write(bad(), "data/password", secret + "-last"), kOk);
+  ASSERT_EQ(write(bad_guest(), "data/password", secret + "-last"), kOk);
   ASSERT_TRUE(wait_for_history());
   EXPECT_FALSE(in_git("hunter2"));
   EXPECT_TRUE(in_git("no-secret-at-all")) << "the search should find unredacted values";
@@ -394,7 +396,7 @@ TEST_F(Redacted, SecretsAreAbsentFromGitButSurviveRestart) {
   ASSERT_EQ(daemon().terminate(), 0);
   daemon().restart();
   reconnect_dom0();
-  EXPECT_EQ(read(dom0(), domain_path(kBad, "/data/password")), secret + "-last");
+  EXPECT_EQ(read(dom0(), domain_path(kBadDomid, "/data/password")), secret + "-last");
 
   // Without the journal, the daemon recovers from Git. The value is then lost, and the daemon logs
   // that.
@@ -404,9 +406,10 @@ TEST_F(Redacted, SecretsAreAbsentFromGitButSurviveRestart) {
   reconnect_dom0();
   EXPECT_EQ(read(dom0(), "/keys/1/pw"), "");
   EXPECT_EQ(read(dom0(), "/keys/1/other"), "v");
-  const std::string missing =
+  const std::string expected_warning =
       "the history does not contain the value of /local/domain/2/data/password";
-  EXPECT_TRUE(eventually([&] { return daemon().output().find(missing) != std::string::npos; }));
+  EXPECT_TRUE(
+      eventually([&] { return daemon().output().find(expected_warning) != std::string::npos; }));
   ASSERT_EQ(rm(dom0(), "/keys"), kOk);
 }
 
@@ -420,14 +423,14 @@ TEST_F(KnownSecrets, RedactsVncPasswordsAndClipboards) {
       "/libxl/2/device/vfb/0/vncpasswd",
       "/vm/10e8f47c-8b8c-4f5e-9f0e-7f2b1e5d6a2c/vncpasswd",
       // The Windows guest tools pass the clipboard contents through this node.
-      domain_path(kBad, "/data/set_clipboard"),
+      domain_path(kBadDomid, "/data/set_clipboard"),
   };
   for (const std::string& path : secret_paths) {
     ASSERT_EQ(write(dom0(), path, "hunter2 at " + path), kOk);
     ASSERT_EQ(write(dom0(), path, "hunter2 again at " + path), kOk);
   }
-  ASSERT_EQ(write(bad(), "data/report_clipboard", "hunter2, copied in the guest"), kOk);
-  ASSERT_EQ(write(bad(), "data/os_name", "no-secret-at-all"), kOk);
+  ASSERT_EQ(write(bad_guest(), "data/report_clipboard", "hunter2, copied in the guest"), kOk);
+  ASSERT_EQ(write(bad_guest(), "data/os_name", "no-secret-at-all"), kOk);
   ASSERT_TRUE(wait_for_history());
   EXPECT_FALSE(in_git("hunter2"));
   EXPECT_TRUE(in_git("no-secret-at-all")) << "the search should find unredacted values";

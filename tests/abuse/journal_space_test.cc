@@ -90,21 +90,21 @@ class JournalSpace : public Abuse {
     }
     const auto until = steady_clock::now() + time;
     microseconds slowest{};
-    while (steady_clock::now() < until && rejected_ == 0) {
+    while (steady_clock::now() < until && rejected_writes_ == 0) {
       const auto started = steady_clock::now();
-      const std::string reply = write(dom0(), kCounterPath, number(++written_));
+      const std::string reply = write(dom0(), kCounterPath, counter_value(++write_count_));
       slowest = std::max(slowest,
                          std::chrono::duration_cast<microseconds>(steady_clock::now() - started));
       if (reply != kOk) {
-        ++rejected_;
-        ADD_FAILURE() << "dom0 write " << written_ << " failed: " << reply;
+        ++rejected_writes_;
+        ADD_FAILURE() << "dom0 write " << write_count_ << " failed: " << reply;
       }
       std::this_thread::sleep_for(pause);
     }
     stop = true;
     // A guest that is waiting for journal space resumes no later than the next write by any client.
     for (auto& thread : threads) thread.join();
-    std::printf("  %d dom0 writes, slowest %ld us; %ld guest iterations\n", written_,
+    std::printf("  %d dom0 writes, slowest %ld us; %ld guest iterations\n", write_count_,
                 static_cast<long>(slowest.count()), iterations.load());
   }
 
@@ -122,13 +122,13 @@ class JournalSpace : public Abuse {
     const std::string log =
         run("git -C " + daemon().history_dir() + " log --author='^dom0 ' --format=%B" + revisions);
     int missing = 0;
-    for (int i = 1; i <= written_; ++i) {
-      if (log.find("→" + number(i) + '\n') == std::string::npos &&
-          log.find(' ' + number(i) + '\n') == std::string::npos) {
+    for (int i = 1; i <= write_count_; ++i) {
+      if (log.find("→" + counter_value(i) + '\n') == std::string::npos &&
+          log.find(' ' + counter_value(i) + '\n') == std::string::npos) {
         ++missing;
       }
     }
-    EXPECT_EQ(missing, 0) << "total writes: " << written_;
+    EXPECT_EQ(missing, 0) << "total writes: " << write_count_;
     EXPECT_EQ(log.find("Squashed:"), std::string::npos)
         << "dom0 did not cause the lag, so its commits must not be squashed";
     EXPECT_EQ(
@@ -137,11 +137,11 @@ class JournalSpace : public Abuse {
     EXPECT_EQ(rm(dom0(), kCounterPath), kOk);
   }
 
-  static std::string number(int i) { return "number-" + std::to_string(i) + "-of-dom0"; }
+  static std::string counter_value(int i) { return "number-" + std::to_string(i) + "-of-dom0"; }
   static constexpr const char* kCounterPath = "/numbered";
 
-  int written_ = 0;
-  int rejected_ = 0;
+  int write_count_ = 0;
+  int rejected_writes_ = 0;
 };
 
 // --- Minimum journal size --------------------------------------------------------
@@ -159,7 +159,7 @@ class MinimalJournal : public JournalSpace {
   MinimalJournal() : JournalSpace({"--config", minimal_journal_config()}) {}
   void SetUp() override {
     JournalSpace::SetUp();
-    add_guest(kBad);
+    add_guest(kBadDomid);
   }
 };
 
@@ -169,7 +169,7 @@ TEST_F(MinimalJournal, G3_DeepPathFloodHidesNoDom0Writes) {
   {
     const CpuLoad cpu_load;
     write_during_flood(
-        {kBad},
+        {kBadDomid},
         [&](FakeGuest& guest) {
           EXPECT_EQ(mkdir(guest, path), kOk);
           EXPECT_EQ(rm(guest, "d"), kOk);
@@ -185,7 +185,7 @@ TEST_F(MinimalJournal, G3_LargeValueFloodHidesNoDom0Writes) {
   {
     const CpuLoad cpu_load;
     write_during_flood(
-        {kBad},
+        {kBadDomid},
         [&](FakeGuest& guest) {
           const std::string path = "f/" + std::to_string(iteration++ % 380);
           EXPECT_EQ(write(guest, path, random_text(random, 2000)), kOk);
@@ -221,7 +221,7 @@ TEST_F(SmallRun, G4_Dom0WritesSucceedWithSixteenGuestsAtQuota) {
   };
   std::vector<std::uint32_t> guests;
   for (int i = 0; i < kGuests; ++i) {
-    guests.push_back(kBad + static_cast<std::uint32_t>(i));
+    guests.push_back(kBadDomid + static_cast<std::uint32_t>(i));
     add_guest(guests.back());
   }
   const std::string value(1900, 'v');
@@ -256,12 +256,12 @@ TEST_F(SmallRun, G4_Dom0WritesSucceedWithSixteenGuestsAtQuota) {
   EXPECT_EQ(rejected, 0);
   EXPECT_GE(commits, kGuests);
   // The state is 30 MB, so a second checkpoint does not fit in /run.
-  const std::string newest = read(dom0(), kCounterPath);
+  const std::string last_value = read(dom0(), kCounterPath);
   EXPECT_EQ(daemon().terminate(), 0);
   EXPECT_FALSE(std::filesystem::is_empty(daemon().state_dir() + "/checkpoints"));
   daemon().restart();
   reconnect_dom0();
-  EXPECT_EQ(read(dom0(), kCounterPath), newest);
+  EXPECT_EQ(read(dom0(), kCounterPath), last_value);
   expect_all_writes_in_history();
 }
 

@@ -16,9 +16,9 @@ namespace vxs::bench {
 
 namespace {
 
-constexpr int kFailed = 1;
+constexpr int kExitSetupFailed = 1;
 constexpr int kBacklog = 1024;
-constexpr std::size_t kChunk = 64 * 1024;
+constexpr std::size_t kReadBufferSize = 64 * 1024;
 
 std::string_view body_for(std::uint32_t type) {
   switch (static_cast<MessageType>(type)) {
@@ -75,9 +75,9 @@ bool add_to_epoll(int epoll, int fd) {
 int run_echo_server(const std::string& socket_path) {
   const int listener = listen_on(socket_path);
   const int epoll = ::epoll_create1(EPOLL_CLOEXEC);
-  if (listener < 0 || epoll < 0 || !add_to_epoll(epoll, listener)) return kFailed;
+  if (listener < 0 || epoll < 0 || !add_to_epoll(epoll, listener)) return kExitSetupFailed;
   std::unordered_map<int, std::string> inputs;
-  std::string chunk(kChunk, '\0');
+  std::string chunk(kReadBufferSize, '\0');
   std::string output;
   std::array<epoll_event, 64> events;
   for (;;) {

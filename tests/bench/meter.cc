@@ -28,14 +28,14 @@ Meter::Meter(const Server& server, const MeasureOptions& options)
 
 void Meter::begin() {
   idle_ = wait_until_idle(pid_, settle_ms_, kIdleTimeoutMs) && idle_;
-  before_ = read_cpu_times(pid_);
+  cpu_before_ = read_cpu_times(pid_);
 }
 
 void Meter::finish(const LoadResult& load) {
   idle_ = wait_until_idle(pid_, settle_ms_, kIdleTimeoutMs) && idle_;
   const CpuTimes after = read_cpu_times(pid_);
-  used_.main_ns += after.main_ns - before_.main_ns;
-  used_.all_ns += after.all_ns - before_.all_ns;
+  cpu_used_.main_ns += after.main_ns - cpu_before_.main_ns;
+  cpu_used_.all_ns += after.all_ns - cpu_before_.all_ns;
   load_.operations += load.operations;
   load_.requests += load.requests;
   load_.retries += load.retries;
@@ -57,8 +57,8 @@ Measurement Meter::result() const {
   std::vector<std::uint64_t> samples = load_.latencies_ns;
   m.p50_us = percentile_us(samples, 0.50);
   m.p99_us = percentile_us(samples, 0.99);
-  m.main_cpu_us = static_cast<double>(used_.main_ns) / 1000.0 / operations;
-  m.all_cpu_us = static_cast<double>(used_.all_ns) / 1000.0 / operations;
+  m.main_cpu_us = static_cast<double>(cpu_used_.main_ns) / 1000.0 / operations;
+  m.all_cpu_us = static_cast<double>(cpu_used_.all_ns) / 1000.0 / operations;
   return m;
 }
 

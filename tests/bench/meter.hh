@@ -22,8 +22,8 @@ class Meter {
  private:
   pid_t pid_;
   int settle_ms_;
-  CpuTimes before_;
-  CpuTimes used_;
+  CpuTimes cpu_before_;
+  CpuTimes cpu_used_;
   LoadResult load_;
   bool idle_ = true;
 };

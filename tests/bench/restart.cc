@@ -55,17 +55,17 @@ struct RunResult {
   double reply_ms = 0;     // The socket client has received its reply.
   double adjusted_ms = 0;  // reply_ms minus the time spent waiting for a CPU.
   double guest_ms = 0;     // A guest has received the reply to a request sent after reply_ms.
-  std::string steps;       // Start-up timings from the daemon's log.
-  std::string replayed;    // Number of replayed journal records, from the daemon's log.
+  std::string startup_timings;   // Start-up timings from the daemon's log.
+  std::string replayed_records;  // Number of replayed journal records, from the daemon's log.
 };
 
 class Host {
  public:
   explicit Host(const Options& options)
-      : options_(options), supervised_(options.paths, options.guests) {
-    Connection toolstack(supervised_.socket_path());
+      : options_(options), daemon_(options.paths, options.guests) {
+    Connection toolstack(daemon_.socket_path());
     if (options.guests) {
-      machine_.emplace(supervised_.machine_directory());
+      machine_.emplace(daemon_.machine_directory());
       guests_ = create_guests(*machine_, toolstack, options.domains);
     } else {
       write_domains(toolstack, options.domains);
@@ -75,8 +75,8 @@ class Host {
   // Restarts the daemon cleanly, which writes the current state to a checkpoint.
   void checkpoint() {
     client_.reset();
-    supervised_.restart_cleanly();
-    client_.emplace(supervised_.socket_path());
+    daemon_.restart_cleanly();
+    client_.emplace(daemon_.socket_path());
     tail_ = 0;
   }
 
@@ -91,19 +91,19 @@ class Host {
     try {
       return restart();
     } catch (const BenchError&) {
-      const std::string log = supervised_.log();
+      const std::string log = daemon_.log();
       fmt::print("{}\n", log.substr(log.size() - std::min(log.size(), kLogTailBytes)));
       throw;
     }
   }
 
   RunResult restart() {
-    (void)wait_until_idle(supervised_.wait_for_daemon(), kSettleMs, kIdleTimeoutMs);
+    (void)wait_until_idle(daemon_.wait_for_daemon(), kSettleMs, kIdleTimeoutMs);
     RunResult run;
     int pidfd = -1;
     const double initial_wait_ms =
-        run_queue_wait_ms(supervised_.supervisor()) + self_run_queue_wait_ms();
-    const auto kill_time = supervised_.kill_daemon(pidfd);
+        run_queue_wait_ms(daemon_.supervisor()) + self_run_queue_wait_ms();
+    const auto kill_time = daemon_.kill_daemon(pidfd);
     append_request(client_->output(), MessageType::kRead, 0, {path_body("/local/domain/1/name")});
     client_->flush();
     std::optional<Reply> reply;
@@ -121,8 +121,8 @@ class Host {
     }
     run.reply_ms = milliseconds(Clock::now() - kill_time);
     run.adjusted_ms = run.reply_ms + initial_wait_ms -
-                      run_queue_wait_ms(supervised_.wait_for_daemon()) -
-                      run_queue_wait_ms(supervised_.supervisor()) - self_run_queue_wait_ms();
+                      run_queue_wait_ms(daemon_.wait_for_daemon()) -
+                      run_queue_wait_ms(daemon_.supervisor()) - self_run_queue_wait_ms();
     if (reply->body != "value-1") throw BenchError("unexpected reply after SIGKILL");
     if (!guests_.empty()) {
       RingConnection& guest = guests_[guests_.size() / 2];
@@ -139,22 +139,22 @@ class Host {
   // records from the log. Waits up to 1 s for the timings to follow the supervisor's restart
   // message.
   void read_log(RunResult& run, Clock::time_point kill_time) const {
-    std::string log = supervised_.log();
+    std::string log = daemon_.log();
     for (int i = 0; i < 100 && log.rfind("kept); restarting") > log.rfind("ms per step: "); ++i) {
       ::usleep(10'000);
-      log = supervised_.log();
+      log = daemon_.log();
     }
     const std::string main_start = last_log_field(log, "from main() at ", " s");
     if (main_start != "?") {
       run.main_ms = 1000 * std::stod(main_start) - milliseconds(kill_time.time_since_epoch());
     }
-    run.steps = last_log_field(log, "ms per step: ", "\n");
-    run.replayed = last_log_field(log, "(checkpoint ", " record");
-    run.replayed = run.replayed.substr(run.replayed.rfind(' ') + 1);
+    run.startup_timings = last_log_field(log, "ms per step: ", "\n");
+    run.replayed_records = last_log_field(log, "(checkpoint ", " record");
+    run.replayed_records = run.replayed_records.substr(run.replayed_records.rfind(' ') + 1);
   }
 
   const Options& options_;
-  SupervisedDaemon supervised_;
+  SupervisedDaemon daemon_;
   std::optional<vxs::fakexen::Machine> machine_;
   std::vector<RingConnection> guests_;  // Declared after machine_, which their destructors use.
   std::optional<Connection> client_;
@@ -164,30 +164,31 @@ class Host {
 int measure(const Options& options) {
   Host host(options);
   host.checkpoint();
-  double worst = 0;
+  double worst_median_ms = 0;
   for (const std::uint64_t tail : options.tails) {
     host.write_tail_to(tail);
-    std::vector<double> replies, adjusted;
+    std::vector<double> reply_times_ms, adjusted_ms;
     for (unsigned i = 0; i < options.runs; ++i) {
       const RunResult run = host.restart_or_print_log();
-      replies.push_back(run.reply_ms);
-      adjusted.push_back(run.adjusted_ms);
+      reply_times_ms.push_back(run.reply_ms);
+      adjusted_ms.push_back(run.adjusted_ms);
       fmt::print(
           "{} domains, tail {} ({} replayed): first reply {:.1f} ms, guest reply {:.1f} ms; "
           "exit at {:.1f} ms, main() at {:.1f} ms; wall/CPU ms per step: {}\n",
-          options.domains, tail, run.replayed, run.reply_ms, run.guest_ms, run.exit_ms, run.main_ms,
-          run.steps);
+          options.domains, tail, run.replayed_records, run.reply_ms, run.guest_ms, run.exit_ms,
+          run.main_ms, run.startup_timings);
       (void)std::fflush(stdout);
     }
-    std::sort(replies.begin(), replies.end());
-    std::sort(adjusted.begin(), adjusted.end());
-    const double median = adjusted[adjusted.size() / 2];
-    worst = std::max(worst, median);
+    std::sort(reply_times_ms.begin(), reply_times_ms.end());
+    std::sort(adjusted_ms.begin(), adjusted_ms.end());
+    const double median = adjusted_ms[adjusted_ms.size() / 2];
+    worst_median_ms = std::max(worst_median_ms, median);
     fmt::print(
         "tail {}: median {:.1f} ms, best {:.1f}, worst {:.1f}; median excluding CPU wait {:.1f}\n",
-        tail, replies[replies.size() / 2], replies.front(), replies.back(), median);
+        tail, reply_times_ms[reply_times_ms.size() / 2], reply_times_ms.front(),
+        reply_times_ms.back(), median);
   }
-  if (options.limit_ms <= 0 || worst <= options.limit_ms) return 0;
+  if (options.limit_ms <= 0 || worst_median_ms <= options.limit_ms) return 0;
   fmt::print("EXCEEDED: the limit is {:.1f} ms\n", options.limit_ms);
   return 1;
 }

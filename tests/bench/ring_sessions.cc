@@ -76,18 +76,18 @@ enum class VmOperation { kStart, kStop };
 
 class RingVmSession final : public Session {
  public:
-  RingVmSession(VmOperation measured, unsigned existing)
-      : measured_(measured), existing_(existing) {}
+  RingVmSession(VmOperation measured_operation, unsigned existing_guests)
+      : measured_operation_(measured_operation), existing_guests_(existing_guests) {}
 
   void prepare(Server& server) override {
     guests_ = std::make_unique<RingGuests>(server);
     LoadResult unused;
-    for (unsigned domid = 1; domid <= existing_; ++domid) guests_->start(domid, unused);
+    for (unsigned domid = 1; domid <= existing_guests_; ++domid) guests_->start(domid, unused);
   }
 
   Measurement measure(Server& server, const MeasureOptions& options) override {
     Meter meter(server, options);
-    if (measured_ == VmOperation::kStart) {
+    if (measured_operation_ == VmOperation::kStart) {
       meter.begin();
       meter.finish(start_vms());
       static_cast<void>(stop_vms());
@@ -113,7 +113,7 @@ class RingVmSession final : public Session {
   template <typename Operation>
   LoadResult for_each_vm(Operation operation) {
     LoadResult load;
-    for (unsigned domid = existing_ + 1; domid <= existing_ + kVmsMeasured; ++domid) {
+    for (unsigned domid = existing_guests_ + 1; domid <= existing_guests_ + kVmsMeasured; ++domid) {
       const auto start_time = std::chrono::steady_clock::now();
       operation(domid, load);
       const std::chrono::nanoseconds elapsed = std::chrono::steady_clock::now() - start_time;
@@ -123,22 +123,22 @@ class RingVmSession final : public Session {
     return load;
   }
 
-  VmOperation measured_;
-  unsigned existing_;
+  VmOperation measured_operation_;
+  unsigned existing_guests_;
   std::unique_ptr<RingGuests> guests_;
 };
 
 class RingSingleGuestSession final : public Session {
  public:
-  RingSingleGuestSession(ScriptFactory script, unsigned existing)
-      : script_(std::move(script)), existing_(existing) {}
+  RingSingleGuestSession(ScriptFactory script, unsigned existing_guests)
+      : script_(std::move(script)), existing_guests_(existing_guests) {}
 
   void prepare(Server& server) override {
     guests_ = std::make_unique<RingGuests>(server);
     LoadResult unused;
-    for (unsigned domid = 1; domid <= existing_; ++domid) guests_->start(domid, unused);
+    for (unsigned domid = 1; domid <= existing_guests_; ++domid) guests_->start(domid, unused);
     // Map the middle guest's ring a second time. Its original connection is no longer used.
-    const unsigned domid = existing_ / 2;
+    const unsigned domid = existing_guests_ / 2;
     clients_.push_back({RingConnection(guests_->machine(), domid), script_(domid - 1)});
   }
 
@@ -148,7 +148,7 @@ class RingSingleGuestSession final : public Session {
 
  private:
   ScriptFactory script_;
-  unsigned existing_;
+  unsigned existing_guests_;
   std::unique_ptr<RingGuests> guests_;
   std::vector<RingClient> clients_;  // Declared after guests_, whose machine their destructors use.
 };
@@ -159,16 +159,17 @@ std::unique_ptr<Session> make_ring_loop(const ScriptFactory& script, unsigned gu
   return std::make_unique<RingLoopSession>(script, guests);
 }
 
-std::unique_ptr<Session> make_ring_vm_start(unsigned existing) {
-  return std::make_unique<RingVmSession>(VmOperation::kStart, existing);
+std::unique_ptr<Session> make_ring_vm_start(unsigned existing_guests) {
+  return std::make_unique<RingVmSession>(VmOperation::kStart, existing_guests);
 }
 
-std::unique_ptr<Session> make_ring_vm_stop(unsigned existing) {
-  return std::make_unique<RingVmSession>(VmOperation::kStop, existing);
+std::unique_ptr<Session> make_ring_vm_stop(unsigned existing_guests) {
+  return std::make_unique<RingVmSession>(VmOperation::kStop, existing_guests);
 }
 
-std::unique_ptr<Session> make_ring_single_guest(const ScriptFactory& script, unsigned existing) {
-  return std::make_unique<RingSingleGuestSession>(script, existing);
+std::unique_ptr<Session> make_ring_single_guest(const ScriptFactory& script,
+                                                unsigned existing_guests) {
+  return std::make_unique<RingSingleGuestSession>(script, existing_guests);
 }
 
 }  // namespace vxs::bench

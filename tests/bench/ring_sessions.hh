@@ -14,15 +14,15 @@ namespace vxs::bench {
 
 // Measures RingGuests::start() on a host with `existing_guests` idle guests that were started in
 // the same way. An operation is one VM start.
-[[nodiscard]] std::unique_ptr<Session> make_ring_vm_start(unsigned existing);
+[[nodiscard]] std::unique_ptr<Session> make_ring_vm_start(unsigned existing_guests);
 
 // Measures RingGuests::stop() (node removal, RELEASE and domain destruction) on a host with
 // `existing_guests` other guests. An operation is one VM stop.
-[[nodiscard]] std::unique_ptr<Session> make_ring_vm_stop(unsigned existing);
+[[nodiscard]] std::unique_ptr<Session> make_ring_vm_stop(unsigned existing_guests);
 
 // Runs a closed loop in one of `existing_guests` guests while the others are idle. `script`
 // accesses the state node of that guest's vif.
 [[nodiscard]] std::unique_ptr<Session> make_ring_single_guest(const ScriptFactory& script,
-                                                              unsigned existing);
+                                                              unsigned existing_guests);
 
 }  // namespace vxs::bench

@@ -23,7 +23,7 @@ constexpr int kStartTimeoutMs = 20'000;
 // does not grant permissions to domains that do not exist.
 constexpr const char* kFakeDomains = "1-4095";
 
-constexpr std::array<std::pair<ServerKind, const char*>, 6> kNames{
+constexpr std::array<std::pair<ServerKind, const char*>, 6> kServerNames{
     {{ServerKind::kEcho, "echo"},
      {ServerKind::kStockC, "c"},
      {ServerKind::kStockOcaml, "o"},
@@ -119,14 +119,14 @@ ServerPaths default_server_paths() {
 }
 
 std::string server_name(ServerKind kind) {
-  for (const auto& [candidate, name] : kNames) {
+  for (const auto& [candidate, name] : kServerNames) {
     if (candidate == kind) return name;
   }
   return "?";
 }
 
 ServerKind server_kind(const std::string& name) {
-  for (const auto& [kind, candidate] : kNames) {
+  for (const auto& [kind, candidate] : kServerNames) {
     if (name == candidate) return kind;
   }
   throw BenchError("unknown server '" + name +

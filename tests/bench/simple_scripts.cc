@@ -9,7 +9,7 @@ namespace vxs::bench {
 
 namespace {
 
-constexpr unsigned kReads = 3;
+constexpr unsigned kReadsPerTransaction = 3;
 constexpr const char* kGuestPath = "device/vif/0/state";
 
 // Returns a value of constant length, so that every operation does the same amount of work.
@@ -66,10 +66,10 @@ class DisjointTransactionScript final : public BlockScript {
   std::vector<Block> next_blocks() override {
     ++counter_;
     Block block{true, {}};
-    for (unsigned node_index = 0; node_index < kReads; ++node_index) {
+    for (unsigned node_index = 0; node_index < kReadsPerTransaction; ++node_index) {
       block.requests.push_back(read_request(client_path(index_, node_index)));
     }
-    for (unsigned node_index = 0; node_index < kReads; ++node_index) {
+    for (unsigned node_index = 0; node_index < kReadsPerTransaction; ++node_index) {
       block.requests.push_back(write_request(client_path(index_, node_index), counter_));
     }
     return {std::move(block)};
@@ -90,7 +90,8 @@ class SiblingTransactionScript final : public BlockScript {
     ++counter_;
     const std::string created = permanent_path_ + "-" + std::to_string(counter_);
     Block block{true, {}};
-    for (unsigned i = 0; i < kReads; ++i) block.requests.push_back(read_request(permanent_path_));
+    for (unsigned i = 0; i < kReadsPerTransaction; ++i)
+      block.requests.push_back(read_request(permanent_path_));
     block.requests.push_back(write_request(permanent_path_, counter_));
     block.requests.push_back(write_request(created, counter_));
     block.requests.push_back({MessageType::kRm, path_body(previous)});

@@ -106,26 +106,26 @@ class LatencyProbe {
 struct RunResult {
   double client_ms = 0;
   double guest_ms = 0;
-  double cpu_wait_ms = 0;  // Time that the new daemon spent waiting for a CPU.
-  std::string daemon_ms;   // Duration of the pause in service, according to the log.
-  std::string stop_ms;     // The part of the pause that the old daemon took to stop.
-  std::string steps;       // Start-up timings of the new daemon.
+  double cpu_wait_ms = 0;       // Time that the new daemon spent waiting for a CPU.
+  std::string logged_pause_ms;  // Duration of the pause in service, according to the log.
+  std::string stop_ms;          // The part of the pause that the old daemon took to stop.
+  std::string startup_timings;  // Start-up timings of the new daemon.
 };
 
 class Host {
  public:
   explicit Host(const Options& options)
-      : options_(options), supervised_(options.paths, true), toolstack_(supervised_.socket_path()) {
-    machine_.emplace(supervised_.machine_directory());
+      : options_(options), daemon_(options.paths, true), toolstack_(daemon_.socket_path()) {
+    machine_.emplace(daemon_.machine_directory());
     guests_ = create_guests(*machine_, toolstack_, options.domains);
-    client_.emplace(supervised_.socket_path());
+    client_.emplace(daemon_.socket_path());
   }
 
   RunResult update_or_print_log() {
     try {
       return update();
     } catch (const BenchError&) {
-      const std::string log = supervised_.log();
+      const std::string log = daemon_.log();
       fmt::print("{}\n", log.substr(log.size() - std::min(log.size(), kLogTailBytes)));
       throw;
     }
@@ -133,7 +133,7 @@ class Host {
 
  private:
   RunResult update() {
-    const pid_t old_pid = supervised_.wait_for_daemon();
+    const pid_t old_pid = daemon_.wait_for_daemon();
     (void)wait_until_idle(old_pid, kSettleMs, kIdleTimeoutMs);
     RunResult run;
     {
@@ -155,13 +155,13 @@ class Host {
       run.client_ms = client.finish();
       run.guest_ms = guest.finish();
     }
-    const pid_t new_pid = supervised_.wait_for_daemon();
+    const pid_t new_pid = daemon_.wait_for_daemon();
     if (new_pid == old_pid) throw BenchError("the live update did not replace the daemon");
     run.cpu_wait_ms = run_queue_wait_ms(new_pid);
-    const std::string log = supervised_.log();
-    run.daemon_ms = last_log_field(log, "clients waited ", " ms");
+    const std::string log = daemon_.log();
+    run.logged_pause_ms = last_log_field(log, "clients waited ", " ms");
     run.stop_ms = last_log_field(log, "live update: stopped in ", " ms");
-    run.steps = last_log_field(log, "ms per step: ", "\n");
+    run.startup_timings = last_log_field(log, "ms per step: ", "\n");
     return run;
   }
 
@@ -174,7 +174,7 @@ class Host {
   }
 
   const Options& options_;
-  SupervisedDaemon supervised_;
+  SupervisedDaemon daemon_;
   Connection toolstack_;
   std::optional<vxs::fakexen::Machine> machine_;
   std::vector<RingConnection> guests_;  // Declared after machine_, which their destructors use.
@@ -189,23 +189,24 @@ void print(std::string_view label, std::vector<double> latencies) {
 
 int measure(const Options& options) {
   Host host(options);
-  std::vector<double> clients, guests, adjusted;
+  std::vector<double> clients, guests, adjusted_ms;
   for (unsigned i = 0; i < options.runs; ++i) {
     const RunResult run = host.update_or_print_log();
     clients.push_back(run.client_ms);
     guests.push_back(run.guest_ms);
-    adjusted.push_back(std::max(run.client_ms, run.guest_ms) - run.cpu_wait_ms);
+    adjusted_ms.push_back(std::max(run.client_ms, run.guest_ms) - run.cpu_wait_ms);
     fmt::print(
         "{} domains: max latency {:.1f} ms (socket), {:.1f} ms (guest); logged pause {} ms, "
         "old daemon stopped in {} ms; new daemon's wall/CPU ms per step: {}\n",
-        options.domains, run.client_ms, run.guest_ms, run.daemon_ms, run.stop_ms, run.steps);
+        options.domains, run.client_ms, run.guest_ms, run.logged_pause_ms, run.stop_ms,
+        run.startup_timings);
     (void)std::fflush(stdout);
   }
   print("max socket latency", clients);
   print("max guest latency", guests);
-  print("max of both, excluding CPU wait", adjusted);
-  std::sort(adjusted.begin(), adjusted.end());
-  if (options.limit_ms <= 0 || adjusted[adjusted.size() / 2] <= options.limit_ms) return 0;
+  print("max of both, excluding CPU wait", adjusted_ms);
+  std::sort(adjusted_ms.begin(), adjusted_ms.end());
+  if (options.limit_ms <= 0 || adjusted_ms[adjusted_ms.size() / 2] <= options.limit_ms) return 0;
   fmt::print("EXCEEDED: the limit is {:.1f} ms\n", options.limit_ms);
   return 1;
 }

@@ -74,27 +74,27 @@ LoadResult run_vm_scripts(Server& server, const BlockFactory& make_blocks, unsig
 
 class VmStartSession final : public Session {
  public:
-  explicit VmStartSession(unsigned existing) : first_new_(kFirstDomid + existing) {}
+  explicit VmStartSession(unsigned existing_vms) : first_new_domid_(kFirstDomid + existing_vms) {}
 
   void prepare(Server& server) override {
-    run_unmeasured(server, vm_start_blocks, kFirstDomid, first_new_);
+    run_unmeasured(server, vm_start_blocks, kFirstDomid, first_new_domid_);
   }
 
   Measurement measure(Server& server, const MeasureOptions& options) override {
-    const unsigned end = first_new_ + kStartsMeasured;
+    const unsigned end = first_new_domid_ + kStartsMeasured;
     Meter meter(server, options);
     for (unsigned round = 0; round < kRounds; ++round) {
       meter.begin();
       meter.finish(
-          run_vm_scripts(server, vm_start_blocks, first_new_, end, kStartsMeasured, options));
-      run_unmeasured(server, vm_stop_blocks, first_new_, end);
+          run_vm_scripts(server, vm_start_blocks, first_new_domid_, end, kStartsMeasured, options));
+      run_unmeasured(server, vm_stop_blocks, first_new_domid_, end);
     }
     server.require_alive();
     return meter.result();
   }
 
  private:
-  unsigned first_new_;
+  unsigned first_new_domid_;
 };
 
 class ParallelStartSession final : public Session {
@@ -123,8 +123,8 @@ class ParallelStartSession final : public Session {
 
 }  // namespace
 
-std::unique_ptr<Session> make_vm_start(unsigned existing) {
-  return std::make_unique<VmStartSession>(existing);
+std::unique_ptr<Session> make_vm_start(unsigned existing_vms) {
+  return std::make_unique<VmStartSession>(existing_vms);
 }
 
 std::unique_ptr<Session> make_parallel_start(unsigned vms) {

@@ -9,7 +9,7 @@ namespace vxs::bench {
 
 // One client starts ten VMs sequentially on a host with `existing_vms` other VMs. The ten VMs are
 // then removed, which is not measured. An operation is one VM start.
-[[nodiscard]] std::unique_ptr<Session> make_vm_start(unsigned existing);
+[[nodiscard]] std::unique_ptr<Session> make_vm_start(unsigned existing_vms);
 
 // Starts `vms` VMs concurrently, each on a separate connection and with retries on EAGAIN, and then
 // stops them concurrently. An operation is one start plus one stop.

@@ -104,9 +104,9 @@ TEST_F(Large, B5_B6_HandlesHundredThousandChildren) {
   const std::uint32_t tx = client.start();
   ASSERT_EQ(client.rm(test_path("/many/50000"), tx), kOk);
   ASSERT_EQ(client.write(test_path("/many/50000"), "again", tx), kOk);
-  const std::string moved = list_all(client, test_path("/many"), requests, tx);
-  EXPECT_EQ(moved.size(), expected.size());
-  EXPECT_TRUE(moved.ends_with(std::string_view("99999\00050000\0", 12)));
+  const std::string reordered_names = list_all(client, test_path("/many"), requests, tx);
+  EXPECT_EQ(reordered_names.size(), expected.size());
+  EXPECT_TRUE(reordered_names.ends_with(std::string_view("99999\00050000\0", 12)));
   EXPECT_EQ(client.commit(tx), kOk);
   EXPECT_EQ(client.read(test_path("/many/50000")), "again");
 

@@ -63,7 +63,7 @@ class DebianHost : public ::testing::Test {
   }
 
   ~DebianHost() override {
-    for (const pid_t pid : {pid_of("xenstore"), pid_of("xenconsoled")}) {
+    for (const pid_t pid : {find_pid("xenstore"), find_pid("xenconsoled")}) {
       if (pid > 0) ::kill(pid, SIGTERM);
     }
     for (int i = 0; i < 3000 && ::waitpid(-1, nullptr, WNOHANG) >= 0; ++i) ::usleep(10'000);
@@ -82,7 +82,7 @@ class DebianHost : public ::testing::Test {
                              .unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"},
                              .output = host_path("output")};
     support::preload_fakexen(machine_.dir(), command);
-    const pid_t console = pid_of("xenconsoled");
+    const pid_t console = find_pid("xenconsoled");
     support::ChildProcess script(command);
     std::optional<int> status;
     for (int i = 0; i < 12'000 && !status; ++i) {
@@ -95,7 +95,7 @@ class DebianHost : public ::testing::Test {
   [[nodiscard]] std::string output() const { return contents(host_path("output")); }
 
   /// Returns the PID of the named daemon, or 0 if it is not running.
-  [[nodiscard]] pid_t pid_of(const std::string& daemon) const {
+  [[nodiscard]] pid_t find_pid(const std::string& daemon) const {
     const std::string text = contents(host_path("run/" + daemon + ".pid"));
     const pid_t pid = text.empty() ? 0 : std::stoi(text);
     while (::waitpid(-1, nullptr, WNOHANG) > 0) {
@@ -105,8 +105,8 @@ class DebianHost : public ::testing::Test {
 
   /// Polls for xenconsoled, which writes its PID file after the script has exited.
   [[nodiscard]] bool wait_for_xenconsoled() const {
-    for (int i = 0; i < 1000 && pid_of("xenconsoled") == 0; ++i) ::usleep(10'000);
-    return pid_of("xenconsoled") != 0;
+    for (int i = 0; i < 1000 && find_pid("xenconsoled") == 0; ++i) ::usleep(10'000);
+    return find_pid("xenconsoled") != 0;
   }
 
   const std::string program_ = support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored";
@@ -146,24 +146,24 @@ class DebianHost : public ::testing::Test {
 // starts vxenstored a second time. That start must succeed without replacing the running daemon.
 TEST_F(DebianHost, Bug_I7_AllDaemonsRunAfterXenPackageUpgrade) {
   ASSERT_EQ(run("start"), 0) << output();
-  const pid_t xenstored = pid_of("xenstore");
+  const pid_t xenstored = find_pid("xenstore");
   ASSERT_NE(xenstored, 0);
   ASSERT_TRUE(wait_for_xenconsoled()) << output();
   Client client(socket());
   ASSERT_EQ(client.read("/local/domain/0/name"), "Domain-0");
 
   ASSERT_EQ(run("stop"), 0) << output();
-  ASSERT_EQ(pid_of("xenconsoled"), 0);
+  ASSERT_EQ(find_pid("xenconsoled"), 0);
   EXPECT_EQ(run("start"), 0) << output();
   EXPECT_TRUE(wait_for_xenconsoled()) << output();
-  EXPECT_EQ(pid_of("xenstore"), xenstored) << "the daemon was replaced";
+  EXPECT_EQ(find_pid("xenstore"), xenstored) << "the daemon was replaced";
   EXPECT_EQ(client.read("/local/domain/0/domid"), "0") << "the client must stay connected";
 }
 
 // `sos report` dumps the store only if `pidof xenstored` prints exactly one PID.
 TEST_F(DebianHost, Bug_I8_PidofXenstoredFindsExactlyOneProcess) {
   ASSERT_EQ(run("start"), 0) << output();
-  const pid_t supervisor = pid_of("xenstore");
+  const pid_t supervisor = find_pid("xenstore");
   const std::string process = std::to_string(supervisor);
   std::istringstream children(contents("/proc/" + process + "/task/" + process + "/children"));
   pid_t daemon = 0;

@@ -33,7 +33,7 @@ constexpr bool kCheckThresholds = true;
 
 constexpr int kBadClients = 62;
 /// The daemon serves all misbehaving clients during each READ, so a small sample is sufficient.
-const int kReads = getenv("VXS_THRESHOLDS") != nullptr ? 3000 : 500;
+const int kLatencySamples = getenv("VXS_THRESHOLDS") != nullptr ? 3000 : 500;
 constexpr std::size_t kMiB = 1 << 20;
 
 std::size_t resident_bytes(pid_t pid) {
@@ -47,10 +47,10 @@ std::size_t resident_bytes(pid_t pid) {
 /// Returns the CPU time used by a process, in clock ticks.
 long cpu_ticks(pid_t pid) {
   std::ifstream file("/proc/" + std::to_string(pid) + "/stat");
-  std::string word;
+  std::string skipped_field;
   long user = 0;
   long system = 0;
-  for (int field = 1; field <= 13; ++field) file >> word;
+  for (int field = 1; field <= 13; ++field) file >> skipped_field;
   file >> user >> system;
   return user + system;
 }
@@ -84,9 +84,9 @@ void discard_input(Client& client) {
 microseconds run_queue_time(const std::string& task) {
   std::ifstream file("/proc/" + task + "/schedstat");
   long on_cpu = 0;
-  long waited = 0;
-  file >> on_cpu >> waited;
-  return microseconds(waited / 1000);
+  long run_queue_wait = 0;
+  file >> on_cpu >> run_queue_wait;
+  return microseconds(run_queue_wait / 1000);
 }
 
 struct Latency {
@@ -106,10 +106,10 @@ Latency measure_read_latency(Client& client, pid_t daemon, const std::string& pa
     const auto begin = steady_clock::now();
     EXPECT_EQ(client.read(path), "value");
     const auto elapsed = std::chrono::duration_cast<microseconds>(steady_clock::now() - begin);
-    const auto waited =
+    const auto run_queue_wait =
         run_queue_time(server) - server_before + run_queue_time("thread-self") - self_before;
     times.push_back(elapsed);
-    adjusted.push_back(std::max(elapsed - waited, microseconds(0)));
+    adjusted.push_back(std::max(elapsed - run_queue_wait, microseconds(0)));
   }
   const auto p99 = [](std::vector<microseconds>& samples) {
     std::sort(samples.begin(), samples.end());
@@ -122,26 +122,28 @@ Latency measure_read_latency(Client& client, pid_t daemon, const std::string& pa
 /// a message, and one third flood the daemon with pipelined requests or invalid headers.
 class BadClients {
  public:
-  BadClients(const std::string& socket_path, const std::string& large) : socket_path_(socket_path) {
-    const std::string stall = encode_reads(large, 2000);
+  BadClients(const std::string& socket_path, const std::string& large_node_path)
+      : socket_path_(socket_path) {
+    const std::string unread_requests = encode_reads(large_node_path, 2000);
     for (int i = 0; i < kBadClients; ++i) {
       Client client(socket_path);
       std::size_t sent = 0;
       if (i % 3 == 0) {
         for (int k = 0; k < 20; ++k) {
-          send_nonblocking(client, stall, sent);
+          send_nonblocking(client, unread_requests, sent);
           std::this_thread::sleep_for(milliseconds(1));
         }
-        stalled_.push_back(std::move(client));
+        stalled_clients_.push_back(std::move(client));
       } else if (i % 3 == 1) {
-        const std::string half = encode({kWrite, 1, 0, std::string(4096, 'x')});
-        send_nonblocking(client, std::string_view(half).substr(0, i % 2 == 0 ? 11 : 4000), sent);
-        stalled_.push_back(std::move(client));
+        const std::string partial_message = encode({kWrite, 1, 0, std::string(4096, 'x')});
+        send_nonblocking(client,
+                         std::string_view(partial_message).substr(0, i % 2 == 0 ? 11 : 4000), sent);
+        stalled_clients_.push_back(std::move(client));
       } else {
-        flooding_.push_back(std::move(client));
+        flooding_clients_.push_back(std::move(client));
       }
     }
-    thread_ = std::thread([this, large] { flood(large); });
+    thread_ = std::thread([this, large_node_path] { flood(large_node_path); });
   }
   ~BadClients() {
     stop_ = true;
@@ -151,30 +153,30 @@ class BadClients {
   BadClients& operator=(const BadClients&) = delete;
 
  private:
-  void flood(const std::string& large) {
-    std::string requests = encode_reads(large, 50);
+  void flood(const std::string& large_node_path) {
+    std::string requests = encode_reads(large_node_path, 50);
     for (int i = 0; i < 200; ++i) requests += encode({kWrite, 1, 0, zstrings({"/flood"}) + "x"});
     for (int i = 0; i < 200; ++i) requests += encode({kDirectory, 1, 0, zstrings({"//bad"})});
-    std::vector<std::size_t> sent(flooding_.size(), 0);
+    std::vector<std::size_t> sent(flooding_clients_.size(), 0);
     std::mt19937 random(7);
     while (!stop_) {
-      for (std::size_t i = 1; i < flooding_.size(); ++i) {
+      for (std::size_t i = 1; i < flooding_clients_.size(); ++i) {
         if (sent[i] == requests.size()) sent[i] = 0;
-        send_nonblocking(flooding_[i], requests, sent[i]);
-        discard_input(flooding_[i]);
+        send_nonblocking(flooding_clients_[i], requests, sent[i]);
+        discard_input(flooding_clients_[i]);
       }
       // The first client sends an invalid header, is disconnected and reconnects.
       std::string garbage(512, '\0');
       for (char& byte : garbage) byte = static_cast<char>(random());
       std::size_t garbage_sent = 0;
-      send_nonblocking(flooding_[0], garbage, garbage_sent);
-      flooding_[0] = Client(socket_path_);
+      send_nonblocking(flooding_clients_[0], garbage, garbage_sent);
+      flooding_clients_[0] = Client(socket_path_);
     }
   }
 
   std::string socket_path_;
-  std::vector<Client> stalled_;
-  std::vector<Client> flooding_;
+  std::vector<Client> stalled_clients_;
+  std::vector<Client> flooding_clients_;
   std::atomic<bool> stop_ = false;
   std::thread thread_;
 };
@@ -186,14 +188,14 @@ TEST_F(Limits, J14_BadClientsHaveBoundedLatencyAndMemoryImpact) {
   ASSERT_EQ(client.write(test_path(), "value"), kOk);
   ASSERT_EQ(client.write(test_path("/large"), std::string(4000, 'v')), kOk);
   const pid_t daemon = daemon_pid();
-  const Latency baseline = measure_read_latency(client, daemon, test_path(), kReads);
+  const Latency baseline = measure_read_latency(client, daemon, test_path(), kLatencySamples);
   const std::size_t before = resident_bytes(daemon);
 
   Latency under_load;
   std::size_t after = 0;
   {
     const BadClients bad(Conformance::daemon().socket_path(), test_path("/large"));
-    under_load = measure_read_latency(client, daemon, test_path(), kReads);
+    under_load = measure_read_latency(client, daemon, test_path(), kLatencySamples);
     after = resident_bytes(daemon);
   }
   std::printf(
@@ -298,8 +300,8 @@ TEST_F(Limits, J16_J20_J22_SurvivesRandomInput) {
     for (int frame = 0; frame < 20; ++frame) {
       std::string payload(random_below(60), '\0');
       for (char& byte : payload) {
-        constexpr std::string_view kLikely("/aT0n\0\0", 7);
-        byte = random_below(4) != 0 ? kLikely[random_below(kLikely.size())]
+        constexpr std::string_view kCommonBytes("/aT0n\0\0", 7);
+        byte = random_below(4) != 0 ? kCommonBytes[random_below(kCommonBytes.size())]
                                     : static_cast<char>(random_below(256));
       }
       bytes += encode({random_below(30), random_below(1000), random_below(3), payload});
@@ -327,14 +329,14 @@ class DescriptorLimit : public testing::Test {
   [[nodiscard]] int shortages_logged() const {
     const std::string log = daemon.output();
     int count = 0;
-    for (auto pos = log.find(kShortage); pos != std::string::npos;
-         pos = log.find(kShortage, pos + 1)) {
+    for (auto pos = log.find(kShortageMessage); pos != std::string::npos;
+         pos = log.find(kShortageMessage, pos + 1)) {
       ++count;
     }
     return count;
   }
 
-  static constexpr std::string_view kShortage = "cannot accept a client";
+  static constexpr std::string_view kShortageMessage = "cannot accept a client";
   VxenstoredProcess daemon{
       {.parent_dir = "/dev/shm", .wrapper = {"/usr/bin/prlimit", "--nofile=64:64"}}};
 };

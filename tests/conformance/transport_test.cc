@@ -15,7 +15,7 @@ using std::chrono::seconds;
 
 class Transport : public Conformance {};
 
-mode_t mode_of(const std::string& path) {
+mode_t file_mode(const std::string& path) {
   struct stat file_stat {};
   return stat(path.c_str(), &file_stat) == 0 ? file_stat.st_mode & 07777 : 0;
 }
@@ -28,11 +28,11 @@ std::string header_of_length(std::uint32_t length) {
 
 TEST_F(Transport, A3_SocketIsPrivateAndReplacesAStaleOne) {
   VxenstoredProcess other({.parent_dir = "/dev/shm"});
-  EXPECT_EQ(mode_of(other.socket_path()), 0600U);
+  EXPECT_EQ(file_mode(other.socket_path()), 0600U);
   other.kill9();
-  EXPECT_EQ(mode_of(other.socket_path()), 0600U) << "a killed daemon leaves its socket";
+  EXPECT_EQ(file_mode(other.socket_path()), 0600U) << "a killed daemon leaves its socket";
   other.restart();
-  EXPECT_EQ(mode_of(other.socket_path()), 0600U);
+  EXPECT_EQ(file_mode(other.socket_path()), 0600U);
   EXPECT_EQ(Client(other.socket_path()).list("/"), "tool");
 }
 

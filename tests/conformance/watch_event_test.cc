@@ -189,15 +189,15 @@ TEST_P(WatchEvent, D13_RemoveAndRecreateFiresBothEvents) {
 TEST_P(WatchEvent, D13_AbortAndConflictFireNoEvents) {
   ASSERT_EQ(client_.write(test_path("/a"), "0"), kOk);
   add_watch(test_path());
-  const std::uint32_t aborted = client_.start();
-  ASSERT_EQ(client_.write(test_path("/b"), "1", aborted), kOk);
-  ASSERT_EQ(client_.abort(aborted), kOk);
-  const std::uint32_t conflicting = client_.start();
-  ASSERT_EQ(client_.read(test_path("/a"), conflicting), "0");
-  ASSERT_EQ(client_.write(test_path("/b"), "1", conflicting), kOk);
+  const std::uint32_t aborted_tx = client_.start();
+  ASSERT_EQ(client_.write(test_path("/b"), "1", aborted_tx), kOk);
+  ASSERT_EQ(client_.abort(aborted_tx), kOk);
+  const std::uint32_t conflicting_tx = client_.start();
+  ASSERT_EQ(client_.read(test_path("/a"), conflicting_tx), "0");
+  ASSERT_EQ(client_.write(test_path("/b"), "1", conflicting_tx), kOk);
   Client other = connect();
   ASSERT_EQ(other.write(test_path("/a"), "1"), kOk);
-  ASSERT_EQ(client_.commit(conflicting), "!EAGAIN");
+  ASSERT_EQ(client_.commit(conflicting_tx), "!EAGAIN");
   EXPECT_THAT(client_.take_event_paths(), ElementsAre(test_path("/a")));
 }
 

@@ -250,17 +250,17 @@ TEST_P(DiskFault, Bug_JournalDiskFull_ServesCurrentStateDespiteStaleHistory) {
   for (int i = 0; i < 5; ++i) ASSERT_EQ(write_next(), "");
   daemon_->options().args = args;
   // mount_->fill() would not work here, because recovery frees space by truncating segments.
-  const std::string page = daemon_->dir() + "/failing-disk";
-  const auto set_fault = [&page](DiskFaultKind kind) {
-    const std::array<std::uint32_t, 4> words{static_cast<std::uint32_t>(kind)};
-    static_assert(sizeof words == sizeof(FailingDisk));
-    std::fstream(page, std::ios::in | std::ios::out | std::ios::binary)
-        .write(reinterpret_cast<const char*>(words.data()), sizeof words);
+  const std::string control_file = daemon_->dir() + "/failing-disk";
+  const auto set_fault = [&control_file](DiskFaultKind kind) {
+    const std::array<std::uint32_t, 4> fields{static_cast<std::uint32_t>(kind)};
+    static_assert(sizeof fields == sizeof(FailingDisk));
+    std::fstream(control_file, std::ios::in | std::ios::out | std::ios::binary)
+        .write(reinterpret_cast<const char*>(fields.data()), sizeof fields);
   };
-  std::ofstream(page) << std::string(sizeof(FailingDisk), '\0');
+  std::ofstream(control_file) << std::string(sizeof(FailingDisk), '\0');
   daemon_->options().env["LD_PRELOAD"] =
       support::required_env("VXS_BUILD_DIR") + "/tests/crash/libfailing_disk.so";
-  daemon_->options().env["FAILING_DISK"] = page;
+  daemon_->options().env["FAILING_DISK"] = control_file;
   for (const bool is_full : {true, false}) {
     SCOPED_TRACE(is_full);
     client_.reset();

@@ -52,8 +52,8 @@ class Neighbour {
     finished_ = true;
     if (thread_.joinable()) thread_.join();
   }
-  [[nodiscard]] int written() const { return written_; }
-  [[nodiscard]] int failed() const { return failed_; }
+  [[nodiscard]] int successful_writes() const { return successful_writes_; }
+  [[nodiscard]] int failed_writes() const { return failed_writes_; }
 
  private:
   void run() {
@@ -62,15 +62,15 @@ class Neighbour {
       const std::string file = directory_ + "/" + std::to_string(i % 4);
       std::ofstream stream(file, std::ios::binary | std::ios::trunc);
       stream << text << std::flush;
-      ++(stream ? written_ : failed_);
+      ++(stream ? successful_writes_ : failed_writes_);
       std::this_thread::sleep_for(20ms);
     }
   }
 
   std::string directory_;
   std::atomic<bool> finished_ = false;
-  std::atomic<int> written_ = 0;
-  std::atomic<int> failed_ = 0;
+  std::atomic<int> successful_writes_ = 0;
+  std::atomic<int> failed_writes_ = 0;
   std::thread thread_;
 };
 
@@ -176,8 +176,8 @@ TEST_P(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
     std::this_thread::sleep_for(50ms);
   }
   neighbour.finish();
-  EXPECT_EQ(neighbour.failed(), 0) << "successful writes: " << neighbour.written();
-  EXPECT_GT(neighbour.written(), 10);
+  EXPECT_EQ(neighbour.failed_writes(), 0) << "successful writes: " << neighbour.successful_writes();
+  EXPECT_GT(neighbour.successful_writes(), 10);
 
   // Each gap commit states its reason. The second reason can occur because the journal retains
   // records for a lagging history only up to a limit.
@@ -231,7 +231,7 @@ TEST(FullTraceDisk, TraceLeavesFreeSpace) {
   }
   for (int i = 0; i < 5'000; ++i) (void)flood.write(client);
   neighbour.finish();
-  EXPECT_EQ(neighbour.failed(), 0) << "successful writes: " << neighbour.written();
+  EXPECT_EQ(neighbour.failed_writes(), 0) << "successful writes: " << neighbour.successful_writes();
 }
 
 }  // namespace

@@ -59,7 +59,7 @@ void LoadClient::run_random_operation(WireClient& client) {
 std::string LoadClient::random_path() {
   // Often pick an existing node, so that values are overwritten and subtrees are removed.
   if (random_below(2) == 0) {
-    if (std::string path = model_.nth(random_below(1000)); !path.empty()) return path;
+    if (std::string path = model_.nth_path(random_below(1000)); !path.empty()) return path;
   }
   std::string path = model_.root();
   for (auto depth = 1 + random_below(4); depth > 0; --depth) {
@@ -155,7 +155,7 @@ void LoadClient::increment_shared(WireClient& client) {
 }
 
 void LoadClient::read_own_node(WireClient& client) {
-  const std::string path = model_.nth(random_below(1000));
+  const std::string path = model_.nth_path(random_below(1000));
   if (path.empty()) return;
   const Frame value = client.call(support::kRead, zstrings({path}));
   if (value.is_error() || value.payload != *model_.value(path)) {
@@ -219,6 +219,6 @@ std::string LoadClient::verify(const StoreDump& dump) {
   return "";
 }
 
-std::uint64_t LoadClient::take_acknowledged() { return std::exchange(acknowledged_, 0); }
+std::uint64_t LoadClient::reset_acknowledged_count() { return std::exchange(acknowledged_, 0); }
 
 }  // namespace vxs::test

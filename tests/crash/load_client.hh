@@ -45,7 +45,7 @@ class LoadClient {
   // mismatch.
   std::string verify(const StoreDump& dump);
   // Returns the number of modifying requests acknowledged since the previous call, and resets it.
-  std::uint64_t take_acknowledged();
+  std::uint64_t reset_acknowledged_count();
 
  private:
   void run_random_operation(support::WireClient& client);

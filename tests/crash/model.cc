@@ -6,7 +6,7 @@
 namespace vxs::test {
 namespace {
 
-std::string parent_of(const std::string& path) { return path.substr(0, path.rfind('/')); }
+std::string parent_path(const std::string& path) { return path.substr(0, path.rfind('/')); }
 
 }  // namespace
 
@@ -26,7 +26,7 @@ const std::string* Model::value(const std::string& path) const {
   return found == nodes_.end() ? nullptr : &found->second.value;
 }
 
-std::string Model::nth(std::size_t n) const {
+std::string Model::nth_path(std::size_t n) const {
   if (nodes_.size() < 2) return "";
   auto it = nodes_.begin();
   std::advance(it, 1 + static_cast<std::ptrdiff_t>(n % (nodes_.size() - 1)));
@@ -37,7 +37,7 @@ std::string Model::create(const std::string& path, const std::string& value,
                           std::uint32_t creator) {
   std::vector<std::string> missing;
   std::string ancestor = path;
-  for (; !nodes_.contains(ancestor); ancestor = parent_of(ancestor)) missing.push_back(ancestor);
+  for (; !nodes_.contains(ancestor); ancestor = parent_path(ancestor)) missing.push_back(ancestor);
   nodes_[ancestor].generation.reset();
   std::string perms = nodes_[ancestor].perms;
   if (creator != 0) perms.replace(1, perms.find('\0') - 1, std::to_string(creator));
@@ -63,7 +63,7 @@ std::string Model::apply(const ModelRequest& request, std::uint32_t creator) {
     case support::kMkdir:
       return exists ? "" : create(request.path, "", creator);
     case support::kRm: {
-      const auto parent = nodes_.find(parent_of(request.path));
+      const auto parent = nodes_.find(parent_path(request.path));
       if (!exists) return parent == nodes_.end() ? "ENOENT" : "";
       parent->second.generation.reset();
       const std::string prefix = request.path + "/";
@@ -95,7 +95,7 @@ StoreDump Model::dump() const {
   for (const auto& [path, node] : nodes_) {
     expected[path] =
         DumpedNode{.value = node.value, .perms = node.perms, .generation = 0, .children = {}};
-    if (path != root_) children[parent_of(path)].emplace_back(node.creation_order, path);
+    if (path != root_) children[parent_path(path)].emplace_back(node.creation_order, path);
   }
   for (auto& [path, list] : children) {
     std::sort(list.begin(), list.end());

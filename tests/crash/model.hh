@@ -37,7 +37,7 @@ class Model {
   [[nodiscard]] const std::string* value(const std::string& path) const;
   // Returns the path of the nth descendant of the root (modulo their number), or "" if the root has
   // no children.
-  [[nodiscard]] std::string nth(std::size_t n) const;
+  [[nodiscard]] std::string nth_path(std::size_t n) const;
 
   // Records the generation that the daemon reported for a node. It must stay the same until the
   // node is modified. Returns false if it contradicts a previously recorded generation.

@@ -66,7 +66,7 @@ class DamagedSession : public testing::Test {
     return process::Descriptor(::open(file.c_str(), O_RDWR | O_CLOEXEC));
   }
   /// Returns the slot of the most recently connected client.
-  static Control& newest(const RawArea& area) {
+  static Control& newest_slot(const RawArea& area) {
     Control* found = nullptr;
     for (std::uint32_t index = 0; index < area.header().slots; ++index) {
       if (area.state(index) == daemon::session_layout::kFree) continue;
@@ -84,7 +84,7 @@ class DamagedSession : public testing::Test {
 // Regression tests (this one and the next): a connection whose slot was lost was treated as a new
 // client, and the rest of its partial request was parsed as a new request.
 TEST_F(DamagedSession, Bug_ClosesOnlyClientWithDamagedSlot) {
-  damage([](const RawArea& area) { newest(area).selector = 7; });
+  damage([](const RawArea& area) { newest_slot(area).selector = 7; });
   end_write(victim_);
   supervised_.resume_supervisor();
   EXPECT_TRUE(victim_.closed_by_peer(support::kDefaultTimeout));

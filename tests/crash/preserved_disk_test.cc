@@ -184,8 +184,8 @@ TEST_P(PreservedDiskFault, FullJournalDiskWithKills_RejectsWritesThenResumes) {
 class FailingDiskTest : public PreservedDiskFault {
  protected:
   void SetUp() override {
-    page_file_ = dir_.path() + "/page";
-    const int fd = ::open(page_file_.c_str(), O_RDWR | O_CREAT, 0600);
+    control_file_ = dir_.path() + "/page";
+    const int fd = ::open(control_file_.c_str(), O_RDWR | O_CREAT, 0600);
     ASSERT_GE(fd, 0);
     ASSERT_EQ(::ftruncate(fd, sizeof(FailingDisk)), 0);
     void* base = ::mmap(nullptr, sizeof(FailingDisk), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
@@ -202,7 +202,7 @@ class FailingDiskTest : public PreservedDiskFault {
     VxenstoredOptions daemon_options = options();
     daemon_options.env["LD_PRELOAD"] =
         support::required_env("VXS_BUILD_DIR") + "/tests/crash/libfailing_disk.so";
-    daemon_options.env["FAILING_DISK"] = page_file_;
+    daemon_options.env["FAILING_DISK"] = control_file_;
     return daemon_options;
   }
   void TearDown() override {
@@ -257,7 +257,7 @@ class FailingDiskTest : public PreservedDiskFault {
       "the journal lost the unacknowledged records after";
 
   support::TempDir dir_;
-  std::string page_file_;
+  std::string control_file_;
   FailingDisk* disk_ = nullptr;
   std::mt19937 random_{11};
   std::uint32_t injected_ = 0;

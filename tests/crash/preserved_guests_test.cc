@@ -32,13 +32,13 @@ using support::zstrings;
 
 class WhileDown : public testing::Test {
  protected:
-  static constexpr std::uint32_t kGuest = 5, kOther = 6;
+  static constexpr std::uint32_t kGuest = 5, kOtherGuest = 6;
 
   void SetUp() override {
     ASSERT_EQ(write(dom0_, "/shared", ""), "");
     ASSERT_EQ(set_perms("/shared", {"b0"}), "");
-    add(kOther);
-    add(kGuest);
+    add_guest(kOtherGuest);
+    add_guest(kGuest);
     // With a depth argument, the event path includes the domid (D18).
     ASSERT_EQ(dom0_.call(support::kWatch, zstrings({"@releaseDomain", "release", "1"})).error(),
               "");
@@ -60,7 +60,7 @@ class WhileDown : public testing::Test {
   void resume_supervisor() { supervised_.resume_supervisor(); }
 
   // --- Toolstack operations ---
-  FakeGuest& add(std::uint32_t domid) {
+  FakeGuest& add_guest(std::uint32_t domid) {
     machine_.create_domain(domid);
     return introduce(domid);
   }
@@ -71,7 +71,7 @@ class WhileDown : public testing::Test {
     return *guest;
   }
   FakeGuest& guest() { return *guests_.at(kGuest); }
-  FakeGuest& other() { return *guests_.at(kOther); }
+  FakeGuest& other_guest() { return *guests_.at(kOtherGuest); }
   /// Destroys a domain. Xen frees it immediately because its ring page is not mapped.
   void destroy(std::uint32_t domid) {
     guests_.erase(domid);
@@ -134,13 +134,13 @@ TEST_F(WhileDown, F9_CleansUpDestroyedDomain) {
   resume_supervisor();
   EXPECT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "release"}));
   EXPECT_FALSE(is_introduced(kGuest));
-  EXPECT_TRUE(is_introduced(kOther));
+  EXPECT_TRUE(is_introduced(kOtherGuest));
   EXPECT_EQ(read(dom0_, "/shared/dom5"), "ENOENT");
   EXPECT_EQ(read(dom0_, "/shared/in-tx"), "ENOENT");
   EXPECT_EQ(dom0_.call(support::kGetPerms, zstrings({"/acl-5"})).payload, zstrings({"n0"}));
   EXPECT_EQ(status("watches"), watches - 1);
   EXPECT_EQ(status("transactions"), 0U);
-  EXPECT_EQ(write(other(), "/shared/dom6", "v"), "");
+  EXPECT_EQ(write(other_guest(), "/shared/dom6", "v"), "");
 }
 
 TEST_F(WhileDown, F8_NewDomainWithSameDomidInheritsNothing) {

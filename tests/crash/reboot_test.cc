@@ -63,7 +63,7 @@ class Reboot : public testing::TestWithParam<JournalSetup> {
     ASSERT_EQ(client.call(support::kWrite, zstrings({path}) + "v").error(), "");
   }
 
-  void catch_up() {
+  void wait_for_history_sync() {
     WireClient client(daemon_.socket_path());
     ASSERT_EQ(status_value(client, "boot-id"), boot_id()) << "libother_boot.so was not preloaded";
     ASSERT_TRUE(support::eventually([&] {
@@ -106,13 +106,13 @@ class Reboot : public testing::TestWithParam<JournalSetup> {
 // changes. With any journal, new commits carried the ID of the previous boot.
 TEST_P(Reboot, Bug_HistoryRecordsResetAndAllChangesOfNewBoot) {
   write("/a");
-  catch_up();
+  wait_for_history_sync();
   const auto before = dump();
   const auto head = main_head(daemon_.history_dir());
   reboot("boot-2");
   EXPECT_FALSE(dump().contains("/a"));
   write("/b");
-  catch_up();
+  wait_for_history_sync();
   EXPECT_EQ(log(), (std::vector<std::string>{"create initial tree|boot-1", "create /a v|boot-1",
                                              "reset: empty tree at #N: host rebooted|boot-2",
                                              "create initial tree|boot-2", "create /b v|boot-2"}));
@@ -126,7 +126,7 @@ TEST_P(Reboot, Bug_HistoryRecordsResetAndAllChangesOfNewBoot) {
   daemon_.restart();
   EXPECT_TRUE(dump().contains("/b"));
   write("/c");
-  catch_up();
+  wait_for_history_sync();
   EXPECT_EQ(log().back(), "create /c v|boot-2");
   EXPECT_EQ(log().size(), 6U);
 }
@@ -135,7 +135,7 @@ TEST_P(Reboot, Bug_HistoryRecordsResetAndAllChangesOfNewBoot) {
 // unaware of the reboot and could not continue the history.
 TEST_P(Reboot, Bug_NextDaemonRecordsMissedReset) {
   write("/a");
-  catch_up();
+  wait_for_history_sync();
   const auto args = daemon_.options().args;
   daemon_.options().args.insert(daemon_.options().args.end(), {"--history", "off"});
   reboot("boot-2");
@@ -143,7 +143,7 @@ TEST_P(Reboot, Bug_NextDaemonRecordsMissedReset) {
   daemon_.options().args = args;
   daemon_.restart();
   write("/c");
-  catch_up();
+  wait_for_history_sync();
   EXPECT_EQ(fsck(daemon_.history_dir()), "");
   EXPECT_EQ(compare_with_history(daemon_.history_dir(), dump(), "/c"), "");
 }

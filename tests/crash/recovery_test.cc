@@ -89,11 +89,12 @@ class Recovery : public testing::TestWithParam<JournalSetup> {
     auto conn = client();
     return dump_store(conn);
   }
-  std::string log_since(std::size_t mark) { return daemon_.output().substr(mark); }
+  std::string log_since(std::size_t log_offset) { return daemon_.output().substr(log_offset); }
   // Waits for the message, because the daemon logs asynchronously.
-  void expect_logged_since(std::size_t mark, const std::string& message) {
-    const auto is_logged = [&] { return log_since(mark).find(message) != std::string::npos; };
-    EXPECT_TRUE(support::eventually(is_logged)) << message << " not found in:\n" << log_since(mark);
+  void expect_logged_since(std::size_t log_offset, const std::string& message) {
+    const auto is_logged = [&] { return log_since(log_offset).find(message) != std::string::npos; };
+    EXPECT_TRUE(support::eventually(is_logged)) << message << " not found in:\n"
+                                                << log_since(log_offset);
   }
 
   // Runs a mixed workload under `root`: writes in unsorted order, removals, permission changes
@@ -122,7 +123,7 @@ class Recovery : public testing::TestWithParam<JournalSetup> {
     }
   }
 
-  void catch_up() {
+  void wait_for_history_sync() {
     auto conn = client();
     ASSERT_TRUE(support::eventually([&] {
       return status_number(conn, "history-seq") >= status_number(conn, "seq");
@@ -131,7 +132,7 @@ class Recovery : public testing::TestWithParam<JournalSetup> {
   }
 
   void expect_history_matches_store() {
-    catch_up();
+    wait_for_history_sync();
     EXPECT_EQ(fsck(daemon_.history_dir()), "");
     EXPECT_EQ(compare_with_history(daemon_.history_dir(), dump(), "/a/common"), "");
   }
@@ -161,7 +162,7 @@ class Recovery : public testing::TestWithParam<JournalSetup> {
 
 TEST_P(Recovery, AfterKill9_SameTreeAndGenerations) {
   populate("/a");
-  catch_up();
+  wait_for_history_sync();
   const auto head = main_head(daemon_.history_dir());
   populate("/b");
   const auto before = dump();
@@ -172,7 +173,8 @@ TEST_P(Recovery, AfterKill9_SameTreeAndGenerations) {
 }
 
 TEST_P(Recovery, AfterCleanStop_SameTreeAndGenerations) {
-  catch_up();  // Ensures that main exists even if the shutdown times out waiting for the history.
+  wait_for_history_sync();  // Ensures that main exists even if the shutdown times out waiting for
+                            // the history.
   populate("/a");
   const auto before = dump();
   stop_cleanly();
@@ -221,7 +223,7 @@ TEST_P(Recovery, AfterMixedRestarts_SameTreeAndGenerations) {
 
 TEST_P(Recovery, AfterLossOfHistory_RebuildsHistoryFromCompleteJournal) {
   populate("/a");
-  catch_up();
+  wait_for_history_sync();
   const auto before = dump();
   daemon_.kill9();
   fs::remove_all(daemon_.history_dir());
@@ -237,10 +239,10 @@ TEST_P(Recovery, AfterLossOfHistory_RecordsGapIfJournalIsIncomplete) {
   stop_cleanly();
   daemon_.restart();
   // The first run is now in a checkpoint and in the history, so its segments can be deleted.
-  catch_up();
+  wait_for_history_sync();
   stop_cleanly();
   daemon_.restart();
-  catch_up();
+  wait_for_history_sync();
   populate("/b");
   const auto before = dump();
   daemon_.kill9();
@@ -250,22 +252,22 @@ TEST_P(Recovery, AfterLossOfHistory_RecordsGapIfJournalIsIncomplete) {
     if (file == files_with_prefix(daemon_.journal_dir(), "segment-").back()) break;
     if (read_file(file).find("initial tree") != std::string::npos) fs::remove(file);
   }
-  const auto mark = daemon_.output().size();
+  const auto log_offset = daemon_.output().size();
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
   expect_writes_continue(highest_generation(before));
   EXPECT_EQ(git(daemon_.history_dir(), "rev-list --max-parents=0 --count main").out, "1\n");
-  expect_logged_since(mark, "history: recorded #1..#");
+  expect_logged_since(log_offset, "history: recorded #1..#");
 }
 
 TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_RestoresFromHistoryWithHigherGenerations) {
   populate("/a");
-  catch_up();
+  wait_for_history_sync();
   const auto before = dump();
   const auto head = main_head(daemon_.history_dir());
   daemon_.kill9();
   fs::remove_all(daemon_.journal_dir());
-  const auto mark = daemon_.output().size();
+  const auto log_offset = daemon_.output().size();
   daemon_.restart();
   const auto after = dump();
   EXPECT_EQ(difference(before, after, false), "");
@@ -274,7 +276,7 @@ TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_RestoresFromHistoryWithHigherG
       EXPECT_GT(node.generation, highest_generation(before)) << path;
     }
   }
-  expect_logged_since(mark, "latest commit");
+  expect_logged_since(log_offset, "latest commit");
   expect_writes_continue(highest_generation(after));
   expect_still_on_main(head);
   // The gap commit must state that sequence numbers were skipped but no changes were lost.
@@ -304,7 +306,7 @@ TEST_P(Recovery, AfterLossOfJournalAndHistory_StartsWithInitialTree) {
 TEST_P(Recovery, Bug_StaleHistoryDoesNotReplaceNewerState) {
   populate("/a");
   populate("/old");
-  catch_up();
+  wait_for_history_sync();
   const auto head = main_head(daemon_.history_dir());
   daemon_.kill9();
   fs::remove_all(daemon_.journal_dir());
@@ -320,9 +322,9 @@ TEST_P(Recovery, Bug_StaleHistoryDoesNotReplaceNewerState) {
   daemon_.options().args = args;
   // Twice, kill the daemon before the history can record anything. Then let the history catch up.
   for (const bool kill_immediately : {true, true, false}) {
-    const auto mark = daemon_.output().size();
+    const auto log_offset = daemon_.output().size();
     daemon_.restart();
-    EXPECT_EQ(difference(before, dump()), "") << log_since(mark);
+    EXPECT_EQ(difference(before, dump()), "") << log_since(log_offset);
     if (!kill_immediately) expect_history_matches_store();
   }
   expect_still_on_main(head);
@@ -342,7 +344,7 @@ TEST_P(Recovery, StaleHistoryWithLowerSeqContinuesFromCurrentState) {
     auto conn = client();
     ASSERT_EQ(write(conn, "/old", "1"), "");
   }
-  catch_up();
+  wait_for_history_sync();
   daemon_.kill9();
   fs::remove_all(daemon_.journal_dir());
   const auto args = daemon_.options().args;
@@ -360,7 +362,7 @@ TEST_P(Recovery, StaleHistoryWithLowerSeqContinuesFromCurrentState) {
 
 TEST_P(Recovery, HistoryRecordsChangesMadeWhileDisabled) {
   populate("/a");
-  catch_up();
+  wait_for_history_sync();
   const auto args = daemon_.options().args;
   daemon_.options().args.insert(daemon_.options().args.end(), {"--history", "off"});
   daemon_.restart();
@@ -379,7 +381,7 @@ TEST_P(Recovery, HistoryRecordsChangesMadeWhileDisabled) {
 
 TEST_P(Recovery, DamagedJournal_ServesReadOnlyAndLeavesFilesUnchanged) {
   populate("/a");
-  catch_up();
+  wait_for_history_sync();
   daemon_.kill9();
   const auto segment = files_with_prefix(daemon_.journal_dir(), "segment-").front();
   const auto end = end_of_data(segment);
@@ -388,7 +390,7 @@ TEST_P(Recovery, DamagedJournal_ServesReadOnlyAndLeavesFilesUnchanged) {
   const auto damaged = read_file(segment);
   const auto names = files_with_prefix(daemon_.journal_dir(), "");
 
-  const auto mark = daemon_.output().size();
+  const auto log_offset = daemon_.output().size();
   daemon_.restart();
   {
     auto conn = client();
@@ -402,8 +404,8 @@ TEST_P(Recovery, DamagedJournal_ServesReadOnlyAndLeavesFilesUnchanged) {
     EXPECT_EQ(conn.call(support::kTransactionEnd, zstrings({"T"}), id).error(), "EIO");
     EXPECT_EQ(difference(after, dump_store(conn)), "");
     EXPECT_EQ(status_value(conn, "journal"), "failing");
-    expect_logged_since(mark, "error");
-    expect_logged_since(mark, segment.filename().string());
+    expect_logged_since(log_offset, "error");
+    expect_logged_since(log_offset, segment.filename().string());
   }
   std::this_thread::sleep_for(std::chrono::milliseconds(600));  // Let housekeeping run twice.
   stop_cleanly();
@@ -413,7 +415,7 @@ TEST_P(Recovery, DamagedJournal_ServesReadOnlyAndLeavesFilesUnchanged) {
 
 TEST_P(Recovery, DamagedJournal_LogsEffectOfRemovingIt) {
   populate("/a");
-  catch_up();
+  wait_for_history_sync();
   daemon_.kill9();
   const auto segment = files_with_prefix(daemon_.journal_dir(), "segment-").front();
   flip_byte(segment, 4096 + (end_of_data(segment) - 4096) / 2);
@@ -422,9 +424,9 @@ TEST_P(Recovery, DamagedJournal_LogsEffectOfRemovingIt) {
     daemon_.options().args = args;
     daemon_.options().args.insert(daemon_.options().args.end(), extra_args.begin(),
                                   extra_args.end());
-    const auto mark = daemon_.output().size();
+    const auto log_offset = daemon_.output().size();
     daemon_.restart();
-    expect_logged_since(mark, "restart: " + hint);
+    expect_logged_since(log_offset, "restart: " + hint);
   };
   expect_hint({}, "the state will be restored from the history");
   expect_hint({"--on-reboot", "reset"},
@@ -448,10 +450,10 @@ TEST_P(Recovery, DamagedNewestCheckpoint_FallsBackToOlderCheckpoint) {
   const auto checkpoints = files_with_prefix(daemon_.journal_dir(), "checkpoint-");
   ASSERT_EQ(checkpoints.size(), 2U);
   flip_byte(checkpoints.back(), fs::file_size(checkpoints.back()) / 2);
-  const auto mark = daemon_.output().size();
+  const auto log_offset = daemon_.output().size();
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
-  expect_logged_since(mark, checkpoints.back().filename().string());
+  expect_logged_since(log_offset, checkpoints.back().filename().string());
   expect_writes_continue(highest_generation(before));
 }
 
@@ -472,7 +474,7 @@ TEST_P(MemoryRecovery, AfterKill9_RestoresLatestCommitInsteadOfOlderCheckpoint) 
       auto conn = client();
       ASSERT_EQ(write(conn, "/a/common", "run " + std::to_string(i)), "");
     }
-    catch_up();
+    wait_for_history_sync();
     const auto before = dump();
     const auto head = main_head(daemon_.history_dir());
     daemon_.restart();

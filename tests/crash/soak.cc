@@ -28,7 +28,7 @@ void write(WireClient& client, const std::string& path, const std::string& value
 }
 
 // Waits until the history has caught up. Returns the time taken in milliseconds.
-double catch_up(WireClient& client) {
+double wait_for_history_sync(WireClient& client) {
   const auto begin = Clock::now();
   if (!support::eventually(
           [&] { return status_number(client, "history-seq") >= status_number(client, "seq"); })) {
@@ -66,7 +66,7 @@ void Soak::set_up() {
   WireClient client(daemon_.socket_path());
   write(client, "/soak/shared", "0");
   for (const auto& load_client : clients_) write(client, load_client->root(), "");
-  (void)catch_up(client);
+  (void)wait_for_history_sync(client);
 }
 
 void Soak::record_head() {
@@ -130,7 +130,7 @@ void Soak::verify() {
         !text.empty()) {
       throw std::runtime_error(load_client->root() + ": " + text);
     }
-    verified_ += load_client->take_acknowledged();
+    verified_changes_ += load_client->reset_acknowledged_count();
   }
   const auto value = std::stoull(client.call(support::kRead, zstrings({"/soak/shared"})).payload);
   const auto min_value = options_.durability == "memory" ? 0 : shared_.increments.load();
@@ -147,7 +147,7 @@ void Soak::verify() {
 void Soak::check_repository() {
   ++checks_;
   WireClient client(daemon_.socket_path());
-  slowest_catch_up_ms_ = std::max(slowest_catch_up_ms_, catch_up(client));
+  slowest_catch_up_ms_ = std::max(slowest_catch_up_ms_, wait_for_history_sync(client));
   record_head();
   const auto& repository = daemon_.history_dir();
   if (const auto text = fsck(repository); !text.empty()) throw std::runtime_error(text);
@@ -174,7 +174,7 @@ std::string Soak::statistics() const {
       "%d repository checks covering %zu heads, restart time median %.0f ms, max %.0f ms, "
       "history caught up within %.0f ms",
       sorted.size(), kills_in_shutdown_, kills_in_recovery_,
-      static_cast<unsigned long long>(verified_),
+      static_cast<unsigned long long>(verified_changes_),
       static_cast<unsigned long long>(shared_.conflicts.load()), checks_, heads_.size(),
       sorted.empty() ? 0 : sorted[sorted.size() / 2], sorted.empty() ? 0 : sorted.back(),
       slowest_catch_up_ms_);

@@ -42,7 +42,7 @@ class Soak {
   support::VxenstoredProcess daemon_;
   std::set<std::string> heads_;  // Commits that have been the head of `main`.
   std::uint64_t last_seq_ = 0;
-  std::uint64_t verified_ = 0;
+  std::uint64_t verified_changes_ = 0;
   int kills_in_recovery_ = 0, kills_in_shutdown_ = 0, checks_ = 0;
   std::vector<double> restarts_ms_;
   double slowest_catch_up_ms_ = 0;

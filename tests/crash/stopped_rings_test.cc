@@ -120,9 +120,9 @@ class StoppedRings : public testing::TestWithParam<const char*> {
       EXPECT_EQ(reply.req_id, 80 + id);
       EXPECT_TRUE(reply.payload == large_);
     }
-    const Frame written = guest.reply();
-    EXPECT_EQ(written.req_id, 84U);
-    EXPECT_EQ(written.error(), "");
+    const Frame write_reply = guest.reply();
+    EXPECT_EQ(write_reply.req_id, 84U);
+    EXPECT_EQ(write_reply.error(), "");
     bool event_received = false;
     for (const auto& event : guest.drain()) event_received |= event.path == "watched" + name;
     EXPECT_TRUE(event_received);

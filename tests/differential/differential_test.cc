@@ -42,7 +42,7 @@ std::chrono::seconds shrink_time() {
 RunResult expect_no_difference(const DaemonPair& daemons, uint64_t run_seed, size_t count,
                                Workload workload = Workload::kSockets) {
   RunResult result = run_random(daemons, run_seed, count, workload);
-  for (const auto& [entry, occurrences] : result.intended) {
+  for (const auto& [entry, occurrences] : result.intended_counts) {
     std::cout << "intended difference (" << occurrences << "x): " << entry << "\n";
   }
   if (!result.difference) return result;

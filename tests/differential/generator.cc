@@ -16,10 +16,10 @@ using support::zstrings;
 
 constexpr std::array<const char*, 7> kNames = {"a", "b", "c", "dd", "x-1", "y_2", "z@z"};
 constexpr std::array<const char*, 5> kTokens = {"t", "u", "", "two words", "TOK|ffff|01"};
-constexpr std::array<const char*, 2> kSpecial = {"@introduceDomain", "@releaseDomain"};
+constexpr std::array<const char*, 2> kSpecialPaths = {"@introduceDomain", "@releaseDomain"};
 constexpr unsigned kPhaseLength = 300;
 // The ring's frame number. oxenstored maps it; C xenstored ignores it (A22).
-const std::string kFrame = std::to_string(fakexen::kStoreGfn);
+const std::string kRingGfn = std::to_string(fakexen::kStoreGfn);
 constexpr size_t kMaxRecentWatches = 40;
 
 struct Weight {
@@ -68,10 +68,10 @@ constexpr Weight kToolstackWeights[] = {{support::kIntroduce, 25},
 uint32_t draw(std::span<const Weight> weights, std::mt19937_64& random) {
   unsigned total = 0;
   for (const Weight& entry : weights) total += entry.weight;
-  auto drawn = static_cast<unsigned>(random() % total);
+  auto remaining_weight = static_cast<unsigned>(random() % total);
   for (const Weight& entry : weights) {
-    if (drawn < entry.weight) return entry.type;
-    drawn -= entry.weight;
+    if (remaining_weight < entry.weight) return entry.type;
+    remaining_weight -= entry.weight;
   }
   return weights.back().type;
 }
@@ -152,7 +152,7 @@ std::vector<Step> Generator::domain_setup_steps(uint32_t domid) {
   request(support::kMkdir, zstrings({domain_path}));
   request(support::kSetPerms,
           zstrings({domain_path, "n" + number, "r" + std::to_string(1 + random_below(kGuests))}));
-  if (!one_in(5)) request(support::kIntroduce, zstrings({number, kFrame, "1"}));
+  if (!one_in(5)) request(support::kIntroduce, zstrings({number, kRingGfn, "1"}));
   if (domid > 1 && one_in(3)) {
     request(support::kSetTarget, zstrings({number, std::to_string(1 + random_below(domid - 1))}));
   }
@@ -175,7 +175,7 @@ Step Generator::machine_step(const StepFilter& filter) {
       return {Kind::kResumeDomain, 0, 0, name, kNoTransaction};
     case 4:
       pending_steps_.push_back({Kind::kRequest, 0, support::kIntroduce,
-                                zstrings({std::to_string(domid), kFrame, "1"}), kNoTransaction});
+                                zstrings({std::to_string(domid), kRingGfn, "1"}), kNoTransaction});
       return {Kind::kSoftReset, 0, 0, name, kNoTransaction};
     case 5:
       return {Kind::kDestroy, 0, 0, name + zstrings({std::to_string(domid % kGuests + 1)}),
@@ -298,7 +298,7 @@ std::string Generator::domid() {
 
 std::string Generator::introduce_payload() {
   if (workload_ == Workload::kSockets) return zstrings({domid(), "4096", one_in(3) ? "0" : "5"});
-  return zstrings({domid(), kFrame, one_in(8) ? "0" : one_in(8) ? "5" : "1"});
+  return zstrings({domid(), kRingGfn, one_in(8) ? "0" : one_in(8) ? "5" : "1"});
 }
 
 std::string Generator::control_payload() {
@@ -333,15 +333,17 @@ std::string Generator::payload_for(uint32_t type, const std::string& path) {
     case support::kWatch: {
       // Prefer paths near the root, which match many changes.
       std::string target_path = one_in(6) ? "/" : one_in(3) ? std::string(pick(kRegions)) : path;
-      if (workload_ != Workload::kSockets && one_in(8)) target_path = pick(kSpecial);
+      if (workload_ != Workload::kSockets && one_in(8)) target_path = pick(kSpecialPaths);
       std::string watch = zstrings({target_path, token(target_path)});
-      watched_.push_back(watch);
-      if (watched_.size() > kMaxRecentWatches) watched_.erase(watched_.begin());
+      recent_watches_.push_back(watch);
+      if (recent_watches_.size() > kMaxRecentWatches)
+        recent_watches_.erase(recent_watches_.begin());
       if (one_in(25)) watch += zstrings({std::to_string(random_below(3))});
       return watch;
     }
     case support::kUnwatch:
-      return watched_.empty() || one_in(5) ? zstrings({path, token(path)}) : pick(watched_);
+      return recent_watches_.empty() || one_in(5) ? zstrings({path, token(path)})
+                                                  : pick(recent_watches_);
     case support::kResetWatches:
     case support::kTransactionStart:
       return "\0"s;
@@ -369,7 +371,7 @@ std::string Generator::payload_for(uint32_t type, const std::string& path) {
   }
 }
 
-std::string Generator::mangled(std::string payload) {
+std::string Generator::mangle_payload(std::string payload) {
   switch (random_below(5)) {
     case 0:
       if (!payload.empty()) payload.pop_back();
@@ -419,7 +421,8 @@ Step Generator::request(const StepFilter& filter) {
   if (step.type == support::kRm && target_path == region && !one_in(6)) target_path += "/a";
   step.payload = payload_for(step.type, target_path);
   if (step.type == support::kWrite && one_in(12)) step.kind = Kind::kBurst;
-  if (may_be_mangled(step.type) && one_in(25)) step.payload = mangled(std::move(step.payload));
+  if (may_be_mangled(step.type) && one_in(25))
+    step.payload = mangle_payload(std::move(step.payload));
   return step;
 }
 
@@ -454,13 +457,13 @@ Step Generator::candidate_step(const StepFilter& filter) {
 
 Step Generator::next(const StepFilter& filter) {
   if (phase_steps_left_-- == 0) {
-    constexpr std::array<unsigned, 4> kOpen = {0, 1, 3, 5};
+    constexpr std::array<unsigned, 4> kOpenTransactionLimits = {0, 1, 3, 5};
     phase_steps_left_ = kPhaseLength;
-    max_open_ = pick(kOpen);
+    max_open_transactions_ = pick(kOpenTransactionLimits);
   }
   for (const std::string_view region : kRegions) {
     const Step recreate{Kind::kRequest, 0, support::kMkdir, zstrings({region}), kNoTransaction};
-    if (filter.missing(region) && one_in(5)) return recreate;
+    if (filter.is_root_missing(region) && one_in(5)) return recreate;
   }
   while (!pending_steps_.empty()) {
     Step step = std::move(pending_steps_.front());
@@ -469,7 +472,7 @@ Step Generator::next(const StepFilter& filter) {
   }
   for (;;) {
     Step step = candidate_step(filter);
-    if (step.kind == Kind::kStart && filter.open_count() >= max_open_) continue;
+    if (step.kind == Kind::kStart && filter.open_count() >= max_open_transactions_) continue;
     if (step.payload.size() > kMaxPayload || crashes_stock_daemon(step) ||
         gives_root_to_guest(step) || creates_on_one_side_only(step) ||
         may_poison_transaction(step)) {

@@ -43,7 +43,7 @@ class Generator {
   unsigned client(const StepFilter& filter);
   Step transaction_step(const StepFilter& filter);
   std::string payload_for(uint32_t type, const std::string& path);
-  std::string mangled(std::string payload);
+  std::string mangle_payload(std::string payload);
   std::string path(const std::string& region, unsigned client);
   std::string edge_case_path();
   std::string long_path();
@@ -66,8 +66,8 @@ class Generator {
   Workload workload_;
   std::deque<Step> pending_steps_;  // Queued follow-ups to an earlier step.
   unsigned phase_steps_left_ = 0;
-  unsigned max_open_ = 0;             // Limit on open transactions in the current phase.
-  std::vector<std::string> watched_;  // Payloads ("path\0token\0") of recent WATCH requests.
+  unsigned max_open_transactions_ = 0;       // Limit on open transactions in the current phase.
+  std::vector<std::string> recent_watches_;  // Payloads ("path\0token\0") of recent WATCH requests.
 };
 
 }  // namespace vxs::differential

@@ -156,7 +156,7 @@ bool nonstandard_permission_number(const Difference& d) {
 bool unwatch_malformed(const Difference& d) {
   const std::string_view path = first_argument(d.step.payload);
   return is_request(d, support::kUnwatch) &&
-         (!absolute(path) || path.size() > (is_guest(d.step.client) ? 2048U : 3072U)) &&
+         (!absolute_path(path) || path.size() > (is_guest(d.step.client) ? 2048U : 3072U)) &&
          outcomes_are(d, "ENOENT", "EINVAL") && no_events_on_either_side(d);
 }
 
@@ -179,9 +179,9 @@ bool only_order_differs(const Difference& d) {
 // Returns true if no event for a node follows an event for one of its ancestors.
 bool descendants_first(const std::vector<support::Event>& events) {
   for (size_t i = 0; i < events.size(); ++i) {
-    const std::string ancestor = absolute(events[i].path).value_or("") + "/";
+    const std::string ancestor = absolute_path(events[i].path).value_or("") + "/";
     for (size_t j = i + 1; j < events.size(); ++j) {
-      if (absolute(events[j].path).value_or("").starts_with(ancestor)) return false;
+      if (absolute_path(events[j].path).value_or("").starts_with(ancestor)) return false;
     }
   }
   return true;
@@ -241,8 +241,8 @@ bool generation_after_destruction(const Difference& d) {
   Observation subject = d.subject;
   subject.generation = d.reference.generation;
   return d.reference.generation == "same" && d.subject.generation == "new" &&
-         d.subject.domain_destroyed_since && replies_agree(d.step, d.reference, subject) &&
-         no_events_on_either_side(d);
+         d.subject.domain_destroyed_since_last_read &&
+         replies_agree(d.step, d.reference, subject) && no_events_on_either_side(d);
 }
 
 bool release_order(const Difference& d) {
@@ -251,7 +251,7 @@ bool release_order(const Difference& d) {
 }
 
 // Returns `events` sorted, omitting any event whose ancestor is reported with the same token.
-std::vector<support::Event> topmost(const std::vector<support::Event>& events) {
+std::vector<support::Event> topmost_events(const std::vector<support::Event>& events) {
   std::vector<support::Event> result;
   std::copy_if(events.begin(), events.end(), std::back_inserter(result), [&](const auto& event) {
     return std::none_of(events.begin(), events.end(), [&](const auto& other) {
@@ -265,21 +265,23 @@ std::vector<support::Event> topmost(const std::vector<support::Event>& events) {
 // Matches when a single domain scan finds both an unreported shutdown and a destroyed domain.
 bool shutdown_and_destruction(const Difference& d) {
   if (!destroys_domain(d) || !replies_agree(d.step, d.reference, d.subject)) return false;
-  const auto released = [](const auto& events) {
+  const auto count_release_events = [](const auto& events) {
     return std::count_if(events.begin(), events.end(),
                          [](const auto& event) { return event.path == "@releaseDomain"; });
   };
   return std::equal(d.reference.events.begin(), d.reference.events.end(), d.subject.events.begin(),
                     [&](const auto& reference_events, const auto& subject_events) {
-                      return deduplicate(topmost(reference_events)) ==
-                                 deduplicate(topmost(subject_events)) &&
-                             released(reference_events) <= released(subject_events);
+                      return deduplicate(topmost_events(reference_events)) ==
+                                 deduplicate(topmost_events(subject_events)) &&
+                             count_release_events(reference_events) <=
+                                 count_release_events(subject_events);
                     });
 }
 
 // 4.17 ignores further shutdowns until RESUME, and then reports one at the next VIRQ.
 bool shutdown_after_resumption(const Difference& d) {
-  if (!d.subject.resumed_silently || !replies_agree(d.step, d.reference, d.subject)) return false;
+  if (!d.subject.resumed_without_request || !replies_agree(d.step, d.reference, d.subject))
+    return false;
   if (is_request(d, support::kResume)) {
     // 4.17 fires one plain event for this shutdown and any others found at the same VIRQ.
     return std::equal(
@@ -302,7 +304,7 @@ bool simultaneous_destruction_order(const Difference& d) {
          replies_agree(d.step, d.reference, d.subject) &&
          std::equal(d.reference.events.begin(), d.reference.events.end(), d.subject.events.begin(),
                     [](const auto& reference_events, const auto& subject_events) {
-                      return topmost(reference_events) == topmost(subject_events);
+                      return topmost_events(reference_events) == topmost_events(subject_events);
                     });
 }
 
@@ -391,7 +393,7 @@ void set_same_permissions(Lockstep& pair, const Difference& d) {
   pair.subject().execute_unobserved(d.step, support::kSetPerms, payload);
 }
 
-constexpr std::array<IntendedDifference, 28> kIntended{{
+constexpr std::array<IntendedDifference, 28> kIntendedDifferences{{
     {"B9", "WATCH with a depth: 4.17 returns EINVAL; vxenstored accepts it (feature bit 0x4)",
      depth_watch, unwatch},
     {"C5", "path of 2049 to 3072 bytes: 4.17 returns EINVAL; vxenstored allows it for dom0",
@@ -454,14 +456,14 @@ constexpr std::array<IntendedDifference, 28> kIntended{{
 
 }  // namespace
 
-std::span<const IntendedDifference> intended_differences() { return kIntended; }
+std::span<const IntendedDifference> intended_differences() { return kIntendedDifferences; }
 
 const IntendedDifference* find_intended_difference(const Difference& difference) {
   if (!difference.reference.failure.empty() || !difference.subject.failure.empty()) return nullptr;
   const auto found =
-      std::find_if(kIntended.begin(), kIntended.end(),
+      std::find_if(kIntendedDifferences.begin(), kIntendedDifferences.end(),
                    [&](const IntendedDifference& entry) { return entry.applies(difference); });
-  return found == kIntended.end() ? nullptr : &*found;
+  return found == kIntendedDifferences.end() ? nullptr : &*found;
 }
 
 }  // namespace vxs::differential

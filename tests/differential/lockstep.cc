@@ -122,9 +122,9 @@ void Side::run_machine_step(const Step& step) {
     if (step.kind == Kind::kShutdown) machine.shutdown(domid, reason);
     const bool resumes = step.kind == Kind::kResumeDomain || step.kind == Kind::kSoftReset;
     if (resumes && machine.machine().domain(domid)->shutdown) {
-      resumed_silently_[client_index(domid)] = true;
+      resumed_without_request_[client_index(domid)] = true;
     }
-    if (step.kind == Kind::kCreate) resumed_silently_[client_index(domid)] = false;
+    if (step.kind == Kind::kCreate) resumed_without_request_[client_index(domid)] = false;
     if (step.kind == Kind::kResumeDomain) machine.resume(domid);
     if (step.kind == Kind::kSoftReset) machine.soft_reset(domid);
     if (step.kind == Kind::kDestroy) guest.reset();
@@ -168,7 +168,8 @@ void Side::send(const Step& step) {
 
 void Side::receive(const Step& step, Observation& observation) {
   const auto domids = domids_in(step);
-  observation.resumed_silently = !domids.empty() && resumed_silently_[client_index(domids.front())];
+  observation.resumed_without_request =
+      !domids.empty() && resumed_without_request_[client_index(domids.front())];
   if (is_machine_step(step.kind)) return;
   support::FrameClient& client = *clients_[step.client];
   observation.reply = client.reply();
@@ -180,19 +181,20 @@ void Side::receive(const Step& step, Observation& observation) {
   if (step.kind == Kind::kBurst) receive_burst(step, observation);
   observation.reply.req_id = observation.reply.tx_id = 0;
   record_transaction_id(step, observation);
-  const bool part = step.kind == Kind::kRequest && step.type == support::kDirectoryPart;
+  const bool is_directory_part =
+      step.kind == Kind::kRequest && step.type == support::kDirectoryPart;
   if (observation.reply.is_error()) return;
   if (step.kind == Kind::kRequest && step.type == support::kIntroduce) reset_guest_ring(step);
   if (step.kind == Kind::kRequest && step.type == support::kRelease) ++destroy_count_;
   if (step.kind == Kind::kRequest && step.type == support::kResume &&
-      observation.resumed_silently) {
+      observation.resumed_without_request) {
     // If the domain has shut down again, vxenstored has already reported it, but 4.17 needs another
     // VIRQ.
-    resumed_silently_[client_index(domids.front())] = false;
+    resumed_without_request_[client_index(domids.front())] = false;
     server_->machine()->raise_domain_exception();
     settle({});
   }
-  if (part || step.kind == Kind::kListAll) normalise_generation(step, observation);
+  if (is_directory_part || step.kind == Kind::kListAll) normalise_generation(step, observation);
   if (step.kind == Kind::kListAll) receive_list(step, observation);
 }
 
@@ -228,7 +230,7 @@ void Side::normalise_generation(const Step& step, Observation& observation) {
   observation.generation = first                                       ? "first"
                            : previous->second.generation == generation ? "same"
                                                                        : "new";
-  observation.domain_destroyed_since = previous->second.destroy_count != destroy_count_;
+  observation.domain_destroyed_since_last_read = previous->second.destroy_count != destroy_count_;
   previous->second = sample;
 }
 
@@ -260,16 +262,16 @@ void Side::receive_list(const Step& step, Observation& observation) {
 }
 
 void Side::drain_send() {
-  drained_ = guest_state().reachable;
+  drain_requested_ = guest_state().reachable;
   for (unsigned i = 0; i < kClients; ++i) {
-    if (drained_[i]) clients_[i]->drain_send();
+    if (drain_requested_[i]) clients_[i]->drain_send();
   }
 }
 
 void Side::drain_receive(Observation& observation) {
-  observation.reachable = drained_;
+  observation.reachable = drain_requested_;
   for (unsigned i = 0; i < kClients; ++i) {
-    if (!drained_[i]) continue;
+    if (!drain_requested_[i]) continue;
     auto new_events = clients_[i]->drain_receive();
     observation.events[i].insert(observation.events[i].end(), new_events.begin(), new_events.end());
   }
@@ -294,8 +296,9 @@ bool replies_agree(const Step& step, const Observation& a, const Observation& b)
   if (a.failure != b.failure || a.generation != b.generation) return false;
   if (a.reachable != b.reachable) return false;
   if (a.reply == b.reply) return true;
-  const bool part = step.type == support::kDirectoryPart && step.kind == Kind::kRequest;
-  if (!part || a.reply.type != b.reply.type || a.reply.is_error()) return false;
+  const bool is_directory_part =
+      step.type == support::kDirectoryPart && step.kind == Kind::kRequest;
+  if (!is_directory_part || a.reply.type != b.reply.type || a.reply.is_error()) return false;
   if (is_final_part(a.reply) && is_final_part(b.reply)) return false;
   const std::string& x = a.reply.payload;
   const std::string& y = b.reply.payload;
@@ -347,7 +350,7 @@ std::optional<Difference> Lockstep::run(const Step& step) {
   on_both_sides([&](Side& side, Observation& observation) { side.receive(step, observation); });
   on_both_sides([&](Side& side, Observation&) { side.drain_send(); });
   on_both_sides([&](Side& side, Observation& observation) { side.drain_receive(observation); });
-  last_ = difference.reference;
+  last_observation_ = difference.reference;
   // A failure of the reference counts as a difference even if the subject failed too.
   const bool agree = difference.reference.failure.empty() &&
                      replies_agree(step, difference.reference, difference.subject) &&

@@ -38,9 +38,9 @@ struct Observation {
   std::string generation;
   // A domain was destroyed or released since the previous generation was read, which may have
   // removed permission entries (C16).
-  bool domain_destroyed_since = false;
+  bool domain_destroyed_since_last_read = false;
   // The step refers to a domain that was shut down and resumed with no RESUME request since (F13).
-  bool resumed_silently = false;
+  bool resumed_without_request = false;
   // The watch events received by each client, in order.
   std::array<std::vector<support::Event>, kClients> events;
   // The clients that are connected after the step.
@@ -86,7 +86,8 @@ class Side {
 
   std::unique_ptr<Server> server_;
   std::vector<std::unique_ptr<support::FrameClient>> clients_;  // Null if the guest does not exist.
-  std::array<bool, kClients> drained_{};  // The clients that drain_send() sent a request on.
+  std::array<bool, kClients>
+      drain_requested_{};  // The clients that drain_send() sent a request on.
   std::array<std::array<uint32_t, kSlots>, kClients> transaction_ids_{};
   struct GenerationSample {
     std::string generation;
@@ -94,7 +95,7 @@ class Side {
   };
   std::map<std::string, GenerationSample, std::less<>>
       last_generations_;  // The last generation read for each path.
-  std::array<bool, kClients> resumed_silently_{};
+  std::array<bool, kClients> resumed_without_request_{};
   std::size_t destroy_count_ = 0;  // Number of destroy steps and successful RELEASE requests.
 };
 
@@ -117,7 +118,7 @@ class Lockstep {
   std::optional<Difference> run(const Step& step);
 
   // Returns the reference's observation of the last step.
-  [[nodiscard]] const Observation& last() const { return last_; }
+  [[nodiscard]] const Observation& last_observation() const { return last_observation_; }
 
   // Returns the guest state on the reference side.
   [[nodiscard]] GuestState guest_state() { return reference_.guest_state(); }
@@ -128,7 +129,7 @@ class Lockstep {
  private:
   Side reference_;
   Side subject_;
-  Observation last_;
+  Observation last_observation_;
 };
 
 // Returns true if the replies are equivalent. DIRECTORY_PART replies may be split at different

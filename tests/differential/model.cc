@@ -85,7 +85,7 @@ Frame ModelTree::write(uint32_t type, const std::string& path, const std::string
 Frame ModelTree::execute(uint32_t type, const std::string& payload) {
   wrote_ = false;
   const size_t end = payload.find('\0');
-  const std::string path = absolute(payload.substr(0, end)).value();
+  const std::string path = absolute_path(payload.substr(0, end)).value();
   if (type == support::kRm) return remove(path);
   if (type == support::kWrite || type == support::kMkdir || type == support::kSetPerms) {
     return write(type, path, payload.substr(end + 1));
@@ -112,7 +112,7 @@ bool ModelTransaction::commit(ModelTree& head) {
   for (const LoggedRequest& request : log_) {
     if (replayed.execute(request.type, request.payload) != request.reply) return false;
     if (!replayed.wrote()) continue;
-    const std::string path = absolute(first_argument(request.payload)).value();
+    const std::string path = absolute_path(first_argument(request.payload)).value();
     modified_paths_.insert(path);
     if (request.type == support::kRm) removed_paths_.insert(path);
   }

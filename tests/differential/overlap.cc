@@ -89,7 +89,8 @@ class Comparison {
 
   // Executes one step and sets result.failure on a mismatch. Returns false if the step was skipped.
   bool run(const Step& step, ModelResult& result) {
-    auto* slot = step.slot >= 0 ? &open_[step.client][static_cast<size_t>(step.slot)] : nullptr;
+    auto* slot =
+        step.slot >= 0 ? &open_transactions_[step.client][static_cast<size_t>(step.slot)] : nullptr;
     if (slot != nullptr && slot->has_value() == (step.kind == Kind::kStart)) return false;
     const Frame expected = apply_to_model(step, slot);
     Observation observation;
@@ -169,7 +170,7 @@ class Comparison {
   Side side_;
   ModelTree head_;
   ExpectedEvents expected_events_;  // For the most recent step.
-  std::array<std::array<std::optional<ModelTransaction>, kSlots>, kClients> open_;
+  std::array<std::array<std::optional<ModelTransaction>, kSlots>, kClients> open_transactions_;
 };
 
 }  // namespace

@@ -29,7 +29,7 @@ void record_outcome(const Step& step, const Observation& observation, RunResult&
 bool advance(Lockstep& pair, const DaemonPair& daemons, const Step& step, RunResult& result) {
   result.steps.push_back(step);
   const auto difference = pair.run(step);
-  record_outcome(step, pair.last(), result);
+  record_outcome(step, pair.last_observation(), result);
   if (!difference) return true;
   const IntendedDifference* entry =
       daemons.allow_intended ? find_intended_difference(*difference) : nullptr;
@@ -37,7 +37,7 @@ bool advance(Lockstep& pair, const DaemonPair& daemons, const Step& step, RunRes
     result.difference = *difference;
     return false;
   }
-  ++result.intended[std::string(entry->item) + ": " + std::string(entry->description)];
+  ++result.intended_counts[std::string(entry->item) + ": " + std::string(entry->description)];
   if (entry->repair != nullptr) entry->repair(pair, *difference);
   return true;
 }
@@ -52,7 +52,7 @@ RunResult run(const DaemonPair& daemons, const NextStep& next) {
   while (const auto step = next(filter)) {
     if (!filter.admits(*step)) continue;
     if (!advance(pair, daemons, *step, result)) break;
-    filter.record_step(*step, !pair.last().reply.is_error());
+    filter.record_step(*step, !pair.last_observation().reply.is_error());
     filter.set_guest_state(pair.guest_state());
   }
   return result;
@@ -80,7 +80,7 @@ std::vector<Step> shrink(std::vector<Step> failing, const StillFails& still_fail
   const auto deadline = steady_clock::now() + budget;
   std::vector<Step> best = std::move(failing);
   for (size_t chunk = std::max<size_t>(best.size() / 2, 1); steady_clock::now() < deadline;) {
-    bool shorter = false;
+    bool made_progress = false;
     // Start at the front, because early steps are the least likely to matter.
     for (size_t offset = 0; offset < best.size() && steady_clock::now() < deadline;) {
       std::vector<Step> candidate = best;
@@ -89,12 +89,12 @@ std::vector<Step> shrink(std::vector<Step> failing, const StillFails& still_fail
                       first + static_cast<std::ptrdiff_t>(std::min(chunk, best.size() - offset)));
       if (auto smaller = still_fails(candidate)) {
         best = *std::move(smaller);
-        shorter = true;
+        made_progress = true;
       } else {
         offset += chunk;
       }
     }
-    if (chunk == 1 && !shorter) break;
+    if (chunk == 1 && !made_progress) break;
     chunk = std::max<size_t>(chunk / 2, 1);
   }
   return best;
@@ -121,7 +121,7 @@ std::string transcript(const DaemonPair& daemons, const std::vector<Step>& steps
     const auto difference = pair.run(steps[i]);
     const std::string number = std::to_string(i + 1) + ". ";
     if (!difference) {
-      text += number + describe(steps[i]) + " -> " + format_reply(pair.last()) + "\n";
+      text += number + describe(steps[i]) + " -> " + format_reply(pair.last_observation()) + "\n";
       continue;
     }
     text += number + difference->text() + "\n";

@@ -22,11 +22,11 @@ struct DaemonPair {
 };
 
 struct RunResult {
-  std::optional<Difference> difference;    // The first unexpected difference.
-  std::vector<Step> steps;                 // The executed steps; a failing step is last.
-  std::map<std::string, size_t> intended;  // Occurrences of each intended difference.
-  std::map<std::string, size_t> outcomes;  // Reference replies by kind, e.g. "READ ENOENT".
-  size_t events = 0;                       // Number of events sent by the reference.
+  std::optional<Difference> difference;           // The first unexpected difference.
+  std::vector<Step> steps;                        // The executed steps; a failing step is last.
+  std::map<std::string, size_t> intended_counts;  // Occurrences of each intended difference.
+  std::map<std::string, size_t> outcomes;         // Reference replies by kind, e.g. "READ ENOENT".
+  size_t events = 0;                              // Number of events sent by the reference.
 };
 
 // Returns the next step, or nullopt at the end of the run.

@@ -125,7 +125,7 @@ std::string_view first_argument(std::string_view payload) {
   return payload.substr(0, payload.find('\0'));
 }
 
-std::optional<std::string> absolute(std::string_view path, uint32_t domid) {
+std::optional<std::string> absolute_path(std::string_view path, uint32_t domid) {
   if (path == "/") return "/";
   const bool malformed = path.empty() || path.back() == '/' ||
                          path.find("//") != std::string_view::npos ||
@@ -136,7 +136,7 @@ std::optional<std::string> absolute(std::string_view path, uint32_t domid) {
 }
 
 std::optional<std::string> path_of(const Step& step) {
-  return absolute(first_argument(step.payload), domid_of(step.client));
+  return absolute_path(first_argument(step.payload), domid_of(step.client));
 }
 
 }  // namespace vxs::differential

@@ -68,7 +68,7 @@ std::string_view first_argument(std::string_view payload);
 
 // Resolves `path` relative to domain `domid`, as both daemons do (C1-C4). Returns nullopt if the
 // path is malformed. Special paths (`@name`) are returned unchanged.
-std::optional<std::string> absolute(std::string_view path, uint32_t domid = 0);
+std::optional<std::string> absolute_path(std::string_view path, uint32_t domid = 0);
 // Applies absolute_path() to the step's first argument.
 std::optional<std::string> path_of(const Step& step);
 

@@ -31,25 +31,28 @@ std::optional<std::string_view> region_of(std::string_view path) {
 }
 
 bool StepFilter::is_open(unsigned client, int slot) const {
-  return slot >= 0 && open_[client][index(slot)].has_value();
+  return slot >= 0 && transaction_regions_[client][index(slot)].has_value();
 }
 
 const std::string& StepFilter::region(unsigned client, int slot) const {
-  return *open_[client][index(slot)];
+  return *transaction_regions_[client][index(slot)];
 }
 
-bool StepFilter::locked(std::string_view region) const {
-  return std::any_of(open_.begin(), open_.end(), [&](const auto& slots) {
-    return std::any_of(slots.begin(), slots.end(),
-                       [&](const auto& held) { return held == region; });
-  });
+bool StepFilter::is_locked(std::string_view region) const {
+  return std::any_of(
+      transaction_regions_.begin(), transaction_regions_.end(), [&](const auto& slots) {
+        return std::any_of(slots.begin(), slots.end(), [&](const auto& transaction_region) {
+          return transaction_region == region;
+        });
+      });
 }
 
 unsigned StepFilter::open_count() const {
   unsigned count = 0;
-  for (const auto& slots : open_) {
+  for (const auto& slots : transaction_regions_) {
     count += static_cast<unsigned>(std::count_if(
-        slots.begin(), slots.end(), [](const auto& held) { return held.has_value(); }));
+        slots.begin(), slots.end(),
+        [](const auto& transaction_region) { return transaction_region.has_value(); }));
   }
   return count;
 }
@@ -58,7 +61,7 @@ bool StepFilter::admits_write(const Step& step, const std::string& path) const {
   const auto region = region_of(path);
   const bool outside_regions = !region || (step.type == support::kRm && path == *region);
   if (outside_regions) return step.slot == kNoTransaction && open_count() == 0;
-  if (step.slot == kNoTransaction) return !locked(*region);
+  if (step.slot == kNoTransaction) return !is_locked(*region);
   return this->region(step.client, step.slot) == *region;
 }
 
@@ -73,10 +76,10 @@ bool StepFilter::admits_target(const Step& step) const {
   return open_count() == 0 && (domids.size() < 2 || domids[0] > domids[1]);
 }
 
-bool StepFilter::is_target(const Step& step) const {
-  const auto dying = domids_in(step);
+bool StepFilter::destroys_target(const Step& step) const {
+  const auto dying_domids = domids_in(step);
   const auto is_dying = [&](uint32_t domid) {
-    return std::find(dying.begin(), dying.end(), domid) != dying.end();
+    return std::find(dying_domids.begin(), dying_domids.end(), domid) != dying_domids.end();
   };
   for (unsigned client = kSockets; client < kClients; ++client) {
     if (is_dying(domid_of(client))) continue;
@@ -89,7 +92,7 @@ bool StepFilter::admits_machine(const Step& step) const {
   const auto domids = domids_in(step);
   const bool create = step.kind == Kind::kCreate;
   const bool changes_nodes = create || step.kind == Kind::kDestroy;
-  if (step.kind == Kind::kDestroy && is_target(step)) return false;
+  if (step.kind == Kind::kDestroy && destroys_target(step)) return false;
   return !domids.empty() && !(changes_nodes && open_count() > 0) &&
          std::all_of(domids.begin(), domids.end(), [&](uint32_t domid) {
            return guest_state_.exists[client_index(domid)] != create;
@@ -103,7 +106,7 @@ bool StepFilter::admits(const Step& step) const {
     return false;
   }
   if (step.kind == Kind::kRequest && step.type == support::kRelease &&
-      (open_count() > 0 || is_target(step))) {
+      (open_count() > 0 || destroys_target(step))) {
     return false;
   }
   if (step.kind == Kind::kRequest && step.type == support::kIntroduce) {
@@ -113,7 +116,7 @@ bool StepFilter::admits(const Step& step) const {
   if (step.slot >= 0 && step.kind != Kind::kStart && !is_open(step.client, step.slot)) return false;
   switch (step.kind) {
     case Kind::kStart:
-      return !is_open(step.client, step.slot) && missing_.empty() && !locked(step.payload);
+      return !is_open(step.client, step.slot) && missing_roots_.empty() && !is_locked(step.payload);
     case Kind::kEnd:
     case Kind::kReconnect:
       return true;
@@ -128,7 +131,7 @@ bool StepFilter::admits(const Step& step) const {
 }
 
 void StepFilter::close_all(unsigned client) {
-  for (auto& slot : open_[client]) slot.reset();
+  for (auto& slot : transaction_regions_[client]) slot.reset();
 }
 
 void StepFilter::set_guest_state(const GuestState& state) {
@@ -144,10 +147,10 @@ void StepFilter::set_guest_state(const GuestState& state) {
 void StepFilter::record_step(const Step& step, bool succeeded) {
   switch (step.kind) {
     case Kind::kStart:
-      if (succeeded) open_[step.client][index(step.slot)] = step.payload;
+      if (succeeded) transaction_regions_[step.client][index(step.slot)] = step.payload;
       return;
     case Kind::kEnd:
-      open_[step.client][index(step.slot)].reset();
+      transaction_regions_[step.client][index(step.slot)].reset();
       return;
     case Kind::kReconnect:
       close_all(step.client);
@@ -176,10 +179,10 @@ void StepFilter::record_step(const Step& step, bool succeeded) {
   if (!path || !is_write(step.type)) return;
   const auto region = region_of(*path);
   if (!region) return;
-  if (step.type == support::kRm && *path == *region) missing_.emplace(*region);
+  if (step.type == support::kRm && *path == *region) missing_roots_.emplace(*region);
   // Only a well-formed MKDIR of the region root guarantees that the root exists again.
   if (step.type == support::kMkdir && step.payload == std::string(*region) + '\0' && succeeded) {
-    missing_.erase(std::string(*region));
+    missing_roots_.erase(std::string(*region));
   }
 }
 

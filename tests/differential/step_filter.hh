@@ -57,16 +57,18 @@ class StepFilter {
   [[nodiscard]] bool is_open(unsigned client, int slot) const;
   // Returns the region owned by a transaction, which must be open.
   [[nodiscard]] const std::string& region(unsigned client, int slot) const;
-  [[nodiscard]] bool locked(std::string_view region) const;
+  [[nodiscard]] bool is_locked(std::string_view region) const;
   [[nodiscard]] unsigned open_count() const;
   // Returns true if the region's root node may have been removed.
-  [[nodiscard]] bool missing(std::string_view region) const { return missing_.contains(region); }
+  [[nodiscard]] bool is_root_missing(std::string_view region) const {
+    return missing_roots_.contains(region);
+  }
 
  private:
   [[nodiscard]] bool admits_machine(const Step& step) const;
   [[nodiscard]] bool admits_target(const Step& step) const;
   // Returns true if one of the step's domains is the target of a domain that is not in the step.
-  [[nodiscard]] bool is_target(const Step& step) const;
+  [[nodiscard]] bool destroys_target(const Step& step) const;
   [[nodiscard]] bool admits_write(const Step& step, const std::string& path) const;
   [[nodiscard]] bool admits_read(const Step& step, const std::string& path) const;
   void close_all(unsigned client);
@@ -78,8 +80,8 @@ class StepFilter {
   // ring on INTRODUCE and vxenstored does not (F3). The harness cannot resynchronise the daemons
   // after that.
   std::array<bool, kClients> suspended_{};
-  std::array<std::array<std::optional<std::string>, kSlots>, kClients> open_;
-  std::set<std::string, std::less<>> missing_{kRegions.begin(), kRegions.end()};
+  std::array<std::array<std::optional<std::string>, kSlots>, kClients> transaction_regions_;
+  std::set<std::string, std::less<>> missing_roots_{kRegions.begin(), kRegions.end()};
 };
 
 }  // namespace vxs::differential

@@ -58,17 +58,17 @@ Domain make_snapshot(const DomainState& domain) {
 Machine::Machine(const std::string& directory) : directory_(directory) {
   const int fd = open((directory + "/machine").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
   if (fd < 0) throw_errno(directory + "/machine");
-  pages_ = open((directory + "/pages").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-  if (pages_ < 0) throw_errno(directory + "/pages");
-  store_page_ = open((directory + "/store-page").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-  if (store_page_ < 0) throw_errno(directory + "/store-page");
+  pages_fd_ = open((directory + "/pages").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+  if (pages_fd_ < 0) throw_errno(directory + "/pages");
+  store_page_fd_ = open((directory + "/store-page").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+  if (store_page_fd_ < 0) throw_errno(directory + "/store-page");
   flock(fd, LOCK_EX);
   struct stat info {};
   fstat(fd, &info);
   const bool is_new = info.st_size == 0;
   if (is_new &&
-      (ftruncate(fd, sizeof(MachineState)) != 0 || ftruncate(store_page_, kPageSize) != 0 ||
-       ftruncate(pages_, static_cast<off_t>(kPages) * kPageSize) != 0)) {
+      (ftruncate(fd, sizeof(MachineState)) != 0 || ftruncate(store_page_fd_, kPageSize) != 0 ||
+       ftruncate(pages_fd_, static_cast<off_t>(kPages) * kPageSize) != 0)) {
     throw_errno(directory);
   }
   void* memory = mmap(nullptr, sizeof(MachineState), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
@@ -81,8 +81,8 @@ Machine::Machine(const std::string& directory) : directory_(directory) {
 
 Machine::~Machine() {
   for (const auto& [handle, writer] : writers_) close(writer.fd);
-  close(pages_);
-  close(store_page_);
+  close(pages_fd_);
+  close(store_page_fd_);
   munmap(state_, sizeof(MachineState));
 }
 
@@ -134,7 +134,7 @@ Result<Domain> Machine::create_domain(uint32_t domid, const Uuid& handle, bool h
 void Machine::assign_page(DomainState& domain) {
   domain.page = state_->next_page;
   state_->next_page = state_->next_page % (kPages - 1) + 1;
-  fallocate(pages_, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+  fallocate(pages_fd_, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
             static_cast<off_t>(domain.page) * static_cast<off_t>(kPageSize), kPageSize);
 }
 
@@ -292,7 +292,7 @@ Result<void*> Machine::map_page(uint32_t domid, bool tracked) {
   const bool is_store_page = domain->page == kStorePage;
   const uint32_t page_index = is_store_page ? 0 : domain->page;
   void* page = mmap(nullptr, kPageSize, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_POPULATE,
-                    is_store_page ? store_page_ : pages_,
+                    is_store_page ? store_page_fd_ : pages_fd_,
                     static_cast<off_t>(page_index) * static_cast<off_t>(kPageSize));
   if (page == MAP_FAILED) return tl::unexpected(errno);
   return page;

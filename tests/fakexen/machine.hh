@@ -195,8 +195,8 @@ class Machine {
   std::string fifo_name(uint32_t serial) const;
 
   std::string directory_;
-  int pages_ = -1;
-  int store_page_ = -1;
+  int pages_fd_ = -1;
+  int store_page_fd_ = -1;
   MachineState* state_ = nullptr;
   struct FifoWriter {
     uint32_t serial;

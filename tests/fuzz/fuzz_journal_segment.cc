@@ -22,7 +22,7 @@ constexpr Seq kFirstSeq = 100;
 constexpr std::uint16_t kType = 1;
 
 enum : unsigned {
-  kWrittenFlag = 1,  // a segment written in batches with pwrite(), instead of a mapped one
+  kBatchedFlag = 1,  // a segment written in batches with pwrite(), instead of a mapped one
   kSameBootFlag = 2,
   kDiskFlag = 4,
   kFaultFlag = 8,
@@ -90,13 +90,13 @@ Segment build(unsigned flags, std::string_view commands) {
   segment.identity.nonce = 0x1122334455667788;
   segment.identity.incarnation = 3;
   segment.identity.kind =
-      (flags & kWrittenFlag) != 0 ? SegmentKind::kWritten : SegmentKind::kMapped;
+      (flags & kBatchedFlag) != 0 ? SegmentKind::kBatched : SegmentKind::kMapped;
   segment.identity.durability = (flags & kDiskFlag) != 0 ? Durability::kDisk : Durability::kProcess;
-  if ((flags & kWrittenFlag) == 0) {
+  if ((flags & kBatchedFlag) == 0) {
     for (const char command : commands) append_frame(segment, static_cast<unsigned char>(command));
     store_le<std::uint64_t>(segment.file.data() + kPublishedOffset, segment.file.size());
   }
-  while ((flags & kWrittenFlag) != 0 && !commands.empty()) {
+  while ((flags & kBatchedFlag) != 0 && !commands.empty()) {
     const auto starts_batch = [](char c) { return (static_cast<unsigned char>(c) & 64U) != 0; };
     const auto next = std::find_if(commands.begin() + 1, commands.end(), starts_batch);
     const auto size = static_cast<std::size_t>(next - commands.begin());

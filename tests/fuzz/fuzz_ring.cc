@@ -83,7 +83,7 @@ class Harness {
   }
   ~Harness() {
     for (DomId domid = 1; domid <= kVictim; ++domid) rings_.detach(domid);
-    check(xen_.mapped == 0 && xen_.bound() == 0,
+    check(xen_.mapped_pages == 0 && xen_.bound_port_count() == 0,
           "all pages must be unmapped and all ports unbound");
   }
 
@@ -91,7 +91,7 @@ class Harness {
     for (int steps = 0; !input.empty() && steps < kMaxSteps; ++steps) step(input);
     for (DomId domid = 1; domid <= kVictim; ++domid) {
       if (guests_[domid].connection == nullptr) continue;
-      check(guests_[domid].connection->outbox.unsent() <= kMaxOutbox,
+      check(guests_[domid].connection->outbox.unsent_bytes() <= kMaxOutbox,
             "unsent output must be bounded");
     }
     check_victim();
@@ -166,20 +166,21 @@ class Harness {
         break;
       }
       case 3:
-        (void)guest.ring->put(input.bytes(input.byte()));
+        (void)guest.ring->write_to_ring(input.bytes(input.byte()));
         break;
       case 4:
       case 5: {  // send a request with a random payload and transaction id
         const std::uint32_t type = input.byte() % 27U;
         const std::uint32_t tx_id = input.byte() % 4U;
-        (void)guest.ring->put(
+        (void)guest.ring->write_to_ring(
             support::RingGuest::frame(type, input.bytes(input.byte() % 40U), tx_id));
         signal(domid);
         break;
       }
       case 6: {  // send a large request
         const std::string big(std::size_t{input.byte()} * 17, 'x');
-        (void)guest.ring->put(support::RingGuest::frame(11, std::string("/a\0", 3) + big));
+        (void)guest.ring->write_to_ring(
+            support::RingGuest::frame(11, std::string("/a\0", 3) + big));
         signal(domid);
         break;
       }
@@ -205,7 +206,7 @@ class Harness {
         rings_.scan(input.byte() % 5U);
         break;
       case 13:
-        (void)guest.ring->take(input.byte() * 8U);
+        (void)guest.ring->read_from_ring(input.byte() * 8U);
         guest.ring->clear_buffer();
         signal(domid);
         break;
@@ -228,16 +229,16 @@ class Harness {
     Guest& victim = guests_[kVictim];
     const std::string request = support::RingGuest::frame(2, std::string_view("/\0", 2), 0, 4711);
     constexpr std::size_t kSplitOffset = 7;
-    (void)victim.ring->put(request, kSplitOffset);
+    (void)victim.ring->write_to_ring(request, kSplitOffset);
     signal(kVictim);
     for (int i = 0; i < 5; ++i) run_iteration();
-    (void)victim.ring->put(request.substr(kSplitOffset));
+    (void)victim.ring->write_to_ring(request.substr(kSplitOffset));
     for (int i = 0; i < 10; ++i) {
       run_iteration();
       journal_.mark_durable(journal_.last_seq());
-      while (victim.ring->take()) {
+      while (victim.ring->read_from_ring()) {
       }
-      const auto frame = victim.ring->next();
+      const auto frame = victim.ring->next_frame();
       if (!frame) continue;
       check(frame->header.req_id == 4711, "the reply must match the request id");
       return;

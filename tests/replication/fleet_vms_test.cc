@@ -85,7 +85,7 @@ class FleetVms : public testing::Test {
             .outcome,
         replication::CommitResult::Outcome::kCommitted);
   }
-  static replication::VmEntry old_vm(const char* uuid, const std::string& name) {
+  static replication::VmEntry long_running_vm(const char* uuid, const std::string& name) {
     return {.uuid = uuid, .domid = 7, .since = timestamp_ago(1'000), .nodes = {{"name", name}}};
   }
 
@@ -127,9 +127,9 @@ TEST_F(FleetVms, ListsVmsOnVxenstoredAndStockHosts) {
 }
 
 TEST_F(FleetVms, WarnsAboutDuplicateVmsAndUnreachableHosts) {
-  put_host("host-a", kReachableAge, old_vm(kWeb, "web"));
-  put_host("host-b", kReachableAge, old_vm(kWeb, "web"));
-  put_host("host-c", 300, old_vm(kDb, "db"));
+  put_host("host-a", kReachableAge, long_running_vm(kWeb, "web"));
+  put_host("host-b", kReachableAge, long_running_vm(kWeb, "web"));
+  put_host("host-c", 300, long_running_vm(kDb, "db"));
   const CompletedProcess duplicate = fleet({"vms"});
   EXPECT_EQ(duplicate.exit_code, 1);
   EXPECT_THAT(duplicate.err,
@@ -155,8 +155,8 @@ TEST_F(FleetVms, MigrationIsNeverReportedAsDuplicate) {
   start_vm(machine_a.machine(), sender, 7, kWeb, "web");
   start_vm(machine_b.machine(), receiver, 7, kWeb, "web--incoming");
   // A replicator that restarts within the same boot takes its VMs' start times from etcd.
-  put_host("host-a", kReachableAge, old_vm(kWeb, "web"));
-  put_host("host-b", kReachableAge, old_vm(kWeb, "web"));
+  put_host("host-a", kReachableAge, long_running_vm(kWeb, "web"));
+  put_host("host-b", kReachableAge, long_running_vm(kWeb, "web"));
   EXPECT_EQ(fleet({"vms"}).exit_code, 1);  // confirms that a duplicate would be detected
   const auto mirror_a = start_mirror("host-a", host_a.socket_path());
   const auto mirror_b = start_mirror("host-b", host_b.socket_path());
@@ -217,8 +217,8 @@ TEST_F(FleetVms, ShowsXenstoreVersionAndReachability) {
 }
 
 TEST_F(FleetVms, WebUiListsVmsAndHostReachability) {
-  put_host("host-a", kReachableAge, old_vm(kWeb, "web"));
-  put_host("host-b", 300, old_vm(kDb, "db"));
+  put_host("host-a", kReachableAge, long_running_vm(kWeb, "web"));
+  put_host("host-b", 300, long_running_vm(kDb, "db"));
   const VxenstoredProcess local_daemon;
   ASSERT_TRUE(eventually(
       [&] { return std::filesystem::exists(local_daemon.state_dir() + "/history.git/HEAD"); }));
@@ -248,9 +248,9 @@ TEST_F(FleetVms, WebUiListsVmsAndHostReachability) {
 
 TEST_F(FleetVms, QueriesAllPoolsAndReportsUnreachablePool) {
   const EtcdCluster rome(1);
-  put_host("host-a", kReachableAge, old_vm(kWeb, "web"));
-  put_host(rome, "host-a", kReachableAge, old_vm(kDb, "db"));
-  put_host(rome, "host-b", 300, old_vm(kWeb, "web"));
+  put_host("host-a", kReachableAge, long_running_vm(kWeb, "web"));
+  put_host(rome, "host-a", kReachableAge, long_running_vm(kDb, "db"));
+  put_host(rome, "host-b", 300, long_running_vm(kWeb, "web"));
   const auto query = [&](const std::string& extra_config, std::vector<std::string> args) {
     std::ofstream(dir_.path() + "/toml")
         << fmt::format("[fleet.paris]\netcd = ['{}']\n[fleet.rome]\netcd = ['{}']\n{}",
@@ -270,7 +270,7 @@ TEST_F(FleetVms, QueriesAllPoolsAndReportsUnreachablePool) {
   EXPECT_THAT(query("", {"open", "rome/host-b"}).err, HasSubstr("no journal records"));
 
   // Duplicate VMs are also detected across pools.
-  put_host(rome, "host-c", kReachableAge, old_vm(kWeb, "web"));
+  put_host(rome, "host-c", kReachableAge, long_running_vm(kWeb, "web"));
   EXPECT_THAT(query("", {"vms"}).err, HasSubstr("on paris/host-a and web (dom7) on rome/host-c"));
 
   const std::string oslo = fmt::format("[fleet.oslo]\netcd = ['http://127.0.0.1:{}']", free_port());

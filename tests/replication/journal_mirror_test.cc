@@ -122,7 +122,7 @@ TEST_F(JournalMirrorTest, LargeRecordCountsOnlyWhenFullyUploaded) {
   const auto restored = restore_journal();
   EXPECT_EQ(restored.seq, 1u);
   // The published length ends at the last complete record.
-  EXPECT_EQ(store::decode_published(restored_segment(1)),
+  EXPECT_EQ(store::decode_published_length(restored_segment(1)),
             store::kSegmentHeaderBytes + store::frame_bytes(1));
   upload_all();
   EXPECT_EQ(mirror_->seq(), 2u);
@@ -209,7 +209,7 @@ TEST_F(JournalMirrorTest, RestoreFindsReplicatedRecordsAfterRandomOperations) {
     etcd_.keys().clear();
     mirror_.emplace(env_, "/d", kPrefix);
     std::uint64_t segment = 1;
-    Seq seq = 0, covered = 0;
+    Seq seq = 0, checkpoint_seq = 0;
     std::vector<std::pair<std::uint64_t, Seq>> segments{{1, 0}};
     journal_.begin_segment(1, 100);
     for (int i = 0; i < 150; ++i) {
@@ -221,15 +221,15 @@ TEST_F(JournalMirrorTest, RestoreFindsReplicatedRecordsAfterRandomOperations) {
         journal_.begin_segment(segment, 100 + segment, seq + 1);
         segments.emplace_back(segment, 0);
       }
-      if (roll == 13 && seq > covered) {
+      if (roll == 13 && seq > checkpoint_seq) {
         // Delete the segments that the previous checkpoint covers.
-        while (segments.size() > 1 && segments.front().second <= covered) {
+        while (segments.size() > 1 && segments.front().second <= checkpoint_seq) {
           journal_.remove(store::segment_name(segments.front().first));
           segments.erase(segments.begin());
         }
         journal_.checkpoint(seq, static_cast<std::uint32_t>(random()),
                             std::string(1'000 + random() % 300'000, 'c'));
-        covered = seq;
+        checkpoint_seq = seq;
       }
       if (roll == 14) {
         mirror_.emplace(env_, "/d", kPrefix);

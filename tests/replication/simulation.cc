@@ -56,8 +56,8 @@ class SimulatedDaemon {
   store::Env& env_;
   JournalBuilder journal_;
   std::array<std::uint64_t, kKeys> values_{};
-  Seq seq_ = 0, covered_ = 0;
-  std::size_t records_ = 0;
+  Seq seq_ = 0, checkpoint_seq_ = 0;
+  std::size_t records_in_segment_ = 0;
   std::uint64_t segment_ = 0;
   Lease lease_;
   std::deque<HeldReply> held_;
@@ -77,7 +77,7 @@ struct SimulatedHost {
 };
 
 struct Simulator {
-  explicit Simulator(const Schedule& initial_schedule)
+  explicit Simulator(const FaultSchedule& initial_schedule)
       : schedule(initial_schedule), random(initial_schedule.seed) {}
 
   SimulationResult run();
@@ -118,7 +118,7 @@ struct Simulator {
     if (result.violation.empty()) result.violation = message;
   }
 
-  const Schedule& schedule;
+  const FaultSchedule& schedule;
   std::mt19937_64 random;
   Time now{};
   struct Event {
@@ -158,19 +158,19 @@ constexpr std::size_t kCheckpointBytes = store::kIdentityBytes + kKeys * 8;
 
 void SimulatedDaemon::recover() {
   for (const std::string& name : list_sorted(env_, "/d")) {
-    const auto covered = store::parse_checkpoint_name(name);
+    const auto checkpoint_seq = store::parse_checkpoint_name(name);
     const std::string file = *env_.read_file("/d/" + name);
-    if (covered) {
+    if (checkpoint_seq) {
       if (file.size() != kCheckpointBytes) simulator_.fail("a checkpoint is corrupt");
       for (std::size_t key = 0; key < kKeys; ++key) {
         values_[key] = store::load_le<std::uint64_t>(file.data() + store::kIdentityBytes + key * 8);
       }
-      seq_ = covered_ = *covered;
+      seq_ = checkpoint_seq_ = *checkpoint_seq;
     }
     const auto number = store::parse_segment_name(name);
     if (!number) continue;
     segment_ = *number;
-    const std::uint64_t published_end = store::decode_published(file);
+    const std::uint64_t published_end = store::decode_published_length(file);
     for (std::uint64_t pos = store::kSegmentHeaderBytes; pos < published_end;) {
       const char* const frame = file.data() + pos;
       pos += store::stored_frame_bytes(frame);
@@ -182,7 +182,7 @@ void SimulatedDaemon::recover() {
           store::load_le<std::uint64_t>(frame + 32);
     }
   }
-  records_ = kRecordsPerSegment;  // start a new segment after every restart
+  records_in_segment_ = kRecordsPerSegment;  // start a new segment after every restart
 }
 
 void SimulatedDaemon::request(int key, bool is_write) {
@@ -192,8 +192,8 @@ void SimulatedDaemon::request(int key, bool is_write) {
                       .end = kNever,
                       .is_write = is_write};
   if (is_write) {
-    if (records_++ >= kRecordsPerSegment) {
-      records_ = 1;
+    if (records_in_segment_++ >= kRecordsPerSegment) {
+      records_in_segment_ = 1;
       journal_.begin_segment(++segment_, simulator_.random() | 1, seq_ + 1);
       if (simulator_.chance(50)) checkpoint();
     }
@@ -206,14 +206,14 @@ void SimulatedDaemon::request(int key, bool is_write) {
 // Like the real daemon, checkpoints only durable state, and deletes the segments that the previous
 // checkpoint covers.
 void SimulatedDaemon::checkpoint() {
-  if (lease_.seq < seq_ || seq_ <= covered_) return;
+  if (lease_.seq < seq_ || seq_ <= checkpoint_seq_) return;
   for (const std::string& name : list_sorted(env_, "/d")) {
     const auto number = store::parse_segment_name(name);
     if (!number || *number >= segment_) continue;
     RecordCursor records;
     const auto file = open_journal_file(env_, "/d", name);
     (void)records.advance(*file->file, file->bytes);
-    if (records.seq <= covered_) journal_.remove(name);
+    if (records.seq <= checkpoint_seq_) journal_.remove(name);
   }
   std::string state;
   for (const std::uint64_t value : values_) {
@@ -221,7 +221,7 @@ void SimulatedDaemon::checkpoint() {
     store::store_le(state.data() + state.size() - 8, value);
   }
   journal_.checkpoint(seq_, static_cast<std::uint32_t>(simulator_.random() | 1), state);
-  covered_ = seq_;
+  checkpoint_seq_ = seq_;
 }
 
 void SimulatedDaemon::set_lease(const Lease& lease) {
@@ -443,6 +443,6 @@ SimulationResult Simulator::run() {
 
 }  // namespace
 
-SimulationResult simulate(const Schedule& schedule) { return Simulator(schedule).run(); }
+SimulationResult simulate(const FaultSchedule& schedule) { return Simulator(schedule).run(); }
 
 }  // namespace vxs::test

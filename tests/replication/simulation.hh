@@ -11,7 +11,7 @@
 
 namespace vxs::test {
 
-struct Schedule {
+struct FaultSchedule {
   std::uint64_t seed = 0;
   // Make the simulated daemon skip one of its lease checks, to verify that the checker detects the
   // resulting violations.
@@ -24,6 +24,6 @@ struct SimulationResult {
   bool recovered = false;  // whether requests were being served again after the last fault
 };
 
-SimulationResult simulate(const Schedule& schedule);
+SimulationResult simulate(const FaultSchedule& schedule);
 
 }  // namespace vxs::test

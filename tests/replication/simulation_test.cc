@@ -41,11 +41,11 @@ TEST_P(Schedules, RepliesAreLinearizable) {
 
 // Validates the checker: it must find violations if the daemon replies without a valid lease.
 TEST(Simulation, CheckerDetectsIgnoredLease) {
-  for (const Schedule& base :
-       {Schedule{.ignores_lease_expiry = true}, Schedule{.ignores_lease_seq = true}}) {
+  for (const FaultSchedule& base :
+       {FaultSchedule{.ignores_lease_expiry = true}, FaultSchedule{.ignores_lease_seq = true}}) {
     std::size_t violations = 0;
     for (std::uint64_t seed = 1; seed <= 500; ++seed) {
-      Schedule schedule = base;
+      FaultSchedule schedule = base;
       schedule.seed = seed;
       violations += simulate(schedule).violation.empty() ? 0 : 1;
     }

@@ -45,7 +45,7 @@ VmPtr image_missing(Host& host, std::uint32_t domid) {
 VmPtr frontend_unresponsive(Host& host, std::uint32_t domid) {
   VmPtr vm = create_with_disk(host, domid, "silent1");
   vm->attach("vif", 0);
-  vm->faults.guest_ignores = {"vif/0"};
+  vm->faults.missing_frontends = {"vif/0"};
   vm->boot();
   return vm;
 }
@@ -92,7 +92,7 @@ VmPtr frontend_stuck(Host& host, std::uint32_t domid) {
     host.advance_clock(0.2);
     write(vm->guest(), vm->device(1).frontend + "/state", state);
   }
-  vm->faults.guest_ignores = {"vif/0"};
+  vm->faults.missing_frontends = {"vif/0"};
   vm->boot();
   return vm;
 }
@@ -150,7 +150,7 @@ VmPtr hvm(Host& host, std::uint32_t domid) {
   vm->attach("vbd", 51728, "type=qdisk device-type=cdrom");
   vm->attach("vkbd", 0);
   vm->attach("vif", 0);
-  vm->faults.guest_ignores = {"vbd/51728", "vkbd/0"};
+  vm->faults.missing_frontends = {"vbd/51728", "vkbd/0"};
   vm->boot();
   return vm;
 }

@@ -149,7 +149,7 @@ void Vm::run_drivers() {
     progressed = false;
     for (const Device& device : devices_) {
       if (!faults.no_backend_driver) progressed |= step_backend(host_.kernel(), device);
-      const bool has_driver = !faults.guest_ignores.contains(device.kind + '/' + device.id);
+      const bool has_driver = !faults.missing_frontends.contains(device.kind + '/' + device.id);
       if (running_ && has_driver) progressed |= step_frontend(*guest_, device);
       host_.advance_clock(0.01);
     }

@@ -19,7 +19,8 @@ class Vm {
   struct Faults {
     bool no_backend_driver = false;
     bool script_hangs = false;
-    std::set<std::string> guest_ignores{};  ///< Devices without a frontend driver, such as "vif/0".
+    std::set<std::string>
+        missing_frontends{};  ///< Devices without a frontend driver, such as "vif/0".
   };
 
   Vm(Host& host, std::uint32_t domid, std::string name);

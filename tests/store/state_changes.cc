@@ -46,7 +46,7 @@ void make_random_change(std::mt19937_64& random, OwnedStateChange& out) {
       out.change = ConnectionReset{random_u64(random), flag};
       break;
     case 3: {
-      DomainKnown known{random_domid(random), random_u64(random), {}, random_u64(random)};
+      DomainDiscovered known{random_domid(random), random_u64(random), {}, random_u64(random)};
       if (flag) {
         for (auto& byte : known.handle) byte = static_cast<std::uint8_t>(random());
       }
@@ -63,7 +63,7 @@ void make_random_change(std::mt19937_64& random, OwnedStateChange& out) {
       break;
     }
     case 5:
-      out.change = DomainGone{random_domid(random)};
+      out.change = DomainRemoved{random_domid(random)};
       break;
     case 6:
       out.change = DomainShutdown{
@@ -108,7 +108,7 @@ void make_valid_change(std::mt19937_64& random, const SystemState& state, OwnedS
   if (roll < 9 || state.domains.empty()) {
     const auto domid = static_cast<DomId>(random() % 8);
     if (!state.domains.contains(domid)) {
-      DomainKnown known{domid, random() % 100, {}, random()};
+      DomainDiscovered known{domid, random() % 100, {}, random()};
       known.handle[3] = static_cast<std::uint8_t>(random());
       out.change = known;
       return;
@@ -127,7 +127,7 @@ void make_valid_change(std::mt19937_64& random, const SystemState& state, OwnedS
     if (domain.introduced) ring.connection = domain.connection;
     out.change = ring;
   } else if (roll < 14) {
-    out.change = DomainGone{domid};
+    out.change = DomainRemoved{domid};
   } else if (roll < 15) {
     out.change = DomainShutdown{domid, flag};
   } else if (roll < 16) {

@@ -29,7 +29,7 @@ struct Model {
   };
   std::vector<Watch> watches;  ///< in order of registration
   std::set<ConnectionId> disabled_rings;
-  std::vector<DomainKnown> known;
+  std::vector<DomainDiscovered> domains;
   std::vector<DomainIntroduced> rings;
   std::map<DomId, bool> shutdown;
   std::map<DomId, DomId> target;
@@ -53,17 +53,17 @@ struct Model {
     drop(c.connection);
     if (c.ring_disabled) disabled_rings.insert(c.connection);
   }
-  void operator()(const DomainKnown& c) { known.push_back(c); }
+  void operator()(const DomainDiscovered& c) { domains.push_back(c); }
   void operator()(const DomainIntroduced& c) {
     std::erase_if(rings, [&](const auto& r) { return r.domid == c.domid; });
     rings.push_back(c);
   }
-  void operator()(const DomainGone& c) {
+  void operator()(const DomainRemoved& c) {
     for (const auto& ring : rings) {
       if (ring.domid == c.domid) drop(ring.connection);
     }
     std::erase_if(rings, [&](const auto& r) { return r.domid == c.domid; });
-    std::erase_if(known, [&](const auto& k) { return k.domid == c.domid; });
+    std::erase_if(domains, [&](const auto& k) { return k.domid == c.domid; });
     std::erase_if(quotas, [&](const auto& q) { return q.first.first == int{c.domid}; });
     shutdown.erase(c.domid);
     target.erase(c.domid);
@@ -113,10 +113,10 @@ void expect_same_watches(const Model& model, const SystemState& state) {
 }
 
 void expect_same_domains(const Model& model, const SystemState& state) {
-  ASSERT_EQ(state.domains.size(), model.known.size());
+  ASSERT_EQ(state.domains.size(), model.domains.size());
   std::map<std::pair<int, std::string>, std::uint32_t> quotas;
   for (const auto& [name, value] : state.global_quotas) quotas[{-1, name}] = value;
-  for (const auto& known : model.known) {
+  for (const auto& known : model.domains) {
     const auto& domain = state.domains.at(known.domid);
     EXPECT_EQ(domain.incarnation, known.incarnation);
     EXPECT_EQ(domain.handle, known.handle);
@@ -174,7 +174,7 @@ TEST(SystemState, MatchesModelAfterEncodeDecodeAndApply) {
 class SystemStateRules : public ::testing::Test {
  protected:
   SystemStateRules() {
-    apply(DomainKnown{7, 3, {1, 2}, 99});
+    apply(DomainDiscovered{7, 3, {1, 2}, 99});
     apply(DomainIntroduced{7, 3, 40, 0xfeffd, 4});
     apply(WatchAdded{40, "/a", "t", {}, false});
     apply(WatchAdded{40, "/b", "t", 1, true});
@@ -195,7 +195,7 @@ TEST_F(SystemStateRules, RejectsInvalidChangesWithoutSideEffects) {
   expect_rejected(DomainIntroduced{7, 3, 41, 0, 0});
   expect_rejected(DomainIntroduced{7, 4, 40, 0, 0});
   expect_rejected(DomainIntroduced{8, 3, 42, 0, 0});
-  expect_rejected(DomainGone{8});
+  expect_rejected(DomainRemoved{8});
   expect_rejected(DomainShutdown{8, true});
   expect_rejected(DomainTarget{8, 7});
   expect_rejected(DomainFeatures{8, 1});
@@ -205,7 +205,7 @@ TEST_F(SystemStateRules, RejectsInvalidChangesWithoutSideEffects) {
 TEST_F(SystemStateRules, RemovingDomainRemovesItsConnectionAndWatches) {
   apply(WatchAdded{1, "/a", "t", {}, false});
   apply(QuotaSet{7, "nodes", 5});
-  apply(DomainGone{7});
+  apply(DomainRemoved{7});
   EXPECT_TRUE(state.domains.empty());
   EXPECT_EQ(state.connections.size(), 1U);
   EXPECT_TRUE(state.connections.contains(1));
@@ -216,12 +216,12 @@ TEST_F(SystemStateRules, RemovingDomainRemovesItsConnectionAndWatches) {
 // DomainDiscovered record as damage.
 TEST_F(SystemStateRules, Bug_AcceptsNewInstanceWithoutPrecedingDomainRemoved) {
   apply(QuotaSet{7, "nodes", 5});
-  apply(DomainKnown{7, 0, {}, 0});
+  apply(DomainDiscovered{7, 0, {}, 0});
   EXPECT_EQ(state.domains.at(7), SystemState::DomainState{});
   EXPECT_TRUE(state.connections.empty());
-  apply(DomainKnown{7, 0, {3}, 0});  // repeating the same instance preserves its state
+  apply(DomainDiscovered{7, 0, {3}, 0});  // repeating the same instance preserves its state
   apply(QuotaSet{7, "nodes", 6});
-  apply(DomainKnown{7, 0, {3}, 0});
+  apply(DomainDiscovered{7, 0, {3}, 0});
   EXPECT_EQ(state.domains.at(7).quotas.at("nodes"), 6U);
 }
 

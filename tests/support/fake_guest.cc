@@ -63,7 +63,7 @@ void FakeGuest::check_alive() {
     throw WireError("the domain has been destroyed");
 }
 
-size_t FakeGuest::send_some(std::string_view bytes, bool silent) {
+size_t FakeGuest::send_some(std::string_view bytes, bool skip_notify) {
   const uint32_t producer = page_.get(GuestPage::kReqProd);
   const uint32_t space = kRingSize - bytes_in_ring(producer, page_.get(GuestPage::kReqCons));
   const size_t count = std::min<size_t>(space, bytes.size());
@@ -71,7 +71,7 @@ size_t FakeGuest::send_some(std::string_view bytes, bool silent) {
     page_.requests()[(producer + i) % kRingSize] = bytes[i];
   }
   page_.set(GuestPage::kReqProd, producer + static_cast<uint32_t>(count));
-  if (count > 0 && !silent) notify();
+  if (count > 0 && !skip_notify) notify();
   return count;
 }
 

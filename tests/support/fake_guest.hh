@@ -34,7 +34,7 @@ class FakeGuest : public FrameClient {
 
   // Writes as much of `bytes` as fits in the ring and returns the number of bytes written. Notifies
   // the daemon unless `skip_notify` is set.
-  size_t send_some(std::string_view bytes, bool silent = false);
+  size_t send_some(std::string_view bytes, bool skip_notify = false);
   void send_bytes(std::string_view bytes) override;
 
   // Reloads the store port and discards buffered input. Call this after a reintroduction or a soft

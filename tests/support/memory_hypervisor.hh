@@ -35,9 +35,9 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   };
   struct Domain {
     daemon::DomainInfo info;
-    std::shared_ptr<Page> page;     // Page behind grant 1. Mapping fails if it is null.
-    std::map<Port, Port> channels;  // Guest port to local port; 0 while unbound.
-    std::uint64_t notified = 0;     // Notifications sent to this domain.
+    std::shared_ptr<Page> page;            // Page behind grant 1. Mapping fails if it is null.
+    std::map<Port, Port> channels;         // Guest port to local port; 0 while unbound.
+    std::uint64_t notification_count = 0;  // Notifications sent to this domain.
     // Number of mappings of the page held by the current daemon.
     std::shared_ptr<int> mappings = std::make_shared<int>(0);
   };
@@ -130,10 +130,10 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   int map_errno = 0;
   int bind_errno = 0;
   Port host_port = 0;  // xsd_port, the port of dom0's ring.
-  std::uint64_t unmasks = 0;
+  std::uint64_t unmask_count = 0;
   std::uint64_t notifications = 0;
-  int mapped = 0;  // Number of pages currently mapped.
-  [[nodiscard]] std::size_t bound() const { return ports_.size(); }
+  int mapped_pages = 0;  // Number of pages currently mapped.
+  [[nodiscard]] std::size_t bound_port_count() const { return ports_.size(); }
   [[nodiscard]] bool masked(Port local) const { return ports_.at(local).masked; }
 
   // --- daemon::Hypervisor implementation ---
@@ -154,7 +154,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   }
   void unmask(Port local) override {
     if (on_each_call) on_each_call();
-    ++unmasks;
+    ++unmask_count;
     const auto found = ports_.find(local);
     if (found == ports_.end()) return;
     found->second.masked = false;
@@ -166,7 +166,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     if (found == ports_.end()) return;
     ++notifications;
     const auto domain = domains_.find(found->second.domid);
-    if (domain != domains_.end() && found->second.remote != 0) ++domain->second.notified;
+    if (domain != domains_.end() && found->second.remote != 0) ++domain->second.notification_count;
   }
   daemon::HypervisorResult<Port> bind_interdomain(DomId domid, Port remote) override {
     if (on_each_call) on_each_call();
@@ -234,7 +234,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     if (domain == domains_.end() || !domain->second.page || domain->second.info.dying) {
       return tl::unexpected(EINVAL);
     }
-    return std::make_unique<MappedPage>(domain->second, mapped);
+    return std::make_unique<MappedPage>(domain->second, mapped_pages);
   }
   daemon::HypervisorResult<daemon::LocalRing> map_local_ring() override {
     auto page = map_ring(0);

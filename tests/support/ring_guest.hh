@@ -36,7 +36,7 @@ class RingGuest {
   }
 
   // Writes up to `limit` bytes, as space in the ring allows. Returns the number of bytes written.
-  std::size_t put(std::string_view bytes, std::size_t limit = protocol::kRingSize) {
+  std::size_t write_to_ring(std::string_view bytes, std::size_t limit = protocol::kRingSize) {
     auto writer = protocol::RingWriter::load(page_, protocol::RingDirection::kRequests);
     if (!writer) return 0;
     const std::size_t count = std::min<std::size_t>({bytes.size(), limit, writer->free_space()});
@@ -47,7 +47,7 @@ class RingGuest {
 
   // Moves up to `limit` bytes from the response ring to an internal buffer. Returns false if there
   // were none.
-  bool take(std::size_t limit = protocol::kRingSize) {
+  bool read_from_ring(std::size_t limit = protocol::kRingSize) {
     auto reader = protocol::RingReader::load(page_, protocol::RingDirection::kReplies);
     if (!reader) return false;
     const std::size_t before = buffer_.size();
@@ -59,7 +59,7 @@ class RingGuest {
   }
 
   // Removes and returns the next complete frame in the buffer, if there is one.
-  std::optional<Frame> next() {
+  std::optional<Frame> next_frame() {
     const auto decoded = protocol::decode_frame(buffer_);
     if (decoded.status != protocol::DecodeStatus::kFrame) return std::nullopt;
     Frame frame{.header = decoded.header, .payload = std::string(decoded.payload)};

@@ -23,7 +23,7 @@ class StockRings : public ::testing::Test {
   [[nodiscard]] WireClient connect() const { return WireClient(daemon_->socket_path()); }
 
   // Creates a guest and its domain path, and introduces it.
-  FakeGuest guest(uint32_t domid) {
+  FakeGuest add_guest(uint32_t domid) {
     machine_.create_domain(domid);
     WireClient dom0 = connect();
     EXPECT_EQ(create_domain_path(dom0, domid), "");
@@ -69,7 +69,7 @@ TEST_F(StockRings, F2_ServesGuestOnlyAfterIntroduce) {
   EXPECT_EQ(unintroduced.receive(std::chrono::milliseconds(50)), std::nullopt);
   machine_.destroy(5);
   ASSERT_TRUE(machine_.wait_until_gone(5));
-  FakeGuest guest5 = guest(5);
+  FakeGuest guest5 = add_guest(5);
   EXPECT_EQ(guest5.call(kWrite, write_payload("name", "five")).payload, zstrings({"OK"}));
   EXPECT_EQ(guest5.call(kRead, zstrings({"/local/domain/5/name"})).payload, "five");
 }
@@ -86,8 +86,8 @@ TEST_F(StockRings, B14_IntroduceFailsWithoutPageOrPort) {
 }
 
 TEST_F(StockRings, C9_EnforcesGuestPermissions) {
-  FakeGuest guest5 = guest(5);
-  FakeGuest guest6 = guest(6);
+  FakeGuest guest5 = add_guest(5);
+  FakeGuest guest6 = add_guest(6);
   guest5.call(kWrite, write_payload("node", "v"));
   EXPECT_EQ(guest6.call(kRead, zstrings({"/local/domain/5/node"})).error(), "EACCES");
   EXPECT_EQ(guest5.call(kSetPerms, zstrings({"node", "n5", "r6"})).payload, zstrings({"OK"}));
@@ -97,7 +97,7 @@ TEST_F(StockRings, C9_EnforcesGuestPermissions) {
 }
 
 TEST_F(StockRings, D3_DeliversWatchEventsToIdleGuest) {
-  FakeGuest guest5 = guest(5);
+  FakeGuest guest5 = add_guest(5);
   guest5.call(kWatch, zstrings({"x", "t"}));
   EXPECT_EQ(guest5.drain(), (Events{{"x", "t"}}));
   connect().call(kWrite, write_payload("/local/domain/5/x/y", "v"));
@@ -107,7 +107,7 @@ TEST_F(StockRings, D3_DeliversWatchEventsToIdleGuest) {
 }
 
 TEST_F(StockRings, E5_GuestTransactionsCommitAndConflict) {
-  FakeGuest guest5 = guest(5);
+  FakeGuest guest5 = add_guest(5);
   const auto start = [&] {
     return static_cast<uint32_t>(
         std::stoul(guest5.call(kTransactionStart, zstrings({""})).payload.c_str()));
@@ -129,7 +129,7 @@ TEST_F(StockRings, D17_ReportsIntroductionShutdownAndDestruction) {
   dom0.call(kWatch, zstrings({"@introduceDomain", "i"}));
   dom0.call(kWatch, zstrings({"@releaseDomain", "r"}));
   dom0.drain();
-  FakeGuest guest5 = guest(5);
+  FakeGuest guest5 = add_guest(5);
   EXPECT_EQ(dom0.drain(), (Events{{"@introduceDomain", "i"}}));
   machine_.shutdown(5);
   EXPECT_EQ(dom0.receive()->payload, zstrings({"@releaseDomain", "r"}));
@@ -143,7 +143,7 @@ TEST_F(StockRings, D17_ReportsIntroductionShutdownAndDestruction) {
 
 TEST_F(StockRings, ReportsCrashAsShutdown) {
   WireClient dom0 = connect();
-  FakeGuest guest5 = guest(5);
+  FakeGuest guest5 = add_guest(5);
   dom0.call(kWatch, zstrings({"@releaseDomain", "r"}));
   dom0.drain();
   machine_.shutdown(5, kCrash);
@@ -151,7 +151,7 @@ TEST_F(StockRings, ReportsCrashAsShutdown) {
 }
 
 TEST_F(StockRings, F7_DyingDomainRemainsUntilPageIsUnmapped) {
-  FakeGuest guest5 = guest(5);
+  FakeGuest guest5 = add_guest(5);
   daemon_->process().signal(SIGSTOP);
   machine_.destroy(5);
   EXPECT_FALSE(machine_.wait_until_gone(5, std::chrono::milliseconds(50)));
@@ -161,17 +161,17 @@ TEST_F(StockRings, F7_DyingDomainRemainsUntilPageIsUnmapped) {
 }
 
 TEST_F(StockRings, F8_ReusedDomidGetsNewHandleAndEmptyPage) {
-  FakeGuest old_guest = guest(5);
+  FakeGuest old_guest = add_guest(5);
   old_guest.call(kWrite, write_payload("x", "old"));
   machine_.destroy(5);
   ASSERT_TRUE(machine_.wait_until_gone(5));
-  FakeGuest new_guest = guest(5);
+  FakeGuest new_guest = add_guest(5);
   EXPECT_EQ(new_guest.call(kRead, zstrings({"x"})).error(), "ENOENT");
   EXPECT_THROW(old_guest.call(kRead, zstrings({"x"})), WireError);
 }
 
 TEST_F(StockRings, F3_SoftResetAndReintroductionResetRing) {
-  FakeGuest guest5 = guest(5);
+  FakeGuest guest5 = add_guest(5);
   guest5.call(kWrite, write_payload("x", "v"));
   machine_.shutdown(5, kSoftReset);
   machine_.soft_reset(5);
@@ -182,7 +182,7 @@ TEST_F(StockRings, F3_SoftResetAndReintroductionResetRing) {
 }
 
 TEST_F(StockRings, A17_InvalidIndexDisablesRingAndKeepsDomain) {
-  FakeGuest guest5 = guest(5);
+  FakeGuest guest5 = add_guest(5);
   guest5.page().set(GuestPage::kReqProd, guest5.page().get(GuestPage::kReqCons) + kRingSize + 1);
   guest5.notify();
   EXPECT_TRUE(guest5.wait_for_field(GuestPage::kError, 2));
@@ -190,8 +190,8 @@ TEST_F(StockRings, A17_InvalidIndexDisablesRingAndKeepsDomain) {
 }
 
 TEST_F(StockRings, F11_DestroysGuestTogetherWithStubDomain) {
-  FakeGuest guest5 = guest(5);
-  FakeGuest stub = guest(6);
+  FakeGuest guest5 = add_guest(5);
+  FakeGuest stub = add_guest(6);
   WireClient dom0 = connect();
   EXPECT_EQ(dom0.call(kSetTarget, zstrings({"6", "5"})).payload, zstrings({"OK"}));
   EXPECT_EQ(stub.call(kWrite, write_payload("/local/domain/5/x", "v")).payload, zstrings({"OK"}));
@@ -202,7 +202,7 @@ TEST_F(StockRings, F11_DestroysGuestTogetherWithStubDomain) {
 }
 
 TEST_F(StockRings, PortsCanBeReboundAfterDaemonIsKilled) {
-  FakeGuest guest5 = guest(5);
+  FakeGuest guest5 = add_guest(5);
   auto& machine = machine_.machine();
   EXPECT_EQ(machine.port_status(5, guest5.port())->kind, fakexen::kInterdomain);
   daemon_->process().kill9();
@@ -218,7 +218,7 @@ TEST_F(StockRings, PortsCanBeReboundAfterDaemonIsKilled) {
 TEST_F(OxenstoredRings, ServesDom0AndGuests) {
   FakeGuest kernel(machine_.machine(), 0);
   EXPECT_EQ(kernel.call(kWrite, write_payload("/a", "v")).payload, zstrings({"OK"}));
-  FakeGuest guest5 = guest(5);
+  FakeGuest guest5 = add_guest(5);
   EXPECT_EQ(guest5.page().get(GuestPage::kFeatures), 1U);  // A19
   EXPECT_EQ(guest5.call(kWrite, write_payload("x", "v")).payload, zstrings({"OK"}));
   EXPECT_EQ(connect().call(kRead, zstrings({"/local/domain/5/x"})).payload, "v");
@@ -226,7 +226,7 @@ TEST_F(OxenstoredRings, ServesDom0AndGuests) {
 
 TEST_F(OxenstoredRings, F7_ReportsShutdownAndDestruction) {
   WireClient dom0 = connect();
-  FakeGuest guest5 = guest(5);
+  FakeGuest guest5 = add_guest(5);
   dom0.call(kWatch, zstrings({"@releaseDomain", "r"}));
   dom0.drain();
   machine_.shutdown(5);

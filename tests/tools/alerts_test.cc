@@ -29,7 +29,7 @@ using tools::DaemonStatus;
 using tools::HealthSnapshot;
 
 constexpr std::int64_t kNowUs = 1'700'000'000'000'000;
-constexpr std::int64_t kJustRecentUs = kNowUs - tools::kRecentWindowUs + 1;
+constexpr std::int64_t kOldestRecentUs = kNowUs - tools::kRecentWindowUs + 1;
 constexpr std::int64_t kTooOldUs = kNowUs - tools::kRecentWindowUs;
 
 /// Returns the snapshot of a healthy host, with `lines` overriding the daemon's status and `modify`
@@ -55,15 +55,18 @@ HealthSnapshot host_with(DaemonStatus lines,
 
 HealthSnapshot crashed_at(std::int64_t time_us, bool down = false) {
   return host_with({}, [&](HealthSnapshot& health) {
-    health.crashes = {
-        .total = 7, .series = 5, .first_us = time_us - 8, .last_us = time_us, .cause = "signal 11"};
+    health.crashes = {.total_crashes = 7,
+                      .crashes_in_series = 5,
+                      .series_start_us = time_us - 8,
+                      .last_crash_us = time_us,
+                      .cause = "signal 11"};
     if (down) health.daemon = tl::make_unexpected(std::string("no reply"));
   });
 }
 
 /// Adds a missed-events incident to `health`, for a dom0 watcher or for guest `domid`.
-HealthSnapshot missed_at(std::int64_t time_us, const std::string& watcher, int domid = 0,
-                         HealthSnapshot health = host_with({})) {
+HealthSnapshot events_missed_at(std::int64_t time_us, const std::string& watcher, int domid = 0,
+                                HealthSnapshot health = host_with({})) {
   const std::string key = domid == 0 ? "missed-events" : "guest-missed-events";
   health.daemon->insert(health.daemon->end(), {{key, "3"},
                                                {key + "-time-us", std::to_string(time_us)},
@@ -72,8 +75,8 @@ HealthSnapshot missed_at(std::int64_t time_us, const std::string& watcher, int d
   return health;
 }
 
-HealthSnapshot missed_by_both() {
-  return missed_at(kNowUs, "dom4", 4, missed_at(kJustRecentUs, "dom0"));
+HealthSnapshot events_missed_by_host_and_guest() {
+  return events_missed_at(kNowUs, "dom4", 4, events_missed_at(kOldestRecentUs, "dom0"));
 }
 
 HealthSnapshot with_ring_slots(int rings, int free) {
@@ -92,17 +95,17 @@ HealthSnapshot flooded_at(std::int64_t time_us) {
 HealthSnapshot over_quota_at(std::int64_t time_us) {
   return host_with({}, [&](HealthSnapshot& health) {
     for (const std::uint64_t domid : {5U, 6U}) {
-      health.over_quota.push_back(
+      health.over_quota_domains.push_back(
           {.domid = domid,
            .name = "web",
-           .exceeded = {{.name = "nodes",
-                         .exceeded_count = 1,
-                         .last_exceeded_us = static_cast<std::uint64_t>(time_us)}}});
+           .exceeded_resources = {{.name = "nodes",
+                                   .exceeded_count = 1,
+                                   .last_exceeded_us = static_cast<std::uint64_t>(time_us)}}});
     }
   });
 }
 
-HealthSnapshot replicating(DaemonStatus lines) {
+HealthSnapshot with_replicator(DaemonStatus lines) {
   return host_with({}, [&](HealthSnapshot& health) { health.replicator = lines; });
 }
 
@@ -121,23 +124,23 @@ std::vector<Scenario> scenarios() {
                    health.daemon = tl::make_unexpected(std::string("no reply"));
                  }),
        {"daemon-down"}},
-      {"crash", crashed_at(kJustRecentUs), {"daemon-crashed"}},
+      {"crash", crashed_at(kOldestRecentUs), {"daemon-crashed"}},
       {"crash loop", crashed_at(kNowUs, true), {"daemon-down", "daemon-crashed"}},
       {"old crash", crashed_at(kTooOldUs)},
       {"many graceful restarts", host_with({{"restarts", "50"}})},
       {"disabled host ring", host_with({{"host-ring", "disabled"}}), {"host-ring-unserved"}},
       {"unattached host ring", host_with({{"host-ring", "unattached"}}), {"host-ring-unserved"}},
       {"unattached guests", host_with({{"unserved-rings", "2"}}), {"guest-rings-unserved"}},
-      {"missed events", missed_at(kJustRecentUs, "dom0"), {"events-missed"}},
-      {"old missed events", missed_at(kTooOldUs, "dom0")},
-      {"events missed by a guest", missed_at(kJustRecentUs, "dom4", 4), {"events-missed"}},
-      {"old events missed by a guest", missed_at(kTooOldUs, "dom4", 4)},
-      {"events missed by dom0 and a guest", missed_by_both(), {"events-missed"}},
+      {"missed events", events_missed_at(kOldestRecentUs, "dom0"), {"events-missed"}},
+      {"old missed events", events_missed_at(kTooOldUs, "dom0")},
+      {"events missed by a guest", events_missed_at(kOldestRecentUs, "dom4", 4), {"events-missed"}},
+      {"old events missed by a guest", events_missed_at(kTooOldUs, "dom4", 4)},
+      {"events missed by dom0 and a guest", events_missed_by_host_and_guest(), {"events-missed"}},
       {"enough ring slots", with_ring_slots(89, 11)},
       {"few ring slots", with_ring_slots(90, 10), {"ring-slots-low"}},
       {"no ring slots", with_ring_slots(100, 0), {"ring-slots-low"}},
       {"ring slots used by clients", with_ring_slots(30, 2), {"ring-slots-low"}},
-      {"flood", flooded_at(kJustRecentUs), {"event-flood"}},
+      {"flood", flooded_at(kOldestRecentUs), {"event-flood"}},
       {"old flood", flooded_at(kTooOldUs)},
       {"guest that does not read",
        host_with({{"expired-events", "9"}, {"dropped-events", "9"}, {"coalesced-events", "9"}})},
@@ -159,14 +162,16 @@ std::vector<Scenario> scenarios() {
       {"no supervisor", host_with({{"supervisor", "none"}}), {"unsupervised"}},
       {"connections not preserved", host_with({{"supervisor", "disabled"}})},
       {"poison request", host_with({{"poison-requests", "1"}}), {"poison-requests"}},
-      {"quota", over_quota_at(kJustRecentUs), {"guest-quota-exceeded"}},
+      {"quota", over_quota_at(kOldestRecentUs), {"guest-quota-exceeded"}},
       {"old quota", over_quota_at(kTooOldUs)},
-      {"replication at the threshold", replicating({{"etcd", "ok"}, {"lag-seconds", "60.0"}})},
+      {"replication at the threshold", with_replicator({{"etcd", "ok"}, {"lag-seconds", "60.0"}})},
       {"replication lag",
-       replicating({{"etcd", "ok"}, {"lag-seconds", "60.1"}}),
+       with_replicator({{"etcd", "ok"}, {"lag-seconds", "60.1"}}),
        {"replication-lagging"}},
-      {"replicator not responding", replicating({{"error", "no reply"}}), {"replication-lagging"}},
-      {"no quorum", replicating({{"etcd", "no quorum"}}), {"replication-no-quorum"}},
+      {"replicator not responding",
+       with_replicator({{"error", "no reply"}}),
+       {"replication-lagging"}},
+      {"no quorum", with_replicator({{"etcd", "no quorum"}}), {"replication-no-quorum"}},
   };
 }
 
@@ -271,13 +276,15 @@ TEST(WatchEventProblems, AdviceDependsOnWatcher) {
   const auto problem = [](const HealthSnapshot& health) {
     return tools::find_problems(health).at(0);
   };
-  const auto client = problem(missed_at(kNowUs, "dom0 connection 7 (pid 123 xl)"));
+  const auto client = problem(events_missed_at(kNowUs, "dom0 connection 7 (pid 123 xl)"));
   EXPECT_TRUE(client.is_critical());
   EXPECT_EQ(client.time_us, kNowUs);
   EXPECT_THAT(client.message, testing::ContainsRegex("^3 watch events .* 2023-11-1.*pid 123 xl"));
   EXPECT_THAT(client.advice, HasSubstr("Restart that client"));
-  EXPECT_THAT(problem(missed_at(kNowUs, "dom0 connection 1")).advice, HasSubstr("Re-attach"));
-  EXPECT_THAT(problem(missed_at(kNowUs, "dom4", 4)).advice, HasSubstr("'vxs quota 4', raise"));
+  EXPECT_THAT(problem(events_missed_at(kNowUs, "dom0 connection 1")).advice,
+              HasSubstr("Re-attach"));
+  EXPECT_THAT(problem(events_missed_at(kNowUs, "dom4", 4)).advice,
+              HasSubstr("'vxs quota 4', raise"));
 
   const auto flood = problem(flooded_at(kNowUs));
   EXPECT_FALSE(flood.is_critical());
@@ -286,12 +293,12 @@ TEST(WatchEventProblems, AdviceDependsOnWatcher) {
 }
 
 TEST(WatchEventProblems, HostAndGuestLossesAreSeparateProblemsAndBothAreCounted) {
-  const auto problems = tools::find_problems(missed_by_both());
+  const auto problems = tools::find_problems(events_missed_by_host_and_guest());
   ASSERT_EQ(problems.size(), 2U);
   EXPECT_THAT(problems[0].message, HasSubstr("to dom0"));
   EXPECT_THAT(problems[1].message, HasSubstr("to dom4"));
   // Prometheus rejects two samples with the same labels.
-  const std::string metrics = tools::format_metrics(missed_by_both());
+  const std::string metrics = tools::format_metrics(events_missed_by_host_and_guest());
   EXPECT_THAT(metrics, HasSubstr(R"({problem="events-missed",watchers="host"} 1)"));
   EXPECT_THAT(metrics, HasSubstr(R"({problem="events-missed",watchers="guest"} 1)"));
   EXPECT_THAT(metrics, HasSubstr("\nvxenstored_missed_watch_events_total 6\n"));

@@ -46,7 +46,7 @@ class DaemonTest : public testing::Test {
   }
   /// Retries vxs until it succeeds and prints output. On a loaded machine, the history may lag for
   /// longer than vxs waits.
-  [[nodiscard]] VxsResult eventually(const std::vector<std::string>& arguments) const {
+  [[nodiscard]] VxsResult vxs_with_retry(const std::vector<std::string>& arguments) const {
     VxsResult outcome;
     (void)support::eventually([&] {
       outcome = vxs(arguments);
@@ -118,7 +118,7 @@ TEST_F(DaemonTest, ShowsHistoryWithWarningIfDaemonHangsOrCrashes) {
   // Use tmpfs, because shutdown waits five seconds for the history and one disk sync can take
   // longer.
   daemon_.emplace(support::VxenstoredOptions{.parent_dir = "/dev/shm"});
-  (void)eventually({"log"});
+  (void)vxs_with_retry({"log"});
   ASSERT_EQ(::kill(daemon_->pid(), SIGSTOP), 0);
   const VxsResult while_hung = vxs({"log"});
   EXPECT_EQ(while_hung.exit_code, 0);
@@ -156,7 +156,7 @@ TEST_F(DaemonTest, StatusQueriesDaemon) {
   EXPECT_TRUE(daemon.at("boot_id").is_string());
   EXPECT_EQ(daemon.at("quota_exceeded_domains"), nlohmann::json::array());
   EXPECT_EQ(daemon.at("history_over_quota_domains"), nlohmann::json::array());
-  (void)eventually({"log"});
+  (void)vxs_with_retry({"log"});
   daemon_->kill9();
   EXPECT_EQ(vxs({"status"}).exit_code, 1) << "only the history is available";
 }
@@ -164,7 +164,7 @@ TEST_F(DaemonTest, StatusQueriesDaemon) {
 TEST_F(DaemonTest, PinsRevisionAndResolvesItByName) {
   support::WireClient dom0(daemon_->socket_path());
   ASSERT_FALSE(dom0.call(support::kWrite, std::string("/tool/x\0before", 14)).is_error());
-  ASSERT_EQ(eventually({"log", "/tool/x"}).exit_code, 0);
+  ASSERT_EQ(vxs_with_retry({"log", "/tool/x"}).exit_code, 0);
   const VxsResult pinned = vxs({"pin", "add", "before-upgrade"});
   EXPECT_EQ(pinned.exit_code, 0) << pinned.err;
   EXPECT_THAT(pinned.out, testing::MatchesRegex("Pinned #[0-9]+ as before-upgrade\n"));
@@ -210,13 +210,13 @@ TEST_F(DaemonTest, RedactRemovesValuesFromEntireHistory) {
   EXPECT_FALSE(history_contains_secret());
   write("/tool/pw", "hunter2-again");
   write("/tool/other", "last");
-  EXPECT_THAT(eventually({"log", "-n", "1", "--value", "last"}).out, HasSubstr("/tool/other"));
+  EXPECT_THAT(vxs_with_retry({"log", "-n", "1", "--value", "last"}).out, HasSubstr("/tool/other"));
   daemon_->restart();
   support::WireClient reconnected(daemon_->socket_path());
   EXPECT_EQ(reconnected.call(support::kRead, zstrings({"/tool/pw"})).payload, "hunter2-again");
   ASSERT_FALSE(reconnected.call(support::kWrite, std::string("/tool/pw\0hunter2", 16)).is_error());
   ASSERT_FALSE(reconnected.call(support::kWrite, std::string("/tool/other\0end", 15)).is_error());
-  EXPECT_THAT(eventually({"log", "-n", "1", "--value", "end"}).out, HasSubstr("/tool/other"));
+  EXPECT_THAT(vxs_with_retry({"log", "-n", "1", "--value", "end"}).out, HasSubstr("/tool/other"));
   EXPECT_FALSE(history_contains_secret());
   EXPECT_EQ(std::system(("git -C " + daemon_->history_dir() + " fsck --full --strict").c_str()), 0);
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
@@ -229,7 +229,7 @@ TEST_F(DaemonTest, Bug_FsckChecksJournalOfGivenStateDirectory) {
   for (const char* value : {"first", "needle", "last"}) {
     ASSERT_FALSE(dom0.call(support::kWrite, zstrings({"/tool/example"}) + value).is_error());
   }
-  ASSERT_EQ(eventually({"log", "/tool/example"}).exit_code, 0);
+  ASSERT_EQ(vxs_with_retry({"log", "/tool/example"}).exit_code, 0);
   const VxsResult original = vxs({"--state-dir", daemon_->state_dir(), "fsck"});
   EXPECT_EQ(original.exit_code, 0) << original.out;
   EXPECT_THAT(original.out, HasSubstr("in " + daemon_->journal_dir() + "\n"));

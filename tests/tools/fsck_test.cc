@@ -94,7 +94,7 @@ TEST_F(FsckTest, ReportsTreeThatViolatesLayout) {
 }
 
 TEST_F(FsckTest, ReportsMisnamedConflictRef) {
-  repository_.set_ref("refs/conflicts/77", history_.failed);
+  repository_.set_ref("refs/conflicts/77", history_.failed_transaction);
   EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("refs/conflicts/77 points to commit"));
 }
 

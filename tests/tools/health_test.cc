@@ -34,7 +34,7 @@ TEST(CrashRecordFile, CountsSeriesUntilGap) {
   const support::TempDir dir;
   const std::string path = dir.path() + "/crashes";
   std::ofstream(path) << "12 damaged";
-  EXPECT_EQ(process::read_crash_record(path)->total, 0U);
+  EXPECT_EQ(process::read_crash_record(path)->total_crashes, 0U);
   constexpr std::int64_t kGap = process::kCrashSeriesGapUs;
   ASSERT_TRUE(process::record_crash(path, 10, "signal 6"));
   ASSERT_TRUE(process::record_crash(path, 9 + kGap, "exit status 1"));
@@ -82,7 +82,7 @@ TEST(CrashRecordFile, SurvivesSupervisorReExec) {
   EXPECT_TRUE(eventually([&] { return fs::read_symlink("/proc/" + pid + "/exe") == supervisor; }));
   kill_daemon();
   const auto record = process::read_crash_record(process::crash_record_path(host.socket_path()));
-  EXPECT_EQ(record->total, 2U);
+  EXPECT_EQ(record->total_crashes, 2U);
   EXPECT_EQ(record->cause, "signal 9, SIGKILL");
   EXPECT_EQ(host.terminate(), 0);
 }
@@ -222,7 +222,7 @@ TEST_F(Health, CrashLoopIsReportedWhileDaemonIsDown) {
   std::ofstream(host_->journal_dir()) << "not a directory";
   host_->kill_daemon();
   const std::string record = process::crash_record_path(host_->socket_path());
-  ASSERT_TRUE(eventually([&] { return process::read_crash_record(record)->total >= 3; }));
+  ASSERT_TRUE(eventually([&] { return process::read_crash_record(record)->total_crashes >= 3; }));
   const VxsResult run = vxs({"status", "--json"});
   EXPECT_NE(run.exit_code, 0);
   EXPECT_THAT(run.out, HasSubstr("daemon-down"));
@@ -281,28 +281,28 @@ TEST_F(Health, ReportsDom0ClientAtQueueLimit) {
 
 TEST_F(Health, MissedEventsSurviveUpdateRestartAndCrash) {
   start({"-w", "update=60"});
-  std::string reported;
+  std::string last_message;
   const auto miss_more_events = [&] {
     (void)overflow_client_queue();
     const std::string message = problem_message("events-missed");
-    EXPECT_NE(message, reported);
-    reported = message;
+    EXPECT_NE(message, last_message);
+    last_message = message;
   };
   miss_more_events();
   live_update(host_->socket_path());
-  EXPECT_EQ(problem_message("events-missed"), reported);
+  EXPECT_EQ(problem_message("events-missed"), last_message);
 
   miss_more_events();
   ASSERT_EQ(host_->terminate(), 0);
   host_->restart();
-  EXPECT_EQ(problem_message("events-missed"), reported);
+  EXPECT_EQ(problem_message("events-missed"), last_message);
 
   miss_more_events();
-  const std::string count = reported.substr(0, reported.find(' ') + 1);
+  const std::string count = last_message.substr(0, last_message.find(' ') + 1);
   ASSERT_TRUE(eventually(
       [&] { return support::contents(host_->socket_path() + ".incidents").starts_with(count); }));
   crash(SIGKILL);
-  EXPECT_EQ(problem_message("events-missed"), reported);
+  EXPECT_EQ(problem_message("events-missed"), last_message);
 }
 
 // The sanitizers need more address space than the limit allows.

@@ -48,14 +48,15 @@ tools::HealthSnapshot full_snapshot() {
   health.replicator = tools::DaemonStatus{{"etcd", "ok"}, {"lag-seconds", "0.2"}};
   health.location.history_max_bytes = 1;
   health.history_space.total = health.journal_space.total = 1;
-  health.over_quota.push_back({.domid = 5,
-                               .name = "a\\b\"\n\xff",
-                               .exceeded = {{.name = "nodes",
-                                             .used = 0,
-                                             .limit = 10,
-                                             .peak = 10,
-                                             .exceeded_count = 3,
-                                             .last_exceeded_us = 1'700'000'000'000'000}}});
+  health.over_quota_domains.push_back(
+      {.domid = 5,
+       .name = "a\\b\"\n\xff",
+       .exceeded_resources = {{.name = "nodes",
+                               .used = 0,
+                               .limit = 10,
+                               .peak = 10,
+                               .exceeded_count = 3,
+                               .last_exceeded_us = 1'700'000'000'000'000}}});
   return health;
 }
 

@@ -108,13 +108,13 @@ SampleHistory write_sample_history(LayoutRepo& repository) {
 
   Model failed = base;
   failed["/tool/third"] = {"never", "n0", "10.0", false, false, false};
-  history.failed =
+  history.failed_transaction =
       commit(failed, {history.perms}, "dom5", 10,
              "conflict dom5 transaction 8: 1 nodes under /tool" +
                  trailers(10, guest_trailers +
                                   "Transaction: 8\nBase-Seq: 7\nRequest: create /tool/third never\n"
                                   "Conflicts-With: seq=8 domain=0 request=DIRECTORY path=/tool\n"));
-  repository.set_ref("refs/conflicts/10", history.failed);
+  repository.set_ref("refs/conflicts/10", history.failed_transaction);
 
   model.erase("/tool/example");
   model.erase("/tool/example/child");

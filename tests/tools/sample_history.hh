@@ -21,8 +21,8 @@ struct SampleHistory {
   store::ObjectId concurrent;   ///< #8: dom0 writes /tool/other.
   store::ObjectId branch;       ///< #9: dom5's transaction, based on #7, writes data = "merged".
   store::ObjectId merge;        ///< #9: the merge commit of `branch`.
-  store::ObjectId failed;       ///< #10: dom5's transaction 8 conflicts with #8.
-  store::ObjectId remove;       ///< #11: dom0 removes /tool/example.
+  store::ObjectId failed_transaction;  ///< #10: dom5's transaction 8 conflicts with #8.
+  store::ObjectId remove;              ///< #11: dom0 removes /tool/example.
 };
 
 /// The value of dom5's "data" node after #5. It contains ESC, NUL, a newline and invalid UTF-8.

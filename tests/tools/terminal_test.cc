@@ -28,23 +28,23 @@ TEST_F(TerminalTest, UsesColoursOnTerminal) {
   EXPECT_THAT(run.out, HasSubstr("\x1b[33m#11      \x1b[0m"));
 }
 
-constexpr const char* kMarkingPager = "sed 's/^/paged: /'";
+constexpr const char* kPrefixingPager = "sed 's/^/paged: /'";
 
 TEST_F(TerminalTest, LongOutputGoesThroughThePager) {
-  const VxsResult run = on_terminal({"log"}, {{"PAGER", kMarkingPager}});
+  const VxsResult run = on_terminal({"log"}, {{"PAGER", kPrefixingPager}});
   EXPECT_EQ(run.exit_code, 0);
   EXPECT_THAT(run.out, testing::StartsWith("paged: "));
   EXPECT_THAT(run.out, HasSubstr("\x1b[33m")) << "the pager must not disable colours";
   const VxsResult preferred =
-      on_terminal({"log"}, {{"PAGER", kMarkingPager}, {"VXS_PAGER", "echo LESS=$LESS"}});
+      on_terminal({"log"}, {{"PAGER", kPrefixingPager}, {"VXS_PAGER", "echo LESS=$LESS"}});
   EXPECT_EQ(preferred.out, "LESS=FRX\r\n");
 }
 
 TEST_F(TerminalTest, PagerIsSkippedWhenDisabledOrUnsuitable) {
-  std::map<std::string, std::string> variables{{"PAGER", kMarkingPager}};
+  std::map<std::string, std::string> variables{{"PAGER", kPrefixingPager}};
   const std::string plain = on_terminal({"log"}).out;
   EXPECT_EQ(on_terminal({"--no-pager", "log"}, variables).out, plain);
-  EXPECT_EQ(on_terminal({"log"}, {{"PAGER", kMarkingPager}, {"VXS_PAGER", ""}}).out, plain);
+  EXPECT_EQ(on_terminal({"log"}, {{"PAGER", kPrefixingPager}, {"VXS_PAGER", ""}}).out, plain);
   EXPECT_THAT(on_terminal({"path", "/"}, variables).out, Not(HasSubstr("paged")));
   // The invalid revision makes --follow exit. The error would be prefixed if a pager were in use.
   EXPECT_THAT(on_terminal({"log", "--follow", "--since", "soon"}, variables).out,
@@ -61,7 +61,7 @@ TEST_F(TerminalTest, MissingPagerFallsBackToTheTerminal) {
 
 TEST_F(TerminalTest, PagerDoesNotChangeTheExitStatus) {
   EXPECT_EQ(on_terminal({"log"}, {{"PAGER", "false"}}).exit_code, 0) << "pager exits early";
-  const VxsResult failed = on_terminal({"blame", "/missing"}, {{"PAGER", kMarkingPager}});
+  const VxsResult failed = on_terminal({"blame", "/missing"}, {{"PAGER", kPrefixingPager}});
   EXPECT_EQ(failed.exit_code, 1);
   EXPECT_THAT(failed.out, testing::StartsWith("paged: vxs: "));
 }

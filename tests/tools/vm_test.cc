@@ -117,7 +117,7 @@ TEST_F(VxsVmTest, TopCountsInstancesSeparatelyAndHonoursRange) {
           incarnation;
     }
     scenario.remove("/local/domain/3");
-    scenario.state(store::DomainGone{3});
+    scenario.state(store::DomainRemoved{3});
   }
   flush();
   const std::string output = vxs({"--json", "top"}).out;
@@ -139,7 +139,7 @@ TEST_F(VxsVmTest, VmWithChangedUuidIsFoundByEitherUuid) {
   create_vm(3, "moved");
   scenario.state(
       store::DomainIntroduced{.domid = 3, .incarnation = 9, .connection = 9, .handle = {0xa1}});
-  scenario.state(store::DomainKnown{.domid = 3, .incarnation = 9, .handle = {0xa2}});
+  scenario.state(store::DomainDiscovered{.domid = 3, .incarnation = 9, .handle = {0xa2}});
   flush();
   const auto expect_found = [&] {
     const std::string listed = vxs({"vms", "moved"}).out;
@@ -153,7 +153,7 @@ TEST_F(VxsVmTest, VmWithChangedUuidIsFoundByEitherUuid) {
   };
   expect_found();
   scenario.remove("/local/domain/3");
-  scenario.state(store::DomainGone{3});
+  scenario.state(store::DomainRemoved{3});
   create_vm(3, "successor");
   flush();
   expect_found();

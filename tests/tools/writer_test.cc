@@ -155,7 +155,7 @@ TEST_F(WriterRoundTripTest, Bug_RevisionInsideGapIsNotFound) {
   flush();
   const Seq before = scenario.last_seq();
   for (int i = 3; i < 7; ++i) scenario.write("/a", std::to_string(i));
-  added = scenario.records().size();
+  added_records = scenario.records().size();
   const Seq after = scenario.last_seq();
   ASSERT_TRUE(writer->add_snapshot(scenario.tree(), after, 1'700'000'100'000'000, before + 1, after,
                                    after - before, "disk full"));
@@ -222,7 +222,7 @@ TEST_F(WriterRoundTripTest, PathLogMatchesGitPlusPermissionChanges) {
         common_commits.push_back(id);
         return true;
       }
-      const auto requests = reader::requests_of(entry.commit).requests;
+      const auto requests = reader::parse_requests(entry.commit).requests;
       EXPECT_TRUE(std::any_of(requests.begin(), requests.end(),
                               [&](const auto& request) { return request.path == path; }))
           << path << ' ' << entry.commit.subject;

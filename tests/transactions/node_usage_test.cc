@@ -15,7 +15,7 @@ namespace {
 
 using protocol::PermEntry;
 
-std::string path_of(std::uint32_t bits) {
+std::string path_from_bits(std::uint32_t bits) {
   std::string path;
   for (std::uint32_t depth = bits % 5; depth > 0; --depth) {
     bits /= 5;
@@ -42,7 +42,7 @@ RC_GTEST_PROP(NodeUsageModel, G10_UsageMatchesRecountAfterRandomChanges, ()) {
   for (const auto& step : steps) {
     static constexpr OperationKind kKinds[] = {OperationKind::kWrite, OperationKind::kMkdir,
                                                OperationKind::kRm, OperationKind::kSetPerms};
-    const std::string path = path_of(step[1]);
+    const std::string path = path_from_bits(step[1]);
     const std::string value(step[2] % 100, 'v');
     const Caller caller{.domid = static_cast<DomId>(step[3] % 3),
                         .incarnation = step[3] / 3 % 2,

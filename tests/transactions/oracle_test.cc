@@ -74,10 +74,10 @@ class Harness {
 
   void run_outside(const Step& step) {
     const Caller& caller = callers()[step[7] % callers().size()];
-    const OracleRequest request = request_of(step);
+    const OracleRequest request = make_request(step);
     std::vector<store::Change> changes;
     std::string scratch;
-    const Operation operation = operation_of(request, table_);
+    const Operation operation = make_operation(request, table_);
     const auto actual = to_oracle_reply(
         request.kind, evaluate(head_.tree(), table_, caller, operation, changes, scratch));
     bool wrote = false;
@@ -98,9 +98,9 @@ class Harness {
   }
 
   void run_inside(Slot& slot, const Step& step) {
-    const OracleRequest request = request_of(step);
+    const OracleRequest request = make_request(step);
     std::string scratch;
-    const Operation operation = operation_of(request, table_);
+    const Operation operation = make_operation(request, table_);
     const auto actual =
         to_oracle_reply(request.kind, slot.branch->execute(table_, operation, scratch));
     bool wrote = false;

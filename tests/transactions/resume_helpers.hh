@@ -9,8 +9,8 @@
 
 namespace vxs::transactions::test {
 
-inline constexpr HashKey kKey{.low = 11, .high = 12};
-inline constexpr TxId kId = 5;
+inline constexpr HashKey kHashKey{.low = 11, .high = 12};
+inline constexpr TxId kTxId = 5;
 
 /// Returns "=" followed by the reply's data, or the name of the error.
 inline std::string format_reply(const OperationReply& reply) {
@@ -26,7 +26,7 @@ inline std::string encoded(const BranchLogEntry& entry) {
 
 /// Returns the encoded start entry for transaction kTxId, with which every log begins.
 inline std::string start_entry() {
-  return encoded({.tx_id = kId, .kind = BranchLogEntry::Kind::kStarted});
+  return encoded({.tx_id = kTxId, .kind = BranchLogEntry::Kind::kStarted});
 }
 
 }  // namespace vxs::transactions::test

@@ -35,8 +35,8 @@ class BranchPair {
         limits->max_node_size = seed[3] % 2 == 0 ? 0 : 20 + seed[3] % 40;
       }
     }
-    original_ = std::make_unique<Branch>(kId, head_, caller_);
-    original_->enable_log(kKey);
+    original_ = std::make_unique<Branch>(kTxId, head_, caller_);
+    original_->enable_log(kHashKey);
     log_ = start_entry();
   }
   ~BranchPair() {
@@ -83,10 +83,11 @@ class BranchPair {
       RC_ASSERT(a.changes[i].value == b.changes[i].value);
       RC_ASSERT(a.changes[i].perms == b.changes[i].perms);
     }
-    ++committed;
+    ++committed_count;
   }
 
-  inline static std::size_t committed = 0, conflicts = 0, denied = 0, revived = 0;
+  inline static std::size_t committed_count = 0, conflict_count = 0, denied_count = 0,
+                            no_longer_doomed_count = 0;
 
  private:
   store::Tree initial_tree() {
@@ -100,23 +101,23 @@ class BranchPair {
   bool same_doomed_state() const { return original_->doomed() == resumed_->doomed(); }
 
   void run_outside(const Step& step) {
-    const OracleRequest request = request_of(step);
+    const OracleRequest request = make_request(step);
     std::vector<store::Change> changes;
-    const Operation operation = operation_of(request, table_);
+    const Operation operation = make_operation(request, table_);
     const Caller& author = callers()[step[7] % callers().size()];
     (void)evaluate(head_.tree(), table_, author, operation, changes, scratch_);
     if (!changes.empty()) RC_ASSERT(head_.commit(changes, ++seq_, author.domid));
   }
 
   void run_inside(const Step& step) {
-    const OracleRequest request = request_of(step);
-    const Operation operation = operation_of(request, table_);
+    const OracleRequest request = make_request(step);
+    const Operation operation = make_operation(request, table_);
     const std::string expected_reply =
         format_reply(original_->execute(table_, operation, scratch_, limits(original_limits_)));
     const auto* entry = original_->last_entry();
     RC_ASSERT(entry != nullptr);
     const std::string bytes = encoded(*entry);
-    if (entry->kind == BranchLogEntry::Kind::kRefused) ++denied;
+    if (entry->kind == BranchLogEntry::Kind::kRefused) ++denied_count;
     log_ += bytes;
     if (!resumed_) return;
     RC_ASSERT(format_reply(resumed_->execute(table_, operation, scratch_,
@@ -141,15 +142,15 @@ class BranchPair {
     const auto open = read_branch_log(log, table_);
     RC_ASSERT(open.has_value());
     RC_ASSERT(open->size() == 1U);
-    resumed_ =
-        Branch::resume(head_, caller_, kId, open->front().entries, kKey, limits(resumed_limits_));
+    resumed_ = Branch::resume(head_, caller_, kTxId, open->front().entries, kHashKey,
+                              limits(resumed_limits_));
     RC_ASSERT(resumed_->base_seq() == head_.seq());
     if (resumed_->doomed()) RC_ASSERT(original_->doomed());
     if (original_->doomed() && !was_doomed) {
       RC_ASSERT(resumed_->doomed());
-      ++conflicts;
+      ++conflict_count;
     }
-    if (original_->doomed() && !resumed_->doomed()) ++revived;
+    if (original_->doomed() && !resumed_->doomed()) ++no_longer_doomed_count;
     RC_ASSERT(resumed_->has_changes() == original_->has_changes());
     RC_ASSERT(resumed_->poisoned() == original_->poisoned());
   }
@@ -183,10 +184,11 @@ TEST(ResumeProperty, ResumedBranchBehavesLikeRebasedBranch) {
   std::printf(
       "%d cases: %zu committed, %zu doomed by a restart, %zu denied by a quota, %zu no longer "
       "doomed\n",
-      cases, BranchPair::committed, BranchPair::conflicts, BranchPair::denied, BranchPair::revived);
-  EXPECT_GT(BranchPair::committed, 0U);
-  EXPECT_GT(BranchPair::conflicts, 0U);
-  EXPECT_GT(BranchPair::denied, 0U);
+      cases, BranchPair::committed_count, BranchPair::conflict_count, BranchPair::denied_count,
+      BranchPair::no_longer_doomed_count);
+  EXPECT_GT(BranchPair::committed_count, 0U);
+  EXPECT_GT(BranchPair::conflict_count, 0U);
+  EXPECT_GT(BranchPair::denied_count, 0U);
 }
 
 }  // namespace

@@ -32,8 +32,8 @@ class ResumeTest : public testing::Test {
   void start_transaction(const Caller& caller, FakeLimits* limits = nullptr) {
     caller_ = caller;
     limits_ = limits;
-    branch_ = std::make_unique<Branch>(kId, *head_, caller);
-    branch_->enable_log(kKey);
+    branch_ = std::make_unique<Branch>(kTxId, *head_, caller);
+    branch_->enable_log(kHashKey);
     log_ = start_entry();
   }
   OperationReply run_in(OperationKind kind, std::string_view path, std::string_view value = {},
@@ -75,7 +75,7 @@ class ResumeTest : public testing::Test {
     ASSERT_TRUE(open.has_value()) << open.error().reason;
     ASSERT_EQ(open->size(), 1U);
     branch_ =
-        Branch::resume(*head_, caller_, open->front().id, open->front().entries, kKey, limits_);
+        Branch::resume(*head_, caller_, open->front().id, open->front().entries, kHashKey, limits_);
   }
   Decision end_transaction() {
     const Decision decision = branch_->decide(*head_, limits_);
@@ -122,7 +122,7 @@ TEST_F(ResumeTest, RestoresReadsAndWritesAndCommits) {
   restart();
   EXPECT_FALSE(branch_->doomed());
   EXPECT_EQ(branch_->base_seq(), head_->seq());
-  EXPECT_EQ(branch_->id(), kId);
+  EXPECT_EQ(branch_->id(), kTxId);
   EXPECT_EQ(format_reply(run_in(kRead, "/a")), "=new");
   EXPECT_TRUE(run_in(kWrite, "/b/d", "val2").ok);
   restart();
@@ -225,11 +225,11 @@ TEST_F(ResumeTest, DifferentHashKeyDoomsBranch) {
   (void)run_in(kRead, "/");
   const auto open = read_branch_log(log_, state_->table);
   ASSERT_TRUE(open.has_value());
-  EXPECT_TRUE(Branch::resume(*head_, caller_, kId, open->front().entries, HashKey{})->doomed());
+  EXPECT_TRUE(Branch::resume(*head_, caller_, kTxId, open->front().entries, HashKey{})->doomed());
 }
 
 TEST_F(ResumeTest, ProducesNoEntriesWhenLoggingIsDisabled) {
-  Branch unlogged(kId, *head_, Caller{});
+  Branch unlogged(kTxId, *head_, Caller{});
   (void)unlogged.execute(state_->table,
                          Operation{.kind = kRead, .path = "/", .value = {}, .perms = {}}, scratch_);
   EXPECT_EQ(unlogged.last_entry(), nullptr);
@@ -242,12 +242,12 @@ class ResumeLimitsTest : public ResumeTest {
   ResumeLimitsTest() {
     run_outside(kMkdir, "/g");
     std::vector<store::Change> changes;
-    const Operation own{
+    const Operation set_owner{
         .kind = OperationKind::kSetPerms,
         .path = "/g",
         .value = {},
         .perms = state_->table.intern(std::vector<PermEntry>{{.domid = 5, .incarnation = 7}})};
-    EXPECT_TRUE(evaluate(head_->tree(), state_->table, Caller{}, own, changes, scratch_).ok);
+    EXPECT_TRUE(evaluate(head_->tree(), state_->table, Caller{}, set_owner, changes, scratch_).ok);
     EXPECT_TRUE(head_->commit(changes, head_->seq() + 1, 0));
     guest_limits_.owned_nodes = 1;
     start_transaction({.domid = 5, .incarnation = 7, .privileged = false}, &guest_limits_);

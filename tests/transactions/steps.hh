@@ -25,7 +25,7 @@ inline const std::vector<Caller>& callers() {
   return all;
 }
 
-inline std::vector<protocol::PermEntry> perms_of(std::uint8_t byte) {
+inline std::vector<protocol::PermEntry> pick_perms(std::uint8_t byte) {
   using protocol::Access;
   static const std::vector<std::vector<protocol::PermEntry>> all{
       {{.domid = 0}},
@@ -40,7 +40,7 @@ inline std::vector<protocol::PermEntry> perms_of(std::uint8_t byte) {
   return all[byte % all.size()];
 }
 
-inline std::string path_of(std::uint8_t a, std::uint8_t b, bool special) {
+inline std::string make_path(std::uint8_t a, std::uint8_t b, bool special) {
   if (special && a % 16 == 0) return b % 2 == 0 ? "@introduceDomain" : "@releaseDomain";
   const std::size_t depth = b % 4;
   std::string path;
@@ -51,20 +51,20 @@ inline std::string path_of(std::uint8_t a, std::uint8_t b, bool special) {
   return path.empty() ? "/" : path;
 }
 
-inline OracleRequest request_of(const Step& step) {
+inline OracleRequest make_request(const Step& step) {
   OracleRequest request;
   request.kind = static_cast<OperationKind>(step[2] % 8);
   const bool special =
       request.kind == OperationKind::kGetPerms || request.kind == OperationKind::kSetPerms;
-  request.path = path_of(step[3], step[4], special);
+  request.path = make_path(step[3], step[4], special);
   request.value = std::string(step[5] % 3, 'v');
-  request.perms = perms_of(step[6]);
+  request.perms = pick_perms(step[6]);
   request.offset = step[5] % 8;
   return request;
 }
 
 /// Converts a request to an Operation, whose string views point into `request`.
-inline Operation operation_of(const OracleRequest& request, store::PermTable& table) {
+inline Operation make_operation(const OracleRequest& request, store::PermTable& table) {
   return Operation{.kind = request.kind,
                    .path = request.path,
                    .value = request.value,

@@ -36,7 +36,7 @@ bool matches(const reader::HistoryCommit& commit, const Since& since,
   if (commit.seq() <= since.seq) return false;
   if (since.time_us && commit.time_us < *since.time_us) return false;
   if (!vm) return true;
-  if (commit.seq() < vm->from || commit.seq() > vm->to) return false;
+  if (commit.seq() < vm->from_seq || commit.seq() > vm->to_seq) return false;
   if (reader::domain_of(commit) == vm->domid) return true;
   const auto cause = reader::conflict_cause(commit);
   return cause && cause->domid == vm->domid;
@@ -64,7 +64,7 @@ void write_conflict(Output& out, const reader::HistoryCommit& commit, const std:
   out.write("          ");
   out.write(Colour::kRed, describe_cause(commit, *cause, labels));
   if (!subject.empty()) out.write(": " + subject);
-  const reader::CommitConnection connection = reader::connection_of(commit);
+  const reader::CommitConnection connection = reader::parse_connection_trailer(commit);
   out.write(fmt::format("\n          transaction started at #{}", commit.trailer("Base-Seq")));
   if (connection.id) out.write(fmt::format(", connection {}", *connection.id));
   if (!connection.peer.empty()) out.write(" (" + connection.peer + ")");

@@ -178,13 +178,13 @@ int report(Context& context, const reader::ReadError& error) {
   switch (error.kind) {
     case reader::ReadError::Kind::kNotFound:
     case reader::ReadError::Kind::kRefused:
-      return kExitFinding;
+      return kExitFailure;
     case reader::ReadError::Kind::kUsage:
       return kExitUsage;
     case reader::ReadError::Kind::kUnreadable:
       break;
   }
-  return kExitUnreadable;
+  return kExitUnavailable;
 }
 
 std::string display_value(std::string_view value) {

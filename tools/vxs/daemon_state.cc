@@ -30,7 +30,7 @@ StateTree::StateTree(DomId control_domid)
 reader::ReadResult<store::RecoveryReport> load_state(const std::string& directory,
                                                      StateTree& state) {
   // Otherwise an inaccessible journal could be mistaken for an absent one.
-  if (const auto denied = read_denied(directory)) return reader::unreadable(*denied);
+  if (const auto denied = read_permission_error(directory)) return reader::unreadable(*denied);
   // Retry, because a running daemon deletes old files when it writes a checkpoint.
   constexpr int kMaxAttempts = 5;
   const auto env = store::make_posix_env();

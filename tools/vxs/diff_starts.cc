@@ -153,8 +153,9 @@ class StartSnapshot {
   /// Replaces the VM's domid with a placeholder: "/local/domain/0/backend/vif/DOMID/0/state".
   [[nodiscard]] std::string normalised_path(std::string path) const {
     const std::string domid_component = '/' + std::to_string(instance_.domid);
-    const bool is_under_own_path = store::parse_xen_path(path).host_domid == instance_.domid;
-    const std::size_t backend_pos = is_under_own_path ? std::string::npos : path.find("/backend/");
+    const bool is_under_domain_path = store::parse_xen_path(path).host_domid == instance_.domid;
+    const std::size_t backend_pos =
+        is_under_domain_path ? std::string::npos : path.find("/backend/");
     const std::size_t pos =
         path.find(domid_component, backend_pos == std::string::npos ? 0 : backend_pos);
     return pos == std::string::npos ? path : path.replace(pos, domid_component.size(), "/DOMID");

@@ -49,7 +49,7 @@ std::optional<std::string> parse_reply(std::string_view text, std::vector<Domain
     } else if (domains.empty()) {
       continue;
     } else if (words[0] == "limited" && words.size() == 2) {
-      domains.back().limited = words[1] == "1";
+      domains.back().has_quotas = words[1] == "1";
     } else if (words[0] == "throttled") {
       domains.back().throttle_reasons.assign(words.begin() + 1, words.end());
     } else if (words.size() == 6) {

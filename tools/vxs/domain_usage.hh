@@ -24,7 +24,7 @@ struct ResourceUsage {
 
 struct DomainUsage {
   std::uint64_t domid = 0;
-  bool limited = false;                       ///< Quotas apply: the domain is a connected guest.
+  bool has_quotas = false;                    ///< Quotas apply: the domain is a connected guest.
   std::vector<std::string> throttle_reasons;  ///< Empty unless the domain is throttled.
   std::vector<ResourceUsage> resources;
 };

@@ -57,7 +57,7 @@ std::string commit_author(const reader::HistoryCommit& commit, reader::VmLabels&
   if (!reader::domain_of(commit)) return "daemon";
   const reader::CommitView view(commit);
   const store::MessageParts& parts = view.parts();
-  if (parts.by_daemon || !parts.origin.command.empty()) return store::actor_of(parts);
+  if (parts.by_daemon || !parts.origin.command.empty()) return store::format_actor(parts);
   return parts.origin.domid == 0 ? "dom0 kernel" : labels.label(commit, parts.origin.domid);
 }
 
@@ -160,9 +160,9 @@ reader::ReadResult<Json> entry_json(const reader::Repository& repository,
                                     const reader::LogEntry& entry, reader::VmLabels& labels,
                                     bool with_changes) {
   const reader::HistoryCommit& commit = entry.commit;
-  reader::CommitRequests requests = reader::requests_of(commit);
+  reader::CommitRequests requests = reader::parse_requests(commit);
   const bool is_split_or_squashed =
-      requests.summary == "split" || commit.enclosing_range.has_value();
+      requests.category == "split" || commit.enclosing_range.has_value();
   Json changes = Json::array();
   if ((with_changes && !commit.enclosing_range) ||
       (!is_split_or_squashed && (!requests.complete || requests.requests.empty()))) {
@@ -177,7 +177,7 @@ reader::ReadResult<Json> entry_json(const reader::Repository& repository,
         });
     if (!result) return tl::make_unexpected(result.error());
   }
-  const reader::CommitConnection connection = reader::connection_of(commit);
+  const reader::CommitConnection connection = reader::parse_connection_trailer(commit);
   Json paths = Json::array();
   for (const auto& request : requests.requests) paths.push_back(request.path);
   const EntrySummary summary = summarise_entry(commit, labels);
@@ -189,7 +189,7 @@ reader::ReadResult<Json> entry_json(const reader::Repository& repository,
             {"description", summary.description},
             {"domid", or_null(reader::domain_of(commit))},
             {"connection", or_null(connection.id)},
-            {"op", or_null(snake_case(requests.summary))},
+            {"op", or_null(snake_case(requests.category))},
             {"paths", std::move(paths)},
             {"transaction", or_null(commit.number("Transaction"))},
             {"conflicts_with", conflict_json(commit)},

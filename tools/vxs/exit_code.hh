@@ -4,8 +4,8 @@
 namespace vxs::tools {
 
 inline constexpr int kExitOk = 0;
-inline constexpr int kExitFinding = 1;     ///< No match, a failed check or a refused operation.
-inline constexpr int kExitUsage = 2;       ///< The command line is invalid.
-inline constexpr int kExitUnreadable = 3;  ///< The daemon, the history or a file is inaccessible.
+inline constexpr int kExitFailure = 1;      ///< No match, a failed check or a refused operation.
+inline constexpr int kExitUsage = 2;        ///< The command line is invalid.
+inline constexpr int kExitUnavailable = 3;  ///< The daemon, the history or a file is inaccessible.
 
 }  // namespace vxs::tools

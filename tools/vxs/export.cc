@@ -117,7 +117,7 @@ int run(Context& context, const ExportOptions& options) {
              "(--durability memory?); stop the daemon first, so that it saves its state",
              daemon_seq, directory, loaded->last_seq)});
   }
-  if (loaded->fresh) {
+  if (loaded->is_fresh) {
     return report(context, {reader::ReadError::Kind::kNotFound,
                             fmt::format("cannot export: no journal in {}", directory)});
   }

@@ -36,7 +36,7 @@ int run(Context& context, const FleetOptions& options) {
   std::cerr << "vxs: cannot execute " << kProgram << ": " << std::strerror(error)
             << "\nhint: vxs fleet needs " << kProgram
             << ", which is packaged separately because it depends on gRPC\n";
-  return kExitUnreadable;
+  return kExitUnavailable;
 }
 
 }  // namespace vxs::tools

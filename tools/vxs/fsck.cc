@@ -57,7 +57,7 @@ class ProblemReporter {
           store::plural(counts.trees, "tree"), store::plural(counts.blobs, "value"),
           problem_count_ == 0 ? "no problems" : store::plural(problem_count_, "problem")));
     }
-    return problem_count_ == 0 ? kExitOk : kExitFinding;
+    return problem_count_ == 0 ? kExitOk : kExitFailure;
   }
 
  private:
@@ -83,7 +83,7 @@ reader::ReadResult<bool> check_journal(const std::string& directory, const Locat
     reporter.add("journal", {loaded.error().message, ""});
     return true;
   }
-  if (loaded->fresh) {
+  if (loaded->is_fresh) {
     reporter.print_note(fmt::format(
         "journal: not found in {} (use --journal-dir to check another directory)", directory));
     return false;

@@ -20,14 +20,14 @@ std::vector<OverQuotaDomain> find_over_quota_domains(const std::string& socket,
     const auto usage = query_domain_usage(socket, domid);
     if (!usage || usage->empty()) continue;  // the domain no longer exists
     OverQuotaDomain domain{
-        .domid = domid, .name = query_domain_name(socket, domid), .exceeded = {}};
+        .domid = domid, .name = query_domain_name(socket, domid), .exceeded_resources = {}};
     for (const ResourceUsage& resource : usage->front().resources) {
       // These two quotas reject nothing: one throttles the guest, the other logs a warning.
       const auto quota = config::quota_from_name(resource.name);
       if (quota == config::Quota::kOutstanding || quota == config::Quota::kSoftMemory) continue;
-      if (resource.exceeded_count != 0) domain.exceeded.push_back(resource);
+      if (resource.exceeded_count != 0) domain.exceeded_resources.push_back(resource);
     }
-    if (!domain.exceeded.empty()) domains.push_back(std::move(domain));
+    if (!domain.exceeded_resources.empty()) domains.push_back(std::move(domain));
   }
   return domains;
 }
@@ -81,12 +81,14 @@ reader::ReadResult<HealthSnapshot> take_health_snapshot(const CommonOptions& com
   }
   const DaemonStatus* const daemon = health.daemon ? &*health.daemon : nullptr;
   health.replicator = query_replicator(location->socket, daemon);
-  if (daemon != nullptr) health.over_quota = find_over_quota_domains(location->socket, *daemon);
+  if (daemon != nullptr)
+    health.over_quota_domains = find_over_quota_domains(location->socket, *daemon);
   health.journal_dir = journal_directory(common, *location, daemon);
   const std::string crash_file = process::crash_record_path(location->socket);
   health.crashes = process::read_crash_record(crash_file).value_or(process::CrashRecord());
   for (const std::string& path : {location->history_dir, health.journal_dir, crash_file}) {
-    if (auto denied = read_denied(path)) health.permission_errors.push_back(*std::move(denied));
+    if (auto denied = read_permission_error(path))
+      health.permission_errors.push_back(*std::move(denied));
   }
   const auto env = store::make_posix_env();
   health.history_space = env->space(location->history_dir);

@@ -20,8 +20,8 @@ namespace vxs::tools {
 /// A domain that has exceeded a quota since the daemon started.
 struct OverQuotaDomain {
   std::uint64_t domid = 0;
-  std::string name;                     ///< unescaped; empty if the domain has no name
-  std::vector<ResourceUsage> exceeded;  ///< the resources whose quotas it exceeded
+  std::string name;                               ///< unescaped; empty if the domain has no name
+  std::vector<ResourceUsage> exceeded_resources;  ///< the resources whose quotas it exceeded
   /// Returns "web1 (dom7)", or "dom7" if the domain has no name.
   [[nodiscard]] std::string label() const;
 };
@@ -38,13 +38,13 @@ struct FileTotals {
 
 struct HealthSnapshot {
   Location location;
-  std::int64_t time_us = 0;                        ///< when the snapshot was taken
-  tl::expected<DaemonStatus, std::string> daemon;  ///< the status, or why the query failed
-  std::optional<DaemonStatus> replicator;          ///< nullopt if no replicator is running
-  std::vector<OverQuotaDomain> over_quota;         ///< most recent first, at most 20
+  std::int64_t time_us = 0;                         ///< when the snapshot was taken
+  tl::expected<DaemonStatus, std::string> daemon;   ///< the status, or why the query failed
+  std::optional<DaemonStatus> replicator;           ///< nullopt if no replicator is running
+  std::vector<OverQuotaDomain> over_quota_domains;  ///< most recent first, at most 20
   process::CrashRecord crashes;
   std::string journal_dir;
-  store::DiskSpace history_space, journal_space;  ///< `total` is 0 if unknown
+  store::DiskSpace history_space, journal_space;  ///< `total_crashes` is 0 if unknown
   /// An error message for each file or directory that this user may not read. The snapshot is
   /// incomplete if there are any.
   std::vector<std::string> permission_errors;

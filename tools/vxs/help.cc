@@ -80,7 +80,7 @@ std::string help_section(std::string_view title, const HelpRows& rows, std::size
   return out;
 }
 
-std::vector<const CLI::App*> subcommands_of(const CLI::App& command) {
+std::vector<const CLI::App*> all_subcommands(const CLI::App& command) {
   return command.get_subcommands([](const CLI::App*) { return true; });
 }
 
@@ -115,7 +115,7 @@ std::string command_synopsis(const CLI::App& command) {
   if (command.get_parent() == nullptr) return name + " [OPTIONS] COMMAND [ARGS...]";
   if (command.get_prefix_command()) return name + " [OPTIONS] [COMMAND [ARGS...]]";
   std::string forms;
-  for (const CLI::App* const subcommand : subcommands_of(command)) {
+  for (const CLI::App* const subcommand : all_subcommands(command)) {
     forms += (forms.empty() ? "" : "\n       ") + command_synopsis(*subcommand);
   }
   if (!forms.empty()) return forms;
@@ -136,13 +136,13 @@ std::string command_synopsis(const CLI::App& command) {
 std::string command_list(const CLI::App& command) {
   if (command.get_parent() != nullptr) {
     HelpRows rows;
-    for (const CLI::App* const subcommand : subcommands_of(command)) {
+    for (const CLI::App* const subcommand : all_subcommands(command)) {
       rows.emplace_back(subcommand->get_name(), command_summary(*subcommand));
     }
     return help_section("Commands", rows);
   }
   std::size_t width = 0;
-  for (const CLI::App* const subcommand : subcommands_of(command)) {
+  for (const CLI::App* const subcommand : all_subcommands(command)) {
     width = std::max(width, subcommand->get_name().size());
   }
   std::string out;
@@ -212,7 +212,7 @@ std::optional<std::string> describe_extra_argument(const CLI::App& root) {
   for (const std::string& extra : root.remaining()) {
     if (extra == "--") continue;
     if (extra.size() > 1 && extra.starts_with('-')) return describe_unknown_option(command, extra);
-    if (!subcommands_of(command).empty()) return describe_unknown_command(command, extra);
+    if (!all_subcommands(command).empty()) return describe_unknown_command(command, extra);
     return fmt::format("unexpected argument '{}'", extra);
   }
   return std::nullopt;
@@ -261,7 +261,7 @@ const CLI::App& selected_command(const CLI::App& root) {
 }
 
 const CLI::App* find_subcommand(const CLI::App& parent, const std::string& name) {
-  for (const CLI::App* const subcommand : subcommands_of(parent)) {
+  for (const CLI::App* const subcommand : all_subcommands(parent)) {
     if (subcommand->check_name(name)) return subcommand;
   }
   return nullptr;
@@ -316,7 +316,7 @@ std::string describe_unknown_command(const CLI::App& parent, const std::string& 
   const bool is_root = parent.get_parent() == nullptr;
   const std::string prefix = is_root ? "" : parent.get_name() + ' ';
   std::vector<std::string> names;
-  for (const CLI::App* const subcommand : subcommands_of(parent))
+  for (const CLI::App* const subcommand : all_subcommands(parent))
     names.push_back(subcommand->get_name());
   // `xl list` and `docker ps` correspond to `vxs vms`.
   const bool lists_vms = is_root && (name == "list" || name == "ps");

@@ -45,7 +45,7 @@ bool has_contents(const std::string& directory) {
 reader::ReadResult<void> check_directories_empty(const std::string& journal,
                                                  const std::string& history) {
   for (const std::string& directory : {journal, history}) {
-    if (const auto denied = read_denied(directory)) return reader::unreadable(*denied);
+    if (const auto denied = read_permission_error(directory)) return reader::unreadable(*denied);
     if (!has_contents(directory)) continue;
     return reader::refused(
         fmt::format("cannot import: {} is not empty; stop the daemon and move the directory away, "

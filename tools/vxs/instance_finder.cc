@@ -62,24 +62,24 @@ class InstanceFinder {
         name_(store::format_value(query.vm)) {}
 
   ReadResult<void> run() {
-    if (const auto result = find_existing(); !result) return result;
+    if (const auto result = find_existing_domids(); !result) return result;
     if (const auto result = find_candidates(); !result) return result;
     // The orphan filter depends on how many instances each domid has had, which is known only at
     // the end of the scan.
     const bool can_stream = !query_.orphans_only;
-    bool keep_going = true;
+    bool should_continue = true;
     const auto visit_part = [&](const store::IndexPart& part, std::size_t first,
                                 const reader::CommitIdLookup& commit_id_at) {
       const bool has_more = scan(part, first, commit_id_at);
-      keep_going = !can_stream || flush();
-      return has_more && keep_going;
+      should_continue = !can_stream || flush();
+      return has_more && should_continue;
     };
     if (const auto result = reader::walk_index_parts(repository_, newest_.id, visit_part); !result)
       return result;
-    if (!keep_going) return {};
+    if (!should_continue) return {};
     // The remaining instances were created before the scanned range.
     std::vector<std::pair<Seq, DomId>> remaining;
-    for (const auto& [domid, seq] : pending_) remaining.emplace_back(seq, domid);
+    for (const auto& [domid, seq] : pending_instances_) remaining.emplace_back(seq, domid);
     std::ranges::sort(remaining, std::greater<>());
     for (const auto& [seq, domid] : remaining) add_instance(domid, seq);
     (void)flush();
@@ -89,12 +89,12 @@ class InstanceFinder {
  private:
   /// Finds the VMs that exist in the newest commit and, if required, the domids that have orphaned
   /// nodes.
-  ReadResult<void> find_existing() {
+  ReadResult<void> find_existing_domids() {
     const reader::TreeView tree(repository_, newest_.tree);
     auto existing_domids = list_domids(tree, "/local/domain");
     if (!existing_domids) return tl::make_unexpected(existing_domids.error());
-    existing_ = *std::move(existing_domids);
-    for (const DomId domid : existing_) pending_.emplace(domid, newest_.seq);
+    existing_domids_ = *std::move(existing_domids);
+    for (const DomId domid : existing_domids_) pending_instances_.emplace(domid, newest_.seq);
     if (!query_.orphans_only) return {};
     std::vector<std::string> directories{"/libxl"};
     const std::string backend_dir = "/local/domain/0/backend";
@@ -109,7 +109,8 @@ class InstanceFinder {
     for (const std::string& directory : directories) {
       const auto domids = list_domids(tree, directory);
       if (!domids) return tl::make_unexpected(domids.error());
-      std::ranges::set_difference(*domids, existing_, std::inserter(orphaned_, orphaned_.end()));
+      std::ranges::set_difference(*domids, existing_domids_,
+                                  std::inserter(orphaned_domids_, orphaned_domids_.end()));
     }
     return {};
   }
@@ -186,7 +187,7 @@ class InstanceFinder {
       if (!domid) continue;
       last_commits_.try_emplace(*domid, id);
       if (key.kind == Kind::kDomainEvent) {
-        pending_.emplace(*domid, seq);  // The domain path was created earlier.
+        pending_instances_.emplace(*domid, seq);  // The domain path was created earlier.
         continue;
       }
       const store::XenPath node = store::parse_xen_path(key.text);
@@ -194,19 +195,19 @@ class InstanceFinder {
       if (!node.subpath.empty()) continue;
       // A subtree key means that the domain path was either created or removed as a whole. It was
       // created if it exists after the commit.
-      if (key.kind == Kind::kCreated ||
-          (key.kind == Kind::kSubtree && existing_.contains(*domid))) {
+      if (key.kind == Kind::kNodeCreated ||
+          (key.kind == Kind::kSubtree && existing_domids_.contains(*domid))) {
         record_creation(*domid, seq);
       } else if (key.kind == Kind::kSubtree) {
-        existing_.insert(*domid);
-        pending_.emplace(*domid, previous_seq);
+        existing_domids_.insert(*domid);
+        pending_instances_.emplace(*domid, previous_seq);
       }
     }
   }
 
   void record_creation(DomId domid, Seq seq) {
-    existing_.erase(domid);
-    pending_.erase(domid);
+    existing_domids_.erase(domid);
+    pending_instances_.erase(domid);
     add_instance(domid, seq);
   }
 
@@ -220,7 +221,7 @@ class InstanceFinder {
   [[nodiscard]] bool may_match(DomId domid) const {
     // An instance can have left orphaned nodes only if they still exist or if a later instance with
     // the same domid inherited them.
-    if (query_.orphans_only && !orphaned_.contains(domid) && instance_counts_.at(domid) < 2)
+    if (query_.orphans_only && !orphaned_domids_.contains(domid) && instance_counts_.at(domid) < 2)
       return false;
     return may_match_vm(domid);
   }
@@ -239,10 +240,12 @@ class InstanceFinder {
   std::string name_;  ///< Formatted as in commit messages.
   std::vector<InstanceLocation> instances_;
   std::map<DomId, int> instance_counts_;  ///< Number of instances found for each domid.
-  std::set<DomId> existing_;  ///< Domids whose domain path exists after the commit being scanned.
-  std::set<DomId> orphaned_;  ///< Domids that have nodes but no domain path in the newest commit.
+  std::set<DomId>
+      existing_domids_;  ///< Domids whose domain path exists after the commit being scanned.
+  std::set<DomId>
+      orphaned_domids_;  ///< Domids that have nodes but no domain path in the newest commit.
   /// Instances whose creation has not been found yet, with a sequence number at which each existed.
-  std::map<DomId, Seq> pending_;
+  std::map<DomId, Seq> pending_instances_;
   /// For each domid that was ever named, whether it was given the requested name.
   std::unordered_map<DomId, bool> name_matches_;
   /// The newest relevant commit of the instance being scanned, for each domid.

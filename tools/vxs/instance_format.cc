@@ -64,13 +64,13 @@ std::string instance_name(const InstanceHistory& instance) {
 }
 
 std::int64_t instance_start_us(const InstanceHistory& instance) {
-  std::int64_t begin = instance.introduced ? instance.introduced->time_us : instance.until_us;
+  std::int64_t begin = instance.introduced_at ? instance.introduced_at->time_us : instance.until_us;
   if (!instance.changes.empty()) begin = std::min(begin, instance.changes.front().stamp.time_us);
   return begin;
 }
 
 std::optional<std::int64_t> instance_end_us(const InstanceHistory& instance) {
-  if (instance.released) return instance.released->time_us;
+  if (instance.released_at) return instance.released_at->time_us;
   const std::string domain_path = fmt::format("/local/domain/{}", instance.domid);
   std::optional<std::int64_t> end;
   for (const diagnosis::NodeChange& change : instance.changes) {
@@ -107,9 +107,9 @@ Json instance_json(const InstanceHistory& instance) {
   json["incarnation"] = instance.incarnation == 0 ? Json() : Json(instance.incarnation);
   json["start_time"] = store::reader::format_utc_time(instance_start_us(instance));
   json["shutdown_reason"] =
-      instance.shut_down ? Json(snake_case(instance.shutdown_reason)) : Json();
-  json["shutdown_time"] = instance.shut_down
-                              ? Json(store::reader::format_utc_time(instance.shut_down->time_us))
+      instance.shut_down_at ? Json(snake_case(instance.shutdown_reason)) : Json();
+  json["shutdown_time"] = instance.shut_down_at
+                              ? Json(store::reader::format_utc_time(instance.shut_down_at->time_us))
                               : Json();
   const auto end = instance_end_us(instance);
   json["end_time"] = end ? Json(store::reader::format_utc_time(*end)) : Json();

@@ -63,7 +63,7 @@ bool is_relevant_to_start(std::string_view path, DomId domid) {
 /// Whether commits with this key may record a step of a device's setup.
 bool is_device_step(const store::CommitKey& key) {
   using Kind = store::CommitKey::Kind;
-  return (key.kind == Kind::kWritten || key.kind == Kind::kCreated) &&
+  return (key.kind == Kind::kNodeWritten || key.kind == Kind::kNodeCreated) &&
          (key.text.ends_with("/state") || key.text.ends_with("/hotplug-status"));
 }
 
@@ -93,7 +93,7 @@ Stamp make_stamp(const HistoryCommit& commit, std::map<Seq, std::string>& starte
     stamp.actor = {0, "vxenstored"};
     return stamp;
   }
-  const reader::CommitConnection connection = reader::connection_of(commit);
+  const reader::CommitConnection connection = reader::parse_connection_trailer(commit);
   stamp.actor = {*domid, *domid == 0 ? "dom0 kernel" : fmt::format("dom{}", *domid)};
   if (connection.command.empty()) return stamp;
   std::string& started_by =
@@ -168,8 +168,8 @@ class InstanceReader {
         return !seen_guest_activity_ && key.text == std::string_view(domid_component_).substr(1);
       case Kind::kSubtree:
         return is_relevant_to_start(key.text, domid_) || may_contain_vm_nodes(key);
-      case Kind::kCreated:
-      case Kind::kWritten:
+      case Kind::kNodeCreated:
+      case Kind::kNodeWritten:
         return key.text.find(domid_component_) != std::string_view::npos &&
                is_relevant_to_start(key.text, domid_);
       default:
@@ -184,7 +184,7 @@ class InstanceReader {
       return key.text.rfind('/') <= kBackendDir.size();  // All backends, or a whole device class.
     }
     const auto covers = [&](std::string_view path) {
-      return store::may_touch({store::CommitKey::Kind::kCreated, path}, key.text);
+      return store::may_touch({store::CommitKey::Kind::kNodeCreated, path}, key.text);
     };
     return covers(domain_path_) || covers("/libxl" + domid_component_);
   }
@@ -239,7 +239,7 @@ class InstanceReader {
       retain_commit(commit);
       return Position::kWithin;
     }
-    const reader::CommitRequests requests = reader::requests_of(commit);
+    const reader::CommitRequests requests = reader::parse_requests(commit);
     // One commit by the guest is enough to show that it ran.
     const bool is_guest_activity = !seen_guest_activity_ && reader::domain_of(commit) == domid_;
     seen_guest_activity_ = seen_guest_activity_ || is_guest_activity;
@@ -302,7 +302,7 @@ class InstanceReader {
         return tl::make_unexpected(result.error());
       }
     }
-    if (instance.changes.empty() && !instance.introduced) {
+    if (instance.changes.empty() && !instance.introduced_at) {
       return domain_not_found();
     }
     label_guest_changes(instance);
@@ -323,19 +323,19 @@ class InstanceReader {
   static void apply_domain_event(InstanceHistory& instance, const HistoryCommit& commit,
                                  std::string_view event, const Stamp& stamp) {
     if (event == "introduced") {
-      instance.introduced = stamp;
+      instance.introduced_at = stamp;
       instance.incarnation = commit.number("Incarnation").value_or(0);
     } else if (event == "released") {
-      instance.released = stamp;
+      instance.released_at = stamp;
     } else if (event == "resumed") {
-      instance.shut_down.reset();
-      instance.shutdown = diagnosis::Shutdown::kNone;
+      instance.shut_down_at.reset();
+      instance.shutdown_kind = diagnosis::Shutdown::kNone;
     } else if (event.starts_with("shutdown ")) {
-      instance.shut_down = stamp;
+      instance.shut_down_at = stamp;
       instance.shutdown_reason = event.substr(event.find(' ') + 1);
       const bool is_crash =
           instance.shutdown_reason == "crash" || instance.shutdown_reason == "watchdog";
-      instance.shutdown = is_crash ? diagnosis::Shutdown::kCrash : diagnosis::Shutdown::kClean;
+      instance.shutdown_kind = is_crash ? diagnosis::Shutdown::kCrash : diagnosis::Shutdown::kClean;
     }
   }
 
@@ -381,7 +381,7 @@ class InstanceReader {
   /// Adds the changes of a record in a squashed or aggregate commit. The record has no tree of its
   /// own, so the changes come from the requests in the commit message.
   void add_requests(InstanceHistory& instance, const HistoryCommit& commit, const Stamp& stamp) {
-    for (const reader::CommitRequest& request : reader::requests_of(commit).requests) {
+    for (const reader::CommitRequest& request : reader::parse_requests(commit).requests) {
       const std::string path = protocol::unescape(request.path).value_or(request.path);
       if (request.op == "rm") {
         remove_subtree(instance, path, stamp);
@@ -502,9 +502,9 @@ ReadResult<InstanceHistory> load_instance(const CommonOptions& common,
   const auto found = reader::find_vm(repository, *id, vm);
   if (!found) return tl::make_unexpected(found.error());
   if (baseline != nullptr) baseline->emplace(found->domid);
-  return read_instance(repository, *id, found->domid, found->from == 0 ? found->to : found->from,
-                       history_as_of_us(common, *head),
-                       baseline == nullptr ? nullptr : &**baseline);
+  return read_instance(
+      repository, *id, found->domid, found->from_seq == 0 ? found->to_seq : found->from_seq,
+      history_as_of_us(common, *head), baseline == nullptr ? nullptr : &**baseline);
 }
 
 }  // namespace vxs::tools

@@ -35,7 +35,7 @@ class LaterWriters {
     reader::ReadResult<void> diff_result;
     const auto result = reader::walk_log(repository, head, filter, [&](const auto& entry) {
       const std::size_t index = writers.add(entry.commit, labels);
-      const reader::CommitRequests parsed = reader::requests_of(entry.commit);
+      const reader::CommitRequests parsed = reader::parse_requests(entry.commit);
       for (const auto& request : parsed.requests) {
         writers.last_change_.try_emplace(request.path, index);
         if (request.op == "rm") writers.last_removal_.try_emplace(request.path, index);
@@ -63,7 +63,7 @@ class LaterWriters {
   /// Returns the reason not to recreate the missing node `path`, or "" if that is allowed. A commit
   /// lists only the root of a removed subtree, so the ancestors are checked too. If no client
   /// removed the node, it was lost and may be recreated.
-  [[nodiscard]] std::string recreate_conflict(std::string_view path) const {
+  [[nodiscard]] std::string describe_recreate_conflict(std::string_view path) const {
     std::optional<std::size_t> newest;
     for (; !path.empty(); path = path.substr(0, path.rfind('/'))) {
       const auto removed = last_removal_.find(path);
@@ -82,7 +82,7 @@ class LaterWriters {
 
   std::size_t add(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
     writers_.push_back(
-        {commit.seq(), commit_author(commit, labels), reader::connection_of(commit)});
+        {commit.seq(), commit_author(commit, labels), reader::parse_connection_trailer(commit)});
     const Seq first_seq = writers_.back().connection.first_seq;
     const std::string_view started_by = commit.trailer("Started-By");
     if (!started_by.empty())

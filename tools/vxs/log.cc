@@ -53,7 +53,7 @@ class LogPrinter {
     std::uint64_t limit = bounded ? options_.limit : kFollowBacklog;
     reader::LogFilter filter = filter_;
     store::ObjectId last_head;
-    HistoryWatcher watch(repository_.path());
+    HistoryWatcher watcher(repository_.path());
     while (should_continue()) {
       const auto head = repository_.main_head();
       if (!head && head.error().kind != reader::ReadError::Kind::kNotFound) {
@@ -64,7 +64,7 @@ class LogPrinter {
         last_head = *head;
         limit = 0;
       }
-      if (should_continue()) watch.wait();
+      if (should_continue()) watcher.wait();
     }
     return kExitOk;
   }
@@ -342,21 +342,21 @@ int run(Context& context, const LogOptions& raw_options) {
     const auto vm = find_vm(*repository, options.domain);
     if (!vm) return report(context, vm.error());
     filter.domain = vm->domid;
-    restrict_range(filter, vm->from, vm->to);
+    restrict_range(filter, vm->from_seq, vm->to_seq);
   }
   auto resolved_paths = resolve_paths(*repository, options.paths);
   if (!resolved_paths) return report(context, resolved_paths.error());
   if (resolved_paths->size() == 1 && resolved_paths->front().path.find('*') == std::string::npos) {
     // Changes to a single path can be found by comparing trees, without parsing every commit.
     filter.path = resolved_paths->front().path;
-    restrict_range(filter, resolved_paths->front().vm.from, resolved_paths->front().vm.to);
+    restrict_range(filter, resolved_paths->front().vm.from_seq, resolved_paths->front().vm.to_seq);
     if (options.op.empty() && options.value.empty()) resolved_paths->clear();
   }
   const auto matcher = LogMatcher::create(*repository, options, *std::move(resolved_paths));
   if (!matcher) return report(context, matcher.error());
   filter.key_filters = matcher->index_predicates();
   if (matcher->selected_vm())
-    restrict_range(filter, matcher->selected_vm()->from, matcher->selected_vm()->to);
+    restrict_range(filter, matcher->selected_vm()->from_seq, matcher->selected_vm()->to_seq);
   LogPrinter printer(context, options, *repository, filter, *matcher);
   return options.follow ? printer.follow() : printer.list();
 }

@@ -169,7 +169,7 @@ reader::ReadResult<LogMatcher> LogMatcher::create(const reader::Repository& repo
 
 bool LogMatcher::matches_author(const reader::HistoryCommit& commit) const {
   if (by_.empty()) return true;
-  const reader::CommitConnection connection = reader::connection_of(commit);
+  const reader::CommitConnection connection = reader::parse_connection_trailer(commit);
   const std::string_view caller =
       store::tool_caller(connection.command, commit.trailer("Started-By"));
   const std::string_view key = is_number(by_) ? "pid" : "command";
@@ -178,17 +178,18 @@ bool LogMatcher::matches_author(const reader::HistoryCommit& commit) const {
   }
   if (is_number(by_)) return false;
   return by_vm_ && connection.command.empty() && reader::domain_of(commit) == by_vm_->domid &&
-         commit.seq() >= by_vm_->from && commit.seq() <= by_vm_->to;
+         commit.seq() >= by_vm_->from_seq && commit.seq() <= by_vm_->to_seq;
 }
 
 reader::ReadResult<bool> LogMatcher::matches_vm(const reader::HistoryCommit& commit) const {
   if (!selected_vm_) return true;
   const DomId domid = selected_vm_->domid;
   if (!commit.trailer("Domain-Event").empty()) return reader::domain_of(commit) == domid;
-  const reader::CommitRequests listed = reader::requests_of(commit);
-  bool found = std::ranges::any_of(
-      listed.requests, [&](const auto& request) { return belongs_to_vm(request.path, domid); });
-  if (found || listed.complete || commit.enclosing_range) return found;
+  const reader::CommitRequests commit_requests = reader::parse_requests(commit);
+  bool found = std::ranges::any_of(commit_requests.requests, [&](const auto& request) {
+    return belongs_to_vm(request.path, domid);
+  });
+  if (found || commit_requests.complete || commit.enclosing_range) return found;
   const auto result = for_each_change(*repository_, commit, "/", [&](const auto& change) {
     found = belongs_to_vm(change.path, domid);
     return !found;
@@ -203,9 +204,9 @@ reader::ReadResult<bool> LogMatcher::matches_grep(const reader::HistoryCommit& c
     return regexec(grep_.get(), text.c_str(), 0, nullptr, 0) == 0;
   };
   if (search(commit.subject)) return true;
-  const reader::CommitRequests listed = reader::requests_of(commit);
-  bool is_complete = listed.complete;
-  for (const reader::CommitRequest& request : listed.requests) {
+  const reader::CommitRequests commit_requests = reader::parse_requests(commit);
+  bool is_complete = commit_requests.complete;
+  for (const reader::CommitRequest& request : commit_requests.requests) {
     const std::string& value = request.new_value;
     const bool is_quoted = value.size() >= 2 && value.starts_with('"') && value.ends_with('"');
     if (search(request.path) || search(is_quoted ? value.substr(1, value.size() - 2) : value)) {
@@ -233,9 +234,9 @@ bool LogMatcher::key_may_match_vm(const store::CommitKey& key) const {
 }
 
 bool LogMatcher::key_may_match_op(const store::CommitKey& key) const {
-  if (op_ == "write") return key.kind == Kind::kWritten || key.kind == Kind::kSubtree;
+  if (op_ == "write") return key.kind == Kind::kNodeWritten || key.kind == Kind::kSubtree;
   if (op_ == "create" || op_ == "perms")
-    return key.kind == Kind::kCreated || key.kind == Kind::kSubtree;
+    return key.kind == Kind::kNodeCreated || key.kind == Kind::kSubtree;
   if (op_ == "rm") return key.kind == Kind::kSubtree;
   const bool is_domain_event = op_ == "introduced" || op_ == "shutdown" || op_ == "resumed" ||
                                op_ == "uuid-changed" || op_ == "released";
@@ -245,7 +246,7 @@ bool LogMatcher::key_may_match_op(const store::CommitKey& key) const {
 bool LogMatcher::matches_path(std::string_view path, Seq seq) const {
   return paths_.empty() || std::ranges::any_of(paths_, [&](const ResolvedPath& resolved) {
            const std::string& pattern = resolved.path;
-           if (seq < resolved.vm.from || seq > resolved.vm.to) return false;
+           if (seq < resolved.vm.from_seq || seq > resolved.vm.to_seq) return false;
            if (pattern.find('*') != std::string::npos)
              return protocol::path_glob_matches(pattern, path);
            return pattern == "/" || path == pattern ||
@@ -300,16 +301,17 @@ reader::ReadResult<bool> LogMatcher::matches(const reader::HistoryCommit& commit
   if (const auto affects_vm = matches_vm(commit); !affects_vm || !*affects_vm) return affects_vm;
   if (const auto found = matches_grep(commit); !found || !*found) return found;
   if (op_.empty() && value_.empty() && paths_.empty()) return true;
-  const reader::CommitRequests listed = reader::requests_of(commit);
-  bool is_conclusive = listed.complete;
-  for (const reader::CommitRequest& request : listed.requests) {
+  const reader::CommitRequests commit_requests = reader::parse_requests(commit);
+  bool is_conclusive = commit_requests.complete;
+  for (const reader::CommitRequest& request : commit_requests.requests) {
     const bool is_candidate =
         (op_.empty() || request.op == op_) && matches_path(request.path, commit.seq());
     if (is_candidate && request.new_value.find(value_) != std::string::npos) return true;
     is_conclusive =
         is_conclusive && !(is_candidate && request.new_value.ends_with(kTruncationMarker));
   }
-  if (listed.requests.empty()) return value_.empty() && paths_.empty() && listed.summary == op_;
+  if (commit_requests.requests.empty())
+    return value_.empty() && paths_.empty() && commit_requests.category == op_;
   if (is_conclusive || commit.enclosing_range) return false;
   bool found = false;
   const auto result =

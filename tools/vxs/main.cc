@@ -31,12 +31,12 @@ bool uses_pager(const CommandOptions& command) {
 }
 
 /// Reports a failed write to standard output, given its errno value, and returns the exit code. A
-/// closed pipe is not an error, and a command that returned kExitUnreadable has already reported
+/// closed pipe is not an error, and a command that returned kExitUnavailable has already reported
 /// one.
 int check_output(int error, int exit_code) {
-  if (error == 0 || error == EPIPE || exit_code == kExitUnreadable) return exit_code;
+  if (error == 0 || error == EPIPE || exit_code == kExitUnavailable) return exit_code;
   print_error(std::string("cannot write to standard output: ") + std::strerror(error));
-  return kExitUnreadable;
+  return kExitUnavailable;
 }
 
 }  // namespace
@@ -62,6 +62,6 @@ int main(int argc, char** argv) {
     return check_output(out.error(), exit_code);
   } catch (const std::exception& error) {
     print_error(error.what());
-    return kExitUnreadable;
+    return kExitUnavailable;
   }
 }

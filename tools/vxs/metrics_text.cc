@@ -133,7 +133,7 @@ void add_history(MetricsWriter& writer, const HealthSnapshot& health, const Daem
   if (state == "off") return;
   writer.gauge("history_lag_records", "Number of journal records not yet in the history.",
                status_number(daemon, "history-lag"));
-  if (!read_denied(health.location.history_dir)) {
+  if (!read_permission_error(health.location.history_dir)) {
     writer.gauge("history_bytes", "Disk usage of the history in bytes.",
                  history_disk_usage(health.location.history_dir));
   }
@@ -188,15 +188,15 @@ void add_daemon(MetricsWriter& writer, const HealthSnapshot& health, const Daemo
 /// register a counter that first appears with the value 1.
 void add_quota_exceeded(MetricsWriter& writer, const HealthSnapshot& health) {
   const auto add_samples = [&](const auto& get_value) {
-    for (const OverQuotaDomain& domain : health.over_quota) {
-      for (const ResourceUsage& resource : domain.exceeded) {
+    for (const OverQuotaDomain& domain : health.over_quota_domains) {
+      for (const ResourceUsage& resource : domain.exceeded_resources) {
         writer.add(get_value(resource), {{"domid", std::to_string(domain.domid)},
                                          {"name", domain.name},
                                          {"quota", resource.name}});
       }
     }
   };
-  if (health.over_quota.empty()) return;
+  if (health.over_quota_domains.empty()) return;
   writer.begin("quota_exceeded_total", "counter", "Total times that a domain exceeded a quota.");
   add_samples([](const ResourceUsage& resource) { return resource.exceeded_count; });
   writer.begin("quota_last_exceeded_timestamp_seconds", "gauge",
@@ -216,10 +216,10 @@ void add_free_space(MetricsWriter& writer, const HealthSnapshot& health) {
 
 void add_crashes(MetricsWriter& writer, const process::CrashRecord& crashes) {
   writer.begin("crashes_total", "counter", "Total daemon crashes recorded by the supervisor.");
-  writer.add(crashes.total);
-  if (crashes.total == 0) return;
+  writer.add(crashes.total_crashes);
+  if (crashes.total_crashes == 0) return;
   writer.gauge("last_crash_timestamp_seconds", "Unix time of the last daemon crash.",
-               crashes.last_us / 1'000'000);
+               crashes.last_crash_us / 1'000'000);
 }
 
 /// The alert rules use only this metric, so they cannot disagree with `vxs status`.

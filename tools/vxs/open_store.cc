@@ -56,7 +56,7 @@ int probe_socket(const std::string& socket) {
 
 }  // namespace
 
-std::optional<std::string> connect_denied(const std::string& socket) {
+std::optional<std::string> connect_permission_error(const std::string& socket) {
   if (::faccessat(AT_FDCWD, socket.c_str(), W_OK, AT_EACCESS) == 0 || !is_access_denied(errno)) {
     return std::nullopt;
   }
@@ -66,7 +66,8 @@ std::optional<std::string> connect_denied(const std::string& socket) {
 void StoreCloser::operator()(xs_handle* handle) const noexcept { xs_close(handle); }
 
 tl::expected<StoreHandle, std::string> open_store(const std::string& socket) {
-  if (auto denied = connect_denied(socket)) return tl::make_unexpected(*std::move(denied));
+  if (auto denied = connect_permission_error(socket))
+    return tl::make_unexpected(*std::move(denied));
   const ScopedSocketPath environment(socket);
   struct stat info {};
   // If the socket is missing, libxenstore would fall back to the kernel's xenbus device, which may

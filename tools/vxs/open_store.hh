@@ -25,7 +25,7 @@ template <typename T>
 using MallocPtr = std::unique_ptr<T, FreeDeleter>;
 
 /// Returns an error message if the file permissions do not allow this user to connect to `socket`.
-[[nodiscard]] std::optional<std::string> connect_denied(const std::string& socket);
+[[nodiscard]] std::optional<std::string> connect_permission_error(const std::string& socket);
 
 /// Connects to the daemon at `socket`, or returns an error message. Not thread-safe: it temporarily
 /// sets XENSTORED_PATH in the environment.

@@ -37,7 +37,7 @@ int run(Context& context, const PathOptions& options) {
   } else {
     context.out.write(trace->git_path + "\n");
   }
-  return trace->node ? kExitOk : kExitFinding;
+  return trace->node ? kExitOk : kExitFailure;
 }
 
 }  // namespace vxs::tools

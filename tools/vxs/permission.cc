@@ -35,7 +35,7 @@ std::string with_permission_hint(std::string message) {
   return message;
 }
 
-std::optional<std::string> read_denied(const std::string& path) {
+std::optional<std::string> read_permission_error(const std::string& path) {
   std::error_code ignored;
   const int mode = std::filesystem::is_directory(path, ignored) ? R_OK | X_OK : R_OK;
   if (::faccessat(AT_FDCWD, path.c_str(), mode, AT_EACCESS) == 0) return std::nullopt;

@@ -16,6 +16,6 @@ namespace vxs::tools {
 
 /// Returns an error message if this user lacks permission to read `path`. Other failures, such as a
 /// missing file, are ignored.
-[[nodiscard]] std::optional<std::string> read_denied(const std::string& path);
+[[nodiscard]] std::optional<std::string> read_permission_error(const std::string& path);
 
 }  // namespace vxs::tools

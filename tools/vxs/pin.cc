@@ -24,10 +24,10 @@ int execute_in_daemon(const Location& location, const std::vector<std::string>& 
   if (result.error().starts_with("invalid pin name")) return kExitUsage;
   if (result.error().find("' already exists") != std::string::npos ||
       result.error().starts_with("cannot create pin"))
-    return kExitFinding;
+    return kExitFailure;
   const bool is_missing_pin =
       args.front() == "unpin" && result.error().ends_with("' does not exist");
-  return is_missing_pin ? kExitFinding : kExitUnreadable;
+  return is_missing_pin ? kExitFailure : kExitUnavailable;
 }
 
 Seq pinned_seq(const reader::HistoryCommit& commit) {

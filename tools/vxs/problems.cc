@@ -37,7 +37,7 @@ class ProblemFinder {
   explicit ProblemFinder(const HealthSnapshot& health) : health_(health) {}
 
   std::vector<Problem> find() {
-    if (!health_.daemon) check_down(health_.daemon.error());
+    if (!health_.daemon) check_daemon_down(health_.daemon.error());
     check_crashes();
     if (health_.daemon) {
       check_host_ring(*health_.daemon);
@@ -70,7 +70,7 @@ class ProblemFinder {
     return time_us > 0 && time_us > health_.time_us - kRecentWindowUs;
   }
 
-  void check_down(const std::string& error) {
+  void check_daemon_down(const std::string& error) {
     if (error == not_vxenstored_error(health_.location.socket)) {
       add("daemon-down", error + ".",
           "Xenstore works, but no history is recorded. Run 'vxenstored-enable' to switch to "
@@ -91,20 +91,21 @@ class ProblemFinder {
 
   void check_crashes() {
     const process::CrashRecord& crashes = health_.crashes;
-    if (!is_recent(crashes.last_us)) return;
+    if (!is_recent(crashes.last_crash_us)) return;
     const std::string last =
-        fmt::format("{} ({})", format_time_to_second(crashes.last_us), crashes.cause);
+        fmt::format("{} ({})", format_time_to_second(crashes.last_crash_us), crashes.cause);
     add("daemon-crashed",
-        crashes.series == 1
+        crashes.crashes_in_series == 1
             ? fmt::format("The daemon crashed at {}.", last)
             : fmt::format("The daemon crashed {} times since {}, most recently at {}.",
-                          crashes.series, format_time_to_second(crashes.first_us), last),
+                          crashes.crashes_in_series, format_time_to_second(crashes.series_start_us),
+                          last),
         fmt::format("{} Find the cause with 'journalctl -t xenstored', and attach the output of "
                     "'vxs report' to a bug report.",
                     health_.daemon ? "It has been restarted."
                                    : "If the supervisor is running, do not stop it: it holds the "
                                      "connections and keeps restarting the daemon."),
-        crashes.last_us);
+        crashes.last_crash_us);
   }
 
   void check_host_ring(const DaemonStatus& daemon) {
@@ -306,9 +307,9 @@ class ProblemFinder {
   }
 
   void check_guest_quotas() {
-    for (const OverQuotaDomain& domain : health_.over_quota) {
-      const ResourceUsage& latest =
-          *std::ranges::max_element(domain.exceeded, {}, &ResourceUsage::last_exceeded_us);
+    for (const OverQuotaDomain& domain : health_.over_quota_domains) {
+      const ResourceUsage& latest = *std::ranges::max_element(domain.exceeded_resources, {},
+                                                              &ResourceUsage::last_exceeded_us);
       const auto last_us = static_cast<std::int64_t>(latest.last_exceeded_us);
       if (!is_recent(last_us)) continue;
       add("guest-quota-exceeded", format_quota_exceeded(domain.label(), latest) + ".",

@@ -61,7 +61,7 @@ Json quota_json(const DomainUsage& domain, const std::string& name) {
   } else {
     add_bytes(json, "vm", name);
   }
-  json["limited"] = domain.limited;
+  json["limited"] = domain.has_quotas;
   json["throttled"] = domain.throttle_reasons;
   json["resources"] = std::move(resources);
   json["advice"] = collect_advice(domain, name);
@@ -70,7 +70,7 @@ Json quota_json(const DomainUsage& domain, const std::string& name) {
 
 void write_table(Output& out, const DomainUsage& domain, const std::string& name) {
   out.write(Colour::kBold, domain_label(domain.domid, name));
-  if (!domain.limited) out.write("  (no quotas: not a connected guest)");
+  if (!domain.has_quotas) out.write("  (no quotas: not a connected guest)");
   for (const auto& reason : domain.throttle_reasons) {
     out.write(Colour::kRed, fmt::format("  throttled: {}", printable(reason)));
   }
@@ -122,13 +122,13 @@ int run(Context& context, const QuotaOptions& options) {
   if (domains->empty()) {
     print_error(fmt::format("no quota usage for dom{}: it owns no nodes and is not connected",
                             domid.value_or(0)));
-    return kExitFinding;
+    return kExitFailure;
   }
   const auto store = open_store(location->socket);
   for (const DomainUsage& domain : *domains) {
     // An entry without a ring may belong to an earlier instance, which had a different name.
     const std::string name =
-        store && domain.limited ? read_domain_name(store->get(), domain.domid) : "";
+        store && domain.has_quotas ? read_domain_name(store->get(), domain.domid) : "";
     if (context.json()) {
       context.out.write(json_line("quota", quota_json(domain, name)));
     } else {

@@ -67,7 +67,7 @@ int run(Context& context, const RedactOptions& options) {
                                           });
   if (!result) {
     print_error(result.error());
-    return kExitUnreadable;
+    return kExitUnavailable;
   }
   if (!context.json()) {
     context.out.write(fmt::format(kCompletionMessage, subject, location->history_dir));

@@ -73,9 +73,9 @@ std::vector<std::pair<std::string, std::string>> host_details() {
 }
 
 /// Converts the labelled strings of host_details() to the fields of a "report_host" object.
-Json host_json(const Json& labelled) {
+Json host_json(const Json& details) {
   const auto field = [&](const char* label) {
-    const std::string text = labelled.at(label);
+    const std::string text = details.at(label);
     return text == "none" ? Json() : or_null(text);
   };
   return {{"vxs_version", field("vxs")},   {"time", field("time")},

@@ -250,11 +250,11 @@ struct RestoreStep {
 };
 
 bool is_driver_node(std::string_view path) {
-  const store::XenPath xen = store::parse_xen_path(path);
-  const bool is_device_node =
-      xen.side == store::XenPath::Side::kFrontend || xen.side == store::XenPath::Side::kBackend;
-  return (is_device_node && !xen.subpath.empty()) || xen.subpath.starts_with("store/") ||
-         xen.subpath.starts_with("console/");
+  const store::XenPath parsed = store::parse_xen_path(path);
+  const bool is_device_node = parsed.side == store::XenPath::Side::kFrontend ||
+                              parsed.side == store::XenPath::Side::kBackend;
+  return (is_device_node && !parsed.subpath.empty()) || parsed.subpath.starts_with("store/") ||
+         parsed.subpath.starts_with("console/");
 }
 
 /// Returns true if the latest commit matches the node in the running store.
@@ -272,7 +272,7 @@ std::string refusal_reason(const reader::NodeChange& change, const OldNode& old,
   if (change.created && !old.has_value) return "the value is not in the history";
   if (change.perms_changed() && old.perms != old.wire_perms)
     return "the permissions refer to a destroyed domain";
-  return change.created ? writers.recreate_conflict(change.path)
+  return change.created ? writers.describe_recreate_conflict(change.path)
                         : writers.describe_conflict(change.path);
 }
 
@@ -376,8 +376,8 @@ reader::ReadResult<RestoreSource> read_source(const Context& context, const Rest
   const auto commit = find_revision(*repository, options.revision);
   if (!commit) return tl::make_unexpected(commit.error());
   if (is_first_attempt) {
-    const auto warned = warn_if_squashed(*repository, *commit, options.revision);
-    if (!warned) return tl::make_unexpected(warned.error());
+    const auto warn_result = warn_if_squashed(*repository, *commit, options.revision);
+    if (!warn_result) return tl::make_unexpected(warn_result.error());
   }
   const auto old_commit = reader::read_commit_head(*repository, *commit);
   if (!old_commit) return tl::make_unexpected(old_commit.error());
@@ -388,15 +388,15 @@ reader::ReadResult<RestoreSource> read_source(const Context& context, const Rest
         "cannot restore " + target->path +
         ": special nodes have no value; use xenstore-chmod to set their watch permissions");
   }
-  OldTreeReader old(*repository, head_commit->tree, *tree);
-  auto nodes = old.read(target->path);
+  OldTreeReader old_reader(*repository, head_commit->tree, *tree);
+  auto nodes = old_reader.read(target->path);
   if (!nodes) {
     return reader::read_error(nodes.error().kind,
                               nodes.error().message + vm_path_hint(*repository, options.path));
   }
   auto writers = LaterWriters::read(*repository, *head, target->path, old_commit->seq);
   if (!writers) return tl::make_unexpected(writers.error());
-  return RestoreSource{*std::move(nodes), old.ancestor_count(), *std::move(writers)};
+  return RestoreSource{*std::move(nodes), old_reader.ancestor_count(), *std::move(writers)};
 }
 
 /// Makes one attempt to restore the nodes. Returns the exit code, or nullopt after a conflict.
@@ -410,9 +410,9 @@ reader::ReadResult<std::optional<int>> try_restore(Context& context, const Resto
   const auto steps =
       plan_restore(transaction, source.nodes, source.ancestor_count, source.writers, skipped);
   if (!steps) return tl::make_unexpected(steps.error());
-  const auto refused =
+  const auto refused_count =
       std::ranges::count_if(*steps, [](const RestoreStep& step) { return !step.refusal.empty(); });
-  const bool should_apply = options.apply && (refused == 0 || options.force);
+  const bool should_apply = options.apply && (refused_count == 0 || options.force);
   if (should_apply) {
     for (const RestoreStep& step : *steps) {
       if (const auto result = transaction.write(step.change); !result) {
@@ -428,11 +428,11 @@ reader::ReadResult<std::optional<int>> try_restore(Context& context, const Resto
   if (steps->empty()) {
     std::cerr << (skipped.empty() ? "nothing to restore: the nodes already match that revision\n"
                                   : "nothing else to restore\n");
-  } else if (refused != 0 && !options.force) {
+  } else if (refused_count != 0 && !options.force) {
     std::cerr << "vxs: nothing was changed because "
-              << store::plural(static_cast<std::uint64_t>(refused), "node was", "nodes were")
+              << store::plural(static_cast<std::uint64_t>(refused_count), "node was", "nodes were")
               << " refused; restore a narrower path or use --force\n";
-    return kExitFinding;
+    return kExitFailure;
   } else if (!options.apply) {
     std::cerr << "dry run, nothing was changed; use --apply to restore\n";
   } else if (!context.json()) {

@@ -84,11 +84,11 @@ int run(Context& context, const RetentionOptions&) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
   const auto now = std::chrono::system_clock::now().time_since_epoch();
-  const auto measured = reader::measure_history(
+  const auto history_size = reader::measure_history(
       *repository, std::chrono::duration_cast<std::chrono::seconds>(now).count());
-  if (!measured) return report(context, measured.error());
+  if (!history_size) return report(context, history_size.error());
   const std::uint64_t max_size = location->history_max_bytes;
-  const auto rows = make_rows(*measured);
+  const auto rows = make_rows(*history_size);
   if (context.json()) {
     Json json{{"max_size_bytes", max_size == 0 ? Json() : Json(max_size)}};
     for (const RetentionRow& row : rows) json[row.key] = row_json(row, max_size);

@@ -53,7 +53,7 @@ reader::ReadResult<reader::LogEntry> read_entry(const reader::Repository& reposi
 /// process started the client.
 reader::ReadResult<void> add_started_by(const reader::Repository& repository,
                                         reader::HistoryCommit& commit) {
-  const Seq first_seq = reader::connection_of(commit).first_seq;
+  const Seq first_seq = reader::parse_connection_trailer(commit).first_seq;
   if (first_seq == 0) return {};
   const auto id = reader::find_seq(repository, first_seq);
   if (!id && id.error().kind == reader::ReadError::Kind::kNotFound) return {};

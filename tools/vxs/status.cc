@@ -264,9 +264,9 @@ int run(Context& context, const StatusOptions& options) {
   }
   context.out.flush();
   for (const std::string& denied : health->permission_errors) print_error(denied);
-  if (!daemon && !history) return kExitUnreadable;
-  if (std::ranges::any_of(problems, &Problem::is_critical)) return kExitFinding;
-  return health->permission_errors.empty() ? kExitOk : kExitUnreadable;
+  if (!daemon && !history) return kExitUnavailable;
+  if (std::ranges::any_of(problems, &Problem::is_critical)) return kExitFailure;
+  return health->permission_errors.empty() ? kExitOk : kExitUnavailable;
 }
 
 }  // namespace vxs::tools

@@ -32,7 +32,7 @@ constexpr std::uint64_t kDefaultCommitCount = 10'000;
 std::string writer_key(const reader::HistoryCommit& commit) {
   const auto domid = reader::domain_of(commit);
   if (!domid) return ".daemon";
-  const reader::CommitConnection connection = reader::connection_of(commit);
+  const reader::CommitConnection connection = reader::parse_connection_trailer(commit);
   if (!connection.command.empty()) {
     return '.' + escape_line_breaks(format_process(connection, commit.trailer("Started-By")));
   }
@@ -149,7 +149,7 @@ class Top {
   bool try_add_from_index(const reader::IndexedRecord& record) {
     using Kind = store::CommitKey::Kind;
     const auto& keys = record.keys;
-    if (keys.size() != 2 || keys[0].kind != Kind::kDomain || keys[1].kind != Kind::kWritten)
+    if (keys.size() != 2 || keys[0].kind != Kind::kDomain || keys[1].kind != Kind::kNodeWritten)
       return false;
     const auto guest = guests_.find(reader::parse_integer<DomId>(keys[0].text).value_or(0));
     if (guest == guests_.end()) return false;
@@ -158,9 +158,9 @@ class Top {
   }
 
   void add(const reader::HistoryCommit& commit) {
-    const reader::CommitRequests parsed = reader::requests_of(commit);
+    const reader::CommitRequests parsed = reader::parse_requests(commit);
     const DomId domid = reader::domain_of(commit).value_or(0);
-    if (parsed.summary == "gap" || parsed.summary == "snapshot") guests_.clear();
+    if (parsed.category == "gap" || parsed.category == "snapshot") guests_.clear();
     if (!commit.trailer("Domain-Event").empty()) guests_.erase(domid);
     if (parsed.requests.empty()) return;
     const std::string writer = writer_key(commit);

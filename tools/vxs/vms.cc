@@ -35,7 +35,7 @@ constexpr std::string_view kDomainPathPrefix = "/local/domain/";
 /// running VM.
 std::string describe_state(const InstanceHistory& instance, bool has_ended) {
   std::string text;
-  if (instance.shut_down) {
+  if (instance.shut_down_at) {
     static const std::map<std::string, std::string, std::less<>> kShutdownStates{
         {"crash", "crashed"},   {"watchdog", "crashed (watchdog)"}, {"poweroff", "shut down"},
         {"reboot", "rebooted"}, {"suspend", "suspended"},           {"soft-reset", "soft reset"}};
@@ -45,14 +45,15 @@ std::string describe_state(const InstanceHistory& instance, bool has_ended) {
                : state->second;
     return has_ended ? text : text + " (not destroyed)";
   }
-  if (!has_ended) return instance.introduced || !instance.has_domain_events ? "" : "never started";
+  if (!has_ended)
+    return instance.introduced_at || !instance.has_domain_events ? "" : "never started";
   const std::string domain_path = fmt::format("{}{}", kDomainPathPrefix, instance.domid);
   for (const diagnosis::NodeChange& change : instance.changes) {
     if (change.path != domain_path || change.value) continue;
     const std::string& actor_name = change.stamp.actor.name;
     return "destroyed by " + escape_line_breaks(actor_name.substr(0, actor_name.rfind('[')));
   }
-  return instance.released ? "destroyed" : "removed";
+  return instance.released_at ? "destroyed" : "removed";
 }
 
 /// Removes empty per-VM directories from `paths`. Toolstacks may leave behind the backend directory
@@ -126,13 +127,13 @@ class VmLister {
     if (const auto result = set_range(repository_, options_.since, "", query.range); !result) {
       return result;
     }
-    reader::ReadResult<void> processed;
+    reader::ReadResult<void> instance_result;
     const auto result =
         find_instances(repository_, newest_, query, [&](const InstanceLocation& location) {
-          processed = process_instance(location);
-          return processed && should_continue();
+          instance_result = process_instance(location);
+          return instance_result && should_continue();
         });
-    return result ? processed : result;
+    return result ? instance_result : result;
   }
   [[nodiscard]] std::uint64_t count() const noexcept { return count_; }
 
@@ -158,8 +159,8 @@ class VmLister {
     row.diagnosis = diagnosis::diagnose(row.instance);
     if (const auto result = fill_end_state(row); !result) return result;
     const bool matches_uuid =
-        !by_uuid_ || (location.domid == by_uuid_->domid && location.seq >= by_uuid_->from &&
-                      location.seq <= by_uuid_->to);
+        !by_uuid_ || (location.domid == by_uuid_->domid && location.seq >= by_uuid_->from_seq &&
+                      location.seq <= by_uuid_->to_seq);
     if (is_vm(row) && matches_options(row) && matches_uuid) {
       ++count_;
       print(row);
@@ -185,7 +186,7 @@ class VmLister {
     drop_empty_directories(row.orphaned_paths);
     Successor& next = successors_[instance.domid];
     next.first_seq =
-        instance.changes.empty() ? instance.introduced->seq : instance.changes.front().stamp.seq;
+        instance.changes.empty() ? instance.introduced_at->seq : instance.changes.front().stamp.seq;
     next.inherited_paths.clear();
     for (const diagnosis::NodeChange& node : instance.orphaned_nodes)
       next.inherited_paths.push_back(node.path);
@@ -195,7 +196,7 @@ class VmLister {
   /// Distinguishes a real VM from stray nodes that were written manually, or by a late script after
   /// the VM was destroyed.
   [[nodiscard]] static bool is_vm(const Row& row) {
-    return row.instance.introduced || !instance_name(row.instance).empty() ||
+    return row.instance.introduced_at || !instance_name(row.instance).empty() ||
            !row.diagnosis.devices.empty();
   }
 

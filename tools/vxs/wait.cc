@@ -27,7 +27,7 @@ extern "C" {  // xenstore.h does not declare C linkage
 namespace vxs::tools {
 namespace {
 
-constexpr const char* kDomains = "/local/domain";
+constexpr const char* kDomainsDirectory = "/local/domain";
 
 /// A parsed condition, such as "web1:device/vif/0/state = 4".
 struct Condition {
@@ -111,7 +111,7 @@ class Waiter {
   /// or to a name node are relevant.
   [[nodiscard]] bool is_relevant(std::string_view path) const {
     const bool is_domain_path = std::ranges::count(path, '/') <= 3;
-    return !watched_.contains(kDomains) || is_domain_path || path.ends_with("/name");
+    return !watched_.contains(kDomainsDirectory) || is_domain_path || path.ends_with("/name");
   }
 
   /// Replaces the set of watched paths.
@@ -136,7 +136,7 @@ class Waiter {
     if (!target.vm.empty()) {
       std::string domain_path = find_domain_path(store_.get(), target.vm);
       if (domain_path.empty()) {
-        set_watches({kDomains});
+        set_watches({kDomainsDirectory});
         domain_path = find_domain_path(store_.get(), target.vm);
       }
       path = domain_path.empty() ? "" : domain_path + target.path;
@@ -216,7 +216,7 @@ int run(Context& context, const WaitOptions& options) {
   }).detach();
   if (timeout && future.wait_for(std::chrono::seconds(*timeout)) != std::future_status::ready) {
     print_result(context, options, *observation, false);
-    return kExitFinding;
+    return kExitFailure;
   }
   const WaitResult result = future.get();
   if (!result) return report(context, {reader::ReadError::Kind::kUnreadable, result.error()});

@@ -87,7 +87,7 @@ tl::expected<std::vector<Watcher>, std::string> query_watchers(const std::string
 }
 
 /// Sets the display name of each client, such as "xl[812]", "web1 (dom7)" or "dom0 kernel".
-void add_names(std::vector<Watcher>& watchers, xs_handle* store) {
+void add_client_names(std::vector<Watcher>& watchers, xs_handle* store) {
   std::map<DomId, std::string> names;
   for (Watcher& watcher : watchers) {
     if (watcher.pid != 0) {
@@ -161,7 +161,7 @@ int run(Context& context, const WatchesOptions& options) {
   if (watchers->empty()) {
     return report(context, {reader::ReadError::Kind::kNotFound, "no watches match " + path});
   }
-  add_names(*watchers, store->get());
+  add_client_names(*watchers, store->get());
   if (!context.json()) {
     TerminalLine(context.out)
         .write(Colour::kBold,

@@ -87,17 +87,17 @@ class Explanation {
   /// `devices` are the ones to report; `has_device_filter` is true if the user named them.
   Explanation(Context& context, const InstanceHistory& instance, const Diagnosis& diagnosis,
               const BaselineLatency& baseline, std::vector<const Device*> devices,
-              bool is_selection)
+              bool has_device_filter)
       : out_(context.out),
         instance_(instance),
         diagnosis_(diagnosis),
         baseline_(baseline),
         devices_(std::move(devices)),
-        is_selection_(is_selection) {}
+        has_device_filter_(has_device_filter) {}
 
   /// False if a selected device failed. Removed and optional devices are not failures.
   [[nodiscard]] bool is_connected() const {
-    if (!is_selection_) return !diagnosis_.cause;
+    if (!has_device_filter_) return !diagnosis_.cause;
     return std::ranges::none_of(
         devices_, [](const Device* device) { return device->outcome == Device::Outcome::kFailed; });
   }
@@ -179,9 +179,9 @@ class Explanation {
     const std::string vm = instance_label(instance_);
     if (diagnosis_.cause) {
       write_wrapped(Colour::kRed, failure_text(*diagnosis_.cause));
-    } else if (instance_.shut_down && instance_.shutdown == diagnosis::Shutdown::kCrash) {
+    } else if (instance_.shut_down_at && instance_.shutdown_kind == diagnosis::Shutdown::kCrash) {
       write_wrapped(Colour::kRed,
-                    vm + " crashed at " + format_timestamp_ms(instance_.shut_down->time_us));
+                    vm + " crashed at " + format_timestamp_ms(instance_.shut_down_at->time_us));
     } else if (diagnosis_.devices.empty()) {
       write_wrapped(Colour::kBold, vm + " has no devices");
     } else {
@@ -197,7 +197,7 @@ class Explanation {
     std::string text = "Started " + format_timestamp_ms(instance_start_us(instance_));
     if (const auto end = instance_end_us(instance_))
       text += ", destroyed " + format_time_of_day(*end);
-    if (instance_.shut_down) text += "; shutdown reason: " + instance_.shutdown_reason;
+    if (instance_.shut_down_at) text += "; shutdown reason: " + instance_.shutdown_reason;
     write_wrapped(Colour::kNone, text);
   }
 
@@ -224,7 +224,7 @@ class Explanation {
         }
     }
     write_wrapped(colour, device.name() + ": " + status);
-    if (is_selection_ || is_cause(device)) write_steps(device);
+    if (has_device_filter_ || is_cause(device)) write_steps(device);
   }
 
   void write_steps(const Device& device) const {
@@ -269,7 +269,7 @@ class Explanation {
   const Diagnosis& diagnosis_;
   const BaselineLatency& baseline_;
   std::vector<const Device*> devices_;
-  bool is_selection_;
+  bool has_device_filter_;
 };
 
 }  // namespace
@@ -295,7 +295,7 @@ int run(Context& context, const WhyOptions& options) {
   } else {
     explanation.write_text();
   }
-  return explanation.is_connected() ? kExitOk : kExitFinding;
+  return explanation.is_connected() ? kExitOk : kExitFailure;
 }
 
 }  // namespace vxs::tools

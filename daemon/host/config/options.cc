@@ -397,7 +397,7 @@ Environment process_environment() {
   environment.xenstored_path = get_env("XENSTORED_PATH");
   environment.xenstored_rundir = get_env("XENSTORED_RUNDIR");
   environment.working_directory = get_env(kWorkingDirectoryVariable).value_or(working_directory());
-  environment.disk_bytes = file_system_size;
+  environment.file_system_bytes = file_system_size;
   const long pages = ::sysconf(_SC_PHYS_PAGES);
   const long page_bytes = ::sysconf(_SC_PAGESIZE);
   if (pages > 0 && page_bytes > 0) {

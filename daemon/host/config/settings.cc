@@ -57,7 +57,7 @@ std::uint64_t default_journal_max_bytes(const Environment& environment,
   }
   // /run is typically also a tenth of memory and is shared with other services, so use at most a
   // quarter of the file system.
-  const std::uint64_t disk = environment.disk_bytes(journal_dir);
+  const std::uint64_t disk = environment.file_system_bytes(journal_dir);
   return disk == 0 ? max_bytes : std::clamp(disk / 4, kSmallDiskJournalSizeMin, max_bytes);
 }
 

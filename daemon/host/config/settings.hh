@@ -27,7 +27,7 @@ struct Environment {
   std::uint64_t memory_bytes = 0;  ///< the host's total memory; 0 if unknown
   /// Returns the size of the file system that contains, or would contain, `directory`; 0 if
   /// unknown.
-  std::uint64_t (*disk_bytes)(const std::string& directory) = [](const std::string&) {
+  std::uint64_t (*file_system_bytes)(const std::string& directory) = [](const std::string&) {
     return std::uint64_t{0};
   };
   /// If set, used as the contents of the configuration file instead of reading it.

@@ -18,19 +18,21 @@ tl::expected<CrashRecord, int> read_crash_record(const std::string& path) {
   if (!text && text.error() != ENOENT) return tl::unexpected(text.error());
   CrashRecord record;
   std::istringstream line(text.value_or(""));
-  line >> record.total >> record.series >> record.first_us >> record.last_us >> std::ws;
+  line >> record.total_crashes >> record.crashes_in_series >> record.series_start_us >>
+      record.last_crash_us >> std::ws;
   return std::getline(line, record.cause) ? record : CrashRecord();
 }
 
 tl::expected<void, int> record_crash(const std::string& path, std::int64_t time_us,
                                      std::string_view cause) {
   CrashRecord record = read_crash_record(path).value_or(CrashRecord());
-  if (record.series == 0 || record.last_us <= time_us - kCrashSeriesGapUs) {
-    record.series = 0;
-    record.first_us = time_us;
+  if (record.crashes_in_series == 0 || record.last_crash_us <= time_us - kCrashSeriesGapUs) {
+    record.crashes_in_series = 0;
+    record.series_start_us = time_us;
   }
-  const std::string text = fmt::format("{} {} {} {} {}\n", record.total + 1, record.series + 1,
-                                       record.first_us, time_us, cause);
+  const std::string text =
+      fmt::format("{} {} {} {} {}\n", record.total_crashes + 1, record.crashes_in_series + 1,
+                  record.series_start_us, time_us, cause);
   return replace_file(path, text);
 }
 

@@ -15,10 +15,10 @@ inline constexpr std::int64_t kCrashSeriesGapUs = 3'600'000'000;
 
 /// Times are wall-clock microseconds.
 struct CrashRecord {
-  std::uint64_t total = 0;    ///< crashes since the file was created, normally at boot
-  std::uint64_t series = 0;   ///< crashes in the latest series
-  std::int64_t first_us = 0;  ///< first crash of that series
-  std::int64_t last_us = 0;
+  std::uint64_t total_crashes = 0;      ///< crashes since the file was created, normally at boot
+  std::uint64_t crashes_in_series = 0;  ///< crashes in the latest series
+  std::int64_t series_start_us = 0;     ///< first crash of that series
+  std::int64_t last_crash_us = 0;
   std::string cause;  ///< cause of the last crash, such as "signal 11, SIGSEGV"
 };
 

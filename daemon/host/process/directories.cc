@@ -19,7 +19,7 @@ bool is_directory(const std::string& path) {
   return ::stat(path.c_str(), &status) == 0 && S_ISDIR(status.st_mode);
 }
 
-std::string parent_of(const std::string& path) {
+std::string parent_directory(const std::string& path) {
   return std::filesystem::path(path).parent_path().string();
 }
 
@@ -53,10 +53,11 @@ StartResult<void> make_directory(const std::string& path, mode_t mode) {
 
 StartResult<void> prepare_directories(const config::Config& config) {
   if (auto created = make_directory(config.run_dir, kPublicDirectoryMode); !created) return created;
-  if (auto created = make_directory(parent_of(config.socket_path), kPublicDirectoryMode); !created)
+  if (auto created = make_directory(parent_directory(config.socket_path), kPublicDirectoryMode);
+      !created)
     return created;
   if (config.pid_file.empty()) return {};
-  return make_directory(parent_of(config.pid_file), kPublicDirectoryMode);
+  return make_directory(parent_directory(config.pid_file), kPublicDirectoryMode);
 }
 
 }  // namespace vxs::process

@@ -112,7 +112,7 @@ pid_t lock_holder(const std::string& path) {
     return pid != 1 && !is_exiting(pid);
   });
   // If pids wrapped around, a daemon is listed in /proc before its supervisor.
-  const pid_t parent = parent_pid_of(holder);
+  const pid_t parent = read_parent_pid(holder);
   return parent > 1 && has_locked(parent, file) && !is_exiting(parent) ? parent : holder;
 }
 

@@ -30,7 +30,7 @@ std::string read_proc_file(pid_t pid, std::string_view name) {
 
 /// Returns the last service or scope in the process's cgroup path, for example "ssh.service" for
 /// "0::/system.slice/ssh.service".
-std::string unit_of(pid_t pid) {
+std::string read_systemd_unit(pid_t pid) {
   const std::string groups = read_proc_file(pid, "cgroup");
   std::string_view unit;
   for (std::string_view rest = groups; !rest.empty();) {
@@ -44,10 +44,10 @@ std::string unit_of(pid_t pid) {
 
 }  // namespace
 
-std::string command_of(pid_t pid) { return read_proc_file(pid, "comm"); }
+std::string read_command_name(pid_t pid) { return read_proc_file(pid, "comm"); }
 
 /// /proc/PID/stat has the form "812 (name) S 790 …", where the name can contain any character.
-pid_t parent_pid_of(pid_t pid) {
+pid_t read_parent_pid(pid_t pid) {
   const std::string stat = read_proc_file(pid, "stat");
   constexpr std::size_t kPpidOffset = 4;  // length of ") S "
   const std::size_t name_end = stat.rfind(')');
@@ -68,12 +68,13 @@ std::string describe_parent(pid_t pid, uid_t uid) {
       !login.empty() && login != kUnsetLoginUid) {
     text += "login=" + login + ' ';
   }
-  if (const std::string unit = unit_of(pid); !unit.empty()) {
+  if (const std::string unit = read_systemd_unit(pid); !unit.empty()) {
     text += "unit=" + protocol::escaped(unit) + ' ';
   }
-  const pid_t parent = parent_pid_of(pid);
+  const pid_t parent = read_parent_pid(pid);
   if (parent == 0) return text.substr(0, text.size() - (text.empty() ? 0 : 1));
-  return text + fmt::format("pid={} command={}", parent, protocol::escaped(command_of(parent)));
+  return text +
+         fmt::format("pid={} command={}", parent, protocol::escaped(read_command_name(parent)));
 }
 
 }  // namespace vxs::process

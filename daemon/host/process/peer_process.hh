@@ -8,10 +8,10 @@
 namespace vxs::process {
 
 /// Returns /proc/PID/comm, which is at most 15 arbitrary bytes, or "" if it cannot be read.
-[[nodiscard]] std::string command_of(pid_t pid);
+[[nodiscard]] std::string read_command_name(pid_t pid);
 
 /// Returns the parent's pid, or 0 if the process has no parent or has exited.
-[[nodiscard]] pid_t parent_pid_of(pid_t pid);
+[[nodiscard]] pid_t read_parent_pid(pid_t pid);
 
 /// Describes the parent of process `pid` and the session in which both run, for example "login=1000
 /// unit=ssh.service pid=790 command=vif-bridge":

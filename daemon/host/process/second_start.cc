@@ -80,7 +80,7 @@ std::string directory_lock_path(const std::string& directory) {
 }
 std::string socket_lock_path(const std::string& socket) { return socket + ".lock"; }
 
-bool contains(const std::vector<std::string>& locked, const std::string& file) {
+bool contains_file(const std::vector<std::string>& locked, const std::string& file) {
   std::error_code error;
   const std::string name = std::filesystem::weakly_canonical(file, error).string();
   return std::find(locked.begin(), locked.end(), error ? file : name) != locked.end();
@@ -90,14 +90,14 @@ bool contains(const std::vector<std::string>& locked, const std::string& file) {
 bool matches_config(pid_t pid, const config::Config& config) {
   if (pid <= 0) return false;
   auto locked = locked_files(pid);
-  if (!contains(locked, directory_lock_path(config.journal_dir))) return false;
-  if (!config.pid_file.empty() && !contains(locked, config.pid_file)) return false;
-  if (contains(locked, directory_lock_path(config.state_dir))) return true;
+  if (!contains_file(locked, directory_lock_path(config.journal_dir))) return false;
+  if (!config.pid_file.empty() && !contains_file(locked, config.pid_file)) return false;
+  if (contains_file(locked, directory_lock_path(config.state_dir))) return true;
   // A daemon whose state directory is not writable holds no lock on it. That still matches,
   // provided that it has not locked a different directory.
   std::erase_if(locked, [&](const std::string& file) {
     return !file.ends_with(directory_lock_path("")) ||
-           contains({file}, directory_lock_path(config.journal_dir));
+           contains_file({file}, directory_lock_path(config.journal_dir));
   });
   return locked.empty();
 }
@@ -171,7 +171,8 @@ std::optional<std::string> check_already_served(const std::string& socket_path) 
   Probe probe = start_probe(socket_path);
   while (probe.connection && Clock::now() < deadline) {
     if (!poll_probe(probe)) continue;
-    if (!contains(locked_files(probe.listener), socket_lock_path(socket_path))) return std::nullopt;
+    if (!contains_file(locked_files(probe.listener), socket_lock_path(socket_path)))
+      return std::nullopt;
     return already_served_message(socket_path, probe.listener);
   }
   return std::nullopt;

@@ -33,7 +33,7 @@ TEST_P(SoakClientsAccept, PermittedBehaviour) {
     EXPECT_GT(total.events, 20U);
     EXPECT_GT(total.connections, 8U);
     EXPECT_GT(total.tree.changes, 20U);
-    EXPECT_GT(total.pair.commits, 0U);
+    EXPECT_GT(total.counters.commits, 0U);
     EXPECT_EQ(total.tree.commits_across_kill + total.tree.doomed > 0,
               GetParam().preserve_connections);
     EXPECT_EQ(total.tree.doomed > 0, GetParam().fault == Fault::kDoomTransactions);

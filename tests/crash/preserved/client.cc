@@ -18,7 +18,7 @@ constexpr std::size_t kDomidRange = 60'000;
 }  // namespace
 
 Client::Client(ClientConfig config, SharedState& shared, PauseRecorder& pauses, Connect connect,
-               Dump dump)
+               DumpFunction dump)
     : config_(std::move(config)),
       shared_(shared),
       pauses_(pauses),
@@ -160,7 +160,8 @@ void Client::generate_requests(Time now) {
   }
   for (std::size_t n = max_in_flight(); n > 0; --n) {
     if (now < next_request_at_ || now < stall_reads_until_ ||
-        tracker_->unanswered() >= max_in_flight() || tracker_->unsent() > kMaxUnsentBytes) {
+        tracker_->pending_count() >= max_in_flight() ||
+        tracker_->unsent_bytes() > kMaxUnsentBytes) {
       return;
     }
     if (random_below(config_.profile == ClientProfile::kStalling ? 6 : 80) == 0) {
@@ -237,14 +238,14 @@ void Client::end_open_transactions(Time now) {
 void Client::begin_disconnect() {
   disconnecting_ = true;
   abandon_transactions_ = random_below(2) == 0;
-  domain_dies_ = config_.guest && (random_below(2) == 0 || !config_.allow_reconnect);
+  destroy_on_disconnect_ = config_.guest && (random_below(2) == 0 || !config_.allow_reconnect);
 }
 
 bool Client::can_disconnect() const {
   // A destroyed guest's nodes are removed, so its pending changes do not matter. A client that
   // reconnects must know the outcome of every change.
-  if (domain_dies_ && abandon_transactions_) return true;
-  return tree_.unanswered_changes() == 0 && !counters_.is_ending();
+  if (destroy_on_disconnect_ && abandon_transactions_) return true;
+  return tree_.pending_change_count() == 0 && !counters_.is_ending();
 }
 
 // Disconnects, sometimes in the middle of a request. Transactions and requests that are still
@@ -256,8 +257,8 @@ void Client::finish_disconnect(Time now) {
   }
   send(now);
   if (!link_) return;
-  link_->before_disconnect(domain_dies_);
-  domain_dead_ = domain_dies_;
+  link_->before_disconnect(destroy_on_disconnect_);
+  domain_dead_ = destroy_on_disconnect_;
   disconnect(now);
 }
 
@@ -298,8 +299,8 @@ void Client::set_quiescing(bool quiescing) {
 bool Client::is_quiesced() const {
   if (!tree_.is_in_sync()) return false;
   if (!tracker_) return !config_.guest;
-  return tracker_->unanswered() == 0 && tracker_->unsent() == 0 && !tree_.in_transaction() &&
-         !counters_.in_transaction() && watches_.is_settled();
+  return tracker_->pending_count() == 0 && tracker_->unsent_bytes() == 0 &&
+         !tree_.in_transaction() && !counters_.in_transaction() && watches_.is_settled();
 }
 
 std::string Client::transcript() const {
@@ -316,9 +317,9 @@ Client::Counts& Client::Counts::operator+=(const Counts& other) {
   tree.commits += other.tree.commits;
   tree.commits_across_kill += other.tree.commits_across_kill;
   tree.doomed += other.tree.doomed;
-  pair.commits += other.pair.commits;
-  pair.conflicts += other.pair.conflicts;
-  pair.commits_across_kill += other.pair.commits_across_kill;
+  counters.commits += other.counters.commits;
+  counters.conflicts += other.counters.conflicts;
+  counters.commits_across_kill += other.counters.commits_across_kill;
   watches.registered += other.watches.registered;
   watches.survived += other.watches.survived;
   return *this;
@@ -331,7 +332,7 @@ Client::Counts Client::counts() const {
     counts.events += tracker_->event_count();
   }
   counts.tree = tree_.counts();
-  counts.pair = counters_.counts();
+  counts.counters = counters_.counts();
   counts.watches = watches_.counts();
   return counts;
 }

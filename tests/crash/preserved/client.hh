@@ -42,11 +42,11 @@ struct ClientConfig {
 class Client {
  public:
   // Dumps a subtree over a separate connection. Returns nullopt if the daemon is unavailable.
-  using Dump = std::function<std::optional<StoreDump>(const std::string& root)>;
+  using DumpFunction = std::function<std::optional<StoreDump>(const std::string& root)>;
 
   /// `shared` and `pauses` must outlive the client.
   Client(ClientConfig config, SharedState& shared, PauseRecorder& pauses, Connect connect,
-         Dump dump);
+         DumpFunction dump);
 
   [[nodiscard]] std::size_t index() const { return config_.index; }
   [[nodiscard]] bool is_guest() const { return config_.guest; }
@@ -84,7 +84,7 @@ class Client {
     std::uint64_t replies = 0, events = 0, connections = 0, lost_connections = 0;
     std::uint64_t domain_deaths = 0;
     PrivateTree::Counts tree;
-    CounterWorkload::Counts pair;
+    CounterWorkload::Counts counters;
     WatchWorkload::Counts watches;
     Counts& operator+=(const Counts& other);
   };
@@ -115,7 +115,7 @@ class Client {
   SharedState& shared_;
   PauseRecorder& pauses_;
   Connect connect_;
-  Dump dump_;
+  DumpFunction dump_;
   std::mt19937_64 random_;
   PrivateTree tree_;
   CounterWorkload counters_;
@@ -124,8 +124,8 @@ class Client {
   std::optional<RequestTracker> tracker_;
   std::string previous_transcript_;  // Transcript of the previous connection, for failure reports.
   bool quiescing_ = false, disconnecting_ = false, abandon_transactions_ = false;
-  bool domain_dies_ = false;  // The coming disconnect destroys the domain.
-  bool domain_dead_ = false;  // The guest has no domain yet, or its domain was destroyed.
+  bool destroy_on_disconnect_ = false;  // The coming disconnect destroys the domain.
+  bool domain_dead_ = false;            // The guest has no domain yet, or its domain was destroyed.
   // Value of SharedState::kills while the daemon that accepted this connection was running.
   std::uint64_t kills_at_connect_ = 0;
   std::size_t operations_left_ = 0;  // Operations left in the current transaction.

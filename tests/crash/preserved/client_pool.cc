@@ -15,7 +15,7 @@ constexpr ClientProfile kProfiles[] = {ClientProfile::kBusy,       ClientProfile
 }  // namespace
 
 ClientPool::ClientPool(const ClientPoolConfig& config, const Connect& connect,
-                       const Client::Dump& dump, const GuestConnect& guest_connect)
+                       const Client::DumpFunction& dump, const GuestConnect& guest_connect)
     : shared_(config.clients + config.guests,
               std::max<std::size_t>(1, (config.clients + config.guests) / 4), config.timeout) {
   std::mt19937_64 random(config.seed);
@@ -80,10 +80,10 @@ std::string ClientPool::check_overdue(const Client& client, Time from, Time now)
 void ClientPool::check_timeouts(Time now) {
   if (now - last_check_ < std::chrono::milliseconds(100)) return;
   last_check_ = now;
-  has_overdue_ = false;
+  has_overdue_client_ = false;
   for (const auto& client : clients_) {
     if (check_overdue(*client, Time{}, now).empty()) continue;
-    has_overdue_ = true;
+    has_overdue_client_ = true;
     if (shared_.daemon_down) continue;
     const std::string error = check_overdue(*client, shared_.up_since, now);
     if (error.empty()) continue;
@@ -173,10 +173,10 @@ std::string ClientPool::format_statistics() const {
          std::to_string(total.lost_connections) + " lost, " + std::to_string(total.domain_deaths) +
          " closed by domain destruction), " + std::to_string(total.tree.changes) + " changes, " +
          std::to_string(heartbeats) + " heartbeats; " +
-         std::to_string(total.tree.commits + total.pair.commits) + " commits, " +
-         std::to_string(total.tree.commits_across_kill + total.pair.commits_across_kill) +
+         std::to_string(total.tree.commits + total.counters.commits) + " commits, " +
+         std::to_string(total.tree.commits_across_kill + total.counters.commits_across_kill) +
          " of which spanned a kill, " + std::to_string(total.tree.doomed) +
-         " rejected after a kill; " + std::to_string(total.pair.conflicts) + " conflicts, " +
+         " rejected after a kill; " + std::to_string(total.counters.conflicts) + " conflicts, " +
          std::to_string(total.watches.registered) + " watches registered, " +
          std::to_string(total.watches.survived) + " confirmed after a kill";
 }

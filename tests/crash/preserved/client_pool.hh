@@ -29,8 +29,8 @@ class ClientPool {
   using GuestConnect = std::function<std::unique_ptr<Link>(std::size_t index)>;
 
   // `guest_connect` returns a link to a guest's ring, or null if the ring is not ready yet.
-  ClientPool(const ClientPoolConfig& config, const Connect& connect, const Client::Dump& dump,
-             const GuestConnect& guest_connect = {});
+  ClientPool(const ClientPoolConfig& config, const Connect& connect,
+             const Client::DumpFunction& dump, const GuestConnect& guest_connect = {});
 
   [[nodiscard]] SharedState& shared_state() { return shared_; }
   [[nodiscard]] PauseRecorder& pauses() { return pauses_; }
@@ -45,7 +45,9 @@ class ClientPool {
   // True if a reply or event is overdue. Frequent kills could be the cause, so the caller should
   // stop killing the daemon. It becomes a Violation once the daemon has been up for the full
   // timeout.
-  [[nodiscard]] bool has_overdue() const { return has_overdue_ || shared_.has_overdue; }
+  [[nodiscard]] bool has_overdue_operation() const {
+    return has_overdue_client_ || shared_.toolstack_overdue;
+  }
 
   // True if any client has been waiting for a reply since before `crash_time`.
   [[nodiscard]] bool is_waiting_since(Time crash_time) const;
@@ -62,8 +64,8 @@ class ClientPool {
   [[nodiscard]] std::string describe_busy() const;
 
   // Number of connected socket clients, and of connected guests.
-  [[nodiscard]] std::size_t connected() const { return count_connected(false); }
-  [[nodiscard]] std::size_t guests_connected() const { return count_connected(true); }
+  [[nodiscard]] std::size_t connected_socket_count() const { return count_connected(false); }
+  [[nodiscard]] std::size_t connected_guest_count() const { return count_connected(true); }
   [[nodiscard]] std::size_t watches() const;
   // Totals for all clients, and for the guests only.
   [[nodiscard]] Client::Counts counts() const;
@@ -82,7 +84,7 @@ class ClientPool {
   PauseRecorder pauses_, guest_pauses_;
   std::vector<std::unique_ptr<Client>> clients_;
   Time last_check_{};
-  bool has_overdue_ = false;
+  bool has_overdue_client_ = false;
 };
 
 }  // namespace vxs::test::preserved

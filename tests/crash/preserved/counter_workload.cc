@@ -14,7 +14,7 @@ std::string check_ok(const Frame& reply) { return check_status(reply, ""); }
 
 bool CounterWorkload::can_step(Time now) const {
   return state_ == State::kIdle ||
-         ((state_ == State::kStarted || state_ == State::kRead) && now >= next_step_at_);
+         ((state_ == State::kStarted || state_ == State::kCountersRead) && now >= next_step_at_);
 }
 
 void CounterWorkload::step(RequestTracker& tracker, Time now) {
@@ -51,7 +51,7 @@ void CounterWorkload::read_counters(RequestTracker& tracker) {
                             if (reply.is_error()) return std::string("expected a number");
                             values_[half] = reply.payload;
                             if (half == 1) {
-                              state_ = State::kRead;
+                              state_ = State::kCountersRead;
                               schedule_next_step();
                             }
                             return pair().check_value(reply.payload, min_value_);
@@ -61,9 +61,9 @@ void CounterWorkload::read_counters(RequestTracker& tracker) {
 
 void CounterWorkload::finish(RequestTracker& tracker) {
   const auto roll = random_below(10);
-  writes_ = roll > 1;  // Otherwise the transaction is read-only.
+  has_writes_ = roll > 1;  // Otherwise the transaction is read-only.
   const bool commits = roll != 9;
-  if (writes_) {
+  if (has_writes_) {
     for (const char half : {'a', 'b'}) {
       // Increment each counter from its own value, so that a torn read leaves the pair torn.
       const auto& value = values_[half == 'a' ? 0 : 1];
@@ -80,18 +80,18 @@ void CounterWorkload::finish(RequestTracker& tracker) {
                             state_ = State::kIdle;
                             return check_ok(reply);
                           });
-    writes_ = false;
+    has_writes_ = false;
     return;
   }
-  if (writes_) pair().on_commit_sent();
+  if (has_writes_) pair().on_commit_sent();
   tracker.queue_request(
       support::kTransactionEnd, zstrings({"T"}), tx_id_,
-      [this, writes = writes_](const Frame& reply) { return on_commit_reply(reply, writes); });
+      [this, writes = has_writes_](const Frame& reply) { return on_commit_reply(reply, writes); });
 }
 
 std::string CounterWorkload::on_commit_reply(const Frame& reply, bool writes) {
   state_ = State::kIdle;
-  writes_ = false;
+  has_writes_ = false;
   if (reply.error() == "EAGAIN") {
     ++counts_.conflicts;
     if (writes) pair().on_rejected();
@@ -121,9 +121,9 @@ void CounterWorkload::read(RequestTracker& tracker) {
 }
 
 void CounterWorkload::on_disconnected() {
-  if (state_ == State::kEnding && writes_) pair().on_outcome_unknown();
+  if (state_ == State::kEnding && has_writes_) pair().on_outcome_unknown();
   state_ = State::kIdle;
-  writes_ = false;
+  has_writes_ = false;
 }
 
 }  // namespace vxs::test::preserved

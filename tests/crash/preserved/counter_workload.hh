@@ -35,7 +35,7 @@ class CounterWorkload {
   [[nodiscard]] const Counts& counts() const { return counts_; }
 
  private:
-  enum class State : std::uint8_t { kIdle, kAwaitingReply, kStarted, kRead, kEnding };
+  enum class State : std::uint8_t { kIdle, kAwaitingReply, kStarted, kCountersRead, kEnding };
 
   void start(RequestTracker& tracker);
   void read_counters(RequestTracker& tracker);
@@ -53,7 +53,7 @@ class CounterWorkload {
   std::uint32_t tx_id_ = 0;
   std::uint64_t min_value_ = 0, kills_at_start_ = 0;
   std::string values_[2];
-  bool writes_ = false;
+  bool has_writes_ = false;
   Counts counts_;
 };
 

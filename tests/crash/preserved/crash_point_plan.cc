@@ -39,7 +39,7 @@ std::string expected_reply(const DocumentedCrashPoint& point) {
 }
 
 // Returns the command line of a process, with arguments separated by spaces.
-std::string command_line_of(pid_t pid) {
+std::string read_command_line(pid_t pid) {
   std::string line = support::contents("/proc/" + std::to_string(pid) + "/cmdline");
   while (!line.empty() && line.back() == '\0') line.pop_back();
   std::replace(line.begin(), line.end(), '\0', ' ');
@@ -104,63 +104,64 @@ CrashPointPlan::CrashPointPlan(const Options& options, const Host& host)
 }
 
 bool CrashPointPlan::is_armed_at_exec() const {
-  const Phase phase = current_->point.phase;
+  const Phase phase = current_step_->point.phase;
   return phase == Phase::kStart || phase == Phase::kRestart || phase == Phase::kTrial ||
          phase == Phase::kOutcome;
 }
 
 bool CrashPointPlan::is_supervisor_point() const {
-  return runs_in_supervisor(current_->point.phase);
+  return runs_in_supervisor(current_step_->point.phase);
 }
 
 bool CrashPointPlan::arm_next(const Pidfd& victim, Time now) {
-  current_ = &steps_[next_++ % steps_.size()];
-  const std::string& name = current_->point.name;
+  current_step_ = &steps_[next_step_++ % steps_.size()];
+  const std::string& name = current_step_->point.name;
   deadline_.reset();
-  if (current_->via_live_update)
-    command_line_ = options_.control_file + " " + command_line_of(victim.pid());
+  if (current_step_->via_live_update)
+    command_line_ = options_.control_file + " " + read_command_line(victim.pid());
   if (is_supervisor_point()) {
     arm_in_supervisor(victim);
   } else if (is_armed_at_exec()) {
     std::ofstream(options_.control_file) << name << '\n';
-    if (!current_->via_live_update) victim.kill9();
+    if (!current_step_->via_live_update) victim.kill9();
   } else if (!set_crash_point(victim.pid(), program_, offsets_.at(name))) {
     throw std::runtime_error("cannot arm crash point " + name);
   }
   // The client load continually exercises the code at every point, so the point must be reached
   // within the timeout.
-  if (current_->via_live_update || !is_armed_at_exec()) {
+  if (current_step_->via_live_update || !is_armed_at_exec()) {
     deadline_ = now + std::chrono::seconds(options_.timeout_s);
   }
-  return current_->via_live_update;
+  return current_step_->via_live_update;
 }
 
 std::string CrashPointPlan::check_update_reply(const std::string& reply) {
-  refused_ = reply == support::zstrings({kSlowDiskReply});
-  if (refused_) return "";
-  const std::string expected = expected_reply(current_->point);
+  update_refused_ = reply == support::zstrings({kSlowDiskReply});
+  if (update_refused_) return "";
+  const std::string expected = expected_reply(current_step_->point);
   if (reply.find(expected) != std::string::npos) return "";
   // The supervisor was stopped, so the new daemon may or may not have become ready before it was
   // killed.
-  const bool may_be_killed = current_->point.phase == Phase::kSupervisorTrial;
+  const bool may_be_killed = current_step_->point.phase == Phase::kSupervisorTrial;
   if (may_be_killed && reply.find("the new binary was killed by signal 9") != std::string::npos)
     return "";
-  return "crash point " + current_->point.name + ": unexpected live-update reply: " + reply;
+  return "crash point " + current_step_->point.name + ": unexpected live-update reply: " + reply;
 }
 
-bool CrashPointPlan::take_update_retry() { return std::exchange(refused_, false); }
+bool CrashPointPlan::consume_update_retry() { return std::exchange(update_refused_, false); }
 
 void CrashPointPlan::check_timeout(Time now) const {
   if (!deadline_ || now < *deadline_) return;
-  throw Violation("timed out waiting for crash point " + current_->point.name);
+  throw Violation("timed out waiting for crash point " + current_step_->point.name);
 }
 
 void CrashPointPlan::arm_in_supervisor(const Pidfd& victim) {
-  const Phase phase = current_->point.phase;
+  const Phase phase = current_step_->point.phase;
   const auto mode = phase == Phase::kChild ? CrashPointTracer::Mode::kCrashNextChild
                                            : CrashPointTracer::Mode::kStopProcess;
-  tracer_ = std::make_unique<CrashPointTracer>(host_.supervisor().value(), supervisor_,
-                                               supervisor_offsets_.at(current_->point.name), mode);
+  tracer_ =
+      std::make_unique<CrashPointTracer>(host_.supervisor().value(), supervisor_,
+                                         supervisor_offsets_.at(current_step_->point.name), mode);
   if (phase == Phase::kSupervisorStart || phase == Phase::kChild) victim.kill9();
 }
 
@@ -170,7 +171,7 @@ bool CrashPointPlan::poll_supervisor(const Pidfd& victim, Time now) {
     check_timeout(now);
     return false;
   }
-  const Phase phase = current_->point.phase;
+  const Phase phase = current_step_->point.phase;
   if (phase == Phase::kSupervisorServing || phase == Phase::kSupervisorUpdate) {
     victim.kill9();
   } else if (phase != Phase::kChild) {
@@ -178,30 +179,30 @@ bool CrashPointPlan::poll_supervisor(const Pidfd& victim, Time now) {
   }
   tracer_.reset();
   deadline_.reset();
-  ++reached_;
-  if (phase != Phase::kChild) ++unlogged_;  // The daemon died of SIGKILL, not SIGTRAP.
+  ++crash_count_;
+  if (phase != Phase::kChild) ++unlogged_crash_count_;  // The daemon died of SIGKILL, not SIGTRAP.
   return true;
 }
 
 void CrashPointPlan::on_daemon_exit() {
   if (is_supervisor_point()) return;  // Already counted by poll_supervisor().
   if (!std::exchange(deadline_, std::nullopt) || is_armed_at_exec()) return;
-  ++reached_;
+  ++crash_count_;
   // The daemon crashed after sending EXEC, when the supervisor ignores its exit status.
-  if (current_->point.name == "update-exec-sent") ++unlogged_;
+  if (current_step_->point.name == "update-exec-sent") ++unlogged_crash_count_;
 }
 
 void CrashPointPlan::on_recovered() {
   deadline_.reset();
-  if (current_ == nullptr || !is_armed_at_exec()) return;
+  if (current_step_ == nullptr || !is_armed_at_exec()) return;
   if (std::filesystem::exists(options_.control_file)) {
-    throw Violation("crash point " + current_->point.name + " was not armed");
+    throw Violation("crash point " + current_step_->point.name + " was not armed");
   }
-  ++reached_;
+  ++crash_count_;
 }
 
 std::string CrashPointPlan::summary() const {
-  return std::to_string(reached_) + " crashes at " + std::to_string(steps_.size()) +
+  return std::to_string(crash_count_) + " crashes at " + std::to_string(steps_.size()) +
          " crash points";
 }
 

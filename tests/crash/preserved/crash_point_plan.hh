@@ -40,7 +40,7 @@ class CrashPointPlan {
   [[nodiscard]] std::string check_update_reply(const std::string& reply);
   // Returns true, once, if the update was refused because the disk is slow. This is allowed, and
   // the caller should request the update again.
-  [[nodiscard]] bool take_update_retry();
+  [[nodiscard]] bool consume_update_retry();
 
   // If the supervisor has just stopped at the armed point, kills the daemon, resumes the supervisor
   // and returns true. Throws Violation on a timeout, like check_timeout().
@@ -55,8 +55,10 @@ class CrashPointPlan {
   void on_recovered();
 
   // Number of crashes at crash points that the supervisor should have logged so far.
-  [[nodiscard]] std::size_t expected_logged_crashes() const { return reached_ - unlogged_; }
-  [[nodiscard]] std::size_t steps_started() const { return next_; }
+  [[nodiscard]] std::size_t expected_logged_crashes() const {
+    return crash_count_ - unlogged_crash_count_;
+  }
+  [[nodiscard]] std::size_t steps_started() const { return next_step_; }
   [[nodiscard]] std::string summary() const;
 
  private:
@@ -73,12 +75,12 @@ class CrashPointPlan {
   CrashPointOffsets offsets_;
   CrashPointOffsets supervisor_offsets_;
   std::vector<CrashStep> steps_;
-  std::size_t next_ = 0;
-  const CrashStep* current_ = nullptr;
+  std::size_t next_step_ = 0;
+  const CrashStep* current_step_ = nullptr;
   std::unique_ptr<CrashPointTracer> tracer_;
   std::optional<Time> deadline_;
-  bool refused_ = false;
-  std::size_t reached_ = 0, unlogged_ = 0;
+  bool update_refused_ = false;
+  std::size_t crash_count_ = 0, unlogged_crash_count_ = 0;
 };
 
 }  // namespace vxs::test::preserved

@@ -94,12 +94,12 @@ std::vector<std::uint64_t> test_point_offsets() {
 // one byte. If `use_child` is set, it forks and passes the point in the new process, and replies
 // 'd' if that process died of SIGTRAP. Otherwise the reply is 'w'.
 struct TargetProcess {
-  explicit TargetProcess(bool forks) {
+  explicit TargetProcess(bool use_child) {
     if (pipe(command_pipe) != 0 || pipe(result_pipe) != 0) throw std::runtime_error("pipe");
     pid = fork();
     if (pid == 0) {
       (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-      run(forks);
+      run(use_child);
     }
   }
   ~TargetProcess() {
@@ -108,11 +108,11 @@ struct TargetProcess {
     for (const int fd : {command_pipe[0], command_pipe[1], result_pipe[0], result_pipe[1]})
       close(fd);
   }
-  [[noreturn]] void run(bool forks) const {
+  [[noreturn]] void run(bool use_child) const {
     volatile int steps = 0;
     for (char byte = 0; read(command_pipe[0], &byte, 1) == 1;) {
       char result = 'w';
-      if (!forks) {
+      if (!use_child) {
         pass_crash_point(steps);
       } else if (const pid_t child = fork(); child == 0) {
         pass_crash_point(steps);

@@ -21,7 +21,7 @@ TEST(SoakGuestsAccept, CorrectServer) {
     EXPECT_GT(total.domain_deaths, 3U);
     EXPECT_GT(total.tree.changes, 50U);
     EXPECT_GT(total.tree.commits_across_kill, 0U);
-    EXPECT_GT(total.pair.commits, 0U);
+    EXPECT_GT(total.counters.commits, 0U);
     EXPECT_GT(total.watches.survived, 0U);
     const Toolstack::Counts& counts = simulation.toolstack().counts();
     EXPECT_GT(counts.created, kGuests);

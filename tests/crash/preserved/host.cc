@@ -48,14 +48,14 @@ support::VxenstoredOptions process_options(const Options& options, const std::st
 }
 
 // Opens the list of child pids, oldest first.
-std::ifstream children_of(pid_t parent) {
+std::ifstream open_child_list(pid_t parent) {
   const std::string pid = std::to_string(parent);
   return std::ifstream("/proc/" + pid + "/task/" + pid + "/children");
 }
 
 // Returns the first child of `parent` that is running vxenstored.
 std::optional<pid_t> find_daemon_child(pid_t parent) {
-  std::ifstream children = children_of(parent);
+  std::ifstream children = open_child_list(parent);
   for (pid_t child = 0; children >> child;) {
     std::error_code error;
     const auto exe =
@@ -107,7 +107,7 @@ Pidfd Host::daemon() const {
 }
 
 Pidfd Host::newest_child() const {
-  std::ifstream children = children_of(process_.pid());
+  std::ifstream children = open_child_list(process_.pid());
   pid_t newest = -1;
   for (pid_t child = 0; children >> child;) newest = child;
   return newest > 0 ? Pidfd(newest) : Pidfd();

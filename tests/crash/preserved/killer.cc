@@ -31,7 +31,7 @@ void Killer::schedule_kill(Time now) { kill_at_ = random_kill_time(now); }
 // machine, a request pending since the last crash could hit the next crash point, so wait for its
 // reply first.
 bool Killer::can_kill() const {
-  return !pool_.has_overdue() && !(plan_ && pool_.is_waiting_since(exited_at_));
+  return !pool_.has_overdue_operation() && !(plan_ && pool_.is_waiting_since(exited_at_));
 }
 
 std::vector<int> Killer::descriptors() const {
@@ -187,8 +187,8 @@ void Killer::receive(Time now) {
   tracker_->on_received(bytes, now);
   // Kills during recovery can leave several probes in flight. Only the last one shows that the
   // daemon is serving.
-  const bool all_replied = !bytes.empty() && tracker_->unanswered() == 0;
-  if (all_replied && plan_ && plan_->take_update_retry()) return request_live_update();
+  const bool all_replied = !bytes.empty() && tracker_->pending_count() == 0;
+  if (all_replied && plan_ && plan_->consume_update_retry()) return request_live_update();
   const bool awaiting_supervisor = plan_ && plan_->is_tracing_supervisor();
   if (phase_ == Phase::kDown && all_replied && !awaiting_supervisor) on_recovered(now);
   if (!open) on_connection_lost(now);

@@ -42,7 +42,7 @@ std::string PrivateTree::make_value(std::size_t length) {
 
 std::string PrivateTree::random_path(const Model& model) {
   if (random_below(2) == 0) {
-    const std::string path = model.nth(random_below(1000));
+    const std::string path = model.nth_path(random_below(1000));
     if (!path.empty() && !path.ends_with("/beat") && !path.ends_with("/big")) return path;
   }
   std::string path = model.root();
@@ -89,7 +89,7 @@ void PrivateTree::queue_change(RequestTracker& tracker) {
 
 void PrivateTree::queue_model_read(RequestTracker& tracker, const Model& model,
                                    std::uint32_t tx_id) {
-  std::string path = random_below(5) == 0 ? random_path(model) : model.nth(random_below(1000));
+  std::string path = random_below(5) == 0 ? random_path(model) : model.nth_path(random_below(1000));
   if (path.empty()) path = model.root();
   const std::string* found = model.value(path);
   const bool exists = found != nullptr;

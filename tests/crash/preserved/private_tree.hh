@@ -44,7 +44,7 @@ class PrivateTree {
   void end_transaction(RequestTracker& tracker, bool commit);
 
   // Number of modifications and TRANSACTION_END requests that are waiting for a reply.
-  [[nodiscard]] std::size_t unanswered_changes() const { return pending_.size(); }
+  [[nodiscard]] std::size_t pending_change_count() const { return pending_.size(); }
 
   // Discards the open transaction. If changes were in flight, their outcome is unknown and the
   // caller must call resync().

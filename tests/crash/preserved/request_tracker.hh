@@ -50,11 +50,11 @@ class RequestTracker {
   // Processes bytes received from the daemon. Throws Violation.
   void on_received(std::string_view bytes, Time now);
 
-  [[nodiscard]] std::size_t unanswered() const { return pending_.size(); }
+  [[nodiscard]] std::size_t pending_count() const { return pending_.size(); }
   // From now on, holds back any request that follows a TRANSACTION_START until the reply to that
   // TRANSACTION_START arrives.
   void enable_wait_for_tx_start() { wait_for_tx_start_ = true; }
-  [[nodiscard]] std::size_t unsent() const { return out_.size() - out_sent_; }
+  [[nodiscard]] std::size_t unsent_bytes() const { return out_.size() - out_sent_; }
   // Earliest time at which the daemon could have replied to the oldest pending request, or nullopt
   // if no pending request has been sent completely.
   [[nodiscard]] std::optional<Time> waiting_since() const;

@@ -67,7 +67,7 @@ void ScriptedRing::rebind(fakexen::Port remote) {
   port_ = checked(machine_.bind_interdomain(handle_, domid(), remote), "bind_interdomain");
 }
 
-void ScriptedRing::receive(std::string& bytes, bool silent) {
+void ScriptedRing::receive(std::string& bytes, bool skip_notify) {
   const std::uint32_t consumer = page_.get(GuestPage::kReqCons);
   const std::uint32_t count = page_.get(GuestPage::kReqProd) - consumer;
   if (count == 0 || count > kRingSize) return;
@@ -75,10 +75,10 @@ void ScriptedRing::receive(std::string& bytes, bool silent) {
     bytes.push_back(page_.requests()[(consumer + i) % kRingSize]);
   }
   page_.set(GuestPage::kReqCons, consumer + count);
-  if (!silent) (void)machine_.notify(handle_, port_);
+  if (!skip_notify) (void)machine_.notify(handle_, port_);
 }
 
-std::size_t ScriptedRing::send(std::string_view bytes, bool silent) {
+std::size_t ScriptedRing::send(std::string_view bytes, bool skip_notify) {
   const std::uint32_t producer = page_.get(GuestPage::kRspProd);
   const std::uint32_t used = producer - page_.get(GuestPage::kRspCons);
   if (used > kRingSize) return 0;
@@ -88,7 +88,7 @@ std::size_t ScriptedRing::send(std::string_view bytes, bool silent) {
     page_.responses()[(producer + i) % kRingSize] = bytes[i];
   }
   page_.set(GuestPage::kRspProd, producer + static_cast<std::uint32_t>(count));
-  if (!silent) (void)machine_.notify(handle_, port_);
+  if (!skip_notify) (void)machine_.notify(handle_, port_);
   return count;
 }
 

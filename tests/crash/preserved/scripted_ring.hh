@@ -32,9 +32,9 @@ class ScriptedRing {
   void rebind(fakexen::Port remote);
 
   // Appends the available request bytes. Notifies the guest unless `skip_notify` is set.
-  void receive(std::string& bytes, bool silent);
+  void receive(std::string& bytes, bool skip_notify);
   // Writes as many bytes as fit, and returns their number.
-  std::size_t send(std::string_view bytes, bool silent);
+  std::size_t send(std::string_view bytes, bool skip_notify);
 
   [[nodiscard]] support::GuestPage& page() { return page_; }
   // Makes the destructor leave the page mapped.

@@ -117,7 +117,7 @@ void ScriptedServer::serve(Peer& peer) {
   if (peer.hung) return;
   std::array<char, 16384> chunk;
   ssize_t received = -1;
-  if (peer.ring) peer.ring->receive(peer.in, peer.silent);
+  if (peer.ring) peer.ring->receive(peer.in, peer.skip_notify);
   while (peer.fd >= 0 && (received = recv(peer.fd, chunk.data(), chunk.size(), 0)) > 0) {
     peer.in.append(chunk.data(), static_cast<std::size_t>(received));
   }
@@ -130,9 +130,9 @@ void ScriptedServer::serve(Peer& peer) {
     handle(peer, frame);
   }
   if (peer.ring) {
-    if (!peer.silent && !peer.out.empty() && should_inject(Fault::kNoNotification))
-      peer.silent = true;
-    peer.out.erase(0, peer.ring->send(peer.out, peer.silent));
+    if (!peer.skip_notify && !peer.out.empty() && should_inject(Fault::kNoNotification))
+      peer.skip_notify = true;
+    peer.out.erase(0, peer.ring->send(peer.out, peer.skip_notify));
     if (should_inject(Fault::kDisableRing)) peer.ring->page().set(support::GuestPage::kError, 2);
     if (should_inject(Fault::kBadIndices)) {
       peer.ring->page().set(support::GuestPage::kRspProd,
@@ -343,7 +343,7 @@ void ScriptedServer::reset_ring(Peer& peer) {
   peer.transactions.clear();
   peer.next_tx = 1;
   peer.out.clear();
-  peer.held.clear();
+  peer.held_reply.clear();
   peer.ring->reset_ring();
 }
 
@@ -393,19 +393,19 @@ void ScriptedServer::fire(const std::string& path) {
 }
 
 void ScriptedServer::queue_reply(Peer& peer, Frame reply) {
-  const bool has_held_reply = !peer.held.empty();
+  const bool has_held_reply = !peer.held_reply.empty();
   if (should_inject(Fault::kWrongRequestId)) reply.req_id += 1;
   std::string bytes = support::encode(reply);
   if (should_inject(Fault::kLoseByte)) bytes.pop_back();
   if (should_inject(Fault::kLoseReply)) return;
   if (!has_held_reply && reply.type == support::kGetDomainPath &&
       should_inject(Fault::kSwapReplies)) {
-    peer.held = bytes;
+    peer.held_reply = bytes;
     return;
   }
   peer.out += bytes;
   if (should_inject(Fault::kDuplicateReply)) peer.out += bytes;
-  if (has_held_reply) peer.out += std::exchange(peer.held, {});
+  if (has_held_reply) peer.out += std::exchange(peer.held_reply, {});
 }
 
 }  // namespace vxs::test::preserved

@@ -94,10 +94,10 @@ class ScriptedServer {
   struct Peer {
     int fd = -1;
     std::unique_ptr<ScriptedRing> ring;  // Null for a socket client.
-    bool silent = false;                 // Set by Fault::kNoNotification.
+    bool skip_notify = false;            // Set by Fault::kNoNotification.
     bool death_ignored = false;          // Set by Fault::kKeepDomain.
     bool hung = false;
-    std::string in, out, held;
+    std::string in, out, held_reply;
     std::map<std::string, Watch> watches;  // Keyed by token.
     std::map<std::uint32_t, Transaction> transactions;
     std::uint32_t next_tx = 1;

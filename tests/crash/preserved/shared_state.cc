@@ -83,8 +83,8 @@ std::int64_t parse_decimal(const std::string& text) {
 
 std::string client_root(std::size_t client) { return "/soak/c" + std::to_string(client); }
 std::string heartbeat_path(std::size_t client) { return client_root(client) + "/beat"; }
-std::string pair_path(std::size_t pair, char half) {
-  return "/soak/pair/" + std::to_string(pair) + '/' + half;
+std::string pair_path(std::size_t pair, char counter_name) {
+  return "/soak/pair/" + std::to_string(pair) + '/' + counter_name;
 }
 
 }  // namespace vxs::test::preserved

@@ -89,7 +89,7 @@ struct SharedState {
   std::uint64_t kills = 0;
   bool daemon_down = false;  // The daemon was killed and is not serving yet.
   // Set while a toolstack operation is overdue; see ClientPool::has_overdue_operation().
-  bool has_overdue = false;
+  bool toolstack_overdue = false;
   Time up_since{};
   std::vector<CounterPair> pairs;
   std::vector<Heartbeat> heartbeats;
@@ -100,6 +100,6 @@ std::int64_t parse_decimal(const std::string& text);
 
 std::string client_root(std::size_t client);
 std::string heartbeat_path(std::size_t client);
-std::string pair_path(std::size_t pair, char half);
+std::string pair_path(std::size_t pair, char counter_name);
 
 }  // namespace vxs::test::preserved

@@ -65,7 +65,7 @@ std::string Simulation::run(milliseconds duration) {
     Time last_kill = begin;
     while (Clock::now() - begin < duration) {
       run_once();
-      if (Clock::now() - last_kill < milliseconds(25) || pool_->has_overdue()) continue;
+      if (Clock::now() - last_kill < milliseconds(25) || pool_->has_overdue_operation()) continue;
       last_kill = Clock::now();
       pool_->on_killed(last_kill);
       server_.kill(!preserve_connections_);

@@ -63,7 +63,7 @@ Soak::Soak(const Options& options)
       (parse_decimal(features.substr(0, features.find('\0'))) & 4) != 0;  // A19
   const bool must_listen = options.supervised || options.kills == 0;
   const Connect connect = socket_connector(host_.socket_path(), must_listen);
-  const Client::Dump dump = [this](const std::string& root) -> std::optional<StoreDump> {
+  const Client::DumpFunction dump = [this](const std::string& root) -> std::optional<StoreDump> {
     try {
       WireClient dump_client(host_.socket_path());
       return dump_store(dump_client, root);
@@ -182,8 +182,9 @@ void Soak::check_daemon_counts(WireClient& client) {
       std::this_thread::sleep_for(milliseconds(5));
     }
   };
-  expect("connections", baseline_connections_ + pool_->connected() + pool_->guests_connected() +
-                            (killer_->connected() ? 1 : 0) + (toolstack_ ? 1 : 0) + 1);
+  expect("connections", baseline_connections_ + pool_->connected_socket_count() +
+                            pool_->connected_guest_count() + (killer_->connected() ? 1 : 0) +
+                            (toolstack_ ? 1 : 0) + 1);
   expect("watches", pool_->watches() + (toolstack_ ? Toolstack::kWatches : 0));
   expect("transactions", 0);
 }
@@ -213,7 +214,7 @@ void Soak::wait_for_history_idle() {
 
 void Soak::sample_resources() {
   const std::size_t clients =
-      pool_->connected() + (killer_->connected() ? 1 : 0) + (toolstack_ ? 1 : 0);
+      pool_->connected_socket_count() + (killer_->connected() ? 1 : 0) + (toolstack_ ? 1 : 0);
   const auto add = [clients](LeakDetector& detector, pid_t pid) {
     const auto usage = read_resource_usage(pid);
     if (!usage)

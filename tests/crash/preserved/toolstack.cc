@@ -22,7 +22,7 @@ using support::zstrings;
 // permission lists, because a dead domain is removed from all such lists (C16).
 constexpr std::uint32_t kFirstDomid = 100;
 constexpr std::uint32_t kReconnectFeature = 1;  // A19
-const std::string kIntroduced = "@introduceDomain", kReleased = "@releaseDomain";
+const std::string kIntroduceDomainPath = "@introduceDomain", kReleaseDomainPath = "@releaseDomain";
 
 template <class T>
 T checked(const fakexen::Result<T>& result, const char* what) {
@@ -49,7 +49,7 @@ Toolstack::Toolstack(const ToolstackConfig& config, fakexen::Machine& machine, S
     guests_.push_back(std::move(guest));
   }
   // With a depth, the event path includes the domid (D18).
-  for (const std::string& special : {kIntroduced, kReleased}) {
+  for (const std::string& special : {kIntroduceDomainPath, kReleaseDomainPath}) {
     queue_expecting_ok(
         support::kWatch,
         stock_compatible_ ? zstrings({special, special}) : zstrings({special, special, "1"}), {});
@@ -58,7 +58,7 @@ Toolstack::Toolstack(const ToolstackConfig& config, fakexen::Machine& machine, S
 
 Toolstack::~Toolstack() = default;
 
-void Toolstack::count(std::uint64_t& counter) {
+void Toolstack::count_operation(std::uint64_t& counter) {
   ++counter;
   if (shared_.daemon_down) ++counts_.while_down;
 }
@@ -85,7 +85,8 @@ void Toolstack::on_event_without_domid(const std::string& special) {
   const auto seen = std::find(initial_events_.begin(), initial_events_.end(), special);
   if (seen == initial_events_.end()) return initial_events_.push_back(special);
   for (Guest& guest : guests_) {
-    (special == kIntroduced ? guest.awaiting_introduce_event : guest.awaiting_release_event)
+    (special == kIntroduceDomainPath ? guest.awaiting_introduce_event
+                                     : guest.awaiting_release_event)
         .reset();
   }
 }
@@ -95,7 +96,7 @@ void Toolstack::on_event(const support::Event& event) {
     if (stock_compatible_) on_event_without_domid(event.token);
     return;  // This is the initial event, or an event without a domid.
   }
-  const bool known = event.token == kIntroduced || event.token == kReleased;
+  const bool known = event.token == kIntroduceDomainPath || event.token == kReleaseDomainPath;
   const auto domid = known && event.path.starts_with(event.token + '/')
                          ? parse_decimal(event.path.substr(event.token.size() + 1))
                          : -1;
@@ -105,8 +106,9 @@ void Toolstack::on_event(const support::Event& event) {
   }
   // A late event for the guest's other domid is not a violation, but does not count as the expected
   // event.
-  if (event.token == kIntroduced && guest->domid == domid) guest->awaiting_introduce_event.reset();
-  if (event.token == kReleased &&
+  if (event.token == kIntroduceDomainPath && guest->domid == domid)
+    guest->awaiting_introduce_event.reset();
+  if (event.token == kReleaseDomainPath &&
       (guest->domid == domid || guest->previous_domid == static_cast<std::uint32_t>(domid))) {
     guest->awaiting_release_event.reset();
   }
@@ -128,11 +130,11 @@ void Toolstack::exchange_messages(Time now) {
 void Toolstack::run_once(Time now) {
   try {
     exchange_messages(now);
-    shared_.has_overdue = false;
+    shared_.toolstack_overdue = false;
     for (Guest& guest : guests_) {
       advance(guest, now);
       if (check_overdue(guest, Time{}, now).empty()) continue;
-      shared_.has_overdue = true;
+      shared_.toolstack_overdue = true;
       if (shared_.daemon_down) continue;
       if (const auto error = check_overdue(guest, shared_.up_since, now); !error.empty())
         throw Violation(error);
@@ -205,9 +207,9 @@ std::string Toolstack::check_overdue(const Guest& guest, Time from, Time now) co
     }
   }
   if (is_overdue(guest.awaiting_introduce_event))
-    return "no " + kIntroduced + " event for " + domain;
+    return "no " + kIntroduceDomainPath + " event for " + domain;
   if (is_overdue(guest.awaiting_release_event))
-    return "no " + kReleased + " event for " + previous_domain;
+    return "no " + kReleaseDomainPath + " event for " + previous_domain;
   return "";
 }
 
@@ -230,7 +232,7 @@ void Toolstack::poll_removal(Guest& guest, Time now) {
 
 void Toolstack::create_domain(Guest& guest, Time now) {
   fakexen::Uuid handle{};
-  const std::uint64_t number = ++handles_;
+  const std::uint64_t number = ++handle_counter_;
   std::memcpy(handle.data(), &number, sizeof number);
   const auto result = machine_.create_domain(guest.domid, handle);
   if (!result && result.error() == EEXIST) {
@@ -238,7 +240,7 @@ void Toolstack::create_domain(Guest& guest, Time now) {
     return;
   }
   checked(result, "create_domain");
-  count(counts_.created);
+  count_operation(counts_.created);
   guest.ring = std::make_unique<support::FakeGuest>(machine_, guest.domid);
   // Sometimes start in the state that init-dom0less leaves its guests in (A21).
   if (random_below(8) == 0) guest.ring->page().set(GuestPage::kConnection, 1);
@@ -323,7 +325,7 @@ void Toolstack::on_guest_disconnect(Guest& guest, bool domain_dies) {
   guest.previous_domid = guest.domid;
   switch (roll) {
     case 0: {
-      count(counts_.shut_down);
+      count_operation(counts_.shut_down);
       const auto reason = random_below(2) == 0 ? support::kPoweroff : support::kCrash;
       checked(machine_.shutdown(guest.domid, reason), "shutdown");
       return set_phase(guest, Phase::kShutDown, now, 40);
@@ -336,14 +338,14 @@ void Toolstack::on_guest_disconnect(Guest& guest, bool domain_dies) {
 }
 
 void Toolstack::reconnect(Guest& guest, Time now) {
-  count(counts_.reconnected);
+  count_operation(counts_.reconnected);
   guest.ring->page().set(GuestPage::kConnection, 1);
   guest.ring->notify();
   set_phase(guest, Phase::kReconnecting, now);
 }
 
 void Toolstack::soft_reset(Guest& guest, Time now) {
-  count(counts_.reintroduced);
+  count_operation(counts_.reintroduced);
   checked(machine_.reset_ports(guest.domid), "reset_ports");
   checked(machine_.alloc_store_port(guest.domid), "alloc_store_port");
   guest.ring->reinitialise();
@@ -352,7 +354,7 @@ void Toolstack::soft_reset(Guest& guest, Time now) {
 }
 
 void Toolstack::destroy(Guest& guest, Time now) {
-  count(counts_.destroyed);
+  count_operation(counts_.destroyed);
   guest.ring.reset();
   const std::uint32_t domid = guest.domid;
   checked(machine_.destroy(std::span(&domid, 1)), "destroy");
@@ -369,7 +371,7 @@ void Toolstack::destroy(Guest& guest, Time now) {
 
 // The domain keeps running, and is introduced again as if it were a new one (F6).
 void Toolstack::release(Guest& guest, Time now) {
-  count(counts_.released);
+  count_operation(counts_.released);
   set_phase(guest, Phase::kReleasing, now);
   queue_expecting_ok(support::kRelease, zstrings({std::to_string(guest.domid)}), [this, &guest] {
     const Time released_at = Clock::now();
@@ -392,7 +394,7 @@ std::string Toolstack::format_statistics() const {
 }
 
 bool Toolstack::is_quiesced() const {
-  return tracker_.unanswered() == 0 &&
+  return tracker_.pending_count() == 0 &&
          std::all_of(guests_.begin(), guests_.end(), [](const Guest& guest) {
            return guest.phase == Phase::kConnected && !guest.awaiting_introduce_event &&
                   !guest.awaiting_release_event;
@@ -406,8 +408,8 @@ std::string Toolstack::describe_busy() const {
       continue;
     return "guest " + std::to_string(guest.client) + ", domain " + std::to_string(guest.domid) +
            ", phase " + std::to_string(static_cast<int>(guest.phase)) +
-           (guest.awaiting_introduce_event ? ", no " + kIntroduced : "") +
-           (guest.awaiting_release_event ? ", no " + kReleased : "") +
+           (guest.awaiting_introduce_event ? ", no " + kIntroduceDomainPath : "") +
+           (guest.awaiting_release_event ? ", no " + kReleaseDomainPath : "") +
            "\nRecent toolstack messages:\n" + tracker_.transcript();
   }
   return "the toolstack is waiting for a reply\n" + tracker_.transcript();

@@ -110,7 +110,7 @@ class Toolstack {
                           std::function<void()> on_success);
   void on_event(const support::Event& event);
   void on_event_without_domid(const std::string& special);
-  void count(std::uint64_t& counter);
+  void count_operation(std::uint64_t& counter);
   [[nodiscard]] Guest* find_guest(std::uint32_t domid);
   std::uint64_t random_below(std::uint64_t n) { return random_() % n; }
 
@@ -120,7 +120,7 @@ class Toolstack {
   std::size_t first_index_;
   bool stock_compatible_;
   std::vector<Guest> guests_;
-  std::uint64_t handles_ = 0;
+  std::uint64_t handle_counter_ = 0;
   std::unique_ptr<Link> link_;
   // Tokens of the toolstack's watches whose initial event has arrived.
   std::vector<std::string> initial_events_;

@@ -42,9 +42,9 @@ TEST_F(RequestTrackerTest, AcceptsOrderedRepliesWithInterleavedEvents) {
   send_all();
   reply(support::kRead, "1");
   tracker_.on_received(encode({support::kWatchEvent, 0, 0, zstrings({"/a", "t"})}), at(5));
-  EXPECT_EQ(tracker_.unanswered(), 1U);
+  EXPECT_EQ(tracker_.pending_count(), 1U);
   reply(support::kWrite, kOk);
-  EXPECT_EQ(tracker_.unanswered(), 0U);
+  EXPECT_EQ(tracker_.pending_count(), 0U);
   EXPECT_EQ(events_, (std::vector<support::Event>{{"/a", "t"}}));
 }
 
@@ -86,7 +86,7 @@ TEST_F(RequestTrackerTest, SendsRemainderOfSplitRequest) {
   EXPECT_EQ(sent + remainder, request + request);
   reply(support::kRead, "1");
   reply(support::kRead, "2");
-  EXPECT_EQ(tracker_.unanswered(), 0U);
+  EXPECT_EQ(tracker_.pending_count(), 0U);
 }
 
 TEST_F(RequestTrackerTest, DetectsMismatchedTypeRequestIdOrTransactionId) {

@@ -19,7 +19,7 @@
 #include "tests/support/eventually.hh"
 
 namespace {
-thread_local std::size_t freed = 0;            // number of blocks freed by this thread
+thread_local std::size_t freed_blocks = 0;     // number of blocks freed by this thread
 thread_local bool exempt_from_faults = false;  // if set, allocations on this thread never fail
 // Number of allocations that succeed before one throws std::bad_alloc. Negative values disable the
 // fault.
@@ -34,7 +34,7 @@ void* operator new(std::size_t size) {
   throw std::bad_alloc();
 }
 void operator delete(void* p) noexcept {
-  ++freed;
+  ++freed_blocks;
   std::free(p);
 }
 void operator delete(void* p, std::size_t) noexcept { operator delete(p); }
@@ -54,19 +54,19 @@ class CheckpointerTest : public ::testing::Test {
                           [this](auto task) {
                             const std::lock_guard lock(mutex);
                             tasks.push_back(std::move(task));
-                            posted.notify_all();
+                            task_posted.notify_all();
                           },
                       .done = [this](Seq, const auto& r) { result = r; },
                       .now_us = [this] { return now_us; }}) {
-    EXPECT_TRUE(system.apply(store::DomainKnown{7, 1, {}, 5}));
+    EXPECT_TRUE(system.apply(store::DomainDiscovered{7, 1, {}, 5}));
   }
 
   void start(Seq seq) {
-    checkpointer.start(store::CheckpointMeta{.seq = seq, .boot_id = "b"}, world.tree, system);
+    checkpointer.start(store::CheckpointMeta{.seq = seq, .boot_id = "b"}, test_store.tree, system);
   }
   bool wait_posted(std::chrono::milliseconds timeout) {
     std::unique_lock lock(mutex);
-    return posted.wait_for(lock, timeout, [this] { return !tasks.empty(); });
+    return task_posted.wait_for(lock, timeout, [this] { return !tasks.empty(); });
   }
   void wait_done() {
     ASSERT_TRUE(wait_posted(support::kDefaultTimeout));
@@ -83,11 +83,11 @@ class CheckpointerTest : public ::testing::Test {
   }
 
   FaultEnv env;
-  TestStore world;
+  TestStore test_store;
   store::SystemState system;
   std::int64_t now_us = 1'000'000;
   std::mutex mutex;
-  std::condition_variable posted;
+  std::condition_variable task_posted;
   std::vector<std::function<void()>> tasks;
   std::optional<store::IoResult<void>> result;
   Checkpointer checkpointer;
@@ -103,14 +103,15 @@ TEST_F(CheckpointerTest, CompletesOnlyOnceItsSeqIsDurable) {
   wait_done();
   EXPECT_TRUE(result->has_value());
   store::SystemState loaded;
-  ASSERT_TRUE(store::load_checkpoint(env, path(42), world.perms, world.tree, loaded).has_value());
+  ASSERT_TRUE(
+      store::load_checkpoint(env, path(42), test_store.perms, test_store.tree, loaded).has_value());
   EXPECT_TRUE(loaded.domains.contains(7));
 }
 
 TEST_F(CheckpointerTest, FinalCheckpointDoesNotWaitForPendingOne) {
   start(42);
-  ASSERT_TRUE(
-      checkpointer.write_now(store::CheckpointMeta{.seq = 43, .boot_id = "b"}, world.tree, system));
+  ASSERT_TRUE(checkpointer.write_now(store::CheckpointMeta{.seq = 43, .boot_id = "b"},
+                                     test_store.tree, system));
   EXPECT_EQ(env.names(), std::vector<std::string>{path(43)});
 }
 
@@ -168,7 +169,7 @@ TEST_F(CheckpointerTest, Bug_ReportsAllocationFailureAsError) {
 #endif
   tasks.reserve(10);  // so that posting to the event loop does not allocate
   exempt_from_faults = true;
-  int failed = 0;
+  int failure_count = 0;
   for (int blocks = 0; blocks < 1'000'000; blocks += 1 + blocks / 8) {
     const Seq seq = 10 + static_cast<Seq>(blocks);
     result.reset();
@@ -178,13 +179,13 @@ TEST_F(CheckpointerTest, Bug_ReportsAllocationFailureAsError) {
     wait_done();
     allocations_until_failure = -1;
     if (result->has_value()) break;
-    ++failed;
+    ++failure_count;
     EXPECT_EQ(result->error().code, ENOMEM);
     EXPECT_TRUE(checkpointer.backing_off());
     for (const auto& name : env.names()) EXPECT_EQ(name.find(".tmp"), std::string::npos) << name;
   }
   exempt_from_faults = false;
-  EXPECT_GT(failed, 5);
+  EXPECT_GT(failure_count, 5);
   EXPECT_TRUE(result->has_value()) << "must succeed once no allocation fails";
 }
 
@@ -197,9 +198,9 @@ TEST_F(CheckpointerTest, Bug_CompletionDoesNotFreeWatchesOnEventLoop) {
   start(42);
   checkpointer.set_durable_seq(42);
   ASSERT_TRUE(wait_posted(support::kDefaultTimeout));
-  freed = 0;
+  freed_blocks = 0;
   wait_done();
-  EXPECT_LT(freed, 100U);
+  EXPECT_LT(freed_blocks, 100U);
 }
 
 }  // namespace

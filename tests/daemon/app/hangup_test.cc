@@ -84,7 +84,7 @@ class Hangup : public testing::Test {
     return eventually([&] { return daemon_->output().find(text, from) != std::string::npos; });
   }
 
-  std::string global(std::string_view name) const {
+  std::string daemon_quota(std::string_view name) const {
     return global_quota(daemon_->socket_path(), name);
   }
   std::string set_quota(std::initializer_list<std::string_view> args) const {
@@ -124,8 +124,8 @@ TEST_F(Hangup, I9_ReloadedQuotasApplyImmediatelyAndSurviveCrash) {
   for (int i = 0; i < 2; ++i) {
     EXPECT_EQ(watch(guest1, "3"), "ENOSPC");
     EXPECT_EQ(watch(guest2, "2"), "ENOSPC") << "the per-domain override still applies";
-    EXPECT_EQ(global("watches"), "2");
-    EXPECT_EQ(global("soft-memory"), "9");
+    EXPECT_EQ(daemon_quota("watches"), "2");
+    EXPECT_EQ(daemon_quota("soft-memory"), "9");
     daemon_->kill_daemon();
   }
 }
@@ -135,24 +135,24 @@ TEST_F(Hangup, I9_RuntimeQuotaPersistsUntilFileValueChanges) {
   start("[quota]\nnodes = 100\n");
   EXPECT_EQ(set_quota({"nodes", "150"}), "");
   EXPECT_THAT(reload("no changes in"), HasSubstr(file_));
-  EXPECT_EQ(global("nodes"), "150");
+  EXPECT_EQ(daemon_quota("nodes"), "150");
   (void)reload("[quota]\nnodes = 200\n", "quota.nodes: 100 -> 200");
-  EXPECT_EQ(global("nodes"), "200");
+  EXPECT_EQ(daemon_quota("nodes"), "200");
   daemon_->kill_daemon();
-  EXPECT_EQ(global("nodes"), "200");
+  EXPECT_EQ(daemon_quota("nodes"), "200");
   // The reload cleared the run-time override, so the next start uses the value in the file.
   write_file("[quota]\nnodes = 300\n");
   daemon_->kill_daemon();
-  EXPECT_EQ(global("nodes"), "300");
+  EXPECT_EQ(daemon_quota("nodes"), "300");
 }
 
 TEST_F(Hangup, I9_CommandLineOverridesReloadedFile) {
   start("[quota]\nnodes = 100\nwatches = 10\n", {"-E", "50"});
-  EXPECT_EQ(global("nodes"), "50");
+  EXPECT_EQ(daemon_quota("nodes"), "50");
   const std::string messages = reload("[quota]\nnodes = 200\nwatches = 20\n", "quota.watches");
   EXPECT_THAT(messages, Not(HasSubstr("quota.nodes")));
-  EXPECT_EQ(global("nodes"), "50");
-  EXPECT_EQ(global("watches"), "20");
+  EXPECT_EQ(daemon_quota("nodes"), "50");
+  EXPECT_EQ(daemon_quota("watches"), "20");
 }
 
 TEST_F(Hangup, I9_InvalidFileChangesNothingAndReportsLine) {
@@ -161,9 +161,9 @@ TEST_F(Hangup, I9_InvalidFileChangesNothingAndReportsLine) {
   EXPECT_THAT(messages, HasSubstr("error: configuration: reload failed"));
   EXPECT_THAT(messages, HasSubstr("unknown key 'quota.bogus'"));
   EXPECT_EQ(std::count(messages.begin(), messages.end(), '\n'), 1) << messages;
-  EXPECT_EQ(global("nodes"), "100");
+  EXPECT_EQ(daemon_quota("nodes"), "100");
   (void)reload("[quota]\nnodes = 200\n", "quota.nodes: 100 -> 200");
-  EXPECT_EQ(global("nodes"), "200");
+  EXPECT_EQ(daemon_quota("nodes"), "200");
 }
 
 TEST_F(Hangup, ReloadChangesLogLevel) {
@@ -175,7 +175,7 @@ TEST_F(Hangup, ReloadChangesLogLevel) {
                   daemon_->socket_path() + "\n"));
   // The quota change would be logged at info level.
   (void)reload("log-level = 'warning'\n[quota]\nnodes = 7\n", "");
-  ASSERT_TRUE(eventually([&] { return global("nodes") == "7"; }));
+  ASSERT_TRUE(eventually([&] { return daemon_quota("nodes") == "7"; }));
   (void)reload("log-level = 'debug'\n[quota]\nnodes = 7\n", "log-level: warning -> debug");
   EXPECT_THAT(daemon_->output(), Not(HasSubstr("quota.nodes")));
   EXPECT_THAT(daemon_->output(), Not(HasSubstr("start-up took")));
@@ -193,7 +193,7 @@ TEST_F(Hangup, I9_ReportsSettingsThatRequireRestart) {
                                   other_socket + "\" requires a restart\n"));
   EXPECT_THAT(messages, HasSubstr("durability: process -> disk requires a restart\n"));
   EXPECT_NE(::access(other_socket.c_str(), F_OK), 0);
-  EXPECT_EQ(global("nodes"), "7");
+  EXPECT_EQ(daemon_quota("nodes"), "7");
 }
 
 // --- Configuration after a daemon crash ---
@@ -207,13 +207,13 @@ TEST_F(Hangup, Bug_CrashWithInvalidFileRestartsWithPreviousConfiguration) {
   write_file("bogus = 3\n");
   for (int i = 0; i < 2; ++i) {
     daemon_->kill_daemon();
-    EXPECT_EQ(global("watches"), "8") << daemon_->output();
+    EXPECT_EQ(daemon_quota("watches"), "8") << daemon_->output();
     EXPECT_TRUE(wait_for_log(file_ + ":1: unknown key 'bogus'", before)) << daemon_->output();
   }
   (void)reload("[quota]\nwatches = 9\n", "quota.watches: 8 -> 9");
   std::filesystem::remove(file_);
   daemon_->kill_daemon();
-  EXPECT_EQ(global("watches"), "9") << daemon_->output();
+  EXPECT_EQ(daemon_quota("watches"), "9") << daemon_->output();
 }
 
 // Regression test: settings meant for the next planned restart took effect after a crash, which
@@ -227,7 +227,7 @@ TEST_F(Hangup, Bug_CrashDoesNotApplyRestartOnlySettings) {
   for (int i = 0; i < 2; ++i) {
     daemon_->kill_daemon();
     EXPECT_EQ(read(client, "/a"), "v");
-    EXPECT_EQ(global("nodes"), "7");
+    EXPECT_EQ(daemon_quota("nodes"), "7");
     EXPECT_NE(::access(other_socket.c_str(), F_OK), 0);
     EXPECT_TRUE(wait_for_log("socket: ") && wait_for_log("requires a restart"))
         << daemon_->output();
@@ -240,7 +240,7 @@ TEST_F(Hangup, Bug_ReloadedValuesSurviveCrashDespitePendingRestartOnlySetting) {
   write_file("bogus = 3\n");
   for (int i = 0; i < 2; ++i) {
     daemon_->kill_daemon();
-    EXPECT_EQ(global("nodes"), "5000") << daemon_->output();
+    EXPECT_EQ(daemon_quota("nodes"), "5000") << daemon_->output();
   }
 }
 
@@ -251,14 +251,14 @@ TEST_F(Hangup, Bug_UnopenableTraceFileDoesNotPreventRestartAfterCrash) {
   start("[trace]\nfile = '" + logs + "/trace'\n");
   std::filesystem::remove_all(logs);
   daemon_->kill_daemon();
-  EXPECT_EQ(global("nodes"), "1000") << daemon_->output();
+  EXPECT_EQ(daemon_quota("nodes"), "1000") << daemon_->output();
   EXPECT_TRUE(eventually([&] {
     return daemon_->output().find("cannot open trace file " + logs +
                                   "/trace; tracing is disabled") != std::string::npos;
   })) << daemon_->output();
   write_file("");
   daemon_->kill_daemon();
-  EXPECT_EQ(global("nodes"), "1000") << daemon_->output();
+  EXPECT_EQ(daemon_quota("nodes"), "1000") << daemon_->output();
 }
 
 // Unlike a crash, a clean shutdown followed by a start is an intentional restart.

@@ -49,7 +49,7 @@ TEST(HistoryContinuity, RecordsLostBeforeDisablingCauseDivergence) {
 }
 
 TEST(HistoryContinuity, DisablingAgainBeforeResyncStaysDiverged) {
-  const HistoryMark on{.off = false, .seq = 201};
+  const HistoryMark on{.disabled = false, .seq = 201};
   EXPECT_EQ(check_continuity(mark_without_history(on, 300), 50, 400), HistoryContinuity::kDiverged);
 }
 

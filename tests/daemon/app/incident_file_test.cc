@@ -42,20 +42,20 @@ TEST_F(IncidentFileTest, RestoresAllIncidentsButNoOtherCounter) {
 TEST_F(IncidentFileTest, IgnoresDamagedFile) {
   file_.save(losses_);
   const std::string text = support::contents(path_);
-  const auto count_in = [&](const std::string& contents) {
+  const auto missed_count_from = [&](const std::string& contents) {
     std::ofstream(path_) << contents;
     return reload().missed.count;
   };
   for (std::size_t size = 0; size < text.size(); ++size) {
-    EXPECT_EQ(count_in(text.substr(0, size)), 0U) << size;
+    EXPECT_EQ(missed_count_from(text.substr(0, size)), 0U) << size;
   }
-  const std::string rest = text.substr(text.find('\n'));
+  const std::string other_lines = text.substr(text.find('\n'));
   for (const std::string& damaged :
-       {text + "x", "-" + text, "1 10 70000 dom0" + rest, "1 10 0 a\tb" + rest,
-        "1 10 0 " + std::string(5000, 'w') + rest}) {
-    EXPECT_EQ(count_in(damaged), 0U) << damaged;
+       {text + "x", "-" + text, "1 10 70000 dom0" + other_lines, "1 10 0 a\tb" + other_lines,
+        "1 10 0 " + std::string(5000, 'w') + other_lines}) {
+    EXPECT_EQ(missed_count_from(damaged), 0U) << damaged;
   }
-  EXPECT_EQ(count_in(text), 1U);
+  EXPECT_EQ(missed_count_from(text), 1U);
 }
 
 TEST_F(IncidentFileTest, WritesOnlyChangesAndLimitsPeriodicWrites) {

@@ -96,7 +96,7 @@ class SocketPath : public testing::Test {
   std::optional<WireClient> existing_client_;
 };
 
-const DaemonMode kPreserved{"Preserved", true, {}};
+const DaemonMode kPreservedMode{"Preserved", true, {}};
 constexpr const char* kReboundMessage = "listening on it again";
 constexpr const char* kUnreachableMessage = "new clients cannot connect";
 
@@ -106,12 +106,12 @@ class SocketPathInEachMode : public SocketPath, public testing::WithParamInterfa
 };
 
 TEST_P(SocketPathInEachMode, A1_RebindsRemovedSocket) {
-  for (int times = 1; times <= 2; ++times) {
+  for (int rebinds = 1; rebinds <= 2; ++rebinds) {
     remove_socket();
     ASSERT_TRUE(wait_until_rebound());
     EXPECT_EQ(read(*existing_client_, "/a"), "ours") << "existing clients stay connected";
-    EXPECT_TRUE(eventually([&] { return count(daemon_->output(), kReboundMessage) >= times; }));
-    EXPECT_EQ(count(daemon_->output(), kReboundMessage), times) << "one log line per rebind";
+    EXPECT_TRUE(eventually([&] { return count(daemon_->output(), kReboundMessage) >= rebinds; }));
+    EXPECT_EQ(count(daemon_->output(), kReboundMessage), rebinds) << "one log line per rebind";
   }
   struct stat status {};
   ASSERT_EQ(::stat(socket().c_str(), &status), 0);
@@ -172,14 +172,15 @@ TEST_P(SocketPathInEachMode, A1_RebindsOnlyAfterStockDaemonExits) {
 
 INSTANTIATE_TEST_SUITE_P(
     A1, SocketPathInEachMode,
-    testing::Values(kPreserved, DaemonMode{"NotPreserved", true, {"--preserve-connections", "off"}},
+    testing::Values(kPreservedMode,
+                    DaemonMode{"NotPreserved", true, {"--preserve-connections", "off"}},
                     DaemonMode{"Unsupervised", false, {}}),
     [](const auto& info) { return info.param.name; });
 
 // A restarted daemon inherits the socket from the supervisor, and must not assume that clients can
 // still reach it.
 TEST_F(SocketPath, A1_RebindsRemovedSocketAfterDaemonOrSupervisorCrash) {
-  start(kPreserved);
+  start(kPreservedMode);
   supervised_->kill_and_hold();
   remove_socket();
   supervised_->resume_supervisor();
@@ -201,7 +202,7 @@ TEST_F(SocketPath, A1_RebindsRemovedSocketAfterDaemonOrSupervisorCrash) {
 }
 
 TEST_F(SocketPath, A1_RestartDoesNotStealReplacedSocket) {
-  start(kPreserved);
+  start(kPreservedMode);
   StockProcess stock("c", daemon_->dir());
   ASSERT_TRUE(eventually([&] { return read_as_new_client() == "ENOENT"; }));
   for (int i = 0; i < 2; ++i) {
@@ -232,15 +233,15 @@ TEST(Listener, SelectsInheritedSocketBoundToPath) {
     inherited.descriptors.push_back(make_descriptor(first ? "listen-1-2" : name));
     inherited.descriptors.push_back(make_descriptor("wire-area"));
     const int expected_fd = inherited.descriptors[first ? 0 : 1].fd.get();
-    const auto taken = daemon::Listener(config, nullptr).take_inherited(inherited);
-    EXPECT_EQ(taken.fd.get(), expected_fd);
-    EXPECT_EQ(taken.file, file);
+    const auto selected = daemon::Listener(config, nullptr).take_inherited(inherited);
+    EXPECT_EQ(selected.fd.get(), expected_fd);
+    EXPECT_EQ(selected.file, file);
   }
   supervisor::InheritedState inherited;
   inherited.descriptors.push_back(make_descriptor("listen-1-2"));
-  const auto taken = daemon::Listener(config, nullptr).take_inherited(inherited);
-  EXPECT_TRUE(taken.fd);
-  EXPECT_EQ(taken.file, process::SocketFile()) << "clients cannot reach this socket";
+  const auto selected = daemon::Listener(config, nullptr).take_inherited(inherited);
+  EXPECT_TRUE(selected.fd);
+  EXPECT_EQ(selected.file, process::SocketFile()) << "clients cannot reach this socket";
 }
 
 // A socket inherited from C xenstored does not record the file that it is bound to.
@@ -250,21 +251,21 @@ TEST(Listener, Bug_UnidentifiedSocketIsReachableOnlyIfListeningAtPath) {
   config.socket_path = dir.path() + "/socket";
   auto socket = process::ListenSocket::open(config.socket_path);
   ASSERT_TRUE(socket);
-  const auto take = [&] {
+  const auto select_socket = [&] {
     supervisor::InheritedState inherited;
     inherited.descriptors.push_back({"listen", process::Descriptor(::dup(socket->fd()))});
     return daemon::Listener(config, nullptr).take_inherited(inherited);
   };
-  EXPECT_EQ(take().file, socket->file());
+  EXPECT_EQ(select_socket().file, socket->file());
   const process::Descriptor other(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   config.socket_path.copy(address.sun_path, sizeof(address.sun_path) - 1);
   ASSERT_TRUE(std::filesystem::remove(config.socket_path));
   ASSERT_EQ(::bind(other.get(), reinterpret_cast<sockaddr*>(&address), sizeof(address)), 0);
-  const auto taken = take();
-  EXPECT_TRUE(taken.fd);
-  EXPECT_EQ(taken.file, process::SocketFile());
+  const auto selected = select_socket();
+  EXPECT_TRUE(selected.fd);
+  EXPECT_EQ(selected.file, process::SocketFile());
 }
 
 }  // namespace

@@ -57,7 +57,8 @@ class LostDirectory : public testing::TestWithParam<JournalSetup> {
     });
   }
   /// Simulates another daemon by atomically replacing `directory` with a new, locked one.
-  [[nodiscard]] static process::FileLock take_over(const std::string& directory) {
+  [[nodiscard]] static process::FileLock replace_with_locked_directory(
+      const std::string& directory) {
     const std::string other = directory + ".other";
     fs::create_directory(other);
     auto lock = process::FileLock::acquire(other + "/.lock", "test");
@@ -129,7 +130,7 @@ TEST_P(LostDirectory, RecoversFromHistoryIfKilledBeforeJournalIsRecreated) {
 TEST_P(LostDirectory, RefusesLiveUpdateWhileJournalIsLost) {
   start("off");
   {
-    const process::FileLock other = take_over(daemon_->journal_dir());
+    const process::FileLock other = replace_with_locked_directory(daemon_->journal_dir());
     ASSERT_EQ(client_
                   ->call(kControl, zstrings({"live-update", "-f",
                                              required_env("VXS_BUILD_DIR") + "/daemon/vxenstored"}))
@@ -147,8 +148,8 @@ TEST_P(LostDirectory, RefusesLiveUpdateWhileJournalIsLost) {
 TEST_P(LostDirectory, ShutdownLeavesFilesOfNewOwnerUntouched) {
   start("on");
   ASSERT_TRUE(eventually([&] { return fs::exists(daemon_->history_dir() + "/refs/heads/main"); }));
-  const process::FileLock journal = take_over(daemon_->journal_dir());
-  const process::FileLock state = take_over(daemon_->state_dir());
+  const process::FileLock journal = replace_with_locked_directory(daemon_->journal_dir());
+  const process::FileLock state = replace_with_locked_directory(daemon_->state_dir());
   const std::string pid_file = daemon_->dir() + "/pid";
   fs::remove(pid_file);
   std::ofstream(pid_file) << "1\n";

@@ -45,14 +45,14 @@ class NoStateDirectory : public testing::Test {
 };
 
 TEST_F(NoStateDirectory, Bug_ServesOnReadOnlyDisk) {
-  const test::ReadOnlyBindMount cover(dir_.path());
+  const test::ReadOnlyBindMount read_only_mount(dir_.path());
   expect_serves(dir_.path() + "/state");
   expect_serves(dir_.path() + "/state", {"--history", "off"});
 }
 
 TEST_F(NoStateDirectory, Bug_ServesIfDirectoryIsNotWritable) {
   std::filesystem::create_directory(dir_.path() + "/state");
-  const test::ReadOnlyBindMount cover(dir_.path());
+  const test::ReadOnlyBindMount read_only_mount(dir_.path());
   expect_serves(dir_.path() + "/state");
 }
 
@@ -64,7 +64,7 @@ TEST_F(NoStateDirectory, Bug_ServesOnFullDisk) {
 }
 
 TEST_F(NoStateDirectory, Bug_ServesIfTraceFileCannotBeCreated) {
-  const test::ReadOnlyBindMount cover(dir_.path());
+  const test::ReadOnlyBindMount read_only_mount(dir_.path());
   expect_serves(dir_.path() + "/state", {"--trace-file", dir_.path() + "/trace"});
 }
 

@@ -57,31 +57,31 @@ class Reconfigure : public QuotaTest {
 
 // Fails if a key is added without defining how a reload treats it.
 TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
-  const std::map<std::string, std::string> changed{{"run-dir", "'/x'"},
-                                                   {"socket", "'/x'"},
-                                                   {"pid-file", "'/x'"},
-                                                   {"state-dir", "'/x'"},
-                                                   {"journal-dir", "'/x'"},
-                                                   {"log-dir", "'/x'"},
-                                                   {"durability", "'disk'"},
-                                                   {"journal-max-size", "'300M'"},
-                                                   {"on-reboot", "'restore'"},
-                                                   {"preserve-connections", "false"},
-                                                   {"log-level", "'debug'"},
-                                                   {"history.guest-burst", "'65537K'"},
-                                                   {"history.guest-rate", "'7M/day'"},
-                                                   {"xen", "'off'"},
-                                                   {"replication.journal", "true"},
-                                                   {"keep-orphans", "true"},
-                                                   {"large-directory-replies", "true"},
-                                                   {"history.enabled", "false"},
-                                                   {"history.redact", "['/a']"},
-                                                   {"history.keep-free", "'7%'"},
-                                                   {"history.max-size", "'7%'"},
-                                                   {"history.redact-secrets", "false"},
-                                                   {"trace.file", "'/x'"},
-                                                   {"trace.control", "['+acc']"}};
-  std::set<std::string> in_example;
+  const std::map<std::string, std::string> changed_values{{"run-dir", "'/x'"},
+                                                          {"socket", "'/x'"},
+                                                          {"pid-file", "'/x'"},
+                                                          {"state-dir", "'/x'"},
+                                                          {"journal-dir", "'/x'"},
+                                                          {"log-dir", "'/x'"},
+                                                          {"durability", "'disk'"},
+                                                          {"journal-max-size", "'300M'"},
+                                                          {"on-reboot", "'restore'"},
+                                                          {"preserve-connections", "false"},
+                                                          {"log-level", "'debug'"},
+                                                          {"history.guest-burst", "'65537K'"},
+                                                          {"history.guest-rate", "'7M/day'"},
+                                                          {"xen", "'off'"},
+                                                          {"replication.journal", "true"},
+                                                          {"keep-orphans", "true"},
+                                                          {"large-directory-replies", "true"},
+                                                          {"history.enabled", "false"},
+                                                          {"history.redact", "['/a']"},
+                                                          {"history.keep-free", "'7%'"},
+                                                          {"history.max-size", "'7%'"},
+                                                          {"history.redact-secrets", "false"},
+                                                          {"trace.file", "'/x'"},
+                                                          {"trace.control", "['+acc']"}};
+  std::set<std::string> example_keys;
   std::istringstream lines(source_file("docs/vxenstored.toml.example"));
   std::string table;
   for (std::string line; std::getline(lines, line);) {
@@ -92,11 +92,11 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
     const bool is_replicator_key =
         table == "replication." || table == "ha-store." || table == "fleet.";
     if (is_replicator_key && name != "replication.journal") continue;
-    in_example.insert(name);
-    const auto value = changed.find(name);
+    example_keys.insert(name);
+    const auto value = changed_values.find(name);
     const Config next =
         read((table.empty() ? "" : "[" + table.substr(0, table.size() - 1) + "]\n") +
-             match[1].str() + " = " + (value == changed.end() ? "7" : value->second) + "\n");
+             match[1].str() + " = " + (value == changed_values.end() ? "7" : value->second) + "\n");
     std::set<std::string> found;
     for (const auto& setting : daemon::settings()) {
       if (setting.format(config_) != setting.format(next)) found.insert(setting.name);
@@ -114,7 +114,7 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
   }
   std::set<std::string> names;
   for (const auto& setting : daemon::settings()) names.insert(setting.name);
-  EXPECT_EQ(names, in_example);
+  EXPECT_EQ(names, example_keys);
 }
 
 TEST_F(Reconfigure, CrashDoesNotReduceJournalMaxSize) {
@@ -128,21 +128,21 @@ TEST_F(Reconfigure, ManPageListsSettingsThatRequireRestart) {
   const auto from = page.find("need a restart:");
   ASSERT_NE(from, std::string::npos);
   const std::string list = page.substr(from, page.find(".Pp", from) - from);
-  std::set<std::string> in_manual;
+  std::set<std::string> man_page_keys;
   const std::regex word("[a-z.-]*[a-z]");
   std::istringstream lines(list);
   for (std::string line; std::getline(lines, line);) {
     if (!line.starts_with(".Va ")) continue;
     const std::string names = line.substr(4);
     for (std::sregex_iterator at(names.begin(), names.end(), word), end; at != end; ++at) {
-      in_manual.insert(at->str());
+      man_page_keys.insert(at->str());
     }
   }
   std::set<std::string> restart_only;
   for (const auto& setting : daemon::settings()) {
     if (!setting.apply) restart_only.insert(setting.name);
   }
-  EXPECT_EQ(in_manual, restart_only);
+  EXPECT_EQ(man_page_keys, restart_only);
 }
 
 TEST_F(Reconfigure, QuotaChangeRejectedByJournalAppliesOnNextReload) {
@@ -150,7 +150,7 @@ TEST_F(Reconfigure, QuotaChangeRejectedByJournalAppliesOnNextReload) {
   journal.append_errno = ENOSPC;
   reload(file);
   EXPECT_EQ(config_.quotas[Quota::kWatches], 128U);
-  EXPECT_EQ(domains.globals()[Quota::kWatches], 128U);
+  EXPECT_EQ(domains.global_quotas()[Quota::kWatches], 128U);
   journal.append_errno = 0;
   (void)server.tick();
   reload(file);
@@ -163,10 +163,10 @@ TEST_F(Reconfigure, RaisingLimitUnthrottlesGuest) {
   reload("[quota]\noutstanding = 1\n");
   send_request(guest, wire::kRead, zstrings({"none"}));
   server.apply_throttling();
-  EXPECT_TRUE(rings.paused[5]);
+  EXPECT_TRUE(rings.throttled_domains[5]);
   reload("[quota]\noutstanding = 2\n");
   server.apply_throttling();
-  EXPECT_FALSE(rings.paused[5]);
+  EXPECT_FALSE(rings.throttled_domains[5]);
 }
 
 TEST_F(Reconfigure, D15_EventsExpireAfterNewTimeout) {

@@ -22,7 +22,7 @@ using namespace support;
 using testing::HasSubstr;
 using testing::Not;
 
-constexpr std::uint32_t kStore = 3;
+constexpr std::uint32_t kStoreDomid = 3;
 
 std::string request(FrameClient& client, std::uint32_t type, std::string_view payload,
                     std::uint32_t tx = 0) {
@@ -45,20 +45,20 @@ Event next_event(FrameClient& client) {
 class SplitStore : public testing::Test {
  protected:
   SplitStore() {
-    machine_.create_domain(kStore);
-    EXPECT_TRUE(machine_.machine().make_store_domain(kStore));
+    machine_.create_domain(kStoreDomid);
+    EXPECT_TRUE(machine_.machine().make_store_domain(kStoreDomid));
   }
 
   void start(std::vector<std::string> args) {
     VxenstoredOptions options;
-    options.args = {"--history", "off", "--master-domid", std::to_string(kStore)};
+    options.args = {"--history", "off", "--master-domid", std::to_string(kStoreDomid)};
     options.args.insert(options.args.end(), args.begin(), args.end());
-    options.env["FAKEXEN_DOMID"] = std::to_string(kStore);
+    options.env["FAKEXEN_DOMID"] = std::to_string(kStoreDomid);
     options.env["FAKEXEN_PRIVILEGED"] = "1";
     options.machine = machine_.dir();
     daemon_.emplace(options);
   }
-  FakeGuest kernel_of(std::uint32_t domid) { return {machine_.machine(), domid}; }
+  FakeGuest kernel_ring(std::uint32_t domid) { return {machine_.machine(), domid}; }
   WireClient socket() { return WireClient(daemon_->socket_path()); }
   /// Creates a guest and its domain path, and introduces it through `control`.
   FakeGuest guest(FrameClient& control, std::uint32_t domid) {
@@ -83,7 +83,7 @@ class SplitStore : public testing::Test {
 class SplitStoreWithDom0 : public SplitStore {
  protected:
   SplitStoreWithDom0() { start({"--priv-domid", "0", "--event", "1"}); }
-  FakeGuest dom0_ = kernel_of(0);
+  FakeGuest dom0_ = kernel_ring(0);
 };
 
 /// Checks that `client` is denied all privileged operations (B0.3).
@@ -129,7 +129,7 @@ TEST_F(SplitStoreWithDom0, A4_ControlDomainRingIsPrivilegedAndServedFromStartup)
 TEST_F(SplitStoreWithDom0, A4_SocketsActAsStoreDomainWithoutPrivilegeOrQuotas) {
   auto client = socket();
   expect_no_privilege(client);
-  make_domain_path(dom0_, kStore);
+  make_domain_path(dom0_, kStoreDomid);
   EXPECT_EQ(write(client, "mine"), "OK") << "C4: relative to the store domain's path";
   EXPECT_EQ(request(dom0_, kGetPerms, {"/local/domain/3/mine"}), "n3");
   EXPECT_EQ(request(client, kGetDomainPath, {"9"}), "/local/domain/9");
@@ -139,9 +139,9 @@ TEST_F(SplitStoreWithDom0, A4_SocketsActAsStoreDomainWithoutPrivilegeOrQuotas) {
 }
 
 TEST_F(SplitStoreWithDom0, A24_StoreDomainRingHasSameRightsAsSockets) {
-  auto kernel = kernel_of(kStore);
+  auto kernel = kernel_ring(kStoreDomid);
   expect_no_privilege(kernel);
-  make_domain_path(dom0_, kStore);
+  make_domain_path(dom0_, kStoreDomid);
   EXPECT_EQ(write(kernel, "mine"), "OK");
   auto client = socket();
   EXPECT_EQ(request(client, kRead, {"mine"}), "v");
@@ -180,8 +180,8 @@ TEST_F(SplitStoreWithDom0, F7_F9_StoreDomainDetectsDomainDestruction) {
 }
 
 TEST_F(SplitStoreWithDom0, A25_BothRingsKeepWatchesAcrossCrash) {
-  auto kernel = kernel_of(kStore);
-  make_domain_path(dom0_, kStore);
+  auto kernel = kernel_ring(kStoreDomid);
+  make_domain_path(dom0_, kStoreDomid);
   auto guest5 = guest(dom0_, 5);
   EXPECT_EQ(request(dom0_, kWatch, {"/local/domain/5/data", "dom0-token"}), "OK");
   EXPECT_EQ(request(kernel, kWatch, {"mine", "store-token"}), "OK");
@@ -199,7 +199,7 @@ TEST_F(SplitStoreWithDom0, A25_BothRingsKeepWatchesAcrossCrash) {
 
 TEST_F(SplitStore, A23_UsesPortFromRingPageOfControlDomainOtherThanDom0) {
   machine_.create_domain(5);
-  auto control = kernel_of(5);
+  auto control = kernel_ring(5);
   control.page().set(GuestPage::kEvtchnPort, control.port());
   start({"--priv-domid", "5", "--keep-orphans"});
   EXPECT_EQ(write(control, "/a"), "OK");
@@ -207,7 +207,7 @@ TEST_F(SplitStore, A23_UsesPortFromRingPageOfControlDomainOtherThanDom0) {
   EXPECT_EQ(request(control, kGetPerms, {"@introduceDomain"}), "n5");
 
   // In this configuration dom0 is an ordinary domain, except that it cannot be released (F12).
-  auto dom0 = kernel_of(0);
+  auto dom0 = kernel_ring(0);
   EXPECT_EQ(request(control, kIntroduce, std::string_view(dom0.introduce_payload())), "OK");
   expect_no_privilege(dom0);
   EXPECT_EQ(request(control, kRelease, {"0"}), "EINVAL");

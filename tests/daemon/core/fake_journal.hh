@@ -28,8 +28,8 @@ class FakeJournal final : public store::Journal {
   bool is_damaged = false;
   std::uint64_t journal_bytes = 0;
   std::uint64_t appended_bytes = 0;
-  std::vector<std::size_t> frames;         // frame size of each record in bytes
-  std::vector<std::size_t> kinds;          // store::Record variant index of each record
+  std::vector<std::size_t> frame_sizes;    // frame size of each record in bytes
+  std::vector<std::size_t> record_kinds;   // store::Record variant index of each record
   std::vector<store::RequestId> requests;  // the request that each record completes
 
   // For kDeferred: marks all records up to `seq` as durable.
@@ -53,11 +53,11 @@ class FakeJournal final : public store::Journal {
     failing_ = false;
     if (std::size_t size = 0; encoder_.measure(record, size)) {
       appended_bytes += size;
-      frames.push_back(store::frame_bytes(size));
+      frame_sizes.push_back(store::frame_bytes(size));
     }
     ++last_;
-    kinds.push_back(record.index());
-    requests.push_back(request_of(record));
+    record_kinds.push_back(record.index());
+    requests.push_back(completed_request(record));
     if (append_is_durable()) durable_ = last_;
     return {};
   }
@@ -82,7 +82,7 @@ class FakeJournal final : public store::Journal {
   void history_done(Seq) override {}
 
  private:
-  static store::RequestId request_of(const store::Record& record) {
+  static store::RequestId completed_request(const store::Record& record) {
     if (const auto* commit = std::get_if<store::CommitRecord>(&record)) {
       return {commit->origin.connection, commit->origin.ordinal};
     }

@@ -22,12 +22,12 @@ class FakeHost final : public daemon::UpdateHost {
     if (refusal) return tl::unexpected(*refusal);
     return {};
   }
-  void cancel() override { ++cancelled; }
+  void cancel() override { ++cancel_count; }
   void outcome_consumed() override { ++outcomes_consumed; }
 
   std::optional<std::string> refusal;
   std::vector<daemon::UpdateRequest> requests;
-  int cancelled = 0;
+  int cancel_count = 0;
   int outcomes_consumed = 0;
 };
 
@@ -143,14 +143,14 @@ TEST_F(LiveUpdate, H5_L12_StartBlocksConnectionUntilUpdateFinishes) {
 TEST_F(LiveUpdate, H4_AbortRepliesToPendingStart) {
   start_update(owner);
   EXPECT_EQ(control(other, "-a"), "OK");
-  EXPECT_EQ(host.cancelled, 1);
+  EXPECT_EQ(host.cancel_count, 1);
   EXPECT_THAT(take_output(owner), ElementsAre("Live update was aborted."));
 }
 
 TEST_F(LiveUpdate, H4_DisconnectCancelsUpdate) {
   start_update(owner);
   server.remove_connection(owner);
-  EXPECT_EQ(host.cancelled, 1);
+  EXPECT_EQ(host.cancel_count, 1);
   EXPECT_EQ(control(other, "-f", "/new"), "OK");
 }
 

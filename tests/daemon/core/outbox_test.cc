@@ -127,7 +127,7 @@ TEST(Outbox, CompactionPreservesHeldMessages) {
   reply(outbox, "a second message", 3, 1);
   EXPECT_EQ(take_payloads(outbox).size(),
             100U);  // triggers compaction; the held messages must stay intact
-  EXPECT_EQ(outbox.unsent(), 2 * protocol::kHeaderSize + 9 + 16);
+  EXPECT_EQ(outbox.unsent_bytes(), 2 * protocol::kHeaderSize + 9 + 16);
   outbox.release(2);
   EXPECT_EQ(take_payloads(outbox), Payloads{"/event|t|"});
   outbox.release(3);

@@ -19,7 +19,7 @@ class AttachedOutbox final : public daemon::Outbox {
   AttachedOutbox() { attach(new_output(), 0, 0); }
   // Returns false if the event was merged or could not be stored.
   bool append_event(std::string_view path, std::string_view token, const EventOptions& options) {
-    return merge_event(path, token, options) == Merged::kNo &&
+    return merge_event(path, token, options) == MergeResult::kNo &&
            Outbox::append_event(path, token, options);
   }
   // Appends an event that depends on record `required`, given that all records up to `durable` are

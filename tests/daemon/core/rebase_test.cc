@@ -7,16 +7,16 @@
 namespace vxs::test {
 namespace {
 
-daemon::ServerOptions options_with(transactions::SnapshotLimits pins) {
+daemon::ServerOptions options_with_limits(transactions::SnapshotLimits limits) {
   daemon::ServerOptions options;
-  options.pins = pins;
+  options.snapshot_limits = limits;
   return options;
 }
 
 class BaseCountLimit : public CoreTest {
  protected:
   explicit BaseCountLimit(FakeJournal::Mode mode = FakeJournal::Mode::kImmediate)
-      : CoreTest(mode, options_with({.bases = 4})) {}
+      : CoreTest(mode, options_with_limits({.bases = 4})) {}
 
   // Starts transactions on `others`, each with a different base version, until the limit on bases
   // is exceeded.
@@ -65,7 +65,8 @@ TEST_F(BaseCountLimitOnDisk, Bug_EndOfIterationDoesNotRebaseTransactions) {
 class RebaseStepLimit : public CoreTest {
  protected:
   RebaseStepLimit()
-      : CoreTest(FakeJournal::Mode::kImmediate, options_with({.age_us = 1000, .steps = 50})) {}
+      : CoreTest(FakeJournal::Mode::kImmediate,
+                 options_with_limits({.age_us = 1000, .steps = 50})) {}
 };
 
 TEST_F(RebaseStepLimit, TickStaysWithinStepBudget) {
@@ -92,15 +93,15 @@ class SnapshotMemoryLimit : public CoreTest {
  protected:
   static constexpr std::size_t kLimit = 1U << 20;
   SnapshotMemoryLimit()
-      : CoreTest(FakeJournal::Mode::kImmediate, options_with({.bytes = kLimit})) {}
+      : CoreTest(FakeJournal::Mode::kImmediate, options_with_limits({.bytes = kLimit})) {}
 };
 
 // Memory is bounded by the limit plus the data written between two ticks (here 200 nodes, in
 // directories of 50).
 TEST_F(SnapshotMemoryLimit, TicksBoundMemoryOfThousandTransactions) {
   constexpr int kNodes = 2000;
-  constexpr int kBetweenTicks = 200;
-  constexpr std::size_t kWrittenBetweenTicks = 256 * 1024;
+  constexpr int kWritesPerTick = 200;
+  constexpr std::size_t kBytesPerTick = 256 * 1024;
   auto& writer = connect();
   auto& client = connect();
   const auto rewrite = [&](int node, char fill) {
@@ -112,17 +113,17 @@ TEST_F(SnapshotMemoryLimit, TicksBoundMemoryOfThousandTransactions) {
   std::size_t peak_bytes = 0;
   for (int round = 0; round < 100; ++round) {
     for (int i = 0; i < kNodes; ++i) {
-      if (i % kBetweenTicks == 0) {
+      if (i % kWritesPerTick == 0) {
         EXPECT_EQ(read(client, "/d/1/60", start(client)).size(), 100U);
       }
       rewrite(i, static_cast<char>('a' + round % 26));
       peak_bytes = std::max(peak_bytes, head.snapshot_bytes());
-      if (i % kBetweenTicks == 0) (void)server.tick();
+      if (i % kWritesPerTick == 0) (void)server.tick();
     }
   }
   EXPECT_EQ(server.branch_count(), 1000U);
-  EXPECT_LE(peak_bytes, kLimit + kWrittenBetweenTicks);
-  EXPECT_LE(stats.total_bytes, baseline_bytes + kLimit + kWrittenBetweenTicks);
+  EXPECT_LE(peak_bytes, kLimit + kBytesPerTick);
+  EXPECT_LE(stats.total_bytes, baseline_bytes + kLimit + kBytesPerTick);
   server.remove_connection(client);
   EXPECT_EQ(head.snapshot_bytes(), 0U);
 }
@@ -130,7 +131,8 @@ TEST_F(SnapshotMemoryLimit, TicksBoundMemoryOfThousandTransactions) {
 class SnapshotMemoryOverLimit : public CoreTest {
  protected:
   SnapshotMemoryOverLimit()
-      : CoreTest(FakeJournal::Mode::kImmediate, options_with({.bytes = 16 * 1024, .steps = 2})) {}
+      : CoreTest(FakeJournal::Mode::kImmediate,
+                 options_with_limits({.bytes = 16 * 1024, .steps = 2})) {}
 };
 
 TEST_F(SnapshotMemoryOverLimit, RebasesInStepsUntilBelowLimit) {

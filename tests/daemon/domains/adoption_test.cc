@@ -70,11 +70,11 @@ TEST_F(Adoption, RunningDomainKeepsItsNodesAndIsServed) {
 
 TEST_F(Adoption, InvalidPortDoesNotRemoveDomain) {
   make_guest(5, 1);
-  rings.broken.insert(5);
+  rings.without_port.insert(5);
   restart_with_tree_only();
   EXPECT_EQ(device(5), "v");
   EXPECT_EQ(is_introduced(5), "T");
-  rings.broken = {};
+  rings.without_port = {};
   core->clock.now_us += 2'000'000;
   (void)server().tick();
   EXPECT_EQ(device(5), "v");

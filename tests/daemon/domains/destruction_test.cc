@@ -45,10 +45,10 @@ TEST_F(Destruction, C16_RemovesDomainFromAllPermissionLists) {
   EXPECT_EQ(set_perms(*dom0, "@introduceDomain", {"n5"}), "OK");
   EXPECT_EQ(watch(*dom0, "/", "w"), "OK");
   destroy_domain(5);
-  EXPECT_EQ(perms_of("/a"), "n0 b6");
-  EXPECT_EQ(perms_of("/b"), "n6");
-  EXPECT_EQ(perms_of("@releaseDomain"), "n0 r6");
-  EXPECT_EQ(perms_of("@introduceDomain"), "n0");
+  EXPECT_EQ(get_perms("/a"), "n0 b6");
+  EXPECT_EQ(get_perms("/b"), "n6");
+  EXPECT_EQ(get_perms("@releaseDomain"), "n0 r6");
+  EXPECT_EQ(get_perms("@introduceDomain"), "n0");
   EXPECT_THAT(take_events(*dom0), IsEmpty());
   expect_index_matches();
 }
@@ -71,7 +71,7 @@ TEST_F(Destruction, RootNodeIsKeptAndPassesToDom0) {
   EXPECT_EQ(put("/a", {"n5"}), "OK");
   EXPECT_EQ(set_perms(*dom0, "/", {"r5"}), "OK");
   destroy_domain(5);
-  EXPECT_EQ(perms_of("/"), "r0");
+  EXPECT_EQ(get_perms("/"), "r0");
   EXPECT_EQ(read(*dom0, "/a"), "ENOENT");
 }
 
@@ -97,7 +97,7 @@ TEST_F(Destruction, F8_J7_ChangedHandleOrUniqueIdMeansNewInstance) {
   hypervisor.create_domain(5, 9);
   scan();
   EXPECT_EQ(read(*dom0, "/a"), "ENOENT");
-  EXPECT_EQ(perms_of("/b"), "n0");
+  EXPECT_EQ(get_perms("/b"), "n0");
   EXPECT_EQ(is_introduced(5), "F");
 
   hypervisor.create_domain(6, 1, 100);
@@ -263,8 +263,8 @@ TEST_F(Orphans, F9_J19_KeptNodesPassToDom0) {
   EXPECT_EQ(put("/b", {"n0", "r5"}), "OK");
   EXPECT_EQ(watch(*dom0, "/", "w"), "OK");
   destroy_domain(5);
-  EXPECT_EQ(perms_of("/a"), "r0 b6");
-  EXPECT_EQ(perms_of("/b"), "n0");
+  EXPECT_EQ(get_perms("/a"), "r0 b6");
+  EXPECT_EQ(get_perms("/b"), "n0");
   EXPECT_THAT(take_events(*dom0), IsEmpty());
   (void)guest(5, 2);
   EXPECT_EQ(read(*rings.rings.at(5).connection, "/b"), "EACCES");
@@ -275,7 +275,7 @@ TEST_F(Destruction, F9_KeepOrphansCanChangeAtRunTime) {
   for (const bool keep : {false, true, false}) {
     (void)guest(5);
     EXPECT_EQ(put("/a", {"n5"}), "OK");
-    server().lifecycle().keep_orphans(keep);
+    server().lifecycle().set_keep_orphans(keep);
     destroy_domain(5);
     EXPECT_EQ(read(*dom0, "/a"), keep ? "v" : "ENOENT");
   }
@@ -402,7 +402,7 @@ TEST_F(Destruction, Bug_G7_ServesClientsDuringLargeCleanup) {
   for (; server().has_more_work(); ++iterations) (void)server().end_iteration();
   EXPECT_GE(iterations, 2);
   for (DomId domid = 5; domid <= 7; ++domid) EXPECT_EQ(is_introduced(domid), "F");
-  EXPECT_EQ(perms_of("/lists/599"), "n0");
+  EXPECT_EQ(get_perms("/lists/599"), "n0");
   expect_index_matches();
 }
 

@@ -96,10 +96,10 @@ class FakeRings final : public daemon::Rings {
     bool operator==(const Ring&) const = default;
   };
   std::map<DomId, Ring> rings;
-  std::set<DomId> broken;                    // attach() fails with EINVAL: no such port
+  std::set<DomId> without_port;              // attach() fails with EINVAL: no such port
   std::set<DomId> replaced;                  // the page and port belong to a new domain
   std::set<DomId> out_of_memory;             // attach() fails with ENOMEM
-  std::set<daemon::Port> unbindable;         // attach() fails with EINVAL for these ports
+  std::set<daemon::Port> unbindable_ports;   // attach() fails with EINVAL for these ports
   std::map<DomId, daemon::Port> page_ports;  // evtchn_port field of each ring page (A23)
   std::vector<std::string> log;
 
@@ -107,7 +107,7 @@ class FakeRings final : public daemon::Rings {
                                                          bool use_page_port) override {
     if (out_of_memory.contains(domid)) return tl::unexpected(daemon::AttachError{.code = ENOMEM});
     if (rings.contains(domid)) return tl::unexpected(daemon::AttachError{.code = EBUSY});
-    if (broken.contains(domid) || unbindable.contains(port)) {
+    if (without_port.contains(domid) || unbindable_ports.contains(port)) {
       return tl::unexpected(daemon::AttachError{.code = EINVAL});
     }
     if (use_page_port && page_ports.contains(domid)) port = page_ports[domid];

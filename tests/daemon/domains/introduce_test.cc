@@ -51,11 +51,11 @@ TEST_F(Introduce, B14_InvalidArgumentsReturnEinval) {
 TEST_F(Introduce, B14_MissingDomainPageOrPortReturnsEinvalWithoutSideEffects) {
   EXPECT_EQ(introduce(5), "EINVAL");
   hypervisor.create_domain(5, 1);
-  rings.broken.insert(5);
+  rings.without_port.insert(5);
   EXPECT_EQ(introduce(5), "EINVAL");
   EXPECT_EQ(is_introduced(5), "F");
   hypervisor.domain_table[5].dying = true;
-  rings.broken.clear();
+  rings.without_port.clear();
   EXPECT_EQ(introduce(5), "EINVAL");
 }
 
@@ -210,7 +210,7 @@ TEST_F(Introduce, B16_SetTargetGivesStubDomainRightsOfTarget) {
   EXPECT_EQ(read(stub, "/mine"), "v");
   EXPECT_EQ(set_perms(stub, "/mine", {"n5", "r9"}), "OK");  // C12
   EXPECT_EQ(write(stub, "/mine/below", "x"), "OK");
-  EXPECT_EQ(perms_of("/mine/below"), "n7 r9");
+  EXPECT_EQ(get_perms("/mine/below"), "n7 r9");
 }
 
 TEST_F(Introduce, B16_SetTargetRequiresTwoIntroducedGuests) {
@@ -282,7 +282,7 @@ TEST_F(Introduce, B8_4_J17_EntriesForUnknownDomainsStayStale) {
   EXPECT_EQ(put("/b", {"n5"}), "ENOENT");
   auto& guest5 = guest(5);
   EXPECT_EQ(read(guest5, "/a"), "EACCES");
-  EXPECT_EQ(perms_of("/a"), "n0 r5");
+  EXPECT_EQ(get_perms("/a"), "n0 r5");
   EXPECT_EQ(set_perms(*dom0, "/a", {"n0", "r5"}), "OK");
   EXPECT_EQ(read(guest5, "/a"), "v");
 }

@@ -148,7 +148,7 @@ class LifecycleTest : public testing::Test {
     for (const auto entry : list) payload += zstrings({entry});
     return call(connection, wire::kSetPerms, std::string_view(payload));
   }
-  std::string perms_of(const std::string& path) { return call(*dom0, wire::kGetPerms, {path}); }
+  std::string get_perms(const std::string& path) { return call(*dom0, wire::kGetPerms, {path}); }
   std::string read(daemon::Connection& connection, const std::string& path) {
     return call(connection, wire::kRead, {path});
   }
@@ -182,7 +182,7 @@ class LifecycleTest : public testing::Test {
   // Checks the node index against a walk of the whole tree.
   void expect_index_matches() {
     for (DomId domid = 1; domid < 32; ++domid) {
-      if (core->domains.permanent(domid)) continue;
+      if (core->domains.is_permanent(domid)) continue;
       EXPECT_EQ(nodes_from_index(server().lifecycle().nodes(), domid),
                 nodes_from_tree(core->head.tree(), domid))
           << domid;

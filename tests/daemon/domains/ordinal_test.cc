@@ -17,10 +17,10 @@ class Ordinals : public LifecycleTest {
     seen_ = journal.requests.size();
     return ids;
   }
-  RequestId last_request_of(const daemon::Connection& connection) {
+  RequestId last_request_id(const daemon::Connection& connection) {
     return {connection.id(), connection.ordinal};
   }
-  static constexpr RequestId kNone{};
+  static constexpr RequestId kNoRequest{};
 
  private:
   std::size_t seen_ = journal.requests.size();
@@ -51,7 +51,7 @@ TEST_F(Ordinals, CommitAndConflictRecordsReferToTransactionEnd) {
       (void)executed_requests();
     }
     EXPECT_EQ(call(*dom0, wire::kTransactionEnd, {"T"}, tx), conflict ? "EAGAIN" : "OK");
-    EXPECT_THAT(executed_requests(), ElementsAre(last_request_of(*dom0)));
+    EXPECT_THAT(executed_requests(), ElementsAre(last_request_id(*dom0)));
   }
 }
 
@@ -61,49 +61,49 @@ TEST_F(Ordinals, OnlyLastRecordMarksRequestAsExecuted) {
   (void)executed_requests();
   // The first record adds the domain, and the second sets the permissions.
   EXPECT_EQ(set_perms(*dom0, "/a", {"n5"}), "OK");
-  EXPECT_THAT(executed_requests(), ElementsAre(kNone, last_request_of(*dom0)));
+  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest, last_request_id(*dom0)));
   EXPECT_EQ(call(*dom0, wire::kSetQuota, {"nodes", "55"}), "OK");
-  EXPECT_THAT(executed_requests(), ElementsAre(last_request_of(*dom0)));
+  EXPECT_THAT(executed_requests(), ElementsAre(last_request_id(*dom0)));
   // Three records: add the domain, copy the global quota override, introduce the domain.
   hypervisor.create_domain(6, 1);
   EXPECT_EQ(introduce(6), "OK");
-  EXPECT_THAT(executed_requests(), ElementsAre(kNone, kNone, last_request_of(*dom0)));
+  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest, kNoRequest, last_request_id(*dom0)));
   // Two records: rebind the port, then reset the session.
   EXPECT_EQ(introduce(6), "OK");
-  EXPECT_THAT(executed_requests(), ElementsAre(kNone, last_request_of(*dom0)));
+  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest, last_request_id(*dom0)));
   EXPECT_EQ(introduce(5), "OK");
   (void)executed_requests();
   EXPECT_EQ(call(*dom0, wire::kSetTarget, {"6", "5"}), "OK");
-  EXPECT_THAT(executed_requests(), ElementsAre(last_request_of(*dom0)));
+  EXPECT_THAT(executed_requests(), ElementsAre(last_request_id(*dom0)));
   // Three records: remove the domain's node, clear its stub domain's target, remove the domain.
   EXPECT_EQ(release(5), "OK");
-  EXPECT_THAT(executed_requests(), ElementsAre(kNone, kNone, last_request_of(*dom0)));
+  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest, kNoRequest, last_request_id(*dom0)));
 }
 
 TEST_F(Ordinals, QueryThatAddsDomainIsNotMarkedAsExecuted) {
   hypervisor.create_domain(5, 1);
   EXPECT_EQ(call(*dom0, wire::kGetFeature, {"5"}), "15");
-  EXPECT_THAT(executed_requests(), ElementsAre(kNone));
+  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest));
 }
 
 TEST_F(Ordinals, RingWatchRecordsReferToTheirRequests) {
   auto& guest5 = guest(5);
   (void)executed_requests();
   EXPECT_EQ(watch(guest5, "/", "t"), "OK");
-  EXPECT_THAT(executed_requests(), ElementsAre(last_request_of(guest5)));
+  EXPECT_THAT(executed_requests(), ElementsAre(last_request_id(guest5)));
   EXPECT_EQ(call(guest5, wire::kUnwatch, {"/", "t"}), "OK");
-  EXPECT_THAT(executed_requests(), ElementsAre(last_request_of(guest5)));
+  EXPECT_THAT(executed_requests(), ElementsAre(last_request_id(guest5)));
   EXPECT_EQ(call(guest5, wire::kResetWatches, {""}), "OK");
-  EXPECT_THAT(executed_requests(), ElementsAre(last_request_of(guest5)));
+  EXPECT_THAT(executed_requests(), ElementsAre(last_request_id(guest5)));
 }
 
 TEST_F(Ordinals, DaemonInitiatedRecordsHaveNoRequest) {
   auto& guest5 = guest(5);
   (void)executed_requests();
   server().disable_ring(guest5);
-  EXPECT_THAT(executed_requests(), ElementsAre(kNone));
+  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest));
   destroy_domain(5);
-  EXPECT_THAT(executed_requests(), testing::Each(kNone));
+  EXPECT_THAT(executed_requests(), testing::Each(kNoRequest));
 }
 
 TEST_F(Ordinals, DeferredResetIsRecordedBeforeNextWatch) {
@@ -113,7 +113,7 @@ TEST_F(Ordinals, DeferredResetIsRecordedBeforeNextWatch) {
   server().reset_ring(guest5);
   journal.append_errno = 0;
   EXPECT_EQ(watch(guest5, "/", "t"), "OK");
-  EXPECT_THAT(executed_requests(), ElementsAre(kNone, last_request_of(guest5)));
+  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest, last_request_id(guest5)));
 }
 
 }  // namespace

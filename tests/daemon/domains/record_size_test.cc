@@ -9,7 +9,7 @@ namespace vxs::test {
 namespace {
 
 /// Returns a relative path of `depth` one-letter components.
-std::string chain(std::size_t depth, char first = 'a') {
+std::string deep_path(std::size_t depth, char first = 'a') {
   std::string path(1, first);
   for (std::size_t i = 1; i < depth; ++i) path += "/a";
   return path;
@@ -30,10 +30,10 @@ class RecordSize : public LifecycleTest {
 
   daemon::Connection& add_guest(DomId domid) {
     hypervisor.create_domain(domid, 1, kLargeIncarnation + domid);
-    core->domains.apply(store::DomainKnown{.domid = domid,
-                                           .incarnation = kLargeIncarnation + domid,
-                                           .handle = {1},
-                                           .unique_id = kLargeIncarnation + domid});
+    core->domains.apply(store::DomainDiscovered{.domid = domid,
+                                                .incarnation = kLargeIncarnation + domid,
+                                                .handle = {1},
+                                                .unique_id = kLargeIncarnation + domid});
     EXPECT_EQ(introduce(domid), "OK");
     return *rings.rings.at(domid).connection;
   }
@@ -41,12 +41,12 @@ class RecordSize : public LifecycleTest {
   /// Executes a request and checks the size of each resulting record against the bound.
   std::string checked_call(daemon::Connection& client, std::uint32_t type, std::string_view payload,
                            std::uint32_t tx_id = 0) {
-    const std::size_t before = journal.frames.size();
+    const std::size_t before = journal.frame_sizes.size();
     std::string reply = call(client, type, payload, tx_id);
     std::size_t bytes = protocol::kHeaderSize + payload.size();
     if (tx_id != 0) bytes = transaction_bytes_[tx_id] += bytes;
-    for (std::size_t i = before; i < journal.frames.size(); ++i) {
-      EXPECT_LE(journal.frames[i], 2 * bytes + 200) << "for " << bytes << " bytes of requests";
+    for (std::size_t i = before; i < journal.frame_sizes.size(); ++i) {
+      EXPECT_LE(journal.frame_sizes[i], 2 * bytes + 200) << "for " << bytes << " bytes of requests";
     }
     return reply;
   }
@@ -69,15 +69,15 @@ class RecordSize : public LifecycleTest {
 };
 
 TEST_F(RecordSize, Bug_DeepPathOfNewNodes) {
-  EXPECT_EQ(checked_call(*guest_, wire::kMkdir, zstrings({chain(900)})), "OK");
-  EXPECT_EQ(checked_write(*dom0, "/" + chain(1500), "v"), "OK");
-  EXPECT_EQ(read(*dom0, "/" + chain(1500)), "v");
+  EXPECT_EQ(checked_call(*guest_, wire::kMkdir, zstrings({deep_path(900)})), "OK");
+  EXPECT_EQ(checked_write(*dom0, "/" + deep_path(1500), "v"), "OK");
+  EXPECT_EQ(read(*dom0, "/" + deep_path(1500)), "v");
 }
 
 TEST_F(RecordSize, Bug_TransactionWithManyWrites) {
   const std::uint32_t id = start(*dom0);
   for (char first = 'b'; first <= 'z'; ++first) {
-    EXPECT_EQ(checked_write(*dom0, chain(100, first), "v", id), "OK");
+    EXPECT_EQ(checked_write(*dom0, deep_path(100, first), "v", id), "OK");
   }
   EXPECT_EQ(end(*dom0, id), "OK");
 }
@@ -102,7 +102,7 @@ TEST_F(RecordSize, ConflictRecord) {
   EXPECT_EQ(checked_write(*guest_, "x", "1"), "OK");
   const std::uint32_t id = start(*guest_);
   EXPECT_EQ(checked_call(*guest_, wire::kRead, zstrings({"x"}), id), "1");
-  EXPECT_EQ(checked_call(*guest_, wire::kMkdir, zstrings({chain(800)}), id), "OK");
+  EXPECT_EQ(checked_call(*guest_, wire::kMkdir, zstrings({deep_path(800)}), id), "OK");
   EXPECT_EQ(checked_write(*guest_, "x", "2"), "OK");
   EXPECT_EQ(end(*guest_, id), "EAGAIN");
 }
@@ -162,7 +162,7 @@ TEST_F(RecordSize, Bug_ManyNodesInheritingDistinctPermissionLists) {
 
 TEST_F(RecordSize, RequestsThatDoNotModifyTree) {
   EXPECT_EQ(checked_call(*guest_, wire::kWatch, zstrings({"a", "t"})), "OK");
-  EXPECT_EQ(checked_call(*guest_, wire::kWatch, zstrings({chain(900), std::string(1000, 't')})),
+  EXPECT_EQ(checked_call(*guest_, wire::kWatch, zstrings({deep_path(900), std::string(1000, 't')})),
             "OK");
   EXPECT_EQ(checked_call(*guest_, wire::kUnwatch, zstrings({"a", "t"})), "OK");
   EXPECT_EQ(checked_call(*guest_, wire::kResetWatches, zstrings({""})), "OK");
@@ -179,14 +179,14 @@ TEST_F(RecordSize, Bug_CleanupOfDomainReferencedByDeepPath) {
   (void)add_guest(6);
   const std::string domain_path = "/local/domain/" + std::to_string(kGuest);
   EXPECT_EQ(set_perms(*guest_, domain_path, {"n30000", "r6"}), "OK");
-  const std::string payload = zstrings({chain(900)});
+  const std::string payload = zstrings({deep_path(900)});
   EXPECT_EQ(checked_call(*guest_, wire::kMkdir, payload), "OK");
-  const std::size_t before = journal.frames.size();
+  const std::size_t before = journal.frame_sizes.size();
   destroy_domain(6);
-  EXPECT_EQ(perms_of(domain_path + "/" + chain(900)), "n30000");
-  ASSERT_GT(journal.frames.size(), before);
-  for (std::size_t i = before; i < journal.frames.size(); ++i) {
-    EXPECT_LE(journal.frames[i], 2 * (protocol::kHeaderSize + payload.size()) + 200);
+  EXPECT_EQ(get_perms(domain_path + "/" + deep_path(900)), "n30000");
+  ASSERT_GT(journal.frame_sizes.size(), before);
+  for (std::size_t i = before; i < journal.frame_sizes.size(); ++i) {
+    EXPECT_LE(journal.frame_sizes[i], 2 * (protocol::kHeaderSize + payload.size()) + 200);
   }
 }
 
@@ -199,11 +199,11 @@ TEST_F(RecordSize, Bug_CleanupOfManyLongPathsIsSplitIntoSeveralRecords) {
     EXPECT_EQ(checked_call(*dom0, wire::kMkdir, zstrings({path})), "OK");
     EXPECT_EQ(checked_call(*dom0, wire::kSetPerms, zstrings({path, "n6"})), "OK");
   }
-  const std::size_t before = journal.frames.size();
+  const std::size_t before = journal.frame_sizes.size();
   destroy_domain(6);
-  ASSERT_GT(journal.frames.size(), before + 1);
-  for (std::size_t i = before; i < journal.frames.size(); ++i) {
-    EXPECT_LE(journal.frames[i], (1U << 20) + 4'096);
+  ASSERT_GT(journal.frame_sizes.size(), before + 1);
+  for (std::size_t i = before; i < journal.frame_sizes.size(); ++i) {
+    EXPECT_LE(journal.frame_sizes[i], (1U << 20) + 4'096);
   }
 }
 

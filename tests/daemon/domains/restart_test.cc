@@ -37,13 +37,13 @@ class Restart : public LifecycleTest {
 
   // Simulates `kill -9` followed by a start. Only the journal is left of the old process.
   void restart() {
-    before_ = core->domains.state();
+    state_before_restart_ = core->domains.state();
     core.reset();
     real_journal_.reset();
     rings.rings.clear();
     (void)rings.take_log();
     open({});
-    log_ = rings.take_log();
+    ring_log_ = rings.take_log();
   }
   void open(daemon::ServerOptions options) {
     store::JournalOptions journal_options;
@@ -60,7 +60,7 @@ class Restart : public LifecycleTest {
     options.first_connection = report_.last_connection + 1;
     core = std::make_unique<DaemonCore>(*real_journal_, &hypervisor, rings, perms, stats,
                                         std::move(tree), real_journal_->last_seq(), options);
-    replayed_ = report_.system;
+    replayed_state_ = report_.system;
     server().recover(report_.system, hypervisor.list(), [this] { return attach_dom0_ring(); });
     server().clean_up_dead_domains();
     dom0 = &socket();
@@ -71,9 +71,9 @@ class Restart : public LifecycleTest {
   std::string directory_;
   std::unique_ptr<store::Journal> real_journal_;
   store::RecoveryReport report_;
-  store::SystemState before_;
-  store::SystemState replayed_;
-  std::vector<std::string> log_;
+  store::SystemState state_before_restart_;
+  store::SystemState replayed_state_;
+  std::vector<std::string> ring_log_;
 };
 
 TEST_F(Restart, A25_RestoresRingsWatchesAndTargets) {
@@ -91,9 +91,9 @@ TEST_F(Restart, A25_RestoresRingsWatchesAndTargets) {
   const auto incarnation = guest5.caller().incarnation;
   const auto id = guest5.id();
   restart();
-  EXPECT_TRUE(replayed_ == before_);
-  EXPECT_THAT(log_, ElementsAre("attach 0 1", "resumed 0", "attach 5 3", "resumed 5", "attach 6 3",
-                                "resumed 6"));
+  EXPECT_TRUE(replayed_state_ == state_before_restart_);
+  EXPECT_THAT(ring_log_, ElementsAre("attach 0 1", "resumed 0", "attach 5 3", "resumed 5",
+                                     "attach 6 3", "resumed 6"));
   EXPECT_EQ(ring(5).id(), id);
   EXPECT_EQ(ring(5).caller().incarnation, incarnation);
   EXPECT_GT(dom0->id(), ring(6).id());
@@ -130,7 +130,7 @@ TEST_F(Restart, ReloadedQuotaAppliesToDomainsWithoutOverride) {
     EXPECT_EQ(quota("5"), "1000");
     EXPECT_EQ(quota("6"), "55");
     restart();
-    EXPECT_TRUE(replayed_ == before_);
+    EXPECT_TRUE(replayed_state_ == state_before_restart_);
   }
 }
 
@@ -152,11 +152,11 @@ TEST_F(Restart, F8_CleansUpAndAnnouncesDomainDestroyedDuringRestart) {
   restart();
   EXPECT_EQ(is_introduced(5), "F");
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
-  EXPECT_EQ(perms_of("/list"), "n0 r6");
+  EXPECT_EQ(get_perms("/list"), "n0 r6");
   EXPECT_THAT(take_events(ring(6)), ElementsAre("@releaseDomain r"));
   restart();
-  EXPECT_TRUE(replayed_ == before_);
-  EXPECT_FALSE(replayed_.domains.contains(5));
+  EXPECT_TRUE(replayed_state_ == state_before_restart_);
+  EXPECT_FALSE(replayed_state_.domains.contains(5));
 }
 
 TEST_F(Restart, F8_J7_ChangedHandleOrReplacedRingMeansNewDomain) {
@@ -197,8 +197,8 @@ TEST_F(UnattachedRing, Bug_OutOfMemoryAtStartupDoesNotRemoveDomain) {
   EXPECT_EQ(read(*dom0, "/mine"), "v");
   EXPECT_EQ(core->observer.errors.size(), 1U);
   restart();  // the watch must also survive a second restart
-  EXPECT_TRUE(replayed_ == before_);
-  EXPECT_TRUE(core->domains.state() == before_);
+  EXPECT_TRUE(replayed_state_ == state_before_restart_);
+  EXPECT_TRUE(core->domains.state() == state_before_restart_);
   advance_one_second();
   EXPECT_FALSE(rings.rings.contains(5));
   EXPECT_EQ(write(*dom0, "/mine/new", "x"), "OK");
@@ -208,7 +208,7 @@ TEST_F(UnattachedRing, Bug_OutOfMemoryAtStartupDoesNotRemoveDomain) {
   EXPECT_THAT(take_events(ring(5)), ElementsAre("/mine/new w"));
   EXPECT_EQ(write(ring(5), "/mine", "x"), "OK");
   EXPECT_THAT(take_events(ring(5)), ElementsAre("/mine w"));
-  EXPECT_TRUE(core->domains.state() == before_);
+  EXPECT_TRUE(core->domains.state() == state_before_restart_);
 }
 
 // Regression test: dom0's session was discarded, including the watch that its kernel uses to detect
@@ -219,9 +219,9 @@ TEST_F(UnattachedRing, Bug_Dom0KeepsSessionUntilRingIsAttached) {
   rings.out_of_memory.insert(0);
   for (int i = 0; i < 2; ++i) {
     restart();
-    EXPECT_TRUE(replayed_ == before_);
+    EXPECT_TRUE(replayed_state_ == state_before_restart_);
     server().close_lost_sessions();
-    EXPECT_TRUE(core->domains.state() == before_);
+    EXPECT_TRUE(core->domains.state() == state_before_restart_);
     EXPECT_EQ(core->observer.errors.size(), 1U);
   }
   EXPECT_EQ(write(*dom0, "/backend/vbd", "1"), "OK");
@@ -236,7 +236,7 @@ TEST_F(UnattachedRing, Bug_Dom0KeepsSessionUntilRingIsAttached) {
   EXPECT_EQ(write(*dom0, "/backend/vbd", "2"), "OK");
   EXPECT_THAT(take_events(ring(0)), ElementsAre("/backend/vbd k"));
   restart();
-  EXPECT_TRUE(replayed_ == before_);
+  EXPECT_TRUE(replayed_state_ == state_before_restart_);
 }
 
 TEST_F(UnattachedRing, Dom0RingIsServedOnceAvailable) {
@@ -244,17 +244,17 @@ TEST_F(UnattachedRing, Dom0RingIsServedOnceAvailable) {
   rings.rings.clear();
   std::filesystem::remove_all(directory_);
   std::filesystem::create_directory(directory_);
-  rings.broken.insert(0);
+  rings.without_port.insert(0);
   open({});
   advance_one_second();
   EXPECT_EQ(is_introduced(0), "T");
   EXPECT_FALSE(rings.rings.contains(0));
-  rings.broken.clear();
+  rings.without_port.clear();
   advance_one_second();
   ASSERT_TRUE(rings.rings.contains(0));
   EXPECT_EQ(watch(ring(0), "/backend", "k"), "OK");
   restart();
-  EXPECT_TRUE(replayed_ == before_);
+  EXPECT_TRUE(replayed_state_ == state_before_restart_);
   EXPECT_EQ(write(*dom0, "/backend", "1"), "OK");
   EXPECT_THAT(take_events(ring(0)), ElementsAre("/backend k"));
 }
@@ -269,7 +269,7 @@ TEST_F(UnattachedRing, F3_ReintroductionResetsSession) {
   EXPECT_THAT(take_events(ring(5)), IsEmpty()) << "the session was reset";
   advance_one_second();
   restart();
-  EXPECT_TRUE(replayed_ == before_);
+  EXPECT_TRUE(replayed_state_ == state_before_restart_);
   EXPECT_EQ(is_introduced(5), "T");
   EXPECT_EQ(server().watches().size(), 0U);
 }
@@ -294,7 +294,7 @@ TEST_F(Restart, F8_UniqueIdTakesPrecedenceOverPort) {
   hypervisor.create_domain(5, 1, 77);
   EXPECT_EQ(introduce(5), "OK");
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
-  rings.broken.insert(5);
+  rings.without_port.insert(5);
   rings.replaced.insert(5);
   restart();
   EXPECT_EQ(is_introduced(5), "T");
@@ -313,7 +313,7 @@ TEST_F(Restart, Bug_F8_IgnoresUniqueIdKnownToOnlyOneSide) {
     scan();
     EXPECT_EQ(is_introduced(5), "T") << reported_id;
     EXPECT_EQ(read(*dom0, "/mine"), "v") << reported_id;
-    EXPECT_TRUE(replayed_ == before_);
+    EXPECT_TRUE(replayed_state_ == state_before_restart_);
   }
   hypervisor.create_domain(5, 1, 78);
   restart();
@@ -350,8 +350,8 @@ TEST_F(Restart, F8_RecordsUniqueIdWhenFirstReported) {
   restart();
   EXPECT_EQ(read(*dom0, "/mine"), "v");
   restart();
-  EXPECT_TRUE(replayed_ == before_);
-  EXPECT_EQ(replayed_.domains.at(5).unique_id, 77U);
+  EXPECT_TRUE(replayed_state_ == state_before_restart_);
+  EXPECT_EQ(replayed_state_.domains.at(5).unique_id, 77U);
   EXPECT_EQ(read(*dom0, "/mine"), "v");
   hypervisor.create_domain(5, 1, 78);
   restart();
@@ -363,10 +363,10 @@ TEST_F(Restart, F8_RecordsUniqueIdWhenFirstReported) {
 TEST_F(Restart, Bug_NeverBoundPortDoesNotRemoveDomain) {
   (void)guest(5);
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
-  rings.unbindable.insert(9);
+  rings.unbindable_ports.insert(9);
   EXPECT_EQ(introduce(5, 9), "OK");
   restart();
-  EXPECT_TRUE(replayed_ == before_);
+  EXPECT_TRUE(replayed_state_ == state_before_restart_);
   EXPECT_EQ(is_introduced(5), "T");
   EXPECT_EQ(read(*dom0, "/mine"), "v");
   EXPECT_EQ(introduce(5, 10), "OK");
@@ -376,7 +376,7 @@ TEST_F(Restart, Bug_NeverBoundPortDoesNotRemoveDomain) {
 TEST_F(Restart, A17_DisabledRingStaysDisabledUntilReintroduced) {
   server().disable_ring(guest(5));
   restart();
-  EXPECT_TRUE(replayed_ == before_);
+  EXPECT_TRUE(replayed_state_ == state_before_restart_);
   EXPECT_EQ(is_introduced(5), "T");
   EXPECT_FALSE(ring(5).ready());
   EXPECT_EQ(introduce(5), "OK");
@@ -389,7 +389,7 @@ TEST_F(Restart, F1_NotYetIntroducedDomainKeepsPermissionsAndFeatures) {
   EXPECT_EQ(put("/a", {"n0", "r5"}), "OK");
   EXPECT_EQ(call(*dom0, wire::kSetFeature, {"5", "2"}), "OK");
   restart();
-  EXPECT_TRUE(replayed_ == before_);
+  EXPECT_TRUE(replayed_state_ == state_before_restart_);
   EXPECT_EQ(introduce(5), "OK");
   EXPECT_EQ(read(ring(5), "/a"), "v");
   EXPECT_EQ(call(ring(5), wire::kGetFeature, ""), "2");
@@ -425,7 +425,7 @@ TEST_F(Restart, RandomLifecyclesReplayToSameState) {
   for (unsigned seed = 1; seed <= 6; ++seed) {
     std::mt19937 random(seed);
     const auto random_below = [&](unsigned n) { return static_cast<unsigned>(random() % n); };
-    std::uint8_t incarnation = 0;
+    std::uint8_t handle_byte = 0;
     for (int step = 0; step < 400; ++step) {
       const auto domid = static_cast<DomId>(1 + random_below(6));
       const std::string text = std::to_string(domid);
@@ -439,7 +439,7 @@ TEST_F(Restart, RandomLifecyclesReplayToSameState) {
       switch (random_below(16)) {
         case 0:
           hypervisor.create_domain(domid,
-                                   ++incarnation);  // a new instance, not yet seen by the daemon
+                                   ++handle_byte);  // a new instance, not yet seen by the daemon
           break;
         case 1:
           hypervisor.domain_table.erase(domid);
@@ -462,7 +462,7 @@ TEST_F(Restart, RandomLifecyclesReplayToSameState) {
           scan();
           break;
         case 7:
-          if (hypervisor.domain_table.contains(domid)) hypervisor.set_handle(domid, ++incarnation);
+          if (hypervisor.domain_table.contains(domid)) hypervisor.set_handle(domid, ++handle_byte);
           server().lifecycle().refresh_handles();
           (void)call(*dom0, wire::kResume, {text});
           break;
@@ -496,7 +496,8 @@ TEST_F(Restart, RandomLifecyclesReplayToSameState) {
         default:
           if (random_below(4) == 0) {
             restart();
-            ASSERT_TRUE(replayed_ == before_) << "seed " << seed << " step " << step;
+            ASSERT_TRUE(replayed_state_ == state_before_restart_)
+                << "seed " << seed << " step " << step;
           }
           break;
       }

@@ -30,15 +30,15 @@ class BootsTest : public ::testing::Test {
     journal_ = store::open_journal(*env_, options_, perms_, *tree_, report, [] {}).value();
     if (crash_immediately) return;
     EXPECT_EQ(tree_->node_count(), 1U);
-    append(store::StartRecord{.seq = next(), .boot_id = id, .version = "0"});
+    append(store::StartRecord{.seq = next_seq(), .boot_id = id, .version = "0"});
     const std::vector<store::Change> changes = {{.kind = store::ChangeKind::kCreate,
                                                  .implicit = false,
                                                  .path = node,
                                                  .value = "v",
                                                  .perms = default_perms_}};
-    append(store::CommitRecord{.seq = next(), .changes = changes});
+    append(store::CommitRecord{.seq = next_seq(), .changes = changes});
   }
-  [[nodiscard]] Seq next() const { return journal_->last_seq() + 1; }
+  [[nodiscard]] Seq next_seq() const { return journal_->last_seq() + 1; }
   void append(const store::Record& record) {
     ASSERT_TRUE(journal_->append(record));
     ASSERT_TRUE(journal_->flush());
@@ -65,17 +65,18 @@ class BootsTest : public ::testing::Test {
          .pin =
              [this] {
                EXPECT_TRUE(lost_aggregate_) << "the journal is complete, so no snapshot is needed";
-               ++pinned_;
+               ++pin_count_;
                return daemon::HistorySnapshot{.tree = &*tree_, .seq = journal_->last_seq()};
              },
-         .unpin = [this] { --pinned_; },
+         .unpin = [this] { --pin_count_; },
          .on_durable = [this](Seq seq) { journal_->history_done(seq); },
          .log = [](bool error, const std::string& message) { EXPECT_FALSE(error) << message; }});
     thread.start();
     if (stop_immediately) return thread.stop(60'000, [] {});
     EXPECT_TRUE(support::eventually([&] {
-      return thread.durable_seq() == journal_->last_seq() && !aggregate_pending() && pinned_ == 0;
-    })) << pinned_
+      return thread.durable_seq() == journal_->last_seq() && !aggregate_pending() &&
+             pin_count_ == 0;
+    })) << pin_count_
         << " trees are pinned";
   }
 
@@ -89,7 +90,7 @@ class BootsTest : public ::testing::Test {
   store::JournalOptions options_;
   std::unique_ptr<store::Journal> journal_;
   std::atomic<bool> lost_aggregate_ = false;
-  std::atomic<int> pinned_ = 0;
+  std::atomic<int> pin_count_ = 0;
 };
 
 // Regression test: only the first daemon after a reboot knew where the previous boot's state ended.

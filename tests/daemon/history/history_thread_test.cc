@@ -51,7 +51,7 @@ class HistoryThreadTest : public testing::Test {
                                                    .perms = default_perms_}};
       ASSERT_TRUE(journal_->append(store::CommitRecord{
           .seq = journal_->last_seq() + 1, .time_us = 1'700'000'000'000'000, .changes = changes}));
-      appended_ = journal_->last_seq();
+      appended_seq_ = journal_->last_seq();
     }
   }
 
@@ -70,15 +70,15 @@ class HistoryThreadTest : public testing::Test {
                                                    .perms = {}}};
       ASSERT_TRUE(journal_->append(store::CommitRecord{
           .seq = journal_->last_seq() + 1, .time_us = 1'700'000'000'000'000, .changes = changes}));
-      appended_ = journal_->last_seq();
+      appended_seq_ = journal_->last_seq();
     }
   }
 
   // Creates a history thread whose posted tasks run immediately on the posting thread.
-  [[nodiscard]] std::unique_ptr<HistoryThread> make() {
-    return make([](const auto& task) { task(); });
+  [[nodiscard]] std::unique_ptr<HistoryThread> make_thread() {
+    return make_thread([](const auto& task) { task(); });
   }
-  [[nodiscard]] std::unique_ptr<HistoryThread> make(
+  [[nodiscard]] std::unique_ptr<HistoryThread> make_thread(
       std::function<void(std::function<void()>)> post) {
     store::HistoryOptions options;
     options.repository = dir_.path() + "/history.git";
@@ -92,11 +92,11 @@ class HistoryThreadTest : public testing::Test {
                              .pin =
                                  [this] {
                                    return HistorySnapshot{.tree = &tree_,
-                                                          .seq = appended_,
+                                                          .seq = appended_seq_,
                                                           .time_us = 1'700'000'000'000'000};
                                  },
                              .unpin = [] {},
-                             .on_durable = [this](Seq seq) { durable_ = seq; },
+                             .on_durable = [this](Seq seq) { durable_seq_ = seq; },
                              .log =
                                  [this](bool error, const std::string& message) {
                                    EXPECT_TRUE(!error || errors_expected_) << message;
@@ -106,7 +106,7 @@ class HistoryThreadTest : public testing::Test {
   }
 
   // Returns the number of repository files that this process has mapped.
-  [[nodiscard]] std::size_t mapped() const {
+  [[nodiscard]] std::size_t mapped_file_count() const {
     std::ifstream maps("/proc/self/maps");
     std::size_t count = 0;
     for (std::string line; std::getline(maps, line);) {
@@ -149,8 +149,9 @@ class HistoryThreadTest : public testing::Test {
   store::PermRef default_perms_ = perms_.intern(std::vector<protocol::PermEntry>{{}});
   store::Tree tree_;
   std::unique_ptr<store::Journal> journal_;
-  std::atomic<Seq> durable_ = 0;
-  std::atomic<Seq> appended_ = 0;  // last seq; the history thread reads it while the test appends
+  std::atomic<Seq> durable_seq_ = 0;
+  std::atomic<Seq> appended_seq_ =
+      0;  // last seq; the history thread reads it while the test appends
   history_test::FailingEnv failing_env_{*env_};
   std::atomic<bool> errors_expected_ = false;
   std::mutex mutex_;
@@ -159,12 +160,12 @@ class HistoryThreadTest : public testing::Test {
 
 TEST_F(HistoryThreadTest, StopPublishesAllRecordsWithinTimeout) {
   commit(2000);
-  auto thread = make();
+  auto thread = make_thread();
   thread->start();
   thread->stop(60'000, [] {});
   EXPECT_EQ(thread->durable_seq(), 2000U);
   thread.reset();
-  EXPECT_EQ(durable_, 2000U);
+  EXPECT_EQ(durable_seq_, 2000U);
 }
 
 // Regression test: the thread exited without waiting for the snapshot that it had requested, so the
@@ -172,7 +173,7 @@ TEST_F(HistoryThreadTest, StopPublishesAllRecordsWithinTimeout) {
 TEST_F(HistoryThreadTest, Bug_CleanShutdownWaitsForRequestedSnapshot) {
   commit(5);
   std::vector<std::function<void()>> tasks;  // guarded by mutex_
-  auto thread = make([&](std::function<void()> task) {
+  auto thread = make_thread([&](std::function<void()> task) {
     const std::lock_guard lock(mutex_);
     tasks.push_back(std::move(task));
   });
@@ -191,9 +192,9 @@ TEST_F(HistoryThreadTest, Bug_CleanShutdownWaitsForRequestedSnapshot) {
 
 TEST_F(HistoryThreadTest, RedactionRuleAppliesToAllLaterRecords) {
   write(1, 1);
-  auto thread = make();
+  auto thread = make_thread();
   thread->start();
-  ASSERT_TRUE(eventually([&] { return durable_ == journal_->last_seq(); }));
+  ASSERT_TRUE(eventually([&] { return durable_seq_ == journal_->last_seq(); }));
   const std::string old_value = std::to_string(journal_->last_seq() - 1) + "x";
   write(1, 1000);  // the thread reads these concurrently
   const Seq last = journal_->last_seq();
@@ -214,7 +215,7 @@ TEST_F(HistoryThreadTest, RedactionRuleAppliesToAllLaterRecords) {
 // created a VM to be squashed into one commit.
 TEST_F(HistoryThreadTest, Bug_StallDoesNotCauseSquashing) {
   commit(1);
-  auto thread = make();
+  auto thread = make_thread();
   thread->start();
   ASSERT_TRUE(eventually([&] { return thread->stats().commits == 1; }));
   commit(20);
@@ -227,7 +228,7 @@ TEST_F(HistoryThreadTest, Bug_StallDoesNotCauseSquashing) {
 // As above, but the stall (pack compaction, for example) leaves more records than fit in one batch.
 TEST_F(HistoryThreadTest, Bug_StallWithSeveralBatchesDoesNotCauseSquashing) {
   commit(1);
-  auto thread = make();
+  auto thread = make_thread();
   thread->start();
   ASSERT_TRUE(eventually([&] { return thread->stats().commits == 1; }));
   commit(600);  // a batch is 512 records
@@ -241,18 +242,18 @@ TEST_F(HistoryThreadTest, Bug_StallWithSeveralBatchesDoesNotCauseSquashing) {
 // next write.
 TEST_F(HistoryThreadTest, Bug_UnmapsPacksWhenIdle) {
   commit(100);
-  auto thread = make();
+  auto thread = make_thread();
   thread->start();
   thread->stop(60'000, [] {});
-  thread = make();
+  thread = make_thread();
   thread->start();
   commit(1);  // makes the thread read the existing tree
-  EXPECT_TRUE(eventually([&] { return mapped() > 0; }));
+  EXPECT_TRUE(eventually([&] { return mapped_file_count() > 0; }));
   thread->publish_soon();
-  EXPECT_TRUE(eventually([&] { return durable_ == 101 && mapped() == 0; }));
+  EXPECT_TRUE(eventually([&] { return durable_seq_ == 101 && mapped_file_count() == 0; }));
   commit(1);
   thread->publish_soon();
-  EXPECT_TRUE(eventually([&] { return durable_ == 102; }));
+  EXPECT_TRUE(eventually([&] { return durable_seq_ == 102; }));
   thread->stop(60'000, [] {});
 }
 
@@ -264,9 +265,9 @@ TEST_F(HistoryThreadTest, Bug_ReleasesCatchUpMemoryWhenIdle) {
   constexpr std::int64_t kSlackKb = 2 << 10;
   process::limit_heaps();
   const auto catch_up = [&] {
-    auto thread = make();
+    auto thread = make_thread();
     thread->start();
-    EXPECT_TRUE(eventually([&] { return durable_ == journal_->last_seq(); }));
+    EXPECT_TRUE(eventually([&] { return durable_seq_ == journal_->last_seq(); }));
     return thread;
   };
   write(500, 10);
@@ -283,19 +284,19 @@ TEST_F(HistoryThreadTest, Bug_ReleasesCatchUpMemoryWhenIdle) {
 // Each publication costs a pack and several syncs, so commits are batched unless a reader requests
 // them.
 TEST_F(HistoryThreadTest, PublishesOnRequestOrEveryTenSeconds) {
-  auto thread = make();
+  auto thread = make_thread();
   thread->start();
   commit(1);
-  ASSERT_TRUE(eventually([&] { return durable_ == 1; })) << "the first commit is not delayed";
+  ASSERT_TRUE(eventually([&] { return durable_seq_ == 1; })) << "the first commit is not delayed";
   const auto start_time = std::chrono::steady_clock::now();
   commit(1);
   std::this_thread::sleep_for(std::chrono::seconds(1));
-  EXPECT_EQ(durable_, 1U);
+  EXPECT_EQ(durable_seq_, 1U);
   thread->publish_soon();
-  EXPECT_TRUE(eventually([&] { return durable_ == 2; }));
+  EXPECT_TRUE(eventually([&] { return durable_seq_ == 2; }));
   EXPECT_LT(std::chrono::steady_clock::now() - start_time, std::chrono::seconds(9));
   commit(1);
-  EXPECT_TRUE(eventually([&] { return durable_ == 3; }));
+  EXPECT_TRUE(eventually([&] { return durable_seq_ == 3; }));
   EXPECT_GT(std::chrono::steady_clock::now() - start_time, std::chrono::seconds(10));
   thread->stop(60'000, [] {});
 }
@@ -304,15 +305,15 @@ TEST_F(HistoryThreadTest, PublishesOnRequestOrEveryTenSeconds) {
 // the backlog grew with every restart.
 TEST_F(HistoryThreadTest, Bug_ShortLivedDaemonsPublishOldRecords) {
   commit(5);
-  for (int i = 0; i < 300 && durable_ != 5; ++i) {
-    auto thread = make();
+  for (int i = 0; i < 300 && durable_seq_ != 5; ++i) {
+    auto thread = make_thread();
     thread->start();
     // Allow more time in later rounds, in case the machine is busy.
-    for (int ms = 0; ms < std::min(100 + i, 200) && durable_ != 5; ++ms) {
+    for (int ms = 0; ms < std::min(100 + i, 200) && durable_seq_ != 5; ++ms) {
       std::this_thread::sleep_for(std::chrono::milliseconds(1));
     }
   }
-  EXPECT_EQ(durable_, 5U);
+  EXPECT_EQ(durable_seq_, 5U);
 }
 
 // Regression test: the thread always read to the end of the journal, which could delay shutdown
@@ -320,15 +321,16 @@ TEST_F(HistoryThreadTest, Bug_ShortLivedDaemonsPublishOldRecords) {
 TEST_F(HistoryThreadTest, AbortedThreadExitsEarlyAndNextThreadCatchesUp) {
   const Seq count = 10'000;
   commit(count);
-  auto thread = make();
+  auto thread = make_thread();
   thread->start();
   thread->stop(0, [] {});
   thread.reset();
-  EXPECT_LT(durable_, count);
+  EXPECT_LT(durable_seq_, count);
 
-  thread = make();
+  thread = make_thread();
   thread->start();
-  EXPECT_TRUE(eventually([&] { return durable_ == count; })) << "aborting must not lose records";
+  EXPECT_TRUE(eventually([&] { return durable_seq_ == count; }))
+      << "aborting must not lose records";
   thread->stop(100'000, [] {});
 }
 
@@ -336,17 +338,17 @@ TEST_F(HistoryThreadTest, AbortedThreadExitsEarlyAndNextThreadCatchesUp) {
 // by another error every two seconds.
 TEST_F(HistoryThreadTest, Bug_LogsFullDiskOnceAndResumeOnlyAfterSuccessfulWrite) {
   commit(5);
-  auto thread = make();
+  auto thread = make_thread();
   thread->start();
   thread->stop(60'000, [] {});
   thread.reset();
-  ASSERT_EQ(durable_, 5U);
+  ASSERT_EQ(durable_seq_, 5U);
   log_.clear();
 
   commit(5);
   errors_expected_ = true;
   failing_env_.set_disk_full(true);
-  thread = make();
+  thread = make_thread();
   thread->start();
   EXPECT_TRUE(eventually([&] { return failing_env_.rejected_creates() >= 2; }));
   EXPECT_TRUE(thread->failing());
@@ -369,10 +371,10 @@ TEST_F(HistoryThreadTest, SuspendsBelowKeepFreeAndResumesAtTwiceThatSpace) {
   errors_expected_ = true;
   failing_env_.set_space(nearly_full);
   commit(5);
-  auto thread = make();
+  auto thread = make_thread();
   thread->start();
   ASSERT_TRUE(eventually([&] { return thread->suspended(); }));
-  EXPECT_TRUE(eventually([&] { return durable_ == 5; }))
+  EXPECT_TRUE(eventually([&] { return durable_seq_ == 5; }))
       << "the journal must be free to drop the records";
   EXPECT_EQ(thread->durable_seq(), 0U);
   const std::string packs = dir_.path() + "/history.git/objects/pack";
@@ -409,7 +411,7 @@ TEST_F(HistoryThreadTest, Bug_ResumesWhenKeepFreeIsHalfTheDisk) {
   errors_expected_ = true;
   failing_env_.set_space({.free = 4'000 * kMib, .total = 10'000 * kMib});
   commit(5);
-  auto thread = make();
+  auto thread = make_thread();
   thread->set_keep_free({.percent = 50, .mib = 1U << 20});
   thread->start();
   ASSERT_TRUE(eventually([&] { return thread->suspended(); }));

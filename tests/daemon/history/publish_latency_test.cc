@@ -39,7 +39,7 @@ constexpr milliseconds kMaxLatency{1000};
 constexpr milliseconds kPollInterval{5};
 
 // Returns the duration of the measurement: 3 seconds, or VXS_VISIBLE_SECONDS if set.
-std::chrono::seconds writing_time() {
+std::chrono::seconds measurement_duration() {
   const char* const env_seconds = std::getenv("VXS_VISIBLE_SECONDS");
   return std::chrono::seconds(env_seconds != nullptr ? std::atoi(env_seconds) : 3);
 }
@@ -102,7 +102,7 @@ int mark_on_main(const std::string& repository) {
 
 // Repeatedly writes /mark and polls main for the new values. Returns the latencies in ascending
 // order.
-std::vector<milliseconds> sample(const support::VxenstoredProcess& daemon) {
+std::vector<milliseconds> measure_latencies(const support::VxenstoredProcess& daemon) {
   struct Mark {
     int number;
     steady_clock::time_point acknowledged;
@@ -110,7 +110,7 @@ std::vector<milliseconds> sample(const support::VxenstoredProcess& daemon) {
   WireClient client(daemon.socket_path());
   std::deque<Mark> pending;
   std::vector<milliseconds> latencies;
-  const auto until = steady_clock::now() + writing_time();
+  const auto until = steady_clock::now() + measurement_duration();
   for (int next = 1; steady_clock::now() < until || !pending.empty(); ++next) {
     if (steady_clock::now() < until) {
       const std::string value = zstrings({"/mark"}) + std::to_string(next);
@@ -138,7 +138,7 @@ TEST(PublishLatency, UnderOneSecondAt5000CommitsPerSecond) {
   const support::VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
   Writer writer(daemon.socket_path());
   const auto begin = steady_clock::now();
-  const std::vector<milliseconds> latencies = sample(daemon);
+  const std::vector<milliseconds> latencies = measure_latencies(daemon);
   const std::chrono::duration<double> elapsed = steady_clock::now() - begin;
   const double rate = static_cast<double>(writer.stop()) / elapsed.count();
   ASSERT_FALSE(latencies.empty());

@@ -111,25 +111,25 @@ TEST(Rotation, DoesNotDelayRequests) {
   const std::string epochs = dir.path() + "/state/history.git/refs/epochs";
   Flood flood(daemon.socket_path());
   WireClient client(daemon.socket_path());
-  milliseconds longest{0};
+  milliseconds max_latency{0};
   long requests = 0;
   const auto begin = steady_clock::now();
   ASSERT_TRUE(support::eventually([&] {
     const auto sent = steady_clock::now();
     EXPECT_EQ(support::write(client, "/request", std::to_string(++requests)), "");
-    longest = std::max(longest, duration_cast<milliseconds>(steady_clock::now() - sent));
+    max_latency = std::max(max_latency, duration_cast<milliseconds>(steady_clock::now() - sent));
     std::error_code ignored;
     // Once the second epoch has ended, main has moved past the first one.
     return std::distance(std::filesystem::directory_iterator(epochs, ignored), {}) > 1;
   })) << daemon.output();
   const auto elapsed = duration_cast<milliseconds>(steady_clock::now() - begin);
   std::printf("%ld requests in %ld ms, maximum latency %ld ms\n", requests,
-              static_cast<long>(elapsed.count()), static_cast<long>(longest.count()));
+              static_cast<long>(elapsed.count()), static_cast<long>(max_latency.count()));
   EXPECT_GT(elapsed, milliseconds(1000)) << "the disk was not slow";
   // If requests waited for syncs, each would take most of a second.
   EXPECT_GT(requests, 20 * elapsed / milliseconds(1000));
   if (enforce_thresholds()) {
-    EXPECT_LT(longest, milliseconds(100));
+    EXPECT_LT(max_latency, milliseconds(100));
   }
 }
 

@@ -35,25 +35,25 @@ Descriptor make_memfd(const std::string& bytes) {
   return fd;
 }
 
-std::string bytes_of(const void* data, std::size_t size) {
+std::string to_bytes(const void* data, std::size_t size) {
   return {static_cast<const char*>(data), size};
 }
 
-std::string note(std::string name, std::uint32_t type, std::string content) {
+std::string make_note(std::string name, std::uint32_t type, std::string content) {
   const Elf64_Nhdr header{static_cast<Elf64_Word>(name.size()),
                           static_cast<Elf64_Word>(content.size()), type};
   name.resize((name.size() + 3) / 4 * 4);
   content.resize((content.size() + 3) / 4 * 4);
-  return bytes_of(&header, sizeof header) + name + content;
+  return to_bytes(&header, sizeof header) + name + content;
 }
 
 std::string vxenstored_note(ElfNote contents) {
-  return note({kElfNoteName, sizeof kElfNoteName}, kElfNoteType,
-              bytes_of(&contents, sizeof contents));
+  return make_note({kElfNoteName, sizeof kElfNoteName}, kElfNoteType,
+                   to_bytes(&contents, sizeof contents));
 }
 
 /// Builds an ELF file that contains only a note segment.
-std::string elf(const std::string& notes) {
+std::string make_elf(const std::string& notes) {
   Elf64_Ehdr header{};
   std::memcpy(header.e_ident, ELFMAG, SELFMAG);
   header.e_ident[EI_CLASS] = ELFCLASS64;
@@ -67,7 +67,7 @@ std::string elf(const std::string& notes) {
   segment.p_offset = sizeof header + sizeof segment;
   segment.p_filesz = notes.size();
   segment.p_align = 4;
-  return bytes_of(&header, sizeof header) + bytes_of(&segment, sizeof segment) + notes;
+  return to_bytes(&header, sizeof header) + to_bytes(&segment, sizeof segment) + notes;
 }
 
 TEST(ElfNote, H4_PresentOnlyInVxenstored) {
@@ -85,32 +85,33 @@ TEST(ElfNote, H4_PresentOnlyInVxenstored) {
 
 TEST(ElfNote, SkipsOtherNotesAndIgnoresExtraBytes) {
   const ElfNote future_note{2, 7, 8, 9, 8};
-  std::string longer = bytes_of(&future_note, sizeof future_note) + "and more";
-  const std::string notes = note({"GNU\0", 4}, 3, "some build id") + note("", 1, "") +
-                            note({kElfNoteName, sizeof kElfNoteName}, 2, std::string(20, '\0')) +
-                            note({kElfNoteName, sizeof kElfNoteName}, kElfNoteType, longer);
-  EXPECT_EQ(read_elf_note(make_memfd(elf(notes)).get()), future_note);
+  std::string extended_contents = to_bytes(&future_note, sizeof future_note) + "and more";
+  const std::string notes =
+      make_note({"GNU\0", 4}, 3, "some build id") + make_note("", 1, "") +
+      make_note({kElfNoteName, sizeof kElfNoteName}, 2, std::string(20, '\0')) +
+      make_note({kElfNoteName, sizeof kElfNoteName}, kElfNoteType, extended_contents);
+  EXPECT_EQ(read_elf_note(make_memfd(make_elf(notes)).get()), future_note);
 }
 
 TEST(ElfNote, RejectsTruncatedNote) {
-  const std::string intact = elf(vxenstored_note({}));
+  const std::string intact = make_elf(vxenstored_note({}));
   ASSERT_TRUE(read_elf_note(make_memfd(intact).get()).has_value());
   for (std::size_t size = 0; size < intact.size(); ++size) {
     EXPECT_FALSE(read_elf_note(make_memfd(intact.substr(0, size)).get()).has_value()) << size;
   }
-  EXPECT_FALSE(
-      read_elf_note(
-          make_memfd(elf(note({kElfNoteName, sizeof kElfNoteName}, kElfNoteType, "short"))).get())
-          .has_value());
-  EXPECT_FALSE(read_elf_note(make_memfd(elf(note("vxenstored", kElfNoteType,
-                                                 std::string(20, '\1'))))  // no NUL
+  EXPECT_FALSE(read_elf_note(make_memfd(make_elf(make_note({kElfNoteName, sizeof kElfNoteName},
+                                                           kElfNoteType, "short")))
+                                 .get())
+                   .has_value());
+  EXPECT_FALSE(read_elf_note(make_memfd(make_elf(make_note("vxenstored", kElfNoteType,
+                                                           std::string(20, '\1'))))  // no NUL
                                  .get())
                    .has_value());
 }
 
 // The reader must terminate and stay within bounds on any input.
 TEST(ElfNote, HandlesRandomlyCorruptedFiles) {
-  const std::string intact = elf(note({"GNU\0", 4}, 3, "id") + vxenstored_note({}));
+  const std::string intact = make_elf(make_note({"GNU\0", 4}, 3, "id") + vxenstored_note({}));
   std::mt19937 random(7);
   for (int i = 0; i < 20'000; ++i) {
     std::string corrupted = intact;

@@ -31,10 +31,10 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
       : LiveUpdate(std::move(extra_args), parent, machine_.dir()),
         dom0_(supervisor.socket_path()) {}
 
-  FakeGuest& add(std::uint32_t domid) {
+  FakeGuest& add_guest(std::uint32_t domid) {
     machine_.create_domain(domid);
     EXPECT_EQ(support::create_domain_path(dom0_, domid), "");
-    EXPECT_EQ(write(dom0_, "/local/domain/" + std::to_string(domid) + "/large", large_), "");
+    EXPECT_EQ(write(dom0_, "/local/domain/" + std::to_string(domid) + "/large", large_value_), "");
     auto guest = std::make_unique<FakeGuest>(machine_.machine(), domid);
     EXPECT_EQ(dom0_.call(support::kIntroduce, guest->introduce_payload()).error(), "");
     EXPECT_EQ(guest->call(support::kWatch, zstrings({"watched", "token"})).error(), "");
@@ -79,7 +79,7 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
     for (std::uint32_t id = 81; id <= 83; ++id) {
       const Frame reply = full.reply();
       EXPECT_EQ(reply.req_id, id);
-      EXPECT_TRUE(reply.payload == large_);
+      EXPECT_TRUE(reply.payload == large_value_);
     }
     for (const std::uint32_t domid : {2U, 3U}) expect_event(domid);
     EXPECT_EQ(read(partial, "in/" + name_), "ENOENT");
@@ -107,7 +107,7 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
     EXPECT_EQ(events, std::set<std::string>{"watched/" + name_ + " token"}) << domid;
   }
 
-  const std::string large_ = std::string(4000, 'l');
+  const std::string large_value_ = std::string(4000, 'l');
   const std::string long_value_ = std::string(1900, 'm');  // close to a guest's node size limit
   WireClient dom0_;
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;
@@ -121,15 +121,15 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
 };
 
 TEST_F(LiveUpdateGuests, F8_KeepsGuestWhoseHandleChanged) {
-  FakeGuest& guest = add(1);
+  FakeGuest& guest = add_guest(1);
   machine_.set_handle(1, {0xa1});
   ASSERT_EQ(update({copy_vxenstored("new")}).code, 0);
-  EXPECT_TRUE(read(guest, "large") == large_);
+  EXPECT_TRUE(read(guest, "large") == large_value_);
 }
 
 TEST_F(LiveUpdateGuests, H5_PreservesInFlightGuestState) {
   const std::string copies[] = {copy_vxenstored("even"), copy_vxenstored("odd")};
-  for (const std::uint32_t domid : {1U, 2U, 3U}) add(domid);
+  for (const std::uint32_t domid : {1U, 2U, 3U}) add_guest(domid);
   for (int round = 0; round < 3; ++round) {
     SCOPED_TRACE(round);
     const std::string next = copies[round % 2];
@@ -143,20 +143,20 @@ TEST_F(LiveUpdateGuests, H5_PreservesInFlightGuestState) {
 
 // After a rollback, guests see only a pause and continue with the old binary.
 TEST_F(LiveUpdateGuests, H5_PreservesInFlightGuestStateOnRollback) {
-  for (const std::uint32_t domid : {1U, 2U, 3U}) add(domid);
+  for (const std::uint32_t domid : {1U, 2U, 3U}) add_guest(domid);
   int round = 0;
   for (const char* const mode : {"inherited exit 7", "taken-over signal 9", "immediately exit 1"}) {
     SCOPED_TRACE(mode);
     set_dummy_mode(mode);
     start_in_flight(std::to_string(round++));
-    EXPECT_EQ(update({dummy()}).code, 3);
+    EXPECT_EQ(update({dummy_binary()}).code, 3);
     finish_in_flight();
   }
 }
 
 // Clients that cannot open the socket, including xenstore-control, use dom0's kernel ring (A24).
 TEST_F(LiveUpdateGuests, H4_A24_CanBeRequestedOverDom0KernelRing) {
-  add(1);
+  add_guest(1);
   FakeGuest kernel(machine_.machine(), 0);
   const auto request_update = [&kernel](const std::string& file) {
     EXPECT_EQ(kernel.call(support::kControl, zstrings({"live-update", "-f", file})).payload,
@@ -169,7 +169,7 @@ TEST_F(LiveUpdateGuests, H4_A24_CanBeRequestedOverDom0KernelRing) {
   EXPECT_EQ(request_update(next), zstrings({"OK"}));
   EXPECT_EQ(daemon_binary(), next);
   set_dummy_mode("inherited exit 7");
-  EXPECT_THAT(request_update(dummy()), HasSubstr("The update failed and was rolled back"));
+  EXPECT_THAT(request_update(dummy_binary()), HasSubstr("The update failed and was rolled back"));
   EXPECT_EQ(daemon_binary(), next);
   EXPECT_EQ(commit(kernel, tx), "");
   EXPECT_EQ(read(kernel, "/kernel"), "1");
@@ -183,7 +183,7 @@ class LiveUpdateGuestsDisk : public LiveUpdateGuests {
 };
 
 TEST_F(LiveUpdateGuestsDisk, H5_PreservesInFlightGuestState) {
-  for (const std::uint32_t domid : {1U, 2U, 3U}) add(domid);
+  for (const std::uint32_t domid : {1U, 2U, 3U}) add_guest(domid);
   start_in_flight("one");
   const Result result = update({copy_vxenstored("next")});
   EXPECT_EQ(result.code, 0) << result.output;
@@ -192,7 +192,7 @@ TEST_F(LiveUpdateGuestsDisk, H5_PreservesInFlightGuestState) {
 
 // The guest receives its events and replies once its ring can be mapped again.
 TEST_F(LiveUpdateGuests, H12_UnmappableRingIsRetriedAndDomainIsKept) {
-  for (const std::uint32_t domid : {1U, 2U}) add(domid);
+  for (const std::uint32_t domid : {1U, 2U}) add_guest(domid);
   ASSERT_EQ(write(*guests_.at(1), "watched", "before"), "");
   ASSERT_THAT(guests_.at(1)->drain(), testing::SizeIs(1));
   ASSERT_TRUE(machine_.machine().set_granted(1, false));
@@ -229,7 +229,7 @@ TEST_F(LiveUpdateGuests, H12_UnmappableRingIsRetriedAndDomainIsKept) {
 TEST_F(LiveUpdateGuests, H5_BusyGuestsGetCorrectRepliesAcrossManyUpdates) {
   const std::string copies[] = {copy_vxenstored("even"), copy_vxenstored("odd")};
   constexpr std::uint32_t kGuests = 3;
-  for (std::uint32_t domid = 1; domid <= kGuests; ++domid) add(domid);
+  for (std::uint32_t domid = 1; domid <= kGuests; ++domid) add_guest(domid);
   std::atomic<bool> stop = false;
   std::atomic<std::uint64_t> iterations = 0;
   std::vector<std::string> errors(kGuests + 1);
@@ -261,7 +261,7 @@ TEST_F(LiveUpdateGuests, H5_BusyGuestsGetCorrectRepliesAcrossManyUpdates) {
 // Each new daemon must end up with the same number of bound event channels as the old one.
 TEST_F(LiveUpdateGuests, H5_ManyUpdatesLeakNoEventChannels) {
   const std::string copies[] = {copy_vxenstored("even"), copy_vxenstored("odd")};
-  FakeGuest& guest = add(1);
+  FakeGuest& guest = add_guest(1);
   const auto count_bound_ports = [&] {
     int count = 0;
     for (fakexen::Port port = 1; port < 128; ++port) {

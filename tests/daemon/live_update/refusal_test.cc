@@ -43,7 +43,7 @@ struct Session {
   std::uint32_t tx = 0;
 };
 
-std::map<std::string, std::string> contents(const std::string& directory) {
+std::map<std::string, std::string> read_directory_files(const std::string& directory) {
   std::map<std::string, std::string> files;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(directory)) {
     if (!entry.is_regular_file()) continue;
@@ -93,9 +93,9 @@ TEST_F(LiveUpdateRefused, Bug_RejectsCXenstoredWithoutXen) {
 
 TEST_F(LiveUpdateRefused, H4_RejectsConcurrentSession) {
   WireClient other = client();
-  ASSERT_EQ(other.call(support::kControl, zstrings({"live-update", "-f", dummy()})).payload,
+  ASSERT_EQ(other.call(support::kControl, zstrings({"live-update", "-f", dummy_binary()})).payload,
             std::string("OK\0", 3));
-  expect_refusal({dummy()}, "live-update session already active.");
+  expect_refusal({dummy_binary()}, "live-update session already active.");
 }
 
 // Regression test: a binary that failed after taking over was restarted indefinitely.
@@ -103,11 +103,11 @@ TEST_F(LiveUpdateRefused, Bug_H5_RollsBackIfBinaryExitsBeforeServing) {
   for (const std::string when : {"immediately", "inherited", "taken-over"}) {
     SCOPED_TRACE(when);
     set_dummy_mode(when + " exit 7");
-    expect_rollback({dummy()}, "the new binary exited with status 7");
+    expect_rollback({dummy_binary()}, "the new binary exited with status 7");
     set_dummy_mode(when + " exit 0");
-    expect_rollback({dummy()}, "the new binary exited with status 0");
+    expect_rollback({dummy_binary()}, "the new binary exited with status 0");
     set_dummy_mode(when + " signal 9");
-    expect_rollback({dummy()}, "the new binary was killed by signal 9");
+    expect_rollback({dummy_binary()}, "the new binary was killed by signal 9");
   }
 }
 
@@ -200,7 +200,7 @@ TEST_F(LiveUpdateRefused, H5_RollsBackIfTreeDiffersAtSameSeq) {
   while (seq(live_client) < seq(other_client)) ASSERT_EQ(write(live_client, "/value", "one"), "");
   while (seq(other_client) < seq(live_client)) ASSERT_EQ(write(other_client, "/value", "two"), "");
   other.kill9();
-  const auto journal = contents(other.journal_dir());
+  const auto journal = read_directory_files(other.journal_dir());
   const pid_t before = daemon();
   const Result result = update(
       {"-c",
@@ -210,7 +210,7 @@ TEST_F(LiveUpdateRefused, H5_RollsBackIfTreeDiffersAtSameSeq) {
   EXPECT_THAT(result.output, HasSubstr("the recovered tree differs from the old daemon's"));
   expect_old_binary_restarted(before);
   EXPECT_EQ(read(live_client, "/value"), "one");
-  EXPECT_TRUE(contents(other.journal_dir()) == journal)
+  EXPECT_TRUE(read_directory_files(other.journal_dir()) == journal)
       << "the new binary must not write before it takes over";
 }
 
@@ -242,7 +242,7 @@ TEST_F(LiveUpdateHangs, Bug_H5_KillsHungBinary) {
   for (const std::string when : {"immediately", "inherited", "taken-over"}) {
     SCOPED_TRACE(when);
     set_dummy_mode(when + " hang");
-    expect_rollback({dummy()}, "the new binary was not ready in time");
+    expect_rollback({dummy_binary()}, "the new binary was not ready in time");
   }
 }
 

@@ -70,7 +70,7 @@ class LiveUpdate : public testing::Test {
   std::string copy_vxenstored(const std::string& name) const;
   /// Sets how the dummy binary fails. See update_dummy.cc.
   void set_dummy_mode(const std::string& mode) const;
-  [[nodiscard]] static std::string dummy();
+  [[nodiscard]] static std::string dummy_binary();
 
   struct Result {
     int code = -1;

@@ -154,15 +154,15 @@ TEST_F(Failover, NoLostWritesOrStaleReadsUnderFaults) {
   const std::uint64_t faults = env_number("VXS_FAULTS", 15);
   SCOPED_TRACE("VXS_SEED=" + std::to_string(seed));
   std::mt19937_64 random(seed);
-  RemoteStore kept;
-  auto leader = std::make_unique<Host>(kept);
+  RemoteStore remote;
+  auto leader = std::make_unique<Host>(remote);
   leader->become_leader();
   direct_clients_to(*leader);
   start_load();
 
   const auto fail_over = [&](const std::function<void(Host&)>& after_failover) {
     std::this_thread::sleep_for(kLeaseDuration + 10ms);
-    auto next = std::make_unique<Host>(kept);
+    auto next = std::make_unique<Host>(remote);
     next->become_leader();
     direct_clients_to(*next);
     std::this_thread::sleep_for(50ms);

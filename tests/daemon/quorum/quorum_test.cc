@@ -50,8 +50,8 @@ class Quorum : public testing::Test {
     EXPECT_EQ(WEXITSTATUS(*wait_status), status);
   }
 
-  RemoteStore kept_;
-  Host host_{kept_};
+  RemoteStore remote_;
+  Host host_{remote_};
 };
 
 TEST_F(Quorum, RepliesAndEventsWaitForReplication) {
@@ -132,7 +132,7 @@ TEST_F(Quorum, PartitionedHostDoesNotServeStaleReads) {
   ASSERT_EQ(write(old_client, "/a", "old"), "");
   host_.replicator().disconnect();
   std::this_thread::sleep_for(kLeaseDuration + 10ms);
-  Host other(kept_);
+  Host other(remote_);
   other.become_leader();
   WireClient new_client = other.client();
   ASSERT_EQ(write(new_client, "/a", "new"), "");
@@ -192,7 +192,7 @@ TEST_F(Quorum, RefusesToServeCorruptJournal) {
   WireClient client = host_.client();
   ASSERT_EQ(write(client, "/a", "a value that is damaged"), "");
   host_.crash();
-  for (auto& [name, bytes] : kept_.files) {
+  for (auto& [name, bytes] : remote_.files) {
     if (const auto offset = bytes.find("that is damaged"); offset != std::string::npos)
       bytes[offset] = 'T';
   }
@@ -211,7 +211,7 @@ TEST_F(Quorum, CleanShutdownReplicatesPendingWrites) {
   host_.replicator().resume_copying();
   EXPECT_EQ(client.reply().error(), "");
   expect_exit(0);
-  Host other(kept_);
+  Host other(remote_);
   other.become_leader();
   WireClient new_client = other.client();
   EXPECT_EQ(read(new_client, "/a"), "final value");
@@ -230,8 +230,8 @@ TEST_F(Quorum, Bug_DoesNotRestoreStateFromHistoryOfEarlierTerm) {
     }));
   }
   host_.crash();
-  kept_.files.clear();
-  kept_.seq = 0;
+  remote_.files.clear();
+  remote_.seq = 0;
   host_.become_leader();
   WireClient client = host_.client();
   EXPECT_EQ(client.call(support::kRead, zstrings({"/a"})).error(), "ENOENT");

@@ -64,7 +64,7 @@ std::uint64_t replicated_length(const std::string& directory, const std::string&
   if (error) return 0;
   if (!is_segment(name)) return size;
   const auto page = read_range(directory + "/" + name, 0, store::kSegmentHeaderBytes);
-  return page ? std::min<std::uint64_t>(size, store::decode_published(*page)) : 0;
+  return page ? std::min<std::uint64_t>(size, store::decode_published_length(*page)) : 0;
 }
 
 std::vector<std::string> list_journal_files(const std::string& directory) {

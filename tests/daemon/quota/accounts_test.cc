@@ -26,8 +26,8 @@ class AccountsTest : public testing::Test {
 
   std::vector<std::string> throttle_changes() {
     std::vector<std::string> changes;
-    accounts.apply_throttling([&](DomId domid, bool paused) {
-      changes.push_back((paused ? "throttle " : "resume ") + std::to_string(domid));
+    accounts.apply_throttling([&](DomId domid, bool throttled) {
+      changes.push_back((throttled ? "throttle " : "resume ") + std::to_string(domid));
     });
     return changes;
   }
@@ -58,17 +58,17 @@ TEST_F(AccountsTest, G2_LimitsAreInclusiveAndZeroIsUnlimited) {
 }
 
 TEST_F(AccountsTest, G5_ThrottlesAtOutstandingLimitAndResumesBelowIt) {
-  std::vector<daemon::RequestRef> causes;
-  for (int i = 0; i < 19; ++i) causes.push_back(std::make_shared<RequestInFlight>(guest));
+  std::vector<daemon::RequestRef> requests;
+  for (int i = 0; i < 19; ++i) requests.push_back(std::make_shared<RequestInFlight>(guest));
   EXPECT_THAT(throttle_changes(), IsEmpty());
-  causes.push_back(std::make_shared<RequestInFlight>(guest));
+  requests.push_back(std::make_shared<RequestInFlight>(guest));
   EXPECT_EQ(guest->throttle_reasons(), daemon::kThrottleOutstanding);
   EXPECT_THAT(throttle_changes(), ElementsAre("throttle 5"));
   EXPECT_THAT(throttle_changes(), IsEmpty());
-  const daemon::RequestRef also_held = causes.back();
-  causes.pop_back();
+  const daemon::RequestRef also_held = requests.back();
+  requests.pop_back();
   EXPECT_THAT(throttle_changes(), IsEmpty());  // also_held still references the request
-  causes.pop_back();
+  requests.pop_back();
   EXPECT_THAT(throttle_changes(), ElementsAre("resume 5"));
   EXPECT_EQ(guest->usage(Quota::kOutstanding).peak, 20U);
 }
@@ -320,11 +320,11 @@ TEST_F(AccountsTest, H2_PeakUsageCoversOnlyGuestsAndCanBeReset) {
 
 TEST_F(AccountsTest, ClosedAccountReportsNoThrottleChanges) {
   guest->charge_credit(clock.now_us, 1);
-  std::vector<daemon::RequestRef> causes;
-  for (int i = 0; i < 20; ++i) causes.push_back(std::make_shared<RequestInFlight>(guest));
+  std::vector<daemon::RequestRef> requests;
+  for (int i = 0; i < 20; ++i) requests.push_back(std::make_shared<RequestInFlight>(guest));
   accounts.close({5, 1});
   EXPECT_THAT(throttle_changes(), IsEmpty());
-  causes.clear();
+  requests.clear();
   EXPECT_THAT(throttle_changes(), IsEmpty());
   EXPECT_EQ(guest->usage(Quota::kOutstanding).used, 0U);
 }

@@ -115,7 +115,7 @@ TEST_F(SlowWatcher, G5_CoalescesFloodIntoDeepestCommonAncestorAndKeepsOtherEvent
     flood(guest, "/shared/5/state");
     ASSERT_EQ(write(dom0, "/shared/device", ""), "OK");
     ASSERT_EQ(write(neighbour, "/shared/6/b", ""), "OK");
-    EXPECT_LT(watcher->outbox.unsent(), 70U * 1024);
+    EXPECT_LT(watcher->outbox.unsent_bytes(), 70U * 1024);
 
     Texts events = take_output(*watcher);
     EXPECT_EQ(events.front(), "event /shared/5/state t");
@@ -131,7 +131,7 @@ TEST_F(SlowWatcher, G5_CoalescesFloodIntoDeepestCommonAncestorAndKeepsOtherEvent
   }
   EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("that domain 5 caused for dom0")));
   EXPECT_EQ(losses().missed.count + losses().dropped, 0U);
-  check();
+  check_accounting();
 }
 
 TEST_F(SlowWatcher, G5_WatchesWithSameTokenAreCoalescedSeparatelyAndStayRelative) {
@@ -160,7 +160,7 @@ TEST_F(SlowWatcher, G5_SustainedFloodIsCoalescedEvenIfTheWatcherKeepsUp) {
 TEST_F(SlowWatcher, G5_QueuedCoalescedEventAbsorbsRestOfFlood) {
   auto& watcher = add_watch(connect());
   for (int i = 0; i < 5; ++i) flood(guest, "/shared/front", 300);
-  EXPECT_EQ(level(guest, Quota::kOutstanding).used, 1U)
+  EXPECT_EQ(quota_usage(guest, Quota::kOutstanding).used, 1U)
       << "coalescing does not release the request";
   ASSERT_EQ(write(guest, "/shared/frontier", ""), "OK");
   ASSERT_EQ(write(dom0, "/shared/front/dom0", ""), "OK");
@@ -176,7 +176,7 @@ TEST_F(SlowWatcher, G5_QueuedCoalescedEventAbsorbsRestOfFlood) {
 TEST_F(SlowWatcher, G6_OtherClientsEventsDoNotBlockTheWatchersRequests) {
   auto& kernel = add_watch(dom0_ring());
   flood(dom0, "/shared/devices", 1500);
-  EXPECT_GT(kernel.outbox.unsent(), daemon::kMaxUnsent);
+  EXPECT_GT(kernel.outbox.unsent_bytes(), daemon::kMaxUnsent);
   EXPECT_FALSE(kernel.is_backed_up());
 }
 
@@ -195,7 +195,7 @@ TEST_F(SlowWatcher, D16_CoalescesFloodsToFitOtherEventsInSmallQuota) {
   }
   EXPECT_THAT(take_output(driver), IsSupersetOf(expected));
   EXPECT_EQ(losses().dropped, 0U);
-  check();
+  check_accounting();
 }
 
 TEST_F(SlowWatcher, D16_DropsAreAHostProblemOnlyIfTheGuestReadsItsRing) {
@@ -204,12 +204,12 @@ TEST_F(SlowWatcher, D16_DropsAreAHostProblemOnlyIfTheGuestReadsItsRing) {
   flood(dom0, "/shared/first", 100);
   const std::uint64_t unread = losses().dropped;
   EXPECT_GT(unread, 0U);
-  EXPECT_LE(level(driver, Quota::kMemory).peak, 20'000U);
+  EXPECT_LE(quota_usage(driver, Quota::kMemory).peak, 20'000U);
   advance(2 * kSecond);
   (void)take_output(driver);
   advance(kSecond);
   EXPECT_EQ(losses().missed_by_guests.count, 0U);
-  EXPECT_EQ(level(driver, Quota::kMemory).exceeded, 0U);
+  EXPECT_EQ(quota_usage(driver, Quota::kMemory).exceeded, 0U);
 
   flood(dom0, "/shared/second", 100);
   (void)take_output(driver);
@@ -244,7 +244,7 @@ TEST_F(SlowWatcher, A14_StalledDom0WatcherReleasesWritersAndIsReportedAtTheLimit
   EXPECT_FALSE(dom0.is_backed_up());
   flood(dom0, "/shared/devices/b", 3000);
   EXPECT_FALSE(dom0.is_backed_up());
-  EXPECT_LE(kernel.outbox.unsent(), kQueueLimit);
+  EXPECT_LE(kernel.outbox.unsent_bytes(), kQueueLimit);
   EXPECT_EQ(take_output(kernel).front(), "event /shared/devices t");
   EXPECT_GT(losses().missed.count, 3000U);
   EXPECT_THAT(control({"vxs-status"}), HasSubstr("missed-events-watcher: dom0 connection 77\n"));
@@ -290,7 +290,7 @@ TEST_F(SlowWatcher, G5_GuestCannotRaiseAnAlertWithItsOwnWatches) {
   EXPECT_EQ(losses().floods.count, 0U) << "the writer must not be reported as flooding";
 
   (void)take_output(hostile);
-  set_quota(6, "memory", level(hostile, Quota::kMemory).used + 10'000);
+  set_quota(6, "memory", quota_usage(hostile, Quota::kMemory).used + 10'000);
   ASSERT_EQ(write(hostile, "/shared/own", ""), "OK");
   advance(kSecond / 4);
   EXPECT_GT(losses().dropped, 0U);
@@ -304,7 +304,7 @@ TEST_F(SlowWatcher, D15_EventsFromBeforeARestartExpire) {
     earlier.attach(output, 0, 0);
     for (int i = 0; i < 40; ++i) ASSERT_TRUE(earlier.append_event("/" + long_name(i), "t", {}));
   }
-  domains.apply(store::DomainKnown{.domid = 7});
+  domains.apply(store::DomainDiscovered{.domid = 7});
   auto& driver = server.add_connection(
       {.id = 99, .caller = {.domid = 7, .privileged = false}, .command = {}, .ring = true});
   driver.outbox.attach(output, 0, clock.now_us);
@@ -357,7 +357,7 @@ class SlowJournal : public CoreTest {
 TEST_F(SlowJournal, G7_RecordIsUndeliveredWhileItsEventsWaitBehindLaterRecord) {
   auto& dom0 = connect();
   auto& watcher = connect();
-  domains.apply(store::DomainKnown{.domid = 5});
+  domains.apply(store::DomainDiscovered{.domid = 5});
   auto& guest = with_output(server.add_connection(
       {.id = 99, .caller = {.domid = 5, .privileged = false}, .command = {}, .ring = true}));
   call_durably(dom0, wire::kSetPerms, zstrings({"/", "b0"}));

@@ -15,7 +15,7 @@ class ControlCheck : public QuotaTest {
  protected:
   ControlCheck() {
     EXPECT_EQ(watch(guest, "/local/domain/5", "t"), "OK");
-    check();
+    check_accounting();
   }
   /// Expects `finding` in both the reply and the error log.
   void expect_finding(const std::string& finding) {
@@ -33,7 +33,7 @@ TEST_F(ControlCheck, H2_ReportsGenerationAboveLatestSeq) {
   expect_finding(fmt::format("/new: generation {} is greater than the latest sequence number {}",
                              newest, newest - 1));
   ASSERT_TRUE(head.commit({}, newest, 0));
-  check();
+  check_accounting();
 }
 
 TEST_F(ControlCheck, H2_ReportsNodeAccountingMismatch) {
@@ -43,7 +43,7 @@ TEST_F(ControlCheck, H2_ReportsNodeAccountingMismatch) {
   EXPECT_THAT(observer.errors,
               ElementsAre(HasSubstr("domain 5: node accounting mismatch: recorded 2 (")));
   guest.account->add_nodes(-1, -30);
-  check();
+  check_accounting();
 }
 
 TEST_F(ControlCheck, H2_ReportsWatchAccountingMismatch) {
@@ -52,7 +52,7 @@ TEST_F(ControlCheck, H2_ReportsWatchAccountingMismatch) {
       "domain 5: accounting mismatch: recorded watches 2 (26 bytes), transactions 0 (0 bytes), "
       "queue 0 bytes; actual 1 (16 bytes), 0 (0 bytes), 0 bytes");
   guest.account->add_watches(-1, -10);
-  check();
+  check_accounting();
 }
 
 TEST_F(ControlCheck, H2_ReportsTransactionAccountingMismatch) {
@@ -61,7 +61,7 @@ TEST_F(ControlCheck, H2_ReportsTransactionAccountingMismatch) {
       "domain 5: accounting mismatch: recorded watches 1 (16 bytes), transactions 1 (100 bytes), "
       "queue 0 bytes; actual 1 (16 bytes), 0 (0 bytes), 0 bytes");
   guest.account->add_transactions(-1, -100);
-  check();
+  check_accounting();
 }
 
 TEST_F(ControlCheck, H2_ReportsQueueAccountingMismatch) {
@@ -70,7 +70,7 @@ TEST_F(ControlCheck, H2_ReportsQueueAccountingMismatch) {
       "domain 5: accounting mismatch: recorded watches 1 (16 bytes), transactions 0 (0 bytes), "
       "queue 10 bytes; actual 1 (16 bytes), 0 (0 bytes), 0 bytes");
   guest.account->add_queued(-10);
-  check();
+  check_accounting();
 }
 
 }  // namespace

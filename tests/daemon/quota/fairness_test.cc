@@ -33,17 +33,17 @@ TEST_F(Fairness, G5_TwentyEventsUnreadByAnotherGuestThrottleWriter) {
     ASSERT_TRUE(write_if_ready(guest, "/shared/" + std::to_string(i), ""));
   }
   EXPECT_FALSE(guest.ready());
-  EXPECT_EQ(level(guest, Quota::kOutstanding).used, 20U);
+  EXPECT_EQ(quota_usage(guest, Quota::kOutstanding).used, 20U);
   server.apply_throttling();
-  EXPECT_TRUE(rings.paused[5]);
-  EXPECT_FALSE(rings.paused.contains(6));
+  EXPECT_TRUE(rings.throttled_domains[5]);
+  EXPECT_FALSE(rings.throttled_domains.contains(6));
   EXPECT_EQ(write(dom0, "/shared/dom0", ""), "OK");  // dom0 is not throttled
   const auto first = protocol::decode_frame(stuck.outbox.sendable());
   stuck.outbox.sent(first.consumed);  // the watcher reads one event
   server.apply_throttling();
-  EXPECT_FALSE(rings.paused[5]);
+  EXPECT_FALSE(rings.throttled_domains[5]);
   EXPECT_TRUE(guest.ready());
-  check();
+  check_accounting();
 }
 
 TEST_F(Fairness, G5_OwnAndInitialEventsAreNotOutstanding) {
@@ -54,7 +54,7 @@ TEST_F(Fairness, G5_OwnAndInitialEventsAreNotOutstanding) {
     send_request(guest, wire::kWrite, zstrings({"/shared/" + std::to_string(i)}));
     (void)take_output(guest);
   }
-  EXPECT_EQ(level(guest, Quota::kOutstanding).used, 0U);
+  EXPECT_EQ(quota_usage(guest, Quota::kOutstanding).used, 0U);
 }
 
 TEST_F(Fairness, Bug_G5_StalledSocketThrottlesWriterUntilTimeoutAndLosesNoEvents) {
@@ -86,7 +86,7 @@ TEST_F(Fairness, Bug_G5_StalledSocketThrottlesWriterUntilTimeoutAndLosesNoEvents
   ASSERT_TRUE(write_if_ready(guest, "/shared/x", ""));
   EXPECT_THAT(take_output(idle), ElementsAre("event /shared/x /shared"))
       << "the watcher should have caught up";
-  check();
+  check_accounting();
 }
 
 // Regression test: a frontend that did not read its ring limited its driver domain to 20 writes
@@ -113,12 +113,12 @@ TEST_F(Fairness, Bug_G6_RingStalledForOneSecondStopsThrottlingWriters) {
   EXPECT_FALSE(guest.ready());
   advance(200'000);
   for (; written < 5000; ++written) ASSERT_TRUE(try_write()) << written;
-  const auto memory = static_cast<std::size_t>(level(stuck, Quota::kMemory).used);
+  const auto memory = static_cast<std::size_t>(quota_usage(stuck, Quota::kMemory).used);
   EXPECT_LE(memory, 64U * 1024 + 4096);
   // Once the watcher reads again, its unread events throttle the writer again.
   (void)take_output(stuck);
   for (written = 0; try_write(); ++written) ASSERT_LT(written, 20);
-  check();
+  check_accounting();
 }
 
 TEST_F(Fairness, Bug_G5_SlowGuestReceivesEveryEventFromDom0) {
@@ -179,10 +179,10 @@ TEST_F(Fairness, G5_UnreadRepliesCountTowardsPerDomainOutstandingLimit) {
   for (int i = 0; i < 3; ++i) send_request(guest, wire::kRead, zstrings({"none"}));
   EXPECT_FALSE(guest.ready());
   server.apply_throttling();
-  EXPECT_TRUE(rings.paused[5]);
+  EXPECT_TRUE(rings.throttled_domains[5]);
   (void)take_output(guest);
   server.apply_throttling();
-  EXPECT_FALSE(rings.paused[5]);
+  EXPECT_FALSE(rings.throttled_domains[5]);
 }
 
 TEST_F(Fairness, D15_EventsExpireAfter20SecondsAndWriterResumes) {
@@ -202,7 +202,7 @@ TEST_F(Fairness, D15_EventsExpireAfter20SecondsAndWriterResumes) {
   EXPECT_TRUE(guest.ready());
   EXPECT_EQ(server.delivery().backpressure().losses().expired, 20U);
   EXPECT_TRUE(stuck.outbox.empty());
-  check();
+  check_accounting();
 }
 
 TEST_F(Fairness, D15_EventsForSocketsAndPrivilegedRingsNeverExpire) {
@@ -225,9 +225,9 @@ TEST_F(Fairness, D14_IdenticalEventsMergeAndHoldOneRequest) {
   ASSERT_EQ(watch(stuck, "/shared", "t"), "OK");
   (void)take_output(stuck);
   for (int i = 0; i < 100; ++i) ASSERT_TRUE(write_if_ready(guest, "/shared", ""));
-  EXPECT_EQ(level(guest, Quota::kOutstanding).used, 1U);
+  EXPECT_EQ(quota_usage(guest, Quota::kOutstanding).used, 1U);
   EXPECT_THAT(take_output(stuck), ElementsAre("event /shared t"));
-  EXPECT_EQ(level(guest, Quota::kOutstanding).used, 0U);
+  EXPECT_EQ(quota_usage(guest, Quota::kOutstanding).used, 0U);
 }
 
 TEST_F(Fairness, G5_DisablingWatcherUnthrottlesWriter) {
@@ -240,7 +240,7 @@ TEST_F(Fairness, G5_DisablingWatcherUnthrottlesWriter) {
   server.disable_ring(stuck);
   EXPECT_TRUE(guest.ready());
   server.remove_connection(stuck);
-  check();
+  check_accounting();
 }
 
 TEST_F(Fairness, E13_EachConflictWithDom0CostsOneCredit) {
@@ -261,12 +261,12 @@ TEST_F(Fairness, E13_RingIsThrottledUntilCreditsRefill) {
   for (Seq seq = 1; seq <= 5; ++seq) guest.account->charge_credit(clock.now_us, seq);
   EXPECT_FALSE(guest.ready());
   server.apply_throttling();
-  EXPECT_TRUE(rings.paused[5]);
+  EXPECT_TRUE(rings.throttled_domains[5]);
   ASSERT_TRUE(server.next_wake_us().has_value());
   clock.now_us = *server.next_wake_us();
   server.wake();
   server.apply_throttling();
-  EXPECT_FALSE(rings.paused[5]);
+  EXPECT_FALSE(rings.throttled_domains[5]);
   EXPECT_TRUE(guest.ready());
 }
 

@@ -17,20 +17,20 @@ using testing::IsEmpty;
 
 TEST_F(QuotaTest, G2_NodeQuotaAllows1000Nodes) {
   for (int i = 1; i < 1000; ++i) {  // the domain path is the first node
-    const bool allowed = level(guest, Quota::kNodes).used < 1000;
+    const bool allowed = quota_usage(guest, Quota::kNodes).used < 1000;
     ASSERT_EQ(mkdir(guest, "d" + std::to_string(i % 10) + "/" + std::to_string(i / 10)),
               allowed ? "OK" : "ENOSPC");
-    if (level(guest, Quota::kNodes).used == 1000) break;
+    if (quota_usage(guest, Quota::kNodes).used == 1000) break;
   }
-  EXPECT_EQ(level(guest, Quota::kNodes).used, 1000U);
+  EXPECT_EQ(quota_usage(guest, Quota::kNodes).used, 1000U);
   EXPECT_EQ(mkdir(guest, "more"), "ENOSPC");
-  EXPECT_EQ(level(guest, Quota::kNodes).exceeded, 1U);
+  EXPECT_EQ(quota_usage(guest, Quota::kNodes).exceeded, 1U);
   EXPECT_EQ(write(guest, "d1/0", "overwritten value"), "OK");  // G4
   EXPECT_EQ(call(guest, wire::kRm, zstrings({"d1/0"})), "OK");
   EXPECT_EQ(mkdir(guest, "more"), "OK");
   EXPECT_EQ(write(dom0, "/local/domain/5/d2/by-dom0", ""), "OK");  // counted, but not rejected
-  EXPECT_EQ(level(guest, Quota::kNodes).used, 1001U);
-  check();
+  EXPECT_EQ(quota_usage(guest, Quota::kNodes).used, 1001U);
+  check_accounting();
 }
 
 TEST_F(QuotaTest, G10_J5_J24_NodeCountStaysCorrectAfterErrorsAbortsChownAndRelease) {
@@ -41,22 +41,22 @@ TEST_F(QuotaTest, G10_J5_J24_NodeCountStaysCorrectAfterErrorsAbortsChownAndRelea
   EXPECT_EQ(call(guest, wire::kRm, zstrings({"a"}), id), "OK");
   EXPECT_EQ(mkdir(guest, "e/f/g", id), "OK");
   EXPECT_EQ(end(guest, id, "F"), "OK");
-  EXPECT_EQ(level(guest, Quota::kNodes).used, 4U);
+  EXPECT_EQ(quota_usage(guest, Quota::kNodes).used, 4U);
   auto& other = make_guest(6);
   // The node is now charged to domain 6 (G4).
   EXPECT_EQ(set_perms(dom0, "/local/domain/5/a/b", {"n6"}), "OK");
-  EXPECT_EQ(level(guest, Quota::kNodes).used, 3U);
-  EXPECT_EQ(level(other, Quota::kNodes).used, 2U);
+  EXPECT_EQ(quota_usage(guest, Quota::kNodes).used, 3U);
+  EXPECT_EQ(quota_usage(other, Quota::kNodes).used, 2U);
   // This removes nodes of both owners.
   EXPECT_EQ(call(dom0, wire::kRm, zstrings({"/local/domain/5/a"})), "OK");
-  EXPECT_EQ(level(guest, Quota::kNodes).used, 1U);
-  EXPECT_EQ(level(other, Quota::kNodes).used, 1U);
-  check();
+  EXPECT_EQ(quota_usage(guest, Quota::kNodes).used, 1U);
+  EXPECT_EQ(quota_usage(other, Quota::kNodes).used, 1U);
+  check_accounting();
 
   server.remove_connection(guest);
   EXPECT_EQ(call(dom0, wire::kRm, zstrings({"/local/domain/5"})), "OK");
   EXPECT_EQ(server.accounts().find({5, 0}), nullptr);
-  check();
+  check_accounting();
 }
 
 TEST_F(QuotaTest, G2_L20_WatchQuotaAllows128Watches) {
@@ -65,10 +65,10 @@ TEST_F(QuotaTest, G2_L20_WatchQuotaAllows128Watches) {
   EXPECT_EQ(watch(guest, "w", "127"), "EEXIST");  // B9: duplicates are checked before the quota
   EXPECT_EQ(call(guest, wire::kUnwatch, zstrings({"w", "0"})), "OK");
   EXPECT_EQ(watch(guest, "w", "128"), "OK");
-  EXPECT_EQ(level(guest, Quota::kWatches).peak, 128U);
+  EXPECT_EQ(quota_usage(guest, Quota::kWatches).peak, 128U);
   EXPECT_EQ(call(guest, wire::kResetWatches, std::string(1, '\0')), "OK");
-  EXPECT_EQ(level(guest, Quota::kWatches).used, 0U);
-  check();
+  EXPECT_EQ(quota_usage(guest, Quota::kWatches).used, 0U);
+  check_accounting();
 }
 
 TEST_F(QuotaTest, G2_E10_TransactionQuotaAllows10Transactions) {
@@ -77,7 +77,7 @@ TEST_F(QuotaTest, G2_E10_TransactionQuotaAllows10Transactions) {
   EXPECT_EQ(call(guest, wire::kTransactionStart, zstrings({""})), "ENOSPC");
   EXPECT_EQ(end(guest, last, "F"), "OK");
   EXPECT_NE(call(guest, wire::kTransactionStart, zstrings({""})), "ENOSPC");
-  check();
+  check_accounting();
 }
 
 TEST_F(QuotaTest, G2_E10_Accessing1025NodesPoisonsTransaction) {
@@ -91,9 +91,9 @@ TEST_F(QuotaTest, G2_E10_Accessing1025NodesPoisonsTransaction) {
   EXPECT_EQ(read(guest, "n5", id), "ENOENT");
   EXPECT_EQ(end(guest, id), "ENOMEM");  // B13
   EXPECT_EQ(end(guest, id), "ENOENT");  // the transaction has ended
-  EXPECT_EQ(level(guest, Quota::kTransactionNodes).peak, 1024U);
-  EXPECT_EQ(level(guest, Quota::kTransactionNodes).exceeded, 1U);
-  check();
+  EXPECT_EQ(quota_usage(guest, Quota::kTransactionNodes).peak, 1024U);
+  EXPECT_EQ(quota_usage(guest, Quota::kTransactionNodes).exceeded, 1U);
+  check_accounting();
 }
 
 TEST_F(QuotaTest, G2_B8_2_PermissionQuotaAllows5Entries) {
@@ -113,8 +113,8 @@ TEST_F(QuotaTest, G2_G3_NodeSizeQuotaAllows2048Bytes) {
   int children = 0;
   while (mkdir(guest, "dir/c" + std::to_string(1000 + children)) == "OK") ++children;
   EXPECT_EQ(children, (2048 - 24) / 6);
-  EXPECT_EQ(level(guest, Quota::kNodeSize).peak, 2048U);
-  check();
+  EXPECT_EQ(quota_usage(guest, Quota::kNodeSize).peak, 2048U);
+  check_accounting();
 }
 
 TEST_F(QuotaTest, G1_C5_PathMaxIsPerDomain) {
@@ -122,12 +122,12 @@ TEST_F(QuotaTest, G1_C5_PathMaxIsPerDomain) {
   set_quota(5, "path-max", 100);
   EXPECT_EQ(write(guest, std::string(100, 'x'), ""), "OK");
   EXPECT_EQ(write(guest, std::string(101, 'x'), ""), "EINVAL");
-  EXPECT_EQ(level(guest, Quota::kPathMax).exceeded, 1U);
+  EXPECT_EQ(quota_usage(guest, Quota::kPathMax).exceeded, 1U);
   EXPECT_EQ(write(make_guest(6), std::string(101, 'x'), ""), "OK");
 }
 
 TEST_F(QuotaTest, G6_G7_WriteAndWatchFailOneByteAboveMemoryQuota) {
-  const auto used = level(guest, Quota::kMemory).used;
+  const auto used = quota_usage(guest, Quota::kMemory).used;
   const std::uint64_t path = std::string("/local/domain/5/a").size();
   // Allow for the new node and its name in the parent. Earlier replies have been sent and are no
   // longer charged.
@@ -139,14 +139,14 @@ TEST_F(QuotaTest, G6_G7_WriteAndWatchFailOneByteAboveMemoryQuota) {
   set_quota(5, "memory", used + path + 1);
   EXPECT_EQ(watch(guest, "w", "tt"), "ENOMEM");
   EXPECT_EQ(watch(guest, "w", "t"), "OK");
-  EXPECT_EQ(level(guest, Quota::kMemory).used, used + path + 1);
-  check();
+  EXPECT_EQ(quota_usage(guest, Quota::kMemory).used, used + path + 1);
+  check_accounting();
 }
 
 TEST_F(QuotaTest, G6_MemoryQuotaRejectsOnlyLargeReplies) {
   ASSERT_EQ(write(guest, "sixteen", std::string(16, 'x')), "OK");
   ASSERT_EQ(write(guest, "seventeen", std::string(17, 'x')), "OK");
-  const auto used = level(guest, Quota::kMemory).used;
+  const auto used = quota_usage(guest, Quota::kMemory).used;
   set_quota(5, "memory", used + 17 + 16);
   EXPECT_EQ(read(guest, "seventeen"), std::string(17, 'x'));
   set_quota(5, "memory", used + 17 + 15);
@@ -160,16 +160,16 @@ TEST_F(QuotaTest, G6_D16_DropsEventsThatExceedMemoryQuota) {
   ASSERT_EQ(watch(guest, "w", "t"), "OK");
   (void)take_output(guest);
   const std::uint64_t event = 16 + 2 + 2;
-  set_quota(5, "memory", level(guest, Quota::kMemory).used + 1000);
+  set_quota(5, "memory", quota_usage(guest, Quota::kMemory).used + 1000);
   ASSERT_EQ(write(dom0, "/local/domain/5/w", ""), "OK");
   EXPECT_THAT(take_output(guest), ElementsAre("event w t"));
-  set_quota(5, "memory", level(guest, Quota::kMemory).used + event);
+  set_quota(5, "memory", quota_usage(guest, Quota::kMemory).used + event);
   ASSERT_EQ(write(dom0, "/local/domain/5/w", ""), "OK");
   EXPECT_THAT(take_output(guest), ElementsAre("event w t"));
-  set_quota(5, "memory", level(guest, Quota::kMemory).used + event - 1);
+  set_quota(5, "memory", quota_usage(guest, Quota::kMemory).used + event - 1);
   ASSERT_EQ(write(dom0, "/local/domain/5/w", ""), "OK");
   EXPECT_THAT(take_output(guest), IsEmpty());
-  check();
+  check_accounting();
 }
 
 TEST_F(QuotaTest, G6_RingAboveMemoryQuotaIsThrottledUntilRepliesAreRead) {
@@ -178,28 +178,28 @@ TEST_F(QuotaTest, G6_RingAboveMemoryQuotaIsThrottledUntilRepliesAreRead) {
   set_quota(5, "memory", 1100);
   EXPECT_FALSE(guest.ready());
   server.apply_throttling();
-  EXPECT_TRUE(rings.paused[5]);
+  EXPECT_TRUE(rings.throttled_domains[5]);
   (void)take_output(guest);
   server.apply_throttling();
-  EXPECT_FALSE(rings.paused[5]);
+  EXPECT_FALSE(rings.throttled_domains[5]);
   EXPECT_TRUE(guest.ready());
 }
 
 TEST_F(QuotaTest, G6_TransactionMemoryIsChargedToOwner) {
-  const auto before = level(guest, Quota::kMemory).used;
+  const auto before = quota_usage(guest, Quota::kMemory).used;
   const auto id = start(guest);
   EXPECT_EQ(write(guest, "a", std::string(1000, 'x'), id), "OK");
-  EXPECT_GE(level(guest, Quota::kMemory).used, before + 1000);
-  check();
-  set_quota(5, "memory", level(guest, Quota::kMemory).used + 500);
+  EXPECT_GE(quota_usage(guest, Quota::kMemory).used, before + 1000);
+  check_accounting();
+  set_quota(5, "memory", quota_usage(guest, Quota::kMemory).used + 500);
   EXPECT_EQ(write(guest, "b", std::string(1000, 'x'), id), "ENOMEM");
   EXPECT_EQ(end(guest, id), "OK");  // ENOMEM does not poison the transaction
   EXPECT_EQ(read(dom0, "/local/domain/5/b"), "ENOENT");
-  check();
+  check_accounting();
 }
 
 TEST_F(QuotaTest, G6_SoftMemoryQuotaOnlyWarns) {
-  set_quota(5, "soft-memory", level(guest, Quota::kMemory).used + 1000);
+  set_quota(5, "soft-memory", quota_usage(guest, Quota::kMemory).used + 1000);
   EXPECT_EQ(write(guest, "a", std::string(900, 'x')), "OK");
   EXPECT_THAT(observer.warnings, IsEmpty());
   EXPECT_EQ(write(guest, "b", std::string(900, 'x')), "OK");
@@ -233,7 +233,7 @@ TEST_F(QuotaTest, G1_ZeroIsUnlimited) {
   }
   EXPECT_EQ(write(guest, "n1", std::string(3000, 'x')), "OK");
   EXPECT_EQ(set_perms(guest, "n2", {"n5", "r1", "r2", "r3", "r4", "r6", "r7"}), "OK");
-  check();
+  check_accounting();
 }
 
 TEST_F(QuotaTest, G8_B22_QuotasArePerDomainAndApplyImmediately) {
@@ -256,7 +256,7 @@ TEST_F(QuotaTest, B13_SecondCommitFailsIfBothTogetherExceedNodeQuota) {
   EXPECT_EQ(end(guest, first), "OK");
   EXPECT_EQ(end(guest, second), "ENOSPC");
   EXPECT_EQ(end(guest, second), "ENOENT");
-  check();
+  check_accounting();
 }
 
 TEST_F(QuotaTest, G6_RepeatedQuotaErrorsAreLoggedOncePer10Seconds) {
@@ -264,7 +264,7 @@ TEST_F(QuotaTest, G6_RepeatedQuotaErrorsAreLoggedOncePer10Seconds) {
   EXPECT_EQ(watch(guest, "w", "1"), "OK");
   for (int i = 0; i < 500; ++i) EXPECT_EQ(watch(guest, "w", "2"), "ENOSPC");
   EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("watches quota (limit 1)")));
-  EXPECT_EQ(level(guest, Quota::kWatches).exceeded, 500U);
+  EXPECT_EQ(quota_usage(guest, Quota::kWatches).exceeded, 500U);
 }
 
 TEST_F(QuotaTest, H2_ControlQuotaShowsCurrentAndPeakUsage) {

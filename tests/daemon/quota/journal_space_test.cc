@@ -40,11 +40,11 @@ TEST_F(LowJournalSpace, ThrottlesFloodingGuestBeforeOthersGetEnospc) {
   EXPECT_FALSE(guest.ready());
   EXPECT_TRUE(write_if_ready(quiet, "quiet", "x"));
   EXPECT_EQ(write(dom0, "/dom0", "x"), "OK");
-  EXPECT_FALSE(rings.paused[6]);
+  EXPECT_FALSE(rings.throttled_domains[6]);
   journal.journal_bytes = 100'000;  // a checkpoint freed segments
   (void)server.tick();
   server.end_iteration();
-  EXPECT_FALSE(rings.paused[5]);
+  EXPECT_FALSE(rings.throttled_domains[5]);
   EXPECT_TRUE(write_if_ready(guest, "flood", "again"));
 }
 

@@ -90,12 +90,12 @@ TEST_F(OutboxQuota, D15_ExpiresEventsButNotReplies) {
   EXPECT_EQ(outbox.expire(99), 0U);
   EXPECT_EQ(outbox.expire(100), 1U);
   EXPECT_EQ(sendable_payloads(), (Texts{"first", "/newer", "second"}));
-  EXPECT_EQ(charged(), outbox.unsent());
+  EXPECT_EQ(charged(), outbox.unsent_bytes());
   EXPECT_EQ(outbox.expire(1000), 1U);
   EXPECT_EQ(sendable_payloads(), (Texts{"first", "second"}));
   EXPECT_EQ(outbox.oldest_event_us(), std::nullopt);
   EXPECT_EQ(outbox.unsent_event_bytes(), 0U);
-  EXPECT_EQ(charged(), outbox.unsent());
+  EXPECT_EQ(charged(), outbox.unsent_bytes());
   outbox.sent(outbox.sendable().size());
   EXPECT_EQ(outstanding(), 0U);
   EXPECT_EQ(charged(), 0U);
@@ -176,7 +176,7 @@ TEST_F(OutboxQuota, D15_ExpiryPreservesOrderOfHeldMessages) {
   EXPECT_EQ(sendable_payloads(), (Texts{"at 5", "/at5late"}));
   outbox.release(6);
   EXPECT_EQ(sendable_payloads(), (Texts{"at 5", "/at5late", "at 6"}));
-  EXPECT_EQ(charged(), outbox.unsent());
+  EXPECT_EQ(charged(), outbox.unsent_bytes());
 }
 
 TEST_F(OutboxQuota, ClearAndDestructorReleaseAllCharges) {

@@ -12,14 +12,14 @@ namespace vxs::test {
 
 class ThrottlingRings final : public daemon::Rings {
  public:
-  std::map<DomId, bool> paused;
+  std::map<DomId, bool> throttled_domains;
   tl::expected<daemon::Port, daemon::AttachError> attach(DomId, daemon::Port, bool) override {
     return tl::unexpected(daemon::AttachError{.code = EINVAL});
   }
   void serve(DomId, daemon::Connection&, StartMode) override {}
   void reintroduce(DomId, daemon::Port) override {}
   void detach(DomId) override {}
-  void set_throttled(DomId domid, bool throttled) override { paused[domid] = throttled; }
+  void set_throttled(DomId domid, bool throttled) override { throttled_domains[domid] = throttled; }
 };
 
 // A base class of QuotaTest, so that `rings` is constructed before CoreTest's Server, which keeps a
@@ -39,7 +39,7 @@ class QuotaTest : private RingsHolder, public CoreTest {
 
   // Creates a guest with a ring connection and a domain path that it owns.
   daemon::Connection& make_guest(DomId domid) {
-    domains.apply(store::DomainKnown{.domid = domid});
+    domains.apply(store::DomainDiscovered{.domid = domid});
     const std::string domain_path = "/local/domain/" + std::to_string(domid);
     EXPECT_EQ(write(dom0, domain_path, ""), "OK");
     EXPECT_EQ(call(dom0, wire::kSetPerms, zstrings({domain_path, "n" + std::to_string(domid)})),
@@ -85,11 +85,11 @@ class QuotaTest : private RingsHolder, public CoreTest {
     for (const auto arg : args) payload += zstrings({arg});
     return call(dom0, wire::kControl, payload);
   }
-  const daemon::Account::Usage& level(const daemon::Connection& guest, config::Quota quota) {
+  const daemon::Account::Usage& quota_usage(const daemon::Connection& guest, config::Quota quota) {
     return guest.account->usage(quota);
   }
   // Checks that the accounted usage matches the actual usage.
-  void check() { EXPECT_EQ(control({"check"}), "OK"); }
+  void check_accounting() { EXPECT_EQ(control({"check"}), "OK"); }
 
   daemon::Connection& dom0 = connect();
   daemon::Connection& guest = make_guest(5);

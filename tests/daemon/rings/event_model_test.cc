@@ -22,8 +22,8 @@ constexpr std::size_t kQueueLimit = 1U << 20;
 constexpr std::int64_t kTimeoutUs = daemon::ServerOptions().watch_event_timeout_us;
 constexpr std::int64_t kTickUs = 250'000;
 constexpr int kRounds = 24;
-constexpr DomId kDriver = 7;
-constexpr DomId kShortLived = 9;
+constexpr DomId kDriverDomid = 7;
+constexpr DomId kShortLivedDomid = 9;
 
 bool is_at_or_below(std::string_view path, std::string_view ancestor) {
   return path.starts_with(ancestor) &&
@@ -39,7 +39,7 @@ struct Client {
   };
   struct Request {
     std::string bytes;
-    std::vector<std::string> fires{};  ///< the paths that the request changes
+    std::vector<std::string> changed_paths{};  ///< the paths that the request changes
   };
   /// An event that the model expects.
   struct Expected {
@@ -90,7 +90,7 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     for (Client* client : clients_) {
       if (client->domid != 0) client->ring = &introduce(client->domid);
     }
-    for (const char* area : kAreas) queue(toolstack_, wire::kMkdir, zstrings({area}));
+    for (const char* area : kBaseDirectories) queue(toolstack_, wire::kMkdir, zstrings({area}));
     queue(toolstack_, wire::kMkdir, zstrings({"/front/shared"}));
     settle();
     // Some watches share a token, as xenconsoled's do.
@@ -113,11 +113,11 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     const bool small_quota = round % 6 == 4;
     // Bulk rounds do not kill the daemon: events that survive a restart are not coalesced, so at
     // the queue limit they would displace other events.
-    const bool kills = !bulk && chance(70);
+    const bool kills_enabled = !bulk && chance(70);
     const bool expiry = round % 6 == 0;
     const bool time_jumps = expiry || (!bulk && chance(50));
     bulk_ = bulk;
-    ASSERT_TRUE(run->server.lifecycle().set_quota(kDriver, config::Quota::kMemory,
+    ASSERT_TRUE(run->server.lifecycle().set_quota(kDriverDomid, config::Quota::kMemory,
                                                   small_quota ? 60'000 : 2'621'440));
     for (Client* watcher : watchers_) watcher->speed = static_cast<Client::Speed>(random_below(3));
     if (expiry) guest_.speed = Client::Speed::kStalled;
@@ -127,9 +127,9 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     }
 
     for (int i = 0; i < 20'000 && writers_busy(); ++i) {
-      if (kills && !injector.armed() && random_below(150) == 0)
+      if (kills_enabled && !injector.armed() && random_below(150) == 0)
         injector.crash_after(static_cast<int>(random_below(300)));
-      if (kills && random_below(300) == 0) kill();
+      if (kills_enabled && random_below(300) == 0) kill();
       if (random_below(200) == 0) introduce_and_release();
       if (time_jumps && random_below(200) == 0) advance_past_timeout();
       step(bulk ? 5000 : 10'000);
@@ -143,13 +143,13 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
   }
 
   // Totals over all rounds.
-  int exact_ = 0;
-  int coalesced_ = 0;
-  int expired_ = 0;
+  int exact_count_ = 0;
+  int coalesced_count_ = 0;
+  int expired_count_ = 0;
 
  private:
-  static constexpr std::array kAreas = {"/front", "/local/domain/0/backend",
-                                        "/local/domain/7/backend"};
+  static constexpr std::array kBaseDirectories = {"/front", "/local/domain/0/backend",
+                                                  "/local/domain/7/backend"};
 
   unsigned random_below(std::size_t limit) { return static_cast<unsigned>(random_() % limit); }
   bool chance(unsigned percent) { return random_below(100) < percent; }
@@ -157,8 +157,8 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
   // --- the workload --------------------------------------------------------------
 
   static void queue(Client& client, std::uint32_t type, std::string_view payload,
-                    std::uint32_t tx = 0, std::vector<std::string> fires = {}) {
-    client.requests.push_back({RingGuest::frame(type, payload, tx), std::move(fires)});
+                    std::uint32_t tx = 0, std::vector<std::string> changed_paths = {}) {
+    client.requests.push_back({RingGuest::frame(type, payload, tx), std::move(changed_paths)});
   }
 
   /// Queues a few single writes and one transaction that replaces the writer's previous batch.
@@ -167,7 +167,7 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     const bool large = writer.floods || (bulk_ && &writer == &toolstack_);
     if (bulk_ && !large && chance(85)) return;
     const std::string directory =
-        fmt::format("{}/{}", kAreas[random_below(kAreas.size())], writer.domid);
+        fmt::format("{}/{}", kBaseDirectories[random_below(kBaseDirectories.size())], writer.domid);
     const std::string batch = fmt::format("{}/{}", directory, ++batches_);
     // Several writers cause these identical events.
     for (const auto& path :
@@ -176,27 +176,27 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     }
 
     const std::uint32_t tx = writer.next_tx++;
-    std::vector<std::string> fires;
+    std::vector<std::string> changed_paths;
     queue(writer, wire::kTransactionStart, zstrings({""}));
     if (!writer.last_batch.empty()) {
       queue(writer, wire::kRm, zstrings({writer.last_batch}), tx);
-      fires.push_back(writer.last_batch);
+      changed_paths.push_back(writer.last_batch);
     }
     const unsigned count = large ? 150 + random_below(200) : 1 + random_below(4);
     const std::string padding(large ? 300 : 0, 'p');
     for (unsigned i = 0; i < count; ++i) {
-      fires.push_back(fmt::format("{}/{}/{}{}", batch, i / 4, i, padding));
-      queue(writer, wire::kWrite, zstrings({fires.back()}), tx);
+      changed_paths.push_back(fmt::format("{}/{}/{}{}", batch, i / 4, i, padding));
+      queue(writer, wire::kWrite, zstrings({changed_paths.back()}), tx);
     }
-    queue(writer, wire::kTransactionEnd, zstrings({"T"}), tx, std::move(fires));
+    queue(writer, wire::kTransactionEnd, zstrings({"T"}), tx, std::move(changed_paths));
     writer.last_batch = batch;
   }
 
   void introduce_and_release() {
     injector.crash_after(-1);
     expect_events("@introduceDomain", toolstack_);
-    introduce(kShortLived);
-    ASSERT_TRUE(run->server.lifecycle().release(kShortLived));
+    introduce(kShortLivedDomid);
+    ASSERT_TRUE(run->server.lifecycle().release(kShortLivedDomid));
   }
 
   void advance_past_timeout() {
@@ -240,15 +240,15 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
   void send(Client& client) {
     // A request that fires events is sent alone, so that the model knows when it takes effect.
     while (!client.requests.empty() && client.unsent.size() < 8192 &&
-           (client.requests.front().fires.empty() || client.pending_replies == 0)) {
-      for (const auto& path : client.requests.front().fires) expect_events(path, client);
+           (client.requests.front().changed_paths.empty() || client.pending_replies == 0)) {
+      for (const auto& path : client.requests.front().changed_paths) expect_events(path, client);
       client.unsent += client.requests.front().bytes;
       client.requests.pop_front();
       ++client.pending_replies;
     }
     if (client.unsent.empty()) return;
     if (client.ring != nullptr) {
-      client.unsent.erase(0, client.ring->put(client.unsent));
+      client.unsent.erase(0, client.ring->write_to_ring(client.unsent));
       return signal_ring(client);
     }
     const ssize_t count = ::write(client.socket.get(), client.unsent.data(), client.unsent.size());
@@ -259,8 +259,9 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     if (client.speed == Client::Speed::kStalled) return;
     const bool slow = client.speed == Client::Speed::kSlow;
     if (client.ring != nullptr) {
-      if (client.ring->take(slow ? 400 : protocol::kRingSize)) signal_ring(client);
-      while (const auto frame = client.ring->next()) handle(client, frame->header, frame->payload);
+      if (client.ring->read_from_ring(slow ? 400 : protocol::kRingSize)) signal_ring(client);
+      while (const auto frame = client.ring->next_frame())
+        handle(client, frame->header, frame->payload);
       return;
     }
     std::array<char, 16384> buffer;
@@ -286,7 +287,7 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
   }
 
   void signal_ring(const Client& client) {
-    xen.signal(client.domid, client.domid == 0 ? kDom0Port : port_of(client.domid));
+    xen.signal(client.domid, client.domid == 0 ? kDom0Port : store_port(client.domid));
   }
 
   [[nodiscard]] bool writers_busy() const {
@@ -358,7 +359,7 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
         return found != last.end() && found->second >= event.received;
       };
       if (arrived(event.path)) {
-        ++exact_;
+        ++exact_count_;
         continue;
       }
       bool covered = false;
@@ -367,14 +368,14 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
         covered = arrived(path);
       }
       if (covered && may_coalesce(watcher, *event.writer)) {
-        ++coalesced_;
+        ++coalesced_count_;
         continue;
       }
       ASSERT_TRUE(watcher.domid != 0 && stalled_.contains(&watcher) &&
                   stalled_until_us_ - event.time_us >= kTimeoutUs)
           << "lost " << event.path << " from " << event.writer->name << " for watch "
           << event.watch->path << (covered ? ", but an ancestor arrived" : "");
-      ++expired_;
+      ++expired_count_;
     }
   }
 
@@ -404,7 +405,7 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
   Client toolstack_{.name = "toolstack"};
   Client socket_{.name = "dom0 socket"};
   Client kernel_{.name = "dom0 ring"};
-  Client driver_{.name = "driver domain", .domid = kDriver};
+  Client driver_{.name = "driver domain", .domid = kDriverDomid};
   Client guest_{.name = "watching guest", .domid = 5};
   Client flooder_{.name = "guest 2", .domid = 2};
   Client other_flooder_{.name = "guest 3", .domid = 3};
@@ -427,11 +428,11 @@ TEST_P(EventModel, D14_D15_D16_G5_WatchersReceiveEventsPredictedByModel) {
     SCOPED_TRACE(fmt::format("round {}", round));
     run_round(round);
   }
-  std::printf("  %d exact, %d coalesced, %d expired; %d kills\n", exact_, coalesced_, expired_,
-              crash_count);
-  EXPECT_GT(exact_, 0);
-  EXPECT_GT(coalesced_, 0);
-  EXPECT_GT(expired_, 0);
+  std::printf("  %d exact, %d coalesced, %d expired; %d kills\n", exact_count_, coalesced_count_,
+              expired_count_, crash_count);
+  EXPECT_GT(exact_count_, 0);
+  EXPECT_GT(coalesced_count_, 0);
+  EXPECT_GT(expired_count_, 0);
   EXPECT_GT(crash_count, 0);
 }
 

@@ -47,16 +47,16 @@ TEST_F(RingFlowTest, A10_Transfers4096ByteMessageOneByteAtATime) {
   ASSERT_EQ(message.size(), 4112U);
   send(guest, message, 1);
   run_until_idle();
-  EXPECT_EQ(take(guest), Texts{"OK"});
+  EXPECT_EQ(take_messages(guest), Texts{"OK"});
   // Read the value back, also one byte at a time.
-  guest.ring->put(request(wire::kRead, zstrings({"/a"})));
+  guest.ring->write_to_ring(request(wire::kRead, zstrings({"/a"})));
   signal(guest);
   for (int i = 0; i < 10'000 && guest.ring->buffered_bytes() < 4093 + 16; ++i) {
     iterate();
-    guest.ring->take(1);
+    guest.ring->read_from_ring(1);
     signal(guest);
   }
-  EXPECT_EQ(guest.ring->next()->payload, value);
+  EXPECT_EQ(guest.ring->next_frame()->payload, value);
 }
 
 TEST_F(RingFlowTest, A10_MessagesOfAnySizeArriveIntactAndInOrder) {
@@ -66,10 +66,10 @@ TEST_F(RingFlowTest, A10_MessagesOfAnySizeArriveIntactAndInOrder) {
     for (const std::size_t chunk_size : {1U, 15U, 16U, 17U, 1024U}) {
       std::string value(size, '\0');
       for (std::size_t i = 0; i < size; ++i) value[i] = static_cast<char>('a' + i % 23);
-      (void)take(guest);
+      (void)take_messages(guest);
       send(guest, request(wire::kWrite, zstrings({"/a"}) + value), chunk_size);
       run_until_idle();
-      ASSERT_EQ(take(guest), Texts{"OK"}) << size << " " << chunk_size;
+      ASSERT_EQ(take_messages(guest), Texts{"OK"}) << size << " " << chunk_size;
       ASSERT_EQ(read(guest, "/a"), value) << size << " " << chunk_size;
     }
   }
@@ -81,7 +81,7 @@ TEST_F(RingFlowTest, A15_IndicesWrapAround32BitsWithinMessage) {
                             protocol::kRingRspProd}) {
     page(guest).store(offset, 0xfffffffa);
   }
-  introduce(1, Begin::kResumed);
+  introduce(1, StartMode::kResumed);
   const std::string value(3000, 'v');
   EXPECT_EQ(write(guest, "/a", value), "OK");
   EXPECT_EQ(read(guest, "/a"), value);
@@ -91,14 +91,15 @@ TEST_F(RingFlowTest, A15_IndicesWrapAround32BitsWithinMessage) {
 
 TEST_F(RingFlowTest, A16_SignalsGuestOnlyAfterConsumingOrWriting) {
   Guest& guest = introduce(1);
-  const auto signals = [this] { return xen.at(1).notified; };
+  const auto signals = [this] { return xen.at(1).notification_count; };
   auto before = signals();
-  guest.ring->put(request(wire::kRead, zstrings({"/"})));
+  guest.ring->write_to_ring(request(wire::kRead, zstrings({"/"})));
   signal(guest);
   iterate();
   EXPECT_EQ(signals(), before + 1) << "one signal should cover the read and the write";
   before = signals();
-  guest.ring->put(request(wire::kWrite, std::string(3000, 'x')));  // only part of the request fits
+  guest.ring->write_to_ring(
+      request(wire::kWrite, std::string(3000, 'x')));  // only part of the request fits
   signal(guest);
   iterate();
   EXPECT_EQ(signals(), before + 1) << "the guest is waiting for space in the ring";
@@ -119,7 +120,7 @@ TEST_F(RingFlowTest, A11_RepliesAreInRequestOrder) {
   }
   Texts expected;
   for (int i = 0; i < 40; ++i) expected.push_back("/local/domain/" + std::to_string(i));
-  EXPECT_EQ(take(guest), expected);
+  EXPECT_EQ(take_messages(guest), expected);
 }
 
 TEST_F(RingFlowTest, A10_GuestThatNeverReadsIsThrottledAt256KiBWithoutBlockingOthers) {
@@ -129,11 +130,11 @@ TEST_F(RingFlowTest, A10_GuestThatNeverReadsIsThrottledAt256KiBWithoutBlockingOt
   const std::string request_bytes = request(wire::kRead, zstrings({"/big"}));
   std::size_t accepted = 0;
   for (int i = 0; i < 1000; ++i) {
-    accepted += stuck.ring->put(request_bytes);
+    accepted += stuck.ring->write_to_ring(request_bytes);
     signal(stuck);
     iterate();
   }
-  const std::size_t unsent = stuck.connection->outbox.unsent();
+  const std::size_t unsent = stuck.connection->outbox.unsent_bytes();
   EXPECT_GE(unsent, 256U * 1024);
   EXPECT_LE(unsent, 256U * 1024 + 4112);
   EXPECT_FALSE(rings.has_backlog()) << "the daemon must not busy-loop";
@@ -142,7 +143,7 @@ TEST_F(RingFlowTest, A10_GuestThatNeverReadsIsThrottledAt256KiBWithoutBlockingOt
   std::size_t reply_count = 0;
   for (int i = 0; i < 10'000; ++i) {
     iterate();
-    reply_count += take(stuck).size();
+    reply_count += take_messages(stuck).size();
   }
   EXPECT_EQ(reply_count, accepted / request_bytes.size());
 }
@@ -150,20 +151,21 @@ TEST_F(RingFlowTest, A10_GuestThatNeverReadsIsThrottledAt256KiBWithoutBlockingOt
 TEST_F(RingFlowTest, ReplyThatFitsRingIsWrittenAtomically) {
   Guest& guest = introduce(1);
   ASSERT_EQ(write(guest, "/a", std::string(700, 'a')), "OK");
-  guest.ring->put(request(wire::kRead, zstrings({"/a"})) + request(wire::kRead, zstrings({"/a"})));
+  guest.ring->write_to_ring(request(wire::kRead, zstrings({"/a"})) +
+                            request(wire::kRead, zstrings({"/a"})));
   signal(guest);
   run_until_idle();
   EXPECT_EQ(page(guest).load(protocol::kRingRspProd) - page(guest).load(protocol::kRingRspCons),
             716U);
-  guest.ring->take(100);
+  guest.ring->read_from_ring(100);
   signal(guest);
   run_until_idle();
   EXPECT_EQ(page(guest).load(protocol::kRingRspProd) - page(guest).load(protocol::kRingRspCons),
             616U);
-  guest.ring->take(400);
+  guest.ring->read_from_ring(400);
   signal(guest);
   run_until_idle();
-  EXPECT_EQ(take(guest), (Texts{std::string(700, 'a'), std::string(700, 'a')}));
+  EXPECT_EQ(take_messages(guest), (Texts{std::string(700, 'a'), std::string(700, 'a')}));
 }
 
 TEST_F(RingFlowTest, G5_ThrottledRingIsWrittenButNotRead) {
@@ -171,17 +173,17 @@ TEST_F(RingFlowTest, G5_ThrottledRingIsWrittenButNotRead) {
   Guest& other = introduce(2);
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/w", "t"})), "OK");
   run_until_idle();
-  (void)take(guest);
+  (void)take_messages(guest);
   rings.set_throttled(1, true);
-  guest.ring->put(request(wire::kRead, zstrings({"/w"})));
+  guest.ring->write_to_ring(request(wire::kRead, zstrings({"/w"})));
   signal(guest);
   ASSERT_EQ(write(other, "/w", "1"), "OK");
   run_until_idle();
-  EXPECT_EQ(take(guest), Texts{"event /w t"});
+  EXPECT_EQ(take_messages(guest), Texts{"event /w t"});
   EXPECT_FALSE(rings.has_backlog());
   rings.set_throttled(1, false);
   run_until_idle();
-  EXPECT_EQ(take(guest), Texts{"1"});
+  EXPECT_EQ(take_messages(guest), Texts{"1"});
 }
 
 TEST_F(RingFlowTest, A20_ThrottledGuestCanReconnect) {
@@ -199,17 +201,18 @@ TEST_F(RingFlowTest, A27_RequestArrivingDuringAnotherNeedsNoEvent) {
   const std::string request_bytes = request(wire::kTransactionStart, zstrings({""}));
   // The second request arrives while the first is executing and the port is still masked. The
   // daemon receives no event for it.
-  observer.interrupt([&] { guest.ring->put(request_bytes); });
-  guest.ring->put(request_bytes);
+  observer.interrupt([&] { guest.ring->write_to_ring(request_bytes); });
+  guest.ring->write_to_ring(request_bytes);
   signal(guest);
   run_until_idle();
-  EXPECT_EQ(take(guest).size(), 2U);
+  EXPECT_EQ(take_messages(guest).size(), 2U);
 }
 
 TEST_F(RingFlowTest, A27_PeriodicScanFindsRequestsWithLostEvents) {
   for (DomId domid = 1; domid <= 40; ++domid) introduce(domid);
   run_until_idle();
-  for (auto& [domid, guest] : guests) guest.ring->put(request(wire::kRead, zstrings({"/"})));
+  for (auto& [domid, guest] : guests)
+    guest.ring->write_to_ring(request(wire::kRead, zstrings({"/"})));
   run_until_idle();
   EXPECT_EQ(server.counters().requests, 0U);
   rings.scan(2);
@@ -225,10 +228,10 @@ TEST_F(RingFlowTest, A27_PeriodicScanFindsRequestsWithLostEvents) {
 TEST_F(RingFlowTest, A27_UnmasksPortAfterEachTurn) {
   Guest& guest = introduce(1);
   for (int i = 0; i < 3; ++i) {
-    guest.ring->put(request(wire::kRead, zstrings({"/"})));
+    guest.ring->write_to_ring(request(wire::kRead, zstrings({"/"})));
     signal(guest);
     run_until_idle();
-    EXPECT_EQ(take(guest).size(), 1U) << i;
+    EXPECT_EQ(take_messages(guest).size(), 1U) << i;
     EXPECT_FALSE(xen.masked(xen.at(1).channels.at(guest.port)));
   }
 }
@@ -238,16 +241,16 @@ TEST_F(RingFlowTest, StopReadingStillWritesPendingOutput) {
   Guest& other = introduce(2);
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/w", "t"})), "OK");
   run_until_idle();
-  (void)take(guest);
-  other.ring->put(request(wire::kWrite, zstrings({"/w"})));
+  (void)take_messages(guest);
+  other.ring->write_to_ring(request(wire::kWrite, zstrings({"/w"})));
   signal(other);
   loop.run_once(true);
   rings.serve_backlog();
   rings.stop_reading();
-  guest.ring->put(request(wire::kRead, zstrings({"/"})));
+  guest.ring->write_to_ring(request(wire::kRead, zstrings({"/"})));
   signal(guest);
   run_until_idle();
-  EXPECT_EQ(take(guest), Texts{"event /w t"});
+  EXPECT_EQ(take_messages(guest), Texts{"event /w t"});
   EXPECT_FALSE(rings.has_backlog());
 }
 
@@ -258,7 +261,7 @@ TEST_F(RingFlowTest, Bug_StopReadingCompletesPartlyConsumedRequest) {
   ASSERT_EQ(write(guest, "/a", std::string(600, 'a')), "OK");
   run_until_idle();
   const std::string bytes = request(wire::kWrite, zstrings({"/long"}) + std::string(3000, 'x'));
-  const std::size_t written = guest.ring->put(bytes);
+  const std::size_t written = guest.ring->write_to_ring(bytes);
   signal(guest);
   run_until_idle();
   ASSERT_EQ(page(guest).load(protocol::kRingReqCons), page(guest).load(protocol::kRingReqProd));
@@ -266,20 +269,20 @@ TEST_F(RingFlowTest, Bug_StopReadingCompletesPartlyConsumedRequest) {
   EXPECT_TRUE(rings.has_pending_io());
   send(guest, std::string_view(bytes).substr(written));
   run_until_idle();
-  EXPECT_EQ(take(guest), Texts{"OK"});
+  EXPECT_EQ(take_messages(guest), Texts{"OK"});
   EXPECT_FALSE(rings.has_pending_io());
   EXPECT_EQ(head.tree().find("/long")->value().size(), 3000U);
-  guest.ring->put(request(wire::kRead, zstrings({"/a"})));
+  guest.ring->write_to_ring(request(wire::kRead, zstrings({"/a"})));
   signal(guest);
   run_until_idle();
-  EXPECT_EQ(take(guest), Texts{}) << "a new request must stay in the ring";
+  EXPECT_EQ(take_messages(guest), Texts{}) << "a new request must stay in the ring";
 }
 
 TEST_F(RingFlowTest, UnwrittenRepliesCountAsUnfinished) {
   Guest& guest = introduce(1);
   ASSERT_EQ(write(guest, "/a", std::string(600, 'a')), "OK");
   run_until_idle();
-  for (int i = 0; i < 2; ++i) guest.ring->put(request(wire::kRead, zstrings({"/a"})));
+  for (int i = 0; i < 2; ++i) guest.ring->write_to_ring(request(wire::kRead, zstrings({"/a"})));
   signal(guest);
   run_until_idle();
   rings.stop_reading();
@@ -287,7 +290,7 @@ TEST_F(RingFlowTest, UnwrittenRepliesCountAsUnfinished) {
   drain(guest);
   run_until_idle();
   EXPECT_FALSE(rings.has_pending_io());
-  EXPECT_EQ(take(guest).size(), 2U);
+  EXPECT_EQ(take_messages(guest).size(), 2U);
   (void)introduce(2);
   server.disable_ring(*guest.connection);
   EXPECT_FALSE(rings.has_pending_io());
@@ -302,7 +305,7 @@ TEST_F(RingFlowTest, A11_QuietGuestHasBoundedLatencyUnderFlood) {
   const std::string request_bytes = request(wire::kRead, zstrings({"/"}));
   std::vector<int> waits;
   for (int round = 0; round < 200; ++round) {
-    quiet.ring->put(request_bytes);
+    quiet.ring->write_to_ring(request_bytes);
     signal(quiet);
     int waited = 0;
     while (waited < 100) {
@@ -347,21 +350,21 @@ class HeldReplyRingTest : public RingFlowTest {
 
 TEST_F(HeldReplyRingTest, ReplyAndNextRequestWaitUntilRecordIsDurable) {
   Guest& guest = introduce(1);
-  guest.ring->put(request(wire::kWrite, zstrings({"/a"})) +
-                  request(wire::kRead, zstrings({"/none"})));
+  guest.ring->write_to_ring(request(wire::kWrite, zstrings({"/a"})) +
+                            request(wire::kRead, zstrings({"/none"})));
   signal(guest);
   run_until_idle();
-  EXPECT_EQ(take(guest), Texts{});
+  EXPECT_EQ(take_messages(guest), Texts{});
   EXPECT_EQ(server.counters().requests, 1U);
   journal.mark_durable(journal.last_seq());
   server.end_iteration();
   run_until_idle();
-  EXPECT_EQ(take(guest), (Texts{"OK", "ENOENT"}));
+  EXPECT_EQ(take_messages(guest), (Texts{"OK", "ENOENT"}));
 }
 
 TEST_F(HeldReplyRingTest, A20_ReconnectDiscardsHeldReply) {
   Guest& guest = introduce(1);
-  guest.ring->put(request(wire::kWrite, zstrings({"/a"})));
+  guest.ring->write_to_ring(request(wire::kWrite, zstrings({"/a"})));
   signal(guest);
   run_until_idle();
   page(guest).set_connection(1);
@@ -371,7 +374,7 @@ TEST_F(HeldReplyRingTest, A20_ReconnectDiscardsHeldReply) {
   journal.mark_durable(journal.last_seq());
   server.end_iteration();
   run_until_idle();
-  EXPECT_EQ(take(guest), Texts{});
+  EXPECT_EQ(take_messages(guest), Texts{});
   EXPECT_EQ(read(guest, "/a"), "");
 }
 
@@ -380,10 +383,10 @@ TEST_F(HeldReplyRingTest, A20_ReconnectDiscardsHeldReply) {
 TEST_F(RingFlowTest, A15_FindsRestOfRequestWithoutSignal) {
   Guest& guest = introduce(1);
   const std::string message = request(wire::kWrite, zstrings({"/a"}) + "value");
-  guest.ring->put(message.substr(0, protocol::kHeaderSize));
+  guest.ring->write_to_ring(message.substr(0, protocol::kHeaderSize));
   signal(guest);
   run_until_idle();
-  guest.ring->put(message.substr(protocol::kHeaderSize));
+  guest.ring->write_to_ring(message.substr(protocol::kHeaderSize));
   EXPECT_EQ(take_unsignalled(guest), Texts{"OK"});
 }
 
@@ -394,12 +397,13 @@ TEST_F(RingFlowTest, A15_FindsSpaceForReplyWithoutSignal) {
   const std::string value(600, 'v');
   ASSERT_EQ(write(guest, "/a", value), "OK");
   run_until_idle();
-  for (int i = 0; i < 2; ++i) guest.ring->put(request(wire::kRead, zstrings({"/a"})));
+  for (int i = 0; i < 2; ++i) guest.ring->write_to_ring(request(wire::kRead, zstrings({"/a"})));
   signal(guest);
   run_until_idle();
-  ASSERT_TRUE(guest.ring->take());
-  ASSERT_EQ(guest.ring->next()->payload, value);
-  ASSERT_FALSE(guest.ring->next().has_value()) << "the second reply should not fit in the ring";
+  ASSERT_TRUE(guest.ring->read_from_ring());
+  ASSERT_EQ(guest.ring->next_frame()->payload, value);
+  ASSERT_FALSE(guest.ring->next_frame().has_value())
+      << "the second reply should not fit in the ring";
   EXPECT_EQ(take_unsignalled(guest), Texts{value});
 }
 
@@ -416,16 +420,16 @@ TEST_F(RingFlowTest, Bug_PollingFastGuestDoesNotPollStalledGuests) {
   const std::string_view first_part = std::string_view(message).substr(0, protocol::kHeaderSize);
   const std::string_view remainder = std::string_view(message).substr(protocol::kHeaderSize);
   Guest& stalled = introduce(1);
-  stalled.ring->put(first_part);
+  stalled.ring->write_to_ring(first_part);
   signal(stalled);
   run_until_idle();
   for (int polls = 0; polls < 8; ++polls) advance(250 << polls);
-  stalled.ring->put(remainder);  // the next poll is due 64 ms after the previous one
+  stalled.ring->write_to_ring(remainder);  // the next poll is due 64 ms after the previous one
   Guest& fast = introduce(2);
-  fast.ring->put(first_part);
+  fast.ring->write_to_ring(first_part);
   signal(fast);
   run_until_idle();
-  fast.ring->put(remainder);
+  fast.ring->write_to_ring(remainder);
   advance(300);
   // The simulated clock that schedules the polls is stopped here, so a slow machine cannot affect
   // the result.
@@ -433,7 +437,7 @@ TEST_F(RingFlowTest, Bug_PollingFastGuestDoesNotPollStalledGuests) {
     advance(0);
     drain(fast);
   }
-  EXPECT_EQ(take(fast), Texts{"OK"});
+  EXPECT_EQ(take_messages(fast), Texts{"OK"});
   drain(stalled);
   EXPECT_EQ(stalled.received, Texts{});
   advance(64'000);
@@ -441,7 +445,7 @@ TEST_F(RingFlowTest, Bug_PollingFastGuestDoesNotPollStalledGuests) {
     advance(0);
     drain(stalled);
   }
-  EXPECT_EQ(take(stalled), Texts{"OK"});
+  EXPECT_EQ(take_messages(stalled), Texts{"OK"});
 }
 
 }  // namespace

@@ -15,7 +15,7 @@ class HostRingPoison : public PreservedRingTest {
  protected:
   /// Sends a request from dom0 that crashes the daemon twice. Returns the reply.
   std::string call_poison(std::uint32_t type, std::string_view payload, std::uint32_t tx = 0) {
-    guest(0).put(support::RingGuest::frame(type, payload, tx, 66));
+    guest(0).write_to_ring(support::RingGuest::frame(type, payload, tx, 66));
     for (const int target_count = crash_count + 2; crash_count < target_count;) {
       const int before = crash_count;
       injector.crash_in_next_request();
@@ -24,8 +24,8 @@ class HostRingPoison : public PreservedRingTest {
       if (crash_count == before) return "not executed";
     }
     for (int i = 0; i < 5; ++i) iterate();
-    guest(0).take();
-    const auto reply = guest(0).next();
+    guest(0).read_from_ring();
+    const auto reply = guest(0).next_frame();
     return reply ? reply->payload.c_str() : "no reply";
   }
 };
@@ -78,8 +78,9 @@ class RingOutOfMemory : public PreservedRingTest, public testing::WithParamInter
   /// Sends a request whose reply does not fit in the output buffer, while the watcher is not
   /// reading.
   void request_large_reply() {
-    guest(watcher).put(support::RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, 66));
-    guest(watcher).put(support::RingGuest::frame(wire::kRead, zstrings({"/a/0"}), 0, 67));
+    guest(watcher).write_to_ring(
+        support::RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, 66));
+    guest(watcher).write_to_ring(support::RingGuest::frame(wire::kRead, zstrings({"/a/0"}), 0, 67));
     signal(watcher);
     for (int i = 0; i < 5; ++i) iterate();
     ASSERT_TRUE(connection(watcher)->outbox.has_deferred_reply());
@@ -87,10 +88,10 @@ class RingOutOfMemory : public PreservedRingTest, public testing::WithParamInter
   std::vector<std::string> replies() {
     std::vector<std::string> payloads;
     for (int i = 0; i < 200; ++i) {
-      guest(watcher).take();
+      guest(watcher).read_from_ring();
       signal(watcher);
       iterate();
-      while (const auto frame = guest(watcher).next()) {
+      while (const auto frame = guest(watcher).next_frame()) {
         if (frame->header.type != wire::kWatchEvent) payloads.push_back(frame->payload);
       }
     }

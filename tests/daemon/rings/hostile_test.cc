@@ -29,9 +29,9 @@ class HostileRingTest : public RingTest {
     EXPECT_EQ(page(guest).error(), error);
     EXPECT_TRUE(guest.connection->is_disabled());
     // The daemon must ignore further requests and must not modify the page.
-    (void)take(guest);
+    (void)take_messages(guest);
     page(guest).zero_indices();
-    guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/"})));
+    guest.ring->write_to_ring(support::RingGuest::frame(wire::kRead, zstrings({"/"})));
     const auto before = guest.memory->bytes;
     const auto requests = server.counters().requests;
     signal(guest);
@@ -57,7 +57,7 @@ TEST_F(HostileRingTest, A17_InvalidReplyIndexDisablesRingOnNextWrite) {
   Guest& guest = introduce(1);
   set_index(guest, protocol::kRingRspCons, 5);  // not checked until there is a reply to write
   EXPECT_FALSE(guest.connection->is_disabled());
-  guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/"})));
+  guest.ring->write_to_ring(support::RingGuest::frame(wire::kRead, zstrings({"/"})));
   signal(guest);
   run_until_idle();
   expect_disabled(guest, 2);
@@ -65,7 +65,8 @@ TEST_F(HostileRingTest, A17_InvalidReplyIndexDisablesRingOnNextWrite) {
 
 TEST_F(HostileRingTest, A7_OversizedMessageDisablesRing) {
   Guest& guest = introduce(1);
-  guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/x"})) + oversized_header());
+  guest.ring->write_to_ring(support::RingGuest::frame(wire::kRead, zstrings({"/x"})) +
+                            oversized_header());
   signal(guest);
   run_until_idle();
   EXPECT_EQ(server.counters().requests, 1U) << "the preceding request should be executed";
@@ -76,7 +77,7 @@ TEST_F(HostileRingTest, A6_MaximumSizeMessageIsNotViolation) {
   Guest& guest = introduce(1);
   send(guest, support::RingGuest::frame(wire::kWrite, std::string(4096, 'x')));
   run_until_idle();
-  EXPECT_EQ(take(guest), Texts{"EINVAL"});
+  EXPECT_EQ(take_messages(guest), Texts{"EINVAL"});
   EXPECT_FALSE(guest.connection->is_disabled());
 }
 
@@ -96,7 +97,7 @@ TEST_F(HostileRingTest, A17_DisablingRingDropsWatchesTransactionsAndOutput) {
 }
 
 TEST_F(HostileRingTest, A17_DoesNotWriteErrorCodeWithoutErrorFeature) {
-  Guest& guest = introduce(1, Begin::kFresh, kFeatureReconnect);
+  Guest& guest = introduce(1, StartMode::kFresh, kFeatureReconnect);
   set_index(guest, protocol::kRingReqProd, 0x40000000);
   expect_disabled(guest, 0);
 }
@@ -115,7 +116,7 @@ TEST_F(HostileRingTest, A18_ReintroductionReenablesRing) {
 
 TEST_F(HostileRingTest, A18_ReconnectReenablesRing) {
   Guest& guest = introduce(1);
-  guest.ring->put(oversized_header());
+  guest.ring->write_to_ring(oversized_header());
   signal(guest);
   run_until_idle();
   ASSERT_EQ(page(guest).error(), 3U);
@@ -129,11 +130,11 @@ TEST_F(HostileRingTest, A18_ReconnectReenablesRing) {
 
 TEST_F(HostileRingTest, A17_RingStaysDisabledAcrossRestart) {
   Guest& guest = introduce(1);
-  guest.ring->put(oversized_header());
+  guest.ring->write_to_ring(oversized_header());
   signal(guest);
   run_until_idle();
   release(guest);
-  introduce(1, Begin::kResumed);
+  introduce(1, StartMode::kResumed);
   expect_disabled(guest, 3);
 }
 
@@ -167,8 +168,8 @@ class LowJournalSpaceRingTest : public RingTest {
 // Regression test: the journal record for a reconnect was not charged to the guest, so a guest that
 // had reached its limit on journal space could keep reconnecting indefinitely.
 TEST_F(LowJournalSpaceRingTest, Bug_RepeatedReconnectsDoNotFillJournal) {
-  domains.apply(store::DomainKnown{.domid = 1});
-  domains.apply(store::DomainKnown{.domid = 2});
+  domains.apply(store::DomainDiscovered{.domid = 1});
+  domains.apply(store::DomainDiscovered{.domid = 2});
   Guest& guest = introduce(1);
   Guest& other = introduce(2);
   journal.journal_bytes = 620'000;
@@ -184,7 +185,7 @@ TEST_F(LowJournalSpaceRingTest, Bug_RepeatedReconnectsDoNotFillJournal) {
   EXPECT_FALSE(reconnected);
   EXPECT_LE(journal.appended_bytes - before, 5'000U / 2 + 100);
   EXPECT_LT(run_until_idle(), 10) << "the waiting ring must not keep the loop busy";
-  guest.ring->put(support::RingGuest::frame(wire::kWrite, zstrings({"/late"})));
+  guest.ring->write_to_ring(support::RingGuest::frame(wire::kWrite, zstrings({"/late"})));
   signal(guest);
   EXPECT_EQ(write(other, "/w", "1"), "OK");
   EXPECT_EQ(read(other, "/late"), "ENOENT");
@@ -236,18 +237,18 @@ TEST_F(HostileRingTest, Bug_IgnoresSpuriousSignalsDuringLargeRequest) {
   Guest& guest = introduce(1);
   const std::string bytes =
       support::RingGuest::frame(wire::kWrite, zstrings({"/long"}) + std::string(3000, 'x'));
-  const std::size_t written = guest.ring->put(bytes);
+  const std::size_t written = guest.ring->write_to_ring(bytes);
   signal(guest);
   run_until_idle();
-  const auto notified = xen.at(1).notified;
+  const auto notified = xen.at(1).notification_count;
   for (int i = 0; i < 10; ++i) {
     signal(guest);
     run_until_idle();
   }
-  EXPECT_EQ(xen.at(1).notified, notified);
+  EXPECT_EQ(xen.at(1).notification_count, notified);
   send(guest, std::string_view(bytes).substr(written));
   run_until_idle();
-  EXPECT_EQ(take(guest), Texts{"OK"});
+  EXPECT_EQ(take_messages(guest), Texts{"OK"});
 }
 
 // Arbitrary page contents and indices must affect only the domain that owns the page.
@@ -289,7 +290,7 @@ TEST_F(HostileRingTest, A16_RandomPageContentsDoNotAffectOtherGuests) {
       ASSERT_EQ(write(victim, "/victim", std::to_string(round)), "OK");
       ASSERT_EQ(rings.ring_count(), kAttackers + 1U);
       for (const auto& [domid, guest] : guests) {
-        ASSERT_LE(guest.connection->outbox.unsent(), 256U * 1024 + 4112);
+        ASSERT_LE(guest.connection->outbox.unsent_bytes(), 256U * 1024 + 4112);
       }
     }
   }

@@ -58,7 +58,7 @@ class Identity : public PreservedRingTest {
   }
   void expect_replaced(const std::string& reason) {
     EXPECT_NE(incarnation(1), original_incarnation_);
-    EXPECT_FALSE(run->domains.introduced(1));
+    EXPECT_FALSE(run->domains.is_introduced(1));
     EXPECT_EQ(run->head.tree().find("/mine"), nullptr);
     EXPECT_THAT(run->observer.messages,
                 Contains(HasSubstr("dom1 is treated as a new domain: " + reason)));
@@ -85,7 +85,7 @@ TEST_F(Identity, DisabledRingProvesIdentity) {
   lifecycle().rescan();
   xen.set_handle(1, kNewHandle + 1);
   restart();
-  ASSERT_TRUE(lifecycle().introduce(1, 0, port_of(1)));
+  ASSERT_TRUE(lifecycle().introduce(1, 0, store_port(1)));
   EXPECT_NE(run->head.tree().find("/mine"), nullptr);
 }
 
@@ -112,7 +112,7 @@ TEST_F(Identity, F8_InheritedChannelProvesIdentity) {
 
 TEST_F(Identity, GuestThatReconnectedFromAnotherPortKeepsIdentity) {
   crash();
-  xen.move_channel(1, port_of(1), 40);
+  xen.move_channel(1, store_port(1), 40);
   start();
   ASSERT_NE(connection(1), nullptr);
   EXPECT_NE(run->head.tree().find("/mine"), nullptr);
@@ -140,7 +140,7 @@ TEST_F(Identity, F8_J7_DetectsDomidReuseBetweenCheckAndMapping) {
     xen.set_handle(1, kNewHandle);
   };
   start();
-  EXPECT_FALSE(run->domains.introduced(1));
+  EXPECT_FALSE(run->domains.is_introduced(1));
 }
 
 TEST_F(Identity, HandleChangeBetweenCheckAndMappingKeepsIdentity) {
@@ -198,11 +198,11 @@ TEST_F(Identity, ChannelOfWaitingRingProvesIdentity) {
 TEST_F(Identity, F8_J7_WaitingRingIsNotAttachedToNewDomain) {
   hide_page();
   restart();
-  const std::size_t bound = xen.bound();
+  const std::size_t bound = xen.bound_port_count();
   reuse_domid(1);
   advance(1);
   expect_replaced("its ring page");
-  EXPECT_EQ(xen.bound(), bound - 1) << "the inherited channel should be released";
+  EXPECT_EQ(xen.bound_port_count(), bound - 1) << "the inherited channel should be released";
 }
 
 TEST_F(Identity, F8_J7_IntroducingReusedDomidOfWaitingRingStartsNewDomain) {
@@ -210,7 +210,7 @@ TEST_F(Identity, F8_J7_IntroducingReusedDomidOfWaitingRingStartsNewDomain) {
   hide_page();
   restart();
   reuse_domid(1);
-  ASSERT_TRUE(lifecycle().introduce(1, 0, port_of(1)));
+  ASSERT_TRUE(lifecycle().introduce(1, 0, store_port(1)));
   EXPECT_NE(incarnation(1), before);
   EXPECT_EQ(read(1, "/mine"), "ENOENT");
 }
@@ -246,8 +246,8 @@ class SoftReset : public Identity {
   }
   void finish() {
     advance(2);
-    xen.at(1).channels[port_of(1)] = 0;
-    ASSERT_TRUE(lifecycle().introduce(1, 0, port_of(1)));
+    xen.at(1).channels[store_port(1)] = 0;
+    ASSERT_TRUE(lifecycle().introduce(1, 0, store_port(1)));
     guest(1).clear_buffer();
     expect_same_domain();
   }
@@ -325,7 +325,7 @@ class CancelledSuspend : public Identity {
     xen.shutdown(1, reason);
     lifecycle().rescan();
   }
-  void introduce_again() { ASSERT_TRUE(lifecycle().introduce(1, 0, port_of(1))); }
+  void introduce_again() { ASSERT_TRUE(lifecycle().introduce(1, 0, store_port(1))); }
   void expect_session_preserved() {
     EXPECT_NE(load_word(guest(1), protocol::kRingReqCons), 0U);
     EXPECT_EQ(watch(), "EEXIST");
@@ -394,7 +394,7 @@ TEST_F(CancelledSuspend, F3_ResetsRingOfDomainThatIsStillSuspended) {
 TEST_F(CancelledSuspend, F3_ClosedChannelResetsRing) {
   shut_down();
   xen.soft_reset(1);
-  xen.at(1).channels[port_of(1)] = 0;
+  xen.at(1).channels[store_port(1)] = 0;
   expect_reset();
 }
 

@@ -102,8 +102,8 @@ class CrashingJournal final : public store::Journal {
   /// Requests, each identified by its connection and ordinal.
   using Requests = std::multiset<std::pair<ConnectionId, std::uint64_t>>;
   CrashingJournal(std::unique_ptr<store::Journal> real, CrashInjector& injector,
-                  Requests& committed)
-      : real_(std::move(real)), injector_(injector), committed_(committed) {}
+                  Requests& committed_requests)
+      : real_(std::move(real)), injector_(injector), committed_requests_(committed_requests) {}
   Seq last_seq() const noexcept override { return real_->last_seq(); }
   Seq durable_seq() const noexcept override { return real_->durable_seq(); }
   bool append_is_durable() const noexcept override { return real_->append_is_durable(); }
@@ -112,7 +112,7 @@ class CrashingJournal final : public store::Journal {
     auto appended = real_->append(record);
     if (const auto* commit = std::get_if<store::CommitRecord>(&record)) {
       if (commit->origin.connection != 0) {
-        committed_.emplace(commit->origin.connection, commit->origin.ordinal);
+        committed_requests_.emplace(commit->origin.connection, commit->origin.ordinal);
       }
     }
     injector_.crash_point();
@@ -133,21 +133,21 @@ class CrashingJournal final : public store::Journal {
  private:
   std::unique_ptr<store::Journal> real_;
   CrashInjector& injector_;
-  Requests& committed_;
+  Requests& committed_requests_;
 };
 
 class PreservedRingTest : public testing::Test {
  protected:
   // The state of one daemon process.
-  struct Run {
-    Run(PreservedRingTest& test, std::unique_ptr<store::Journal> opened, store::Tree tree)
-        : journal(std::move(opened), test.injector, test.committed),
+  struct DaemonRun {
+    DaemonRun(PreservedRingTest& test, std::unique_ptr<store::Journal> opened, store::Tree tree)
+        : journal(std::move(opened), test.injector, test.committed_requests),
           observer(test.injector),
           domains(0, {}),
           head(test.stats, test.perms, std::move(tree), journal.last_seq()),
           rings(loop, test.xen),
           server({.first_connection = test.report.last_connection + 1,
-                  .start_count = ++test.runs_,
+                  .start_count = ++test.start_count_,
                   .max_event_bytes = test.max_event_bytes_},
                  journal, test.clock, head, domains, observer,
                  daemon::Xen{.hypervisor = &test.xen, .rings = &rings}) {}
@@ -212,10 +212,11 @@ class PreservedRingTest : public testing::Test {
     auto opened = store::open_journal(
         *env_, options, perms, tree, report, [] {}, hook);
     ASSERT_TRUE(opened.has_value()) << opened.error().message;
-    run = std::make_unique<Run>(*this, std::move(*opened), std::move(tree));
+    run = std::make_unique<DaemonRun>(*this, std::move(*opened), std::move(tree));
     run->sessions = std::move(sessions);
     run->resets = std::move(resets);
-    restored = run->sessions->store_area(std::exchange(saved_, {}), report.last_seq);
+    restored_ring_count =
+        run->sessions->store_area(std::exchange(saved_rings_, {}), report.last_seq);
     ASSERT_TRUE(run->server.record_start("boot", 1, "test").has_value());
     run->rings.start(run->server,
                      {.sessions = *run->sessions, .report = report, .resets = run->resets});
@@ -250,12 +251,12 @@ class PreservedRingTest : public testing::Test {
   void start() {
     if (sockets_.empty()) return open(daemon::test::adopt(area_fd_.get()));
     supervisor::InheritedState inherited;
-    const auto keep = [&](const std::string& name, const process::Descriptor& fd) {
+    const auto inherit = [&](const std::string& name, const process::Descriptor& fd) {
       inherited.descriptors.push_back({.name = name, .fd = process::Descriptor(::dup(fd.get()))});
     };
-    keep(daemon::kSessionAreaName, area_fd_);
+    inherit(daemon::kSessionAreaName, area_fd_);
     for (std::size_t i = 0; i < sockets_.size(); ++i)
-      keep(supervisor::client_name(i + 1), sockets_[i]);
+      inherit(supervisor::client_name(i + 1), sockets_[i]);
     open(daemon::Sessions::open(nullptr, inherited).value());
   }
   // Returns the non-blocking client end of a new socket connection, which survives restart(). Its
@@ -273,7 +274,7 @@ class PreservedRingTest : public testing::Test {
   // lost, because the supervisor exits too.
   void stop(std::size_t max_bytes = 1U << 20) {
     run->rings.record_indices();
-    saved_ = run->sessions->save(max_bytes).bytes;
+    saved_rings_ = run->sessions->save(max_bytes).bytes;
     crash(false);
   }
   // Starts a daemon with an empty session area, as a new supervisor does.
@@ -309,23 +310,23 @@ class PreservedRingTest : public testing::Test {
 
   // Creates a domain with a ring page, but does not introduce it.
   support::RingGuest& create(DomId domid) {
-    auto& domain = xen.add_domain(domid, port_of(domid));
+    auto& domain = xen.add_domain(domid, store_port(domid));
     domain.info.handle[0] = static_cast<std::uint8_t>(domid);
     pages_[domid] = domain.page;
     guests_[domid] =
         std::make_unique<support::RingGuest>(protocol::RingPageView(domain.page->bytes.data()));
     return *guests_[domid];
   }
-  static daemon::Port port_of(DomId domid) { return domid == 0 ? kDom0Port : domid + 10U; }
+  static daemon::Port store_port(DomId domid) { return domid == 0 ? kDom0Port : domid + 10U; }
   support::RingGuest& introduce(DomId domid) {
     auto& guest = create(domid);
-    EXPECT_TRUE(run->server.lifecycle().introduce(domid, 0, port_of(domid)).has_value());
+    EXPECT_TRUE(run->server.lifecycle().introduce(domid, 0, store_port(domid)).has_value());
     iterate();
     return guest;
   }
   support::RingGuest& guest(DomId domid) { return *guests_.at(domid); }
   protocol::RingPageView dom0_page() { return protocol::RingPageView(pages_.at(0)->bytes.data()); }
-  void signal(DomId domid) { xen.signal(domid, port_of(domid)); }
+  void signal(DomId domid) { xen.signal(domid, store_port(domid)); }
   daemon::Connection* connection(DomId domid) {
     const daemon::Domain* domain = run->domains.find(domid);
     return domain == nullptr ? nullptr : run->server.find_connection(domain->connection);
@@ -342,12 +343,12 @@ class PreservedRingTest : public testing::Test {
     const std::uint32_t id = ++last_id_;
     std::string bytes = support::RingGuest::frame(type, payload, tx_id, id);
     for (int i = 0; i < 2000; ++i) {
-      bytes.erase(0, sender.put(bytes));
+      bytes.erase(0, sender.write_to_ring(bytes));
       signal(domid);
       iterate_or_restart();
       clock.now_us += 1000;
-      while (sender.take()) signal(domid);
-      while (auto frame = sender.next()) {
+      while (sender.read_from_ring()) signal(domid);
+      while (auto frame = sender.next_frame()) {
         if (frame->header.type == wire::kWatchEvent) {
           std::string text = frame->payload.substr(0, frame->payload.size() - 1);
           std::replace(text.begin(), text.end(), '\0', ' ');
@@ -407,7 +408,7 @@ class PreservedRingTest : public testing::Test {
     std::filesystem::remove_all(copy);
   }
   /// Returns the index of a ring's slot. Also works while no daemon is running.
-  std::uint32_t slot_of(DomId domid) {
+  std::uint32_t slot_index(DomId domid) {
     const daemon::test::RawArea raw(area_fd());
     for (std::uint32_t index = 0; index < raw.header().slots; ++index) {
       if (raw.state(index) != 0 && raw.control(index).domid == domid) return index;
@@ -422,15 +423,17 @@ class PreservedRingTest : public testing::Test {
 
   CrashInjector injector;
   int crash_count = 0;
-  std::optional<std::size_t> restored;  // number of saved rings that the last start restored
-  CrashingJournal::Requests committed;  // requests that made a commit; each must appear only once
+  std::optional<std::size_t>
+      restored_ring_count;  // number of saved rings that the last start restored
+  CrashingJournal::Requests
+      committed_requests;  // requests that made a commit; each must appear only once
   store::PermTable perms;
   store::TreeStats stats;
   ManualClock clock;
   MemoryHypervisor xen;
   store::RecoveryReport report;
   std::map<DomId, std::vector<std::string>> events;
-  std::unique_ptr<Run> run;
+  std::unique_ptr<DaemonRun> run;
 
  private:
   std::unique_ptr<store::Env> env_ = store::make_posix_env();
@@ -442,9 +445,9 @@ class PreservedRingTest : public testing::Test {
   std::map<DomId, std::unique_ptr<support::RingGuest>> guests_;
   std::map<DomId, std::shared_ptr<MemoryHypervisor::Page>> pages_;
   std::uint32_t last_id_ = 0;
-  std::string saved_;
-  std::uint64_t runs_ = 0;
-  std::vector<std::unique_ptr<Run>> crashed_runs_;
+  std::string saved_rings_;
+  std::uint64_t start_count_ = 0;
+  std::vector<std::unique_ptr<DaemonRun>> crashed_runs_;
 };
 
 }  // namespace vxs::test

@@ -20,9 +20,10 @@ bool contains(const std::vector<std::string>& texts, const std::string& text) {
 class PreservedRingCrash : public PreservedRingTest, public testing::WithParamInterface<int> {
  protected:
   void TearDown() override {
-    for (const auto& request : committed) {
-      EXPECT_EQ(committed.count(request), 1U) << "connection " << request.first << " request "
-                                              << request.second << " was executed twice";
+    for (const auto& request : committed_requests) {
+      EXPECT_EQ(committed_requests.count(request), 1U)
+          << "connection " << request.first << " request " << request.second
+          << " was executed twice";
     }
   }
 };
@@ -65,11 +66,11 @@ TEST_P(PreservedRingCrash, PipelinedRepliesStayInOrder) {
   injector.crash_after(GetParam());
   std::vector<std::uint32_t> reply_ids;
   for (int i = 0; i < 3000 && reply_ids.size() < 2 * kRequests; ++i) {
-    bytes.erase(0, guest.put(bytes, 333));
+    bytes.erase(0, guest.write_to_ring(bytes, 333));
     signal(1);
     iterate_or_restart();
-    if (guest.take(100)) signal(1);
-    while (const auto frame = guest.next()) {
+    if (guest.read_from_ring(100)) signal(1);
+    while (const auto frame = guest.next_frame()) {
       reply_ids.push_back(frame->header.req_id);
       const auto id = frame->header.req_id;
       if (id < 100) {
@@ -94,7 +95,7 @@ TEST_P(PreservedRingCrash, A20_ReconnectIsAtomic) {
   const auto tx =
       static_cast<std::uint32_t>(std::stoul(call(1, wire::kTransactionStart, zstrings({""}))));
   // only part of the request fits
-  guest.put(RingGuest::frame(wire::kWrite, std::string(2000, 'x')));
+  guest.write_to_ring(RingGuest::frame(wire::kWrite, std::string(2000, 'x')));
   signal(1);
   iterate();
   ASSERT_EQ(write(2, "/w", "1"), "OK");
@@ -120,7 +121,7 @@ TEST_P(PreservedRingCrash, F3_ReintroductionIsAtomic) {
   injector.crash_after(GetParam());
   for (int i = 0; i < 2; ++i) {
     try {
-      ASSERT_TRUE(run->server.lifecycle().introduce(1, 0, port_of(1)).has_value());
+      ASSERT_TRUE(run->server.lifecycle().introduce(1, 0, store_port(1)).has_value());
       break;
     } catch (const SimulatedCrash&) {
       restart();
@@ -145,7 +146,7 @@ TEST_P(PreservedRingCrash, F3_SoftResetIsNotTreatedAsDomainDestruction) {
   // A soft reset closes all of the domain's ports, and the domain gets a new store port.
   xen.close_channels_to(1);
   xen.at(1).channels.clear();
-  xen.at(1).channels[port_of(1)] = 0;
+  xen.at(1).channels[store_port(1)] = 0;
   const daemon::Port new_port = 77;
   xen.at(1).channels[new_port] = 0;
   injector.crash_after(GetParam());
@@ -162,10 +163,10 @@ TEST_P(PreservedRingCrash, F3_SoftResetIsNotTreatedAsDomainDestruction) {
   injector.crash_after(-1);
   EXPECT_NE(xen.at(1).channels[new_port], 0U) << "the new port should be bound";
   EXPECT_EQ(load_word(guest, protocol::kRingReqProd), 0U);
-  guest.put(RingGuest::frame(wire::kRead, zstrings({"/"}), 0, 9));
+  guest.write_to_ring(RingGuest::frame(wire::kRead, zstrings({"/"}), 0, 9));
   xen.signal(1, new_port);
   iterate();
-  guest.take();
+  guest.read_from_ring();
   guest.clear_buffer();
 }
 
@@ -178,7 +179,7 @@ TEST_P(PreservedRingCrash, F2_IntroductionIsAtomic) {
   for (int i = 0; i < 2; ++i) {
     try {
       if (connection(1) == nullptr) {
-        ASSERT_TRUE(run->server.lifecycle().introduce(1, 0, port_of(1)).has_value());
+        ASSERT_TRUE(run->server.lifecycle().introduce(1, 0, store_port(1)).has_value());
       }
       break;
     } catch (const SimulatedCrash&) {
@@ -231,10 +232,10 @@ TEST_F(PreservedRingTest, WholeSessionSurvivesRestarts) {
     requests += RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, id);
   }
   const std::string large_write = RingGuest::frame(wire::kWrite, zstrings({"/half"}) + large, 0, 4);
-  guest.put(requests);
+  guest.write_to_ring(requests);
   signal(1);
   for (int i = 0; i < 10; ++i) iterate();
-  guest.put(large_write, 700);
+  guest.write_to_ring(large_write, 700);
   signal(1);
   for (int i = 0; i < 3; ++i) iterate();
   EXPECT_EQ(load_word(guest, protocol::kRingReqCons), load_word(guest, protocol::kRingReqProd))
@@ -244,11 +245,11 @@ TEST_F(PreservedRingTest, WholeSessionSurvivesRestarts) {
   std::vector<std::string> received;
   for (int i = 0; i < 200 && received.size() < 5; ++i) {
     if (i % 3 == 0) restart();
-    remainder.erase(0, guest.put(remainder));
-    if (guest.take(300)) signal(1);
+    remainder.erase(0, guest.write_to_ring(remainder));
+    if (guest.read_from_ring(300)) signal(1);
     signal(1);
     iterate();
-    while (const auto frame = guest.next()) {
+    while (const auto frame = guest.next_frame()) {
       received.push_back(
           frame->header.type == wire::kWatchEvent ? "event" : std::to_string(frame->header.req_id));
       if (frame->header.req_id >= 1 && frame->header.req_id <= 3) {
@@ -272,7 +273,7 @@ TEST_F(PreservedRingTest, RestartCompletesInterruptedConsumerIndexUpdate) {
   crash();
   // Simulate a crash after the slot was updated but before req_cons was advanced in the page.
   const daemon::test::RawArea raw(area_fd());
-  raw.control(slot_of(1)).ring_consuming = 20;
+  raw.control(slot_index(1)).ring_consuming = 20;
   guest.page().store(protocol::kRingReqCons, cons - 20);
   start();
   EXPECT_EQ(load_word(guest, protocol::kRingReqCons), cons);
@@ -283,7 +284,7 @@ TEST_F(PreservedRingTest, PartlyWrittenReplyIsNotSentTwice) {
   for (const std::uint32_t written : {0U, 9U, 19U}) {
     const DomId domid = static_cast<DomId>(1 + written);
     auto& guest = introduce(domid);
-    guest.put(RingGuest::frame(wire::kWrite, zstrings({"/a"}) + "1", 0, 7));
+    guest.write_to_ring(RingGuest::frame(wire::kWrite, zstrings({"/a"}) + "1", 0, 7));
     signal(domid);
     iterate();
     const auto prod = load_word(guest, protocol::kRingRspProd);
@@ -291,7 +292,7 @@ TEST_F(PreservedRingTest, PartlyWrittenReplyIsNotSentTwice) {
     crash();
     // Simulate a crash in the middle of writing the 19-byte reply.
     const daemon::test::RawArea raw(area_fd());
-    auto& control = raw.control(slot_of(domid));
+    auto& control = raw.control(slot_index(domid));
     control.out_sent -= 19;
     control.send_start = control.out_sent;
     control.send_length = 19;
@@ -299,8 +300,8 @@ TEST_F(PreservedRingTest, PartlyWrittenReplyIsNotSentTwice) {
     start();
     for (int i = 0; i < 3; ++i) iterate();
     EXPECT_EQ(load_word(guest, protocol::kRingRspProd), prod) << written;
-    guest.take();
-    const auto frame = guest.next();
+    guest.read_from_ring();
+    const auto frame = guest.next_frame();
     ASSERT_TRUE(frame.has_value());
     EXPECT_EQ(frame->header.req_id, 7U);
     EXPECT_EQ(guest.buffered_bytes(), 0U);
@@ -311,12 +312,12 @@ TEST_F(PreservedRingTest, PartlyWrittenReplyIsNotSentTwice) {
 TEST_F(PreservedRingTest, A17_InconsistentReplyIndexAtRestartDisablesRing) {
   auto& guest = introduce(1);
   introduce(2);
-  guest.put(RingGuest::frame(wire::kWrite, zstrings({"/a"}) + "1", 0, 7));
+  guest.write_to_ring(RingGuest::frame(wire::kWrite, zstrings({"/a"}) + "1", 0, 7));
   signal(1);
   iterate();
   crash();
   const daemon::test::RawArea raw(area_fd());
-  auto& control = raw.control(slot_of(1));
+  auto& control = raw.control(slot_index(1));
   control.out_sent -= 19;
   control.send_start = control.out_sent;
   control.send_length = 19;
@@ -387,8 +388,8 @@ TEST_F(PreservedRingTest, F8_SessionOfDomainDestroyedDuringRestartIsNotInherited
 TEST_F(PreservedRingTest, RebindsPortsIfEventDescriptorIsLost) {
   auto& guest = introduce(1);
   ASSERT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "OK");
-  guest.put(RingGuest::frame(wire::kWrite, zstrings({"/half"}) + std::string(2000, 'h'), 0, 7),
-            900);
+  guest.write_to_ring(
+      RingGuest::frame(wire::kWrite, zstrings({"/half"}) + std::string(2000, 'h'), 0, 7), 900);
   signal(1);
   iterate();
   restart(false);
@@ -396,13 +397,13 @@ TEST_F(PreservedRingTest, RebindsPortsIfEventDescriptorIsLost) {
       RingGuest::frame(wire::kWrite, zstrings({"/half"}) + std::string(2000, 'h'), 0, 7)
           .substr(900);
   for (int i = 0; i < 20; ++i) {
-    remainder.erase(0, guest.put(remainder));
+    remainder.erase(0, guest.write_to_ring(remainder));
     signal(1);
     iterate();
-    guest.take();
+    guest.read_from_ring();
   }
-  auto frame = guest.next();
-  if (frame && frame->header.type == wire::kWatchEvent) frame = guest.next();
+  auto frame = guest.next_frame();
+  if (frame && frame->header.type == wire::kWatchEvent) frame = guest.next_frame();
   ASSERT_TRUE(frame.has_value());
   EXPECT_EQ(frame->header.req_id, 7U);
   EXPECT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "EEXIST");
@@ -414,7 +415,7 @@ TEST_F(PreservedRingTest, RestartUnmasksPortLeftMaskedByCrash) {
   signal(1);
   ASSERT_TRUE(xen.next_pending().has_value()) << "the old daemon should receive the event";
   restart();
-  EXPECT_EQ(xen.bound(), 2U);
+  EXPECT_EQ(xen.bound_port_count(), 2U);
   EXPECT_EQ(read(1, "/a"), "1");
 }
 
@@ -423,8 +424,8 @@ TEST_F(PreservedRingTest, PoisonRequestIsRejectedAndRingDisabled) {
   introduce(2);
   ASSERT_EQ(write(1, "/a", "1"), "OK");
   const std::string poison = RingGuest::frame(wire::kWrite, zstrings({"/poison"}) + "x", 0, 66);
-  guest.put(poison);
-  guest.put(RingGuest::frame(wire::kRead, zstrings({"/a"}), 0, 67));
+  guest.write_to_ring(poison);
+  guest.write_to_ring(RingGuest::frame(wire::kRead, zstrings({"/a"}), 0, 67));
   for (int i = 0; i < 2; ++i) {
     injector.crash_in_next_request();
     signal(1);
@@ -433,12 +434,12 @@ TEST_F(PreservedRingTest, PoisonRequestIsRejectedAndRingDisabled) {
     EXPECT_EQ(crash_count, i + 1);
   }
   for (int i = 0; i < 5; ++i) iterate();
-  guest.take();
-  const auto reply = guest.next();
+  guest.read_from_ring();
+  const auto reply = guest.next_frame();
   ASSERT_TRUE(reply.has_value());
   EXPECT_EQ(reply->header.req_id, 66U);
   EXPECT_EQ(reply->payload, std::string("EIO\0", 4));
-  EXPECT_FALSE(guest.next().has_value());
+  EXPECT_FALSE(guest.next_frame().has_value());
   EXPECT_EQ(guest.page().error(), 3U);
   EXPECT_TRUE(connection(1)->is_disabled());
   EXPECT_EQ(read(2, "/poison"), "ENOENT");
@@ -452,12 +453,12 @@ TEST_F(PreservedRingTest, Bug_CorruptQueuedRepliesCauseNoInvalidAccess) {
   for (const DomId domid : {DomId{1}, DomId{3}}) {
     auto& guest = introduce(domid);
     for (std::uint32_t id = 1; id <= 3; ++id) {
-      guest.put(RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, id));
+      guest.write_to_ring(RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, id));
     }
     signal(domid);
     for (int i = 0; i < 10; ++i) iterate();
     crash();
-    const std::uint32_t index = slot_of(domid);
+    const std::uint32_t index = slot_index(domid);
     {
       const daemon::test::RawArea raw(area_fd());
       const auto& set = daemon::session_layout::published(raw.control(index));
@@ -467,7 +468,7 @@ TEST_F(PreservedRingTest, Bug_CorruptQueuedRepliesCauseNoInvalidAccess) {
     }
     start();
     for (int i = 0; i < 20; ++i) {
-      guest.take();
+      guest.read_from_ring();
       signal(domid);
       iterate();
     }
@@ -483,7 +484,7 @@ TEST_F(PreservedRingTest, RepeatedCrashesLeakNoSlotsOrPorts) {
   }
   EXPECT_EQ(read(1, "/a"), "29");
   EXPECT_EQ(run->sessions->open_count(), 2U);
-  EXPECT_EQ(xen.bound(), 2U);
+  EXPECT_EQ(xen.bound_port_count(), 2U);
 }
 
 }  // namespace

@@ -45,8 +45,8 @@ class RingTest : public testing::Test {
                     const daemon::ServerOptions& options = {})
       : journal(mode),
         head(stats, perms,
-             store::Tree(stats, list({{.domid = 0}, any_domain_read_write()}), list({{.domid = 0}}),
-                         list({{.domid = 0}})),
+             store::Tree(stats, make_perms({{.domid = 0}, any_domain_read_write()}),
+                         make_perms({{.domid = 0}}), make_perms({{.domid = 0}})),
              0),
         domains(0, {}),
         rings(loop, xen),
@@ -60,7 +60,7 @@ class RingTest : public testing::Test {
   static protocol::PermEntry any_domain_read_write() {
     return {.domid = kDomIdAny, .access = protocol::Access::kBoth};
   }
-  store::PermRef list(const std::vector<protocol::PermEntry>& entries) {
+  store::PermRef make_perms(const std::vector<protocol::PermEntry>& entries) {
     return perms.intern(entries);
   }
 
@@ -93,14 +93,14 @@ class RingTest : public testing::Test {
     peer.ring = true;
     return server.add_connection(std::move(peer));
   }
-  using Begin = daemon::Rings::StartMode;
+  using StartMode = daemon::Rings::StartMode;
   // Introduces a domain, creating it if necessary, and runs one loop iteration.
-  Guest& introduce(DomId domid, Begin begin = Begin::kFresh,
+  Guest& introduce(DomId domid, StartMode start_mode = StartMode::kFresh,
                    std::uint32_t features = daemon::kOfferedFeatures) {
     Guest& guest = guests.contains(domid) ? guests.at(domid) : create(domid);
     EXPECT_TRUE(rings.attach(domid, guest.port, true));
     guest.connection = &connect(domid, features);
-    rings.serve(domid, *guest.connection, begin);
+    rings.serve(domid, *guest.connection, start_mode);
     iterate();
     return guest;
   }
@@ -134,9 +134,9 @@ class RingTest : public testing::Test {
   // Reads all available replies and events from the ring into `guest.received`.
   void drain(Guest& guest) {
     bool read_any = false;
-    while (guest.ring->take()) read_any = true;
+    while (guest.ring->read_from_ring()) read_any = true;
     if (read_any) signal(guest);
-    while (const auto frame = guest.ring->next()) {
+    while (const auto frame = guest.ring->next_frame()) {
       std::string text = frame->payload;
       if (frame->header.type == wire::kWatchEvent) {
         text = "event " + text;
@@ -146,7 +146,7 @@ class RingTest : public testing::Test {
       guest.received.push_back(std::move(text));
     }
   }
-  std::vector<std::string> take(Guest& guest) {
+  std::vector<std::string> take_messages(Guest& guest) {
     drain(guest);
     return std::exchange(guest.received, {});
   }
@@ -155,7 +155,7 @@ class RingTest : public testing::Test {
   // replies after each chunk.
   void send(Guest& guest, std::string_view bytes, std::size_t chunk_size = protocol::kRingSize) {
     for (int i = 0; i < 100'000 && !bytes.empty(); ++i) {
-      bytes.remove_prefix(guest.ring->put(bytes, chunk_size));
+      bytes.remove_prefix(guest.ring->write_to_ring(bytes, chunk_size));
       signal(guest);
       iterate();
       drain(guest);
@@ -165,7 +165,7 @@ class RingTest : public testing::Test {
   // Sends a request and returns the first message received, which is normally its reply.
   std::string call(Guest& guest, std::uint32_t type, std::string_view payload,
                    std::uint32_t tx_id = 0) {
-    (void)take(guest);
+    (void)take_messages(guest);
     send(guest, support::RingGuest::frame(type, payload, tx_id));
     for (int i = 0; i < 1000 && guest.received.empty(); ++i) {
       iterate();

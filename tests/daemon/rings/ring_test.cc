@@ -35,13 +35,13 @@ TEST_F(RingTest, F2_IntroductionZeroesIndicesAndPublishesFeatures) {
 }
 
 TEST_F(RingTest, A19_PublishesPerDomainFeatures) {
-  EXPECT_EQ(page(introduce(1, Begin::kFresh, kFeatureError)).features(), 2U);
+  EXPECT_EQ(page(introduce(1, StartMode::kFresh, kFeatureError)).features(), 2U);
 }
 
 TEST_F(RingTest, A19_RestartOnlyAddsFeatures) {
   Guest& guest = create(1);
   page(guest).set_features(16 | kFeatureError);
-  introduce(1, Begin::kResumed, kFeatureReconnect);
+  introduce(1, StartMode::kResumed, kFeatureReconnect);
   EXPECT_EQ(page(guest).features(), 16U | kFeatureError | kFeatureReconnect);
 }
 
@@ -66,8 +66,8 @@ TEST_F(RingTest, A22_FailedAttachReportsErrorAndLeaksNothing) {
     EXPECT_EQ(unbound.error().code, code);
   }
   EXPECT_EQ(rings.ring_count(), 0U);
-  EXPECT_EQ(xen.mapped, 0);
-  EXPECT_EQ(xen.bound(), 0U);
+  EXPECT_EQ(xen.mapped_pages, 0);
+  EXPECT_EQ(xen.bound_port_count(), 0U);
   xen.bind_errno = 0;
   EXPECT_EQ(rings.attach(1, 11, true), 11U);
   EXPECT_EQ(rings.attach(1, 11, true).error().code, EBUSY) << "the ring is already attached";
@@ -87,7 +87,7 @@ TEST_F(RingTest, A21_IntroductionCompletesPendingReconnect) {
   page(guest).set_connection(1);
   introduce(1);
   EXPECT_EQ(page(guest).connection(), 0U);
-  EXPECT_GE(xen.at(1).notified, 1U);
+  EXPECT_GE(xen.at(1).notification_count, 1U);
   EXPECT_EQ(read(guest, "/"), "");
 }
 
@@ -97,8 +97,8 @@ TEST_F(RingTest, A24_StoreDomainRingIsServedAsPrivilegedRing) {
   ASSERT_TRUE(rings.attach_store_ring(0));
   EXPECT_EQ(rings.attach_store_ring(0).error(), EBUSY);
   kernel.connection = &connect(0);
-  rings.serve(0, *kernel.connection, Begin::kFresh);
-  EXPECT_EQ(xen.at(0).notified, 1U) << "the kernel waits for the first event";
+  rings.serve(0, *kernel.connection, StartMode::kFresh);
+  EXPECT_EQ(xen.at(0).notification_count, 1U) << "the kernel waits for the first event";
   EXPECT_EQ(call(kernel, wire::kGetDomainPath, zstrings({"3"})), "/local/domain/3");
   EXPECT_EQ(call(kernel, wire::kIsDomainIntroduced, zstrings({"0"})), "T")
       << "the ring should be privileged";
@@ -111,16 +111,16 @@ TEST_F(RingTest, A20_ReconnectResetsSession) {
   ASSERT_EQ(call(guest, wire::kTransactionStart, zstrings({""})), "1");
   run_until_idle();
   // Leave a partial request and unread replies in the ring, with non-zero indices.
-  guest.ring->put(support::RingGuest::frame(wire::kWrite, std::string(2000, 'x')));
+  guest.ring->write_to_ring(support::RingGuest::frame(wire::kWrite, std::string(2000, 'x')));
   signal(guest);
   run_until_idle();
   ASSERT_EQ(server.branch_count(), 1U);
-  const auto before = xen.at(1).notified;
+  const auto before = xen.at(1).notification_count;
   page(guest).set_connection(1);
   signal(guest);
   run_until_idle();
   EXPECT_EQ(page(guest).connection(), 0U);
-  EXPECT_GT(xen.at(1).notified, before);
+  EXPECT_GT(xen.at(1).notification_count, before);
   for (const auto offset : {protocol::kRingReqCons, protocol::kRingReqProd, protocol::kRingRspCons,
                             protocol::kRingRspProd}) {
     EXPECT_EQ(page(guest).load(offset), 0U);
@@ -131,7 +131,7 @@ TEST_F(RingTest, A20_ReconnectResetsSession) {
   guest.received.clear();
   EXPECT_EQ(write(guest, "/w", "1"), "OK");
   EXPECT_EQ(write(other, "/w", "2"), "OK");
-  EXPECT_EQ(take(guest), Texts{}) << "the watch should have been removed";
+  EXPECT_EQ(take_messages(guest), Texts{}) << "the watch should have been removed";
 }
 
 TEST_F(RingTest, A20_ChecksForReconnectBeforeReadingOrWriting) {
@@ -142,7 +142,7 @@ TEST_F(RingTest, A20_ChecksForReconnectBeforeReadingOrWriting) {
   drain(guest);
   // The ring still contains a request from before the reconnect, and an event is about to be sent
   // to it.
-  guest.ring->put(support::RingGuest::frame(wire::kWrite, zstrings({"/old"})));
+  guest.ring->write_to_ring(support::RingGuest::frame(wire::kWrite, zstrings({"/old"})));
   page(guest).set_connection(1);
   const auto replies = [&] {
     return std::string(reinterpret_cast<const char*>(guest.memory->bytes.data()) + 1024, 1024);
@@ -158,7 +158,7 @@ TEST_F(RingTest, A20_ChecksForReconnectBeforeReadingOrWriting) {
 }
 
 TEST_F(RingTest, A20_IgnoresReconnectWithoutFeature) {
-  Guest& guest = introduce(1, Begin::kFresh, kFeatureError);
+  Guest& guest = introduce(1, StartMode::kFresh, kFeatureError);
   page(guest).set_connection(1);
   EXPECT_EQ(read(guest, "/"), "");
   EXPECT_EQ(page(guest).connection(), 1U);
@@ -166,7 +166,7 @@ TEST_F(RingTest, A20_IgnoresReconnectWithoutFeature) {
 
 TEST_F(RingTest, F3_ReintroductionResetsRingAndUsesNewPort) {
   Guest& guest = introduce(1);
-  guest.ring->put(support::RingGuest::frame(wire::kWrite, std::string(2000, 'x')));
+  guest.ring->write_to_ring(support::RingGuest::frame(wire::kWrite, std::string(2000, 'x')));
   signal(guest);
   run_until_idle();
   xen.at(1).channels[50] = 0;
@@ -186,12 +186,12 @@ TEST_F(RingTest, F3_PeriodicScanServesRingAfterBindFailure) {
   rings.reintroduce(1, 4711);
   EXPECT_EQ(observer.warnings.size(), 1U);
   run_until_idle();
-  guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/"})));
+  guest.ring->write_to_ring(support::RingGuest::frame(wire::kRead, zstrings({"/"})));
   run_until_idle();
-  EXPECT_EQ(take(guest), Texts{}) << "the request cannot be signalled without a port";
+  EXPECT_EQ(take_messages(guest), Texts{}) << "the request cannot be signalled without a port";
   rings.scan(1);
   run_until_idle();
-  EXPECT_EQ(take(guest).size(), 1U);
+  EXPECT_EQ(take_messages(guest).size(), 1U);
 }
 
 TEST_F(RingTest, A25_RestartResumesAtCurrentIndices) {
@@ -199,32 +199,32 @@ TEST_F(RingTest, A25_RestartResumesAtCurrentIndices) {
   ASSERT_EQ(write(guest, "/a", "1"), "OK");
   // While the daemon is down, the guest sends a request and its signal is lost.
   release(guest);
-  guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/a"})));
+  guest.ring->write_to_ring(support::RingGuest::frame(wire::kRead, zstrings({"/a"})));
   signal(guest);
-  introduce(1, Begin::kResumed);
+  introduce(1, StartMode::kResumed);
   run_until_idle();
-  EXPECT_EQ(take(guest), Texts{"1"});
+  EXPECT_EQ(take_messages(guest), Texts{"1"});
 }
 
 TEST_F(RingTest, A25_PartlyWrittenRequestSurvivesRestart) {
   Guest& guest = introduce(1);
   const std::string request = support::RingGuest::frame(wire::kRead, zstrings({"/none"}));
-  guest.ring->put(request.substr(0, request.size() - 2));
+  guest.ring->write_to_ring(request.substr(0, request.size() - 2));
   signal(guest);
   run_until_idle();
   release(guest);
-  introduce(1, Begin::kResumed);
-  guest.ring->put(request.substr(request.size() - 2));
+  introduce(1, StartMode::kResumed);
+  guest.ring->write_to_ring(request.substr(request.size() - 2));
   signal(guest);
   run_until_idle();
-  EXPECT_EQ(take(guest), Texts{"ENOENT"});
+  EXPECT_EQ(take_messages(guest), Texts{"ENOENT"});
 }
 
 TEST_F(RingTest, DetachUnbindsAndUnmaps) {
   Guest& guest = introduce(1);
   release(guest);
-  EXPECT_EQ(xen.mapped, 0);
-  EXPECT_EQ(xen.bound(), 0U);
+  EXPECT_EQ(xen.mapped_pages, 0);
+  EXPECT_EQ(xen.bound_port_count(), 0U);
   rings.detach(1);  // these calls have no effect on a detached ring
   rings.set_throttled(1, true);
   rings.reintroduce(1, 5);
@@ -263,13 +263,14 @@ TEST_F(RingTest, Bug_ScansDomainsAfterBindingVirq) {
 TEST_F(RingTest, J22_RequestMayDetachItsOwnRing) {
   Guest& guest = introduce(1);
   observer.interrupt([&] { rings.detach(1); });
-  guest.ring->put(support::RingGuest::frame(wire::kTransactionStart, zstrings({""})) +
-                  support::RingGuest::frame(wire::kTransactionStart, zstrings({""})));
+  guest.ring->write_to_ring(support::RingGuest::frame(wire::kTransactionStart, zstrings({""})) +
+                            support::RingGuest::frame(wire::kTransactionStart, zstrings({""})));
   signal(guest);
   run_until_idle();
   EXPECT_EQ(server.counters().requests, 1U);
   EXPECT_EQ(rings.ring_count(), 0U);
-  EXPECT_EQ(xen.mapped, 0) << "the page must be unmapped immediately, not at the end of the turn";
+  EXPECT_EQ(xen.mapped_pages, 0)
+      << "the page must be unmapped immediately, not at the end of the turn";
 }
 
 TEST_F(RingTest, J22_RequestMayDetachRingThatAwaitsItsTurn) {
@@ -277,12 +278,12 @@ TEST_F(RingTest, J22_RequestMayDetachRingThatAwaitsItsTurn) {
   Guest& other = introduce(2);
   observer.interrupt([&] { rings.detach(2); });
   for (Guest* sender : {&guest, &other}) {
-    sender->ring->put(support::RingGuest::frame(wire::kTransactionStart, zstrings({""})));
+    sender->ring->write_to_ring(support::RingGuest::frame(wire::kTransactionStart, zstrings({""})));
     signal(*sender);
   }
   run_until_idle();
   EXPECT_EQ(server.counters().requests, 1U);
-  EXPECT_EQ(take(guest).size(), 1U);
+  EXPECT_EQ(take_messages(guest).size(), 1U);
 }
 
 TEST_F(RingTest, J22_RequestMayReplaceItsOwnRing) {
@@ -291,13 +292,13 @@ TEST_F(RingTest, J22_RequestMayReplaceItsOwnRing) {
   observer.interrupt([&] {
     rings.detach(1);
     ASSERT_TRUE(rings.attach(1, guest.port, false));
-    rings.serve(1, new_connection, Begin::kFresh);
+    rings.serve(1, new_connection, StartMode::kFresh);
   });
-  guest.ring->put(support::RingGuest::frame(wire::kTransactionStart, zstrings({""})));
+  guest.ring->write_to_ring(support::RingGuest::frame(wire::kTransactionStart, zstrings({""})));
   signal(guest);
   run_until_idle();
   EXPECT_EQ(rings.ring_count(), 1U);
-  EXPECT_EQ(take(guest), Texts{}) << "the reply must not be sent to the new ring";
+  EXPECT_EQ(take_messages(guest), Texts{}) << "the reply must not be sent to the new ring";
   server.remove_connection(*guest.connection);
   EXPECT_EQ(read(guest, "/"), "");
 }
@@ -306,13 +307,13 @@ TEST_F(RingTest, J22_RequestMayReintroduceItsOwnDomain) {
   Guest& guest = introduce(1);
   xen.at(1).channels[50] = 0;
   observer.interrupt([&] { rings.reintroduce(1, 50); });
-  guest.ring->put(support::RingGuest::frame(wire::kTransactionStart, zstrings({""})) +
-                  support::RingGuest::frame(wire::kRead, zstrings({"/b"})));
+  guest.ring->write_to_ring(support::RingGuest::frame(wire::kTransactionStart, zstrings({""})) +
+                            support::RingGuest::frame(wire::kRead, zstrings({"/b"})));
   signal(guest);
   run_until_idle();
   EXPECT_EQ(server.counters().requests, 1U) << "requests from before the reset should be discarded";
   guest.port = 50;
-  (void)take(guest);
+  (void)take_messages(guest);
   EXPECT_EQ(read(guest, "/"), "");
 }
 

@@ -55,26 +55,26 @@ TEST_F(SavedRings, WholeSessionSurvivesCleanShutdown) {
       requests += RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, id);
     }
     large_write = RingGuest::frame(wire::kWrite, zstrings({"/half" + name}) + large, 0, 4);
-    guest.put(requests);
+    guest.write_to_ring(requests);
     signal(1);
     for (int i = 0; i < 10; ++i) iterate();
-    guest.put(large_write, 700);
+    guest.write_to_ring(large_write, 700);
     signal(1);
     for (int i = 0; i < 3; ++i) iterate();
     ASSERT_EQ(load_word(guest, protocol::kRingReqCons), load_word(guest, protocol::kRingReqProd));
     ASSERT_EQ(write(2, "/w" + name, "1"), "OK");
     stop();
-    guest.take(300);  // the guest keeps reading while the daemon is down
+    guest.read_from_ring(300);  // the guest keeps reading while the daemon is down
     cold_start();
-    ASSERT_EQ(restored, 3U) << "expected the rings of dom0 and both guests";
+    ASSERT_EQ(restored_ring_count, 3U) << "expected the rings of dom0 and both guests";
     std::string remainder = large_write.substr(700);
     std::string received;
     for (int i = 0; i < 200 && !received.ends_with('4'); ++i) {
-      remainder.erase(0, guest.put(remainder));
-      guest.take(300);
+      remainder.erase(0, guest.write_to_ring(remainder));
+      guest.read_from_ring(300);
       signal(1);
       iterate();
-      while (const auto frame = guest.next()) {
+      while (const auto frame = guest.next_frame()) {
         const bool event = frame->header.type == wire::kWatchEvent;
         received += event ? "e" : std::to_string(frame->header.req_id);
         if (!event && frame->header.req_id < 4) {
@@ -97,7 +97,8 @@ TEST_F(SavedRings, DiscardsSavedSessionIfRingHasAdvanced) {
   auto& guest = introduce(1);
   const auto tx = begin(1);
   ASSERT_EQ(write(1, "/a", "1", tx), "OK");
-  guest.put(RingGuest::frame(wire::kWrite, zstrings({"/half"}) + std::string(2000, 'h')), 900);
+  guest.write_to_ring(RingGuest::frame(wire::kWrite, zstrings({"/half"}) + std::string(2000, 'h')),
+                      900);
   signal(1);
   for (int i = 0; i < 3; ++i) iterate();
   stop();
@@ -242,7 +243,7 @@ TEST_F(SavedRingBytes, RoundTrips) {
   }
   // If the daemon crashes right after the restore, the next daemon must accept the slots.
   const auto adopted = daemon::test::adopt(restored_area->fd());
-  EXPECT_TRUE(adopted->damage().empty());
+  EXPECT_TRUE(adopted->corruption_messages().empty());
   EXPECT_EQ(adopted->open_count(), 2U);
 }
 
@@ -304,7 +305,7 @@ TEST_F(SavedRingBytes, CorruptInputIsRejectedOrHarmless) {
     const auto count = daemon::restore_rings(bytes, *other);
     EXPECT_EQ(other->open_count(), count.value_or(0));
     // The restored slots must pass the same validation as after a crash.
-    EXPECT_TRUE(daemon::test::adopt(other->fd())->damage().empty());
+    EXPECT_TRUE(daemon::test::adopt(other->fd())->corruption_messages().empty());
     return count.has_value();
   };
   ASSERT_TRUE(try_restore(good));

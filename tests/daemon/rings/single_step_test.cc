@@ -39,16 +39,16 @@ class SingleStepCrash : public PreservedRingTest {
     int status = 0;
     ASSERT_EQ(::waitpid(child, &status, 0), child);
     int checks = 0;
-    bool ok = check_now(check);
-    (void)changed();
+    bool ok = check_after_crash(check);
+    (void)state_changed();
     while (ok) {
       ASSERT_EQ(::ptrace(PTRACE_SINGLESTEP, child, nullptr, nullptr), 0);
       ASSERT_EQ(::waitpid(child, &status, 0), child);
       ASSERT_TRUE(WIFSTOPPED(status)) << "the child exited";
       if (WSTOPSIG(status) != SIGTRAP) break;
-      if (!changed()) continue;
+      if (!state_changed()) continue;
       ++checks;
-      ok = check_now(check);
+      ok = check_after_crash(check);
     }
     EXPECT_TRUE(ok) << "after change " << checks;
     EXPECT_TRUE(!ok || WSTOPSIG(status) == SIGSTOP) << "the child was stopped by a signal";
@@ -65,7 +65,7 @@ class SingleStepCrash : public PreservedRingTest {
 
  private:
   // Runs `check` in a separate process on copies of all state. Returns whether it passed.
-  bool check_now(const std::function<void()>& check) {
+  bool check_after_crash(const std::function<void()>& check) {
     std::fflush(nullptr);
     const pid_t checker = ::fork();
     if (checker == 0) {
@@ -80,7 +80,7 @@ class SingleStepCrash : public PreservedRingTest {
   }
   // Returns whether the last instruction changed the state in a way that needs a check. This runs
   // after every instruction, so it copies only the regions that have changed.
-  bool changed() {
+  bool state_changed() {
     std::size_t end = 0;
     const auto update_snapshot = [&](const void* bytes, std::size_t size) {
       const std::size_t begin = std::exchange(end, end + size);
@@ -121,21 +121,21 @@ TEST_F(SingleStepCrash, RequestIsExecutedExactlyOnce) {
   auto& other = introduce(2);
   ASSERT_EQ(call(2, wire::kWatch, zstrings({"/w", "t"})), "OK");
   events.clear();
-  guest.put(RingGuest::frame(wire::kWrite, zstrings({"/w/a"}) + "1", 0, 51));
-  guest.put(RingGuest::frame(wire::kRead, zstrings({"/w/a"}), 0, 52));
+  guest.write_to_ring(RingGuest::frame(wire::kWrite, zstrings({"/w/a"}) + "1", 0, 51));
+  guest.write_to_ring(RingGuest::frame(wire::kRead, zstrings({"/w/a"}), 0, 52));
   run_steps([this] { serve(); },
             [&] {
               std::vector<std::uint32_t> reply_ids;
               bool got_event = false;
               for (int i = 0; i < 8; ++i) {
                 iterate();
-                guest.take();
-                other.take();
-                while (const auto frame = guest.next()) {
+                guest.read_from_ring();
+                other.read_from_ring();
+                while (const auto frame = guest.next_frame()) {
                   reply_ids.push_back(frame->header.req_id);
                   EXPECT_EQ(frame->payload.substr(0, 1), frame->header.req_id == 51 ? "O" : "1");
                 }
-                while (other.next()) got_event = true;
+                while (other.next_frame()) got_event = true;
               }
               EXPECT_EQ(reply_ids, (std::vector<std::uint32_t>{51, 52}));
               EXPECT_TRUE(got_event);
@@ -148,19 +148,19 @@ TEST_F(SingleStepCrash, LargeRequestAndReplyAreTransferredIntact) {
   introduce(2);
   const std::string large(1900, 'x');
   ASSERT_EQ(write(2, "/large", large), "OK");
-  guest.put(RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, 51));
+  guest.write_to_ring(RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, 51));
   const std::string large_write = RingGuest::frame(wire::kWrite, zstrings({"/b"}) + large, 0, 52);
-  const std::size_t written = guest.put(large_write);
+  const std::size_t written = guest.write_to_ring(large_write);
   run_steps([this] { serve(); },
             [&] {
               std::string remainder = large_write.substr(written);
               std::vector<std::uint32_t> reply_ids;
               for (int i = 0; i < 30 && reply_ids.size() < 2; ++i) {
-                remainder.erase(0, guest.put(remainder));
+                remainder.erase(0, guest.write_to_ring(remainder));
                 signal(1);
                 iterate();
-                guest.take(400);
-                while (const auto frame = guest.next()) {
+                guest.read_from_ring(400);
+                while (const auto frame = guest.next_frame()) {
                   reply_ids.push_back(frame->header.req_id);
                   EXPECT_TRUE(frame->header.req_id != 51 || frame->payload == large);
                 }
@@ -175,7 +175,7 @@ TEST_F(SingleStepCrash, A20_ReconnectIsAtomic) {
   introduce(2);
   ASSERT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "OK");
   ASSERT_EQ(write(2, "/w", "1"), "OK");
-  guest.put(RingGuest::frame(wire::kWrite, zstrings({"/discarded"}) + "1", 0, 51));
+  guest.write_to_ring(RingGuest::frame(wire::kWrite, zstrings({"/discarded"}) + "1", 0, 51));
   guest.page().set_connection(protocol::kRingReconnect);
   run_steps([this] { serve(); },
             [&] {

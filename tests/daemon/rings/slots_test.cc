@@ -13,17 +13,17 @@ using testing::HasSubstr;
 // The area has 8 slots, of which rings may use 6: one for dom0 and 5 for guests.
 class Slots : public PreservedRingTest {
  protected:
-  static constexpr DomId kGuests = 5, kExtra = 6;
+  static constexpr DomId kGuests = 5, kExtraDomid = 6;
 
   Slots() {
     for (DomId domid = 1; domid <= kGuests; ++domid) introduce(domid);
-    create(kExtra);
+    create(kExtraDomid);
   }
   void expect_refused() {
-    const auto refused = run->server.lifecycle().introduce(kExtra, 0, port_of(kExtra));
+    const auto refused = run->server.lifecycle().introduce(kExtraDomid, 0, store_port(kExtraDomid));
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error(), protocol::Error::kNospc);
-    EXPECT_FALSE(run->domains.introduced(kExtra));
+    EXPECT_FALSE(run->domains.is_introduced(kExtraDomid));
     EXPECT_THAT(run->observer.messages,
                 Contains(AllOf(HasSubstr("dom6: cannot attach its ring"),
                                HasSubstr("of 6 ring slots"), HasSubstr("hint:"))));
@@ -33,8 +33,8 @@ class Slots : public PreservedRingTest {
 TEST_F(Slots, IntroduceAboveLimitFailsUntilDomainIsReleased) {
   expect_refused();
   ASSERT_TRUE(run->server.lifecycle().release(1));
-  ASSERT_TRUE(run->server.lifecycle().introduce(kExtra, 0, port_of(kExtra)));
-  EXPECT_EQ(write(kExtra, "/a", "1"), "OK");
+  ASSERT_TRUE(run->server.lifecycle().introduce(kExtraDomid, 0, store_port(kExtraDomid)));
+  EXPECT_EQ(write(kExtraDomid, "/a", "1"), "OK");
 }
 
 TEST_F(Slots, LimitAndGuestSlotsSurviveRestarts) {

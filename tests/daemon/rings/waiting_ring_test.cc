@@ -97,7 +97,7 @@ TEST_P(WaitingRing, KeepsEventsIfSessionWasLost) {
 }
 
 TEST_P(WaitingRing, ReceivesEventsReplayedAtStartUp) {
-  guest(2).put(RingGuest::frame(wire::kWrite, zstrings({"/a/1"}) + "1", 0, 1));
+  guest(2).write_to_ring(RingGuest::frame(wire::kWrite, zstrings({"/a/1"}) + "1", 0, 1));
   signal(2);
   run->loop.run_once(true);
   run->rings.serve_backlog();  // journalled, but the event is not published
@@ -108,9 +108,10 @@ TEST_P(WaitingRing, ReceivesEventsReplayedAtStartUp) {
 
 TEST_P(WaitingRing, NewEventDoesNotMergeIntoPossiblyDeliveredEvent) {
   EXPECT_EQ(write(2, "/a/1", "1"), "OK");
-  const std::uint32_t index = slot_of(watcher);
-  guest(watcher).take();
-  const std::size_t size = protocol::kHeaderSize + guest(watcher).next().value().payload.size();
+  const std::uint32_t index = slot_index(watcher);
+  guest(watcher).read_from_ring();
+  const std::size_t size =
+      protocol::kHeaderSize + guest(watcher).next_frame().value().payload.size();
   hide_page();
   crash();
   {
@@ -169,7 +170,7 @@ TEST_P(WaitingGuest, MemoryQuotaApplies) {
   restart_unattached();
   ASSERT_TRUE(run->server.lifecycle().set_quota(1, config::Quota::kMemory, 1000));
   for (int i = 0; i < 100; ++i) ASSERT_EQ(write(0, "/a/" + std::to_string(i), "1"), "OK");
-  EXPECT_LE(connection(1)->outbox.unsent(), 1000U);
+  EXPECT_LE(connection(1)->outbox.unsent_bytes(), 1000U);
   EXPECT_GT(losses().dropped, 0U);
 }
 
@@ -180,7 +181,7 @@ TEST_P(WaitingGuest, SecondIntroduceResetsSession) {
   restart(false);
   EXPECT_EQ(write(2, "/a/1", "1"), "OK");
   show_page();
-  ASSERT_TRUE(run->server.lifecycle().introduce(1, 0, port_of(1)));
+  ASSERT_TRUE(run->server.lifecycle().introduce(1, 0, store_port(1)));
   restart();
   EXPECT_THAT(received(), IsEmpty());
   EXPECT_EQ(read(1, "/a", tx), "ENOENT");
@@ -202,7 +203,7 @@ TEST_P(WaitingGuest, DetectsReplacedPageAfterCleanShutdown) {
   xen.destroy_domain(1);
   create(1);  // with the same handle and port
   advance(1);
-  EXPECT_FALSE(run->domains.introduced(1));
+  EXPECT_FALSE(run->domains.is_introduced(1));
 }
 
 TEST_P(WaitingGuest, CountsDroppedEventsUntilSlotIsFree) {

@@ -68,7 +68,7 @@ class SessionCorruption : public testing::Test {
     if (!area->open_slots().empty()) area->close_slot(*area->open_slots().front());
     return area;
   }
-  std::vector<std::string> damage() { return test::adopt(area_->fd())->damage(); }
+  std::vector<std::string> damage() { return test::adopt(area_->fd())->corruption_messages(); }
 
   SocketPair pair_ = make_socket_pair();
   std::unique_ptr<SessionArea> area_ = make_area();
@@ -79,7 +79,7 @@ class SessionCorruption : public testing::Test {
 
 TEST_F(SessionCorruption, AdoptsAllSlotsOfIntactArea) {
   const auto area = adopt_and_use();
-  EXPECT_TRUE(area->damage().empty());
+  EXPECT_TRUE(area->corruption_messages().empty());
   EXPECT_EQ(area->open_count(), 2U);
 }
 
@@ -87,8 +87,8 @@ TEST_F(SessionCorruption, ReportsAndFreesOnlyCorruptSlot) {
   const std::uint32_t index = find_slot(*area_, 2)->index();
   raw_.control(index).in_end = 1;
   const auto area = test::adopt(area_->fd());
-  ASSERT_EQ(area->damage().size(), 1U);
-  EXPECT_EQ(area->damage()[0],
+  ASSERT_EQ(area->corruption_messages().size(), 1U);
+  EXPECT_EQ(area->corruption_messages()[0],
             "slot " + std::to_string(index) +
                 " (connection 2, descriptor client-102): invalid input positions");
   EXPECT_EQ(find_slot(*area, 2), nullptr);
@@ -145,9 +145,10 @@ TEST_F(SessionCorruption, SurvivesRandomCorruption) {
   const std::uint64_t metadata_size = raw_.geometry().block(kSmallArea.slots);
   const std::string original(raw_.at(0), metadata_size);
   std::mt19937_64 random(20261122);
-  const std::uint64_t words[] = {0, 1, 4000, 1U << 20, 3U << 20, ~0U, 1ULL << 62, ~0ULL, ~0ULL - 1};
-  std::size_t freed = 0;
-  std::size_t kept = 0;
+  const std::uint64_t boundary_values[] = {0,   1,          4000,  1U << 20, 3U << 20,
+                                           ~0U, 1ULL << 62, ~0ULL, ~0ULL - 1};
+  std::size_t freed_slots = 0;
+  std::size_t intact_slots = 0;
   for (int i = 0; i < 1000; ++i) {
     std::memcpy(raw_.at(0), original.data(), metadata_size);
     for (auto remaining = 1 + random() % 4; remaining > 0; --remaining) {
@@ -162,17 +163,17 @@ TEST_F(SessionCorruption, SurvivesRandomCorruption) {
         raw_.at(0)[offset] ^= static_cast<char>(1 << random() % 8);
       } else {
         const std::uint64_t word =
-            random() % 4 == 0 ? random() : words[random() % std::size(words)];
+            random() % 4 == 0 ? random() : boundary_values[random() % std::size(boundary_values)];
         std::memcpy(raw_.at(offset / 8 * 8), &word, sizeof word);
       }
     }
     const auto area = adopt_and_use();
-    freed += area->damage().size();
-    kept += area->open_count();
-    EXPECT_LE(area->open_count() + area->damage().size(), kSmallArea.slots);
+    freed_slots += area->corruption_messages().size();
+    intact_slots += area->open_count();
+    EXPECT_LE(area->open_count() + area->corruption_messages().size(), kSmallArea.slots);
   }
-  EXPECT_GT(freed, 150U);
-  EXPECT_GT(kept, 1000U);
+  EXPECT_GT(freed_slots, 150U);
+  EXPECT_GT(intact_slots, 1000U);
 }
 
 }  // namespace

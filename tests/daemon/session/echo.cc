@@ -78,7 +78,7 @@ bool EchoServer::fail(const Client& client, const std::string& message) {
 
 std::string EchoServer::run() {
   area_ = adopt(area_fd_);
-  if (!area_->damage().empty()) return area_->damage().front();
+  if (!area_->corruption_messages().empty()) return area_->corruption_messages().front();
   if (!restore_clients()) return error_;
   for (;;) {
     made_progress_ = false;
@@ -216,30 +216,31 @@ void EchoServer::drop_events(Client& client) {
   if (from < client.slot->sent()) {
     from += first_frame(output.view(from, output.end()))->size;  // skip the partly sent frame
   }
-  std::string kept;
+  std::string retained;
   std::uint64_t published = from;
   for (auto offset = from; offset < output.end();) {
     const auto frame = *first_frame(output.view(offset, output.end()));
-    if (frame.kind != FrameKind::kEvent) kept += output.view(offset, offset + frame.size);
+    if (frame.kind != FrameKind::kEvent) retained += output.view(offset, offset + frame.size);
     offset += frame.size;
-    if (offset == output.published_end()) published = from + kept.size();
+    if (offset == output.published_end()) published = from + retained.size();
   }
-  if (from < output.end() && !output.rewrite(from, kept, published)) error_ = "the stream is full";
+  if (from < output.end() && !output.rewrite(from, retained, published))
+    error_ = "the stream is full";
 }
 
 void EchoServer::shorten_log(Client& client) {
   SessionStream& log = client.slot->log();
   if (client.log_begin != client.slot->progress().log_begin || log.size() == 0) return;
   const std::uint64_t from = log.begin();
-  std::string kept;
+  std::string retained;
   std::uint64_t published = from;
   for (auto offset = from; offset < log.end();) {
     const auto frame = *first_frame(log.view(offset, log.end()));
-    if (stays_logged(frame.number)) kept += log.view(offset, offset + frame.size);
+    if (stays_logged(frame.number)) retained += log.view(offset, offset + frame.size);
     offset += frame.size;
-    if (offset == log.published_end()) published = from + kept.size();
+    if (offset == log.published_end()) published = from + retained.size();
   }
-  if (!log.rewrite(from, kept, published)) error_ = "the stream is full";
+  if (!log.rewrite(from, retained, published)) error_ = "the stream is full";
 }
 
 }  // namespace vxs::daemon::test

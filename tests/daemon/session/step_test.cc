@@ -93,7 +93,7 @@ class Successor {
       std::memcpy(raw_copy_.at(region.offset), raw_.at(region.offset), region.length);
     }
     const auto area = adopt(copy_->fd());
-    EXPECT_TRUE(area->damage().empty()) << area->damage().front();
+    EXPECT_TRUE(area->corruption_messages().empty()) << area->corruption_messages().front();
     if (area->open_slots().empty()) return {};
     SessionSlot& slot = *area->open_slots().front();
     EXPECT_TRUE(slot.attach(fixture_.pair.local.get()).has_value());

@@ -41,40 +41,42 @@ class DaemonMode : public TinyDaemonTest {
   }
 
   [[nodiscard]] int background_pid() const {
-    return std::atoi(support::contents(path_of("pid")).c_str());
+    return std::atoi(support::contents(temp_path("pid")).c_str());
   }
 
   /// Returns the value of `key` in the report file, which the daemon writes after it signals
   /// readiness.
   std::string reported(const std::string& key) {
     EXPECT_TRUE(eventually(
-        [&] { return support::contents(path_of("report")).find("end=1") != std::string::npos; }));
-    const std::string text = "\n" + support::contents(path_of("report"));
+        [&] { return support::contents(temp_path("report")).find("end=1") != std::string::npos; }));
+    const std::string text = "\n" + support::contents(temp_path("report"));
     const std::size_t pos = text.find("\n" + key + "=");
     if (pos == std::string::npos) return "(none)";
     const std::size_t begin = pos + key.size() + 2;
     return text.substr(begin, text.find('\n', begin) - begin);
   }
 
-  std::map<std::string, std::string> with_report() { return {{"TINY_REPORT", path_of("report")}}; }
+  std::map<std::string, std::string> with_report() {
+    return {{"TINY_REPORT", temp_path("report")}};
+  }
 };
 
 TEST_F(DaemonMode, I5_ParentExitsWhenSocketAndPidFileAreReady) {
   auto env = with_report();
   env["TINY_SLOW"] = "300";
   const auto before = std::chrono::steady_clock::now();
-  support::ChildProcess parent = start({"-F", path_of("pid")}, env);
+  support::ChildProcess parent = start({"-F", temp_path("pid")}, env);
   EXPECT_EQ(exit_code(parent), 0) << output();
   // Do not wait here: launch-xenstore reads the pid file immediately.
-  const std::string pid = support::contents(path_of("pid"));
-  EXPECT_TRUE(can_connect(path_of("run/socket")));
+  const std::string pid = support::contents(temp_path("pid"));
+  EXPECT_TRUE(can_connect(temp_path("run/socket")));
   EXPECT_GE(std::chrono::steady_clock::now() - before, std::chrono::milliseconds(300));
   EXPECT_EQ(pid, reported("pid") + "\n");
   EXPECT_NE(parent.pid(), std::atoi(pid.c_str()));
 }
 
 TEST_F(DaemonMode, I8_DetachesFromParentEnvironment) {
-  support::ChildProcess parent = start({"-F", path_of("pid")}, with_report());
+  support::ChildProcess parent = start({"-F", temp_path("pid")}, with_report());
   ASSERT_EQ(exit_code(parent), 0) << output();
   EXPECT_NE(reported("sid"), std::to_string(::getsid(0)));
   // Not a session leader, so the daemon cannot acquire a controlling terminal.
@@ -87,39 +89,39 @@ TEST_F(DaemonMode, I8_DetachesFromParentEnvironment) {
 }
 
 TEST_F(DaemonMode, I8_PidFileIsPrivateAndRemovedOnCleanShutdown) {
-  support::ChildProcess parent = start({"-F", path_of("pid")});
+  support::ChildProcess parent = start({"-F", temp_path("pid")});
   ASSERT_EQ(exit_code(parent), 0) << output();
   struct stat status {};
-  ASSERT_EQ(::stat(path_of("pid").c_str(), &status), 0);
+  ASSERT_EQ(::stat(temp_path("pid").c_str(), &status), 0);
   EXPECT_EQ(status.st_mode & 07777U, 0600U);
   ::kill(background_pid(), SIGTERM);
-  EXPECT_TRUE(eventually([&] { return ::access(path_of("pid").c_str(), F_OK) != 0; }));
+  EXPECT_TRUE(eventually([&] { return ::access(temp_path("pid").c_str(), F_OK) != 0; }));
 }
 
 TEST_F(DaemonMode, I5_ParentPrintsDaemonErrorAndExitsWithOne) {
   support::ChildProcess parent =
-      start({"-F", path_of("pid")}, {{"TINY_FAIL", "the journal is damaged"}});
+      start({"-F", temp_path("pid")}, {{"TINY_FAIL", "the journal is damaged"}});
   EXPECT_EQ(exit_code(parent), 1);
   EXPECT_EQ(output(), "vxenstored: the journal is damaged\n");
 }
 
 TEST_F(DaemonMode, I5_ParentReportsFatalSignal) {
-  support::ChildProcess parent = start({"-F", path_of("pid")}, {{"TINY_SIGNAL", "9"}});
+  support::ChildProcess parent = start({"-F", temp_path("pid")}, {{"TINY_SIGNAL", "9"}});
   EXPECT_EQ(exit_code(parent), 1);
   EXPECT_THAT(output(), HasSubstr("killed by signal 9 during start-up"));
 }
 
 TEST_F(DaemonMode, I5_ParentReportsSecondInstanceFailure) {
-  support::ChildProcess first = start({"-F", path_of("pid")});
+  support::ChildProcess first = start({"-F", temp_path("pid")});
   ASSERT_EQ(exit_code(first), 0) << output();
-  support::ChildProcess second = start({"-F", path_of("pid")}, {}, "second");
+  support::ChildProcess second = start({"-F", temp_path("pid")}, {}, "second");
   EXPECT_EQ(exit_code(second), 1);
-  EXPECT_THAT(support::contents(path_of("second")),
+  EXPECT_THAT(support::contents(temp_path("second")),
               HasSubstr("pid " + std::to_string(background_pid())));
 }
 
 TEST_F(DaemonMode, ForegroundModeDoesNotFork) {
-  support::ChildProcess daemon = start({"-N", "-F", path_of("pid")}, with_report());
+  support::ChildProcess daemon = start({"-N", "-F", temp_path("pid")}, with_report());
   EXPECT_EQ(reported("pid"), std::to_string(daemon.pid()));
   EXPECT_EQ(background_pid(), daemon.pid());
   EXPECT_EQ(reported("umask"), std::to_string(0077));
@@ -151,10 +153,10 @@ class NotifySocket {
 };
 
 TEST_F(DaemonMode, I6_SendsReadyAndUnsetsNotifySocket) {
-  NotifySocket notify(path_of("notify"));
+  NotifySocket notify(temp_path("notify"));
   auto env = with_report();
-  env["NOTIFY_SOCKET"] = path_of("notify");
-  support::ChildProcess parent = start({"-F", path_of("pid")}, env);
+  env["NOTIFY_SOCKET"] = temp_path("notify");
+  support::ChildProcess parent = start({"-F", temp_path("pid")}, env);
   EXPECT_EQ(notify.receive(), "READY=1");
   EXPECT_EQ(exit_code(parent), 0);
   EXPECT_EQ(reported("notify"), "unset");
@@ -172,9 +174,9 @@ TEST_F(DaemonMode, I6_SendsReadyToAbstractNotifySocket) {
 
 TEST_F(DaemonMode, I6_MissingNotifySocketIsNotFatal) {
   auto env = with_report();
-  env["NOTIFY_SOCKET"] = path_of("missing");
+  env["NOTIFY_SOCKET"] = temp_path("missing");
   support::ChildProcess daemon = start({"-N"}, env);
-  EXPECT_TRUE(eventually([&] { return can_connect(path_of("run/socket")); }));
+  EXPECT_TRUE(eventually([&] { return can_connect(temp_path("run/socket")); }));
   EXPECT_TRUE(eventually([&] { return output().find("cannot notify") != std::string::npos; }));
 }
 

@@ -29,7 +29,7 @@ bool has_transparent_huge_pages() {
 }
 
 /// Allocates 20 MB in small blocks, similar to those of the tree.
-std::vector<Block> fill() {
+std::vector<Block> allocate_small_blocks() {
   std::vector<Block> blocks;
   blocks.reserve(200'000);
   for (int i = 0; i < 200'000; ++i) blocks.emplace_back(std::calloc(1, 88), &std::free);
@@ -46,7 +46,7 @@ TEST(Heap, UsesHugePagesOnlyDuringStartUp) {
   {
     const process::ScopedHugePages large;
     const long before = page_faults();
-    blocks = fill();
+    blocks = allocate_small_blocks();
     EXPECT_LT(page_faults() - before, 200);  // about 5,000 without huge pages
   }
   EXPECT_LT(mallinfo2().keepcost, std::size_t{2} << 20) << "the reserved memory should be released";

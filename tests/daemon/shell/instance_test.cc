@@ -31,9 +31,9 @@ class SecondInstance : public TinyDaemonTest {
     auto all_arguments = arguments;
     all_arguments.insert(all_arguments.begin(), "-N");
     support::ChildProcess second =
-        start(all_arguments, {{"XENSTORED_RUNDIR", path_of(rundir)}}, "second");
-    EXPECT_EQ(exit_code(second), 1) << support::contents(path_of("second"));
-    return support::contents(path_of("second"));
+        start(all_arguments, {{"XENSTORED_RUNDIR", temp_path(rundir)}}, "second");
+    EXPECT_EQ(exit_code(second), 1) << support::contents(temp_path("second"));
+    return support::contents(temp_path("second"));
   }
 
   static auto names_process(const support::ChildProcess& holder) {
@@ -44,32 +44,34 @@ class SecondInstance : public TinyDaemonTest {
 TEST_F(SecondInstance, SharedSocketErrorNamesHolder) {
   support::ChildProcess first = start_ready({});
   // Only the socket is shared.
-  support::ChildProcess second = start(
-      {"-N"}, {{"XENSTORED_RUNDIR", path_of("other")}, {"XENSTORED_PATH", path_of("run/socket")}},
-      "second");
+  support::ChildProcess second =
+      start({"-N"},
+            {{"XENSTORED_RUNDIR", temp_path("other")}, {"XENSTORED_PATH", temp_path("run/socket")}},
+            "second");
   EXPECT_EQ(exit_code(second), 1);
-  EXPECT_THAT(support::contents(path_of("second")),
+  EXPECT_THAT(support::contents(temp_path("second")),
               AllOf(HasSubstr("socket"), names_process(first)));
   EXPECT_TRUE(first.running());
 }
 
 TEST_F(SecondInstance, SharedStateDirectoryErrorNamesHolder) {
-  support::ChildProcess first = start_ready({"--state-dir", path_of("s")});
-  EXPECT_THAT(start_error({"--state-dir", path_of("s")}, "other"),
-              AllOf(HasSubstr("state directory"), HasSubstr(path_of("s")), names_process(first)));
+  support::ChildProcess first = start_ready({"--state-dir", temp_path("s")});
+  EXPECT_THAT(start_error({"--state-dir", temp_path("s")}, "other"),
+              AllOf(HasSubstr("state directory"), HasSubstr(temp_path("s")), names_process(first)));
 }
 
 TEST_F(SecondInstance, SharedJournalDirectoryErrorNamesHolder) {
-  support::ChildProcess first = start_ready({"--journal-dir", path_of("j")});
-  EXPECT_THAT(start_error({"--journal-dir", path_of("j")}, "other"),
-              AllOf(HasSubstr("journal directory"), HasSubstr(path_of("j")), names_process(first)));
+  support::ChildProcess first = start_ready({"--journal-dir", temp_path("j")});
+  EXPECT_THAT(
+      start_error({"--journal-dir", temp_path("j")}, "other"),
+      AllOf(HasSubstr("journal directory"), HasSubstr(temp_path("j")), names_process(first)));
 }
 
 TEST_F(SecondInstance, I8_SharedPidFileErrorNamesHolderAndKeepsFile) {
-  support::ChildProcess first = start_ready({"-F", path_of("pid")});
-  EXPECT_THAT(start_error({"-F", path_of("pid")}, "other"),
-              AllOf(HasSubstr("pid file"), HasSubstr(path_of("pid")), names_process(first)));
-  EXPECT_EQ(support::contents(path_of("pid")), std::to_string(first.pid()) + "\n");
+  support::ChildProcess first = start_ready({"-F", temp_path("pid")});
+  EXPECT_THAT(start_error({"-F", temp_path("pid")}, "other"),
+              AllOf(HasSubstr("pid file"), HasSubstr(temp_path("pid")), names_process(first)));
+  EXPECT_EQ(support::contents(temp_path("pid")), std::to_string(first.pid()) + "\n");
 }
 
 // Regression test: the stock daemons do not lock their pid file. A refused start used to truncate
@@ -77,35 +79,36 @@ TEST_F(SecondInstance, I8_SharedPidFileErrorNamesHolderAndKeepsFile) {
 // (I5).
 TEST_F(SecondInstance, Bug_I8_RefusedStartDoesNotTouchUnlockedPidFile) {
   support::ChildProcess first = start_ready({});
-  std::ofstream(path_of("pid")) << "4711\n";
+  std::ofstream(temp_path("pid")) << "4711\n";
   for (const char* const file : {"pid", "none"}) {
-    support::ChildProcess second =
-        start({"-N", "-F", path_of(file)},
-              {{"XENSTORED_RUNDIR", path_of("other")}, {"XENSTORED_PATH", path_of("run/socket")}},
-              "second");
+    support::ChildProcess second = start(
+        {"-N", "-F", temp_path(file)},
+        {{"XENSTORED_RUNDIR", temp_path("other")}, {"XENSTORED_PATH", temp_path("run/socket")}},
+        "second");
     EXPECT_EQ(exit_code(second), 1);
-    EXPECT_THAT(support::contents(path_of("second")),
+    EXPECT_THAT(support::contents(temp_path("second")),
                 AllOf(HasSubstr("socket"), names_process(first)));
   }
-  EXPECT_EQ(support::contents(path_of("pid")), "4711\n");
-  EXPECT_FALSE(std::filesystem::exists(path_of("none")));
+  EXPECT_EQ(support::contents(temp_path("pid")), "4711\n");
+  EXPECT_FALSE(std::filesystem::exists(temp_path("none")));
 }
 
 TEST_F(SecondInstance, StartsIfNothingIsShared) {
-  support::ChildProcess first = start_ready({"-F", path_of("pid")});
-  support::ChildProcess second = start({"-N"}, {{"XENSTORED_RUNDIR", path_of("other")}}, "second");
+  support::ChildProcess first = start_ready({"-F", temp_path("pid")});
+  support::ChildProcess second =
+      start({"-N"}, {{"XENSTORED_RUNDIR", temp_path("other")}}, "second");
   EXPECT_TRUE(eventually(
-      [&] { return support::contents(path_of("second")).find("ready") != std::string::npos; }));
+      [&] { return support::contents(temp_path("second")).find("ready") != std::string::npos; }));
 }
 
 TEST_F(SecondInstance, StartsAfterFirstIsKilled) {
-  support::ChildProcess first = start_ready({"-F", path_of("pid")});
+  support::ChildProcess first = start_ready({"-F", temp_path("pid")});
   first.kill9();
-  EXPECT_EQ(support::contents(path_of("pid")), std::to_string(first.pid()) + "\n");
-  support::ChildProcess second = start({"-N", "-F", path_of("pid")}, {}, "second");
+  EXPECT_EQ(support::contents(temp_path("pid")), std::to_string(first.pid()) + "\n");
+  support::ChildProcess second = start({"-N", "-F", temp_path("pid")}, {}, "second");
   ASSERT_TRUE(eventually(
-      [&] { return support::contents(path_of("second")).find("ready") != std::string::npos; }));
-  EXPECT_EQ(support::contents(path_of("pid")), std::to_string(second.pid()) + "\n");
+      [&] { return support::contents(temp_path("second")).find("ready") != std::string::npos; }));
+  EXPECT_EQ(support::contents(temp_path("pid")), std::to_string(second.pid()) + "\n");
 }
 
 // kill(1) returns long before the killed process has released its locks and sockets.
@@ -113,42 +116,42 @@ TEST_F(SecondInstance, WaitsForKilledInstanceToExit) {
   for (int round = 0; round < 5; ++round) {
     const std::string name = "round" + std::to_string(round);
     support::ChildProcess first =
-        start({"-N", "-F", path_of("pid")},
-              {{"TINY_LINGER", "1"}, {"TINY_REPORT", path_of(name + ".r")}}, name);
+        start({"-N", "-F", temp_path("pid")},
+              {{"TINY_LINGER", "1"}, {"TINY_REPORT", temp_path(name + ".r")}}, name);
     ASSERT_TRUE(eventually([&] {
-      return support::contents(path_of(name)).find("ready") != std::string::npos;
-    })) << support::contents(path_of(name));
+      return support::contents(temp_path(name)).find("ready") != std::string::npos;
+    })) << support::contents(temp_path(name));
     first.signal(SIGKILL);  // do not wait for it to exit
-    support::ChildProcess second = start({"-N", "-F", path_of("pid")}, {}, name + "-next");
+    support::ChildProcess second = start({"-N", "-F", temp_path("pid")}, {}, name + "-next");
     EXPECT_TRUE(eventually([&] {
-      return support::contents(path_of(name + "-next")).find("ready") != std::string::npos;
-    })) << support::contents(path_of(name + "-next"));
+      return support::contents(temp_path(name + "-next")).find("ready") != std::string::npos;
+    })) << support::contents(temp_path(name + "-next"));
     second.kill9();
   }
 }
 
 class Directories : public TinyDaemonTest {
  protected:
-  [[nodiscard]] unsigned mode_of(const std::string& name) const {
+  [[nodiscard]] unsigned file_mode(const std::string& name) const {
     struct stat status {};
-    return ::stat(path_of(name).c_str(), &status) == 0 ? status.st_mode & 07777U : 0U;
+    return ::stat(temp_path(name).c_str(), &status) == 0 ? status.st_mode & 07777U : 0U;
   }
 };
 
 TEST_F(Directories, A3_I12_AreCreatedWithTheirModes) {
-  support::ChildProcess daemon = start_ready({"-F", path_of("pids/deep/pid")});
-  EXPECT_EQ(mode_of("run"), 0755U);
-  EXPECT_EQ(mode_of("run/socket"), 0600U);
-  EXPECT_EQ(mode_of("pids/deep"), 0755U);
-  EXPECT_EQ(mode_of("run/state"), 0700U);
-  EXPECT_EQ(mode_of("run/journal"), 0700U);
+  support::ChildProcess daemon = start_ready({"-F", temp_path("pids/deep/pid")});
+  EXPECT_EQ(file_mode("run"), 0755U);
+  EXPECT_EQ(file_mode("run/socket"), 0600U);
+  EXPECT_EQ(file_mode("pids/deep"), 0755U);
+  EXPECT_EQ(file_mode("run/state"), 0700U);
+  EXPECT_EQ(file_mode("run/journal"), 0700U);
 }
 
 TEST_F(Directories, CreationErrorIncludesPath) {
-  { std::ofstream(path_of("file")) << "x"; }
-  support::ChildProcess daemon = start({"-N", "--journal-dir", path_of("file/journal")});
+  { std::ofstream(temp_path("file")) << "x"; }
+  support::ChildProcess daemon = start({"-N", "--journal-dir", temp_path("file/journal")});
   EXPECT_EQ(exit_code(daemon), 1);
-  EXPECT_THAT(output(), AllOf(HasSubstr(path_of("file")), HasSubstr("Not a directory")));
+  EXPECT_THAT(output(), AllOf(HasSubstr(temp_path("file")), HasSubstr("Not a directory")));
 }
 
 // During a handover, the service manager may still hold a duplicate of the lock descriptor after

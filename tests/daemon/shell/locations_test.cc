@@ -115,11 +115,11 @@ TEST_F(Locations, DefaultJournalLimitScalesWithMemoryAndDisk) {
   environment_.memory_bytes = 100 * kMib;
   EXPECT_EQ(parse_valid({}).journal_max_bytes, 64 * kMib);
   // Regression test: the journal could fill /run, which other services need to start and stop.
-  environment_.disk_bytes = [](const std::string& directory) {
+  environment_.file_system_bytes = [](const std::string& directory) {
     return directory == "/var/run/xenstored/journal" ? 100 * kMib : 0;
   };
   EXPECT_EQ(parse_valid({}).journal_max_bytes, 25 * kMib);
-  environment_.disk_bytes = [](const std::string&) { return kMib; };
+  environment_.file_system_bytes = [](const std::string&) { return kMib; };
   EXPECT_EQ(parse_valid({}).journal_max_bytes, 4 * kMib);
   const std::string file = write_file("journal-max-size = '8M'\n");
   EXPECT_EQ(parse_valid({"--config", file}).journal_max_bytes, 8 * kMib);

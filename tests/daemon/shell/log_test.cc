@@ -24,9 +24,9 @@ TEST_F(Log, FlushesQueuedLinesOnCleanShutdown) {
 }
 
 TEST_F(Log, DaemonModeWritesNothingToStandardError) {
-  support::ChildProcess parent = start({"-F", path_of("pid")});
+  support::ChildProcess parent = start({"-F", temp_path("pid")});
   ASSERT_EQ(exit_code(parent), 0);
-  const int pid = std::atoi(support::contents(path_of("pid")).c_str());
+  const int pid = std::atoi(support::contents(temp_path("pid")).c_str());
   ASSERT_GT(pid, 0);
   ::kill(pid, SIGTERM);
   EXPECT_TRUE(eventually([&] { return ::kill(pid, 0) != 0; }));

@@ -33,7 +33,7 @@ namespace {
 
 using ::testing::HasSubstr;
 
-sockaddr_un address_of(const std::string& path) {
+sockaddr_un unix_address(const std::string& path) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   std::memcpy(address.sun_path, path.data(), path.size());
@@ -43,7 +43,7 @@ sockaddr_un address_of(const std::string& path) {
 /// Binds a socket to `path` directly, as another program such as C xenstored would.
 Descriptor bind_socket(const std::string& path, int type = SOCK_STREAM) {
   Descriptor fd(::socket(AF_UNIX, type | SOCK_CLOEXEC, 0));
-  const sockaddr_un address = address_of(path);
+  const sockaddr_un address = unix_address(path);
   EXPECT_EQ(::bind(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof(address)), 0);
   return fd;
 }
@@ -74,7 +74,7 @@ TEST_F(Listen, A3_SocketIsPrivateListeningAndNonBlocking) {
 TEST_F(Listen, A3_BacklogHoldsAtLeast128Clients) {
   const auto socket = ListenSocket::open(path_);
   ASSERT_TRUE(socket.has_value());
-  const sockaddr_un address = address_of(path_);
+  const sockaddr_un address = unix_address(path_);
   std::vector<Descriptor> clients;
   for (int i = 0; i < 129; ++i) {
     clients.emplace_back(::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
@@ -102,7 +102,7 @@ TEST_F(Listen, KeepsActiveSocketAndNamesItsHolder) {
 TEST_F(Listen, TreatsSocketWithFullBacklogAsInUse) {
   const Descriptor other = bind_socket(path_);
   ASSERT_EQ(::listen(other.get(), 0), 0);
-  const sockaddr_un address = address_of(path_);
+  const sockaddr_un address = unix_address(path_);
   std::vector<Descriptor> clients;
   int connected = 0;
   do {
@@ -265,15 +265,15 @@ class XenProbe : public ::testing::Test {
  protected:
   XenProbe()
       : files_{.devices = {"/nowhere/evtchn"},
-               .hypervisor = path_of("sys"),
-               .capabilities = path_of("capabilities")} {
+               .hypervisor = temp_path("sys"),
+               .capabilities = temp_path("capabilities")} {
     std::filesystem::create_directory(files_.hypervisor);
   }
-  [[nodiscard]] std::string path_of(const std::string& name) const {
+  [[nodiscard]] std::string temp_path(const std::string& name) const {
     return dir_.path() + "/" + name;
   }
   void write(const std::string& name, const std::string& text) const {
-    std::ofstream(path_of(name)) << text;
+    std::ofstream(temp_path(name)) << text;
   }
 
   support::TempDir dir_;
@@ -312,7 +312,7 @@ TEST_F(XenProbe, AutoRequiresXenInControlDomain) {
 // Regression test: failing to read the hypervisor's uuid file threw an exception.
 TEST_F(XenProbe, Bug_TreatsUnreadableUuidAsMissing) {
   write("sys/type", "xen\n");
-  std::filesystem::create_directory(path_of("sys/uuid"));
+  std::filesystem::create_directory(temp_path("sys/uuid"));
   EXPECT_TRUE(detect_xen(config::XenMode::kAuto, files_).required);
 }
 

@@ -26,10 +26,10 @@ using support::eventually;
 
 class TinyDaemonTest : public ::testing::Test {
  protected:
-  [[nodiscard]] std::string path_of(const std::string& name) const {
+  [[nodiscard]] std::string temp_path(const std::string& name) const {
     return dir_.path() + "/" + name;
   }
-  [[nodiscard]] std::string output() const { return support::contents(path_of("output")); }
+  [[nodiscard]] std::string output() const { return support::contents(temp_path("output")); }
 
   /// Starts tiny_daemon. Pass a different `output_name` to keep a second instance's output
   /// separate.
@@ -41,10 +41,10 @@ class TinyDaemonTest : public ::testing::Test {
     command.argv = {std::string(build ? build : ".") + "/tests/daemon/shell/tiny_daemon"};
     command.argv.insert(command.argv.end(), arguments.begin(), arguments.end());
     command.env = std::move(env);
-    command.env.try_emplace("XENSTORED_RUNDIR", path_of("run"));
+    command.env.try_emplace("XENSTORED_RUNDIR", temp_path("run"));
     command.unset = {"XENSTORED_PATH"};
     if (!command.env.contains("NOTIFY_SOCKET")) command.unset.push_back("NOTIFY_SOCKET");
-    command.output = path_of(output_name);
+    command.output = temp_path(output_name);
     return support::ChildProcess(command);
   }
 

@@ -72,11 +72,11 @@ TEST(TraceFormat, I10_ObjectAndTextLines) {
 
 class Trace : public ::testing::Test {
  protected:
-  [[nodiscard]] std::string path_of(const std::string& name) const {
+  [[nodiscard]] std::string temp_path(const std::string& name) const {
     return dir_.path() + "/" + name;
   }
   [[nodiscard]] std::string content(const std::string& name) const {
-    return support::contents(path_of(name));
+    return support::contents(temp_path(name));
   }
 
   /// Traces a READ request from `domid`.
@@ -103,27 +103,27 @@ TEST_F(Trace, IsOffUntilFileIsSet) {
 }
 
 TEST_F(Trace, I10_OpensPrivateFileAndAppendsSeparator) {
-  { std::ofstream(path_of("t")) << "old\n"; }
-  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
+  { std::ofstream(temp_path("t")) << "old\n"; }
+  ASSERT_TRUE(trace_.set_file(temp_path("t")).has_value());
   trace_.created("connection", pointer(0x10));
   trace_read("/");
   EXPECT_EQ(content("t"),
             "old\n\n***\nobj: CREATE connection 0x10\n"
             "io: IN 0x10 (d0) 20261122 07:16:05 READ (/)\n");
-  ASSERT_TRUE(trace_.set_file(path_of("new")).has_value());
+  ASSERT_TRUE(trace_.set_file(temp_path("new")).has_value());
   struct stat status {};
-  ASSERT_EQ(::stat(path_of("new").c_str(), &status), 0);
+  ASSERT_EQ(::stat(temp_path("new").c_str(), &status), 0);
   EXPECT_EQ(status.st_mode & 07777U, 0600U);
 }
 
 TEST_F(Trace, I12_H2_RelativeNamesAreUnderTheLogDirectory) {
   ASSERT_TRUE(trace_.set_file("guest.log").has_value());
-  EXPECT_EQ(trace_.file(), path_of("logs/guest.log"));
+  EXPECT_EQ(trace_.file(), temp_path("logs/guest.log"));
   EXPECT_EQ(content("logs/guest.log"), "\n***\n");
 }
 
 TEST_F(Trace, I10_DefaultSwitchesAreObjAndIo) {
-  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
+  ASSERT_TRUE(trace_.set_file(temp_path("t")).has_value());
   EXPECT_TRUE(trace_.wants(TraceSwitch::kObj));
   EXPECT_TRUE(trace_.wants(TraceSwitch::kIo));
   EXPECT_FALSE(trace_.wants(TraceSwitch::kWrl));
@@ -135,7 +135,7 @@ TEST_F(Trace, I10_DefaultSwitchesAreObjAndIo) {
 
 TEST_F(Trace, H2_LogTurnsSwitchesOnAndOff) {
   ASSERT_TRUE(trace_.control("+wrl").has_value());  // works without an open file
-  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
+  ASSERT_TRUE(trace_.set_file(temp_path("t")).has_value());
   ASSERT_TRUE(trace_.control("-obj").has_value());
   trace_.created("watch", pointer(1));
   trace_.text(TraceSwitch::kWrl, "slow");
@@ -153,7 +153,7 @@ TEST_F(Trace, H2_BadSwitchesAreInvalid) {
 }
 
 TEST_F(Trace, H2_LogOffClosesAndOnReopens) {
-  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
+  ASSERT_TRUE(trace_.set_file(temp_path("t")).has_value());
   ASSERT_TRUE(trace_.control("off").has_value());
   EXPECT_FALSE(trace_.is_open());
   EXPECT_FALSE(trace_.wants(TraceSwitch::kIo));
@@ -163,8 +163,8 @@ TEST_F(Trace, H2_LogOffClosesAndOnReopens) {
 }
 
 TEST_F(Trace, I9_ReopenFollowsARotatedFile) {
-  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
-  ASSERT_EQ(::rename(path_of("t").c_str(), path_of("t.1").c_str()), 0);
+  ASSERT_TRUE(trace_.set_file(temp_path("t")).has_value());
+  ASSERT_EQ(::rename(temp_path("t").c_str(), temp_path("t.1").c_str()), 0);
   trace_.created("watch", pointer(1));
   ASSERT_TRUE(trace_.reopen().has_value());
   trace_.created("watch", pointer(2));
@@ -175,15 +175,15 @@ TEST_F(Trace, I9_ReopenFollowsARotatedFile) {
 TEST_F(Trace, I9_ReopenLeavesAClosedTraceClosed) {
   ASSERT_TRUE(trace_.reopen().has_value());
   EXPECT_FALSE(trace_.is_open());
-  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
+  ASSERT_TRUE(trace_.set_file(temp_path("t")).has_value());
   ASSERT_TRUE(trace_.control("off").has_value());
   ASSERT_TRUE(trace_.reopen().has_value());
   EXPECT_FALSE(trace_.is_open());
 }
 
 TEST_F(Trace, H2_OpenFailureDisablesTracingAndReturnsError) {
-  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
-  EXPECT_EQ(trace_.set_file(path_of("nowhere/t")), tl::make_unexpected(Error::kNoent));
+  ASSERT_TRUE(trace_.set_file(temp_path("t")).has_value());
+  EXPECT_EQ(trace_.set_file(temp_path("nowhere/t")), tl::make_unexpected(Error::kNoent));
   EXPECT_FALSE(trace_.is_open());
   EXPECT_FALSE(trace_.wants(TraceSwitch::kIo));
   EXPECT_EQ(trace_.set_file(""), tl::make_unexpected(Error::kInval));
@@ -199,26 +199,26 @@ TEST_F(Trace, WriteErrorsAreCountedAndOtherwiseIgnored) {
 }
 
 TEST_F(Trace, FifoWithoutAReaderDoesNotBlock) {
-  ASSERT_EQ(::mkfifo(path_of("fifo").c_str(), 0600), 0);
-  EXPECT_FALSE(trace_.set_file(path_of("fifo")).has_value());
+  ASSERT_EQ(::mkfifo(temp_path("fifo").c_str(), 0600), 0);
+  EXPECT_FALSE(trace_.set_file(temp_path("fifo")).has_value());
 }
 
 TEST_F(Trace, H2_MemreportRequiresOpenTrace) {
   EXPECT_EQ(trace_.append("report\n"), tl::make_unexpected(Error::kInval));
-  ASSERT_TRUE(trace_.set_file(path_of("t")).has_value());
+  ASSERT_TRUE(trace_.set_file(temp_path("t")).has_value());
   ASSERT_TRUE(trace_.append("report\n").has_value());
   EXPECT_EQ(content("t"), "\n***\nreport\n");
 }
 
 TEST_F(Trace, FiltersByDomain) {
-  ASSERT_TRUE(trace_.set_file(path_of("t"), {.domid = DomId{5}}).has_value());
+  ASSERT_TRUE(trace_.set_file(temp_path("t"), {.domid = DomId{5}}).has_value());
   trace_read("/a", 0);
   trace_read("/b", 5);
   EXPECT_EQ(content("t"), "\n***\nio: IN 0x10 (d5) 20261122 07:16:05 READ (/b)\n");
 }
 
 TEST_F(Trace, RotatesAtSizeLimit) {
-  ASSERT_TRUE(trace_.set_file(path_of("t"), {.max_size_mib = 1}).has_value());
+  ASSERT_TRUE(trace_.set_file(temp_path("t"), {.max_size_mib = 1}).has_value());
   const std::string large(300'000, 'x');
   for (int i = 0; i < 10; ++i) trace_read(large);
   EXPECT_GE(content("t.old").size(), 1U << 20);
@@ -227,14 +227,14 @@ TEST_F(Trace, RotatesAtSizeLimit) {
   EXPECT_TRUE(content("t").starts_with("\n***\n"));
   EXPECT_EQ(trace_.lost_lines(), 0U);
   // An existing file that has reached the limit is rotated too.
-  { std::ofstream(path_of("t")) << std::string(1U << 20, 'y'); }
+  { std::ofstream(temp_path("t")) << std::string(1U << 20, 'y'); }
   ASSERT_TRUE(trace_.control("on").has_value());
   EXPECT_EQ(content("t"), "\n***\n");
   EXPECT_EQ(content("t.old"), std::string(1U << 20, 'y'));
 }
 
 TEST_F(Trace, PcapngContainsOnlyMessages) {
-  ASSERT_TRUE(trace_.set_file(path_of("t.pcapng")).has_value());
+  ASSERT_TRUE(trace_.set_file(temp_path("t.pcapng")).has_value());
   EXPECT_TRUE(trace_.wants(TraceSwitch::kIo));
   EXPECT_FALSE(trace_.wants(TraceSwitch::kObj));
   EXPECT_EQ(trace_.append("report\n"), tl::make_unexpected(Error::kInval));
@@ -252,20 +252,20 @@ TEST_F(Trace, PcapngContainsOnlyMessages) {
 }
 
 TEST_F(Trace, PcapngAppendsOnlyAfterCompleteBlock) {
-  ASSERT_TRUE(trace_.set_file(path_of("t.pcapng")).has_value());
+  ASSERT_TRUE(trace_.set_file(temp_path("t.pcapng")).has_value());
   trace_read("/a");
   const std::string before = content("t.pcapng");
   ASSERT_TRUE(trace_.reopen().has_value());
   EXPECT_EQ(content("t.pcapng"), before + section_block());
   // A power failure can leave a partial block.
-  ASSERT_EQ(::truncate(path_of("t.pcapng").c_str(), static_cast<off_t>(before.size() - 5)), 0);
+  ASSERT_EQ(::truncate(temp_path("t.pcapng").c_str(), static_cast<off_t>(before.size() - 5)), 0);
   ASSERT_TRUE(trace_.reopen().has_value());
   EXPECT_EQ(content("t.pcapng"), section_block());
   EXPECT_EQ(content("t.pcapng.old"), before.substr(0, before.size() - 5));
 }
 
 TEST_F(Trace, PcapngTruncatesLongMessageForWireshark) {
-  ASSERT_TRUE(trace_.set_file(path_of("t.pcapng")).has_value());
+  ASSERT_TRUE(trace_.set_file(temp_path("t.pcapng")).has_value());
   trace_read(std::string(protocol::kMaxLargeDirectoryReply, 'x'));
   const std::string file = content("t.pcapng");
   EXPECT_LT(file.size(), kMaxBlockBytes + 200);

@@ -102,7 +102,7 @@ TEST_F(ChannelTest, DeliversMessageWithoutDescriptorAtFdLimit) {
 TEST_F(ChannelTest, IgnoresExtensionsFromNewerVersion) {
   struct {
     std::uint16_t version = kProtocolVersion + 1, type = 77, flags = 0, name_size = 3;
-    std::uint64_t value = 8, more = 0;
+    std::uint64_t value = 8, extra = 0;
     char name_and_extension[11] = "abc-later!";
   } packet;
   ASSERT_GT(::send(local_.fd(), &packet, sizeof(packet), 0), 0);

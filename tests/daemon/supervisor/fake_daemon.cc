@@ -86,7 +86,7 @@ class FakeDaemon {
       } else if (name == supervisor::kConfigurationName) {
         configuration_ = std::move(fd);
       } else {
-        add(name, std::move(fd));
+        add_client(name, std::move(fd));
       }
     }
     if (!listener_) {
@@ -103,9 +103,10 @@ class FakeDaemon {
       signals_.back().enable();
     }
     supervisor_->start(
-        loop_, {.accepted = [this](std::string name, Descriptor fd) { add(name, std::move(fd)); },
-                .exited = [this](bool) { ++supervisor_exits_; },
-                .replaced = {}});
+        loop_,
+        {.accepted = [this](std::string name, Descriptor fd) { add_client(name, std::move(fd)); },
+         .exited = [this](bool) { ++supervisor_exits_; },
+         .replaced = {}});
     supervisor_->ready();
     EventHandle timer;
     timer = loop_.timer([this, &timer] {
@@ -128,7 +129,7 @@ class FakeDaemon {
     EventHandle read;
   };
 
-  void add(const std::string& name, Descriptor fd) {
+  void add_client(const std::string& name, Descriptor fd) {
     auto& client = clients_[name];
     client = std::make_unique<Client>();
     client->fd = std::move(fd);
@@ -215,7 +216,7 @@ class FakeDaemon {
     std::uint64_t value = 0;
     switch (packet.op) {
       case Op::kStopHeartbeats:
-        silent_ = true;
+        heartbeats_stopped_ = true;
         return 0;
       case Op::kPid:
         return static_cast<std::uint64_t>(::getpid());
@@ -272,7 +273,7 @@ class FakeDaemon {
   }
 
   void on_timer() {
-    if (!silent_) supervisor_->heartbeat();
+    if (!heartbeats_stopped_) supervisor_->heartbeat();
     const char* test = std::getenv("FAKE_TEST");
     if (test && ::kill(std::atoi(test), 0) != 0) stopping_ = true;
   }
@@ -290,7 +291,7 @@ class FakeDaemon {
   std::vector<EventHandle> signals_;
   std::uint64_t signal_count_ = 0;
   std::uint64_t supervisor_exits_ = 0;
-  bool silent_ = false;
+  bool heartbeats_stopped_ = false;
   bool stopping_ = false;
 };
 

@@ -50,8 +50,8 @@ TEST(HandoverPlanFile, RejectsEmbeddedNul) {
 class HandoverExec : public testing::Test {
  protected:
   // Forks a child that executes `base_plan` with the shell command `script` as the program, and
-  // returns the child's exit code. `passed` is the descriptor named "fd".
-  int exec_in_child(const std::string& script, const HandoverPlan& base_plan, int passed) {
+  // returns the child's exit code. `passed_fd` is the descriptor named "fd".
+  int exec_in_child(const std::string& script, const HandoverPlan& base_plan, int passed_fd) {
     const pid_t pid = ::fork();
     if (pid == 0) {
       sigset_t all;
@@ -60,8 +60,8 @@ class HandoverExec : public testing::Test {
       HandoverPlan plan = base_plan;
       plan.file = "/bin/sh";
       plan.arguments = {"sh", "-c", script};
-      const auto error =
-          exec_handover(plan, [&](const std::string& name) { return name == "fd" ? passed : -1; });
+      const auto error = exec_handover(
+          plan, [&](const std::string& name) { return name == "fd" ? passed_fd : -1; });
       ::_exit(error.text.empty() ? 98 : 99);
     }
     int status = 0;
@@ -72,18 +72,18 @@ class HandoverExec : public testing::Test {
 };
 
 TEST_F(HandoverExec, PassesOnlyListedDescriptorsAndResetsProcessState) {
-  const int passed = ::open("/dev/null", O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+  const int passed_fd = ::open("/dev/null", O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   const int other = ::open("/dev/null", O_RDONLY | O_CLOEXEC);
   ::setenv("VXENSTORED_MODE", "daemon", 1);
-  const std::string script = "test -e /proc/$$/fd/" + std::to_string(passed) +
+  const std::string script = "test -e /proc/$$/fd/" + std::to_string(passed_fd) +
                              " || exit 1; test -e /proc/$$/fd/" + std::to_string(other) +
                              " && exit 2; env | grep -q VXENSTORED_ && exit 3; "
                              "grep -q 'SigBlk:.0000000000000000' /proc/self/status || exit 4; "
                              "grep -q 'flags:.*0100000' /proc/$$/fdinfo/" +
-                             std::to_string(passed) + " || exit 5; exit 42";
-  EXPECT_EQ(exec_in_child(script, {.descriptors = {"fd"}}, passed), 42);
+                             std::to_string(passed_fd) + " || exit 5; exit 42";
+  EXPECT_EQ(exec_in_child(script, {.descriptors = {"fd"}}, passed_fd), 42);
   ::unsetenv("VXENSTORED_MODE");
-  ::close(passed);
+  ::close(passed_fd);
   ::close(other);
 }
 
@@ -98,17 +98,17 @@ TEST_F(HandoverExec, RenamesFilesBeforeExec) {
 TEST_F(HandoverExec, FailureRestoresFilesAndDescriptorFlags) {
   const std::string from = dir_.path() + "/from";
   std::ofstream(from) << "x";
-  const int passed = ::open("/dev/null", O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+  const int passed_fd = ::open("/dev/null", O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   const auto error = exec_handover({.file = dir_.path() + "/absent",
                                     .arguments = {"absent"},
                                     .descriptors = {"fd"},
                                     .renames = {{from, dir_.path() + "/to"}}},
-                                   [&](const std::string&) { return passed; });
+                                   [&](const std::string&) { return passed_fd; });
   EXPECT_THAT(error.text, testing::HasSubstr("cannot run"));
   EXPECT_TRUE(std::filesystem::exists(from));
-  EXPECT_EQ(::fcntl(passed, F_GETFD), FD_CLOEXEC);
-  EXPECT_NE(::fcntl(passed, F_GETFL) & O_NONBLOCK, 0);
-  ::close(passed);
+  EXPECT_EQ(::fcntl(passed_fd, F_GETFD), FD_CLOEXEC);
+  EXPECT_NE(::fcntl(passed_fd, F_GETFL) & O_NONBLOCK, 0);
+  ::close(passed_fd);
 }
 
 TEST_F(HandoverExec, RejectsFileReplacedAfterValidation) {

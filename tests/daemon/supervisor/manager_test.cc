@@ -29,7 +29,8 @@ class SupervisorUnderSystemd : public ::testing::Test {
   [[nodiscard]] LaunchOptions launch(std::map<std::string, std::string> env = {}) const {
     env.emplace("NOTIFY_SOCKET", systemd_.address());
     env.emplace("VXENSTORED_MANAGED", "1");  // As in systemd/vxenstored.service.
-    return {.options = {}, .env = std::move(env), .command = {}, .passed = systemd_.passed()};
+    return {
+        .options = {}, .env = std::move(env), .command = {}, .listen_fds = systemd_.listen_fds()};
   }
   /// Processes notifications until the descriptor store has `count` entries. Returns false on
   /// timeout.
@@ -93,7 +94,7 @@ TEST_F(SupervisorUnderSystemd, StoresEachDescriptorUnderUniqueName) {
   ASSERT_TRUE(clients.front()->call(Op::kRelease));
   EXPECT_TRUE(wait_for_store_size(11));
   EXPECT_EQ(systemd_.collisions, 0U);
-  EXPECT_EQ(systemd_.polled, 0U);
+  EXPECT_EQ(systemd_.polled_fd_count, 0U);
   EXPECT_EQ(systemd_.unknown_removals, 0U);
 }
 

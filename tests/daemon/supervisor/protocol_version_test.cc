@@ -19,7 +19,7 @@ TEST(ProtocolVersion, DaemonRefusesOlderSupervisor) {
     std::uint16_t version = kProtocolVersion - 1;
     std::uint16_t type = static_cast<std::uint16_t>(MessageType::kHello);
     std::uint16_t flags = 0, name_size = 0;
-    std::uint64_t value = 1, more = 0;
+    std::uint64_t value = 1, extra = 0;
   } hello{};
   ASSERT_GT(::send(pair->first.get(), &hello, sizeof(hello), 0), 0);
   ::setenv(kChannelVariable, std::to_string(::dup(pair->second.get())).c_str(), 1);

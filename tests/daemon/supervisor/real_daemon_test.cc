@@ -50,7 +50,7 @@ class RealDaemonUnderSystemd : public ::testing::Test {
                 {"XENSTORED_RUNDIR", dir_.path()}},
         .command = {program_, "--no-fork", "--xen", "off", "--state-dir", dir_.path() + "/state",
                     "--journal-dir", dir_.path() + "/journal", "--pid-file", dir_.path() + "/pid"},
-        .passed = systemd_.passed()};
+        .listen_fds = systemd_.listen_fds()};
   }
   [[nodiscard]] std::string socket() const { return dir_.path() + "/socket"; }
   // Connects a client and makes sure that its connection is in systemd's descriptor store.
@@ -164,16 +164,16 @@ TEST_F(RealDaemonUnderSystemd, ClientsSurviveEachSupervisorCrashPoint) {
 class ReexecUnderSystemd : public RealDaemonUnderSystemd {
  protected:
   ReexecUnderSystemd() {
-    std::filesystem::copy_file(built_, installed_);
+    std::filesystem::copy_file(built_supervisor_, installed_supervisor_);
     LaunchOptions first = launch();
-    first.program = installed_;
+    first.program = installed_supervisor_;
     first.env["WATCHDOG_USEC"] = "600000000";
     supervised_ = std::make_unique<Supervised>(first);
   }
   void update_to(const std::string& script, WireClient& requester) {
-    std::filesystem::remove(installed_);
-    std::ofstream(installed_) << "#!/bin/bash\n" << script;
-    std::filesystem::permissions(installed_, std::filesystem::perms::owner_all);
+    std::filesystem::remove(installed_supervisor_);
+    std::ofstream(installed_supervisor_) << "#!/bin/bash\n" << script;
+    std::filesystem::permissions(installed_supervisor_, std::filesystem::perms::owner_all);
     ASSERT_EQ(requester.call(0, zstrings({"live-update", "-f", program_})).error(), "");
     ASSERT_EQ(requester.call(0, zstrings({"live-update", "-s"})).error(), "");
   }
@@ -181,7 +181,7 @@ class ReexecUnderSystemd : public RealDaemonUnderSystemd {
   /// stopped and before the new one starts. finish_reexec() resumes it.
   void begin_reexec(WireClient& requester) {
     update_to("[ $1 != --version ] || exit 0\necho between\nuntil [ -e " + dir_.path() +
-                  "/go ]; do sleep 0.01; done\nexec " + built_ + " \"$@\"\n",
+                  "/go ]; do sleep 0.01; done\nexec " + built_supervisor_ + " \"$@\"\n",
               requester);
     ASSERT_TRUE(wait_for_log("between"));
   }
@@ -197,8 +197,8 @@ class ReexecUnderSystemd : public RealDaemonUnderSystemd {
     return wait_until([&] { return supervised_->output().find(text) != std::string::npos; });
   }
 
-  const std::string built_ = program_ + "-supervise";
-  const std::string installed_ = dir_.path() + "/vxenstored-supervise";
+  const std::string built_supervisor_ = program_ + "-supervise";
+  const std::string installed_supervisor_ = dir_.path() + "/vxenstored-supervise";
 };
 
 TEST_F(ReexecUnderSystemd, H7_StoreTracksConnectsAndDisconnectsAcrossReexec) {
@@ -229,7 +229,7 @@ TEST_F(ReexecUnderSystemd, Bug_H7_ClientsSurviveDaemonCrashDuringReexec) {
   update_to(
       "[ $1 != --version ] || { read daemon _ </proc/$PPID/task/$PPID/children; kill -9 $daemon; "
       "exit; }\nexec " +
-          built_ + " \"$@\"\n",
+          built_supervisor_ + " \"$@\"\n",
       *long_lived);
   EXPECT_TRUE(wait_for_log("resuming after a supervisor re-exec"));
   EXPECT_TRUE(wait_for_log("after a crash (signal 9)"));
@@ -244,7 +244,7 @@ TEST_F(ReexecUnderSystemd, Bug_H7_ClientsSurviveDaemonReapedDuringReexec) {
   update_to(
       "[ $1 != --version ] || exit 0\nread daemon _ </proc/$$/task/$$/children\nkill -9 $daemon\n"
       "while [ -e /proc/$daemon ]; do sleep 0.01; done\nexec " +
-          built_ + " \"$@\"\n",
+          built_supervisor_ + " \"$@\"\n",
       *long_lived);
   ASSERT_TRUE(wait_for_log("after a crash (signal 9)")) << supervised_->output();
   EXPECT_EQ(write(*long_lived, "/a", "1"), "");

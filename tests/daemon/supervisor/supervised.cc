@@ -64,7 +64,7 @@ std::vector<pid_t> children_of(pid_t pid) {
   // Move the descriptors to high numbers first, so that dup2() cannot overwrite one of them.
   std::vector<int> moved;
   std::string names;
-  for (const auto& [name, fd] : launch.passed) {
+  for (const auto& [name, fd] : launch.listen_fds) {
     moved.push_back(::fcntl(fd, F_DUPFD_CLOEXEC, 500));
     names += (names.empty() ? "" : ":") + name;
   }
@@ -303,7 +303,7 @@ void FakeSystemd::handle(const std::string& text, process::Descriptor fd) {
   }
   const auto& name = fields["FDNAME"];
   if (fields["FDSTORE"] == "1") {
-    if (fields["FDPOLL"] != "0") ++polled;
+    if (fields["FDPOLL"] != "0") ++polled_fd_count;
     if (!store.emplace(name, std::move(fd)).second) ++collisions;
   } else if (fields["FDSTOREREMOVE"] == "1") {
     if (store.erase(name) == 0) ++unknown_removals;
@@ -313,7 +313,7 @@ void FakeSystemd::handle(const std::string& text, process::Descriptor fd) {
   }
 }
 
-std::map<std::string, int> FakeSystemd::passed() const {
+std::map<std::string, int> FakeSystemd::listen_fds() const {
   std::map<std::string, int> result;
   for (const auto& [name, fd] : store) result[name] = fd.get();
   return result;

@@ -27,7 +27,7 @@ struct LaunchOptions {
   std::vector<std::string> options{};
   std::map<std::string, std::string> env{};
   std::vector<std::string> command{};       ///< Daemon command; the fake daemon if empty.
-  std::map<std::string, int> passed{};      ///< Passed by name as LISTEN_FDS. Not owned.
+  std::map<std::string, int> listen_fds{};  ///< Passed by name as LISTEN_FDS. Not owned.
   std::optional<unsigned long> fd_limit{};  ///< Hard and soft RLIMIT_NOFILE.
   std::string program{};                    ///< Supervisor binary; this build's if empty.
 };
@@ -116,13 +116,13 @@ class FakeSystemd {
   /// The descriptor store, by name. An attempt to store a name twice increments `collisions`.
   std::map<std::string, process::Descriptor> store;
   std::size_t collisions = 0;
-  std::size_t polled = 0;            ///< Number of descriptors stored without FDPOLL=0.
+  std::size_t polled_fd_count = 0;   ///< Number of descriptors stored without FDPOLL=0.
   std::size_t unknown_removals = 0;  ///< Number of removals of names that were not in the store.
   /// Names for which removal was requested, in order.
   std::vector<std::string> removed;
   /// Returns the stored descriptors for use as LaunchOptions::listen_fds. The store still owns
   /// them.
-  [[nodiscard]] std::map<std::string, int> passed() const;
+  [[nodiscard]] std::map<std::string, int> listen_fds() const;
 
  private:
   void handle(const std::string& text, process::Descriptor fd);

@@ -194,12 +194,12 @@ TEST(Supervisor, ExitsWithStatusOfDaemonThatWasNeverReady) {
 TEST(Supervisor, RestartsAfterJournalFailureOnFirstStart) {
   support::TempDir dir;
   const std::string fail = dir.path() + "/fail";
-  std::ofstream(fail) << supervisor::kJournalFailed;
+  std::ofstream(fail) << supervisor::kJournalFailureExitCode;
   Supervised supervised({.env = {{"FAKE_FAIL", fail}}});
   EXPECT_TRUE(eventually([&] { return supervised.starts() >= 3; }));
   std::filesystem::remove(fail);
   EXPECT_EQ(Client(supervised.socket()).call(Op::kPreviousStatus),
-            unsigned{supervisor::kJournalFailed} << 8);
+            unsigned{supervisor::kJournalFailureExitCode} << 8);
 }
 
 TEST(Supervisor, ReportsMissingCommand) {

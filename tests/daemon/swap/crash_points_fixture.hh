@@ -24,7 +24,7 @@
 
 namespace vxs::test {
 
-inline std::string program_of(pid_t pid) {
+inline std::string executable_path(pid_t pid) {
   std::error_code error;
   return std::filesystem::read_symlink("/proc/" + std::to_string(pid) + "/exe", error).string();
 }
@@ -74,13 +74,15 @@ class SwapCrashPoints : public SwapFixture {
     ASSERT_EQ(write(*guest_, "name", "three"), "");
   }
 
-  static std::string our_exe() { return std::filesystem::canonical(our_binary()).string(); }
+  static std::string vxenstored_exe() {
+    return std::filesystem::canonical(vxenstored_binary()).string();
+  }
   static const std::vector<std::uint64_t>& addresses(const std::string& point) {
-    static const auto kAddresses = preserved::read_crash_points(our_exe());
+    static const auto kAddresses = preserved::read_crash_points(vxenstored_exe());
     return kAddresses.at(point);
   }
   static bool arm_crash_point(pid_t pid, const std::string& point) {
-    return preserved::set_crash_point(pid, our_exe(), addresses(point));
+    return preserved::set_crash_point(pid, vxenstored_exe(), addresses(point));
   }
 
   // Returns the pid that new clients see as their peer, which is also the one in the pid file.
@@ -170,7 +172,7 @@ class SwapCrashPoints : public SwapFixture {
     support::WireClient requester = client();
     ASSERT_EQ(live_update(requester, file), "OK");
     ASSERT_EQ(read(requester, "/data"), value_ + "+");
-    ASSERT_EQ(program_of(published_pid()), file == stock_binary() ? file : our_exe());
+    ASSERT_EQ(executable_path(published_pid()), file == stock_binary() ? file : vxenstored_exe());
   }
 
   // --- Crashes that close all connections --------------------------------------
@@ -184,7 +186,7 @@ class SwapCrashPoints : public SwapFixture {
   [[nodiscard]] static std::string read_after_restart(const std::string& rundir) {
     std::filesystem::create_directories(rundir);
     support::Command command;
-    command.argv = {our_binary(), "-N", "--xen", "off"};
+    command.argv = {vxenstored_binary(), "-N", "--xen", "off"};
     command.env = {{"XENSTORED_RUNDIR", rundir}};
     command.output = rundir + "/restart-output";
     support::ChildProcess restarted(command);

@@ -53,11 +53,11 @@ TEST_F(SwapCrashPoints, H5_DaemonCrashesAtEachHandoverStep) {
       EXPECT_EQ(program(), stock_binary());
       EXPECT_THAT(children(), IsEmpty());
       expect_clients_unaffected();
-      swap_to(our_binary());
+      swap_to(vxenstored_binary());
       continue;
     }
     EXPECT_EQ(reply_text, point == "swap-marker-stored" ? kNotActivated : kNoSession);
-    EXPECT_EQ(program(), our_exe());
+    EXPECT_EQ(program(), vxenstored_exe());
     ASSERT_EQ(children().size(), 1U);
     EXPECT_NE(children().front(), daemon) << "the daemon did not crash";
     expect_clients_unaffected();
@@ -74,7 +74,7 @@ TEST_F(SwapCrashPoints, H5_DaemonIsKilledAtEachSupervisorHandoverStep) {
     start_requests();
     WireClient requester = client();
     {
-      CrashPointTracer suspension(pid(), our_exe(), addresses(point),
+      CrashPointTracer suspension(pid(), vxenstored_exe(), addresses(point),
                                   CrashPointTracer::Mode::kStopProcess);
       request_update(requester, stock_binary());
       ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
@@ -83,7 +83,7 @@ TEST_F(SwapCrashPoints, H5_DaemonIsKilledAtEachSupervisorHandoverStep) {
     }
     const bool handed_over = point == "supervisor-handover-read";
     EXPECT_EQ(update_reply(requester), handed_over ? "OK" : kNoSession);
-    EXPECT_EQ(program(), handed_over ? stock_binary() : our_exe());
+    EXPECT_EQ(program(), handed_over ? stock_binary() : vxenstored_exe());
     expect_clients_unaffected();
     if (HasFailure()) return;
   }
@@ -101,7 +101,7 @@ TEST_F(SwapCrashPoints, Bug_SupervisorIsKilledAtEachDaemonHandoverStep) {
     const pid_t daemon = daemon_of(supervisor);
     WireClient requester = client();
     {
-      CrashPointTracer suspension(daemon, our_exe(), addresses(point),
+      CrashPointTracer suspension(daemon, vxenstored_exe(), addresses(point),
                                   CrashPointTracer::Mode::kStopProcess);
       request_update(requester, stock_binary());
       ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
@@ -112,7 +112,7 @@ TEST_F(SwapCrashPoints, Bug_SupervisorIsKilledAtEachDaemonHandoverStep) {
     expect_clients_unaffected();
     ASSERT_TRUE(wait_for_new_supervisor(supervisor));
     const pid_t current_pid = published_pid();
-    EXPECT_EQ(program_of(current_pid), our_exe());
+    EXPECT_EQ(executable_path(current_pid), vxenstored_exe());
     EXPECT_EQ(daemon_of(current_pid) == daemon, daemon_survives);
     if (HasFailure()) return;
   }
@@ -137,7 +137,7 @@ TEST_F(SwapCrashPoints, Bug_RespawnedSupervisorCanSwapToCXenstored) {
   request_update(requester, stock_binary());
   EXPECT_EQ(update_reply(requester), "OK");
   EXPECT_EQ(published_pid(), second);
-  EXPECT_EQ(program_of(second), stock_binary());
+  EXPECT_EQ(executable_path(second), stock_binary());
   expect_clients_unaffected();
 }
 
@@ -148,7 +148,7 @@ TEST_F(SwapCrashPoints, Bug_SigtermJustBeforeExecShutsDownCleanly) {
   start_requests();
   WireClient requester = client();
   {
-    CrashPointTracer suspension(pid(), our_exe(), addresses("supervisor-handover-started"),
+    CrashPointTracer suspension(pid(), vxenstored_exe(), addresses("supervisor-handover-started"),
                                 CrashPointTracer::Mode::kStopProcess);
     request_update(requester, stock_binary());
     ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
@@ -224,7 +224,7 @@ TEST_P(SupervisorDuringHandover, H5_CrashHasDocumentedOutcome) {
   if (point == "supervisor-handover-read") {
     // Kill the supervisor only after the daemon has exited. Otherwise the daemon would respawn it.
     const pid_t daemon = children().front();
-    CrashPointTracer suspension(pid(), our_exe(), addresses(point),
+    CrashPointTracer suspension(pid(), vxenstored_exe(), addresses(point),
                                 CrashPointTracer::Mode::kStopProcess);
     request_update(requester, file);
     ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
@@ -256,10 +256,10 @@ class SupervisorDuringTakeover : public SupervisorCrashInSwap {};
 TEST_P(SupervisorDuringTakeover, H7_CrashHasDocumentedOutcome) {
   start_requests();
   WireClient requester = client();
-  CrashPointOnExec crash_point(pid(), our_exe(), addresses(GetParam().point),
+  CrashPointOnExec crash_point(pid(), vxenstored_exe(), addresses(GetParam().point),
                                CrashPointOnExec::Target::kProcess);
   // Being traced does not stop C xenstored from replying.
-  request_update(requester, our_binary());
+  request_update(requester, vxenstored_binary());
   crash_point.wait_and_arm();
   expect_outcome(requester, "OK");
 }
@@ -309,12 +309,12 @@ TEST_F(SwapCrashPoints, H7_FirstDaemonCrashesAtEachStartupStep) {
     start_requests();
     const std::string before = output();
     WireClient requester = client();
-    CrashPointOnExec crash_point(pid(), our_exe(), addresses(point),
+    CrashPointOnExec crash_point(pid(), vxenstored_exe(), addresses(point),
                                  CrashPointOnExec::Target::kChild);
-    request_update(requester, our_binary());
+    request_update(requester, vxenstored_binary());
     crash_point.wait_and_arm();
     EXPECT_EQ(update_reply(requester), "OK");
-    EXPECT_EQ(program(), our_exe());
+    EXPECT_EQ(program(), vxenstored_exe());
     expect_clients_unaffected();
     EXPECT_TRUE(wait_for_log("exited unexpectedly (signal 5)", before.size()));
     if (HasFailure()) return;

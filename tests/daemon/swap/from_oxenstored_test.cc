@@ -47,11 +47,13 @@ class FromOxenstored : public SwapFixture {
   // Swaps to this build and checks that the requesting client stays connected.
   void swap(const std::vector<std::string>& start_args = {}) {
     WireClient requester = client();
-    ASSERT_EQ(live_update(requester, our_binary(), start_args), "OK");
-    ASSERT_EQ(program(), our_exe());
+    ASSERT_EQ(live_update(requester, vxenstored_binary(), start_args), "OK");
+    ASSERT_EQ(program(), vxenstored_exe());
     EXPECT_EQ(read(requester, "/local"), "") << "the requester should stay connected";
   }
-  static std::string our_exe() { return std::filesystem::canonical(our_binary()).string(); }
+  static std::string vxenstored_exe() {
+    return std::filesystem::canonical(vxenstored_binary()).string();
+  }
   [[nodiscard]] std::string dump_path() const { return dir() + "/db"; }
 };
 
@@ -168,14 +170,15 @@ TEST_F(FromOxenstored, H13_WaitsForOpenTransactionsAndPartialMessages) {
   WireClient owner = client();
   WireClient requester = client();
   const auto tx = begin(owner);
-  EXPECT_THAT(live_update(requester, our_binary(), {"-t", "1"}), HasSubstr("1 tx"));
+  EXPECT_THAT(live_update(requester, vxenstored_binary(), {"-t", "1"}), HasSubstr("1 tx"));
   EXPECT_EQ(end(owner, tx), "");
 
   const std::string frame = support::encode(
       {.type = support::kWrite, .req_id = 7, .tx_id = 0, .payload = zstrings({"/half"}) + "whole"});
   owner.send_bytes(std::string_view(frame).substr(0, 20));
   std::this_thread::sleep_for(50ms);
-  EXPECT_THAT(live_update(requester, our_binary(), {"-t", "1"}), HasSubstr("0 tx, out: false"));
+  EXPECT_THAT(live_update(requester, vxenstored_binary(), {"-t", "1"}),
+              HasSubstr("0 tx, out: false"));
   owner.send_bytes(std::string_view(frame).substr(20));
   EXPECT_EQ(owner.reply().req_id, 7U);
 
@@ -186,7 +189,7 @@ TEST_F(FromOxenstored, H13_WaitsForOpenTransactionsAndPartialMessages) {
     owner.send({.type = support::kRead, .req_id = id, .tx_id = 0, .payload = zstrings({"/large"})});
   }
   std::this_thread::sleep_for(50ms);
-  EXPECT_THAT(live_update(requester, our_binary(), {"-t", "1"}), HasSubstr("out: true"));
+  EXPECT_THAT(live_update(requester, vxenstored_binary(), {"-t", "1"}), HasSubstr("out: true"));
   EXPECT_EQ(program(), oxenstored());
   std::thread reader([&] {
     std::this_thread::sleep_for(300ms);
@@ -207,7 +210,7 @@ TEST_F(FromOxenstored, H13_StubDomainBlocksUpdateAndIsReported) {
   FakeGuest target = guest(4);
   WireClient dom0 = client();
   ASSERT_EQ(dom0.call(support::kSetTarget, zstrings({"3", "4"})).error(), "");
-  EXPECT_THAT(live_update(dom0, our_binary(), {"-t", "1"}), HasSubstr("D3: 0 tx"));
+  EXPECT_THAT(live_update(dom0, vxenstored_binary(), {"-t", "1"}), HasSubstr("D3: 0 tx"));
   EXPECT_EQ(program(), oxenstored());
   machine().destroy(3);
   EXPECT_TRUE(support::eventually([&] { return read(dom0, "/local/domain/3") == "ENOENT"; }));
@@ -255,7 +258,7 @@ TEST_F(FromOxenstored, H13_FailedProbeLeavesOxenstoredRunning) {
   {
     const auto lock = process::FileLock::acquire(dir() + "/journal/.lock", "lock");
     ASSERT_TRUE(lock.has_value());
-    EXPECT_THAT(live_update(requester, our_binary()), HasSubstr("exited with code 1"));
+    EXPECT_THAT(live_update(requester, vxenstored_binary()), HasSubstr("exited with code 1"));
   }
   EXPECT_EQ(program(), oxenstored());
   EXPECT_EQ(read(conn, "/a"), "1");
@@ -272,7 +275,7 @@ TEST_F(FromOxenstored, H13_FailedTakeoverResumesOxenstored) {
   ASSERT_EQ(conn.drain().size(), 1U);
   const auto tx = begin(conn);
   WireClient requester = client();
-  ASSERT_EQ(control(requester, {"-f", our_binary()}), "OK");
+  ASSERT_EQ(control(requester, {"-f", vxenstored_binary()}), "OK");
   ASSERT_EQ(control(requester, {"-s", "-t", "20"}), "BUSY");
   std::filesystem::create_directories(dir() + "/journal");
   auto lock = std::make_optional(process::FileLock::acquire(dir() + "/journal/.lock", "lock"));

@@ -239,9 +239,9 @@ TEST_P(GuestsDuringSwap, F7_GuestDestroyedDuringSwapIsReleasedOnce) {
   ASSERT_EQ(dom0.call(support::kWatch, zstrings({"@releaseDomain", "r"})).error(), "");
   ASSERT_EQ(dom0.drain().size(), 1U);
   WireClient requester = client();
-  ASSERT_EQ(
-      control(requester, {"-f", GetParam() == Direction::kToStock ? stock_binary() : our_binary()}),
-      "OK");
+  ASSERT_EQ(control(requester, {"-f", GetParam() == Direction::kToStock ? stock_binary()
+                                                                        : vxenstored_binary()}),
+            "OK");
   requester.send({.type = support::kControl,
                   .req_id = 0,
                   .tx_id = 0,

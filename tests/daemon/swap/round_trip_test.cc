@@ -131,7 +131,7 @@ TEST_F(SwapRoundTrip, H5_WaitsForAndReportsLongTransactions) {
   WireClient requester = client();
   EXPECT_THAT(live_update(requester, stock_binary(), {"-t", "1"}),
               HasSubstr("Domains with long running transactions:\nDomain 0: "));
-  EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
+  EXPECT_EQ(program(), std::filesystem::canonical(vxenstored_binary()).string());
   EXPECT_EQ(write(owner, "/t", "1", tx), "");
   EXPECT_EQ(end(owner, tx), "");
   swap_to_stock({"-t", "1"});
@@ -146,7 +146,7 @@ TEST_F(SwapRoundTrip, Bug_H4_RejectsBinaryThatCannotTakeOver) {
   for (const std::string& file : {support::xen_program("oxenstored"), std::string("/bin/true")}) {
     EXPECT_THAT(live_update(requester, file),
                 HasSubstr("The file is not a xenstored binary that can take over"));
-    EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
+    EXPECT_EQ(program(), std::filesystem::canonical(vxenstored_binary()).string());
   }
   EXPECT_EQ(write(requester, "/t", "1"), "");
   swap_to_stock();
@@ -165,7 +165,7 @@ TEST_F(SwapRoundTrip, Bug_H4_RejectsScriptAndSuggestsBinary) {
       EXPECT_THAT(live_update(requester, file, start_args),
                   testing::AllOf(HasSubstr("wrapper scripts are not supported"),
                                  HasSubstr("matching the running Xen version: " + stock_binary())));
-      EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
+      EXPECT_EQ(program(), std::filesystem::canonical(vxenstored_binary()).string());
     }
   }
   swap_to_stock();
@@ -190,7 +190,7 @@ TEST_F(SwapRoundTrip, H4_RejectsFileReplacedWhileWaitingForTransactions) {
   std::filesystem::rename(other, file);
   EXPECT_EQ(end(owner, tx), "");
   EXPECT_THAT(requester.reply(30s).payload, HasSubstr("The file has changed"));
-  EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
+  EXPECT_EQ(program(), std::filesystem::canonical(vxenstored_binary()).string());
   swap_to_stock();
 }
 
@@ -249,7 +249,7 @@ TEST_F(SwapRoundTrip, H4_AbortedUpdateResumesDeferredTransactions) {
   }  // Closing the connection aborts the update.
   EXPECT_EQ(other.reply().req_id, 9U);
   EXPECT_EQ(end(owner, tx), "");
-  EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
+  EXPECT_EQ(program(), std::filesystem::canonical(vxenstored_binary()).string());
 }
 
 TEST_F(SwapRoundTrip, PreservesGuestRings) {
@@ -293,7 +293,7 @@ TEST_F(SwapRoundTrip, H4_RejectsUnsupportedStreamVersion) {
     EXPECT_EQ(live_update(requester, stock_binary(), {"-v", version}),
               "Migration stream version not supported.");
   }
-  EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
+  EXPECT_EQ(program(), std::filesystem::canonical(vxenstored_binary()).string());
   EXPECT_EQ(read(conn, "/a"), "1");
   swap_to_stock({"-v", "1"});
   EXPECT_EQ(read(conn, "/a"), "1");
@@ -305,9 +305,9 @@ TEST_F(SwapRoundTrip, H4_A24_Dom0KernelRingCanRequestBothSwaps) {
   FakeGuest kernel(machine().machine(), 0);
   FakeGuest dom3 = guest(3);
   for (int round = 0; round < 2; ++round) {
-    EXPECT_EQ(live_update(kernel, our_binary()), "OK");
+    EXPECT_EQ(live_update(kernel, vxenstored_binary()), "OK");
     EXPECT_EQ(write(kernel, "/a", "ours"), "");
-    EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
+    EXPECT_EQ(program(), std::filesystem::canonical(vxenstored_binary()).string());
     EXPECT_EQ(live_update(kernel, stock_binary()), "OK");
     EXPECT_EQ(read(kernel, "/a"), "ours");
     EXPECT_EQ(program(), stock_binary());
@@ -325,7 +325,7 @@ TEST_F(SwapRoundTrip, H5_RejectsRequesterWithOpenTransaction) {
     EXPECT_THAT(live_update(*conn, stock_binary()), HasSubstr("has an open transaction"));
     EXPECT_EQ(end(*conn, tx), "");
   }
-  EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
+  EXPECT_EQ(program(), std::filesystem::canonical(vxenstored_binary()).string());
   EXPECT_EQ(live_update(kernel, stock_binary()), "OK");
 }
 
@@ -390,7 +390,7 @@ TEST_F(SwapRoundTrip, LaterStartDoesNotRecoverHandedOverState) {
   swap_to_stock();
   ASSERT_EQ(::kill(pid(), SIGKILL), 0);
   support::Command command;
-  command.argv = {our_binary(), "-N", "--xen", "off"};
+  command.argv = {vxenstored_binary(), "-N", "--xen", "off"};
   command.env = {{"XENSTORED_RUNDIR", dir()}};
   command.output = dir() + "/restart-output";
   support::ChildProcess restarted(command);

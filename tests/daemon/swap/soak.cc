@@ -30,7 +30,7 @@ struct Options {
   std::size_t clients = 16;
   std::size_t guests = 8;
   std::uint64_t seed = 0;
-  std::uint64_t longest_ms = 60;  // Maximum delay between two swaps.
+  std::uint64_t max_delay_ms = 60;  // Maximum delay between two swaps.
 };
 
 // Requests one swap after another. Uses its own thread, because each request blocks until the swap
@@ -62,12 +62,12 @@ class Swapper {
     try {
       WireClient client(host_.socket_path());
       while (!stop_ && swaps_ < options_.swaps) {
-        std::this_thread::sleep_for(std::chrono::milliseconds(random() % options_.longest_ms));
+        std::this_thread::sleep_for(std::chrono::milliseconds(random() % options_.max_delay_ms));
         const bool to_vxenstored = swaps_ % 2 == 0;
         const auto begin = Clock::now();
         swapping_ = true;
         const auto result = StockHost::live_update(
-            client, to_vxenstored ? StockHost::our_binary() : StockHost::stock_binary(),
+            client, to_vxenstored ? StockHost::vxenstored_binary() : StockHost::stock_binary(),
             {"-t", "20"});
         if (result != "OK") throw std::runtime_error("live-update: " + result);
         const auto reply = client.call(support::kDirectory, zstrings({"/"}));
@@ -123,7 +123,7 @@ class Soak {
     }
     pool_config.root_perms =
         client.call(support::kGetPerms, zstrings({preserved::client_root(0)})).payload;
-    const preserved::Client::Dump dump =
+    const preserved::Client::DumpFunction dump =
         [this](const std::string& root) -> std::optional<StoreDump> {
       WireClient dump_client(host_.socket_path());
       return dump_store(dump_client, root);
@@ -217,7 +217,7 @@ int main(int argc, char** argv) {
   app.add_option("--clients", options.clients, "Number of socket clients");
   app.add_option("--guests", options.guests, "Number of guests");
   app.add_option("--seed", options.seed, "Random seed (0 picks a new one for each run)");
-  app.add_option("--longest-ms", options.longest_ms, "Maximum delay between swaps in ms")
+  app.add_option("--longest-ms", options.max_delay_ms, "Maximum delay between swaps in ms")
       ->check(CLI::PositiveNumber);
   CLI11_PARSE(app, argc, argv);
   if (options.seed == 0) options.seed = std::random_device()();

@@ -49,7 +49,7 @@ std::vector<pid_t> StockHost::processes() const {
   return found;
 }
 
-std::string StockHost::our_binary() {
+std::string StockHost::vxenstored_binary() {
   return std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored";
 }
 

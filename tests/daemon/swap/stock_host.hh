@@ -24,7 +24,7 @@ class StockHost {
   StockHost(const StockHost&) = delete;
   StockHost& operator=(const StockHost&) = delete;
 
-  static std::string our_binary();
+  static std::string vxenstored_binary();
   static std::string stock_binary() { return support::xen_program("xenstored"); }
 
   // Sends one CONTROL live-update request and returns the reply text or error name, without the

@@ -35,9 +35,9 @@ FakeGuest SwapFixture::guest(std::uint32_t domid) {
 
 void SwapFixture::swap_to_vxenstored() {
   WireClient requester = client();
-  ASSERT_EQ(live_update(requester, our_binary()), "OK");
+  ASSERT_EQ(live_update(requester, vxenstored_binary()), "OK");
   ASSERT_EQ(read(requester, "/"), "");
-  ASSERT_EQ(program(), std::filesystem::canonical(our_binary()).string());
+  ASSERT_EQ(program(), std::filesystem::canonical(vxenstored_binary()).string());
 }
 
 void SwapFixture::swap_to_stock(const std::vector<std::string>& start_args) {

@@ -25,7 +25,7 @@ class SwapFixture : public testing::Test {
   // Creates a domain, writes its nodes and introduces it, as the toolstack does.
   support::FakeGuest guest(std::uint32_t domid);
 
-  static std::string our_binary() { return StockHost::our_binary(); }
+  static std::string vxenstored_binary() { return StockHost::vxenstored_binary(); }
   static std::string stock_binary() { return StockHost::stock_binary(); }
   static std::string control(support::FrameClient& client, std::vector<std::string> args) {
     return StockHost::control(client, std::move(args));

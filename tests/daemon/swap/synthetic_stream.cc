@@ -82,7 +82,8 @@ void SyntheticStream::start_daemon(const std::vector<std::string>& options) {
   put(wire::End{});
   std::ofstream(dir_.path() + "/state_dump", std::ios::binary) << stream_;
   support::Command command;
-  command.argv = {StockHost::our_binary(), "--no-fork", "--pid-file", dir_.path() + "/pid", "-U"};
+  command.argv = {StockHost::vxenstored_binary(), "--no-fork", "--pid-file", dir_.path() + "/pid",
+                  "-U"};
   command.argv.insert(command.argv.end(), options.begin(), options.end());
   command.env = {{"XENSTORED_RUNDIR", dir_.path()}};
   command.unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"};

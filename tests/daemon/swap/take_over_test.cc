@@ -29,8 +29,8 @@ class TakeOver : public SwapFixture {
  protected:
   void swap(const std::vector<std::string>& start_args = {}) {
     WireClient requester = client();
-    ASSERT_EQ(live_update(requester, our_binary(), start_args), "OK");
-    EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
+    ASSERT_EQ(live_update(requester, vxenstored_binary(), start_args), "OK");
+    EXPECT_EQ(program(), std::filesystem::canonical(vxenstored_binary()).string());
     EXPECT_EQ(read(requester, "/tool/xenstored"), "") << "the requester should stay connected";
   }
   [[nodiscard]] std::string stream_path() const { return dir() + "/state_dump"; }
@@ -133,7 +133,7 @@ TEST_F(TakeOver, H5_WaitsForOpenTransaction) {
   const auto start = owner.call(support::kTransactionStart, zstrings({""}));
   const auto tx = static_cast<std::uint32_t>(std::stoul(start.payload));
   WireClient requester = client();
-  EXPECT_THAT(live_update(requester, our_binary(), {"-t", "1"}),
+  EXPECT_THAT(live_update(requester, vxenstored_binary(), {"-t", "1"}),
               HasSubstr("Domains with long running transactions:"));
   EXPECT_EQ(program(), stock_binary());
   EXPECT_EQ(write(owner, "/t", "1", tx), "");

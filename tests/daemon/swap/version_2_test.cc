@@ -192,7 +192,7 @@ TEST_F(From422, Bug_H10_DefaultQuotasDoNotOverrideConfiguration) {
 // to the upstream specification, saves the results in found.json, and executes this build again.
 class ToVersion2 : public SwapFixture {
  protected:
-  static std::string stand_in() {
+  static std::string fake_xenstored() {
     return support::required_env("VXS_BUILD_DIR") + "/tests/daemon/swap/fake_xenstored_4_22";
   }
   [[nodiscard]] json parsed_stream() const {
@@ -220,7 +220,7 @@ TEST_F(ToVersion2, J28_H11_TransfersFeaturesAndQuotasButDropsWatchDepth) {
   (void)dom0.drain();
 
   WireClient requester = client();
-  ASSERT_EQ(live_update(requester, stand_in(), {"-v", "2"}), "OK");
+  ASSERT_EQ(live_update(requester, fake_xenstored(), {"-v", "2"}), "OK");
   const json stream = parsed_stream();
   ASSERT_TRUE(stream.is_object());
   EXPECT_EQ(stream["version"], 2);

@@ -24,12 +24,13 @@ class WatchIndexTest : public ::testing::Test {
     index_.match(path, [&ids](std::uint64_t id) { ids.push_back(id); });
     return ids;
   }
-  [[nodiscard]] std::vector<std::uint64_t> exact(std::string_view path) const {
+  [[nodiscard]] std::vector<std::uint64_t> exact_matches(std::string_view path) const {
     std::vector<std::uint64_t> ids;
     index_.match_exact(path, [&ids](std::uint64_t id) { ids.push_back(id); });
     return ids;
   }
-  [[nodiscard]] std::vector<std::string> below(std::string_view path, bool children_first) const {
+  [[nodiscard]] std::vector<std::string> subtree_matches(std::string_view path,
+                                                         bool children_first) const {
     std::vector<std::string> found;
     index_.match_subtree_exact(path, children_first,
                                [&found](std::uint64_t id, std::string_view watched) {
@@ -83,10 +84,10 @@ TEST_F(WatchIndexTest, D2_DepthOneOnRootMatchesOnlyRootAndChildren) {
 TEST_F(WatchIndexTest, ExactMatchExcludesWatchesOnAncestors) {
   index_.add("/a", {}, 1);
   index_.add("/a/b", 0, 2);
-  EXPECT_THAT(exact("/a/b"), ElementsAre(2));
-  EXPECT_THAT(exact("/a"), ElementsAre(1));
-  EXPECT_THAT(exact("/a/b/c"), IsEmpty());
-  EXPECT_THAT(exact("/"), IsEmpty());
+  EXPECT_THAT(exact_matches("/a/b"), ElementsAre(2));
+  EXPECT_THAT(exact_matches("/a"), ElementsAre(1));
+  EXPECT_THAT(exact_matches("/a/b/c"), IsEmpty());
+  EXPECT_THAT(exact_matches("/"), IsEmpty());
 }
 
 TEST_F(WatchIndexTest, D5_SubtreeMatchesWatchesStrictlyBelowRegardlessOfDepth) {
@@ -96,11 +97,11 @@ TEST_F(WatchIndexTest, D5_SubtreeMatchesWatchesStrictlyBelowRegardlessOfDepth) {
   index_.add("/a/b/c", 5, 4);
   index_.add("/a/bb", {}, 5);
   index_.add("/ab", {}, 6);
-  EXPECT_THAT(below("/a", true), ElementsAre("4/a/b/c", "3/a/b", "5/a/bb"));
-  EXPECT_THAT(below("/a/b", true), ElementsAre("4/a/b/c"));
-  EXPECT_THAT(below("/a/b/c", true), IsEmpty());
-  EXPECT_THAT(below("/a/x", true), IsEmpty());
-  EXPECT_THAT(below("/", true), ElementsAre("4/a/b/c", "3/a/b", "5/a/bb", "2/a", "6/ab"));
+  EXPECT_THAT(subtree_matches("/a", true), ElementsAre("4/a/b/c", "3/a/b", "5/a/bb"));
+  EXPECT_THAT(subtree_matches("/a/b", true), ElementsAre("4/a/b/c"));
+  EXPECT_THAT(subtree_matches("/a/b/c", true), IsEmpty());
+  EXPECT_THAT(subtree_matches("/a/x", true), IsEmpty());
+  EXPECT_THAT(subtree_matches("/", true), ElementsAre("4/a/b/c", "3/a/b", "5/a/bb", "2/a", "6/ab"));
 }
 
 TEST_F(WatchIndexTest, D11_SubtreeOrderIsParentsFirstForTransactions) {
@@ -108,17 +109,17 @@ TEST_F(WatchIndexTest, D11_SubtreeOrderIsParentsFirstForTransactions) {
        {std::pair{"/a/b/c", 1}, {"/a/b", 2}, {"/a/z/y/x", 3}, {"/a/b-", 4}}) {
     index_.add(path, {}, static_cast<std::uint64_t>(id));
   }
-  EXPECT_THAT(below("/a", false), ElementsAre("2/a/b", "1/a/b/c", "4/a/b-", "3/a/z/y/x"));
-  EXPECT_THAT(below("/a", true), ElementsAre("1/a/b/c", "2/a/b", "4/a/b-", "3/a/z/y/x"));
+  EXPECT_THAT(subtree_matches("/a", false), ElementsAre("2/a/b", "1/a/b/c", "4/a/b-", "3/a/z/y/x"));
+  EXPECT_THAT(subtree_matches("/a", true), ElementsAre("1/a/b/c", "2/a/b", "4/a/b-", "3/a/z/y/x"));
 }
 
 TEST_F(WatchIndexTest, D5_SubtreeMatchesFromPathInsideTrieEdge) {
   index_.add("/a/b/c/d", {}, 1);
-  EXPECT_THAT(below("/a", true), ElementsAre("1/a/b/c/d"));
-  EXPECT_THAT(below("/a/b/c", true), ElementsAre("1/a/b/c/d"));
-  EXPECT_THAT(below("/a/b/c/d", true), IsEmpty());
-  EXPECT_THAT(below("/a/b/cc", true), IsEmpty());
-  EXPECT_THAT(below("/a/b/", true), IsEmpty());
+  EXPECT_THAT(subtree_matches("/a", true), ElementsAre("1/a/b/c/d"));
+  EXPECT_THAT(subtree_matches("/a/b/c", true), ElementsAre("1/a/b/c/d"));
+  EXPECT_THAT(subtree_matches("/a/b/c/d", true), IsEmpty());
+  EXPECT_THAT(subtree_matches("/a/b/cc", true), IsEmpty());
+  EXPECT_THAT(subtree_matches("/a/b/", true), IsEmpty());
 }
 
 TEST_F(WatchIndexTest, D5_SubtreeOrderIsIndependentOfRegistrationOrder) {
@@ -185,7 +186,7 @@ TEST_F(WatchIndexTest, D18_PlainSpecialEventsMatchWatchesWithoutDepth) {
   index_.add("@releaseDomain/5", {}, 4);
   index_.add("@introduceDomain", {}, 5);
   EXPECT_THAT(matches("@releaseDomain"), ElementsAre(1));
-  EXPECT_THAT(exact("@releaseDomain"), ElementsAre(1));
+  EXPECT_THAT(exact_matches("@releaseDomain"), ElementsAre(1));
   EXPECT_THAT(matches("@introduceDomain"), ElementsAre(5));
   EXPECT_THAT(matches("@other"), IsEmpty());
 }
@@ -204,7 +205,7 @@ TEST_F(WatchIndexTest, D18_PerDomainEventsMatchWatchesWithDepthOrSameDomid) {
 }
 
 TEST_F(WatchIndexTest, RemovedWatchesStopMatchingAndFreeMemory) {
-  const std::size_t empty = index_.bytes();
+  const std::size_t empty_bytes = index_.bytes();
   EXPECT_FALSE(index_.remove("/a", 1));
   index_.add("/a/b/c", {}, 1);
   index_.add("/a/b/c", {}, 2);
@@ -212,7 +213,7 @@ TEST_F(WatchIndexTest, RemovedWatchesStopMatchingAndFreeMemory) {
   index_.add("/", {}, 1);
   index_.add("@releaseDomain/5", {}, 1);
   EXPECT_EQ(index_.size(), 5U);
-  EXPECT_GT(index_.bytes(), empty);
+  EXPECT_GT(index_.bytes(), empty_bytes);
   EXPECT_FALSE(index_.remove("/a", 1));  // a prefix of watched paths, but not watched
   EXPECT_FALSE(index_.remove("/a/b/c", 3));
   EXPECT_TRUE(index_.remove("/a/b/c", 1));
@@ -223,15 +224,15 @@ TEST_F(WatchIndexTest, RemovedWatchesStopMatchingAndFreeMemory) {
   EXPECT_TRUE(index_.remove("/", 1));
   EXPECT_TRUE(index_.remove("@releaseDomain/5", 1));
   EXPECT_EQ(index_.size(), 0U);
-  EXPECT_EQ(index_.bytes(), empty);
+  EXPECT_EQ(index_.bytes(), empty_bytes);
 }
 
 TEST_F(WatchIndexTest, DeepWatchUsesLittleMoreMemoryThanItsPath) {
   std::string path;
   for (int i = 0; i < 1'500; ++i) path += "/x";
-  const std::size_t empty = index_.bytes();
+  const std::size_t empty_bytes = index_.bytes();
   index_.add(path, {}, 1);
-  EXPECT_LT(index_.bytes() - empty, path.size() + 300);
+  EXPECT_LT(index_.bytes() - empty_bytes, path.size() + 300);
   EXPECT_THAT(matches(path), ElementsAre(1));
   EXPECT_THAT(matches(path + "/y"), ElementsAre(1));
   EXPECT_THAT(matches(path.substr(0, path.size() - 2)), IsEmpty());
@@ -240,12 +241,12 @@ TEST_F(WatchIndexTest, DeepWatchUsesLittleMoreMemoryThanItsPath) {
     index_.add(path.substr(0, length), {}, length);
   }
   EXPECT_EQ(matches(path).size(), 1'500U);
-  EXPECT_EQ(below("/x", true).size(), 1'499U);
+  EXPECT_EQ(subtree_matches("/x", true).size(), 1'499U);
   for (std::size_t length = 2; length < path.size(); length += 2) {
     ASSERT_TRUE(index_.remove(path.substr(0, length), length));
   }
   EXPECT_THAT(matches(path), ElementsAre(1));
-  EXPECT_LT(index_.bytes() - empty, path.size() + 50'000);  // the hash table does not shrink
+  EXPECT_LT(index_.bytes() - empty_bytes, path.size() + 50'000);  // the hash table does not shrink
 }
 
 TEST(WatchTrie, HasAtMostTwoNodesPerWatchedPath) {

@@ -35,8 +35,9 @@ std::string make_path(const std::vector<unsigned>& digits) {
   return path;
 }
 
-bool is_below(const std::string& path, const std::string& top) {
-  return path != top && (top == "/" ? path.starts_with('/') : path.starts_with(top + "/"));
+bool is_below(const std::string& path, const std::string& ancestor) {
+  return path != ancestor &&
+         (ancestor == "/" ? path.starts_with('/') : path.starts_with(ancestor + "/"));
 }
 
 long level(const std::string& path) { return path == "/" ? 0 : std::ranges::count(path, '/'); }
@@ -61,17 +62,17 @@ RC_GTEST_PROP(WatchModel, D1_D2_D5_D18_MatchesReferenceModel, ()) {
   const auto steps = *rc::gen::resize(
       200, rc::gen::container<std::vector<std::tuple<int, std::vector<unsigned>, unsigned>>>(step));
   BasicWatchIndex<std::uint64_t> index;
-  const std::size_t empty = index.bytes();
+  const std::size_t empty_bytes = index.bytes();
   std::vector<ModelWatch> model;
   std::uint64_t next = 0;
-  bool grew = false;
+  bool hash_table_grew = false;
   for (const auto& [kind, path_digits, number] : steps) {
     const std::string path = make_path(path_digits);
     if (kind < 2) {
       const Depth depth = number < 4 ? Depth(number) : std::nullopt;
       index.add(path, depth, next);
       model.push_back({path, depth, next++});
-      grew = grew || model.size() > 40;
+      hash_table_grew = hash_table_grew || model.size() > 40;
     } else if (kind == 2 && !model.empty()) {
       const auto removed = model.begin() + static_cast<long>((number * 31) % model.size());
       RC_ASSERT(index.remove(removed->path, removed->id));
@@ -125,7 +126,7 @@ RC_GTEST_PROP(WatchModel, D1_D2_D5_D18_MatchesReferenceModel, ()) {
     }
   }
   for (const ModelWatch& watch : model) RC_ASSERT(index.remove(watch.path, watch.id));
-  if (!grew) RC_ASSERT(index.bytes() == empty);
+  if (!hash_table_grew) RC_ASSERT(index.bytes() == empty_bytes);
 }
 
 }  // namespace

@@ -40,13 +40,15 @@ class StreamBuilder {
 };
 
 /// Returns the error from reading a stream that contains only the given record.
-StreamError error_of(std::uint32_t type, std::string_view body) {
+StreamError record_error(std::uint32_t type, std::string_view body) {
   const auto result =
       for_each_record(StreamBuilder().record(type, body).end(), [](const Record&) {});
   EXPECT_FALSE(result);
   return result ? StreamError{} : result.error();
 }
-Fault fault_of(std::uint32_t type, std::string_view body) { return error_of(type, body).fault; }
+Fault record_fault(std::uint32_t type, std::string_view body) {
+  return record_error(type, body).fault;
+}
 
 TEST(HostileStream, H8_ErrorReportsRecordAndOffset) {
   std::string stream = golden_bytes("version-1.hex");
@@ -114,16 +116,16 @@ TEST(HostileStream, H8_ValidatesHeader) {
 }
 
 TEST(HostileStream, H8_ValidatesFieldLengthsAgainstRecordLength) {
-  EXPECT_EQ(fault_of(1, bytes("1234567")), Fault::kRecordTooShort);
-  EXPECT_EQ(fault_of(1, bytes("1234567812345678")), Fault::kExtraData);
-  EXPECT_EQ(fault_of(3, bytes("\1\0\0\0\x03\0\x20\0/a\0t\0\0\0\0")), Fault::kRecordTooShort);
-  EXPECT_EQ(fault_of(5, bytes("\0\0\0\0\0\0\0\0\2\0\xff\xff\0\0\1\0n\0\0\0/\0\0\0")),
+  EXPECT_EQ(record_fault(1, bytes("1234567")), Fault::kRecordTooShort);
+  EXPECT_EQ(record_fault(1, bytes("1234567812345678")), Fault::kExtraData);
+  EXPECT_EQ(record_fault(3, bytes("\1\0\0\0\x03\0\x20\0/a\0t\0\0\0\0")), Fault::kRecordTooShort);
+  EXPECT_EQ(record_fault(5, bytes("\0\0\0\0\0\0\0\0\2\0\xff\xff\0\0\1\0n\0\0\0/\0\0\0")),
             Fault::kRecordTooShort);
-  EXPECT_EQ(fault_of(5, bytes("\0\0\0\0\0\0\0\0\2\0\0\0\0\0\xff\xffn\0\0\0/\0\0\0")),
+  EXPECT_EQ(record_fault(5, bytes("\0\0\0\0\0\0\0\0\2\0\0\0\0\0\xff\xffn\0\0\0/\0\0\0")),
             Fault::kRecordTooShort);
-  EXPECT_EQ(fault_of(6, bytes("\xff\xff\xff\xff\0\0\0\0")), Fault::kRecordTooShort);
-  EXPECT_EQ(fault_of(7, bytes("\1\0\1\0\0\0\0\0\5\0\0\0nodes!!!")), Fault::kRecordTooShort);
-  EXPECT_EQ(fault_of(0, bytes("12345678")), Fault::kExtraData);
+  EXPECT_EQ(record_fault(6, bytes("\xff\xff\xff\xff\0\0\0\0")), Fault::kRecordTooShort);
+  EXPECT_EQ(record_fault(7, bytes("\1\0\1\0\0\0\0\0\5\0\0\0nodes!!!")), Fault::kRecordTooShort);
+  EXPECT_EQ(record_fault(0, bytes("12345678")), Fault::kExtraData);
   StreamBuilder too_long;
   const auto result =
       for_each_record(too_long.raw_record(5, kMaxBodyBytes + 1, "").end(), [](const Record&) {});
@@ -149,14 +151,18 @@ TEST(HostileStream, H9_RejectsInvalidConnections) {
     return body + "12345678";
   };
   const std::string_view valid_lengths = bytes("\1\0\0\0\4\0\0\0");
-  EXPECT_EQ(fault_of(2, connection(bytes("\0\0\0\0\0\0\0\0"), valid_lengths)), Fault::kConnection);
-  EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\2\0\0\0"), valid_lengths)), Fault::kConnection);
-  EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\0\0\2\0"), valid_lengths)), Fault::kConnection);
-  EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\0\0\0\0"), bytes("\0\0\5\0\4\0\0\0"))),
+  EXPECT_EQ(record_fault(2, connection(bytes("\0\0\0\0\0\0\0\0"), valid_lengths)),
             Fault::kConnection);
-  EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\0\0\0\0"), bytes("\1\0\0\0\xff\xff\xff\xff"))),
-            Fault::kRecordTooShort);
-  EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\0\0\1\0"), valid_lengths)),
+  EXPECT_EQ(record_fault(2, connection(bytes("\1\0\0\0\2\0\0\0"), valid_lengths)),
+            Fault::kConnection);
+  EXPECT_EQ(record_fault(2, connection(bytes("\1\0\0\0\0\0\2\0"), valid_lengths)),
+            Fault::kConnection);
+  EXPECT_EQ(record_fault(2, connection(bytes("\1\0\0\0\0\0\0\0"), bytes("\0\0\5\0\4\0\0\0"))),
+            Fault::kConnection);
+  EXPECT_EQ(
+      record_fault(2, connection(bytes("\1\0\0\0\0\0\0\0"), bytes("\1\0\0\0\xff\xff\xff\xff"))),
+      Fault::kRecordTooShort);
+  EXPECT_EQ(record_fault(2, connection(bytes("\1\0\0\0\0\0\1\0"), valid_lengths)),
             Fault::kRecordTooShort);
 }
 
@@ -171,7 +177,7 @@ TEST(HostileStream, H10_ValidatesPathSyntaxAndLength) {
   for (const std::string_view bad :
        {bytes("a\0"), bytes("/a/\0"), bytes("//\0"), bytes("/a"), bytes("/\0a\0"), bytes("\0"),
         bytes("/a b\0"), bytes("/a\x80\0"), bytes("")}) {
-    EXPECT_EQ(fault_of(5, node(bad)), Fault::kPath) << bad;
+    EXPECT_EQ(record_fault(5, node(bad)), Fault::kPath) << bad;
   }
   EXPECT_TRUE(
       for_each_record(StreamBuilder().record(5, node(bytes("/a\0"))).end(), [](const Record&) {}));
@@ -192,16 +198,17 @@ TEST(HostileStream, H10_ValidatesPathSyntaxAndLength) {
 
 TEST(HostileStream, H10_ValidatesPermissions) {
   const std::string_view prefix = bytes("\0\0\0\0\0\0\0\0\2\0\0\0\0\0");
-  EXPECT_EQ(fault_of(5, std::string(prefix) + std::string(bytes("\1\0x\0\0\0/\0"))),
+  EXPECT_EQ(record_fault(5, std::string(prefix) + std::string(bytes("\1\0x\0\0\0/\0"))),
             Fault::kPermission);
-  EXPECT_EQ(fault_of(5, std::string(prefix) + std::string(bytes("\0\0/\0"))), Fault::kPermission);
+  EXPECT_EQ(record_fault(5, std::string(prefix) + std::string(bytes("\0\0/\0"))),
+            Fault::kPermission);
   // A node that was removed in a transaction has no permissions.
   const std::string_view removed = bytes("\1\0\0\0\1\0\0\0\2\0\0\0\0\0\0\0/\0");
   EXPECT_TRUE(for_each_record(StreamBuilder().record(5, removed).end(), [](const Record&) {}));
 }
 
 TEST(HostileStream, H10_RejectsUnnamedQuota) {
-  EXPECT_EQ(fault_of(7, bytes("\1\0\1\0\0\0\0\0\5\0\0\0\0\0\0\0")), Fault::kQuota);
+  EXPECT_EQ(record_fault(7, bytes("\1\0\1\0\0\0\0\0\5\0\0\0\0\0\0\0")), Fault::kQuota);
 }
 
 TEST(HostileStream, H8_SkipsReservedRecordTypes) {

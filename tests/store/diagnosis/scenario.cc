@@ -79,7 +79,7 @@ Scenario& Scenario::create() {
 }
 
 Scenario& Scenario::introduce() {
-  instance.introduced = now();
+  instance.introduced_at = now();
   return after(0.01);
 }
 
@@ -153,14 +153,14 @@ Scenario& Scenario::connect_vbd() {
 }
 
 Scenario& Scenario::shut_down(Shutdown kind, std::string_view reason) {
-  instance.shut_down = now();
-  instance.shutdown = kind;
+  instance.shut_down_at = now();
+  instance.shutdown_kind = kind;
   instance.shutdown_reason = reason;
   return after(0.01);
 }
 
 Scenario& Scenario::release() {
-  instance.released = now();
+  instance.released_at = now();
   return after(0.01);
 }
 

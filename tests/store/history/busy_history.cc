@@ -78,7 +78,7 @@ class SimulatedHost {
     stop_vm(2);
     start_vm(kOrphanedBackendDomid, "orphan");
     scenario_.remove(domain_path(kOrphanedBackendDomid));
-    scenario_.state(store::DomainGone{kOrphanedBackendDomid});
+    scenario_.state(store::DomainRemoved{kOrphanedBackendDomid});
     scenario_.write(backend_path(1) + "/0/bridge", "xenbr7");
     scenario_.set_perms(domain_path(1) + "/data",
                         scenario_.perms({{0, protocol::Access::kRead, 0}}));
@@ -126,7 +126,7 @@ class SimulatedHost {
   void stop_vm(int domid) {
     scenario_.remove(domain_path(domid));
     scenario_.remove(backend_path(domid));
-    scenario_.state(store::DomainGone{static_cast<DomId>(domid)});
+    scenario_.state(store::DomainRemoved{static_cast<DomId>(domid)});
   }
 
   /// Simulates a transaction that conflicts with a write by another toolstack.

@@ -6,9 +6,9 @@
 namespace vxs::history_test {
 namespace {
 
-using store::DomainGone;
+using store::DomainDiscovered;
 using store::DomainIntroduced;
-using store::DomainKnown;
+using store::DomainRemoved;
 using store::DomainShutdown;
 
 constexpr std::int64_t kStart = 1'797'719'736'909'123;  // 2026-12-19T22:35:36.909123Z
@@ -34,10 +34,10 @@ class HistoryDomainEventsTest : public HistoryFixture {
     }
   }
   std::vector<store::StateChange> lifecycle() const {
-    return {DomainKnown{.domid = 1, .incarnation = 7, .handle = kHandle},
+    return {DomainDiscovered{.domid = 1, .incarnation = 7, .handle = kHandle},
             DomainIntroduced{.domid = 1, .incarnation = 7, .connection = 4, .handle = kHandle},
             DomainIntroduced{.domid = 1, .incarnation = 7, .connection = 4, .handle = kHandle},
-            DomainShutdown{.domid = 1, .seen = true, .reason = 3}, DomainGone{.domid = 1}};
+            DomainShutdown{.domid = 1, .seen = true, .reason = 3}, DomainRemoved{.domid = 1}};
   }
   void expect_valid_history() {
     EXPECT_EQ(repository_errors(repository), "");
@@ -76,7 +76,7 @@ TEST_F(HistoryDomainEventsTest, RecordsIntroductionCrashAndRelease) {
 TEST_F(HistoryDomainEventsTest, RecordsResumeAndNewInstanceReleasesPrevious) {
   add_all({DomainIntroduced{.domid = 150, .incarnation = 7}, DomainShutdown{150, true, 2},
            DomainShutdown{150, false}, DomainShutdown{150, true, 77},
-           DomainKnown{.domid = 150, .incarnation = 9}, DomainGone{150}});
+           DomainDiscovered{.domid = 150, .incarnation = 9}, DomainRemoved{150}});
   publish();
   EXPECT_EQ(log("--reverse --format=%s main -- .special/domains/~1xx/150"),
             "dom150: introduced\ndom150: shutdown suspend\ndom150: resumed\n"
@@ -96,7 +96,7 @@ TEST_F(HistoryDomainEventsTest, RecordsShutdownOfDomainWithoutIntroduction) {
 }
 
 TEST_F(HistoryDomainEventsTest, HandleChangeUpdatesExistingDomainFile) {
-  const DomainKnown changed{.domid = 1, .incarnation = 7, .handle = {0xa1}};
+  const DomainDiscovered changed{.domid = 1, .incarnation = 7, .handle = {0xa1}};
   add_all({DomainIntroduced{.domid = 1, .incarnation = 7, .handle = kHandle}, changed, changed});
   publish();
   EXPECT_EQ(log("--reverse --format=%s main -- .special/domains"),

@@ -48,7 +48,8 @@ class HistoryFixture : public ::testing::Test {
   }
   // Adds the records that the scenario has generated since the last call, and publishes them.
   void flush() {
-    for (; added < scenario.records().size(); ++added) add(scenario.records()[added]);
+    for (; added_records < scenario.records().size(); ++added_records)
+      add(scenario.records()[added_records]);
     publish();
   }
   std::string log(const std::string& arguments) { return git_ok(repository, "log " + arguments); }
@@ -58,7 +59,7 @@ class HistoryFixture : public ::testing::Test {
   std::unique_ptr<store::Env> env = store::make_posix_env();
   Scenario scenario;
   /// Number of scenario records that flush() has already added.
-  std::size_t added = 0;
+  std::size_t added_records = 0;
   std::unique_ptr<store::HistoryWriter> writer;
 };
 

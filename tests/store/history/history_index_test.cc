@@ -122,8 +122,8 @@ class HistoryIndexTest : public HistoryFixture {
     log("older", older);
     for (int i = 20; i < 400; i += 50) {
       const auto vm = reader::find_vm(*opened, head, "vm" + std::to_string(i));
-      text += "\nvm " +
-              (vm ? std::to_string(vm->from) + ' ' + std::to_string(vm->to) : vm.error().message);
+      text += "\nvm " + (vm ? std::to_string(vm->from_seq) + ' ' + std::to_string(vm->to_seq)
+                            : vm.error().message);
     }
     const auto blamed = reader::blame(*opened, head, "/");
     EXPECT_TRUE(blamed) << blamed.error().message;

@@ -39,8 +39,8 @@ class HistoryMemoryTest : public HistoryFixture {
   std::uint64_t write_all() {
     std::uint64_t peak = 0;
     std::size_t batch = 0;
-    for (added = 0; added < scenario.records().size(); ++added) {
-      add(scenario.records()[added]);
+    for (added_records = 0; added_records < scenario.records().size(); ++added_records) {
+      add(scenario.records()[added_records]);
       peak = std::max(peak, writer->stats().cache_bytes);
       if (++batch % 57 == 0) publish();
     }
@@ -133,7 +133,7 @@ TEST_F(HistoryMemoryTest, ReleasesCachedValuesWhenIdle) {
     scenario.commit(std::move(changes), store::CommitKind::kTransaction);
   }
   const auto idle_heap_bytes = [&] {
-    add(scenario.records()[added++]);
+    add(scenario.records()[added_records++]);
     publish();
     writer->release_memory();
     const auto heap = ::mallinfo2();
@@ -160,10 +160,10 @@ TEST_F(HistoryMemoryTest, ReleasesIndexingMemoryWhenIdle) {
     return heap.uordblks + heap.hblkhd;
   };
   (void)idle_heap_bytes();
-  const std::size_t indexed = idle_heap_bytes();
+  const std::size_t baseline = idle_heap_bytes();
   ASSERT_GT(std::filesystem::remove_all(repository + '/' + std::string(store::kIndexDirectory)),
             1U);
-  EXPECT_LT(idle_heap_bytes(), indexed + kSlack);
+  EXPECT_LT(idle_heap_bytes(), baseline + kSlack);
 }
 
 // The message of a one-minute rollup commit lists all its records and can be megabytes long.

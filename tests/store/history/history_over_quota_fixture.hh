@@ -45,7 +45,7 @@ class HistoryOverQuotaTest : public HistoryFixture {
   void add_state_record(const store::StateChange& change) {
     flush();
     const store::StartRecord placeholder = scenario.start("boot-0").start;
-    ++added;
+    ++added_records;
     ASSERT_TRUE(writer->add(store::StateRecord{
         .seq = placeholder.seq, .time_us = placeholder.time_us, .change = change}));
   }

@@ -59,15 +59,15 @@ TEST_F(HistoryOverQuotaTest, AggregateRecoveryKeepsStoredValues) {
 }
 
 TEST_F(HistoryOverQuotaTest, OverQuotaStateSurvivesWriterRestartAndReboot) {
-  const auto domain_known = [](DomId domid) {
-    return store::DomainKnown{.domid = domid, .incarnation = 0, .handle = {1, 2, 3, 200}};
+  const auto domain_discovered = [](DomId domid) {
+    return store::DomainDiscovered{.domid = domid, .incarnation = 0, .handle = {1, 2, 3, 200}};
   };
-  add_state_record(domain_known(5));
+  add_state_record(domain_discovered(5));
   exhaust_quota();
   flush_aggregate();
   reopen();
-  add_state_record(store::DomainGone{.domid = 5});
-  add_state_record(domain_known(6));
+  add_state_record(store::DomainRemoved{.domid = 5});
+  add_state_record(domain_discovered(6));
   scenario.write("/local/domain/6/name", "x", 6);
   flush();
   EXPECT_TRUE(is_over_quota(6));

@@ -28,7 +28,7 @@ class HistoryPinsTest : public HistoryFixture {
     constexpr std::size_t kBatchSize = 13;
     for (int i = 0; i < 50'000 && !HasFatalFailure(); ++i) {
       step();
-      if (scenario.records().size() - added < kBatchSize) continue;
+      if (scenario.records().size() - added_records < kBatchSize) continue;
       flush();
       if (condition()) return;
     }
@@ -38,7 +38,7 @@ class HistoryPinsTest : public HistoryFixture {
     const auto names = lines(git_ok(repository, "for-each-ref --format='%(refname)' " + prefix));
     return {names.begin(), names.end()};
   }
-  [[nodiscard]] store::ObjectId id_of(const std::string& revision) const {
+  [[nodiscard]] store::ObjectId resolve_id(const std::string& revision) const {
     return *store::ObjectId::from_hex(lines(git_ok(repository, "rev-parse " + revision)).front());
   }
   // Returns the log of the ten minutes up to `revision`, without commit ids or the root commit.
@@ -63,10 +63,10 @@ class HistoryPinsTest : public HistoryFixture {
       });
     });
   }
-  void crash(DomId domid) {
+  void crash_domain(DomId domid) {
     const Seq seq = scenario.last_seq() + 1;
     scenario.start("boot-0");  // Reserves the sequence number.
-    ++added;
+    ++added_records;
     const auto result = writer->add(store::StateRecord{
         .seq = seq,
         .time_us = 1'700'000'000'000'000 + static_cast<std::int64_t>(seq) * scenario.time_step_us,
@@ -83,7 +83,7 @@ class HistoryPinsTest : public HistoryFixture {
       return refs("refs/epochs").size() > 1 &&
              lines(git_ok(repository, "rev-list --first-parent main --not rollup/1m")).size() > 11;
     });
-    ASSERT_TRUE(writer->pin("pin1", id_of("main")));
+    ASSERT_TRUE(writer->pin("pin1", resolve_id("main")));
   }
 
   std::mt19937_64 random{3};
@@ -113,8 +113,8 @@ TEST_F(HistoryPinsTest, Bug_PinsOfSameRevisionAreIndependent) {
   for (int i = 0; i < 5; ++i) scenario.write("/a/" + std::to_string(i), "1");
   flush();
   const std::string before = recent_log("main");
-  for (const std::string name : {"one", "two"}) ASSERT_TRUE(writer->pin(name, id_of("main")));
-  ASSERT_TRUE(writer->pin("first", id_of("main~4")));
+  for (const std::string name : {"one", "two"}) ASSERT_TRUE(writer->pin(name, resolve_id("main")));
+  ASSERT_TRUE(writer->pin("first", resolve_id("main~4")));
   run_until_epochs_expire();
   std::set<std::string> roots;
   for (const std::string name : {"one", "two", "first"}) {
@@ -145,14 +145,14 @@ TEST_F(HistoryPinsTest, Bug_RejectsPinWhileEpochIsBeingTruncated) {
   reopen();
   while (refs("refs/epochs").empty()) ASSERT_TRUE(writer->maintain().value_or(false));
   const std::string epoch = *refs("refs/epochs").begin();
-  const store::ObjectId end = id_of(epoch);
+  const store::ObjectId end = resolve_id(epoch);
   const auto rejected = writer->pin("pin1", end);
   ASSERT_FALSE(rejected);
   EXPECT_NE(rejected.error().message.find("try again"), std::string::npos);
   while (writer->maintain().value_or(false)) {
   }
-  ASSERT_NE(id_of(epoch), end);
-  EXPECT_TRUE(writer->pin("pin1", id_of(epoch)));
+  ASSERT_NE(resolve_id(epoch), end);
+  EXPECT_TRUE(writer->pin("pin1", resolve_id(epoch)));
 }
 
 TEST_F(HistoryPinsTest, RejectsInvalidPins) {
@@ -160,30 +160,30 @@ TEST_F(HistoryPinsTest, RejectsInvalidPins) {
   flush();
   const auto rejected = [&](const std::string& name, const store::ObjectId& commit) {
     const auto result = writer->pin(name, commit);
-    return !result && result.error().kind == store::HistoryError::Kind::kMismatch;
+    return !result && result.error().kind == store::HistoryError::Kind::kRejected;
   };
-  const store::ObjectId head = id_of("main");
+  const store::ObjectId head = resolve_id("main");
   for (const std::string name :
        {"", "../heads/main", "a/b", "a..b", "1234", "x.lock", "-x", "crash-x", "a b", "a\n"}) {
     EXPECT_TRUE(rejected(name, head)) << name;
   }
-  EXPECT_TRUE(rejected("x", id_of("main^{tree}")));
+  EXPECT_TRUE(rejected("x", resolve_id("main^{tree}")));
   EXPECT_TRUE(rejected("x", store::ObjectId{}));
   ASSERT_TRUE(writer->pin("x", head));
   EXPECT_TRUE(rejected("x", head));
   EXPECT_FALSE(writer->unpin("y"));
   EXPECT_FALSE(writer->unpin("../heads/main"));
-  EXPECT_EQ(id_of("main"), head);
+  EXPECT_EQ(resolve_id("main"), head);
 }
 
 TEST_F(HistoryPinsTest, CrashCreatesPinAndCrashLoopEvictsNoOtherPins) {
   scenario.write("/local/domain/1/name", "web1");
   scenario.write("/local/domain/2/name", "../../heads/main");
   flush();
-  ASSERT_TRUE(writer->pin("pin1", id_of("main")));
-  crash(2);
+  ASSERT_TRUE(writer->pin("pin1", resolve_id("main")));
+  crash_domain(2);
   for (int i = 0; i < 20; ++i) {
-    crash(1);
+    crash_domain(1);
     scenario.write("/a", std::to_string(i));
     flush();
     const auto resumed = writer->add(
@@ -193,7 +193,7 @@ TEST_F(HistoryPinsTest, CrashCreatesPinAndCrashLoopEvictsNoOtherPins) {
                            .request = {}});
     ASSERT_TRUE(resumed);
     scenario.start("boot-0");
-    ++added;
+    ++added_records;
   }
   const auto pins = refs("refs/pinned");
   EXPECT_EQ(pins.size(), 5U);
@@ -212,9 +212,9 @@ TEST_F(HistoryPinsTest, EvictsOldestCrashPinAtSizeLimit) {
     scenario.write("/a/" + std::to_string(random() % 20), std::to_string(random()));
   };
   run_until([&] { return refs("refs/epochs").size() >= 2; });
-  ASSERT_TRUE(writer->pin("pin1", id_of("main")));
+  ASSERT_TRUE(writer->pin("pin1", resolve_id("main")));
   for (DomId domid = 1; domid <= kCrashes; ++domid) {
-    crash(domid);
+    crash_domain(domid);
     for (int i = 0; i < 5; ++i) step();
     flush();
   }
@@ -234,7 +234,7 @@ TEST_F(HistoryPinsTest, WriterCrashWhileRewritingPinLosesNothing) {
   create_test_pin();
   const std::string before = recent_log("main");
   const std::string name = "refs/pinned/pin1";
-  const store::ObjectId old = id_of(name);
+  const store::ObjectId old = resolve_id(name);
   // Find the publish during which the pin's epoch expires, and save a copy of the repository from
   // just before it.
   const std::string original = repository;
@@ -244,9 +244,9 @@ TEST_F(HistoryPinsTest, WriterCrashWhileRewritingPinLosesNothing) {
     std::filesystem::copy(from, to, std::filesystem::copy_options::recursive);
   };
   std::size_t first_record = 0;
-  while (id_of(name) == old && !HasFailure()) {
+  while (resolve_id(name) == old && !HasFailure()) {
     copy_to(repository, copy);
-    first_record = added;
+    first_record = added_records;
     for (int i = 0; i < 40; ++i) scenario.random_step(random);
     flush();
     for (int i = 0; i < 3 && writer->maintain().value_or(false); ++i) {
@@ -266,7 +266,7 @@ TEST_F(HistoryPinsTest, WriterCrashWhileRewritingPinLosesNothing) {
     FailingEnv failing(*env);
     auto crashing_writer = *store::open_history_writer(failing, options);
     std::vector<store::Change> changes;
-    for (std::size_t i = first_record; i < added; ++i) {
+    for (std::size_t i = first_record; i < added_records; ++i) {
       ASSERT_TRUE(crashing_writer->add(scenario.records()[i].view(changes)));
     }
     failing.fail_at(fail_index, 1'000'000);

@@ -15,12 +15,12 @@ class HistoryQuotaTest : public testing::Test {
   void add_domain(DomId domid, Incarnation incarnation, std::uint8_t handle, std::int64_t time_us) {
     quota.track_lifecycle({.seq = 1,
                            .time_us = time_us,
-                           .change = store::DomainKnown{
+                           .change = store::DomainDiscovered{
                                .domid = domid, .incarnation = incarnation, .handle = {handle}}});
   }
   void remove_domain(DomId domid, std::int64_t time_us) {
     quota.track_lifecycle(
-        {.seq = 1, .time_us = time_us, .change = store::DomainGone{.domid = domid}});
+        {.seq = 1, .time_us = time_us, .change = store::DomainRemoved{.domid = domid}});
   }
 
   HistoryQuota quota{1000, 2400, {0}};  // Refills at 100 bytes per hour.
@@ -108,7 +108,7 @@ TEST_F(HistoryQuotaTest, OverQuotaStateSurvivesRestart) {
   restarted.track_lifecycle(
       {.seq = 1,
        .time_us = kStartUs,
-       .change = store::DomainKnown{.domid = 5, .incarnation = 9, .handle = {77}}});
+       .change = store::DomainDiscovered{.domid = 5, .incarnation = 9, .handle = {77}}});
   EXPECT_TRUE(restarted.is_over_quota(5, 9, kStartUs));
   EXPECT_TRUE(restarted.take_newly_over_quota().empty()) << "the guest was already reported";
   EXPECT_FALSE(restarted.is_over_quota(5, 10, kStartUs))

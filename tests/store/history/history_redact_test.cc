@@ -39,7 +39,7 @@ class HistoryRedactTest : public HistoryFixture {
             {{store::ChangeKind::kWrite, domain_path + "/data/pw", kSecret, {}, false}}, domid,
             scenario.last_seq() - 2, "/a", 2);
       }
-      if (scenario.records().size() - added >= kBatchSize) flush();
+      if (scenario.records().size() - added_records >= kBatchSize) flush();
     }
     flush();
   }
@@ -148,7 +148,7 @@ TEST_F(HistoryRedactTest, Bug_RollupRootSurvivesExpiryOfFirstEpoch) {
   for (int i = 0; i < 60; ++i) {  // These nodes are never changed again.
     scenario.write("/still/" + std::to_string(i), std::to_string(random()));
   }
-  added = scenario.records().size();
+  added_records = scenario.records().size();
   ASSERT_TRUE(writer->add_snapshot(scenario.tree(), scenario.last_seq(), 1'700'000'100'000'000, 0,
                                    0, 0, "the history was lost"));
   scenario.time_step_us = 60'000'000;
@@ -194,12 +194,12 @@ TEST_F(HistoryRedactTest, AcceptsNewRecordsDuringRewrite) {
   std::vector<store::Change> changes;
   while (true) {
     scenario.random_step(random);
-    const auto add_result = writer->add(scenario.records()[added].view(changes));
+    const auto add_result = writer->add(scenario.records()[added_records].view(changes));
     if (!add_result) {
       ASSERT_EQ(add_result.error().code, store::HistoryWriter::kRewritten);
       break;
     }
-    ++added;
+    ++added_records;
     const auto result = writer->publish();
     ASSERT_TRUE(result) << result.error().message;
   }
@@ -306,20 +306,20 @@ TEST(RedactedMessage, RedactsOnlyMatchingValues) {
 }
 
 TEST(Redaction, AffectsMatchingPathsAndTheirAncestors) {
-  const auto reaches = [](const std::string& glob, const std::string& path) {
+  const auto affects_subtree = [](const std::string& glob, const std::string& path) {
     return store::Redaction({glob}).affects_subtree(path);
   };
   for (const char* path : {"/", "/a", "/a/b", "/a/b/c"}) {
-    EXPECT_TRUE(reaches("/a/*/c", path)) << path;
-    EXPECT_TRUE(reaches("/**/c", path)) << path;
+    EXPECT_TRUE(affects_subtree("/a/*/c", path)) << path;
+    EXPECT_TRUE(affects_subtree("/**/c", path)) << path;
   }
-  EXPECT_FALSE(reaches("/a/*/c", "/b"));
-  EXPECT_FALSE(reaches("/a/*/c", "/a/b/d"));
-  EXPECT_FALSE(reaches("/a/*/c", "/a/b/c/d"));
-  EXPECT_TRUE(reaches("/a/**", "/a/b/c/d"));
-  EXPECT_TRUE(reaches("/", "/"));
-  EXPECT_FALSE(reaches("/", "/a"));
-  EXPECT_FALSE(reaches("/**", "@releaseDomain"));
+  EXPECT_FALSE(affects_subtree("/a/*/c", "/b"));
+  EXPECT_FALSE(affects_subtree("/a/*/c", "/a/b/d"));
+  EXPECT_FALSE(affects_subtree("/a/*/c", "/a/b/c/d"));
+  EXPECT_TRUE(affects_subtree("/a/**", "/a/b/c/d"));
+  EXPECT_TRUE(affects_subtree("/", "/"));
+  EXPECT_FALSE(affects_subtree("/", "/a"));
+  EXPECT_FALSE(affects_subtree("/**", "@releaseDomain"));
 }
 
 }  // namespace

@@ -17,7 +17,7 @@ namespace {
 
 namespace reader = store::reader;
 
-constexpr std::uint64_t kSize = 1U << 20U;
+constexpr std::uint64_t kSizeLimit = 1U << 20U;
 
 std::uint64_t directory_size(const std::string& directory) {
   std::uint64_t bytes = 0;
@@ -38,8 +38,8 @@ class HistorySizeTest : public HistoryFixture {
   void run_until(Predicate&& condition) {
     for (int i = 0; i < 20'000 && !HasFatalFailure(); ++i) {
       scenario.random_step(random);
-      if (scenario.records().size() - added < batch_size) continue;
-      last_publish_start = added;
+      if (scenario.records().size() - added_records < batch_size) continue;
+      last_publish_start = added_records;
       publish_ends.push_back(scenario.records().size());
       flush();
       peak_bytes = std::max(peak_bytes, directory_size(repository));
@@ -190,7 +190,7 @@ class HistorySizeTest : public HistoryFixture {
       FailingEnv failing(*env);
       auto crashing_writer = open_writer(failing, repository);
       failing.fail_at(fail_index, 1'000'000);
-      auto result = try_add_records(*crashing_writer, last_publish_start, added);
+      auto result = try_add_records(*crashing_writer, last_publish_start, added_records);
       if (result) result = crashing_writer->publish();
       reached_end = failing.operations() <= fail_index;
       EXPECT_TRUE(result || !reached_end);  // Compaction errors do not fail publish().
@@ -198,7 +198,7 @@ class HistorySizeTest : public HistoryFixture {
       EXPECT_EQ(fsck_errors(repository), "");
       const auto next_writer = open_writer(*env, repository);
       ASSERT_TRUE(next_writer);
-      add_records(*next_writer, last_publish_start, added);
+      add_records(*next_writer, last_publish_start, added_records);
       ASSERT_TRUE(next_writer->publish());
       expect_complete_history();
       EXPECT_TRUE(!expect_same_commits ||
@@ -219,7 +219,7 @@ class HistorySizeTest : public HistoryFixture {
     ASSERT_NE(git(repository, "cat-file commit " + id).status, 0);
   }
 
-  std::uint64_t max_size = kSize;
+  std::uint64_t max_size = kSizeLimit;
   std::size_t batch_size = 40;  // Records per publish.
   bool expect_same_commits =
       true;  // Whether recovery must reproduce the commit ids of a run without a crash.
@@ -244,7 +244,7 @@ TEST_F(HistorySizeTest, LogsEveryRecordOnceAcrossEndedAndExpiredEpochs) {
       [&] { return epoch_files() > 2 && !std::filesystem::exists(repository + '/' + first); });
   expect_complete_history();
   EXPECT_GE(epochs().size(), 12U);
-  EXPECT_LE(peak_bytes, kSize);
+  EXPECT_LE(peak_bytes, kSizeLimit);
   // No remaining object refers to an expired one.
   const std::string clone = scratch.path() + "/clone.git";
   git_ok(repository, "clone -q --mirror . " + clone);
@@ -262,9 +262,9 @@ TEST_F(HistorySizeTest, FailoverWithinEpochProducesSameCommits) {
   git_ok(repository, "clone -q --bare --single-branch --branch main . " + standby_repository);
   const auto next_writer = open_writer(*env, standby_repository, "other", "boot-of-other");
   ASSERT_TRUE(next_writer);
-  for (std::size_t from = added; epoch_files() < 6 && !HasFailure(); from = added) {
+  for (std::size_t from = added_records; epoch_files() < 6 && !HasFailure(); from = added_records) {
     run_until([] { return true; });
-    add_records(*next_writer, from, added);
+    add_records(*next_writer, from, added_records);
     ASSERT_TRUE(next_writer->publish());
     ASSERT_EQ(git_ok(standby_repository, "rev-parse main"), git_ok(repository, "rev-parse main"));
   }
@@ -379,7 +379,7 @@ TEST_F(HistorySizeTest, CreatesMissingHourlyRollup) {
 
 // The repository is three times larger than the new limit.
 TEST_F(HistorySizeTest, LoweringTheLimitTruncatesTheEpochAndKeepsItsNewestCommits) {
-  constexpr std::uint64_t kLarge = 3 * kSize;
+  constexpr std::uint64_t kLarge = 3 * kSizeLimit;
   scenario.time_step_us = 50'000;  // Keeps the rollup small, as on a real host.
   max_size = 0;
   reopen();
@@ -401,9 +401,9 @@ TEST_F(HistorySizeTest, LoweringTheLimitTruncatesTheEpochAndKeepsItsNewestCommit
   expect_complete_history();
   EXPECT_LE(directory_size(repository), kLarge);
   ASSERT_EQ(epochs().size(), 1U);
-  const std::size_t kept =
+  const std::size_t retained_commits =
       lines(git_ok(repository, "rev-list " + epochs().front() + " --not rollup/1m")).size();
-  EXPECT_GT(kept, individual_commits / 10);
+  EXPECT_GT(retained_commits, individual_commits / 10);
   peak_bytes = 0;
   run_until([&] { return epoch_files() > 8; });
   expect_complete_history();
@@ -413,7 +413,7 @@ TEST_F(HistorySizeTest, LoweringTheLimitTruncatesTheEpochAndKeepsItsNewestCommit
 // Regression test. Truncating an epoch copies its newest commits, which fails if one is damaged.
 // Every new writer restarted that copy, so the size limit was never enforced.
 TEST_F(HistorySizeTest, Bug_EpochWithDamagedCommitExpiresEntirely) {
-  constexpr std::uint64_t kLarge = 3 * kSize;
+  constexpr std::uint64_t kLarge = 3 * kSizeLimit;
   scenario.time_step_us = 50'000;
   max_size = 0;
   reopen();

@@ -11,7 +11,7 @@ namespace {
 
 using HistorySnapshotTest = HistoryFixture;
 // load_tree_from_history() advances the sequence number by this amount.
-constexpr Seq kJump = Seq{1} << 32U;
+constexpr Seq kSeqJump = Seq{1} << 32U;
 
 void snapshot(store::HistoryWriter& writer, const Scenario& scenario, Seq from, Seq to) {
   const auto result =
@@ -36,7 +36,7 @@ TEST_F(HistorySnapshotTest, LoadsTreeWithFreshGenerations) {
   std::vector<std::string> missing;
   const auto seq = store::load_tree_from_history(repository, perms, loaded, missing);
   ASSERT_TRUE(seq) << seq.error().message;
-  EXPECT_EQ(*seq, scenario.last_seq() + kJump);
+  EXPECT_EQ(*seq, scenario.last_seq() + kSeqJump);
   EXPECT_TRUE(missing.empty());
   EXPECT_EQ(image_of(loaded), image_of(scenario.tree()));
   loaded.walk([&](std::string_view path, const store::Node& node) {
@@ -60,7 +60,7 @@ TEST_F(HistorySnapshotTest, SnapshotBecomesRootOfNewRepository) {
   std::mt19937_64 random(5);
   for (int i = 0; i < 300; ++i) scenario.random_step(random);
   for (int i = 0; i < 600; ++i) scenario.write("/wide/" + std::to_string(i), "v");
-  added = scenario.records().size();
+  added_records = scenario.records().size();
   snapshot(*writer, scenario, 0, 0);
   flush();
   EXPECT_EQ(writer->durable_seq(), scenario.last_seq());
@@ -84,7 +84,7 @@ TEST_F(HistorySnapshotTest, GapIsOneCommitWithMinimalDiff) {
   scenario.write("/first/a", "2");
   scenario.write("/first/c", "3");
   const Seq to = scenario.last_seq();
-  added = scenario.records().size();
+  added_records = scenario.records().size();
   snapshot(*writer, scenario, from, to);
   flush();
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
@@ -96,7 +96,7 @@ TEST_F(HistorySnapshotTest, GapIsOneCommitWithMinimalDiff) {
   const Seq second_gap_start = scenario.last_seq() + 1;
   scenario.remove("/first/a");
   scenario.write("/first/a", "2");
-  added = scenario.records().size();
+  added_records = scenario.records().size();
   snapshot(*writer, scenario, second_gap_start, scenario.last_seq());
   for (int i = 0; i < 300; ++i) scenario.random_step(random);
   flush();

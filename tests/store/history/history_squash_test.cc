@@ -70,7 +70,7 @@ class HistorySquashTest : public HistoryFixture {
       ASSERT_EQ(commit.seq(), seq);
       EXPECT_EQ(reader::domain_of(commit), record->commit.origin.domid) << seq;
       EXPECT_EQ(commit.time_us, record->commit.time_us) << seq;
-      const auto requests = reader::requests_of(commit);
+      const auto requests = reader::parse_requests(commit);
       ASSERT_EQ(requests.requests.size(), record->changes.size()) << seq;
       EXPECT_EQ(requests.requests.back().path, record->changes.back().path) << seq;
       ++record;
@@ -169,7 +169,8 @@ TEST_F(HistorySquashTest, DoesNotSquashWithinRate) {
 TEST_F(HistorySquashTest, SquashesOnlyWhileHistoryLags) {
   writer->set_lag(600'000);
   for (int i = 0; i < 8; ++i) set_time(scenario.write("/a", std::to_string(i), 3), now_us);
-  for (; added < scenario.records().size(); ++added) add(scenario.records()[added]);
+  for (; added_records < scenario.records().size(); ++added_records)
+    add(scenario.records()[added_records]);
   writer->set_lag(0);
   set_time(scenario.write("/a", "single", 3), now_us);
   flush();
@@ -234,9 +235,9 @@ TEST_F(HistorySquashTest, CrashWhileSquashingLosesNoPublishedCommits) {
   flood(2000, 1);
   std::string published = git_ok(repository, "rev-parse main");
   std::size_t kills = 0;
-  while (added < scenario.records().size()) {
-    for (auto n = 1 + random() % 150; n > 0 && added < scenario.records().size(); --n) {
-      add(scenario.records()[added++]);
+  while (added_records < scenario.records().size()) {
+    for (auto n = 1 + random() % 150; n > 0 && added_records < scenario.records().size(); --n) {
+      add(scenario.records()[added_records++]);
     }
     if (random() % 2 == 0) {
       publish();
@@ -249,7 +250,7 @@ TEST_F(HistorySquashTest, CrashWhileSquashingLosesNoPublishedCommits) {
     ++kills;  // A squashed commit is usually still open at this point.
     reopen();
     EXPECT_EQ(git_ok(repository, "rev-parse main"), published);
-    added = writer->durable_seq() - 2;  // Duplicate records must be ignored.
+    added_records = writer->durable_seq() - 2;  // Duplicate records must be ignored.
   }
   publish();
   EXPECT_GT(kills, 3U);

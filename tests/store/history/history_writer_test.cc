@@ -271,7 +271,7 @@ TEST_F(HistoryWriterTest, RejectsInconsistentRecordWithoutSideEffects) {
   std::vector<store::Change> changes;
   const auto result = writer->add(bad.view(changes));
   ASSERT_FALSE(result);
-  EXPECT_EQ(result.error().kind, store::HistoryError::Kind::kMismatch);
+  EXPECT_EQ(result.error().kind, store::HistoryError::Kind::kRejected);
   scenario.write("/a", "2");
   flush();
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
@@ -327,7 +327,8 @@ TEST_F(HistoryWriterTest, StateRecordsAdvanceDurableSeqWithoutCommits) {
   flush();
   const std::string head = git_ok(repository, "rev-parse main");
   for (Seq seq = 2; seq <= 4; ++seq) {
-    const auto result = writer->add(store::StateRecord{seq, 5, store::DomainKnown{.domid = 7}});
+    const auto result =
+        writer->add(store::StateRecord{seq, 5, store::DomainDiscovered{.domid = 7}});
     ASSERT_TRUE(result) << result.error().message;
   }
   publish();
@@ -400,7 +401,7 @@ TEST_F(HistoryWriterTest, OtherHostProducesSameCommitsFromReplicatedRecords) {
     options.boot_id = "boot-1";
   };
   reopen();
-  --added;
+  --added_records;
   flush();
   EXPECT_EQ(git_ok(repository, "rev-parse main"), expected_head);
   scenario.start("boot-1");

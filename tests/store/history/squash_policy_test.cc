@@ -41,7 +41,7 @@ TEST(SquashPolicy, SquashesFloodDownToRate) {
   }
   SquashPolicy policy(200);
   count_commits(policy, 5, 100'000, 0, 1);
-  EXPECT_EQ(policy.admit(5, 1'000'000, 0), SquashPolicy::kMaxSquashed);
+  EXPECT_EQ(policy.admit(5, 1'000'000, 0), SquashPolicy::kMaxSquashedRecords);
 }
 
 TEST(SquashPolicy, BudgetIsPerDomain) {

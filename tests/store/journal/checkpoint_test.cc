@@ -24,7 +24,7 @@ CheckpointMeta make_meta(Seq seq) {
           .start_count = 5,
           .last_connection = 1234,
           .clean_shutdown = true,
-          .history = {.off = true, .seq = 70}};
+          .history = {.disabled = true, .seq = 70}};
 }
 
 void create(TestStore& store, const std::string& path, std::string_view value, Seq seq) {
@@ -76,7 +76,7 @@ TEST(Checkpoint, RoundTripPreservesStateHash) {
   EXPECT_EQ(meta->start_count, 5U);
   EXPECT_EQ(meta->last_connection, 1234U);
   EXPECT_TRUE(meta->clean_shutdown);
-  EXPECT_EQ(meta->history, (HistoryMark{.off = true, .seq = 70}));
+  EXPECT_EQ(meta->history, (HistoryMark{.disabled = true, .seq = 70}));
 }
 
 SystemState random_system(std::uint64_t seed, int changes) {

@@ -122,7 +122,7 @@ TEST_P(PosixJournal, G4_CheckpointsOverflowToDiskWhenSpaceIsLow) {
   w.journal.reset();
   std::filesystem::remove_all(w.options.directory);
   ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_TRUE(w.report.fresh);
+  EXPECT_TRUE(w.report.is_fresh);
   EXPECT_EQ(on_disk(), 1U);
   const CheckpointMeta meta{.seq = 1, .boot_id = kBoot, .start_count = 1};
   location.segment_reserve = {};

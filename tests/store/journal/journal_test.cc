@@ -54,7 +54,7 @@ INSTANTIATE_TEST_SUITE_P(Policies, PreparedJournals,
 TEST_P(JournalModes, NewDirectoryStartsEmpty) {
   Workload w(env, options(), 1);
   ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_TRUE(w.report.fresh);
+  EXPECT_TRUE(w.report.is_fresh);
   EXPECT_FALSE(w.report.from_other_boot);
   EXPECT_EQ(w.report.start_count, 0U);
   EXPECT_EQ(w.journal->last_seq(), 0U);
@@ -79,7 +79,7 @@ TEST_P(JournalModes, DurableRecordsSurviveKillAcrossManySegments) {
   kill(w);
   ASSERT_TRUE(w.open()) << w.error.message;
   if (!survives_kill()) {
-    EXPECT_TRUE(w.report.fresh);
+    EXPECT_TRUE(w.report.is_fresh);
     return;
   }
   EXPECT_EQ(w.journal->last_seq(), durable);
@@ -233,7 +233,7 @@ TEST_P(PersistentJournals, StateFromAnotherBootIsRestoredOrReset) {
   w.options.restore_on_reboot = false;
   ASSERT_TRUE(w.open());
   EXPECT_TRUE(w.report.from_other_boot);
-  EXPECT_FALSE(w.report.fresh);
+  EXPECT_FALSE(w.report.is_fresh);
   EXPECT_EQ(w.report.records_replayed, 0U);
   EXPECT_EQ(w.journal->last_seq(), 60U) << "sequence numbers must never be reused";
   EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(0));
@@ -262,7 +262,7 @@ TEST_P(JournalModes, StartsFromExternallyWrittenCheckpoint) {
   ASSERT_TRUE(write_checkpoint(env, kDirectory, meta, store.tree).has_value());
   Workload w(env, options(), 10);
   ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_FALSE(w.report.fresh);
+  EXPECT_FALSE(w.report.is_fresh);
   EXPECT_EQ(w.journal->last_seq(), Seq{1} << 32);
   EXPECT_EQ(w.report.start_count, 4U);
   EXPECT_EQ(w.report.last_connection, 9U);

@@ -11,8 +11,8 @@
 namespace vxs::store::test {
 namespace {
 
-constexpr Seq kSynced = 20;
-constexpr Seq kWritten = 23;
+constexpr Seq kLastSyncedSeq = 20;
+constexpr Seq kLastWrittenSeq = 23;
 
 class LastBatch : public RecoveryTest {
  protected:
@@ -20,10 +20,10 @@ class LastBatch : public RecoveryTest {
   // the page cache.
   void write_without_sync(Workload& w) {
     ASSERT_TRUE(w.open()) << w.error.message;
-    while (w.journal->last_seq() < kSynced) ASSERT_TRUE(w.commit());
+    while (w.journal->last_seq() < kLastSyncedSeq) ASSERT_TRUE(w.commit());
     ASSERT_TRUE(w.wait_durable());
     const std::string synced = env.contents(segments().front());
-    while (w.journal->last_seq() < kWritten) ASSERT_TRUE(w.commit());
+    while (w.journal->last_seq() < kLastWrittenSeq) ASSERT_TRUE(w.commit());
     ASSERT_TRUE(w.wait_durable());
     kill(w);
     const std::string cached = env.contents(segments().front());
@@ -38,7 +38,7 @@ class LastBatch : public RecoveryTest {
     if (w.journal->failing()) {
       ASSERT_TRUE(w.wait_until_writable());
     }
-    ASSERT_EQ(w.journal->durable_seq(), kWritten);
+    ASSERT_EQ(w.journal->durable_seq(), kLastWrittenSeq);
     ASSERT_TRUE(w.commit());
     ASSERT_TRUE(w.wait_durable());
     kill(w);
@@ -46,8 +46,8 @@ class LastBatch : public RecoveryTest {
     env.power_cut(false);
     w.options.boot_id = kOtherBoot;
     ASSERT_TRUE(w.open()) << w.error.message;
-    EXPECT_EQ(w.journal->last_seq(), kWritten + 1);
-    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(kWritten + 1));
+    EXPECT_EQ(w.journal->last_seq(), kLastWrittenSeq + 1);
+    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(kLastWrittenSeq + 1));
     EXPECT_TRUE(w.system_state_matches());
   }
 };
@@ -89,7 +89,7 @@ TEST_F(LastBatch, SurvivesInterruptedStartups) {
       SCOPED_TRACE(std::to_string(nth) + ", " + std::to_string(second_nth));
       env = FaultEnv(nth * 16 + second_nth);
       Workload w(env, small_options(Durability::kDisk), 5);
-      fill(w, static_cast<int>(kWritten), 5);
+      fill(w, static_cast<int>(kLastWrittenSeq), 5);
       for (const auto step : {nth, second_nth}) {
         env.fail(kAnyModification, step, EIO, true);
         ASSERT_TRUE(w.open()) << w.error.message;
@@ -99,8 +99,8 @@ TEST_F(LastBatch, SurvivesInterruptedStartups) {
       env.power_cut();
       w.options.boot_id = kOtherBoot;
       ASSERT_TRUE(w.open()) << w.error.message;
-      EXPECT_EQ(w.journal->last_seq(), kWritten);
-      EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(kWritten));
+      EXPECT_EQ(w.journal->last_seq(), kLastWrittenSeq);
+      EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(kLastWrittenSeq));
       kill(w);
     }
   }

@@ -51,7 +51,7 @@ TEST_F(QuorumTest, CopyEndingInsideRecordRecoversEarlierRecordsInAnyBoot) {
   fill(w, 12);
   const std::string file = segments().front();
   const std::string original = env.contents(file);
-  const std::uint64_t end = decode_published(original);
+  const std::uint64_t end = decode_published_length(original);
   const auto trees = w.trees;
   for (const char* boot : {kBoot, kOtherBoot}) {
     w.options.boot_id = boot;

@@ -212,7 +212,7 @@ TEST(RecordCodec, ConflictsAndStartsRoundTripThroughProtobufAndDecoder) {
                           .boot_id = kBoot,
                           .incarnation = 77,
                           .version = "0.1",
-                          .history = {.off = true, .seq = 900}};
+                          .history = {.disabled = true, .seq = 900}};
   pb::Start parsed;
   ASSERT_TRUE(parsed.ParseFromString(encode(start)));
   EXPECT_EQ(parsed.time_us(), -1);

@@ -86,7 +86,7 @@ TEST_F(RecoveryTest, CorruptByteInMappedSegmentIsDetectedOrHarmless) {
   fill(w, 12);
   const std::string file = segments().front();
   const std::string good = env.contents(file);
-  const auto end = decode_published(good);
+  const auto end = decode_published_length(good);
   for (std::uint64_t offset = 0; offset < end; ++offset) {
     const bool is_checked = offset < kIdentityBytes ||
                             (offset >= kOpeningOffset && offset < kOpeningOffset + kOpeningBytes) ||
@@ -309,7 +309,7 @@ TEST_F(RecoveryTest, SkipsUnknownRecordTypeOnlyIfMarkedSkippable) {
   // Append a record of an unknown type, first with the may-skip flag and then without it.
   for (const bool skip : {true, false}) {
     std::string bytes = env.contents(file);
-    const auto end = decode_published(bytes);
+    const auto end = decode_published_length(bytes);
     std::string frame(frame_bytes(3), '\0');
     put_frame_header(frame.data(), skip ? 6 : 7, 60, skip ? kFrameMaySkip : 0, 3);
     seal_frame(frame.data(), identity.seed());
@@ -368,7 +368,7 @@ TEST_F(RecoveryTest, InapplicableStateRecordIsDamageAndEarlierStateIsServed) {
   Workload w(env, small_options(Durability::kProcess), 4);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 30; ++i) ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.journal->append(StateRecord{31, 0, DomainGone{4000}}));  // unknown domain
+  ASSERT_TRUE(w.journal->append(StateRecord{31, 0, DomainRemoved{4000}}));  // unknown domain
   kill(w);
   ASSERT_FALSE(w.open());
   EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
@@ -384,15 +384,15 @@ TEST_F(RecoveryTest, Bug_SegmentsCoveredByCheckpointAreNotCounted) {
   Workload w(env, small_options(Durability::kDisk), 5);
   for (std::size_t starts = 0; starts < 4; ++starts) {
     fill(w, 8);  // two batches, because recovery copies the last batch into the next segment
-    EXPECT_EQ(w.report.segments, starts);
+    EXPECT_EQ(w.report.segments_replayed, starts);
   }
   ASSERT_TRUE(w.open());
-  EXPECT_EQ(w.report.segments, 4U);
+  EXPECT_EQ(w.report.segments_replayed, 4U);
   ASSERT_TRUE(w.checkpoint());
   kill(w);
   ASSERT_GE(segments().size(), 4U) << "the history has not consumed any segment";
   ASSERT_TRUE(w.open());
-  EXPECT_LE(w.report.segments, 1U);
+  EXPECT_LE(w.report.segments_replayed, 1U);
 }
 
 TEST_F(RecoveryTest, ResetOnRebootAlsoDropsSystemState) {

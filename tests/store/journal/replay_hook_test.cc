@@ -169,12 +169,12 @@ TEST_F(ReplayHookTest, ReportsWhetherDomainWasAlreadyIntroduced) {
   const auto append = [&](const StateChange& change) {
     ASSERT_TRUE(w.journal->append(StateRecord{++seq, 0, change}));
   };
-  append(DomainKnown{.domid = 5, .incarnation = 1});
+  append(DomainDiscovered{.domid = 5, .incarnation = 1});
   append(DomainIntroduced{.domid = 5, .incarnation = 1, .connection = 4});
   append(DomainIntroduced{.domid = 5, .incarnation = 1, .connection = 4});
-  append(DomainGone{.domid = 5});
-  append(DomainKnown{.domid = 6, .incarnation = 5});
-  append(DomainGone{.domid = 6});
+  append(DomainRemoved{.domid = 5});
+  append(DomainDiscovered{.domid = 6, .incarnation = 5});
+  append(DomainRemoved{.domid = 6});
   kill(w);
   std::vector<bool> was_introduced;
   w.replay.from = 0;

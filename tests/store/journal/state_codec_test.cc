@@ -65,7 +65,7 @@ struct ProtobufChecker {
     EXPECT_EQ(m.connection(), change.connection);
     EXPECT_EQ(m.frozen(), change.ring_disabled);
   }
-  void operator()(const DomainKnown& change) const {
+  void operator()(const DomainDiscovered& change) const {
     pb::DomainDiscovered m;
     expect_canonical(m, record, bytes);
     EXPECT_EQ(type, pb::RECORD_TYPE_DOMAIN_KNOWN);
@@ -87,7 +87,7 @@ struct ProtobufChecker {
     const std::string handle(change.handle.begin(), change.handle.end());
     EXPECT_EQ(m.handle(), handle == std::string(16, '\0') ? "" : handle);
   }
-  void operator()(const DomainGone& change) const {
+  void operator()(const DomainRemoved& change) const {
     pb::DomainRemoved m;
     expect_canonical(m, record, bytes);
     EXPECT_EQ(type, pb::RECORD_TYPE_DOMAIN_GONE);
@@ -172,7 +172,7 @@ TEST(StateCodec, WatchMatchesGoldenBytes) {
 }
 
 TEST(StateCodec, RequestIsEncodedAfterChange) {
-  const StateRecord record{9, 0, DomainGone{7}, {3, 300}};
+  const StateRecord record{9, 0, DomainRemoved{7}, {3, 300}};
   EXPECT_EQ(encode(record), std::string("\x10\x07\x60\x03\x68\xac\x02"));
   PermTable table;
   RecordDecoder decoder(table);
@@ -237,7 +237,7 @@ TEST(StateCodec, SkipsUnknownFields) {
   RecordDecoder decoder(table);
   const auto decoded = decoder.decode(1, 32, std::string("\x10\x07\x78\x01\x72\x02zz", 8));
   ASSERT_TRUE(decoded.has_value());
-  EXPECT_EQ(std::get<StateRecord>(**decoded).change, StateChange{DomainGone{7}});
+  EXPECT_EQ(std::get<StateRecord>(**decoded).change, StateChange{DomainRemoved{7}});
 }
 
 }  // namespace
