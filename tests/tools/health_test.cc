@@ -326,7 +326,7 @@ TEST(SlotHealth, ExhaustedRingAndClientSlotsAreReported) {
     EXPECT_EQ(dom0.call(support::kIntroduce, guest.introduce_payload()).error(),
               domid <= kGuests ? "" : "ENOSPC");
   }
-  EXPECT_THAT(status(), ContainsRegex("No more domains .* 224 rings of at most 224"));
+  EXPECT_THAT(status(), ContainsRegex("No more domains .* rings use 224 of 224"));
 
   std::vector<support::WireClient> idle;
   for (int i = 0; i < 32; ++i) idle.emplace_back(host.socket_path());

@@ -147,10 +147,10 @@ class ProblemFinder {
     if (limit == 0 || free > limit / 10) return;
     const std::uint64_t rings = status_number(daemon, "rings");
     add("ring-slots-low",
-        fmt::format("{} can be started: the daemon has {} of at most {}{}.",
+        fmt::format("{} can be started: rings use {} of {} connection slots{}.",
                     free == 0 ? "No more domains" : "Only " + store::plural(free, "more domain"),
-                    store::plural(rings, "ring"), limit,
-                    rings + free < limit ? ", and socket clients use the other slots" : ""),
+                    rings, limit,
+                    rings + free < limit ? ", and socket clients occupy further slots" : ""),
         "Without a free connection slot, INTRODUCE fails with ENOSPC. Shut down or migrate "
         "domains, or close idle clients. An address space limit (LimitAS) on the daemon reduces "
         "the number of slots.");
