@@ -390,7 +390,8 @@ int abort_hot_swap(const swap::OxenstoredInvocation* oxenstored, std::string rea
     reason += "; cannot restart oxenstored: " + error.text;
   }
   spdlog::critical(
-      "live update: {}. The previous daemon has exited and cannot be replaced. Its state is in {}; "
+      "live update: {}. The previous daemon has exited and the new one cannot take over. Its state "
+      "is in {}; "
       "move the journal directory and history.git aside, then load it with 'vxs import'",
       reason, oxenstored != nullptr ? swap::dump_path() : swap::stream_path());
   return 1;
