@@ -16,6 +16,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
+constexpr std::uintmax_t kFileBytes = 32;  // The size of a valid counter file.
+
 class HistoryCrashCounterTest : public testing::Test {
  protected:
   [[nodiscard]] unsigned crash_count(Seq seq, const std::string& version = "1") const {
@@ -25,7 +27,7 @@ class HistoryCrashCounterTest : public testing::Test {
   }
   // Forks a child that truncates the file to `bytes` and then aborts at `seq`. Returns its wait
   // status.
-  [[nodiscard]] int crash_at(Seq seq, std::uintmax_t bytes = 40) const {
+  [[nodiscard]] int crash_at(Seq seq, std::uintmax_t bytes = kFileBytes) const {
     const pid_t child = fork();
     if (child == 0) {
       const auto counter = HistoryCrashCounter::open(file_, "1");
@@ -69,7 +71,7 @@ TEST_F(HistoryCrashCounterTest, Bug_SurvivesTruncationOfFile) {
 
 TEST_F(HistoryCrashCounterTest, InvalidFileResetsCount) {
   EXPECT_EQ(WTERMSIG(crash_at(5)), SIGABRT);
-  fs::resize_file(file_, fs::file_size(file_) - 1);
+  fs::resize_file(file_, kFileBytes - 1);
   EXPECT_EQ(crash_count(5), 0U);
 }
 
