@@ -63,6 +63,7 @@ void record_permissions(Endpoint& endpoint, std::vector<protocol::PermEntry>& cu
   current = change.permissions;
 }
 
+// Updates `connected_at` and `disconnected_at` after either side has changed state.
 void check_connection(DeviceRecord& device, const Stamp& stamp) {
   const bool is_connected = device.frontend.state == "4" && device.backend.state == "4";
   if (is_connected) {
@@ -178,8 +179,8 @@ void DeviceTable::record_pair(const NodeChange& change) {
   const XenPath frontend = parse_xen_path(*change.value);
   // The primary console has no handshake, and its frontend is not under `device/`.
   const bool is_device = frontend.side == XenPath::Side::kFrontend;
-  // The history truncates long values. In that case use the backend's ID, which is the same as the
-  // frontend's.
+  // The history truncates long values, so the frontend path may be incomplete. In that case use the
+  // backend's device ID, which is the same as the frontend's device ID.
   const bool is_truncated = change.value->ends_with("…");
   if (is_truncated && !is_device) return;
   const std::string_view id = is_truncated ? backend.device : frontend.device;

@@ -63,6 +63,9 @@ class DeviceTable {
 
  private:
   void record_pair(const NodeChange& change);
+  /// Returns the record of the device that a frontend or backend belongs to. Adds a record if there
+  /// is none and `may_add` is set. Returns null for the primary console, or if no record exists and
+  /// none can be added.
   DeviceRecord* find(DomId host_domid, bool is_frontend, std::string_view device_class,
                      std::string_view id, bool may_add);
   void apply(const NodeChange& change, bool is_orphaned);

@@ -105,7 +105,8 @@ class Rules {
     return first == errors.end() ? std::nullopt : std::optional(*first);
   }
 
-  /// blkback opens the block device that the hotplug script writes to physical-device.
+  /// Returns true for a blkback device with no physical-device node. The hotplug script writes that
+  /// node to tell blkback which block device to open.
   [[nodiscard]] bool lacks_disk() const {
     return device_.backend_class == "vbd" && device_.backend_value("physical-device").empty();
   }

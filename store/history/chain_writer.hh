@@ -57,6 +57,7 @@ class ChainWriter {
   void release_memory() noexcept { pack_.shrink(); }
 
  private:
+  /// Adds a commit object to the open pack and returns its ID. Does not copy the commit's tree.
   ObjectId add(const ParsedCommit& prototype, std::string_view message,
                std::span<const ObjectId> parents);
 

@@ -13,8 +13,8 @@ namespace {
 
 using Device = std::tuple<DomId, std::string_view, std::string_view>;
 
-/// The VMs and devices whose root nodes were created or removed. The number is limited because a
-/// guest can create arbitrarily many nodes that look like devices.
+/// The VMs and devices whose root nodes were created or removed. The number of devices is limited
+/// because a guest can create arbitrarily many nodes that look like devices.
 struct Roots {
   static constexpr std::size_t kMaxDevices = 8;
   std::vector<DomId> domains;

@@ -313,7 +313,8 @@ HistoryResult<ChainCommit> read_commit_keys(const ReadObject& read, const Object
   }
   if (!trailers.is_complete) on_key({Kind::kValue, kEllipsis});
   // A change that a squashed commit does not list may have been reverted within that commit, so a
-  // tree comparison would miss it.
+  // tree comparison would miss it. In that case, and if the message describes no changes, assume
+  // that any node may have changed.
   if (!trailers.describes_changes || (trailers.is_squashed && !trailers.is_complete)) {
     on_key({Kind::kSubtree, "/"});
   } else if (!trailers.is_complete) {

@@ -1,4 +1,4 @@
-// Extracts the search keys of a commit on main for the history index: the nodes that it changed,
+// Extracts the search keys of a commit on `main` for the history index: the nodes that it changed,
 // the domain and process that made it, and the VM names and values that it set
 // (docs/reference/git-format.md, "The index").
 #pragma once

@@ -26,7 +26,7 @@ struct FormattedChange {
 };
 
 /// The role of a commit. kBranch is a transaction committed on its base, kMerge merges that commit
-/// into main, and kConflict is a failed transaction.
+/// into `main`, and kConflict is a failed transaction.
 enum class MessageKind : std::uint8_t { kOrdinary, kBranch, kMerge, kConflict };
 
 struct MessageParts {
@@ -106,15 +106,15 @@ struct DomainEventParts {
 [[nodiscard]] std::string make_split_message(std::string_view path, Seq after_seq,
                                              std::int64_t time_us, std::string_view boot_id);
 
-/// Returns the message of the rollup/1m commit that ends an epoch and from which main continues.
-/// The epoch's individual commits remain in refs/epochs/SEQ.
+/// Returns the message of the `rollup/1m` commit that ends an epoch and from which `main`
+/// continues. The epoch's individual commits remain in refs/epochs/SEQ.
 [[nodiscard]] std::string make_epoch_message(Seq after_seq, std::int64_t time_us,
                                              std::string_view boot_id);
 /// The trailer that identifies an end-of-epoch commit.
 inline constexpr std::string_view kPreviousEpoch = "Previous-Epoch";
 
-/// Returns the message of the commit that attaches rollup/1m to rollup/1h after the older half of
-/// rollup/1m has been trimmed.
+/// Returns the message of the commit that attaches `rollup/1m` to `rollup/1h` after the older half
+/// of `rollup/1m` has been trimmed.
 [[nodiscard]] std::string make_rollup_start_message(Seq after_seq, std::int64_t time_us,
                                                     std::string_view boot_id);
 /// The trailer that identifies a rollup start commit.
@@ -168,7 +168,7 @@ inline constexpr std::size_t kMaxFormattedValueBytes = 48;
 /// Returns the value of a numeric trailer such as "Seq", or 0 if it is absent.
 [[nodiscard]] std::uint64_t number_trailer(std::string_view message,
                                            std::string_view name) noexcept;
-/// Returns the newest record included in a commit on main, from its "Seq" or "After-Seq" trailer.
+/// Returns the newest record included in a commit on `main`, from its "Seq" or "After-Seq" trailer.
 /// Returns 0 if vxenstored did not write the commit.
 [[nodiscard]] Seq newest_seq_trailer(std::string_view message) noexcept;
 /// Returns the first record of a squashed commit, or `seq` for any other commit.

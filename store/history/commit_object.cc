@@ -68,7 +68,7 @@ std::optional<ParsedCommit> parse_commit(std::string_view text) {
     } else if (line.starts_with("author ")) {
       commit.author_time = parse_signature_time(line);
       constexpr std::size_t kPrefixLength = 7;
-      // If there is no "> ", this is npos and the author is the rest of the line.
+      // If there is no "> ", `end` is npos and the author is the rest of the line.
       const std::size_t end = std::max(line.rfind("> "), kPrefixLength - 1);
       commit.author = line.substr(kPrefixLength, end + 1 - kPrefixLength);
     } else if (line.starts_with("committer ")) {

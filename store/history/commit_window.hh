@@ -1,4 +1,4 @@
-// Maps sequence numbers to recent commits on main. Used to find the base commit of a transaction.
+// Maps sequence numbers to recent commits on `main`. Used to find the base commit of a transaction.
 #pragma once
 
 #include <cstddef>
@@ -16,16 +16,16 @@ struct MainCommit {
   Seq first_seq = 0;  ///< First record of a squashed commit; otherwise equal to `seq`.
 };
 
-/// Covers the newest kCapacity commits on main's first-parent chain. After a restart, older commits
-/// are loaded from the repository on demand, so lookup results do not depend on restarts. Not
-/// thread-safe.
+/// Covers the newest kCapacity commits on `main`'s first-parent chain. After a restart, older
+/// commits are loaded from the repository on demand, so lookup results do not depend on restarts.
+/// Not thread-safe.
 class CommitWindow {
  public:
   static constexpr std::size_t kCapacity = 65536;
 
   explicit CommitWindow(ObjectStore& objects) : objects_(objects) {}
 
-  /// Appends the new head of main. If it has the same sequence number as the previous head (as a
+  /// Appends the new head of `main`. If it has the same sequence number as the previous head (as a
   /// split commit does), it replaces that entry.
   void push(const MainCommit& head);
   struct Match : MainCommit {

@@ -53,7 +53,8 @@ void ConflictRing::load(std::string_view packed_refs, ObjectStore& objects) {
 }
 
 void ConflictRing::add(Seq seq, DomId domid, const ObjectId& commit) {
-  // A crash after updating packed-refs but before updating main causes conflicts to be replayed.
+  // The conflict may already be in the list: after a crash between updating packed-refs and
+  // updating `main`, its record is replayed.
   const auto it = std::ranges::lower_bound(conflicts_, seq, {}, &Conflict::seq);
   if (it != conflicts_.end() && it->seq == seq) {
     *it = {seq, domid, commit};

@@ -15,9 +15,9 @@ namespace vxs::store {
 /// Selects the commits to copy: `end` and its most recent ancestors.
 struct CopyRange {
   ObjectId end;  ///< The newest commit to copy.
-  /// The tip of rollup/1m, which must have the tree of `end` or be newer. The copy is based on the
-  /// rollup commit that covers everything before the first copied commit. If null, the copy starts
-  /// with a snapshot commit and is self-contained.
+  /// The tip of `rollup/1m`, which must have the tree of `end` or be newer. The copy is based on
+  /// the rollup commit that covers everything before the first copied commit. If null, the copy
+  /// starts with a snapshot commit and is self-contained.
   ObjectId rollup_tip{};
   double fraction = 1;  ///< Fraction of the epoch to copy, from 0 to 1.
   // The remaining fields apply only if `rollup_tip` is null.

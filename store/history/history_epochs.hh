@@ -22,8 +22,8 @@ inline constexpr std::string_view kCopyGroupSuffix = " copy";
 /// The size limit divided by this is reserved for compaction and for packs that await deletion.
 inline constexpr std::uint64_t kReserveDivisor = 8;
 /// A rollup branch loses its older half when it reaches the size limit divided by these values. The
-/// old and trimmed branches coexist until nothing depends on the old one, so rollup/1m can use up
-/// to a fifth of the limit and rollup/1h up to a tenth.
+/// old and trimmed branches coexist until nothing depends on the old one, so `rollup/1m` can use up
+/// to a fifth of the limit and `rollup/1h` up to a tenth.
 inline constexpr std::uint64_t kMinuteRollupDivisor = 7;
 inline constexpr std::uint64_t kHourRollupDivisor = 16;
 

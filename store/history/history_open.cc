@@ -44,8 +44,8 @@ void HistoryWriter::write_socket_file() {
   const std::string text = options_.socket + '\n' + options_.repository + '\n';
   const auto saved = files_.read_state("socket");
   if (options_.socket.empty() || (saved && *saved == text)) return;
-  // Ignore errors, because the history must open even on a full disk. Readers then cannot request a
-  // publication and see only the existing commits.
+  // Ignore errors, because the history must open even on a full disk. Without this file, readers
+  // cannot ask the daemon to publish, so they see only the commits that are already published.
   (void)files_.write_state("socket", text, false);
 }
 
@@ -104,9 +104,9 @@ HistoryResult<std::string> HistoryWriter::load_head(const ObjectId& id) {
 HistoryResult<void> HistoryWriter::save_last_seq() {
   std::string line =
       head_.commit.hex() + ' ' + std::to_string(last_added_seq_) + ' ' + boot_id_ + '\n';
-  // Sync only if the file is ahead of the head commit; otherwise it merely speeds up the next
-  // start. A power failure may preserve this file but lose the update of main, so also keep the
-  // line for the previous head.
+  // Sync only if the file covers records that are newer than the head commit; otherwise the file
+  // merely speeds up the next start. A power failure may preserve this file but lose the update of
+  // `main`, so also keep the line for the previous head.
   auto result = files_.write_state("last-seq", line + last_seq_line_, last_added_seq_ > head_.seq);
   if (result) last_seq_line_ = std::move(line);
   return result;

@@ -70,7 +70,8 @@ HistoryResult<void> HistoryWriter::save_quota_state() {
 std::string HistoryWriter::format_omitted_value(std::string_view path, std::string_view value) {
   if (value.empty()) return format_value(value);
   if (redaction_.hides(path, value)) return std::string(kRedacted);
-  // A hash of the unmasked value would allow a password to be guessed offline.
+  // Mask credentials before hashing. A hash of the unmasked value would allow a password to be
+  // guessed offline.
   const auto masked = redaction_.mask(path, value);
   if (masked) value = *masked;
   const std::string blob = std::string(value) + '\n';

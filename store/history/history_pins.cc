@@ -15,7 +15,7 @@
 namespace vxs::store {
 namespace {
 
-/// Seconds of history that are preserved before the pinned commit.
+/// The number of seconds of history that are preserved before the pinned commit.
 constexpr std::int64_t kPinWindowSeconds = 600;
 /// All pins together may use the size limit divided by this.
 constexpr std::uint64_t kPinSizeDivisor = 20;

@@ -14,9 +14,9 @@ namespace {
 /// values are still in the history, and "done GLOB" afterwards.
 constexpr std::string_view kRulesFile = "redact-rules";
 constexpr std::string_view kPending = "pending";
-/// Bounds on the commits rewritten per step. New records wait while a step runs. Within these
-/// bounds, a step rewrites twice as many commits as were added since the previous one, so that the
-/// rewrite catches up.
+/// Bounds on the number of commits rewritten per step. New records wait while a step runs. Within
+/// these bounds, a step rewrites twice as many commits as were added since the previous step, so
+/// that the rewrite catches up.
 constexpr std::uint64_t kMinCommitsPerStep = 500;
 constexpr std::uint64_t kMaxCommitsPerStep = 5000;
 

@@ -216,7 +216,7 @@ HistoryResult<void> HistoryRewrite::finish() {
   for (const Ref& ref : refs_) {
     text += "ref " + rewritten_.at(ref.commit).commit.hex() + ' ' + ref.name + '\n';
   }
-  // The first line describes the head of main: "<head> <seq> <boot>".
+  // The first line describes the head of `main`: "<head> <seq> <boot>".
   const auto last_seq_text = files_.read_state("last-seq");
   if (!last_seq_text) return tl::unexpected(last_seq_text.error());
   const auto head = ObjectId::from_hex(last_seq_text->substr(0, last_seq_text->find(' ')));
@@ -265,7 +265,7 @@ bool all_packs_exist(RepositoryFiles& files, const std::vector<std::string>& pac
 
 HistoryResult<void> move_packs(RepositoryFiles& files, const std::vector<std::string>& packs) {
   for (const std::string& pack : packs) {
-    // The index comes last, because it makes the pack visible.
+    // Move the .idx file last, because git sees a pack as soon as its index exists.
     for (const char* suffix : kPackSuffixes) {
       const std::string name = std::string(kPackDirectory) + pack + suffix;
       const std::string from = files.path() + std::string(kStagingDirectory) + name;
@@ -311,7 +311,8 @@ HistoryResult<void> move_refs(RepositoryFiles& files,
 HistoryResult<void> remove_old_objects(RepositoryFiles& files,
                                        const std::vector<std::string>& packs) {
   if (auto result = files.remove_commit_graph(); !result) return result;
-  // The commit index also contains values. The next writer rebuilds it.
+  // Delete the commit index, because it may contain the values that were redacted. The next writer
+  // rebuilds it.
   if (auto result = clear_directory(files, std::string(kIndexDirectory)); !result) return result;
   const auto names = files.pack_names();
   if (!names) return tl::unexpected(names.error());

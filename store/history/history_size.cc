@@ -1,5 +1,5 @@
-// HistoryWriter: enforces the size limit. At the end of each epoch, main restarts from the tip of
-// rollup/1m, so that the oldest epoch of individual commits can be deleted when space is needed.
+// HistoryWriter: enforces the size limit. At the end of each epoch, `main` restarts from the tip of
+// `rollup/1m`, so that the oldest epoch of individual commits can be deleted when space is needed.
 #include <algorithm>
 #include <bit>
 #include <optional>
@@ -13,15 +13,16 @@
 namespace vxs::store {
 namespace {
 
-/// An epoch has one record for every this many bytes of the size limit. At a typical 2,400 bytes
-/// per change, an epoch uses less than a fortieth of the limit.
+/// The number of records per epoch is the size limit divided by this value. At a typical 2,400
+/// bytes per change, an epoch uses less than a fortieth of the limit.
 constexpr std::uint64_t kLimitBytesPerRecord = 100'000;
 /// An epoch ends early once it reaches the size limit divided by this. That happens if its records
-/// are very large, or after the limit was set or lowered. A clone of main, including its rollup
+/// are very large, or after the limit was set or lowered. A clone of `main`, including its rollup
 /// commits, stays below this threshold.
 constexpr std::uint64_t kMaxEpochDivisor = 4;
-/// Commits that the rollup may process to catch up at the end of an epoch. The limit is large
-/// enough for a host that has just taken over in a failover to end the epoch at the same record.
+/// The maximum number of commits that the rollup may process to catch up at the end of an epoch. It
+/// is large enough for a new leader, after a failover, to end the epoch at the same record as the
+/// previous leader.
 constexpr std::size_t kMaxCatchUpCommits = 200'000;
 
 /// An epoch ends before each record whose sequence number is a multiple of the result. Every host
@@ -85,7 +86,8 @@ HistoryResult<void> HistoryWriter::end_epoch_before(Seq seq) {
   const Seq records = records_per_epoch(options_.max_size);
   if (options_.max_size == 0 || seq / records == last_added_seq_ / records) return {};
   // A rewrite keeps each commit in the pack group where it found it, so commits must not change
-  // groups while it runs. This epoch is merged into the next one.
+  // groups while it runs. Ending the epoch would move them to a new group, so let this epoch
+  // continue into the next one.
   if (is_redacting()) return {};
   if (auto result = publish(); !result) return result;
   // publish() may have completed a rewrite. Further changes here would not match the new history.
@@ -103,7 +105,7 @@ HistoryResult<void> HistoryWriter::end_epoch_before(Seq seq) {
 HistoryResult<void> HistoryWriter::end_epoch() {
   // Do nothing if there are no commits since the last epoch ended.
   if (head_.commit == minute_rollup_->tip().commit) return {};
-  // Conflicts recorded after main's last commit also belong to this epoch.
+  // Conflicts recorded after `main`'s last commit also belong to this epoch.
   const Seq last = last_added_seq_;
   const auto existing = files_.read_ref(epoch_ref(last));
   if (!existing) return tl::unexpected(existing.error());
@@ -119,8 +121,8 @@ HistoryResult<void> HistoryWriter::start_epoch(Seq epoch) {
   if (auto result = compactor_->seal_group(epoch_pack_group(epoch)); !result) return result;
   const ObjectId tip = minute_rollup_->tip().commit;
   if (auto result = files_.write_ref(RepositoryFiles::kMain, tip); !result) return result;
-  // Transactions that started earlier now use a rollup/1m commit as their base, because the epoch's
-  // commits will eventually be deleted.
+  // Transactions that started earlier now use a `rollup/1m` commit as their base, because the
+  // epoch's commits will eventually be deleted.
   window_ = std::make_unique<CommitWindow>(*objects_);
   if (const auto loaded = load_head(tip); !loaded) return tl::unexpected(loaded.error());
   defer_error(indexer_->start_at(tip));

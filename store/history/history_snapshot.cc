@@ -61,7 +61,8 @@ HistoryResult<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::
   if (seq <= last_added_seq_ && !head_.commit.is_null()) return {};
   if (auto ready = prepare_shadow(); !ready) return ready;
   if (auto result = flush_squash(); !result) return result;
-  set_boot_id(options_.boot_id);  // The start record of this boot may be among the skipped records.
+  // This boot's start record, which normally sets the boot ID, may have been skipped.
+  set_boot_id(options_.boot_id);
   const auto root = import_tree(tree, seq, domains);
   if (!root) return tl::unexpected(root.error());
   add_daemon_commit(*root, seq, time_us,

@@ -16,14 +16,14 @@
 namespace vxs::store {
 namespace {
 
-/// Large packs need less compaction. The upper bound comes from the rollup, which processes only
-/// 4,000 commits per published pack (history_size.cc).
+/// Large packs need less compaction, but a pack must hold fewer than 4,000 commits. The rollup
+/// processes only that many commits per published pack (kCommitsPerStep) and would fall behind.
 constexpr std::uint64_t kMaxPackCommits = 3600;
 constexpr std::size_t kMaxPackBytes = 8U << 20U;
 constexpr std::size_t kMaxCachedValues = 32768;
 /// Approximate size of a directory that is stored as a delta.
 constexpr std::uint64_t kBytesPerDirectory = 112;
-/// Existing commits to index per published pack and per maintenance step.
+/// The number of existing commits to index per published pack and per maintenance step.
 constexpr std::size_t kCommitsIndexedPerPack = 100;
 constexpr std::size_t kCommitsIndexedPerStep = 4000;
 
@@ -217,8 +217,8 @@ HistoryResult<HistoryWriter::Branch> HistoryWriter::write_branch(const CommitWin
   const auto root = tree.flush();
   if (!root) return tl::unexpected(root.error());
   parts.changes = *formatted;
-  // Record the base that was used if the real one is outside the window or was squashed with later
-  // records.
+  // Record which base was used if the transaction's real base is outside the commit window or was
+  // squashed with later records.
   if (base.seq > parts.base_seq || base.predates_seq) parts.base_used = base.seq;
   const std::string message = make_message(parts);
   return Branch{
@@ -370,7 +370,7 @@ HistoryResult<void> HistoryWriter::publish() {
     fatal_error_ = result.error();
     return result;
   }
-  // Save the pending flag before updating main. Otherwise a crash in between would hide the fact
+  // Save the pending flag before updating `main`. Otherwise a crash in between would hide the fact
   // that an aggregate commit is missing.
   const bool aggregate_pending = has_lost_aggregate_ || !aggregate_.empty();
   if (auto result = aggregate_pending ? save_quota_state() : HistoryResult<void>{}; !result)

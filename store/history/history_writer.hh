@@ -50,7 +50,7 @@ class HistoryWriter {
 
   /// Returns the sequence number of the newest published record, or 0 if the repository has no
   /// commits. This includes records covered by a gap commit, and conflict and start records after
-  /// the head of main.
+  /// the head of `main`.
   [[nodiscard]] Seq durable_seq() const noexcept { return durable_seq_; }
   /// Adds a record to the open pack. It becomes visible after publish(). Records must arrive in
   /// order; a record that was already added is ignored, which allows replay after a crash.
@@ -132,7 +132,7 @@ class HistoryWriter {
 
  private:
   struct Head {
-    ObjectId commit;  // Null if main has no commits yet.
+    ObjectId commit;  // Null if `main` has no commits yet.
     ObjectId tree;
     Seq seq = 0;
     std::int64_t time = 0;  // Committer time, in seconds.
@@ -166,7 +166,7 @@ class HistoryWriter {
   /// Runs one step of rollup and size limit work. Returns true if there was work, in which case
   /// more may remain.
   HistoryResult<bool> run_retention_step();
-  /// Does nothing while main has unpublished commits.
+  /// Does nothing while `main` has unpublished commits.
   HistoryResult<void> enforce_size_limit();
   /// Ends the current epoch if record `seq` belongs to the next one.
   HistoryResult<void> end_epoch_before(Seq seq);
@@ -186,6 +186,7 @@ class HistoryWriter {
   HistoryResult<void> write_rules();
   HistoryResult<void> run_redaction_step();
   // Pins (history_pins.cc).
+  /// Queues a pin for a domain's crash. publish() creates the pin.
   void pin_crash(DomId domid, Seq seq);
   HistoryResult<void> publish_crash_pins();
   HistoryResult<void> remove_pin(const std::string& name);
@@ -200,6 +201,7 @@ class HistoryWriter {
   HistoryResult<void> remove_conflicts(Seq up_to);
   HistoryResult<void> drop_epoch(Seq epoch);
   HistoryResult<void> drop_unused_rollups();
+  /// Loads the head's tree into the shadow tree, unless the shadow tree is already up to date.
   HistoryResult<void> prepare_shadow();
   HistoryResult<void> add_commit(const CommitRecord& record);
   HistoryResult<void> add_to_squash(const CommitRecord& record, const MessageParts& parts,
@@ -230,8 +232,9 @@ class HistoryWriter {
   /// previous leader.
   void set_boot_id(std::string_view id);
   HistoryResult<void> add_record(const Record& record);
+  /// Splits each directory that has grown too large into buckets, with one commit per directory.
   HistoryResult<void> add_splits(Seq seq, std::int64_t time_us);
-  /// Appends a commit with the given message to main, with the daemon as its author.
+  /// Appends a commit with the given message to `main`, with the daemon as its author.
   void add_daemon_commit(const ObjectId& tree, Seq seq, std::int64_t time_us,
                          const std::string& message);
   HistoryResult<Branch> write_branch(const CommitWindow::Match& base,
@@ -264,7 +267,7 @@ class HistoryWriter {
   RepositoryFiles files_;
   std::string host_;
   std::string boot_id_;
-  std::string last_seq_line_;  ///< The line for main's head in the `last-seq` file.
+  std::string last_seq_line_;  ///< The line for `main`'s head in the `last-seq` file.
   std::unique_ptr<ObjectStore> objects_;
   std::unique_ptr<ShadowTree> shadow_;
   std::unique_ptr<VmNames> vm_names_;
@@ -312,7 +315,7 @@ class HistoryWriter {
 };
 
 /// Opens or creates the repository, and removes stale locks and temporary files left by a previous
-/// writer. Fails with kDamaged if the head of main cannot be read.
+/// writer. Fails with kDamaged if the head of `main` cannot be read.
 [[nodiscard]] HistoryResult<std::unique_ptr<HistoryWriter>> open_history_writer(
     Env& env, const HistoryOptions& options);
 

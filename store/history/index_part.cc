@@ -127,8 +127,9 @@ IndexPart::SearchResult IndexPart::find(
 }
 
 bool IndexPart::has_aggregates() const {
-  // Keys are sorted, and only two kinds precede the aggregate key, which has no text. The first key
-  // of each kind shares no prefix with the previous key.
+  // Keys are sorted by kind, and only two kinds precede the aggregate key, so the scan can stop
+  // early. The first key of each kind shares no prefix with the previous key, so only keys without
+  // a shared prefix need to be checked.
   EntryReader entries(keys_);
   while (!entries.done()) {
     std::uint64_t shared = 0;

@@ -168,7 +168,7 @@ HistoryResult<void> Indexer::scan_next(std::size_t& budget) {
 
 HistoryResult<void> Indexer::backfill_commit(const ObjectId& id) {
   if (auto read = objects_.read(id, ObjectType::kCommit, scratch_); !read) return read;
-  // Main continues from this commit after an epoch, so readers expect a part to end here.
+  // `main` continues from this commit after an epoch ends, so readers expect a part to end here.
   if (number_trailer(scratch_, "Previous-Epoch") != 0) {
     if (auto result = write_backfill(); !result) return result;
   }

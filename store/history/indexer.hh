@@ -1,6 +1,6 @@
 // Maintains the commit index (index_part.hh) for all individual and rollup commits that are
-// reachable from main and the epoch refs. Writes parts for new commits, rebuilds missing parts and
-// deletes unused ones.
+// reachable from `main` and the epoch refs. Writes parts for new commits, rebuilds missing parts
+// and deletes unused ones.
 #pragma once
 
 #include <string>
@@ -25,12 +25,12 @@ class Indexer {
   /// `files` and `objects` must outlive this object.
   Indexer(RepositoryFiles& files, ObjectStore& objects);
 
-  /// Starts a new part after `head`, the head of main (null if main has no commits), and schedules
-  /// a scan of the existing commits.
+  /// Starts a new part after `head`, the head of `main` (null if `main` has no commits), and
+  /// schedules a scan of the existing commits.
   [[nodiscard]] HistoryResult<void> start_at(const ObjectId& head);
   /// Schedules another scan. Call it after an epoch has expired or has been rewritten.
   void schedule_scan() noexcept;
-  /// Queues the next commit of main for indexing.
+  /// Queues the next commit of `main` for indexing.
   void enqueue(const ObjectId& commit) {
     if (!disabled_) queue_.push_back(commit);
   }

@@ -25,7 +25,7 @@ using ObjectReader = std::function<std::optional<std::string>(const ObjectId&, O
                                                        const ObjectId& head,
                                                        const ObjectReader& read);
 
-/// As above, for the head of main. Never modifies the repository, and succeeds if the repository
+/// As above, for the head of `main`. Never modifies the repository, and succeeds if the repository
 /// does not exist or has no commits. Other errors: kIo, kDamaged.
 [[nodiscard]] HistoryResult<void> check_layout_version(Env& env, const std::string& repository);
 

@@ -30,7 +30,7 @@ HistoryResult<Seq> newest_history_seq(Env& env, const std::string& repository) {
   // check.
   if (auto result = check_layout_version(env, repository); !result)
     return tl::unexpected(result.error());
-  // The writer crashed after updating main but before updating last-seq, so read the commit.
+  // The writer crashed after updating `main` but before updating last-seq, so read the commit.
   auto objects = ObjectStore::open(repository);
   if (!objects) return tl::unexpected(objects.error());
   std::string text;

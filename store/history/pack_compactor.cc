@@ -32,14 +32,15 @@ static_assert(kTierLimits[0] * kPacksPerTier[1] >= kTierLimits[1] &&
 constexpr std::uint64_t kFullPackBytes = 256U << 20U;
 /// A pack is also full when it reaches 1/kFullPackDivisor of the size limit.
 constexpr std::uint64_t kFullPackDivisor = 32;
-// If more packs than this await compaction, at least one tier must be merged.
+// If more packs than this await compaction, the packs of at least one tier must be merged.
 constexpr std::size_t kBacklogThreshold =
     std::accumulate(kPacksPerTier.begin(), kPacksPerTier.end(), std::size_t{0}) -
     kPacksPerTier.size();
 static_assert(kBacklogThreshold < PackCompactor::kMaxPacks);
 constexpr std::uint64_t kIndexBytesPerObject = 28;
 constexpr std::uint64_t kIndexOverhead = 1072;
-// Bytes copied per step. Bounded because new records wait for the step to finish.
+// The number of bytes copied per step. It is limited because new records wait for the step to
+// finish.
 constexpr std::uint64_t kBytesPerStep = 8U << 20U;
 constexpr std::chrono::seconds kReaderCheckInterval{1};
 
@@ -156,7 +157,7 @@ void PackCompactor::add_pack(const FinishedPack& pack, std::int64_t first_commit
                              std::string_view pack_group) {
   std::string name = "pack-" + pack.pack.checksum.hex();
   if (std::ranges::find(packs_, name, &Pack::name) != packs_.end()) return;
-  // Ignore errors: only `vxs retention` uses this time.
+  // Ignore errors, because the start time is only informational: `vxs retention` displays it.
   if (group_bytes(pack_group) == 0) (void)times_.set_start_time(pack_group, first_commit_time);
   // After a crash, a superseded pack may be written again with identical contents.
   std::erase_if(obsolete_, [&](const ObsoletePack& old) { return old.name == name; });
@@ -265,7 +266,8 @@ HistoryResult<bool> PackCompactor::remove_expired(Clock::time_point now) {
   if (!any_expired(now)) return false;
   const Clock::time_point cutoff = is_being_read(now) ? now - kMaxReaderWait : now;
   if (!any_expired(cutoff)) return false;
-  // An administrator may have created a multi-pack-index, which would refer to the deleted packs.
+  // Remove any multi-pack-index that an administrator has created, because it would refer to the
+  // deleted packs.
   if (const auto removed = files_.remove("objects/pack/multi-pack-index"); !removed) {
     return tl::unexpected(removed.error());
   }
@@ -274,7 +276,8 @@ HistoryResult<bool> PackCompactor::remove_expired(Clock::time_point now) {
       ++i;
       continue;
     }
-    // Delete the index first. Git ignores a pack without one, and the next start-up removes it.
+    // Delete the index first. If a crash follows, git ignores the pack that has no index, and the
+    // next start-up removes that pack.
     for (const char* suffix : {".idx", ".pack", ".keep"}) {
       const auto result = files_.remove("objects/pack/" + obsolete_[i].name + suffix);
       if (!result) return tl::unexpected(result.error());

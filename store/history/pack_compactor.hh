@@ -48,10 +48,10 @@ class PackCompactor {
   /// Loads the list of packs from the repository. Error: kIo.
   [[nodiscard]] HistoryResult<void> open();
   /// Registers a newly published pack. `first_commit_time` is in seconds since the Unix epoch. An
-  /// empty `pack_group` means the current group of main.
+  /// empty `pack_group` means the current group of `main`.
   void add_pack(const FinishedPack& pack, std::int64_t first_commit_time,
                 std::string_view pack_group = {});
-  /// Names the current pack group of main, so that later packs start a new group. Error: kIo.
+  /// Names the current pack group of `main`, so that later packs start a new group. Error: kIo.
   [[nodiscard]] HistoryResult<void> seal_group(const std::string& name);
   /// Marks all packs of a group as superseded. Error: kIo.
   [[nodiscard]] HistoryResult<void> drop_group(std::string_view name,
@@ -91,7 +91,7 @@ class PackCompactor {
     std::uint64_t bytes = 0;
     std::size_t objects = 0;
     bool excluded = false;     // never merged: corrupt, incomplete or not written by vxenstored
-    std::string pack_group{};  // empty for the current group of main
+    std::string pack_group{};  // empty for the current group of `main`
   };
   struct ObsoletePack {
     std::string name;

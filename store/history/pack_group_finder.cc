@@ -9,7 +9,8 @@ namespace vxs::store {
 namespace {
 
 /// Each kind of pack group depends on the kinds listed before it and expires earlier than they do.
-/// They are followed by main, which depends on all of them, and by pins, on which nothing depends.
+/// Two more kinds rank after these: the current group of `main`, which depends on all of them, and
+/// then pin groups, on which nothing depends.
 constexpr std::array<std::string_view, 3> kGroupsByRank{kHourRollup, kMinuteRollup,
                                                         kEpochGroupPrefix};
 

@@ -1,6 +1,7 @@
 // Determines which pack group a commit belongs to by looking it up in the packs. A commit can be in
-// several groups, because identical commits have the same ID. For example, a snapshot that starts
-// main also starts both rollups, and in a clone main contains all of rollup/1m.
+// several groups, because identical commits have the same ID. For example, a snapshot that is the
+// root commit of `main` is also the root commit of both rollup branches. In a clone, the pack group
+// of `main` also contains every commit of `rollup/1m`.
 #pragma once
 
 #include <optional>
@@ -20,10 +21,10 @@ class PackGroupFinder {
   PackGroupFinder(const RepositoryFiles& files, const PackCompactor& compactor)
       : files_(files), compactor_(compactor) {}
 
-  /// Returns the commit's pack group ("" for the current group of main), or nullopt if it is in no
-  /// live pack because it has expired or is not published yet. If it is in several groups, returns
-  /// the one that the others depend on, in the order rollup/1h, rollup/1m, epoch, main, pin. Error:
-  /// kDamaged.
+  /// Returns the commit's pack group ("" for the current group of `main`), or nullopt if it is in
+  /// no live pack because it has expired or is not published yet. If the commit is in several
+  /// groups, returns the first group in this order: `rollup/1h`, `rollup/1m`, epoch, `main`, pin.
+  /// Later groups in that order may depend on objects in earlier groups. Error: kDamaged.
   [[nodiscard]] HistoryResult<std::optional<std::string>> find(const ObjectId& commit);
   /// Returns true if the commit is in `pack_group`, whether or not it is also in others. Error:
   /// kDamaged.

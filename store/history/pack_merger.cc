@@ -82,7 +82,8 @@ HistoryResult<void> PackMerger::copy_entry(const PackEntry& entry, std::string_v
       return damaged("cannot compact " + source_.name + ": object " + entry.id.hex() +
                      " has no delta base");
     }
-    // A base precedes its delta, so it has already been copied from this pack or an earlier input.
+    // A delta's base precedes the delta in its pack, so the base has already been copied, either
+    // from this pack or from an earlier input pack.
     const PackEntry* base = table_.find(source_base->id);
     if (base == nullptr)
       return damaged("cannot compact " + source_.name + ": a delta precedes its base");

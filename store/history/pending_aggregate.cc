@@ -18,8 +18,8 @@ bool is_strictly_below(std::string_view path, std::string_view ancestor) noexcep
 
 PendingAggregate::Nodes::iterator PendingAggregate::nearest(std::string_view path) {
   while (!path.empty()) {
-    // The greatest key <= `path` shares at least as long a prefix with it as any ancestor's key
-    // does.
+    // Find the greatest key that is at most `path`. If it is neither `path` nor an ancestor, any
+    // ancestor with an entry lies within their common prefix, so retry with that prefix.
     auto it = nodes_.upper_bound(path);
     if (it == nodes_.begin()) break;
     const std::string_view key = (--it)->first;

@@ -34,7 +34,7 @@ class RepositoryFiles {
   [[nodiscard]] HistoryResult<void> publish_pack(const FinishedPack& pack,
                                                  std::string_view pack_group = {});
   /// Records the pack group in the .keep file of the pack `name` ("pack-<hex>"). An empty
-  /// `pack_group` means the current group of main.
+  /// `pack_group` means the current group of `main`.
   [[nodiscard]] HistoryResult<void> set_pack_group(const std::string& name,
                                                    std::string_view pack_group);
   [[nodiscard]] HistoryResult<std::string> read_pack_group(const std::string& name);
@@ -55,7 +55,7 @@ class RepositoryFiles {
   /// end with a slash.
   [[nodiscard]] HistoryResult<std::vector<Seq>> numbered_refs(const std::string& prefix);
   /// Replaces the contents of packed-refs with the result of `change`. The file is read under its
-  /// lock, because `git pack-refs` may have just moved main into it.
+  /// lock, because `git pack-refs` may have just moved `main` into it.
   [[nodiscard]] HistoryResult<void> change_packed_refs(
       const std::function<std::string(std::string_view)>& change);
   /// Returns the contents of packed-refs, or "" if the file does not exist.

@@ -13,9 +13,11 @@ namespace vxs::store {
 namespace {
 
 constexpr std::size_t kFlushBytes = 4U << 20U;
-/// Commits processed per trimming step. Large enough to outpace new commits.
+/// The number of commits processed per trimming step. It is large enough for trimming to outpace
+/// new commits.
 constexpr std::size_t kTrimCommitsPerStep = 100;
-/// Source commits that the coarser rollup reads per step. Each may list thousands of records.
+/// The number of source commits that the coarser rollup reads per step. It is small because each
+/// commit may list thousands of records.
 constexpr std::size_t kCoarserCommitsPerStep = 100;
 /// If the repository is over its size limit and no epoch is left to expire, then some rollup holds
 /// more than 1/kLargeRollupDivisor of the data.
@@ -110,8 +112,9 @@ HistoryResult<void> RollupBranch::walk_back() {
   const bool is_covered = seq < tip().seq || (seq == tip().seq && commit->tree == tip().tree);
   if (!is_covered) {
     queue_.push_front(cursor_);
-    // A clone that fetched only main has no rollup refs. From an epoch boundary backwards, main is
-    // identical to rollup/1m, so those commits are copied unchanged. rollup/1h is rebuilt.
+    // A clone that fetched only `main` has no rollup refs. From an epoch boundary backwards, `main`
+    // is identical to `rollup/1m`, so those commits are copied unchanged. `rollup/1h` is then
+    // rebuilt from them.
     const bool is_epoch_end = coarser_ && number_trailer(commit->message, kPreviousEpoch) != 0;
     if (queued_rollups_ != 0 || is_epoch_end) ++queued_rollups_;
   }
@@ -148,7 +151,7 @@ HistoryResult<void> RollupBranch::process_commit(const ObjectId& id, bool is_rol
   const std::int64_t time_us =
       parse_utc_time(text_trailer(message, "Time")).value_or(commit->author_time * kSecondUs);
   // Merge aggregate commits into the hourly commit. Otherwise an over-quota guest would make
-  // rollup/1h as long as rollup/1m.
+  // `rollup/1h` as long as `rollup/1m`.
   const bool absorb_aggregate = options_.coalesces_writes && !message_.empty() &&
                                 message_.accepts(message, time_us) &&
                                 !text_trailer(message, "Aggregated").empty();

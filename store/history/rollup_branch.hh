@@ -1,6 +1,6 @@
 // The rollup branches, which keep a downsampled copy of the history (docs/reference/git-format.md).
-// `rollup/1m` follows main with one commit per minute, and `rollup/1h` follows `rollup/1m` with one
-// commit per hour. A rollup never depends on the packs of its source branch, so those packs can
+// `rollup/1m` follows `main` with one commit per minute, and `rollup/1h` follows `rollup/1m` with
+// one commit per hour. A rollup never depends on the packs of its source branch, so those packs can
 // expire.
 #pragma once
 
@@ -50,12 +50,12 @@ class RollupBranch {
   /// commits processed so far must already be published.
   [[nodiscard]] HistoryResult<void> publish_if_due();
   /// Closes the current interval, writes a commit that ends the epoch at record `seq`, and
-  /// publishes the branch. Afterwards tip() has the same tree as the head of main. REQUIRES:
+  /// publishes the branch. Afterwards tip() has the same tree as the head of `main`. REQUIRES:
   /// !is_behind().
   [[nodiscard]] HistoryResult<void> end_epoch(Seq seq, std::string_view boot_id);
   /// If trimming is complete or nearly so, switches the branch to the rewritten commits. Also
-  /// applies to the coarser rollups. Call it after creating the ref of epoch `seq` and before main
-  /// continues from tip().
+  /// applies to the coarser rollups. Call it after creating the ref of epoch `seq` and before
+  /// `main` continues from tip().
   [[nodiscard]] HistoryResult<void> switch_to_trimmed(Seq seq);
   /// Drops the pack group that trimming replaced, unless other history still depends on it.
   /// `oldest` identifies the oldest epoch or finer rollup pack group that is based on this branch.
@@ -108,7 +108,7 @@ class RollupBranch {
   ObjectId cursor_;  // the next source commit of the backward walk; null when the walk is complete
   std::deque<ObjectId> queue_;
   // Number of commits at the front of queue_ that are already commits of this rollup. This happens
-  // in a clone that fetched only main.
+  // in a clone that fetched only `main`.
   std::size_t queued_rollups_ = 0;
   RollupMessage message_;
   ParsedCommit last_commit_;  // the last source commit in the current interval

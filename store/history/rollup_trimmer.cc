@@ -86,7 +86,7 @@ HistoryResult<void> RollupTrimmer::copy(const ObjectId& id) {
   const Seq seq = newest_seq_trailer(commit->message);
   const Seq base = writer_->tip().seq;
   // Skip commits that the base already covers, except for an epoch boundary at the base, because
-  // main may continue from it.
+  // `main` may continue from it.
   if (!copy_started_ && (seq < base || (seq == base && !is_boundary_commit(commit->message))))
     return {};
   copy_started_ = true;

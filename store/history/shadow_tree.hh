@@ -1,6 +1,7 @@
 // The shadow tree is an editable, partly loaded copy of a Git tree in the repository: the newest
-// tree of main, or an older one for a transaction's branch. Only the directories in use are held in
-// memory. Changes are applied in place, and flush() writes each modified directory once, bottom-up.
+// tree of `main`, or an older one for a transaction's branch. Only the directories in use are held
+// in memory. Changes are applied in place, and flush() writes each modified directory once,
+// bottom-up.
 //
 // No function recurses over the depth of the tree. Not thread-safe.
 #pragma once

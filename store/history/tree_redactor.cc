@@ -173,7 +173,8 @@ HistoryResult<std::string> TreeRedactor::node_path(const TreeEntry& entry,
                                                    const std::string& path) {
   const std::string prefix = path == "/" ? path : path + '/';
   if (!is_hashed_name(entry.name)) return prefix + std::string(entry.name);
-  // A directory's full name is in its own `.meta`; a file's is in its parent's.
+  // A directory's full name is in its own `.meta` file. A file's full name is in the `.meta` file
+  // of its parent.
   std::string subtree;
   std::string text;
   if (is_directory(entry)) {

@@ -18,8 +18,8 @@ constexpr std::string_view kRequestLine = "Request: ";
 constexpr std::string_view kStartedByLine = "Started-By: ";
 constexpr std::string_view kArrow = "→";
 constexpr std::string_view kRepeatMarker = " ×";
-/// Runs up to this length are not coalesced. Adding and removing a device takes fewer writes to its
-/// state node, so those all stay visible.
+/// Runs of up to this many writes are not coalesced. Adding and removing a device takes fewer
+/// writes to its state node, so each of those writes stays visible.
 constexpr std::uint64_t kMaxUncoalescedWrites = 8;
 
 /// A request such as "write /a 1→9 ×118".
@@ -194,7 +194,8 @@ std::uint64_t strip_repeat_count(std::string_view& request) noexcept {
   const std::string_view digits = request.substr(pos + kRepeatMarker.size());
   std::uint64_t count = 0;
   const auto parsed = std::from_chars(digits.data(), digits.data() + digits.size(), count);
-  // A " ×" inside a value is followed by the closing quote, so it is rejected here.
+  // A " ×" inside a value is followed by the value's closing quote, not only by digits, so this
+  // check rejects it.
   if (parsed.ec != std::errc{} || parsed.ptr != digits.data() + digits.size()) return 1;
   request = request.substr(0, pos);
   return count;

@@ -119,9 +119,9 @@ class Blamer {
   }
 
   /// Returns the newest of `records` that created the node or applied `op` to it. A record's
-  /// request list may be truncated and omit the change. If no record lists the change, or the
-  /// listed value differs from `value`, the newest record with a truncated list is therefore
-  /// preferred.
+  /// request list may be truncated and omit the change. Therefore, if no record lists the change,
+  /// or the listed value differs from `value`, this prefers the newest record with a truncated
+  /// list.
   static const HistoryCommit& find_last_change(const std::vector<HistoryCommit>& records,
                                                std::string_view path, std::string_view op,
                                                const std::string* value) {

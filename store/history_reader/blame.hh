@@ -18,7 +18,7 @@ struct BlamedNode {
   LogEntry perms_change;  ///< The commit that created the node or last changed its permissions.
 };
 
-/// Blames the nodes at and below `path` as of `head`, which must be a commit on main. Parents
+/// Blames the nodes at and below `path` as of `head`, which must be a commit on `main`. Parents
 /// precede their children, and siblings are in creation order. The result is empty if `path` does
 /// not exist. Walks back through the history until every node is attributed. Errors: kUnreadable.
 [[nodiscard]] ReadResult<std::vector<BlamedNode>> blame(const Repository& repository,

@@ -31,7 +31,7 @@ struct LogFilter {
 
 struct LogEntry {
   HistoryCommit commit;
-  ObjectId merge;  ///< The merge commit on main; null if `commit` itself is on main.
+  ObjectId merge;  ///< The merge commit on `main`; null if `commit` itself is on `main`.
 };
 
 /// Calls `visit` for each matching commit reachable from `head`, newest first, until it returns

@@ -23,7 +23,7 @@ struct CheckCounts {
 /// hashes unless that is disabled) and checks that:
 /// - refs point to commits;
 /// - sequence numbers strictly decrease along first parents, except that a commit with
-///   `After-Seq:`, such as a directory split, may repeat its parent's;
+///   `After-Seq:`, such as a directory split, may repeat its parent's number;
 /// - a merge and its second parent have the same sequence number;
 /// - committer times never go backwards;
 /// - trees follow docs/reference/git-format.md: every leaf and directory has a `.meta` line, and

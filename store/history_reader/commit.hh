@@ -27,7 +27,7 @@ struct HistoryCommit {
   ObjectId tree;
   std::vector<ObjectId> parents;
   std::int64_t time_us = 0;         ///< Time of the change, in microseconds since 1970.
-  std::int64_t committer_time = 0;  ///< Seconds since 1970; never decreases along main.
+  std::int64_t committer_time = 0;  ///< Seconds since 1970; never decreases along `main`.
   std::string subject;              ///< First line of the message.
   std::string body;                 ///< Text between the subject and the trailers.
   /// Key and value, such as {"Seq", "17"}, in message order.
@@ -59,7 +59,7 @@ struct CommitHead {
   ObjectId first_parent;            ///< Null for a root commit.
   ObjectId second_parent;           ///< Null unless this is a merge.
   std::int64_t time_us = 0;         ///< Time of the change, in microseconds since 1970.
-  std::int64_t committer_time = 0;  ///< Seconds since 1970; never decreases along main.
+  std::int64_t committer_time = 0;  ///< Seconds since 1970; never decreases along `main`.
   Seq seq = 0;                      ///< `Seq:` or `After-Seq:`; 0 if both are missing.
   /// True if `seq` comes from `After-Seq:`: the commit follows that record and does not contain it.
   bool is_after_seq = false;

@@ -29,8 +29,9 @@ std::string index_directory(const Repository& repository) {
   return repository.path() + '/' + std::string(kIndexDirectory);
 }
 
-/// Maps a file into memory, or returns null if it cannot be read. This is safe because index files
-/// are only ever deleted, never modified. Copying the files would cost more than searching them.
+/// Maps a file into memory, or returns null if it cannot be read. Mapping is safe because index
+/// files are only ever deleted, never modified. Reading the files into a buffer would cost more
+/// than searching them.
 std::shared_ptr<const std::string_view> map_file(const std::string& path) {
   const int file = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (file < 0) return nullptr;
@@ -125,7 +126,7 @@ struct ChainPosition {
   std::size_t first = 0;
 };
 
-/// Locates a commit in the index parts reachable from main. The result has a null `part` if the
+/// Locates a commit in the index parts reachable from `main`. The result has a null `part` if the
 /// commit is not found.
 ReadResult<ChainPosition> find_position(const Repository& repository, const ObjectId& id) {
   ChainPosition position;

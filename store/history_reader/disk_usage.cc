@@ -65,7 +65,7 @@ TierSize measure_rollup(const std::map<std::string, std::uint64_t>& groups, cons
   return tier;
 }
 
-/// Measures main and its epochs, which cover consecutive periods.
+/// Measures `main` and its epochs, which cover consecutive periods.
 TierSize measure_changes(const std::map<std::string, std::uint64_t>& groups,
                          const StartTimes& times) {
   TierSize tier;

@@ -90,7 +90,7 @@ std::optional<std::int64_t> parse_time(std::string_view input, std::time_t now) 
   const bool names_day = is_yesterday || consume_prefix(input, "today");
   std::string text(names_day && input.empty() ? "00:00" : input);
   if (text.size() > 10 && text[4] == '-' && (text[10] == 'T' || text[10] == 't')) text[10] = ' ';
-  // The last three are printed by systemctl, git log and journalctl.
+  // The last three formats are the ones that systemctl, git log and journalctl print.
   for (const char* const format :
        {"%H:%M", "%H:%M:%S", "%Y-%m-%d", "%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S",
         "%a %Y-%m-%d %H:%M:%S", "%a %b %d %H:%M:%S %Y", "%b %d %H:%M:%S"}) {
@@ -108,7 +108,8 @@ std::optional<std::int64_t> parse_time(std::string_view input, std::time_t now) 
     fields.tm_isdst = -1;
     const std::int64_t time =
         is_utc || utc_offset ? timegm(&fields) - utc_offset.value_or(0) : std::mktime(&fields);
-    // Normalisation moves a day that does not exist, such as 30 February, into the next month.
+    // Reject a day that does not exist, such as 30 February. Normalisation moves such a day into
+    // the next month, which changes `tm_mday`.
     return is_yesterday || fields.tm_mday == day ? std::optional(time) : std::nullopt;
   }
   return std::nullopt;

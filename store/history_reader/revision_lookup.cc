@@ -107,8 +107,8 @@ Revision revision_of_commit(const ObjectId& id) {
 
 /// Parses a revision without ancestry suffixes.
 ReadResult<Revision> parse_base_revision(const Repository& repository, std::string_view text) {
-  // vxs abbreviates commit IDs to this length. About one in 110 of them consists only of digits and
-  // looks like a sequence number.
+  // vxs abbreviates commit IDs to this length. About one in 110 abbreviated IDs consists only of
+  // digits and looks like a sequence number.
   constexpr std::size_t kPrintedIdDigits = 10;
   auto revision = parse_simple_revision(text);
   if (!revision && is_pin_name(text)) {

@@ -16,14 +16,14 @@ namespace vxs::store::reader {
 /// Returns the last commit of an epoch. Returns nullopt if `epoch` is 0, or if the epoch has
 /// expired or was not cloned.
 [[nodiscard]] std::optional<ObjectId> epoch_end(const Repository& repository, Seq epoch);
-/// Reads the CommitHead of `id`. If that commit joins main to `rollup/1m` and the previous epoch
+/// Reads the CommitHead of `id`. If that commit joins `main` to `rollup/1m` and the previous epoch
 /// still exists, reads the epoch's last commit instead, which has the same tree. Following first
 /// parents with this function therefore visits every individual commit that is still available.
 [[nodiscard]] ReadResult<CommitHead> read_commit_head(const Repository& repository,
                                                       const ObjectId& id);
 
 /// Returns the commit that holds the tree at `revision`:
-/// - For a sequence number, the newest non-structural commit on main that is not after it. If the
+/// - For a sequence number, the newest non-structural commit on `main` that is not after it. If the
 ///   number is inside a squashed commit, that commit is returned, and its tree also includes the
 ///   later records.
 /// - For a time, the commit with the latest timestamp at or before it, even if the clock was set
@@ -41,7 +41,7 @@ namespace vxs::store::reader {
 [[nodiscard]] ReadResult<Revision> parse_revision(const Repository& repository,
                                                   std::string_view text);
 
-/// Returns the commit for exactly the record `seq`, either on main or, for a failed transaction,
+/// Returns the commit for exactly the record `seq`, either on `main` or, for a failed transaction,
 /// under refs/conflicts. For a merged transaction this is the merge commit. For a squashed or
 /// aggregated record it is the enclosing commit (see find_record()). Errors: kNotFound,
 /// kUnreadable.

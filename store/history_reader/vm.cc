@@ -22,7 +22,8 @@ namespace {
 
 std::string domain_path_of(DomId domid) { return fmt::format("/local/domain/{}", domid); }
 
-/// Returns the sequence number that created the VM's domain path, or 0 if the path does not exist.
+/// Returns the sequence number of the record that created the VM's domain path, or 0 if the path
+/// does not exist.
 ReadResult<Seq> creation_seq(const TreeView& tree, DomId domid) {
   const auto domain_path = tree.find(domain_path_of(domid));
   if (!domain_path) return tl::make_unexpected(domain_path.error());
