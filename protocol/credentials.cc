@@ -176,7 +176,7 @@ class Scanner {
     for (; i < text_.size(); ++i) {
       const char c = text_[i];
       if (c == '\\') {
-        i = skip(i, "\\");  // skip the whole run, because escaping doubles backslashes
+        i = skip(i, "\\");  // skip all backslashes, because escaping doubles them
       } else if (c == ',' && at(i + 1) == ',') {
         ++i;  // QEMU's escape for a comma
       } else if (terminators.empty() ? is_one_of(c, ":,;& ") && is_option(i + 1)

@@ -5,21 +5,21 @@
 
 namespace vxs {
 
-/// A Xen domain id as used in Xenstore permissions, 0..65535.
+/// A Xen domain ID as used in Xenstore permissions, 0..65535.
 using DomId = std::uint16_t;
 
 /// Distinguishes successive domain instances that have the same domid (conformance C13, F8). This
-/// is Xen's unique id where Xen provides one, and 0 if no hypervisor information is available.
+/// is Xen's unique ID where Xen provides one, and 0 if no hypervisor information is available.
 using Incarnation = std::uint64_t;
 
 /// The sequence number of a journal record. Records are numbered from 1 without gaps. A node's
 /// generation is the sequence number of the record that last changed it.
 using Seq = std::uint64_t;
 
-/// Identifies a connection. Ids are never reused within a state directory.
+/// Identifies a connection. IDs are never reused within a state directory.
 using ConnectionId = std::uint64_t;
 
-/// The transaction id in a message header. 0 means no transaction.
+/// The transaction ID in a message header. 0 means no transaction.
 using TxId = std::uint32_t;
 
 inline constexpr DomId kDomIdFirstReserved = 0x7FF0;

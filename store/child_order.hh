@@ -26,7 +26,7 @@ struct OrderBlock {
 };
 
 struct OrderLeaf : OrderBlock {
-  std::uint32_t units = 0;
+  std::uint32_t units = 0;              ///< size of this block in multiples of kUnit
   std::uint32_t used = 0;               ///< total size of the names, including NULs
   std::uint64_t numbers[kOrderFanout];  ///< creation numbers, ascending
   std::uint32_t ends[kOrderFanout];     ///< offset just past each name's NUL

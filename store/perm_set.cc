@@ -16,8 +16,8 @@ struct PermTable::Impl {
   std::vector<PermSet*> buckets = std::vector<PermSet*>(kInitialBuckets);
   std::size_t size = 0;
   std::size_t bytes = 0;
-  // Guests control the lists, so an unpredictable seed is needed to keep the hash chains short. No
-  // observable behaviour depends on it.
+  // Guests choose the contents of the lists. With a predictable seed, they could choose lists whose
+  // hashes collide and make the hash chains long. No observable behaviour depends on the seed.
   std::uint64_t seed = reinterpret_cast<std::uintptr_t>(this);
 
   [[nodiscard]] std::size_t hash(std::span<const protocol::PermEntry> entries) const noexcept {

@@ -182,8 +182,8 @@ bool Tree::apply_run(std::span<const Change> run, Seq seq, Seq step) {
 }
 
 /// Restores the original root if a change is invalid or allocation fails, so that same_version()
-/// still returns true for the handle and its copies. An unshared root does not need to be restored,
-/// because unsharing does not change the contents.
+/// still returns true for the handle and its copies. A root that no other handle shares need not be
+/// restored: it is not replaced, and unsharing the nodes below it does not change the contents.
 class TreeImpl::RollbackGuard {
  public:
   explicit RollbackGuard(Tree& tree) noexcept : tree_(tree) {

@@ -172,11 +172,14 @@ class Branch {
   }
   void doom(Conflict conflict);
   void drop_reads();
+  /// The domain instance that started the transaction.
   [[nodiscard]] Owner self() const noexcept { return {caller_.domid, caller_.incarnation}; }
   LoggedOperation make_logged_operation(const Operation& operation, std::size_t ancestor_length);
   void replay_entries(store::PermTable& table, std::span<const BranchLogEntry> entries,
                       const Limits* limits);
   bool touch_on_resume(PathHash path, const Limits& limits);
+  /// Counts `path` as accessed. If that exceeds the transaction-nodes quota, poisons the branch and
+  /// returns false.
   bool touch(PathHash path, Limits& limits);
   std::optional<protocol::Error> check_request_quotas(Limits& limits,
                                                       std::span<const store::Change> new_changes,

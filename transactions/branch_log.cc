@@ -233,7 +233,7 @@ tl::expected<BranchLogEntry, BranchLogError> decode_entry(std::string_view& byte
 
 tl::expected<std::vector<OpenTransaction>, BranchLogError> read_branch_log(
     std::string_view bytes, store::PermTable& table) {
-  std::vector<OpenTransaction> transactions;  // ended transactions are marked with id 0
+  std::vector<OpenTransaction> transactions;  // ended transactions are marked with ID 0
   std::unordered_map<TxId, std::size_t> open;
   const std::size_t total = bytes.size();
   while (!bytes.empty()) {

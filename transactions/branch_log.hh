@@ -9,7 +9,7 @@
 // Integers are little-endian. Every entry starts with these fields (offset, size, meaning):
 //
 //   0  4  size of the entry
-//   4  4  transaction id, nonzero
+//   4  4  transaction ID, nonzero
 //   8  1  kind (BranchLogEntry::Kind)
 //   9  1  flags: bit 0 is set if the transaction is poisoned as of this entry
 //  10  1  operation (OperationKind); 0 in start and end entries

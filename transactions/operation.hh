@@ -42,8 +42,9 @@ struct Operation {
   store::PermRef perms;      ///< for kSetPerms; incarnations are filled in
   std::uint64_t offset = 0;  ///< for kDirectoryPart: byte offset into the list of names
   /// For kDirectoryPart, the number of bytes available for names, or 0 to derive it from the length
-  /// of the generation (B6). A replay passes the capacity of the original evaluation, because a
-  /// longer generation could otherwise change the reply. For kDirectory, 0 or kLargeDirectory.
+  /// of the generation (B6). A replay passes the capacity of the original evaluation. Otherwise a
+  /// generation with more digits would leave less space for names and could change the reply. For
+  /// kDirectory, 0 or kLargeDirectory.
   std::size_t names_capacity = 0;
 };
 

@@ -75,8 +75,9 @@ bool inputs_unchanged(const Tree& base, const Tree& head, const Operation& opera
   if (cursor.base() == nullptr || cursor.head() == nullptr) return cursor.base() == cursor.head();
   while (true) {
     if (cursor.base() == cursor.head()) return true;  // both versions share this subtree
-    // The branch may itself have removed nodes on this path, so the permissions of any ancestor may
-    // have determined a reply (C14) or been inherited by a new node (C10).
+    // Compare the permissions of every ancestor. The branch may itself have removed nodes on this
+    // path, so any ancestor may have been the nearest existing one, whose permissions determine a
+    // reply (C14) or are inherited by a new node (C10).
     if (!(cursor.base()->perms() == cursor.head()->perms())) return false;
     if (cursor.at_end()) return node_unchanged_for(operation.kind, *cursor.base(), *cursor.head());
     cursor.descend();

@@ -29,8 +29,9 @@ inline constexpr std::uint64_t kPage = 4096;
 
 /// Aligns each slot's data range so that no two ranges share a page table.
 inline constexpr std::uint64_t kDataAlignment = 2 * 1024 * 1024;
-/// Number of page colours. Each slot's data is offset by (index % kColours) pages, because the TLB
-/// is indexed by the low address bits and all slots would otherwise compete for 8 to 16 entries.
+/// Number of page colours. Each slot's data is offset by (index % kColours) pages. The TLB is
+/// indexed by the low address bits, which would otherwise be identical for all slots, so that they
+/// would compete for the same 8 to 16 TLB entries.
 inline constexpr std::uint64_t kColours = 64;
 inline constexpr std::uint64_t kStatesOffset = kPage;
 inline constexpr std::uint64_t kBlockSize = 4 * kPage;
@@ -60,12 +61,14 @@ struct Geometry {
   std::uint64_t output_limit;
   std::uint64_t log_limit;
 
+  /// Offset of the block of slot `index`, which holds its Control structure and input buffer.
   [[nodiscard]] constexpr std::uint64_t block(std::uint64_t index) const noexcept {
     return kStatesOffset + round_up(slots * sizeof(std::uint32_t), kPage) + index * kBlockSize;
   }
   [[nodiscard]] constexpr std::uint64_t stride() const noexcept {
     return round_up((output_limit + log_limit) * kRegionFactor + kColours * kPage, kDataAlignment);
   }
+  /// Offset of the data range of slot `index`, which holds its output and log regions.
   [[nodiscard]] constexpr std::uint64_t data(std::uint64_t index) const noexcept {
     return round_up(block(slots), kDataAlignment) + index * stride() + index % kColours * kPage;
   }

@@ -21,7 +21,8 @@ using session_layout::kOrdinalMask;
 using session_layout::kPage;
 using session_layout::store_word;
 
-/// Number of closed slots that retain a few pages for reuse, because clients are often short-lived.
+/// Maximum number of closed slots that retain a few pages. Clients are often short-lived, and the
+/// next client can reuse these pages instead of allocating new ones.
 constexpr std::size_t kWarmSlots = 32;
 
 std::uint64_t normalise_limit(std::uint64_t requested) noexcept {

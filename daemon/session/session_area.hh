@@ -137,6 +137,7 @@ class SessionArea {
   [[nodiscard]] SessionSlot& slot(std::uint32_t index);
   void adopt_slots();
   void release_free_slots() noexcept;
+  /// Sets `crash_` if the previous process crashed while executing a request.
   void adopt_crash();
 
   AreaFile file_;

@@ -93,6 +93,7 @@ class SessionStream {
   void move_to_front() noexcept;
   /// Publishes [begin_, published_end), located relative to origin_, as the content.
   void publish_content(std::uint64_t published_end) noexcept;
+  /// Frees the pages after the content if the stream holds far more memory than it uses.
   void release_tail() noexcept;
   /// Frees all memory after the first `keep` bytes, including any content stored there.
   void shrink(std::uint64_t keep) noexcept;

@@ -141,7 +141,7 @@ struct DomainList::Hypercalls {
     return std::min(request.found, capacity);
   }
 
-  /// Returns the domain's unique id, or 0 if Xen does not report one. `domid` must be an ordinary
+  /// Returns the domain's unique ID, or 0 if Xen does not report one. `domid` must be an ordinary
   /// domid: with DOMID_INVALID the call would consume a change notification.
   [[nodiscard]] std::uint64_t unique_id(DomId domid) const {
     StateRequest request{.domid = domid};
@@ -201,10 +201,10 @@ tl::expected<DomainList, std::string> DomainList::open() {
 HypervisorResult<std::optional<DomainInfo>> DomainList::find(DomId domid) const {
   const auto count = hypercalls_->list(domid, 1);
   if (!count) return tl::unexpected(count.error());
-  // The hypercall returns the first domain whose id is at least `domid`.
+  // The hypercall returns the first domain whose ID is at least `domid`.
   if (*count == 0 || hypercalls_->records()->domid != domid) return std::nullopt;
   DomainInfo info = to_domain_info(*hypercalls_->records());
-  // Read the unique id last, so that it identifies the new domain if the domid is reused between
+  // Read the unique ID last, so that it identifies the new domain if the domid is reused between
   // the two hypercalls.
   if (hypercalls_->has_unique_ids) info.unique_id = hypercalls_->unique_id(domid);
   return info;

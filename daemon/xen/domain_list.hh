@@ -34,7 +34,7 @@ class DomainList {
 
   /// Returns nullopt if the domain does not exist. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> find(DomId domid) const;
-  /// Returns all domains in ascending order of domid, without unique ids. Errors: an errno.
+  /// Returns all domains in ascending order of domid, without unique IDs. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::vector<DomainInfo>> all() const;
   /// Returns nullopt if the port is closed or of a kind that EventChannel does not describe.
   /// Errors: an errno; EINVAL if the port is out of range.

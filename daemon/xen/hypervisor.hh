@@ -105,7 +105,7 @@ class Hypervisor {
   // --- domains -----------------------------------------------------------------
   /// Returns nullopt if the domain does not exist.
   [[nodiscard]] virtual HypervisorResult<std::optional<DomainInfo>> domain(DomId domid) = 0;
-  /// Returns all domains in ascending order of domid. Unique ids are omitted, because each costs a
+  /// Returns all domains in ascending order of domid. Unique IDs are omitted, because each costs a
   /// hypercall. Too expensive to call per request.
   [[nodiscard]] virtual HypervisorResult<std::vector<DomainInfo>> domains() = 0;
 };

@@ -118,8 +118,8 @@ tl::expected<std::unique_ptr<XenHypervisor>, std::string> XenHypervisor::open(
   if (grants == nullptr) return tl::unexpected(errno_message("open the Xen grant-table device"));
   std::shared_ptr<xengntdev_handle> grants_handle(
       grants, [](xengntdev_handle* handle) { (void)xengnttab_close(handle); });
-  // Allow one ring mapping for every possible domain (A26). Ignore errors, because kernels that
-  // have no limit reject this call.
+  // Allow one ring mapping for every possible domain (A26). Errors are ignored: a kernel that does
+  // not limit the number of mappings rejects this call, and does not need it.
   (void)xengnttab_set_max_grants(grants, kDomIdFirstReserved);
 
   auto list = DomainList::open();
@@ -214,7 +214,9 @@ InheritedChannel XenHypervisor::inherited_channel(DomId domid) {
 
 void XenHypervisor::drop_unclaimed(const std::set<DomId>& keep) {
   std::erase_if(unclaimed_, [&](const auto& entry) {
-    // Remove ports that belong to other processes, because their numbers may be reused for our own.
+    // For the domains in `keep`, forget the ports that belong to other processes. Such a port may
+    // be closed and its number reused for one of the daemon's channels, which would then appear to
+    // be inherited.
     if (keep.contains(entry.first)) return !owns_port(entry.second.local);
     unbind(entry.second.local);
     return true;

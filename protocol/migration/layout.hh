@@ -8,7 +8,7 @@
 namespace vxs::protocol::migration {
 
 inline constexpr std::string_view kIdent = "xenstore";
-/// Flag in the `fields` word of a connection record: the domain's unique id follows.
+/// Flag in the `fields` word of a connection record: the domain's unique ID follows.
 inline constexpr std::uint16_t kHasUniqueId = 1;
 /// Flag of a permission entry: the entry refers to a domain that no longer exists.
 inline constexpr std::uint8_t kStale = 1;

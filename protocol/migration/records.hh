@@ -63,7 +63,7 @@ struct SocketSpec {
 };
 
 struct Connection {
-  std::uint32_t id = 0;  ///< nonzero; other records refer to the connection by this id
+  std::uint32_t id = 0;  ///< nonzero; other records refer to the connection by this ID
   std::variant<RingSpec, SocketSpec> spec{};
   /// Unprocessed input: pending complete requests, then possibly a partial one.
   std::string_view input{};
@@ -71,7 +71,7 @@ struct Connection {
   /// The number of bytes at the start of `output` that belong to a partially sent frame. At most
   /// output.size().
   std::uint16_t partial = 0;
-  std::optional<std::uint64_t> unique_id{};  ///< Xen's unique id of the ring's domain
+  std::optional<std::uint64_t> unique_id{};  ///< Xen's unique ID of the ring's domain
   friend bool operator==(const Connection&, const Connection&) = default;
 };
 

@@ -23,7 +23,7 @@ enum class Fault : std::uint8_t {
   kRecordTooLong,   ///< the record exceeds kMaxBodyBytes
   kRecordTooShort,  ///< the record is too short for its fields
   kExtraData,       ///< the record has extra data after its fields and padding
-  kConnection,      ///< the connection has id 0, an unknown type or flags, or inconsistent lengths
+  kConnection,      ///< the connection has ID 0, an unknown type or flags, or inconsistent lengths
   kPath,            ///< the path is invalid, has the wrong length or exceeds kMaxStreamPath
   kToken,           ///< the token does not have the declared length
   kPermission,      ///< unknown access letter or empty permission list

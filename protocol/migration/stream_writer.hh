@@ -18,7 +18,7 @@ namespace vxs::protocol::migration {
 /// - a value or a connection's input is longer than 65535 bytes
 /// - a connection's output is longer than kMaxBodyBytes / 2, or shorter than `partial`
 /// - a list has more than 65535 permissions or quotas
-/// - a connection id is 0
+/// - a connection ID is 0
 /// - a committed node has no permissions
 ///
 /// The caller must pass well-formed paths; their syntax is not checked.

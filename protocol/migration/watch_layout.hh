@@ -1,7 +1,7 @@
 // Detects which of three layouts a WATCH_DATA_EXTENDED record uses (conformance H11). All functions
 // are pure.
 //
-// Xen's specification places 12 bytes before the path: the connection id, the path and token
+// Xen's specification places 12 bytes before the path: the connection ID, the path and token
 // lengths, the depth and two zero bytes. C xenstored 4.22 writes only the first 8 of them, omitting
 // the depth, but expects the path at offset 10 when reading. No field identifies the layout, so it
 // is inferred from the strings.

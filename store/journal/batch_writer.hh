@@ -59,6 +59,7 @@ class BatchWriter {
                                          const SegmentOpening& opening,
                                          std::uint64_t write_offset = kSegmentHeaderBytes);
   [[nodiscard]] std::size_t current_capacity() const noexcept;
+  /// Stops writing to the current segment and closes it at the last durable record.
   void abandon();
   [[nodiscard]] Seq durable_seq() const noexcept {
     return store_->durable_seq.load(std::memory_order_relaxed);

@@ -45,8 +45,8 @@ struct BlockHeader {
 [[nodiscard]] HeaderState decode_checkpoint_header(std::string_view bytes, CheckpointMeta& out);
 
 /// Returns the seed for the block checksums, which ties each block to its file. The seed is the CRC
-/// of the header without its checksum field; including that field would give the same value for
-/// every file.
+/// of the header without its checksum field. That field is excluded because the CRC of any data
+/// followed by its own CRC is a constant, so every file would get the same seed.
 [[nodiscard]] std::uint32_t checkpoint_seed(std::string_view header) noexcept;
 
 /// Fills in the header and checksum of `block`, which must consist of kBlockHeaderBytes of reserved

@@ -217,7 +217,8 @@ IoResult<void> prepare_checkpoint(Env& env, const CheckpointLocation& location,
       !has_overflow || has_space_for_checkpoints(env, location, snapshot.bytes());
   IoResult<void> written;
   if (use_journal_directory) written = write_file(env, temporary, meta, snapshot, system);
-  // The check above is not conclusive, because other processes use the same filesystem.
+  // The write can run out of space despite the check above, because other processes may have filled
+  // the filesystem in the meantime.
   const bool full = !written && (written.error().code == ENOSPC || written.error().code == EDQUOT);
   if (!use_journal_directory || (full && has_overflow)) {
     (void)env.remove_file(temporary);

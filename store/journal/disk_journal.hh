@@ -43,6 +43,7 @@ class DiskJournal final : public JournalCore {
   void write_queued(std::unique_lock<std::mutex>& lock);
   void handle_repair_request(std::unique_lock<std::mutex>& lock);
   [[nodiscard]] IoResult<void> wait_for_space(std::size_t frame_size);
+  /// Updates `limit_` from the remaining capacity of the segments.
   void publish_limit();
   void fail(const IoError& error);
   [[nodiscard]] IoError current_failure() const;

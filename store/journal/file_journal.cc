@@ -29,8 +29,8 @@ IoResult<void> FileJournal::append(const Record& record) {
   std::size_t payload_size = 0;
   std::size_t frame_size = 0;
   if (auto measured = measure(record, payload_size, frame_size); !measured) return measured;
-  // Reserve space before accepting the record, so that a full disk fails the request that caused
-  // it.
+  // Reserve space before accepting the record. If the disk is full, only this request then fails; a
+  // failure in flush() would lose records that were already accepted.
   if (writer_.capacity() < pending_.size() + frame_size) {
     if (writer_.has_next()) {
       if (auto written = write_pending(); !written) return written;

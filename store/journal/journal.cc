@@ -91,7 +91,8 @@ tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
                                               mapped ? SegmentKind::kMapped : SegmentKind::kBatched,
                                               report.start_count + 1, next_number);
   adopt_segments(env, recovery, *store, !recovery.damage());
-  // The previous run may have had a larger budget, and this run needs a new segment immediately.
+  // Ensure that the budget allows a new segment, which this run needs immediately. The existing
+  // segments may already exceed the budget if the previous run had a larger one.
   store->raise_budget(store->bytes() + 2 * options.segment_bytes);
   if (recovery.damage()) {
     report.damage = recovery.damage()->message;

@@ -213,7 +213,8 @@ class Journal {
   /// Returns an estimate of the number of bytes appended since the newest checkpoint.
   [[nodiscard]] virtual std::uint64_t bytes_since_checkpoint() const noexcept = 0;
   /// Raises JournalOptions::budget_bytes. A smaller value is ignored, because it could leave no
-  /// space for the next segment, after which nothing would ever be freed.
+  /// space for the next segment. No more records could then be appended, and no segment would ever
+  /// be freed.
   virtual void raise_budget(std::uint64_t /*bytes*/) {}
   /// Reports that the checkpoint at `seq` is complete and synced.
   virtual void checkpoint_done(Seq seq) = 0;

@@ -263,8 +263,8 @@ void Recovery::handle_unreadable_segment(std::size_t index) {
     if (journal_scan_.segments[i].state != State::kActive) continue;
     if (neighbour == nullptr || i < index) neighbour = &journal_scan_.segments[i].identity;
   }
-  // If there is no other segment, the earlier ones were removed because a checkpoint covers them,
-  // so use the boot ID of that checkpoint.
+  // Without a readable segment to compare with, rely on the boot ID of the checkpoint. The earlier
+  // segments were removed because that checkpoint covers them.
   const bool lost = neighbour != nullptr
                         ? may_be_lost_in_reboot(index, *neighbour)
                         : options_.durability == Durability::kProcess && report_.from_other_boot;

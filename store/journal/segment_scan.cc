@@ -40,9 +40,10 @@ SegmentScan::Step SegmentScan::next_mapped() {
   std::optional<Frame> frame;
   if (offset_ < readable) frame = parse_frame(file_.substr(offset_, readable - offset_), seed_);
   if (!frame || (expected_seq_ != 0 && frame->seq != expected_seq_)) {
-    // Frames are complete before their length is published, and the mapped data survives a daemon
-    // crash. Data replicated to a quorum also survives a reboot, but a restored copy may end in the
-    // middle of a record.
+    // Decide whether the unreadable record was durable. A frame is complete before its length is
+    // published, and mapped data survives a daemon crash, so a record written during this boot was
+    // durable. With Durability::kQuorum, records also survive a reboot, except that a restored copy
+    // of the segment may end in the middle of a record.
     const bool was_durable = identity_.durability == Durability::kQuorum
                                  ? !is_truncated_frame(file_.substr(std::min(offset_, readable)))
                                  : same_boot_;

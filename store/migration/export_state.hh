@@ -44,14 +44,14 @@ struct ExportResult {
 ///
 /// `connections` lists the connections to hand over, in the order in which the other daemon should
 /// restore them. The domain of each ring must be introduced in `system`. The store domain's ring is
-/// always written, without a port if it is not in `connections`, because C xenstored before 4.22
-/// creates the node "/" together with that ring and rejects it otherwise.
+/// always written, without a port if it is not in `connections`. C xenstored before 4.22 creates
+/// the node "/" together with that ring, and rejects the record for "/" if the ring is missing.
 ///
 /// From `system`, the stream includes the watches of these connections (in registration order),
 /// targets, unique IDs, global quotas, and the features and quotas of each domain that has a ring
 /// or owns a node. Permissions of previous domain instances are marked stale. The stream cannot
-/// represent observed shutdowns, disabled rings or generations. The other daemon detects
-/// shutdowns and ring violations again.
+/// represent observed shutdowns, disabled rings or generations. The other daemon detects shutdowns
+/// and ring violations again.
 ///
 /// Returns an error message if a node or connection does not fit in a record, such as a value
 /// longer than 65535 bytes. Client-supplied strings in the message are escaped.
