@@ -124,8 +124,9 @@ std::uint8_t Account::throttle_reasons() const noexcept {
   std::uint8_t reasons = 0;
   // Throttle as soon as the limit is reached, because the next request would exceed it.
   if (!fits(Quota::kOutstanding, 1)) reasons |= kThrottleOutstanding;
-  // Throttle only while output is queued, because sending it frees memory. Otherwise the guest
-  // could never remove the nodes that dom0 assigned to it (G4).
+  // Throttle only while output is queued, because sending it frees memory. A guest that is over its
+  // quota only because of nodes that dom0 assigned to it must still be able to send the requests
+  // that remove them (G4).
   if (!fits(Quota::kMemory, 0) && memory_.queue > 0) reasons |= kThrottleMemory;
   if (credits_ <= 0) reasons |= kThrottleCredits;
   if (accounts_.journal_space_low() && journal_round_ == accounts_.round_ &&

@@ -144,6 +144,7 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   void add_memory(std::int64_t& part, std::int64_t bytes);
   /// Schedules this account for Accounts::apply_throttling() if its throttling state has changed.
   void update_throttling();
+  /// Adds the credits earned since `last_refill_us_`, up to kMaxCredits.
   void refill(std::int64_t now_us) noexcept;
   void schedule_refill();
   void record_throttling();

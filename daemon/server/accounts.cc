@@ -190,7 +190,8 @@ void Accounts::advance(std::uint64_t journal_bytes) {
   });
   update_journal_shares(journal_bytes);
   if (!space_low_) return;
-  // is_light_writer() changes over time, because the sums decay.
+  // Recheck every account: the sums of recent writes decay over time, so a throttled guest may have
+  // become a light writer.
   for (const auto& [owner, account] : accounts_) account->update_throttling();
 }
 

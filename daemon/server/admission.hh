@@ -44,7 +44,7 @@ class Admission {
 
   [[nodiscard]] bool has_held_requests() const noexcept { return !held_.empty(); }
   /// Returns the connections whose held requests may be ready, oldest first. Call it once per loop
-  /// iteration. It returns ids rather than pointers, because executing one request can destroy
+  /// iteration. It returns IDs rather than pointers, because executing one request can destroy
   /// another connection (J22).
   [[nodiscard]] std::vector<ConnectionId> due_connections(std::int64_t now_us);
   /// Rechecks a request from due_connections() just before it is executed. The request remains held

@@ -22,8 +22,8 @@ constexpr std::size_t kFloodBytes = 64 * 1024;
 /// its watchers. Their queues in this daemon may stay short, but the backlog then builds up inside
 /// Linux and xenopsd.
 constexpr std::uint64_t kFloodPaths = 4096;
-/// If each of a guest's watches has fewer events than this, the backlog can only be large because
-/// the guest chose long tokens.
+/// If each of a guest's watches has fewer events than this, a large backlog must be due to long
+/// tokens. The watching guest chose those tokens, so the writing domain is not blamed for a flood.
 constexpr std::size_t kFloodEventsPerWatch = 32;
 /// Writers are no longer throttled on behalf of a ring that has kept a guest waiting this long, or
 /// of a dom0 client that has read nothing for this long.
@@ -291,8 +291,8 @@ void Backpressure::tick() {
       classify_drops(backlog);
       expire(backlog, now);
     } else if (is_congested(watcher)) {
-      // A socket polls as writable only when its buffer is mostly empty, so try to send in order to
-      // detect slow progress.
+      // Try to send, so that even slow progress is detected. Polling would miss it, because a
+      // socket is reported as writable only when its buffer is mostly empty.
       wake_(watcher);
     }
   }

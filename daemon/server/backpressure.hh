@@ -39,11 +39,11 @@ struct EventLosses {
     DomId domid = 0;
     std::string watcher;  ///< Connection::describe()
   };
-  /// Events that a dom0 client lost. `domid` is the watcher's.
+  /// Events that a dom0 client lost. `domid` is the watcher's domain.
   Incident missed;
   /// Events from other domains that a guest lost even though it was reading its ring. They are
   /// counted separately so that a guest's losses cannot mask those of dom0. `domid` is the
-  /// watcher's.
+  /// watcher's domain.
   Incident missed_by_guests;
   /// How often guest `domid` flooded another domain's watcher.
   Incident floods;

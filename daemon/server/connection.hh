@@ -32,10 +32,10 @@ enum Feature : std::uint32_t {
   kFeatureWatchDepth = 4,
   kFeatureDomIdAny = 8,
 };
-/// Returns the first transaction id for a client whose session was lost. `run` is the daemon's
-/// start count. The client may still use ids from earlier runs, so those must not be reissued. New
-/// sessions use the ids from 1 to 2^30. Each run starts at a point in the following 2^30 ids,
-/// chosen by Fibonacci hashing so that runs are far apart. Ids stay below 2^31, because some
+/// Returns the first transaction ID for a client whose session was lost. `run` is the daemon's
+/// start count. The client may still use IDs from earlier runs, so those must not be reissued. New
+/// sessions use the IDs from 1 to 2^30. Each run starts at a point in the following 2^30 IDs,
+/// chosen by Fibonacci hashing so that runs are far apart. IDs stay below 2^31, because some
 /// clients parse them as signed integers.
 [[nodiscard]] constexpr TxId first_unused_tx(std::uint64_t run) noexcept {
   return 0x4000'0000U | ((static_cast<std::uint32_t>(run) * 0x9E37'79B9U) >> 2);
@@ -150,8 +150,8 @@ class Connection {
   [[nodiscard]] bool is_open() const noexcept { return phase_ == Phase::kOpen; }
   [[nodiscard]] bool is_closing() const noexcept { return phase_ == Phase::kClosing; }
   [[nodiscard]] bool is_disabled() const noexcept { return phase_ == Phase::kDisabled; }
-  /// close(), disable() and reopen() change only the Phase. Server::disable() and reset_ring()
-  /// perform the complete transition.
+  /// close(), disable() and reopen() change only the Phase. Server::disable_ring() and
+  /// Server::reset_ring() perform the complete transition.
   void close() noexcept {
     if (is_open()) phase_ = Phase::kClosing;
   }

@@ -6,9 +6,9 @@
 namespace vxs::daemon {
 
 /// Walks the whole tree and verifies the node count, the total sizes of child names, permission
-/// lists, generations and watch accounting. Nothing is repaired, because an immutable tree cannot
-/// contain orphans. Any mismatch indicates a bug in the daemon and is reported in both the reply
-/// and the log. Returns "OK" if there is none.
+/// lists, generations and watch accounting. Nothing is repaired: an immutable tree cannot contain
+/// unreachable nodes, so there are none to remove. Any mismatch indicates a bug in the daemon and
+/// is reported in both the reply and the log. Returns "OK" if there is no mismatch.
 [[nodiscard]] ControlResult check_store(Server& server);
 
 }  // namespace vxs::daemon

@@ -9,7 +9,7 @@ namespace vxs::daemon {
 /// index <number> and holds as many watches as fit. A final "more <number>" line gives the argument
 /// for the next request.
 ///
-/// Each watch is one line of escaped, tab-separated fields: connection id, domid, pid (0 for a
+/// Each watch is one line of escaped, tab-separated fields: connection ID, domid, pid (0 for a
 /// ring), the connection's counts of sent, merged, dropped and unread events, "here" or "below",
 /// path, token, process name, and the count of coalesced events. Errors: kInval.
 [[nodiscard]] ControlResult control_vxs_watches(Server& server, ControlArgs args);

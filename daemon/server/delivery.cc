@@ -77,8 +77,9 @@ void Delivery::send_reply(Connection& connection, const Header& request, const R
                                  requester_ == &connection ? request_ref_ : RequestRef{});
   mark_waiting(connection, required);
   mark_dirty(connection);
-  // If the reply could not be stored for lack of memory, close a socket, because its client can
-  // reconnect. A kernel cannot, so its ring waits for memory instead.
+  // If the reply could not be stored for lack of memory, close the connection if it is a socket,
+  // because its client can reconnect. A kernel cannot reconnect, so its ring waits for memory
+  // instead.
   const bool reply_lost = connection.outbox.has_deferred_reply() && !connection.peer().ring;
   if (reply_lost || connection.outbox.overflowed()) close_on_overflow(connection);
 }

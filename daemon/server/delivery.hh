@@ -39,7 +39,7 @@ class Delivery {
 
   // --- replies ---------------------------------------------------------------
   /// Queues the reply to a request. If the reply is held for the journal, the connection's next
-  /// request waits too (Connection::pending).
+  /// request waits too (Connection::pending_seq).
   void respond(const Request& request, const Reply& reply);
   /// Queues a reply without delaying the connection's next request.
   void send_reply(Connection& connection, const protocol::Header& request, const Reply& reply);
@@ -150,7 +150,7 @@ class Delivery {
   bool large_directory_replies_ = false;
   std::vector<Connection*> dirty_;              ///< sockets with output to send
   std::vector<Connection*> dirty_rings_;        ///< rings with output to send
-  std::vector<Connection*> waiting_;            ///< connections with Connection::waiting set
+  std::vector<Connection*> waiting_;            ///< those with Connection::waiting_for_journal
   std::vector<transactions::FiredPath> fired_;  ///< passed from collect_events() to fire()
   std::deque<DeferredEvents> deferred_;
   std::deque<BlockedEvents> blocked_events_;

@@ -81,7 +81,7 @@ Lifecycle::Result<const Domain*> Lifecycle::add_domain(const DomainInfo& info) {
   store::DomainDiscovered discovery{
       .domid = info.domid, .incarnation = 0, .handle = info.handle, .unique_id = info.unique_id};
   if (has_xen() && !domains_.is_permanent(info.domid)) {
-    // Xen's unique id cannot be used here, because a domain that is released and introduced again
+    // Xen's unique ID cannot be used here, because a domain that is released and introduced again
     // must get a new incarnation.
     discovery.incarnation = server_.journal().last_seq() + 1;
   }

@@ -158,7 +158,7 @@ class Lifecycle {
   /// identify() neither records nor logs anything.
   enum class Identity : std::uint8_t { kSame, kUniqueIdChanged, kRingReplaced, kHandleChanged };
   [[nodiscard]] Identity identify(const Domain& domain, const DomainInfo& info);
-  /// Records the domain's handle if it has changed, and its unique id if none was recorded before.
+  /// Records the domain's handle if it has changed, and its unique ID if none was recorded before.
   void record_identity(const Domain& domain, const DomainInfo& info);
 
   /// Records a shutdown and fires "@releaseDomain/<domid>". If this returns true, the caller must
@@ -247,7 +247,7 @@ class Lifecycle {
   std::map<DomId, std::uint8_t> shutdown_reasons_;
   /// Running domains whose rings could not be attached after the restart.
   std::set<DomId> unattached_domains_;
-  /// For the domains that no toolstack introduces.
+  /// The callback that attaches each host ring. No toolstack introduces these domains.
   std::map<DomId, AttachHostRing> host_ring_attachers_;
   std::int64_t next_attach_us_ = 0;
   logging::RateLimiter limiter_;  ///< used by warn()

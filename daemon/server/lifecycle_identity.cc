@@ -19,7 +19,7 @@ Lifecycle::Identity Lifecycle::identify(const Domain& domain, const DomainInfo& 
   if (connection != nullptr && !connection->unattached) return Identity::kSame;
   if (domain.unique_id != 0) {
     std::uint64_t unique_id = info.unique_id;
-    if (unique_id == 0) {  // Xen's list of all domains does not include unique ids
+    if (unique_id == 0) {  // Xen's list of all domains does not include unique IDs
       const auto queried = hypervisor_->domain(info.domid);
       if (queried && *queried) unique_id = (*queried)->unique_id;
     }

@@ -195,7 +195,8 @@ void Lifecycle::retry_unattached() {
   next_attach_us_ = now + kRetryIntervalUs;
   for (const DomId domid :
        std::vector<DomId>(unattached_domains_.begin(), unattached_domains_.end())) {
-    // A session slot may have become free.
+    // If the ring still cannot be attached, try again to buffer its output: a session slot may have
+    // become free since the last attempt.
     if (!retry_attach(domid) && !dead_domains_.contains(domid)) defer_attach(domid);
   }
   drop_unclaimed_channels();

@@ -258,6 +258,7 @@ class Outbox {
 
   /// Returns false, with nothing changed, if there is no memory.
   [[nodiscard]] bool append(const protocol::Header& header, std::string_view payload, Seq required);
+  /// Makes the bytes that are appended from now on wait for record `required`.
   void mark(Seq required);
   [[nodiscard]] bool may_merge(const EventOptions& options) const noexcept;
   [[nodiscard]] std::string_view payload_of(const Message& message) const noexcept;

@@ -52,7 +52,8 @@ Error RecordLog::reject(const store::IoError& cause) {
         cause.what));
     return error;
   }
-  // Rate-limited, because a guest can repeatedly use up the space that another program frees.
+  // Rate-limit the message. A guest can repeatedly use up the space that another program frees, and
+  // each time would start a new run of failures.
   const auto line = limiter_.filter(
       0, logging::RateLimiter::to_time_point(clock_.monotonic_us()),
       fmt::format(
@@ -86,7 +87,8 @@ RecordLog::FlushResult RecordLog::flush() {
   if (versions_.back().record_seq != journal_.last_seq()) versions_.push_back(newest_version());
   const Seq durable_seq = journal_.durable_seq();
   while (versions_.size() > 1 && versions_[1].record_seq <= durable_seq) versions_.pop_front();
-  // With quorum durability, the newest durable record can lie between two saved versions.
+  // With quorum durability, the newest durable record can lie between two saved versions. Release
+  // output only up to the older version, so that released_seq() matches durable_version().
   const Seq before = std::exchange(released_seq_, versions_.front().record_seq);
   return released_seq_ != before ? FlushResult::kAdvanced : FlushResult::kNoProgress;
 }

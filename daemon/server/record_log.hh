@@ -65,6 +65,8 @@ class RecordLog {
 
  private:
   [[nodiscard]] Version newest_version() const;
+  /// Counts a failed append, logs the start of a run of failures, and returns the error to reply
+  /// with.
   [[nodiscard]] protocol::Error reject(const store::IoError& cause);
   void resume_writes();
 
@@ -73,8 +75,10 @@ class RecordLog {
   Clock& clock_;
   Observer& observer_;
   std::int64_t retry_after_us_;
-  /// The newest durable version, followed by the later versions as of the end of each loop
-  /// iteration. Empty if every append is immediately durable.
+  /// Snapshots of the tree, oldest first. The front entry is the newest snapshot known to be
+  /// durable. flush() appends a snapshot at the end of each loop iteration that added records, and
+  /// drops the front entry once the next entry is durable. Empty if every append is immediately
+  /// durable.
   std::deque<Version> versions_;
   Seq released_seq_;
   std::uint64_t rejected_count_ = 0;

@@ -38,7 +38,7 @@
 namespace vxs::daemon {
 
 struct ServerOptions {
-  /// Must be greater than every connection id used by earlier runs.
+  /// Must be greater than every connection ID used by earlier runs.
   ConnectionId first_connection = 1;
   /// The number of times that a daemon was started on this state, including this start.
   std::uint64_t start_count = 0;
@@ -105,16 +105,16 @@ class Server {
   /// output and any held request, and undoes disable_ring().
   /// REQUIRES: peer().ring. Must not be called from within handle() for the same connection.
   void reset_ring(Connection& connection);
-  /// Allocates a connection id. Ids are never reused within a state directory.
+  /// Allocates a connection ID. IDs are never reused within a state directory.
   [[nodiscard]] ConnectionId new_connection_id() noexcept { return next_connection_++; }
   /// Marks `id` as used by a connection from an earlier run.
   void reserve_connection_id(ConnectionId id) noexcept {
     next_connection_ = std::max(next_connection_, id + 1);
   }
-  /// Returns the first transaction id for a ring that stays connected although its session was
+  /// Returns the first transaction ID for a ring that stays connected although its session was
   /// lost.
   [[nodiscard]] TxId unused_tx_id() const noexcept { return unused_tx_id_; }
-  /// Returns the id that new_connection_id() will allocate next.
+  /// Returns the ID that new_connection_id() will allocate next.
   [[nodiscard]] ConnectionId next_connection_id() const noexcept { return next_connection_; }
 
   // --- called by the event loop ----------------------------------------------
@@ -136,15 +136,16 @@ class Server {
   /// then call it again.
   bool rebase_old_transactions();
   /// Returns each connection that has open transactions, with the monotonic start time of its
-  /// oldest.
+  /// oldest transaction.
   [[nodiscard]] std::vector<std::pair<const Connection*, std::int64_t>> open_transactions() const;
   /// Throttles the rings of guests that have reached a limit, and resumes those that are below it
   /// again. Call this once per loop iteration, after writing output. Cheap if nothing changed.
   void apply_throttling();
   /// Returns the monotonic time at which to call wake(), or nullopt if no timer is needed.
   [[nodiscard]] std::optional<std::int64_t> next_wake_us() const noexcept;
-  /// Replenishes the guests' credits (E13) and journal allowances. The next end_iteration()
-  /// executes the held writes whose delay has expired.
+  /// Handles the timer set from next_wake_us(), and is also called by tick(). Replenishes the
+  /// guests' credits (E13) and recomputes their journal shares. The next end_iteration() executes
+  /// the held writes whose delay has expired.
   void wake();
 
   /// Call this first at start-up. `write_records` appends the initial records of this run and

@@ -37,6 +37,8 @@ bool Server::tick() {
   lifecycle_.refresh_handles_if_due();
   (void)lifecycle_.build_index();
   delivery_.backpressure().tick();
+  // Replenish the guests' credits and recompute their journal shares, so that apply_throttling()
+  // can resume the guests that no longer need to wait.
   wake();
   apply_throttling();
   return rebase_old_transactions();

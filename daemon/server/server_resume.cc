@@ -67,7 +67,8 @@ void Server::reply_to_executed(Connection& connection, const Header& header,
 void Server::reject_poison_request(Connection& connection, const Header& header,
                                    std::string_view payload, unsigned crash_count) {
   ++connection.ordinal;
-  // All users of a host kernel share its ring, and the kernel never reconnects.
+  // Keep a host ring open: all users of the host's kernel share it, and the kernel never
+  // reconnects.
   const bool stays_open =
       connection.peer().ring && domains_.served_from_startup(connection.caller().domid);
   observer_.error(fmt::format(

@@ -184,8 +184,8 @@ Reply Server::end_transaction(const Request& request, bool commit) {
       break;
     }
   }
-  // kAlreadyApplied must wait too, because the records that wrote those values may not be durable
-  // yet.
+  // The reply for kAlreadyApplied is held too, even though it appends no record: the earlier
+  // records that wrote the same values may not be durable yet.
   reply.from_head = decision.kind != Decision::Kind::kNoChanges;
   auto ended_branch = take_branch(connection, id);
   if (delivery_.needs_deferral()) {

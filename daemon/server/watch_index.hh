@@ -1,4 +1,4 @@
-// A type-safe wrapper around WatchTrie that identifies watches by a caller-chosen id type (a
+// A type-safe wrapper around WatchTrie that identifies watches by a caller-chosen ID type (a
 // pointer or an integer). See watch_trie.hh for the matching rules, ordering and complexity.
 #pragma once
 
@@ -15,7 +15,7 @@
 
 namespace vxs::daemon {
 
-/// Ids are opaque and never dereferenced. A visitor must not modify the index. It returns either
+/// IDs are opaque and never dereferenced. A visitor must not modify the index. It returns either
 /// void or a bool, where false skips the same owner's remaining watches on that path. Not
 /// thread-safe.
 template <typename WatchId>

@@ -36,7 +36,7 @@ class WatchTrie {
   /// Adds a watch on a canonical absolute path, "@name" or "@name/domid". `depth` is the watch
   /// depth (D2). `owner` is an arbitrary number that groups the watches of one client. If this
   /// throws std::bad_alloc, the trie is unchanged.
-  /// REQUIRES: there is no watch with this id on this path.
+  /// REQUIRES: there is no watch with this ID on this path.
   void add(std::string_view path, std::optional<std::uint32_t> depth, Id id,
            std::uint64_t owner = 0);
   /// Returns false if `owner` has no such watch.
@@ -83,6 +83,8 @@ class WatchTrie {
   struct Position;
 
   [[nodiscard]] const Node& root_of(std::string_view path) const noexcept;
+  /// Returns the child of `parent` whose label starts with the first component of `rest`, or
+  /// nullptr.
   [[nodiscard]] Node* child(const Node& parent, std::string_view rest) const noexcept;
   [[nodiscard]] Position locate(std::string_view path) const noexcept;
   [[nodiscard]] std::size_t bucket(const Node& parent, std::string_view component) const noexcept;

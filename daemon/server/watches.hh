@@ -25,7 +25,7 @@ class Watches {
  public:
   using Connections = std::map<ConnectionId, std::unique_ptr<Connection>>;
 
-  /// `connections` holds the current connections by id. `observer` is notified when a watch is
+  /// `connections` holds the current connections by ID. `observer` is notified when a watch is
   /// added or removed. Both must outlive this object.
   Watches(const Connections& connections, Observer& observer)
       : connections_(connections), observer_(observer) {}

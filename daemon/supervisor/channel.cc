@@ -71,7 +71,7 @@ process::Descriptor take_descriptor(msghdr& packet) {
 }
 
 /// Returns true if the send should be retried later, because buffer space is exhausted or too many
-/// descriptors are in flight. The second limit applies only to unprivileged processes.
+/// descriptors are in flight. The limit on descriptors applies only to unprivileged processes.
 bool is_retryable(int error) {
   return error == EAGAIN || error == EWOULDBLOCK || error == ENOBUFS || error == ENOMEM ||
          error == ETOOMANYREFS;

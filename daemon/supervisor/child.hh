@@ -71,8 +71,8 @@ class Child {
 };
 
 /// Propagates changes to this process's resource limits and oom_score_adj to a running child.
-/// launch-xenstore (conformance I5) and administrators apply these settings to the published pid,
-/// which is the supervisor's, but intend them for the daemon.
+/// launch-xenstore (conformance I5) and administrators intend these settings for the daemon, but
+/// apply them to the published pid, which belongs to the supervisor.
 class InheritedLimits {
  public:
   InheritedLimits();

@@ -339,8 +339,9 @@ void Client::handle(Message& message) {
   if (message.type == MessageType::kAccepted) {
     kept_[message.name] = message.fd.get();
     if (!message.fd) {
-      // The supervisor leaves a reserve (kReservedDescriptors), so the daemon must be using too
-      // many descriptors for other purposes.
+      // The supervisor stops accepting clients while some descriptors are still free
+      // (kReservedDescriptors). Running out therefore means that the daemon is using too many
+      // descriptors for other purposes.
       const auto line =
           drop_log_limiter_.filter(0, std::chrono::steady_clock::now(),
                                    "closing a new client connection: out of file descriptors; "

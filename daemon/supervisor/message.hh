@@ -116,8 +116,7 @@ enum class MessageType : std::uint16_t {
   // Daemon to supervisor, for a live update.
   /// Carries the descriptor of an executable, whose command line is given by the preceding ARGUMENT
   /// messages. `value` is the start-up timeout in microseconds. `flags` may contain
-  /// kAlreadyRunningFlag or
-  /// kSameFormats.
+  /// kAlreadyRunningFlag or kSameFormats.
   kExec = 32,
   kTakenOver = 33,  ///< The new binary is about to modify the state.
   kArgument = 34,   ///< `name` is one argument of up to kMaxArgumentSize bytes, without NULs.

@@ -36,8 +36,8 @@ class ProgramSelector {
   void clear_arguments() { pending_args_.clear(); }  ///< Call this whenever a daemon is started.
   void add_argument(std::string argument);
   void handle_exec(Message& message);
-  /// Cancels the update requested by EXEC. A daemon that keeps running after EXEC has timed out
-  /// while sending it and has abandoned the update.
+  /// Cancels the update requested by EXEC. A daemon normally exits after EXEC. If it sends another
+  /// message instead, it timed out while sending EXEC and has abandoned the update.
   void cancel_update() noexcept { next_.reset(); }
   /// Handles TAKEN_OVER: the new binary is about to modify the state.
   void taken_over();

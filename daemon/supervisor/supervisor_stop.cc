@@ -20,8 +20,8 @@ namespace vxs::supervisor {
 
 namespace {
 
-/// The history writer skips a journal record after crashing on it twice, so the third restart can
-/// complete the shutdown.
+/// The history writer skips a journal record after crashing on it twice. Allowing three restarts
+/// therefore lets the shutdown complete despite such a record.
 constexpr int kMaxShutdownRestarts = 3;
 /// How long a hot swap waits for a busy service manager.
 constexpr std::chrono::seconds kManagerTimeout{2};
@@ -105,7 +105,8 @@ bool Supervisor::consume_restart() noexcept {
 
 // --- Hot swap ----------------------------------------------------------------
 
-/// By the time the daemon receives HELD, it has been notified of every kept descriptor.
+/// Stops or resumes accepting clients. When stopping, sends the number of every kept descriptor to
+/// the daemon, followed by HELD.
 void Supervisor::hold(bool held) {
   acceptor_.hold(held);
   if (!held) return;

@@ -70,7 +70,8 @@ HypervisorResult<void> RingServer::watch_domains(std::function<void()> on_change
   if (!port) return tl::unexpected(port.error());
   virq_ = *port;
   domains_changed_ = std::move(on_change);
-  domains_changed_();  // events raised before the VIRQ was bound are lost
+  // Check now, because Xen does not report changes from before the VIRQ was bound.
+  domains_changed_();
   return {};
 }
 

@@ -145,7 +145,8 @@ SavedRings save_rings(const SessionArea& area, std::size_t max_bytes) {
   SavedRings saved{.bytes = {}, .omitted = rings.size()};
   std::size_t total_size = 10;  // space for the hash seed
 
-  // Drop events before omitting rings, because an omitted ring may be cut off in mid-message.
+  // Drop events before omitting rings. An omitted ring loses any partly transferred message, which
+  // would leave its guest in the middle of a request or reply.
   std::size_t needed = total_size;
   for (const SavedRing& ring : rings) needed += max_encoded_size(ring);
   std::deque<std::string> outputs;

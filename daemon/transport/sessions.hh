@@ -95,8 +95,8 @@ class Sessions {
 
   /// Maximum number of socket clients. The remaining slots are reserved for guests.
   [[nodiscard]] std::uint32_t max_clients() const noexcept { return area_->slot_count() / 4 * 3; }
-  /// Returns whether a slot is free for another socket client. The last two are reserved for the
-  /// rings of the store domain and the control domain, which may be attached late.
+  /// Returns whether a slot is free for another socket client. The last two slots are reserved for
+  /// the rings of the store domain and the control domain, which may be attached late.
   [[nodiscard]] bool has_free_slot() const noexcept {
     return area_->open_count() + 2 < area_->slot_count();
   }
@@ -144,7 +144,8 @@ class Sessions {
 
   [[nodiscard]] SessionArea& area() noexcept { return *area_; }
   /// Returns the ordinal of the slot's poison request, or 0. A request is poison if it was
-  /// executing during two consecutive crashes, or four if the last one was a SIGKILL.
+  /// executing during two consecutive crashes, or during four crashes if the last was caused by
+  /// SIGKILL.
   [[nodiscard]] std::uint64_t poison_ordinal(const SessionSlot& slot) const noexcept;
 
   /// Returns all open slots, both of sockets and of rings.

@@ -16,8 +16,9 @@ namespace vxs::daemon {
 namespace {
 
 constexpr std::int64_t kAcceptPauseUs = 100'000;
-/// Requests per loop iteration, shared by all pipelining clients. Once it is used up, each gets one
-/// request, which keeps iterations short for clients that send one request at a time.
+/// Requests per loop iteration, shared by all pipelining clients. Once this budget is used up, each
+/// client gets one request, which keeps iterations short for clients that send one request at a
+/// time.
 constexpr std::size_t kMaxBudget = 16;
 /// Number of backlog connections served per loop iteration. Each may cost a large reply and a
 /// system call. Other connections take priority, because their requests are executed as soon as
@@ -284,8 +285,8 @@ void SocketServer::add_to_backlog(Client& client) {
 void SocketServer::serve_backlog() {
   if (backlog_.empty()) return;
   const std::size_t client_budget = budget();
-  // Serve only a few clients, so that one that sends a single request does not wait behind all
-  // flooding clients.
+  // Serve only a few clients per loop iteration, so that a client that sends a single request does
+  // not wait behind all flooding clients.
   for (std::size_t remaining = std::min(backlog_.size(), kBacklogPerIteration); remaining > 0;
        --remaining) {
     Client& client = *backlog_.front();

@@ -118,6 +118,7 @@ class SocketServer {
   void close(Client& client);
   /// Updates the events that the loop polls for on this client, or closes it if it is finished.
   void end_turn(Client& client);
+  /// Returns the number of requests that one client may execute in its next turn.
   [[nodiscard]] std::size_t budget() const noexcept;
 
   EventLoop& loop_;

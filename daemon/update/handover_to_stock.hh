@@ -41,9 +41,9 @@ namespace vxs::swap {
 [[nodiscard]] bool elf_contains(int fd, std::string_view needle);
 
 /// Returns true if the executable in `fd` is a C xenstored that can load a state stream. The test
-/// is whether it contains the name of the stream file. Returns false for oxenstored, and for all
-/// scripts, because their target cannot be determined. On Debian, /usr/sbin/xenstored and
-/// /usr/sbin/oxenstored are the same wrapper script.
+/// is whether it contains the name of the stream file. Returns false for oxenstored. Also returns
+/// false for all scripts, because the binary that a script runs cannot be determined. On Debian,
+/// /usr/sbin/xenstored and /usr/sbin/oxenstored are the same wrapper script.
 [[nodiscard]] bool accepts_state_stream(int fd);
 
 /// Returns a comma-separated list of the C xenstored binaries installed by Debian's packages, one

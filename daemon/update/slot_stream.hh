@@ -12,7 +12,7 @@ namespace vxs::swap {
 
 /// Copies a connection's unprocessed input and unsent output into a newly opened slot. The output
 /// may start in the middle of a frame. Open transactions are not carried over, and new transaction
-/// ids start at `next_tx`. Returns false if the data does not fit in the slot or memory is
+/// IDs start at `next_tx`. Returns false if the data does not fit in the slot or memory is
 /// exhausted. The input of a client that respects the protocol limits always fits.
 [[nodiscard]] bool fill_slot(const store::migration::LiveConnection& from, TxId next_tx,
                              daemon::SessionSlot& slot);

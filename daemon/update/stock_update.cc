@@ -78,7 +78,8 @@ void StockUpdate::cancel() {
   deps_.server.admission().hold_transaction_starts(false);
 }
 
-/// The wording matches C xenstored.
+/// Returns the error reply for transactions that did not finish in time. The wording matches that
+/// of C xenstored.
 std::string StockUpdate::format_long_transactions() const {
   const std::int64_t now = deps_.server.clock().monotonic_us();
   std::string text;

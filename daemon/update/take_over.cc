@@ -91,7 +91,7 @@ class Takeover {
   }
 
   /// Reads the counters from any journal and history left by an earlier vxenstored, so that
-  /// sequence numbers and ids are never reused. The old state itself is not used.
+  /// sequence numbers and IDs are never reused. The old state itself is not used.
   void read_old_counters() {
     store::Tree tree = initial_.tree;
     store::RecoveryReport report;
@@ -151,7 +151,7 @@ class Takeover {
     if (has_rings && !initial_.xen) {
       return start_error("cannot take over guest connections: Xen is not available");
     }
-    // Remove the node that contains the path of oxenstored.
+    // Remove the node that contains the path of the oxenstored executable.
     (void)initial_.tree.apply({.path = kProgramNode, .value = {}, .perms = {}}, meta_.seq);
     result_.options =
         compatibility_options(*initial_.oxenstored, config_, initial_.tree, result_.warnings);
@@ -213,7 +213,7 @@ class Takeover {
     return {};
   }
 
-  /// Returns the first transaction id for the daemon that is about to start.
+  /// Returns the first transaction ID for the daemon that is about to start.
   [[nodiscard]] TxId next_tx() const noexcept {
     return daemon::first_unused_tx(meta_.start_count + 1);
   }
