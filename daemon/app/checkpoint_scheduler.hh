@@ -46,8 +46,8 @@ class CheckpointScheduler {
   /// Starts a checkpoint now. Returns false while backing off after a failure. REQUIRES: !busy().
   bool start();
   /// Reports that the records up to `seq` are durable and that their replies and watch events are
-  /// in the outboxes. A checkpoint must not be published earlier, because recovery does not replay
-  /// the records that it covers.
+  /// in the outboxes. A checkpoint must not be published earlier: recovery does not replay the
+  /// records that a checkpoint covers, so a crash would lose their replies and watch events.
   void set_published_seq(Seq seq) { checkpointer_.set_durable_seq(seq); }
 
   /// Writes a checkpoint synchronously. REQUIRES: all records are durable.
@@ -55,6 +55,7 @@ class CheckpointScheduler {
   /// Writes the final checkpoint of a clean shutdown. `rings` is the serialised in-flight data of
   /// the guests' rings. REQUIRES: all records are durable.
   [[nodiscard]] store::IoResult<void> write_final(std::string rings);
+  /// Returns the metadata for a checkpoint taken now at `seq`.
   [[nodiscard]] store::CheckpointMeta meta(Seq seq, bool clean_shutdown) const;
 
  private:

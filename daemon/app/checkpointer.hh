@@ -64,6 +64,8 @@ class Checkpointer {
   [[nodiscard]] store::IoResult<void> write(const store::CheckpointMeta& meta);
   [[nodiscard]] store::IoResult<void> try_write(const store::CheckpointMeta& meta);
   void on_finished(Seq seq, const store::IoResult<void>& result);
+  /// Tells the writer thread whether to publish or discard its checkpoint. Only the first decision
+  /// counts.
   void decide(Decision decision);
   void join();
 

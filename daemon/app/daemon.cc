@@ -157,7 +157,7 @@ process::StartResult<std::unique_ptr<Daemon>> Daemon::create(
 process::StartResult<void> Daemon::open_xen(supervisor::InheritedState& inherited, bool required) {
   XenHypervisor::Paths paths;
   // If the daemon runs outside the control domain (a split store), --event is the port of the
-  // control domain's ring, not of the daemon's own.
+  // control domain's ring, not of the daemon's own ring.
   if (!is_split_store()) paths.port = config_.event_port;
   auto opened = XenHypervisor::open(std::move(paths), inherited.take(kEventFdName));
   if (!opened) {

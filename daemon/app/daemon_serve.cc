@@ -130,7 +130,8 @@ void Daemon::check_files() {
   const process::Descriptor old_socket =
       sockets_->is_stopping() ? process::Descriptor() : listener_.rebind_if_needed();
   if (old_socket) sockets_->listen_on(listener_.fd());
-  // oxenstored ignores the lock, so if it replaced the socket it has overwritten the pid file too.
+  // oxenstored ignores the lock on the pid file. If the socket was replaced, oxenstored may have
+  // been started and overwritten the pid file too.
   if (!config_.pid_file.empty() && (old_socket || !directories_.env().exists(config_.pid_file))) {
     hooks_.write_pid_file(supervisor_ != nullptr ? supervisor_->supervisor_pid() : ::getpid());
   }
@@ -149,9 +150,9 @@ void Daemon::recreate_journal() {
 void Daemon::on_checkpoint_written(Seq seq) {
   if (!history_ || history_->suspended()) return journal().history_done(seq);
   // A lagging history must never make writes fail, so records that it has not consumed in time are
-  // discarded and become a single gap commit. While the history is making progress, guests are
-  // throttled to wait for it and only other clients can fill the remaining space, so the threshold
-  // is higher.
+  // discarded and become a single gap commit. The threshold for discarding is higher while the
+  // history is making progress, because guests are then throttled to wait for it and only other
+  // clients can fill the remaining space.
   const std::uint64_t max_bytes = config_.journal_max_bytes;
   const bool low_on_space =
       journal().bytes() > (history_->is_progressing() ? max_bytes / 8 * 7 : max_bytes / 2);

@@ -18,7 +18,8 @@ enum class HistoryContinuity : std::uint8_t {
 };
 
 /// Compares the history with the journal. `mark` was recorded by the previous run. `history_seq` is
-/// the history's newest sequence number (0 if it is empty) and `journal_seq` is the journal's.
+/// the newest sequence number in the history (0 if it is empty) and `journal_seq` is the newest
+/// sequence number in the journal.
 [[nodiscard]] HistoryContinuity check_continuity(const store::HistoryMark& mark, Seq history_seq,
                                                  Seq journal_seq);
 

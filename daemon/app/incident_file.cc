@@ -18,7 +18,8 @@ namespace {
 
 constexpr std::array kSavedIncidents{&EventLosses::missed, &EventLosses::missed_by_guests,
                                      &EventLosses::floods};
-/// Longer than any Connection::describe(). The reply to CONTROL vxs-status has a size limit.
+/// Limits a loaded watcher description, which must fit into the reply to CONTROL vxs-status. Any
+/// result of Connection::describe() is shorter.
 constexpr std::size_t kMaxWatcherBytes = 200;
 
 /// One line per incident: COUNT TIME_US DOMID WATCHER.

@@ -491,8 +491,8 @@ int main(int argc, char** argv) {
   const bool replaces_supervisor = std::getenv(supervisor::kAdoptVariable) != nullptr;
   const bool supervised = std::getenv(supervisor::kChannelVariable) != nullptr;
   const bool reexecuted = std::getenv(daemon::kJournalLossVariable) != nullptr;
-  // These processes can start with an invalid configuration file, because the supervisor holds the
-  // previous daemon's configuration.
+  // A process that has a predecessor can start with an invalid configuration file, because the
+  // supervisor holds the previous daemon's configuration.
   const bool has_predecessor = replaces_supervisor || supervised || reexecuted;
   if (!config && (!has_predecessor || config.error().exit_code == 0)) {
     return oxenstored ? handle_oxenstored_config_error(*oxenstored, config.error())

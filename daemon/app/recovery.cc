@@ -242,8 +242,9 @@ void Recovery::restore_tree_from_history(const store::OlderState& older) {
 }
 
 bool Recovery::history_is_from_current_boot() const {
-  // The supervisor holds the sessions in memory, so they do not survive a reboot. After a reboot,
-  // sequence numbers continue far above the history's.
+  // The supervisor holds the sessions in memory, so they do not survive a reboot. If they were
+  // created after a reboot, their sequence number is far above the last sequence number in the
+  // history.
   const Seq published = deps_.sessions.published_seq();
   const auto history_seq = last_history_seq();
   return published != 0 && history_seq && *history_seq != 0 &&
@@ -262,9 +263,9 @@ void Recovery::start_empty_after_history() {
   }
 }
 
-/// Disables history for this run, because its highest sequence number is unknown. The resulting
-/// HistoryMark ensures that a later start that can read the history does not treat it as newer than
-/// the state, even if it has higher sequence numbers.
+/// Disables history for this run, because the highest sequence number in the history is unknown.
+/// The resulting HistoryMark ensures that a later start that can read the history does not treat it
+/// as newer than the state, even if the history has higher sequence numbers.
 void Recovery::continue_without_history(std::string_view fallback, std::string_view error) {
   const auto history_seq = last_history_seq();
   if (history_seq && *history_seq == 0) return;  // the history is merely empty

@@ -40,7 +40,8 @@ struct RecoveredState {
   store::HistoryMark history_mark;  ///< stored in this run's StartRecord and checkpoints
 };
 
-/// Performs the recovery for one start. Sequence numbers are never reused, whatever data was lost.
+/// Recovers the store for one start of the daemon. Even if data was lost, the recovered store never
+/// reuses a sequence number.
 class Recovery {
  public:
   /// The referenced objects must outlive the recovered state.
@@ -72,7 +73,8 @@ class Recovery {
   /// Loads the tree from the history and writes it as a checkpoint for open_journal(). If that
   /// write fails, installs a read-only journal instead.
   void restore_tree_from_history(const store::OlderState& older);
-  /// For --on-reboot reset: starts with an empty store and sequence numbers above the history's.
+  /// For --on-reboot reset: starts with an empty store, whose sequence numbers continue above the
+  /// last sequence number in the history.
   void start_empty_after_history();
   [[nodiscard]] bool history_is_from_current_boot() const;
   void continue_without_history(std::string_view fallback, std::string_view error);
@@ -92,7 +94,7 @@ class Recovery {
   store::JournalOptions options_;
   RecoveredState state_;
   bool is_from_history_ = false;  ///< the tree was restored from the history
-  bool is_renumbered_ = false;    ///< the state was given a sequence number above the history's
+  bool is_renumbered_ = false;    ///< the state was renumbered to follow the history's last record
 };
 
 }  // namespace vxs::daemon

@@ -500,7 +500,7 @@ bool HistoryThread::follow(store::HistoryWriter& writer) {
       const auto more = maintain(writer);
       if (!more) return fail(more.error());
       if (*more) {
-        // Maintenance runs only when everything is published, so publish early.
+        // Most maintenance runs only when all commits are published, so publish early.
         scheduler.request_publish();
         continue;
       }

@@ -86,9 +86,9 @@ class HistoryThread {
 
   void start(HistoryStartInfo start_info = {});
   /// Publishes all records that are currently durable and stops the thread. Waits at most
-  /// `timeout_ms`, or a twentieth of that if thousands of records are still unread at that point;
-  /// the next start processes the remainder. Calls `pump` repeatedly on the main thread while
-  /// waiting, so that posted tasks can run.
+  /// `timeout_ms`, but gives up after `timeout_ms` / 20 if thousands of records are still unread;
+  /// the next start processes the remaining records. Calls `pump` repeatedly on the main thread
+  /// while waiting, so that posted tasks can run.
   void stop(std::int64_t timeout_ms, const std::function<void()>& pump);
 
   /// Requests that all currently durable records be published promptly instead of within
@@ -156,6 +156,7 @@ class HistoryThread {
 
   /// Opens the repository and follows the journal until the daemon stops.
   bool run_writer();
+  /// The thread's main loop: passes new journal records to `writer` and publishes the commits.
   bool follow(store::HistoryWriter& writer);
   /// Passes up to 512 records from `tail` to the writer.
   tl::expected<BatchResult, store::HistoryError> read_records(store::HistoryWriter& writer,

@@ -29,9 +29,10 @@ StateTree::StateTree(DomId control_domid)
 
 reader::ReadResult<store::RecoveryReport> load_state(const std::string& directory,
                                                      StateTree& state) {
-  // Otherwise an inaccessible journal could be mistaken for an absent one.
+  // Check the permissions first, so that an inaccessible journal is not mistaken for an absent one.
   if (const auto denied = read_permission_error(directory)) return reader::unreadable(*denied);
-  // Retry, because a running daemon deletes old files when it writes a checkpoint.
+  // Retry, because a running daemon deletes old files when it writes a checkpoint, so a file can
+  // disappear while the state is being loaded.
   constexpr int kMaxAttempts = 5;
   const auto env = store::make_posix_env();
   const store::Tree empty = state.tree();

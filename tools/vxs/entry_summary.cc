@@ -52,7 +52,8 @@ std::string_view verb(store::ChangeKind kind) {
 
 /// Commits with more keys than this are summarised.
 constexpr std::ptrdiff_t kMaxListedKeys = 4;
-/// Error messages are shown up to this length, in bytes. Guests can write them.
+/// Maximum displayed length of an error message, in bytes. It is limited because guests can write
+/// these messages.
 constexpr std::size_t kMaxErrorLength = 240;
 
 bool sets_value(const store::FormattedChange& change) {

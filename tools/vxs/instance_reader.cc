@@ -40,8 +40,8 @@ using store::ObjectId;
 /// Number of commits sampled for the baseline latencies of device setup steps.
 constexpr int kMaxBaselineCommits = 300;
 
-/// Maximum number of commits held for one instance, because a guest can create any number. The
-/// oldest and newest are kept.
+/// Maximum number of commits held for one instance, because a guest can create any number of
+/// commits. The oldest and the newest commits are kept.
 constexpr std::size_t kMaxCommits = 20'000;
 
 /// Whether a node of the VM is relevant to diagnosing its start. This excludes most of the domain
@@ -402,7 +402,7 @@ class InstanceReader {
     }
   }
 
-  /// Nodes inherit the permissions of their parent.
+  /// Returns the permissions that a new node at `path` inherits from its parent.
   [[nodiscard]] std::vector<protocol::PermEntry> inherited_permissions(
       const std::string& path) const {
     const auto parent = current_nodes_.find(path.substr(0, path.rfind('/')));

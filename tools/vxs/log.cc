@@ -100,7 +100,8 @@ class LogPrinter {
   reader::ReadResult<std::uint64_t> print_oldest_first(const store::ObjectId& head,
                                                        const reader::LogFilter& filter,
                                                        std::uint64_t limit) {
-    // There may be millions, so ordinary commits are read again instead of being held in memory.
+    // There may be millions of matches, so store only the IDs of ordinary commits and read them
+    // again for printing.
     struct Match {
       store::ObjectId id, merge;
       /// Set for a record of a squashed or aggregate commit.

@@ -32,7 +32,7 @@ bool uses_pager(const CommandOptions& command) {
 
 /// Reports a failed write to standard output, given its errno value, and returns the exit code. A
 /// closed pipe is not an error, and a command that returned kExitUnavailable has already reported
-/// one.
+/// an error.
 int check_output(int error, int exit_code) {
   if (error == 0 || error == EPIPE || exit_code == kExitUnavailable) return exit_code;
   print_error(std::string("cannot write to standard output: ") + std::strerror(error));

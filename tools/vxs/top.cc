@@ -164,7 +164,8 @@ class Top {
     if (!commit.trailer("Domain-Event").empty()) guests_.erase(domid);
     if (parsed.requests.empty()) return;
     const std::string writer = writer_key(commit);
-    // Do not cache the author of a squashed or aggregate commit: it may be an earlier instance.
+    // Do not cache the author of a squashed or aggregate commit: the author may be an earlier
+    // instance of the domain.
     if (domid != 0 && !commit.enclosing_range) guests_[domid] = writer;
     const std::uint64_t unlisted_count = parsed.complete ? 0 : count_unlisted_requests(commit);
     if (!by_path_ && unlisted_count != 0) tallies_[writer].add(commit.time_us, unlisted_count);

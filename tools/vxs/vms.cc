@@ -169,8 +169,8 @@ class VmLister {
   }
 
   /// Determines whether the instance has ended and which nodes it orphaned. These are the nodes
-  /// that the next instance with the same domid inherited or, if there is none, the nodes that
-  /// still exist.
+  /// that the next instance with the same domid inherited or, if there is no such instance, the
+  /// nodes that still exist.
   reader::ReadResult<void> fill_end_state(Row& row) {
     const InstanceHistory& instance = row.instance;
     const auto successor = successors_.find(instance.domid);

@@ -17,8 +17,8 @@
 namespace vxs::web {
 namespace {
 
-/// Limit on concurrent API requests, each of which runs a process. A browser makes up to six at a
-/// time.
+/// Limit on concurrent API requests, each of which runs a process. A browser makes up to six
+/// requests at a time.
 constexpr std::size_t kMaxConcurrentRequests = 24;
 /// A Xenstore path can be 3 KiB long, and percent-encoding can triple its length.
 constexpr ev_ssize_t kMaxHeaderBytes = 32 << 10;

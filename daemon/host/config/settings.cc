@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::uint64_t kDefaultJournalSizeMax = 256ULL << 20;
 constexpr std::uint64_t kDefaultJournalSizeMin = 64ULL << 20;
-/// Lower bound of the default, however small the file system is.
+/// Lower bound of the default journal-max-size, however small the file system is.
 constexpr std::uint64_t kSmallDiskJournalSizeMin = 4ULL << 20;
 // C xenstored caps -M at the protocol limit, so "unlimited" also means this value.
 constexpr std::uint32_t kPathLimit = 2048;
@@ -55,8 +55,8 @@ std::uint64_t default_journal_max_bytes(const Environment& environment,
     max_bytes =
         std::clamp(environment.memory_bytes / 10, kDefaultJournalSizeMin, kDefaultJournalSizeMax);
   }
-  // /run is typically also a tenth of memory and is shared with other services, so use at most a
-  // quarter of the file system.
+  // The size of /run is typically also a tenth of the host's memory, so the journal could fill it.
+  // Other services need /run too, so use at most a quarter of the file system.
   const std::uint64_t disk = environment.file_system_bytes(journal_dir);
   return disk == 0 ? max_bytes : std::clamp(disk / 4, kSmallDiskJournalSizeMin, max_bytes);
 }

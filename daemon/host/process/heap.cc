@@ -73,7 +73,7 @@ ScopedHugePages::~ScopedHugePages() {
   std::free(padding_);
   limit_heaps();
   adjust_heap_top();
-  // Otherwise the kernel would repopulate pages that were freed and trimmed.
+  // Turn huge pages off again, or the kernel would repopulate pages that were freed and trimmed.
   if (size_ != 0) (void)::madvise(begin_, size_, MADV_NOHUGEPAGE);
 }
 

@@ -100,7 +100,7 @@ StartResult<void> remove_stale_socket(const std::string& path, const Address& ad
 }
 
 /// Binds with a umask that creates the file with mode 0600. With chmod() alone, any user could
-/// connect between the two calls.
+/// connect between bind() and chmod().
 int bind_private(int fd, const std::string& path, const Address& address) {
   const mode_t old_umask = ::umask(0177);
   const int bound = ::bind(fd, address.get(), sizeof(address.un));

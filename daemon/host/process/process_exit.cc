@@ -80,7 +80,7 @@ Descriptor emulate_pidfd(pid_t pid) {
 
 Descriptor open_exit_fd(pid_t pid) {
   Descriptor exit_fd(static_cast<int>(::syscall(SYS_pidfd_open, pid, 0)));
-  // Container seccomp filters return EPERM for unknown system calls.
+  // Treat EPERM like ENOSYS, because container seccomp filters return it for unknown system calls.
   if (exit_fd || (errno != ENOSYS && errno != EPERM)) return exit_fd;
   return emulate_pidfd(pid);
 }

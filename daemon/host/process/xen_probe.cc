@@ -26,8 +26,8 @@ bool is_control_domain(const XenFiles& files) {
   if (const auto capabilities = store::read_text(files.capabilities)) {
     return capabilities->find("control_d") != std::string::npos;
   }
-  // Without xenfs, identify dom0 by its all-zero UUID. Only a toolstack changes it, and that
-  // requires xenfs.
+  // Without xenfs, identify dom0 by its all-zero UUID. Only a toolstack changes that UUID, and a
+  // toolstack requires xenfs, so the UUID is still zero here.
   return store::read_text(files.hypervisor + "/uuid").value_or("").find_first_not_of("0-\n") ==
          std::string::npos;
 }
