@@ -73,6 +73,7 @@ class Compactor {
   bool has_warned_ = false;
 };
 
+/// Executes the actions of a Leader, and logs and records their results.
 class Loop {
  public:
   Loop(Leader& leader, Etcd& etcd, Host& host, const std::string& status_directory)

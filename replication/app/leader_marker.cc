@@ -37,7 +37,8 @@ std::optional<LeaderKey> LeaderMarker::load() const { return read_leader_key(pat
 
 void LeaderMarker::save(const LeaderKey& key) {
   if (key.term == term_ && now() - written_at_ < kMinSaveInterval) return;
-  // A failure is ignored: if the directory has been removed, the marker is meaningless.
+  // Ignore a failure. The write fails if the journal directory has been removed, and there is then
+  // no journal for the marker to describe.
   if (!write_leader_key(path_, key)) return;
   term_ = key.term;
   written_at_ = now();

@@ -26,7 +26,8 @@ constexpr const char* kExitCodes =
 
 /// The keys in [replication] that are options of the `mirror` subcommand.
 constexpr std::array<std::string_view, 4> kMirrorKeys{"vms", "vm-keys", "journal", "interval-ms"};
-/// Limited because each key needs one watch per domain.
+/// The maximum number of --vm-keys. Each key adds one watch per domain, so the limit bounds the
+/// number of watches.
 constexpr int kMaxVmKeys = 16;
 
 std::string check_name(const std::string& name) {

@@ -22,7 +22,10 @@ namespace {
 
 /// Time allowed for the daemon to exit after SIGTERM or after its lease socket is closed.
 constexpr Time kShutdownTimeout = std::chrono::seconds(10);
+/// How long to wait before exiting after a failure, so that other hosts can become the leader
+/// first.
 constexpr Time kFailureExitDelay = std::chrono::minutes(1);
+/// Minimum interval between writes of the `last-leader` file.
 constexpr Time kSaveInterval = std::chrono::seconds(1);
 /// This host resigns after the supervisor has exited this many times in quick succession.
 constexpr int kMaxSupervisorExits = 3;

@@ -19,8 +19,9 @@ namespace pb = etcdserverpb;
 constexpr std::int64_t kCallTimeoutMs = 300;
 /// Timeout for connecting to a member before moving on to the next one.
 constexpr std::int64_t kConnectTimeoutMs = 100;
-/// The connect timeout until the first successful call. It can be longer because nothing depends on
-/// a process that has just started, and a TLS handshake can be slow on a busy machine.
+/// The connect timeout until the first successful call. It is longer because a TLS handshake can be
+/// slow on a busy machine. The delay is harmless, because a process that has just started holds no
+/// lease that could expire.
 constexpr std::int64_t kInitialConnectTimeoutMs = 1000;
 /// Bounds of the reconnect backoff. gRPC's default grows to two minutes.
 constexpr int kMinReconnectBackoffMs = 50;

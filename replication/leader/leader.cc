@@ -77,7 +77,8 @@ Action Leader::next_action(Time now, const std::string& timestamp) {
 Action Leader::replicate(Time now, const std::string& timestamp) {
   const bool heartbeat_due =
       resigning_ || now >= next_heartbeat() || confirmed_key_.state != desired_state();
-  // Queued changes get their own transaction, because etcd accepts at most 128 operations.
+  // Queued changes get their own transaction. Combined with a journal batch, they could exceed
+  // etcd's limit of 128 operations per transaction.
   if (has_queued_changes() || (heartbeat_due && !mirror_)) return prepare_commit(timestamp, {});
   if (!mirror_) return Wait{next_heartbeat(), {}};
   if (!heartbeat_due && !wake_requested_ && now < next_scan_)
@@ -223,6 +224,8 @@ void Leader::start_term() {
   }
 }
 
+/// Fails if the restored journal lacks records that the previous leader committed. Otherwise,
+/// proceeds to install it.
 void Leader::check_restored() {
   if (restorer_->result().seq < confirmed_key_.seq) {
     return fail(fmt::format(

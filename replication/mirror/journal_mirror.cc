@@ -15,7 +15,8 @@ namespace {
 /// Maximum size of the records in one transaction. etcd takes 100 ms to commit 1 MiB, and no reply
 /// can be released during that time.
 constexpr std::uint64_t kMaxRecordBytes = 4 * kMaxChunkBytes;
-/// etcd accepts at most 128 operations per transaction.
+/// Limits on the puts and deletes in one batch. Together they stay below etcd's limit of 128
+/// operations per transaction.
 constexpr std::size_t kMaxChunks = 60, kMaxDeletes = 60;
 
 }  // namespace

@@ -32,8 +32,8 @@ using Clock = std::chrono::steady_clock;
 constexpr std::chrono::seconds kUpdateInterval{1};
 /// How often the daemon is probed when there are no watch events.
 constexpr std::chrono::seconds kProbeInterval{3};
-/// A connection can survive a live update or a restart of the daemon, so the version is queried
-/// periodically.
+/// How often the daemon's version is queried. A connection can survive a live update or a restart
+/// of the daemon, so the version can change while the monitor stays connected.
 constexpr std::chrono::seconds kVersionInterval{60};
 /// The daemon is reported as unreachable after this long without a reply. A daemon that is busy or
 /// restarting replies sooner.

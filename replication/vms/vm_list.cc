@@ -9,7 +9,8 @@ namespace {
 
 constexpr std::string_view kLastBoot = "last-boot";
 constexpr std::string_view kVmPath = "/vm/";
-/// etcd accepts at most 128 operations per transaction.
+/// Maximum number of key changes per batch. It stays below etcd's limit of 128 operations per
+/// transaction.
 constexpr std::size_t kMaxChanges = 100;
 
 }  // namespace

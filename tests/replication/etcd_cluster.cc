@@ -165,7 +165,8 @@ std::size_t EtcdCluster::leader() const {
 
 void EtcdCluster::fill() const {
   const auto client = connect();
-  // On a loaded machine, writing a larger value would exceed the client's timeout.
+  // Fill etcd with values of 256 KiB. On a loaded machine, writing a larger value would exceed the
+  // client's timeout.
   const std::string filler(1 << 18, 'x');
   const bool is_full = support::eventually(
       [&] {

@@ -138,7 +138,9 @@ TEST_F(Fleet, RejectsSecondMirrorWithSameName) {
   const auto mirror = start_mirror();
   ASSERT_TRUE(eventually([&] { return fleet({}).exit_code == 0; })) << mirror_log();
   const support::VxenstoredProcess other({.parent_dir = "/dev/shm"});
-  // Use a long interval, because a mirror takes over after five intervals without a heartbeat.
+  // Use a long interval, so that the second mirror sees a heartbeat from the first mirror in time.
+  // After five of its own intervals without one, it would acquire the leader key instead of
+  // failing.
   const CompletedProcess second = run_program(replicate_command(
       etcd_.addresses(), "host-a",
       {"mirror", "--journal", "--interval-ms", "2000", "--journal-dir", other.journal_dir()}));

@@ -145,8 +145,8 @@ TEST_F(FleetVms, WarnsAboutDuplicateVmsAndUnreachableHosts) {
 
 // Replays the steps of `xl migrate` (tools/xl/xl_migrate.c in Xen), with start times old enough for
 // the duplicate check to apply. The receiver introduces NAME--incoming once the memory has been
-// transferred. Then the sender's domain is renamed to NAME--migratedaway, the receiver's is renamed
-// to NAME, and the sender's is destroyed.
+// transferred. Then the sender's domain is renamed to NAME--migratedaway, the receiver's domain is
+// renamed to NAME, and the sender's domain is destroyed.
 TEST_F(FleetVms, MigrationIsNeverReportedAsDuplicate) {
   FakeMachine machine_a, machine_b;
   const VxenstoredProcess host_a({.machine = machine_a.dir()});

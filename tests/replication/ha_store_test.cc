@@ -139,8 +139,8 @@ TEST(HaStore, CorruptJournalIsNeitherServedNorModified) {
 
 // After a failover, the new leader must recreate the previous leader's commits with the same
 // hashes, although its host name and boot ID differ. The test runs the archive script by hand; in
-// production, a timer runs it on each host. The standby's commits differ from the leader's only if
-// it fetched some of them too late.
+// production, a timer runs it on each host. The standby's commits differ from the leader's commits
+// only if the standby fetched some of them too late.
 TEST(HaStore, HistoryContinuesWithSameCommitsAfterFailover) {
   EtcdCluster etcd(1);
   const support::TempDir dir;

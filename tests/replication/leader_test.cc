@@ -182,8 +182,8 @@ TEST_F(LeaderTest, Bug_BootstrapUsesHigherTermThanHostHasSeen) {
   EXPECT_EQ(a_.leader->lease().seq, 2u);
 }
 
-// Regression test: a standby with a shorter `ttl-ms` than the leader's failed over while the leader
-// was healthy.
+// Regression test: if a standby had a shorter `ttl-ms` than the leader, it failed over while the
+// leader was healthy.
 TEST_F(LeaderTest, Bug_CandidateHonoursLongerTtlOfLeader) {
   LeaderOptions long_ttl = a_.options();
   long_ttl.ttl = 5 * kTtl;

@@ -1,4 +1,4 @@
-// Tests SystemState. Ids such as D10 in test names refer to docs/internals/conformance.md.
+// Tests SystemState. IDs such as D10 in test names refer to docs/internals/conformance.md.
 
 #include "store/system_state.hh"
 

@@ -1,5 +1,5 @@
 // Tests very large directories, very deep trees, and the transition between the small and large
-// child set representations. Ids such as B6 refer to docs/internals/conformance.md.
+// child set representations. IDs such as B6 refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include <algorithm>

@@ -26,7 +26,8 @@ enum class StepKind : std::uint8_t {
   kInvalidChange,
 };
 
-/// The numbers are interpreted modulo the current state, so any subsequence of steps is also valid.
+/// One random operation. Its numeric fields are reduced modulo the number of choices in the current
+/// state, so any subsequence of steps is also valid.
 struct Step {
   StepKind kind;
   unsigned handle;

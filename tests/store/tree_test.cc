@@ -1,4 +1,4 @@
-// Unit tests for the public interface of Tree and PermTable. Ids such as C7 refer to
+// Unit tests for the public interface of Tree and PermTable. IDs such as C7 refer to
 // docs/internals/conformance.md.
 #include <gtest/gtest.h>
 

@@ -26,7 +26,7 @@ void check(int result, const std::string& context) {
   if (result < 0) throw std::runtime_error(context + ": " + git_error_last()->message);
 }
 
-// The libgit2 indexer resolves every delta, verifies every object id and rejects duplicates.
+// The libgit2 indexer resolves every delta, verifies every object ID and rejects duplicates.
 std::string indexer_error(const std::string& pack) {
   init_libgit2();
   const support::TempDir scratch("/dev/shm");

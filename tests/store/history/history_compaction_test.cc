@@ -103,9 +103,9 @@ TEST_F(PackCompactionTest, Bug_CompactsLargePacksIncrementallyBetweenCommits) {
   EXPECT_EQ(repository_errors(repository), "");
 }
 
-// Regression test. A merge needs memory for each object, and originally up to half of the history
-// was merged at once. Later, packs with many objects were merged whenever there were more than
-// forty, which copied the same large packs repeatedly.
+// Regression test. A merge needs memory for each object that it copies, and originally up to half
+// of the history was merged at once. A later version merged packs with many objects whenever there
+// were more than 40 packs, so it copied the same large packs repeatedly.
 TEST_F(PackCompactionTest, Bug_PacksWithManyObjectsAreCompactedOnlyOnce) {
   constexpr std::size_t kMaxObjects = 30;
   make_packs(34, 10, 3);  // Each pack has a dozen objects.
@@ -115,7 +115,9 @@ TEST_F(PackCompactionTest, Bug_PacksWithManyObjectsAreCompactedOnlyOnce) {
   const auto compact_all = [&] {
     store::PackCompactor compactor(files, *objects, 4096, kMaxObjects);
     EXPECT_TRUE(compactor.open());
-    // Ignore errors, because some of the packs were written by git.
+    // Keep stepping after an error. This test also creates packs with `git pack-objects`, and
+    // step() fails if such a pack uses an encoding that vxenstored does not write. The compactor
+    // then excludes that pack and continues with the other packs.
     for (auto more = compactor.step(); !more || *more;) more = compactor.step();
     return compactor.pack_count();
   };

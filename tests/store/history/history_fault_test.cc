@@ -205,7 +205,7 @@ TEST(HistoryFaults, SurvivesRandomKillsWithEveryReaderRunning) {
     if (git(repository, "rev-parse -q --verify main").status != 0) continue;
     EXPECT_EQ(fsck_errors(repository), "");
     const std::string head = git_ok(repository, "rev-parse main").substr(0, 40);
-    if (!last_head.empty()) {  // Published commits must survive with unchanged ids.
+    if (!last_head.empty()) {  // Published commits must survive with unchanged IDs.
       EXPECT_EQ(git(repository, "merge-base --is-ancestor " + last_head + " " + head).status, 0);
     }
     last_head = head;

@@ -262,7 +262,8 @@ TEST_F(HistoryIndexTest, RemovesFilesOfExpiredEpochs) {
   run_maintenance(*writer);
   expect_valid_index_files();
   expect_same_results_without_index();
-  // An index file ends at each epoch and at each rollup commit from which main continues.
+  // An index file ends at each epoch boundary and at each rollup commit from which `main`
+  // continues.
   const auto rollup_commits = lines(git_ok(repository, "rev-list --first-parent rollup/1m"));
   EXPECT_LE(index_files().size(), 2 * epochs().size() + rollup_commits.size() + 1);
   for (const std::string& epoch : epochs()) {

@@ -173,7 +173,7 @@ TEST_F(HistoryMemoryTest, ReleasesRollupMemoryWhenIdle) {
   scenario.time_step_us = 1000;
   make_records(1, 10'000);
   scenario.time_step_us = 3'600'000'000;
-  make_records(1, 40);  // Advance far enough that the busy minute and hour are published.
+  make_records(1, 40);  // Advance until the busy minute and hour are rolled up and published.
   const auto idle_heap_bytes = [&] {
     while (writer->maintain().value()) {
     }

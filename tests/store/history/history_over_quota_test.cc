@@ -109,7 +109,7 @@ TEST_F(HistoryOverQuotaTest, AggregatesChangesOncePerMinuteWithOneLinePerNode) {
   expect_line("Request: create /local/domain/5/secret/a <redacted>");
   expect_line("Request: perms /local/domain/5/data/full r5");
   EXPECT_EQ(message.find("short-lived"), std::string::npos);
-  // The hash is the value's Git blob id, so a suspected value can be verified.
+  // The hash is the value's Git blob ID, so a suspected value can be verified.
   const std::string id = shell("printf 'third\\n' | git hash-object --stdin").text.substr(0, 12);
   EXPECT_NE(message.find(id), std::string::npos);
   expect_valid_history();
@@ -231,8 +231,8 @@ TEST_F(HistoryOverQuotaTest, HistoryConvergesToStoreTree) {
   expect_valid_history();
 }
 
-// After a large aggregate commit, the next one is delayed until the quota has refilled by that
-// amount.
+// After a large aggregate commit, the next aggregate commit is delayed until the quota has refilled
+// by the size of the large one.
 TEST_F(HistoryOverQuotaTest, LimitsFloodOfNames) {
   bytes_per_day = 1'000'000;
   reopen();

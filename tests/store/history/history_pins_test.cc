@@ -41,7 +41,7 @@ class HistoryPinsTest : public HistoryFixture {
   [[nodiscard]] store::ObjectId resolve_id(const std::string& revision) const {
     return *store::ObjectId::from_hex(lines(git_ok(repository, "rev-parse " + revision)).front());
   }
-  // Returns the log of the ten minutes up to `revision`, without commit ids or the root commit.
+  // Returns the log of the ten minutes up to `revision`, without commit IDs or the root commit.
   [[nodiscard]] std::string recent_log(const std::string& revision) const {
     const std::string time = lines(git_ok(repository, "log -1 --format=%ct " + revision)).front();
     return git_ok(
@@ -77,7 +77,7 @@ class HistoryPinsTest : public HistoryFixture {
   }
 
   // Creates the pin "pin1" at a revision that is preceded by ten minutes of full-resolution commits
-  // on main.
+  // on `main`.
   void create_test_pin() {
     run_until([&] {
       return refs("refs/epochs").size() > 1 &&

@@ -102,7 +102,7 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
   std::mt19937_64 random_{seed() + 1};
   Scenario scenario_;
   Seq durable_ = 0;           // Highest sequence number reported as durable.
-  std::string durable_head_;  // Head of main at that point.
+  std::string durable_head_;  // Head of `main` at that point.
 };
 
 TEST_P(HistoryPowerCut, DurableCommitsSurviveAndRepositoryStaysValid) {
@@ -119,7 +119,7 @@ TEST_P(HistoryPowerCut, DurableCommitsSurviveAndRepositoryStaysValid) {
     if (cut % 2 == 0) expire_grace_period();
   }
   // Commits that were visible but not yet durable are replayed from the journal and must get the
-  // same ids.
+  // same IDs.
   run_daemon();
   EXPECT_EQ(durable_, scenario_.last_seq());
   const auto commits = commits_on_main();

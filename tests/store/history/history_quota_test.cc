@@ -69,7 +69,7 @@ TEST_F(HistoryQuotaTest, ControlDomainIsExempt) {
   EXPECT_FALSE(unlimited.is_over_quota(5, 1, kStartUs));
 }
 
-// Otherwise a guest could evade the quota by rebooting every few seconds.
+// If a reboot reset the quota, a guest could evade it by rebooting every few seconds.
 TEST_F(HistoryQuotaTest, RebootDoesNotResetQuota) {
   add_domain(5, 1, 77, kStartUs);
   EXPECT_FALSE(quota.is_over_quota(5, 1, kStartUs));

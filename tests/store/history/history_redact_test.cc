@@ -140,8 +140,8 @@ TEST_F(HistoryRedactTest, CredentialsAreRemovedFromObjectsRollupsAndTheIndex) {
   expect_valid_history();
 }
 
-// Regression test. If a history starts with a snapshot, main, rollup/1m and rollup/1h share their
-// root commit. After redaction, that commit was deleted together with the first epoch.
+// Regression test. If a history starts with a snapshot, `main`, `rollup/1m` and `rollup/1h` share
+// their root commit. After redaction, that commit was deleted together with the first epoch.
 TEST_F(HistoryRedactTest, Bug_RollupRootSurvivesExpiryOfFirstEpoch) {
   max_size = 1U << 20U;
   reopen();

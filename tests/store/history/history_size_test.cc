@@ -104,7 +104,7 @@ class HistorySizeTest : public HistoryFixture {
     EXPECT_EQ(differences, "");
     if (rollup_start_seq != 0) expect_complete_hourly_rollup();
   }
-  // Returns the sequence number after which rollup/1m lists every record, or 0 if it has not been
+  // Returns the sequence number after which `rollup/1m` lists every record, or 0 if it has not been
   // trimmed.
   [[nodiscard]] Seq rollup_start() const {
     const std::string format = "--format='%(trailers:key=Rollup-Start,valueonly,separator=)'";
@@ -115,7 +115,7 @@ class HistorySizeTest : public HistoryFixture {
     }
     return 0;
   }
-  // Checks that the record counts in rollup/1h add up to the number of records in its range.
+  // Checks that the record counts in `rollup/1h` add up to the number of records in its range.
   void expect_complete_hourly_rollup() {
     std::uint64_t counted = 0;
     Seq first = 0, last = 0;
@@ -222,7 +222,7 @@ class HistorySizeTest : public HistoryFixture {
   std::uint64_t max_size = kSizeLimit;
   std::size_t batch_size = 40;  // Records per publish.
   bool expect_same_commits =
-      true;  // Whether recovery must reproduce the commit ids of a run without a crash.
+      true;  // Whether recovery must reproduce the commit IDs of a run without a crash.
   std::uint64_t peak_bytes = 0;
   std::vector<std::size_t> publish_ends;  // End index of the records of each publish.
   std::size_t last_publish_start = 0;     // Index of the first record of the last publish.
@@ -232,7 +232,7 @@ class HistorySizeTest : public HistoryFixture {
 TEST_F(HistorySizeTest, LogsEveryRecordOnceAcrossEndedAndExpiredEpochs) {
   run_until([&] { return epoch_files() > 0; });
   expect_complete_history();
-  // The epoch keeps all its commits, and main continues from the corresponding rollup commits.
+  // The epoch keeps all its commits, and `main` continues from the corresponding rollup commits.
   const std::string first = epochs().front();
   const std::string end = "--grep='^Previous-Epoch: " + first.substr(first.rfind('/') + 1) + "$'";
   EXPECT_EQ(git_ok(repository, "log --format=%T " + end + " main"),
@@ -255,7 +255,8 @@ TEST_F(HistorySizeTest, LogsEveryRecordOnceAcrossEndedAndExpiredEpochs) {
   expect_complete_history();
 }
 
-// The new host fetches main from an archive and gets the latest records from a copy of the journal.
+// The new host fetches `main` from an archive and gets the latest records from a copy of the
+// journal.
 TEST_F(HistorySizeTest, FailoverWithinEpochProducesSameCommits) {
   run_until([&] { return epoch_files() >= 3; });
   const std::string standby_repository = scratch.path() + "/standby.git";
@@ -277,8 +278,8 @@ int scale_factor() { return std::getenv("VXS_WHOLE_MONTH") != nullptr ? 10 : 1; 
 
 // Models a host with 50 changes per second and an 8 GiB limit, at 1/40 of the change rate and
 // 1/1200 of the size. One simulated day then goes through as many epochs as a month on that host.
-// By default the test covers three days of that host; `tests/long retention` covers the whole
-// month.
+// By default the test covers the equivalent of three days on that host; `tests/long retention`
+// covers the whole month.
 TEST_F(HistorySizeTest, StaysWithinLimitForOneMonthWithoutGaps) {
   const int changes = 10'800 * scale_factor();
   max_size = (std::uint64_t{8} << 30U) / 1200;
@@ -328,7 +329,7 @@ TEST_F(HistorySizeTest, KeepsFourDaysAtFiveChangesPerSecond) {
                  static_cast<int>(individual_commits / static_cast<std::size_t>(changes_per_day)));
 }
 
-// rollup/1h has one commit per hour, and its oldest commits are eventually trimmed too.
+// `rollup/1h` has one commit per hour, and its oldest commits are eventually trimmed too.
 TEST_F(HistorySizeTest, HourlyRollupReplacesMinutesAndIsTrimmedInTurn) {
   max_size = 1U << 20U;
   scenario.keep_versions = false;
@@ -347,7 +348,7 @@ TEST_F(HistorySizeTest, HourlyRollupReplacesMinutesAndIsTrimmedInTurn) {
   };
   write_until([&] { return rollup_start() != 0; });
   expect_complete_history();
-  // main still reaches back to the first change.
+  // `main` still reaches back to the first change.
   EXPECT_EQ(git_ok(repository, "rev-list --max-parents=0 main"),
             git_ok(repository, "rev-list --max-parents=0 rollup/1h"));
   const std::string hour = git_ok(repository, "log -1 --format=%B rollup/1h");
@@ -363,7 +364,7 @@ TEST_F(HistorySizeTest, HourlyRollupReplacesMinutesAndIsTrimmedInTurn) {
   EXPECT_LE(peak_bytes, max_size);
 }
 
-// The repository has rollup/1m, but neither rollup/1h nor the start times of its pack groups.
+// The repository has `rollup/1m`, but neither `rollup/1h` nor the start times of its pack groups.
 TEST_F(HistorySizeTest, CreatesMissingHourlyRollup) {
   run_until([&] { return epoch_files() > 3; });
   writer.reset();
@@ -451,8 +452,8 @@ TEST_F(HistorySizeTest, Bug_TrimsRollupDespiteDamagedOldCommit) {
     }
     FAIL() << "the condition was never met";
   };
-  // Run until trimming has started: the newer half of rollup/1m is being rewritten, and rollup/1h
-  // covers the older half.
+  // Run until trimming has started: the newer half of `rollup/1m` is being rewritten, and
+  // `rollup/1h` covers the older half.
   write_until([&] { return std::filesystem::exists(repository + "/refs/heads/rollup/1h"); });
   ASSERT_EQ(rollup_start(), 0U);
   writer.reset();

@@ -1,5 +1,5 @@
 // Tests which records are squashed into one commit, and that readers can still find each record.
-// Ids such as G1 in test names refer to docs/internals/conformance.md.
+// IDs such as G1 in test names refer to docs/internals/conformance.md.
 #include <map>
 #include <random>
 #include <set>
@@ -125,7 +125,8 @@ TEST_F(HistorySquashTest, SquashesFloodButNotOtherDomains) {
   EXPECT_EQ(found, "");
 }
 
-// 200 writes per second are within the rate, but each of these writes adds 30 KB.
+// 200 writes per second are too few to be squashed because of their rate. Each of these writes adds
+// 30 KB to the history, so they must be squashed because of their size.
 TEST_F(HistorySquashTest, Bug_SquashesDeepWritesBySize) {
   std::string path;
   for (int i = 0; i < 300; ++i) path += "/d";

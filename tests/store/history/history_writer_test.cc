@@ -302,7 +302,8 @@ TEST_F(HistoryWriterTest, DurableSeqIncludesRecordsWithoutCommitAfterRestart) {
   EXPECT_EQ(writer->durable_seq(), 4U);
 }
 
-// Only a journalling file system updates the last-seq file and the ref atomically.
+// Unless the file system is a journalling one, a power cut can keep the update of the `last-seq`
+// file but lose the update of `main`.
 TEST_F(HistoryWriterTest, Bug_RecoversIfPowerCutKeepsLastSeqButLosesHead) {
   const std::string main = repository + "/refs/heads/main", before = scratch.path() + "/before";
   scenario.write("/a", "1");

@@ -241,7 +241,8 @@ TEST_F(PackCompactionTest, Bug_GracePeriodSurvivesReopen) {
   EXPECT_EQ(repository_errors(repository), "");
 }
 
-// Regression test. Removal started by writing a file, which failed on a full disk.
+// Regression test. The removal of superseded packs started by writing a file, which failed on a
+// full disk.
 TEST_F(PackCompactionTest, Bug_RemovesSupersededPacksOnFullDisk) {
   make_packs(8, 200);
   FailingEnv failing(*env);

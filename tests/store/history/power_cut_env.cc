@@ -11,8 +11,8 @@
 
 namespace {
 
-// Directories that this process has synced. They are recorded by overriding fsync(), because
-// make_directories() in the real Env does not report them.
+// Directories that this process has synced. make_directories() in the real Env does not report
+// which directories it syncs, so this file overrides fsync() to record them.
 std::set<std::string>& synced_directories() {
   static std::set<std::string> names;
   return names;

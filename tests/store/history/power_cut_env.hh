@@ -27,7 +27,7 @@ class PowerCutEnv final : public store::Env {
   /// changes are discarded; otherwise a random subset survives. REQUIRES: no files are open.
   void restore_power(bool all_lost);
 
-  /// Every commit that main has ever pointed to.
+  /// Every commit that `main` has ever pointed to.
   [[nodiscard]] const std::vector<std::string>& heads() const { return heads_; }
   /// Replaces a file, both on the simulated disk and in the real directory.
   void put_file(const std::string& path, const std::string& text);

@@ -1,4 +1,4 @@
-// Tests SquashPolicy. Ids such as G1 in test names refer to docs/internals/conformance.md.
+// Tests SquashPolicy. IDs such as G1 in test names refer to docs/internals/conformance.md.
 
 #include "store/history/squash_policy.hh"
 

@@ -323,8 +323,9 @@ TEST(Checkpoint, SurvivesPowerCutOnceWritten) {
   }
 }
 
-// Regression test: the block checksums were seeded with the CRC of the header including the
-// header's own CRC, which is the same value for every file.
+// Regression test: the block checksums were seeded with the CRC of the whole header, including the
+// header's own CRC field. The CRC of data followed by its own CRC is a constant, so every file had
+// the same seed.
 TEST(Checkpoint, Bug_RejectsBlocksFromAnotherCheckpoint) {
   FaultEnv env;
   TestStore store;

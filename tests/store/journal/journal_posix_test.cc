@@ -1,4 +1,4 @@
-// Tests the journal with the POSIX Env on tmpfs and on disk, including real SIGKILLs. Ids such as
+// Tests the journal with the POSIX Env on tmpfs and on disk, including real SIGKILLs. IDs such as
 // G4 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 #include <poll.h>

@@ -378,8 +378,9 @@ TEST_F(RecoveryTest, InapplicableStateRecordIsDamageAndEarlierStateIsServed) {
   EXPECT_TRUE(w.system_state_matches());
 }
 
-// Regression test: a checkpoint is due after a number of restarts, measured by counting segments.
-// While the history retained those segments, every restart wrote another checkpoint.
+// Regression test: a checkpoint is due after a number of restarts, which is measured by counting
+// segments. The count included segments that a checkpoint already covered and that were kept only
+// for the history, so every restart wrote another checkpoint.
 TEST_F(RecoveryTest, Bug_SegmentsCoveredByCheckpointAreNotCounted) {
   Workload w(env, small_options(Durability::kDisk), 5);
   for (std::size_t starts = 0; starts < 4; ++starts) {

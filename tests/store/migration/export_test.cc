@@ -1,4 +1,4 @@
-// Tests export_state(). Ids such as H8 in test names refer to docs/internals/conformance.md.
+// Tests export_state(). IDs such as H8 in test names refer to docs/internals/conformance.md.
 
 #include "store/migration/export_state.hh"
 

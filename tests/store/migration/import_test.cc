@@ -1,4 +1,4 @@
-// Tests import_state() and finalise_offline_import(). Ids such as H8 in test names refer to
+// Tests import_state() and finalise_offline_import(). IDs such as H8 in test names refer to
 // docs/internals/conformance.md.
 
 #include "store/migration/import_state.hh"

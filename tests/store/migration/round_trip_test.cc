@@ -1,4 +1,4 @@
-// Property tests that export a random state to a stream and import it again. Ids such as H8 in test
+// Property tests that export a random state to a stream and import it again. IDs such as H8 in test
 // names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
