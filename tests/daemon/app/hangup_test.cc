@@ -1,6 +1,6 @@
 // End-to-end tests of reloading the configuration file on SIGHUP (I9).
 //
-// Ids such as I9 in test names refer to docs/internals/conformance.md.
+// IDs such as I9 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -173,7 +173,8 @@ TEST_F(Hangup, ReloadChangesLogLevel) {
               testing::ContainsRegex(
                   "info: vxenstored [0-9.]+ ready: [0-9]+ nodes, [0-9]+ domains?, socket " +
                   daemon_->socket_path() + "\n"));
-  // The quota change would be logged at info level.
+  // The quota change is logged at info level, which this reload disables, so do not wait for a log
+  // line.
   (void)reload("log-level = 'warning'\n[quota]\nnodes = 7\n", "");
   ASSERT_TRUE(eventually([&] { return daemon_quota("nodes") == "7"; }));
   (void)reload("log-level = 'debug'\n[quota]\nnodes = 7\n", "log-level: warning -> debug");

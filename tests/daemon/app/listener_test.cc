@@ -2,7 +2,7 @@
 // stay connected, and the daemon binds the path again as soon as no other daemon is listening
 // there.
 //
-// Ids such as A1 in test names refer to docs/internals/conformance.md.
+// IDs such as A1 in test names refer to docs/internals/conformance.md.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

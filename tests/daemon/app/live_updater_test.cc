@@ -1,6 +1,6 @@
 // Tests for LiveUpdater.
 //
-// Ids such as H5 in test names refer to docs/internals/conformance.md.
+// IDs such as H5 in test names refer to docs/internals/conformance.md.
 
 #include "daemon/update/live_updater.hh"
 

@@ -1,6 +1,6 @@
 // Tests how a changed value of each configuration key is applied to a running daemon.
 //
-// Ids such as D15 in test names refer to docs/internals/conformance.md.
+// IDs such as D15 in test names refer to docs/internals/conformance.md.
 #include "daemon/app/reconfigure.hh"
 
 #include <gmock/gmock.h>

@@ -2,7 +2,7 @@
 // anything if the first daemon serves the same store, and fails otherwise. This must hold even
 // while the first daemon is restarting or shutting down.
 //
-// Ids such as I8 in test names refer to docs/internals/conformance.md.
+// IDs such as I8 in test names refer to docs/internals/conformance.md.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -87,8 +87,8 @@ std::future<void> run_after_delay(std::function<void()> action) {
 
 class SecondStart : public testing::Test {
  protected:
-  // Once a request has been served, the supervisor holds the daemon's locks: it reads the daemon's
-  // messages before it accepts `client_`.
+  // Waits for a reply, which proves that the supervisor holds the daemon's locks. The daemon passes
+  // the locks in messages, and the supervisor reads those messages before it accepts `client_`.
   SecondStart() { expect_served(); }
 
   support::SupervisedDaemon first_{{.parent_dir = "/dev/shm"}};

@@ -1,7 +1,7 @@
 // Tests for a split store (A4, I1), where the daemon runs in a domain other than the privileged
 // control domain. They use a fake Xen machine that provides the rings of both domains.
 //
-// Ids such as A4 in test names refer to docs/internals/conformance.md.
+// IDs such as A4 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -221,7 +221,8 @@ TEST_F(SplitStore, A23_UsesPortFromRingPageOfControlDomainOtherThanDom0) {
   EXPECT_EQ(request(control, kGetPerms, {"/local/domain/6/data"}), "n5")
       << "F9: the control domain inherits the node";
 
-  // The control domain's handle differs from dom0's, but it must still be recognised after a crash.
+  // The control domain's handle differs from the handle of dom0, but the daemon must still
+  // recognise the control domain after a crash.
   daemon_->restart();
   EXPECT_EQ(request(control, kRead, {"/a"}), "v");
   EXPECT_EQ(request(control, kGetPerms, {"/a"}), "n5");

@@ -134,7 +134,7 @@ class CoreTest : public testing::Test {
                    std::uint32_t tx_id = 0) {
     return call(connection, wire::kRead, zstrings({path}), tx_id);
   }
-  // Starts a transaction and returns its id.
+  // Starts a transaction and returns its ID.
   std::uint32_t start(daemon::Connection& connection) {
     return static_cast<std::uint32_t>(
         std::stoul(call(connection, wire::kTransactionStart, zstrings({""}))));

@@ -1,7 +1,7 @@
 // Tests for unprivileged callers, which socket clients cannot exercise: permission checks and the
 // watch events that guests may receive.
 //
-// Ids such as B0 in test names refer to docs/internals/conformance.md.
+// IDs such as B0 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/core/core_fixture.hh"
@@ -38,7 +38,7 @@ TEST_F(Guest, Dispatch_B0_3_PrivilegedTypesReturnEaccesBeforeParsing) {
        {wire::kControl, wire::kIntroduce, wire::kRelease, wire::kResume, wire::kIsDomainIntroduced,
         wire::kSetTarget, wire::kSetFeature, wire::kGetQuota, wire::kSetQuota}) {
     EXPECT_EQ(call(guest, type, "junk"), "EACCES") << type;
-    // checked before the transaction id (B0.1)
+    // checked before the transaction ID (B0.1)
     EXPECT_EQ(call(guest, type, "", 99), "EACCES") << type;
   }
   EXPECT_EQ(call(guest, wire::kGetFeature, ""), "15");

@@ -1,6 +1,6 @@
 // Tests for `CONTROL live-update`: session ownership, and the content and timing of replies.
 //
-// Ids such as H4 in test names refer to docs/internals/conformance.md.
+// IDs such as H4 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/core/core_fixture.hh"

@@ -1,6 +1,6 @@
 // Tests for Outbox.
 //
-// Ids such as D14 in test names refer to docs/internals/conformance.md.
+// IDs such as D14 in test names refer to docs/internals/conformance.md.
 
 #include "daemon/server/outbox.hh"
 

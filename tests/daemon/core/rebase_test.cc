@@ -31,9 +31,9 @@ class BaseCountLimit : public CoreTest {
   }
 };
 
-// Regression test: a TRANSACTION_START that created the 65th base rebased the oldest one. Each
-// cheap request could thus make the daemon replay tens of thousands of requests from another
-// guest's transaction while all other clients waited.
+// Regression test: a TRANSACTION_START that created the 65th base version caused the transactions
+// on the oldest base version to be rebased. Each cheap request could thus make the daemon replay
+// tens of thousands of requests from another guest's transaction while all other clients waited.
 TEST_F(BaseCountLimit, Bug_TransactionStartDoesNotRebaseOtherTransactions) {
   auto& slow = connect();
   auto& others = connect();

@@ -1,7 +1,7 @@
 // Tests for domain shutdown and destruction, and for the resulting watch events (F6..F12, C16,
 // D17..D19).
 //
-// Ids such as F9 in test names refer to docs/internals/conformance.md.
+// IDs such as F9 in test names refer to docs/internals/conformance.md.
 #include "tests/daemon/domains/lifecycle_fixture.hh"
 
 namespace vxs::test {
@@ -53,8 +53,8 @@ TEST_F(Destruction, C16_RemovesDomainFromAllPermissionLists) {
   expect_index_matches();
 }
 
-// Regression test, found by the differential test: the parent's permissions apply only to ordinary
-// nodes, not to special paths.
+// Regression test, found by the differential test: a watcher may receive events for an ordinary
+// node if it can read the node's parent, but this rule does not apply to special paths.
 TEST_F(Destruction, Bug_C8_D8_ReadAccessToRootDoesNotGrantSpecialEvents) {
   auto& listener = guest(5);
   (void)guest(6, 2);

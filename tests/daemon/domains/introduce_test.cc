@@ -1,6 +1,6 @@
 // Tests for INTRODUCE, RELEASE, RESUME, SET_TARGET and the feature requests (B14..B20, F1..F6).
 //
-// Ids such as A24 in test names refer to docs/internals/conformance.md.
+// IDs such as A24 in test names refer to docs/internals/conformance.md.
 #include "tests/daemon/domains/lifecycle_fixture.hh"
 
 namespace vxs::test {

@@ -10,7 +10,7 @@ using testing::ElementsAre;
 
 class Ordinals : public LifecycleTest {
  protected:
-  /// Returns the request ids in the records appended since the previous call.
+  /// Returns the request IDs in the records appended since the previous call.
   std::vector<RequestId> executed_requests() {
     std::vector<RequestId> ids(journal.requests.begin() + static_cast<std::ptrdiff_t>(seen_),
                                journal.requests.end());

@@ -2,7 +2,7 @@
 // previous state, and domains that are still running must get back their rings, watches and
 // permissions (A25).
 //
-// Ids such as A25 in test names refer to docs/internals/conformance.md.
+// IDs such as A25 in test names refer to docs/internals/conformance.md.
 #include <cstdlib>
 #include <filesystem>
 #include <random>
@@ -301,8 +301,8 @@ TEST_F(Restart, F8_UniqueIdTakesPrecedenceOverPort) {
   EXPECT_EQ(read(*dom0, "/mine"), "v");
 }
 
-// Regression test: a unique id known to only one side was treated as a different domain. The state
-// stream of C xenstored contains unique ids, but libxenctrl does not report them.
+// Regression test: a unique ID known to only one side was treated as a different domain. The state
+// stream of C xenstored contains unique IDs, but libxenctrl does not report them.
 TEST_F(Restart, Bug_F8_IgnoresUniqueIdKnownToOnlyOneSide) {
   hypervisor.create_domain(5, 1, 77);
   EXPECT_EQ(introduce(5), "OK");

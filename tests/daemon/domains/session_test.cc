@@ -1,7 +1,7 @@
 // Tests for the Server operations that the ring transport uses: disabling a ring and resetting its
 // session.
 //
-// Ids such as A17 in test names refer to docs/internals/conformance.md.
+// IDs such as A17 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/core/core_fixture.hh"

@@ -1,5 +1,5 @@
-// Measures the time from a change being acknowledged to its commit appearing on main while a reader
-// is polling (see docs/explanation/performance.md).
+// Measures the time from a change being acknowledged to its commit appearing on `main` while a
+// reader is polling (see docs/explanation/performance.md).
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -83,7 +83,7 @@ class Writer {
   std::thread thread_;  // declared last because it uses the other members
 };
 
-// Opens the repository and returns the value of /mark on main, or 0 if it does not exist yet.
+// Opens the repository and returns the value of /mark on `main`, or 0 if it does not exist yet.
 int mark_on_main(const std::string& repository) {
   const auto opened = store::reader::Repository::open(repository);
   if (!opened) return 0;
@@ -100,7 +100,7 @@ int mark_on_main(const std::string& repository) {
   return number;
 }
 
-// Repeatedly writes /mark and polls main for the new values. Returns the latencies in ascending
+// Repeatedly writes /mark and polls `main` for the new values. Returns the latencies in ascending
 // order.
 std::vector<milliseconds> measure_latencies(const support::VxenstoredProcess& daemon) {
   struct Mark {

@@ -119,7 +119,7 @@ TEST(Rotation, DoesNotDelayRequests) {
     EXPECT_EQ(support::write(client, "/request", std::to_string(++requests)), "");
     max_latency = std::max(max_latency, duration_cast<milliseconds>(steady_clock::now() - sent));
     std::error_code ignored;
-    // Once the second epoch has ended, main has moved past the first one.
+    // Once the second epoch has ended, `main` has moved past the first epoch.
     return std::distance(std::filesystem::directory_iterator(epochs, ignored), {}) > 1;
   })) << daemon.output();
   const auto elapsed = duration_cast<milliseconds>(steady_clock::now() - begin);

@@ -1,7 +1,7 @@
 // Tests XenHypervisor against a simulated Xen host. tests/fakexen implements the libxen* calls and
 // is linked before the real libraries.
 //
-// Ids such as F8 in test names refer to docs/internals/conformance.md.
+// IDs such as F8 in test names refer to docs/internals/conformance.md.
 #include "daemon/xen/xen_hypervisor.hh"
 
 #include <fcntl.h>

@@ -64,8 +64,8 @@ class Failover : public testing::Test {
     writer_fds_.fill(-1);
     writers_paused_ = false;
   }
-  /// Pauses the writers. A pending write holds all of a host's replies regardless of its lease,
-  /// which would hide stale reads.
+  /// Pauses the writers. While a write is pending, the host holds all replies whether or not its
+  /// lease is valid, so the test could not detect stale reads.
   void pause_writers() {
     writers_paused_ = true;
     std::this_thread::sleep_for(50ms);

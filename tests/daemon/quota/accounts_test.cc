@@ -97,7 +97,8 @@ TEST_F(AccountsTest, G6_ThrottlesAboveMemoryLimitOnlyWhileOutputIsQueued) {
   EXPECT_THAT(throttle_changes(), ElementsAre("throttle 5"));
   guest->add_queued(-11);
   EXPECT_THAT(throttle_changes(), ElementsAre("resume 5"));
-  // Nodes assigned by dom0 (G4) must not throttle the guest, or it could never remove them.
+  // Nodes that dom0 assigns to the guest (G4) must not cause throttling. A throttled guest's
+  // requests are not read, so it could never remove those nodes.
   guest->add_nodes(1, 5000);
   EXPECT_THAT(throttle_changes(), IsEmpty());
 }

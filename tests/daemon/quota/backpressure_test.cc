@@ -107,7 +107,7 @@ TEST_F(SlowWatcher, G5_CoalescesFloodIntoDeepestCommonAncestorAndKeepsOtherEvent
   int round = 0;
   for (Connection* watcher : {&dom0_ring(), &connect(), &make_guest(7)}) {
     add_watch(*watcher);
-    // dom0's first event is identical to one of the flood's.
+    // The first event that dom0 causes is identical to one of the events of the flood.
     const std::string contested = "/shared/5/state/0/0/" + long_name(0);
     flood(guest, "/shared/5/state", 2);
     ASSERT_EQ(write(dom0, contested, ""), "OK");

@@ -4,9 +4,10 @@
 //
 // Each round picks a reading speed for every watcher, and whether guests flood, dom0 writes in
 // bulk, a quota is small, time jumps or the daemon is killed. At the end of the round all watchers
-// catch up, and their events are compared with the model's. Set VXS_SEED=N to vary the seeds.
+// catch up, and their events are compared with the events that the model expects. Set VXS_SEED=N to
+// vary the seeds.
 //
-// Ids such as D14 in test names refer to docs/internals/conformance.md.
+// IDs such as D14 in test names refer to docs/internals/conformance.md.
 #include <fmt/format.h>
 
 #include <random>
@@ -93,7 +94,7 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     for (const char* area : kBaseDirectories) queue(toolstack_, wire::kMkdir, zstrings({area}));
     queue(toolstack_, wire::kMkdir, zstrings({"/front/shared"}));
     settle();
-    // Some watches share a token, as xenconsoled's do.
+    // Some watches share a token, as the watches of xenconsoled do.
     socket_.watches = {{"/", "t"}, {"/front/2", "t"}, {"@introduceDomain", "t"}};
     kernel_.watches = {{"backend", "t"}, {"/front", "t"}, {"@introduceDomain", "i"}};
     driver_.watches = {{"backend", "b"}, {"/front/2", "f"}, {"/front/3", "f"}, {"/front/4", "f"}};

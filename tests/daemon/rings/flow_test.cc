@@ -1,6 +1,6 @@
 // Tests data flow through rings: message sizes, ordering, notifications and fairness.
 //
-// Ids such as A10 in test names refer to docs/internals/conformance.md.
+// IDs such as A10 in test names refer to docs/internals/conformance.md.
 #include <algorithm>
 #include <chrono>
 #include <thread>

@@ -1,6 +1,6 @@
 // Tests guests that violate the ring protocol.
 //
-// Ids such as A17 in test names refer to docs/internals/conformance.md.
+// IDs such as A17 in test names refer to docs/internals/conformance.md.
 #include <atomic>
 #include <cstdlib>
 #include <random>

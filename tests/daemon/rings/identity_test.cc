@@ -1,7 +1,7 @@
 // Tests domain identity. A domain whose handle (UUID) changes is still the same domain, whereas a
 // domain that reuses a domid is a new one.
 //
-// Ids such as F8 in test names refer to docs/internals/conformance.md.
+// IDs such as F8 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/rings/preserved_ring_fixture.hh"
@@ -29,7 +29,7 @@ class Identity : public PreservedRingTest {
   }
 
   Lifecycle& lifecycle() { return run->server.lifecycle(); }
-  /// Returns 0 if the domain is unknown.
+  /// Returns the domain's incarnation, or 0 if the domain is unknown.
   Incarnation incarnation(DomId domid) {
     const daemon::Domain* domain = run->domains.find(domid);
     return domain == nullptr ? 0 : domain->incarnation;

@@ -1,7 +1,7 @@
 // Tests that rings survive daemon crashes. A crash is injected at each crash point in turn, and
 // must not be visible to guests.
 //
-// Ids such as A20 in test names refer to docs/internals/conformance.md.
+// IDs such as A20 in test names refer to docs/internals/conformance.md.
 #include <algorithm>
 
 #include "tests/daemon/rings/preserved_ring_fixture.hh"

@@ -1,6 +1,6 @@
 // Tests the lifecycle of a ring: attaching, serving, resetting and detaching.
 //
-// Ids such as A15 in test names refer to docs/internals/conformance.md.
+// IDs such as A15 in test names refer to docs/internals/conformance.md.
 #include <cerrno>
 
 #include "tests/daemon/rings/ring_fixture.hh"

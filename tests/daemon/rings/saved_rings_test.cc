@@ -1,7 +1,7 @@
 // Tests rings across a clean shutdown, after which their state exists only in the checkpoint. Also
-// tests that transaction ids and credits are not reset when a session is lost.
+// tests that transaction IDs and credits are not reset when a session is lost.
 //
-// Ids such as E13 in test names refer to docs/internals/conformance.md.
+// IDs such as E13 in test names refer to docs/internals/conformance.md.
 #include "daemon/transport/saved_rings.hh"
 
 #include <random>
@@ -110,9 +110,9 @@ TEST_F(SavedRings, DiscardsSavedSessionIfRingHasAdvanced) {
   EXPECT_EQ(read(1, "/a"), "2");
 }
 
-// --- transaction ids -------------------------------------------------------------
+// --- transaction IDs -------------------------------------------------------------
 
-// Regression test: a guest thread that still had an old transaction id wrote into another thread's
+// Regression test: a guest thread that still had an old transaction ID wrote into another thread's
 // transaction.
 TEST_F(SavedRings, Bug_TransactionIdsOfLostSessionAreNotReused) {
   introduce(1);
@@ -140,7 +140,7 @@ TEST(FirstUnusedTx, IsFarFromIdsOfPreviousRuns) {
     const auto first = daemon::first_unused_tx(run);
     EXPECT_GE(first, 1U << 30);
     EXPECT_LT(first, 1U << 31);
-    // The distance is the number of ids that the earlier run could allocate without a collision.
+    // The distance is the number of IDs that the earlier run could allocate without a collision.
     for (std::uint64_t before = run > 10 ? run - 10 : 0; before < run; ++before) {
       const TxId distance = first - daemon::first_unused_tx(before);
       EXPECT_GT(distance, before + 1 == run ? 600'000'000U : 50'000'000U) << before << " " << run;
@@ -311,7 +311,8 @@ TEST_F(SavedRingBytes, CorruptInputIsRejectedOrHarmless) {
   ASSERT_TRUE(try_restore(good));
   EXPECT_FALSE(try_restore(""));
   for (std::size_t size = 2; size < good.size(); ++size) {
-    // The result is ignored, because a prefix that ends after the tag or the first ring is valid.
+    // The result is ignored, because not every truncation is an error: a prefix that ends right
+    // after the tag or after the first ring is valid.
     (void)try_restore(std::string_view(good).substr(0, size));
   }
   EXPECT_FALSE(try_restore(good.substr(0, good.size() - 1)));

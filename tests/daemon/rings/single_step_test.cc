@@ -4,7 +4,7 @@
 // the guests continue with that daemon. To save time, only every sixteenth instruction is tested
 // while message data is being copied, because that data is not visible until an index is advanced.
 //
-// Ids such as A20 in test names refer to docs/internals/conformance.md.
+// IDs such as A20 in test names refer to docs/internals/conformance.md.
 #include <sys/ptrace.h>
 #include <sys/wait.h>
 

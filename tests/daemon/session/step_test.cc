@@ -347,7 +347,7 @@ TEST_F(SessionSingleStep, RewritingPublishedOutputIsAtomic) {
          ASSERT_TRUE(output.rewrite(300, output.view(500, output.end()), 800));
        },
        [](const Fixture& fixture) {
-         // This time the new content is placed in front of the old.
+         // This time the new content is placed in front of the old content.
          SessionStream& output = fixture.slot().output();
          ASSERT_TRUE(output.rewrite(0, output.view(100, output.end()), 700));
        },

@@ -65,8 +65,8 @@ class RealDaemonUnderSystemd : public ::testing::Test {
       return conn != nullptr;
     }));
     EXPECT_EQ(conn->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
-    // The notification has already arrived, because systemd's queue was empty and the supervisor
-    // notifies systemd before the daemon.
+    // The reply above proves that systemd's notification has arrived: the supervisor notifies
+    // systemd of a new connection before it notifies the daemon, and systemd's queue was empty.
     (void)systemd_.read();
     return conn;
   }

@@ -18,8 +18,8 @@ namespace {
 
 std::string oom_file(pid_t pid) { return "/proc/" + std::to_string(pid) + "/oom_score_adj"; }
 
-// launch-xenstore sets the OOM score after the daemon has started, and uses the pid in the pid
-// file, which is the supervisor's.
+// launch-xenstore sets the OOM score after the daemon has started. It uses the pid in the pid file,
+// so it sets the score of the supervisor, not of the daemon.
 TEST(Supervisor_I5, PropagatesInitialAndChangedLimitsToDaemon) {
   Supervised supervised;
   Client client(supervised.socket());
@@ -59,7 +59,8 @@ TEST(Supervisor, StopsAcceptingAtFdLimitWithoutSpinning) {
   Supervised supervised({.fd_limit = 64});
   std::vector<std::unique_ptr<Client>> served;
   std::vector<std::unique_ptr<Client>> waiting;
-  // Half of the 64 descriptors are reserved and one is the listening socket, which leaves 31.
+  // Half of the 64 descriptors are reserved and one is the listening socket, which leaves 31
+  // descriptors for clients.
   for (int i = 0; i < 31; ++i) {
     served.push_back(std::make_unique<Client>(supervised.socket()));
     ASSERT_EQ(served.back()->call(Op::kPing, 1), 1U) << i;

@@ -361,8 +361,8 @@ TEST(Supervisor, DefersSighupUntilDaemonIsReady) {
   supervised.unblock_daemon();
   Client client(supervised.socket());
   EXPECT_EQ(client.call(Op::kStarts), 1U);
-  // The signal is delivered later, because the daemon may have read its configuration before the
-  // file changed.
+  // The supervisor must deliver the signal once the daemon is ready. The daemon may have read the
+  // configuration file before the file changed, in which case it still needs to reload.
   EXPECT_TRUE(eventually([&] { return client.call(Op::kSignals) == 1U; }));
 }
 

@@ -320,8 +320,8 @@ TEST_F(FromOxenstored, H13_EveryRequestGetsOneReplyUnderLoad) {
         const std::string value = std::to_string(n);
         check(write(conn, prefix + "n", value).empty(), "WRITE");
         check(read(conn, prefix + "n") == value, "READ");
-        // Each write must produce exactly one event. Only one is pending at a time, so none is
-        // dropped.
+        // Each write must produce exactly one event. Only one event is pending at a time, so none
+        // is dropped.
         check(conn.drain(1ms) == std::vector{Event{prefix + "n", "t"}}, "WATCH_EVENT");
         const auto tx = begin(conn);
         check(write(conn, prefix + "tx", value, tx).empty(), "WRITE in a transaction");

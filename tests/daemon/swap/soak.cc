@@ -109,7 +109,7 @@ class Soak {
     pool_config.allow_reconnect = false;  // C xenstored does not support ring reconnection.
     pool_config.use_watch_depth = false;  // Stream version 1 has no watch depths.
     // While an update is pending, C xenstored delays TRANSACTION_START but not the requests that
-    // follow it, so clients must not pipeline requests behind one.
+    // follow it, so clients must wait for its reply before they send further requests.
     pool_config.wait_for_tx_start = true;
     pool_config.seed = options.seed;
     write(client, "/soak", "");

@@ -15,7 +15,8 @@ using support::zstrings;
 
 namespace {
 
-// xenstore-control retries only once a second.
+// The delay before retrying a live update request. It is shorter than the one second that
+// xenstore-control waits.
 constexpr std::chrono::milliseconds kRetryInterval{10};
 
 }  // namespace

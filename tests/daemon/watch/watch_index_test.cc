@@ -1,6 +1,6 @@
 // Tests each rule that determines which watches match a path.
 //
-// Ids such as D1 in test names refer to docs/internals/conformance.md.
+// IDs such as D1 in test names refer to docs/internals/conformance.md.
 #include "daemon/server/watch_index.hh"
 
 #include <gmock/gmock.h>

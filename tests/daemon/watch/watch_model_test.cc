@@ -1,7 +1,7 @@
 // Property test that compares the watch index with a simple reference model, using random watches
 // and events.
 //
-// Ids such as D1 in test names refer to docs/internals/conformance.md.
+// IDs such as D1 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
 #include <rapidcheck/gtest.h>
