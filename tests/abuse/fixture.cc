@@ -14,7 +14,8 @@ constexpr bool kEnforceLimits = false;
 constexpr bool kEnforceLimits = true;
 #endif
 
-/// An attack affects every round of measurement, whereas unrelated load affects only some.
+/// Maximum number of times to measure the latency; the best result counts. An attack affects every
+/// round of measurement, whereas unrelated load affects only some rounds.
 constexpr int kRounds = 5;
 
 /// Returns 10 times the baseline plus 1 ms. The limit is relaxed tenfold unless VXS_THRESHOLDS=1.
@@ -110,7 +111,8 @@ void Abuse::destroy(const std::vector<std::uint32_t>& domids) {
     guests_.erase(domid);
   }
   EXPECT_TRUE(machine_.wait_until_virq_handled());
-  // The daemon serves requests while it cleans up (docs/internals/security-tests.md, G7).
+  // The daemon serves requests while it cleans up (docs/internals/security-tests.md, G7), so a
+  // reply does not show that it has finished. Poll until each domain is no longer introduced.
   for (const std::uint32_t domid : domids) {
     const auto is_released = [&] {
       return call(toolstack(), kIsDomainIntroduced, {std::to_string(domid)}) == zstrings({"F"});

@@ -95,7 +95,8 @@ class History : public Abuse {
   static constexpr milliseconds kFloodDuration{3000};
 };
 
-/// Non-ASCII bytes are accepted because vxenstored itself prints arrows.
+/// Returns true if `text` contains an ASCII control character other than a newline or a tab.
+/// Non-ASCII bytes are accepted, because vxenstored's own output contains UTF-8 arrows.
 bool has_control_byte(const std::string& text) {
   return std::any_of(text.begin(), text.end(), [](char c) {
     const auto byte = static_cast<unsigned char>(c);

@@ -116,8 +116,9 @@ class JournalSpace : public Abuse {
         "  history caught up after %ld ms\n",
         static_cast<long>(
             std::chrono::duration_cast<milliseconds>(steady_clock::now() - started).count()));
-    // Older commits may have moved from main to refs/epochs (docs/reference/git-format.md). The
-    // rollup/1m branch may not exist yet, so it is excluded with a glob.
+    // Older commits may have moved from `main` to refs/epochs (docs/reference/git-format.md). The
+    // `rollup/1m` branch may not exist yet, so exclude it with a glob, which git accepts even if
+    // nothing matches.
     const std::string revisions = " main --glob='refs/epochs/*' --not --branches='rollup/1[m]'";
     const std::string log =
         run("git -C " + daemon().history_dir() + " log --author='^dom0 ' --format=%B" + revisions);

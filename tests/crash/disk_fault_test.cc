@@ -249,7 +249,8 @@ TEST_P(DiskFault, Bug_JournalDiskFull_ServesCurrentStateDespiteStaleHistory) {
   restart();
   for (int i = 0; i < 5; ++i) ASSERT_EQ(write_next(), "");
   daemon_->options().args = args;
-  // mount_->fill() would not work here, because recovery frees space by truncating segments.
+  // Simulate the full disk with libfailing_disk.so. After mount_->fill(), the disk would not stay
+  // full, because recovery frees space by truncating segments.
   const std::string control_file = daemon_->dir() + "/failing-disk";
   const auto set_fault = [&control_file](DiskFaultKind kind) {
     const std::array<std::uint32_t, 4> fields{static_cast<std::uint32_t>(kind)};
@@ -358,9 +359,9 @@ TEST_P(HistoryFault, HistoryReadOnly_KeepsServingAndHistoryResumes) {
   EXPECT_TRUE(history_commits(daemon_->history_dir()).contains(head));
 }
 
-// Regression test: a checkpoint discards the records that a broken history cannot consume. With a
-// small journal limit, too few records accumulated to trigger a checkpoint, so writes were rejected
-// indefinitely.
+// Regression test: when the history is broken, records accumulate in the journal until a checkpoint
+// discards them. With a small size limit, the journal filled up before it held enough records to
+// trigger a checkpoint, so writes were rejected indefinitely.
 TEST_P(HistoryFault, Bug_FreesFullJournalEvenWithSmallSizeLimit) {
   const support::TempDir config_dir("/dev/shm");
   const std::string config = config_dir.path() + "/vxenstored.toml";

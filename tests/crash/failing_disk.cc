@@ -65,6 +65,7 @@ DiskFaultKind fault_for(int fd, std::initializer_list<DiskFaultKind> kinds) {
   for (;;) ::pause();
 }
 
+/// Returns the libc function `name`, which this library overrides.
 template <typename Function>
 Function* real(const char* name) {
   return reinterpret_cast<Function*>(::dlsym(RTLD_NEXT, name));

@@ -26,7 +26,7 @@ enum class DiskFaultKind : std::uint32_t {
 struct FailingDisk {
   std::atomic<DiskFaultKind> kind;
   std::atomic<DiskFaultKind> next;  // Becomes `kind` when a fault kills the process.
-  // Matching calls to let through before the fault starts.
+  // Number of matching calls to let through before the fault starts.
   std::atomic<std::int32_t> calls_to_skip;
   std::atomic<std::uint32_t> injected;  // Number of faults injected.
 };

@@ -179,8 +179,9 @@ TEST_P(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
   EXPECT_EQ(neighbour.failed_writes(), 0) << "successful writes: " << neighbour.successful_writes();
   EXPECT_GT(neighbour.successful_writes(), 10);
 
-  // Each gap commit states its reason. The second reason can occur because the journal retains
-  // records for a lagging history only up to a limit.
+  // Each gap commit states its reason, normally "low disk space". "records are no longer in the
+  // journal" is also valid, because the journal drops the records that a lagging history needs once
+  // they exceed a limit.
   const auto subjects =
       git(daemon_->history_dir(),
           "log --format=%s main --glob=refs/epochs/* --not --branches=rollup/1[m] " + head);

@@ -19,7 +19,8 @@ struct SharedLoad {
   explicit SharedLoad(std::size_t clients) : counters_seen(clients) {}
   // Set before the daemon is killed, so that clients expect to be disconnected.
   std::atomic<bool> killing{false};
-  // Increments of /soak/shared that were acknowledged, and that were in flight during the kill.
+  // Two counts of increments of /soak/shared: those that were acknowledged, and those that were in
+  // flight during the kill.
   std::atomic<std::uint64_t> increments{0}, increments_in_flight{0};
   // For each client, the highest value of its counter that another client has read. A value that
   // has been observed must survive the kill.
@@ -56,8 +57,11 @@ class LoadClient {
   void read_peer_counter(support::WireClient& client);
   ModelRequest random_request();
   std::string random_path();
+  // Applies `request` to `model` and sends it. Throws if the reply's status differs from the
+  // status that the model predicts.
   void send(support::WireClient& client, Model& model, const ModelRequest& request,
             std::uint32_t tx_id);
+  // Makes `pending_model_` the acknowledged state, once the reply has arrived.
   void acknowledge();
   std::uint64_t random_below(std::uint64_t n) { return random_() % n; }
 

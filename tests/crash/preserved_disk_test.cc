@@ -315,8 +315,8 @@ TEST_P(FailingDiskTest, ServesReadsWhenOnlyRecordWritesFail) {
     std::this_thread::sleep_for(20ms);
   }
   EXPECT_GT(rejected(), 0U);
-  // With --durability disk, a new segment starts with records, so creating it fails too and one
-  // restart is enough.
+  // With --durability disk, a new segment starts with records, so the restarted daemon already
+  // fails to create its segment. The daemon may therefore restart only once.
   EXPECT_GE(restart_count(), GetParam() == std::string("disk") ? 1 : 2);
   EXPECT_LE(restart_count(), 8);
   disk_->kind = DiskFaultKind::kNone;

@@ -47,7 +47,8 @@ class WhileDown : public testing::Test {
 
   void TearDown() override {
     resume_supervisor();
-    // Shut down cleanly, because a daemon whose supervisor is killed starts a new supervisor.
+    // Shut down cleanly. If the supervisor were killed, the daemon would start a new supervisor and
+    // both would outlive the test.
     if (!HasFatalFailure()) {
       EXPECT_TRUE(dom0_.call(support::kControl, zstrings({"check"})).payload.starts_with("OK"));
     }
@@ -453,7 +454,7 @@ TEST(UniqueId, F8_J7_IdentifiesDomainAfterFullRestart) {
 
 // --- Connection slots ---
 
-// The sanitizers need more address space than the limit allows.
+// The test limits the address space, and the sanitizers need more than that limit allows.
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)
 TEST(SlotLimit, ServesDom0WhenGuestSlotsAreExhausted) {
   constexpr std::uint32_t kGuests = 223;  // 256 slots, minus 32 reserved and 1 for dom0's ring.

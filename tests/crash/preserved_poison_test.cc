@@ -24,7 +24,8 @@ using support::VxenstoredOptions;
 using support::WireClient;
 using support::zstrings;
 
-// The sanitizers intercept memcpy(), which the planted bug also replaces.
+// Skip these tests in sanitizer builds, because the sanitizers and the planted bug both replace
+// memcpy().
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)
 VxenstoredOptions with_planted_bug() {
   VxenstoredOptions options{.parent_dir = "/dev/shm"};

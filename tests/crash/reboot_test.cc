@@ -83,7 +83,7 @@ class Reboot : public testing::TestWithParam<JournalSetup> {
     return dump_store(client);
   }
 
-  // Returns "<subject>|<boot ID>" for each commit on main, oldest first. Sequence numbers, which
+  // Returns "<subject>|<boot ID>" for each commit on `main`, oldest first. Sequence numbers, which
   // exceed 2^32 here, are replaced with N.
   std::vector<std::string> log() {
     std::istringstream text(

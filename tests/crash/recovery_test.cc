@@ -173,7 +173,7 @@ TEST_P(Recovery, AfterKill9_SameTreeAndGenerations) {
 }
 
 TEST_P(Recovery, AfterCleanStop_SameTreeAndGenerations) {
-  wait_for_history_sync();  // Ensures that main exists even if the shutdown times out waiting for
+  wait_for_history_sync();  // Ensures that `main` exists even if the shutdown times out waiting for
                             // the history.
   populate("/a");
   const auto before = dump();
@@ -337,8 +337,8 @@ TEST_P(Recovery, Bug_StaleHistoryDoesNotReplaceNewerState) {
   expect_writes_continue(highest_generation(after));
 }
 
-// The new journal reuses the history's sequence numbers for different records, so its records must
-// not be appended to the history as if they continued it.
+// The new journal reuses sequence numbers that the history already contains, but for different
+// records. These records must not be appended to the history as if they continued it.
 TEST_P(Recovery, StaleHistoryWithLowerSeqContinuesFromCurrentState) {
   {
     auto conn = client();
@@ -433,7 +433,7 @@ TEST_P(Recovery, DamagedJournal_LogsEffectOfRemovingIt) {
               "the store will start empty, or from the history with --on-reboot restore");
   expect_hint({"--history", "off"},
               "the store will start empty because there is no history to restore it from");
-  // Check that the last message is correct.
+  // Check that the last hint was accurate: without the journal, the store starts empty.
   daemon_.kill9();
   fs::remove_all(daemon_.journal_dir());
   daemon_.restart();

@@ -20,7 +20,8 @@ namespace {
 TEST(Shutdown, Bug_FlushesRecordsAddedWhileHistoryCatchesUp) {
   constexpr std::uint32_t kGuests = 60;
   FakeMachine machine;
-  // Use a tmpfs, because shutdown waits only two seconds for a slow disk.
+  // Use a tmpfs. Shutdown waits only two seconds for the journal to be written, and a slow disk
+  // could take longer.
   const TempDir journal("/dev/shm");
   VxenstoredProcess daemon({.args = {"--durability", "disk", "--journal-dir", journal.path()},
                             .machine = machine.dir()});

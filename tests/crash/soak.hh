@@ -30,8 +30,11 @@ class Soak {
   void set_up();
   void load_and_kill();
   void restart();
+  // Checks that the restarted daemon has recovered the changes that the clients expect.
   void verify();
+  // Checks that the history passes fsck, matches the store and still contains all of `heads_`.
   void check_repository();
+  // Adds the current head of `main` to `heads_`.
   void record_head();
   std::uint64_t random_below(std::uint64_t n) { return random_() % n; }
 

@@ -99,8 +99,9 @@ bool creates_on_one_side_only(const Step& step) {
          first_argument(step.payload).size() > 2048 && first_argument(step.payload).size() <= 3072;
 }
 
-// For the excluded types, a malformed payload crashes 4.17, which interprets errno 0 as "reply
-// already sent". vxenstored's conformance tests cover these cases.
+// Returns true if requests of this type may be sent with a malformed payload. For the excluded
+// types, such a payload crashes 4.17, which interprets errno 0 as "reply already sent".
+// vxenstored's conformance tests cover these cases.
 bool may_be_mangled(uint32_t type) {
   return type != support::kRead && type != support::kDirectory && type != support::kGetPerms &&
          type != support::kMkdir && type != support::kRm;

@@ -59,7 +59,8 @@ bool bad_number(const std::string& text) {
   return !digits || std::strtoull(text.c_str(), nullptr, 10) > 65535;
 }
 
-// Only GET_DOMAIN_PATH treats the empty string as 0 (B18).
+// Like bad_number(), but an empty string is also invalid. Only GET_DOMAIN_PATH treats the empty
+// string as 0 (B18).
 bool bad_domid(const std::string& text) { return text.empty() || bad_number(text); }
 
 bool first_domid_bad(const Difference& d) {
@@ -218,8 +219,8 @@ std::vector<std::string> entries(const Observation& observation) {
   return result;
 }
 
-// Matches if the subject's permission list equals the reference's with some guest entries removed.
-// The owner entry must remain.
+// Matches if the subject's permission list equals the reference's list with some guest entries
+// removed. The owner entry must remain.
 bool destroyed_domain_entries(const Difference& d) {
   if (!is_request(d, support::kGetPerms) || !outcomes_are(d, "OK", "OK") ||
       !no_events_on_either_side(d))
@@ -297,8 +298,8 @@ bool shutdown_after_resumption(const Difference& d) {
          std::all_of(d.subject.events.begin(), d.subject.events.end(), only_releases);
 }
 
-// If two domains are destroyed together and one owns nodes below the other's, the order of
-// destruction determines whether the inner nodes fire separate events.
+// If two domains are destroyed together and one owns nodes below the other domain's nodes, the
+// order of destruction determines whether the inner nodes fire separate events.
 bool simultaneous_destruction_order(const Difference& d) {
   return d.step.kind == Kind::kDestroy && domids_in(d.step).size() == 2 &&
          replies_agree(d.step, d.reference, d.subject) &&

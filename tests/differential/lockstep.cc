@@ -307,7 +307,7 @@ bool replies_agree(const Step& step, const Observation& a, const Observation& b)
 
 bool events_agree(const Step& step, const Observation& a, const Observation& b) {
   if (step.kind == Kind::kBurst) {
-    // The number of coalesced events depends on timing.
+    // The number of coalesced events depends on timing, so ignore duplicates.
     return std::equal(
         a.events.begin(), a.events.end(), b.events.begin(),
         [](const auto& x, const auto& y) { return deduplicate(x) == deduplicate(y); });

@@ -13,8 +13,8 @@ namespace {
 using StartStock =
     std::function<support::StockDaemon(const std::string&, const std::string&, const std::string&)>;
 
-// 4.17 counts 24 bytes per node header instead of 16 and rejects a size equal to the limit (G1,
-// G2). Raising its limit by 9 makes both daemons accept the same nodes.
+// C xenstored 4.17 counts 24 bytes per node header instead of 16 and rejects a size equal to the
+// limit (G1, G2). Raising its limit by 9 bytes makes both daemons accept the same nodes.
 support::StockDaemon start_c(const std::string& rundir, const std::string& domains,
                              const std::string& machine) {
   return support::StockDaemon::start_c(rundir, domains, machine, {"--entry-size", "2057"});

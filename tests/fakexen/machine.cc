@@ -34,7 +34,8 @@ void initialise_mutex(pthread_mutex_t& mutex) {
   pthread_mutexattr_destroy(&attributes);
 }
 
-// Returns whether the process is running. A zombie does not count, because it has no mappings.
+// Returns whether the process is running. A zombie counts as exited, because it can no longer have
+// a ring page mapped.
 bool is_process_alive(int32_t pid) {
   if (kill(pid, 0) != 0 && errno == ESRCH) return false;
   const int fd = open(("/proc/" + std::to_string(pid) + "/stat").c_str(), O_RDONLY | O_CLOEXEC);

@@ -99,9 +99,9 @@ class Machine {
   std::optional<Domain> next_domain(uint32_t first);
   std::optional<Domain> domain(uint32_t domid);
   void raise_virq(uint32_t virq);
-  /// Makes a newly created, unused domain the one that runs the Xenstore daemon instead of dom0. It
-  /// becomes the remote domain of its own store port, of dom0's, and of those of all domains
-  /// created afterwards. Fails with ESRCH.
+  /// Makes a newly created, unused domain run the Xenstore daemon instead of dom0. It becomes the
+  /// remote domain of its own store port, of dom0's store port, and of the store ports of all
+  /// domains created afterwards. Fails with ESRCH.
   Result<void> make_store_domain(uint32_t domid);
   /// Returns whether the process that bound the VIRQ has yet to read or unmask an event.
   bool is_virq_pending(uint32_t virq);
@@ -119,8 +119,8 @@ class Machine {
   Result<void> set_granted(uint32_t domid, bool granted);
   /// Unmaps a page. Pass `tracked_domid` to also release this process's hold on that domain.
   void unmap_page(void* page, std::optional<uint32_t> tracked_domid);
-  /// Drops all tracked mappings of this process's pid. Call it at start-up, because exec keeps the
-  /// pid but removes the mappings.
+  /// Drops all tracked mappings of this process's PID. Call it at start-up, because exec keeps the
+  /// PID but removes the mappings.
   void clear_mappings();
   /// Opens a file that starts with the ring page of dom0 or the store domain, for use as
   /// /proc/xen/xsd_kva. The caller owns the descriptor.

@@ -47,7 +47,7 @@ struct DomainState {
   uint32_t has_ring;                      // whether grant 1 exists
   uint32_t page;                          // index in the file `pages`, or kStorePage
   uint32_t store_port;                    // the guest's Xenstore port
-  std::array<int32_t, kMappers> mappers;  // pids that map the page; 0 marks a free entry
+  std::array<int32_t, kMappers> mappers;  // PIDs that map the page; 0 marks a free entry
   std::atomic<uint32_t> doorbell;         // futex that counts events sent to the kernel
   std::atomic<uint32_t> waiters;
   std::array<PortState, kGuestPorts> ports;  // unused for dom0; see `dom0_ports`

@@ -169,7 +169,7 @@ class Harness {
         (void)guest.ring->write_to_ring(input.bytes(input.byte()));
         break;
       case 4:
-      case 5: {  // send a request with a random payload and transaction id
+      case 5: {  // send a request with a random payload and transaction ID
         const std::uint32_t type = input.byte() % 27U;
         const std::uint32_t tx_id = input.byte() % 4U;
         (void)guest.ring->write_to_ring(

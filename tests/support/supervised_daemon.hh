@@ -40,7 +40,8 @@ class SupervisedDaemon : public VxenstoredProcess {
   void resume_supervisor();
 
   // Shuts down the supervisor and the daemon cleanly. After `timeout`, kills all of their
-  // processes, because a daemon whose supervisor is killed would start a new supervisor.
+  // processes. Killing only the supervisor would not be enough, because the daemon would start a
+  // new supervisor.
   void shut_down(std::chrono::milliseconds timeout = kDefaultTimeout);
 };
 

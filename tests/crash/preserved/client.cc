@@ -10,7 +10,7 @@ using support::Frame;
 using support::zstrings;
 
 constexpr std::size_t kMaxUnsentBytes = 128U << 10;
-// Number of large READs; their replies overflow a socket buffer.
+// Number of large READs in a flood. Together, their replies overflow a socket buffer.
 constexpr std::size_t kFloodRequests = 100;
 constexpr std::size_t kGuestFloodRequests = 30;
 constexpr std::size_t kDomidRange = 60'000;

@@ -188,7 +188,8 @@ void CrashPointPlan::on_daemon_exit() {
   if (is_supervisor_point()) return;  // Already counted by poll_supervisor().
   if (!std::exchange(deadline_, std::nullopt) || is_armed_at_exec()) return;
   ++crash_count_;
-  // The daemon crashed after sending EXEC, when the supervisor ignores its exit status.
+  // Once the daemon has sent EXEC, the supervisor ignores its exit status, so this crash is not
+  // logged.
   if (current_step_->point.name == "update-exec-sent") ++unlogged_crash_count_;
 }
 

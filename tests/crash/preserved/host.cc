@@ -47,7 +47,7 @@ support::VxenstoredOptions process_options(const Options& options, const std::st
   return process;
 }
 
-// Opens the list of child pids, oldest first.
+// Opens the list of child PIDs, oldest first.
 std::ifstream open_child_list(pid_t parent) {
   const std::string pid = std::to_string(parent);
   return std::ifstream("/proc/" + pid + "/task/" + pid + "/children");

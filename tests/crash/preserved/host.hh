@@ -11,8 +11,8 @@
 
 namespace vxs::test::preserved {
 
-// Owns a pidfd for a process that need not be our child. Unlike a pid, it cannot come to refer to a
-// different process.
+// Owns a pidfd for a process that need not be our child. Unlike a PID, a pidfd cannot come to refer
+// to a different process.
 class Pidfd {
  public:
   Pidfd() = default;

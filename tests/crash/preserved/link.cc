@@ -32,7 +32,8 @@ class SocketLink : public Link {
 
   bool receive(std::string& bytes) override {
     std::array<char, 65536> chunk;
-    // Bounded, because the daemon may send faster than the client reads.
+    // Limit the number of reads. The daemon may send faster than the client reads, so an unbounded
+    // loop might never end.
     for (int n = 0; n < 16; ++n) {
       const ssize_t received = recv(fd_, chunk.data(), chunk.size(), 0);
       if (received < 0) return errno == EAGAIN || errno == EINTR;

@@ -14,7 +14,7 @@ using support::Frame;
 
 constexpr std::size_t kHeaderSize = 16;
 constexpr std::size_t kMaxPayload = 4096;  // A6, B0.6
-// About 20 requests with their replies, events and notes.
+// Enough entries for about 20 requests with their replies, events and notes.
 constexpr std::size_t kMaxTranscriptEntries = 60;
 constexpr std::size_t kMaxPrintedBytes = 60;
 

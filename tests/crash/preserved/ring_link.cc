@@ -69,7 +69,7 @@ class Interrupts {
     writable.set();
   }
 
-  // Every notification sets both.
+  // Every notification sets both descriptors.
   EventFd readable, writable;
 
  private:

@@ -22,7 +22,7 @@ Simulation::Simulation(Fault fault, std::uint64_t period, bool preserve_connecti
   config.guests = guests;
   config.preserve_connections = preserve_connections;
   config.seed = seed;
-  // Guests need longer because a ring is small.
+  // Guests need a longer timeout, because a ring transfers only a little data per step.
   config.timeout = milliseconds(guests == 0 ? 1500 : 3000);
   config.root_perms = std::string("b0\0", 3);
   create_nodes(config.clients + guests);

@@ -1,5 +1,6 @@
-// The main loop of the soak test. Runs the load and the kills, and periodically quiesces all
-// clients for a full check of the store and of resource usage.
+// The main loop of preserved_soak. Clients send requests while the daemon is killed repeatedly. At
+// intervals, the loop waits for all clients to become idle, and then checks the contents of the
+// store and the resource usage of the daemon and the supervisor.
 #pragma once
 
 #include <chrono>
@@ -33,10 +34,15 @@ class Soak {
   [[nodiscard]] std::string output() const { return host_.output(); }
 
  private:
+  // Advances the toolstack and the clients by one step, waiting at most `max_wait_time`.
   void run_once(std::chrono::milliseconds max_wait_time, std::vector<int> extra_fds);
+  // Quiesces the clients, checks the store and the resource usage, and then resumes the load.
   void run_full_check();
+  // Stops the load and waits until the clients and the toolstack are idle.
   void quiesce();
   [[nodiscard]] bool is_quiesced() const;
+  // Checks that the two counters of each CounterPair are equal, and that their value is consistent
+  // with the number of commits.
   void check_pairs(support::WireClient& client);
   void check_daemon_counts(support::WireClient& client);
   void wait_for_history_idle();
@@ -45,7 +51,7 @@ class Soak {
   Options options_;
   std::unique_ptr<support::FakeMachine> machine_;
   Host host_;
-  // Connections that the daemon starts with (the dom0 kernel).
+  // Number of connections that the daemon has before any client connects (the dom0 kernel's ring).
   std::uint64_t baseline_connections_ = 0;
   std::unique_ptr<Toolstack> toolstack_;
   std::unique_ptr<ClientPool> pool_;

@@ -18,8 +18,9 @@ using support::Frame;
 using support::GuestPage;
 using support::zstrings;
 
-// Each guest alternates between two domids. They must not overlap 1 to 9, which the clients use in
-// permission lists, because a dead domain is removed from all such lists (C16).
+// Each guest alternates between two domids. These must lie outside the range 1 to 9, which the
+// clients use in permission lists. Otherwise, destroying a guest would remove its entries from
+// those lists (C16), which the clients do not expect.
 constexpr std::uint32_t kFirstDomid = 100;
 constexpr std::uint32_t kReconnectFeature = 1;  // A19
 const std::string kIntroduceDomainPath = "@introduceDomain", kReleaseDomainPath = "@releaseDomain";

@@ -57,7 +57,7 @@ class Toolstack {
   [[nodiscard]] std::string describe_busy() const;
 
   struct Counts {
-    // Domains created, and how many reused their predecessor's domid.
+    // Number of domains created, and how many of them reused the domid of the previous domain.
     std::uint64_t created = 0, reused = 0;
     std::uint64_t destroyed = 0, shut_down = 0, released = 0;
     std::uint64_t reconnected = 0, reintroduced = 0;  // Ring resets.
