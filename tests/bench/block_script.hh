@@ -41,7 +41,9 @@ class BlockScript : public Script {
  private:
   enum class Phase { kStart, kBody, kEnd };
 
+  // Prepares to send the current block from its beginning.
   void enter_block();
+  // Advances to the next block. Returns Step::kDone if the operation has no more blocks.
   Step finish_block();
 
   std::vector<Block> blocks_;

@@ -39,9 +39,12 @@ class Connection {
  private:
   int fd_ = -1;
   std::string output_;
+  // Number of bytes of output_ that have been sent.
   std::size_t sent_ = 0;
   std::string input_;
+  // Number of bytes of input_ that hold received data.
   std::size_t filled_ = 0;
+  // Number of bytes of input_ that next() has already returned.
   std::size_t consumed_ = 0;
 };
 

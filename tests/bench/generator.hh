@@ -60,6 +60,7 @@ class Generator {
 
   int epoll_ = -1;
   std::vector<std::unique_ptr<Client>> clients_;
+  // Number of clients that are waiting for a reply.
   std::size_t active_ = 0;
 };
 

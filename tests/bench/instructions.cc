@@ -39,8 +39,9 @@ using namespace vxs::bench;
 
 constexpr int kStartTimeoutMs = 300'000;
 constexpr int kDumpTimeoutMs = 60'000;
-/// Tolerated increase in system calls per operation. Timers add a fraction of a call, and more so
-/// on a busy machine.
+/// Tolerated increase in system calls per operation. The daemon's timers also make system calls,
+/// which add a fraction of a call per operation. This fraction grows on a busy machine, where the
+/// run takes longer.
 constexpr double kSystemCallTolerance = 0.5;
 
 struct Operation {

@@ -25,6 +25,7 @@ class Meter {
   CpuTimes cpu_before_;
   CpuTimes cpu_used_;
   LoadResult load_;
+  // False if any wait for the daemon to become idle timed out.
   bool idle_ = true;
 };
 

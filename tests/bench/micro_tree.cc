@@ -102,8 +102,8 @@ Store& cached_store(std::size_t domains) {
   return *stores.back().second;
 }
 
-/// Returns the mask for path indices. "Hot" runs cycle through 8 paths, and cold runs through 4,096
-/// paths from the whole store.
+/// Returns the mask for path indices. "Hot" runs cycle through 8 paths, and "cold" runs cycle
+/// through 4,096 paths from the whole store.
 std::size_t mask(const benchmark::State& state) { return state.range(1) != 0 ? 7 : 4'095; }
 
 void find_depth_5(benchmark::State& state) {

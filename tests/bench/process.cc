@@ -19,8 +19,8 @@ namespace {
 
 constexpr int kExecFailed = 127;
 
-// Runs in the child. Sets the parent-death signal and unblocks all signals, because main() may have
-// blocked some.
+// Runs in the child. Sets the parent-death signal and unblocks all signals, because the child
+// inherits the signal mask and main() may have blocked some signals.
 void prepare_child(int parent_death_signal) {
   ::prctl(PR_SET_PDEATHSIG, parent_death_signal);
   sigset_t empty_set;

@@ -45,6 +45,8 @@ class RingConnection {
   // they transferred any bytes.
   bool push();
   bool pull();
+  // next() removes and returns the next complete message in input_, if there is one. next_reply()
+  // does the same, but skips watch events.
   [[nodiscard]] std::optional<Reply> next();
   [[nodiscard]] std::optional<Reply> next_reply();
 

@@ -37,8 +37,10 @@ class RingGuests {
 
  private:
   void run_blocks(const std::vector<Block>& blocks, LoadResult& load);
+  // Sends one toolstack request and checks its reply.
   void call(MessageType type, const std::string& body);
   [[nodiscard]] Reply wait_for_reply();
+  // Sends the requests that a guest makes while it boots.
   void boot(RingConnection& guest, std::uint32_t domid, LoadResult& load);
 
   fakexen::Machine machine_;

@@ -18,7 +18,7 @@ namespace vxs::bench {
 // - scale-growth (1.2): CPU time per VM start, guest READ and guest WRITE with 1,000 guests (or
 //   300, if 1,000 were not measured) divided by that with 10 guests.
 using Thresholds = std::map<std::string, double>;
-// Returns the thresholds for the socket workloads, that is, all except scale-growth.
+// Returns the thresholds for the socket workloads, that is, all thresholds except scale-growth.
 [[nodiscard]] Thresholds default_thresholds();
 
 // Parses NAME=LIMIT and adds it to `thresholds`. Throws BenchError if the name is unknown or the

@@ -40,7 +40,8 @@ using support::contents;
 class DebianHost : public ::testing::Test {
  protected:
   DebianHost() {
-    // Become the reaper of the daemons that the script starts in the background.
+    // Become a subreaper, so that this process can reap the daemons that the script starts in the
+    // background.
     (void)::prctl(PR_SET_CHILD_SUBREAPER, 1);
     support::require_program(kScript, "tools/check installs it");
     write("sys/hypervisor/type", "xen\n");

@@ -32,7 +32,8 @@ constexpr bool kCheckThresholds = true;
 #endif
 
 constexpr int kBadClients = 62;
-/// The daemon serves all misbehaving clients during each READ, so a small sample is sufficient.
+/// Number of READs per latency measurement. Each READ is slow, because the daemon also serves all
+/// misbehaving clients in the meantime, so the sample is small by default.
 const int kLatencySamples = getenv("VXS_THRESHOLDS") != nullptr ? 3000 : 500;
 constexpr std::size_t kMiB = 1 << 20;
 

@@ -188,8 +188,8 @@ TEST_P(DaemonLog, I8_UsesXenstoredIdentAndDaemonFacility) {
   EXPECT_TRUE(syslog_.next("stopping: "));
 }
 
-// The daemon has no terminal and the supervisor sees only its exit status, so the daemon must log
-// the cause itself.
+// A daemon that fails to restart has no terminal to print to, and the supervisor sees only its exit
+// status. The daemon must therefore send the cause to syslog itself.
 TEST_P(DaemonLog, Bug_I8_LogsCauseOfFailedRestart) {
   if (std::string_view(GetParam()) != "on") GTEST_SKIP() << "restarting requires a supervisor";
   ASSERT_NO_FATAL_FAILURE(start());

@@ -121,8 +121,8 @@ TEST_F(Wireshark, DocumentedFiltersMatchExpectedMessages) {
   ASSERT_EQ(write(guest, "device/vif/0/state", "3"), "");
   ASSERT_EQ(write(guest, "device/vif/0/state", "4"), "");
   guest.send({kRead, 77, 0, zstrings({"large"})});  // The reply does not fit into the ring.
-  // Response time is measured from when the daemon reads the request, so wait for that before
-  // adding the delay.
+  // Response time is measured from when the daemon reads the request, so wait until the daemon has
+  // started to reply before adding the delay.
   ASSERT_TRUE(eventually([&] {
     return guest.page().get(GuestPage::kRspProd) != guest.page().get(GuestPage::kRspCons);
   }));

@@ -1,6 +1,6 @@
 // Tests the parsing of request arguments.
 //
-// Ids such as B0 in test names refer to docs/internals/conformance.md.
+// IDs such as B0 in test names refer to docs/internals/conformance.md.
 
 #include "protocol/arguments.hh"
 

@@ -1,6 +1,6 @@
 // Tests the parsing of CONTROL requests.
 //
-// Ids such as H1 in test names refer to docs/internals/conformance.md.
+// IDs such as H1 in test names refer to docs/internals/conformance.md.
 
 #include "protocol/control_arguments.hh"
 

@@ -1,6 +1,6 @@
 // Tests error names and their mapping from errno values.
 //
-// Ids such as B0 in test names refer to docs/internals/conformance.md.
+// IDs such as B0 in test names refer to docs/internals/conformance.md.
 
 #include "protocol/error.hh"
 

@@ -3,7 +3,7 @@
 // VXS_ACCEPT=1 to regenerate both files, and review the diff before committing. The files are
 // little-endian, like all platforms that Xen currently supports.
 //
-// Ids such as A5 in test names refer to docs/internals/conformance.md.
+// IDs such as A5 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include <algorithm>

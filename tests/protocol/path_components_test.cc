@@ -1,6 +1,6 @@
 // Tests the helpers that split paths into components.
 //
-// Ids such as D19 in test names refer to docs/internals/conformance.md.
+// IDs such as D19 in test names refer to docs/internals/conformance.md.
 
 #include <gtest/gtest.h>
 

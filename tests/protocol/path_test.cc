@@ -1,6 +1,6 @@
 // Tests path validation and canonicalisation.
 //
-// Ids such as C1 in test names refer to docs/internals/conformance.md.
+// IDs such as C1 in test names refer to docs/internals/conformance.md.
 
 #include "protocol/path.hh"
 

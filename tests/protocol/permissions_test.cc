@@ -1,6 +1,6 @@
 // Tests the parsing and printing of permission lists.
 //
-// Ids such as B7 in test names refer to docs/internals/conformance.md.
+// IDs such as B7 in test names refer to docs/internals/conformance.md.
 
 #include "protocol/permissions.hh"
 

@@ -1,6 +1,6 @@
 // Property tests for framing, escaping, paths, permissions and arguments.
 //
-// Ids such as A5 in test names refer to docs/internals/conformance.md.
+// IDs such as A5 in test names refer to docs/internals/conformance.md.
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>

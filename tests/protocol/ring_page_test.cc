@@ -1,6 +1,6 @@
 // Tests access to the ring page that a guest shares with the daemon.
 //
-// Ids such as A15 in test names refer to docs/internals/conformance.md.
+// IDs such as A15 in test names refer to docs/internals/conformance.md.
 
 #include "protocol/ring_page.hh"
 

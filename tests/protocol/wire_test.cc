@@ -1,6 +1,6 @@
 // Tests the encoding and decoding of message frames.
 //
-// Ids such as A5 in test names refer to docs/internals/conformance.md.
+// IDs such as A5 in test names refer to docs/internals/conformance.md.
 
 #include "protocol/wire.hh"
 

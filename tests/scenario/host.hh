@@ -61,6 +61,7 @@ class Host {
   std::unique_ptr<support::VxenstoredProcess> daemon_;
   std::unique_ptr<support::FakeGuest> kernel_;
   std::unique_ptr<support::WireClient> admin_;
+  /// Source of unique numbers for process directories and history end markers.
   int counter_ = 0;
 };
 

@@ -1,5 +1,5 @@
 // A proxy that relays one test connection to the daemon, so that the daemon sees a client with a
-// distinct command name and pid. It exits when either connection closes.
+// distinct command name and PID. It exits when either connection closes.
 //
 // Usage: NAME DAEMON-SOCKET LISTEN-SOCKET
 #include <poll.h>

@@ -115,8 +115,8 @@ TEST_F(DaemonTest, LogIncludesMostRecentChanges) {
 }
 
 TEST_F(DaemonTest, ShowsHistoryWithWarningIfDaemonHangsOrCrashes) {
-  // Use tmpfs, because shutdown waits five seconds for the history and one disk sync can take
-  // longer.
+  // Use tmpfs. At shutdown, the daemon waits only five seconds for the history to be written, and a
+  // single sync to a real disk can take longer than that.
   daemon_.emplace(support::VxenstoredOptions{.parent_dir = "/dev/shm"});
   (void)vxs_with_retry({"log"});
   ASSERT_EQ(::kill(daemon_->pid(), SIGSTOP), 0);

@@ -18,7 +18,7 @@ class FsckTest : public SampleTest {
     const std::string hex = id.hex();
     return repository_.path() + "/objects/" + hex.substr(0, 2) + "/" + hex.substr(2);
   }
-  /// Appends a commit with `trailers` to the sample history and points main at it.
+  /// Appends a commit with `trailers` to the sample history and points `main` at it.
   void append_commit(const store::ObjectId& tree, std::int64_t time, const std::string& trailers) {
     const auto commit = repository_.write_commit(tree, {history_.remove}, "dom0", time,
                                                  "dom0 write /x\n\n" + trailers);

@@ -90,7 +90,8 @@ TEST(CrashRecordFile, SurvivesSupervisorReExec) {
 class Health : public testing::Test {
  protected:
   void start(std::vector<std::string> args = {}) {
-    // A sanitizer would turn SIGSEGV into an exit status.
+    // Disable the sanitizers' SIGSEGV handlers, which would make the daemon exit with a status code
+    // instead of being terminated by the signal.
     const char* const asan = std::getenv("ASAN_OPTIONS");
     const char* const tsan = std::getenv("TSAN_OPTIONS");
     host_.emplace(support::VxenstoredOptions{
@@ -308,7 +309,7 @@ TEST_F(Health, MissedEventsSurviveUpdateRestartAndCrash) {
 // The sanitizers need more address space than the limit allows.
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)
 TEST(SlotHealth, ExhaustedRingAndClientSlotsAreReported) {
-  constexpr std::uint32_t kGuests = 223;  // 256 slots, minus 32 reserved and one for dom0.
+  constexpr std::uint32_t kGuests = 223;  // 256 slots - 32 reserved slots - 1 slot for dom0.
   support::FakeMachine machine;
   support::VxenstoredProcess host(
       {.parent_dir = "/dev/shm",

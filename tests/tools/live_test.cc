@@ -115,7 +115,7 @@ TEST_F(LiveTest, RestoreRefusesNodesChangedByOtherClients) {
   const std::string revision = head_seq();
   ASSERT_EQ(write(client_, "/tool/a", "2"), "");
   await_history("/tool/a", "2");
-  // restore undoes the changes of whichever client made the first change after the revision.
+  // `vxs restore` undoes the changes of whichever client made the first change after the revision.
   VxsResult outcome = vxs({"restore", "/tool/a", "--at", revision, "--apply"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.out << outcome.err;
   EXPECT_EQ(read(client_, "/tool/a"), "1");
@@ -151,8 +151,8 @@ TEST_F(LiveTest, RestoreRefusesNodesChangedByOtherClients) {
   EXPECT_EQ(read(client_, path), "4");
 }
 
-// Regression test: restore did not check which client had removed a node. A commit lists only the
-// root of a removed subtree.
+// Regression test: `vxs restore` did not check which client had removed a node. The test removes
+// the node's parent, because a commit lists only the root of a removed subtree.
 TEST_F(LiveTest, Bug_RestoreRefusesNodesRemovedByOtherClients) {
   ASSERT_EQ(write(client_, "/tool/a/b", "1"), "");
   await_history("/tool/a/b", "1");
@@ -171,8 +171,8 @@ TEST_F(LiveTest, Bug_RestoreRefusesNodesRemovedByOtherClients) {
   EXPECT_EQ(read(client_, "/tool/a/b"), "ENOENT");
 }
 
-// Regression test: restore overwrote another client's recent write that had not reached the history
-// yet.
+// Regression test: `vxs restore` overwrote another client's recent write that had not reached the
+// history yet.
 TEST_F(LiveTest, Bug_RestoreDoesNotOverwriteChangesNotYetInHistory) {
   ASSERT_EQ(write(client_, "/tool/a", "1"), "");
   await_history("/tool/a", "1");

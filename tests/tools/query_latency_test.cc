@@ -1,6 +1,6 @@
 // Measures the CPU time of history queries. The history is that of a host that periodically starts
-// VMs while guests write. It has 20,000 changes by default and one million under `tests/long
-// queries`.
+// VMs while guests write. It has 20,000 changes by default, and one million changes when run by
+// `tests/long queries`.
 #include <gtest/gtest.h>
 #include <sys/resource.h>
 

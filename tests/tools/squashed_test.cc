@@ -142,7 +142,7 @@ TEST_F(VxsSquashedTest, Bug_DiffWarnsAboutRevisionInSquashedCommit) {
   EXPECT_EQ(vxs({"diff", "1", "5"}).err, "");
 }
 
-// The newest record, #7, is a failed transaction, so it has no commit on main.
+// The newest record, #7, is a failed transaction, so it has no commit on `main`.
 TEST_F(VxsSquashedTest, Bug_ResolvesTrailingSeqWithoutCommit) {
   const test::VxsResult run = vxs({"at", "7", "read", "/a"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
@@ -163,9 +163,9 @@ TEST_F(VxsSquashedTest, Bug_BlameDoesNotAttributeUnlistedOverwriteToEarlierWrite
   EXPECT_EQ(result["domid"], 3);
 }
 
-// Regression test: a transaction lists each of its writes to a node, but blame compared only the
-// first with the final value. It then attributed the value to another guest whose list of changes
-// was truncated.
+// Regression test: a transaction lists each of its writes to a node, but `vxs blame` compared only
+// the first write with the final value. It then attributed the value to another guest whose list of
+// changes was truncated.
 TEST_F(VxsSquashedTest, Bug_BlameUsesLastWriteOfTransaction) {
   writer->set_lag(600'000);
   scenario.commit({{store::ChangeKind::kWrite, "/b", "first", {}, false},

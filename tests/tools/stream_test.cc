@@ -242,8 +242,8 @@ TEST_F(ImportFromStock, H8_DoesNotGuessDomainIdentityWithoutToolstackNodes) {
   EXPECT_EQ(client.call(kIsDomainIntroduced, zstrings({"6"})).payload, zstrings({"F"}));
 }
 
-// Regression test: the daemon does not get unique domain IDs from Xen, so it treated every imported
-// domain that had a unique ID as destroyed.
+// Regression test: when the daemon got no unique domain IDs from Xen, an imported unique ID
+// never matched a running domain. The daemon then treated every such domain as destroyed.
 TEST_F(ImportFromStock, Bug_H9_PreservesDomainsWithUniqueId) {
   WireClient dom0(stock_->socket_path());
   for (FakeGuest& guest : guests_) write(guest, "data/mine", "a value");

@@ -91,7 +91,7 @@ TEST_F(UntrustedConfigTest, NoCommandExecutesConfiguredPrograms) {
 }
 
 TEST_F(UntrustedConfigTest, FsckReportsMissingCommitWithoutExecutingPrograms) {
-  // Remove a commit that another commit references, then the head of main, which only a ref
+  // Remove a commit that another commit references, then the head of `main`, which only a ref
   // references.
   for (const store::ObjectId& missing : {history_.create, history_.remove}) {
     remove_object(missing);

@@ -82,8 +82,8 @@ class WriterRoundTripTest : public HistoryFixture {
 TEST_F(WriterRoundTripTest, Bug_ResolvesTimesAfterClockStepsBack) {
   constexpr std::int64_t kStart = 1'800'000'000;
   constexpr std::int64_t kMinute = 60;
-  // The changes are one minute apart, except that the third is an hour ahead and the sixth is in
-  // 1970.
+  // The changes are one minute apart, except that the third change is an hour ahead and the sixth
+  // change is dated 1970.
   const std::vector<std::int64_t> times{kStart,
                                         kStart + kMinute,
                                         kStart + 62 * kMinute,

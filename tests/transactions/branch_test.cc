@@ -1,6 +1,6 @@
 // Tests transactions: isolation, merging, conflicts, rebasing and snapshot limits.
 //
-// Ids such as E5 in test names refer to docs/internals/conformance.md.
+// IDs such as E5 in test names refer to docs/internals/conformance.md.
 
 #include "transactions/branch.hh"
 

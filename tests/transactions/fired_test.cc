@@ -1,6 +1,6 @@
 // Tests which paths fire watches after a request or a transaction, and in which order.
 //
-// Ids such as D11 in test names refer to docs/internals/conformance.md.
+// IDs such as D11 in test names refer to docs/internals/conformance.md.
 
 #include "transactions/fired.hh"
 

@@ -1,7 +1,7 @@
 // Tests quota enforcement for a guest's requests and transactions, both at and just above each
 // limit.
 //
-// Ids such as G2 in test names refer to docs/internals/conformance.md.
+// IDs such as G2 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include <memory>

@@ -1,6 +1,6 @@
 // Checks incrementally updated usage against a full recount after random changes (G10, J5).
 //
-// Ids such as G10 in test names refer to docs/internals/conformance.md.
+// IDs such as G10 in test names refer to docs/internals/conformance.md.
 #include "transactions/node_usage.hh"
 
 #include <gtest/gtest.h>

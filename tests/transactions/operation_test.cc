@@ -1,6 +1,6 @@
 // Tests the evaluation of single requests outside a transaction.
 //
-// Ids such as B2 in test names refer to docs/internals/conformance.md.
+// IDs such as B2 in test names refer to docs/internals/conformance.md.
 
 #include "transactions/operation.hh"
 

@@ -53,6 +53,9 @@ class OracleTree {
   OracleReply set_perms(const Caller& caller, const OracleRequest& request, bool& wrote);
   [[nodiscard]] OracleReply read(const Caller& caller, const OracleRequest& request) const;
   [[nodiscard]] std::string existing_ancestor(std::string path) const;
+  /// Returns the error for a request that cannot access `path`: ENOENT if the node is missing and
+  /// its nearest existing ancestor grants the caller one of the `required` rights, otherwise
+  /// EACCES.
   [[nodiscard]] OracleReply access_error(const Caller& caller, const std::string& path,
                                          int required) const;
 

@@ -2,7 +2,7 @@
 // it had stayed open and been rebased onto that head. resume_property_test.cc checks the same
 // property on random histories.
 //
-// Ids such as B6 in test names refer to docs/internals/conformance.md.
+// IDs such as B6 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include <algorithm>

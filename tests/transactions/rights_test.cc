@@ -1,6 +1,6 @@
 // Tests the rights that a permission list grants to a caller.
 //
-// Ids such as C9 in test names refer to docs/internals/conformance.md.
+// IDs such as C9 in test names refer to docs/internals/conformance.md.
 
 #include "transactions/rights.hh"
 

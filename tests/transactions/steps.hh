@@ -13,7 +13,8 @@
 
 namespace vxs::transactions::test {
 
-/// The random bytes from which one step is decoded. RapidCheck shrinks raw bytes well.
+/// The random bytes from which one step is decoded. Steps are generated as raw bytes because
+/// RapidCheck is good at shrinking them to a minimal failing case.
 using Step = std::array<std::uint8_t, 8>;
 
 inline const std::vector<Caller>& callers() {

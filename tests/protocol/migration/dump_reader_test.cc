@@ -1,6 +1,6 @@
 // Tests parsing of oxenstored's text state dump, including malformed input.
 //
-// Ids such as H13 in test names refer to docs/internals/conformance.md.
+// IDs such as H13 in test names refer to docs/internals/conformance.md.
 #include "protocol/migration/dump_reader.hh"
 
 #include <gmock/gmock.h>

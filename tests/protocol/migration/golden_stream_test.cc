@@ -1,7 +1,7 @@
 // Tests the state stream reader and writer against golden files: hand-written streams and a dump
 // from the packaged C xenstored. See golden/README.md.
 //
-// Ids such as H8 in test names refer to docs/internals/conformance.md.
+// IDs such as H8 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include <cstdlib>

@@ -1,6 +1,6 @@
 // Tests handling of malformed and malicious state streams.
 //
-// Ids such as H8 in test names refer to docs/internals/conformance.md.
+// IDs such as H8 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
 #include <array>

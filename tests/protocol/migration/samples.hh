@@ -12,8 +12,8 @@
 
 namespace vxs::protocol::migration::test {
 
-/// A stream's version and records. The records do not own their strings and lists, so that storage
-/// must outlive the sample.
+/// A stream's version and records. The records do not own their strings and lists, which must
+/// therefore outlive the sample.
 struct Sample {
   Version version = Version::k1;
   std::vector<Record> records;

@@ -1,6 +1,6 @@
 // Property tests that write random records and read them back.
 //
-// Ids such as H8 in test names refer to docs/internals/conformance.md.
+// IDs such as H8 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 

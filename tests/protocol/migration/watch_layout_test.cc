@@ -1,6 +1,6 @@
 // Tests detection of the three WATCH_DATA_EXTENDED layouts.
 //
-// Ids such as H11 in test names refer to docs/internals/conformance.md.
+// IDs such as H11 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
