@@ -16,7 +16,7 @@
 
 namespace vxs::config {
 
-/// What to do with the state from a previous boot (--on-reboot).
+/// Policy for the state from a previous boot (--on-reboot).
 enum class OnReboot : std::uint8_t {
   kAuto,     ///< kReset if Xen is present, otherwise kRestore (default)
   kReset,    ///< start with an empty store; the old state remains only in the history

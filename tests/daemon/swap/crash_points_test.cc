@@ -163,7 +163,7 @@ TEST_F(SwapCrashPoints, Bug_SigtermJustBeforeExecShutsDownCleanly) {
 
 // --- Supervisor crashes ----------------------------------------------------------
 
-// What survives a supervisor crash.
+// Tests of the state that survives a supervisor crash.
 enum class Preserved : std::uint8_t {
   kAll,      // A new supervisor takes over, and clients are unaffected.
   kJournal,  // Connections are closed. The next start recovers the state.
