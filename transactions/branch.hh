@@ -20,8 +20,8 @@
 
 #include "protocol/error.hh"
 #include "protocol/ids.hh"
-#include "store/record.hh"
-#include "store/tree.hh"
+#include "store/state/record.hh"
+#include "store/tree/tree.hh"
 #include "transactions/branch_log.hh"
 #include "transactions/head.hh"
 #include "transactions/limits.hh"

@@ -34,7 +34,7 @@
 #include <vector>
 
 #include "protocol/ids.hh"
-#include "store/perm_set.hh"
+#include "store/tree/perm_set.hh"
 #include "transactions/operation.hh"
 
 #include <tl/expected.hpp>

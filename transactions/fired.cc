@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "protocol/path.hh"
-#include "store/path_cache.hh"
+#include "store/tree/path_cache.hh"
 #include "transactions/path_hash.hh"
 
 namespace vxs::transactions {

@@ -6,10 +6,10 @@
 #include <string_view>
 #include <vector>
 
-#include "store/change.hh"
-#include "store/perm_set.hh"
-#include "store/record.hh"
-#include "store/tree.hh"
+#include "store/state/record.hh"
+#include "store/tree/change.hh"
+#include "store/tree/perm_set.hh"
+#include "store/tree/tree.hh"
 #include "transactions/branch.hh"
 
 namespace vxs::transactions {

@@ -5,7 +5,7 @@
 #include <cstdint>
 
 #include "protocol/ids.hh"
-#include "store/tree.hh"
+#include "store/tree/tree.hh"
 #include "transactions/node_usage.hh"
 #include "transactions/recent_changes.hh"
 

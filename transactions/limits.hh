@@ -6,8 +6,8 @@
 #include <span>
 
 #include "protocol/error.hh"
-#include "store/change.hh"
-#include "store/tree.hh"
+#include "store/tree/change.hh"
+#include "store/tree/tree.hh"
 #include "transactions/node_usage.hh"
 #include "transactions/rights.hh"
 

@@ -9,8 +9,8 @@
 #include <string_view>
 
 #include "protocol/ids.hh"
-#include "store/change.hh"
-#include "store/tree.hh"
+#include "store/tree/change.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::transactions {
 

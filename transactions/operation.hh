@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "protocol/error.hh"
-#include "store/change.hh"
-#include "store/perm_set.hh"
-#include "store/tree.hh"
+#include "store/tree/change.hh"
+#include "store/tree/perm_set.hh"
+#include "store/tree/tree.hh"
 #include "transactions/rights.hh"
 
 namespace vxs::transactions {

@@ -8,7 +8,7 @@
 #include <functional>
 #include <string_view>
 
-#include "store/path_cache.hh"
+#include "store/tree/path_cache.hh"
 
 namespace vxs::transactions {
 

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "protocol/ids.hh"
-#include "store/change.hh"
+#include "store/tree/change.hh"
 
 namespace vxs::transactions {
 

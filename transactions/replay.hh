@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "store/tree.hh"
+#include "store/tree/tree.hh"
 #include "transactions/branch.hh"
 #include "transactions/head.hh"
 #include "transactions/node_usage.hh"

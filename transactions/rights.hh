@@ -5,7 +5,7 @@
 
 #include "protocol/ids.hh"
 #include "protocol/permissions.hh"
-#include "store/perm_set.hh"
+#include "store/tree/perm_set.hh"
 
 namespace vxs::transactions {
 

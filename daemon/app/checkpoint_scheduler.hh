@@ -10,7 +10,7 @@
 #include "daemon/host/config/config.hh"
 #include "daemon/host/event_loop.hh"
 #include "daemon/server/server.hh"
-#include "store/env.hh"
+#include "store/base/env.hh"
 #include "store/journal/checkpoint.hh"
 #include "store/journal/journal.hh"
 

@@ -14,9 +14,9 @@
 #include <string>
 #include <thread>
 
-#include "store/env.hh"
+#include "store/base/env.hh"
 #include "store/journal/checkpoint.hh"
-#include "store/tree.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::daemon {
 

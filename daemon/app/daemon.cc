@@ -18,8 +18,8 @@
 #include "daemon/host/version.hh"
 #include "daemon/server/control_quota.hh"
 #include "daemon/xen/xen_hypervisor.hh"
-#include "store/crash_point.hh"
-#include "store/plural.hh"
+#include "store/base/crash_point.hh"
+#include "store/base/plural.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -10,8 +10,8 @@
 #include "daemon/app/daemon.hh"
 #include "daemon/host/version.hh"
 #include "daemon/xen/xen_hypervisor.hh"
-#include "store/crash_point.hh"
-#include "store/plural.hh"
+#include "store/base/crash_point.hh"
+#include "store/base/plural.hh"
 
 namespace vxs::daemon {
 namespace {

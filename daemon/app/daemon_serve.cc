@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "daemon/app/daemon.hh"
-#include "store/byte_size.hh"
-#include "store/crash_point.hh"
-#include "store/plural.hh"
+#include "store/base/byte_size.hh"
+#include "store/base/crash_point.hh"
+#include "store/base/plural.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -1,7 +1,7 @@
 // The daemon's side of a live update, and of a hot swap to C xenstored.
 #include "daemon/app/daemon.hh"
 #include "daemon/app/initial_tree.hh"
-#include "store/system_state.hh"
+#include "store/state/system_state.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -9,7 +9,7 @@
 #include "daemon/host/config/config.hh"
 #include "daemon/host/process/locked_directory.hh"
 #include "daemon/supervisor/client.hh"
-#include "store/env.hh"
+#include "store/base/env.hh"
 #include "store/journal/journal.hh"
 
 namespace vxs::daemon {

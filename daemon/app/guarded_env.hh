@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "daemon/host/process/locked_directory.hh"
-#include "store/env.hh"
+#include "store/base/env.hh"
 
 namespace vxs::daemon {
 

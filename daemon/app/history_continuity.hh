@@ -7,7 +7,7 @@
 #include <optional>
 
 #include "protocol/ids.hh"
-#include "store/record.hh"
+#include "store/state/record.hh"
 
 namespace vxs::daemon {
 

@@ -10,8 +10,8 @@
 #include <sstream>
 #include <utility>
 
-#include "daemon/host/process/replace_file.hh"
-#include "store/read_text.hh"
+#include "store/base/read_text.hh"
+#include "store/base/replace_file.hh"
 
 namespace vxs::daemon {
 namespace {

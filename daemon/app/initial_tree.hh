@@ -2,8 +2,8 @@
 #pragma once
 
 #include "daemon/server/server.hh"
-#include "store/perm_set.hh"
-#include "store/tree.hh"
+#include "store/tree/perm_set.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::daemon {
 

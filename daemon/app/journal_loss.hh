@@ -8,8 +8,8 @@
 #include <optional>
 #include <utility>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/supervisor/client.hh"
+#include "store/base/descriptor.hh"
 #include "store/journal/journal.hh"
 
 namespace vxs::daemon {

@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "daemon/host/config/config.hh"
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/listen_socket.hh"
 #include "daemon/supervisor/client.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::daemon {
 

@@ -8,9 +8,9 @@
 #include <string>
 
 #include "daemon/host/config/values.hh"
-#include "daemon/host/process/descriptor.hh"
 #include "protocol/arguments.hh"
-#include "store/byte_size.hh"
+#include "store/base/byte_size.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::daemon {
 namespace {

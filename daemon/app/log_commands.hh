@@ -5,7 +5,7 @@
 
 #include "daemon/host/logging/trace_file.hh"
 #include "daemon/server/control.hh"
-#include "store/tree.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::daemon {
 

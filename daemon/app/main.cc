@@ -42,8 +42,8 @@
 #include "daemon/update/take_over.hh"
 #include "daemon/update/update_marker.hh"
 #include "daemon/xen/domain_list.hh"
-#include "store/crash_point.hh"
-#include "store/plural.hh"
+#include "store/base/crash_point.hh"
+#include "store/base/plural.hh"
 
 namespace {
 

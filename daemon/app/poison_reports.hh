@@ -12,7 +12,7 @@
 
 #include "protocol/ids.hh"
 #include "protocol/wire.hh"
-#include "store/env.hh"
+#include "store/base/env.hh"
 
 namespace vxs::daemon {
 

@@ -10,8 +10,8 @@
 #include "daemon/app/initial_tree.hh"
 #include "daemon/update/from_oxenstored.hh"
 #include "daemon/update/take_over.hh"
-#include "store/byte_size.hh"
-#include "store/plural.hh"
+#include "store/base/byte_size.hh"
+#include "store/base/plural.hh"
 
 namespace vxs::daemon {
 

@@ -16,8 +16,8 @@
 #include "daemon/transport/ring_resets.hh"
 #include "daemon/transport/sessions.hh"
 #include "daemon/update/update_start.hh"
-#include "store/env.hh"
-#include "store/history_reader/load_tree.hh"
+#include "store/base/env.hh"
+#include "store/history/reader/load_tree.hh"
 #include "store/journal/journal.hh"
 #include "transactions/head.hh"
 

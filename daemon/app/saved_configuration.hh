@@ -7,8 +7,8 @@
 #include <string>
 
 #include "daemon/host/config/config.hh"
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/supervisor/client.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::daemon {
 

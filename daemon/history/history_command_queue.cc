@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "store/history/history_writer.hh"
+#include "store/history/writer/history_writer.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "store/history/history_options.hh"
+#include "store/history/writer/history_options.hh"
 
 namespace vxs::store {
 class HistoryWriter;

@@ -13,7 +13,7 @@
 #include <iterator>
 #include <utility>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::daemon {
 

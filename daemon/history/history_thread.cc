@@ -11,7 +11,7 @@
 
 #include "daemon/history/publish_scheduler.hh"
 #include "daemon/host/process/signals.hh"
-#include "store/byte_size.hh"
+#include "store/base/byte_size.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -19,12 +19,12 @@
 
 #include "daemon/history/history_command_queue.hh"
 #include "daemon/history/history_crash_counter.hh"
-#include "store/history/domain_file.hh"
-#include "store/history/history_options.hh"
+#include "store/base/keep_free.hh"
+#include "store/history/format/domain_file.hh"
+#include "store/history/writer/history_options.hh"
 #include "store/journal/journal.hh"
 #include "store/journal/tail.hh"
-#include "store/keep_free.hh"
-#include "store/tree.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::store {
 class HistoryWriter;

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "daemon/host/process/heap.hh"
-#include "store/history/history_writer.hh"
+#include "store/history/writer/history_writer.hh"
 
 namespace vxs::daemon {
 

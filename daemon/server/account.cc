@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "daemon/server/accounts.hh"
-#include "store/byte_size.hh"
+#include "store/base/byte_size.hh"
 
 namespace vxs::daemon {
 

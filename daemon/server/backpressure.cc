@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "protocol/ring_page.hh"
-#include "store/byte_size.hh"
-#include "store/plural.hh"
+#include "store/base/byte_size.hh"
+#include "store/base/plural.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -20,7 +20,7 @@
 #include "protocol/ids.hh"
 #include "protocol/path.hh"
 #include "protocol/wire.hh"
-#include "store/record.hh"
+#include "store/state/record.hh"
 #include "transactions/branch.hh"
 
 namespace vxs::daemon {

@@ -1,6 +1,6 @@
 // The persistent state other than the tree: domains, each connection's watches, and quotas. It is
 // modified only by apply(), which shares its implementation with journal replay
-// (store/system_state.hh).
+// (store/state/system_state.hh).
 #pragma once
 
 #include <optional>
@@ -10,8 +10,8 @@
 
 #include "daemon/host/config/quota.hh"
 #include "protocol/ids.hh"
-#include "store/state_change.hh"
-#include "store/system_state.hh"
+#include "store/state/state_change.hh"
+#include "store/state/system_state.hh"
 
 namespace vxs::daemon {
 

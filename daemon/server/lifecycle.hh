@@ -22,8 +22,8 @@
 #include "daemon/server/rings.hh"
 #include "daemon/xen/hypervisor.hh"
 #include "protocol/error.hh"
-#include "store/state_change.hh"
-#include "store/system_state.hh"
+#include "store/state/state_change.hh"
+#include "store/state/system_state.hh"
 
 #include <tl/expected.hpp>
 

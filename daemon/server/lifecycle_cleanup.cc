@@ -7,7 +7,7 @@
 
 #include "daemon/server/lifecycle.hh"
 #include "daemon/server/server.hh"
-#include "store/plural.hh"
+#include "store/base/plural.hh"
 
 namespace vxs::daemon {
 namespace {

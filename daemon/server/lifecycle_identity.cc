@@ -8,7 +8,7 @@
 
 #include "daemon/server/lifecycle.hh"
 #include "daemon/server/server.hh"
-#include "store/toolstack_nodes.hh"
+#include "store/tree/toolstack_nodes.hh"
 
 namespace vxs::daemon {
 

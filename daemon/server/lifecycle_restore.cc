@@ -8,8 +8,8 @@
 
 #include "daemon/server/lifecycle.hh"
 #include "daemon/server/server.hh"
-#include "store/plural.hh"
-#include "store/toolstack_nodes.hh"
+#include "store/base/plural.hh"
+#include "store/tree/toolstack_nodes.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -19,9 +19,9 @@
 
 #include "daemon/server/domains.hh"
 #include "protocol/ids.hh"
-#include "store/change.hh"
-#include "store/perm_set.hh"
-#include "store/tree.hh"
+#include "store/tree/change.hh"
+#include "store/tree/perm_set.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::daemon {
 

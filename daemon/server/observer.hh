@@ -8,8 +8,8 @@
 #include "daemon/host/logging/trace_format.hh"
 #include "daemon/server/connection.hh"
 #include "protocol/wire.hh"
-#include "store/change.hh"
-#include "store/env.hh"
+#include "store/base/env.hh"
+#include "store/tree/change.hh"
 
 namespace vxs::daemon {
 

@@ -11,7 +11,7 @@
 #include "daemon/server/observer.hh"
 #include "protocol/error.hh"
 #include "store/journal/journal.hh"
-#include "store/tree.hh"
+#include "store/tree/tree.hh"
 #include "transactions/head.hh"
 
 #include <tl/expected.hpp>

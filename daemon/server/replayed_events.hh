@@ -9,7 +9,7 @@
 
 #include "protocol/ids.hh"
 #include "store/journal/journal.hh"
-#include "store/tree.hh"
+#include "store/tree/tree.hh"
 #include "transactions/fired.hh"
 
 namespace vxs::daemon {

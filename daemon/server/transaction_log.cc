@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <string>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::daemon {
 namespace {

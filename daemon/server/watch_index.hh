@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "daemon/server/watch_trie.hh"
-#include "store/watch_set.hh"
+#include "store/state/watch_set.hh"
 
 namespace vxs::daemon {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "protocol/path.hh"
-#include "store/path_cache.hh"
+#include "store/tree/path_cache.hh"
 
 namespace vxs::daemon {
 namespace {

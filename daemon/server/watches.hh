@@ -14,7 +14,7 @@
 #include "daemon/server/connection.hh"
 #include "daemon/server/observer.hh"
 #include "daemon/server/watch_index.hh"
-#include "store/tree.hh"
+#include "store/tree/tree.hh"
 #include "transactions/fired.hh"
 
 namespace vxs::daemon {

@@ -10,7 +10,7 @@
 #include <cerrno>
 #include <cstring>
 #include <utility>
-#include "store/byte_size.hh"
+#include "store/base/byte_size.hh"
 
 #ifndef MFD_NOEXEC_SEAL
 #define MFD_NOEXEC_SEAL 0x0008U  // Linux 6.3 and later warn if no exec flag is given.

@@ -17,7 +17,7 @@
 #include <cstdint>
 #include <type_traits>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::daemon::session_layout {
 

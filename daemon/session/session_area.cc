@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 #if defined(VXS_ASAN)
 #include <sanitizer/asan_interface.h>

@@ -15,11 +15,11 @@
 
 #include <tl/expected.hpp>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/session/area_file.hh"
 #include "daemon/session/layout.hh"
 #include "daemon/session/session_slot.hh"
 #include "protocol/ids.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::daemon {
 

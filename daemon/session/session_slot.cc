@@ -5,7 +5,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -11,7 +11,7 @@
 #include <string>
 #include <utility>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::supervisor {
 namespace {

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/start_error.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::supervisor {
 

@@ -13,7 +13,7 @@
 #include <fstream>
 #include <utility>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::supervisor {
 namespace {

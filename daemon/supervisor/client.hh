@@ -15,11 +15,11 @@
 
 #include "daemon/host/event_loop.hh"
 #include "daemon/host/logging/rate_limiter.hh"
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/start_error.hh"
 #include "daemon/supervisor/channel.hh"
 #include "daemon/supervisor/handover.hh"
 #include "daemon/supervisor/respawner.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::supervisor {
 

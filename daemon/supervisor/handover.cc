@@ -14,9 +14,9 @@
 #include <fstream>
 #include <string_view>
 
-#include "daemon/host/process/c_strings.hh"
 #include "daemon/supervisor/message.hh"
-#include "store/crash_point.hh"
+#include "store/base/c_strings.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::supervisor {
 namespace {

@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/start_error.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::supervisor {
 

@@ -14,7 +14,7 @@
 #include <utility>
 
 #include "daemon/host/process/listen_socket.hh"
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::supervisor {
 namespace {

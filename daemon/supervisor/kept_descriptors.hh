@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/supervisor/message.hh"
 #include "daemon/supervisor/service_manager.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::supervisor {
 

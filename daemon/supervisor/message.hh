@@ -65,7 +65,7 @@
 #include <string>
 #include <string_view>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::supervisor {
 

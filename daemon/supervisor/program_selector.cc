@@ -4,7 +4,7 @@
 
 #include <spdlog/spdlog.h>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::supervisor {
 

@@ -11,8 +11,8 @@
 #include <fstream>
 #include <iterator>
 
-#include "daemon/host/process/c_strings.hh"
 #include "daemon/supervisor/channel.hh"
+#include "store/base/c_strings.hh"
 
 namespace vxs::supervisor {
 namespace {

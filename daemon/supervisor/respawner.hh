@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::supervisor {
 

@@ -19,7 +19,7 @@
 #include <optional>
 #include <string_view>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::supervisor {
 namespace {

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/supervisor/channel.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::supervisor {
 

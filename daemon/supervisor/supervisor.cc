@@ -17,8 +17,8 @@
 
 #include "daemon/host/process/crash_record.hh"
 #include "daemon/host/process/signals.hh"
-#include "store/crash_point.hh"
-#include "store/plural.hh"
+#include "store/base/crash_point.hh"
+#include "store/base/plural.hh"
 
 namespace vxs::supervisor {
 namespace {

@@ -10,7 +10,6 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/start_error.hh"
 #include "daemon/supervisor/acceptor.hh"
 #include "daemon/supervisor/channel.hh"
@@ -20,6 +19,7 @@
 #include "daemon/supervisor/program_selector.hh"
 #include "daemon/supervisor/service_manager.hh"
 #include "daemon/supervisor/watchdog.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::supervisor {
 

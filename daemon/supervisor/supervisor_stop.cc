@@ -14,7 +14,7 @@
 #include <utility>
 
 #include "daemon/supervisor/supervisor.hh"
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::supervisor {
 

@@ -12,9 +12,9 @@
 #include <optional>
 #include <string>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/start_error.hh"
 #include "protocol/ids.hh"
+#include "store/base/descriptor.hh"
 
 #include <tl/expected.hpp>
 

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <utility>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -7,7 +7,7 @@
 #include <cstring>
 #include <utility>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::daemon {
 namespace {

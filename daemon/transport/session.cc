@@ -4,7 +4,7 @@
 #include <memory>
 #include <utility>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::daemon {
 namespace {

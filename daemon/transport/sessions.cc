@@ -12,8 +12,8 @@
 #include <utility>
 
 #include "daemon/supervisor/message.hh"
-#include "store/crash_point.hh"
-#include "store/plural.hh"
+#include "store/base/crash_point.hh"
+#include "store/base/plural.hh"
 
 namespace vxs::daemon {
 namespace {

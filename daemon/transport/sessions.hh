@@ -22,11 +22,11 @@
 
 #include <tl/expected.hpp>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/server/connection.hh"
 #include "daemon/session/session_area.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/transport/saved_rings.hh"
+#include "store/base/descriptor.hh"
 #include "transactions/reply_hash.hh"
 
 namespace vxs::daemon {

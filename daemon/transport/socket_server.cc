@@ -10,7 +10,7 @@
 
 #include "daemon/host/process/peer_process.hh"
 #include "protocol/wire.hh"
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -18,11 +18,11 @@
 
 #include "daemon/host/event_loop.hh"
 #include "daemon/host/logging/rate_limiter.hh"
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/server/server.hh"
 #include "daemon/transport/lease.hh"
 #include "daemon/transport/session.hh"
 #include "daemon/transport/sessions.hh"
+#include "store/base/descriptor.hh"
 #include "store/journal/journal.hh"
 
 namespace vxs::daemon {

@@ -19,7 +19,6 @@
 
 #include "daemon/host/config/values.hh"
 #include "daemon/host/logging/log.hh"
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/directories.hh"
 #include "daemon/host/process/instance.hh"
 #include "daemon/host/process/xen_probe.hh"
@@ -28,9 +27,10 @@
 #include "daemon/update/inherited_files.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "protocol/escape.hh"
-#include "protocol/migration/dump_reader.hh"
 #include "protocol/wire.hh"
-#include "store/env.hh"
+#include "store/base/descriptor.hh"
+#include "store/base/env.hh"
+#include "store/migration/stream/dump_reader.hh"
 
 namespace vxs::swap {
 namespace {

@@ -10,7 +10,7 @@
 
 #include "daemon/host/config/config.hh"
 #include "daemon/host/process/start_error.hh"
-#include "store/tree.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::swap {
 

@@ -14,11 +14,11 @@
 #include "daemon/session/session_slot.hh"
 #include "daemon/supervisor/handover.hh"
 #include "protocol/wire.hh"
-#include "store/env.hh"
+#include "store/base/env.hh"
 #include "store/journal/checkpoint.hh"
 #include "store/migration/export_state.hh"
-#include "store/system_state.hh"
-#include "store/tree.hh"
+#include "store/state/system_state.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::swap {
 

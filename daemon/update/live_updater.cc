@@ -15,7 +15,7 @@
 #include "daemon/host/version.hh"
 #include "daemon/update/build_elf_note.hh"
 #include "protocol/escape.hh"
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::daemon {
 namespace {

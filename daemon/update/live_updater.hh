@@ -14,11 +14,11 @@
 
 #include <tl/expected.hpp>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/server/live_update.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/update/stock_update.hh"
 #include "daemon/update/update_marker.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::daemon {
 

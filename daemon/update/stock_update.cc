@@ -20,7 +20,7 @@
 #include "daemon/update/take_over.hh"
 #include "daemon/update/update_marker.hh"
 #include "daemon/xen/xen_hypervisor.hh"
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::daemon {
 

@@ -10,14 +10,14 @@
 #include <string>
 
 #include "daemon/host/config/config.hh"
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/server/live_update.hh"
 #include "daemon/server/server.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/transport/ring_server.hh"
 #include "daemon/transport/sessions.hh"
 #include "daemon/xen/hypervisor.hh"
-#include "store/env.hh"
+#include "store/base/descriptor.hh"
+#include "store/base/env.hh"
 #include "store/journal/checkpoint.hh"
 
 namespace vxs::daemon {

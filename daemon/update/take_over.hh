@@ -11,9 +11,9 @@
 #include "daemon/host/config/config.hh"
 #include "daemon/host/process/start_error.hh"
 #include "daemon/xen/domain_list.hh"
-#include "store/env.hh"
-#include "store/perm_set.hh"
-#include "store/tree.hh"
+#include "store/base/env.hh"
+#include "store/tree/perm_set.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::swap {
 

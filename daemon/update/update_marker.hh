@@ -7,8 +7,8 @@
 #include <optional>
 #include <string>
 
-#include "daemon/host/process/descriptor.hh"
 #include "protocol/ids.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::daemon {
 

@@ -6,8 +6,8 @@
 #include <spdlog/spdlog.h>
 #include <sys/wait.h>
 
-#include "store/crash_point.hh"
-#include "store/system_state.hh"
+#include "store/base/crash_point.hh"
+#include "store/state/system_state.hh"
 
 namespace vxs::daemon {
 namespace {

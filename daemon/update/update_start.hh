@@ -9,11 +9,11 @@
 
 #include <tl/expected.hpp>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/start_error.hh"
 #include "daemon/server/server.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/update/update_marker.hh"
+#include "store/base/descriptor.hh"
 #include "store/journal/journal.hh"
 
 namespace vxs::daemon {

@@ -11,8 +11,8 @@
 #include <string_view>
 #include <utility>
 
-#include "daemon/host/process/descriptor.hh"
 #include "protocol/ring_page.hh"
+#include "store/base/descriptor.hh"
 
 extern "C" {
 #include <xen/grant_table.h>

@@ -7,9 +7,9 @@
 #include <optional>
 #include <string>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/xen/domain_list.hh"
 #include "daemon/xen/hypervisor.hh"
+#include "store/base/descriptor.hh"
 
 #include <tl/expected.hpp>
 

@@ -9,8 +9,8 @@
 
 #include "replication/app/os.hh"
 #include "replication/app/status_file.hh"
-#include "store/byte_size.hh"
-#include "store/plural.hh"
+#include "store/base/byte_size.hh"
+#include "store/base/plural.hh"
 
 namespace vxs::replication {
 namespace {

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "daemon/host/process/descriptor.hh"
 #include "replication/leader/leader.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::replication {
 

@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/host/process/descriptor.hh"
 #include "replication/leader/leader.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::replication {
 

@@ -7,7 +7,7 @@
 #include <optional>
 
 #include "etcd.grpc.pb.h"
-#include "store/read_text.hh"
+#include "store/base/read_text.hh"
 
 namespace vxs::replication {
 namespace {

@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "protocol/ids.hh"
-#include "store/env.hh"
+#include "store/base/env.hh"
 #include "store/journal/format.hh"
 
 namespace vxs::replication {

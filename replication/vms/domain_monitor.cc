@@ -16,7 +16,7 @@
 #include <thread>
 #include <utility>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 
 extern "C" {  // xenstore.h has no extern "C" guard of its own
 #include <xenstore.h>

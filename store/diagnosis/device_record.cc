@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "store/history/xen_path.hh"
+#include "store/history/format/xen_path.hh"
 
 namespace vxs::diagnosis {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "store/diagnosis/permission.hh"
 #include "store/diagnosis/timeouts.hh"
-#include "store/history/xen_path.hh"
+#include "store/history/format/xen_path.hh"
 
 namespace vxs::diagnosis {
 namespace {

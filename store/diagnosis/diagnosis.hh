@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "store/diagnosis/instance_history.hh"
-#include "store/history/device_name.hh"
+#include "store/history/format/device_name.hh"
 
 namespace vxs::diagnosis {
 

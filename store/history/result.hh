@@ -6,7 +6,7 @@
 
 #include <tl/expected.hpp>
 
-#include "store/history/history_options.hh"
+#include "store/history/writer/history_options.hh"
 
 namespace vxs::store {
 

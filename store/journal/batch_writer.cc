@@ -3,7 +3,7 @@
 #include <cstring>
 #include <utility>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::store {
 namespace {

@@ -5,11 +5,11 @@
 
 #include <string>
 
-#include "store/env.hh"
+#include "store/base/env.hh"
 #include "store/journal/checkpoint_location.hh"
 #include "store/journal/journal.hh"
-#include "store/system_state.hh"
-#include "store/tree.hh"
+#include "store/state/system_state.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::store {
 

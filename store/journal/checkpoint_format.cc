@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "store/journal/crc32c.hh"
+#include "store/base/crc32c.hh"
 
 namespace vxs::store {
 namespace {

@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "store/env.hh"
+#include "store/base/env.hh"
 
 namespace vxs::store {
 

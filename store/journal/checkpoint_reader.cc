@@ -1,9 +1,9 @@
 #include <cerrno>
 #include <utility>
 
+#include "store/base/crc32c.hh"
 #include "store/journal/checkpoint_format.hh"
 #include "store/journal/checkpoint_scan.hh"
-#include "store/journal/crc32c.hh"
 #include "store/journal/journal_scan.hh"
 #include "store/journal/system_codec.hh"
 #include "store/journal/unreadable.hh"

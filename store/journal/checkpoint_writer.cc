@@ -4,9 +4,9 @@
 #include <unordered_map>
 #include <utility>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
+#include "store/base/crc32c.hh"
 #include "store/journal/checkpoint_format.hh"
-#include "store/journal/crc32c.hh"
 #include "store/journal/system_codec.hh"
 
 namespace vxs::store {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "store/journal/crc32c.hh"
+#include "store/base/crc32c.hh"
 
 namespace vxs::store {
 namespace {

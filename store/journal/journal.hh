@@ -17,10 +17,10 @@
 #include <vector>
 
 #include "protocol/ids.hh"
-#include "store/env.hh"
-#include "store/record.hh"
-#include "store/system_state.hh"
-#include "store/tree.hh"
+#include "store/base/env.hh"
+#include "store/state/record.hh"
+#include "store/state/system_state.hh"
+#include "store/tree/tree.hh"
 
 #include <tl/expected.hpp>
 

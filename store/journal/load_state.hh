@@ -4,10 +4,10 @@
 
 #include <string>
 
-#include "store/env.hh"
+#include "store/base/env.hh"
 #include "store/journal/journal.hh"
-#include "store/perm_set.hh"
-#include "store/tree.hh"
+#include "store/tree/perm_set.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::store {
 

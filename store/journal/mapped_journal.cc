@@ -4,7 +4,7 @@
 #include <cassert>
 #include <utility>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 
 namespace vxs::store {
 namespace {

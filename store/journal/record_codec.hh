@@ -12,8 +12,8 @@
 #include <utility>
 #include <vector>
 
-#include "store/perm_set.hh"
-#include "store/record.hh"
+#include "store/state/record.hh"
+#include "store/tree/perm_set.hh"
 
 #include <tl/expected.hpp>
 

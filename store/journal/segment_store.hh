@@ -9,7 +9,7 @@
 #include <thread>
 #include <vector>
 
-#include "store/env.hh"
+#include "store/base/env.hh"
 #include "store/journal/format.hh"
 #include "store/journal/journal.hh"
 

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "store/journal/checkpoint_format.hh"
-#include "store/system_state.hh"
+#include "store/state/system_state.hh"
 
 namespace vxs::store {
 

@@ -6,7 +6,7 @@
 #include <limits>
 #include <string>
 
-#include "store/env.hh"
+#include "store/base/env.hh"
 
 namespace vxs::store {
 

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "protocol/escape.hh"
-#include "protocol/migration/stream_writer.hh"
 #include "protocol/path.hh"
+#include "store/migration/stream/stream_writer.hh"
 
 namespace vxs::store::migration {
 namespace {

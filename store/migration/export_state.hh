@@ -8,11 +8,11 @@
 #include <string_view>
 #include <vector>
 
-#include "protocol/migration/records.hh"
 #include "store/migration/live_connection.hh"
 #include "store/migration/loss.hh"
-#include "store/system_state.hh"
-#include "store/tree.hh"
+#include "store/migration/stream/records.hh"
+#include "store/state/system_state.hh"
+#include "store/tree/tree.hh"
 
 #include <tl/expected.hpp>
 

@@ -3,8 +3,8 @@
 #include <string>
 #include <string_view>
 
-#include "store/plural.hh"
-#include "store/toolstack_nodes.hh"
+#include "store/base/plural.hh"
+#include "store/tree/toolstack_nodes.hh"
 
 namespace vxs::store::migration {
 namespace {

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "store/migration/import_state.hh"
-#include "store/tree.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::store::migration {
 

@@ -6,9 +6,9 @@
 #include <utility>
 
 #include "protocol/escape.hh"
-#include "protocol/migration/dump_reader.hh"
 #include "protocol/path.hh"
-#include "store/plural.hh"
+#include "store/base/plural.hh"
+#include "store/migration/stream/dump_reader.hh"
 
 namespace vxs::store::migration {
 namespace {

@@ -8,12 +8,12 @@
 #include <string_view>
 #include <vector>
 
-#include "protocol/migration/records.hh"
-#include "protocol/migration/stream_reader.hh"
 #include "store/migration/live_connection.hh"
-#include "store/perm_set.hh"
-#include "store/system_state.hh"
-#include "store/tree.hh"
+#include "store/migration/stream/records.hh"
+#include "store/migration/stream/stream_reader.hh"
+#include "store/state/system_state.hh"
+#include "store/tree/perm_set.hh"
+#include "store/tree/tree.hh"
 
 #include <tl/expected.hpp>
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "store/history/history_writer.hh"
+#include "store/history/writer/history_writer.hh"
 
 namespace {
 

@@ -7,8 +7,8 @@
 #include <memory>
 #include <string>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/session/session_area.hh"
+#include "store/base/descriptor.hh"
 
 namespace {
 

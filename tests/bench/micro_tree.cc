@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "store/tree.hh"
+#include "store/tree/tree.hh"
 
 namespace {
 

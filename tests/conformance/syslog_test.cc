@@ -21,7 +21,7 @@
 #include <string>
 #include <thread>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"

@@ -11,8 +11,8 @@
 #include <string>
 #include <thread>
 
-#include "store/history/history_options.hh"
-#include "store/history/history_writer.hh"
+#include "store/history/writer/history_options.hh"
+#include "store/history/writer/history_writer.hh"
 #include "tests/crash/repository.hh"
 #include "tests/crash/store_dump.hh"
 #include "tests/support/daemon_ready.hh"

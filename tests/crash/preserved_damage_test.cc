@@ -8,8 +8,8 @@
 #include <string>
 #include <thread>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/session/layout.hh"
+#include "store/base/descriptor.hh"
 #include "tests/daemon/session/support.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/supervised_daemon.hh"

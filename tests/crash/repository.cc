@@ -10,7 +10,7 @@
 #include <stdexcept>
 
 #include "protocol/permissions.hh"
-#include "store/history_reader/load_tree.hh"
+#include "store/history/reader/load_tree.hh"
 
 namespace vxs::test {
 namespace {

@@ -8,11 +8,11 @@
 #include <string_view>
 #include <vector>
 
-#include "protocol/migration/stream_reader.hh"
-#include "protocol/migration/stream_writer.hh"
 #include "store/migration/export_state.hh"
 #include "store/migration/finalise_import.hh"
 #include "store/migration/import_state.hh"
+#include "store/migration/stream/stream_reader.hh"
+#include "store/migration/stream/stream_writer.hh"
 #include "tests/fuzz/check.hh"
 #include "tests/fuzz/small_tree.hh"
 

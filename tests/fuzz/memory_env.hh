@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "store/env.hh"
+#include "store/base/env.hh"
 
 namespace vxs::fuzz {
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "store/read_text.hh"
+#include "store/base/read_text.hh"
 #include "tests/fuzz/check.hh"
 
 namespace {

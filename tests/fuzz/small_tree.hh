@@ -3,8 +3,8 @@
 
 #include <vector>
 
-#include "store/perm_set.hh"
-#include "store/tree.hh"
+#include "store/tree/perm_set.hh"
+#include "store/tree/tree.hh"
 #include "tests/fuzz/check.hh"
 
 namespace vxs::fuzz {

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "store/env.hh"
+#include "store/base/env.hh"
 #include "store/journal/format.hh"
 
 namespace vxs::test {

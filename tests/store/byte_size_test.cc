@@ -1,4 +1,4 @@
-#include "store/byte_size.hh"
+#include "store/base/byte_size.hh"
 
 #include <gtest/gtest.h>
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "store/env.hh"
+#include "store/base/env.hh"
 
 namespace vxs::store::test {
 

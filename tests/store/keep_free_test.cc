@@ -1,5 +1,5 @@
 // Tests that writes through KeepFreeEnv leave the reserved space free, regardless of their size.
-#include "store/keep_free.hh"
+#include "store/base/keep_free.hh"
 
 #include <gtest/gtest.h>
 

@@ -4,8 +4,8 @@
 #include <random>
 #include <string>
 
-#include "store/state_change.hh"
-#include "store/system_state.hh"
+#include "store/state/state_change.hh"
+#include "store/state/system_state.hh"
 
 namespace vxs::store::test {
 

@@ -1,6 +1,6 @@
 // Tests SystemState. IDs such as D10 in test names refer to docs/internals/conformance.md.
 
-#include "store/system_state.hh"
+#include "store/state/system_state.hh"
 
 #include <gtest/gtest.h>
 

@@ -6,8 +6,8 @@
 #include <array>
 #include <random>
 
-#include "store/child_name.hh"
-#include "store/child_set.hh"
+#include "store/tree/child_name.hh"
+#include "store/tree/child_set.hh"
 #include "tree_model.hh"
 
 namespace vxs::store::test {

@@ -5,7 +5,7 @@
 #include <new>
 #include <span>
 
-#include "store/child_set.hh"
+#include "store/tree/child_set.hh"
 #include "tree_failing_new.hh"
 #include "tree_model.hh"
 

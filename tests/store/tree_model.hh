@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "store/tree.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::store::test {
 

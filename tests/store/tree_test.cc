@@ -6,8 +6,8 @@
 #include <array>
 #include <thread>
 
-#include "store/child_name.hh"
-#include "store/path_cache.hh"
+#include "store/tree/child_name.hh"
+#include "store/tree/path_cache.hh"
 #include "tree_model.hh"
 
 namespace vxs::store::test {

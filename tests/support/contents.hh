@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "store/read_text.hh"
+#include "store/base/read_text.hh"
 
 namespace vxs::support {
 

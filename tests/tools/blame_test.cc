@@ -1,6 +1,6 @@
 // Tests of reader::blame() on the sample history.
 
-#include "store/history_reader/blame.hh"
+#include "store/history/reader/blame.hh"
 
 #include <gtest/gtest.h>
 

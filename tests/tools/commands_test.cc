@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <nlohmann/json.hpp>
 
-#include "store/history/history_epochs.hh"
+#include "store/history/format/epochs.hh"
 #include "tests/tools/fixture.hh"
 
 namespace vxs::test {

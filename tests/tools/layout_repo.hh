@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "store/history/object_id.hh"
+#include "store/history/git/object_id.hh"
 
 namespace vxs::test {
 

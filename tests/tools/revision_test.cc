@@ -1,6 +1,6 @@
 // Tests of revision parsing and time formatting.
 
-#include "store/history_reader/revision.hh"
+#include "store/history/reader/revision.hh"
 
 #include <gtest/gtest.h>
 

@@ -6,7 +6,7 @@
 
 #include <string>
 
-#include "store/history/object_id.hh"
+#include "store/history/git/object_id.hh"
 
 namespace vxs::store {
 namespace {

@@ -17,8 +17,8 @@
 #include <optional>
 #include <thread>
 
-#include "protocol/migration/stream_reader.hh"
-#include "protocol/migration/stream_writer.hh"
+#include "store/migration/stream/stream_reader.hh"
+#include "store/migration/stream/stream_writer.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"

@@ -1,12 +1,12 @@
 // Tests of reading and comparing trees in a history repository.
 
-#include "store/history_reader/tree_view.hh"
+#include "store/history/reader/tree_view.hh"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "store/history_reader/revision_lookup.hh"
-#include "store/history_reader/tree_diff.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/tree_diff.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/tools/layout_repo.hh"
 #include "tests/tools/sample_history.hh"

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "protocol/permissions.hh"
-#include "store/tree.hh"
+#include "store/tree/tree.hh"
 #include "transactions/operation.hh"
 #include "transactions/rights.hh"
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "store/history/xen_path.hh"
+#include "store/history/format/xen_path.hh"
 
 namespace vxs::tools {
 namespace {

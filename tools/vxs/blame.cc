@@ -1,10 +1,10 @@
 // `vxs blame`: shows the commits that last changed the value and the permissions of each node.
-#include "store/history_reader/blame.hh"
+#include "store/history/reader/blame.hh"
 
 #include <fmt/format.h>
 
-#include "store/history_reader/requests.hh"
-#include "store/history_reader/vm.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/vm.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"

@@ -3,10 +3,10 @@
 
 #include <algorithm>
 
-#include "store/history_reader/commit_records.hh"
-#include "store/history_reader/requests.hh"
-#include "store/history_reader/revision_lookup.hh"
-#include "store/history_reader/vm.hh"
+#include "store/history/reader/commit_records.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/vm.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"

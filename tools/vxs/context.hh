@@ -7,12 +7,12 @@
 #include <string_view>
 
 #include "protocol/ids.hh"
-#include "store/history_reader/commit.hh"
-#include "store/history_reader/error.hh"
-#include "store/history_reader/repository.hh"
-#include "store/history_reader/revision.hh"
-#include "store/history_reader/tree_view.hh"
-#include "store/history_reader/vm.hh"
+#include "store/history/reader/commit.hh"
+#include "store/history/reader/error.hh"
+#include "store/history/reader/repository.hh"
+#include "store/history/reader/revision.hh"
+#include "store/history/reader/tree_view.hh"
+#include "store/history/reader/vm.hh"
 #include "tools/vxs/options.hh"
 #include "tools/vxs/output.hh"
 
@@ -56,7 +56,7 @@ struct Location {
 [[nodiscard]] reader::ReadResult<void> warn_if_squashed(const reader::Repository& repository,
                                                         const store::ObjectId& commit,
                                                         std::string_view text);
-/// Resolves a VM argument at HEAD. See store/history_reader/vm.hh for the syntax and the errors.
+/// Resolves a VM argument at HEAD. See store/history/reader/vm.hh for the syntax and the errors.
 [[nodiscard]] reader::ReadResult<reader::DomainInstance> find_vm(
     const reader::Repository& repository, std::string_view text, bool search_history = true);
 

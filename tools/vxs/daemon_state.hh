@@ -7,8 +7,8 @@
 #include <string_view>
 
 #include "store/journal/journal.hh"
-#include "store/perm_set.hh"
-#include "store/tree.hh"
+#include "store/tree/perm_set.hh"
+#include "store/tree/tree.hh"
 #include "tools/vxs/context.hh"
 #include "tools/vxs/daemon_status.hh"
 

@@ -13,7 +13,7 @@
 #include <string_view>
 #include <thread>
 
-#include "store/read_text.hh"
+#include "store/base/read_text.hh"
 #include "tools/vxs/live_store.hh"
 #include "tools/vxs/open_store.hh"
 

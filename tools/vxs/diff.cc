@@ -1,11 +1,11 @@
 // `vxs diff`: shows the differences between the trees at two revisions.
-#include "store/history_reader/tree_diff.hh"
+#include "store/history/reader/tree_diff.hh"
 
 #include <fmt/format.h>
 
 #include <utility>
 
-#include "store/history_reader/revision_lookup.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"

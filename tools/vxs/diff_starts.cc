@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "store/diagnosis/diagnosis.hh"
-#include "store/history/xen_path.hh"
+#include "store/history/format/xen_path.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"

@@ -8,9 +8,9 @@
 
 #include "daemon/host/config/quota.hh"
 #include "protocol/escape.hh"
-#include "store/byte_size.hh"
-#include "store/history_reader/revision.hh"
-#include "store/history_reader/vm.hh"
+#include "store/base/byte_size.hh"
+#include "store/history/reader/revision.hh"
+#include "store/history/reader/vm.hh"
 #include "tools/vxs/daemon_status.hh"
 
 namespace vxs::tools {

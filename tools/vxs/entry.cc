@@ -3,10 +3,10 @@
 #include <fmt/format.h>
 
 #include "protocol/escape.hh"
-#include "store/history/subject.hh"
-#include "store/history_reader/parse_integer.hh"
-#include "store/history_reader/requests.hh"
-#include "store/history_reader/revision_lookup.hh"
+#include "store/base/numbers.hh"
+#include "store/history/format/subject.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/entry_summary.hh"
 
 namespace vxs::tools {

@@ -4,10 +4,10 @@
 #include <string>
 #include <vector>
 
-#include "store/history_reader/change_log.hh"
-#include "store/history_reader/requests.hh"
-#include "store/history_reader/tree_diff.hh"
-#include "store/history_reader/vm.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/tree_diff.hh"
+#include "store/history/reader/vm.hh"
 #include "tools/vxs/context.hh"
 #include "tools/vxs/json.hh"
 

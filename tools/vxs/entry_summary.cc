@@ -6,12 +6,12 @@
 #include <ranges>
 #include <span>
 
-#include "store/history/change_description.hh"
-#include "store/history/subject.hh"
-#include "store/history/xen_path.hh"
-#include "store/history_reader/change_log.hh"
-#include "store/history_reader/requests.hh"
-#include "store/plural.hh"
+#include "store/base/plural.hh"
+#include "store/history/format/change_description.hh"
+#include "store/history/format/subject.hh"
+#include "store/history/format/xen_path.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/requests.hh"
 #include "tools/vxs/entry.hh"
 
 namespace vxs::tools {

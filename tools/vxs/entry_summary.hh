@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "store/history_reader/commit.hh"
-#include "store/history_reader/vm.hh"
+#include "store/history/reader/commit.hh"
+#include "store/history/reader/vm.hh"
 
 namespace vxs::tools {
 

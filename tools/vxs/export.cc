@@ -5,8 +5,8 @@
 #include <cstring>
 
 #include "daemon/server/connection.hh"
+#include "store/base/plural.hh"
 #include "store/migration/export_state.hh"
-#include "store/plural.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/daemon_status.hh"

@@ -3,8 +3,8 @@
 
 #include <filesystem>
 
-#include "store/history_reader/check.hh"
-#include "store/plural.hh"
+#include "store/base/plural.hh"
+#include "store/history/reader/check.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/exit_code.hh"

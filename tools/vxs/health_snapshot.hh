@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "daemon/host/process/crash_record.hh"
-#include "store/env.hh"
-#include "store/history_reader/error.hh"
+#include "store/base/env.hh"
+#include "store/history/reader/error.hh"
 #include "tools/vxs/context.hh"
 #include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/domain_usage.hh"

@@ -6,7 +6,7 @@
 
 #include <tl/expected.hpp>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::tools {
 

@@ -9,13 +9,13 @@
 #include <unordered_map>
 #include <utility>
 
-#include "store/history/commit_message.hh"
-#include "store/history/time_text.hh"
-#include "store/history/xen_path.hh"
-#include "store/history_reader/commit_chain.hh"
-#include "store/history_reader/parse_integer.hh"
-#include "store/history_reader/tree_view.hh"
-#include "store/history_reader/vm.hh"
+#include "store/base/numbers.hh"
+#include "store/base/time_text.hh"
+#include "store/history/format/commit_message.hh"
+#include "store/history/format/xen_path.hh"
+#include "store/history/reader/commit_chain.hh"
+#include "store/history/reader/tree_view.hh"
+#include "store/history/reader/vm.hh"
 #include "tools/vxs/instance_reader.hh"
 
 namespace vxs::tools {

@@ -1,14 +1,14 @@
 // Locates domain instances in the history. The search uses only the index (see
-// store/history_reader/commit_chain.hh), so listing VMs does not require reading their commits.
+// store/history/reader/commit_chain.hh), so listing VMs does not require reading their commits.
 #pragma once
 
 #include <functional>
 #include <string>
 
 #include "protocol/ids.hh"
-#include "store/history_reader/change_log.hh"
-#include "store/history_reader/commit.hh"
-#include "store/history_reader/repository.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/commit.hh"
+#include "store/history/reader/repository.hh"
 
 namespace vxs::tools {
 

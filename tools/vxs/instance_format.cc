@@ -5,9 +5,9 @@
 #include <algorithm>
 
 #include "protocol/escape.hh"
-#include "store/history/commit_message.hh"
-#include "store/history_reader/revision.hh"
-#include "store/history_reader/vm.hh"
+#include "store/history/format/commit_message.hh"
+#include "store/history/reader/revision.hh"
+#include "store/history/reader/vm.hh"
 
 namespace vxs::tools {
 

@@ -8,10 +8,10 @@
 #include <vector>
 
 #include "store/diagnosis/instance_history.hh"
-#include "store/history/commit_keys.hh"
-#include "store/history_reader/error.hh"
-#include "store/history_reader/repository.hh"
-#include "store/history_reader/tree_view.hh"
+#include "store/history/index/commit_keys.hh"
+#include "store/history/reader/error.hh"
+#include "store/history/reader/repository.hh"
+#include "store/history/reader/tree_view.hh"
 #include "tools/vxs/baseline_latency.hh"
 #include "tools/vxs/options.hh"
 

@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
-#include "store/history_reader/requests.hh"
-#include "store/history_reader/revision_lookup.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/instance_format.hh"
 

@@ -5,7 +5,7 @@
 
 #include <utility>
 
-#include "store/history_reader/vm.hh"
+#include "store/history/reader/vm.hh"
 #include "tools/vxs/context.hh"
 
 extern "C" {  // xenstore.h has no C++ linkage guard.

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "store/history_reader/error.hh"
+#include "store/history/reader/error.hh"
 #include "tools/vxs/open_store.hh"
 
 #include <tl/expected.hpp>
@@ -14,7 +14,7 @@ namespace vxs::tools {
 
 /// A PATH argument for a node that exists now or may be created later: "/local/domain/7/name", or
 /// "web1:name" relative to a VM's domain path. The VM may not be in the history yet, so the syntax
-/// for past instances (store/history_reader/vm.hh) is not supported.
+/// for past instances (store/history/reader/vm.hh) is not supported.
 struct LivePath {
   std::string vm{};  ///< "web1", "web1/7", "7" or "dom7"; empty if `path` is absolute.
   /// The canonical path. If `vm` is set, only the part after its domain path, such as "" or

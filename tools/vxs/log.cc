@@ -7,10 +7,10 @@
 #include <vector>
 
 #include "protocol/path_glob.hh"
-#include "store/history/history_epochs.hh"
-#include "store/history_reader/change_log.hh"
-#include "store/history_reader/parse_integer.hh"
-#include "store/history_reader/revision_lookup.hh"
+#include "store/base/numbers.hh"
+#include "store/history/format/epochs.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"

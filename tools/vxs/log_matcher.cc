@@ -9,9 +9,9 @@
 
 #include "protocol/escape.hh"
 #include "protocol/path_glob.hh"
-#include "store/history/xen_path.hh"
-#include "store/history_reader/requests.hh"
-#include "store/history_reader/vm.hh"
+#include "store/history/format/xen_path.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/vm.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/instance_reader.hh"
 

@@ -10,8 +10,8 @@
 #include <string_view>
 #include <vector>
 
-#include "store/history_reader/change_log.hh"
-#include "store/history_reader/vm.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/vm.hh"
 #include "tools/vxs/context.hh"
 #include "tools/vxs/options.hh"
 

@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <memory>
 
-#include "store/env.hh"
+#include "store/base/env.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/health_snapshot.hh"

@@ -14,8 +14,8 @@
 #include <memory>
 #include <optional>
 
-#include "daemon/host/process/descriptor.hh"
-#include "store/history_reader/parse_integer.hh"
+#include "store/base/descriptor.hh"
+#include "store/base/numbers.hh"
 
 namespace vxs::tools {
 namespace {

@@ -4,7 +4,7 @@
 #include <functional>
 #include <string>
 
-#include "store/history_reader/error.hh"
+#include "store/history/reader/error.hh"
 
 namespace vxs::tools {
 

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "store/read_text.hh"
+#include "store/base/read_text.hh"
 #include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/output.hh"
 #include "tools/vxs/permission.hh"

@@ -11,7 +11,7 @@
 #include <cstring>
 #include <optional>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 
 extern "C" {  // xenstore.h does not declare C linkage
 #include <xenstore.h>

@@ -7,7 +7,7 @@
 #include <CLI/CLI.hpp>
 
 #include "daemon/host/version.hh"
-#include "store/history_reader/parse_integer.hh"
+#include "store/base/numbers.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/help.hh"
 

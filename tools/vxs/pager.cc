@@ -15,7 +15,7 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::tools {
 namespace {

@@ -1,7 +1,7 @@
 // `vxs path`: prints the location of a node in the Git repository.
-#include "store/history_reader/path_trace.hh"
+#include "store/history/reader/path_trace.hh"
 
-#include "store/history_reader/revision_lookup.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"

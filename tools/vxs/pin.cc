@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <iostream>
 
-#include "store/history/history_epochs.hh"
-#include "store/history_reader/revision_lookup.hh"
+#include "store/history/format/epochs.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/history_command.hh"

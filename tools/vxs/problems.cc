@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "store/byte_size.hh"
-#include "store/history_reader/revision.hh"
-#include "store/plural.hh"
+#include "store/base/byte_size.hh"
+#include "store/base/plural.hh"
+#include "store/history/reader/revision.hh"
 #include "tools/vxs/daemon_state.hh"
 
 namespace vxs::tools {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "daemon/host/config/config.hh"
-#include "store/byte_size.hh"
+#include "store/base/byte_size.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/history_command.hh"

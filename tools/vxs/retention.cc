@@ -4,10 +4,10 @@
 #include <array>
 #include <chrono>
 
-#include "store/byte_size.hh"
-#include "store/history/history_epochs.hh"
-#include "store/history/time_text.hh"
-#include "store/history_reader/disk_usage.hh"
+#include "store/base/byte_size.hh"
+#include "store/base/time_text.hh"
+#include "store/history/format/epochs.hh"
+#include "store/history/reader/disk_usage.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"

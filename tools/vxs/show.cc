@@ -4,9 +4,9 @@
 #include <algorithm>
 #include <array>
 
-#include "store/history_reader/commit_records.hh"
-#include "store/history_reader/requests.hh"
-#include "store/history_reader/revision_lookup.hh"
+#include "store/history/reader/commit_records.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"

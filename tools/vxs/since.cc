@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "store/history_reader/revision_lookup.hh"
+#include "store/history/reader/revision_lookup.hh"
 
 namespace vxs::tools {
 

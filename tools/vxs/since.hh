@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "store/history_reader/change_log.hh"
+#include "store/history/reader/change_log.hh"
 #include "tools/vxs/context.hh"
 
 namespace vxs::tools {

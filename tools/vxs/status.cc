@@ -6,10 +6,10 @@
 #include <utility>
 #include <vector>
 
-#include "store/byte_size.hh"
-#include "store/history_reader/parse_integer.hh"
-#include "store/history_reader/revision_lookup.hh"
-#include "store/plural.hh"
+#include "store/base/byte_size.hh"
+#include "store/base/numbers.hh"
+#include "store/base/plural.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/exit_code.hh"

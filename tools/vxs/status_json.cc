@@ -6,8 +6,8 @@
 #include <span>
 #include <string_view>
 
-#include "store/history_reader/parse_integer.hh"
-#include "store/history_reader/revision.hh"
+#include "store/base/numbers.hh"
+#include "store/history/reader/revision.hh"
 #include "tools/vxs/daemon_state.hh"
 
 namespace vxs::tools {

@@ -5,8 +5,8 @@
 #include <cstdint>
 #include <string>
 
-#include "store/history_reader/change_log.hh"
-#include "store/history_reader/vm.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/vm.hh"
 #include "tools/vxs/context.hh"
 #include "tools/vxs/output.hh"
 

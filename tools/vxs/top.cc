@@ -9,11 +9,11 @@
 #include <unordered_map>
 #include <vector>
 
-#include "store/history_reader/change_log.hh"
-#include "store/history_reader/parse_integer.hh"
-#include "store/history_reader/requests.hh"
-#include "store/history_reader/revision_lookup.hh"
-#include "store/plural.hh"
+#include "store/base/numbers.hh"
+#include "store/base/plural.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"

@@ -8,13 +8,13 @@
 #include <utility>
 #include <vector>
 
+#include "store/base/plural.hh"
 #include "store/diagnosis/diagnosis.hh"
-#include "store/history/commit_message.hh"
-#include "store/history/xen_path.hh"
-#include "store/history_reader/change_log.hh"
-#include "store/history_reader/revision_lookup.hh"
-#include "store/history_reader/vm.hh"
-#include "store/plural.hh"
+#include "store/history/format/commit_message.hh"
+#include "store/history/format/xen_path.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/vm.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/instance_finder.hh"

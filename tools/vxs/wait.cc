@@ -14,7 +14,7 @@
 #include <thread>
 #include <utility>
 
-#include "store/history_reader/revision.hh"
+#include "store/history/reader/revision.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"

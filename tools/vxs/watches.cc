@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "protocol/escape.hh"
-#include "store/history_reader/parse_integer.hh"
-#include "store/history_reader/vm.hh"
+#include "store/base/numbers.hh"
+#include "store/history/reader/vm.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/exit_code.hh"

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "store/diagnosis/diagnosis.hh"
-#include "store/history/device_name.hh"
+#include "store/history/format/device_name.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/instance_format.hh"

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 #include "tools/web/event_handles.hh"
 
 struct evhttp_request;

@@ -13,7 +13,7 @@
 #include <optional>
 #include <string_view>
 
-#include "store/history_reader/parse_integer.hh"
+#include "store/base/numbers.hh"
 
 namespace vxs::web {
 namespace {

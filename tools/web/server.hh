@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 #include "tools/web/command_response.hh"
 #include "tools/web/event_handles.hh"
 

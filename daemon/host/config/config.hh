@@ -11,8 +11,8 @@
 
 #include "daemon/host/config/quota.hh"
 #include "protocol/ids.hh"
+#include "store/base/keep_free.hh"
 #include "store/journal/journal.hh"
-#include "store/keep_free.hh"
 
 namespace vxs::config {
 

@@ -14,7 +14,7 @@
 #include "daemon/host/config/values.hh"
 #include "protocol/escape.hh"
 #include "protocol/path_glob.hh"
-#include "store/byte_size.hh"
+#include "store/base/byte_size.hh"
 
 namespace vxs::config {
 namespace {

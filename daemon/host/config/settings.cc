@@ -7,7 +7,7 @@
 #include <system_error>
 #include <utility>
 
-#include "store/read_text.hh"
+#include "store/base/read_text.hh"
 
 namespace vxs::config {
 namespace {

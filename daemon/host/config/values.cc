@@ -5,7 +5,7 @@
 #include <cctype>
 #include <charconv>
 
-#include "store/byte_size.hh"
+#include "store/base/byte_size.hh"
 
 namespace vxs::config {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "store/plural.hh"
+#include "store/base/plural.hh"
 
 namespace vxs::logging {
 

@@ -17,7 +17,7 @@
 #include <utility>
 
 #include "daemon/host/logging/packet_format.hh"
-#include "store/keep_free.hh"
+#include "store/base/keep_free.hh"
 
 namespace vxs::logging {
 namespace {

@@ -5,8 +5,8 @@
 #include <cerrno>
 #include <sstream>
 
-#include "daemon/host/process/replace_file.hh"
-#include "store/read_text.hh"
+#include "store/base/read_text.hh"
+#include "store/base/replace_file.hh"
 
 namespace vxs::process {
 

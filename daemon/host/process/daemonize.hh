@@ -4,8 +4,8 @@
 
 #include <string_view>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/start_error.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::process {
 

@@ -7,7 +7,7 @@
 #include <cerrno>
 #include <filesystem>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::process {
 namespace {

@@ -3,8 +3,8 @@
 
 #include <string>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/start_error.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::process {
 

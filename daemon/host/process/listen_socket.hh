@@ -4,9 +4,9 @@
 #include <cstdint>
 #include <string>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/file_lock.hh"
 #include "daemon/host/process/start_error.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::process {
 

@@ -13,7 +13,7 @@
 
 #include "daemon/host/process/peer_process.hh"
 #include "protocol/escape.hh"
-#include "store/read_text.hh"
+#include "store/base/read_text.hh"
 
 namespace vxs::process {
 namespace {

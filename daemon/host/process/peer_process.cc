@@ -10,8 +10,8 @@
 #include <charconv>
 #include <string_view>
 
-#include "daemon/host/process/descriptor.hh"
 #include "protocol/escape.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::process {
 namespace {

@@ -3,7 +3,7 @@
 
 #include <sys/types.h>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::process {
 

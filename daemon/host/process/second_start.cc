@@ -13,9 +13,9 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/lock_holder.hh"
 #include "protocol/wire.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::process {
 namespace {

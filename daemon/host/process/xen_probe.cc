@@ -2,8 +2,8 @@
 
 #include <fcntl.h>
 
-#include "daemon/host/process/descriptor.hh"
-#include "store/read_text.hh"
+#include "store/base/descriptor.hh"
+#include "store/base/read_text.hh"
 
 namespace vxs::process {
 namespace {

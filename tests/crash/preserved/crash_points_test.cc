@@ -14,7 +14,7 @@
 #include <set>
 #include <stdexcept>
 
-#include "store/crash_point.hh"
+#include "store/base/crash_point.hh"
 #include "tests/crash/preserved/crash_point_tracer.hh"
 
 namespace vxs::test::preserved {

@@ -8,7 +8,7 @@
 #include <random>
 #include <system_error>
 
-#include "store/env.hh"
+#include "store/base/env.hh"
 #include "store/journal/journal.hh"
 #include "tests/daemon/domains/lifecycle_fixture.hh"
 

@@ -13,8 +13,8 @@
 #include <thread>
 #include <vector>
 
-#include "store/history_reader/revision_lookup.hh"
-#include "store/history_reader/tree_view.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/tree_view.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"

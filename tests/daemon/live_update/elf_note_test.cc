@@ -14,8 +14,8 @@
 #include <random>
 #include <string>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/update/build_elf_note.hh"
+#include "store/base/descriptor.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::process {

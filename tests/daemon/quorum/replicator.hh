@@ -11,8 +11,8 @@
 #include <string>
 #include <thread>
 
-#include "daemon/host/process/descriptor.hh"
 #include "protocol/ids.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::test {
 

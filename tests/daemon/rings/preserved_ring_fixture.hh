@@ -28,7 +28,7 @@
 #include "daemon/transport/ring_server.hh"
 #include "daemon/transport/sessions.hh"
 #include "daemon/transport/socket_server.hh"
-#include "store/env.hh"
+#include "store/base/env.hh"
 #include "tests/daemon/core/core_fixture.hh"
 #include "tests/daemon/session/support.hh"
 #include "tests/support/memory_hypervisor.hh"

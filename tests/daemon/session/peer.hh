@@ -6,7 +6,7 @@
 #include <random>
 #include <string>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 #include "tests/daemon/session/echo.hh"
 
 namespace vxs::daemon::test {

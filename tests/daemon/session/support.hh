@@ -7,9 +7,9 @@
 #include <string>
 #include <string_view>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/session/layout.hh"
 #include "daemon/session/session_area.hh"
+#include "store/base/descriptor.hh"
 
 namespace vxs::daemon::test {
 

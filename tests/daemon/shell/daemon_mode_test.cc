@@ -11,7 +11,7 @@
 #include <cstddef>
 #include <cstring>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 #include "tests/daemon/shell/tiny_daemon.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"

@@ -12,8 +12,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/file_lock.hh"
+#include "store/base/descriptor.hh"
 #include "tests/daemon/shell/tiny_daemon.hh"
 #include "tests/support/contents.hh"
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 #include "tests/daemon/supervisor/fake_request.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"

@@ -10,7 +10,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "daemon/host/process/descriptor.hh"
+#include "store/base/descriptor.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::swap {

@@ -10,8 +10,8 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/host/process/descriptor.hh"
-#include "protocol/migration/stream_writer.hh"
+#include "store/base/descriptor.hh"
+#include "store/migration/stream/stream_writer.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"

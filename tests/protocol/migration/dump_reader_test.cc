@@ -1,7 +1,7 @@
 // Tests parsing of oxenstored's text state dump, including malformed input.
 //
 // IDs such as H13 in test names refer to docs/internals/conformance.md.
-#include "protocol/migration/dump_reader.hh"
+#include "store/migration/stream/dump_reader.hh"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

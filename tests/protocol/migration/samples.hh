@@ -6,9 +6,9 @@
 #include <string_view>
 #include <vector>
 
-#include "protocol/migration/records.hh"
-#include "protocol/migration/stream_reader.hh"
-#include "protocol/migration/stream_writer.hh"
+#include "store/migration/stream/records.hh"
+#include "store/migration/stream/stream_reader.hh"
+#include "store/migration/stream/stream_writer.hh"
 
 namespace vxs::protocol::migration::test {
 

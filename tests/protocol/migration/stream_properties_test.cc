@@ -6,7 +6,7 @@
 
 #include <deque>
 
-#include "protocol/migration/watch_layout.hh"
+#include "store/migration/stream/watch_layout.hh"
 #include "tests/protocol/migration/samples.hh"
 
 namespace vxs::protocol::migration::test {

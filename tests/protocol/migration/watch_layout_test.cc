@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
-#include "protocol/migration/watch_layout.hh"
+#include "store/migration/stream/watch_layout.hh"
 #include "tests/protocol/migration/samples.hh"
 
 namespace vxs::protocol::migration::test {

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "store/history/history_writer.hh"
+#include "store/history/writer/history_writer.hh"
 #include "tests/store/history/scenario.hh"
 
 namespace vxs::history_test {

@@ -1,14 +1,14 @@
 // Tests for CommitWindow: lookup of recent commits by sequence number, eviction, and reloading from
 // the repository.
-#include "store/history/commit_window.hh"
+#include "store/history/writer/commit_window.hh"
 
 #include <malloc.h>
 
 #include <fstream>
 
-#include "store/history/commit_message.hh"
-#include "store/history/commit_object.hh"
-#include "store/history/repository_files.hh"
+#include "store/history/format/commit_message.hh"
+#include "store/history/git/commit_object.hh"
+#include "store/history/git/repository_files.hh"
 #include "tests/store/history/history_fixture.hh"
 
 namespace vxs::history_test {

@@ -1,4 +1,4 @@
-#include "store/history/device_name.hh"
+#include "store/history/format/device_name.hh"
 
 #include <gtest/gtest.h>
 

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "store/env.hh"
+#include "store/base/env.hh"
 
 namespace vxs::history_test {
 

@@ -1,4 +1,4 @@
-#include "store/history/git_path.hh"
+#include "store/history/format/git_path.hh"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // Checks how domain events (introduced, shutdown, resumed, released) appear in stock git.
-#include "store/history_reader/check.hh"
-#include "store/history_reader/repository.hh"
+#include "store/history/reader/check.hh"
+#include "store/history/reader/repository.hh"
 #include "tests/store/history/history_fixture.hh"
 
 namespace vxs::history_test {

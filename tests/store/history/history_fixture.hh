@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "store/history/history_writer.hh"
+#include "store/history/writer/history_writer.hh"
 #include "tests/store/history/git_tool.hh"
 #include "tests/store/history/scenario.hh"
 #include "tests/store/history/tree_image.hh"

@@ -5,10 +5,10 @@
 #include <fstream>
 #include <set>
 
-#include "store/history_reader/blame.hh"
-#include "store/history_reader/change_log.hh"
-#include "store/history_reader/revision_lookup.hh"
-#include "store/history_reader/vm.hh"
+#include "store/history/reader/blame.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/vm.hh"
 #include "tests/store/history/failing_env.hh"
 #include "tests/store/history/history_fixture.hh"
 

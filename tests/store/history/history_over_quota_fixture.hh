@@ -6,7 +6,7 @@
 #include <random>
 #include <regex>
 
-#include "store/history_reader/check.hh"
+#include "store/history/reader/check.hh"
 #include "tests/store/history/history_fixture.hh"
 
 namespace vxs::history_test {

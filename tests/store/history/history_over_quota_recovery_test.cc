@@ -2,11 +2,11 @@
 // the tree is restored from the history.
 #include <array>
 
-#include "store/history_reader/blame.hh"
-#include "store/history_reader/change_log.hh"
-#include "store/history_reader/commit_records.hh"
-#include "store/history_reader/load_tree.hh"
-#include "store/history_reader/revision_lookup.hh"
+#include "store/history/reader/blame.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/commit_records.hh"
+#include "store/history/reader/load_tree.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "tests/store/history/history_over_quota_fixture.hh"
 
 namespace vxs::history_test {

@@ -5,11 +5,11 @@
 #include <random>
 #include <regex>
 
-#include "store/history_reader/blame.hh"
-#include "store/history_reader/change_log.hh"
-#include "store/history_reader/check.hh"
-#include "store/history_reader/commit_records.hh"
-#include "store/history_reader/revision_lookup.hh"
+#include "store/history/reader/blame.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/check.hh"
+#include "store/history/reader/commit_records.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "tests/store/history/history_over_quota_fixture.hh"
 #include "tests/support/cpu_time.hh"
 

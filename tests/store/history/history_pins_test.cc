@@ -2,9 +2,9 @@
 #include <filesystem>
 #include <set>
 
-#include "store/history/pin_names.hh"
-#include "store/history_reader/check.hh"
-#include "store/history_reader/repository.hh"
+#include "store/history/format/pin_names.hh"
+#include "store/history/reader/check.hh"
+#include "store/history/reader/repository.hh"
 #include "tests/store/history/failing_env.hh"
 #include "tests/store/history/history_fixture.hh"
 

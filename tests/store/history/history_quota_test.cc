@@ -1,4 +1,4 @@
-#include "store/history/history_quota.hh"
+#include "store/history/writer/history_quota.hh"
 
 #include <gtest/gtest.h>
 

@@ -3,9 +3,9 @@
 #include <filesystem>
 #include <set>
 
-#include "store/history/redacted_message.hh"
-#include "store/history_reader/check.hh"
-#include "store/history_reader/repository.hh"
+#include "store/history/reader/check.hh"
+#include "store/history/reader/repository.hh"
+#include "store/history/redact/redacted_message.hh"
 #include "tests/store/history/failing_env.hh"
 #include "tests/store/history/history_fixture.hh"
 

@@ -6,9 +6,9 @@
 #include <set>
 #include <sstream>
 
-#include "store/history_reader/blame.hh"
-#include "store/history_reader/change_log.hh"
-#include "store/history_reader/revision_lookup.hh"
+#include "store/history/reader/blame.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "tests/store/history/failing_env.hh"
 #include "tests/store/history/history_fixture.hh"
 

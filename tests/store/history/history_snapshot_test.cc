@@ -1,9 +1,9 @@
 // Tests writing snapshots of the full tree and loading the tree from the history.
 #include <random>
 
-#include "store/history/object_store.hh"
-#include "store/history/shadow_tree.hh"
-#include "store/history_reader/load_tree.hh"
+#include "store/history/git/object_store.hh"
+#include "store/history/reader/load_tree.hh"
+#include "store/history/writer/shadow_tree.hh"
 #include "tests/store/history/history_fixture.hh"
 
 namespace vxs::history_test {

@@ -4,13 +4,13 @@
 #include <random>
 #include <set>
 
-#include "store/history_reader/blame.hh"
-#include "store/history_reader/change_log.hh"
-#include "store/history_reader/check.hh"
-#include "store/history_reader/commit_records.hh"
-#include "store/history_reader/requests.hh"
-#include "store/history_reader/revision_lookup.hh"
-#include "store/history_reader/tree_view.hh"
+#include "store/history/reader/blame.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/check.hh"
+#include "store/history/reader/commit_records.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/tree_view.hh"
 #include "tests/store/history/history_fixture.hh"
 
 namespace vxs::history_test {

@@ -1,6 +1,6 @@
 #include <gmock/gmock.h>
 
-#include "store/history_reader/repository.hh"
+#include "store/history/reader/repository.hh"
 #include "tests/store/history/history_fixture.hh"
 #include "tests/store/history/layout1_repository.hh"
 

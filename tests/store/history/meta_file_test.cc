@@ -1,4 +1,4 @@
-#include "store/history/meta_file.hh"
+#include "store/history/format/meta_file.hh"
 
 #include <gtest/gtest.h>
 

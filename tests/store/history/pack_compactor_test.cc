@@ -11,9 +11,9 @@
 #include <sstream>
 #include <thread>
 
-#include "store/history/git_processes.hh"
-#include "store/history/history_epochs.hh"
-#include "store/history/pack_merger.hh"
+#include "store/history/format/epochs.hh"
+#include "store/history/git/git_processes.hh"
+#include "store/history/git/pack_merger.hh"
 #include "tests/store/history/failing_env.hh"
 #include "tests/store/history/packs_fixture.hh"
 #include "tests/support/eventually.hh"

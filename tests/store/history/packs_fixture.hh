@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "store/history/pack_compactor.hh"
+#include "store/history/retention/pack_compactor.hh"
 #include "tests/store/history/history_fixture.hh"
 
 namespace vxs::history_test {

@@ -1,10 +1,10 @@
 // Checks that redacted secrets do not appear in any object in the repository.
-#include "store/history/redaction.hh"
+#include "store/history/redact/redaction.hh"
 
 #include <array>
 
 #include "protocol/escape.hh"
-#include "store/history_reader/load_tree.hh"
+#include "store/history/reader/load_tree.hh"
 #include "tests/store/history/history_fixture.hh"
 
 namespace vxs::history_test {

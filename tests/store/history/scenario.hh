@@ -9,8 +9,8 @@
 #include <string_view>
 #include <vector>
 
-#include "store/record.hh"
-#include "store/tree.hh"
+#include "store/state/record.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::history_test {
 

@@ -1,6 +1,6 @@
 // Tests SquashPolicy. IDs such as G1 in test names refer to docs/internals/conformance.md.
 
-#include "store/history/squash_policy.hh"
+#include "store/history/writer/squash_policy.hh"
 
 #include <gtest/gtest.h>
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "protocol/escape.hh"
-#include "store/history/meta_file.hh"
+#include "store/history/format/meta_file.hh"
 #include "tests/store/history/git_tool.hh"
 
 namespace vxs::history_test {

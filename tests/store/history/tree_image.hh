@@ -5,7 +5,7 @@
 #include <map>
 #include <string>
 
-#include "store/tree.hh"
+#include "store/tree/tree.hh"
 
 namespace vxs::history_test {
 

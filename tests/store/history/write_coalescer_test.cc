@@ -1,4 +1,4 @@
-#include "store/history/write_coalescer.hh"
+#include "store/history/format/write_coalescer.hh"
 
 #include <gtest/gtest.h>
 

@@ -6,8 +6,8 @@
 
 #include <cerrno>
 
+#include "store/base/crc32c.hh"
 #include "store/journal/checkpoint_format.hh"
-#include "store/journal/crc32c.hh"
 #include "tests/store/fault_env.hh"
 #include "tests/store/journal/workload.hh"
 #include "tests/store/state_changes.hh"

@@ -1,4 +1,4 @@
-#include "store/journal/crc32c.hh"
+#include "store/base/crc32c.hh"
 
 #include <gtest/gtest.h>
 

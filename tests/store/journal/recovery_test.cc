@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "store/journal/crc32c.hh"
+#include "store/base/crc32c.hh"
 #include "tests/store/journal/recovery_fixture.hh"
 
 namespace vxs::store::test {

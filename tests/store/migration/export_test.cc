@@ -4,7 +4,7 @@
 
 #include <gmock/gmock.h>
 
-#include "protocol/migration/stream_reader.hh"
+#include "store/migration/stream/stream_reader.hh"
 #include "tests/store/migration/states.hh"
 
 namespace vxs::store::migration::test {

@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
-#include "protocol/migration/stream_writer.hh"
 #include "store/migration/export_state.hh"
 #include "store/migration/import_state.hh"
+#include "store/migration/stream/stream_writer.hh"
 
 namespace vxs::store::migration::test {
 

@@ -1,0 +1,47 @@
+// Classifies the changes of a commit using the path conventions of Xen's toolstacks and drivers,
+// for example as creating a VM, adding a device or setting a frontend's state. Commit subjects and
+// `vxs log` each format the result in their own way.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "store/history/format/commit_message.hh"
+
+namespace vxs::store {
+
+struct ChangeDescription {
+  enum class Kind : std::uint8_t {
+    kNone,     ///< There are no explicit changes.
+    kVm,       ///< A VM was created or removed.
+    kDevices,  ///< Devices of one VM were added or removed.
+    kDevice,   ///< One key of a frontend or backend was set; see `node`, `names` and `key`.
+    kNode,     ///< One other node changed; see `node`.
+    kNodes,    ///< Several nodes changed.
+  } kind = Kind::kNone;
+  bool is_removal = false;         ///< For kVm and kDevices.
+  std::optional<DomId> domid;      ///< The affected VM. Not set for kNode and kNodes.
+  std::vector<std::string> names;  ///< For kDevices and kDevice: escaped names such as "vif0".
+  const FormattedChange* node = nullptr;
+  bool is_frontend = false;  ///< For kDevice: frontend rather than backend.
+  DomId host_domid = 0;      ///< For kDevice: the domain that hosts this end.
+  std::string_view key;      ///< For kDevice: "state" or "hotplug-status", for example.
+  std::string_view value;    ///< For kDevice: the formatted new value, such as "4".
+};
+/// Classifies `changes`, which must outlive the result. `actor` is the domain that made them; a
+/// domain that creates or removes its own domain path is not reported as creating or removing a VM.
+[[nodiscard]] ChangeDescription describe_changes(std::span<const FormattedChange> changes,
+                                                 std::optional<DomId> actor);
+
+/// Returns device_name() for untrusted input: both parts are escaped and truncated to 32 bytes.
+[[nodiscard]] std::string escaped_device_name(std::string_view device_class,
+                                              std::string_view device);
+
+/// Returns the new value of a change, for example "4" for "3→4".
+[[nodiscard]] std::string_view new_value(const FormattedChange& change) noexcept;
+
+}  // namespace vxs::store

@@ -1,0 +1,42 @@
+// Serialises and parses Git commit objects. Times are in seconds since the Unix epoch.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "store/history/git/object_id.hh"
+
+namespace vxs::store {
+
+struct CommitFields {
+  ObjectId tree;
+  std::span<const ObjectId> parents;
+  std::string_view author;  ///< For example, "dom5 <dom5@host>".
+  std::int64_t author_time = 0;
+  std::string_view committer;
+  std::int64_t committer_time = 0;
+  std::string_view message;
+};
+void append_commit(std::string& out, const CommitFields& commit);
+
+/// Returns the daemon's author and committer identity on `host`: "vxenstored <vxenstored@host>".
+[[nodiscard]] std::string format_daemon_identity(std::string_view host);
+
+/// The string views point into the text passed to parse_commit().
+struct ParsedCommit {
+  ObjectId tree;
+  std::vector<ObjectId> parents;
+  std::string_view author;       ///< For example, "dom5 <dom5@host>".
+  std::int64_t author_time = 0;  ///< 0 if absent.
+  std::int64_t committer_time = 0;
+  std::string_view host;  ///< Host part of the committer's address.
+  std::string_view message;
+};
+/// Returns nullopt if `text` is not a valid commit object.
+[[nodiscard]] std::optional<ParsedCommit> parse_commit(std::string_view text);
+
+}  // namespace vxs::store

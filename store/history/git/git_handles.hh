@@ -1,0 +1,56 @@
+// RAII wrappers and helpers for libgit2, shared by the history writer and readers. No other code in
+// the project calls a git_*_free function.
+#pragma once
+
+#include <git2.h>
+
+#include <cstring>
+#include <memory>
+#include <string>
+
+#include "store/history/git/object_id.hh"
+
+namespace vxs::store {
+
+/// A deleter that calls a C free function. It is stateless, so a handle is the size of a pointer.
+template <auto Free>
+struct GitFree {
+  template <typename T>
+  void operator()(T* handle) const noexcept {
+    Free(handle);
+  }
+};
+
+using GitOdb = std::unique_ptr<git_odb, GitFree<git_odb_free>>;
+using GitOdbObject = std::unique_ptr<git_odb_object, GitFree<git_odb_object_free>>;
+using GitTree = std::unique_ptr<git_tree, GitFree<git_tree_free>>;
+using GitBlob = std::unique_ptr<git_blob, GitFree<git_blob_free>>;
+
+/// Keeps libgit2 initialised for the lifetime of the object. libgit2 counts initialisations, so
+/// several instances may exist.
+class GitLibrary {
+ public:
+  GitLibrary() noexcept { git_libgit2_init(); }
+  ~GitLibrary() { git_libgit2_shutdown(); }
+  GitLibrary(const GitLibrary&) = delete;
+  GitLibrary& operator=(const GitLibrary&) = delete;
+};
+
+[[nodiscard]] inline git_oid to_git(const ObjectId& id) noexcept {
+  git_oid oid;
+  std::memcpy(oid.id, id.bytes.data(), id.bytes.size());
+  return oid;
+}
+[[nodiscard]] inline ObjectId from_git(const git_oid& oid) noexcept {
+  ObjectId id;
+  std::memcpy(id.bytes.data(), oid.id, id.bytes.size());
+  return id;
+}
+
+/// Returns libgit2's message for the calling thread's last error.
+[[nodiscard]] inline std::string git_last_message() {
+  const git_error* error = git_error_last();
+  return error != nullptr && error->message != nullptr ? error->message : "unknown error";
+}
+
+}  // namespace vxs::store

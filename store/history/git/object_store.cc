@@ -1,0 +1,64 @@
+#include "store/history/git/object_store.hh"
+
+namespace vxs::store {
+
+namespace {
+
+// libgit2 caches up to 16 MB of delta bases per pack and maps the data that it reads. Reopening the
+// database periodically frees both.
+constexpr std::uint64_t kReadsBeforeReopen = 4096;
+constexpr std::size_t kMapWindow = 1U << 20U;
+constexpr std::size_t kMappedLimit = 32U << 20U;
+
+}  // namespace
+
+HistoryResult<ObjectStore> ObjectStore::open(const std::string& path) {
+  ObjectStore store(path);
+  // The shadow tree caches the objects that it reads, so libgit2's cache (256 MB) is redundant.
+  git_libgit2_opts(GIT_OPT_ENABLE_CACHING, 0);
+  git_libgit2_opts(GIT_OPT_SET_MWINDOW_SIZE, kMapWindow);
+  git_libgit2_opts(GIT_OPT_SET_MWINDOW_MAPPED_LIMIT, kMappedLimit);
+  if (const auto opened = store.reopen(); !opened) return tl::unexpected(opened.error());
+  return store;
+}
+
+HistoryResult<void> ObjectStore::reopen() {
+  git_odb* handle = nullptr;
+  reads_ = 0;
+  database_.reset();
+  if (git_odb_open(&handle, (path_ + "/objects").c_str()) != 0) {
+    return damaged("cannot open " + path_ + "/objects: " + git_last_message());
+  }
+  database_.reset(handle);
+  return {};
+}
+
+HistoryResult<void> ObjectStore::read(const ObjectId& id, ObjectType type, std::string& out,
+                                      PackLocation* location) {
+  const auto in_open_pack = pack_->find(id);
+  if (location != nullptr) *location = in_open_pack.value_or(PackLocation{});
+  if (in_open_pack) {
+    if (pack_->read(id, out) == type) return {};
+    return damaged("cannot read object " + id.hex() + ": unexpected object type");
+  }
+  const auto found = read_any(id, out);
+  if (!found) return tl::unexpected(found.error());
+  if (*found == type) return {};
+  return damaged("cannot read object " + id.hex() + ": unexpected object type");
+}
+
+HistoryResult<ObjectType> ObjectStore::read_any(const ObjectId& id, std::string& out) {
+  if (!database_ || ++reads_ > kReadsBeforeReopen) {
+    if (const auto opened = reopen(); !opened) return tl::unexpected(opened.error());
+  }
+  const git_oid oid = to_git(id);
+  git_odb_object* raw = nullptr;
+  if (git_odb_read(&raw, database_.get(), &oid) != 0) {
+    return damaged("cannot read object " + id.hex() + " in " + path_ + ": " + git_last_message());
+  }
+  const GitOdbObject object(raw);
+  out.assign(static_cast<const char*>(git_odb_object_data(raw)), git_odb_object_size(raw));
+  return static_cast<ObjectType>(git_odb_object_type(raw));
+}
+
+}  // namespace vxs::store

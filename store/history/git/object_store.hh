@@ -1,0 +1,48 @@
+// The history writer's access to Git objects: those in the open (unpublished) pack and, through
+// libgit2, those in the repository. Not thread-safe.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "store/history/git/git_handles.hh"
+#include "store/history/git/object_id.hh"
+#include "store/history/git/pack_builder.hh"
+#include "store/history/result.hh"
+
+namespace vxs::store {
+
+class ObjectStore {
+ public:
+  /// Opens the object database of the repository at `path`. Also sets libgit2's memory limits,
+  /// which apply to the whole process. Error: kDamaged.
+  [[nodiscard]] static HistoryResult<ObjectStore> open(const std::string& path);
+
+  [[nodiscard]] PackBuilder& pack() noexcept { return *pack_; }
+  [[nodiscard]] const PackBuilder& pack() const noexcept { return *pack_; }
+  [[nodiscard]] ObjectHasher& hasher() noexcept { return *hasher_; }
+
+  /// Reads an object. If `location` is not null, it receives the object's location in the open
+  /// pack, or serial 0 if the object is elsewhere. Error: kDamaged if the object is missing, is
+  /// corrupt or has another type.
+  [[nodiscard]] HistoryResult<void> read(const ObjectId& id, ObjectType type, std::string& out,
+                                         PackLocation* location = nullptr);
+  /// Reads an object of any type from the repository, ignoring the open pack. Error: kDamaged.
+  [[nodiscard]] HistoryResult<ObjectType> read_any(const ObjectId& id, std::string& out);
+  /// Rescans the pack directory and closes deleted packs. Error: kDamaged.
+  [[nodiscard]] HistoryResult<void> reopen();
+  /// Frees all caches and mappings. The next read reopens the database.
+  void close() noexcept { database_.reset(); }
+
+ private:
+  explicit ObjectStore(std::string path) : path_(std::move(path)) {}
+
+  std::string path_;
+  std::unique_ptr<PackBuilder> pack_ = std::make_unique<PackBuilder>();
+  std::unique_ptr<ObjectHasher> hasher_ = std::make_unique<ObjectHasher>();
+  std::unique_ptr<GitLibrary> library_ = std::make_unique<GitLibrary>();
+  GitOdb database_;
+  std::uint64_t reads_ = 0;  // reads since the database was last opened
+};
+
+}  // namespace vxs::store

@@ -1,0 +1,30 @@
+// Parses the index and entry headers of a pack written by vxenstored, so that its entries can be
+// copied during compaction.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "store/history/git/object_id.hh"
+#include "store/history/git/pack_builder.hh"
+
+namespace vxs::store {
+
+/// Parses a version 2 pack index and returns its entries sorted by offset. Returns nullopt if the
+/// index is malformed.
+[[nodiscard]] std::optional<std::vector<PackEntry>> parse_pack_index(std::string_view index);
+
+/// The header of a pack entry.
+struct EntryHeader {
+  unsigned type = 0;           ///< 1 commit, 2 tree, 3 blob, 6 OFS_DELTA
+  std::uint64_t size = 0;      ///< uncompressed size of the data
+  std::uint64_t distance = 0;  ///< for a delta, the distance back to its base
+  std::size_t length = 0;      ///< length of the header in bytes
+};
+/// Returns nullopt if the header is truncated or has a type that vxenstored never writes.
+[[nodiscard]] std::optional<EntryHeader> parse_entry_header(std::string_view entry) noexcept;
+
+}  // namespace vxs::store

@@ -1,0 +1,330 @@
+#include "store/history/index/commit_keys.hh"
+
+#include <algorithm>
+#include <charconv>
+#include <optional>
+#include <unordered_set>
+#include <utility>
+#include <vector>
+
+#include "store/base/time_text.hh"
+#include "store/history/format/change_description.hh"
+#include "store/history/format/commit_message.hh"
+#include "store/history/format/git_path.hh"
+#include "store/history/format/subject.hh"
+#include "store/history/format/xen_path.hh"
+#include "store/history/git/commit_object.hh"
+#include "store/history/git/tree_object.hh"
+
+namespace vxs::store {
+namespace {
+
+using Kind = CommitKey::Kind;
+
+std::string_view consume_until(std::string_view& rest, char end) noexcept {
+  const std::string_view field = rest.substr(0, rest.find(end));
+  rest.remove_prefix(std::min(rest.size(), field.size() + 1));
+  return field;
+}
+
+std::uint64_t parse_uint(std::string_view text) noexcept {
+  std::uint64_t value = 0;
+  std::from_chars(text.data(), text.data() + text.size(), value);
+  return value;
+}
+
+bool is_descendant(std::string_view path, std::string_view directory) noexcept {
+  return directory == "/" || (path.size() > directory.size() && path.starts_with(directory) &&
+                              path[directory.size()] == '/');
+}
+
+/// Compares two Git trees and emits a key for each Xenstore path that differs.
+class TreeDiffer {
+ public:
+  TreeDiffer(const ReadObject& read, const std::function<void(const CommitKey&)>& on_key)
+      : read_(read), on_key_(on_key) {}
+
+  HistoryResult<void> compare(const ObjectId& before, const ObjectId& after) {
+    pending_.push_back({"", before, after});
+    while (!pending_.empty()) {
+      const DirectoryPair pair = std::move(pending_.back());
+      pending_.pop_back();
+      std::string old_tree, new_tree;
+      if (auto result = read(pair.before, ObjectType::kTree, old_tree); !result) return result;
+      if (auto result = read(pair.after, ObjectType::kTree, new_tree); !result) return result;
+      if (auto result = compare_entries(pair.path, old_tree, new_tree); !result) return result;
+    }
+    return {};
+  }
+
+ private:
+  struct DirectoryPair {
+    std::string path;  ///< Empty for the root.
+    ObjectId before, after;
+  };
+
+  HistoryResult<void> read(const ObjectId& id, ObjectType type, std::string& out) {
+    out.clear();
+    return id.is_null() ? HistoryResult<void>{} : read_(id, type, out);
+  }
+
+  void emit(Kind kind, const std::string& path) { on_key_({kind, path.empty() ? "/" : path}); }
+
+  /// Compares two tree objects, whose entries are in Git's sort order.
+  HistoryResult<void> compare_entries(const std::string& path, std::string_view before,
+                                      std::string_view after) {
+    const auto is_tree = [](const TreeEntry& entry) { return entry.mode == EntryMode::kDirectory; };
+    const auto next = [](std::string_view tree, std::optional<TreeEntry>& entry) {
+      entry = entry_at(tree, entry->offset + entry->size);
+    };
+    auto old_entry = entry_at(before, 0);
+    auto new_entry = entry_at(after, 0);
+    while (old_entry || new_entry) {
+      const bool only_in_old =
+          old_entry && (!new_entry || comes_before(old_entry->name, is_tree(*old_entry),
+                                                   new_entry->name, is_tree(*new_entry)));
+      const bool in_both = !only_in_old && old_entry && old_entry->name == new_entry->name &&
+                           is_tree(*old_entry) == is_tree(*new_entry);
+      const TreeEntry entry = only_in_old ? *old_entry : *new_entry;
+      const ObjectId old_id = only_in_old || in_both ? old_entry->id : ObjectId{};
+      const ObjectId new_id = only_in_old ? ObjectId{} : new_entry->id;
+      if (only_in_old || in_both) next(before, old_entry);
+      if (!only_in_old) next(after, new_entry);
+      if (old_id == new_id) continue;
+      if (auto result = compare_entry(path, entry, old_id, new_id); !result) return result;
+    }
+    return {};
+  }
+
+  HistoryResult<void> compare_entry(const std::string& path, const TreeEntry& entry,
+                                    const ObjectId& old_id, const ObjectId& new_id) {
+    const bool in_both = !old_id.is_null() && !new_id.is_null();
+    if (entry.name == ".special") {
+      on_key_({Kind::kNodeCreated, "@introduceDomain"});
+      on_key_({Kind::kNodeCreated, "@releaseDomain"});
+    } else if (entry.name == ".value") {
+      emit(Kind::kNodeWritten, path);
+    } else if (entry.name == ".meta") {
+      return compare_meta(path, old_id, new_id);
+    } else if (is_hashed_name(entry.name) || (!in_both && is_bucket_name(entry.name))) {
+      // A hashed name hides the real name, and a whole bucket has too many names to list.
+      emit(Kind::kSubtree, path);
+    } else if (in_both && entry.mode == EntryMode::kDirectory) {
+      pending_.push_back(
+          {is_bucket_name(entry.name) ? path : join_path(path, entry.name), old_id, new_id});
+    } else {
+      emit(in_both ? Kind::kNodeWritten : Kind::kSubtree, join_path(path, entry.name));
+    }
+    return {};
+  }
+
+  /// Compares two `.meta` blobs. Each line describes the directory itself or one of its leaves.
+  HistoryResult<void> compare_meta(const std::string& path, const ObjectId& old_id,
+                                   const ObjectId& new_id) {
+    std::string before, after;
+    if (auto result = read(old_id, ObjectType::kBlob, before); !result) return result;
+    if (auto result = read(new_id, ObjectType::kBlob, after); !result) return result;
+    std::unordered_set<std::string_view> old_lines;
+    for (std::string_view rest = before; !rest.empty();)
+      old_lines.insert(consume_until(rest, '\n'));
+    for (std::string_view rest = after; !rest.empty();) {
+      std::string_view line = consume_until(rest, '\n');
+      if (old_lines.contains(line)) continue;
+      const std::string_view name = consume_until(line, ' ');
+      if (is_hashed_name(name)) {
+        emit(Kind::kSubtree, path);
+      } else {
+        emit(Kind::kNodeCreated, name == "." ? path : join_path(path, name));
+      }
+    }
+    return {};
+  }
+
+  static std::string join_path(const std::string& path, std::string_view name) {
+    return std::string(path).append("/").append(name);
+  }
+
+  const ReadObject& read_;
+  const std::function<void(const CommitKey&)>& on_key_;
+  std::vector<DirectoryPair> pending_;
+};
+
+/// Parses the trailers of a commit message in a single pass and emits their keys.
+class TrailerParser {
+ public:
+  explicit TrailerParser(const std::function<void(const CommitKey&)>& on_key) : on_key_(on_key) {}
+
+  void parse(std::string_view message) {
+    const std::size_t begin = message.find("\n\n");
+    if (begin == std::string_view::npos) return;
+    for (std::string_view rest = message.substr(begin + 2); !rest.empty();) {
+      const std::string_view line = consume_until(rest, '\n');
+      const std::size_t colon = line.find(": ");
+      if (colon != std::string_view::npos) parse(line.substr(0, colon), line.substr(colon + 2));
+    }
+  }
+
+  Seq seq = 0, epoch = 0;
+  std::optional<std::int64_t> time_us;
+  bool is_squashed = false;
+  bool is_complete = true;  ///< False if the list is truncated ("… and 12 more").
+  /// True if the message lists changed nodes or the commit is known to change none.
+  bool describes_changes = false;
+
+ private:
+  void parse(std::string_view name, std::string_view text) {
+    if (name == "Request") {
+      parse_request(text);
+    } else if (name == "Seq" || name == "After-Seq") {
+      seq = parse_uint(text);
+    } else if (name == "Time") {
+      time_us = parse_utc_time(text);
+    } else if (name == "Domain") {
+      parse_domain(text);
+    } else if (name == "Record") {
+      parse_domain(process_field(text, "domain"));
+      parse_process(text);
+    } else if (name == "Connection" || name == "Started-By") {
+      parse_process(text);
+    } else if (name == "Domain-Event") {
+      on_key_({Kind::kDomainEvent, domain_});
+      describes_changes = true;
+    } else if (name == "Squashed") {
+      is_squashed = true;
+    } else if (name == "Aggregated") {
+      on_key_({Kind::kAggregate, {}});
+    } else if (name == "Previous-Epoch") {
+      epoch = parse_uint(text);
+      describes_changes = true;
+    } else if (name == "Split") {
+      describes_changes = true;
+    }
+  }
+
+  void parse_domain(std::string_view text) {
+    domain_ = text;
+    if (!text.empty() && text[0] >= '0' && text[0] <= '9') on_key_({Kind::kDomain, text});
+  }
+
+  /// Example input: "17 pid=812 uid=0 command=xl create"
+  void parse_process(std::string_view text) {
+    for (const std::string_view key : {"pid", "command"}) {
+      const std::string_view value = process_field(text, key);
+      if (value.empty()) continue;
+      const std::size_t equals = key.size() + 1;
+      on_key_({Kind::kProcess, {value.data() - equals, value.size() + equals}});
+    }
+  }
+
+  /// Example input: "write /a/b 3→4"
+  void parse_request(std::string_view text) {
+    const std::string_view op = consume_until(text, ' ');
+    const std::string_view path = consume_until(text, ' ');
+    if (!path.starts_with('/') && !path.starts_with('@')) {
+      is_complete = false;
+      return;
+    }
+    describes_changes = true;
+    if (op == "write") {
+      on_key_({Kind::kNodeWritten, path});
+    } else {
+      on_key_({op == "rm" ? Kind::kSubtree : Kind::kNodeCreated, path});
+    }
+    if (op == "rm" || op == "perms") return;
+    FormattedChange change;
+    change.value = text;
+    const std::string_view value = new_value(change);
+    if (is_indexed_value(value))
+      on_key_({Kind::kValue, value.ends_with(kEllipsis) ? kEllipsis : value});
+    if (!path.ends_with("/name")) return;
+    const XenPath node = parse_xen_path(path);
+    if (node.side != XenPath::Side::kNone || node.host_domid != node.domid ||
+        node.subpath != "name") {
+      return;
+    }
+    on_key_({Kind::kVmName, new_value(change)});
+  }
+
+  const std::function<void(const CommitKey&)>& on_key_;
+  std::string_view domain_;  // Domain of the record being parsed.
+};
+
+tl::unexpected<HistoryError> parse_error(const ObjectId& id) {
+  return damaged("cannot parse commit " + id.hex());
+}
+
+HistoryResult<void> compare_with_parent(const ReadObject& read, const ParsedCommit& commit,
+                                        const std::function<void(const CommitKey&)>& on_key) {
+  ObjectId parent_tree;
+  std::string text;
+  if (!commit.parents.empty()) {
+    if (auto result = read(commit.parents[0], ObjectType::kCommit, text); !result) return result;
+    const auto parent = parse_commit(text);
+    if (!parent) return parse_error(commit.parents[0]);
+    parent_tree = parent->tree;
+  }
+  return TreeDiffer(read, on_key).compare(parent_tree, commit.tree);
+}
+
+}  // namespace
+
+bool is_indexed_value(std::string_view formatted) noexcept {
+  const auto is_letter = [](char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'); };
+  return std::ranges::any_of(formatted, is_letter) || formatted.ends_with(kEllipsis);
+}
+
+bool may_touch(const CommitKey& key, std::string_view path) noexcept {
+  if (key.kind == Kind::kSubtree && is_descendant(path, key.text)) return true;
+  switch (key.kind) {
+    case Kind::kSubtree:
+    case Kind::kNodeCreated:
+    case Kind::kNodeWritten:
+      return key.text == path || is_descendant(key.text, path);
+    case Kind::kDomainEvent:
+      return path == "/";
+    default:
+      return false;
+  }
+}
+
+HistoryResult<ChainCommit> read_commit_keys(const ReadObject& read, const ObjectId& id,
+                                            std::string_view text,
+                                            const std::function<void(const CommitKey&)>& on_key) {
+  const auto commit = parse_commit(text);
+  if (!commit) return parse_error(id);
+  TrailerParser trailers(on_key);
+  trailers.parse(commit->message);
+  ChainCommit info;
+  info.id = id;
+  if (!commit->parents.empty()) info.parent = commit->parents[0];
+  info.seq = trailers.seq;
+  info.time_us = trailers.time_us.value_or(commit->author_time * kSecondUs);
+  info.committer_time = commit->committer_time;
+  info.epoch = trailers.epoch;
+  std::string branch_text;
+  std::optional<ParsedCommit> branch;
+  if (commit->parents.size() > 1) {
+    if (auto result = read(commit->parents[1], ObjectType::kCommit, branch_text); !result) {
+      return tl::unexpected(result.error());
+    }
+    branch = parse_commit(branch_text);
+    if (!branch) return parse_error(commit->parents[1]);
+    trailers.parse(branch->message);
+  }
+  if (!trailers.is_complete) on_key({Kind::kValue, kEllipsis});
+  // A change that a squashed commit does not list may have been reverted within that commit, so a
+  // tree comparison would miss it. In that case, and if the message describes no changes, assume
+  // that any node may have changed.
+  if (!trailers.describes_changes || (trailers.is_squashed && !trailers.is_complete)) {
+    on_key({Kind::kSubtree, "/"});
+  } else if (!trailers.is_complete) {
+    if (auto result = compare_with_parent(read, *commit, on_key); !result) {
+      return tl::unexpected(result.error());
+    }
+    auto result = branch ? compare_with_parent(read, *branch, on_key) : HistoryResult<void>{};
+    if (!result) return tl::unexpected(result.error());
+  }
+  return info;
+}
+
+}  // namespace vxs::store

@@ -1,0 +1,73 @@
+// Extracts the search keys of a commit on `main` for the history index: the nodes that it changed,
+// the domain and process that made it, and the VM names and values that it set
+// (docs/reference/git-format.md, "The index").
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "protocol/ids.hh"
+#include "store/history/git/object_id.hh"
+#include "store/history/result.hh"
+
+namespace vxs::store {
+
+struct CommitKey {
+  enum class Kind : char {
+    kSubtree = 'a',  ///< The node `text` or any descendant may have been created or removed.
+    kDomain = 'd',   ///< The domain with ID `text` made the change.
+    /// An aggregate commit, whose records may predate earlier commits. `text` is empty.
+    kAggregate = 'e',
+    kDomainEvent =
+        'l',  ///< The domain with ID `text` was introduced, shut down, resumed or released.
+    kNodeCreated = 'm',  ///< The node `text` was created or its permissions changed.
+    kVmName = 'n',       ///< A VM was named `text`, formatted as in commit messages.
+    kProcess = 'p',      ///< This process ("pid=812" or "command=xl") or its child made the change.
+    /// A node was set to the value `text` (see is_indexed_value()). "…" stands for any value that
+    /// the message does not show in full.
+    kValue = 'v',
+    kNodeWritten = 'w',  ///< The node `text` was written.
+  } kind = Kind::kSubtree;
+  std::string_view text;
+
+  [[nodiscard]] bool is_node() const noexcept {
+    return kind == Kind::kSubtree || kind == Kind::kNodeCreated || kind == Kind::kNodeWritten;
+  }
+};
+
+/// Returns true if a value, formatted as in commit messages, is indexed. Numbers are not, because
+/// most commits contain one and they are rarely searched for.
+[[nodiscard]] bool is_indexed_value(std::string_view formatted) noexcept;
+
+/// A predicate that selects the keys that a query is interested in.
+using KeyPredicate = std::function<bool(const CommitKey&)>;
+
+/// Returns true if a commit with this key may have changed the node at `path` or one of its
+/// descendants. Domain events match the path "/", because they are stored in the root tree.
+[[nodiscard]] bool may_touch(const CommitKey& key, std::string_view path) noexcept;
+
+/// The metadata needed to walk a commit chain without reading each commit object.
+struct ChainCommit {
+  ObjectId id;
+  ObjectId parent;                  ///< First parent; null for a root commit.
+  Seq seq = 0;                      ///< From `Seq:` or `After-Seq:`.
+  std::int64_t time_us = 0;         ///< Time of the change, since the Unix epoch.
+  std::int64_t committer_time = 0;  ///< Seconds since the Unix epoch.
+  Seq epoch = 0;                    ///< From `Previous-Epoch:`; 0 if absent.
+};
+
+/// Reads an object from the repository into `out`.
+using ReadObject =
+    std::function<HistoryResult<void>(const ObjectId& id, ObjectType type, std::string& out)>;
+
+/// Parses the commit object `text` and calls `on_key` for each of its keys, possibly more than once
+/// per key. CommitKey::text is valid only during the call. The changes of a merged transaction are
+/// attributed to the merge commit. Trees are read only if the message does not list every change.
+/// Errors: kDamaged, or any error from `read`.
+[[nodiscard]] HistoryResult<ChainCommit> read_commit_keys(
+    const ReadObject& read, const ObjectId& id, std::string_view text,
+    const std::function<void(const CommitKey&)>& on_key);
+
+}  // namespace vxs::store

@@ -1,0 +1,155 @@
+// Reads and writes one file ("part") of the commit index (docs/reference/git-format.md, "The
+// index"). A part covers up to several thousand consecutive commits and maps search keys to them.
+// It is named after its newest commit, whose ID determines all ancestors, so it stays valid for as
+// long as its commits exist, regardless of ref updates.
+#pragma once
+
+#include <cassert>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "store/history/index/commit_keys.hh"
+
+namespace vxs::store {
+
+/// The index directory, relative to the repository.
+inline constexpr std::string_view kIndexDirectory = "vxenstored/index";
+
+class IndexPart {
+ public:
+  /// Returns nullopt if `bytes` is corrupt or has another format version. The commit IDs make up
+  /// most of the file and are not verified here; see verify_ids(). `owner` must keep `bytes` alive.
+  [[nodiscard]] static std::optional<IndexPart> parse(std::string_view bytes,
+                                                      std::shared_ptr<const void> owner);
+  [[nodiscard]] static std::optional<IndexPart> parse(std::string bytes) {
+    const auto owner = std::make_shared<const std::string>(std::move(bytes));
+    return parse(*owner, owner);
+  }
+
+  /// Number of commits, at least 1. Commits are numbered from the newest, which is 0.
+  [[nodiscard]] std::size_t size() const noexcept { return count_; }
+  /// REQUIRES: commit < size().
+  [[nodiscard]] ObjectId id(std::size_t commit) const noexcept;
+  /// Verifies the checksum of the commit IDs and caches the result. Not thread-safe.
+  [[nodiscard]] bool verify_ids() const noexcept;
+  /// The parent of the oldest commit, or null if it has none.
+  [[nodiscard]] const ObjectId& parent() const noexcept { return parent_; }
+  /// ChainCommit::epoch and ChainCommit::committer_time of the newest commit. No other commit in a
+  /// part has a Previous-Epoch trailer.
+  [[nodiscard]] Seq epoch() const noexcept { return epoch_; }
+  [[nodiscard]] std::int64_t committer_time() const noexcept { return committer_time_; }
+  [[nodiscard]] Seq newest_seq() const noexcept { return newest_seq_; }
+  [[nodiscard]] Seq oldest_seq() const noexcept { return oldest_seq_; }
+  /// The earliest time of any commit, which need not be that of the oldest commit.
+  [[nodiscard]] std::int64_t earliest_us() const noexcept { return earliest_us_; }
+
+  struct Stamp {
+    Seq seq = 0;
+    std::int64_t time_us = 0;
+  };
+  /// Returns the sequence number and time of each commit, newest first.
+  [[nodiscard]] std::vector<Stamp> stamps() const;
+
+  struct SearchResult {
+    std::vector<std::string> keys;  ///< the matching keys, each prefixed with its kind
+    struct Match {
+      std::uint32_t commit = 0;
+      std::uint32_t key = 0;  ///< index into `keys`
+    };
+    std::vector<Match> matches;  ///< sorted by commit, newest first
+    [[nodiscard]] CommitKey key(const Match& match) const noexcept {
+      const std::string& text = keys[match.key];
+      return {static_cast<CommitKey::Kind>(text[0]), std::string_view(text).substr(1)};
+    }
+  };
+  /// Returns the keys that satisfy `predicate`, and their commits. Calls it once per key.
+  [[nodiscard]] SearchResult find(const std::function<bool(const CommitKey&)>& predicate) const;
+  /// Returns true if the part has an aggregate commit, whose records may be older than the
+  /// preceding commits.
+  [[nodiscard]] bool has_aggregates() const;
+
+ private:
+  IndexPart() = default;
+
+  std::shared_ptr<const void> owner_;
+  std::string_view stamps_, keys_, ids_;
+  std::size_t count_ = 0;
+  std::uint32_t ids_checksum_ = 0;
+  mutable std::optional<bool> ids_valid_;  ///< nullopt until verify_ids() is called
+  ObjectId parent_;
+  Seq epoch_ = 0, newest_seq_ = 0, oldest_seq_ = 0;
+  std::int64_t committer_time_ = 0, earliest_us_ = 0;
+};
+
+/// Builds a part from consecutive commits. They may be added newest first or oldest first, but the
+/// order must not change.
+class IndexBuilder {
+ public:
+  explicit IndexBuilder(ReadObject read) : read_(std::move(read)) {}
+
+  /// Adds the next commit; `text` is the raw commit object. Fails with the errors of
+  /// read_commit_keys(), in which case the commit is not added.
+  [[nodiscard]] HistoryResult<ChainCommit> add(const ObjectId& id, std::string_view text);
+  [[nodiscard]] std::size_t size() const noexcept { return commits_.size(); }
+  /// Approximate memory usage.
+  [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
+  /// REQUIRES: size() > 0. The same applies to oldest().
+  [[nodiscard]] const ChainCommit& newest() const noexcept {
+    assert(size() > 0);
+    return oldest_first_ ? last_ : first_;
+  }
+  [[nodiscard]] const ChainCommit& oldest() const noexcept {
+    assert(size() > 0);
+    return oldest_first_ ? first_ : last_;
+  }
+  /// Returns the contents of the index file.
+  [[nodiscard]] std::string encode() const;
+  /// Frees spare capacity.
+  void shrink();
+  /// Removes all commits and frees their memory.
+  void clear();
+
+ private:
+  struct Hash {
+    using is_transparent = void;
+    std::size_t operator()(std::string_view text) const noexcept {
+      return std::hash<std::string_view>{}(text);
+    }
+  };
+
+  /// A value key. These are kept outside keys_ to save memory: there are about as many values as
+  /// commits, and most occur in only one commit.
+  struct Value {
+    std::uint32_t offset = 0, size = 0;  ///< range within value_text_
+    std::uint32_t commit = 0;
+  };
+  [[nodiscard]] std::string_view key_text(const Value& value) const noexcept {
+    return std::string_view(value_text_).substr(value.offset, value.size);
+  }
+
+  /// Smaller than ChainCommit, because thousands of these are always in memory.
+  struct Commit {
+    ObjectId id;
+    Seq seq = 0;
+    std::int64_t time_us = 0;
+  };
+
+  ReadObject read_;
+  std::vector<Commit> commits_;
+  ChainCommit first_, last_;   ///< the first and last commits added
+  bool oldest_first_ = false;  ///< true if commits are added oldest first
+  std::unordered_map<std::string, std::vector<std::uint32_t>, Hash, std::equal_to<>> keys_;
+  std::vector<Value> values_;  ///< in the order in which their commits were added
+  std::string value_text_;
+  std::size_t bytes_ = 0;
+  std::string key_;
+};
+
+}  // namespace vxs::store

@@ -1,0 +1,166 @@
+#include "store/history/reader/blame.hh"
+
+#include <algorithm>
+#include <map>
+
+#include "store/history/format/commit_message.hh"
+#include "store/history/reader/commit_chain.hh"
+#include "store/history/reader/commit_records.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/tree_diff.hh"
+#include "store/history/reader/tree_view.hh"
+#include "store/history/redact/redaction.hh"
+
+namespace vxs::store::reader {
+namespace {
+
+class Blamer {
+ public:
+  Blamer(const Repository& repository, std::string path)
+      : repository_(repository), path_(std::move(path)) {}
+
+  /// Collects the nodes to blame.
+  ReadResult<void> collect_nodes(const TreeView& tree) {
+    const auto top = tree.find(path_);
+    if (!top) return tl::make_unexpected(top.error());
+    if (!*top) return {};
+    std::vector<std::pair<std::string, HistoryNode>> stack{{path_, **top}};
+    while (!stack.empty()) {
+      const auto [path, node] = std::move(stack.back());
+      stack.pop_back();
+      auto value = tree.value(node);
+      if (!value) return tl::make_unexpected(value.error());
+      auto meta = tree.meta(node);
+      if (!meta) return tl::make_unexpected(meta.error());
+      pending_.emplace(path, PendingNode{nodes_.size()});
+      nodes_.push_back({path, *std::move(value), std::move(meta->perms), {}, {}});
+      auto children = tree.children_in_order(node);
+      if (!children) return tl::make_unexpected(children.error());
+      const std::string prefix = path == "/" ? path : path + "/";
+      for (auto child = children->rbegin(); child != children->rend(); ++child) {
+        stack.emplace_back(prefix + child->name, std::move(child->node));
+      }
+    }
+    return {};
+  }
+
+  ReadResult<void> walk_history(const ObjectId& newest) {
+    ReadResult<void> status;
+    const auto key_filter = [this](const CommitKey& key) { return may_affect_pending(key); };
+    const auto done = walk_chain(repository_, newest, {.key_filters = {key_filter}},
+                                 [&](const CommitHead& head, const std::string&) {
+                                   if (!head.is_structural) status = visit_commit(head);
+                                   return status && !pending_.empty();
+                                 });
+    return done ? status : done;
+  }
+
+  std::vector<BlamedNode> take_nodes() { return std::move(nodes_); }
+
+ private:
+  struct PendingNode {
+    std::size_t index = 0;
+    bool needs_value = true, needs_perms = true;  // True while not yet attributed.
+  };
+
+  /// Returns true if a commit with this key may have changed a pending node.
+  [[nodiscard]] bool may_affect_pending(const CommitKey& key) const {
+    if (key.kind == CommitKey::Kind::kSubtree) {
+      // Look for a pending node at or below the path. This takes two lookups, because siblings such
+      // as "/a-b" sort between "/a" and "/a/b".
+      if (key.text == "/") return !pending_.empty();
+      if (pending_.contains(key.text)) return true;
+      const std::string below = std::string(key.text) + '/';
+      const auto first = pending_.lower_bound(below);
+      return first != pending_.end() && first->first.starts_with(below);
+    }
+    const bool is_creation = key.kind == CommitKey::Kind::kNodeCreated;
+    if (!is_creation && key.kind != CommitKey::Kind::kNodeWritten) return false;
+    const auto node = pending_.find(key.text);
+    return node != pending_.end() && (is_creation || node->second.needs_value);
+  }
+
+  ReadResult<void> visit_commit(const CommitHead& head) {
+    CommitHead parent;  // The root commit is compared with the empty tree.
+    if (!head.first_parent.is_null()) {
+      const auto read = read_commit_head(repository_, head.first_parent);
+      if (!read) return tl::make_unexpected(read.error());
+      parent = *read;
+    }
+    const bool is_merge = !head.second_parent.is_null();
+    const auto source = read_commit(repository_, is_merge ? head.second_parent : head.id);
+    if (!source) return tl::make_unexpected(source.error());
+    const std::vector<HistoryCommit> records = expand_records(*source);  // Newest first.
+    return diff_trees(TreeView(repository_, parent.tree), TreeView(repository_, head.tree), path_,
+                      [&](const NodeChange& change) {
+                        attribute(change, records, is_merge ? head.id : ObjectId{});
+                        return !pending_.empty();
+                      });
+  }
+
+  void attribute(const NodeChange& change, const std::vector<HistoryCommit>& records,
+                 const ObjectId& merge) {
+    const auto found = pending_.find(change.path);
+    if (found == pending_.end()) return;
+    PendingNode& pending = found->second;
+    if (pending.needs_value && (change.created || change.value_changed())) {
+      const std::string value = format_value(nodes_[pending.index].value);
+      nodes_[pending.index].value_change = {find_last_change(records, change.path, "write", &value),
+                                            merge};
+      pending.needs_value = false;
+    }
+    if (pending.needs_perms && (change.created || change.perms_changed())) {
+      nodes_[pending.index].perms_change = {
+          find_last_change(records, change.path, "perms", nullptr), merge};
+      pending.needs_perms = false;
+    }
+    if (!pending.needs_value && !pending.needs_perms) pending_.erase(found);
+  }
+
+  /// Returns the newest of `records` that created the node or applied `op` to it. A record's
+  /// request list may be truncated and omit the change. Therefore, if no record lists the change,
+  /// or the listed value differs from `value`, this prefers the newest record with a truncated
+  /// list.
+  static const HistoryCommit& find_last_change(const std::vector<HistoryCommit>& records,
+                                               std::string_view path, std::string_view op,
+                                               const std::string* value) {
+    const HistoryCommit* truncated = nullptr;
+    for (const HistoryCommit& record : records) {
+      const CommitRequests listed = parse_requests(record);
+      const auto last = std::ranges::find_if(
+          listed.requests.rbegin(), listed.requests.rend(),
+          [&](const auto& r) { return r.path == path && (r.op == "create" || r.op == op); });
+      if (last != listed.requests.rend()) {
+        const bool matches_value =
+            value == nullptr || last->new_value == *value ||
+            (last->new_value == kRedacted && *value == format_value(kRedacted)) ||
+            (last->new_value.starts_with(kOmitted) && *value == format_value(kOmitted));
+        return truncated == nullptr || matches_value ? record : *truncated;
+      }
+      if (!listed.complete && truncated == nullptr) truncated = &record;
+    }
+    return truncated == nullptr ? records.front() : *truncated;
+  }
+
+  const Repository& repository_;
+  std::string path_;
+  std::vector<BlamedNode> nodes_;
+  std::map<std::string, PendingNode, std::less<>> pending_;
+};
+
+}  // namespace
+
+ReadResult<std::vector<BlamedNode>> blame(const Repository& repository, const ObjectId& head,
+                                          const std::string& path) {
+  const auto commit = read_commit_head(repository, head);
+  if (!commit) return tl::make_unexpected(commit.error());
+  Blamer blamer(repository, path);
+  if (auto done = blamer.collect_nodes(TreeView(repository, commit->tree)); !done) {
+    return tl::make_unexpected(done.error());
+  }
+  if (auto done = blamer.walk_history(head); !done) return tl::make_unexpected(done.error());
+  return blamer.take_nodes();
+}
+
+}  // namespace vxs::store::reader

@@ -1,0 +1,28 @@
+// Finds the commit that last changed each node of a subtree.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "protocol/permissions.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/repository.hh"
+
+namespace vxs::store::reader {
+
+struct BlamedNode {
+  std::string path;
+  std::string value;
+  std::vector<protocol::PermEntry> perms;
+  LogEntry value_change;  ///< The commit that created the node or last changed its value.
+  LogEntry perms_change;  ///< The commit that created the node or last changed its permissions.
+};
+
+/// Blames the nodes at and below `path` as of `head`, which must be a commit on `main`. Parents
+/// precede their children, and siblings are in creation order. The result is empty if `path` does
+/// not exist. Walks back through the history until every node is attributed. Errors: kUnreadable.
+[[nodiscard]] ReadResult<std::vector<BlamedNode>> blame(const Repository& repository,
+                                                        const ObjectId& head,
+                                                        const std::string& path);
+
+}  // namespace vxs::store::reader

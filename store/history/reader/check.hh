@@ -1,0 +1,37 @@
+// Consistency check of a history repository, used by `vxs fsck`.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "store/history/reader/repository.hh"
+
+namespace vxs::store::reader {
+
+struct Finding {
+  std::string message;  ///< One sentence that names the object or ref and the problem.
+  std::string advice;   ///< One sentence that explains how to fix it.
+};
+
+/// Numbers of objects checked. `conflicts` counts the commits of failed transactions.
+struct CheckCounts {
+  std::uint64_t commits = 0, trees = 0, blobs = 0, conflicts = 0;
+};
+
+/// Reads every object reachable from refs/heads/main and refs/conflicts once (libgit2 verifies the
+/// hashes unless that is disabled) and checks that:
+/// - refs point to commits;
+/// - sequence numbers strictly decrease along first parents, except that a commit with
+///   `After-Seq:`, such as a directory split, may repeat its parent's number;
+/// - a merge and its second parent have the same sequence number;
+/// - committer times never go backwards;
+/// - trees follow docs/reference/git-format.md: every leaf and directory has a `.meta` line, and
+///   every value ends with a newline.
+///
+/// All problems, including read errors, are passed to `report`. A repository without commits is
+/// valid. Safe to call while the daemon is writing.
+[[nodiscard]] CheckCounts check_history(const Repository& repository,
+                                        const std::function<void(const Finding&)>& report);
+
+}  // namespace vxs::store::reader

@@ -1,0 +1,123 @@
+#include "store/history/reader/load_tree.hh"
+
+#include <utility>
+
+#include "protocol/credentials.hh"
+#include "protocol/escape.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/tree_view.hh"
+#include "store/history/redact/redaction.hh"
+#include "store/history/writer/history_options.hh"
+
+namespace vxs::store {
+namespace {
+
+using reader::HistoryChild;
+using reader::HistoryNode;
+using reader::ReadResult;
+
+class TreeLoader {
+ public:
+  TreeLoader(const reader::TreeView& view, PermTable& perms, Tree& tree, Seq seq,
+             std::vector<std::string>& missing, const OlderState* older)
+      : view_(view), perms_(perms), tree_(tree), seq_(seq), missing_(missing), older_(older) {}
+
+  ReadResult<void> load() {
+    std::vector<std::string> old_paths;
+    for (NodeCursor child(tree_.root()); child; child.next()) {
+      old_paths.push_back('/' + std::string(child->name()));
+    }
+    for (const std::string& path : old_paths) (void)apply(ChangeKind::kRemove, path);
+    for (const char* path : {"@releaseDomain", "@introduceDomain", "/"}) {
+      const auto node = view_.find(path);
+      if (!node) return tl::make_unexpected(node.error());
+      if (!*node)
+        return reader::unreadable(
+            std::string("cannot load the tree from the history: missing node ") + path);
+      if (auto done = load_node(path, **node); !done) return done;
+    }
+    // Load depth first, so that parents precede their children and siblings keep their creation
+    // order.
+    while (!pending_.empty()) {
+      const HistoryChild next = std::move(pending_.back());
+      pending_.pop_back();
+      if (auto done = load_node(next.name, next.node); !done) return done;
+    }
+    return {};
+  }
+
+ private:
+  ReadResult<void> load_node(const std::string& path, const HistoryNode& node) {
+    const auto meta = view_.meta(node);
+    if (!meta) return tl::make_unexpected(meta.error());
+    const std::string value = load_value(path, node, meta->created.seq);
+    const PermRef perms = perms_.intern(meta->perms);
+    const bool already_exists = path == "/" || node.kind == HistoryNode::Kind::kSpecial;
+    const bool loaded = already_exists ? (path != "/" || apply(ChangeKind::kWrite, path, value)) &&
+                                             apply(ChangeKind::kSetPerms, path, {}, perms)
+                                       : tree_.load(path, value, perms, seq_);
+    if (!loaded) {
+      return reader::unreadable("cannot load the tree from the history: invalid node " +
+                                protocol::escaped(path));
+    }
+    auto children = view_.children_in_order(node);
+    if (!children) return tl::make_unexpected(children.error());
+    const std::string prefix = path == "/" ? path : path + '/';
+    for (auto child = children->rbegin(); child != children->rend(); ++child) {
+      pending_.push_back({prefix + child->name, std::move(child->node)});
+    }
+    return {};
+  }
+
+  bool apply(ChangeKind kind, std::string_view path, std::string_view value = {},
+             const PermRef& perms = {}) {
+    return tree_.apply({.kind = kind, .path = path, .value = value, .perms = perms}, seq_);
+  }
+
+  std::string load_value(const std::string& path, const HistoryNode& node, Seq created) {
+    bool is_omitted = false;
+    auto value = view_.value(node, &is_omitted);
+    if (value && !is_omitted) return *std::move(value);
+    missing_.push_back(path);
+    // Fall back on the older value, although it may be stale. Do not use it if the node was created
+    // after the older state: that is a different node, possibly with a different owner.
+    const Node* const older =
+        older_ != nullptr && created <= older_->seq ? older_->tree.find(path) : nullptr;
+    if (older == nullptr) return {};
+    // If credentials were masked, the rest of the value must match. Otherwise the older value
+    // could, for example, refer to a different disk.
+    const bool is_masked = value && *value != kRedacted && !value->starts_with(kOmitted);
+    if (is_masked && protocol::mask_credentials(older->value()) != *value) return {};
+    return std::string(older->value());
+  }
+
+  const reader::TreeView& view_;
+  PermTable& perms_;
+  Tree& tree_;
+  Seq seq_;
+  std::vector<std::string>& missing_;
+  const OlderState* older_;
+  std::vector<HistoryChild> pending_;  // Nodes still to load. `name` holds the full path.
+};
+
+}  // namespace
+
+ReadResult<Seq> load_tree_from_history(const std::string& repository, PermTable& perms, Tree& tree,
+                                       std::vector<std::string>& missing, const OlderState* older) {
+  const auto opened = reader::Repository::open(repository);
+  if (!opened) return tl::make_unexpected(opened.error());
+  const auto main = opened->main_head();
+  if (!main) return tl::make_unexpected(main.error());
+  const auto head = reader::read_commit_head(*opened, *main);
+  if (!head) return tl::make_unexpected(head.error());
+  if (head->seq == 0)
+    return reader::unreadable(
+        "cannot load the tree from the history: the head of main has no sequence number");
+  const reader::TreeView view(*opened, head->tree);
+  const Seq seq = head->seq + kSeqJump;
+  const auto done = TreeLoader(view, perms, tree, seq, missing, older).load();
+  if (!done) return tl::make_unexpected(done.error());
+  return seq;
+}
+
+}  // namespace vxs::store

@@ -1,0 +1,69 @@
+// Read-only access to the Git objects and refs of a history repository.
+//
+// Safe to use while the daemon is writing: objects are immutable, and if compaction deletes a pack,
+// its objects are found in the replacement pack. A Repository is not thread-safe.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+#include "store/base/env.hh"
+#include "store/history/git/git_handles.hh"
+#include "store/history/index/index_part.hh"
+#include "store/history/reader/error.hh"
+
+namespace vxs::store::reader {
+
+struct GitRefName {
+  std::string name;  ///< Full name, such as "refs/conflicts/17".
+  ObjectId target;
+};
+
+class Repository {
+ public:
+  /// Opens the bare repository at `path`. Its `config` file is never read, because the repository
+  /// may be an untrusted copy and a Git configuration can name programs to run. Errors: kUnreadable
+  /// (missing, not a repository, permission denied, or an unsupported layout version).
+  [[nodiscard]] static ReadResult<Repository> open(const std::string& path);
+
+  [[nodiscard]] const std::string& path() const noexcept { return path_; }
+  /// Returns the commit that refs/heads/main points to. Errors: kNotFound (no commits yet),
+  /// kUnreadable.
+  [[nodiscard]] ReadResult<ObjectId> main_head() const;
+  /// Returns all direct refs under `prefix`, sorted by name. `prefix` must end with a slash.
+  [[nodiscard]] ReadResult<std::vector<GitRefName>> refs(std::string_view prefix) const;
+  /// Returns the target of a ref. Errors: kNotFound, kUnreadable.
+  [[nodiscard]] ReadResult<ObjectId> ref(const std::string& name) const;
+  /// Expands an abbreviated object ID (7 to 40 digits). Errors: kNotFound, kUsage (ambiguous).
+  [[nodiscard]] ReadResult<ObjectId> expand(const std::string& hex) const;
+
+  /// Returns the raw bytes of a commit, tree or blob. Errors: kUnreadable (missing, wrong type or
+  /// corrupt).
+  [[nodiscard]] ReadResult<std::string> object(const ObjectId& id, git_object_t type) const;
+  /// Returns the raw bytes of a tree. The null ID stands for the empty tree.
+  [[nodiscard]] ReadResult<std::string> tree(const ObjectId& id) const {
+    return id.is_null() ? std::string() : object(id, GIT_OBJECT_TREE);
+  }
+  [[nodiscard]] ReadResult<std::string> blob(const ObjectId& id) const {
+    return object(id, GIT_OBJECT_BLOB);
+  }
+
+  /// Cache of the index parts that chain walks have loaded or built, keyed by their newest commit.
+  using Parts = std::unordered_map<ObjectId, std::shared_ptr<const IndexPart>, ObjectIdHash>;
+  [[nodiscard]] Parts& parts() const noexcept { return *parts_; }
+
+ private:
+  Repository() = default;
+
+  std::string path_;
+  std::unique_ptr<Env> env_ = make_posix_env();
+  std::unique_ptr<GitLibrary> library_;  // Must outlive odb_.
+  GitOdb odb_;
+  std::unique_ptr<Parts> parts_ = std::make_unique<Parts>();
+};
+
+}  // namespace vxs::store::reader

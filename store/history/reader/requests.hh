@@ -1,0 +1,84 @@
+// Parses the `Request:`, `Conflicts-With:` and `Connection:` trailers of a commit.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "protocol/ids.hh"
+#include "store/history/format/commit_message.hh"
+#include "store/history/reader/commit.hh"
+
+namespace vxs::store::reader {
+
+/// One `Request:` trailer.
+struct CommitRequest {
+  std::string op;         ///< "create", "write", "rm" or "perms".
+  bool implicit = false;  ///< An implicitly created ancestor ("create+").
+  std::string path;
+  /// The new value (create, write) or permissions, as formatted in the trailer.
+  std::string new_value;
+};
+
+struct CommitRequests {
+  std::vector<CommitRequest> requests;
+  bool complete = true;  ///< False if the commit's request list is truncated.
+
+  /// Classifies the commit as a whole:
+  /// - the common `op` of all requests, or "transaction" or "mixed" if they differ;
+  /// - "split", "snapshot" or "gap" for a bookkeeping commit;
+  /// - "introduced", "shutdown", "resumed", "uuid-changed" or "released" for a domain event;
+  /// - "" if none of these applies.
+  std::string category;
+};
+[[nodiscard]] CommitRequests parse_requests(const HistoryCommit& commit);
+
+/// Converts a parsed commit back into the MessageParts that the history writer uses, so that
+/// readers can reuse the writer's code to describe the commit.
+class CommitView {
+ public:
+  /// `commit` must outlive this object.
+  explicit CommitView(const HistoryCommit& commit);
+  CommitView(const CommitView&) = delete;
+  CommitView& operator=(const CommitView&) = delete;
+  /// Returns the listed changes and their author. VM names are not filled in.
+  [[nodiscard]] const MessageParts& parts() const noexcept { return parts_; }
+  [[nodiscard]] bool complete() const noexcept { return complete_; }
+  /// Returns N if the commit consists of one repeated write, as in "write /a 1→9 ×N"; otherwise 1.
+  [[nodiscard]] std::uint64_t repeat_count() const noexcept {
+    return changes_.size() == 1 ? repeat_count_ : 1;
+  }
+
+ private:
+  std::string command_;
+  std::vector<FormattedChange> changes_;
+  MessageParts parts_;
+  std::uint64_t repeat_count_ = 1;
+  bool complete_ = true;
+};
+
+/// The cause of a transaction conflict, from the `Conflicts-With:` trailer.
+struct ConflictCause {
+  std::optional<Seq> seq;      ///< The record that changed `path`, if known.
+  std::optional<DomId> domid;  ///< The domain that changed `path`, if known.
+  std::string request, path;   ///< The request whose reply was invalidated.
+};
+/// Returns nullopt if the trailer is missing or malformed.
+[[nodiscard]] std::optional<ConflictCause> conflict_cause(const HistoryCommit& commit);
+
+/// The contents of the `Connection:` trailer.
+struct CommitConnection {
+  std::optional<std::uint64_t> id;
+  std::string peer;     ///< For example "pid=812 uid=0 command=xenstore-write"; empty for a ring.
+  std::string command;  ///< For example "xenstore-write". Escaped.
+  /// Sequence number of the record that has this connection's `Started-By:` trailer. 0 if this
+  /// commit has the trailer, or if no record does.
+  Seq first_seq = 0;
+};
+[[nodiscard]] CommitConnection parse_connection_trailer(const HistoryCommit& commit);
+
+/// Removes the first word and the following space from `rest`, and returns the word.
+[[nodiscard]] std::string_view take_word(std::string_view& rest);
+
+}  // namespace vxs::store::reader

@@ -1,0 +1,275 @@
+#include "store/history/reader/revision_lookup.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <fstream>
+#include <string>
+#include <vector>
+
+#include "store/base/numbers.hh"
+#include "store/base/time_text.hh"
+#include "store/history/format/epochs.hh"
+#include "store/history/format/pin_names.hh"
+#include "store/history/reader/commit_chain.hh"
+#include "store/history/reader/commit_records.hh"
+
+namespace vxs::store::reader {
+namespace {
+
+/// Returns the sequence number of the last processed record, which can be newer than `head` if the
+/// records since then needed no commit. The daemon stores it in a file that clones do not have.
+/// Returns 0 if it is unknown.
+Seq read_last_seq(const Repository& repository, const ObjectId& head) {
+  std::ifstream file(repository.path() + "/vxenstored/last-seq");
+  std::string commit;
+  Seq seq = 0;
+  return file >> commit >> seq && commit == head.hex() ? seq : 0;
+}
+
+/// Fails if `seq` is beyond the end of the history.
+ReadResult<void> check_recorded(const Repository& repository, const ObjectId& head, Seq seq) {
+  const auto newest = read_commit_head(repository, head);
+  if (!newest) return tl::make_unexpected(newest.error());
+  const Seq last = std::max(newest->seq, read_last_seq(repository, head));
+  if (seq <= last) return {};
+  return not_found(fmt::format("cannot find #{}: the history ends at #{}", seq, last));
+}
+
+/// Returns the commit with the latest timestamp at or before `time_us`, or the null ID if there is
+/// none.
+ReadResult<ObjectId> find_time(const Repository& repository, const ObjectId& newest,
+                               std::int64_t time_us) {
+  ObjectId found;
+  std::int64_t found_us = 0;
+  const auto visit_part = [&](const IndexPart& part, std::size_t first,
+                              const CommitIdLookup& id_of) {
+    // Timestamps can be out of order if the clock was set back. Only the committer time, which
+    // never decreases, proves that no older commit has a later timestamp.
+    if (!found.is_null() && part.committer_time() < found_us / kSecondUs) return false;
+    if (part.earliest_us() > time_us) return true;
+    const std::vector<IndexPart::Stamp> stamps = part.stamps();
+    for (std::size_t i = first; i < stamps.size(); ++i) {
+      const std::int64_t commit_us = stamps[i].time_us;
+      if (commit_us > time_us || (!found.is_null() && commit_us <= found_us)) continue;
+      found = id_of(i);
+      found_us = commit_us;
+    }
+    return true;
+  };
+  const auto done = walk_index_parts(repository, newest, visit_part);
+  return done.map([&] { return found; });
+}
+
+/// Returns the oldest commit in the chain.
+ReadResult<CommitHead> find_oldest(const Repository& repository, const ObjectId& newest) {
+  ObjectId oldest;
+  const auto visit_part = [&](const IndexPart& part, std::size_t, const CommitIdLookup& id_of) {
+    if (part.parent().is_null()) oldest = id_of(part.size() - 1);
+    return true;
+  };
+  const auto done = walk_index_parts(repository, newest, visit_part);
+  if (!done) return tl::make_unexpected(done.error());
+  return read_commit_head(repository, oldest);
+}
+
+/// Returns the newest non-structural commit whose first record is at or before `seq`.
+ReadResult<ObjectId> find_state(const Repository& repository, const ObjectId& newest, Seq seq) {
+  ObjectId found;
+  std::optional<CommitHead> after_gap;  // The commit after the gap that contains `seq`.
+  const auto done = walk_chain(
+      repository, newest, {.up_to_seq = seq}, [&](const CommitHead& commit, const std::string&) {
+        // For a record inside a squashed commit, the only available tree is the one after the
+        // commit's last record.
+        const bool reached = commit.first_seq <= seq && !commit.is_structural;
+        if (reached) found = commit.id;
+        if (!reached && commit.gap && commit.gap->first <= seq && seq <= commit.gap->last) {
+          after_gap = commit;
+        }
+        return !reached;
+      });
+  if (!done) return tl::make_unexpected(done.error());
+  if (after_gap && !found.is_null()) {
+    return not_found(
+        fmt::format("cannot read the tree at #{}: the history has a gap from #{} to #{}; run 'vxs "
+                    "show {}' for the reason",
+                    seq, after_gap->gap->first, after_gap->gap->last, after_gap->seq));
+  }
+  return found;
+}
+
+Revision revision_of_commit(const ObjectId& id) {
+  Revision revision;
+  revision.kind = Revision::Kind::kCommit;
+  revision.commit = id.hex();
+  return revision;
+}
+
+/// Parses a revision without ancestry suffixes.
+ReadResult<Revision> parse_base_revision(const Repository& repository, std::string_view text) {
+  // vxs abbreviates commit IDs to this length. About one in 110 abbreviated IDs consists only of
+  // digits and looks like a sequence number.
+  constexpr std::size_t kPrintedIdDigits = 10;
+  auto revision = parse_simple_revision(text);
+  if (!revision && is_pin_name(text)) {
+    const auto pin = repository.ref(pin_ref(text));
+    if (pin || pin.error().kind != ReadError::Kind::kNotFound) return pin.map(revision_of_commit);
+  }
+  if (revision && revision->kind == Revision::Kind::kSeq && !text.starts_with('#') &&
+      text.size() >= kPrintedIdDigits) {
+    const auto id = repository.expand(std::string(text));
+    if (id && repository.object(*id, GIT_OBJECT_COMMIT)) return revision_of_commit(*id);
+  }
+  return revision;
+}
+
+/// One ancestry suffix: follow parent number `parent`, `count` times.
+struct AncestryStep {
+  std::uint32_t parent = 1, count = 1;
+};
+
+/// Parses suffixes such as "^^", "~3" or "^2~1". Returns nullopt if they are malformed.
+std::optional<std::vector<AncestryStep>> parse_ancestry(std::string_view text) {
+  std::vector<AncestryStep> steps;
+  while (!text.empty()) {
+    const std::size_t end = std::min(text.find_first_of("^~", 1), text.size());
+    const auto number = parse_integer<std::uint32_t>(end == 1 ? "1" : text.substr(1, end - 1));
+    if (!number) return std::nullopt;
+    if (*number != 0) {  // ^0 and ~0 are the commit itself
+      steps.push_back(text.front() == '^' ? AncestryStep{.parent = *number}
+                                          : AncestryStep{.count = *number});
+    }
+    text.remove_prefix(end);
+  }
+  return steps;
+}
+
+}  // namespace
+
+ReadResult<HistoryCommit> read_commit(const Repository& repository, const ObjectId& id) {
+  const auto object = repository.object(id, GIT_OBJECT_COMMIT);
+  if (!object) return tl::make_unexpected(object.error());
+  return parse_commit(id, *object);
+}
+
+std::optional<ObjectId> epoch_end(const Repository& repository, Seq epoch) {
+  if (epoch == 0) return std::nullopt;
+  const auto end = repository.ref(fmt::format("refs/epochs/{}", epoch));
+  // The epoch may have expired since the ref was read.
+  return end && repository.object(*end, GIT_OBJECT_COMMIT) ? std::optional(*end) : std::nullopt;
+}
+
+ReadResult<CommitHead> read_commit_head(const Repository& repository, const ObjectId& id) {
+  const auto object = repository.object(id, GIT_OBJECT_COMMIT);
+  if (!object) return tl::make_unexpected(object.error());
+  auto head = parse_commit_head(id, *object);
+  const auto end = head ? epoch_end(repository, head->previous_epoch) : std::nullopt;
+  return end ? read_commit_head(repository, *end) : head;
+}
+
+ReadResult<ObjectId> resolve_revision(const Repository& repository, const Revision& revision) {
+  if (revision.kind == Revision::Kind::kCommit) {
+    const auto id = repository.expand(revision.commit);
+    // An age in days that is too large to parse is also a valid hexadecimal number.
+    const bool looks_like_age =
+        revision.commit.ends_with('d') &&
+        revision.commit.find_first_not_of("0123456789") == revision.commit.size() - 1;
+    if (!id && looks_like_age)
+      return read_error(id.error().kind,
+                        id.error().message + ", and it is too large for an age in days");
+    if (!id) return id;
+    const auto commit = repository.object(*id, GIT_OBJECT_COMMIT);
+    if (!commit) return not_found(fmt::format("object {} is not a commit", revision.commit));
+    return id;
+  }
+  const auto head = repository.main_head();
+  if (!head || revision.kind == Revision::Kind::kHead) return head;
+  if (revision.kind == Revision::Kind::kSeq) {
+    if (const auto recorded = check_recorded(repository, *head, revision.seq); !recorded)
+      return tl::make_unexpected(recorded.error());
+  }
+  auto found = revision.kind == Revision::Kind::kTime ? find_time(repository, *head, revision.to_us)
+                                                      : find_state(repository, *head, revision.seq);
+  if (!found || !found->is_null()) return found;
+  const auto oldest = find_oldest(repository, *head);
+  if (!oldest) return tl::make_unexpected(oldest.error());
+  const std::string name = revision.kind == Revision::Kind::kTime
+                               ? format_local_time(revision.from_us)
+                               : fmt::format("#{}", revision.seq);
+  return not_found(
+      fmt::format("cannot find {0}: revision is older than the history, which starts with #{1} at "
+                  "{2}; use {1} or a later revision",
+                  name, oldest->seq, format_local_time(oldest->time_us)));
+}
+
+ReadResult<CommitHead> oldest_commit(const Repository& repository) {
+  return repository.main_head().and_then(
+      [&](const ObjectId& head) { return find_oldest(repository, head); });
+}
+
+ReadResult<Revision> parse_revision(const Repository& repository, std::string_view text) {
+  const std::size_t suffix = text.find_first_of("^~", 1);
+  auto base = parse_base_revision(repository, text.substr(0, suffix));
+  if (!base || suffix == std::string_view::npos) return base;
+  const auto steps = parse_ancestry(text.substr(suffix));
+  if (!steps) {
+    return bad_request(fmt::format(
+        "invalid revision '{}': expected a number after ^ or ~, up to 4294967295", text));
+  }
+  const auto start = base->kind == Revision::Kind::kSeq ? find_seq(repository, base->seq)
+                                                        : resolve_revision(repository, *base);
+  if (!start) return tl::make_unexpected(start.error());
+  auto commit = read_commit_head(repository, *start);
+  for (const auto& [parent, count] : *steps) {
+    for (std::uint32_t i = 0; commit && i < count; ++i) {
+      const ObjectId next = parent == 1 ? commit->first_parent : commit->second_parent;
+      if (parent > 2 || next.is_null()) {
+        return not_found(fmt::format("cannot resolve '{}': #{} has no parent{}", text, commit->seq,
+                                     parent == 1 ? "" : fmt::format(" number {}", parent)));
+      }
+      commit = read_commit_head(repository, next);
+    }
+  }
+  return commit.map([](const CommitHead& head) { return revision_of_commit(head.id); });
+}
+
+ReadResult<ObjectId> find_seq(const Repository& repository, Seq seq) {
+  const auto conflict = repository.ref(fmt::format("refs/conflicts/{}", seq));
+  if (conflict || conflict.error().kind != ReadError::Kind::kNotFound) return conflict;
+  const auto head = repository.main_head();
+  if (!head) return head;
+  ObjectId found;
+  const auto accept_if_contains_seq = [&](const CommitHead& commit, const std::string& bytes) {
+    const auto parsed = parse_commit(commit.id, bytes);
+    if (parsed && (!parsed->record_range() || find_record(*parsed, seq))) found = commit.id;
+  };
+  const auto visit_commit = [&](const CommitHead& commit, const std::string& bytes) {
+    const bool covers_seq = commit.first_seq <= seq && seq <= commit.seq && !commit.is_after_seq;
+    if (covers_seq) accept_if_contains_seq(commit, bytes);
+    return !covers_seq && commit.seq >= seq;
+  };
+  auto done = walk_chain(repository, *head, {.up_to_seq = seq}, visit_commit);
+  if (done && found.is_null()) {
+    ChainQuery aggregate_query;
+    aggregate_query.key_filters = {
+        [](const CommitKey& key) { return key.kind == CommitKey::Kind::kAggregate; }};
+    aggregate_query.after_seq = seq - std::min<Seq>(seq, 1);
+    done = walk_chain(repository, *head, aggregate_query,
+                      [&](const CommitHead& commit, const auto& bytes) {
+                        const auto& range = commit.aggregated;
+                        if (range && range->first <= seq && seq <= range->last)
+                          accept_if_contains_seq(commit, bytes);
+                        return found.is_null();
+                      });
+  }
+  if (!done) return tl::make_unexpected(done.error());
+  if (found.is_null()) {
+    if (const auto recorded = check_recorded(repository, *head, seq); !recorded)
+      return tl::make_unexpected(recorded.error());
+    return not_found(fmt::format(
+        "cannot find a commit for #{}: it has expired or did not change any node", seq));
+  }
+  return found;
+}
+
+}  // namespace vxs::store::reader

@@ -1,0 +1,78 @@
+// A read-only view of the Xenstore tree in one commit: nodes, values, permissions and children. It
+// hides the storage layout described in docs/reference/git-format.md.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "store/history/format/meta_file.hh"
+#include "store/history/reader/path_trace.hh"
+#include "store/history/reader/repository.hh"
+
+namespace vxs::store::reader {
+
+/// A child of a directory.
+struct HistoryChild {
+  std::string name;  ///< The Xenstore name, which may differ from the Git name.
+  HistoryNode node;
+};
+
+struct NodeMeta {
+  CreationKey created;  ///< Sort key for the creation order of siblings; zero for special nodes.
+  std::vector<protocol::PermEntry> perms;
+};
+
+class TreeView {
+ public:
+  /// `repository` must outlive the view. `root` is a commit's tree.
+  TreeView(const Repository& repository, ObjectId root) : repository_(&repository), root_(root) {}
+
+  [[nodiscard]] const Repository& repository() const noexcept { return *repository_; }
+  [[nodiscard]] const ObjectId& root() const noexcept { return root_; }
+
+  /// Returns the node at a canonical absolute path or special path ("@name"), or nullopt if it does
+  /// not exist.
+  [[nodiscard]] ReadResult<std::optional<HistoryNode>> find(std::string_view path) const;
+
+  /// Returns the node's value, which may contain arbitrary bytes and is empty for special nodes.
+  /// Sets `*is_omitted` if the history lacks the real value and holds at most a placeholder
+  /// (docs/reference/git-format.md, "The tree").
+  [[nodiscard]] ReadResult<std::string> value(const HistoryNode& node,
+                                              bool* is_omitted = nullptr) const;
+  /// Returns the node's metadata. Errors: kUnreadable if `.meta` is missing or malformed.
+  [[nodiscard]] ReadResult<NodeMeta> meta(const HistoryNode& node) const;
+  /// Returns the children in Git's order.
+  [[nodiscard]] ReadResult<std::vector<HistoryChild>> children(const HistoryNode& node) const;
+  /// Returns the children in creation order, as DIRECTORY lists them. Reads two more objects for
+  /// each child that is a directory.
+  [[nodiscard]] ReadResult<std::vector<HistoryChild>> children_in_order(
+      const HistoryNode& node) const;
+
+ private:
+  const Repository* repository_;
+  ObjectId root_;
+};
+
+/// Reads the value stored in a blob, removing the final newline and unescaping it if `is_escaped`.
+[[nodiscard]] ReadResult<std::string> read_value(const Repository& repository, const ObjectId& blob,
+                                                 bool is_escaped);
+
+/// A tree that holds children of one directory: the directory itself or one of its buckets.
+struct ChildContainer {
+  std::string bucket;  ///< Empty for the directory itself.
+  ObjectId tree;
+};
+/// Returns the containers of a directory: the directory itself, then its buckets in order.
+[[nodiscard]] ReadResult<std::vector<ChildContainer>> child_containers(const Repository& repository,
+                                                                       const ObjectId& directory);
+/// Appends the children in `container` to `out`. Children that are identical in the container
+/// `baseline` may be skipped. The skipping is symmetric: swapping the two containers skips the same
+/// children.
+[[nodiscard]] ReadResult<void> append_children(const Repository& repository,
+                                               const ObjectId& container,
+                                               std::vector<HistoryChild>& out,
+                                               const ObjectId& baseline = {});
+
+}  // namespace vxs::store::reader

@@ -1,0 +1,396 @@
+#include "store/history/reader/vm.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cctype>
+#include <optional>
+#include <vector>
+
+#include "store/base/numbers.hh"
+#include "store/history/format/commit_message.hh"
+#include "store/history/format/domain_file.hh"
+#include "store/history/format/xen_path.hh"
+#include "store/history/git/tree_object.hh"
+#include "store/history/reader/commit_chain.hh"
+#include "store/history/reader/commit_records.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/revision_lookup.hh"
+
+namespace vxs::store::reader {
+namespace {
+
+std::string domain_path_of(DomId domid) { return fmt::format("/local/domain/{}", domid); }
+
+/// Returns the sequence number of the record that created the VM's domain path, or 0 if the path
+/// does not exist.
+ReadResult<Seq> creation_seq(const TreeView& tree, DomId domid) {
+  const auto domain_path = tree.find(domain_path_of(domid));
+  if (!domain_path) return tl::make_unexpected(domain_path.error());
+  if (!*domain_path) return Seq{0};
+  const auto meta = tree.meta(**domain_path);
+  if (!meta) return tl::make_unexpected(meta.error());
+  return meta->created.seq;
+}
+
+/// Returns the untruncated value of a name node, or "" if it is missing or not stored.
+std::string name_at(const TreeView& tree, const std::string& path) {
+  const auto node = tree.find(path);
+  if (!node || !*node) return {};
+  bool is_omitted = false;
+  const auto value = tree.value(**node, &is_omitted);
+  return value && !is_omitted ? *value : std::string();
+}
+
+std::string full_name_in(const TreeView& tree, DomId domid) {
+  return name_at(tree, domain_path_of(domid) + "/name");
+}
+
+/// A parsed VM argument. Unset fields match any VM.
+struct VmSpec {
+  std::string name;  ///< Formatted as in commit messages, so possibly truncated.
+  std::optional<std::string> full_name;  ///< Unset if the user gave the formatted name.
+  std::optional<DomId> domid;
+  std::optional<Incarnation> incarnation;
+  std::string uuid;      ///< Lower case. Set if the name could also be a UUID.
+  std::string revision;  ///< The text after "@", if any.
+
+  [[nodiscard]] bool is_domid() const { return name.empty() && domid && !incarnation; }
+  /// Returns true if domain `id` has the requested name in `tree`.
+  [[nodiscard]] bool matches_name_in(const TreeView& tree, DomId id) const {
+    return matches_name(full_name_in(tree, id));
+  }
+  [[nodiscard]] bool matches_name(const std::string& found) const {
+    return format_vm_name(found) == name && (!full_name || found == *full_name);
+  }
+};
+
+/// Unless `allow_revision` is set, an "@" is part of the name.
+std::optional<VmSpec> parse_vm_spec(std::string_view text, bool allow_revision) {
+  VmSpec spec;
+  if (const std::size_t at = text.find('@', 1); allow_revision && at != std::string_view::npos) {
+    spec.revision = text.substr(at + 1);
+    if (spec.revision.empty()) return std::nullopt;
+    text = text.substr(0, at);
+  }
+  const std::string_view id = text.starts_with("dom") ? text.substr(3) : text;
+  const std::string_view number = id.substr(0, id.find('#'));
+  const auto label = parse_vm_label(text);
+  if (const auto domid = parse_integer<DomId>(number); domid && !label) {
+    spec.domid = domid;
+    if (number.size() == id.size()) return spec;
+    spec.incarnation = parse_integer<Incarnation>(id.substr(number.size() + 1));
+    return spec.incarnation ? std::optional(spec) : std::nullopt;
+  }
+  if (label) {
+    spec.domid = label->domid;
+    text = label->name;
+  } else if (text.find('/') != std::string_view::npos) {
+    return std::nullopt;
+  }
+  // Accept both the raw name and the quoted or truncated form that vxs prints.
+  const bool is_printed = text.starts_with('"') || text.ends_with("…");
+  spec.name = is_printed ? std::string(text) : format_value(text);
+  if (!is_printed) spec.full_name = text;
+  if (looks_like_uuid(text) && !spec.domid) {
+    for (const char c : text) spec.uuid += static_cast<char>(std::tolower(c));
+  }
+  return text.empty() ? std::nullopt : std::optional(spec);
+}
+
+/// Calls `visit` for each record selected by `query`, newest first. A merge is replaced by its
+/// transaction's commit, and a squashed commit is expanded into its records.
+ReadResult<void> walk_records(const Repository& repository, const ObjectId& newest,
+                              const ChainQuery& query,
+                              const std::function<bool(const HistoryCommit&)>& visit) {
+  ReadResult<void> status;
+  const auto done =
+      walk_chain(repository, newest, query, [&](const CommitHead& head, const std::string& bytes) {
+        auto commit = head.second_parent.is_null() ? parse_commit(head.id, bytes)
+                                                   : read_commit(repository, head.second_parent);
+        if (!commit) {
+          status = tl::make_unexpected(commit.error());
+          return false;
+        }
+        commit->tree = head.tree;
+        return std::ranges::all_of(expand_records(*commit), visit);
+      });
+  return done ? status : done;
+}
+
+/// Returns the domids to which `commit` gave the requested name, or a name that is identical after
+/// truncation.
+std::vector<DomId> domids_named_by(const HistoryCommit& commit, const VmSpec& spec) {
+  std::vector<DomId> named;
+  for (const CommitRequest& request : parse_requests(commit).requests) {
+    const XenPath node = parse_xen_path(request.path);
+    const bool is_name_node = node.domid && request.path == domain_path_of(*node.domid) + "/name";
+    if (is_name_node && request.new_value == spec.name &&
+        (!spec.domid || spec.domid == node.domid)) {
+      named.push_back(*node.domid);
+    }
+  }
+  return named;
+}
+
+/// Returns true if `commit` records the introduction of the requested domid and incarnation.
+bool introduces(const HistoryCommit& commit, const VmSpec& spec) {
+  return commit.trailer("Domain-Event") == "introduced" && commit.number("Domain") == *spec.domid &&
+         commit.number("Incarnation") == *spec.incarnation;
+}
+
+class InstanceFinder {
+ public:
+  InstanceFinder(const Repository& repository, const ObjectId& as_of, const VmSpec& spec)
+      : repository_(repository), as_of_(as_of), spec_(spec) {}
+
+  /// Returns the matching instance in the tree of `commit`, or nullopt if there is none.
+  ReadResult<std::optional<DomainInstance>> find_in_commit(const ObjectId& commit) {
+    const auto head = read_commit_head(repository_, commit);
+    if (!head) return tl::make_unexpected(head.error());
+    const TreeView tree(repository_, head->tree);
+    auto domid = spec_.domid;
+    if (!spec_.name.empty()) {
+      const auto named = find_named(head->tree);
+      if (!named) return tl::make_unexpected(named.error());
+      domid = *named;
+    }
+    if (!domid) return std::nullopt;
+    const auto from = creation_seq(tree, *domid);
+    if (!from) return tl::make_unexpected(from.error());
+    if (*from == 0) return std::nullopt;
+    return DomainInstance{.domid = *domid, .from_seq = *from};
+  }
+
+  /// Searches backwards from `as_of_` for the most recent matching instance.
+  ReadResult<std::optional<DomainInstance>> find_in_history() {
+    std::optional<DomainInstance> found;
+    ReadResult<Seq> from = Seq{0};
+    const auto done = walk_records(
+        repository_, as_of_,
+        {.key_filters = {[this](const CommitKey& key) { return may_start_instance(key); }}},
+        [&](const HistoryCommit& commit) {
+          const TreeView tree(repository_, commit.tree);
+          std::optional<DomId> domid;
+          if (spec_.name.empty()) {
+            if (introduces(commit, spec_)) domid = spec_.domid;
+          } else if (!commit.trailer("Domain-Event").empty()) {
+            const auto event_domid = static_cast<DomId>(commit.number("Domain").value_or(0));
+            if (has_uuid(commit.tree, event_domid)) domid = event_domid;
+          } else {
+            const std::vector<DomId> named = domids_named_by(commit, spec_);
+            const auto has_name = [&](DomId candidate) {
+              return spec_.matches_name_in(tree, candidate);
+            };
+            const auto it = std::ranges::find_if(named, has_name);
+            if (it != named.end()) domid = *it;
+          }
+          if (!domid) return true;
+          from = creation_seq(tree, *domid);
+          if (from && *from != 0) found = DomainInstance{.domid = *domid, .from_seq = *from};
+          return !found && from;
+        });
+    if (!done) return tl::make_unexpected(done.error());
+    if (!from) return tl::make_unexpected(from.error());
+    return found;
+  }
+
+  /// Returns `instance` with the sequence number of its removal filled in, if it was removed.
+  ReadResult<DomainInstance> with_end_seq(DomainInstance instance) {
+    const std::string domain_path = domain_path_of(instance.domid);
+    ChainQuery query{.after_seq = instance.from_seq};
+    query.key_filters.emplace_back([&](const CommitKey& key) {
+      return key.kind == CommitKey::Kind::kSubtree && key.text == domain_path;
+    });
+    const auto is_removal = [&](const CommitRequest& request) {
+      return request.op == "rm" && request.path == domain_path;
+    };
+    const auto done = walk_records(repository_, as_of_, query, [&](const HistoryCommit& commit) {
+      // The instance may have been created inside a squashed commit. Ignore that commit's earlier
+      // records.
+      if (commit.seq() <= instance.from_seq) return false;
+      if (std::ranges::any_of(parse_requests(commit).requests, is_removal))
+        instance.to_seq = commit.seq();
+      return true;
+    });
+    if (!done) return tl::make_unexpected(done.error());
+    return instance;
+  }
+
+ private:
+  [[nodiscard]] bool has_uuid(const ObjectId& tree, DomId domid) const {
+    return !spec_.uuid.empty() &&
+           domain_file_value(domain_file(repository_, tree, domid), "uuid") == spec_.uuid;
+  }
+
+  [[nodiscard]] bool may_start_instance(const CommitKey& key) const {
+    if (!spec_.uuid.empty() && key.kind == CommitKey::Kind::kDomainEvent) return true;
+    if (!spec_.name.empty()) {
+      return key.kind == CommitKey::Kind::kVmName && key.text == spec_.name;
+    }
+    return key.kind == CommitKey::Kind::kDomainEvent && key.text == std::to_string(*spec_.domid);
+  }
+
+  ReadResult<std::optional<DomId>> find_named(const ObjectId& root) {
+    const TreeView tree(repository_, root);
+    if (spec_.domid) {
+      return spec_.matches_name_in(tree, *spec_.domid) ? spec_.domid : std::nullopt;
+    }
+    const auto domains = tree.find("/local/domain");
+    if (!domains) return tl::make_unexpected(domains.error());
+    if (!*domains) return std::nullopt;
+    const auto children = tree.children(**domains);
+    if (!children) return tl::make_unexpected(children.error());
+    for (const HistoryChild& child : *children) {
+      const auto domid = parse_integer<DomId>(child.name);
+      const TreeView domain_path(repository_, child.node.id);  // Avoids a lookup from the root.
+      if (domid && child.node.kind == HistoryNode::Kind::kDirectory &&
+          (spec_.matches_name(name_at(domain_path, "/name")) || has_uuid(root, *domid))) {
+        return domid;
+      }
+    }
+    return std::nullopt;
+  }
+
+  const Repository& repository_;
+  ObjectId as_of_;
+  const VmSpec& spec_;
+};
+
+}  // namespace
+
+std::string vm_label(std::string_view name, DomId domid) {
+  return name.empty() ? fmt::format("dom{}", domid) : fmt::format("{} (dom{})", name, domid);
+}
+
+std::optional<NameAndDomid> parse_vm_label(std::string_view text) {
+  const bool has_parentheses = text.ends_with(')');
+  if (has_parentheses) text.remove_suffix(1);
+  const std::string_view separator = has_parentheses ? " (dom" : "/";
+  const std::size_t at = text.rfind(separator);
+  if (at == std::string_view::npos) return std::nullopt;
+  const auto domid = parse_integer<DomId>(text.substr(at + separator.size()));
+  if (!domid) return std::nullopt;
+  return NameAndDomid{.name = text.substr(0, at), .domid = *domid};
+}
+
+bool looks_like_uuid(std::string_view text) noexcept {
+  constexpr std::string_view kForm = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
+  return std::ranges::equal(text, kForm, [](char c, char form) {
+    return form == '-' ? c == '-' : std::isxdigit(static_cast<unsigned char>(c)) != 0;
+  });
+}
+
+std::string domain_file(const Repository& repository, const ObjectId& tree, DomId domid) {
+  const std::string path = domain_file_path(domid);
+  ObjectId id = tree;
+  for (std::size_t at = 0; at < path.size();) {
+    const std::size_t end = std::min(path.find('/', at), path.size());
+    const auto directory = repository.tree(id);
+    const auto entry = directory
+                           ? find_entry(*directory, std::string_view(path).substr(at, end - at))
+                           : std::nullopt;
+    if (!entry) return {};
+    id = entry->id;
+    at = end + 1;
+  }
+  const auto text = repository.blob(id);
+  return text ? std::string(*text) : std::string();
+}
+
+std::string vm_name_in(const TreeView& tree, DomId domid) {
+  return format_vm_name(full_name_in(tree, domid));
+}
+
+ReadResult<bool> instance_exists(const TreeView& tree, const DomainInstance& vm) {
+  if (vm.from_seq == 0) return true;
+  return creation_seq(tree, vm.domid).map([&](Seq created) { return created == vm.from_seq; });
+}
+
+namespace {
+
+ReadResult<DomainInstance> find_by_spec(const Repository& repository, const ObjectId& as_of,
+                                        std::string_view text, const std::optional<VmSpec>& spec,
+                                        bool search_history) {
+  if (!spec) {
+    return bad_request(fmt::format(
+        "invalid VM '{}': expected a name (web1), a domid (7, dom7), both ('web1 (dom7)', web1/7), "
+        "a UUID or a domain instance (dom7#161), optionally followed by @REV (web1@22:35)",
+        text));
+  }
+  if (spec->is_domid() && spec->revision.empty()) {
+    DomainInstance all;
+    all.domid = *spec->domid;
+    return all;
+  }
+  InstanceFinder finder(repository, as_of, *spec);
+  if (!spec->revision.empty()) {
+    const auto revision = parse_revision(repository, spec->revision);
+    if (!revision) return tl::make_unexpected(revision.error());
+    const auto commit = resolve_revision(repository, *revision);
+    if (!commit) return tl::make_unexpected(commit.error());
+    const auto instance = finder.find_in_commit(*commit);
+    if (!instance) return tl::make_unexpected(instance.error());
+    if (!*instance)
+      return not_found(fmt::format("cannot find VM '{}': it did not exist at that revision", text));
+    return finder.with_end_seq(**instance);
+  }
+  if (!spec->incarnation) {
+    const auto instance = finder.find_in_commit(as_of);
+    if (!instance) return tl::make_unexpected(instance.error());
+    if (*instance) return **instance;
+  }
+  const auto instance = search_history || spec->incarnation
+                            ? finder.find_in_history()
+                            : ReadResult<std::optional<DomainInstance>>();
+  if (!instance) return tl::make_unexpected(instance.error());
+  if (!*instance) {
+    return not_found(
+        fmt::format("cannot find VM '{}' in the history; run 'vxs vms' to list VMs (names come "
+                    "from /local/domain/N/name)",
+                    text));
+  }
+  return finder.with_end_seq(**instance);
+}
+
+}  // namespace
+
+ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId& as_of,
+                                   std::string_view text, bool search_history) {
+  const auto vm = find_by_spec(repository, as_of, text, parse_vm_spec(text, true), search_history);
+  if (vm || text.find('@', 1) == std::string_view::npos) return vm;
+  const auto named =
+      find_by_spec(repository, as_of, text, parse_vm_spec(text, false), search_history);
+  return named ? named : vm;
+}
+
+const std::string& VmLabels::name(const HistoryCommit& commit, DomId domid) {
+  ObjectId tree = commit.tree;
+  auto created = creation_seq(TreeView(repository_, tree), domid);
+  if (created && *created == 0 && !commit.parents.empty()) {
+    if (const auto parent = read_commit_head(repository_, commit.parents.front())) {
+      tree = parent->tree;
+      created = creation_seq(TreeView(repository_, tree), domid);
+    }
+  }
+  const auto [it, is_new] = names_.try_emplace({domid, created.value_or(0)});
+  if (is_new && domid != 0) it->second = vm_name_in(TreeView(repository_, tree), domid);
+  return it->second;
+}
+
+std::string VmLabels::label(const HistoryCommit& commit, DomId domid) {
+  return vm_label(name(commit, domid), domid);
+}
+
+std::string VmLabels::path(const HistoryCommit& commit, std::string_view path) {
+  const auto domid = parse_xen_path(path).domid;
+  const std::string domain_path = domain_path_of(domid.value_or(0)) + '/';
+  if (!domid || *domid == 0 || !path.starts_with(domain_path)) return std::string(path);
+  const std::string& known_name = name(commit, *domid);
+  const bool plain =
+      !known_name.empty() && known_name.find_first_of("\":@#/…") == std::string::npos;
+  return (plain ? known_name : fmt::format("dom{}", *domid)) + ':' +
+         std::string(path.substr(domain_path.size()));
+}
+
+}  // namespace vxs::store::reader

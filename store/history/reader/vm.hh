@@ -1,0 +1,88 @@
+// Resolves a VM's name, domid or UUID to a domain instance in the history, and formats VM labels.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "protocol/ids.hh"
+#include "store/history/reader/commit.hh"
+#include "store/history/reader/repository.hh"
+#include "store/history/reader/tree_view.hh"
+
+namespace vxs::store::reader {
+
+/// A domain instance: a domid and the range of sequence numbers during which it belonged to one VM.
+struct DomainInstance {
+  DomId domid = 0;
+  Seq from_seq = 0;      ///< 0 selects all instances of the domid up to `to_seq`.
+  Seq to_seq = ~Seq{0};  ///< ~0 if the instance still exists.
+  friend bool operator==(const DomainInstance&, const DomainInstance&) = default;
+};
+
+/// Finds the domain instance that `text` names:
+///   5, dom5        all instances of the domid
+///   web1, web1/7   the existing VM with that name (and domid), or else the most recent one
+///   a UUID         the existing domain with that UUID, or else the most recent one
+///   dom5#161       the instance with that incarnation
+/// Each form may be followed by @REV to select the instance that existed at that revision.
+///
+/// `as_of` is the commit that determines which VMs exist. Finding a name that no longer exists
+/// requires a search of all earlier commits; if `search_history` is false, the lookup fails
+/// instead. Errors: kNotFound, kUsage, kUnreadable.
+[[nodiscard]] ReadResult<DomainInstance> find_vm(const Repository& repository,
+                                                 const ObjectId& as_of, std::string_view text,
+                                                 bool search_history = true);
+
+/// Returns "web1 (dom1)", or "dom1" if `name` is empty. `name` must already be escaped.
+[[nodiscard]] std::string vm_label(std::string_view name, DomId domid);
+
+struct NameAndDomid {
+  std::string_view name;
+  DomId domid = 0;
+};
+/// Splits "web1 (dom1)" or its shorthand "web1/1". Returns nullopt for any other form. The name
+/// points into `text`.
+[[nodiscard]] std::optional<NameAndDomid> parse_vm_label(std::string_view text);
+
+/// Returns true if `text` has the form of a UUID.
+[[nodiscard]] bool looks_like_uuid(std::string_view text) noexcept;
+
+/// Returns the contents of the domain's file in `.special/domains`, or "" if `tree` has none.
+[[nodiscard]] std::string domain_file(const Repository& repository, const ObjectId& tree,
+                                      DomId domid);
+
+/// Returns true if `tree` contains the nodes of this instance, rather than those of another VM with
+/// the same domid. Always true if `vm` selects all instances of a domid.
+[[nodiscard]] ReadResult<bool> instance_exists(const TreeView& tree, const DomainInstance& vm);
+
+/// Returns a VM's name in `tree`, formatted as in commit messages, or "" if it has none.
+[[nodiscard]] std::string vm_name_in(const TreeView& tree, DomId domid);
+
+/// Formats labels that find_vm() accepts: "web1 (dom7)", or "dom7" if the name is unknown. Caches
+/// one name for each domain instance, because callers print many labels. `repository` must outlive
+/// this object.
+class VmLabels {
+ public:
+  explicit VmLabels(const Repository& repository) : repository_(repository) {}
+  /// Returns the label of the VM that had `domid` just after `commit` or, failing that, just
+  /// before.
+  [[nodiscard]] std::string label(const HistoryCommit& commit, DomId domid);
+  /// Abbreviates a path under a guest's domain path, as in "web1:device/vif/0/state". Uses "domN:"
+  /// if the name is unknown or contains special characters. Other paths are returned unchanged.
+  [[nodiscard]] std::string path(const HistoryCommit& commit, std::string_view path);
+  [[nodiscard]] const Repository& repository() const noexcept { return repository_; }
+
+ private:
+  /// Identifies an instance by its domid and the sequence number that created its domain path,
+  /// which differs for every instance.
+  using InstanceKey = std::pair<DomId, Seq>;
+  /// Returns "" if the name is unknown.
+  [[nodiscard]] const std::string& name(const HistoryCommit& commit, DomId domid);
+  const Repository& repository_;
+  std::map<InstanceKey, std::string> names_;
+};
+
+}  // namespace vxs::store::reader

@@ -1,0 +1,374 @@
+#include "store/history/redact/history_rewrite.hh"
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <sstream>
+
+#include "store/history/format/commit_message.hh"
+#include "store/history/format/epochs.hh"
+#include "store/history/git/commit_object.hh"
+#include "store/history/index/index_part.hh"
+#include "store/history/redact/redacted_message.hh"
+#include "store/history/retention/chain_writer.hh"
+#include "store/history/writer/commit_window.hh"
+
+namespace vxs::store {
+namespace {
+
+/// The directory, relative to the repository, that holds the new packs until all are written.
+constexpr std::string_view kStagingDirectory = "/vxenstored/new";
+constexpr std::string_view kPackDirectory = "/objects/pack/";
+/// A file in vxenstored/ that describes the new history. Writing it commits the rewrite. Its lines
+/// are "complete", "pack NAME", "ref ID NAME" and "last-seq TEXT".
+constexpr std::string_view kRewriteStateFile = "rewrite-state";
+constexpr std::array<const char*, 3> kPackSuffixes{".keep", ".pack", ".idx"};
+constexpr std::size_t kNewPackMemory = 4U << 20U;
+constexpr std::uint64_t kMaxNewPackBytes = 256U << 20U;
+/// Large enough that PackCompactor treats the pack as full and does not compact it again.
+constexpr std::size_t kMaxNewPackObjects = PackCompactor::kMaxObjects / 2 + 1;
+
+HistoryResult<void> clear_directory(RepositoryFiles& files, const std::string& directory) {
+  const std::string path = files.path() + '/' + directory;
+  if (!files.env().exists(path)) return {};
+  const auto names = files.env().list_directory(path);
+  if (!names) return io_failed(names.error());
+  for (const std::string& name : *names) {
+    if (auto result = files.remove(directory + '/' + name); !result) return result;
+  }
+  return {};
+}
+
+HistoryResult<void> clear_staging_directory(RepositoryFiles& files) {
+  for (const char* directory : {"vxenstored/new/objects/pack", "vxenstored/new/vxenstored/tmp"}) {
+    if (auto result = clear_directory(files, directory); !result) return result;
+  }
+  return {};
+}
+
+}  // namespace
+
+HistoryRewrite::HistoryRewrite(RepositoryFiles& files, ObjectStore& objects,
+                               const PackCompactor& compactor, Redaction redaction)
+    : files_(files),
+      staging_files_(files.env(), files.path() + std::string(kStagingDirectory), files.syncs()),
+      objects_(objects),
+      finder_(files, compactor),
+      redaction_(std::move(redaction)),
+      tree_redactor_(objects, redaction_) {
+  pack_.spool_to(staging_files_.spool("pack", kNewPackMemory));
+  pack_.compress_commits();
+}
+
+HistoryResult<void> HistoryRewrite::open() {
+  if (auto result = clear_staging_directory(files_); !result) return result;
+  for (const char* directory : {"/objects/pack", "/vxenstored/tmp"}) {
+    const auto created = files_.env().make_directories(staging_files_.path() + directory);
+    if (!created) return io_failed(created.error());
+  }
+  return {};
+}
+
+HistoryResult<bool> HistoryRewrite::scan_refs() {
+  refs_.clear();
+  auto names = files_.ref_names("refs/");
+  if (!names) return tl::unexpected(names.error());
+  // Sorting by length puts numbered refs in numeric order, so that the conflicts of one epoch are
+  // adjacent and end up in the same pack.
+  std::ranges::stable_sort(*names, {}, &std::string::size);
+  for (const std::string& name : *names) {
+    const auto commit = files_.read_ref("refs/" + name);
+    // A ref that was created manually may not point to a readable commit. Such refs are dropped.
+    if (!commit || !read_commit(objects_, *commit, scratch_)) continue;
+    refs_.push_back({"refs/" + name, *commit});
+    referenced_commits_.insert(*commit);
+    if (!rewritten_.contains(*commit)) tips_.push_back(*commit);
+    if (!name.starts_with("conflicts/")) continue;
+    const auto conflict = read_commit(objects_, *commit, scratch_);
+    referenced_commits_.insert(conflict->parents.begin(), conflict->parents.end());
+  }
+  return !tips_.empty();
+}
+
+HistoryResult<bool> HistoryRewrite::step(std::size_t max_commits) {
+  for (; max_commits > 0; --max_commits) {
+    HistoryResult<void> result;
+    if (!cursor_.is_null()) {
+      result = walk_back();
+    } else if (!pending_.empty()) {
+      result = write(pending_.front());
+      pending_.pop_front();
+    } else if (!tips_.empty()) {
+      cursor_ = tips_.back();
+      tips_.pop_back();
+    } else {
+      const auto has_new_refs = scan_refs();
+      if (!has_new_refs) return has_new_refs;
+      if (*has_new_refs) continue;
+      if (result = finish(); result) return true;
+    }
+    if (!result) return tl::unexpected(result.error());
+  }
+  return false;
+}
+
+HistoryResult<void> HistoryRewrite::walk_back() {
+  if (rewritten_.contains(cursor_)) {
+    cursor_ = {};
+    return {};
+  }
+  const auto commit = read_commit(objects_, cursor_, scratch_);
+  if (!commit) return tl::unexpected(commit.error());
+  pending_.push_front(cursor_);
+  cursor_ = commit->parents.empty() ? ObjectId{} : commit->parents.front();
+  return {};
+}
+
+HistoryResult<void> HistoryRewrite::write(const ObjectId& id) {
+  std::string text;
+  const auto commit = read_commit(objects_, id, text);
+  if (!commit) return tl::unexpected(commit.error());
+  if (commit->parents.size() < 2) return write_commit(id, text, *commit, {});
+  const ObjectId second_parent = commit->parents[1];
+  const auto branch = read_commit(objects_, second_parent, branch_);
+  if (!branch) return tl::unexpected(branch.error());
+  const bool has_base = branch->parents.empty() || rewritten_.contains(branch->parents.front());
+  if (has_base && !rewritten_.contains(second_parent)) {
+    if (auto result = write_commit(second_parent, branch_, *branch, {}); !result) return result;
+  }
+  return write_commit(id, text, *commit, branch->message);
+}
+
+HistoryResult<void> HistoryRewrite::write_commit(const ObjectId& id, const std::string& text,
+                                                 const ParsedCommit& commit,
+                                                 std::string_view branch_message) {
+  if (auto result = choose_pack(id); !result) return result;
+  // Write only the objects that differ from the parent's tree. The parent's objects are kept for at
+  // least as long as this commit.
+  const auto parent =
+      commit.parents.empty() ? rewritten_.end() : rewritten_.find(commit.parents[0]);
+  if (parent == rewritten_.end()) {
+    tree_redactor_.reset();
+  } else if (tree_redactor_.last() != parent->second.tree) {
+    if (const auto result = tree_redactor_.redact(parent->second.tree, nullptr); !result) {
+      return tl::unexpected(result.error());
+    }
+  }
+  const auto tree = tree_redactor_.redact(commit.tree, &pack_);
+  if (!tree) return tl::unexpected(tree.error());
+  std::string out = "tree " + tree->hex() + '\n';
+  for (const ObjectId& old_parent : commit.parents) {
+    // If a transaction's base has been evicted, its branch commit is dropped and only the merge
+    // remains.
+    if (const auto rewritten = rewritten_.find(old_parent); rewritten != rewritten_.end()) {
+      out += "parent " + rewritten->second.commit.hex() + '\n';
+    }
+  }
+  const std::size_t author_offset = text.find("\nauthor ") + 1;
+  const std::size_t message_offset = text.find("\n\n") + 2;
+  out += text.substr(author_offset, message_offset - author_offset);
+  out += redacted_message(commit.message, redaction_, branch_message);
+  const ObjectId rewritten = objects_.hasher().hash(ObjectType::kCommit, out);
+  pack_.add(rewritten, ObjectType::kCommit, out);
+  if (pack_.failure()) return io_failed(*pack_.failure());
+  record_rewritten(id, {rewritten, commit.tree});
+  return {};
+}
+
+HistoryResult<void> HistoryRewrite::choose_pack(const ObjectId& id) {
+  auto group = finder_.find(id);
+  if (!group) return tl::unexpected(group.error());
+  std::string name = group->value_or("");
+  const bool is_full =
+      pack_.bytes() >= kMaxNewPackBytes || pack_.object_count() >= kMaxNewPackObjects;
+  if (name == pack_group_ && !is_full) return {};
+  if (auto result = flush(); !result) return result;
+  pack_group_ = std::move(name);
+  return {};
+}
+
+void HistoryRewrite::record_rewritten(const ObjectId& id, const RewrittenCommit& rewritten) {
+  rewritten_[id] = rewritten;
+  const bool is_individual = pack_group_.empty() || pack_group_.starts_with(kEpochGroupPrefix);
+  if (!is_individual || referenced_commits_.contains(id)) return;
+  eviction_order_.push_back(id);
+  if (eviction_order_.size() <= 2 * CommitWindow::kCapacity) return;
+  if (!referenced_commits_.contains(eviction_order_.front()))
+    rewritten_.erase(eviction_order_.front());
+  eviction_order_.pop_front();
+}
+
+HistoryResult<void> HistoryRewrite::flush() {
+  if (pack_.object_count() == 0) return {};
+  const auto finished = pack_.finish(objects_.hasher());
+  if (!finished) return tl::unexpected(finished.error());
+  if (auto result = staging_files_.publish_pack(*finished, pack_group_); !result) return result;
+  packs_.push_back("pack-" + finished->pack.checksum.hex());
+  bytes_ += finished->pack.size;
+  pack_.reset();
+  return {};
+}
+
+HistoryResult<void> HistoryRewrite::finish() {
+  if (auto result = flush(); !result) return result;
+  std::string text = "complete\n";
+  for (const std::string& pack : packs_) text += "pack " + pack + '\n';
+  for (const Ref& ref : refs_) {
+    text += "ref " + rewritten_.at(ref.commit).commit.hex() + ' ' + ref.name + '\n';
+  }
+  // The first line describes the head of `main`: "<head> <seq> <boot>".
+  const auto last_seq_text = files_.read_state("last-seq");
+  if (!last_seq_text) return tl::unexpected(last_seq_text.error());
+  const auto head = ObjectId::from_hex(last_seq_text->substr(0, last_seq_text->find(' ')));
+  if (const auto rewritten = head ? rewritten_.find(*head) : rewritten_.end();
+      rewritten != rewritten_.end()) {
+    const std::size_t space = last_seq_text->find(' ');
+    text += "last-seq " + rewritten->second.commit.hex() +
+            last_seq_text->substr(space, last_seq_text->find('\n', space) + 1 - space);
+  }
+  return files_.write_state(kRewriteStateFile, text);
+}
+
+namespace {
+
+struct NewHistory {
+  std::vector<std::string> packs;
+  std::vector<std::pair<std::string, ObjectId>> refs;
+  std::string last_seq_text;
+};
+
+NewHistory parse_new_history(const std::string& text) {
+  NewHistory history;
+  std::istringstream lines(text);
+  for (std::string line; std::getline(lines, line);) {
+    std::istringstream fields(line);
+    std::string kind, first, name;
+    fields >> kind >> first >> name;
+    const auto id = ObjectId::from_hex(first);
+    if (kind == "pack") history.packs.push_back(first);
+    if (kind == "ref" && id) history.refs.emplace_back(name, *id);
+    if (kind == "last-seq") history.last_seq_text = line.substr(kind.size() + 1) + '\n';
+  }
+  return history;
+}
+
+/// Returns true if every file of every pack is in either its final or its staging directory.
+bool all_packs_exist(RepositoryFiles& files, const std::vector<std::string>& packs) {
+  return std::ranges::all_of(packs, [&files](const std::string& pack) {
+    return std::ranges::all_of(kPackSuffixes, [&](const char* suffix) {
+      const std::string name = std::string(kPackDirectory) + pack + suffix;
+      return files.env().exists(files.path() + name) ||
+             files.env().exists(files.path() + std::string(kStagingDirectory) + name);
+    });
+  });
+}
+
+HistoryResult<void> move_packs(RepositoryFiles& files, const std::vector<std::string>& packs) {
+  for (const std::string& pack : packs) {
+    // Move the .idx file last, because git sees a pack as soon as its index exists.
+    for (const char* suffix : kPackSuffixes) {
+      const std::string name = std::string(kPackDirectory) + pack + suffix;
+      const std::string from = files.path() + std::string(kStagingDirectory) + name;
+      if (!files.env().exists(from)) continue;
+      const auto moved = files.env().rename_file(from, files.path() + name);
+      if (!moved) return io_failed(moved.error());
+    }
+  }
+  return files.sync_directory(files.path() + "/objects/pack");
+}
+
+/// Replaces all refs with `refs`. They are written as loose refs, except for the numerous
+/// refs/conflicts entries, which are written to packed-refs.
+HistoryResult<void> move_refs(RepositoryFiles& files,
+                              const std::vector<std::pair<std::string, ObjectId>>& refs) {
+  constexpr std::string_view kConflictRefs = "refs/conflicts/";
+  const auto names = files.ref_names("refs/");
+  if (!names) return tl::unexpected(names.error());
+  std::map<std::string, ObjectId> conflicts;  // Sorted by name, as the "sorted" header requires.
+  for (const auto& [name, id] : refs) {
+    if (name.starts_with(kConflictRefs)) {
+      conflicts[name] = id;
+    } else if (auto result = files.write_ref(name, id); !result) {
+      return result;
+    }
+  }
+  for (const std::string& name : *names) {
+    const std::string full_name = "refs/" + name;
+    const bool is_loose = files.env().exists(files.path() + '/' + full_name);
+    const bool keep =
+        !full_name.starts_with(kConflictRefs) &&
+        std::ranges::find(refs, full_name, &std::pair<std::string, ObjectId>::first) != refs.end();
+    if (!is_loose || keep) continue;
+    if (auto result = files.remove(full_name); !result) return result;
+  }
+  std::string packed = "# pack-refs with: peeled fully-peeled sorted \n";
+  for (const auto& [name, id] : conflicts) packed += id.hex() + ' ' + name + '\n';
+  return files.change_packed_refs([&packed](std::string_view) { return packed; });
+}
+
+/// Deletes all object data except `packs`: old packs, the auxiliary files that git created for
+/// them, and loose objects.
+HistoryResult<void> remove_old_objects(RepositoryFiles& files,
+                                       const std::vector<std::string>& packs) {
+  if (auto result = files.remove_commit_graph(); !result) return result;
+  // Delete the commit index, because it may contain the values that were redacted. The next writer
+  // rebuilds it.
+  if (auto result = clear_directory(files, std::string(kIndexDirectory)); !result) return result;
+  const auto names = files.pack_names();
+  if (!names) return tl::unexpected(names.error());
+  const auto remove = [&](bool indexes) -> HistoryResult<void> {
+    for (const std::string& name : *names) {
+      const bool is_new = std::ranges::find(packs, name.substr(0, name.rfind('.'))) != packs.end();
+      if (is_new || name.ends_with(".idx") != indexes) continue;
+      if (auto result = files.remove(std::string(kPackDirectory).substr(1) + name); !result)
+        return result;
+    }
+    return {};
+  };
+  // Delete the multi-pack index, then the pack indexes, then the packs. Git ignores a pack that has
+  // no index.
+  if (auto result = files.remove("objects/pack/multi-pack-index"); !result) return result;
+  if (auto result = remove(true); !result) return result;
+  if (auto result = remove(false); !result) return result;
+  const auto directories = files.env().list_directory(files.path() + "/objects");
+  if (!directories) return io_failed(directories.error());
+  for (const std::string& directory : *directories) {
+    if (directory.size() != 2) continue;
+    if (auto result = clear_directory(files, "objects/" + directory); !result) return result;
+  }
+  return files.sync_directory(files.path() + "/objects/pack");
+}
+
+}  // namespace
+
+HistoryResult<bool> finish_rewrite(RepositoryFiles& files) {
+  const auto text = files.read_state(kRewriteStateFile);
+  if (!text) return tl::unexpected(text.error());
+  if (text->empty()) {
+    if (auto result = clear_staging_directory(files); !result)
+      return tl::unexpected(result.error());
+    return false;
+  }
+  const NewHistory history = parse_new_history(*text);
+  // If part of the new history has been deleted, discard the rewrite and keep the old history.
+  if (!all_packs_exist(files, history.packs)) {
+    if (auto result = files.remove("vxenstored/rewrite-state"); !result) {
+      return tl::unexpected(result.error());
+    }
+    return finish_rewrite(files);
+  }
+  const auto install = [&]() -> HistoryResult<void> {
+    if (auto result = move_packs(files, history.packs); !result) return result;
+    if (auto result = move_refs(files, history.refs); !result) return result;
+    if (auto result = files.write_state("last-seq", history.last_seq_text); !result) return result;
+    if (auto result = remove_old_objects(files, history.packs); !result) return result;
+    for (const char* name : {"vxenstored/obsolete", "vxenstored/repack-state"}) {
+      if (auto result = files.remove(name); !result) return result;
+    }
+    return {};
+  };
+  if (auto result = install(); !result) return tl::unexpected(result.error());
+  return true;
+}
+
+}  // namespace vxs::store

@@ -1,0 +1,92 @@
+// Rewrites the entire history with selected values redacted. The new history is built next to the
+// existing one and then replaces it (docs/reference/git-format.md, "Redaction").
+#pragma once
+
+#include <deque>
+#include <optional>
+#include <string>
+#include <unordered_map>
+#include <unordered_set>
+#include <utility>
+#include <vector>
+
+#include "store/history/git/commit_object.hh"
+#include "store/history/redact/redaction.hh"
+#include "store/history/redact/tree_redactor.hh"
+#include "store/history/retention/pack_group_finder.hh"
+
+namespace vxs::store {
+
+/// Incrementally rewrites every commit that is reachable from a ref, parents first. Each commit
+/// stays in its pack group; a commit that is in several groups is written to the one that expires
+/// last. The old history is not modified until finish_rewrite(). After an error, the object must be
+/// discarded.
+class HistoryRewrite {
+ public:
+  /// `files`, `objects` and `compactor` must outlive this object.
+  HistoryRewrite(RepositoryFiles& files, ObjectStore& objects, const PackCompactor& compactor,
+                 Redaction redaction);
+
+  /// Creates the staging directory for the new packs. Errors: kIo.
+  [[nodiscard]] HistoryResult<void> open();
+  /// Reads or writes up to `max_commits` commits. Returns true once the new history contains all
+  /// published commits and is ready for finish_rewrite(). Errors: kDamaged, kIo.
+  [[nodiscard]] HistoryResult<bool> step(std::size_t max_commits);
+  /// Given the writer's total commit count, returns the number of commits added since the previous
+  /// call.
+  [[nodiscard]] std::uint64_t commits_since_last_call(std::uint64_t total_commits) noexcept {
+    return total_commits - std::exchange(last_commit_count_, total_commits);
+  }
+  /// Returns the number of bytes written so far.
+  [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_ + pack_.bytes(); }
+
+ private:
+  struct RewrittenCommit {
+    ObjectId commit, tree;  // The new commit and the original tree.
+  };
+  struct Ref {
+    std::string name;
+    ObjectId commit;
+  };
+
+  /// Rescans the refs and queues those that have not been rewritten. Returns true if there are any.
+  HistoryResult<bool> scan_refs();
+  HistoryResult<void> walk_back();
+  HistoryResult<void> write(const ObjectId& id);
+  HistoryResult<void> write_commit(const ObjectId& id, const std::string& text,
+                                   const ParsedCommit& commit, std::string_view branch_message);
+  HistoryResult<void> choose_pack(const ObjectId& id);
+  void record_rewritten(const ObjectId& id, const RewrittenCommit& rewritten);
+  HistoryResult<void> flush();
+  HistoryResult<void> finish();
+
+  RepositoryFiles& files_;
+  RepositoryFiles staging_files_;
+  ObjectStore& objects_;
+  PackGroupFinder finder_;
+  Redaction redaction_;
+  TreeRedactor tree_redactor_;
+  PackBuilder pack_;
+  std::string pack_group_;  // Pack group of pack_.
+  std::vector<std::string> packs_;
+  std::uint64_t bytes_ = 0;  // Total size of packs_.
+  std::uint64_t last_commit_count_ = 0;
+  std::vector<Ref> refs_;
+  std::vector<ObjectId> tips_;  // Stack of ref tips that have not been walked yet.
+  ObjectId cursor_;             // Next commit of the backward walk; null if no walk is in progress.
+  std::deque<ObjectId> pending_;
+  // Rewritten commits by original ID. An individual commit is evicted once it is too old to be the
+  // base of a transaction, unless a ref needs it.
+  std::unordered_map<ObjectId, RewrittenCommit, ObjectIdHash> rewritten_;
+  std::unordered_set<ObjectId, ObjectIdHash> referenced_commits_;
+  std::deque<ObjectId> eviction_order_;
+  std::string scratch_, branch_;
+};
+
+/// If a completed rewrite exists, installs it and deletes every object of the old history. Must be
+/// called before any other access to the repository. If it is interrupted by an error or a crash,
+/// the next call resumes the work. Returns true if a rewrite was installed. Otherwise removes the
+/// remains of any incomplete rewrite and returns false. Errors: kIo, kDamaged.
+[[nodiscard]] HistoryResult<bool> finish_rewrite(RepositoryFiles& files);
+
+}  // namespace vxs::store

@@ -1,0 +1,18 @@
+// Removes redacted values from an existing commit message (docs/reference/git-format.md,
+// "Redaction"). No I/O.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "store/history/redact/redaction.hh"
+
+namespace vxs::store {
+
+/// Returns `message` with `<redacted>` in place of the values that `redaction` hides or masks. If
+/// the subject could reveal one of them, it is replaced by a count of the changed nodes. For a
+/// merge, `branch` is the original message of the transaction's commit; otherwise it is empty.
+[[nodiscard]] std::string redacted_message(std::string_view message, const Redaction& redaction,
+                                           std::string_view branch = {});
+
+}  // namespace vxs::store

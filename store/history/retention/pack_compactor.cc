@@ -1,0 +1,493 @@
+#include "store/history/retention/pack_compactor.hh"
+
+#include <algorithm>
+#include <array>
+#include <cassert>
+#include <cerrno>
+#include <charconv>
+#include <map>
+#include <numeric>
+#include <optional>
+#include <ranges>
+#include <set>
+#include <string_view>
+
+#include "store/history/format/epochs.hh"
+#include "store/history/git/git_processes.hh"
+#include "store/history/git/pack_merger.hh"
+
+namespace vxs::store {
+namespace {
+
+// The tiers grow geometrically up to the largest pack size, so an object is copied once per tier
+// regardless of the length of the history. Merging a full tier yields a pack of the next tier,
+// however small the inputs are.
+constexpr std::array<std::uint64_t, 3> kTierLimits{32U << 10U, 768U << 10U, 8U << 20U};
+/// The number of packs in each tier that triggers a merge. At 5 changes per second, the pack
+/// published every ten seconds starts in the second tier. It is copied after four minutes and again
+/// at the end of the epoch.
+constexpr std::array<std::size_t, kTierLimits.size() + 1> kPacksPerTier{8, 24, 14, 7};
+static_assert(kTierLimits[0] * kPacksPerTier[1] >= kTierLimits[1] &&
+              kTierLimits[1] * kPacksPerTier[2] >= kTierLimits[2]);
+constexpr std::uint64_t kFullPackBytes = 256U << 20U;
+/// A pack is also full when it reaches 1/kFullPackDivisor of the size limit.
+constexpr std::uint64_t kFullPackDivisor = 32;
+// If more packs than this await compaction, the packs of at least one tier must be merged.
+constexpr std::size_t kBacklogThreshold =
+    std::accumulate(kPacksPerTier.begin(), kPacksPerTier.end(), std::size_t{0}) -
+    kPacksPerTier.size();
+static_assert(kBacklogThreshold < PackCompactor::kMaxPacks);
+constexpr std::uint64_t kIndexBytesPerObject = 28;
+constexpr std::uint64_t kIndexOverhead = 1072;
+// The number of bytes copied per step. It is limited because new records wait for the step to
+// finish.
+constexpr std::uint64_t kBytesPerStep = 8U << 20U;
+constexpr std::chrono::seconds kReaderCheckInterval{1};
+
+/// Returns true if no more packs will be added to the group.
+bool is_sealed(std::string_view pack_group) noexcept {
+  return pack_group.starts_with(kEpochGroupPrefix) || pack_group.starts_with(kPinGroupPrefix);
+}
+
+std::size_t size_tier(std::uint64_t bytes) noexcept {
+  return static_cast<std::size_t>(std::ranges::upper_bound(kTierLimits, bytes) -
+                                  kTierLimits.begin());
+}
+
+constexpr std::int64_t kGraceSeconds = std::chrono::seconds(PackCompactor::kGracePeriod).count();
+constexpr std::int64_t kMaxReaderWaitSeconds =
+    std::chrono::seconds(PackCompactor::kMaxReaderWait).count();
+
+std::int64_t unix_seconds() {
+  return std::chrono::duration_cast<std::chrono::seconds>(
+             std::chrono::system_clock::now().time_since_epoch())
+      .count();
+}
+
+/// Looks up a pack's deadline in a list of superseded packs, which has "<name> <deadline>" lines.
+std::optional<std::int64_t> find_deadline(std::string_view list, std::string_view name) {
+  for (std::string_view rest = list; !rest.empty();) {
+    const std::string_view line = rest.substr(0, rest.find('\n'));
+    rest.remove_prefix(std::min(rest.size(), line.size() + 1));
+    if (!line.starts_with(name)) continue;
+    const std::string_view number = line.substr(std::min(line.size(), name.size() + 1));
+    std::int64_t deadline = 0;
+    std::from_chars(number.data(), number.data() + number.size(), deadline);
+    return deadline;
+  }
+  return std::nullopt;
+}
+
+std::uint64_t index_bytes(std::size_t objects) noexcept {
+  return kIndexOverhead + objects * kIndexBytesPerObject;
+}
+
+}  // namespace
+
+struct PackCompactor::Compaction {
+  Compaction(std::vector<std::string> inputs, PackMerger output)
+      : names(std::move(inputs)), merge(std::move(output)) {}
+  std::vector<std::string> names;
+  PackMerger merge;
+  std::size_t next = 0;     // index into `names` of the current input
+  bool input_open = false;  // true once that input has been opened
+};
+
+PackCompactor::PackCompactor(RepositoryFiles& files, ObjectStore& objects, std::size_t pack_memory,
+                             std::size_t max_objects)
+    : files_(files),
+      objects_(objects),
+      times_(files),
+      pack_memory_(pack_memory),
+      max_objects_(max_objects) {}
+PackCompactor::~PackCompactor() = default;
+
+HistoryResult<void> PackCompactor::open() {
+  compaction_.reset();
+  packs_.clear();
+  obsolete_.clear();
+  if (auto result = times_.open(); !result) return result;
+  auto names = files_.pack_names();
+  if (!names) return tl::unexpected(names.error());
+  std::ranges::sort(*names);  // makes a merge repeated after a crash produce the same pack
+  const auto obsolete_list = files_.read_state("obsolete");
+  if (!obsolete_list) return tl::unexpected(obsolete_list.error());
+  const auto repack_state = files_.read_state("repack-state");
+  if (!repack_state) return tl::unexpected(repack_state.error());
+  const std::string merged_name = repack_state->substr(0, repack_state->find('\n'));
+  const bool is_published = std::ranges::binary_search(*names, merged_name + ".idx");
+  for (const std::string& file : *names) {
+    if (!file.ends_with(".idx")) continue;
+    std::string name = file.substr(0, file.size() - 4);
+    const bool has_pack_file = files_.env().exists(pack_path(name, ".pack"));
+    const auto bytes = has_pack_file ? file_size(name, ".pack") : HistoryResult<std::uint64_t>();
+    auto deadline = find_deadline(*obsolete_list, name);
+    if (!deadline && is_published && name != merged_name)
+      deadline = find_deadline(*repack_state, name);
+    if (deadline) {
+      // Restore the remaining grace period or, if negative, the time already spent waiting for
+      // readers. Clamp it in case the system clock was changed.
+      const auto remaining =
+          std::clamp(*deadline - unix_seconds(), -kMaxReaderWaitSeconds, kGraceSeconds);
+      obsolete_.push_back({std::move(name), Clock::now() + std::chrono::seconds(remaining),
+                           *deadline, bytes.value_or(0)});
+      continue;
+    }
+    const auto index = file_size(name, ".idx");
+    if (!bytes) return tl::unexpected(bytes.error());
+    if (!index) return tl::unexpected(index.error());
+    const std::uint64_t entry_bytes = std::max(*index, kIndexOverhead) - kIndexOverhead;
+    auto pack_group = files_.read_pack_group(name);
+    if (!pack_group) return tl::unexpected(pack_group.error());
+    packs_.push_back({std::move(name), *bytes, entry_bytes / kIndexBytesPerObject, !has_pack_file,
+                      *std::move(pack_group)});
+  }
+  return {};
+}
+
+HistoryResult<std::uint64_t> PackCompactor::file_size(const std::string& name,
+                                                      std::string_view suffix) {
+  const auto file = files_.env().open_file(pack_path(name, suffix), false);
+  const auto bytes = file ? (*file)->size() : tl::unexpected(file.error());
+  if (!bytes) return io_failed(bytes.error());
+  return *bytes;
+}
+
+void PackCompactor::add_pack(const FinishedPack& pack, std::int64_t first_commit_time,
+                             std::string_view pack_group) {
+  std::string name = "pack-" + pack.pack.checksum.hex();
+  if (std::ranges::find(packs_, name, &Pack::name) != packs_.end()) return;
+  // Ignore errors, because the start time is only informational: `vxs retention` displays it.
+  if (group_bytes(pack_group) == 0) (void)times_.set_start_time(pack_group, first_commit_time);
+  // After a crash, a superseded pack may be written again with identical contents.
+  std::erase_if(obsolete_, [&](const ObsoletePack& old) { return old.name == name; });
+  packs_.push_back({std::move(name), pack.pack.size, pack.objects, false, std::string(pack_group)});
+}
+
+HistoryResult<void> PackCompactor::seal_group(const std::string& name) {
+  for (Pack& pack : packs_) {
+    if (!pack.pack_group.empty()) continue;
+    if (auto result = files_.set_pack_group(pack.name, name); !result) return result;
+    pack.pack_group = name;
+  }
+  return times_.rename({}, name);
+}
+
+HistoryResult<void> PackCompactor::drop_group(std::string_view name, Clock::time_point now) {
+  const auto in_group = [name](const Pack& pack) { return pack.pack_group == name; };
+  if (compaction_ && std::ranges::any_of(packs_, [&](const Pack& pack) {
+        return in_group(pack) && pack.name == compaction_->names.front();
+      })) {
+    compaction_.reset();
+  }
+  for (const Pack& pack : packs_) {
+    if (!in_group(pack)) continue;
+    obsolete_.push_back({pack.name, now + kGracePeriod, unix_seconds() + kGraceSeconds,
+                         pack.bytes + index_bytes(pack.objects)});
+  }
+  std::erase_if(packs_, in_group);
+  if (auto result = write_obsolete(); !result) return result;
+  return times_.remove(name);
+}
+
+std::vector<std::pair<std::string, std::string>> PackCompactor::packs() const {
+  std::vector<std::pair<std::string, std::string>> found;
+  for (const Pack& pack : packs_) found.emplace_back(pack.name, pack.pack_group);
+  return found;
+}
+
+std::vector<std::string> PackCompactor::pack_groups() const {
+  std::set<std::string> names;
+  for (const Pack& pack : packs_) {
+    if (!pack.pack_group.empty()) names.insert(pack.pack_group);
+  }
+  return {names.begin(), names.end()};
+}
+
+std::uint64_t PackCompactor::group_bytes(std::string_view pack_group) const noexcept {
+  std::uint64_t bytes = 0;
+  for (const Pack& pack : packs_) {
+    if (pack.pack_group == pack_group) bytes += pack.bytes + index_bytes(pack.objects);
+  }
+  return bytes;
+}
+
+std::uint64_t PackCompactor::bytes_in_use() const noexcept {
+  std::uint64_t bytes = 0;
+  for (const Pack& pack : packs_) bytes += pack.bytes + index_bytes(pack.objects);
+  return bytes;
+}
+
+std::uint64_t PackCompactor::bytes() const noexcept {
+  std::uint64_t bytes = bytes_in_use();
+  for (const ObsoletePack& old : obsolete_) bytes += old.bytes;
+  return bytes;
+}
+
+std::uint64_t PackCompactor::full_pack_bytes() const noexcept {
+  return size_limit_ == 0 ? kFullPackBytes
+                          : std::min(kFullPackBytes, size_limit_ / kFullPackDivisor);
+}
+
+HistoryResult<bool> PackCompactor::step(Clock::time_point now) {
+  const auto removed = remove_expired(now);
+  if (!removed || *removed) return removed;
+  return compact_next(now);
+}
+
+HistoryResult<bool> PackCompactor::compact_next(Clock::time_point now) {
+  if (!compaction_) {
+    std::vector<std::string> names = pick_compaction();
+    if (names.empty()) return false;
+    if (const auto started = start_compaction(std::move(names)); !started) {
+      return tl::unexpected(started.error());
+    }
+  }
+  if (const auto progress = continue_compaction(now); !progress)
+    return tl::unexpected(progress.error());
+  return true;
+}
+
+void PackCompactor::shorten_grace(Clock::time_point now) noexcept {
+  std::uint64_t bytes = 0;
+  for (ObsoletePack& old : obsolete_ | std::views::reverse) {  // newest first
+    bytes += old.bytes;
+    if (bytes > std::min(kMaxSupersededBytes, full_pack_bytes()))
+      old.expiry = std::min(old.expiry, now);
+  }
+}
+
+HistoryResult<bool> PackCompactor::remove_expired(Clock::time_point now) {
+  shorten_grace(now);
+  const auto any_expired = [this](Clock::time_point time) {
+    return std::ranges::any_of(obsolete_,
+                               [time](const ObsoletePack& o) { return o.expiry <= time; });
+  };
+  if (!any_expired(now)) return false;
+  const Clock::time_point cutoff = is_being_read(now) ? now - kMaxReaderWait : now;
+  if (!any_expired(cutoff)) return false;
+  // Remove any multi-pack-index that an administrator has created, because it would refer to the
+  // deleted packs.
+  if (const auto removed = files_.remove("objects/pack/multi-pack-index"); !removed) {
+    return tl::unexpected(removed.error());
+  }
+  for (std::size_t i = 0; i < obsolete_.size();) {
+    if (obsolete_[i].expiry > cutoff) {
+      ++i;
+      continue;
+    }
+    // Delete the index first. If a crash follows, git ignores the pack that has no index, and the
+    // next start-up removes that pack.
+    for (const char* suffix : {".idx", ".pack", ".keep"}) {
+      const auto result = files_.remove("objects/pack/" + obsolete_[i].name + suffix);
+      if (!result) return tl::unexpected(result.error());
+    }
+    obsolete_.erase(obsolete_.begin() + static_cast<std::ptrdiff_t>(i));
+  }
+  if (const auto result = objects_.reopen(); !result) return tl::unexpected(result.error());
+  if (const auto result = write_obsolete(); !result) return tl::unexpected(result.error());
+  return true;
+}
+
+bool PackCompactor::is_being_read(Clock::time_point now) {
+  if (now < next_reader_check_) return true;
+  if (!is_in_use_by_git(files_.path())) return false;
+  next_reader_check_ = now + kReaderCheckInterval;
+  return true;
+}
+
+bool PackCompactor::is_final(const Pack& pack) const noexcept {
+  return pack.excluded || pack.bytes > full_pack_bytes() || pack.objects > max_objects_ / 2;
+}
+
+std::size_t PackCompactor::backlog_size() const noexcept {
+  // A sealed group is compacted into one pack, which does not count towards the backlog.
+  std::set<std::string_view> sealed_groups;
+  std::size_t count = 0;
+  for (const Pack& pack : packs_) {
+    if (is_final(pack)) continue;
+    const bool is_first_of_sealed =
+        is_sealed(pack.pack_group) && sealed_groups.insert(pack.pack_group).second;
+    if (!is_first_of_sealed) ++count;
+  }
+  return count;
+}
+
+bool PackCompactor::has_space(std::uint64_t bytes) const {
+  return files_.env().space(files_.path()).free >= bytes &&
+         (size_limit_ == 0 || bytes_in_use() > size_limit_ || this->bytes() + bytes <= size_limit_);
+}
+
+std::vector<std::string> PackCompactor::pick_compaction() const {
+  struct Tier {
+    std::vector<std::string> names;
+    std::uint64_t bytes = 0;
+    std::size_t objects = 0;
+  };
+  std::map<std::pair<std::string_view, std::size_t>, Tier> tiers;
+  const auto fits = [this](std::uint64_t bytes, std::size_t objects) {
+    return has_space(bytes + objects * kIndexBytesPerObject);
+  };
+  for (const Pack& pack : packs_) {
+    if (is_final(pack)) continue;
+    const bool sealed = is_sealed(pack.pack_group);  // merge the whole group into one pack
+    const std::size_t level = sealed ? 0 : size_tier(pack.bytes);
+    Tier& tier = tiers[{pack.pack_group, level}];
+    // Merge as much of a sealed group as there is space for in one pass, so that no pack is copied
+    // twice.
+    if (sealed && !tier.names.empty() &&
+        !fits(tier.bytes + pack.bytes, tier.objects + pack.objects)) {
+      continue;
+    }
+    tier.names.push_back(pack.name);
+    tier.bytes += pack.bytes;
+    tier.objects += pack.objects;
+    // Also merge when the inputs add up to a full pack. This needs at least two inputs, because
+    // full packs were skipped above.
+    const bool is_due = (!sealed && tier.names.size() == kPacksPerTier.at(level)) ||
+                        tier.bytes > full_pack_bytes() || tier.objects > max_objects_ / 2;
+    if (!is_due) continue;
+    // The inputs coexist with the merged pack during the grace period. If there is not enough space
+    // for both, look for smaller packs to merge instead.
+    if (fits(tier.bytes, tier.objects)) return std::move(tier.names);
+    tier = {};
+  }
+  for (auto& [key, tier] : tiers) {
+    if (!is_sealed(key.first) || tier.names.size() < 2) continue;
+    if (fits(tier.bytes, tier.objects)) return std::move(tier.names);
+  }
+  // Several pack groups grow at the same time, so there can be too many packs overall although no
+  // tier is full. Merge the tier with the most packs.
+  if (tiers.empty() || backlog_size() <= kBacklogThreshold) return {};
+  const auto count = [](const auto& entry) { return entry.second.names.size(); };
+  Tier& largest = std::ranges::max_element(tiers, {}, count)->second;
+  const bool is_due = largest.names.size() > 1 && fits(largest.bytes, largest.objects);
+  return is_due ? std::move(largest.names) : std::vector<std::string>();
+}
+
+HistoryResult<void> PackCompactor::start_compaction(std::vector<std::string> names) {
+  std::size_t objects = 0;
+  for (const std::string& name : names) {
+    objects += std::ranges::find(packs_, name, &Pack::name)->objects;
+  }
+  compaction_ = std::make_unique<Compaction>(
+      std::move(names), PackMerger(objects_, files_.spool("merge", pack_memory_)));
+  compaction_->merge.reserve(objects);
+  return {};
+}
+
+HistoryResult<bool> PackCompactor::continue_compaction(Clock::time_point now) {
+  assert(compaction_ != nullptr);
+  auto result = run_compaction_step(now);
+  if (!result || *result) compaction_.reset();
+  return result;
+}
+
+HistoryResult<bool> PackCompactor::run_compaction_step(Clock::time_point now) {
+  Compaction& compaction = *compaction_;
+  std::uint64_t budget = kBytesPerStep;
+  for (; compaction.next < compaction.names.size();
+       ++compaction.next, compaction.input_open = false) {
+    const auto copied = copy(compaction.names[compaction.next], budget);
+    if (!copied) return tl::unexpected(copied.error());
+    if (!*copied) break;
+  }
+  if (budget == 0) {
+    if (const auto synced = compaction.merge.sync(); !synced) return tl::unexpected(synced.error());
+    return false;
+  }
+  const auto merged = compaction.merge.finish();
+  if (!merged) return tl::unexpected(merged.error());
+  // Persist any entries that open() recovered from repack-state before that file is overwritten.
+  if (auto result = write_obsolete(); !result) return tl::unexpected(result.error());
+  // Record the merge, in case of a crash between publishing the new pack and superseding its
+  // inputs. Merging the inputs again in another order would create a duplicate pack, which would
+  // remain indefinitely if it is full.
+  std::string state = "pack-" + merged->pack.checksum.hex() + '\n';
+  for (const std::string& name : compaction.names) {
+    state += name + ' ' + std::to_string(unix_seconds() + kGraceSeconds) + '\n';
+  }
+  if (auto result = files_.write_state("repack-state", state, false); !result) {
+    return tl::unexpected(result.error());
+  }
+  // Look up the group now, because it may have been sealed during the merge.
+  const std::string pack_group =
+      std::ranges::find(packs_, compaction.names[0], &Pack::name)->pack_group;
+  if (auto result = files_.publish_pack(*merged, pack_group); !result) {
+    return tl::unexpected(result.error());
+  }
+  if (auto result = replace(compaction.names, *merged, now); !result)
+    return tl::unexpected(result.error());
+  if (auto result = files_.remove("vxenstored/repack-state"); !result)
+    return tl::unexpected(result.error());
+  return true;
+}
+
+HistoryResult<bool> PackCompactor::copy(const std::string& name, std::uint64_t& budget) {
+  PackMerger& merge = compaction_->merge;
+  const auto open_input = [&]() -> HistoryResult<void> {
+    auto pack = files_.env().open_file(pack_path(name, ".pack"), false);
+    if (!pack) return read_error(name, pack.error());
+    const auto index = files_.env().read_file(pack_path(name, ".idx"));
+    if (!index) return read_error(name, index.error());
+    return merge.begin(name, *std::move(pack), *index);
+  };
+  const auto started = compaction_->input_open ? HistoryResult<void>{} : open_input();
+  compaction_->input_open = true;
+  auto copied = started ? merge.copy(budget) : tl::unexpected(started.error());
+  if (!copied && copied.error().kind == HistoryError::Kind::kDamaged) exclude(name);
+  return copied;
+}
+
+HistoryResult<void> PackCompactor::replace(const std::vector<std::string>& names,
+                                           const FinishedPack& merged, Clock::time_point now) {
+  const std::string merged_name = "pack-" + merged.pack.checksum.hex();
+  std::string pack_group;
+  for (const std::string& name : names) {
+    const auto old = std::ranges::find(packs_, name, &Pack::name);
+    const std::uint64_t bytes = old->bytes + index_bytes(old->objects);
+    pack_group = old->pack_group;
+    packs_.erase(old);
+    if (name != merged_name) {
+      obsolete_.push_back({name, now + kGracePeriod, unix_seconds() + kGraceSeconds, bytes});
+    }
+  }
+  // The pack may already be listed if a previous daemon crashed before recording the same merge.
+  std::erase_if(packs_, [&](const Pack& pack) { return pack.name == merged_name; });
+  packs_.insert(packs_.begin(),
+                Pack{merged_name, merged.pack.size, merged.objects, false, std::move(pack_group)});
+  std::erase_if(obsolete_, [&](const ObsoletePack& old) { return old.name == merged_name; });
+  return write_obsolete();
+}
+
+std::string PackCompactor::pack_path(const std::string& name, std::string_view suffix) const {
+  return files_.path() + "/objects/pack/" + name + std::string(suffix);
+}
+
+void PackCompactor::exclude(const std::string& name) {
+  std::ranges::find(packs_, name, &Pack::name)->excluded = true;
+}
+
+tl::unexpected<HistoryError> PackCompactor::read_error(const std::string& name,
+                                                       const IoError& error) {
+  if (error.code != ENOENT) return io_failed(error);
+  exclude(name);
+  return damaged("cannot compact incomplete pack " + name + ": " + error.what);
+}
+
+HistoryResult<bool> PackCompactor::reduce_backlog(Clock::time_point now) {
+  if (!compaction_ && backlog_size() <= kBacklogThreshold) return false;
+  const auto progress = compact_next(now);
+  return progress && *progress ? backlog_size() >= kMaxPacks : progress;
+}
+
+HistoryResult<void> PackCompactor::write_obsolete() {
+  std::string text;
+  for (const ObsoletePack& old : obsolete_) {
+    text += old.name + ' ' + std::to_string(old.deadline) + '\n';
+  }
+  // No fsync is needed: if a power failure loses the file, the superseded packs are merged again.
+  return files_.write_state("obsolete", text, false);
+}
+
+}  // namespace vxs::store

@@ -1,0 +1,148 @@
+// Pack compaction. Keeps the number of packs low by merging small packs into larger ones, in size
+// tiers. Superseded packs are deleted after a grace period, so that a running clone can finish.
+// Packs of different pack groups are never merged, so each group can be deleted independently.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "store/history/git/object_store.hh"
+#include "store/history/git/repository_files.hh"
+#include "store/history/retention/pack_group_times.hh"
+
+namespace vxs::store {
+
+/// Not thread-safe.
+class PackCompactor {
+ public:
+  using Clock = std::chrono::steady_clock;
+  /// A superseded pack is kept for kGracePeriod, and after that for as long as a git process is
+  /// reading the repository, up to kMaxReaderWait. This is needed because git fsck fails if a pack
+  /// that existed when it started is deleted before it is read.
+  static constexpr std::chrono::minutes kGracePeriod{5};
+  static constexpr std::chrono::minutes kMaxReaderWait{60};
+  /// If superseded packs exceed this size, the oldest ones lose their grace period. Each byte is
+  /// copied up to four times, possibly all within one grace period. Deletion still waits for
+  /// readers.
+  static constexpr std::uint64_t kMaxSupersededBytes = 48U << 20U;
+  /// Maximum number of packs awaiting compaction. Exceeded only if there is no space to merge them.
+  static constexpr std::size_t kMaxPacks = 64;
+  /// Maximum number of objects in a merged pack; a merge needs 80 bytes of memory per object. A
+  /// pack with more than half this number is considered full and is never merged again.
+  static constexpr std::size_t kMaxObjects = 2'000'000;
+
+  /// A merge buffers up to `pack_memory` bytes of the new pack and spills the rest to a file.
+  /// `files` and `objects` must outlive this object.
+  PackCompactor(RepositoryFiles& files, ObjectStore& objects, std::size_t pack_memory = 4U << 20U,
+                std::size_t max_objects = kMaxObjects);
+  ~PackCompactor();
+  PackCompactor(const PackCompactor&) = delete;
+  PackCompactor& operator=(const PackCompactor&) = delete;
+
+  /// Loads the list of packs from the repository. Error: kIo.
+  [[nodiscard]] HistoryResult<void> open();
+  /// Registers a newly published pack. `first_commit_time` is in seconds since the Unix epoch. An
+  /// empty `pack_group` means the current group of `main`.
+  void add_pack(const FinishedPack& pack, std::int64_t first_commit_time,
+                std::string_view pack_group = {});
+  /// Names the current pack group of `main`, so that later packs start a new group. Error: kIo.
+  [[nodiscard]] HistoryResult<void> seal_group(const std::string& name);
+  /// Marks all packs of a group as superseded. Error: kIo.
+  [[nodiscard]] HistoryResult<void> drop_group(std::string_view name,
+                                               Clock::time_point now = Clock::now());
+  /// Returns the name and pack group of each live (not superseded) pack.
+  [[nodiscard]] std::vector<std::pair<std::string, std::string>> packs() const;
+  /// Returns the sorted names of all named pack groups that have packs.
+  [[nodiscard]] std::vector<std::string> pack_groups() const;
+  /// The size of a group's packs, including their indexes.
+  [[nodiscard]] std::uint64_t group_bytes(std::string_view pack_group) const noexcept;
+  /// The total size of the packs. bytes_in_use() excludes superseded packs; bytes() includes them.
+  [[nodiscard]] std::uint64_t bytes_in_use() const noexcept;
+  [[nodiscard]] std::uint64_t bytes() const noexcept;
+  /// Sets the limit for the total size of the packs (0: unlimited). A merge uses at most 1/16 of
+  /// it.
+  void set_size_limit(std::uint64_t size) noexcept { size_limit_ = size; }
+  [[nodiscard]] bool exceeds_size_limit() const {
+    return size_limit_ != 0 && bytes_in_use() > size_limit_;
+  }
+  /// Call this after publishing each pack if step() is not being called. Does some compaction when
+  /// nearly kMaxPacks packs are waiting for it. Returns true if the backlog is still too large;
+  /// call it again before publishing the next pack. Errors: same as step().
+  [[nodiscard]] HistoryResult<bool> reduce_backlog(Clock::time_point now = Clock::now());
+  /// Does a bounded amount of work: deletes expired packs or advances a merge. Returns false if
+  /// there was nothing to do. Errors: kIo; kDamaged once per corrupt pack, which is then excluded
+  /// from compaction.
+  [[nodiscard]] HistoryResult<bool> step(Clock::time_point now = Clock::now());
+  /// Deletes superseded packs whose grace period is over. This is the part of step() that frees
+  /// disk space without needing any. Returns true if a pack was deleted. Errors: same as step().
+  [[nodiscard]] HistoryResult<bool> remove_expired(Clock::time_point now = Clock::now());
+  /// The number of live packs, excluding superseded ones.
+  [[nodiscard]] std::size_t pack_count() const noexcept { return packs_.size(); }
+
+ private:
+  struct Pack {
+    std::string name;  // "pack-<hex>"
+    std::uint64_t bytes = 0;
+    std::size_t objects = 0;
+    bool excluded = false;     // never merged: corrupt, incomplete or not written by vxenstored
+    std::string pack_group{};  // empty for the current group of `main`
+  };
+  struct ObsoletePack {
+    std::string name;
+    Clock::time_point expiry;
+    std::int64_t deadline = 0;  // the expiry as Unix time, persisted for the next open()
+    std::uint64_t bytes = 0;
+  };
+
+  /// Returns true if the pack will never be merged (again).
+  [[nodiscard]] bool is_final(const Pack& pack) const noexcept;
+  [[nodiscard]] std::size_t backlog_size() const noexcept;
+  /// Returns the packs to merge next. The result is empty if no merge is due or space is
+  /// insufficient.
+  [[nodiscard]] std::vector<std::string> pick_compaction() const;
+  [[nodiscard]] bool has_space(std::uint64_t bytes) const;
+  /// A pack above this size is not merged again, because a copy doubles its disk usage until the
+  /// grace period ends.
+  [[nodiscard]] std::uint64_t full_pack_bytes() const noexcept;
+  HistoryResult<std::uint64_t> file_size(const std::string& name, std::string_view suffix);
+  struct Compaction;
+  HistoryResult<void> start_compaction(std::vector<std::string> names);
+  /// Advances the current merge, or starts the next one. Returns false if there is nothing to
+  /// merge.
+  HistoryResult<bool> compact_next(Clock::time_point now);
+  /// Returns true when the merge is complete. Resets compaction_ on completion or error. REQUIRES:
+  /// compaction_ is set.
+  HistoryResult<bool> continue_compaction(Clock::time_point now);
+  HistoryResult<bool> run_compaction_step(Clock::time_point now);
+  /// Copies up to `budget` bytes and subtracts them from it. Returns true at the end of the pack.
+  HistoryResult<bool> copy(const std::string& name, std::uint64_t& budget);
+  HistoryResult<void> replace(const std::vector<std::string>& names, const FinishedPack& merged,
+                              Clock::time_point now);
+  [[nodiscard]] std::string pack_path(const std::string& name, std::string_view suffix) const;
+  void exclude(const std::string& name);
+  tl::unexpected<HistoryError> read_error(const std::string& name, const IoError& error);
+  /// Ends the grace period of the oldest packs if the total exceeds kMaxSupersededBytes.
+  void shorten_grace(Clock::time_point now) noexcept;
+  /// Returns true if a git process is reading the repository, or was within the last second.
+  bool is_being_read(Clock::time_point now);
+  HistoryResult<void> write_obsolete();
+
+  RepositoryFiles& files_;
+  ObjectStore& objects_;
+  PackGroupTimes times_;
+  std::vector<Pack> packs_;  // oldest first, where the age is known
+  std::vector<ObsoletePack> obsolete_;
+  std::unique_ptr<Compaction> compaction_;  // the merge in progress; its inputs are still in packs_
+  std::size_t pack_memory_;
+  std::size_t max_objects_;
+  std::uint64_t size_limit_ = 0;           // 0: unlimited
+  Clock::time_point next_reader_check_{};  // when to check for git readers again
+};
+
+}  // namespace vxs::store

@@ -1,0 +1,322 @@
+#include "store/history/retention/rollup_branch.hh"
+
+#include <algorithm>
+#include <cassert>
+#include <charconv>
+#include <sstream>
+#include <utility>
+
+#include "store/base/time_text.hh"
+#include "store/history/format/commit_message.hh"
+
+namespace vxs::store {
+namespace {
+
+constexpr std::size_t kFlushBytes = 4U << 20U;
+/// The number of commits processed per trimming step. It is large enough for trimming to outpace
+/// new commits.
+constexpr std::size_t kTrimCommitsPerStep = 100;
+/// The number of source commits that the coarser rollup reads per step. It is small because each
+/// commit may list thousands of records.
+constexpr std::size_t kCoarserCommitsPerStep = 100;
+/// If the repository is over its size limit and no epoch is left to expire, then some rollup holds
+/// more than 1/kLargeRollupDivisor of the data.
+constexpr std::uint64_t kLargeRollupDivisor = 4;
+
+/// Returns the name of a rollup's state file in vxenstored/: "rollup-1m" for "rollup/1m".
+std::string state_file(std::string branch) {
+  std::ranges::replace(branch, '/', '-');
+  return branch;
+}
+
+}  // namespace
+
+RollupBranch::RollupBranch(RepositoryFiles& files, ObjectStore& objects, PackCompactor& compactor,
+                           Options options, std::unique_ptr<RollupBranch> coarser)
+    : files_(files),
+      objects_(objects),
+      compactor_(compactor),
+      options_(std::move(options)),
+      ref_("refs/heads/" + options_.name),
+      coarser_(std::move(coarser)),
+      writer_(make_writer(0, {})),
+      message_(options_.interval_us, options_.coalesces_writes) {}
+
+std::unique_ptr<ChainWriter> RollupBranch::make_writer(Seq number, ChainWriter::Tip tip) {
+  return std::make_unique<ChainWriter>(files_, objects_, compactor_, daemon_identity(),
+                                       options_.name + ' ' + std::to_string(number), tip);
+}
+
+std::optional<Seq> RollupBranch::group_number(std::string_view pack_group) const {
+  if (!pack_group.starts_with(options_.name + ' ')) return std::nullopt;
+  Seq number = 0;
+  std::from_chars(pack_group.data() + options_.name.size() + 1,
+                  pack_group.data() + pack_group.size(), number);
+  return number;
+}
+
+HistoryResult<void> RollupBranch::open(const ObjectId& source_head) {
+  const auto ref = files_.read_ref(ref_);
+  if (!ref) return tl::unexpected(ref.error());
+  cursor_ = source_head;
+  if (auto result = load_group_state(*ref); !result) return result;
+  if (!ref->is_null()) {
+    const auto commit = read_commit(objects_, *ref, scratch_);
+    if (!commit) return tl::unexpected(commit.error());
+    host_ = commit->host;
+    ended_epoch_ = number_trailer(commit->message, kPreviousEpoch);
+    writer_ = make_writer(group_.number, {*ref, commit->tree, newest_seq_trailer(commit->message),
+                                          commit->committer_time});
+  }
+  return coarser_ ? coarser_->open(*ref) : HistoryResult<void>{};
+}
+
+/// The state file in vxenstored/ contains "NUMBER SWITCH_SEQ". During a switch to another pack
+/// group it also holds the ID of the new tip and the previous two values, which still apply if the
+/// ref was not updated.
+HistoryResult<void> RollupBranch::load_group_state(const ObjectId& tip) {
+  const auto text = files_.read_state(state_file(options_.name));
+  if (!text) return tl::unexpected(text.error());
+  std::istringstream fields(*text);
+  GroupState previous;
+  std::string new_tip;
+  fields >> group_.number >> group_.switch_seq;
+  if (fields >> new_tip >> previous.number >> previous.switch_seq && new_tip != tip.hex())
+    group_ = previous;
+  // Drop the packs of a trim that was never completed.
+  for (const std::string& pack_group : compactor_.pack_groups()) {
+    if (group_number(pack_group).value_or(0) <= group_.number) continue;
+    if (auto result = compactor_.drop_group(pack_group); !result) return result;
+  }
+  if (new_tip.empty()) return {};
+  return files_.write_state(
+      state_file(options_.name),
+      std::to_string(group_.number) + ' ' + std::to_string(group_.switch_seq) + '\n');
+}
+
+HistoryResult<void> RollupBranch::skip_if_corrupt(const HistoryError& error) {
+  if (error.kind != HistoryError::Kind::kDamaged) return tl::unexpected(error);
+  corruption_error_ = error;
+  corruption_error_->message =
+      "skipped a corrupt commit while updating " + options_.name + ": " + error.message;
+  return {};
+}
+
+HistoryResult<void> RollupBranch::walk_back() {
+  const auto commit = read_commit(objects_, cursor_, scratch_);
+  if (!commit) {
+    cursor_ = {};  // its ancestors are unreachable
+    return skip_if_corrupt(commit.error());
+  }
+  const Seq seq = newest_seq_trailer(commit->message);
+  const bool is_covered = seq < tip().seq || (seq == tip().seq && commit->tree == tip().tree);
+  if (!is_covered) {
+    queue_.push_front(cursor_);
+    // A clone that fetched only `main` has no rollup refs. From an epoch boundary backwards, `main`
+    // is identical to `rollup/1m`, so those commits are copied unchanged. `rollup/1h` is then
+    // rebuilt from them.
+    const bool is_epoch_end = coarser_ && number_trailer(commit->message, kPreviousEpoch) != 0;
+    if (queued_rollups_ != 0 || is_epoch_end) ++queued_rollups_;
+  }
+  cursor_ = is_covered || commit->parents.empty() ? ObjectId{} : commit->parents.front();
+  return {};
+}
+
+HistoryResult<void> RollupBranch::process_queue(std::size_t budget) {
+  for (; budget > 0 && !cursor_.is_null(); --budget) {
+    if (auto result = walk_back(); !result) return result;
+  }
+  for (; budget > 0 && !queue_.empty(); --budget) {
+    const bool is_rollup = queued_rollups_ != 0;
+    if (is_rollup) --queued_rollups_;
+    auto result = process_commit(queue_.front(), is_rollup);
+    if (!result) result = skip_if_corrupt(result.error());
+    if (!result) return result;
+    queue_.pop_front();
+  }
+  return coarser_ ? coarser_->process_queue(kCoarserCommitsPerStep) : HistoryResult<void>{};
+}
+
+HistoryResult<void> RollupBranch::process_commit(const ObjectId& id, bool is_rollup) {
+  auto commit = read_commit(objects_, id, scratch_);
+  if (!commit) return tl::unexpected(commit.error());
+  std::string_view message = commit->message;
+  if (is_rollup) {
+    host_ = commit->host;
+    ended_epoch_ = number_trailer(message, kPreviousEpoch);
+    return writer_->write(*commit, std::string(message));
+  }
+  if (is_boundary_commit(message)) return {};
+  ended_epoch_ = 0;
+  const std::int64_t time_us =
+      parse_utc_time(text_trailer(message, "Time")).value_or(commit->author_time * kSecondUs);
+  // Merge aggregate commits into the hourly commit. Otherwise an over-quota guest would make
+  // `rollup/1h` as long as `rollup/1m`.
+  const bool absorb_aggregate = options_.coalesces_writes && !message_.empty() &&
+                                message_.accepts(message, time_us) &&
+                                !text_trailer(message, "Aggregated").empty();
+  if (RollupMessage::is_standalone(message) && !absorb_aggregate) {
+    if (auto result = close_interval(); !result) return result;
+    host_ = commit->host;
+    return writer_->write(*commit, std::string(message));
+  }
+  if (commit->parents.size() > 1) {  // a merge: the transaction's commit lists the changes
+    const auto branch = read_commit(objects_, commit->parents[1], branch_scratch_);
+    if (!branch) return tl::unexpected(branch.error());
+    message = branch->message;
+  }
+  if (!message_.empty() && !message_.accepts(message, time_us)) {
+    if (auto result = close_interval(); !result) return result;
+  }
+  message_.add(message, time_us);
+  author_ = commit->author;
+  host_ = commit->host;
+  last_commit_ = *std::move(commit);
+  return {};
+}
+
+HistoryResult<void> RollupBranch::close_interval() {
+  if (message_.empty()) return {};
+  const std::string daemon = daemon_identity();
+  last_commit_.author = message_.domain() == "multiple" ? daemon : author_;
+  last_commit_.host = host_;
+  auto result = writer_->write(last_commit_, message_.message());
+  message_.clear();
+  return result;
+}
+
+HistoryResult<void> RollupBranch::publish_if_due() {
+  const bool is_due =
+      writer_->pending_commits() >= options_.batch_size || writer_->bytes() >= kFlushBytes;
+  if (auto result = is_due ? publish() : HistoryResult<void>{}; !result) return result;
+  if (auto result = continue_trim(); !result) return result;
+  return coarser_ ? coarser_->publish_if_due() : HistoryResult<void>{};
+}
+
+HistoryResult<void> RollupBranch::continue_trim() {
+  const auto result = trimmer_ ? trimmer_->step(kTrimCommitsPerStep) : HistoryResult<void>{};
+  if (result || result.error().kind != HistoryError::Kind::kDamaged) return result;
+  // The branch continues untrimmed. The next HistoryWriter tries again.
+  corruption_error_ = result.error();
+  corruption_error_->message =
+      "cannot trim the older half of " + options_.name + ": " + corruption_error_->message;
+  options_.max_bytes = 0;
+  const std::string pack_group = trimmer_->pack_group();
+  trimmer_.reset();
+  return compactor_.drop_group(pack_group);
+}
+
+void RollupBranch::release_memory() noexcept {
+  last_commit_.message = last_commit_.author = last_commit_.host = {};  // these point into scratch_
+  std::string().swap(scratch_);
+  std::string().swap(branch_scratch_);
+  message_.release_memory();
+  writer_->release_memory();
+  if (coarser_) coarser_->release_memory();
+}
+
+std::optional<HistoryError> RollupBranch::take_corruption_error() {
+  if (corruption_error_ || !coarser_) return std::exchange(corruption_error_, std::nullopt);
+  return coarser_->take_corruption_error();
+}
+
+HistoryResult<void> RollupBranch::end_epoch(Seq seq, std::string_view boot_id) {
+  assert(!is_behind());
+  if (auto result = close_interval(); !result) return result;
+  if (seq != ended_epoch_) {  // already written if the previous writer crashed after this step
+    const std::string author = daemon_identity();
+    ParsedCommit last;
+    last.tree = tip().tree;
+    last.author = author;
+    last.host = host_;
+    last.author_time = last.committer_time = tip().time;
+    const std::string message = make_epoch_message(seq, tip().time * kSecondUs, boot_id);
+    if (auto result = writer_->write(last, message); !result) return result;
+    ended_epoch_ = seq;
+  }
+  return publish();
+}
+
+HistoryResult<void> RollupBranch::publish() {
+  const auto written = writer_->flush();
+  if (!written) return tl::unexpected(written.error());
+  if (written->empty()) return {};
+  if (auto result = files_.write_ref(ref_, tip().commit); !result) return result;
+  for (const ObjectId& commit : *written) {
+    if (coarser_) coarser_->enqueue(commit);
+    if (trimmer_) trimmer_->enqueue(commit);
+  }
+  if (coarser_) {
+    if (auto result = coarser_->process_queue(kCoarserCommitsPerStep); !result) return result;
+  }
+  return trimmer_ ? HistoryResult<void>{} : maybe_start_trim();
+}
+
+HistoryResult<void> RollupBranch::maybe_start_trim() {
+  if (options_.max_bytes == 0 || compactor_.group_bytes(writer_->pack_group()) < options_.max_bytes)
+    return {};
+  // Do not trim history that the coarser rollup has not processed yet.
+  if (coarser_ && coarser_->has_pending_work()) return {};
+  // Trimming temporarily needs space for both copies. When over the size limit, expire individual
+  // commits first, as long as they take up most of the space.
+  if (compactor_.exceeds_size_limit() &&
+      compactor_.bytes_in_use() >
+          kLargeRollupDivisor * compactor_.group_bytes(writer_->pack_group())) {
+    return {};
+  }
+  // Wait while the pack group that the previous trim replaced is still in use.
+  for (const std::string& pack_group : compactor_.pack_groups()) {
+    if (group_number(pack_group) && pack_group != writer_->pack_group()) return {};
+  }
+  ObjectId base;
+  if (coarser_) {
+    if (auto result = coarser_->publish(); !result) return result;
+    base = coarser_->tip().commit;
+    if (base.is_null()) return {};
+  }
+  trimmer_ =
+      std::make_unique<RollupTrimmer>(objects_, make_writer(tip().seq, {}), tip().commit, base);
+  return {};
+}
+
+HistoryResult<void> RollupBranch::switch_to_trimmed(Seq seq) {
+  if (coarser_) {
+    if (auto result = coarser_->switch_to_trimmed(seq); !result) return result;
+  }
+  if (!trimmer_ || !trimmer_->finishes_within(kTrimCommitsPerStep)) return {};
+  if (auto result = continue_trim(); !result || !trimmer_) return result;
+  std::unique_ptr<ChainWriter> next = std::exchange(trimmer_, nullptr)->take_writer();
+  if (const auto result = next->flush(); !result) return tl::unexpected(result.error());
+  const auto format_state = [](const GroupState& state) {
+    return std::to_string(state.number) + ' ' + std::to_string(state.switch_seq);
+  };
+  const Seq number = group_number(next->pack_group()).value_or(0);
+  const GroupState previous = std::exchange(group_, GroupState{number, seq});
+  const ObjectId tip = next->tip().commit;
+  const std::string transition =
+      format_state(group_) + ' ' + tip.hex() + ' ' + format_state(previous) + '\n';
+  if (auto result = files_.write_state(state_file(options_.name), transition); !result)
+    return result;
+  if (auto result = files_.write_ref(ref_, tip); !result) return result;
+  writer_ = std::move(next);
+  return files_.write_state(state_file(options_.name), format_state(group_) + '\n');
+}
+
+HistoryResult<void> RollupBranch::drop_unused(std::optional<Seq> oldest) {
+  std::optional<Seq> first;
+  for (const std::string& pack_group : compactor_.pack_groups()) {
+    const auto number = group_number(pack_group);
+    if (!number) continue;
+    const bool is_needed = (oldest && *oldest <= group_.switch_seq) ||
+                           pack_group == writer_->pack_group() ||
+                           (trimmer_ && pack_group == trimmer_->pack_group());
+    if (is_needed) {
+      first = std::min(*number, first.value_or(*number));
+    } else if (auto result = compactor_.drop_group(pack_group); !result) {
+      return result;
+    }
+  }
+  return coarser_ ? coarser_->drop_unused(first) : HistoryResult<void>{};
+}
+
+}  // namespace vxs::store

@@ -1,0 +1,87 @@
+// Options, errors and statistics of HistoryWriter (history_writer.hh).
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "store/base/env.hh"
+#include "store/state/record.hh"
+
+namespace vxs::store {
+
+/// The number of sequence numbers to skip past the end of the history when later records may have
+/// been lost, so that their numbers are not reused.
+inline constexpr Seq kSeqJump = Seq{1} << 32U;
+
+struct HistoryOptions {
+  std::string repository;  ///< Path of the bare repository. Created with mode 0700 if missing.
+  std::string host;        ///< Host name used in author addresses.
+  std::string boot_id;     ///< Value of the `Boot:` trailer.
+  std::string version;     ///< Written to the repository's description and README.
+  /// Path of the daemon's socket. It is stored in the repository until remove_socket_file(), so
+  /// that readers can ask the daemon to publish.
+  std::string socket{};
+  bool sync = true;  ///< Whether to fsync packs before they become visible.
+  /// Individual commits allowed per guest and second, measured by record timestamps, with a burst
+  /// of one second's worth. Above this rate, or when the history lags (see set_lag()), up to 64
+  /// records are squashed into one commit that lists them. 0 disables squashing.
+  std::uint32_t squash_rate = 200;
+  /// Domains exempt from `squash_rate` and the history quota: the control and store domains
+  /// (conformance item G1).
+  std::vector<DomId> exempt_domains{0};
+  /// The history quota: the bytes that one guest's commits may add to the packs in a burst (0 for
+  /// unlimited) and per day, measured by record timestamps. An over-quota guest's values are stored
+  /// as `<omitted>`. The nodes that it creates and removes are aggregated into one commit per
+  /// minute, or less often if its quota does not cover that.
+  std::uint64_t guest_burst_bytes = 64U << 20U;
+  std::uint64_t guest_bytes_per_day = 100U << 20U;
+  /// Size limit of the repository in bytes; 0 for unlimited. At the limit, the oldest individual
+  /// commits expire and only their per-minute rollup remains.
+  std::uint64_t max_size = 0;
+  /// Memory limit of the directory cache. Cold directories are evicted and reloaded from the packs.
+  /// The cache may exceed the limit by a quarter while a record is processed. If it is smaller than
+  /// the working set, every commit has to read from the packs.
+  std::size_t cache_bytes = 64U << 20U;
+  /// Packs larger than this are built in a file under vxenstored/tmp instead of in memory.
+  std::size_t pack_bytes = 16U << 20U;
+  /// Set when the daemon is waiting for the writer to finish. The writer still publishes, but
+  /// leaves size enforcement and compaction to the next writer. May be null.
+  const std::atomic<bool>* stopping = nullptr;
+  /// Redaction rules (redaction.hh): path globs, or protocol::kCredentialsRule.
+  std::vector<std::string> redact{};
+};
+
+struct HistoryError {
+  enum class Kind : std::uint8_t {
+    kIo,       ///< A file operation failed.
+    kDamaged,  ///< The repository is corrupt.
+    /// The operation is invalid or not possible in the current state: for example, a pin does not
+    /// exist, a change is inconsistent with the tree, or a rewrite would not fit on the disk.
+    kRejected,
+  } kind = Kind::kIo;
+  int code = 0;  ///< For kIo: an errno value or HistoryWriter::kRewritten.
+  std::string message;
+};
+
+struct HistoryStats {
+  std::uint64_t commits = 0, conflicts = 0, objects = 0, bytes = 0;
+  std::uint64_t squashed = 0;               ///< Records that share a commit with other records.
+  std::uint64_t packs = 0;                  ///< Packs in use, excluding superseded ones.
+  std::uint64_t cache_bytes = 0;            ///< Current usage of HistoryOptions::cache_bytes.
+  std::vector<DomId> over_quota_domains{};  ///< Guests whose values are currently omitted.
+  // Progress of a rewrite that redacts existing commits:
+  std::uint64_t redact_written_bytes = 0;  ///< Bytes of the new history written so far.
+  std::uint64_t redact_total_bytes = 0;    ///< Size of the old history; 0 if no rewrite is pending.
+  std::string redact_error{};  ///< If not empty, why the rewrite is halted until the next start.
+};
+
+/// Returns the newest sequence number in the repository, including records that produced no commit.
+/// This is the HistoryWriter::durable_seq() that a new writer would report. Returns 0 if the
+/// repository is missing or empty. Does not modify the repository, and reads no objects if the
+/// previous writer shut down cleanly. Errors: kIo, kDamaged.
+[[nodiscard]] tl::expected<Seq, HistoryError> newest_history_seq(Env& env,
+                                                                 const std::string& repository);
+
+}  // namespace vxs::store

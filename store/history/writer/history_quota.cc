@@ -1,0 +1,113 @@
+#include "store/history/writer/history_quota.hh"
+
+#include <algorithm>
+
+namespace vxs::store {
+
+void HistoryQuota::refill(Budget& budget, std::int64_t time_us) const noexcept {
+  if (budget.time_us == 0) budget.time_us = time_us;
+  // A backward clock step adds nothing, and a forward step adds at most one day's allowance.
+  const std::int64_t elapsed_us = std::clamp<std::int64_t>(time_us - budget.time_us, 0, kDayUs);
+  budget.time_us = time_us;
+  budget.balance = std::min(
+      burst_bytes_, budget.balance + static_cast<double>(elapsed_us) / kDayUs * bytes_per_day_);
+}
+
+bool HistoryQuota::is_over_quota(DomId domid, Incarnation incarnation, std::int64_t time_us) {
+  if (burst_bytes_ == 0 || std::ranges::find(exempt_domains_, domid) != exempt_domains_.end())
+    return false;
+  const Budget initial{.incarnation = incarnation, .balance = burst_bytes_, .time_us = time_us};
+  Budget& budget = budgets_.try_emplace(domid, initial).first->second;
+  if (budget.incarnation != incarnation) budget = initial;
+  refill(budget, time_us);
+  if (budget.balance <= 0) {
+    budget.over_quota = true;
+    if (!std::exchange(budget.reported, true)) newly_over_quota_.push_back(domid);
+  } else if (budget.balance >= kRecoveryFraction * burst_bytes_) {
+    budget.over_quota = false;
+  }
+  return budget.over_quota;
+}
+
+void HistoryQuota::charge(DomId domid, double bytes) noexcept {
+  const auto it = budgets_.find(domid);
+  if (it != budgets_.end()) it->second.balance -= bytes;
+}
+
+std::int64_t HistoryQuota::refill_time_us(double bytes, std::size_t guests) const noexcept {
+  const double total_per_day = bytes_per_day_ * static_cast<double>(guests);
+  if (bytes >= total_per_day) return kDayUs;
+  return static_cast<std::int64_t>(bytes / total_per_day * kDayUs);
+}
+
+void HistoryQuota::track_lifecycle(const StateRecord& record) {
+  if (burst_bytes_ == 0) return;
+  if (const auto* destroyed = std::get_if<DomainRemoved>(&record.change)) {
+    return retire_domain(destroyed->domid, record.time_us);
+  }
+  const auto* discovered = std::get_if<DomainDiscovered>(&record.change);
+  if (discovered == nullptr) return;
+  const auto current = budgets_.find(discovered->domid);
+  if (current != budgets_.end() && current->second.incarnation == discovered->incarnation) {
+    Budget& budget = current->second;
+    if (budget.handle == discovered->handle) return;
+    // xenopsd changes a domain's handle (UUID) before it destroys the domain, and after a
+    // migration. Save the balance under the old handle, and adopt any lower balance saved under the
+    // new one, so that a reboot or a local migration does not reset the quota.
+    refill(budget, record.time_us);
+    if (budget.handle != Handle{}) retired_.insert_or_assign(budget.handle, budget);
+    if (const auto retired = retired_.extract(discovered->handle)) {
+      refill(retired.mapped(), record.time_us);
+      if (retired.mapped().balance < budget.balance) budget = retired.mapped();
+    }
+    budget.incarnation = discovered->incarnation;
+    budget.handle = discovered->handle;
+    return;
+  }
+  retire_domain(discovered->domid, record.time_us);
+  Budget budget{.balance = burst_bytes_, .time_us = record.time_us};
+  if (const auto retired = retired_.extract(discovered->handle)) budget = retired.mapped();
+  budget.incarnation = discovered->incarnation;
+  budget.handle = discovered->handle;
+  budgets_.insert_or_assign(discovered->domid, budget);
+}
+
+void HistoryQuota::retire_domain(DomId domid, std::int64_t time_us) {
+  const auto it = budgets_.find(domid);
+  if (it == budgets_.end()) return;
+  if (it->second.handle != Handle{}) retired_.insert_or_assign(it->second.handle, it->second);
+  budgets_.erase(it);
+  for (auto entry = retired_.begin(); entry != retired_.end();) {
+    refill(entry->second, time_us);
+    entry = entry->second.balance >= burst_bytes_ ? retired_.erase(entry) : std::next(entry);
+  }
+}
+
+std::vector<HistoryQuota::Guest> HistoryQuota::over_quota_guests() const {
+  std::vector<Guest> guests;
+  for (const auto& [domid, budget] : budgets_) {
+    if (!budget.over_quota) continue;
+    guests.push_back(
+        {domid, budget.incarnation, static_cast<std::uint64_t>(burst_bytes_), budget.handle});
+  }
+  std::ranges::sort(guests, {}, &Guest::domid);
+  return guests;
+}
+
+bool HistoryQuota::is_over_quota(DomId domid) const noexcept {
+  const auto it = budgets_.find(domid);
+  return it != budgets_.end() && it->second.over_quota;
+}
+
+void HistoryQuota::restore(const Guest& guest) {
+  if (burst_bytes_ == 0) return;
+  const double balance = std::max(0.0, burst_bytes_ - static_cast<double>(guest.burst_bytes));
+  const bool over_quota = balance < kRecoveryFraction * burst_bytes_;
+  budgets_[guest.domid] = {.incarnation = guest.incarnation,
+                           .balance = balance,
+                           .over_quota = over_quota,
+                           .reported = over_quota,
+                           .handle = guest.handle};
+}
+
+}  // namespace vxs::store

@@ -1,0 +1,83 @@
+// The per-guest history quota: a token bucket that limits how many bytes each guest may add to the
+// repository. It is driven by record timestamps and never reads a clock.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <map>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "store/state/record.hh"
+
+namespace vxs::store {
+
+class HistoryQuota {
+ public:
+  static constexpr std::int64_t kDayUs = 86'400'000'000;
+  /// An over-quota guest returns to normal once this fraction of the burst size is available again.
+  static constexpr double kRecoveryFraction = 0.25;
+
+  /// `burst_bytes` is the bucket size; 0 disables the quota. `exempt_domains` are never limited
+  /// (conformance item G1).
+  HistoryQuota(std::uint64_t burst_bytes, std::uint64_t bytes_per_day,
+               std::vector<DomId> exempt_domains)
+      : burst_bytes_(static_cast<double>(burst_bytes)),
+        bytes_per_day_(static_cast<double>(bytes_per_day)),
+        exempt_domains_(std::move(exempt_domains)) {}
+
+  /// Refills the guest's bucket up to `time_us` and returns true if the guest is over quota. Must
+  /// be called before charge(), which ignores guests that have no bucket yet.
+  [[nodiscard]] bool is_over_quota(DomId domid, Incarnation incarnation, std::int64_t time_us);
+  /// Charges the guest for adding `bytes` to the repository.
+  void charge(DomId domid, double bytes) noexcept;
+  /// Returns the time in microseconds that `guests` guests need to accumulate `bytes` between them,
+  /// capped at one day.
+  [[nodiscard]] std::int64_t refill_time_us(double bytes, std::size_t guests) const noexcept;
+  /// Tracks domain creation and destruction, so that a guest keeps its balance across a reboot. A
+  /// rebooted guest has a new domid but the same Xen domain handle (UUID).
+  void track_lifecycle(const StateRecord& record);
+
+  /// Returns the guests that exceeded their quota since the last call. Each guest is reported only
+  /// once.
+  [[nodiscard]] std::vector<DomId> take_newly_over_quota() {
+    return std::exchange(newly_over_quota_, {});
+  }
+  using Handle = std::array<std::uint8_t, 16>;
+  struct Guest {
+    DomId domid = 0;
+    Incarnation incarnation = 0;
+    std::uint64_t burst_bytes = 0;  ///< The bucket size at the time when the guest was over quota.
+    Handle handle{};                ///< All zeros if unknown.
+  };
+  /// Returns the over-quota guests, sorted by domid.
+  [[nodiscard]] std::vector<Guest> over_quota_guests() const;
+  [[nodiscard]] bool is_over_quota(DomId domid) const noexcept;
+  /// Restores an over-quota guest after a restart. Its balance is the amount by which the burst
+  /// size has been raised since it was saved.
+  void restore(const Guest& guest);
+
+ private:
+  struct Budget {
+    Incarnation incarnation = 0;
+    double balance = 0;        // In bytes; negative if the guest is in debt.
+    std::int64_t time_us = 0;  // Time of the last refill; 0 if not known yet.
+    bool over_quota = false;
+    bool reported = false;
+    Handle handle{};  // All zeros if unknown.
+  };
+  void refill(Budget& budget, std::int64_t time_us) const noexcept;
+  void retire_domain(DomId domid, std::int64_t time_us);
+
+  double burst_bytes_;
+  double bytes_per_day_;
+  std::vector<DomId> exempt_domains_;
+  std::unordered_map<DomId, Budget> budgets_;  // At most one entry per domid (65,536).
+  // The budgets of destroyed guests. Each is kept until its bucket is full again, in case the VM
+  // restarts.
+  std::map<Handle, Budget> retired_;
+  std::vector<DomId> newly_over_quota_;
+};
+
+}  // namespace vxs::store

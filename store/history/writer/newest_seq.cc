@@ -1,0 +1,47 @@
+// Finds the newest sequence number in a history repository, for use during recovery.
+#include <charconv>
+
+#include "store/history/format/commit_message.hh"
+#include "store/history/format/layout_version.hh"
+#include "store/history/git/commit_object.hh"
+#include "store/history/git/object_store.hh"
+#include "store/history/git/repository_files.hh"
+
+namespace vxs::store {
+
+HistoryResult<Seq> newest_history_seq(Env& env, const std::string& repository) {
+  if (!env.exists(repository + "/HEAD")) return Seq{0};
+  RepositoryFiles files(env, repository, false);
+  const auto main = files.read_ref(RepositoryFiles::kMain);
+  if (!main) return tl::unexpected(main.error());
+  if (main->is_null()) return Seq{0};
+  const auto last_seq_file = files.read_state("last-seq");
+  if (!last_seq_file) return tl::unexpected(last_seq_file.error());
+  // Try the last-seq file first. Clients are waiting for the daemon to start, and opening the
+  // object database gets slower as the repository grows.
+  const std::string prefix = main->hex() + ' ';
+  Seq seq = 0;
+  if (const std::size_t pos = last_seq_file->find(prefix); pos != std::string::npos) {
+    std::from_chars(last_seq_file->data() + pos + prefix.size(),
+                    last_seq_file->data() + last_seq_file->size(), seq);
+  }
+  if (seq != 0) return seq;
+  // Layout version 1 has no last-seq file, so a repository of that version always reaches this
+  // check.
+  if (auto result = check_layout_version(env, repository); !result)
+    return tl::unexpected(result.error());
+  // The writer crashed after updating `main` but before updating last-seq, so read the commit.
+  auto objects = ObjectStore::open(repository);
+  if (!objects) return tl::unexpected(objects.error());
+  std::string text;
+  const auto read = objects->read(*main, ObjectType::kCommit, text);
+  if (!read) return tl::unexpected(read.error());
+  const auto commit = parse_commit(text);
+  if (commit) seq = newest_seq_trailer(commit->message);
+  if (seq == 0)
+    return damaged("invalid commit " + main->hex() +
+                   " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
+  return seq;
+}
+
+}  // namespace vxs::store

@@ -1,0 +1,59 @@
+#include "store/history/writer/pending_squash.hh"
+
+#include <cassert>
+
+namespace vxs::store {
+
+void PendingSquash::add(const MessageParts& parts, std::span<const FormattedChange> changes,
+                        std::uint64_t cost) {
+  assert(parts.kind == MessageKind::kOrdinary);
+  if (empty()) {
+    parts_ = parts;
+    command_ = parts.origin.command;
+    started_by_ = parts.origin.started_by;
+    note_ = parts.note;
+    boot_id_ = parts.boot_id;
+    parts_.origin.command = command_;
+    parts_.origin.started_by = started_by_;
+    parts_.note = note_;
+    parts_.boot_id = boot_id_;
+  } else if (parts.origin.domid != parts_.origin.domid) {
+    single_domain_ = false;
+  }
+  MessageParts record = parts;
+  record.changes = changes;
+  append_record_lines(lines_, record);
+  for (const FormattedChange& change : changes) {
+    FormattedChange& stored = changes_.emplace_back(change);
+    stored.path = paths_.emplace_back(change.path);
+  }
+  parts_.changes = changes_;
+  last_seq_ = parts.seq;
+  time_us_ = parts.time_us;
+  domains_.push_back(parts.origin.domid);
+  costs_.push_back(cost);
+  ++count_;
+}
+
+std::string PendingSquash::message() const {
+  if (count_ == 1) return make_message(parts_);
+  return make_squash_message({.first = parts_,
+                              .last_seq = last_seq_,
+                              .last_us = time_us_,
+                              .count = count_,
+                              .single_domain = single_domain_,
+                              .lines = lines_});
+}
+
+void PendingSquash::clear() {
+  parts_ = {};
+  paths_.clear();
+  changes_.clear();
+  domains_.clear();
+  costs_.clear();
+  lines_.clear();
+  count_ = 0;
+  single_domain_ = true;
+}
+
+}  // namespace vxs::store

@@ -1,0 +1,165 @@
+// The shadow tree is an editable, partly loaded copy of a Git tree in the repository: the newest
+// tree of `main`, or an older one for a transaction's branch. Only the directories in use are held
+// in memory. Changes are applied in place, and flush() writes each modified directory once,
+// bottom-up.
+//
+// No function recurses over the depth of the tree. Not thread-safe.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "store/history/format/meta_file.hh"
+#include "store/history/git/object_store.hh"
+#include "store/history/redact/redaction.hh"
+#include "store/history/writer/shadow_dir.hh"
+#include "store/tree/change.hh"
+
+namespace vxs::store {
+
+/// A node's value as stored in the repository.
+struct StoredValue {
+  ObjectId id;  ///< null for a directory with an empty value
+  EntryMode mode = EntryMode::kFile;
+};
+
+/// Details of an applied change that the commit message needs.
+struct ChangeInfo {
+  StoredValue old_value;                 ///< kWrite: the previous value
+  StoredValue new_value;                 ///< kCreate, kWrite: the stored value (null ID if none)
+  bool parent_became_directory = false;  ///< kCreate: the parent was a file before this record
+};
+
+class ShadowTree {
+ public:
+  /// `reference` is an optional tree at another commit. Directories that are identical in both are
+  /// copied from it instead of being read from disk. It must outlive this object and must not have
+  /// changed since its last flush().
+  explicit ShadowTree(ObjectStore& objects, const ShadowTree* reference = nullptr);
+  /// Sets the redaction rules; nullptr hides nothing. A tree inherits the rules of its reference
+  /// tree, so `redaction` must outlive this tree and all trees that use it as their reference.
+  void set_redaction(const Redaction* redaction) noexcept { redaction_ = redaction; }
+  /// While enabled, `<omitted>` is stored in place of every non-empty value.
+  void set_omit_values(bool omit) noexcept { omit_values_ = omit; }
+
+  /// Resets the tree to "/" (permissions n0) and the special nodes, with the permissions required
+  /// by conformance items C7 and C8.
+  void start_empty();
+  /// Resets the tree to the Git tree `root`. Subdirectories are loaded on demand. Error: kDamaged.
+  [[nodiscard]] HistoryResult<void> open(const ObjectId& root);
+
+  /// Applies a change from record `seq`. Fails with kRejected if the change is inconsistent with
+  /// the tree, which must then be reopened. The views in `change` need not outlive the call.
+  [[nodiscard]] HistoryResult<ChangeInfo> apply(const Change& change, Seq seq);
+  /// Applies a change to a tree that it was not computed for, such as a transaction's base. Creates
+  /// missing ancestors, overwrites existing nodes and ignores the removal of missing nodes.
+  [[nodiscard]] HistoryResult<ChangeInfo> apply_leniently(const Change& change, Seq seq);
+
+  /// Reads a file that does not represent a Xenstore node. Returns "" if it does not exist.
+  [[nodiscard]] HistoryResult<std::string> read_file(std::string_view git_path);
+  /// Writes such a file. Empty `text` removes the file and any directories that become empty.
+  [[nodiscard]] HistoryResult<void> write_file(std::string_view git_path, std::string_view text);
+
+  /// Sets the creation number of the next node that record `seq` creates. By default, a record's
+  /// nodes are numbered consecutively from 0.
+  void set_next_creation_number(Seq seq, std::uint64_t number) noexcept {
+    numbering_seq_ = seq;
+    next_number_ = number;
+  }
+
+  /// Writes all modified directories to the open pack and returns the ID of the root.
+  [[nodiscard]] HistoryResult<ObjectId> flush();
+  /// The number of directories that flush() would write.
+  [[nodiscard]] std::size_t changed_directories() const noexcept { return dirty_.size(); }
+
+  /// Returns the Xenstore paths of the directories that have grown beyond kMaxFlatChildren since
+  /// the last call.
+  [[nodiscard]] std::vector<std::string> take_pending_splits();
+  /// Splits a directory into buckets. Returns false if that is no longer necessary. REQUIRES: no
+  /// changes since flush().
+  [[nodiscard]] HistoryResult<bool> split(std::string_view path);
+
+  /// If memory() exceeds `budget` bytes, evicts the directories not used since the last call and,
+  /// if that is not enough, all but the root. Evicted directories are reloaded on demand. Modified
+  /// directories are never evicted. Invalidates all ShadowDir pointers.
+  void trim(std::size_t budget);
+  [[nodiscard]] std::size_t memory() const noexcept { return memory_; }
+
+  /// Returns the directory of a node that has or once had children, or nullptr for any other path.
+  /// Used for building snapshots. The pointer is valid until the next change.
+  [[nodiscard]] HistoryResult<ShadowDir*> find_directory(std::string_view path);
+  [[nodiscard]] HistoryResult<void> load_meta(ShadowDir& dir);
+  /// Adds a node's value, or its placeholder, to the open pack as a blob. Skips the write if the
+  /// blob's ID equals `existing_blob`.
+  [[nodiscard]] StoredValue put_value(std::string_view path, std::string_view value,
+                                      const ObjectId& existing_blob = {});
+
+  /// Returns true if the node exists and storing `value` as `<omitted>` would not change the tree.
+  [[nodiscard]] HistoryResult<bool> is_already_omitted(std::string_view path,
+                                                       std::string_view value);
+
+  /// The position of a node's tree entry, whether or not it exists. Valid until the next change.
+  struct Lookup {
+    ShadowDir* directory = nullptr;  ///< the parent node; nullptr if that is not a directory
+    ShadowDir* container =
+        nullptr;       ///< `directory` or its bucket; nullptr if the bucket is missing
+    std::string name;  ///< the Git name within `container`
+    std::optional<TreeEntry> entry;
+  };
+  /// REQUIRES: `path` is not "/".
+  [[nodiscard]] HistoryResult<Lookup> locate(std::string_view path);
+
+ private:
+  /// Moves cursor_ up to the deepest directory that is also on `path`.
+  void rewind_cursor(std::string_view path);
+  HistoryResult<Lookup> locate_in(ShadowDir& directory, std::string_view name);
+  HistoryResult<ShadowDir*> child(ShadowDir& dir, std::string_view git_name);
+  HistoryResult<void> load(ShadowDir& dir, const ObjectId& id);
+  void adopt(std::unique_ptr<ShadowDir> root);  // marks all its directories dirty
+  bool copy_from_reference(ShadowDir& dir, const ObjectId& id);
+  ShadowDir& make_child(ShadowDir& dir, std::string name);
+  void drop_child(ShadowDir& dir, std::string_view git_name);
+  void mark_dirty(ShadowDir& dir);
+  void update_memory_usage(ShadowDir& dir) noexcept;
+
+  HistoryResult<ChangeInfo> create(const Change& change, Seq seq);
+  HistoryResult<ChangeInfo> write(const Change& change);
+  HistoryResult<ChangeInfo> remove(const Change& change);
+  HistoryResult<ChangeInfo> set_permissions(const Change& change);
+  HistoryResult<void> set_special(const Change& change);
+  /// Returns the directory that contains `git_path`, or nullptr if it is missing and
+  /// `create_missing` is false.
+  HistoryResult<ShadowDir*> containing_directory(std::string_view git_path, bool create_missing);
+  HistoryResult<ShadowDir*> directory_for_child(std::string_view path, Seq seq, ChangeInfo& info);
+  HistoryResult<ShadowDir*> convert_to_directory(Lookup& found, std::string_view path, Seq seq,
+                                                 ChangeInfo& info);
+  HistoryResult<void> replace_permissions(ShadowDir& dir, std::string_view name,
+                                          std::string_view text);
+  HistoryResult<bool> exists(std::string_view path);
+  /// Returns the placeholder to store instead of the value, or "" to store the value itself.
+  [[nodiscard]] std::string_view placeholder(std::string_view path, std::string_view value,
+                                             bool omit) const noexcept;
+
+  ObjectStore& objects_;
+  const ShadowTree* reference_;
+  const Redaction* redaction_ = nullptr;
+  bool omit_values_ = false;
+  std::unique_ptr<ShadowDir> root_;
+  // The directory where the last lookup ended (nullptr if none) and its path ("" for the root). The
+  // next lookup starts there, because the changes of a record tend to be close together and guests
+  // control the depth.
+  ShadowDir* cursor_ = nullptr;
+  std::string cursor_path_;
+  std::vector<ShadowDir*> dirty_;
+  std::vector<std::string> splits_;
+  std::size_t memory_ = 0;
+  std::uint64_t tick_ = 1;
+  Seq numbering_seq_ = 0;  // the record whose new nodes next_number_ counts
+  std::uint64_t next_number_ = 0;
+};
+
+}  // namespace vxs::store

@@ -1,0 +1,43 @@
+// Looks up VM names for commit subjects. The name is the value of /local/domain/N/name in the
+// history's tree after the current record, or before it if the record removes the VM.
+#pragma once
+
+#include <span>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "store/history/writer/shadow_tree.hh"
+#include "store/tree/change.hh"
+
+namespace vxs::store {
+
+/// A pure cache of the tree, so the same records produce the same names regardless of when the
+/// writer was opened. `tree` and `objects` must outlive this object.
+class VmNames {
+ public:
+  VmNames(ShadowTree& tree, ObjectStore& objects) : tree_(tree), objects_(objects) {}
+
+  /// Returns the name formatted for a commit message, or "" if the VM has no usable name (see
+  /// format_vm_name()).
+  [[nodiscard]] std::string lookup(DomId domid);
+  /// Call this before applying a record's changes to the tree.
+  void begin_record(std::span<const Change> changes);
+  /// Call this after building the record's commit message.
+  void end_record();
+  /// Call this when the tree has been replaced.
+  void clear() {
+    names_.clear();
+    removed_.clear();
+  }
+
+ private:
+  [[nodiscard]] std::string read(DomId domid);
+
+  ShadowTree& tree_;
+  ObjectStore& objects_;
+  std::unordered_map<DomId, std::string> names_;
+  std::vector<DomId> removed_;
+};
+
+}  // namespace vxs::store

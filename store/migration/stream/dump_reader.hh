@@ -1,0 +1,86 @@
+// Parses oxenstored's line-based state dump into state stream records
+// (docs/internals/state-stream.md, "Live update from oxenstored").
+//
+// Like StreamReader, this parser is safe on untrusted input. The dump hex-encodes all
+// guest-controlled data, so a guest cannot inject a line. Settings that oxenstored accepts from
+// guests but vxenstored does not support are skipped with a warning, so a guest cannot cause the
+// dump to be rejected.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "store/migration/stream/records.hh"
+
+#include <tl/expected.hpp>
+
+namespace vxs::protocol::migration {
+
+struct DumpError {
+  std::uint64_t record = 0;  ///< line number, starting at 1
+  std::uint64_t offset = 0;  ///< byte offset of that line in the dump
+  std::string_view reason;   ///< points to a string literal
+  friend bool operator==(const DumpError&, const DumpError&) = default;
+};
+
+/// Formats an error as "line 7: REASON".
+[[nodiscard]] std::string describe(const DumpError& error);
+
+/// Reads an in-memory dump in a single pass. Performs no I/O. Not thread-safe.
+class DumpReader {
+ public:
+  /// Returns true if `text` starts with the header line of an oxenstored dump.
+  [[nodiscard]] static bool is_dump(std::string_view text) noexcept;
+  /// `text` must outlive the reader. REQUIRES: is_dump(text).
+  explicit DumpReader(std::string_view text);
+
+  /// Returns the next record. Its strings and lists are valid until the next call. The records are
+  /// of type Global, Connection, Watch and Node, and a Connection precedes its watches. At the end
+  /// of the dump, every call returns End.
+  ///
+  /// Fails on a truncated line, a missing or malformed field, a watch that does not belong to the
+  /// preceding connection, an invalid permission or an invalid node path. After a failure, every
+  /// call returns the same error.
+  [[nodiscard]] tl::expected<Record, DumpError> next();
+
+  /// The number and the byte offset of the line that next() read last.
+  [[nodiscard]] std::uint64_t record() const noexcept { return line_; }
+  [[nodiscard]] std::uint64_t offset() const noexcept { return begin_; }
+  /// Describes the entries that were skipped or adjusted so far. Limited to kMaxWarnings messages.
+  [[nodiscard]] const std::vector<std::string>& warnings() const noexcept { return warnings_; }
+  static constexpr std::size_t kMaxWarnings = 1000;
+
+ private:
+  using Fields = std::vector<std::string_view>;
+
+  /// Splits the next line into fields_. Returns false at the end of the dump.
+  [[nodiscard]] bool read_line();
+  [[nodiscard]] tl::unexpected<DumpError> fail(std::string_view reason);
+  void warn(const std::string& message);
+  [[nodiscard]] tl::expected<Record, DumpError> parse_global();
+  [[nodiscard]] tl::expected<Record, DumpError> parse_domain();
+  [[nodiscard]] tl::expected<Record, DumpError> parse_socket();
+  /// These two functions return false if the entry was skipped.
+  [[nodiscard]] tl::expected<bool, DumpError> parse_watch(Watch& out);
+  [[nodiscard]] tl::expected<bool, DumpError> parse_node(Node& out);
+  [[nodiscard]] bool parse_permissions(std::string_view text);
+
+  std::string_view text_;
+  std::size_t pos_ = 0;    ///< offset of the next line
+  std::size_t begin_ = 0;  ///< offset of the current line
+  std::uint64_t line_ = 0;
+  Fields fields_;
+  std::vector<std::string> warnings_;
+  std::uint32_t connections_ = 0;
+  std::string connection_;  ///< how watch lines identify the most recent connection
+  DomId base_domid_ = 0;    ///< base domain for that connection's relative paths
+  std::string path_, token_, value_, permissions_text_, scratch_;
+  std::vector<NodePerm> permissions_;
+  bool failed_ = false;
+  DumpError error_;
+};
+
+}  // namespace vxs::protocol::migration

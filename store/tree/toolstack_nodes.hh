@@ -1,0 +1,28 @@
+// Reads the nodes that the toolstack writes for every domain it creates. They identify a domain
+// when there is no other record of which instance had the domid.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "protocol/ids.hh"
+#include "store/tree/tree.hh"
+
+namespace vxs::store {
+
+struct ToolstackNodes {
+  /// The domain's UUID, parsed from the value "/vm/<uuid>" of /local/domain/<n>/vm.
+  std::optional<std::array<std::uint8_t, 16>> handle;
+  std::uint32_t port = 0;  ///< store/port: the ring's event channel in the domain; 0 if unknown
+  std::uint64_t gfn = 0;   ///< store/ring-ref: the ring's frame number; 0 if unknown
+};
+
+/// Fields whose nodes are missing or malformed are reported as unknown.
+[[nodiscard]] ToolstackNodes read_toolstack_nodes(const Tree& tree, DomId domid);
+
+/// Formats a domain handle as a UUID, in the same way as Xen's tools.
+[[nodiscard]] std::string format_uuid(const std::array<std::uint8_t, 16>& handle);
+
+}  // namespace vxs::store

@@ -1,0 +1,200 @@
+// The Xenstore tree, a persistent data structure whose nodes are shared between versions.
+//
+// A Tree is a handle to one version. Copying a handle takes O(1) time and creates a snapshot. A
+// modification copies only the nodes that are shared with another handle, in O(depth * log
+// children), and updates unshared nodes in place. All handles derived from the same tree share
+// nodes and one TreeStats.
+//
+// Thread safety: reference counts are not atomic, so a single owner thread must copy, modify and
+// destroy all handles. Other threads may read a handle's nodes while the owner keeps that handle
+// alive and unmodified.
+//
+// No function recurses over the depth of the tree.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "protocol/ids.hh"
+#include "store/tree/block_pool.hh"
+#include "store/tree/change.hh"
+#include "store/tree/perm_set.hh"
+
+namespace vxs::store {
+
+struct ChildSet;
+struct LoadCursor;
+
+/// Size limits of a node, far larger than any request can carry. apply() and load() return false if
+/// they are exceeded.
+inline constexpr std::size_t kMaxNameBytes = 65535;
+inline constexpr std::size_t kMaxValueBytes = std::size_t{512} << 10;
+
+/// Memory usage of all versions of a tree. `total_bytes` counts every live node in any version,
+/// whereas Tree::bytes() counts the nodes reachable from one handle. The difference is the memory
+/// retained by snapshots.
+struct TreeStats {
+  std::size_t total_nodes = 0;
+  std::size_t total_bytes = 0;
+  /// Freed blocks cached for reuse. Not included in total_bytes.
+  BlockPool pool = {};
+};
+
+/// A read-only node. It remains valid for as long as it is reachable from a handle.
+class Node {
+ public:
+  /// The last path component: "" for "/", and the full name, such as "@introduceDomain", for a
+  /// special node.
+  [[nodiscard]] std::string_view name() const noexcept { return {text(), name_size_}; }
+  /// Arbitrary bytes; may be empty.
+  [[nodiscard]] std::string_view value() const noexcept {
+    return {text() + name_size_, value_size_};
+  }
+  [[nodiscard]] const PermRef& perms() const noexcept { return perms_; }
+  /// Sequence number of the last change to the node's value, permissions or set of children.
+  [[nodiscard]] Seq generation() const noexcept { return generation_; }
+  [[nodiscard]] std::size_t child_count() const noexcept;
+  /// Total length of the child names, including one NUL each. This is the size of the DIRECTORY
+  /// reply (B5, G1 node-size).
+  [[nodiscard]] std::size_t child_names_bytes() const noexcept;
+  [[nodiscard]] const Node* find_child(std::string_view name) const noexcept;
+  /// Appends the NUL-terminated child names to `out` in creation order (B5). Starts at byte
+  /// `offset` of the complete list, which may be in the middle of a name (B6). Stops before the
+  /// first name that would make the appended data exceed `limit` bytes. Returns true if it reached
+  /// the end of the list. Takes O(log children + appended bytes).
+  bool append_child_names(std::string& out, std::size_t offset, std::size_t limit) const;
+
+ private:
+  friend class Tree;
+  friend class TreeImpl;
+  friend class Reaper;
+  friend class NodeCursor;
+  Node() = default;
+  ~Node() = default;
+  // The name and then the value are stored directly after the node, in the same block.
+  [[nodiscard]] const char* text() const noexcept {
+    return reinterpret_cast<const char*>(this) + sizeof(Node);
+  }
+
+  std::uint32_t references_ = 1;
+  std::uint32_t name_hash_ = 0;
+  std::uint32_t value_size_ = 0;
+  std::uint16_t name_size_ = 0;
+  std::uint16_t units_ = 0;  ///< chunk size of the block, in units of 16 bytes
+  Seq generation_ = 0;
+  PermRef perms_;
+  ChildSet* children_ = nullptr;  ///< nullptr if there are no children
+};
+
+/// Iterates over a node's children in creation order. Any modification of the tree invalidates the
+/// cursor. Usage:
+///
+///   for (NodeCursor c(*node); c; c.next()) use(*c);
+class NodeCursor {
+ public:
+  explicit NodeCursor(const Node& parent) noexcept;
+  explicit operator bool() const noexcept { return node_ != nullptr; }
+  const Node& operator*() const noexcept { return *node_; }
+  const Node* operator->() const noexcept { return node_; }
+  void next() noexcept;
+
+ private:
+  void find_node() noexcept;
+  const Node* node_ = nullptr;
+  const ChildSet* set_ = nullptr;
+  const void* leaf_ = nullptr;  ///< large sets only: the OrderLeaf that `index_` refers to
+  std::uint32_t index_ = 0;
+};
+
+class Tree {
+ public:
+  /// Creates a tree that contains only "/" and the two special nodes, with the given permissions
+  /// (C7, C8). `stats` and the PermTable of the permissions must outlive the tree.
+  Tree(TreeStats& stats, PermRef root_perms, PermRef introduce_perms, PermRef release_perms);
+  Tree(const Tree&) noexcept;  ///< O(1)
+  Tree(Tree&&) noexcept;
+  Tree& operator=(const Tree&) noexcept;
+  Tree& operator=(Tree&&) noexcept;
+  ~Tree();
+
+  [[nodiscard]] const Node& root() const noexcept { return *root_; }
+  /// Returns the node at an absolute canonical path, or the special node "@name". Returns nullptr
+  /// if the node does not exist. Takes O(components).
+  [[nodiscard]] const Node* find(std::string_view path) const noexcept;
+
+  /// The result of lookup(): the node at `path` and its deepest existing ancestor. The ancestor is
+  /// "/" if no other exists, and also for an unknown "@name" (D19).
+  struct Lookup {
+    const Node* node = nullptr;      ///< nullptr if the node does not exist
+    const Node* ancestor = nullptr;  ///< deepest existing node on the path (`node` if it exists)
+    /// Length of the prefix of `path` that names the ancestor: 1 for "/", and 0 for an unknown
+    /// "@name".
+    std::size_t ancestor_length = 0;
+  };
+  [[nodiscard]] Lookup lookup(std::string_view path) const noexcept;
+
+  /// Applies one change. Sets the generation of the node to `seq`, and also that of its parent if
+  /// the set of children changes. Provides the strong exception guarantee for std::bad_alloc.
+  ///
+  /// Returns false without modifying the tree if the change is invalid, which indicates a corrupt
+  /// record:
+  /// - kCreate of a node that exists or has no parent;
+  /// - any other change to a node that does not exist;
+  /// - kRemove of "/";
+  /// - any change other than kSetPerms to a special node;
+  /// - kCreate or kSetPerms without permissions.
+  [[nodiscard]] bool apply(const Change& change, Seq seq);
+  /// Applies a run (see run_length()). Equivalent to calling apply() for each change, with
+  /// generation `seq + i * step` for change i, but takes O(depth + changes): creating 1,000 nested
+  /// nodes traverses the path once. REQUIRES: run_length(run) == run.size() >= 1.
+  [[nodiscard]] bool apply_run(std::span<const Change> run, Seq seq, Seq step = 0);
+  /// Adds a node during a bulk load from a checkpoint. Unlike apply(), it does not update the
+  /// parent's generation. Load parents before their children, and siblings in creation order.
+  /// Pre-order is fastest, at amortised O(1) per node regardless of depth. "/" and the special
+  /// nodes always exist, so loading them replaces their contents.
+  [[nodiscard]] bool load(std::string_view path, std::string_view value, PermRef perms,
+                          Seq generation);
+
+  /// Number of nodes, excluding the special nodes. O(1).
+  [[nodiscard]] std::size_t node_count() const noexcept { return node_count_; }
+  /// Heap usage of this version in bytes, including the special nodes. O(1).
+  [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
+
+  /// Returns true if both handles refer to the same version. Compares pointers, not contents.
+  [[nodiscard]] bool same_version(const Tree& other) const noexcept;
+
+  /// Visits the nodes in pre-order, with children in creation order, and skips the special nodes.
+  /// `path` is the node's absolute path. Stops when `visit` returns false. May be called on a
+  /// reader thread.
+  void walk(const std::function<bool(std::string_view path, const Node& node)>& visit) const;
+  /// Like walk(), but for the subtree at `path` (see find()). Visits nothing if the node does not
+  /// exist.
+  void walk_from(std::string_view path,
+                 const std::function<bool(std::string_view path, const Node& node)>& visit) const;
+
+  /// Returns a hash of all paths, values, permissions and generations and of each node's child
+  /// order, including the special nodes. It does not depend on the order in which nodes are
+  /// visited. Used by tests and recovery checks. O(nodes).
+  [[nodiscard]] std::uint64_t state_hash() const;
+
+ private:
+  friend class TreeImpl;
+  void reset_load_cursor() const noexcept;
+
+  TreeStats* stats_ = nullptr;
+  Node* root_ = nullptr;  ///< nullptr in a moved-from handle
+  Node* introduce_ = nullptr;
+  Node* release_ = nullptr;
+  std::size_t node_count_ = 0;
+  std::size_t bytes_ = 0;
+  /// Position of the last load(). Only accessed on the owner thread, when the tree is loaded,
+  /// modified or copied.
+  mutable std::unique_ptr<LoadCursor> load_cursor_;
+};
+
+}  // namespace vxs::store
