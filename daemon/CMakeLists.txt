@@ -1,4 +1,9 @@
-# The daemon's components are libraries, so that tests can link them. app/ builds the executable.
-foreach(folder host session xen server supervisor transport history update app)
-  add_subdirectory(${folder})
-endforeach()
+add_subdirectory(app)
+add_subdirectory(history)
+add_subdirectory(host)
+add_subdirectory(server)
+add_subdirectory(session)
+add_subdirectory(supervisor)
+add_subdirectory(transport)
+add_subdirectory(update)
+add_subdirectory(xen)

@@ -5,11 +5,6 @@ vxs_library(vxs_protocol
     credentials.cc
     error.cc
     escape.cc
-    migration/dump_reader.cc
-    migration/records.cc
-    migration/stream_reader.cc
-    migration/stream_writer.cc
-    migration/watch_layout.cc
     path.cc
     path_glob.cc
     permissions.cc

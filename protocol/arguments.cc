@@ -12,16 +12,16 @@ constexpr bool is_space(char c) noexcept { return c == ' ' || (c >= '\t' && c <=
 
 }  // namespace
 
-tl::expected<std::string_view, Error> one_argument(std::string_view payload) noexcept {
+tl::expected<std::string_view, ErrorCode> one_argument(std::string_view payload) noexcept {
   if (payload.empty() || payload.find('\0') != payload.size() - 1) {
-    return tl::unexpected(Error::kInval);
+    return tl::unexpected(ErrorCode::kInval);
   }
   return payload.substr(0, payload.size() - 1);
 }
 
-tl::expected<SplitPayload, Error> split_first(std::string_view payload) noexcept {
+tl::expected<SplitPayload, ErrorCode> split_first(std::string_view payload) noexcept {
   const std::size_t nul = payload.find('\0');
-  if (nul == std::string_view::npos) return tl::unexpected(Error::kInval);
+  if (nul == std::string_view::npos) return tl::unexpected(ErrorCode::kInval);
   return SplitPayload{.first = payload.substr(0, nul), .rest = payload.substr(nul + 1)};
 }
 
@@ -41,21 +41,21 @@ std::size_t split_strings(std::string_view payload, std::span<std::string_view> 
   return count + count_strings(payload);
 }
 
-tl::expected<std::uint64_t, Error> parse_decimal(std::string_view text,
-                                                 std::uint64_t max) noexcept {
-  if (text.empty()) return tl::unexpected(Error::kInval);
+tl::expected<std::uint64_t, ErrorCode> parse_decimal(std::string_view text,
+                                                     std::uint64_t max) noexcept {
+  if (text.empty()) return tl::unexpected(ErrorCode::kInval);
   std::uint64_t value = 0;
   for (const char c : text) {
-    if (!is_digit(c)) return tl::unexpected(Error::kInval);
+    if (!is_digit(c)) return tl::unexpected(ErrorCode::kInval);
     const auto digit = static_cast<std::uint64_t>(c - '0');
     // Check value * 10 + digit <= max without overflowing.
-    if (digit > max || value > (max - digit) / 10) return tl::unexpected(Error::kInval);
+    if (digit > max || value > (max - digit) / 10) return tl::unexpected(ErrorCode::kInval);
     value = value * 10 + digit;
   }
   return value;
 }
 
-tl::expected<DomId, Error> parse_domid(std::string_view text, EmptyDomId empty) noexcept {
+tl::expected<DomId, ErrorCode> parse_domid(std::string_view text, EmptyDomId empty) noexcept {
   if (text.empty() && empty == EmptyDomId::kIsZero) return DomId{0};
   return parse_decimal(text, std::numeric_limits<DomId>::max()).map([](std::uint64_t value) {
     return static_cast<DomId>(value);
@@ -87,9 +87,9 @@ std::uint64_t parse_part_offset(std::string_view text) noexcept {
   return value < 0 ? std::numeric_limits<std::uint64_t>::max() : static_cast<std::uint64_t>(value);
 }
 
-tl::expected<std::uint32_t, Error> parse_watch_depth(std::string_view text) noexcept {
+tl::expected<std::uint32_t, ErrorCode> parse_watch_depth(std::string_view text) noexcept {
   const std::int64_t value = parse_lenient(text);
-  if (value < 0) return tl::unexpected(Error::kInval);
+  if (value < 0) return tl::unexpected(ErrorCode::kInval);
   return static_cast<std::uint32_t>(std::min<std::int64_t>(value, kMaxWatchDepth));
 }
 

@@ -18,7 +18,8 @@ namespace vxs::protocol {
 /// Parses a payload that consists of a single NUL-terminated argument (B0.7). Returns the argument
 /// without the NUL; it may be empty ("\0" is one empty argument). Errors: kInval if the payload is
 /// empty, does not end with a NUL or contains another NUL.
-[[nodiscard]] tl::expected<std::string_view, Error> one_argument(std::string_view payload) noexcept;
+[[nodiscard]] tl::expected<std::string_view, ErrorCode> one_argument(
+    std::string_view payload) noexcept;
 
 /// The first string of a payload and the bytes after its NUL, as used by WRITE and SET_PERMS.
 struct SplitPayload {
@@ -27,7 +28,7 @@ struct SplitPayload {
 };
 
 /// Splits `payload` at the first NUL (B2, B8.1). Errors: kInval if it contains no NUL.
-[[nodiscard]] tl::expected<SplitPayload, Error> split_first(std::string_view payload) noexcept;
+[[nodiscard]] tl::expected<SplitPayload, ErrorCode> split_first(std::string_view payload) noexcept;
 
 /// Returns the number of NUL-terminated strings in `payload`. Bytes after the last NUL do not count
 /// as a string (B0.7).
@@ -55,8 +56,8 @@ template <std::size_t N>
 
 /// Parses an unsigned decimal number. Leading zeros are allowed. Errors: kInval if `text` is empty,
 /// contains a non-digit or exceeds `max`.
-[[nodiscard]] tl::expected<std::uint64_t, Error> parse_decimal(std::string_view text,
-                                                               std::uint64_t max) noexcept;
+[[nodiscard]] tl::expected<std::uint64_t, ErrorCode> parse_decimal(std::string_view text,
+                                                                   std::uint64_t max) noexcept;
 
 /// Selects how parse_domid() treats an empty argument.
 enum class EmptyDomId : std::uint8_t {
@@ -67,8 +68,8 @@ enum class EmptyDomId : std::uint8_t {
 
 /// Parses a decimal domid in the range 0..65535. Leading zeros are allowed (B14, B18, L18). Errors:
 /// kInval for any other input.
-[[nodiscard]] tl::expected<DomId, Error> parse_domid(std::string_view text,
-                                                     EmptyDomId empty) noexcept;
+[[nodiscard]] tl::expected<DomId, ErrorCode> parse_domid(std::string_view text,
+                                                         EmptyDomId empty) noexcept;
 
 /// Parses a number like atoi(): optional white space, an optional sign, then digits. Trailing
 /// characters are ignored. Returns 0 if there are no digits, and saturates on overflow.
@@ -82,6 +83,7 @@ enum class EmptyDomId : std::uint8_t {
 inline constexpr std::uint32_t kMaxWatchDepth = ~std::uint32_t{0} - 1;
 
 /// Parses the depth argument of WATCH with parse_lenient() (B9). Errors: kInval if it is negative.
-[[nodiscard]] tl::expected<std::uint32_t, Error> parse_watch_depth(std::string_view text) noexcept;
+[[nodiscard]] tl::expected<std::uint32_t, ErrorCode> parse_watch_depth(
+    std::string_view text) noexcept;
 
 }  // namespace vxs::protocol

@@ -21,7 +21,7 @@ class ControlArguments {
  public:
   /// Bytes after the last NUL are ignored (B0.7). Errors: kInval if the payload has no NUL, the
   /// command is empty, or there are more than kMaxControlArguments arguments.
-  [[nodiscard]] static tl::expected<ControlArguments, Error> parse(
+  [[nodiscard]] static tl::expected<ControlArguments, ErrorCode> parse(
       std::string_view payload) noexcept;
 
   /// The command name. It is never empty, but the caller must check that the command exists.

@@ -8,7 +8,7 @@ namespace vxs::protocol {
 
 /// Exactly the errors listed in Xen's xs_wire.h. Core functions return one of these on failure and
 /// never read the global errno (G7).
-enum class Error : std::uint8_t {
+enum class ErrorCode : std::uint8_t {
   kInval,
   kAcces,
   kExist,
@@ -28,10 +28,10 @@ enum class Error : std::uint8_t {
 };
 
 /// Returns the name used on the wire, such as "EINVAL", without a terminating NUL.
-[[nodiscard]] std::string_view error_name(Error error) noexcept;
+[[nodiscard]] std::string_view error_name(ErrorCode error) noexcept;
 
 /// Converts a host errno value (ENOSPC, EIO, ...) to the error of the same name. Returns kInval if
 /// xs_wire.h has no such error.
-[[nodiscard]] Error error_from_errno(int host_errno) noexcept;
+[[nodiscard]] ErrorCode error_from_errno(int host_errno) noexcept;
 
 }  // namespace vxs::protocol

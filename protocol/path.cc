@@ -69,26 +69,26 @@ void append_domain_path(DomId domid, std::string& out) {
   out.append(digits.data(), end);
 }
 
-tl::expected<std::string_view, Error> canonicalize_path(std::string_view raw,
-                                                        const PathContext& context,
-                                                        std::string& scratch) {
+tl::expected<std::string_view, ErrorCode> canonicalize_path(std::string_view raw,
+                                                            const PathContext& context,
+                                                            std::string& scratch) {
   if (raw.empty() || (is_special(raw) && !context.allow_special)) {
-    return tl::unexpected(Error::kInval);
+    return tl::unexpected(ErrorCode::kInval);
   }
   std::string_view canonical = raw;
   if (raw.front() != '/' && !is_special(raw)) {
     // Reject an overlong relative path before copying it.
-    if (raw.size() > kPrivilegedPathLimit) return tl::unexpected(Error::kInval);
+    if (raw.size() > kPrivilegedPathLimit) return tl::unexpected(ErrorCode::kInval);
     scratch.clear();
     append_domain_path(context.base_domid, scratch);
     scratch += '/';
     scratch += raw;
     canonical = scratch;
   }
-  if (!is_within_limit(canonical, context)) return tl::unexpected(Error::kInval);
+  if (!is_within_limit(canonical, context)) return tl::unexpected(ErrorCode::kInval);
   // Checking `raw` is enough: the base is valid, and a relative path does not start with a slash.
-  if (!has_valid_bytes(raw)) return tl::unexpected(Error::kInval);
-  if (canonical.size() > 1 && canonical.back() == '/') return tl::unexpected(Error::kInval);
+  if (!has_valid_bytes(raw)) return tl::unexpected(ErrorCode::kInval);
+  if (canonical.size() > 1 && canonical.back() == '/') return tl::unexpected(ErrorCode::kInval);
   return canonical;
 }
 

@@ -46,9 +46,8 @@ struct PathContext {
 /// - an empty component, that is `//` or a trailing `/` (C2; "/" itself is valid)
 /// - a special name, unless the context allows it (C3)
 /// - a path over the length limit (C5), which is checked before the contents (XSA-323)
-[[nodiscard]] tl::expected<std::string_view, Error> canonicalize_path(std::string_view raw,
-                                                                      const PathContext& context,
-                                                                      std::string& scratch);
+[[nodiscard]] tl::expected<std::string_view, ErrorCode> canonicalize_path(
+    std::string_view raw, const PathContext& context, std::string& scratch);
 
 /// Appends the domain path, "/local/domain/<domid>". It is the base of relative paths and the reply
 /// to GET_DOMAIN_PATH (C4, B18).

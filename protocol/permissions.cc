@@ -12,24 +12,24 @@ namespace {
 
 /// Parses all of `text` as a domid in the range 0..65535: either decimal without leading zeros, or
 /// hexadecimal with a 0x or 0X prefix (B8.3).
-tl::expected<DomId, Error> parse_perm_domid(std::string_view text) noexcept {
+tl::expected<DomId, ErrorCode> parse_perm_domid(std::string_view text) noexcept {
   if (!text.starts_with("0x") && !text.starts_with("0X")) {
     const bool looks_octal = text.size() > 1 && text.front() == '0';
-    if (looks_octal) return tl::unexpected(Error::kInval);
+    if (looks_octal) return tl::unexpected(ErrorCode::kInval);
     return parse_domid(text, EmptyDomId::kReject);
   }
   text.remove_prefix(2);
   DomId value = 0;
   const char* const end = text.data() + text.size();
   const auto [parsed_end, error] = std::from_chars(text.data(), end, value, 16);
-  if (error != std::errc{} || parsed_end != end) return tl::unexpected(Error::kInval);
+  if (error != std::errc{} || parsed_end != end) return tl::unexpected(ErrorCode::kInval);
   return value;
 }
 
-tl::expected<PermEntry, Error> parse_entry(std::string_view text) noexcept {
-  if (text.empty()) return tl::unexpected(Error::kInval);
+tl::expected<PermEntry, ErrorCode> parse_entry(std::string_view text) noexcept {
+  if (text.empty()) return tl::unexpected(ErrorCode::kInval);
   const std::optional<Access> access = access_from_letter(text.front());
-  if (!access) return tl::unexpected(Error::kInval);
+  if (!access) return tl::unexpected(ErrorCode::kInval);
   return parse_perm_domid(text.substr(1)).map([&](DomId domid) {
     return PermEntry{.domid = domid, .access = *access, .incarnation = 0};
   });
@@ -57,7 +57,7 @@ std::optional<Access> access_from_letter(char letter) noexcept {
   }
 }
 
-tl::expected<std::vector<PermEntry>, Error> parse_perm_entries(std::string_view text) {
+tl::expected<std::vector<PermEntry>, ErrorCode> parse_perm_entries(std::string_view text) {
   std::vector<PermEntry> entries;
   entries.reserve(count_strings(text));
   for (auto split = split_first(text); split; split = split_first(split->rest)) {
@@ -65,7 +65,8 @@ tl::expected<std::vector<PermEntry>, Error> parse_perm_entries(std::string_view 
     if (!entry) return tl::unexpected(entry.error());
     entries.push_back(*entry);
   }
-  if (entries.empty() || entries.front().domid == kDomIdAny) return tl::unexpected(Error::kInval);
+  if (entries.empty() || entries.front().domid == kDomIdAny)
+    return tl::unexpected(ErrorCode::kInval);
   return entries;
 }
 

@@ -45,7 +45,8 @@ struct PermEntry {
 /// xenstored reads it as octal, so accepting it could grant access to an unintended domain.
 ///
 /// Errors: kInval for a malformed entry, an empty list, or kDomIdAny as the owner (B8).
-[[nodiscard]] tl::expected<std::vector<PermEntry>, Error> parse_perm_entries(std::string_view text);
+[[nodiscard]] tl::expected<std::vector<PermEntry>, ErrorCode> parse_perm_entries(
+    std::string_view text);
 
 /// Appends `entries` to `out` in wire format, such as "n0\0r5\0". Stale entries are included (B7).
 void append_perm_entries(std::span<const PermEntry> entries, std::string& out);

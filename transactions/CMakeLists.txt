@@ -1,4 +1,15 @@
 vxs_library(vxs_transactions
-  SOURCES rights.cc operation.cc reply_hash.cc branch_log.cc branch.cc replay.cc head.cc recent_changes.cc branch_set.cc fired.cc
-    limits.cc node_usage.cc
-  LINK vxs_store vxs_protocol)
+  SOURCES
+    branch.cc
+    branch_log.cc
+    branch_set.cc
+    fired.cc
+    head.cc
+    limits.cc
+    node_usage.cc
+    operation.cc
+    recent_changes.cc
+    replay.cc
+    reply_hash.cc
+    rights.cc
+  LINK vxs_base vxs_protocol vxs_state vxs_tree)

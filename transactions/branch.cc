@@ -61,7 +61,7 @@ bool Branch::touch(PathHash path, Limits& limits) {
 
 /// Checks the changes of the current request against the quotas. Returns the error if a quota is
 /// exceeded, and otherwise adds the memory cost of the changes to `cost`.
-std::optional<protocol::Error> Branch::check_request_quotas(
+std::optional<protocol::ErrorCode> Branch::check_request_quotas(
     Limits& limits, std::span<const store::Change> new_changes, std::size_t& cost) {
   if (new_changes.empty()) return std::nullopt;
   bool within_quota = true;
@@ -72,7 +72,7 @@ std::optional<protocol::Error> Branch::check_request_quotas(
                        return within_quota = touch(hashes.of(descendant), limits);
                      });
   }
-  if (!within_quota) return protocol::Error::kNospc;
+  if (!within_quota) return protocol::ErrorCode::kNospc;
   if (const auto refused =
           check_request_limits(limits, caller_, *work_, new_changes, &usage_delta_))
     return refused;
@@ -80,7 +80,7 @@ std::optional<protocol::Error> Branch::check_request_quotas(
   for (const auto& change : new_changes) changes_cost += change.path.size() + kChangeCost;
   if (!limits.has_memory(self(), cost + changes_cost)) {
     limits.record_exceeded(Resource::kMemory, self());
-    return protocol::Error::kNomem;
+    return protocol::ErrorCode::kNomem;
   }
   cost += changes_cost;
   return std::nullopt;
@@ -104,7 +104,7 @@ OperationReply Branch::execute(store::PermTable& table, const Operation& operati
     has_quotas_ = true;
     if (!limits->has_memory(self(), cost)) {
       limits->record_exceeded(Resource::kMemory, self());
-      return OperationReply{.ok = false, .error = protocol::Error::kNomem, .data = {}};
+      return OperationReply{.ok = false, .error = protocol::ErrorCode::kNomem, .data = {}};
     }
     const auto touch_path = [&](PathHash path) { return touch(path, *limits); };
     if (!touch_request_nodes(operation.path, ancestor_length, touch_path)) {
@@ -116,7 +116,7 @@ OperationReply Branch::execute(store::PermTable& table, const Operation& operati
                            .operation = make_logged_operation(operation, ancestor_length).operation,
                            .ancestor_length = ancestor_length};
       }
-      return OperationReply{.ok = false, .error = protocol::Error::kNospc, .data = {}};
+      return OperationReply{.ok = false, .error = protocol::ErrorCode::kNospc, .data = {}};
     }
   }
   LoggedOperation logged = make_logged_operation(operation, ancestor_length);
@@ -189,20 +189,20 @@ bool Branch::reads_unchanged_in(const Head& head) {
   return valid;
 }
 
-std::optional<protocol::Error> Branch::check_commit_quotas(const Head& head, Limits& limits,
-                                                           bool is_merge) const {
+std::optional<protocol::ErrorCode> Branch::check_commit_quotas(const Head& head, Limits& limits,
+                                                               bool is_merge) const {
   if (!is_merge) {
     if (!exceeds_node_quota(limits, caller_, usage_delta_))
       return check_other_owners_memory(limits, caller_, usage_delta_);
     limits.record_exceeded(Resource::kNodes, self());
-    return protocol::Error::kNospc;
+    return protocol::ErrorCode::kNospc;
   }
   return check_merge_limits(limits, caller_, head.tree(), changes_);
 }
 
 Decision Branch::decide(const Head& head, Limits* limits) {
   if (poisoned_) {
-    return Decision{.kind = Decision::Kind::kRefused, .error = protocol::Error::kNomem};
+    return Decision{.kind = Decision::Kind::kRefused, .error = protocol::ErrorCode::kNomem};
   }
   if (doomed_) {
     return Decision{.kind = Decision::Kind::kConflict,

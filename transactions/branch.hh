@@ -60,7 +60,7 @@ struct Decision {
   /// For kRefused: kNospc if the caller would own too many nodes (B13). kNomem if the transaction
   /// accessed too many nodes, or if it would push another guest, whose nodes it modifies, over that
   /// guest's memory quota.
-  protocol::Error error = protocol::Error::kNospc;
+  protocol::ErrorCode error = protocol::ErrorCode::kNospc;
 };
 
 /// An operation in a branch's log. Its strings are owned by the branch's arena.
@@ -181,11 +181,10 @@ class Branch {
   /// Counts `path` as accessed. If that exceeds the transaction-nodes quota, poisons the branch and
   /// returns false.
   bool touch(PathHash path, Limits& limits);
-  std::optional<protocol::Error> check_request_quotas(Limits& limits,
-                                                      std::span<const store::Change> new_changes,
-                                                      std::size_t& cost);
-  std::optional<protocol::Error> check_commit_quotas(const Head& head, Limits& limits,
-                                                     bool is_merge) const;
+  std::optional<protocol::ErrorCode> check_request_quotas(
+      Limits& limits, std::span<const store::Change> new_changes, std::size_t& cost);
+  std::optional<protocol::ErrorCode> check_commit_quotas(const Head& head, Limits& limits,
+                                                         bool is_merge) const;
 
   TxId id_;
   std::int64_t started_us_;

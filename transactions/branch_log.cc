@@ -218,8 +218,8 @@ void encode(const BranchLogEntry& entry, char* out) noexcept {
   }
 }
 
-tl::expected<BranchLogEntry, BranchLogError> decode_entry(std::string_view& bytes,
-                                                          store::PermTable& table) {
+Result<BranchLogEntry, BranchLogError> decode_entry(std::string_view& bytes,
+                                                    store::PermTable& table) {
   if (bytes.size() < kEntryHeaderSize) return failure(0, "entry is too short");
   const std::size_t size = Reader(bytes).number<std::uint32_t>();
   if (size < kEntryHeaderSize || size > bytes.size()) return failure(0, "invalid entry size");
@@ -231,8 +231,8 @@ tl::expected<BranchLogEntry, BranchLogError> decode_entry(std::string_view& byte
   return entry;
 }
 
-tl::expected<std::vector<OpenTransaction>, BranchLogError> read_branch_log(
-    std::string_view bytes, store::PermTable& table) {
+Result<std::vector<OpenTransaction>, BranchLogError> read_branch_log(std::string_view bytes,
+                                                                     store::PermTable& table) {
   std::vector<OpenTransaction> transactions;  // ended transactions are marked with ID 0
   std::unordered_map<TxId, std::size_t> open;
   const std::size_t total = bytes.size();

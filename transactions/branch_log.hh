@@ -34,10 +34,9 @@
 #include <vector>
 
 #include "protocol/ids.hh"
+#include "store/base/result.hh"
 #include "store/tree/perm_set.hh"
 #include "transactions/operation.hh"
-
-#include <tl/expected.hpp>
 
 namespace vxs::transactions {
 
@@ -82,8 +81,8 @@ struct BranchLogError {
 /// permissions are interned in `table`, and its operation is safe to pass to evaluate(). Fails on
 /// any input that encode() would not produce for a valid request; the error's offset is then 0 and
 /// `bytes` is unchanged.
-[[nodiscard]] tl::expected<BranchLogEntry, BranchLogError> decode_entry(std::string_view& bytes,
-                                                                        store::PermTable& table);
+[[nodiscard]] Result<BranchLogEntry, BranchLogError> decode_entry(std::string_view& bytes,
+                                                                  store::PermTable& table);
 
 /// A transaction that is still open at the end of a log.
 struct OpenTransaction {
@@ -94,7 +93,7 @@ struct OpenTransaction {
 /// Returns the transactions that are still open at the end of a log, in the order in which they
 /// started. Views point into `bytes`. Fails if decode_entry() fails, if an open transaction is
 /// started again, or if an operation or end entry refers to a transaction that is not open.
-[[nodiscard]] tl::expected<std::vector<OpenTransaction>, BranchLogError> read_branch_log(
+[[nodiscard]] Result<std::vector<OpenTransaction>, BranchLogError> read_branch_log(
     std::string_view bytes, store::PermTable& table);
 
 }  // namespace vxs::transactions

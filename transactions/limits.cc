@@ -5,7 +5,7 @@
 namespace vxs::transactions {
 namespace {
 
-using protocol::Error;
+using protocol::ErrorCode;
 using store::Change;
 using store::ChangeKind;
 
@@ -61,12 +61,13 @@ bool exceeds_node_quota(const Limits& limits, const Caller& caller,
          exceeds(limits.nodes_owned() + static_cast<std::uint64_t>(added), limits.nodes());
 }
 
-std::optional<Error> check_request_limits(Limits& limits, const Caller& caller,
-                                          const store::Tree& tree, std::span<const Change> changes,
-                                          const NodeUsage* pending) {
+std::optional<ErrorCode> check_request_limits(Limits& limits, const Caller& caller,
+                                              const store::Tree& tree,
+                                              std::span<const Change> changes,
+                                              const NodeUsage* pending) {
   if (changes.empty() || changes.front().path.front() != '/') return std::nullopt;
   const Owner self{caller.domid, caller.incarnation};
-  if (node_too_large(limits, self, tree, changes)) return Error::kNospc;
+  if (node_too_large(limits, self, tree, changes)) return ErrorCode::kNospc;
   if (changes.front().kind == ChangeKind::kRemove) return std::nullopt;
 
   NodeUsage added;
@@ -77,40 +78,40 @@ std::optional<Error> check_request_limits(Limits& limits, const Caller& caller,
     if (pending != nullptr) owned += pending->totals_for(self).nodes;
     if (owned > 0 && exceeds(static_cast<std::uint64_t>(owned), limits.nodes())) {
       limits.record_exceeded(Resource::kNodes, self);
-      return Error::kNospc;
+      return ErrorCode::kNospc;
     }
   }
   if (pending != nullptr) return std::nullopt;
   for (const auto& [owner, usage] : added.by_owner()) {
     if (usage.bytes > 0 && !limits.has_memory(owner, static_cast<std::uint64_t>(usage.bytes))) {
       limits.record_exceeded(Resource::kMemory, owner);
-      return Error::kNomem;
+      return ErrorCode::kNomem;
     }
   }
   return std::nullopt;
 }
 
-std::optional<Error> check_other_owners_memory(Limits& limits, const Caller& caller,
-                                               const NodeUsage& delta) {
+std::optional<ErrorCode> check_other_owners_memory(Limits& limits, const Caller& caller,
+                                                   const NodeUsage& delta) {
   const Owner self{caller.domid, caller.incarnation};
   for (const auto& [owner, usage] : delta.by_owner()) {
     if (owner == self || usage.bytes <= 0) continue;
     if (limits.has_memory(owner, static_cast<std::uint64_t>(usage.bytes))) continue;
     limits.record_exceeded(Resource::kMemory, owner);
-    return Error::kNomem;
+    return ErrorCode::kNomem;
   }
   return std::nullopt;
 }
 
-std::optional<Error> check_merge_limits(Limits& limits, const Caller& caller, store::Tree head,
-                                        std::span<const Change> changes) {
+std::optional<ErrorCode> check_merge_limits(Limits& limits, const Caller& caller, store::Tree head,
+                                            std::span<const Change> changes) {
   NodeUsage delta;
   Seq generation = 0;
   while (!changes.empty()) {
     const auto run = store::pop_run(changes);
     if (run.front().path.front() == '/' &&
         node_too_large(limits, {caller.domid, caller.incarnation}, head, run)) {
-      return Error::kNospc;
+      return ErrorCode::kNospc;
     }
     delta.record_request(head, run);
     // If the change cannot be applied, leave it to the commit to report the failure.
@@ -120,7 +121,7 @@ std::optional<Error> check_merge_limits(Limits& limits, const Caller& caller, st
   if (!exceeds_node_quota(limits, caller, delta))
     return check_other_owners_memory(limits, caller, delta);
   limits.record_exceeded(Resource::kNodes, {caller.domid, caller.incarnation});
-  return Error::kNospc;
+  return ErrorCode::kNospc;
 }
 
 }  // namespace vxs::transactions

@@ -42,22 +42,22 @@ class Limits {
 /// Returns nullopt if the request is allowed, kNospc if it exceeds the node-size or nodes quota,
 /// and kNomem if it exceeds an owner's memory quota. Memory is not checked inside a transaction,
 /// where the branch charges the caller instead.
-[[nodiscard]] std::optional<protocol::Error> check_request_limits(
+[[nodiscard]] std::optional<protocol::ErrorCode> check_request_limits(
     Limits& limits, const Caller& caller, const store::Tree& tree,
     std::span<const store::Change> changes, const NodeUsage* pending);
 
 /// Checks all changes of a transaction against the quotas when they are merged into a `head` that
 /// is newer than the transaction's base (B13). Takes O(changes) time. Returns nullopt if they are
 /// allowed, kNospc for the node-size or nodes quota, or kNomem as in check_other_owners_memory().
-[[nodiscard]] std::optional<protocol::Error> check_merge_limits(
+[[nodiscard]] std::optional<protocol::ErrorCode> check_merge_limits(
     Limits& limits, const Caller& caller, store::Tree head, std::span<const store::Change> changes);
 
 /// Returns kNomem if a transaction's usage `delta` would push another domain over its memory quota
 /// (G6). This is checked at commit, because only the caller is charged while the transaction is
 /// open.
-[[nodiscard]] std::optional<protocol::Error> check_other_owners_memory(Limits& limits,
-                                                                       const Caller& caller,
-                                                                       const NodeUsage& delta);
+[[nodiscard]] std::optional<protocol::ErrorCode> check_other_owners_memory(Limits& limits,
+                                                                           const Caller& caller,
+                                                                           const NodeUsage& delta);
 
 /// Returns true if a transaction's usage `delta` would push the caller over its nodes quota (B13).
 [[nodiscard]] bool exceeds_node_quota(const Limits& limits, const Caller& caller,

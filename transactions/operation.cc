@@ -7,14 +7,14 @@
 namespace vxs::transactions {
 namespace {
 
-using protocol::Error;
+using protocol::ErrorCode;
 using store::Change;
 using store::ChangeKind;
 using store::Tree;
 
 constexpr std::string_view kOk{"OK\0", 3};
 
-OperationReply failure(Error error) {
+OperationReply failure(ErrorCode error) {
   return OperationReply{.ok = false, .error = error, .data = {}};
 }
 OperationReply success(std::string_view data = kOk) {
@@ -24,8 +24,8 @@ OperationReply success(std::string_view data = kOk) {
 /// Returns the error for a missing node or insufficient rights (C14).
 OperationReply access_error(const Tree::Lookup& found, const Caller& caller, Rights required) {
   const bool has_ancestor_access = (rights_of(caller, *found.ancestor->perms()) & required) != 0;
-  if (found.node == nullptr && has_ancestor_access) return failure(Error::kNoent);
-  return failure(Error::kAcces);
+  if (found.node == nullptr && has_ancestor_access) return failure(ErrorCode::kNoent);
+  return failure(ErrorCode::kAcces);
 }
 
 bool has_rights(const Caller& caller, const store::Node& node, Rights required) {
@@ -38,7 +38,7 @@ OperationReply directory(const store::Node& node, const Operation& operation,
                          std::string& scratch) {
   const std::size_t max_size =
       operation.names_capacity == kLargeDirectory ? protocol::kMaxLargeDirectoryReply : kMaxReply;
-  if (node.child_names_bytes() > max_size) return failure(Error::k2big);
+  if (node.child_names_bytes() > max_size) return failure(ErrorCode::k2big);
   scratch.clear();
   node.append_child_names(scratch, 0, max_size);
   return success(scratch);
@@ -65,7 +65,7 @@ OperationReply directory_part(const store::Node& node, const Operation& operatio
 OperationReply get_perms(const store::Node& node, std::string& scratch) {
   scratch.clear();
   protocol::append_perm_entries(node.perms()->entries(), scratch);
-  if (scratch.size() > kMaxReply) return failure(Error::k2big);
+  if (scratch.size() > kMaxReply) return failure(ErrorCode::k2big);
   return success(scratch);
 }
 
@@ -103,7 +103,7 @@ void create(const Tree::Lookup& found, store::PermTable& table, const Caller& ca
 
 OperationReply write(const Tree::Lookup& found, store::PermTable& table, const Caller& caller,
                      const Operation& operation, std::vector<Change>& changes) {
-  if (!has_rights(caller, *found.ancestor, kRightWrite)) return failure(Error::kAcces);
+  if (!has_rights(caller, *found.ancestor, kRightWrite)) return failure(ErrorCode::kAcces);
   if (found.node != nullptr) {
     if (operation.kind == OperationKind::kWrite) {
       changes.push_back(Change{.kind = ChangeKind::kWrite,
@@ -122,14 +122,14 @@ OperationReply write(const Tree::Lookup& found, store::PermTable& table, const C
 
 OperationReply remove(const Tree::Lookup& found, const Caller& caller, std::string_view path,
                       std::vector<Change>& changes) {
-  if (!has_rights(caller, *found.ancestor, kRightWrite)) return failure(Error::kAcces);
+  if (!has_rights(caller, *found.ancestor, kRightWrite)) return failure(ErrorCode::kAcces);
   if (found.node == nullptr) {
     // The parent exists if and only if only the last component is missing (B4).
     const std::size_t parent = path.rfind('/');
     const bool parent_exists = found.ancestor_length >= (parent == 0 ? 1 : parent);
-    return parent_exists ? success() : failure(Error::kNoent);
+    return parent_exists ? success() : failure(ErrorCode::kNoent);
   }
-  if (path == "/") return failure(Error::kInval);
+  if (path == "/") return failure(ErrorCode::kInval);
   changes.push_back(Change{
       .kind = ChangeKind::kRemove, .implicit = false, .path = path, .value = {}, .perms = {}});
   return success();
@@ -144,7 +144,7 @@ OperationReply set_perms(const Tree::Lookup& found, const Caller& caller,
   const auto& new_owner = operation.perms->entries().front();
   if (!caller.privileged &&
       (old_owner.domid != new_owner.domid || old_owner.incarnation != new_owner.incarnation)) {
-    return failure(Error::kPerm);
+    return failure(ErrorCode::kPerm);
   }
   changes.push_back(Change{.kind = ChangeKind::kSetPerms,
                            .implicit = false,

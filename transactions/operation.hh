@@ -51,7 +51,7 @@ struct Operation {
 /// The reply to an operation.
 struct OperationReply {
   bool ok = false;
-  protocol::Error error = protocol::Error::kInval;  ///< valid if !ok
+  protocol::ErrorCode error = protocol::ErrorCode::kInval;  ///< valid if !ok
   /// The reply payload, if ok. Points into the tree, the scratch string or static memory, and is
   /// valid until the tree or the scratch string changes.
   std::string_view data;

@@ -96,12 +96,12 @@ bool CheckpointScheduler::start() {
   return true;
 }
 
-void CheckpointScheduler::on_finished(Seq seq, const store::IoResult<void>& result) {
+void CheckpointScheduler::on_finished(Seq seq, const Result<void>& result) {
   if (!result) {
     spdlog::error(
         "cannot write the checkpoint at #{}: {}. No data is lost, but the journal grows until a "
         "checkpoint succeeds",
-        seq, result.error().what);
+        seq, result.error().message);
     return;
   }
   // The open segment cannot be removed even if it is almost full, so start a new one.
@@ -124,7 +124,7 @@ store::CheckpointMeta CheckpointScheduler::meta(Seq seq, bool clean_shutdown) co
   return meta;
 }
 
-store::IoResult<void> CheckpointScheduler::write_now() {
+Result<void> CheckpointScheduler::write_now() {
   assert(deps_.journal.durable_seq() == deps_.journal.last_seq());
   const Seq seq = deps_.journal.last_seq();
   auto written = checkpointer_.write_now(meta(seq, false), deps_.server.head().tree(),
@@ -133,7 +133,7 @@ store::IoResult<void> CheckpointScheduler::write_now() {
   return written;
 }
 
-store::IoResult<void> CheckpointScheduler::write_final(std::string rings) {
+Result<void> CheckpointScheduler::write_final(std::string rings) {
   assert(deps_.journal.durable_seq() == deps_.journal.last_seq());
   auto final_meta = meta(deps_.journal.last_seq(), true);
   final_meta.rings = std::move(rings);

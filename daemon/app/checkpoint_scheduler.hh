@@ -11,6 +11,7 @@
 #include "daemon/host/event_loop.hh"
 #include "daemon/server/server.hh"
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/journal/checkpoint.hh"
 #include "store/journal/journal.hh"
 
@@ -26,7 +27,7 @@ class CheckpointScheduler {
   /// The referenced objects must outlive the scheduler.
   struct Dependencies {
     const config::Config& config;
-    store::Env& env;
+    Env& env;
     EventLoop& loop;
     Server& server;
     store::Journal& journal;
@@ -51,17 +52,17 @@ class CheckpointScheduler {
   void set_published_seq(Seq seq) { checkpointer_.set_durable_seq(seq); }
 
   /// Writes a checkpoint synchronously. REQUIRES: all records are durable.
-  [[nodiscard]] store::IoResult<void> write_now();
+  [[nodiscard]] Result<void> write_now();
   /// Writes the final checkpoint of a clean shutdown. `rings` is the serialised in-flight data of
   /// the guests' rings. REQUIRES: all records are durable.
-  [[nodiscard]] store::IoResult<void> write_final(std::string rings);
+  [[nodiscard]] Result<void> write_final(std::string rings);
   /// Returns the metadata for a checkpoint taken now at `seq`.
   [[nodiscard]] store::CheckpointMeta meta(Seq seq, bool clean_shutdown) const;
 
  private:
   [[nodiscard]] bool is_due() const;
   [[nodiscard]] bool should_reclaim_space() const;
-  void on_finished(Seq seq, const store::IoResult<void>& result);
+  void on_finished(Seq seq, const Result<void>& result);
 
   Dependencies deps_;
   store::CheckpointMeta base_meta_;

@@ -13,7 +13,7 @@
 
 namespace vxs::daemon {
 
-Checkpointer::Checkpointer(store::Env& env, store::CheckpointLocation location, Hooks hooks)
+Checkpointer::Checkpointer(Env& env, store::CheckpointLocation location, Hooks hooks)
     : env_(env), location_(std::move(location)), hooks_(std::move(hooks)) {}
 
 Checkpointer::~Checkpointer() { join(); }
@@ -39,12 +39,11 @@ void Checkpointer::start(store::CheckpointMeta meta, const store::Tree& tree,
       hooks_.post([this] { on_finished(seq_, result_); });
     });
   } catch (const std::system_error& error) {
-    on_finished(seq_, tl::unexpected(store::IoError{
-                          EAGAIN, std::string("cannot start a thread: ") + error.what()}));
+    on_finished(seq_, io_error(std::string("cannot start a thread: ") + error.what(), EAGAIN));
   }
 }
 
-void Checkpointer::on_finished(Seq seq, const store::IoResult<void>& result) {
+void Checkpointer::on_finished(Seq seq, const Result<void>& result) {
   snapshot_.reset();
   system_ = {};
   backoff_until_us_ = 0;
@@ -54,7 +53,7 @@ void Checkpointer::on_finished(Seq seq, const store::IoResult<void>& result) {
 
 /// Like write(), but converts std::bad_alloc to ENOMEM, because an exception that escapes from the
 /// thread would terminate the daemon.
-store::IoResult<void> Checkpointer::try_write(const store::CheckpointMeta& meta) {
+Result<void> Checkpointer::try_write(const store::CheckpointMeta& meta) {
   try {
     return write(meta);
   } catch (const std::bad_alloc&) {
@@ -63,10 +62,10 @@ store::IoResult<void> Checkpointer::try_write(const store::CheckpointMeta& meta)
     store::discard_checkpoint(env_, location_, meta.seq);
   } catch (const std::bad_alloc&) {  // the next start-up removes the partial file
   }
-  return tl::unexpected(store::IoError{ENOMEM, "out of memory"});
+  return io_error("out of memory", ENOMEM);
 }
 
-store::IoResult<void> Checkpointer::write(const store::CheckpointMeta& meta) {
+Result<void> Checkpointer::write(const store::CheckpointMeta& meta) {
   auto prepared = store::prepare_checkpoint(env_, location_, meta, *snapshot_, system_);
   if (!prepared) return prepared;
   std::unique_lock lock(mutex_);
@@ -76,7 +75,7 @@ store::IoResult<void> Checkpointer::write(const store::CheckpointMeta& meta) {
     return store::publish_checkpoint(env_, location_, meta.seq);
   }
   store::discard_checkpoint(env_, location_, meta.seq);
-  return tl::unexpected(store::IoError{ECANCELED, "superseded by a newer checkpoint"});
+  return io_error("superseded by a newer checkpoint", ECANCELED);
 }
 
 void Checkpointer::decide(Decision decision) {
@@ -90,9 +89,8 @@ void Checkpointer::set_durable_seq(Seq durable) {
   if (busy() && durable >= seq_) decide(Decision::kPublish);
 }
 
-store::IoResult<void> Checkpointer::write_now(const store::CheckpointMeta& meta,
-                                              const store::Tree& tree,
-                                              const store::SystemState& system) {
+Result<void> Checkpointer::write_now(const store::CheckpointMeta& meta, const store::Tree& tree,
+                                     const store::SystemState& system) {
   join();
   return store::write_checkpoint(env_, location_, meta, tree, system);
 }

@@ -15,6 +15,7 @@
 #include <thread>
 
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/journal/checkpoint.hh"
 #include "store/tree/tree.hh"
 
@@ -26,7 +27,7 @@ class Checkpointer {
   struct Hooks {
     std::function<void(std::function<void()>)> post;  ///< runs a task on the main thread
     /// Called on the main thread when a checkpoint has been written or has failed.
-    std::function<void(Seq seq, const store::IoResult<void>& result)> done;
+    std::function<void(Seq seq, const Result<void>& result)> done;
     std::function<std::int64_t()> now_us;  ///< monotonic time
   };
   /// Delay before the next checkpoint after a failure, because each attempt costs a thread and a
@@ -35,7 +36,7 @@ class Checkpointer {
   /// to a fixed binary.
   static constexpr std::int64_t kBackoffUs = 10'000'000;
 
-  Checkpointer(store::Env& env, store::CheckpointLocation location, Hooks hooks);
+  Checkpointer(Env& env, store::CheckpointLocation location, Hooks hooks);
   ~Checkpointer();
   Checkpointer(const Checkpointer&) = delete;
   Checkpointer& operator=(const Checkpointer&) = delete;
@@ -54,27 +55,26 @@ class Checkpointer {
   /// Writes a checkpoint synchronously. First waits for any background checkpoint, which is
   /// discarded if its records have not been reported durable yet. REQUIRES: meta.seq is the
   /// journal's last sequence number and is durable.
-  [[nodiscard]] store::IoResult<void> write_now(const store::CheckpointMeta& meta,
-                                                const store::Tree& tree,
-                                                const store::SystemState& system);
+  [[nodiscard]] Result<void> write_now(const store::CheckpointMeta& meta, const store::Tree& tree,
+                                       const store::SystemState& system);
 
  private:
   enum class Decision : std::uint8_t { kPending, kPublish, kDiscard };
 
-  [[nodiscard]] store::IoResult<void> write(const store::CheckpointMeta& meta);
-  [[nodiscard]] store::IoResult<void> try_write(const store::CheckpointMeta& meta);
-  void on_finished(Seq seq, const store::IoResult<void>& result);
+  [[nodiscard]] Result<void> write(const store::CheckpointMeta& meta);
+  [[nodiscard]] Result<void> try_write(const store::CheckpointMeta& meta);
+  void on_finished(Seq seq, const Result<void>& result);
   /// Tells the writer thread whether to publish or discard its checkpoint. Only the first decision
   /// counts.
   void decide(Decision decision);
   void join();
 
-  store::Env& env_;
+  Env& env_;
   const store::CheckpointLocation location_;
   Hooks hooks_;
   std::optional<store::Tree> snapshot_;  ///< the writer thread reads this and system_
   store::SystemState system_;
-  store::IoResult<void> result_;  ///< owned by the writer thread until it posts its completion
+  Result<void> result_;  ///< owned by the writer thread until it posts its completion
   Seq seq_ = 0;
   std::int64_t backoff_until_us_ = 0;
   std::mutex mutex_;

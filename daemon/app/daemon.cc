@@ -15,11 +15,12 @@
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/log_commands.hh"
 #include "daemon/host/config/values.hh"
-#include "daemon/host/version.hh"
 #include "daemon/server/control_quota.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"
+#include "store/base/result.hh"
+#include "store/base/version.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -91,14 +92,14 @@ std::string ring_slot_status(const SessionArea& area) {
 /// Implements CONTROL vxs-history: queues a command for the history thread, or reports the progress
 /// of a queued command.
 ControlResult handle_history_command(HistoryThread* history, ControlArgs args) {
-  if (args.empty()) return tl::unexpected(protocol::Error::kInval);
+  if (args.empty()) return tl::unexpected(protocol::ErrorCode::kInval);
   if (history == nullptr) return "error history is disabled in this daemon";
   if (args.size() == 2 && args[0] == "status") {
     std::uint64_t command_id = 0;
     const char* const end = args[1].data() + args[1].size();
     const auto parsed = std::from_chars(args[1].data(), end, command_id);
     if (parsed.ec != std::errc{} || parsed.ptr != end)
-      return tl::unexpected(protocol::Error::kInval);
+      return tl::unexpected(protocol::ErrorCode::kInval);
     return history->commands().status(command_id).substr(0, protocol::kMaxPayload - 1);
   }
   return std::to_string(history->commands().add({args.begin(), args.end()}));
@@ -123,17 +124,18 @@ Daemon::Daemon(const config::Config& config, Listener& listener,
   observer_.on_records_lost([this](const auto& cause) { exit_after_journal_loss(cause); });
 }
 
-process::StartResult<std::unique_ptr<Daemon>> Daemon::create(
-    const config::Config& config, const process::XenPresence& xen, Listener& listener,
-    StartTimes& times, JournalLossHandler::ExitFunction exit_process,
-    supervisor::Client* supervisor, supervisor::InheritedState inherited) {
+Result<std::unique_ptr<Daemon>> Daemon::create(const config::Config& config,
+                                               const process::XenPresence& xen, Listener& listener,
+                                               StartTimes& times,
+                                               JournalLossHandler::ExitFunction exit_process,
+                                               supervisor::Client* supervisor,
+                                               supervisor::InheritedState inherited) {
   std::unique_ptr<Daemon> daemon(new Daemon(config, listener, std::move(exit_process), supervisor));
   auto result = daemon->update_.load_marker(inherited);
   if (!result) return tl::unexpected(result.error());
   if (config.durability == store::Durability::kQuorum) {
-    auto lease = Lease::connect(config.run_dir);
-    if (!lease) return tl::unexpected(lease.error());
-    daemon->lease_ = std::move(*lease);
+    auto lease = VXS_TRY(Lease::connect(config.run_dir));
+    daemon->lease_ = std::move(lease);
   }
   daemon->journal_loss_.load_previous(inherited);
   if (xen.present) result = daemon->open_xen(inherited, xen.required);
@@ -154,7 +156,7 @@ process::StartResult<std::unique_ptr<Daemon>> Daemon::create(
 
 // --- Xen ---------------------------------------------------------------------
 
-process::StartResult<void> Daemon::open_xen(supervisor::InheritedState& inherited, bool required) {
+Result<void> Daemon::open_xen(supervisor::InheritedState& inherited, bool required) {
   XenHypervisor::Paths paths;
   // If the daemon runs outside the control domain (a split store), --event is the port of the
   // control domain's ring, not of the daemon's own ring.
@@ -162,7 +164,7 @@ process::StartResult<void> Daemon::open_xen(supervisor::InheritedState& inherite
   auto opened = XenHypervisor::open(std::move(paths), inherited.take(kEventFdName));
   if (!opened) {
     if (required) {
-      return process::start_error(
+      return rejected(
           fmt::format("{}. Load the Xen kernel modules (modprobe -a xen-evtchn xen-gntdev), or use "
                       "--xen off to serve socket clients only",
                       opened.error()));
@@ -180,7 +182,7 @@ process::StartResult<void> Daemon::open_xen(supervisor::InheritedState& inherite
   return {};
 }
 
-process::StartResult<void> Daemon::recover_domains() {
+Result<void> Daemon::recover_domains() {
   store::RecoveryReport& report = recovered_.report;
   if (!hypervisor_) {
     server_->recover(std::move(report.system), {}, {});
@@ -191,7 +193,7 @@ process::StartResult<void> Daemon::recover_domains() {
                 {.sessions = *sessions_, .report = report, .resets = recovered_.ring_resets});
   const auto live_domains = hypervisor_->domains();
   if (!live_domains) {
-    return process::start_error(
+    return os_error(
         fmt::format("cannot list the Xen domains: {}", std::strerror(live_domains.error())),
         live_domains.error());
   }
@@ -203,14 +205,14 @@ process::StartResult<void> Daemon::recover_domains() {
     if (sockets_) server_->lifecycle().rescan();
   });
   if (!watching) {
-    return process::start_error(
+    return os_error(
         fmt::format(
             "cannot bind VIRQ_DOM_EXC (domain state changes): {}; is another xenstored running?",
             std::strerror(watching.error())),
         watching.error());
   }
-  spdlog::info("serving {} for {}", store::plural(rings_->ring_count(), "ring"),
-               store::plural(live_domains->size(), "domain"));
+  spdlog::info("serving {} for {}", plural(rings_->ring_count(), "ring"),
+               plural(live_domains->size(), "domain"));
   return {};
 }
 
@@ -268,7 +270,7 @@ void Daemon::open_trace() {
   observer_.trace_changed();
 }
 
-process::StartResult<void> Daemon::recover() {
+Result<void> Daemon::recover() {
   store::JournalOptions options;
   if (const auto& previous_loss = journal_loss_.previous()) {
     options.lost = previous_loss->lost;
@@ -302,7 +304,7 @@ process::StartResult<void> Daemon::recover() {
   return {};
 }
 
-process::StartResult<void> Daemon::start_services(StartTimes& times) {
+Result<void> Daemon::start_services(StartTimes& times) {
   // Install the handlers before the pid is published, so that a signal cannot terminate the process
   // partway through start-up.
   handle_signals();
@@ -345,7 +347,7 @@ process::StartResult<void> Daemon::start_services(StartTimes& times) {
   const store::Tree& tree = recovered_.head->tree();
   const bool is_empty = tree.node_count() == 1 && tree.root().generation() == 0;
   server_->start([this, is_empty] {
-    return server_->record_start(boot_id(), start_number(), kVersion, recovered_.history_mark) &&
+    return server_->record_start(boot_id(), start_number(), version(), recovered_.history_mark) &&
            (!is_empty || commit_initial_tree(*server_));
   });
   if (journal().failing()) {
@@ -354,7 +356,7 @@ process::StartResult<void> Daemon::start_services(StartTimes& times) {
   }
   VXS_CRASH_POINT("start-recorded");
   times.mark("accounts");
-  if (const auto result = recover_domains(); !result) return result;
+  VXS_TRY(recover_domains());
   VXS_CRASH_POINT("start-domains-recovered");
   times.mark("domains");
 
@@ -374,12 +376,12 @@ process::StartResult<void> Daemon::start_services(StartTimes& times) {
 }
 
 void Daemon::start_history() {
-  store::Env& env = directories_.env();
+  Env& env = directories_.env();
   store::HistoryOptions options;
   options.repository = config_.history_dir();
   options.host = host_name();
   options.boot_id = boot_id();
-  options.version = std::string(kVersion);
+  options.version = std::string(version());
   options.socket = config_.socket_path;
   options.redact = config_.redaction_rules();
   // The repository may be a separate mount point.
@@ -427,8 +429,8 @@ void Daemon::add_control_commands() {
   add_log_commands(
       control, trace_, [this] { observer_.trace_changed(); }, stats_);
   control.add_status([this](std::string& text) {
-    text += fmt::format("version: {}\npid: {}\nboot-id: {}\nrestarts: {}\n", kVersion, process_id(),
-                        boot_id(), start_number() - 1);
+    text += fmt::format("version: {}\npid: {}\nboot-id: {}\nrestarts: {}\n", version(),
+                        process_id(), boot_id(), start_number() - 1);
     text += fmt::format("state-dir: {}\njournal-dir: {}\njournal-limit-bytes: {}\ndurability: {}\n",
                         config_.state_dir, config_.journal_dir, config_.journal_max_bytes,
                         config::durability_name(config_.durability));

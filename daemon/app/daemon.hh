@@ -25,7 +25,6 @@
 #include "daemon/host/config/settings.hh"
 #include "daemon/host/event_loop.hh"
 #include "daemon/host/logging/trace_file.hh"
-#include "daemon/host/process/start_error.hh"
 #include "daemon/host/process/xen_probe.hh"
 #include "daemon/server/clock.hh"
 #include "daemon/server/domains.hh"
@@ -39,6 +38,7 @@
 #include "daemon/update/live_updater.hh"
 #include "daemon/update/update_start.hh"
 #include "daemon/xen/hypervisor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
@@ -54,7 +54,7 @@ class Daemon {
   /// exits. `supervisor` and `listener` must outlive the daemon.
   ///
   /// On failure, returns a message for the administrator; the caller exits with status 1.
-  [[nodiscard]] static process::StartResult<std::unique_ptr<Daemon>> create(
+  [[nodiscard]] static Result<std::unique_ptr<Daemon>> create(
       const config::Config& config, const process::XenPresence& xen, Listener& listener,
       StartTimes& times, JournalLossHandler::ExitFunction exit_process,
       supervisor::Client* supervisor = nullptr, supervisor::InheritedState inherited = {});
@@ -81,19 +81,19 @@ class Daemon {
 
   // daemon.cc: start-up, in order of execution.
   /// If Xen cannot be opened and is not `required`, the daemon serves socket clients only.
-  process::StartResult<void> open_xen(supervisor::InheritedState& inherited, bool required);
-  process::StartResult<void> recover();
-  process::StartResult<void> start_services(StartTimes& times);
+  Result<void> open_xen(supervisor::InheritedState& inherited, bool required);
+  Result<void> recover();
+  Result<void> start_services(StartTimes& times);
   void handle_signals();
   void open_trace();
   /// Restores the domains that still exist and attaches their rings.
-  process::StartResult<void> recover_domains();
+  Result<void> recover_domains();
   void add_control_commands();
   void start_history();
   void handle_sighup();
 
   // daemon_connections.cc: restoring the previous daemon's connections.
-  process::StartResult<void> open_connections(supervisor::InheritedState& inherited);
+  Result<void> open_connections(supervisor::InheritedState& inherited);
   void restore_rings();
   void resume_connections();
   void start_supervisor_client();
@@ -124,22 +124,22 @@ class Daemon {
   void shut_down();
   void stop_history();
   [[nodiscard]] std::string save_rings();
-  void exit_after_journal_loss(const store::IoError& cause);
+  void exit_after_journal_loss(const Error& cause);
 
   // daemon_quorum.cc: --durability quorum.
   /// Blocks until the replicator reports that a quorum has stored all recovered records.
-  process::StartResult<void> await_quorum();
+  Result<void> await_quorum();
   /// Processes lease messages from the replicator. After an error the process must exit.
-  [[nodiscard]] tl::expected<void, std::string> receive_lease();
+  [[nodiscard]] Result<void, std::string> receive_lease();
   /// Like receive_lease(), but exits the process on error.
   void receive_lease_or_exit();
 
   // daemon_update.cc: live update and hot swap.
   void set_up_live_update();
   /// If a live update is not possible now, returns the reason as a message for the client.
-  [[nodiscard]] tl::expected<void, std::string> check_can_update() const;
-  [[nodiscard]] tl::expected<UpdateMarker, std::string> stop_for_update();
-  [[nodiscard]] tl::expected<void, std::string> quiesce();
+  [[nodiscard]] Result<void, std::string> check_can_update() const;
+  [[nodiscard]] Result<UpdateMarker, std::string> stop_for_update();
+  [[nodiscard]] Result<void, std::string> quiesce();
 
   /// True if socket clients act for a domain other than the control domain (A4).
   [[nodiscard]] bool is_split_store() const noexcept { return !domains_.sockets_privileged(); }

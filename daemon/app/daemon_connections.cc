@@ -8,10 +8,10 @@
 #include <utility>
 
 #include "daemon/app/daemon.hh"
-#include "daemon/host/version.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"
+#include "store/base/version.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -28,7 +28,7 @@ std::string describe_previous_exit(const supervisor::InheritedState& inherited) 
 
 }  // namespace
 
-process::StartResult<void> Daemon::open_connections(supervisor::InheritedState& inherited) {
+Result<void> Daemon::open_connections(supervisor::InheritedState& inherited) {
   supervisor::Client* const supervisor = config_.preserve_connections ? supervisor_ : nullptr;
   if (config_.preserve_connections && supervisor == nullptr) {
     spdlog::warn(
@@ -39,7 +39,7 @@ process::StartResult<void> Daemon::open_connections(supervisor::InheritedState& 
     Sessions::close_all_clients(*supervisor_, inherited);
   }
   auto opened = Sessions::open(supervisor, inherited, update_.on_trial());
-  if (!opened) return process::start_error(opened.error());
+  if (!opened) return rejected(opened.error());
   sessions_ = std::move(*opened);
   VXS_CRASH_POINT("start-area-adopted");
   const std::string exit_cause = describe_previous_exit(inherited);
@@ -47,7 +47,7 @@ process::StartResult<void> Daemon::open_connections(supervisor::InheritedState& 
     save_poison_request(connection, header, payload, exit_cause);
   });
   if (sessions_->restarts() != 0) {
-    spdlog::info("restoring {} after {}", store::plural(sessions_->open_count(), "connection"),
+    spdlog::info("restoring {} after {}", plural(sessions_->open_count(), "connection"),
                  exit_cause);
   }
   return {};
@@ -65,7 +65,7 @@ void Daemon::restore_rings() {
         "cannot read the ring state saved by the previous daemon: guests lose their open "
         "transactions and their unread replies and watch events");
   } else if (*restored > 0) {
-    spdlog::info("restored {} saved by the previous daemon", store::plural(*restored, "ring"));
+    spdlog::info("restored {} saved by the previous daemon", plural(*restored, "ring"));
   }
 }
 
@@ -77,7 +77,7 @@ void Daemon::resume_connections() {
     spdlog::error(
         "closing {} because the previous state is lost; restart any client that does not reconnect "
         "automatically",
-        store::plural(closed, "connection"));
+        plural(closed, "connection"));
   }
   if (rings_) rings_->resume();
   sockets_->resume(recovered_.report);
@@ -106,17 +106,17 @@ void Daemon::save_poison_request(const Connection& connection, const protocol::H
                                            .header = header,
                                            .payload = payload,
                                            .crash_cause = crash_cause,
-                                           .version = kVersion});
+                                           .version = version()});
   if (path) {
     spdlog::error("poison request saved to {}; please include it and this log in a bug report",
                   *path);
   } else {
-    spdlog::error("cannot save the poison request: {}", path.error().what);
+    spdlog::error("cannot save the poison request: {}", path.error().message);
   }
 }
 
 void Daemon::start_supervisor_client() {
-  const auto on_accepted = [this](const std::string& name, process::Descriptor fd) {
+  const auto on_accepted = [this](const std::string& name, Descriptor fd) {
     const auto client_id = supervisor::client_number(name);
     if (!sessions_->are_preserved() || !client_id) supervisor_->release(name);
     if (client_id) sockets_->on_accepted(*client_id, std::move(fd));

@@ -10,19 +10,19 @@
 
 #include "daemon/app/daemon.hh"
 #include "daemon/host/logging/log.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
 /// The local journal may contain records that the other hosts do not have. If this host was
 /// partitioned from them, another host may even be the leader by now.
-process::StartResult<void> Daemon::await_quorum() {
+Result<void> Daemon::await_quorum() {
   constexpr int kPollTimeoutMs = 100;
   const Seq last_seq = journal().last_seq();
   const std::int64_t warn_at_us = clock_.monotonic_us() + 1'000'000;
   lease_->request(last_seq);
   for (bool warned = false;;) {
-    if (const auto received = receive_lease(); !received)
-      return process::start_error(received.error());
+    if (const auto received = receive_lease(); !received) return rejected(received.error());
     if (lease_->seq() && *lease_->seq() >= last_seq) return {};
     pollfd poll_fd{lease_->fd(), POLLIN, 0};
     (void)::poll(&poll_fd, 1, kPollTimeoutMs);
@@ -36,8 +36,8 @@ process::StartResult<void> Daemon::await_quorum() {
   }
 }
 
-tl::expected<void, std::string> Daemon::receive_lease() {
-  if (auto received = lease_->receive(); !received) return received;
+Result<void, std::string> Daemon::receive_lease() {
+  VXS_TRY(lease_->receive());
   const Seq quorum_seq = lease_->seq().value_or(0);
   if (quorum_seq > journal().last_seq()) {
     return tl::unexpected(

@@ -127,8 +127,8 @@ void Daemon::housekeeping(EventHandle& rebase_timer) {
 
 void Daemon::check_files() {
   // During a hot swap the socket may already have been handed to another program.
-  const process::Descriptor old_socket =
-      sockets_->is_stopping() ? process::Descriptor() : listener_.rebind_if_needed();
+  const Descriptor old_socket =
+      sockets_->is_stopping() ? Descriptor() : listener_.rebind_if_needed();
   if (old_socket) sockets_->listen_on(listener_.fd());
   // oxenstored ignores the lock on the pid file. If the socket was replaced, oxenstored may have
   // been started and overwritten the pid file too.
@@ -167,11 +167,11 @@ void Daemon::on_checkpoint_written(Seq seq) {
 
 /// Exits after the journal has lost records. No client has received a reply that depends on those
 /// records, so the next daemon can execute all pending requests against the durable state.
-void Daemon::exit_after_journal_loss(const store::IoError& cause) {
+void Daemon::exit_after_journal_loss(const Error& cause) {
   const Seq durable = journal().durable_seq();
   spdlog::critical(
       "the journal lost the unacknowledged records after #{} ({}); restarting from that record",
-      durable, cause.what);
+      durable, cause.message);
   journal_loss_.exit_process({.start_number = start_number(), .durable_seq = durable},
                              clock_.monotonic_us(), stopping_ && supervisor_ == nullptr);
 }
@@ -205,12 +205,12 @@ void Daemon::shut_down() {
   const auto written = checkpoints_->write_final(std::move(rings));
   if (written) return;
   if (directories_.is_journal_lost(journal())) {
-    spdlog::error("the final state is lost: {}", written.error().what);
+    spdlog::error("the final state is lost: {}", written.error().message);
     return;
   }
   spdlog::error(
       "cannot write the final checkpoint ({}); the journal contains all state{}",
-      written.error().what,
+      written.error().message,
       has_rings ? " except guests' open transactions and unread replies and watch events" : "");
 }
 
@@ -243,13 +243,13 @@ std::string Daemon::save_rings() {
   if (saved.lost_events != 0) {
     spdlog::warn(
         "in-flight guest data exceeds {}: dropping the unread watch events of {}, largest first",
-        store::format_size(store::kMaxRingsBytes), store::plural(saved.lost_events, "guest"));
+        format_size(store::kMaxRingsBytes), plural(saved.lost_events, "guest"));
   }
   if (saved.omitted != 0) {
     spdlog::warn(
         "in-flight guest data exceeds the limit: dropping the open transactions and unread replies "
         "of {}, largest first",
-        store::plural(saved.omitted, "guest"));
+        plural(saved.omitted, "guest"));
   }
   return std::move(saved.bytes);
 }

@@ -3,6 +3,8 @@
 #include "daemon/app/initial_tree.hh"
 #include "store/state/system_state.hh"
 
+#include "store/base/result.hh"
+
 namespace vxs::daemon {
 namespace {
 
@@ -12,7 +14,7 @@ constexpr std::int64_t kSwapHistoryTimeoutMs = 200;
 
 }  // namespace
 
-tl::expected<void, std::string> Daemon::check_can_update() const {
+Result<void, std::string> Daemon::check_can_update() const {
   if (!sessions_->are_preserved()) {
     return tl::make_unexpected(
         "Connections are not preserved, so clients would be disconnected. Run the daemon in daemon "
@@ -35,7 +37,7 @@ tl::expected<void, std::string> Daemon::check_can_update() const {
 
 /// Sends the replies to all executed requests. Returns the update marker with the sequence number
 /// and hashes that the new daemon must reproduce.
-tl::expected<UpdateMarker, std::string> Daemon::stop_for_update() {
+Result<UpdateMarker, std::string> Daemon::stop_for_update() {
   UpdateMarker marker;
   marker.stopped_us = clock_.monotonic_us();
   server_->lifecycle().refresh_handles();
@@ -43,7 +45,7 @@ tl::expected<UpdateMarker, std::string> Daemon::stop_for_update() {
     return tl::unexpected(
         std::string("Timed out waiting for the latest journal records to become durable."));
   }
-  if (const auto allowed = check_can_update(); !allowed) return tl::unexpected(allowed.error());
+  VXS_TRY(check_can_update());
   marker.seq = journal().last_seq();
   marker.tree_hash = recovered_.head->tree().state_hash();
   marker.system_hash = store::state_hash(domains_.state());
@@ -77,7 +79,7 @@ void Daemon::set_up_live_update() {
 
 /// Executes and replies to every request that was already read, because C xenstored would never see
 /// those requests.
-tl::expected<void, std::string> Daemon::quiesce() {
+Result<void, std::string> Daemon::quiesce() {
   const auto deadline = clock_.monotonic_us() + kBacklogTimeoutUs;
   sockets_->drain();
   while ((sockets_->has_backlog() || (rings_ && rings_->has_backlog()) ||

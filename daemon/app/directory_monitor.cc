@@ -13,8 +13,7 @@ DirectoryMonitor::DirectoryMonitor(const config::Config& config, supervisor::Cli
     : supervisor_(supervisor),
       state_(config.state_dir),
       journal_(config.journal_dir),
-      env_(store::make_posix_env(),
-           std::vector<const process::LockedDirectory*>{&state_, &journal_}) {}
+      env_(make_posix_env(), std::vector<const process::LockedDirectory*>{&state_, &journal_}) {}
 
 void DirectoryMonitor::check(const store::Journal& journal) {
   check(state_, process::kStateLock, state_lost_);
@@ -33,21 +32,21 @@ void DirectoryMonitor::check(process::LockedDirectory& directory, const char* lo
   if (const auto recreated = directory.reacquire(); !recreated) {
     if (already_logged) return;
     spdlog::error("directory {} was removed or replaced and is unusable: {}", directory.path(),
-                  recreated.error().text);
+                  recreated.error().message);
     return;
   }
   spdlog::error("directory {} was removed or replaced; locked the new directory", directory.path());
   if (supervisor_ != nullptr) supervisor_->keep(lock_name, directory.lock_fd());
 }
 
-void DirectoryMonitor::on_journal_recreated(const store::IoResult<void>& result, Seq seq) {
+void DirectoryMonitor::on_journal_recreated(const Result<void>& result, Seq seq) {
   if (result) {
     journal_lost_ = failure_logged_ = false;
     spdlog::info("recreated the journal in {} with the state at #{}", journal_.path(), seq);
   } else if (!std::exchange(failure_logged_, true)) {  // retried after every check()
     spdlog::error(
         "cannot recreate the journal, so a restart could not recover the state from it: {}",
-        result.error().what);
+        result.error().message);
   }
 }
 

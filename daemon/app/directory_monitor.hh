@@ -10,6 +10,7 @@
 #include "daemon/host/process/locked_directory.hh"
 #include "daemon/supervisor/client.hh"
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/journal/journal.hh"
 
 namespace vxs::daemon {
@@ -22,7 +23,7 @@ class DirectoryMonitor {
   DirectoryMonitor(const config::Config& config, supervisor::Client* supervisor);
 
   /// Returns an Env that refuses to modify a directory that this daemon no longer owns.
-  [[nodiscard]] store::Env& env() noexcept { return env_; }
+  [[nodiscard]] Env& env() noexcept { return env_; }
 
   /// Recreates and locks any directory that was removed. The directory of a damaged journal is
   /// skipped, so that the administrator can move it away.
@@ -37,7 +38,7 @@ class DirectoryMonitor {
   [[nodiscard]] bool take_recreate_request() noexcept {
     return std::exchange(recreate_requested_, false);
   }
-  void on_journal_recreated(const store::IoResult<void>& result, Seq seq);
+  void on_journal_recreated(const Result<void>& result, Seq seq);
 
  private:
   void check(process::LockedDirectory& directory, const char* lock_name, bool& lost);

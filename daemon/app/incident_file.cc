@@ -57,8 +57,7 @@ IncidentFile::IncidentFile(const std::string& socket)
     : path_(socket + ".incidents"), saved_(encode_incidents({})) {}
 
 EventLosses IncidentFile::load() {
-  EventLosses losses =
-      decode_incidents(store::read_text(path_).value_or("")).value_or(EventLosses());
+  EventLosses losses = decode_incidents(read_text(path_).value_or("")).value_or(EventLosses());
   saved_ = encode_incidents(losses);
   return losses;
 }
@@ -66,7 +65,7 @@ EventLosses IncidentFile::load() {
 void IncidentFile::save(const EventLosses& losses) {
   std::string text = encode_incidents(losses);
   if (text == saved_) return;
-  const auto written = process::replace_file(path_, text);
+  const auto written = replace_file(path_, text);
   if (written) {
     saved_ = std::move(text);
   } else if (!failing_) {

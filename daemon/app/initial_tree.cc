@@ -41,7 +41,7 @@ store::Tree initial_tree(store::TreeStats& stats, store::PermTable& perms, DomId
           world_readable_perms(perms, control)};
 }
 
-tl::expected<void, protocol::Error> commit_initial_tree(Server& server) {
+Result<void, protocol::ErrorCode> commit_initial_tree(Server& server) {
   store::PermTable& perms = server.head().perm_table();
   const DomId control = server.domains().control_domid();
   const store::PermRef owner_only = owner_only_perms(perms, control);

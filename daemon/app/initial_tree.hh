@@ -2,6 +2,7 @@
 #pragma once
 
 #include "daemon/server/server.hh"
+#include "store/base/result.hh"
 #include "store/tree/perm_set.hh"
 #include "store/tree/tree.hh"
 
@@ -15,6 +16,6 @@ namespace vxs::daemon {
 /// Commits the contents of a fresh store, so that they are recorded in the journal: /tool/xenstored
 /// and the permissions of "/", `@introduceDomain` (n0) and `@releaseDomain` (n0 and readable by all
 /// domains, C8). Returns the errors of Server::commit_daemon().
-[[nodiscard]] tl::expected<void, protocol::Error> commit_initial_tree(Server& server);
+[[nodiscard]] Result<void, protocol::ErrorCode> commit_initial_tree(Server& server);
 
 }  // namespace vxs::daemon

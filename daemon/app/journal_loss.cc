@@ -32,7 +32,7 @@ void JournalLossHandler::exit_process(const store::LostRecords& lost, std::int64
                                       bool is_final) {
   const JournalLossMarker marker{
       .lost = lost, .exit_time_us = now_us, .repeated = previous_ && previous_->is_recent(now_us)};
-  process::Descriptor file(::memfd_create(kJournalLossName, MFD_CLOEXEC));
+  Descriptor file(::memfd_create(kJournalLossName, MFD_CLOEXEC));
   if (file && ::write(file.get(), &marker, sizeof marker) != sizeof marker) file.reset();
   exit_function_(is_final ? -1 : file.get());
 }
@@ -57,7 +57,7 @@ void reexec_self(int marker_fd) {
 void adopt_reexec_marker(supervisor::InheritedState& inherited) {
   const char* variable = std::getenv(kJournalLossVariable);
   if (variable == nullptr) return;
-  process::Descriptor file(std::atoi(variable));
+  Descriptor file(std::atoi(variable));
   ::unsetenv(kJournalLossVariable);
   (void)::fcntl(file.get(), F_SETFD, FD_CLOEXEC);
   // After executing /proc/self/exe, the process name would otherwise be "exe".

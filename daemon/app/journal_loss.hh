@@ -59,7 +59,7 @@ class JournalLossHandler {
   ExitFunction exit_function_;
   supervisor::Client* supervisor_;
   std::optional<JournalLossMarker> previous_;
-  process::Descriptor file_;  ///< holds previous_ until release_previous() is called
+  Descriptor file_;  ///< holds previous_ until release_previous() is called
 };
 
 /// The environment variable in which reexec_self() passes the marker's descriptor.

@@ -62,7 +62,7 @@ void Listener::register_with_supervisor() {
   }
 }
 
-process::Descriptor Listener::rebind_if_needed() {
+Descriptor Listener::rebind_if_needed() {
   auto old_socket = socket_->rebind_if_needed();
   if (!old_socket) {
     const process::SocketFile current_file = process::SocketFile::at(path_);
@@ -70,7 +70,7 @@ process::Descriptor Listener::rebind_if_needed() {
       spdlog::error(
           "new clients cannot connect: {}. Existing connections are unaffected. Stop the other "
           "process or remove the file, and the daemon will listen on {} again",
-          old_socket.error().text, path_);
+          old_socket.error().message, path_);
     }
     return {};
   }

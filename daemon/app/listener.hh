@@ -34,7 +34,7 @@ class Listener {
   /// Binds a new socket if the path no longer refers to this one
   /// (ListenSocket::rebind_if_needed()), logging each problem once. Returns the old socket if fd()
   /// has changed, otherwise an invalid descriptor.
-  [[nodiscard]] process::Descriptor rebind_if_needed();
+  [[nodiscard]] Descriptor rebind_if_needed();
 
  private:
   [[nodiscard]] std::string descriptor_name(const process::SocketFile& file) const;

@@ -11,38 +11,38 @@
 #include "protocol/arguments.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 namespace {
 
-using protocol::Error;
+using protocol::ErrorCode;
 
 ControlResult log(logging::TraceFile& trace, const std::function<void()>& on_change,
                   ControlArgs args) {
   if (args.empty()) return trace.settings_text();
-  if (args.size() != 1) return tl::unexpected(Error::kInval);
+  if (args.size() != 1) return tl::unexpected(ErrorCode::kInval);
   const auto result = trace.control(args[0]);
   on_change();
   if (!result) return tl::unexpected(result.error());
   return "OK";
 }
 
-tl::expected<logging::TraceLimits, Error> parse_trace_limits(ControlArgs args) {
+Result<logging::TraceLimits, ErrorCode> parse_trace_limits(ControlArgs args) {
   constexpr std::string_view kDomid = "domid=";
   constexpr std::string_view kMaxSize = "max-size=";
   logging::TraceLimits limits;
   for (const auto arg : args) {
     if (arg.starts_with(kDomid)) {
       const auto domid =
-          protocol::parse_domid(arg.substr(kDomid.size()), protocol::EmptyDomId::kReject);
-      if (!domid) return tl::unexpected(domid.error());
-      limits.domid = *domid;
+          VXS_TRY(protocol::parse_domid(arg.substr(kDomid.size()), protocol::EmptyDomId::kReject));
+      limits.domid = domid;
     } else if (arg.starts_with(kMaxSize)) {
-      const auto bytes = store::parse_size(arg.substr(kMaxSize.size()));
+      const auto bytes = parse_size(arg.substr(kMaxSize.size()));
       limits.max_size_mib = bytes ? config::round_up_to_mib(*bytes) : std::nullopt;
-      if (!limits.max_size_mib) return tl::unexpected(Error::kInval);
+      if (!limits.max_size_mib) return tl::unexpected(ErrorCode::kInval);
     } else {
-      return tl::unexpected(Error::kInval);
+      return tl::unexpected(ErrorCode::kInval);
     }
   }
   return limits;
@@ -50,10 +50,9 @@ tl::expected<logging::TraceLimits, Error> parse_trace_limits(ControlArgs args) {
 
 ControlResult logfile(logging::TraceFile& trace, const std::function<void()>& on_change,
                       ControlArgs args) {
-  if (args.empty()) return tl::unexpected(Error::kInval);
-  const auto limits = parse_trace_limits(args.subspan(1));
-  if (!limits) return tl::unexpected(limits.error());
-  const auto result = trace.set_file(args[0], *limits);
+  if (args.empty()) return tl::unexpected(ErrorCode::kInval);
+  const auto limits = VXS_TRY(parse_trace_limits(args.subspan(1)));
+  const auto result = trace.set_file(args[0], limits);
   on_change();
   if (!result) return tl::unexpected(result.error());
   return "OK";
@@ -69,17 +68,16 @@ std::string memory_report(const store::TreeStats& stats) {
 
 ControlResult memreport(logging::TraceFile& trace, const store::TreeStats& stats,
                         ControlArgs args) {
-  if (args.size() > 1) return tl::unexpected(Error::kInval);
+  if (args.size() > 1) return tl::unexpected(ErrorCode::kInval);
   const std::string text = memory_report(stats);
   if (args.empty()) {
-    const auto appended = trace.append(text);
-    if (!appended) return tl::unexpected(appended.error());
+    VXS_TRY(trace.append(text));
     return "OK";
   }
   // Use O_NONBLOCK so that a FIFO without a reader cannot block the daemon.
   constexpr int kFlags =
       O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NONBLOCK;
-  const process::Descriptor file(::open(std::string(args[0]).c_str(), kFlags, 0600));
+  const Descriptor file(::open(std::string(args[0]).c_str(), kFlags, 0600));
   if (!file || ::write(file.get(), text.data(), text.size()) < 0) {
     return tl::unexpected(protocol::error_from_errno(errno));
   }

@@ -34,7 +34,6 @@
 #include "daemon/host/process/second_start.hh"
 #include "daemon/host/process/signals.hh"
 #include "daemon/host/process/xen_probe.hh"
-#include "daemon/host/version.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/supervisor/service_manager.hh"
 #include "daemon/supervisor/supervisor.hh"
@@ -44,6 +43,7 @@
 #include "daemon/xen/domain_list.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"
+#include "store/base/version.hh"
 
 namespace {
 
@@ -70,11 +70,11 @@ void register_locks(supervisor::Client& supervisor, const process::Instance& ins
 
 /// Returns a duplicate of the update marker's descriptor if this process is the new daemon of a
 /// live update, otherwise an invalid descriptor.
-process::Descriptor dup_update_marker(const supervisor::InheritedState& inherited) {
+Descriptor dup_update_marker(const supervisor::InheritedState& inherited) {
   if (inherited.update != supervisor::UpdateRole::kTrial) return {};
   for (const auto& entry : inherited.descriptors) {
     if (entry.name == daemon::kUpdateMarkerName) {
-      return process::Descriptor(::fcntl(entry.fd.get(), F_DUPFD_CLOEXEC, 0));
+      return Descriptor(::fcntl(entry.fd.get(), F_DUPFD_CLOEXEC, 0));
     }
   }
   return {};
@@ -89,7 +89,7 @@ class ConfigLoader {
   [[nodiscard]] const std::string& working_directory() const {
     return environment_.working_directory;
   }
-  [[nodiscard]] tl::expected<config::Config, config::EarlyExit> read() const {
+  [[nodiscard]] Result<config::Config, config::EarlyExit> read() const {
     return config::parse_config(argc_, argv_, environment_);
   }
   /// Saves `config` in the supervisor, for the daemon that is started if this one crashes.
@@ -105,7 +105,7 @@ class ConfigLoader {
       spdlog::error(
           "configuration: reload failed, keeping the previous settings until the file is fixed and "
           "reloaded (SIGHUP): {}",
-          next.error().text);
+          next.error().message);
       return;
     }
     if (next->config_file.empty()) return;  // there is no configuration file
@@ -116,7 +116,7 @@ class ConfigLoader {
     daemon::reconfigure(targets, *next);
   }
   /// Builds a Config as if `file` were the configuration file.
-  [[nodiscard]] tl::expected<config::Config, config::ConfigError> read_with_file(
+  [[nodiscard]] Result<config::Config, config::ConfigError> read_with_file(
       const daemon::ConfigurationFile& file) const {
     config::Environment environment = environment_;
     environment.config_text = file.text;
@@ -126,13 +126,13 @@ class ConfigLoader {
   /// Returns the configuration to use for this start. `parsed` is the result of read(). After a
   /// crash, settings that require a restart come from the previous daemon. The other settings come
   /// from the current file if it is valid, and otherwise from the last file that was loaded.
-  [[nodiscard]] tl::expected<config::Config, config::EarlyExit> effective_config(
-      const tl::expected<config::Config, config::EarlyExit>& parsed,
+  [[nodiscard]] Result<config::Config, config::EarlyExit> effective_config(
+      const Result<config::Config, config::EarlyExit>& parsed,
       const supervisor::InheritedState& inherited) const {
     const auto saved = daemon::load_saved_configuration(inherited);
     if (!saved) return parsed;
     const auto startup_config = read_with_file(saved->startup);
-    const auto latest_config = parsed ? tl::expected<config::Config, config::ConfigError>(*parsed)
+    const auto latest_config = parsed ? Result<config::Config, config::ConfigError>(*parsed)
                                       : read_with_file(saved->latest);
     if (!startup_config || !latest_config) return parsed;
     return config::merge_after_crash(*latest_config, *startup_config);
@@ -142,11 +142,11 @@ class ConfigLoader {
   int argc_;
   char** argv_;
   config::Environment environment_;
-  process::Descriptor saved_fd_;  ///< the copy that save() passed to the supervisor
+  Descriptor saved_fd_;  ///< the copy that save() passed to the supervisor
 };
 
 int print_early_exit(const config::EarlyExit& exit) {
-  std::fputs(exit.text.c_str(), exit.exit_code == 0 ? stdout : stderr);
+  std::fputs(exit.message.c_str(), exit.exit_code == 0 ? stdout : stderr);
   return exit.exit_code;
 }
 
@@ -179,18 +179,18 @@ void log_ready(daemon::Server& server, const config::Config& config) {
   const daemon::Domains& domains = server.domains();
   const auto introduced = std::ranges::count_if(
       domains.ids(), [&](DomId domid) { return domains.is_introduced(domid); });
-  spdlog::info("vxenstored {} ready: {}, {}, socket {}", daemon::kVersion,
-               store::plural(server.head().tree().node_count(), "node"),
-               store::plural(static_cast<std::uint64_t>(introduced), "domain"), config.socket_path);
+  spdlog::info("vxenstored {} ready: {}, {}, socket {}", vxs::version(),
+               plural(server.head().tree().node_count(), "node"),
+               plural(static_cast<std::uint64_t>(introduced), "domain"), config.socket_path);
 }
 
 /// Starts and runs the daemon, and returns the exit status. Start-up errors are reported through
 /// `startup`, which notifies the waiting parent process (I5). `parsed` is the result of reading the
 /// current configuration.
-int serve(ConfigLoader& loader, const tl::expected<config::Config, config::EarlyExit>& parsed,
+int serve(ConfigLoader& loader, const Result<config::Config, config::EarlyExit>& parsed,
           process::Startup& startup, daemon::StartTimes& times) {
   std::optional<process::ScopedHugePages> huge_pages(std::in_place);
-  process::Descriptor update_marker;
+  Descriptor update_marker;
   const bool daemon_mode = process::is_daemon_mode();
   const bool detached = startup.background() || daemon_mode;
   // A daemon that is restarted after a crash has no terminal, so write errors to the log as well.
@@ -208,12 +208,12 @@ int serve(ConfigLoader& loader, const tl::expected<config::Config, config::Early
   auto adopted = supervisor::Client::adopt(inherited);
   daemon::adopt_reexec_marker(inherited);
   logging::start(detached ? logging::Target::kSyslog : logging::Target::kStandardError);
-  if (!adopted) return fail(adopted.error().text);
+  if (!adopted) return fail(adopted.error().message);
   supervisor::Client* const supervisor = adopted->get();
   update_marker = dup_update_marker(inherited);
   const auto effective = loader.effective_config(parsed, inherited);
   if (!effective) {
-    const std::string& text = effective.error().text;
+    const std::string& text = effective.error().message;
     if (update_marker)
       daemon::UpdateMarker::record_failure(update_marker.get(), text.substr(0, text.find('\n')));
     log_if_detached(text);
@@ -236,7 +236,7 @@ int serve(ConfigLoader& loader, const tl::expected<config::Config, config::Early
   // A restarted daemon has inherited clients, so it must not exit in favour of another daemon.
   if (!instance && inherited.descriptors.empty()) {
     auto second_start = process::resolve_start_conflict(config, std::move(instance).error());
-    if (!second_start) return fail(second_start.error().text);
+    if (!second_start) return fail(second_start.error().message);
     if (const auto* running_message = std::get_if<std::string>(&*second_start)) {
       report_already_running(*running_message, std::move(manager));
       startup.succeed();
@@ -244,11 +244,11 @@ int serve(ConfigLoader& loader, const tl::expected<config::Config, config::Early
     }
     instance = std::get<process::Instance>(*std::move(second_start));
   }
-  if (!instance) return fail(instance.error().text);
+  if (!instance) return fail(instance.error().message);
   if (!instance->state_lock() && config.history_enabled) {
     config.history_enabled = false;
     spdlog::error("{}; history is disabled until the next start",
-                  instance->state_lock().error().text);
+                  instance->state_lock().error().message);
   }
   spdlog::info("{}", xen.message);
   for (const auto& lock_error : instance->lock_errors()) {
@@ -281,13 +281,13 @@ int serve(ConfigLoader& loader, const tl::expected<config::Config, config::Early
     const bool no_restart = config.durability == store::Durability::kQuorum && !update_marker;
     if (supervisor != nullptr && no_restart) supervisor->stopping();
     instance->abort_start();
-    return fail(daemon.error().text);
+    return fail(daemon.error().message);
   }
   const auto publish = [&](pid_t pid) { return instance->publish_pid(pid); };
   const auto published = publish(supervisor != nullptr ? supervisor->supervisor_pid() : ::getpid());
-  if (!published) return fail(published.error().text);
+  if (!published) return fail(published.error().message);
   const auto write_pid_file = [&](pid_t pid) {
-    if (const auto result = publish(pid); !result) spdlog::warn("{}", result.error().text);
+    if (const auto result = publish(pid); !result) spdlog::warn("{}", result.error().message);
   };
   const auto reload = [&] { loader.reload((*daemon)->reload_targets(), supervisor); };
   loader.save((*daemon)->reload_targets().config, supervisor);
@@ -344,7 +344,7 @@ int supervise(int argc, char** argv, process::Startup& startup, bool daemon_mode
   daemon::set_log_level(log_level);
   const auto exit_status = supervisor::run(options);
   if (!exit_status) {
-    startup.fail(exit_status.error().text);
+    startup.fail(exit_status.error().message);
     return 1;
   }
   if (!ready)
@@ -372,11 +372,11 @@ std::optional<swap::XenSnapshot> query_xen(const config::Config& config) {
 
 /// Returns the exit status for oxenstored's compatibility probe. oxenstored proceeds with a live
 /// update only if it is 0. It does not show the reason for a refusal, so the reason is logged.
-int reply_to_oxenstored_probe(const process::StartResult<void>& result) {
+int reply_to_oxenstored_probe(const Result<void>& result) {
   if (result) return 0;
-  std::fprintf(stderr, "vxenstored: %s\n", result.error().text.c_str());
+  std::fprintf(stderr, "vxenstored: %s\n", result.error().message.c_str());
   logging::start(logging::Target::kSyslog);
-  spdlog::error("live update refused; oxenstored keeps running: {}", result.error().text);
+  spdlog::error("live update refused; oxenstored keeps running: {}", result.error().message);
   logging::stop();
   return 1;
 }
@@ -387,7 +387,7 @@ int reply_to_oxenstored_probe(const process::StartResult<void>& result) {
 int abort_hot_swap(const swap::OxenstoredInvocation* oxenstored, std::string reason) {
   if (oxenstored != nullptr) {
     const auto error = swap::resume_oxenstored(*oxenstored, reason);
-    reason += "; cannot restart oxenstored: " + error.text;
+    reason += "; cannot restart oxenstored: " + error.message;
   }
   spdlog::critical(
       "live update: {}. The previous daemon has exited and the new one cannot take over. Its state "
@@ -401,9 +401,9 @@ int abort_hot_swap(const swap::OxenstoredInvocation* oxenstored, std::string rea
 int handle_oxenstored_config_error(const swap::OxenstoredInvocation& oxenstored,
                                    const config::EarlyExit& exit) {
   constexpr std::string_view kMessagePrefix = "vxenstored: ";
-  std::string reason = exit.text.substr(0, exit.text.find('\n'));
+  std::string reason = exit.message.substr(0, exit.message.find('\n'));
   if (reason.starts_with(kMessagePrefix)) reason.erase(0, kMessagePrefix.size());
-  if (oxenstored.probe_only) return reply_to_oxenstored_probe(process::start_error(reason));
+  if (oxenstored.probe_only) return reply_to_oxenstored_probe(rejected(reason));
   logging::start(logging::Target::kSyslog);
   const int code = abort_hot_swap(&oxenstored, reason);
   logging::stop();
@@ -434,7 +434,7 @@ int take_over(int argc, char** argv, const config::Config& config,
     options.command.insert(options.command.end(),
                            {"--durability", "process", "--preserve-connections", "on"});
   }
-  const auto env = store::make_posix_env();
+  const auto env = make_posix_env();
   store::TreeStats stats;
   store::PermTable perms;
   auto handover =
@@ -445,7 +445,7 @@ int take_over(int argc, char** argv, const config::Config& config,
                                .time_us = daemon::SystemClock().wall_us(),
                                .xen = query_xen(config),
                                .oxenstored = oxenstored});
-  if (!handover) return abort_hot_swap(oxenstored, handover.error().text);
+  if (!handover) return abort_hot_swap(oxenstored, handover.error().message);
   if (oxenstored != nullptr) queue_update_reply(*handover);
   for (const auto& warning : handover->warnings) spdlog::warn("live update: {}", warning);
   spdlog::info("live update: {}", handover->summary);
@@ -453,13 +453,13 @@ int take_over(int argc, char** argv, const config::Config& config,
   options.inherited = std::move(handover->descriptors);
   options.on_ready = [&] {
     if (const auto removed = env->remove_file(handover->stream); !removed) {
-      spdlog::warn("live update: {}", removed.error().what);
+      spdlog::warn("live update: {}", removed.error().message);
     }
     VXS_CRASH_POINT("takeover-ended");
   };
   const auto exit_status = supervisor::run(options);
   if (!exit_status) {
-    spdlog::critical("live update: {}; the previous state is in {}", exit_status.error().text,
+    spdlog::critical("live update: {}; the previous state is in {}", exit_status.error().message,
                      handover->stream);
     return 1;
   }
@@ -508,9 +508,9 @@ int main(int argc, char** argv) {
   const bool in_background = config && config->daemonize;
   auto startup = in_background && !replaces_supervisor && !is_hot_swap
                      ? process::Startup::in_background()
-                     : process::StartResult<process::Startup>(process::Startup::in_foreground());
+                     : Result<process::Startup>(process::Startup::in_foreground());
   if (!startup) {
-    std::fprintf(stderr, "vxenstored: %s\n", startup.error().text.c_str());
+    std::fprintf(stderr, "vxenstored: %s\n", startup.error().message.c_str());
     return 1;
   }
   int code = 1;

@@ -23,7 +23,7 @@ std::string escape_bytewise(std::string_view payload) {
 
 }  // namespace
 
-store::IoResult<std::string> PoisonReports::write(const PoisonReport& report) {
+Result<std::string> PoisonReports::write(const PoisonReport& report) {
   const std::tm utc_time = fmt::gmtime(static_cast<std::time_t>(report.time_us / 1'000'000));
   const std::string text = fmt::format(
       "This request crashed vxenstored twice in a row. It failed with EIO and its connection\n"
@@ -36,7 +36,7 @@ store::IoResult<std::string> PoisonReports::write(const PoisonReport& report) {
   std::string path = fmt::format("{}/{:%Y%m%dT%H%M%SZ}-{}-{}", directory_, utc_time,
                                  report.connection, report.ordinal);
   auto written = env_.make_directories(directory_);
-  if (written) written = store::write_file(env_, path, text);
+  if (written) written = write_file(env_, path, text);
   if (!written) return tl::unexpected(written.error());
   const auto files = list();
   for (std::size_t i = 0; i + kMaxFiles < files.size(); ++i) (void)env_.remove_file(files[i]);

@@ -13,6 +13,7 @@
 #include "protocol/ids.hh"
 #include "protocol/wire.hh"
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
@@ -34,17 +35,16 @@ class PoisonReports {
   static constexpr std::size_t kMaxFiles = 20;
 
   /// `directory` is created when the first report is written.
-  PoisonReports(store::Env& env, std::string directory)
-      : env_(env), directory_(std::move(directory)) {}
+  PoisonReports(Env& env, std::string directory) : env_(env), directory_(std::move(directory)) {}
 
   /// Writes `<directory>/<time>-<connection>-<ordinal>` and returns that path. Removes the oldest
   /// reports if there are more than kMaxFiles.
-  [[nodiscard]] store::IoResult<std::string> write(const PoisonReport& report);
+  [[nodiscard]] Result<std::string> write(const PoisonReport& report);
   /// Returns the paths of the existing reports, oldest first.
   [[nodiscard]] std::vector<std::string> list();
 
  private:
-  store::Env& env_;
+  Env& env_;
   std::string directory_;
 };
 

@@ -16,7 +16,7 @@ namespace vxs::daemon {
 namespace {
 
 using config::Config;
-using ApplyResult = tl::expected<void, std::string>;
+using ApplyResult = Result<void, std::string>;
 
 // --- Formatting values -------------------------------------------------------
 
@@ -36,9 +36,7 @@ std::string format_value(config::XenMode value) {
   return std::string(config::xen_mode_name(value));
 }
 std::string format_value(config::LogLevel value) { return std::string(config::to_string(value)); }
-std::string format_value(store::KeepFree value) {
-  return format_value(config::format_space_limit(value));
-}
+std::string format_value(KeepFree value) { return format_value(config::format_space_limit(value)); }
 std::string format_value(const std::vector<std::string>& values) {
   std::string text;
   for (const auto& value : values) text += (text.empty() ? "" : ", ") + format_value(value);
@@ -206,7 +204,7 @@ std::vector<Setting> settings() {
       as_size(needs_restart("history.guest-rate", &Config::guest_bytes_per_day),
               &Config::guest_bytes_per_day, "/day"),
       reloadable_with_setter("history.keep-free", &Config::keep_free,
-                             [](Targets targets, store::KeepFree value) {
+                             [](Targets targets, KeepFree value) {
                                if (targets.history != nullptr)
                                  targets.history->set_keep_free(value);
                              }),

@@ -6,13 +6,12 @@
 #include <string>
 #include <vector>
 
-#include <tl/expected.hpp>
-
 #include "daemon/history/history_thread.hh"
 #include "daemon/host/config/config.hh"
 #include "daemon/host/logging/trace_file.hh"
 #include "daemon/server/server.hh"
 #include "daemon/update/live_updater.hh"
+#include "store/base/result.hh"
 #include "store/journal/journal.hh"
 
 namespace vxs::daemon {
@@ -33,8 +32,7 @@ struct Setting {
   std::function<std::string(const config::Config&)> format;  ///< formats the value for the log
   /// Applies the value in `next`. On failure, returns the reason and keeps the old value. Empty if
   /// changing this key requires a restart.
-  std::function<tl::expected<void, std::string>(const ReloadTargets&, const config::Config& next)>
-      apply;
+  std::function<Result<void, std::string>(const ReloadTargets&, const config::Config& next)> apply;
 };
 
 /// Returns all keys, in the order in which they must be applied.

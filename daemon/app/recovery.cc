@@ -12,23 +12,24 @@
 #include "daemon/update/take_over.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
-process::StartResult<RecoveredState> Recovery::run() {
+Result<RecoveredState> Recovery::run() {
   state_.writes_history = deps_.config.history_enabled;
-  if (auto opened = open_journal(); !opened) return tl::unexpected(opened.error());
+  VXS_TRY(open_journal());
   auto continuity = compare_with_history();
   if (continuity == HistoryContinuity::kAhead &&
       options_.durability == store::Durability::kQuorum) {
     // This host was the leader in an earlier term, and other hosts may have changed the store
     // since. The state must therefore come from the quorum, never from the local history.
     const auto history_seq = last_history_seq();
-    if (!history_seq) return process::start_error(history_seq.error().message);
+    if (!history_seq) return rejected(history_seq.error().message);
     state_.history = {.resync_from = *history_seq + 1, .missing_records = 0};
     continuity = *history_seq == 0 ? HistoryContinuity::kContinuous : HistoryContinuity::kDiverged;
   }
-  process::StartResult<void> result;
+  Result<void> result;
   if (continuity == HistoryContinuity::kDiverged) result = continue_diverged_history();
   if (continuity == HistoryContinuity::kAhead) result = recover_from_history();
   if (!result) return tl::unexpected(result.error());
@@ -54,13 +55,13 @@ process::StartResult<RecoveredState> Recovery::run() {
     return std::move(state_);
   }
   spdlog::info("recovered {} at #{} (checkpoint #{}, {} replayed, {} truncated)",
-               store::plural(state_.head->tree().node_count(), "node"), report.last_seq,
-               report.checkpoint_seq, store::plural(report.records_replayed, "record"),
-               store::format_size(report.bytes_truncated));
+               plural(state_.head->tree().node_count(), "node"), report.last_seq,
+               report.checkpoint_seq, plural(report.records_replayed, "record"),
+               format_size(report.bytes_truncated));
   return std::move(state_);
 }
 
-process::StartResult<void> Recovery::open_journal() {
+Result<void> Recovery::open_journal() {
   store::Tree tree = initial_tree(deps_.stats, deps_.perms, deps_.config.control_domid);
   state_.report = {};
   store::ReplayHook replay;
@@ -86,11 +87,11 @@ process::StartResult<void> Recovery::open_journal() {
   auto journal = store::open_journal(deps_.env, options_, deps_.perms, tree, state_.report,
                                      deps_.on_durable, replay);
   if (!journal) {
-    const bool is_damaged = journal.error().kind == store::JournalError::Kind::kDamaged;
+    const bool is_damaged = journal.error().kind == Error::Kind::kDamaged;
     // With quorum durability, serving the state from before the damage would return stale data.
     const bool allow_partial_state = options_.durability != store::Durability::kQuorum;
     if (!is_damaged || !allow_partial_state || options_.accept_damage || deps_.update.on_trial()) {
-      return process::start_error(journal.error().message);
+      return rejected(journal.error().message);
     }
     options_.accept_damage = true;
     return open_journal();
@@ -172,7 +173,7 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
   return continuity;
 }
 
-process::StartResult<void> Recovery::continue_diverged_history() {
+Result<void> Recovery::continue_diverged_history() {
   const Seq journal_seq = state_.journal->last_seq();
   const Seq history_seq = state_.history.resync_from - 1;
   spdlog::warn(
@@ -189,13 +190,13 @@ process::StartResult<void> Recovery::continue_diverged_history() {
     spdlog::error(
         "history is disabled until the next start: cannot write a checkpoint with a sequence "
         "number beyond the history ({})",
-        written.error().what);
+        written.error().message);
     state_.writes_history = false;
   }
   return open_journal();
 }
 
-process::StartResult<void> Recovery::recover_from_history() {
+Result<void> Recovery::recover_from_history() {
   const store::Tree tree = state_.head->tree();
   const store::OlderState older{tree, state_.journal->last_seq()};
   state_.journal.reset();
@@ -210,7 +211,7 @@ process::StartResult<void> Recovery::recover_from_history() {
     restore_tree_from_history(older);
   }
   if (state_.journal) return {};
-  if (auto opened = open_journal(); !opened) return opened;
+  VXS_TRY(open_journal());
   state_.report.is_fresh = !options_.restore_on_reboot && !is_from_history_;
   return {};
 }
@@ -279,22 +280,22 @@ void Recovery::continue_without_history(std::string_view fallback, std::string_v
 /// Serves the restored tree read-only. Accepting writes on top of the journal's older state or an
 /// empty one is not safe, because the next start would then not recover the acknowledged changes
 /// that exist only in the history.
-void Recovery::enter_read_only_mode(Seq seq, store::Tree tree, const store::IoError& error) {
+void Recovery::enter_read_only_mode(Seq seq, store::Tree tree, const Error& error) {
   store::RecoveryReport& report = state_.report;
   report.damage = fmt::format("cannot write the state restored from the history to {} ({})",
-                              options_.directory, error.what);
+                              options_.directory, error.message);
   report.is_fresh = false;
   report.last_seq = seq;
   spdlog::error("READ-ONLY: {}. Writes fail until the daemon is restarted with enough free space",
                 report.damage);
-  state_.journal =
-      store::make_read_only_journal(deps_.env, options_, seq, {error.code, report.damage});
+  state_.journal = store::make_read_only_journal(deps_.env, options_, seq,
+                                                 {Error::Kind::kIo, error.code, report.damage});
   state_.head =
       std::make_unique<transactions::Head>(deps_.stats, deps_.perms, std::move(tree), seq);
 }
 
-store::IoResult<void> Recovery::write_checkpoint(Seq seq, const store::Tree& tree,
-                                                 const store::HistoryMark& mark) const {
+Result<void> Recovery::write_checkpoint(Seq seq, const store::Tree& tree,
+                                        const store::HistoryMark& mark) const {
   const store::CheckpointMeta meta{.seq = seq,
                                    .time_us = deps_.clock.wall_us(),
                                    .boot_id = options_.boot_id,

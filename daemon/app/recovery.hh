@@ -10,13 +10,13 @@
 #include "daemon/app/history_continuity.hh"
 #include "daemon/history/history_thread.hh"
 #include "daemon/host/config/config.hh"
-#include "daemon/host/process/start_error.hh"
 #include "daemon/server/clock.hh"
 #include "daemon/server/replayed_events.hh"
 #include "daemon/transport/ring_resets.hh"
 #include "daemon/transport/sessions.hh"
 #include "daemon/update/update_start.hh"
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/history/reader/load_tree.hh"
 #include "store/journal/journal.hh"
 #include "transactions/head.hh"
@@ -47,7 +47,7 @@ class Recovery {
   /// The referenced objects must outlive the recovered state.
   struct Dependencies {
     const config::Config& config;
-    store::Env& env;
+    Env& env;
     store::PermTable& perms;
     store::TreeStats& stats;
     Clock& clock;
@@ -60,16 +60,16 @@ class Recovery {
 
   /// Call at most once. On failure, returns a message for the administrator. A damaged journal is
   /// normally not a failure: its last intact state is served read-only.
-  [[nodiscard]] process::StartResult<RecoveredState> run();
+  [[nodiscard]] Result<RecoveredState> run();
 
  private:
-  process::StartResult<void> open_journal();
+  Result<void> open_journal();
   [[nodiscard]] std::string_view describe_restart_without_journal() const;
   /// Returns nullopt if the history cannot be read.
   [[nodiscard]] std::optional<HistoryContinuity> compare_with_history();
   /// Keeps the journal's state and continues a diverged history from it.
-  process::StartResult<void> continue_diverged_history();
-  process::StartResult<void> recover_from_history();
+  Result<void> continue_diverged_history();
+  Result<void> recover_from_history();
   /// Loads the tree from the history and writes it as a checkpoint for open_journal(). If that
   /// write fails, installs a read-only journal instead.
   void restore_tree_from_history(const store::OlderState& older);
@@ -78,9 +78,9 @@ class Recovery {
   void start_empty_after_history();
   [[nodiscard]] bool history_is_from_current_boot() const;
   void continue_without_history(std::string_view fallback, std::string_view error);
-  void enter_read_only_mode(Seq seq, store::Tree tree, const store::IoError& error);
-  [[nodiscard]] store::IoResult<void> write_checkpoint(Seq seq, const store::Tree& tree,
-                                                       const store::HistoryMark& mark) const;
+  void enter_read_only_mode(Seq seq, store::Tree tree, const Error& error);
+  [[nodiscard]] Result<void> write_checkpoint(Seq seq, const store::Tree& tree,
+                                              const store::HistoryMark& mark) const;
   [[nodiscard]] auto last_history_seq() const {
     return store::newest_history_seq(deps_.env, deps_.config.history_dir());
   }

@@ -47,15 +47,14 @@ std::string read_all(int fd) {
 
 }  // namespace
 
-process::Descriptor save_configuration(supervisor::Client& supervisor,
-                                       const config::Config& config) {
+Descriptor save_configuration(supervisor::Client& supervisor, const config::Config& config) {
   const std::string name(supervisor::kConfigurationName);
   std::string content;
   for (const auto* field : {&config.startup_config_file, &config.startup_config_text,
                             &config.config_file, &config.config_text}) {
     append_field(content, *field);
   }
-  process::Descriptor file(::memfd_create(name.c_str(), MFD_CLOEXEC));
+  Descriptor file(::memfd_create(name.c_str(), MFD_CLOEXEC));
   if (!file ||
       ::write(file.get(), content.data(), content.size()) != static_cast<ssize_t>(content.size())) {
     spdlog::warn("cannot save the configuration for crash recovery: {}", std::strerror(errno));

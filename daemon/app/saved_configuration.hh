@@ -26,8 +26,8 @@ struct SavedConfiguration {
 /// Stores both versions of the file in the supervisor, replacing any saved earlier. The returned
 /// descriptor must stay open until the next call. On failure (out of memory), logs a warning and
 /// returns an invalid descriptor; the supervisor then keeps the earlier copy.
-[[nodiscard]] process::Descriptor save_configuration(supervisor::Client& supervisor,
-                                                     const config::Config& config);
+[[nodiscard]] Descriptor save_configuration(supervisor::Client& supervisor,
+                                            const config::Config& config);
 
 /// Returns the configuration saved by the previous daemon, or nullopt if there was no previous
 /// daemon or it shut down cleanly. Also returns nullopt in the new daemon of a live update, which

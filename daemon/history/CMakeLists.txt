@@ -1,3 +1,7 @@
 vxs_library(vxs_history_thread
-  SOURCES history_crash_counter.cc history_command_queue.cc history_thread.cc
-  LINK vxs_history vxs_journal vxs_process fmt::fmt Threads::Threads)
+  SOURCES
+    history_command_queue.cc
+    history_crash_counter.cc
+    history_thread.cc
+  LINK vxs_base vxs_history_format vxs_history_writer vxs_host_process vxs_journal vxs_protocol
+    vxs_tree)

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/history/writer/history_writer.hh"
 
 namespace vxs::daemon {
@@ -14,8 +15,7 @@ constexpr std::size_t kMaxCommands = 100;
 constexpr std::string_view kPending = "pending";
 constexpr std::string_view kRunning = "running";
 
-tl::expected<void, store::HistoryError> execute(store::HistoryWriter& writer,
-                                                const std::vector<std::string>& args) {
+Result<void> execute(store::HistoryWriter& writer, const std::vector<std::string>& args) {
   if (args.size() == 3 && args[0] == "pin") {
     const auto commit = store::ObjectId::from_hex(args[2]);
     return writer.pin(args[1], commit.value_or(store::ObjectId{}));
@@ -24,11 +24,11 @@ tl::expected<void, store::HistoryError> execute(store::HistoryWriter& writer,
   if (args.size() >= 2 && args[0] == "redact") {
     // The rewrite starts afterwards, so one rewrite applies all of the rules.
     for (std::size_t i = 1; i < args.size(); ++i) {
-      if (auto result = writer.redact_history(args[i]); !result) return result;
+      VXS_TRY(writer.redact_history(args[i]));
     }
     return {};
   }
-  return store::rejected(
+  return rejected(
       "invalid history command: expected status <id>, pin <name> <commit>, unpin <name> or redact "
       "<pattern>...");
 }

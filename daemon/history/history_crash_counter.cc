@@ -29,7 +29,7 @@ struct HistoryCrashCounter::FileData {
 struct HistoryCrashCounter::State {
   FileData data{};
   Seq position = kOpening;
-  process::Descriptor file{};
+  Descriptor file{};
 
   /// Async-signal-safe. If the write fails, the crash is not counted.
   void write() const noexcept { (void)!::pwrite(file.get(), &data, sizeof data, 0); }
@@ -83,7 +83,7 @@ void unblock_crash_signals() {
 
 }  // namespace
 
-tl::expected<std::unique_ptr<HistoryCrashCounter>, std::string> HistoryCrashCounter::open(
+Result<std::unique_ptr<HistoryCrashCounter>, std::string> HistoryCrashCounter::open(
     const std::string& file, const std::string& version) {
   const auto errno_error = [&] {
     return tl::unexpected(fmt::format("{}: {}", file, std::strerror(errno)));

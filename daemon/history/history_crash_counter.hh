@@ -9,9 +9,8 @@
 #include <memory>
 #include <string>
 
-#include <tl/expected.hpp>
-
 #include "protocol/ids.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
@@ -29,7 +28,7 @@ class HistoryCrashCounter {
   /// Opens the counter file and installs the signal handlers. The count is reset if the file is
   /// invalid or was written by another program version, which may have fixed the bug. On failure,
   /// returns an error message and crashes are not counted.
-  [[nodiscard]] static tl::expected<std::unique_ptr<HistoryCrashCounter>, std::string> open(
+  [[nodiscard]] static Result<std::unique_ptr<HistoryCrashCounter>, std::string> open(
       const std::string& file, const std::string& version);
   ~HistoryCrashCounter();
   HistoryCrashCounter(const HistoryCrashCounter&) = delete;

@@ -40,9 +40,8 @@ std::int64_t wall_us() {
 
 }  // namespace
 
-HistoryThread::HistoryThread(store::Env& env, store::HistoryOptions options,
-                             const store::Journal& journal, Hooks hooks,
-                             std::string crash_count_file)
+HistoryThread::HistoryThread(Env& env, store::HistoryOptions options, const store::Journal& journal,
+                             Hooks hooks, std::string crash_count_file)
     : env_(env),
       keep_free_env_(env),
       journal_(journal),
@@ -160,7 +159,7 @@ void HistoryThread::run() {
   finished_.store(true, std::memory_order_release);
 }
 
-bool HistoryThread::fail(const store::HistoryError& error) {
+bool HistoryThread::fail(const Error& error) {
   if (error.code == store::HistoryWriter::kRewritten) {
     reopen_immediately_ = true;
     return false;
@@ -194,7 +193,7 @@ std::uint64_t HistoryThread::space_shortfall() {
     needed = pinned_snapshot_->tree->bytes() * kGitBytesPerHeapByte;
     unpin_tree();
   }
-  const store::DiskSpace space = env_.space(options_.repository);
+  const DiskSpace space = env_.space(options_.repository);
   // Require twice the keep-free amount, so that the history is not suspended again soon. Cap the
   // extra margin so that the target stays reachable.
   const std::uint64_t reserved = keep_free_env_.min_free_bytes(space);
@@ -209,7 +208,7 @@ void HistoryThread::suspend(std::uint64_t shortfall) {
   hooks_.log(true,
              fmt::format("history suspended: low disk space on {} (see keep-free in [history]). "
                          "Free {} to resume. Xenstore is unaffected; the history will have a gap",
-                         options_.repository, store::format_size((shortfall / kMib + 1) * kMib)));
+                         options_.repository, format_size((shortfall / kMib + 1) * kMib)));
   hooks_.post([this, seq = journal_.durable_seq()] { hooks_.on_durable(seq); });
 }
 
@@ -292,8 +291,8 @@ void HistoryThread::report_progress(store::HistoryWriter& writer) {
                          "day). Its values are omitted, and the nodes it creates and removes are "
                          "aggregated into one commit per minute. Run 'vxs log --domain {0}' to see "
                          "its changes; raise guest-burst and guest-rate in [history] to allow more",
-                         domid, store::format_size(options_.guest_burst_bytes),
-                         store::format_size(options_.guest_bytes_per_day)));
+                         domid, format_size(options_.guest_burst_bytes),
+                         format_size(options_.guest_bytes_per_day)));
   }
   {
     const std::lock_guard lock(mutex_);
@@ -303,10 +302,10 @@ void HistoryThread::report_progress(store::HistoryWriter& writer) {
   hooks_.post([this, seq = writer.durable_seq()] { hooks_.on_durable(seq); });
 }
 
-tl::expected<bool, store::HistoryError> HistoryThread::maintain(store::HistoryWriter& writer) {
+Result<bool> HistoryThread::maintain(store::HistoryWriter& writer) {
   const auto more = writer.maintain();
   commands_.update_progress(writer.stats());
-  if (!more && more.error().kind == store::HistoryError::Kind::kDamaged) {
+  if (!more && more.error().kind == Error::Kind::kDamaged) {
     // Logged once per damaged pack, because the writer skips that pack afterwards.
     hooks_.log(true, fmt::format("history maintenance failed: {}. New changes are still recorded; "
                                  "run 'vxs fsck' to check the repository",
@@ -326,7 +325,7 @@ bool HistoryThread::handle_gap(store::HistoryWriter& writer, const store::Journa
 }
 
 bool HistoryThread::write_reset_commit(store::HistoryWriter& writer, Seq from, Seq reset_seq) {
-  std::optional<tl::expected<void, store::HistoryError>> result;
+  std::optional<Result<void>> result;
   const auto on_record = [&](const store::Record& record) {
     if (const auto* start = std::get_if<store::StartRecord>(&record)) {
       result = writer.add_reset(*start, from);
@@ -378,7 +377,7 @@ bool HistoryThread::recover_lost_aggregate(store::HistoryWriter& writer,
   }
   if (!pinned_snapshot_ && !pin_tree()) return true;
   if (tail.position() <= pinned_snapshot_->seq) return true;
-  tl::expected<void, store::HistoryError> result;
+  Result<void> result;
   // If the tail is already past the pinned tree, discard the tree and pin a newer one next time.
   if (tail.position() == pinned_snapshot_->seq + 1) {
     update_redaction_rules(writer);
@@ -423,9 +422,10 @@ bool HistoryThread::write_gap_commit(store::HistoryWriter& writer, Seq from) {
   return true;
 }
 
-tl::expected<HistoryThread::BatchResult, store::HistoryError> HistoryThread::read_records(
-    store::HistoryWriter& writer, store::JournalTail& tail, PublishScheduler& scheduler) {
-  tl::expected<void, store::HistoryError> added;
+Result<HistoryThread::BatchResult> HistoryThread::read_records(store::HistoryWriter& writer,
+                                                               store::JournalTail& tail,
+                                                               PublishScheduler& scheduler) {
+  Result<void> added;
   const auto add = [&](const store::Record& record) {
     scheduler.add_record();
     update_redaction_rules(writer);

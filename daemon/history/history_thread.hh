@@ -20,6 +20,7 @@
 #include "daemon/history/history_command_queue.hh"
 #include "daemon/history/history_crash_counter.hh"
 #include "store/base/keep_free.hh"
+#include "store/base/result.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/history/writer/history_options.hh"
 #include "store/journal/journal.hh"
@@ -78,8 +79,8 @@ class HistoryThread {
   /// record (see HistoryCrashCounter). After two crashes, the pending records are replaced by one
   /// gap commit. After three, the history is disabled until a clean shutdown or an upgrade. An
   /// empty path disables crash counting.
-  HistoryThread(store::Env& env, store::HistoryOptions options, const store::Journal& journal,
-                Hooks hooks, std::string crash_count_file = {});
+  HistoryThread(Env& env, store::HistoryOptions options, const store::Journal& journal, Hooks hooks,
+                std::string crash_count_file = {});
   ~HistoryThread();
   HistoryThread(const HistoryThread&) = delete;
   HistoryThread& operator=(const HistoryThread&) = delete;
@@ -97,7 +98,7 @@ class HistoryThread {
   void publish_soon();
   /// Sets how much disk space the history leaves free, effective from the next write. May be called
   /// on any thread.
-  void set_keep_free(store::KeepFree keep_free) noexcept { keep_free_env_.set_limit(keep_free); }
+  void set_keep_free(KeepFree keep_free) noexcept { keep_free_env_.set_limit(keep_free); }
   /// Reserves disk space for a journal that is on the same file system and may grow to `budget`
   /// bytes. Must be called before start().
   void reserve_for_journal(std::uint64_t budget) {
@@ -159,9 +160,8 @@ class HistoryThread {
   /// The thread's main loop: passes new journal records to `writer` and publishes the commits.
   bool follow(store::HistoryWriter& writer);
   /// Passes up to 512 records from `tail` to the writer.
-  tl::expected<BatchResult, store::HistoryError> read_records(store::HistoryWriter& writer,
-                                                              store::JournalTail& tail,
-                                                              PublishScheduler& scheduler);
+  Result<BatchResult> read_records(store::HistoryWriter& writer, store::JournalTail& tail,
+                                   PublishScheduler& scheduler);
   /// Publishes the added records if publication is due. `is_final` means that the thread is about
   /// to exit.
   bool publish_if_due(store::HistoryWriter& writer, BatchResult batch_result, bool is_final,
@@ -175,7 +175,7 @@ class HistoryThread {
   /// each record or tree.
   void update_redaction_rules(store::HistoryWriter& writer);
   /// Runs one maintenance step while the writer is idle. Returns true if more work remains.
-  tl::expected<bool, store::HistoryError> maintain(store::HistoryWriter& writer);
+  Result<bool> maintain(store::HistoryWriter& writer);
   /// Writes one commit in place of the records starting at the position of `tail`. The commit holds
   /// the empty tree if a later boot started with one, and the current tree otherwise.
   bool handle_gap(store::HistoryWriter& writer, const store::JournalTail& tail);
@@ -191,7 +191,7 @@ class HistoryThread {
   void report_progress(store::HistoryWriter& writer);
   void clear_failure();
   /// Handles a writer error, logging only the first of a series. Always returns false.
-  bool fail(const store::HistoryError& error);
+  bool fail(const Error& error);
   /// Returns how many more bytes must be freed before the history can resume. Resuming needs twice
   /// the keep-free amount plus space for a full tree.
   std::uint64_t space_shortfall();
@@ -207,8 +207,8 @@ class HistoryThread {
   /// Forwards a pending publish_soon() request to `scheduler`.
   void forward_publish_request(PublishScheduler& scheduler);
 
-  store::Env& env_;
-  store::KeepFreeEnv keep_free_env_;  ///< Enforces keep-free; used for all history writes.
+  Env& env_;
+  KeepFreeEnv keep_free_env_;  ///< Enforces keep-free; used for all history writes.
   const store::Journal& journal_;
   Hooks hooks_;
   std::string crash_count_file_;

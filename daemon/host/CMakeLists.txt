@@ -1,5 +1,8 @@
-configure_file(version.hh.in ${CMAKE_BINARY_DIR}/daemon/host/version.hh @ONLY)
 add_subdirectory(config)
-add_subdirectory(process)
 add_subdirectory(logging)
-vxs_library(vxs_event_loop SOURCES event_loop.cc LINK PkgConfig::libevent)
+add_subdirectory(process)
+
+vxs_library(vxs_host
+  SOURCES
+    event_loop.cc
+  LINK PkgConfig::libevent)

@@ -50,7 +50,7 @@ void Account::add_memory(std::int64_t& part, std::int64_t bytes) {
     entry.last_exceeded_us = accounts_.clock_.wall_us();
     accounts_.log_warning(*this, [&] {
       return fmt::format("domain {} is using {} of memory, above its soft-memory quota of {}",
-                         owner_.domid, store::format_size(used), store::format_size(soft));
+                         owner_.domid, format_size(used), format_size(soft));
     });
   }
   above_soft_limit_ = above;

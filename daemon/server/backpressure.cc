@@ -165,7 +165,7 @@ void Backpressure::coalesce_flood(Connection& watcher, std::span<const EventSour
   const DomId domid = guest_destroyed ? kDomIdInvalid : guest->second->caller().domid;
   warn(Warning::kFlood,
        fmt::format("coalesced {} that {} caused for {}; other domains' events are unaffected",
-                   store::plural(count, "watch event"),
+                   plural(count, "watch event"),
                    guest_destroyed ? "a destroyed domain" : fmt::format("domain {}", domid),
                    watcher.describe()));
   // Do not blame the writing domain for a backlog that a guest caused through its own watches or by
@@ -182,8 +182,8 @@ void Backpressure::coalesce_host_events(Connection& watcher) {
   losses_.coalesced += count;
   warn(Warning::kQueueLimit, fmt::format("coalesced {} for {}: its unread events reached "
                                          "the limit of {}",
-                                         store::plural(count, "watch event"), watcher.describe(),
-                                         store::format_size(max_event_bytes_)));
+                                         plural(count, "watch event"), watcher.describe(),
+                                         format_size(max_event_bytes_)));
   if (!watcher.account) record_missed(watcher, count);
 }
 
@@ -194,7 +194,7 @@ void Backpressure::record_dropped(Connection& watcher, EventSource source) {
     warn(Warning::kQueueLimit,
          fmt::format("dropped a watch event for {}: its unread events reached "
                      "the limit of {}",
-                     watcher.describe(), store::format_size(max_event_bytes_)));
+                     watcher.describe(), format_size(max_event_bytes_)));
     return record_missed(watcher, 1);
   }
   Backlog& backlog = backlog_for(watcher);
@@ -334,7 +334,7 @@ void Backpressure::expire(const Backlog& backlog, std::int64_t now_us) {
   losses_.expired += count;
   wake_(watcher);
   warn(Warning::kExpired, fmt::format("dropped {} for domain {}: it has not read its ring for {} s",
-                                      store::plural(count, "watch event"), watcher.caller().domid,
+                                      plural(count, "watch event"), watcher.caller().domid,
                                       watch_event_timeout_us_ / 1'000'000));
 }
 

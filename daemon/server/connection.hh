@@ -20,6 +20,7 @@
 #include "protocol/ids.hh"
 #include "protocol/path.hh"
 #include "protocol/wire.hh"
+#include "store/base/result.hh"
 #include "store/state/record.hh"
 #include "transactions/branch.hh"
 
@@ -127,7 +128,7 @@ class Connection {
   /// Canonicalises a request's path (C1..C5). The result is a view into `raw`, or into `scratch` if
   /// the path is relative. `default_limit` is the maximum path length for a guest without an
   /// account. Errors: kInval.
-  [[nodiscard]] tl::expected<std::string_view, protocol::Error> canonical_path(
+  [[nodiscard]] Result<std::string_view, protocol::ErrorCode> canonical_path(
       std::string_view raw, PathKinds kinds, std::uint32_t default_limit,
       std::string& scratch) const {
     protocol::PathContext context;

@@ -8,14 +8,15 @@
 #include "daemon/server/server.hh"
 #include "protocol/control_arguments.hh"
 #include "protocol/escape.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 namespace {
 
-using protocol::Error;
+using protocol::ErrorCode;
 
 ControlResult print(Server& server, ControlArgs args) {
-  if (args.size() != 1) return tl::unexpected(Error::kInval);
+  if (args.size() != 1) return tl::unexpected(ErrorCode::kInval);
   server.observer().info(fmt::format("control: {}", protocol::escaped(args[0])));
   return "OK";
 }
@@ -25,7 +26,7 @@ ControlResult print(Server& server, ControlArgs args) {
 Control::Control(Server& server) {
   add("help", {.parameters = "", .run = [this](ControlArgs args) { return help(args); }});
   add("check", {.parameters = "", .run = [&server](ControlArgs args) -> ControlResult {
-                  if (!args.empty()) return tl::unexpected(Error::kInval);
+                  if (!args.empty()) return tl::unexpected(ErrorCode::kInval);
                   return check_store(server);
                 }});
   add("print", {.parameters = "<string>",
@@ -50,7 +51,7 @@ Control::Control(Server& server) {
          return server.live_update().run(requester, header, args);
        }});
   add("vxs-status", {.parameters = "", .run = [this](ControlArgs args) -> ControlResult {
-                       if (!args.empty()) return tl::unexpected(Error::kInval);
+                       if (!args.empty()) return tl::unexpected(ErrorCode::kInval);
                        std::string text;
                        for (const auto& provider : status_providers_) provider(text);
                        return text;
@@ -108,18 +109,17 @@ void Control::add_status(std::function<void(std::string&)> provider) {
 
 std::optional<ControlResult> Control::run(Connection& requester, const protocol::Header& header,
                                           std::string_view payload) const {
-  const auto parsed = protocol::ControlArguments::parse(payload);
-  if (!parsed) return tl::unexpected(parsed.error());
-  const auto found = commands_.find(parsed->command());
-  if (found == commands_.end()) return tl::unexpected(Error::kInval);
+  const auto parsed = VXS_TRY(protocol::ControlArguments::parse(payload));
+  const auto found = commands_.find(parsed.command());
+  if (found == commands_.end()) return tl::unexpected(ErrorCode::kInval);
   const Command& command = found->second;
   if (command.run_with_connection)
-    return command.run_with_connection(requester, header, parsed->arguments());
-  return command.run(parsed->arguments());
+    return command.run_with_connection(requester, header, parsed.arguments());
+  return command.run(parsed.arguments());
 }
 
 ControlResult Control::help(ControlArgs args) const {
-  if (!args.empty()) return tl::unexpected(Error::kInval);
+  if (!args.empty()) return tl::unexpected(ErrorCode::kInval);
   std::string text;
   for (const auto& [name, command] : commands_) {
     text += fmt::format("{:<15} {}\n", name, command.parameters);

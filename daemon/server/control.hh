@@ -12,8 +12,7 @@
 
 #include "protocol/error.hh"
 #include "protocol/wire.hh"
-
-#include <tl/expected.hpp>
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
@@ -21,7 +20,7 @@ class Connection;
 class Server;
 
 /// The result of a command: the reply text (a NUL is appended when it is sent) or an error.
-using ControlResult = tl::expected<std::string, protocol::Error>;
+using ControlResult = Result<std::string, protocol::ErrorCode>;
 
 /// A command's arguments, without the command's name.
 using ControlArgs = std::span<const std::string_view>;

@@ -8,11 +8,12 @@
 #include "daemon/server/control_quota.hh"
 #include "daemon/server/server.hh"
 #include "protocol/arguments.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 namespace {
 
-using protocol::Error;
+using protocol::ErrorCode;
 
 // The longest possible trailer lines, for which each reply reserves space.
 constexpr std::string_view kLongestQuotaMoreLine = "more 65535\n";
@@ -86,12 +87,11 @@ std::vector<DomId> quota_exceeded_domains(const Accounts& accounts) {
 }
 
 ControlResult control_vxs_quota(Server& server, ControlArgs args) {
-  if (args.size() > 1) return tl::unexpected(Error::kInval);
+  if (args.size() > 1) return tl::unexpected(ErrorCode::kInval);
   DomId first = 0;
   if (args.size() == 1) {
-    const auto domid = protocol::parse_domid(args[0], protocol::EmptyDomId::kReject);
-    if (!domid) return tl::unexpected(domid.error());
-    first = *domid;
+    const auto domid = VXS_TRY(protocol::parse_domid(args[0], protocol::EmptyDomId::kReject));
+    first = domid;
   }
   std::string reply;
   const auto& accounts = server.accounts().all();

@@ -6,11 +6,12 @@
 #include "protocol/arguments.hh"
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 namespace {
 
-using protocol::Error;
+using protocol::ErrorCode;
 
 constexpr std::uint32_t kMaxWatchIndex = 4'000'000'000;
 constexpr std::string_view kLongestMoreLine = "more 4000000000\n";
@@ -33,21 +34,20 @@ std::string format_watch(const Connection& watcher, const store::Watch& watch, b
 }  // namespace
 
 ControlResult control_vxs_watches(Server& server, ControlArgs args) {
-  if (args.empty() || args.size() > 2) return tl::unexpected(Error::kInval);
+  if (args.empty() || args.size() > 2) return tl::unexpected(ErrorCode::kInval);
   std::string scratch;
-  const auto path =
-      protocol::canonicalize_path(args[0], {.is_privileged = true, .allow_special = true}, scratch);
-  if (!path) return tl::unexpected(path.error());
+  const auto path = VXS_TRY(protocol::canonicalize_path(
+      args[0], {.is_privileged = true, .allow_special = true}, scratch));
   std::size_t first = 0;
   if (args.size() == 2) {
     const auto number = protocol::parse_decimal(args[1], kMaxWatchIndex);
-    if (!number) return tl::unexpected(Error::kInval);
+    if (!number) return tl::unexpected(ErrorCode::kInval);
     first = *number;
   }
   std::string reply;
   std::size_t number = 0;
   bool is_full = false;
-  server.watches().visit(*path, [&](const store::Watch& watch, bool is_below) {
+  server.watches().visit(path, [&](const store::Watch& watch, bool is_below) {
     const auto watcher = server.connections().find(watch.connection);
     if (is_full || number++ < first || watcher == server.connections().end()) return;
     const std::string line = format_watch(*watcher->second, watch, is_below);

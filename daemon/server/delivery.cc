@@ -6,7 +6,7 @@
 
 namespace vxs::daemon {
 
-using protocol::Error;
+using protocol::ErrorCode;
 using protocol::Header;
 using protocol::MessageType;
 
@@ -57,7 +57,7 @@ void Delivery::send_reply(Connection& connection, const Header& request, const R
   const bool ok = reply.ok && !too_big;
   std::string error;
   if (!ok) {
-    error = protocol::error_name(too_big ? Error::k2big : reply.error);
+    error = protocol::error_name(too_big ? ErrorCode::k2big : reply.error);
     error.push_back('\0');
   }
   std::string_view payload = ok ? reply.data : std::string_view(error);

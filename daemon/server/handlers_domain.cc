@@ -4,33 +4,33 @@
 #include "daemon/server/server.hh"
 #include "protocol/arguments.hh"
 #include "protocol/path.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 namespace {
 
 using protocol::EmptyDomId;
-using protocol::Error;
+using protocol::ErrorCode;
 
-tl::expected<DomId, Error> parse_domid_argument(const Request& request, EmptyDomId empty) {
-  const auto argument = protocol::one_argument(request.payload);
-  if (!argument) return tl::unexpected(argument.error());
-  return protocol::parse_domid(*argument, empty);
+Result<DomId, ErrorCode> parse_domid_argument(const Request& request, EmptyDomId empty) {
+  const auto argument = VXS_TRY(protocol::one_argument(request.payload));
+  return protocol::parse_domid(argument, empty);
 }
 
 /// Parses the domid of RELEASE or RESUME. B15 specifies the order of the checks: the argument is
 /// valid, the domain is not permanent, and it has been introduced.
-tl::expected<DomId, Error> parse_introduced_guest(Server& server, const Request& request) {
+Result<DomId, ErrorCode> parse_introduced_guest(Server& server, const Request& request) {
   const auto domid = parse_domid_argument(request, EmptyDomId::kReject);
   if (!domid) return domid;
   const Domains& domains = server.domains();
-  if (domains.is_permanent(*domid)) return tl::unexpected(Error::kInval);  // F12, L16
-  if (!domains.is_introduced(*domid)) return tl::unexpected(Error::kNoent);
+  if (domains.is_permanent(*domid)) return tl::unexpected(ErrorCode::kInval);  // F12, L16
+  if (!domains.is_introduced(*domid)) return tl::unexpected(ErrorCode::kNoent);
   return domid;
 }
 
 /// Builds the reply to a request that modifies domains or quotas. The reply is held until the
 /// request's records are durable, even if the request failed partway.
-Reply change_reply(const tl::expected<void, Error>& result) {
+Reply change_reply(const Result<void, ErrorCode>& result) {
   Reply reply = result ? reply_data() : reply_error(result.error());
   reply.from_head = true;
   return reply;
@@ -49,9 +49,9 @@ Reply text_reply(Server& server, std::string_view text) {
   return reply_data(server.scratch());
 }
 
-tl::expected<std::uint32_t, Error> parse_quota_value(std::string_view text) {
+Result<std::uint32_t, ErrorCode> parse_quota_value(std::string_view text) {
   const auto value = protocol::parse_decimal(text, config::kQuotaValueMax);
-  if (!value) return tl::unexpected(Error::kInval);
+  if (!value) return tl::unexpected(ErrorCode::kInval);
   return static_cast<std::uint32_t>(*value);
 }
 
@@ -59,13 +59,13 @@ tl::expected<std::uint32_t, Error> parse_quota_value(std::string_view text) {
 
 Reply handle_introduce(Server& server, const Request& request) {
   const auto strings = protocol::split_strings<3>(request.payload);
-  if (strings.count < 3) return reply_error(Error::kInval);
+  if (strings.count < 3) return reply_error(ErrorCode::kInval);
   const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
   if (!domid) return reply_error(domid.error());
   // Both numbers are parsed leniently. The frame number is stored but not used (A22).
   const std::int64_t gfn = protocol::parse_lenient(strings.items[1]);
   const std::int64_t port = protocol::parse_lenient(strings.items[2]);
-  if (port <= 0 || port > std::numeric_limits<Port>::max()) return reply_error(Error::kInval);
+  if (port <= 0 || port > std::numeric_limits<Port>::max()) return reply_error(ErrorCode::kInval);
   return change_reply(server.lifecycle().introduce(*domid, static_cast<std::uint64_t>(gfn),
                                                    static_cast<Port>(port)));
 }
@@ -82,7 +82,7 @@ Reply handle_resume(Server& server, const Request& request) {
 
 Reply handle_set_target(Server& server, const Request& request) {
   const auto strings = protocol::split_strings<2>(request.payload);
-  if (strings.count < 2) return reply_error(Error::kInval);
+  if (strings.count < 2) return reply_error(ErrorCode::kInval);
   const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
   if (!domid) return reply_error(domid.error());
   const auto target = protocol::parse_domid(strings.items[1], EmptyDomId::kReject);
@@ -110,9 +110,9 @@ Reply handle_get_feature(Server& server, const Request& request) {
   if (request.payload.empty()) {
     return text_reply(server, std::to_string(request.connection.peer().features));
   }
-  if (!request.connection.caller().privileged) return reply_error(Error::kAcces);
+  if (!request.connection.caller().privileged) return reply_error(ErrorCode::kAcces);
   const auto strings = protocol::split_strings<1>(request.payload);
-  if (strings.count != 1) return reply_error(Error::kInval);
+  if (strings.count != 1) return reply_error(ErrorCode::kInval);
   const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kIsZero);
   if (!domid) return reply_error(domid.error());
   const auto domain = server.lifecycle().ensure_known(*domid, Lifecycle::VerifyIdentity::kNo);
@@ -123,16 +123,17 @@ Reply handle_get_feature(Server& server, const Request& request) {
 
 Reply handle_set_feature(Server& server, const Request& request) {
   const auto strings = protocol::split_strings<2>(request.payload);
-  if (strings.count != 2) return reply_error(Error::kInval);
+  if (strings.count != 2) return reply_error(ErrorCode::kInval);
   const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
   if (!domid) return reply_error(domid.error());
   const auto value = protocol::parse_decimal(strings.items[1], ~std::uint32_t{0});
-  if (!value) return reply_error(Error::kInval);
+  if (!value) return reply_error(ErrorCode::kInval);
   const auto domain = server.lifecycle().ensure_known(*domid, Lifecycle::VerifyIdentity::kYes);
   if (!domain) return held_until_durable(reply_error(domain.error()));
-  if (server.domains().is_introduced(*domid)) return held_until_durable(reply_error(Error::kBusy));
+  if (server.domains().is_introduced(*domid))
+    return held_until_durable(reply_error(ErrorCode::kBusy));
   if ((*value & ~std::uint64_t{kOfferedFeatures}) != 0)
-    return held_until_durable(reply_error(Error::kInval));
+    return held_until_durable(reply_error(ErrorCode::kInval));
   return change_reply(server.lifecycle().set_features(*domid, static_cast<std::uint32_t>(*value)));
 }
 
@@ -146,7 +147,7 @@ Reply handle_get_quota(Server& server, const Request& request) {
     return text_reply(server, names);
   }
   const auto strings = protocol::split_strings<2>(request.payload);
-  if (strings.count < 1 || strings.count > 2) return reply_error(Error::kInval);
+  if (strings.count < 1 || strings.count > 2) return reply_error(ErrorCode::kInval);
   config::QuotaSettings settings = server.domains().global_quotas();
   if (strings.count == 2) {
     const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
@@ -156,13 +157,13 @@ Reply handle_get_quota(Server& server, const Request& request) {
     settings = server.domains().quotas_of(**domain);
   }
   const auto quota = config::quota_from_name(strings.items[strings.count - 1]);
-  if (!quota) return reply_error(Error::kInval);
+  if (!quota) return reply_error(ErrorCode::kInval);
   return held_until_durable(text_reply(server, std::to_string(settings[*quota])));
 }
 
 Reply handle_set_quota(Server& server, const Request& request) {
   const auto strings = protocol::split_strings<3>(request.payload);
-  if (strings.count < 2 || strings.count > 3) return reply_error(Error::kInval);
+  if (strings.count < 2 || strings.count > 3) return reply_error(ErrorCode::kInval);
   std::optional<DomId> domid;
   if (strings.count == 3) {
     const auto parsed = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
@@ -172,7 +173,7 @@ Reply handle_set_quota(Server& server, const Request& request) {
     domid = *parsed;
   }
   const auto quota = config::quota_from_name(strings.items[strings.count - 2]);
-  if (!quota) return held_until_durable(reply_error(Error::kInval));
+  if (!quota) return held_until_durable(reply_error(ErrorCode::kInval));
   const auto value = parse_quota_value(strings.items[strings.count - 1]);
   if (!value) return held_until_durable(reply_error(value.error()));
   return change_reply(server.lifecycle().set_quota(domid, *quota, *value));
@@ -183,7 +184,7 @@ Reply handle_control(Server& server, const Request& request) {
   auto outcome = server.control().run(request.connection, request.header, request.payload);
   if (!outcome) return Reply{.data = {}, .sent = true};  // the reply is deferred
   auto& result = *outcome;
-  Reply reply = reply_error(result ? Error::kInval : result.error());
+  Reply reply = reply_error(result ? ErrorCode::kInval : result.error());
   if (result) {
     server.scratch() = std::move(*result);
     server.scratch().push_back('\0');

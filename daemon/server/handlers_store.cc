@@ -3,22 +3,22 @@
 #include "protocol/arguments.hh"
 #include "protocol/permissions.hh"
 
+#include "store/base/result.hh"
+
 namespace vxs::daemon {
 namespace {
 
-using protocol::Error;
+using protocol::ErrorCode;
 using transactions::Operation;
 using transactions::OperationKind;
 
 /// Parses a request whose payload is a single path.
 ParseResult parse_path(Server& server, const Request& request, OperationKind kind,
                        PathKinds kinds = PathKinds::kOrdinary, std::size_t names_capacity = 0) {
-  const auto argument = protocol::one_argument(request.payload);
-  if (!argument) return tl::unexpected(argument.error());
-  const auto path = server.canonical_path(request.connection, *argument, kinds);
-  if (!path) return tl::unexpected(path.error());
+  const auto argument = VXS_TRY(protocol::one_argument(request.payload));
+  const auto path = VXS_TRY(server.canonical_path(request.connection, argument, kinds));
   return Operation{.kind = kind,
-                   .path = *path,
+                   .path = path,
                    .value = {},
                    .perms = {},
                    .offset = 0,
@@ -27,8 +27,8 @@ ParseResult parse_path(Server& server, const Request& request, OperationKind kin
 
 /// Binds each permission entry to the current instance of its domain (B8.4). An entry for an
 /// unknown domain never matches, and an unknown owner is rejected.
-tl::expected<void, Error> bind_incarnations(Server& server, const Connection& connection,
-                                            std::vector<protocol::PermEntry>& entries) {
+Result<void, ErrorCode> bind_incarnations(Server& server, const Connection& connection,
+                                          std::vector<protocol::PermEntry>& entries) {
   // A toolstack may just have reused a domid, so check with Xen when the caller is privileged.
   const auto verify = connection.caller().privileged ? Lifecycle::VerifyIdentity::kYes
                                                      : Lifecycle::VerifyIdentity::kNo;
@@ -36,12 +36,12 @@ tl::expected<void, Error> bind_incarnations(Server& server, const Connection& co
   for (auto& entry : entries) {
     const bool is_domid_any = entry.domid == kDomIdAny && connection.has_feature(kFeatureDomIdAny);
     if (is_domid_any) {
-      if (is_owner_entry) return tl::unexpected(Error::kInval);
+      if (is_owner_entry) return tl::unexpected(ErrorCode::kInval);
       entry.incarnation = 0;
     } else if (const auto incarnation = server.lifecycle().incarnation_of(entry.domid, verify)) {
       entry.incarnation = *incarnation;
     } else {
-      if (incarnation.error() != Error::kNoent || is_owner_entry)
+      if (incarnation.error() != ErrorCode::kNoent || is_owner_entry)
         return tl::unexpected(incarnation.error());
       entry.incarnation = kIncarnationStale;
     }
@@ -71,49 +71,43 @@ ParseResult parse_get_perms(Server& server, const Request& request) {
 }
 
 ParseResult parse_write(Server& server, const Request& request) {
-  const auto parts = protocol::split_first(request.payload);
-  if (!parts) return tl::unexpected(parts.error());
-  const auto path = server.canonical_path(request.connection, parts->first, PathKinds::kOrdinary);
-  if (!path) return tl::unexpected(path.error());
-  return Operation{.kind = OperationKind::kWrite, .path = *path, .value = parts->rest, .perms = {}};
+  const auto parts = VXS_TRY(protocol::split_first(request.payload));
+  const auto path =
+      VXS_TRY(server.canonical_path(request.connection, parts.first, PathKinds::kOrdinary));
+  return Operation{.kind = OperationKind::kWrite, .path = path, .value = parts.rest, .perms = {}};
 }
 
 ParseResult parse_directory_part(Server& server, const Request& request) {
   const auto strings = protocol::split_strings<2>(request.payload);
-  if (strings.count != 2) return tl::unexpected(Error::kInval);
+  if (strings.count != 2) return tl::unexpected(ErrorCode::kInval);
   const auto path =
-      server.canonical_path(request.connection, strings.items[0], PathKinds::kOrdinary);
-  if (!path) return tl::unexpected(path.error());
+      VXS_TRY(server.canonical_path(request.connection, strings.items[0], PathKinds::kOrdinary));
   return Operation{.kind = OperationKind::kDirectoryPart,
-                   .path = *path,
+                   .path = path,
                    .value = {},
                    .perms = {},
                    .offset = protocol::parse_part_offset(strings.items[1])};
 }
 
 ParseResult parse_set_perms(Server& server, const Request& request) {
-  if (protocol::count_strings(request.payload) < 2) return tl::unexpected(Error::kInval);
+  if (protocol::count_strings(request.payload) < 2) return tl::unexpected(ErrorCode::kInval);
   if (Account* account = request.connection.account.get()) {  // B8.2
     const std::size_t entries = protocol::count_strings(request.payload) - 1;
     if (!account->allows(config::Quota::kNodePermissions, entries)) {
       account->record_exceeded(config::Quota::kNodePermissions);
-      return tl::unexpected(Error::kNospc);
+      return tl::unexpected(ErrorCode::kNospc);
     }
     account->record_peak(config::Quota::kNodePermissions, entries);
   }
-  const auto parts = protocol::split_first(request.payload);
-  if (!parts) return tl::unexpected(parts.error());
-  auto entries = protocol::parse_perm_entries(parts->rest);
-  if (!entries) return tl::unexpected(entries.error());
-  const auto bound = bind_incarnations(server, request.connection, *entries);
-  if (!bound) return tl::unexpected(bound.error());
-  const auto path =
-      server.canonical_path(request.connection, parts->first, PathKinds::kOrdinaryOrSpecial);
-  if (!path) return tl::unexpected(path.error());
+  const auto parts = VXS_TRY(protocol::split_first(request.payload));
+  auto entries = VXS_TRY(protocol::parse_perm_entries(parts.rest));
+  VXS_TRY(bind_incarnations(server, request.connection, entries));
+  const auto path = VXS_TRY(
+      server.canonical_path(request.connection, parts.first, PathKinds::kOrdinaryOrSpecial));
   return Operation{.kind = OperationKind::kSetPerms,
-                   .path = *path,
+                   .path = path,
                    .value = {},
-                   .perms = server.head().perm_table().intern(*entries)};
+                   .perms = server.head().perm_table().intern(entries)};
 }
 
 }  // namespace vxs::daemon

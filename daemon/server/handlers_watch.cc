@@ -5,21 +5,21 @@
 
 namespace vxs::daemon {
 
-using protocol::Error;
+using protocol::ErrorCode;
 
 namespace {
 
 /// The watch count is checked before the memory quota (B9).
-tl::expected<void, Error> check_watch_quotas(const Connection& connection, std::size_t bytes) {
+Result<void, ErrorCode> check_watch_quotas(const Connection& connection, std::size_t bytes) {
   if (!connection.account) return {};
   Account& account = *connection.account;
   if (!account.fits(config::Quota::kWatches, 1)) {
     account.record_exceeded(config::Quota::kWatches);
-    return tl::unexpected(Error::kNospc);
+    return tl::unexpected(ErrorCode::kNospc);
   }
   if (!account.fits(config::Quota::kMemory, bytes)) {
     account.record_exceeded(config::Quota::kMemory);
-    return tl::unexpected(Error::kNomem);
+    return tl::unexpected(ErrorCode::kNomem);
   }
   return {};
 }
@@ -44,7 +44,7 @@ Reply handle_watch(Server& server, const Request& request) {
   Connection& connection = request.connection;
   const auto strings = protocol::split_strings<3>(request.payload);
   const std::size_t max_args = connection.has_feature(kFeatureWatchDepth) ? 3 : 2;
-  if (strings.count < 2 || strings.count > max_args) return reply_error(Error::kInval);
+  if (strings.count < 2 || strings.count > max_args) return reply_error(ErrorCode::kInval);
   const auto [raw, token, depth_text] = strings.items;
   std::optional<std::uint32_t> depth;
   if (strings.count == 3) {
@@ -55,7 +55,8 @@ Reply handle_watch(Server& server, const Request& request) {
   const auto path = server.canonical_path(connection, raw, PathKinds::kOrdinaryOrSpecial);
   if (!path) return reply_error(path.error());
   // Watches that differ only in depth are duplicates.
-  if (find_watch(server, connection, *path, token) != nullptr) return reply_error(Error::kExist);
+  if (find_watch(server, connection, *path, token) != nullptr)
+    return reply_error(ErrorCode::kExist);
   if (const auto fits = check_watch_quotas(connection, path->size() + token.size()); !fits) {
     return reply_error(fits.error());
   }
@@ -78,13 +79,13 @@ Reply handle_watch(Server& server, const Request& request) {
 
 Reply handle_unwatch(Server& server, const Request& request) {
   const auto strings = protocol::split_strings<2>(request.payload);
-  if (strings.count != 2) return reply_error(Error::kInval);
+  if (strings.count != 2) return reply_error(ErrorCode::kInval);
   const auto path =
       server.canonical_path(request.connection, strings.items[0], PathKinds::kOrdinaryOrSpecial);
   if (!path) return reply_error(path.error());
   const std::string_view token = strings.items[1];
   if (find_watch(server, request.connection, *path, token) == nullptr) {
-    return reply_error(Error::kNoent);
+    return reply_error(ErrorCode::kNoent);
   }
   return record_and_reply(
       server,

@@ -8,16 +8,17 @@
 #include <string>
 
 #include "daemon/server/server.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
-using protocol::Error;
+using protocol::ErrorCode;
 
 namespace {
 
 /// Returns the error reply for an INTRODUCE whose ring cannot be attached.
-Error introduce_error(const AttachError& error) {
-  return error.code == ENOSPC ? Error::kNospc : Error::kInval;
+ErrorCode introduce_error(const AttachError& error) {
+  return error.code == ENOSPC ? ErrorCode::kNospc : ErrorCode::kInval;
 }
 
 }  // namespace
@@ -49,7 +50,7 @@ void Lifecycle::warn(Warning kind, std::string_view message) {
 }
 
 Lifecycle::Result<const Domain*> Lifecycle::ensure_known(DomId domid, VerifyIdentity verify) {
-  if (domid >= kDomIdFirstReserved) return tl::unexpected(Error::kNoent);
+  if (domid >= kDomIdFirstReserved) return tl::unexpected(ErrorCode::kNoent);
   const Domain* domain = domains_.find(domid);
   const bool query_xen = hypervisor_ != nullptr && !domains_.is_permanent(domid);
   if (domain != nullptr && (!query_xen || verify == VerifyIdentity::kNo)) return domain;
@@ -60,9 +61,9 @@ Lifecycle::Result<const Domain*> Lifecycle::ensure_known(DomId domid, VerifyIden
     if (!queried) {
       warn(Warning::kQueryFailed,
            fmt::format("cannot query Xen for dom{}: {}", domid, std::strerror(queried.error())));
-      return tl::unexpected(Error::kNoent);
+      return tl::unexpected(ErrorCode::kNoent);
     }
-    if (!*queried || (*queried)->dying) return tl::unexpected(Error::kNoent);
+    if (!*queried || (*queried)->dying) return tl::unexpected(ErrorCode::kNoent);
     info = **queried;
   }
   if (domain != nullptr) {
@@ -85,8 +86,7 @@ Lifecycle::Result<const Domain*> Lifecycle::add_domain(const DomainInfo& info) {
     // must get a new incarnation.
     discovery.incarnation = server_.journal().last_seq() + 1;
   }
-  if (const auto recorded = record_step(discovery); !recorded)
-    return tl::unexpected(recorded.error());
+  VXS_TRY(record_step(discovery));
   // Copy the global quotas that were set at run time to the domain, so that they survive a restart.
   // Quotas from the configuration are not copied, because they may change across a restart.
   const auto& runtime_quotas = domains_.state().global_quotas;
@@ -100,11 +100,10 @@ Lifecycle::Result<const Domain*> Lifecycle::add_domain(const DomainInfo& info) {
 }
 
 Lifecycle::Result<Incarnation> Lifecycle::incarnation_of(DomId domid, VerifyIdentity verify) {
-  if (domid >= kDomIdFirstReserved) return tl::unexpected(Error::kNoent);
+  if (domid >= kDomIdFirstReserved) return tl::unexpected(ErrorCode::kNoent);
   if (!has_xen() || domains_.is_permanent(domid)) return Incarnation{0};
-  const auto domain = ensure_known(domid, verify);
-  if (!domain) return tl::unexpected(domain.error());
-  return (*domain)->incarnation;
+  const auto domain = VXS_TRY(ensure_known(domid, verify));
+  return domain->incarnation;
 }
 
 // --- introduction ------------------------------------------------------------
@@ -114,7 +113,7 @@ Lifecycle::Result<void> Lifecycle::introduce(DomId domid, std::uint64_t gfn, Por
     warn(Warning::kNoXen,
          fmt::format("cannot introduce dom{}: running without Xen (sockets only); replying EINVAL",
                      domid));
-    return tl::unexpected(Error::kInval);
+    return tl::unexpected(ErrorCode::kInval);
   }
   if (domains_.is_permanent(domid)) {
     const Domain* domain = domains_.find(domid);
@@ -122,12 +121,12 @@ Lifecycle::Result<void> Lifecycle::introduce(DomId domid, std::uint64_t gfn, Por
         domain != nullptr && domain->introduced && domain->remote_port == remote_port;
     if (unchanged) return {};
     if (domid == domains_.store_domid() || (domain != nullptr && domain->introduced)) {
-      return tl::unexpected(Error::kInval);  // F5
+      return tl::unexpected(ErrorCode::kInval);  // F5
     }
   }
   const auto result = ensure_known(domid, VerifyIdentity::kYes);
   if (!result) {
-    return tl::unexpected(result.error() == Error::kNoent ? Error::kInval : result.error());
+    return tl::unexpected(result.error() == ErrorCode::kNoent ? ErrorCode::kInval : result.error());
   }
   const Domain& domain = **result;
   if (domain.introduced) return reintroduce(domid, gfn, remote_port);
@@ -185,7 +184,7 @@ Lifecycle::Result<void> Lifecycle::reintroduce(DomId domid, std::uint64_t gfn, P
 /// Like reintroduce(), for a domain whose ring could not be attached since the restart.
 Lifecycle::Result<void> Lifecycle::reintroduce_unattached(DomId domid, std::uint64_t gfn,
                                                           Port remote_port) {
-  if (!unattached_domains_.contains(domid)) return tl::unexpected(Error::kInval);
+  if (!unattached_domains_.contains(domid)) return tl::unexpected(ErrorCode::kInval);
   const auto bound_port = rings_.attach(domid, remote_port, true);
   if (!bound_port) return tl::unexpected(introduce_error(bound_port.error()));
   const Domain& domain = *domains_.find(domid);
@@ -230,13 +229,13 @@ void Lifecycle::connect(DomId domid, Rings::StartMode mode) {
 
 Lifecycle::Result<void> Lifecycle::release(DomId domid) {
   assert(!domains_.is_permanent(domid));
-  if (!domains_.is_introduced(domid)) return tl::unexpected(Error::kNoent);
+  if (!domains_.is_introduced(domid)) return tl::unexpected(ErrorCode::kNoent);
   return destroy(domid, "released", true);
 }
 
 Lifecycle::Result<void> Lifecycle::resume(DomId domid) {
   const Domain* domain = domains_.find(domid);
-  if (domain == nullptr || !domain->introduced) return tl::unexpected(Error::kNoent);
+  if (domain == nullptr || !domain->introduced) return tl::unexpected(ErrorCode::kNoent);
   return end_shutdown(domid, shutdown_state(domid), true);
 }
 
@@ -269,10 +268,7 @@ Lifecycle::Result<void> Lifecycle::end_shutdown(DomId domid, const ShutdownState
                                                 bool completes_request) {
   if (domains_.find(domid)->shutdown_seen) {
     const store::DomainShutdown shutdown_ended{.domid = domid, .seen = false};
-    if (const auto recorded =
-            completes_request ? record(shutdown_ended) : record_step(shutdown_ended);
-        !recorded)
-      return recorded;
+    VXS_TRY(completes_request ? record(shutdown_ended) : record_step(shutdown_ended));
   }
   shutdown_reasons_.erase(domid);
   // Toolstacks resume a domain before they notify the store. The VIRQ of a shutdown in between was
@@ -297,13 +293,13 @@ bool Lifecycle::cancels_suspend(DomId domid, Port remote_port) {
 
 Lifecycle::Result<void> Lifecycle::set_target(DomId domid, DomId target) {
   for (const DomId id : {domid, target}) {
-    if (!domains_.is_introduced(id)) return tl::unexpected(Error::kNoent);
+    if (!domains_.is_introduced(id)) return tl::unexpected(ErrorCode::kNoent);
   }
   // A permanent domain such as dom0 can neither be a target nor have one.
   if (domains_.is_permanent(domid) || domains_.is_permanent(target))
-    return tl::unexpected(Error::kInval);
+    return tl::unexpected(ErrorCode::kInval);
   for (const DomId id : {domid, target}) {
-    if (connection_of(*domains_.find(id)) == nullptr) return tl::unexpected(Error::kInval);
+    if (connection_of(*domains_.find(id)) == nullptr) return tl::unexpected(ErrorCode::kInval);
   }
   const auto recorded = record(store::DomainTarget{.domid = domid, .target = target});
   if (recorded) apply_target(domid);

@@ -45,7 +45,7 @@ struct LifecycleOptions {
 class Lifecycle {
  public:
   template <class T>
-  using Result = tl::expected<T, protocol::Error>;
+  using Result = tl::expected<T, protocol::ErrorCode>;
 
   /// `hypervisor` is nullptr when running without Xen. Every non-reserved domid is then assumed to
   /// exist, with incarnation 0 (docs/explanation/architecture.md, "Domains and rings"). All

@@ -8,6 +8,7 @@
 #include "daemon/server/lifecycle.hh"
 #include "daemon/server/server.hh"
 #include "store/base/plural.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -113,8 +114,7 @@ Lifecycle::Result<bool> Lifecycle::clean_nodes(DomId domid, std::string_view rea
       bytes += end->path.size() + kBytesPerChange;
       if (end->perms) bytes += end->perms->entries().size() * sizeof(PermEntry);
     }
-    const auto committed = server_.commit_daemon({begin, end}, message);
-    if (!committed) return tl::unexpected(committed.error());
+    VXS_TRY(server_.commit_daemon({begin, end}, message));
     begin = end;
   }
   return finished;
@@ -214,7 +214,7 @@ void Lifecycle::clean_up_unknown_domains() {
     server_.observer().warn(
         fmt::format("removed {} of dom{}: the domain is not in the recovered state, and "
                     "/local/domain/{}/vm does not match a running domain with this domid",
-                    store::plural(count, "orphaned node"), domid, domid));
+                    plural(count, "orphaned node"), domid, domid));
   }
 }
 

@@ -103,7 +103,7 @@ void Lifecycle::adopt_unknown_domains(std::span<const DomainInfo> domain_list) {
       "lost). Domains whose handle matches the tree keep their nodes and rings, but their watches "
       "and those of the host kernel are lost. To restore the watches, migrate, restore or reboot "
       "each guest, and reboot the host",
-      store::plural(count, "running domain")));
+      plural(count, "running domain")));
 }
 
 const NodeIndex& Lifecycle::nodes() {

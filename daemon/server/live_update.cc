@@ -9,7 +9,7 @@
 namespace vxs::daemon {
 namespace {
 
-using protocol::Error;
+using protocol::ErrorCode;
 
 // These replies match C xenstored exactly, because scripts may depend on them (H4).
 constexpr const char* kNotAccessible = "File not accessible.";
@@ -37,14 +37,14 @@ bool outcome_matches(const LiveUpdate::Outcome& outcome, const Connection& reque
 
 std::optional<ControlResult> LiveUpdate::run(Connection& requester, const protocol::Header& header,
                                              ControlArgs args) {
-  if (args.empty()) return tl::unexpected(Error::kInval);
+  if (args.empty()) return tl::unexpected(ErrorCode::kInval);
   const std::string_view option = args.front();
   args = args.subspan(1);
   if (option == "-s") return start(requester, header, args);
   if (option == "-a" && args.empty()) return abort_session();
   if (option == "-f" && args.size() == 1) return set_file(requester, args[0]);
   if (option == "-c" && args.size() == 1) return set_command_line(requester, args[0]);
-  return tl::unexpected(Error::kInval);
+  return tl::unexpected(ErrorCode::kInval);
 }
 
 ControlResult LiveUpdate::set_file(const Connection& requester, std::string_view file) {
@@ -103,7 +103,7 @@ std::optional<ControlResult> LiveUpdate::start(Connection& requester,
     } else if (args[i] == "-v" && has_value) {
       request.version = leading_number(args[++i]);
     } else {
-      return tl::unexpected(Error::kInval);
+      return tl::unexpected(ErrorCode::kInval);
     }
   }
   // The session stays open after this error, as in C xenstored.

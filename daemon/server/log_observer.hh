@@ -20,7 +20,7 @@ class LogObserver final : public Observer {
   /// Sets the callback that saves a poison request, one that crashed the daemon twice in a row.
   void on_poison(PoisonHandler handler) { on_poison_ = std::move(handler); }
 
-  using RecordsLostHandler = std::function<void(const store::IoError& cause)>;
+  using RecordsLostHandler = std::function<void(const Error& cause)>;
   /// Sets the callback that terminates the process when the journal loses records. It must not
   /// return.
   void on_records_lost(RecordsLostHandler handler) { on_records_lost_ = std::move(handler); }
@@ -39,7 +39,7 @@ class LogObserver final : public Observer {
   void node_changed(Seq seq, const store::Change& change) override;
   void poison_request(const Connection& connection, const protocol::Header& header,
                       std::string_view payload) override;
-  void records_lost(const store::IoError& cause) override { on_records_lost_(cause); }
+  void records_lost(const Error& cause) override { on_records_lost_(cause); }
   void warn(std::string_view message) override;
   void info(std::string_view message) override;
   void error(std::string_view message) override;

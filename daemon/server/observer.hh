@@ -50,7 +50,7 @@ class Observer {
   /// The journal lost records that were already applied in memory. No client has seen their
   /// effects. The process must exit, so that its successor restarts from the durable state. Only
   /// test implementations return.
-  virtual void records_lost(const store::IoError& /*cause*/) {}
+  virtual void records_lost(const Error& /*cause*/) {}
 
   /// These methods write to the daemon's log. The caller must escape any guest-controlled bytes.
   virtual void warn(std::string_view message) = 0;

@@ -7,7 +7,7 @@
 
 namespace vxs::daemon {
 
-using protocol::Error;
+using protocol::ErrorCode;
 
 RecordLog::RecordLog(store::Journal& journal, const transactions::Head& head, Clock& clock,
                      Observer& observer, std::int64_t retry_delay_us)
@@ -31,7 +31,7 @@ Seq RecordLog::pending_seq() const noexcept {
   return journal_.last_seq() > released_seq_ ? journal_.last_seq() : 0;
 }
 
-tl::expected<std::uint64_t, Error> RecordLog::append(const store::Record& record) {
+Result<std::uint64_t, ErrorCode> RecordLog::append(const store::Record& record) {
   const std::uint64_t before = journal_.bytes_since_checkpoint();
   if (const auto appended = journal_.append(record); !appended) {
     return tl::unexpected(reject(appended.error()));
@@ -40,16 +40,16 @@ tl::expected<std::uint64_t, Error> RecordLog::append(const store::Record& record
   return journal_.bytes_since_checkpoint() - before;
 }
 
-Error RecordLog::reject(const store::IoError& cause) {
+ErrorCode RecordLog::reject(const Error& cause) {
   ++rejected_count_;
   const bool full = cause.code == ENOSPC || cause.code == EDQUOT;
-  const Error error = full ? Error::kNospc : Error::kIo;
+  const ErrorCode error = full ? ErrorCode::kNospc : ErrorCode::kIo;
   if (std::exchange(rejecting_, true)) return error;
   if (journal_.damaged()) {
     observer_.error(fmt::format(
         "rejecting writes with EIO: the journal is damaged ({}). Reads are still served. "
         "To enable writes, move the journal directory aside and restart vxenstored",
-        cause.what));
+        cause.message));
     return error;
   }
   // Rate-limit the message. A guest can repeatedly use up the space that another program frees, and
@@ -59,7 +59,7 @@ Error RecordLog::reject(const store::IoError& cause) {
       fmt::format(
           "rejecting writes with {}: cannot write to the journal ({}). Reads are still served, "
           "and writes will resume as soon as the journal is writable",
-          full ? "ENOSPC" : "EIO", cause.what));
+          full ? "ENOSPC" : "EIO", cause.message));
   rejection_logged_ = line.has_value();
   if (line) observer_.error(*line);
   return error;

@@ -10,11 +10,10 @@
 #include "daemon/server/clock.hh"
 #include "daemon/server/observer.hh"
 #include "protocol/error.hh"
+#include "store/base/result.hh"
 #include "store/journal/journal.hh"
 #include "store/tree/tree.hh"
 #include "transactions/head.hh"
-
-#include <tl/expected.hpp>
 
 namespace vxs::daemon {
 
@@ -40,7 +39,7 @@ class RecordLog {
   /// Appends a record and returns its size in the journal, in bytes. Fails with kNospc or kIo if
   /// the journal rejects it. Logs once when writes start to be rejected, and once when they succeed
   /// again.
-  [[nodiscard]] tl::expected<std::uint64_t, protocol::Error> append(const store::Record& record);
+  [[nodiscard]] Result<std::uint64_t, protocol::ErrorCode> append(const store::Record& record);
   /// Probes the journal if it is failing. Returns false if it still cannot accept records.
   [[nodiscard]] bool retry();
 
@@ -67,7 +66,7 @@ class RecordLog {
   [[nodiscard]] Version newest_version() const;
   /// Counts a failed append, logs the start of a run of failures, and returns the error to reply
   /// with.
-  [[nodiscard]] protocol::Error reject(const store::IoError& cause);
+  [[nodiscard]] protocol::ErrorCode reject(const Error& cause);
   void resume_writes();
 
   store::Journal& journal_;

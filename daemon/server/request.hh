@@ -4,11 +4,10 @@
 #include <array>
 #include <string_view>
 
-#include <tl/expected.hpp>
-
 #include "daemon/server/connection.hh"
 #include "protocol/error.hh"
 #include "protocol/wire.hh"
+#include "store/base/result.hh"
 #include "transactions/branch.hh"
 #include "transactions/operation.hh"
 
@@ -30,7 +29,7 @@ struct Request {
 /// The reply to a request. `data` is valid until the next request.
 struct Reply {
   bool ok = false;
-  protocol::Error error = protocol::Error::kInval;
+  protocol::ErrorCode error = protocol::ErrorCode::kInval;
   std::string_view data;
   bool sent = false;  ///< the handler queues the reply itself (e.g. WATCH, before its event, B0.8)
   /// True if the reply is based on the head (the current version of the tree), and must therefore
@@ -42,7 +41,7 @@ struct Reply {
 
 inline constexpr std::string_view kReplyOk{"OK\0", 3};
 
-[[nodiscard]] inline Reply reply_error(protocol::Error error) {
+[[nodiscard]] inline Reply reply_error(protocol::ErrorCode error) {
   return Reply{.ok = false, .error = error, .data = {}};
 }
 [[nodiscard]] inline Reply reply_data(std::string_view data = kReplyOk) {
@@ -52,7 +51,7 @@ inline constexpr std::string_view kReplyOk{"OK\0", 3};
 /// Requests that operate on the tree have a parser, which converts the payload to an Operation. All
 /// other requests have a handler, which both parses and executes them through the Server. Both
 /// validate the request in the order given by its conformance item.
-using ParseResult = tl::expected<transactions::Operation, protocol::Error>;
+using ParseResult = Result<transactions::Operation, protocol::ErrorCode>;
 using Parser = ParseResult (*)(Server& server, const Request& request);
 using Handler = Reply (*)(Server& server, const Request& request);
 

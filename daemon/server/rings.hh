@@ -10,8 +10,7 @@
 
 #include "daemon/xen/hypervisor.hh"
 #include "protocol/ids.hh"
-
-#include <tl/expected.hpp>
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
@@ -33,8 +32,8 @@ class Rings {
   /// evtchn_port is non-zero, binds that port instead (A23). Does not modify the ring indices or
   /// features, and does not start serving. Returns the remote port that was bound. On failure,
   /// nothing remains mapped or bound.
-  [[nodiscard]] virtual tl::expected<Port, AttachError> attach(DomId domid, Port remote_port,
-                                                               bool honour_page_port) = 0;
+  [[nodiscard]] virtual Result<Port, AttachError> attach(DomId domid, Port remote_port,
+                                                         bool honour_page_port) = 0;
 
   /// Returns true if the page and port show that this is not the ring that the previous daemon
   /// served. False only means that there is no evidence. For introduced domains whose rings are not
@@ -86,7 +85,7 @@ class Rings {
 /// The implementation for a daemon without Xen. attach() always fails.
 class NullRings final : public Rings {
  public:
-  tl::expected<Port, AttachError> attach(DomId, Port, bool) override {
+  Result<Port, AttachError> attach(DomId, Port, bool) override {
     return tl::unexpected(AttachError{.code = ENOSYS});
   }
   void serve(DomId, Connection&, StartMode) override {}

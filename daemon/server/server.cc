@@ -4,10 +4,12 @@
 #include <algorithm>
 #include <cassert>
 
+#include "store/base/result.hh"
+
 namespace vxs::daemon {
 
 using logging::TraceSwitch;
-using protocol::Error;
+using protocol::ErrorCode;
 using protocol::Header;
 
 namespace {
@@ -19,17 +21,17 @@ Rings& rings_or_null(Rings* rings) {
 
 /// Returns the handler entry for the request's type and sets `request.branch`. On failure, returns
 /// the error to reply with.
-tl::expected<HandlerEntry, Error> find_handler(Request& request) {
+Result<HandlerEntry, ErrorCode> find_handler(Request& request) {
   const Header& header = request.header;
   const HandlerEntry entry =
       header.type < kHandlers.size() ? kHandlers[header.type] : HandlerEntry{};
-  if (entry.parser == nullptr && entry.handler == nullptr) return tl::unexpected(Error::kNosys);
+  if (entry.parser == nullptr && entry.handler == nullptr) return tl::unexpected(ErrorCode::kNosys);
   if (entry.privileged && !request.connection.caller().privileged) {
-    return tl::unexpected(Error::kAcces);
+    return tl::unexpected(ErrorCode::kAcces);
   }
   if (header.tx_id != 0 && entry.transactional) {
     const auto found = request.connection.branches.find(header.tx_id);
-    if (found == request.connection.branches.end()) return tl::unexpected(Error::kNoent);
+    if (found == request.connection.branches.end()) return tl::unexpected(ErrorCode::kNoent);
     request.branch = found->second.get();
   }
   return entry;
@@ -109,7 +111,9 @@ void Server::execute(Connection& connection, const Header& header, std::string_v
   if (!result.ok || changes_.empty()) return finish(reply);
 
   // 4. Append the journal record. If a quota or the journal rejects it, nothing has changed.
-  const auto reject = [&](Error error) { finish({.error = error, .data = {}, .from_head = true}); };
+  const auto reject = [&](ErrorCode error) {
+    finish({.error = error, .data = {}, .from_head = true});
+  };
   if (const auto allowed = check_quotas(connection, changes_); !allowed)
     return reject(allowed.error());
   const store::CommitRecord record = new_commit(connection.origin(), changes_);
@@ -174,9 +178,8 @@ void Server::execute_held() {
   }
 }
 
-tl::expected<std::string_view, Error> Server::canonical_path(const Connection& connection,
-                                                             std::string_view raw,
-                                                             PathKinds kinds) {
+Result<std::string_view, ErrorCode> Server::canonical_path(const Connection& connection,
+                                                           std::string_view raw, PathKinds kinds) {
   // Call globals() only if its result is needed, because it rebuilds all quota settings.
   const bool use_global_limit = !connection.caller().privileged && connection.account == nullptr;
   const std::uint32_t limit =
@@ -184,8 +187,8 @@ tl::expected<std::string_view, Error> Server::canonical_path(const Connection& c
   return connection.canonical_path(raw, kinds, limit, path_scratch_);
 }
 
-tl::expected<void, Error> Server::check_quotas(const Connection& connection,
-                                               std::span<const store::Change> changes) const {
+Result<void, ErrorCode> Server::check_quotas(const Connection& connection,
+                                             std::span<const store::Change> changes) const {
   if (connection.account == nullptr) return {};
   const auto error = transactions::check_request_limits(*connection.account, connection.caller(),
                                                         head_.tree(), changes, nullptr);
@@ -205,13 +208,12 @@ store::CommitRecord Server::new_commit(const store::Origin& origin,
           .note = {}};
 }
 
-tl::expected<void, Error> Server::append(const store::Record& record, const Connection* payer) {
+Result<void, ErrorCode> Server::append(const store::Record& record, const Connection* payer) {
   if (journal_full_ && !std::holds_alternative<store::StateRecord>(record)) {
-    return tl::unexpected(Error::kNospc);
+    return tl::unexpected(ErrorCode::kNospc);
   }
-  const auto bytes = log_.append(record);
-  if (!bytes) return tl::unexpected(bytes.error());
-  if (payer != nullptr && payer->account) charge(*payer->account, record, *bytes);
+  const auto bytes = VXS_TRY(log_.append(record));
+  if (payer != nullptr && payer->account) charge(*payer->account, record, bytes);
   return {};
 }
 

@@ -31,6 +31,7 @@
 #include "daemon/server/rings.hh"
 #include "daemon/server/watches.hh"
 #include "protocol/wire.hh"
+#include "store/base/result.hh"
 #include "store/journal/journal.hh"
 #include "transactions/branch_set.hh"
 #include "transactions/head.hh"
@@ -218,7 +219,7 @@ class Server {
 
   /// Calls Connection::canonical_path(). The result may point into a buffer that the next call
   /// overwrites.
-  [[nodiscard]] tl::expected<std::string_view, protocol::Error> canonical_path(
+  [[nodiscard]] Result<std::string_view, protocol::ErrorCode> canonical_path(
       const Connection& connection, std::string_view raw, PathKinds kinds);
   [[nodiscard]] Reply start_transaction(Connection& connection);
   [[nodiscard]] Reply end_transaction(const Request& request, bool commit);
@@ -229,21 +230,21 @@ class Server {
   enum class Completes : std::uint8_t { kRequest, kStep };
   /// Writes a change of domains, watches or quotas to the journal, and applies it. Fails with
   /// kNospc or kIo, and changes nothing, if the journal rejects the record.
-  [[nodiscard]] tl::expected<void, protocol::Error> record_state(const store::StateChange& change,
-                                                                 Completes completes);
+  [[nodiscard]] Result<void, protocol::ErrorCode> record_state(const store::StateChange& change,
+                                                               Completes completes);
   /// Like record_state(), for a change that has already happened and cannot be rejected, such as a
   /// guest resetting its ring. If the journal rejects the record, the change is still applied, and
   /// the record is appended later, ahead of the next state record. Any strings in `change` must
   /// therefore have static lifetime.
   void force_record_state(const store::StateChange& change, Completes completes = Completes::kStep);
   /// Commits changes made by the daemon itself, and fires their events. Fails like record_state().
-  [[nodiscard]] tl::expected<void, protocol::Error> commit_daemon(
+  [[nodiscard]] Result<void, protocol::ErrorCode> commit_daemon(
       std::span<const store::Change> changes, std::string_view note);
   /// Appends the StartRecord for this run.
-  [[nodiscard]] tl::expected<void, protocol::Error> record_start(std::string_view boot_id,
-                                                                 std::uint64_t incarnation,
-                                                                 std::string_view version,
-                                                                 store::HistoryMark history = {});
+  [[nodiscard]] Result<void, protocol::ErrorCode> record_start(std::string_view boot_id,
+                                                               std::uint64_t incarnation,
+                                                               std::string_view version,
+                                                               store::HistoryMark history = {});
 
  private:
   // server.cc
@@ -253,7 +254,7 @@ class Server {
   /// Executes the held requests that can now proceed.
   void execute_held();
   /// Checks a guest's changes against its quotas. On failure, returns the error to reply with.
-  [[nodiscard]] tl::expected<void, protocol::Error> check_quotas(
+  [[nodiscard]] Result<void, protocol::ErrorCode> check_quotas(
       const Connection& connection, std::span<const store::Change> changes) const;
   [[nodiscard]] store::CommitRecord new_commit(const store::Origin& origin,
                                                std::span<const store::Change> changes);
@@ -262,17 +263,17 @@ class Server {
   void apply(const store::CommitRecord& record, transactions::Branch* branch = nullptr);
   /// Appends a record, and charges its size to `payer` if that is a guest. Fails with kNospc or kIo
   /// if the journal rejects the record.
-  [[nodiscard]] tl::expected<void, protocol::Error> append(const store::Record& record,
-                                                           const Connection* payer);
+  [[nodiscard]] Result<void, protocol::ErrorCode> append(const store::Record& record,
+                                                         const Connection* payer);
   void open_account(Connection& connection);
   /// The common part of disable_ring() and reset_ring().
   void drop_session(Connection& connection);
 
   // server_records.cc
-  [[nodiscard]] tl::expected<void, protocol::Error> append(const store::StateChange& change,
-                                                           Completes completes);
+  [[nodiscard]] Result<void, protocol::ErrorCode> append(const store::StateChange& change,
+                                                         Completes completes);
   /// Appends the records in deferred_records_.
-  [[nodiscard]] tl::expected<void, protocol::Error> write_deferred_records();
+  [[nodiscard]] Result<void, protocol::ErrorCode> write_deferred_records();
   /// Applies a change whose record has been appended.
   void apply(const store::StateChange& change);
   /// Charges a guest for a record that occupies `bytes` in the journal.

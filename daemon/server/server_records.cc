@@ -3,10 +3,11 @@
 #include <algorithm>
 
 #include "daemon/server/server.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
-using protocol::Error;
+using protocol::ErrorCode;
 
 namespace {
 
@@ -32,21 +33,21 @@ void Server::charge(Account& payer, const store::Record& record, std::uint64_t b
   payer.record_write(bytes, journal().bytes());
 }
 
-tl::expected<void, Error> Server::commit_daemon(std::span<const store::Change> changes,
-                                                std::string_view note) {
+Result<void, ErrorCode> Server::commit_daemon(std::span<const store::Change> changes,
+                                              std::string_view note) {
   store::Origin origin{};
   origin.domid = domains_.store_domid();
   store::CommitRecord record = new_commit(origin, changes);
   record.kind = store::CommitKind::kDaemon;
   record.note = note;
   // No guest is charged for this record, even if a guest caused it.
-  if (const auto appended = append(record, nullptr); !appended) return appended;
+  VXS_TRY(append(record, nullptr));
   apply(record);
   return {};
 }
 
-tl::expected<void, Error> Server::record_state(const store::StateChange& change,
-                                               Completes completes) {
+Result<void, ErrorCode> Server::record_state(const store::StateChange& change,
+                                             Completes completes) {
   auto appended = write_deferred_records();
   if (appended) appended = append(change, completes);
   if (appended) apply(change);
@@ -66,7 +67,7 @@ void Server::force_record_state(const store::StateChange& change, Completes comp
   deferred_records_.push_back(change);
 }
 
-tl::expected<void, Error> Server::write_deferred_records() {
+Result<void, ErrorCode> Server::write_deferred_records() {
   for (; !deferred_records_.empty(); deferred_records_.pop_front()) {
     const auto* reset = std::get_if<store::ConnectionReset>(&deferred_records_.front());
     const Connection* ring = reset != nullptr ? find_connection(reset->connection) : nullptr;
@@ -74,13 +75,12 @@ tl::expected<void, Error> Server::write_deferred_records() {
     if (ring != nullptr && ring->peer().ring && !reset->ring_disabled) {
       rings_.reset_recorded(ring->caller().domid, log_.next_seq());
     }
-    if (auto appended = append(deferred_records_.front(), Completes::kStep); !appended)
-      return appended;
+    VXS_TRY(append(deferred_records_.front(), Completes::kStep));
   }
   return {};
 }
 
-tl::expected<void, Error> Server::append(const store::StateChange& change, Completes completes) {
+Result<void, ErrorCode> Server::append(const store::StateChange& change, Completes completes) {
   // A ring reset is not a request, so charge the guest that the record names instead of the
   // requester.
   const auto* reset = std::get_if<store::ConnectionReset>(&change);
@@ -108,9 +108,8 @@ void Server::apply(const store::StateChange& change) {
   }
 }
 
-tl::expected<void, Error> Server::record_start(std::string_view boot_id, std::uint64_t incarnation,
-                                               std::string_view version,
-                                               store::HistoryMark history) {
+Result<void, ErrorCode> Server::record_start(std::string_view boot_id, std::uint64_t incarnation,
+                                             std::string_view version, store::HistoryMark history) {
   return append(store::StartRecord{.seq = log_.next_seq(),
                                    .time_us = clock_.wall_us(),
                                    .boot_id = boot_id,

@@ -11,7 +11,7 @@
 
 namespace vxs::daemon {
 
-using protocol::Error;
+using protocol::ErrorCode;
 using protocol::Header;
 using protocol::MessageType;
 
@@ -52,7 +52,7 @@ void Server::reply_to_executed(Connection& connection, const Header& header,
   const auto type = static_cast<MessageType>(header.type);
   if (type == MessageType::kResetWatches) drop_branches(connection);
   delivery_.send_reply(connection, header,
-                       executed.conflict ? reply_error(Error::kAgain) : reply_data());
+                       executed.conflict ? reply_error(ErrorCode::kAgain) : reply_data());
   if (type != MessageType::kWatch) return;
   // Every new watch fires an initial event (B9).
   const auto strings = protocol::split_strings<3>(payload);
@@ -82,7 +82,7 @@ void Server::reject_poison_request(Connection& connection, const Header& header,
   if (static_cast<MessageType>(header.type) == MessageType::kTransactionEnd) {
     drop_branch(connection, header.tx_id);
   }
-  delivery_.send_reply(connection, header, reply_error(Error::kIo));
+  delivery_.send_reply(connection, header, reply_error(ErrorCode::kIo));
   if (!stays_open) connection.close();
 }
 

@@ -6,7 +6,7 @@
 
 namespace vxs::daemon {
 
-using protocol::Error;
+using protocol::ErrorCode;
 using transactions::Decision;
 
 namespace {
@@ -27,7 +27,7 @@ Reply Server::start_transaction(Connection& connection) {
   if (connection.account) {
     if (!connection.account->fits(config::Quota::kTransactions, 1)) {
       connection.account->record_exceeded(config::Quota::kTransactions);
-      return reply_error(Error::kNospc);
+      return reply_error(ErrorCode::kNospc);
     }
     connection.account->add_transactions(1, 0);
   }
@@ -165,7 +165,7 @@ Reply Server::end_transaction(const Request& request, bool commit) {
                                          .blocking_domid = decision.conflict->blocking_domid,
                                          .request = operation_name(decision.conflict->request)},
                    delivery_.requesting_guest());
-      reply = reply_error(Error::kAgain);
+      reply = reply_error(ErrorCode::kAgain);
       break;
     case Decision::Kind::kCommit: {
       store::CommitRecord record = new_commit(connection.origin(), decision.changes);

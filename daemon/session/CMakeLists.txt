@@ -1,5 +1,10 @@
 # The session area: shared memory that preserves connections across a daemon restart. It depends on
 # no other library of the project.
-vxs_library(vxs_session_area
-  SOURCES adopt.cc area_file.cc session_area.cc session_stream.cc session_slot.cc
-  LINK fmt::fmt)
+vxs_library(vxs_session
+  SOURCES
+    adopt.cc
+    area_file.cc
+    session_area.cc
+    session_slot.cc
+    session_stream.cc
+  LINK vxs_base vxs_protocol)

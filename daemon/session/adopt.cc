@@ -6,6 +6,7 @@
 #include <unordered_set>
 
 #include "daemon/session/session_area.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -38,8 +39,8 @@ bool is_valid_stream(std::uint64_t begin, std::uint64_t consumed, std::uint64_t 
 }
 
 /// Validates a slot. The error names the invalid part.
-tl::expected<void, const char*> check_slot(const Control& control, std::uint32_t state,
-                                           const Geometry& geometry) noexcept {
+Result<void, const char*> check_slot(const Control& control, std::uint32_t state,
+                                     const Geometry& geometry) noexcept {
   const bool is_socket = state == static_cast<std::uint32_t>(SessionKind::kSocket);
   if (!is_socket && state != static_cast<std::uint32_t>(SessionKind::kRing))
     return tl::make_unexpected("invalid slot state");
@@ -63,7 +64,7 @@ tl::expected<void, const char*> check_slot(const Control& control, std::uint32_t
   return {};
 }
 
-tl::expected<void, const char*> check_header(const Header& header, std::uint64_t size) noexcept {
+Result<void, const char*> check_header(const Header& header, std::uint64_t size) noexcept {
   if (header.magic != session_layout::kMagic) return tl::make_unexpected("not a session area");
   if (header.version < session_layout::kOldestVersion ||
       header.version > session_layout::kVersion || header.control_size != sizeof(Control)) {
@@ -85,15 +86,13 @@ tl::expected<void, const char*> check_header(const Header& header, std::uint64_t
 
 }  // namespace
 
-tl::expected<std::unique_ptr<SessionArea>, std::string> SessionArea::adopt(process::Descriptor fd) {
-  auto file = AreaFile::adopt(std::move(fd));
-  if (!file) return tl::make_unexpected(std::move(file).error());
-  const auto valid =
-      file->size() < sizeof(Header)
-          ? tl::make_unexpected("not a session area")
-          : check_header(*reinterpret_cast<const Header*>(file->at(0)), file->size());
+Result<std::unique_ptr<SessionArea>, std::string> SessionArea::adopt(Descriptor fd) {
+  auto file = VXS_TRY(AreaFile::adopt(std::move(fd)));
+  const auto valid = file.size() < sizeof(Header)
+                         ? tl::make_unexpected("not a session area")
+                         : check_header(*reinterpret_cast<const Header*>(file.at(0)), file.size());
   if (!valid) return tl::make_unexpected(fmt::format("invalid session area: {}", valid.error()));
-  std::unique_ptr<SessionArea> area(new SessionArea(std::move(*file)));
+  std::unique_ptr<SessionArea> area(new SessionArea(std::move(file)));
   area->file_.exclude_from_core_dumps(area->geometry().data(0));
   area->slots_.resize(area->header().slots);
   area->adopt_slots();

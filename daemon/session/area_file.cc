@@ -24,14 +24,14 @@ constexpr int kSeals = F_SEAL_SHRINK | F_SEAL_GROW;
 tl::unexpected<std::string> errno_error(const char* operation, std::uint64_t size) {
   const int code = errno;
   return tl::make_unexpected(fmt::format("cannot set up the session area ({}): {} failed: {}",
-                                         store::format_size(size), operation, std::strerror(code)));
+                                         format_size(size), operation, std::strerror(code)));
 }
 
 }  // namespace
 
-tl::expected<AreaFile, std::string> AreaFile::create(std::uint64_t size) {
+Result<AreaFile, std::string> AreaFile::create(std::uint64_t size) {
   constexpr unsigned kFlags = MFD_CLOEXEC | MFD_ALLOW_SEALING;
-  process::Descriptor fd(::memfd_create("vxenstored-wire-area", kFlags | MFD_NOEXEC_SEAL));
+  Descriptor fd(::memfd_create("vxenstored-wire-area", kFlags | MFD_NOEXEC_SEAL));
   if (!fd && errno == EINVAL) fd.reset(::memfd_create("vxenstored-wire-area", kFlags));
   if (!fd) return errno_error("memfd_create", size);
   if (::ftruncate(fd.get(), static_cast<off_t>(size)) != 0) return errno_error("ftruncate", size);
@@ -40,7 +40,7 @@ tl::expected<AreaFile, std::string> AreaFile::create(std::uint64_t size) {
   return map(std::move(fd), size);
 }
 
-tl::expected<AreaFile, std::string> AreaFile::adopt(process::Descriptor fd) {
+Result<AreaFile, std::string> AreaFile::adopt(Descriptor fd) {
   const int seals = ::fcntl(fd.get(), F_GET_SEALS);
   if (seals < 0 || (seals & kSeals) != kSeals) {
     return tl::make_unexpected(std::string("invalid session area: not a sealed memfd"));
@@ -50,7 +50,7 @@ tl::expected<AreaFile, std::string> AreaFile::adopt(process::Descriptor fd) {
   return map(std::move(fd), static_cast<std::uint64_t>(status.st_size));
 }
 
-tl::expected<AreaFile, std::string> AreaFile::map(process::Descriptor fd, std::uint64_t size) {
+Result<AreaFile, std::string> AreaFile::map(Descriptor fd, std::uint64_t size) {
   // Without MAP_NORESERVE, qemu-user tries to commit memory for the entire mapping.
   void* base =
       ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, fd.get(), 0);

@@ -4,9 +4,8 @@
 #include <cstdint>
 #include <string>
 
-#include <tl/expected.hpp>
-
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
@@ -16,10 +15,10 @@ class AreaFile {
  public:
   /// Creates a zero-filled file of `size` bytes without allocating pages. Fails if memory,
   /// descriptors or address space (RLIMIT_AS) are exhausted.
-  [[nodiscard]] static tl::expected<AreaFile, std::string> create(std::uint64_t size);
+  [[nodiscard]] static Result<AreaFile, std::string> create(std::uint64_t size);
   /// Maps a file created by a previous process. Fails if address space is exhausted, or if `fd` is
   /// not a sealed memfd: an unsealed file could shrink and cause SIGBUS.
-  [[nodiscard]] static tl::expected<AreaFile, std::string> adopt(process::Descriptor fd);
+  [[nodiscard]] static Result<AreaFile, std::string> adopt(Descriptor fd);
 
   AreaFile(AreaFile&& other) noexcept;
   AreaFile& operator=(AreaFile&&) = delete;
@@ -41,12 +40,11 @@ class AreaFile {
   void exclude_from_core_dumps(std::uint64_t offset) const noexcept;
 
  private:
-  AreaFile(process::Descriptor fd, char* base, std::uint64_t size) noexcept
+  AreaFile(Descriptor fd, char* base, std::uint64_t size) noexcept
       : fd_(std::move(fd)), base_(base), size_(size) {}
-  [[nodiscard]] static tl::expected<AreaFile, std::string> map(process::Descriptor fd,
-                                                               std::uint64_t size);
+  [[nodiscard]] static Result<AreaFile, std::string> map(Descriptor fd, std::uint64_t size);
 
-  process::Descriptor fd_;
+  Descriptor fd_;
   char* base_;
   std::uint64_t size_;
 };

@@ -7,6 +7,8 @@
 
 #if defined(VXS_ASAN)
 #include <sanitizer/asan_interface.h>
+
+#include "store/base/result.hh"
 #endif
 
 namespace vxs::daemon {
@@ -55,20 +57,18 @@ SessionArea::~SessionArea() {
   }
 }
 
-tl::expected<std::unique_ptr<SessionArea>, std::string> SessionArea::create(
-    const Options& options) {
+Result<std::unique_ptr<SessionArea>, std::string> SessionArea::create(const Options& options) {
   const Geometry geometry{
       .slots = std::clamp<std::uint32_t>(options.slots, 1, session_layout::kMaxSlots),
       .output_limit = normalise_limit(options.output_limit),
       .log_limit = normalise_limit(options.log_limit)};
-  auto file = AreaFile::create(geometry.size());
-  if (!file) return tl::make_unexpected(std::move(file).error());
-  if (!file->reserve(0, geometry.block(0))) {
+  auto file = VXS_TRY(AreaFile::create(geometry.size()));
+  if (!file.reserve(0, geometry.block(0))) {
     return tl::make_unexpected(
         std::string("cannot allocate the session area header: out of memory"));
   }
-  file->exclude_from_core_dumps(geometry.data(0));
-  std::unique_ptr<SessionArea> area(new SessionArea(std::move(*file)));
+  file.exclude_from_core_dumps(geometry.data(0));
+  std::unique_ptr<SessionArea> area(new SessionArea(std::move(file)));
   area->is_private_ = options.is_private;
   Header& header = area->header();
   header = Header{};
@@ -100,7 +100,7 @@ SessionSlot& SessionArea::slot(std::uint32_t index) {
   return *slot;
 }
 
-tl::expected<SessionSlot*, int> SessionArea::open_slot(const NewSlot& params) {
+Result<SessionSlot*, int> SessionArea::open_slot(const NewSlot& params) {
   const bool is_ring = params.kind == SessionKind::kRing;
   const bool is_guest = is_ring && !params.host_ring && params.peer.domid != 0;
   auto& free_list = warm_slots_.empty() ? free_slots_ : warm_slots_;

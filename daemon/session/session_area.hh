@@ -13,13 +13,12 @@
 #include <string>
 #include <vector>
 
-#include <tl/expected.hpp>
-
 #include "daemon/session/area_file.hh"
 #include "daemon/session/layout.hh"
 #include "daemon/session/session_slot.hh"
 #include "protocol/ids.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
@@ -38,14 +37,13 @@ class SessionArea {
     bool is_private = false;
   };
   /// Creates an empty area. The error is a message for the log.
-  [[nodiscard]] static tl::expected<std::unique_ptr<SessionArea>, std::string> create(
+  [[nodiscard]] static Result<std::unique_ptr<SessionArea>, std::string> create(
       const Options& options);
   /// Adopts the area of the previous process, and accounts for bytes that it had sent but not yet
   /// recorded. SessionSlot::attach() does the same for received bytes. Corrupt slots are freed and
   /// reported by corruption_messages(). Fails if `fd` is not a session area, has an unsupported
   /// layout or has a corrupt header.
-  [[nodiscard]] static tl::expected<std::unique_ptr<SessionArea>, std::string> adopt(
-      process::Descriptor fd);
+  [[nodiscard]] static Result<std::unique_ptr<SessionArea>, std::string> adopt(Descriptor fd);
 
   SessionArea(const SessionArea&) = delete;
   SessionArea& operator=(const SessionArea&) = delete;
@@ -70,7 +68,7 @@ class SessionArea {
   };
   /// Allocates a slot for a new connection. The slot is valid until close_slot(), and its streams
   /// start empty at position 0. Errors: ENOSPC if has_free_slot() is false; ENOMEM.
-  [[nodiscard]] tl::expected<SessionSlot*, int> open_slot(const NewSlot& slot);
+  [[nodiscard]] Result<SessionSlot*, int> open_slot(const NewSlot& slot);
   /// Frees the slot with a single store. `slot` must not be used afterwards.
   void close_slot(SessionSlot& slot) noexcept;
   /// Returns all open slots in index order.

@@ -6,6 +6,7 @@
 #include <cstring>
 
 #include "store/base/crash_point.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -150,7 +151,7 @@ std::size_t SessionSlot::compact_input() noexcept {
 // The daemon never peeks, so an offset initialised to a large value acts as a counter of received
 // bytes. The counter is stored in the socket and survives a daemon crash. This makes plain recv()
 // crash-safe, and it is 0.3 us faster than recvmmsg(), which would write the count into the slot.
-tl::expected<void, int> SessionSlot::attach(int fd) {
+Result<void, int> SessionSlot::attach(int fd) {
   Control& control = *control_;
   if (control.peek_base == 0) return reset_peek_offset(fd);  // nothing has been received yet
   int peek_offset = 0;
@@ -177,7 +178,7 @@ bool SessionSlot::has_received(int fd) noexcept {
   return ::getsockopt(fd, SOL_SOCKET, SO_PEEK_OFF, &peek_offset, &length) == 0 && peek_offset >= 0;
 }
 
-tl::expected<void, int> SessionSlot::reset_peek_offset(int fd) {
+Result<void, int> SessionSlot::reset_peek_offset(int fd) {
   if (::setsockopt(fd, SOL_SOCKET, SO_PEEK_OFF, &kInitialPeekOffset, sizeof kInitialPeekOffset) !=
       0) {
     return tl::make_unexpected(errno);
@@ -187,10 +188,10 @@ tl::expected<void, int> SessionSlot::reset_peek_offset(int fd) {
   return {};
 }
 
-tl::expected<std::size_t, int> SessionSlot::receive(int fd) {
+Result<std::size_t, int> SessionSlot::receive(int fd) {
   Control& control = *control_;
   if (!attached_) {
-    if (const auto attached = attach(fd); !attached) return tl::make_unexpected(attached.error());
+    VXS_TRY(attach(fd));
   }
   const std::size_t capacity = std::min(compact_input(), kReceiveSize);
   if (capacity == 0) return tl::make_unexpected(ENOBUFS);
@@ -223,7 +224,7 @@ std::string_view SessionSlot::sendable() const noexcept {
   return from == to ? std::string_view() : output_.view(from, to);
 }
 
-tl::expected<std::size_t, int> SessionSlot::send(int fd) {
+Result<std::size_t, int> SessionSlot::send(int fd) {
   Control& control = *control_;
   const std::string_view bytes = sendable();
   if (bytes.empty()) return std::size_t{0};

@@ -14,12 +14,11 @@
 #include <span>
 #include <string_view>
 
-#include <tl/expected.hpp>
-
 #include "daemon/session/area_file.hh"
 #include "daemon/session/layout.hh"
 #include "daemon/session/session_stream.hh"
 #include "protocol/ids.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
@@ -82,7 +81,7 @@ class SessionSlot {
   /// Accounts for bytes that the previous process had received but not yet recorded. Call it after
   /// SessionArea::adopt(), before using the input. EBADMSG means that the counts are inconsistent
   /// and the connection must be closed. Any other error means that `fd` is not a Unix socket.
-  [[nodiscard]] tl::expected<void, int> attach(int fd);
+  [[nodiscard]] Result<void, int> attach(int fd);
   /// Returns whether any process has received from this socket through a slot. If so, and the slot
   /// is lost, the offset of the socket's next byte within a request is unknown.
   [[nodiscard]] static bool has_received(int fd) noexcept;
@@ -97,7 +96,7 @@ class SessionSlot {
   /// - ECONNRESET: the peer closed the socket without reading all output. Everything that it sent
   ///   has been received, and the next call returns 0.
   /// - Any other error: the connection is broken.
-  [[nodiscard]] tl::expected<std::size_t, int> receive(int fd);
+  [[nodiscard]] Result<std::size_t, int> receive(int fd);
   [[nodiscard]] std::uint64_t in_end() const noexcept { return control_->in_end; }
   /// Returns the input starting at position `from`.
   /// REQUIRES: progress().in_begin <= from <= in_end().
@@ -125,7 +124,7 @@ class SessionSlot {
   /// if there was nothing to send. Sent bytes remain in output().view() until all output has been
   /// sent and output().reclaim_if_drained() or append() is called. Any error other than EAGAIN
   /// means that the peer is no longer reading.
-  [[nodiscard]] tl::expected<std::size_t, int> send(int fd);
+  [[nodiscard]] Result<std::size_t, int> send(int fd);
   /// Marks all sendable() bytes as sent. Used when the peer is no longer reading.
   void discard_sendable() noexcept {
     session_layout::store_word(control_->out_sent, output_.published_end());
@@ -204,7 +203,7 @@ class SessionSlot {
   void release(bool keep_warm) noexcept;
   void init_send_header() noexcept;
   [[nodiscard]] std::size_t compact_input() noexcept;
-  [[nodiscard]] tl::expected<void, int> reset_peek_offset(int fd);
+  [[nodiscard]] Result<void, int> reset_peek_offset(int fd);
 
   const AreaFile* file_;
   std::uint32_t index_;

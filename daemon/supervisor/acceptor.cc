@@ -49,7 +49,7 @@ void Acceptor::set_capacity(std::size_t capacity) noexcept {
 void Acceptor::accept(int listener, Channel& daemon) {
   for (int i = 0; i < kAcceptsPerIteration; ++i) {
     if (kept_.all().size() >= capacity_) return back_off("descriptor limit reached");
-    process::Descriptor client(::accept4(listener, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
+    Descriptor client(::accept4(listener, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
     if (!client) {
       if (errno == EAGAIN || errno == EWOULDBLOCK) return;
       if (errno == EINTR || errno == ECONNABORTED) continue;

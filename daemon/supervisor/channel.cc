@@ -55,15 +55,15 @@ int send_packet(int socket, const Message& message, int fd) {
 
 /// Returns the first descriptor attached to `packet` and closes any others. No protocol version
 /// sends more than one.
-process::Descriptor take_descriptor(msghdr& packet) {
-  process::Descriptor first;
+Descriptor take_descriptor(msghdr& packet) {
+  Descriptor first;
   for (cmsghdr* part = CMSG_FIRSTHDR(&packet); part != nullptr; part = CMSG_NXTHDR(&packet, part)) {
     if (part->cmsg_level != SOL_SOCKET || part->cmsg_type != SCM_RIGHTS) continue;
     const std::size_t count = (part->cmsg_len - CMSG_LEN(0)) / sizeof(int);
     for (std::size_t i = 0; i < count; ++i) {
       int fd = -1;
       std::memcpy(&fd, CMSG_DATA(part) + i * sizeof(int), sizeof(int));
-      process::Descriptor owned(fd);
+      Descriptor owned(fd);
       if (!first) first = std::move(owned);
     }
   }
@@ -79,17 +79,17 @@ bool is_retryable(int error) {
 
 }  // namespace
 
-Channel::Channel(process::Descriptor socket) : socket_(std::move(socket)) {
+Channel::Channel(Descriptor socket) : socket_(std::move(socket)) {
   (void)::fcntl(socket_.get(), F_SETFD, FD_CLOEXEC);
   (void)::fcntl(socket_.get(), F_SETFL, ::fcntl(socket_.get(), F_GETFL) | O_NONBLOCK);
 }
 
-process::StartResult<std::pair<process::Descriptor, process::Descriptor>> Channel::make_pair() {
+Result<std::pair<Descriptor, Descriptor>> Channel::make_pair() {
   int fds[2];
   if (::socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds) != 0) {
-    return process::start_error("cannot create a socket pair", errno);
+    return os_error("cannot create a socket pair", errno);
   }
-  return std::pair(process::Descriptor(fds[0]), process::Descriptor(fds[1]));
+  return std::pair(Descriptor(fds[0]), Descriptor(fds[1]));
 }
 
 void Channel::queue(Message message) {
@@ -143,7 +143,7 @@ Channel::ReceiveResult Channel::receive(Message& message) {
   }
   if (received == 0) return ReceiveResult::kClosed;
 
-  process::Descriptor fd = take_descriptor(packet);
+  Descriptor fd = take_descriptor(packet);
   PacketHeader header;
   const auto size = static_cast<std::size_t>(received);
   if (size < sizeof(header)) return ReceiveResult::kMalformed;

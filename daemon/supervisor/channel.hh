@@ -6,8 +6,8 @@
 #include <string>
 #include <utility>
 
-#include "daemon/host/process/start_error.hh"
 #include "daemon/supervisor/message.hh"
+#include "store/base/result.hh"
 
 namespace vxs::supervisor {
 
@@ -29,11 +29,10 @@ class Channel {
   /// Creates an unconnected channel.
   Channel() = default;
   /// Makes the socket non-blocking and close-on-exec.
-  explicit Channel(process::Descriptor socket);
+  explicit Channel(Descriptor socket);
 
   /// Creates a connected socket pair. Both ends are non-blocking and close-on-exec.
-  [[nodiscard]] static process::StartResult<std::pair<process::Descriptor, process::Descriptor>>
-  make_pair();
+  [[nodiscard]] static Result<std::pair<Descriptor, Descriptor>> make_pair();
 
   [[nodiscard]] explicit operator bool() const noexcept { return static_cast<bool>(socket_); }
   [[nodiscard]] int fd() const noexcept { return socket_.get(); }
@@ -52,7 +51,7 @@ class Channel {
   [[nodiscard]] ReceiveResult receive(Message& message);
 
  private:
-  process::Descriptor socket_;
+  Descriptor socket_;
   std::deque<Message> queue_;
 };
 

@@ -63,7 +63,7 @@ void write_stderr(const char* text) noexcept {
 }
 
 std::string read_oom_score_adj() {
-  const process::Descriptor file(::open("/proc/self/oom_score_adj", O_RDONLY | O_CLOEXEC));
+  const Descriptor file(::open("/proc/self/oom_score_adj", O_RDONLY | O_CLOEXEC));
   char text[32];
   const ssize_t size = file ? ::read(file.get(), text, sizeof(text)) : -1;
   return size > 0 ? std::string(text, static_cast<std::size_t>(size)) : std::string();
@@ -81,14 +81,14 @@ std::vector<std::pair<unsigned long, unsigned long>> read_limits() {
 
 }  // namespace
 
-process::StartResult<Binary> Binary::open(const std::string& file) {
+Result<Binary> Binary::open(const std::string& file) {
   const auto try_path = [](const std::string& path) {
-    return process::Descriptor(
-        ::access(path.c_str(), X_OK) == 0 ? ::open(path.c_str(), O_PATH | O_CLOEXEC) : -1);
+    return Descriptor(::access(path.c_str(), X_OK) == 0 ? ::open(path.c_str(), O_PATH | O_CLOEXEC)
+                                                        : -1);
   };
   if (file.find('/') != std::string::npos) {
     auto fd = try_path(file);
-    if (!fd) return process::start_error("cannot run " + file, errno);
+    if (!fd) return os_error("cannot run " + file, errno);
     return Binary(file, std::move(fd));
   }
   const char* variable = std::getenv("PATH");
@@ -99,43 +99,43 @@ process::StartResult<Binary> Binary::open(const std::string& file) {
     const std::string path = std::string(directory.empty() ? "." : directory) + "/" + file;
     if (auto fd = try_path(path)) return Binary(path, std::move(fd));
   }
-  return process::start_error("cannot find " + file + " in PATH");
+  return rejected("cannot find " + file + " in PATH");
 }
 
-Binary::Binary(process::Descriptor fd) : fd_(std::move(fd)) {
+Binary::Binary(Descriptor fd) : fd_(std::move(fd)) {
   char target[4096];
   const std::string link = "/proc/self/fd/" + std::to_string(fd_.get());
   const ssize_t size = ::readlink(link.c_str(), target, sizeof target);
   path_ = size > 0 ? std::string(target, static_cast<std::size_t>(size)) : link;
 }
 
-process::StartResult<Child> Child::start(const Binary& binary,
-                                         const std::vector<std::string>& arguments, int channel) {
+Result<Child> Child::start(const Binary& binary, const std::vector<std::string>& arguments,
+                           int channel) {
   std::vector<std::string> args = arguments;
   args.front() = kDaemonName;
   std::vector<std::string> variables = environment_with_channel(channel);
-  const auto argv = process::c_strings(args);
-  const auto envp = process::c_strings(variables);
+  const auto argv = c_strings(args);
+  const auto envp = c_strings(variables);
   const pid_t pid = ::fork();
   if (pid == 0) {
     exec_daemon(binary, const_cast<char**>(argv.data()), const_cast<char**>(envp.data()), channel);
   }
-  if (pid < 0) return process::start_error("cannot fork", errno);
-  process::Descriptor exit_fd = process::open_exit_fd(pid);
+  if (pid < 0) return os_error("cannot fork", errno);
+  Descriptor exit_fd = process::open_exit_fd(pid);
   if (exit_fd) return Child(pid, std::move(exit_fd));
   const int error = errno;
   ::kill(pid, SIGKILL);
   while (::waitpid(pid, nullptr, 0) < 0 && errno == EINTR) {
   }
-  return process::start_error("cannot monitor the daemon process", error);
+  return os_error("cannot monitor the daemon process", error);
 }
 
-process::StartResult<Child> Child::adopt(pid_t pid) {
-  process::Descriptor exit_fd = process::open_exit_fd(pid);
+Result<Child> Child::adopt(pid_t pid) {
+  Descriptor exit_fd = process::open_exit_fd(pid);
   // ESRCH comes from the pidfd call, and ENOENT from the /proc fallback.
   const bool has_exited = !exit_fd && (errno == ESRCH || errno == ENOENT);
   if (has_exited) exit_fd.reset(::eventfd(1, EFD_CLOEXEC));  // Immediately readable.
-  if (!exit_fd) return process::start_error("cannot monitor process " + std::to_string(pid), errno);
+  if (!exit_fd) return os_error("cannot monitor process " + std::to_string(pid), errno);
   return Child(pid, std::move(exit_fd));
 }
 
@@ -160,7 +160,7 @@ void InheritedLimits::propagate(pid_t child) {
   std::string oom_score_adj = read_oom_score_adj();
   if (oom_score_adj != oom_score_adj_) {
     const std::string path = "/proc/" + std::to_string(child) + "/oom_score_adj";
-    const process::Descriptor file(::open(path.c_str(), O_WRONLY | O_CLOEXEC));
+    const Descriptor file(::open(path.c_str(), O_WRONLY | O_CLOEXEC));
     if (file) (void)!::write(file.get(), oom_score_adj.data(), oom_score_adj.size());
     oom_score_adj_ = std::move(oom_score_adj);
   }

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "daemon/host/process/start_error.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::supervisor {
 
@@ -17,16 +17,16 @@ namespace vxs::supervisor {
 class Binary {
  public:
   /// Searches PATH if `file` contains no slash. Fails if no executable is found.
-  [[nodiscard]] static process::StartResult<Binary> open(const std::string& file);
+  [[nodiscard]] static Result<Binary> open(const std::string& file);
   /// Takes ownership of an executable that is already open.
-  explicit Binary(process::Descriptor fd);
+  explicit Binary(Descriptor fd);
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
 
  private:
-  Binary(std::string path, process::Descriptor fd) : path_(std::move(path)), fd_(std::move(fd)) {}
+  Binary(std::string path, Descriptor fd) : path_(std::move(path)), fd_(std::move(fd)) {}
   std::string path_;
-  process::Descriptor fd_;
+  Descriptor fd_;
 };
 
 /// The daemon's process name, regardless of the name of its executable. Support tools locate the
@@ -47,12 +47,11 @@ class Child {
   ///
   /// Fails if the process cannot be forked or monitored. If exec fails, the child prints an error
   /// to standard error and exits with status 127.
-  [[nodiscard]] static process::StartResult<Child> start(const Binary& binary,
-                                                         const std::vector<std::string>& arguments,
-                                                         int channel);
+  [[nodiscard]] static Result<Child> start(const Binary& binary,
+                                           const std::vector<std::string>& arguments, int channel);
   /// Monitors a process that this process did not start. A process that no longer exists is treated
   /// as having just exited. Fails if a system call fails.
-  [[nodiscard]] static process::StartResult<Child> adopt(pid_t pid);
+  [[nodiscard]] static Result<Child> adopt(pid_t pid);
 
   [[nodiscard]] explicit operator bool() const noexcept { return static_cast<bool>(exit_fd_); }
   [[nodiscard]] pid_t pid() const noexcept { return pid_; }
@@ -65,9 +64,9 @@ class Child {
   [[nodiscard]] std::optional<int> reap();
 
  private:
-  Child(pid_t pid, process::Descriptor exit_fd) : pid_(pid), exit_fd_(std::move(exit_fd)) {}
+  Child(pid_t pid, Descriptor exit_fd) : pid_(pid), exit_fd_(std::move(exit_fd)) {}
   pid_t pid_ = -1;
-  process::Descriptor exit_fd_;  // Obtained from process::open_exit_fd().
+  Descriptor exit_fd_;  // Obtained from process::open_exit_fd().
 };
 
 /// Propagates changes to this process's resource limits and oom_score_adj to a running child.

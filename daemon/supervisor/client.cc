@@ -14,12 +14,13 @@
 #include <utility>
 
 #include "store/base/crash_point.hh"
+#include "store/base/result.hh"
 
 namespace vxs::supervisor {
 namespace {
 
 constexpr std::chrono::milliseconds kStartTimeout{10'000};
-constexpr int kMessagesPerIteration = 64;
+constexpr int kMessagesPerWakeup = 64;
 /// Heartbeat interval during start-up. The supervisor does not announce its start-up timeout.
 constexpr std::chrono::seconds kStartHeartbeatInterval{1};
 constexpr std::chrono::milliseconds kHoldTimeout{2'000};
@@ -66,7 +67,7 @@ bool fits_in_exec(const std::vector<std::string>& args) {
 
 }  // namespace
 
-process::Descriptor InheritedState::take(std::string_view name) {
+Descriptor InheritedState::take(std::string_view name) {
   for (KeptDescriptor& kept : descriptors) {
     if (kept.name == name) return std::move(kept.fd);
   }
@@ -75,36 +76,34 @@ process::Descriptor InheritedState::take(std::string_view name) {
 
 // --- Start-up ----------------------------------------------------------------
 
-process::StartResult<std::unique_ptr<Client>> Client::adopt(InheritedState& inherited) {
+Result<std::unique_ptr<Client>> Client::adopt(InheritedState& inherited) {
   inherited = {};
   const char* variable = std::getenv(kChannelVariable);
   if (variable == nullptr) return std::unique_ptr<Client>();
   const int fd = std::atoi(variable);
   ::unsetenv(kChannelVariable);
   if (fd <= STDERR_FILENO || !is_seqpacket(fd)) {
-    return process::start_error(std::string(kChannelVariable) +
-                                " does not refer to a supervisor socket");
+    return rejected(std::string(kChannelVariable) + " does not refer to a supervisor socket");
   }
   // After fexecve() the process name would otherwise be the descriptor number.
   (void)::prctl(PR_SET_NAME, program_invocation_short_name);
-  std::unique_ptr<Client> supervisor(new Client(process::Descriptor(fd)));
-  auto received = supervisor->receive_inherited_state(inherited);
-  if (!received) return tl::unexpected(received.error());
+  std::unique_ptr<Client> supervisor(new Client(Descriptor(fd)));
+  VXS_TRY(supervisor->receive_inherited_state(inherited));
   supervisor->respawner_.capture(supervisor->supervisor_pid_);
   supervisor->reexec_when_ready_ = inherited.update == UpdateRole::kTrial;
   return supervisor;
 }
 
-process::StartResult<void> Client::receive_inherited_state(InheritedState& inherited) {
+Result<void> Client::receive_inherited_state(InheritedState& inherited) {
   const auto deadline = std::chrono::steady_clock::now() + kStartTimeout;
   for (;;) {
     Message message;
     switch (channel_.receive(message)) {
       case Channel::ReceiveResult::kWouldBlock:
         if (wait_for(channel_.fd(), POLLIN, deadline)) continue;
-        return process::start_error("timed out waiting for descriptors from the supervisor");
+        return rejected("timed out waiting for descriptors from the supervisor");
       case Channel::ReceiveResult::kClosed:
-        return process::start_error("the supervisor exited during start-up");
+        return rejected("the supervisor exited during start-up");
       case Channel::ReceiveResult::kMalformed:
         continue;
       case Channel::ReceiveResult::kMessage:
@@ -112,7 +111,7 @@ process::StartResult<void> Client::receive_inherited_state(InheritedState& inher
     }
     if (message.type == MessageType::kHello) {
       if (message.version < kProtocolVersion) {
-        return process::start_error(fmt::format(
+        return rejected(fmt::format(
             "unsupported supervisor protocol version {} (expected {}): stop the daemon and its "
             "supervisor, then start the new version",
             message.version, kProtocolVersion));
@@ -121,8 +120,8 @@ process::StartResult<void> Client::receive_inherited_state(InheritedState& inher
     }
     if (message.type == MessageType::kKept) {
       if (!message.fd) {
-        return process::start_error("cannot receive descriptor '" + message.name +
-                                    "' from the supervisor: RLIMIT_NOFILE is too low");
+        return rejected("cannot receive descriptor '" + message.name +
+                        "' from the supervisor: RLIMIT_NOFILE is too low");
       }
       kept_[message.name] = message.fd.get();
       inherited.descriptors.push_back({message.name, std::move(message.fd)});
@@ -219,7 +218,7 @@ void Client::send_pending() {
 
 // --- Hot swap ----------------------------------------------------------------
 
-process::StartResult<std::map<std::string, int>> Client::hold() {
+Result<std::map<std::string, int>> Client::hold() {
   const auto deadline = std::chrono::steady_clock::now() + kHoldTimeout;
   fd_numbers_.clear();
   held_ = false;
@@ -232,23 +231,22 @@ process::StartResult<std::map<std::string, int>> Client::hold() {
     on_readable();
   }
   if (disconnects_ != initial_disconnects)
-    return process::start_error("the supervisor exited during the hot swap");
-  if (!held_) return process::start_error("the supervisor is not responding");
+    return rejected("the supervisor exited during the hot swap");
+  if (!held_) return rejected("the supervisor is not responding");
   return fd_numbers_;
 }
 
 void Client::resume() { send(Message{.type = MessageType::kHold, .value = 0}); }
 
-process::StartResult<void> Client::hand_over(const HandoverPlan& plan) {
-  auto written = write_handover_plan(plan);
-  if (!written) return tl::unexpected(written.error());
-  plan_fd_ = std::move(*written);
+Result<void> Client::hand_over(const HandoverPlan& plan) {
+  auto written = VXS_TRY(write_handover_plan(plan));
+  plan_fd_ = std::move(written);
   // The state stream contains descriptor numbers that are valid only in the supervisor that replied
   // to hold().
-  if (!held_) return process::start_error("the supervisor exited during the hot swap");
+  if (!held_) return rejected("the supervisor exited during the hot swap");
   channel_.queue(Message{.type = MessageType::kHandover, .name = std::string(kHandoverName)});
   if (!drain())
-    return process::start_error(
+    return rejected(
         "cannot send the handover plan: the supervisor has exited or is not responding");
   VXS_CRASH_POINT("swap-handover-sent");
   return {};
@@ -295,7 +293,7 @@ void Client::queue_args(const std::vector<std::string>& args) {
   }
 }
 
-bool Client::exec(process::Descriptor program, const std::vector<std::string>& args,
+bool Client::exec(Descriptor program, const std::vector<std::string>& args,
                   std::chrono::microseconds timeout, bool same_formats) {
   // A backlog means that the supervisor is not reading.
   if (!fits_in_exec(args) || !channel_ || channel_.has_pending()) return false;
@@ -316,7 +314,7 @@ bool Client::taken_over() {
 // --- Messages from the supervisor --------------------------------------------
 
 void Client::on_readable() {
-  for (int i = 0; i < kMessagesPerIteration; ++i) {
+  for (int i = 0; i < kMessagesPerWakeup; ++i) {
     Message message;
     switch (channel_.receive(message)) {
       case Channel::ReceiveResult::kMessage:
@@ -380,7 +378,7 @@ void Client::send_current_program() {
 
 void Client::request_reexec() {
   auto pair = Channel::make_pair();
-  if (!pair) return spdlog::warn("cannot update the supervisor: {}", pair.error().text);
+  if (!pair) return spdlog::warn("cannot update the supervisor: {}", pair.error().message);
   reexec_channel_ = std::move(pair->first);
   reexec_peer_ = std::move(pair->second);
   send(Message{.type = MessageType::kReexec, .name = std::string(kReexecName)});
@@ -403,7 +401,7 @@ void Client::handle_disconnect() {
   reexec_in_progress_ = reexec_channel_ && !is_closed(reexec_channel_.get());
   auto socket = reexec_in_progress_ ? std::move(reexec_channel_)
                 : should_respawn    ? respawner_.spawn()
-                                    : process::Descriptor();
+                                    : Descriptor();
   reexec_channel_.reset();
   const bool spawned = static_cast<bool>(socket);
   if (spawned) {

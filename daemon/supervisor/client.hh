@@ -15,11 +15,11 @@
 
 #include "daemon/host/event_loop.hh"
 #include "daemon/host/logging/rate_limiter.hh"
-#include "daemon/host/process/start_error.hh"
 #include "daemon/supervisor/channel.hh"
 #include "daemon/supervisor/handover.hh"
 #include "daemon/supervisor/respawner.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::supervisor {
 
@@ -41,7 +41,7 @@ struct InheritedState {
   UpdateRole update = UpdateRole::kNone;
 
   /// Moves out the descriptor called `name`. Returns an empty descriptor if there is no such name.
-  [[nodiscard]] process::Descriptor take(std::string_view name);
+  [[nodiscard]] Descriptor take(std::string_view name);
 };
 
 /// The daemon's connection to the supervisor. Use it only from the event loop thread. Unless a
@@ -56,7 +56,7 @@ class Client {
   struct Callbacks {
     /// Called for each new client. The supervisor already keeps the connection under `name`. `fd`
     /// is non-blocking and close-on-exec.
-    std::function<void(std::string name, process::Descriptor fd)> accepted;
+    std::function<void(std::string name, Descriptor fd)> accepted;
     /// Called when the supervisor has exited while the daemon is still running. If `respawned` is
     /// true, a replacement has been started and will receive all kept descriptors. Otherwise no new
     /// clients are accepted and the daemon will not be restarted after a crash, unless a service
@@ -73,8 +73,7 @@ class Client {
   ///
   /// Fails if the descriptor is not a supervisor channel, if the supervisor exits, times out or
   /// uses an older protocol, or if this process runs out of descriptors.
-  [[nodiscard]] static process::StartResult<std::unique_ptr<Client>> adopt(
-      InheritedState& inherited);
+  [[nodiscard]] static Result<std::unique_ptr<Client>> adopt(InheritedState& inherited);
   ~Client();
   Client(const Client&) = delete;
   Client& operator=(const Client&) = delete;
@@ -115,7 +114,7 @@ class Client {
   /// Blocks until all queued messages have been sent. Returns false if the supervisor has exited or
   /// is not reading, or if `args` exceeds the protocol limits. The caller should exit only on
   /// success.
-  [[nodiscard]] bool exec(process::Descriptor program, const std::vector<std::string>& args,
+  [[nodiscard]] bool exec(Descriptor program, const std::vector<std::string>& args,
                           std::chrono::microseconds timeout, bool same_formats = false);
   /// Reports that the new binary has recovered the old daemon's state and is about to modify it.
   /// Blocks until the message has been sent. If this returns false, the state must not be modified.
@@ -129,14 +128,14 @@ class Client {
   /// process, of every kept descriptor. Blocks for up to two seconds and must not be called from a
   /// callback. Fails if there is no supervisor, if it does not reply, or if it exits (a replacement
   /// does not inherit the hold).
-  [[nodiscard]] process::StartResult<std::map<std::string, int>> hold();
+  [[nodiscard]] Result<std::map<std::string, int>> hold();
   /// Undoes hold().
   void resume();
   /// Tells the supervisor which program to execute once this process has exited. After a successful
   /// call the supervisor does so regardless of the exit status, and the caller must exit
   /// immediately. Fails for the same reasons as hold(), if the supervisor has been replaced since
   /// hold(), or if the plan cannot be serialised.
-  [[nodiscard]] process::StartResult<void> hand_over(const HandoverPlan& plan);
+  [[nodiscard]] Result<void> hand_over(const HandoverPlan& plan);
   /// Call this before exiting in order to be restarted. If the supervisor has exited, waits up to
   /// five seconds for its replacement to receive all descriptors. Returns false if no supervisor
   /// will restart the daemon, although a service manager still may.
@@ -153,9 +152,9 @@ class Client {
   [[nodiscard]] bool has_pending() const noexcept { return channel_.has_pending(); }
 
  private:
-  explicit Client(process::Descriptor socket) : channel_(std::move(socket)) {}
+  explicit Client(Descriptor socket) : channel_(std::move(socket)) {}
 
-  process::StartResult<void> receive_inherited_state(InheritedState& inherited);
+  Result<void> receive_inherited_state(InheritedState& inherited);
   void handle_hello(const Message& hello);
   void on_readable();
   void handle(Message& message);
@@ -179,8 +178,8 @@ class Client {
   std::map<std::string, int> fd_numbers_;  ///< Descriptor numbers in the supervisor's process.
   bool held_ = false;                      ///< The current supervisor has sent HELD.
   std::uint64_t disconnects_ = 0;          ///< Number of times that the channel has been closed.
-  process::Descriptor plan_fd_;            ///< Attached to the queued HANDOVER.
-  process::Descriptor program_;            ///< Attached to the queued EXEC.
+  Descriptor plan_fd_;                     ///< Attached to the queued HANDOVER.
+  Descriptor program_;                     ///< Attached to the queued EXEC.
   pid_t supervisor_pid_ = 0;
   std::chrono::microseconds watchdog_timeout_{0};  ///< Zero if the watchdog is disabled.
   std::chrono::steady_clock::time_point next_heartbeat_{};
@@ -189,9 +188,9 @@ class Client {
   bool ready_ = false;
   Respawner respawner_;
   bool reexec_when_ready_ =
-      false;  ///< True in the new binary of a live update until ready() is called.
-  process::Descriptor reexec_channel_;  ///< Our end of the channel to use after REEXEC.
-  process::Descriptor reexec_peer_;     ///< The supervisor's end, until it has been sent.
+      false;                   ///< True in the new binary of a live update until ready() is called.
+  Descriptor reexec_channel_;  ///< Our end of the channel to use after REEXEC.
+  Descriptor reexec_peer_;     ///< The supervisor's end, until it has been sent.
   bool reexec_in_progress_ = false;  ///< The supervisor has re-executed and has not yet sent HELLO.
   std::uint64_t capacity_ = 0;       ///< The value passed to ready().
   logging::RateLimiter drop_log_limiter_;  ///< Limits log messages about dropped clients.

@@ -90,7 +90,7 @@ std::string file_identity(const struct stat& status) {
   return text;
 }
 
-process::StartResult<process::Descriptor> write_handover_plan(const HandoverPlan& plan) {
+Result<Descriptor> write_handover_plan(const HandoverPlan& plan) {
   std::string text;
   append_field(text, kMarker);
   const auto add = [&text](std::string_view key, std::string_view value) {
@@ -108,12 +108,12 @@ process::StartResult<process::Descriptor> write_handover_plan(const HandoverPlan
   }
   append_field(text, kMarker);
   if (!valid || text.size() > kMaxBytes) {
-    return process::start_error("invalid handover plan: it is too large or contains a NUL byte");
+    return rejected("invalid handover plan: it is too large or contains a NUL byte");
   }
-  process::Descriptor file(::memfd_create("hand-over", MFD_CLOEXEC));
-  if (!file) return process::start_error("cannot write the handover plan", errno);
+  Descriptor file(::memfd_create("hand-over", MFD_CLOEXEC));
+  if (!file) return os_error("cannot write the handover plan", errno);
   if (::write(file.get(), text.data(), text.size()) != static_cast<ssize_t>(text.size())) {
-    return process::start_error("cannot write the handover plan", errno);
+    return os_error("cannot write the handover plan", errno);
   }
   return file;
 }
@@ -158,12 +158,11 @@ void remove_staged_files(const HandoverPlan& plan) noexcept {
   for (const auto& [staged, name] : plan.renames) ::unlink(staged.c_str());
 }
 
-process::StartError exec_handover(const HandoverPlan& plan,
-                                  const std::function<int(const std::string&)>& find) {
+Error exec_handover(const HandoverPlan& plan, const std::function<int(const std::string&)>& find) {
   ScopedExecState exec_state;
   for (const auto& name : plan.descriptors) {
     if (!exec_state.inherit(find(name)))
-      return {"cannot hand over descriptor '" + name + "': not open"};
+      return {.message = "cannot hand over descriptor '" + name + "': not open"};
   }
   std::vector<std::string> args = plan.arguments;
   std::vector<char*> environment;
@@ -172,14 +171,15 @@ process::StartError exec_handover(const HandoverPlan& plan,
   }
   environment.push_back(nullptr);
   VXS_CRASH_POINT("supervisor-exec-prepared");
-  if (!binary_unchanged(plan)) return {plan.file + " has changed since it was validated"};
+  if (!binary_unchanged(plan))
+    return {.message = plan.file + " has changed since it was validated"};
   for (const auto& names : plan.renames) {
     if (exec_state.rename(names)) continue;
-    return process::start_error("cannot rename " + names.first, errno).value();
+    return os_error("cannot rename " + names.first, errno).value();
   }
   VXS_CRASH_POINT("supervisor-renamed");
-  ::execve(plan.file.c_str(), process::c_strings(args).data(), environment.data());
-  return process::start_error("cannot run " + plan.file, errno).value();
+  ::execve(plan.file.c_str(), c_strings(args).data(), environment.data());
+  return os_error("cannot run " + plan.file, errno).value();
 }
 
 std::string upgraded_binary_path() {
@@ -196,16 +196,15 @@ std::string upgraded_binary_path() {
   return replaced ? file : std::string();
 }
 
-process::StartError exec_supervisor(const std::string& file, int channel,
-                                    std::vector<std::string> variables) {
+Error exec_supervisor(const std::string& file, int channel, std::vector<std::string> variables) {
   std::ifstream stream("/proc/self/cmdline", std::ios::binary);
   std::vector<std::string> args;
   for (std::string arg; std::getline(stream, arg, '\0');) args.push_back(arg);
   variables.push_back(std::string(kAdoptVariable) + '=' + std::to_string(channel));
   for (char** entry = environ; *entry != nullptr; ++entry) variables.emplace_back(*entry);
   (void)::fcntl(channel, F_SETFD, 0);
-  ::execve(file.c_str(), process::c_strings(args).data(), process::c_strings(variables).data());
-  const auto error = process::start_error("cannot run " + file, errno).value();
+  ::execve(file.c_str(), c_strings(args).data(), c_strings(variables).data());
+  const auto error = os_error("cannot run " + file, errno).value();
   (void)::fcntl(channel, F_SETFD, FD_CLOEXEC);
   return error;
 }

@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/host/process/start_error.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::supervisor {
 
@@ -39,8 +39,7 @@ struct HandoverPlan {
 
 /// Serialises `plan` into a memfd. Fails if memory is exhausted, a string contains a NUL byte, or
 /// the result exceeds 1 MiB.
-[[nodiscard]] process::StartResult<process::Descriptor> write_handover_plan(
-    const HandoverPlan& plan);
+[[nodiscard]] Result<Descriptor> write_handover_plan(const HandoverPlan& plan);
 /// Returns nullopt if the file is not a handover plan or is truncated.
 [[nodiscard]] std::optional<HandoverPlan> read_handover_plan(int fd);
 
@@ -53,8 +52,8 @@ void remove_staged_files(const HandoverPlan& plan) noexcept;
 ///
 /// Returns only on failure, after undoing all changes. A missing descriptor and an executable that
 /// has changed since validation are also failures.
-[[nodiscard]] process::StartError exec_handover(const HandoverPlan& plan,
-                                                const std::function<int(const std::string&)>& find);
+[[nodiscard]] Error exec_handover(const HandoverPlan& plan,
+                                  const std::function<int(const std::string&)>& find);
 
 /// Returns the path of this process's executable if a different file has since been installed
 /// there. Otherwise returns an empty string.
@@ -64,7 +63,7 @@ void remove_staged_files(const HandoverPlan& plan) noexcept;
 /// end of `channel` (see kAdoptVariable). Signals remain blocked so that none is lost. `variables`
 /// contains additional "NAME=VALUE" environment entries. Returns only on failure, after undoing all
 /// changes.
-[[nodiscard]] process::StartError exec_supervisor(const std::string& file, int channel,
-                                                  std::vector<std::string> variables);
+[[nodiscard]] Error exec_supervisor(const std::string& file, int channel,
+                                    std::vector<std::string> variables);
 
 }  // namespace vxs::supervisor

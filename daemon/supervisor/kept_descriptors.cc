@@ -54,7 +54,7 @@ void KeptDescriptors::adopt_stored(std::vector<KeptDescriptor> passed) {
   }
 }
 
-void KeptDescriptors::keep(const std::string& name, process::Descriptor fd) {
+void KeptDescriptors::keep(const std::string& name, Descriptor fd) {
   claim_listener(name, fd.get());
   unclaimed_.erase(name);
   // A restarted daemon resends the descriptors that it inherited. Replacing such a descriptor would
@@ -93,7 +93,7 @@ bool KeptDescriptors::restore_after_exec() {
   int fd = -1;
   for (std::string name; std::getline((list >> fd).ignore(), name, ':');) {
     if (::fcntl(fd, F_SETFD, FD_CLOEXEC) != 0) continue;
-    kept_.insert_or_assign(name, process::Descriptor(fd));
+    kept_.insert_or_assign(name, Descriptor(fd));
     manager_.mark_stored(name);
     unclaimed_.insert(name);
   }

@@ -26,7 +26,7 @@ class KeptDescriptors {
   /// Takes ownership of the descriptors that the service manager stored for an earlier supervisor.
   void adopt_stored(std::vector<KeptDescriptor> passed);
   /// Adds a descriptor, replacing any existing one with the same name.
-  void keep(const std::string& name, process::Descriptor fd);
+  void keep(const std::string& name, Descriptor fd);
   /// Closes a descriptor. Returns false if the name is unknown.
   bool release(const std::string& name);
 
@@ -52,13 +52,11 @@ class KeptDescriptors {
   [[nodiscard]] std::vector<int> listeners() const;
   /// The path of the daemon's listening socket, or an empty string if none is kept.
   [[nodiscard]] std::string socket_path() const;
-  [[nodiscard]] const std::map<std::string, process::Descriptor>& all() const noexcept {
-    return kept_;
-  }
+  [[nodiscard]] const std::map<std::string, Descriptor>& all() const noexcept { return kept_; }
 
  private:
   ServiceManager& manager_;
-  std::map<std::string, process::Descriptor> kept_;
+  std::map<std::string, Descriptor> kept_;
   std::set<std::string> unclaimed_;
 };
 

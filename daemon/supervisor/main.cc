@@ -19,7 +19,7 @@ int main(int argc, char** argv) {
   (void)::prctl(PR_SET_NAME, "vxenstored-supervise");
   const auto command_line = supervisor::parse_command_line(argc, argv);
   if (!command_line) {
-    std::fputs(command_line.error().text.c_str(),
+    std::fputs(command_line.error().message.c_str(),
                command_line.error().exit_code == 0 ? stdout : stderr);
     return command_line.error().exit_code;
   }
@@ -30,7 +30,7 @@ int main(int argc, char** argv) {
     if (result) {
       code = *result;
     } else {
-      spdlog::critical("supervisor: {}", result.error().text);
+      spdlog::critical("supervisor: {}", result.error().message);
     }
   } catch (const std::exception& error) {
     spdlog::critical("supervisor: fatal error: {}", error.what());

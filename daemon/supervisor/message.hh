@@ -159,14 +159,14 @@ struct Message {
   std::uint64_t value = 0;
   std::uint64_t extra = 0;
   std::string name{};
-  process::Descriptor fd{};                  ///< Set only in received messages. Close-on-exec.
+  Descriptor fd{};                           ///< Set only in received messages. Close-on-exec.
   std::uint16_t version = kProtocolVersion;  ///< The sender's version. Ignored when sending.
 };
 
 /// A kept descriptor and its name.
 struct KeptDescriptor {
   std::string name;
-  process::Descriptor fd;
+  Descriptor fd;
 };
 
 /// A valid name consists of 1 to kMaxNameSize letters, digits, '.', '_' and '-'. systemd forbids

@@ -2,11 +2,11 @@
 
 #include <CLI/CLI.hpp>
 
-#include "daemon/host/version.hh"
+#include "store/base/version.hh"
 
 namespace vxs::supervisor {
 
-tl::expected<CommandLine, UsageExit> parse_command_line(int argc, char** argv) {
+Result<CommandLine, UsageExit> parse_command_line(int argc, char** argv) {
   constexpr std::uint64_t kMaxMilliseconds = 24ULL * 3600 * 1000;
   CommandLine result;
   Options& options = result.options;
@@ -17,7 +17,7 @@ tl::expected<CommandLine, UsageExit> parse_command_line(int argc, char** argv) {
       "for example: vxenstored --no-fork");
   app.set_help_flag("-H,--help", "Print this help and exit");
   app.set_version_flag("-V,--version",
-                       "vxenstored-supervise " + std::string(daemon::kVersion) + "\n");
+                       "vxenstored-supervise " + std::string(vxs::version()) + "\n");
   const auto add_duration = [&](const char* names, const char* help,
                                 std::chrono::milliseconds& duration) {
     app.add_option_function<std::uint64_t>(

@@ -3,9 +3,8 @@
 
 #include <string>
 
-#include <tl/expected.hpp>
-
 #include "daemon/supervisor/supervisor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::supervisor {
 
@@ -18,10 +17,10 @@ struct CommandLine {
 /// --help and --version, and 2 for a usage error.
 struct UsageExit {
   int exit_code = 0;
-  std::string text;
+  std::string message;
 };
 
 /// Option parsing stops at "--" or at the first argument that is not an option.
-[[nodiscard]] tl::expected<CommandLine, UsageExit> parse_command_line(int argc, char** argv);
+[[nodiscard]] Result<CommandLine, UsageExit> parse_command_line(int argc, char** argv);
 
 }  // namespace vxs::supervisor

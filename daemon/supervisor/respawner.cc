@@ -41,9 +41,8 @@ int spawn_process(pid_t& pid, const std::string& path, int channel,
   ::posix_spawnattr_setsigmask(&attributes, &empty_set);
   ::posix_spawnattr_setsigdefault(&attributes, &full_set);
   ::posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-  const int error =
-      ::posix_spawn(&pid, path.c_str(), &actions, &attributes, process::c_strings(arguments).data(),
-                    process::c_strings(environment).data());
+  const int error = ::posix_spawn(&pid, path.c_str(), &actions, &attributes,
+                                  c_strings(arguments).data(), c_strings(environment).data());
   ::posix_spawnattr_destroy(&attributes);
   ::posix_spawn_file_actions_destroy(&actions);
   return error;
@@ -59,12 +58,12 @@ void Respawner::capture(pid_t supervisor) {
   for (std::string arg; std::getline(stream, arg, '\0');) arguments_.push_back(arg);
 }
 
-process::Descriptor Respawner::spawn() {
+Descriptor Respawner::spawn() {
   if (spawned_ > 0 && ::waitpid(spawned_, nullptr, WNOHANG) != 0) spawned_ = -1;
   if (!binary_ || arguments_.empty()) return {};
   auto pair = supervisor::Channel::make_pair();
   if (!pair) {
-    spdlog::error("cannot start a new supervisor: {}", pair.error().text);
+    spdlog::error("cannot start a new supervisor: {}", pair.error().message);
     return {};
   }
   const int child_fd = pair->second.get();

@@ -23,10 +23,10 @@ class Respawner {
   /// Starts a supervisor as a child of this process, with VXENSTORED_SUPERVISOR_ADOPT in its
   /// environment, and returns the daemon's end of the channel. Returns an empty descriptor on
   /// failure, and logs any system call error. Also reaps the previously spawned supervisor.
-  [[nodiscard]] process::Descriptor spawn();
+  [[nodiscard]] Descriptor spawn();
 
  private:
-  process::Descriptor binary_;
+  Descriptor binary_;
   std::vector<std::string> arguments_;
   pid_t spawned_ = -1;
 };

@@ -99,7 +99,7 @@ void ServiceManager::receive_stored(std::vector<KeptDescriptor>& passed) {
     remaining.remove_prefix(std::min(name.size() + 1, remaining.size()));
     const int fd = kListenFdsStart + static_cast<int>(i);
     if (::fcntl(fd, F_SETFD, FD_CLOEXEC) != 0) return;  // LISTEN_FDS was too large.
-    process::Descriptor owned(fd);
+    Descriptor owned(fd);
     if (!is_valid_name(name) || stored_.count(name) != 0) {
       spdlog::warn("supervisor: closing inherited descriptor {}: invalid or duplicate name", fd);
       continue;
@@ -148,7 +148,7 @@ bool ServiceManager::connect() {
     un.sun_path[0] = '\0';
     --size;  // Abstract names are not NUL-terminated.
   }
-  process::Descriptor socket(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  Descriptor socket(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   // poll() reports free space in the service manager's queue only for a connected socket.
   if (!socket || ::connect(socket.get(), reinterpret_cast<const sockaddr*>(&un), size) != 0) {
     return false;

@@ -85,7 +85,7 @@ class ServiceManager {
   bool managed_ = false;
   std::chrono::microseconds watchdog_{0};
   std::chrono::steady_clock::time_point next_heartbeat_{};
-  process::Descriptor socket_;
+  Descriptor socket_;
   std::deque<Notification> queue_;
   std::set<std::string> stored_;  ///< Names in the service manager's descriptor store.
 };

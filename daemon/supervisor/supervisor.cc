@@ -19,6 +19,7 @@
 #include "daemon/host/process/signals.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"
+#include "store/base/result.hh"
 
 namespace vxs::supervisor {
 namespace {
@@ -36,13 +37,13 @@ constexpr std::uint64_t kReservedDescriptors = 256;
 
 constexpr int kForwardedSignals[] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2};
 
-process::StartResult<process::Descriptor> open_signals() {
+Result<Descriptor> open_signals() {
   sigset_t set;
   ::sigemptyset(&set);
   for (const int number : kForwardedSignals) ::sigaddset(&set, number);
   ::pthread_sigmask(SIG_BLOCK, &set, nullptr);
-  process::Descriptor fd(::signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC));
-  if (!fd) return process::start_error("cannot create a signalfd", errno);
+  Descriptor fd(::signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC));
+  if (!fd) return os_error("cannot create a signalfd", errno);
   return fd;
 }
 
@@ -75,26 +76,23 @@ std::string crash_cause(std::optional<int> wait_status) {
 
 // --- Start-up ----------------------------------------------------------------
 
-process::StartResult<int> run(const Options& options) {
+Result<int> run(const Options& options) {
   const char* adopt_variable = std::getenv(kAdoptVariable);
   const int channel = adopt_variable ? std::atoi(adopt_variable) : -1;
   ::unsetenv(kAdoptVariable);
   const auto limit = process::raise_descriptor_limit();
-  auto binary = Binary::open(options.binary.empty() ? options.command.front() : options.binary);
-  if (!binary) return tl::unexpected(binary.error());
-  auto signals = open_signals();
-  if (!signals) return tl::unexpected(signals.error());
-  Supervisor supervisor(options, std::move(*binary), std::move(*signals),
+  auto binary =
+      VXS_TRY(Binary::open(options.binary.empty() ? options.command.front() : options.binary));
+  auto signals = VXS_TRY(open_signals());
+  Supervisor supervisor(options, std::move(binary), std::move(signals),
                         limit - std::min(kReservedDescriptors, limit / 2));
   if (channel >= 0) {
-    if (const auto adopted = supervisor.adopt(channel); !adopted) {
-      return tl::unexpected(adopted.error());
-    }
+    VXS_TRY(supervisor.adopt(channel));
   }
   return supervisor.run();
 }
 
-Supervisor::Supervisor(const Options& options, Binary binary, process::Descriptor signals,
+Supervisor::Supervisor(const Options& options, Binary binary, Descriptor signals,
                        std::size_t max_descriptors)
     : options_(options),
       signals_(std::move(signals)),
@@ -105,11 +103,11 @@ Supervisor::Supervisor(const Options& options, Binary binary, process::Descripto
   manager_ = ServiceManager::from_environment(passed);
   if (!passed.empty()) {
     spdlog::info("supervisor: restored {} from the service manager",
-                 store::plural(passed.size(), "descriptor"));
+                 plural(passed.size(), "descriptor"));
   }
   kept_.adopt_stored(std::move(passed));
   for (const auto& [name, fd] : options_.inherited) {
-    kept_.keep(name, process::Descriptor(fd));
+    kept_.keep(name, Descriptor(fd));
     acceptor_.reserve_name(name);
   }
   if (options_.watchdog == 0ms) {
@@ -117,16 +115,15 @@ Supervisor::Supervisor(const Options& options, Binary binary, process::Descripto
   }
 }
 
-process::StartResult<void> Supervisor::adopt(int channel) {
+Result<void> Supervisor::adopt(int channel) {
   ucred peer{};
   socklen_t size = sizeof(peer);
   if (::getsockopt(channel, SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0) {
-    return process::start_error("cannot identify the daemon to adopt", errno);
+    return os_error("cannot identify the daemon to adopt", errno);
   }
-  auto child = Child::adopt(peer.pid);
-  if (!child) return tl::unexpected(child.error());
-  child_ = std::move(*child);
-  channel_ = Channel(process::Descriptor(channel));
+  auto child = VXS_TRY(Child::adopt(peer.pid));
+  child_ = std::move(child);
+  channel_ = Channel(Descriptor(channel));
   const bool is_reexec = kept_.restore_after_exec() || is_child(peer.pid);
   starts_ = 1;
   ever_ready_ = true;
@@ -154,9 +151,9 @@ void Supervisor::start_child() {
   VXS_CRASH_POINT("supervisor-restarting");
   const Program& program = selector_.current();
   auto child = pair ? Child::start(program.binary, program.arguments, pair->second.get())
-                    : process::StartResult<Child>(tl::unexpected(pair.error()));
+                    : Result<Child>(tl::unexpected(pair.error()));
   if (!child) {
-    spdlog::error("supervisor: {}", child.error().text);
+    spdlog::error("supervisor: {}", child.error().message);
     if (may_have_clients() && consume_restart()) return schedule_restart();
     exit_code_ = EXIT_FAILURE;
     return;
@@ -328,7 +325,7 @@ void Supervisor::handle_exit() {
   spdlog::error(
       "supervisor: daemon (pid {}) exited unexpectedly ({}); clients stay connected ({} "
       "kept); restarting{}",
-      pid, describe_status(status), store::plural(kept_.all().size(), "descriptor"),
+      pid, describe_status(status), plural(kept_.all().size(), "descriptor"),
       backoff_ == 0ms ? std::string() : " in " + std::to_string(backoff_.count()) + " ms");
   schedule_restart();
 }

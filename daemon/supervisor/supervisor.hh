@@ -10,7 +10,6 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/host/process/start_error.hh"
 #include "daemon/supervisor/acceptor.hh"
 #include "daemon/supervisor/channel.hh"
 #include "daemon/supervisor/child.hh"
@@ -20,6 +19,7 @@
 #include "daemon/supervisor/service_manager.hh"
 #include "daemon/supervisor/watchdog.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::supervisor {
 
@@ -64,18 +64,18 @@ struct Options {
 /// takes control of SIGTERM, SIGINT, SIGHUP, SIGUSR1 and SIGUSR2, raises the soft descriptor limit,
 /// and consumes the service manager's environment variables. It fails without starting anything if
 /// the binary is not found or a system call fails.
-[[nodiscard]] process::StartResult<int> run(const Options& options);
+[[nodiscard]] Result<int> run(const Options& options);
 
 /// Implements run(). Normal operation is in supervisor.cc. Shutdown, hot swap and re-exec are in
 /// supervisor_stop.cc. Not thread-safe.
 class Supervisor {
  public:
   /// `max_descriptors` limits the number of kept descriptors.
-  Supervisor(const Options& options, Binary binary, process::Descriptor signals,
+  Supervisor(const Options& options, Binary binary, Descriptor signals,
              std::size_t max_descriptors);
   /// Replaces a previous supervisor. The running daemon is at the other end of `channel` and
   /// resends the descriptors to keep. Fails if a system call fails.
-  process::StartResult<void> adopt(int channel);
+  Result<void> adopt(int channel);
   [[nodiscard]] int run();
 
  private:
@@ -120,7 +120,7 @@ class Supervisor {
   void reexec();
 
   Options options_;
-  process::Descriptor signals_;
+  Descriptor signals_;
   InheritedLimits limits_;
   ServiceManager manager_;
   KeptDescriptors kept_{manager_};
@@ -144,7 +144,7 @@ class Supervisor {
   int shutdown_restarts_ = 0;
   std::optional<HandoverPlan> handover_plan_;  ///< Executed when the daemon exits.
   bool handover_invalid_ = false;              ///< HANDOVER was received but could not be parsed.
-  process::Descriptor reexec_channel_;         ///< Received with REEXEC.
+  Descriptor reexec_channel_;                  ///< Received with REEXEC.
   std::optional<int> exit_code_;
   Clock::time_point housekeeping_at_;
 };

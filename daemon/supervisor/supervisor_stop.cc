@@ -143,11 +143,11 @@ void Supervisor::hand_over() {
   }
   // Handle pending signals now. Later signals are delivered to the new program.
   handle_signal();
-  const auto error = stopping_ ? process::StartError{"hot swap cancelled by a shutdown request"}
+  const auto error = stopping_ ? Error{.message = "hot swap cancelled by a shutdown request"}
                                : exec_handover(plan, find_kept);
   remove_staged_files(plan);
   VXS_CRASH_POINT("supervisor-exec-failed");
-  spdlog::error("supervisor: {}; restarting the daemon", error.text);
+  spdlog::error("supervisor: {}; restarting the daemon", error.message);
   for (const auto& [name, fd] : kept_.all()) manager_.store(name);
   if (manager_.watchdog().count() > 0) {
     manager_.notify("WATCHDOG_USEC=" + std::to_string(manager_.watchdog().count()));
@@ -159,7 +159,7 @@ void Supervisor::hand_over() {
 // --- Re-exec -----------------------------------------------------------------
 
 void Supervisor::reexec() {
-  const process::Descriptor channel = std::exchange(reexec_channel_, {});
+  const Descriptor channel = std::exchange(reexec_channel_, {});
   const std::string file = upgraded_binary_path();
   if (file.empty() || stopping_) return;
   // Check that the new binary runs. If it crashed after the exec, the service manager would
@@ -175,7 +175,7 @@ void Supervisor::reexec() {
   variables.push_back(kept_.prepare_exec());
   const auto error = exec_supervisor(file, channel.get(), std::move(variables));
   kept_.cancel_exec();
-  spdlog::error("supervisor: {}; continuing with the current version", error.text);
+  spdlog::error("supervisor: {}; continuing with the current version", error.message);
 }
 
 }  // namespace vxs::supervisor

@@ -9,18 +9,18 @@
 
 namespace vxs::daemon {
 
-process::StartResult<std::unique_ptr<Lease>> Lease::connect(const std::string& run_dir) {
+Result<std::unique_ptr<Lease>> Lease::connect(const std::string& run_dir) {
   const std::string path = run_dir + "/" + kLeaseSocketName;
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof address.sun_path) {
-    return process::start_error("cannot connect to " + path + ": socket path is too long");
+    return rejected("cannot connect to " + path + ": socket path is too long");
   }
   std::memcpy(address.sun_path, path.c_str(), path.size() + 1);
-  process::Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   if (!socket ||
       ::connect(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
-    return process::start_error(
+    return os_error(
         "--durability quorum requires the daemon to be started by 'vxenstored-replicate serve': "
         "cannot connect to " +
             path,
@@ -29,7 +29,7 @@ process::StartResult<std::unique_ptr<Lease>> Lease::connect(const std::string& r
   return std::unique_ptr<Lease>(new Lease(std::move(socket)));
 }
 
-tl::expected<void, std::string> Lease::receive() {
+Result<void, std::string> Lease::receive() {
   for (;;) {
     LeaseMessage message;
     const ssize_t size = ::recv(socket_.get(), &message, sizeof message, MSG_TRUNC);

@@ -12,11 +12,9 @@
 #include <optional>
 #include <string>
 
-#include "daemon/host/process/start_error.hh"
 #include "protocol/ids.hh"
 #include "store/base/descriptor.hh"
-
-#include <tl/expected.hpp>
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
@@ -32,12 +30,11 @@ struct LeaseMessage {
 class Lease {
  public:
   /// Connects to `run_dir`/lease. Fails if no replicator is listening; the message includes advice.
-  [[nodiscard]] static process::StartResult<std::unique_ptr<Lease>> connect(
-      const std::string& run_dir);
+  [[nodiscard]] static Result<std::unique_ptr<Lease>> connect(const std::string& run_dir);
 
   /// Reads all pending messages without blocking. An error means that the lease will never be
   /// renewed, so the daemon must exit.
-  [[nodiscard]] tl::expected<void, std::string> receive();
+  [[nodiscard]] Result<void, std::string> receive();
   /// The sequence number of the most recent lease, or nullopt before the first one.
   [[nodiscard]] std::optional<Seq> seq() const noexcept { return seq_; }
   /// Returns whether output may be sent now. Reads the clock on every call, so that a process that
@@ -54,9 +51,9 @@ class Lease {
   [[nodiscard]] int fd() const noexcept { return socket_.get(); }
 
  private:
-  explicit Lease(process::Descriptor socket) : socket_(std::move(socket)) {}
+  explicit Lease(Descriptor socket) : socket_(std::move(socket)) {}
 
-  process::Descriptor socket_;
+  Descriptor socket_;
   std::optional<Seq> seq_;
   std::int64_t expiry_us_ = 0;
   std::optional<Seq> requested_;

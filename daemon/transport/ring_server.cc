@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "store/base/crash_point.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -66,9 +67,8 @@ void RingServer::start(Server& server, const RecoveryContext& recovered) {
 }
 
 HypervisorResult<void> RingServer::watch_domains(std::function<void()> on_change) {
-  const auto port = hypervisor_.bind_domain_exception();
-  if (!port) return tl::unexpected(port.error());
-  virq_ = *port;
+  const auto port = VXS_TRY(hypervisor_.bind_domain_exception());
+  virq_ = port;
   domains_changed_ = std::move(on_change);
   // Check now, because Xen does not report changes from before the VIRQ was bound.
   domains_changed_();
@@ -97,8 +97,7 @@ HypervisorResult<Port> RingServer::add(DomId domid, std::unique_ptr<RingPage> pa
   return remote_port;
 }
 
-tl::expected<Port, AttachError> RingServer::attach(DomId domid, Port remote_port,
-                                                   bool honour_page_port) {
+Result<Port, AttachError> RingServer::attach(DomId domid, Port remote_port, bool honour_page_port) {
   if (find(domid) != nullptr) return tl::unexpected(AttachError{.code = EBUSY});
   Sessions& sessions = recovered_->sessions;
   if (!waiting_sessions_.contains(domid) &&

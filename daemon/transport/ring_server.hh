@@ -32,6 +32,7 @@
 #include "daemon/transport/ring_resets.hh"
 #include "daemon/transport/sessions.hh"
 #include "daemon/xen/hypervisor.hh"
+#include "store/base/result.hh"
 #include "store/migration/live_connection.hh"
 
 namespace vxs::daemon {
@@ -69,8 +70,8 @@ class RingServer final : public Rings {
   [[nodiscard]] HypervisorResult<Port> attach_store_ring(DomId domid);
 
   // --- Rings interface ---------------------------------------------------------
-  [[nodiscard]] tl::expected<Port, AttachError> attach(DomId domid, Port remote_port,
-                                                       bool honour_page_port) override;
+  [[nodiscard]] Result<Port, AttachError> attach(DomId domid, Port remote_port,
+                                                 bool honour_page_port) override;
   [[nodiscard]] bool was_replaced(DomId domid, Port remote_port) override;
   [[nodiscard]] bool is_connected(DomId domid) override;
   [[nodiscard]] bool domain_exception_pending() override;

@@ -149,7 +149,7 @@ void Session::publish(Server& server) {
   handled_published_ = released;
 }
 
-tl::expected<std::size_t, int> Session::send(int fd) {
+Result<std::size_t, int> Session::send(int fd) {
   auto count = slot_.send(fd);
   if (count) connection_->outbox.sent(*count);
   return count;

@@ -14,6 +14,7 @@
 #include "daemon/server/transaction_log.hh"
 #include "daemon/transport/sessions.hh"
 #include "protocol/wire.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
@@ -63,7 +64,7 @@ class Session {
   void publish(Server& server);
   /// Sends the published output and returns the number of bytes sent. Fails like
   /// SessionSlot::send().
-  [[nodiscard]] tl::expected<std::size_t, int> send(int fd);
+  [[nodiscard]] Result<std::size_t, int> send(int fd);
   /// Marks the published output as sent. Used when the client has closed its end.
   void discard_output();
   /// Call after sending. Frees the memory of a large output once all of it has been sent.

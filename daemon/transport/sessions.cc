@@ -14,6 +14,7 @@
 #include "daemon/supervisor/message.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -31,7 +32,7 @@ constexpr std::uint32_t kSlots = 8192;
 #endif
 constexpr std::uint32_t kMinSlots = 32;
 
-tl::expected<std::unique_ptr<SessionArea>, std::string> create_largest_area(bool is_private) {
+Result<std::unique_ptr<SessionArea>, std::string> create_largest_area(bool is_private) {
   for (std::uint32_t slots = kSlots;; slots /= 2) {
     auto created = SessionArea::create({.slots = slots, .is_private = is_private});
     if (created && slots < kSlots) {
@@ -43,9 +44,9 @@ tl::expected<std::unique_ptr<SessionArea>, std::string> create_largest_area(bool
 
 }  // namespace
 
-tl::expected<std::unique_ptr<Sessions>, std::string> Sessions::open(
+Result<std::unique_ptr<Sessions>, std::string> Sessions::open(
     supervisor::Client* supervisor, supervisor::InheritedState& inherited_state, bool adopt_only) {
-  process::Descriptor area_fd;
+  Descriptor area_fd;
   for (auto& entry : inherited_state.descriptors) {
     if (entry.name == kSessionAreaName) area_fd = std::move(entry.fd);
   }
@@ -68,9 +69,8 @@ tl::expected<std::unique_ptr<Sessions>, std::string> Sessions::open(
                                       area ? area->corruption_messages().front() : "not found"));
   }
   if (!area) {
-    auto created = create_area(supervisor == nullptr);
-    if (!created) return tl::unexpected(created.error());
-    area = std::move(*created);
+    auto created = VXS_TRY(create_area(supervisor == nullptr));
+    area = std::move(created);
   }
   std::unique_ptr<Sessions> sessions(new Sessions(supervisor, std::move(area)));
   const int status = inherited_state.previous_status;
@@ -81,7 +81,7 @@ tl::expected<std::unique_ptr<Sessions>, std::string> Sessions::open(
   return sessions;
 }
 
-tl::expected<std::unique_ptr<SessionArea>, std::string> Sessions::create_area(bool is_private) {
+Result<std::unique_ptr<SessionArea>, std::string> Sessions::create_area(bool is_private) {
   auto area = create_largest_area(is_private);
   if (!area) return area;
   std::uint64_t secret = 0;
@@ -153,7 +153,7 @@ std::size_t Sessions::close_all_clients() {
   for (SessionSlot* slot : area_->open_slots()) {
     if (slot->kind() != SessionKind::kSocket) continue;
     auto found = inherited_sockets_.extract(slot->descriptor());
-    close_client(*slot, found.empty() ? process::Descriptor() : std::move(found.mapped()));
+    close_client(*slot, found.empty() ? Descriptor() : std::move(found.mapped()));
     ++count;
   }
   return count;
@@ -173,7 +173,7 @@ std::vector<Sessions::RestoredClient> Sessions::take_restored_clients() {
   return clients;
 }
 
-std::map<std::uint64_t, process::Descriptor> Sessions::take_new_clients() {
+std::map<std::uint64_t, Descriptor> Sessions::take_new_clients() {
   auto new_clients = std::exchange(inherited_sockets_, {});
   std::size_t lost = 0;
   for (auto it = new_clients.begin(); it != new_clients.end();) {
@@ -186,8 +186,7 @@ std::map<std::uint64_t, process::Descriptor> Sessions::take_new_clients() {
     ++lost;
   }
   if (lost > 0)
-    spdlog::warn("closing {}: session state was lost in the restart",
-                 store::plural(lost, "connection"));
+    spdlog::warn("closing {}: session state was lost in the restart", plural(lost, "connection"));
   return new_clients;
 }
 
@@ -204,7 +203,7 @@ SessionSlot* Sessions::add(const Connection::Peer& peer, std::uint64_t number) {
   return slot ? *slot : nullptr;
 }
 
-void Sessions::close_client(SessionSlot& slot, process::Descriptor fd) {
+void Sessions::close_client(SessionSlot& slot, Descriptor fd) {
   const std::uint64_t number = slot.descriptor();
   if (fd) (void)::shutdown(fd.get(), SHUT_RDWR);
   VXS_CRASH_POINT("client-shut-down");
@@ -213,7 +212,7 @@ void Sessions::close_client(SessionSlot& slot, process::Descriptor fd) {
   VXS_CRASH_POINT("client-released");
 }
 
-void Sessions::reject(std::uint64_t number, process::Descriptor fd) {
+void Sessions::reject(std::uint64_t number, Descriptor fd) {
   (void)::shutdown(fd.get(), SHUT_RDWR);
   release(number);
 }

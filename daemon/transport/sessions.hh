@@ -20,13 +20,12 @@
 #include <string_view>
 #include <vector>
 
-#include <tl/expected.hpp>
-
 #include "daemon/server/connection.hh"
 #include "daemon/session/session_area.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/transport/saved_rings.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 #include "transactions/reply_hash.hh"
 
 namespace vxs::daemon {
@@ -44,7 +43,7 @@ class Sessions {
   /// `supervisor` must outlive this object; if it is nullptr, the sessions are private. With
   /// `adopt_only`, a missing or corrupt area is an error, and the descriptors held by the
   /// supervisor are left unchanged.
-  [[nodiscard]] static tl::expected<std::unique_ptr<Sessions>, std::string> open(
+  [[nodiscard]] static Result<std::unique_ptr<Sessions>, std::string> open(
       supervisor::Client* supervisor, supervisor::InheritedState& inherited_state,
       bool adopt_only = false);
   /// Returns whether a supervisor preserves the sessions. If so, it also accepts new clients.
@@ -52,7 +51,7 @@ class Sessions {
 
   /// Creates an area with a random hash seed and as many slots as the address space allows. The
   /// error is a message for the administrator.
-  [[nodiscard]] static tl::expected<std::unique_ptr<SessionArea>, std::string> create_area(
+  [[nodiscard]] static Result<std::unique_ptr<SessionArea>, std::string> create_area(
       bool is_private = false);
 
   /// If the area is new, fills it with the rings that the previous daemon saved at sequence number
@@ -83,7 +82,7 @@ class Sessions {
   /// A client that was connected when the previous process exited.
   struct RestoredClient {
     SessionSlot* slot;
-    process::Descriptor fd;
+    Descriptor fd;
   };
   /// Returns the clients to resume, and closes any socket slot whose descriptor is missing. Call it
   /// once.
@@ -91,7 +90,7 @@ class Sessions {
   /// Returns the inherited sockets that no process has received from yet, keyed by client number.
   /// Closes the other sockets that have no slot, because their offset within a request or reply is
   /// unknown. Call it once, after take_restored_clients().
-  [[nodiscard]] std::map<std::uint64_t, process::Descriptor> take_new_clients();
+  [[nodiscard]] std::map<std::uint64_t, Descriptor> take_new_clients();
 
   /// Maximum number of socket clients. The remaining slots are reserved for guests.
   [[nodiscard]] std::uint32_t max_clients() const noexcept { return area_->slot_count() / 4 * 3; }
@@ -104,9 +103,9 @@ class Sessions {
   /// if out of slots or memory.
   [[nodiscard]] SessionSlot* add(const Connection::Peer& peer, std::uint64_t number);
   /// Closes a client's socket, frees its slot and releases the supervisor's descriptor.
-  void close_client(SessionSlot& slot, process::Descriptor fd);
+  void close_client(SessionSlot& slot, Descriptor fd);
   /// Closes a client that has no slot and releases the supervisor's descriptor.
-  void reject(std::uint64_t number, process::Descriptor fd);
+  void reject(std::uint64_t number, Descriptor fd);
 
   // --- rings -------------------------------------------------------------------
   // A ring has no descriptor. Its slot is identified by the connection ID stored in the domain's
@@ -161,8 +160,8 @@ class Sessions {
 
   supervisor::Client* supervisor_;  ///< nullptr if the sessions are private
   std::unique_ptr<SessionArea> area_;
-  std::map<std::uint64_t, process::Descriptor> inherited_sockets_;  ///< client sockets, by number
-  std::multimap<DomId, SessionSlot*> unclaimed_rings_;              ///< unclaimed ring slots
+  std::map<std::uint64_t, Descriptor> inherited_sockets_;  ///< client sockets, by number
+  std::multimap<DomId, SessionSlot*> unclaimed_rings_;     ///< unclaimed ring slots
   bool restored_from_checkpoint_ = false;
   /// consecutive crashes that make a request poison; depends on the last exit status
   unsigned poison_threshold_;

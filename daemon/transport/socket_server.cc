@@ -62,7 +62,7 @@ void SocketServer::listen_on(int fd) {
   if (!sessions_.are_preserved()) accepting_.enable();
 }
 
-void SocketServer::on_accepted(std::uint64_t number, process::Descriptor fd) {
+void SocketServer::on_accepted(std::uint64_t number, Descriptor fd) {
   if (stopping_) return;  // the supervisor retains the client for the next process
   add_client(std::move(fd), number);
 }
@@ -90,7 +90,7 @@ void SocketServer::accept_clients() {
   const bool can_accept = clients_.size() < sessions_.max_clients() && sessions_.has_free_slot();
   const int fd =
       can_accept ? ::accept4(listen_fd_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC) : -1;
-  if (fd >= 0) return add_client(process::Descriptor(fd), 0);
+  if (fd >= 0) return add_client(Descriptor(fd), 0);
   const int error = can_accept ? errno : EUSERS;
   if (error == EINTR || error == ECONNABORTED || error == EAGAIN) return;
   // Out of slots, descriptors or memory. Existing clients are still served, and new ones wait in
@@ -102,7 +102,7 @@ void SocketServer::accept_clients() {
   accept_retry_timer_.enable_after(kAcceptPauseUs);
 }
 
-void SocketServer::add_client(process::Descriptor fd, std::uint64_t number) {
+void SocketServer::add_client(Descriptor fd, std::uint64_t number) {
   Connection::Peer peer;
   peer.id = server_.new_connection_id();
   peer.caller.domid = server_.domains().store_domid();

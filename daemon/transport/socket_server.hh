@@ -45,7 +45,7 @@ class SocketServer {
   /// Switches to a different listening socket. Call it only after start().
   void listen_on(int fd);
   /// Adds a client that the supervisor has accepted.
-  void on_accepted(std::uint64_t number, process::Descriptor fd);
+  void on_accepted(std::uint64_t number, Descriptor fd);
   /// Stops accepting clients and reading requests. Queued output can still be flushed.
   void stop_reading();
   [[nodiscard]] bool is_stopping() const noexcept { return stopping_; }
@@ -69,9 +69,9 @@ class SocketServer {
   void warn(WarningKind kind, std::string_view message);
 
   struct Client {
-    Client(Sessions& sessions, SessionSlot& slot, process::Descriptor socket)
+    Client(Sessions& sessions, SessionSlot& slot, Descriptor socket)
         : fd(std::move(socket)), session(sessions, slot) {}
-    process::Descriptor fd;
+    Descriptor fd;
     Session session;
     Connection* connection = nullptr;
     EventHandle read;
@@ -95,7 +95,7 @@ class SocketServer {
   void accept_clients();
   /// `number` is the client number assigned by the supervisor, if the supervisor accepted the
   /// client.
-  void add_client(process::Descriptor fd, std::uint64_t number);
+  void add_client(Descriptor fd, std::uint64_t number);
   Client& register_client(std::unique_ptr<Client> client);
   void resume(Sessions::RestoredClient restored, const store::RecoveryReport& report);
   void look_up_command(Client& client);

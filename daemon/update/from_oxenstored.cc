@@ -30,13 +30,12 @@
 #include "protocol/wire.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/migration/stream/dump_reader.hh"
 
 namespace vxs::swap {
 namespace {
 
-using process::start_error;
-using process::StartResult;
 using namespace std::chrono_literals;
 
 struct OxenstoredOption {
@@ -239,24 +238,23 @@ std::optional<OxenstoredInvocation> parse_oxenstored_invocation(int argc, const 
 
 std::string dump_path() { return stock_rundir_path("db"); }
 
-StartResult<void> check_takeover(const config::Config& config) {
+Result<void> check_takeover(const config::Config& config) {
   const std::string socket = listening_socket();
   if (socket.empty())
-    return start_error("not started by oxenstored: no listening socket was inherited");
+    return rejected("not started by oxenstored: no listening socket was inherited");
   std::error_code error;
   // The socket file may have been removed. That is not an error, because vxenstored recreates it.
   if (socket != config.socket_path &&
       !std::filesystem::equivalent(socket, config.socket_path, error)) {
-    return start_error("socket path mismatch: oxenstored listens on " + socket +
-                       ", but vxenstored is configured for " + config.socket_path);
+    return rejected("socket path mismatch: oxenstored listens on " + socket +
+                    ", but vxenstored is configured for " + config.socket_path);
   }
-  if (auto created = process::prepare_directories(config); !created) return created;
+  VXS_TRY(process::prepare_directories(config));
   process::InheritedLocks no_locks;
-  const auto locks = process::DirectoryLocks::acquire(config, no_locks);
-  if (!locks) return tl::unexpected(locks.error());
+  VXS_TRY(process::DirectoryLocks::acquire(config, no_locks));
   if (!process::detect_xen(config.xen).present) return {};
   const auto xen = daemon::XenHypervisor::open({});
-  if (!xen) return start_error(xen.error());
+  if (!xen) return rejected(xen.error());
   return {};
 }
 
@@ -265,7 +263,7 @@ std::vector<std::string> compatibility_options(const OxenstoredInvocation& invoc
                                                const store::Tree& tree,
                                                std::vector<std::string>& warnings) {
   std::vector<std::string> options;
-  const auto env = store::make_posix_env();
+  const auto env = make_posix_env();
   const std::string text = env->read_file(invocation.config_file).value_or("");
   for (const QuotaMapping& mapping : kQuotaMappings) {
     const config::QuotaInfo& info = config::quota_info(mapping.quota);
@@ -294,20 +292,20 @@ std::vector<std::string> compatibility_options(const OxenstoredInvocation& invoc
   return options;
 }
 
-process::StartError resume_oxenstored(const OxenstoredInvocation& invocation,
-                                      std::string_view reason) {
-  const auto env = store::make_posix_env();
+Error resume_oxenstored(const OxenstoredInvocation& invocation, std::string_view reason) {
+  const auto env = make_posix_env();
   const auto text = env->read_file(dump_path());
-  if (!text) return {text.error().what};
+  if (!text) return text.error();
   const DumpSummary summary = scan_dump(*text);
-  const process::Descriptor program(::open(summary.program.c_str(), O_RDONLY | O_CLOEXEC));
+  const Descriptor program(::open(summary.program.c_str(), O_RDONLY | O_CLOEXEC));
   if (!program || !elf_contains(program.get(), kDumpHeader)) {
-    return {"cannot find an oxenstored binary at '" + protocol::escaped(summary.program) + "'"};
+    return {.message =
+                "cannot find an oxenstored binary at '" + protocol::escaped(summary.program) + "'"};
   }
   // Without the listening socket, oxenstored would run alongside the real daemon and serve no
   // clients.
   if (listening_socket().empty())
-    return {"not started by oxenstored: no listening socket was inherited"};
+    return {.message = "not started by oxenstored: no listening socket was inherited"};
   notify_requester(summary.clients, reason);
   spdlog::error("live update: {}; resuming {}", reason, summary.program);
   logging::stop();

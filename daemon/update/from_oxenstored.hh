@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "daemon/host/config/config.hh"
-#include "daemon/host/process/start_error.hh"
+#include "store/base/result.hh"
 #include "store/tree/tree.hh"
 
 namespace vxs::swap {
@@ -40,7 +40,7 @@ struct OxenstoredInvocation {
 /// oxenstored forks. It creates and locks vxenstored's directories and opens the Xen devices, and
 /// then releases the locks and devices. The caller should log any error, because oxenstored reports
 /// only the exit status.
-[[nodiscard]] process::StartResult<void> check_takeover(const config::Config& config);
+[[nodiscard]] Result<void> check_takeover(const config::Config& config);
 
 /// Returns the options that preserve oxenstored's behaviour: its pid file and quotas, unless
 /// `config` overrides the defaults, and large directory replies if `tree` needs them. Appends a
@@ -55,7 +55,7 @@ struct OxenstoredInvocation {
 /// `reason` to the client that requested the update, if that client polls within two seconds.
 /// oxenstored's descriptors must still be unmodified. Returns only on failure, for example if the
 /// dump or the oxenstored binary is missing.
-[[nodiscard]] process::StartError resume_oxenstored(const OxenstoredInvocation& invocation,
-                                                    std::string_view reason);
+[[nodiscard]] Error resume_oxenstored(const OxenstoredInvocation& invocation,
+                                      std::string_view reason);
 
 }  // namespace vxs::swap

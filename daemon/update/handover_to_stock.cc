@@ -18,8 +18,6 @@
 
 namespace vxs::swap {
 
-using process::start_error;
-using process::StartResult;
 using store::migration::LiveConnection;
 
 namespace {
@@ -141,7 +139,7 @@ std::string installed_daemons() {
   return names;
 }
 
-StartResult<store::migration::ExportResult> write_stream(const HandoverState& state) {
+Result<store::migration::ExportResult> write_stream(const HandoverState& state) {
   auto exported = store::migration::export_state(state.tree, state.system, state.connections,
                                                  {.version = state.version,
                                                   .descriptors = state.descriptors,
@@ -149,26 +147,26 @@ StartResult<store::migration::ExportResult> write_stream(const HandoverState& st
                                                   .offered_features = daemon::kOfferedFeatures,
                                                   .known_features = state.features,
                                                   .watch_depths = false});
-  if (!exported) return start_error(exported.error());
+  if (!exported) return rejected(exported.error());
   const std::string path = stream_path();
   const std::string temp_path = path + ".tmp";
-  auto result = store::write_file(state.env, temp_path, exported->stream);
-  if (!result) return start_error(result.error().what);
+  auto result = write_file(state.env, temp_path, exported->stream);
+  if (!result) return rejected(result.error().message);
   VXS_CRASH_POINT("swap-stream-written");
   result = state.env.rename_file(temp_path, path);
   if (!result) {
     (void)state.env.remove_file(temp_path);
-    return start_error(result.error().what);
+    return rejected(result.error().message);
   }
   VXS_CRASH_POINT("swap-stream-renamed");
   return std::move(*exported);
 }
 
-StartResult<std::pair<std::string, std::string>> stage_empty_checkpoint(
-    store::Env& env, const std::string& journal_dir, const store::CheckpointMeta& meta,
+Result<std::pair<std::string, std::string>> stage_empty_checkpoint(
+    Env& env, const std::string& journal_dir, const store::CheckpointMeta& meta,
     const store::Tree& empty_tree) {
   const auto prepared = store::prepare_checkpoint(env, journal_dir, meta, empty_tree, {});
-  if (!prepared) return start_error(prepared.error().what);
+  if (!prepared) return rejected(prepared.error().message);
   const std::string name = journal_dir + "/" + store::checkpoint_name(meta.seq);
   return std::pair(name + ".tmp", name);
 }

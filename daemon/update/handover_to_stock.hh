@@ -10,11 +10,11 @@
 #include <vector>
 
 #include "daemon/host/config/config.hh"
-#include "daemon/host/process/start_error.hh"
 #include "daemon/session/session_slot.hh"
 #include "daemon/supervisor/handover.hh"
 #include "protocol/wire.hh"
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/journal/checkpoint.hh"
 #include "store/migration/export_state.hh"
 #include "store/state/system_state.hh"
@@ -53,7 +53,7 @@ namespace vxs::swap {
 /// The quiesced state to hand over to C xenstored.
 struct HandoverState {
   const config::Config& config;
-  store::Env& env;
+  Env& env;
   const store::Tree& tree;
   const store::SystemState& system;
   /// Sockets are identified by the supervisor's descriptor numbers, and rings by the local event
@@ -67,15 +67,14 @@ struct HandoverState {
 
 /// Writes the state stream to stream_path() with mode 0600. Fails on an I/O error or if a
 /// connection does not fit in a stream record.
-[[nodiscard]] process::StartResult<store::migration::ExportResult> write_stream(
-    const HandoverState& state);
+[[nodiscard]] Result<store::migration::ExportResult> write_stream(const HandoverState& state);
 
 /// Writes a checkpoint of an empty store under a temporary name, and returns the rename (from, to)
 /// that activates it. After the rename, a vxenstored that is later started on this host begins with
 /// an empty store and continues the sequence numbers. The state that was handed over then exists
 /// only in the history. `meta.seq` must exceed every sequence number in the journal.
-[[nodiscard]] process::StartResult<std::pair<std::string, std::string>> stage_empty_checkpoint(
-    store::Env& env, const std::string& journal_dir, const store::CheckpointMeta& meta,
+[[nodiscard]] Result<std::pair<std::string, std::string>> stage_empty_checkpoint(
+    Env& env, const std::string& journal_dir, const store::CheckpointMeta& meta,
     const store::Tree& empty_tree);
 
 /// Completes the requester's pending request in the exported state (H5): removes the request from

@@ -30,7 +30,7 @@ std::string stock_rundir_path(const std::string& name) {
   return std::string(rundir != nullptr ? rundir : "/var/run/xenstored") + "/" + name;
 }
 
-tl::expected<void, std::string> check_socket(int fd, bool listening) {
+Result<void, std::string> check_socket(int fd, bool listening) {
   const std::string name = "descriptor " + std::to_string(fd);
   const auto domain = socket_option(fd, SO_DOMAIN);
   if (!domain) return tl::unexpected(name + " is not a socket: " + std::strerror(errno));

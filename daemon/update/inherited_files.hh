@@ -4,7 +4,7 @@
 #include <set>
 #include <string>
 
-#include "daemon/host/process/start_error.hh"
+#include "store/base/result.hh"
 
 namespace vxs::swap {
 
@@ -15,7 +15,7 @@ namespace vxs::swap {
 
 /// Checks that `fd` is an open Unix stream socket, and that it is listening if and only if
 /// `listening` is true.
-[[nodiscard]] tl::expected<void, std::string> check_socket(int fd, bool listening);
+[[nodiscard]] Result<void, std::string> check_socket(int fd, bool listening);
 
 /// Makes `fd` close-on-exec and non-blocking, as the supervisor requires of kept descriptors.
 void set_cloexec_nonblocking(int fd);

@@ -12,10 +12,11 @@
 
 #include "daemon/host/logging/log.hh"
 #include "daemon/host/process/elf_note.hh"
-#include "daemon/host/version.hh"
 #include "daemon/update/build_elf_note.hh"
 #include "protocol/escape.hh"
 #include "store/base/crash_point.hh"
+#include "store/base/result.hh"
+#include "store/base/version.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -52,9 +53,9 @@ UpdateHost::FileStatus LiveUpdater::check_file(const std::string& file) {
   return executable ? FileStatus::kOk : FileStatus::kNotExecutable;
 }
 
-tl::expected<void, std::string> LiveUpdater::begin(const UpdateRequest& request) {
+Result<void, std::string> LiveUpdater::begin(const UpdateRequest& request) {
   // O_NONBLOCK prevents a hang if the file has been replaced by a FIFO since `live-update -f`.
-  process::Descriptor program(::open(request.file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  Descriptor program(::open(request.file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
   if (!program) return tl::make_unexpected("File not accessible.");
   struct stat status {};
   if (::fstat(program.get(), &status) != 0 || !S_ISREG(status.st_mode)) {
@@ -93,7 +94,7 @@ tl::expected<void, std::string> LiveUpdater::begin(const UpdateRequest& request)
         "Stop the daemon and start the new binary instead.",
         note->protocol, kBuildElfNote.protocol));
   }
-  if (auto allowed = hooks_.check_update_allowed(); !allowed) return allowed;
+  VXS_TRY(hooks_.check_update_allowed());
   request_ = request;
   program_ = std::move(program);
   same_formats_ = note->state_format == kBuildElfNote.state_format &&
@@ -159,7 +160,7 @@ void LiveUpdater::hand_over() {
   if (!marker) return fail(marker.error());
   marker->connection = request_->connection;
   marker->ordinal = request_->ordinal;
-  marker->version = kVersion;
+  marker->version = version();
   const auto fd = marker->write();
   if (!fd) return fail("Cannot create the update marker: out of memory or file descriptors.");
   (void)supervisor_->keep(kUpdateMarkerName, fd.get());

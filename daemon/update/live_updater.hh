@@ -12,13 +12,12 @@
 #include <utility>
 #include <vector>
 
-#include <tl/expected.hpp>
-
 #include "daemon/server/live_update.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/update/stock_update.hh"
 #include "daemon/update/update_marker.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
@@ -28,14 +27,14 @@ class LiveUpdater final : public UpdateHost {
   /// Operations that the daemon provides.
   struct Hooks {
     /// Checks whether a live update is possible now. The error text is sent to the requester.
-    std::function<tl::expected<void, std::string>()> check_update_allowed;
+    std::function<Result<void, std::string>()> check_update_allowed;
     std::function<bool()> checkpoint_busy;
     /// Starts a checkpoint. Returns false if that is not possible.
     std::function<bool()> start_checkpoint;
     /// Stops serving. On success all records are durable, all replies are published, and nothing
     /// changes until the event loop runs again. Returns a marker with the fields that describe the
     /// state filled in.
-    std::function<tl::expected<UpdateMarker, std::string>()> stop;
+    std::function<Result<UpdateMarker, std::string>()> stop;
     /// Releases the update marker once the requester has its reply. Called at the end of a loop
     /// iteration, after all output has been flushed.
     std::function<void()> release_marker;
@@ -58,7 +57,7 @@ class LiveUpdater final : public UpdateHost {
 
   // --- UpdateHost --------------------------------------------------------------
   [[nodiscard]] FileStatus check_file(const std::string& file) override;
-  [[nodiscard]] tl::expected<void, std::string> begin(const UpdateRequest& request) override;
+  [[nodiscard]] Result<void, std::string> begin(const UpdateRequest& request) override;
   void cancel() override;
   void outcome_consumed() override;
 
@@ -82,7 +81,7 @@ class LiveUpdater final : public UpdateHost {
   std::unique_ptr<StockUpdate> swap_;
   bool swapping_ = false;
   std::optional<UpdateRequest> request_;  ///< Set while an update is being prepared.
-  process::Descriptor program_;
+  Descriptor program_;
   bool same_formats_ = false;          ///< This binary can read the state that the new one writes.
   bool checkpoint_requested_ = false;  ///< The pre-update checkpoint has been requested.
   std::chrono::steady_clock::time_point checkpoint_deadline_;

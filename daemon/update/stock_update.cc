@@ -12,7 +12,6 @@
 #include "daemon/host/process/daemonize.hh"
 #include "daemon/host/process/file_lock.hh"
 #include "daemon/host/process/instance.hh"
-#include "daemon/host/version.hh"
 #include "daemon/server/live_update_messages.hh"
 #include "daemon/supervisor/message.hh"
 #include "daemon/update/handover_to_stock.hh"
@@ -21,11 +20,11 @@
 #include "daemon/update/update_marker.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/base/crash_point.hh"
+#include "store/base/result.hh"
+#include "store/base/version.hh"
 
 namespace vxs::daemon {
 
-using process::start_error;
-using process::StartResult;
 using store::migration::LiveConnection;
 
 namespace {
@@ -44,8 +43,7 @@ std::string unsupported_binary_error() {
 
 }  // namespace
 
-tl::expected<void, std::string> StockUpdate::begin(const UpdateRequest& request,
-                                                   process::Descriptor binary) {
+Result<void, std::string> StockUpdate::begin(const UpdateRequest& request, Descriptor binary) {
   if (!swap::accepts_state_stream(binary.get())) return tl::unexpected(unsupported_binary_error());
   if (deps_.hypervisor == nullptr) {
     return tl::make_unexpected(
@@ -56,7 +54,7 @@ tl::expected<void, std::string> StockUpdate::begin(const UpdateRequest& request,
     return tl::make_unexpected(kVersionNotSupported);
   struct stat status {};
   if (::fstat(binary.get(), &status) != 0) return tl::make_unexpected("File not accessible.");
-  if (auto allowed = deps_.check_update_allowed(); !allowed) return allowed;
+  VXS_TRY(deps_.check_update_allowed());
   // Reject the request if its connection has an open transaction. The transaction may belong to
   // another process, because the dom0 kernel multiplexes all its clients over one ring.
   const Connection* requester = deps_.server.find_connection(request.connection);
@@ -101,7 +99,7 @@ bool StockUpdate::step() {
   return false;
 }
 
-tl::expected<bool, std::string> StockUpdate::transactions_finished() const {
+Result<bool, std::string> StockUpdate::transactions_finished() const {
   const auto transactions = deps_.server.open_transactions();
   const std::int64_t now = deps_.server.clock().monotonic_us();
   const std::int64_t timeout_us = std::int64_t{request_->timeout_s} * 1'000'000;
@@ -129,14 +127,14 @@ std::string StockUpdate::hand_over() {
   const auto fd_numbers = deps_.supervisor.hold();
   if (!fd_numbers) {
     deps_.supervisor.resume();  // The supervisor may still process the HOLD.
-    return fd_numbers.error().text;
+    return fd_numbers.error().message;
   }
   VXS_CRASH_POINT("swap-held");
   auto result = deps_.quiesce();
   VXS_CRASH_POINT("swap-quiesced");
   if (result) result = check_no_domain_being_created();
   if (result)
-    result = write_handover(*fd_numbers).map_error([](const auto& error) { return error.text; });
+    result = write_handover(*fd_numbers).map_error([](const auto& error) { return error.message; });
   if (result) {
     spdlog::info("live update: exiting; the supervisor will execute {}", request_->file);
     // Release the locks explicitly. C xenstored exits if it cannot lock the pid file, and the
@@ -158,7 +156,7 @@ std::string StockUpdate::hand_over() {
   exit_process(EXIT_FAILURE);
 }
 
-StartResult<void> StockUpdate::write_handover(const std::map<std::string, int>& fd_numbers) {
+Result<void> StockUpdate::write_handover(const std::map<std::string, int>& fd_numbers) {
   supervisor::HandoverPlan plan{
       .file = request_->file,
       .identity = identity_,
@@ -213,20 +211,18 @@ StartResult<void> StockUpdate::write_handover(const std::map<std::string, int>& 
     const auto& request = deps_.server.live_update().parked_header();
     if (entry.id == request_->connection && request) swap::append_ok_reply(*request, entry);
   }
-  const auto exported = swap::write_stream(state);
-  if (!exported) return tl::unexpected(exported.error());
-  for (const auto& loss : exported->losses) {
+  const auto exported = VXS_TRY(swap::write_stream(state));
+  for (const auto& loss : exported.losses) {
     spdlog::warn("live update: not transferred: {}", store::migration::describe(loss));
   }
   spdlog::info(
       "live update: wrote {} (nodes: {}, connections: {}, watches: {}, not transferred: {})",
-      swap::stream_path(), exported->nodes, exported->connections, exported->watches,
-      exported->losses.size());
-  auto staged_rename = swap::stage_empty_checkpoint(
+      swap::stream_path(), exported.nodes, exported.connections, exported.watches,
+      exported.losses.size());
+  auto staged_rename = VXS_TRY(swap::stage_empty_checkpoint(
       deps_.env, deps_.config.journal_dir,
-      deps_.checkpoint_meta(deps_.server.journal().last_seq() + 1), deps_.empty_tree());
-  if (!staged_rename) return tl::unexpected(staged_rename.error());
-  plan.renames.push_back(std::move(*staged_rename));
+      deps_.checkpoint_meta(deps_.server.journal().last_seq() + 1), deps_.empty_tree()));
+  plan.renames.push_back(std::move(staged_rename));
   VXS_CRASH_POINT("swap-end-prepared");
   store_failure_marker();
   VXS_CRASH_POINT("swap-marker-stored");
@@ -237,7 +233,7 @@ StartResult<void> StockUpdate::write_handover(const std::map<std::string, int>& 
   return handed_over;
 }
 
-tl::expected<void, std::string> StockUpdate::check_no_domain_being_created() const {
+Result<void, std::string> StockUpdate::check_no_domain_being_created() const {
   for (const auto& [owner, account] : deps_.server.accounts().all()) {
     const Domain* domain = deps_.server.domains().find(owner.domid);
     if (domain == nullptr || domain->introduced || domain->incarnation != owner.incarnation ||
@@ -274,7 +270,7 @@ void StockUpdate::store_failure_marker() {
   marker.stage = UpdateMarker::Stage::kFailed;
   marker.connection = request_->connection;
   marker.ordinal = request_->ordinal;
-  marker.version = kVersion;
+  marker.version = version();
   marker.text = "Error activating new binary.";
   marker_fd_ = marker.write();
   if (marker_fd_) deps_.supervisor.keep(kUpdateMarkerName, marker_fd_.get());

@@ -24,6 +24,7 @@
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/crash_point.hh"
+#include "store/base/result.hh"
 #include "store/history/writer/history_options.hh"
 #include "store/journal/checkpoint.hh"
 #include "store/journal/load_state.hh"
@@ -33,8 +34,6 @@
 namespace vxs::swap {
 namespace {
 
-using process::start_error;
-using process::StartResult;
 using store::migration::ImportOptions;
 using store::migration::ImportResult;
 using store::migration::LiveConnection;
@@ -60,17 +59,17 @@ class Takeover {
   Takeover(const config::Config& config, InitialState initial)
       : config_(config), initial_(std::move(initial)) {}
 
-  StartResult<TakeoverResult> run() {
+  Result<TakeoverResult> run() {
     result_.stream = initial_.oxenstored != nullptr ? dump_path() : stream_path();
     const auto stream = initial_.env.read_file(result_.stream);
-    if (!stream) return start_error(stream.error().what);
-    if (auto locked = lock(); !locked) return tl::unexpected(locked.error());
+    if (!stream) return rejected(stream.error().message);
+    VXS_TRY(lock());
     read_old_counters();
-    if (auto read = read_state(*stream); !read) return tl::unexpected(read.error());
+    VXS_TRY(read_state(*stream));
     VXS_CRASH_POINT("takeover-stream-read");
-    if (auto filled = fill_area(); !filled) return tl::unexpected(filled.error());
+    VXS_TRY(fill_area());
     VXS_CRASH_POINT("takeover-area-filled");
-    if (auto written = write_state(); !written) return tl::unexpected(written.error());
+    VXS_TRY(write_state());
     VXS_CRASH_POINT("takeover-state-written");
     keep_descriptors();
     VXS_CRASH_POINT("takeover-descriptors-kept");
@@ -81,12 +80,11 @@ class Takeover {
   void add_warning(std::string message) { result_.warnings.push_back(std::move(message)); }
 
   /// Locks the directories against other daemons. The locks are passed on to the new daemon.
-  StartResult<void> lock() {
-    if (auto created = process::prepare_directories(config_); !created) return created;
+  Result<void> lock() {
+    VXS_TRY(process::prepare_directories(config_));
     process::InheritedLocks no_locks;
-    auto locks = process::DirectoryLocks::acquire(config_, no_locks);
-    if (!locks) return tl::unexpected(locks.error());
-    locks_ = std::move(*locks);
+    auto locks = VXS_TRY(process::DirectoryLocks::acquire(config_, no_locks));
+    locks_ = std::move(locks);
     return {};
   }
 
@@ -113,7 +111,7 @@ class Takeover {
     meta_.last_connection = report.last_connection;
   }
 
-  StartResult<void> read_state(std::string_view stream) {
+  Result<void> read_state(std::string_view stream) {
     ImportOptions options;
     options.seq = meta_.seq;
     options.store_domid = config_.store_domid;
@@ -130,7 +128,7 @@ class Takeover {
       }
     }
     auto imported = store::migration::import_state(stream, options, initial_.perms, initial_.tree);
-    if (!imported) return start_error(result_.stream + ": " + imported.error().message);
+    if (!imported) return rejected(result_.stream + ": " + imported.error().message);
     imported_ = std::move(*imported);
     if (initial_.xen) verify_ports(initial_.xen->channels);
     store::migration::finalise_live_import(initial_.tree, options, imported_);
@@ -138,18 +136,18 @@ class Takeover {
       for (const daemon::DomainInfo& info : initial_.xen->domains) record_identity(info);
     }
     if (const auto checked = check_socket(imported_.descriptors.socket_fd, true); !checked) {
-      return start_error(result_.stream + ": invalid listening socket: " + checked.error());
+      return rejected(result_.stream + ": invalid listening socket: " + checked.error());
     }
-    return initial_.oxenstored != nullptr ? apply_oxenstored_settings() : StartResult<void>();
+    return initial_.oxenstored != nullptr ? apply_oxenstored_settings() : Result<void>();
   }
 
-  StartResult<void> apply_oxenstored_settings() {
+  Result<void> apply_oxenstored_settings() {
     const auto& connections = imported_.connections;
     const bool has_rings =
         std::any_of(connections.begin(), connections.end(),
                     [](const auto& connection) { return connection.ring.has_value(); });
     if (has_rings && !initial_.xen) {
-      return start_error("cannot take over guest connections: Xen is not available");
+      return rejected("cannot take over guest connections: Xen is not available");
     }
     // Remove the node that contains the path of the oxenstored executable.
     (void)initial_.tree.apply({.path = kProgramNode, .value = {}, .perms = {}}, meta_.seq);
@@ -190,9 +188,9 @@ class Takeover {
     if (found->second.unique_id == 0) found->second.unique_id = info.unique_id;
   }
 
-  StartResult<void> fill_area() {
+  Result<void> fill_area() {
     auto area = daemon::Sessions::create_area();
-    if (!area) return start_error(area.error());
+    if (!area) return rejected(area.error());
     area_ = std::move(*area);
     area_->set_published_seq(meta_.seq);
     std::uint64_t number = first_client_number();
@@ -219,8 +217,8 @@ class Takeover {
   }
 
   /// Creates a session slot for a socket client.
-  tl::expected<void, std::string> add_client(const LiveConnection& client, std::uint64_t number) {
-    if (auto checked = check_socket(client.fd, false); !checked) return checked;
+  Result<void, std::string> add_client(const LiveConnection& client, std::uint64_t number) {
+    VXS_TRY(check_socket(client.fd, false));
     if (!sockets_.insert(client.fd).second) {
       return tl::unexpected(
           fmt::format("descriptor {} is already used by another connection", client.fd));
@@ -240,8 +238,8 @@ class Takeover {
     if (fill_slot(client, next_tx(), **slot)) return {};
     area_->close_slot(**slot);
     return tl::unexpected(fmt::format("too much pending data ({} of requests, {} of replies)",
-                                      store::format_size(client.input.size()),
-                                      store::format_size(client.output.size())));
+                                      format_size(client.input.size()),
+                                      format_size(client.output.size())));
   }
 
   /// Creates a session slot for a ring. The ring indices are in the shared page, so processing
@@ -279,19 +277,19 @@ class Takeover {
     result_.descriptors.emplace_back(daemon::kEventFdName, fd);
   }
 
-  StartResult<void> write_state() {
+  Result<void> write_state() {
     if (old_journal_corrupt_) set_aside_old_journal();
     meta_.boot_id = initial_.boot_id;
     meta_.time_us = initial_.time_us;
     meta_.clean_shutdown = true;
     const auto written = store::write_checkpoint(initial_.env, config_.journal_dir, meta_,
                                                  initial_.tree, imported_.system);
-    if (!written) return start_error(written.error().what);
+    if (!written) return rejected(written.error().message);
     return {};
   }
 
   void set_aside_old_journal() {
-    store::Env& env = initial_.env;
+    Env& env = initial_.env;
     const std::string set_aside_dir = fmt::format("{}/{}", config_.journal_dir, kSetAsideDir);
     (void)env.make_directories(set_aside_dir);
     const auto names = env.list_directory(config_.journal_dir);
@@ -342,11 +340,11 @@ class Takeover {
 
 std::string stream_path() { return stock_rundir_path("state_dump"); }
 
-StartResult<TakeoverResult> take_over(const config::Config& config, InitialState initial) {
+Result<TakeoverResult> take_over(const config::Config& config, InitialState initial) {
   try {
     return Takeover(config, std::move(initial)).run();
   } catch (const std::bad_alloc&) {
-    return start_error("cannot import the state: out of memory");
+    return rejected("cannot import the state: out of memory");
   }
 }
 

@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "daemon/host/config/config.hh"
-#include "daemon/host/process/start_error.hh"
 #include "daemon/xen/domain_list.hh"
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/tree/perm_set.hh"
 #include "store/tree/tree.hh"
 
@@ -40,7 +40,7 @@ struct XenSnapshot {
 
 /// The empty store and the environment into which the state is imported.
 struct InitialState {
-  store::Env& env;
+  Env& env;
   store::PermTable& perms;
   store::Tree tree;  ///< Has the initial permissions.
   std::string boot_id;
@@ -66,7 +66,6 @@ struct InitialState {
 /// - A client is dropped if its descriptor is not a socket or its data does not fit in a slot.
 /// - A ring is disabled if it has in-flight data and cannot be given a slot.
 /// - The ports are rebound if the event channel descriptor is invalid.
-[[nodiscard]] process::StartResult<TakeoverResult> take_over(const config::Config& config,
-                                                             InitialState initial);
+[[nodiscard]] Result<TakeoverResult> take_over(const config::Config& config, InitialState initial);
 
 }  // namespace vxs::swap

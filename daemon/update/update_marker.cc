@@ -44,8 +44,8 @@ std::string load_string(const char (&from)[kSize]) {
 
 }  // namespace
 
-process::Descriptor UpdateMarker::write() const {
-  process::Descriptor fd(::memfd_create("vxenstored-update", MFD_CLOEXEC));
+Descriptor UpdateMarker::write() const {
+  Descriptor fd(::memfd_create("vxenstored-update", MFD_CLOEXEC));
   if (fd && !write_to(fd.get())) fd.reset();
   return fd;
 }

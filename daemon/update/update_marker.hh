@@ -40,7 +40,7 @@ struct UpdateMarker {
 
   /// Writes the marker to a new memfd. Returns an empty descriptor if memory or descriptors are
   /// exhausted.
-  [[nodiscard]] process::Descriptor write() const;
+  [[nodiscard]] Descriptor write() const;
   /// Overwrites the marker in `fd`. Long strings are truncated.
   [[nodiscard]] bool write_to(int fd) const;
   /// Returns nullopt if `fd` does not contain a marker with a supported layout.

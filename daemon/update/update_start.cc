@@ -26,13 +26,13 @@ std::string describe_failure(UpdateRole role, int status) {
 
 }  // namespace
 
-process::StartResult<void> UpdateStart::load_marker(supervisor::InheritedState& inherited) {
+Result<void> UpdateStart::load_marker(supervisor::InheritedState& inherited) {
   role_ = inherited.update;
   marker_fd_ = inherited.take(kUpdateMarkerName);
   if (marker_fd_) marker_ = UpdateMarker::read(marker_fd_.get());
   if (!marker_) {
     if (role_ == UpdateRole::kTrial) {
-      return process::start_error("cannot read the update marker from the old daemon");
+      return rejected("cannot read the update marker from the old daemon");
     }
     if (marker_fd_) supervisor_->release(kUpdateMarkerName);
     return {};
@@ -49,8 +49,8 @@ process::StartResult<void> UpdateStart::load_marker(supervisor::InheritedState& 
   return {};
 }
 
-tl::expected<void, std::string> UpdateStart::confirm(const store::Tree& tree,
-                                                     const store::RecoveryReport& report) {
+Result<void, std::string> UpdateStart::confirm(const store::Tree& tree,
+                                               const store::RecoveryReport& report) {
   assert(on_trial());
   if (report.last_seq != marker_->seq) {
     return tl::unexpected(

@@ -7,13 +7,11 @@
 #include <optional>
 #include <string>
 
-#include <tl/expected.hpp>
-
-#include "daemon/host/process/start_error.hh"
 #include "daemon/server/server.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/update/update_marker.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 #include "store/journal/journal.hh"
 
 namespace vxs::daemon {
@@ -26,15 +24,15 @@ class UpdateStart {
 
   /// Takes the update marker from `inherited` and reads it. Fails if this is the new binary and the
   /// marker cannot be read.
-  process::StartResult<void> load_marker(supervisor::InheritedState& inherited);
+  Result<void> load_marker(supervisor::InheritedState& inherited);
   /// Returns true while this is the new binary and it must not modify any state yet.
   [[nodiscard]] bool on_trial() const noexcept {
     return role_ == supervisor::UpdateRole::kTrial && !confirmed_;
   }
   /// Compares the recovered state with the marker and takes over if they match. On error the update
   /// must be rolled back. Requires on_trial().
-  [[nodiscard]] tl::expected<void, std::string> confirm(const store::Tree& tree,
-                                                        const store::RecoveryReport& report);
+  [[nodiscard]] Result<void, std::string> confirm(const store::Tree& tree,
+                                                  const store::RecoveryReport& report);
   /// Logs the outcome of the update, and passes it to `server` if the requester is still waiting.
   void report_outcome(Server& server);
   /// Logs how long clients were paused. Call this when the daemon starts serving requests.
@@ -45,8 +43,8 @@ class UpdateStart {
  private:
   supervisor::Client* supervisor_;
   supervisor::UpdateRole role_ = supervisor::UpdateRole::kNone;
-  bool confirmed_ = false;         ///< TAKEN_OVER has been sent to the supervisor.
-  process::Descriptor marker_fd_;  ///< The memfd that contains marker_, until it is released.
+  bool confirmed_ = false;  ///< TAKEN_OVER has been sent to the supervisor.
+  Descriptor marker_fd_;    ///< The memfd that contains marker_, until it is released.
   std::optional<UpdateMarker> marker_;
 };
 

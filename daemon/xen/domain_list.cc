@@ -11,6 +11,8 @@
 extern "C" {
 #include <xen/event_channel.h>
 #include <xencall.h>
+
+#include "store/base/result.hh"
 }
 
 namespace vxs::daemon {
@@ -172,7 +174,7 @@ void DomainList::CloseHypercalls::operator()(Hypercalls* hypercalls) const noexc
   (void)xencall_close(owned->handle);
 }
 
-tl::expected<DomainList, std::string> DomainList::open() {
+Result<DomainList, std::string> DomainList::open() {
   xencall_handle* const handle = xencall_open(nullptr, 0);
   if (handle == nullptr) return errno_error("cannot open the Xen hypercall device");
   std::unique_ptr<Hypercalls, CloseHypercalls> hypercalls(
@@ -199,10 +201,9 @@ tl::expected<DomainList, std::string> DomainList::open() {
 }
 
 HypervisorResult<std::optional<DomainInfo>> DomainList::find(DomId domid) const {
-  const auto count = hypercalls_->list(domid, 1);
-  if (!count) return tl::unexpected(count.error());
+  const auto count = VXS_TRY(hypercalls_->list(domid, 1));
   // The hypercall returns the first domain whose ID is at least `domid`.
-  if (*count == 0 || hypercalls_->records()->domid != domid) return std::nullopt;
+  if (count == 0 || hypercalls_->records()->domid != domid) return std::nullopt;
   DomainInfo info = to_domain_info(*hypercalls_->records());
   // Read the unique ID last, so that it identifies the new domain if the domid is reused between
   // the two hypercalls.
@@ -214,32 +215,30 @@ HypervisorResult<std::vector<DomainInfo>> DomainList::all() const {
   std::vector<DomainInfo> domains;
   std::uint32_t next = 0;
   while (next < kDomIdFirstReserved) {
-    const auto count = hypercalls_->list(static_cast<DomId>(next), kDomainsPerCall);
-    if (!count) return tl::unexpected(count.error());
+    const auto count = VXS_TRY(hypercalls_->list(static_cast<DomId>(next), kDomainsPerCall));
     const DomainRecord* const records = hypercalls_->records();
-    std::transform(records, records + *count, std::back_inserter(domains), to_domain_info);
-    if (*count < kDomainsPerCall) break;
+    std::transform(records, records + count, std::back_inserter(domains), to_domain_info);
+    if (count < kDomainsPerCall) break;
     next = std::uint32_t{domains.back().domid} + 1;
   }
   return domains;
 }
 
 HypervisorResult<std::optional<EventChannel>> DomainList::event_channel(Port local) const {
-  const auto status = hypercalls_->status(local);
-  if (!status) return tl::unexpected(status.error());
+  const auto status = VXS_TRY(hypercalls_->status(local));
   EventChannel channel{.local = local};
-  switch (status->status) {
+  switch (status.status) {
     case EVTCHNSTAT_unbound:
-      channel.domid = status->u.unbound.dom;
+      channel.domid = status.u.unbound.dom;
       return channel;
     case EVTCHNSTAT_interdomain:
       channel.kind = EventChannel::Kind::kInterdomain;
-      channel.domid = status->u.interdomain.dom;
-      channel.remote = status->u.interdomain.port;
+      channel.domid = status.u.interdomain.dom;
+      channel.remote = status.u.interdomain.port;
       return channel;
     case EVTCHNSTAT_virq:
       channel.kind = EventChannel::Kind::kVirq;
-      channel.virq = status->u.virq;
+      channel.virq = status.u.virq;
       return channel;
     default:
       return std::nullopt;

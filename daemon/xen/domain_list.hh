@@ -10,8 +10,7 @@
 #include <vector>
 
 #include "daemon/xen/hypervisor.hh"
-
-#include <tl/expected.hpp>
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
@@ -30,7 +29,7 @@ class DomainList {
  public:
   /// Returns an error message if Xen is absent, denies access, or has an unsupported sysctl
   /// interface version.
-  [[nodiscard]] static tl::expected<DomainList, std::string> open();
+  [[nodiscard]] static Result<DomainList, std::string> open();
 
   /// Returns nullopt if the domain does not exist. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> find(DomId domid) const;

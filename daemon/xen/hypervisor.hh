@@ -15,8 +15,7 @@
 #include <vector>
 
 #include "protocol/ids.hh"
-
-#include <tl/expected.hpp>
+#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
@@ -67,7 +66,7 @@ struct InheritedChannel {
 };
 
 template <class T>
-using HypervisorResult = tl::expected<T, int>;
+using HypervisorResult = Result<T, int>;
 
 class Hypervisor {
  public:

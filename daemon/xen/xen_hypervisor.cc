@@ -18,6 +18,8 @@ extern "C" {
 #include <xen/grant_table.h>
 #include <xenevtchn.h>
 #include <xengnttab.h>
+
+#include "store/base/result.hh"
 }
 
 namespace vxs::daemon {
@@ -52,7 +54,7 @@ HypervisorResult<Port> port_or_errno(xenevtchn_port_or_error_t port) {
 
 /// Reads a decimal port number, optionally followed by a newline.
 HypervisorResult<Port> read_port(const std::string& path) {
-  const process::Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   std::array<char, 32> text{};
   const ssize_t length = file ? ::read(file.get(), text.data(), text.size()) : -1;
   if (length < 0) return tl::unexpected(errno);
@@ -74,9 +76,9 @@ std::string errno_message(std::string_view action) {
 
 }  // namespace
 
-tl::expected<void, std::string> check_event_device(int fd) {
+Result<void, std::string> check_event_device(int fd) {
   const std::string name = "descriptor " + std::to_string(fd);
-  process::Descriptor copy(::fcntl(fd, F_DUPFD_CLOEXEC, 3));
+  Descriptor copy(::fcntl(fd, F_DUPFD_CLOEXEC, 3));
   if (!copy) return tl::unexpected(name + " is not open: " + std::strerror(errno));
   const std::unique_ptr<xenevtchn_handle, int (*)(xenevtchn_handle*)> events(
       xenevtchn_fdopen(nullptr, copy.get(), 0), &xenevtchn_close);
@@ -100,8 +102,8 @@ XenHypervisor::XenHypervisor(Paths paths, Events events, std::shared_ptr<xengntd
       grants_(std::move(grants)),
       list_(std::move(list)) {}
 
-tl::expected<std::unique_ptr<XenHypervisor>, std::string> XenHypervisor::open(
-    Paths paths, process::Descriptor inherited) {
+Result<std::unique_ptr<XenHypervisor>, std::string> XenHypervisor::open(Paths paths,
+                                                                        Descriptor inherited) {
   const bool has_inherited = static_cast<bool>(inherited);
   Events events(has_inherited ? xenevtchn_fdopen(nullptr, inherited.get(), 0)
                               : xenevtchn_open(nullptr, 0));
@@ -122,11 +124,10 @@ tl::expected<std::unique_ptr<XenHypervisor>, std::string> XenHypervisor::open(
   // not limit the number of mappings rejects this call, and does not need it.
   (void)xengnttab_set_max_grants(grants, kDomIdFirstReserved);
 
-  auto list = DomainList::open();
-  if (!list) return tl::unexpected(list.error());
+  auto list = VXS_TRY(DomainList::open());
   std::multimap<DomId, EventChannel> channels;
   if (has_inherited) {
-    const auto found = list->event_channels();
+    const auto found = list.event_channels();
     if (!found) {
       errno = found.error();
       return tl::unexpected(errno_message("list Xen event channels"));
@@ -134,7 +135,7 @@ tl::expected<std::unique_ptr<XenHypervisor>, std::string> XenHypervisor::open(
     for (const EventChannel& entry : *found) channels.emplace(entry.domid, entry);
   }
   std::unique_ptr<XenHypervisor> xen(new XenHypervisor(std::move(paths), std::move(events),
-                                                       std::move(grants_handle), std::move(*list)));
+                                                       std::move(grants_handle), std::move(list)));
   xen->unclaimed_ = std::move(channels);
   return xen;
 }
@@ -234,14 +235,13 @@ HypervisorResult<std::unique_ptr<RingPage>> XenHypervisor::map_ring(DomId domid)
 
 HypervisorResult<LocalRing> XenHypervisor::map_local_ring() {
   const auto port =
-      paths_.port != 0 ? HypervisorResult<Port>(paths_.port) : read_port(paths_.port_file);
-  if (!port) return tl::unexpected(port.error());
-  const process::Descriptor file(::open(paths_.page_file.c_str(), O_RDWR | O_CLOEXEC));
+      VXS_TRY(paths_.port != 0 ? HypervisorResult<Port>(paths_.port) : read_port(paths_.port_file));
+  const Descriptor file(::open(paths_.page_file.c_str(), O_RDWR | O_CLOEXEC));
   if (!file) return tl::unexpected(errno);
   void* const page =
       ::mmap(nullptr, protocol::kRingPageSize, PROT_READ | PROT_WRITE, MAP_SHARED, file.get(), 0);
   if (page == MAP_FAILED) return tl::unexpected(errno);
-  return LocalRing{.page = std::make_unique<MappedFile>(page), .remote_port = *port};
+  return LocalRing{.page = std::make_unique<MappedFile>(page), .remote_port = port};
 }
 
 // --- domains -----------------------------------------------------------------

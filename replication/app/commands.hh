@@ -5,6 +5,7 @@
 #include "replication/app/options.hh"
 #include "replication/app/os.hh"
 #include "replication/app/pools.hh"
+#include "store/base/result.hh"
 
 namespace vxs::replication {
 
@@ -32,9 +33,9 @@ int report_error(int code, const std::string& message);
 
 /// Returns the journal directory of this host's daemon. Fails if the daemon's configuration is
 /// invalid.
-[[nodiscard]] tl::expected<std::string, std::string> daemon_journal_dir(const Options& options);
+[[nodiscard]] Result<std::string, std::string> daemon_journal_dir(const Options& options);
 /// Returns the socket path of this host's Xenstore daemon, which may be a stock daemon. Fails if
 /// the daemon's configuration is invalid.
-[[nodiscard]] tl::expected<std::string, std::string> daemon_socket(const Options& options);
+[[nodiscard]] Result<std::string, std::string> daemon_socket(const Options& options);
 
 }  // namespace vxs::replication

@@ -8,6 +8,7 @@
 #include "replication/app/config_file.hh"
 
 #include "daemon/host/config/toml_limits.hh"
+#include "store/base/result.hh"
 
 namespace vxs::replication {
 namespace {
@@ -35,8 +36,8 @@ std::optional<std::vector<std::string>> node_to_strings(const toml::node& node) 
   return values;
 }
 
-tl::expected<void, std::string> append_section(const toml::table& table, const std::string& section,
-                                               std::vector<ConfigValue>& result) {
+Result<void, std::string> append_section(const toml::table& table, const std::string& section,
+                                         std::vector<ConfigValue>& result) {
   for (const auto& [key, node] : table) {
     auto values = node_to_strings(node);
     if (!values) {
@@ -51,7 +52,7 @@ tl::expected<void, std::string> append_section(const toml::table& table, const s
 
 }  // namespace
 
-tl::expected<std::vector<ConfigValue>, std::string> parse_config_text(std::string_view text) {
+Result<std::vector<ConfigValue>, std::string> parse_config_text(std::string_view text) {
   if (config::has_too_many_dots(text))
     return tl::unexpected(fmt::format("1: {}", config::kTooManyDots));
   const toml::parse_result document = toml::parse(text);
@@ -63,8 +64,7 @@ tl::expected<std::vector<ConfigValue>, std::string> parse_config_text(std::strin
   for (const char* section : {"replication", "ha-store"}) {
     const toml::table* table = document.table()[section].as_table();
     if (table == nullptr) continue;
-    if (const auto appended = append_section(*table, section, result); !appended)
-      return tl::unexpected(appended.error());
+    VXS_TRY(append_section(*table, section, result));
   }
   const toml::table* fleet = document.table()["fleet"].as_table();
   if (fleet == nullptr) return result;
@@ -74,9 +74,7 @@ tl::expected<std::vector<ConfigValue>, std::string> parse_config_text(std::strin
           "{}: invalid entry in [fleet]: expected one section per pool, such as [fleet.paris]",
           node.source().begin.line));
     }
-    const auto appended =
-        append_section(*node.as_table(), fmt::format("fleet.{}", name.str()), result);
-    if (!appended) return tl::unexpected(appended.error());
+    VXS_TRY(append_section(*node.as_table(), fmt::format("fleet.{}", name.str()), result));
   }
   return result;
 }

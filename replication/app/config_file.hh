@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include <tl/expected.hpp>
+#include "store/base/result.hh"
 
 namespace vxs::replication {
 
@@ -18,7 +18,7 @@ struct ConfigValue {
 /// Returns the values in [replication], [ha-store] and every [fleet.NAME]. Fails with "LINE:
 /// MESSAGE" if the text is not valid TOML, or if a value is not a string, an integer, a boolean or
 /// an array of these.
-[[nodiscard]] tl::expected<std::vector<ConfigValue>, std::string> parse_config_text(
+[[nodiscard]] Result<std::vector<ConfigValue>, std::string> parse_config_text(
     std::string_view text);
 
 }  // namespace vxs::replication

@@ -79,7 +79,7 @@ class Loop {
   Loop(Leader& leader, Etcd& etcd, Host& host, const std::string& status_directory)
       : leader_(leader), etcd_(etcd), host_(host), status_(status_directory) {}
 
-  tl::expected<void, std::string> run() {
+  Result<void, std::string> run() {
     while (!is_finished_) {
       Action action = leader_.next_action(now(), current_timestamp());
       std::visit([this](auto& alternative) { execute(alternative); }, action);
@@ -118,8 +118,7 @@ class Loop {
   }
   void execute(const Install& install) {
     spdlog::info("restored the journal from etcd up to #{} ({}, {})", install.restored.seq,
-                 store::plural(install.restored.files, "file"),
-                 store::format_size(install.restored.bytes));
+                 plural(install.restored.files, "file"), format_size(install.restored.bytes));
     if (const auto installed = host_.install(); !installed)
       return exit_with_error(installed.error());
     leader_.on_installed();
@@ -163,14 +162,14 @@ class Loop {
   Time last_success_ = now();
   std::string error_;               ///< error of the last request; empty if it succeeded
   bool last_write_failed_ = false;  ///< the last transaction failed with an error
-  tl::expected<void, std::string> result_;
+  Result<void, std::string> result_;
   bool is_finished_ = false;
 };
 
 }  // namespace
 
-tl::expected<void, std::string> run(Leader& leader, Etcd& etcd, Host& host,
-                                    const std::string& status_directory) {
+Result<void, std::string> run(Leader& leader, Etcd& etcd, Host& host,
+                              const std::string& status_directory) {
   return Loop(leader, etcd, host, status_directory).run();
 }
 

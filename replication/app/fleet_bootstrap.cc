@@ -36,11 +36,11 @@ int run(Context& context, const BootstrapOptions& options) {
     if (!daemon_dir) return report_error(2, daemon_dir.error());
     directory = *std::move(daemon_dir);
   }
-  const auto env = store::make_posix_env();
+  const auto env = make_posix_env();
   if (const auto checked = check_uploadable(*env, directory); !checked)
     return report_error(kExitRefused, checked.error());
   const auto seq = last_seq(*env, directory);
-  if (!seq) return report_error(kExitUnavailable, seq.error().what);
+  if (!seq) return report_error(kExitUnavailable, seq.error().message);
   if (*seq == 0)
     return report_error(kExitRefused, fmt::format("no journal records found in {}", directory));
   Leader leader(*env, {.store = options.store,

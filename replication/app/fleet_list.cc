@@ -10,6 +10,7 @@
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
 #include "replication/vms/fleet_vms.hh"
+#include "store/base/result.hh"
 #include "tools/vxs/json.hh"
 
 namespace vxs::replication {
@@ -26,15 +27,14 @@ struct Row {
 using Rows = std::vector<Row>;
 
 /// Counts the VMs of every store with a single read.
-tl::expected<std::map<std::string, int>, std::string> count_vms(Etcd& etcd) {
-  const auto page = etcd.read({.from = std::string(kVmKeyPrefix),
-                               .to = end_of_prefix(kVmKeyPrefix),
-                               .limit = 0,
-                               .revision = 0,
-                               .keys_only = true});
-  if (!page) return tl::unexpected(page.error());
+Result<std::map<std::string, int>, std::string> count_vms(Etcd& etcd) {
+  const auto page = VXS_TRY(etcd.read({.from = std::string(kVmKeyPrefix),
+                                       .to = end_of_prefix(kVmKeyPrefix),
+                                       .limit = 0,
+                                       .revision = 0,
+                                       .keys_only = true}));
   std::map<std::string, int> counts;
-  for (const KeyValue& key : page->keys) {
+  for (const KeyValue& key : page.keys) {
     const std::string name = key.key.substr(kVmKeyPrefix.size());
     const std::size_t slash = name.find('/');
     if (slash != std::string::npos && is_uuid(name.substr(slash + 1)))
@@ -43,21 +43,19 @@ tl::expected<std::map<std::string, int>, std::string> count_vms(Etcd& etcd) {
   return counts;
 }
 
-tl::expected<Rows, std::string> read_rows(const Pool& pool) {
-  const auto stores = list_stores(*pool.etcd);
-  if (!stores) return tl::unexpected(stores.error());
-  auto vms = count_vms(*pool.etcd);
-  if (!vms) return tl::unexpected(vms.error());
+Result<Rows, std::string> read_rows(const Pool& pool) {
+  const auto stores = VXS_TRY(list_stores(*pool.etcd));
+  auto vms = VXS_TRY(count_vms(*pool.etcd));
   std::map<std::string, XenstoreStatus> daemons;  // keyed by host name
-  for (const StoreEntry& store : *stores) {
+  for (const StoreEntry& store : stores) {
     if (!is_mirror(store.leader.state)) continue;
-    const auto page = pool.etcd->read({.from = vm_prefix(store.name) + std::string(kXenstoreKey)});
-    if (!page) return tl::unexpected(page.error());
-    if (!page->keys.empty()) daemons[store.name] = parse_xenstore_status(page->keys.front().value);
+    const auto page =
+        VXS_TRY(pool.etcd->read({.from = vm_prefix(store.name) + std::string(kXenstoreKey)}));
+    if (!page.keys.empty()) daemons[store.name] = parse_xenstore_status(page.keys.front().value);
   }
   Rows rows;
-  for (const StoreEntry& store : *stores) {
-    rows.push_back({pool.qualified_name(store.name), store.leader, (*vms)[store.name],
+  for (const StoreEntry& store : stores) {
+    rows.push_back({pool.qualified_name(store.name), store.leader, vms[store.name],
                     daemons[store.leader.host]});
   }
   return rows;

@@ -10,6 +10,7 @@
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
 #include "replication/mirror/journal_restorer.hh"
+#include "store/base/result.hh"
 #include "tools/vxs/daemon_status.hh"
 
 namespace vxs::replication {
@@ -49,8 +50,8 @@ struct StoreLocation {
   StoreEntry store;
 };
 /// Finds the pool that contains the store. On failure, prints an error and returns the exit status.
-tl::expected<StoreLocation, int> locate_store(const std::vector<Pool>& pools,
-                                              const std::string& requested) {
+Result<StoreLocation, int> locate_store(const std::vector<Pool>& pools,
+                                        const std::string& requested) {
   const std::string name = requested.substr(requested.find('/') + 1);
   const auto results =
       query_all(pools, [&](const Pool& pool) { return find_store(*pool.etcd, name); });
@@ -74,9 +75,9 @@ tl::expected<StoreLocation, int> locate_store(const std::vector<Pool>& pools,
                                 locations.front().pool->qualified_name(name))));
 }
 
-tl::expected<RestoreResult, std::string> restore(Etcd& etcd, const std::string& store,
-                                                 const std::string& directory) {
-  const auto env = store::make_posix_env();
+Result<RestoreResult, std::string> restore(Etcd& etcd, const std::string& store,
+                                           const std::string& directory) {
+  const auto env = make_posix_env();
   JournalRestorer restorer(*env, directory, journal_prefix(store));
   for (int attempts = 1;;) {
     const auto page = etcd.read(restorer.next());
@@ -85,9 +86,8 @@ tl::expected<RestoreResult, std::string> restore(Etcd& etcd, const std::string& 
       restorer.reduce_page_size();
       continue;
     }
-    const auto is_last = restorer.add_page(*page);
-    if (!is_last) return tl::unexpected(is_last.error());
-    if (*is_last) return restorer.result();
+    const auto is_last = VXS_TRY(restorer.add_page(*page));
+    if (is_last) return restorer.result();
   }
 }
 
@@ -166,8 +166,7 @@ int run(Context& context, const OpenOptions& options) {
   while (!is_ready(directory.path())) {
     if (daemon.wait(std::chrono::milliseconds(5)) || now() > deadline ||
         context.signals.consume()) {
-      fmt::print(stderr, "{}",
-                 store::make_posix_env()->read_file(directory.path() + "/log").value_or(""));
+      fmt::print(stderr, "{}", make_posix_env()->read_file(directory.path() + "/log").value_or(""));
       return report_error(kExitUnavailable,
                           "cannot start a temporary vxenstored on the copy; see its log above");
     }

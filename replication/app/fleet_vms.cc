@@ -13,6 +13,7 @@
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
+#include "store/base/result.hh"
 #include "tools/vxs/json.hh"
 
 namespace vxs::replication {
@@ -23,12 +24,11 @@ using Hosts = std::vector<FleetHost>;
 /// Polling interval of `vxs fleet watch`.
 constexpr Time kWatchInterval = std::chrono::seconds(1);
 
-tl::expected<void, std::string> read_vms(const Pool& pool, const std::string& store, bool last_boot,
-                                         FleetHost& host) {
+Result<void, std::string> read_vms(const Pool& pool, const std::string& store, bool last_boot,
+                                   FleetHost& host) {
   const std::string prefix = vm_prefix(store);
-  const auto page = pool.etcd->read({.from = prefix, .to = end_of_prefix(prefix)});
-  if (!page) return tl::unexpected(page.error());
-  for (const KeyValue& key : page->keys) {
+  const auto page = VXS_TRY(pool.etcd->read({.from = prefix, .to = end_of_prefix(prefix)}));
+  for (const KeyValue& key : page.keys) {
     const std::string name = key.key.substr(prefix.size());
     if (name == kXenstoreKey) {
       host.xenstore_unreachable_since = parse_xenstore_status(key.value).unreachable_since;
@@ -44,19 +44,16 @@ tl::expected<void, std::string> read_vms(const Pool& pool, const std::string& st
 }
 
 /// Reads the hosts of a pool and their VMs.
-tl::expected<Hosts, std::string> read_hosts(const Pool& pool, bool last_boot) {
-  const auto stores = list_stores(*pool.etcd);
-  if (!stores) return tl::unexpected(stores.error());
+Result<Hosts, std::string> read_hosts(const Pool& pool, bool last_boot) {
+  const auto stores = VXS_TRY(list_stores(*pool.etcd));
   Hosts hosts;
-  for (const StoreEntry& store : *stores) {
+  for (const StoreEntry& store : stores) {
     if (!is_mirror(store.leader.state)) continue;
     FleetHost host{.store = pool.qualified_name(store.name),
                    .seconds_since_seen = 0,
                    .last_seen = store.leader.time,
                    .vms = {}};
-    if (const auto read = read_vms(pool, store.name, last_boot, host); !read) {
-      return tl::unexpected(read.error());
-    }
+    VXS_TRY(read_vms(pool, store.name, last_boot, host));
     hosts.push_back(std::move(host));
   }
   return hosts;

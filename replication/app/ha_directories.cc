@@ -11,25 +11,24 @@
 
 namespace vxs::replication {
 
-tl::expected<void, std::string> wait_for_daemon_exit(const HaDirectories& directories,
-                                                     Time timeout) {
+Result<void, std::string> wait_for_daemon_exit(const HaDirectories& directories, Time timeout) {
   for (const std::string& directory : {directories.state, directories.journal()}) {
     if (const auto created = process::make_directory(directory, process::kPrivateDirectoryMode);
         !created) {
-      return tl::unexpected(created.error().text);
+      return tl::unexpected(created.error().message);
     }
     const std::string path = directory + "/" + process::kLockName;
     for (const Time deadline = now() + timeout;;) {
       const auto lock = process::FileLock::try_acquire(path, "HA store lock file");
       if (lock) break;
-      if (now() >= deadline) return tl::unexpected(lock.error().text);
+      if (now() >= deadline) return tl::unexpected(lock.error().message);
       std::this_thread::sleep_for(std::chrono::milliseconds(2));
     }
   }
   return {};
 }
 
-tl::expected<void, std::string> install_journal(const HaDirectories& directories) {
+Result<void, std::string> install_journal(const HaDirectories& directories) {
   namespace fs = std::filesystem;
   const std::string journal = directories.journal();
   std::error_code error;

@@ -27,9 +27,9 @@ bool write_leader_key(const std::string& path, const LeaderKey& key) {
   return file && std::rename(temp_path.c_str(), path.c_str()) == 0;
 }
 
-tl::expected<LeaderMarker, std::string> LeaderMarker::open(const std::string& directory) {
+Result<LeaderMarker, std::string> LeaderMarker::open(const std::string& directory) {
   auto lock = process::FileLock::acquire(directory + ".replicator", "replicator lock file");
-  if (!lock) return tl::unexpected(lock.error().text);
+  if (!lock) return tl::unexpected(lock.error().message);
   return LeaderMarker(directory + "/.leader", *std::move(lock));
 }
 

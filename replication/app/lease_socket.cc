@@ -12,7 +12,7 @@
 
 namespace vxs::replication {
 
-tl::expected<LeaseSocket, std::string> LeaseSocket::listen(const std::string& run_dir) {
+Result<LeaseSocket, std::string> LeaseSocket::listen(const std::string& run_dir) {
   const std::string path = run_dir + "/" + daemon::kLeaseSocketName;
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
@@ -20,7 +20,7 @@ tl::expected<LeaseSocket, std::string> LeaseSocket::listen(const std::string& ru
     return tl::unexpected(fmt::format("cannot listen on {}: socket path is too long", path));
   }
   std::memcpy(address.sun_path, path.c_str(), path.size());
-  process::Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   (void)::unlink(path.c_str());
   if (::bind(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 ||
       ::chmod(path.c_str(), 0600) != 0 || ::listen(socket.get(), 4) != 0) {
@@ -36,7 +36,7 @@ std::vector<int> LeaseSocket::descriptors() const {
 
 bool LeaseSocket::receive() {
   for (;;) {
-    process::Descriptor connection(
+    Descriptor connection(
         ::accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
     if (!connection) break;
     daemon_ = std::move(connection);  // the previous daemon has exited or is being replaced

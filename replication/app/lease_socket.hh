@@ -7,13 +7,14 @@
 
 #include "replication/leader/leader.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::replication {
 
 class LeaseSocket {
  public:
   /// Listens on `<run_dir>/lease`, replacing any existing socket.
-  [[nodiscard]] static tl::expected<LeaseSocket, std::string> listen(const std::string& run_dir);
+  [[nodiscard]] static Result<LeaseSocket, std::string> listen(const std::string& run_dir);
 
   /// Returns the descriptors to poll for input.
   [[nodiscard]] std::vector<int> descriptors() const;
@@ -27,8 +28,8 @@ class LeaseSocket {
   [[nodiscard]] bool has_daemon() const noexcept { return static_cast<bool>(daemon_); }
 
  private:
-  explicit LeaseSocket(process::Descriptor listener) : listener_(std::move(listener)) {}
-  process::Descriptor listener_, daemon_;
+  explicit LeaseSocket(Descriptor listener) : listener_(std::move(listener)) {}
+  Descriptor listener_, daemon_;
   Lease sent_;  ///< the last lease sent to the current daemon
 };
 

@@ -19,21 +19,21 @@ int report_error(int code, const std::string& message) {
 
 namespace {
 
-tl::expected<config::Config, std::string> daemon_config(const Options& options) {
+Result<config::Config, std::string> daemon_config(const Options& options) {
   std::optional<std::string> file;
   if (std::filesystem::exists(options.config)) file = options.config;
   auto config = config::resolve({}, file, config::process_environment());
-  if (!config) return tl::unexpected(config.error().text);
+  if (!config) return tl::unexpected(config.error().message);
   return *std::move(config);
 }
 
 }  // namespace
 
-tl::expected<std::string, std::string> daemon_journal_dir(const Options& options) {
+Result<std::string, std::string> daemon_journal_dir(const Options& options) {
   return daemon_config(options).map([](const auto& config) { return config.journal_dir; });
 }
 
-tl::expected<std::string, std::string> daemon_socket(const Options& options) {
+Result<std::string, std::string> daemon_socket(const Options& options) {
   return daemon_config(options).map([](const auto& config) { return config.socket_path; });
 }
 
@@ -42,7 +42,7 @@ namespace {
 int run_command_line(int argc, char** argv) {
   const auto options = parse_command_line(argc, argv);
   if (!options) {
-    std::fputs(options.error().text.c_str(), options.error().exit_code == 0 ? stdout : stderr);
+    std::fputs(options.error().message.c_str(), options.error().exit_code == 0 ? stdout : stderr);
     return options.error().exit_code;
   }
   const Signals signals;  // must be created before gRPC starts its threads

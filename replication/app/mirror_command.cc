@@ -64,7 +64,7 @@ int run(Context& context, const MirrorOptions& options) {
         "nothing to mirror: set vms = true or journal = true in [replication], or pass "
         "--vms or --journal");
   }
-  const auto env = store::make_posix_env();
+  const auto env = make_posix_env();
   std::string directory;
   std::optional<LeaderMarker> marker;
   if (options.journal) {

@@ -11,10 +11,10 @@
 #include <charconv>
 #include <limits>
 
-#include "daemon/host/version.hh"
 #include "protocol/path.hh"
 #include "replication/app/config_file.hh"
 #include "replication/leader/leader_key.hh"
+#include "store/base/version.hh"
 
 namespace vxs::replication {
 namespace {
@@ -406,7 +406,7 @@ EarlyExit make_early_exit(const CLI::App& app, const CLI::ParseError& error) {
   const CLI::App& command = selected_command(app);
   const std::string unparsed = first_unparsed(app);
   if (error.get_name() == "CallForVersion" || (unparsed == "version" && &command == &app)) {
-    return {0, fmt::format("vxenstored-replicate {}\n", daemon::kVersion)};
+    return {0, fmt::format("vxenstored-replicate {}\n", vxs::version())};
   }
   if (error.get_name() == "CallForHelp" || unparsed == "help") return {0, help_text(app, command)};
   return {2, fmt::format("vxenstored-replicate: {}\n{}Run '{} --help' for more information.\n",
@@ -438,7 +438,7 @@ void select_command(const CLI::App& app, ParsedArgs& parsed) {
 
 /// Selects the pools that the command uses and fills in their default TLS settings. If a pool has
 /// no endpoint, the error is the name of its configuration section.
-tl::expected<void, std::string> select_pools(ParsedArgs& parsed) {
+Result<void, std::string> select_pools(ParsedArgs& parsed) {
   Options& options = parsed.options;
   const bool queries_all_pools = !std::holds_alternative<MirrorOptions>(options.command) &&
                                  !std::holds_alternative<ServeOptions>(options.command) &&
@@ -458,14 +458,14 @@ tl::expected<void, std::string> select_pools(ParsedArgs& parsed) {
 
 }  // namespace
 
-tl::expected<Options, EarlyExit> parse_command_line(int argc, const char* const* argv) {
+Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv) {
   CLI::App app("Replicate Xenstore to etcd and inspect the replicas", "vxenstored-replicate");
   app.footer(
       "Examples:\n"
       "  vxenstored-replicate mirror --journal  Mirror this host's store to etcd\n"
       "  vxenstored-replicate serve             Join the HA store\n"
       "  vxenstored-replicate help serve        Print the options of a command\n");
-  app.set_version_flag("--version", "vxenstored-replicate " + std::string(daemon::kVersion))
+  app.set_version_flag("--version", "vxenstored-replicate " + std::string(vxs::version()))
       ->description("Print the version and exit");
   app.require_subcommand(1);
   app.fallthrough();

@@ -8,7 +8,8 @@
 #include <variant>
 #include <vector>
 
-#include "replication/etcd/client.hh"
+#include "replication/grpc/client.hh"
+#include "store/base/result.hh"
 
 namespace vxs::replication {
 
@@ -77,9 +78,8 @@ struct Options {
 /// (help, version or a usage error) and the exit status.
 struct EarlyExit {
   int exit_code = 0;
-  std::string text;
+  std::string message;
 };
-[[nodiscard]] tl::expected<Options, EarlyExit> parse_command_line(int argc,
-                                                                  const char* const* argv);
+[[nodiscard]] Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv);
 
 }  // namespace vxs::replication

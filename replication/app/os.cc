@@ -73,7 +73,7 @@ std::vector<std::string> build_environment(const Command& command) {
 Subprocess::Subprocess(const Command& command) {
   std::vector<std::string> arguments = command.arguments, environment = build_environment(command);
   const std::vector<char*> argv = to_c_strings(arguments), envp = to_c_strings(environment);
-  const process::Descriptor output(
+  const Descriptor output(
       command.output.empty()
           ? -1
           : ::open(command.output.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600));

@@ -40,7 +40,7 @@ class Subprocess {
 
  private:
   pid_t pid_ = -1;
-  process::Descriptor exit_fd_;
+  Descriptor exit_fd_;
   std::optional<int> status_;
 };
 
@@ -55,7 +55,7 @@ class Signals {
   [[nodiscard]] bool consume() const noexcept;
 
  private:
-  process::Descriptor fd_;
+  Descriptor fd_;
 };
 
 /// Reads CLOCK_BOOTTIME.

@@ -16,6 +16,7 @@
 #include "replication/app/ha_directories.hh"
 #include "replication/app/leader_marker.hh"
 #include "replication/app/lease_socket.hh"
+#include "store/base/result.hh"
 
 namespace vxs::replication {
 namespace {
@@ -86,16 +87,15 @@ class ServingHost final : public Host {
     return status == 0;
   }
 
-  tl::expected<void, std::string> install() override {
-    if (const auto exited = wait_for_daemon_exit(directories_, kShutdownTimeout); !exited)
-      return exited;
+  Result<void, std::string> install() override {
+    VXS_TRY(wait_for_daemon_exit(directories_, kShutdownTimeout));
     return install_journal(directories_);
   }
 
   void stop() override { stop_daemon(); }
 
   /// Returns an error if the daemon could not serve the store.
-  [[nodiscard]] const tl::expected<void, std::string>& outcome() const noexcept { return outcome_; }
+  [[nodiscard]] const Result<void, std::string>& outcome() const noexcept { return outcome_; }
 
  private:
   /// Saves the newest leader key, even on a standby host, so that a rollback of etcd can be
@@ -119,9 +119,8 @@ class ServingHost final : public Host {
                  options_.run_dir, leader.key().term);
   }
 
-  tl::expected<void, std::string> start() {
-    if (const auto exited = wait_for_daemon_exit(directories_, kShutdownTimeout); !exited)
-      return exited;
+  Result<void, std::string> start() {
+    VXS_TRY(wait_for_daemon_exit(directories_, kShutdownTimeout));
     auto socket = LeaseSocket::listen(options_.run_dir);
     if (!socket) return tl::unexpected(socket.error());
     socket_ = *std::move(socket);
@@ -194,7 +193,7 @@ class ServingHost final : public Host {
   Time started_at_{}, shutdown_deadline_ = Time::max();
   int supervisor_exits_ = 0;
   bool is_shutting_down_ = false;
-  tl::expected<void, std::string> outcome_;
+  Result<void, std::string> outcome_;
   LeaderKey saved_key_;  ///< the key that was last saved
   Time next_save_ = Time::min();
   std::uint64_t last_term_ = 0;  ///< the highest term handled by record_leader()
@@ -204,19 +203,19 @@ class ServingHost final : public Host {
 
 int run(Context& context, const ServeOptions& options) {
   if (const auto created = process::make_directory(options.run_dir, 0755); !created) {
-    return report_error(kExitUnavailable, created.error().text);
+    return report_error(kExitUnavailable, created.error().message);
   }
   const HaDirectories directories{options.run_dir, options.state_dir};
   if (const auto created =
           process::make_directory(options.state_dir, process::kPrivateDirectoryMode);
       !created) {
-    return report_error(kExitUnavailable, created.error().text);
+    return report_error(kExitUnavailable, created.error().message);
   }
   auto marker = LeaderMarker::open(directories.journal());
   if (!marker) return report_error(kExitUnavailable, marker.error());
-  const auto env = store::make_posix_env();
+  const auto env = make_posix_env();
   const auto seq = last_seq(*env, directories.journal());
-  if (!seq) return report_error(kExitUnavailable, seq.error().what);
+  if (!seq) return report_error(kExitUnavailable, seq.error().message);
   Leader leader(*env, {.store = options.store,
                        .host = context.options.name,
                        .id = fmt::format("{:016x}", env->random_bits()),

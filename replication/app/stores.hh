@@ -7,6 +7,7 @@
 
 #include "replication/etcd/etcd.hh"
 #include "replication/leader/leader_key.hh"
+#include "store/base/result.hh"
 
 namespace vxs::replication {
 
@@ -17,9 +18,9 @@ struct StoreEntry {
 };
 /// Returns all stores in key order, without reading their journals. Fails if etcd is unreachable or
 /// a store has an unsupported format.
-[[nodiscard]] tl::expected<std::vector<StoreEntry>, std::string> list_stores(Etcd& etcd);
+[[nodiscard]] Result<std::vector<StoreEntry>, std::string> list_stores(Etcd& etcd);
 /// Returns nullopt if the store does not exist.
-[[nodiscard]] tl::expected<std::optional<StoreEntry>, std::string> find_store(
-    Etcd& etcd, const std::string& name);
+[[nodiscard]] Result<std::optional<StoreEntry>, std::string> find_store(Etcd& etcd,
+                                                                        const std::string& name);
 
 }  // namespace vxs::replication

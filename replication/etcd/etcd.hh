@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include <tl/expected.hpp>
+#include "store/base/result.hh"
 
 namespace vxs::replication {
 
@@ -60,10 +60,10 @@ class Etcd {
  public:
   virtual ~Etcd() = default;
   /// Performs a linearizable read, which sees every transaction committed before the call.
-  [[nodiscard]] virtual tl::expected<Page, std::string> read(const ReadRequest& query) = 0;
+  [[nodiscard]] virtual Result<Page, std::string> read(const ReadRequest& query) = 0;
   [[nodiscard]] virtual CommitResult commit(const Transaction& transaction) = 0;
   /// Discards the history of all keys before `revision`.
-  [[nodiscard]] virtual tl::expected<void, std::string> compact(std::int64_t revision) = 0;
+  [[nodiscard]] virtual Result<void, std::string> compact(std::int64_t revision) = 0;
 };
 
 /// Returns the smallest key that sorts after all keys starting with `prefix`.

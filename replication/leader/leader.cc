@@ -25,7 +25,7 @@ bool is_released(State state) { return state == State::kResigned || state == Sta
 
 }  // namespace
 
-Leader::Leader(store::Env& env, LeaderOptions options)
+Leader::Leader(Env& env, LeaderOptions options)
     : env_(env),
       options_(std::move(options)),
       key_name_(leader_key_name(options_.store)),
@@ -85,10 +85,10 @@ Action Leader::replicate(Time now, const std::string& timestamp) {
     return Wait{std::min(next_scan_, next_heartbeat()), {}};
   wake_requested_ = false;
   auto batch = mirror_->next();
-  if (!batch && options_.role == Role::kBootstrap) return Fail{batch.error().what};
+  if (!batch && options_.role == Role::kBootstrap) return Fail{batch.error().message};
   if (!batch) {
     next_scan_ = now + options_.interval;
-    if (!heartbeat_due) return Wait{next_heartbeat(), batch.error().what};
+    if (!heartbeat_due) return Wait{next_heartbeat(), batch.error().message};
     return prepare_commit(timestamp, {});
   }
   if (batch->empty() && !heartbeat_due) {
@@ -138,7 +138,7 @@ void Leader::on_reply(Time sent_at, Time now, const CommitResult& result) {
   next_retry_ = now;
 }
 
-void Leader::on_reply(Time sent_at, Time now, const tl::expected<Page, std::string>& page) {
+void Leader::on_reply(Time sent_at, Time now, const Result<Page, std::string>& page) {
   if (!page) {
     read_failed_ = true;
     if (restorer_) restorer_->reduce_page_size();
@@ -271,8 +271,7 @@ void Leader::evaluate_leader_key(Time sent_at, Time now, const Page& page) {
 
 /// Returns an error if this host must not become the leader, whether or not the current leader is
 /// alive.
-tl::expected<void, std::string> Leader::check_can_acquire(
-    const std::optional<LeaderKey>& key) const {
+Result<void, std::string> Leader::check_can_acquire(const std::optional<LeaderKey>& key) const {
   const bool is_ha = options_.role != Role::kMirror;
   if (key && is_mirror(key->state) == is_ha) {
     return tl::unexpected(

@@ -19,6 +19,7 @@
 #include "replication/leader/leader_key.hh"
 #include "replication/mirror/journal_mirror.hh"
 #include "replication/mirror/journal_restorer.hh"
+#include "store/base/result.hh"
 
 namespace vxs::replication {
 
@@ -97,7 +98,7 @@ using Action = std::variant<Wait, ReadRequest, Commit, Fence, Install, StepDown,
 class Leader {
  public:
   /// `env` must outlive this object.
-  Leader(store::Env& env, LeaderOptions options);
+  Leader(Env& env, LeaderOptions options);
 
   /// Returns the next action. The caller must execute it and report its result before calling this
   /// function again. `timestamp` is the wall-clock time to record in the leader key; it is
@@ -106,7 +107,7 @@ class Leader {
 
   /// Reports the result of a ReadRequest or Commit action. `sent_at` must not be later than the
   /// time at which the request was sent, because the lease is measured from it.
-  void on_reply(Time sent_at, Time now, const tl::expected<Page, std::string>& page);
+  void on_reply(Time sent_at, Time now, const Result<Page, std::string>& page);
   void on_reply(Time sent_at, Time now, const CommitResult& result);
   void on_fence_result(Time now, bool ok);
   void on_installed();
@@ -164,14 +165,14 @@ class Leader {
   void start_term();
   void check_restored();
   void evaluate_leader_key(Time sent_at, Time now, const Page& page);
-  [[nodiscard]] tl::expected<void, std::string> check_can_acquire(
+  [[nodiscard]] Result<void, std::string> check_can_acquire(
       const std::optional<LeaderKey>& key) const;
   void acquire();
   void fail(std::string reason);
   [[nodiscard]] LeaderKey::State desired_state() const noexcept;
   [[nodiscard]] Time next_heartbeat() const noexcept { return confirmed_at_ + options_.interval; }
 
-  store::Env& env_;
+  Env& env_;
   const LeaderOptions options_;
   const std::string key_name_, journal_prefix_;  ///< etcd key and key prefix
   Phase phase_ = Phase::kStandby;

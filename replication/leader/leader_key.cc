@@ -92,8 +92,8 @@ ReadRequest leader_request(std::string_view store) {
           .to = end_of_prefix(fmt::format("/vxs/store/{}/", store))};
 }
 
-tl::expected<std::optional<LeaderKey>, std::string> parse_leader_reply(std::string_view store,
-                                                                       const Page& page) {
+Result<std::optional<LeaderKey>, std::string> parse_leader_reply(std::string_view store,
+                                                                 const Page& page) {
   if (page.keys.empty()) return std::nullopt;
   const KeyValue& last = page.keys.back();
   const auto key = last.key == leader_key_name(store) ? parse_leader_key(last.value) : std::nullopt;

@@ -9,6 +9,7 @@
 
 #include "protocol/ids.hh"
 #include "replication/etcd/etcd.hh"
+#include "store/base/result.hh"
 
 namespace vxs::replication {
 
@@ -61,7 +62,7 @@ struct LeaderKey {
 [[nodiscard]] ReadRequest leader_request(std::string_view store);
 /// Parses the reply to leader_request(). Returns nullopt if the store does not exist, and an error
 /// message with advice if its format is not supported.
-[[nodiscard]] tl::expected<std::optional<LeaderKey>, std::string> parse_leader_reply(
+[[nodiscard]] Result<std::optional<LeaderKey>, std::string> parse_leader_reply(
     std::string_view store, const Page& page);
 
 }  // namespace vxs::replication

@@ -7,6 +7,7 @@
 #include <charconv>
 #include <functional>
 
+#include "store/base/result.hh"
 #include "store/journal/format.hh"
 
 namespace vxs::replication {
@@ -41,44 +42,38 @@ std::optional<ChunkName> parse_chunk_name(std::string_view text) {
   return name;
 }
 
-store::IoResult<JournalFile> open_journal_file(store::Env& env, const std::string& directory,
-                                               const std::string& name) {
+Result<JournalFile> open_journal_file(Env& env, const std::string& directory,
+                                      const std::string& name) {
   JournalFile result;
   auto file = env.open_file(directory + "/" + name, false);
   if (!file) return tl::unexpected(file.error());
   result.file = *std::move(file);
-  const auto size = result.file->size();
-  if (!size) return tl::unexpected(size.error());
+  const auto size = VXS_TRY(result.file->size());
   std::string head;
-  if (const auto read = result.file->read_at(0, kHeaderPrefixBytes, head); !read) {
-    return tl::unexpected(read.error());
-  }
+  VXS_TRY(result.file->read_at(0, kHeaderPrefixBytes, head));
   // A file with an incomplete header has nothing to upload yet.
   if (head.size() < store::kIdentityBytes) return result;
   result.identity = store::load_le<std::uint32_t>(head.data() + kIdentityOffset);
   if (!store::parse_segment_name(name)) {
-    result.bytes = *size;
+    result.bytes = size;
     return result;
   }
   store::SegmentIdentity identity;
   if (store::decode_identity(head, identity) == store::HeaderState::kGood &&
       store::decode_opening(head, identity.seed(), result.opening) == store::HeaderState::kGood) {
-    result.bytes = std::min(*size, store::decode_published_length(head));
+    result.bytes = std::min(size, store::decode_published_length(head));
   }
   return result;
 }
 
-store::IoResult<void> RecordCursor::advance(store::EnvFile& segment, std::uint64_t end) {
+Result<void> RecordCursor::advance(EnvFile& segment, std::uint64_t end) {
   if (next_offset == 0) next_offset = store::kSegmentHeaderBytes;
   std::string buffer;  // segment data starting at offset `begin`
   std::uint64_t begin = next_offset;
   while (next_offset + store::kFrameHeaderBytes <= end) {
     if (next_offset + store::kFrameHeaderBytes > begin + buffer.size()) {
       begin = next_offset;
-      if (auto read = segment.read_at(begin, std::min(end - begin, kMaxChunkBytes), buffer);
-          !read) {
-        return read;
-      }
+      VXS_TRY(segment.read_at(begin, std::min(end - begin, kMaxChunkBytes), buffer));
       if (buffer.size() < store::kFrameHeaderBytes) break;  // the file was truncated
     }
     const char* const header = buffer.data() + (next_offset - begin);
@@ -90,28 +85,25 @@ store::IoResult<void> RecordCursor::advance(store::EnvFile& segment, std::uint64
   return {};
 }
 
-store::IoResult<Seq> last_seq(store::Env& env, const std::string& directory) {
+Result<Seq> last_seq(Env& env, const std::string& directory) {
   const auto names = env.list_directory(directory);
   if (!names && names.error().code == ENOENT) return Seq{0};
   if (!names) return tl::unexpected(names.error());
   Seq last = 0;
   for (const std::string& name : *names) {
     if (!is_journal_file(name)) continue;
-    auto file = open_journal_file(env, directory, name);
-    if (!file) return tl::unexpected(file.error());
+    auto file = VXS_TRY(open_journal_file(env, directory, name));
     if (const auto checkpoint = store::parse_checkpoint_name(name))
       last = std::max(last, *checkpoint);
-    if (!store::parse_segment_name(name) || file->bytes == 0) continue;
+    if (!store::parse_segment_name(name) || file.bytes == 0) continue;
     RecordCursor records;
-    if (const auto read = records.advance(*file->file, file->bytes); !read) {
-      return tl::unexpected(read.error());
-    }
+    VXS_TRY(records.advance(*file.file, file.bytes));
     last = std::max(last, records.seq);
   }
   return last;
 }
 
-tl::expected<void, std::string> check_uploadable(store::Env& env, const std::string& directory) {
+Result<void, std::string> check_uploadable(Env& env, const std::string& directory) {
   auto names = env.list_directory(directory);
   if (!names) return {};
   std::sort(names->begin(), names->end(), std::greater<>());  // newest first

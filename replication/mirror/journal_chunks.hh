@@ -12,6 +12,7 @@
 
 #include "protocol/ids.hh"
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/journal/format.hh"
 
 namespace vxs::replication {
@@ -32,23 +33,22 @@ struct ChunkName {
 
 /// An open segment or checkpoint file.
 struct JournalFile {
-  std::unique_ptr<store::EnvFile> file;
+  std::unique_ptr<EnvFile> file;
   /// Length of the part that will not change any more; for a segment, its published length. 0 if
   /// there is nothing to upload yet.
   std::uint64_t bytes = 0;
   std::uint32_t identity = 0;     ///< distinguishes files that reuse the same name
   store::SegmentOpening opening;  ///< segments only
 };
-[[nodiscard]] store::IoResult<JournalFile> open_journal_file(store::Env& env,
-                                                             const std::string& directory,
-                                                             const std::string& name);
+[[nodiscard]] Result<JournalFile> open_journal_file(Env& env, const std::string& directory,
+                                                    const std::string& name);
 
 /// Tracks the last complete record in a segment.
 struct RecordCursor {
   std::uint64_t next_offset = 0;  ///< offset just past the last complete record; 0 initially
   Seq seq = 0;                    ///< sequence number of that record; 0 if there is none
   /// Advances past every record that ends at or before the offset `end`.
-  [[nodiscard]] store::IoResult<void> advance(store::EnvFile& segment, std::uint64_t end);
+  [[nodiscard]] Result<void> advance(EnvFile& segment, std::uint64_t end);
 };
 
 /// The byte range [begin, end) of a file that is stored in etcd, and the last complete record in
@@ -62,12 +62,11 @@ using Extents = std::map<std::string, Extent>;
 
 /// Returns the sequence number of the newest record or checkpoint in `directory`, or 0 if the
 /// directory has neither or does not exist.
-[[nodiscard]] store::IoResult<Seq> last_seq(store::Env& env, const std::string& directory);
+[[nodiscard]] Result<Seq> last_seq(Env& env, const std::string& directory);
 
 /// Fails if the newest segment in `directory` is not memory-mapped. Other segments have no
 /// published length, so their records would never be uploaded. A missing or unreadable directory
 /// passes.
-[[nodiscard]] tl::expected<void, std::string> check_uploadable(store::Env& env,
-                                                               const std::string& directory);
+[[nodiscard]] Result<void, std::string> check_uploadable(Env& env, const std::string& directory);
 
 }  // namespace vxs::replication

@@ -7,6 +7,7 @@
 #include <functional>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/journal/format.hh"
 
 namespace vxs::replication {
@@ -21,10 +22,10 @@ constexpr std::size_t kMaxChunks = 60, kMaxDeletes = 60;
 
 }  // namespace
 
-JournalMirror::JournalMirror(store::Env& env, std::string directory, std::string prefix)
+JournalMirror::JournalMirror(Env& env, std::string directory, std::string prefix)
     : env_(env), directory_(std::move(directory)), prefix_(std::move(prefix)) {}
 
-tl::expected<void, std::string> JournalMirror::resume_from(const std::vector<KeyValue>& keys) {
+Result<void, std::string> JournalMirror::resume_from(const std::vector<KeyValue>& keys) {
   for (const KeyValue& key : keys) {
     const auto chunk = parse_chunk_name(std::string_view(key.key).substr(prefix_.size()));
     if (!chunk)
@@ -45,25 +46,20 @@ void JournalMirror::resume_from(const Extents& restored) {
   }
 }
 
-store::IoResult<Batch> JournalMirror::next() {
+Result<Batch> JournalMirror::next() {
   BatchBuilder builder{.batch = {}, .remote_after = confirmed_, .record_budget = kMaxRecordBytes};
-  auto files = open_files(builder);
-  if (!files) return tl::unexpected(files.error());
-  for (auto& [name, file] : *files) {
+  auto files = VXS_TRY(open_files(builder));
+  for (auto& [name, file] : files) {
     if (!store::parse_segment_name(name)) continue;
-    if (const auto added = add_records(builder, name, file); !added) {
-      return tl::unexpected(added.error());
-    }
+    VXS_TRY(add_records(builder, name, file));
   }
   builder.batch.has_all_records = builder.record_budget > 0;
   bool can_add_chunk = true;
-  for (auto& [name, file] : *files) {
+  for (auto& [name, file] : files) {
     if (!store::parse_checkpoint_name(name)) continue;
-    if (const auto added = add_checkpoint(builder, name, file, can_add_chunk); !added) {
-      return tl::unexpected(added.error());
-    }
+    VXS_TRY(add_checkpoint(builder, name, file, can_add_chunk));
   }
-  if (builder.complete) remove_deleted_files(builder, *files);
+  if (builder.complete) remove_deleted_files(builder, files);
   builder.batch.seq = recoverable_seq(builder.remote_after);
   pending_ = std::move(builder.remote_after);
   builder.batch.is_complete = pending_complete_ = builder.complete;
@@ -77,12 +73,11 @@ void JournalMirror::confirm() {
 
 /// Returns the journal files sorted by name. They are opened newest first: a segment stops growing
 /// once its successor exists, so this order cannot miss a record between two segments.
-store::IoResult<JournalMirror::Files> JournalMirror::open_files(BatchBuilder& builder) const {
-  auto names = env_.list_directory(directory_);
-  if (!names) return tl::unexpected(names.error());
-  std::sort(names->begin(), names->end(), std::greater<>());  // the numbers are zero-padded
+Result<JournalMirror::Files> JournalMirror::open_files(BatchBuilder& builder) const {
+  auto names = VXS_TRY(env_.list_directory(directory_));
+  std::sort(names.begin(), names.end(), std::greater<>());  // the numbers are zero-padded
   Files files;
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     if (!store::parse_segment_name(name) && !store::parse_checkpoint_name(name)) continue;
     auto file = open_journal_file(env_, directory_, name);
     if (file) {
@@ -144,8 +139,8 @@ bool JournalMirror::remove_if_replaced(BatchBuilder& builder, const std::string&
   return true;
 }
 
-store::IoResult<void> JournalMirror::add_records(BatchBuilder& builder, const std::string& name,
-                                                 JournalFile& file) const {
+Result<void> JournalMirror::add_records(BatchBuilder& builder, const std::string& name,
+                                        JournalFile& file) const {
   if (remove_if_replaced(builder, name, file) || file.bytes == 0) return {};
   RemoteFile& remote = builder.remote_after[name];
   remote.identity = file.identity;
@@ -155,9 +150,7 @@ store::IoResult<void> JournalMirror::add_records(BatchBuilder& builder, const st
     // which the put would truncate.
     const std::uint64_t size = std::min(file.bytes - remote.end, kMaxChunkBytes);
     if (size > builder.record_budget) break;
-    if (auto added = add_chunk(builder, name, file, remote.end, remote.end + size); !added) {
-      return added;
-    }
+    VXS_TRY(add_chunk(builder, name, file, remote.end, remote.end + size));
     remote.end += size;
     builder.record_budget -= size;
   }
@@ -168,8 +161,8 @@ store::IoResult<void> JournalMirror::add_records(BatchBuilder& builder, const st
   return remote.records.advance(*file.file, std::min(remote.end, file.bytes));
 }
 
-store::IoResult<void> JournalMirror::add_checkpoint(BatchBuilder& builder, const std::string& name,
-                                                    JournalFile& file, bool& can_add_chunk) const {
+Result<void> JournalMirror::add_checkpoint(BatchBuilder& builder, const std::string& name,
+                                           JournalFile& file, bool& can_add_chunk) const {
   if (remove_if_replaced(builder, name, file) || file.bytes == 0) return {};
   const auto [found, inserted] =
       builder.remote_after.try_emplace(name, RemoteFile{file.identity, file.bytes, file.bytes});
@@ -177,20 +170,20 @@ store::IoResult<void> JournalMirror::add_checkpoint(BatchBuilder& builder, const
   if (remote.begin > 0 && can_add_chunk) {
     can_add_chunk = false;
     const std::uint64_t from = (remote.begin - 1) / kMaxChunkBytes * kMaxChunkBytes;
-    if (auto added = add_chunk(builder, name, file, from, remote.begin); !added) return added;
+    VXS_TRY(add_chunk(builder, name, file, from, remote.begin));
     remote.begin = from;
   }
   if (remote.begin > 0) builder.complete = false;
   return {};
 }
 
-store::IoResult<void> JournalMirror::add_chunk(BatchBuilder& builder, const std::string& name,
-                                               JournalFile& file, std::uint64_t from,
-                                               std::uint64_t to) const {
+Result<void> JournalMirror::add_chunk(BatchBuilder& builder, const std::string& name,
+                                      JournalFile& file, std::uint64_t from,
+                                      std::uint64_t to) const {
   Transaction::Put put{prefix_ + format_chunk_name({name, from}), {}};
-  if (auto read = file.file->read_at(from, to - from, put.value); !read) return read;
+  VXS_TRY(file.file->read_at(from, to - from, put.value));
   if (put.value.size() != to - from) {
-    return tl::unexpected(store::make_io_error(EIO, "read", directory_ + "/" + name));
+    return os_error("read", directory_ + "/" + name, EIO);
   }
   builder.batch.puts.push_back(std::move(put));
   return {};

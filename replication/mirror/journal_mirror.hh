@@ -10,6 +10,7 @@
 
 #include "replication/etcd/etcd.hh"
 #include "replication/mirror/journal_chunks.hh"
+#include "store/base/result.hh"
 
 namespace vxs::replication {
 
@@ -36,18 +37,18 @@ class JournalMirror {
  public:
   /// `prefix` is the etcd key prefix of the journal, including the trailing slash. `env` must
   /// outlive this object.
-  JournalMirror(store::Env& env, std::string directory, std::string prefix);
+  JournalMirror(Env& env, std::string directory, std::string prefix);
 
   /// Resumes from the chunks that an earlier JournalMirror uploaded from the same directory. Call
   /// this before the first next(). Fails if a key is not a valid chunk name.
-  [[nodiscard]] tl::expected<void, std::string> resume_from(const std::vector<KeyValue>& keys);
+  [[nodiscard]] Result<void, std::string> resume_from(const std::vector<KeyValue>& keys);
   /// Resumes from the chunks that the directory has just been restored from.
   void resume_from(const Extents& restored);
 
   /// Returns the next batch, with at most 256 KiB of records and 64 KiB of checkpoint data. The
   /// batch is empty if etcd is up to date. Until confirm() is called, later batches repeat these
   /// changes.
-  [[nodiscard]] store::IoResult<Batch> next();
+  [[nodiscard]] Result<Batch> next();
   /// Records that the batch from the last next() has been committed.
   void confirm();
 
@@ -75,20 +76,20 @@ class JournalMirror {
   };
   using Files = std::vector<std::pair<std::string, JournalFile>>;
 
-  [[nodiscard]] store::IoResult<Files> open_files(BatchBuilder& builder) const;
-  [[nodiscard]] store::IoResult<void> add_records(BatchBuilder& builder, const std::string& name,
-                                                  JournalFile& file) const;
-  [[nodiscard]] store::IoResult<void> add_checkpoint(BatchBuilder& builder, const std::string& name,
-                                                     JournalFile& file, bool& can_add_chunk) const;
+  [[nodiscard]] Result<Files> open_files(BatchBuilder& builder) const;
+  [[nodiscard]] Result<void> add_records(BatchBuilder& builder, const std::string& name,
+                                         JournalFile& file) const;
+  [[nodiscard]] Result<void> add_checkpoint(BatchBuilder& builder, const std::string& name,
+                                            JournalFile& file, bool& can_add_chunk) const;
   void remove_deleted_files(BatchBuilder& builder, const Files& files) const;
   [[nodiscard]] bool remove_if_replaced(BatchBuilder& builder, const std::string& name,
                                         const JournalFile& file) const;
-  [[nodiscard]] store::IoResult<void> add_chunk(BatchBuilder& builder, const std::string& name,
-                                                JournalFile& file, std::uint64_t from,
-                                                std::uint64_t to) const;
+  [[nodiscard]] Result<void> add_chunk(BatchBuilder& builder, const std::string& name,
+                                       JournalFile& file, std::uint64_t from,
+                                       std::uint64_t to) const;
   [[nodiscard]] static Seq recoverable_seq(const RemoteFiles& remote_files);
 
-  store::Env& env_;
+  Env& env_;
   const std::string directory_, prefix_;
   RemoteFiles confirmed_;  ///< the current contents of etcd
   RemoteFiles pending_;    ///< the contents once the last batch is committed

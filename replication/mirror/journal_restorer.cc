@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/journal/format.hh"
 
 namespace vxs::replication {
@@ -18,7 +19,7 @@ constexpr std::int64_t kMaxKeysPerPage = 4000;
 
 }  // namespace
 
-JournalRestorer::JournalRestorer(store::Env& env, std::string directory, std::string prefix)
+JournalRestorer::JournalRestorer(Env& env, std::string directory, std::string prefix)
     : env_(env),
       directory_(std::move(directory)),
       prefix_(std::move(prefix)),
@@ -37,15 +38,15 @@ void JournalRestorer::reduce_page_size() noexcept {
   key_limit_ = std::max(key_limit_ / 2, std::int64_t{1});
 }
 
-tl::expected<bool, std::string> JournalRestorer::add_page(const Page& page) {
+Result<bool, std::string> JournalRestorer::add_page(const Page& page) {
   if (revision_ == 0) {
     revision_ = page.revision;
     if (const auto cleared = clear_directory(); !cleared)
-      return tl::unexpected(cleared.error().what);
+      return tl::unexpected(cleared.error().message);
   }
   std::int64_t bytes = 1;
   for (const KeyValue& chunk : page.keys) {
-    if (const auto written = write_chunk(chunk); !written) return tl::unexpected(written.error());
+    VXS_TRY(write_chunk(chunk));
     bytes += static_cast<std::int64_t>(chunk.value.size());
   }
   if (page.more && !page.keys.empty()) {
@@ -55,36 +56,35 @@ tl::expected<bool, std::string> JournalRestorer::add_page(const Page& page) {
     key_limit_ = std::clamp(count * page_bytes_ / bytes, std::int64_t{1}, kMaxKeysPerPage);
     return false;
   }
-  if (const auto closed = close(); !closed) return tl::unexpected(closed.error().what);
+  if (const auto closed = close(); !closed) return tl::unexpected(closed.error().message);
   return true;
 }
 
 /// Creates the directory and removes any files left by an interrupted restore.
-store::IoResult<void> JournalRestorer::clear_directory() {
-  if (auto created = env_.make_directories(directory_); !created) return created;
-  const auto names = env_.list_directory(directory_);
-  if (!names) return tl::unexpected(names.error());
-  for (const std::string& name : *names) {
-    if (auto removed = env_.remove_file(directory_ + "/" + name); !removed) return removed;
+Result<void> JournalRestorer::clear_directory() {
+  VXS_TRY(env_.make_directories(directory_));
+  const auto names = VXS_TRY(env_.list_directory(directory_));
+  for (const std::string& name : names) {
+    VXS_TRY(env_.remove_file(directory_ + "/" + name));
   }
   return {};
 }
 
-tl::expected<void, std::string> JournalRestorer::write_chunk(const KeyValue& chunk) {
+Result<void, std::string> JournalRestorer::write_chunk(const KeyValue& chunk) {
   const auto name = chunk.key.starts_with(prefix_)
                         ? parse_chunk_name(std::string_view(chunk.key).substr(prefix_.size()))
                         : std::nullopt;
   if (!name)
     return tl::unexpected(
         fmt::format("invalid etcd key {}: expected a journal chunk (FILE/OFFSET)", chunk.key));
-  store::IoResult<void> status;
+  Result<void> status;
   if (name->file != name_) {
     if (status = close(); status) status = open(name->file);
     // Checkpoints are uploaded back to front, so skip one whose first chunk is missing.
     if (status && name->offset != 0 && store::parse_checkpoint_name(name->file)) file_.reset();
     if (status && file_ == nullptr) end_offset_ = name->offset;
   }
-  if (!status) return tl::unexpected(status.error().what);
+  if (!status) return tl::unexpected(status.error().message);
   if (name->offset != end_offset_) {
     return tl::unexpected(fmt::format("cannot restore {} from etcd: data is missing at offset {}",
                                       name->file, end_offset_));
@@ -94,12 +94,12 @@ tl::expected<void, std::string> JournalRestorer::write_chunk(const KeyValue& chu
       end_offset_;
   if (file_ == nullptr) return {};
   if (status = file_->write_at(name->offset, chunk.value); !status) {
-    return tl::unexpected(status.error().what);
+    return tl::unexpected(status.error().message);
   }
   return {};
 }
 
-store::IoResult<void> JournalRestorer::open(const std::string& name) {
+Result<void> JournalRestorer::open(const std::string& name) {
   name_ = name;
   end_offset_ = 0;
   auto file = env_.create_file(directory_ + "/" + name);
@@ -111,7 +111,7 @@ store::IoResult<void> JournalRestorer::open(const std::string& name) {
 /// Finishes the current file. The uploaded part of a segment can end in the middle of a record,
 /// which was then never acknowledged, so the published length is set to the end of the last
 /// complete record.
-store::IoResult<void> JournalRestorer::close() {
+Result<void> JournalRestorer::close() {
   if (name_.empty()) return {};
   const std::string name = std::exchange(name_, {});
   const auto file = std::exchange(file_, nullptr);
@@ -123,7 +123,7 @@ store::IoResult<void> JournalRestorer::close() {
     return {};
   }
   RecordCursor& records = result_.extents.at(name).records;
-  if (auto read = records.advance(*file, end_offset_); !read) return read;
+  VXS_TRY(records.advance(*file, end_offset_));
   result_.seq = std::max(result_.seq, records.seq);
   std::string published(sizeof(std::uint64_t), '\0');
   store::store_le(published.data(), records.next_offset);

@@ -7,6 +7,7 @@
 
 #include "replication/etcd/etcd.hh"
 #include "replication/mirror/journal_chunks.hh"
+#include "store/base/result.hh"
 
 namespace vxs::replication {
 
@@ -22,7 +23,7 @@ class JournalRestorer {
  public:
   /// `directory` is created, or emptied, when the first page arrives. `prefix` is the etcd key
   /// prefix of the journal. `env` must outlive this object.
-  JournalRestorer(store::Env& env, std::string directory, std::string prefix);
+  JournalRestorer(Env& env, std::string directory, std::string prefix);
 
   /// Returns the request for the next page. All pages are read at the etcd revision of the first
   /// reply, so they form a consistent snapshot.
@@ -32,22 +33,22 @@ class JournalRestorer {
   /// Writes the chunks in `page` to disk. Returns true if this was the last page and all files are
   /// complete. Fails on an I/O error or if the keys do not form a valid journal; the directory is
   /// then unusable.
-  [[nodiscard]] tl::expected<bool, std::string> add_page(const Page& page);
+  [[nodiscard]] Result<bool, std::string> add_page(const Page& page);
 
   [[nodiscard]] const RestoreResult& result() const noexcept { return result_; }
 
  private:
-  [[nodiscard]] store::IoResult<void> clear_directory();
-  [[nodiscard]] tl::expected<void, std::string> write_chunk(const KeyValue& chunk);
-  [[nodiscard]] store::IoResult<void> open(const std::string& name);
-  [[nodiscard]] store::IoResult<void> close();
+  [[nodiscard]] Result<void> clear_directory();
+  [[nodiscard]] Result<void, std::string> write_chunk(const KeyValue& chunk);
+  [[nodiscard]] Result<void> open(const std::string& name);
+  [[nodiscard]] Result<void> close();
 
-  store::Env& env_;
+  Env& env_;
   const std::string directory_, prefix_;
   std::string next_key_;
   std::int64_t revision_ = 0, page_bytes_, max_page_bytes_, key_limit_;
-  std::string name_;                      ///< the file being written
-  std::unique_ptr<store::EnvFile> file_;  ///< null if the file is being skipped
+  std::string name_;               ///< the file being written
+  std::unique_ptr<EnvFile> file_;  ///< null if the file is being skipped
   std::uint64_t end_offset_ = 0;
   RestoreResult result_;
 };

@@ -46,7 +46,7 @@ constexpr const char* kDomainListToken = "all";
 }  // namespace
 
 struct DomainMonitor::SharedState {
-  process::Descriptor event{::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
+  Descriptor event{::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
   std::mutex mutex;
   std::optional<Domains> domains;
   std::string version;

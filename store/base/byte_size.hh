@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-namespace vxs::store {
+namespace vxs {
 
 /// Formats a size in binary units with at most one decimal: "512 B", "34 KiB", "1.5 MiB", "8 GiB".
 /// parse_size() accepts the result.
@@ -55,4 +55,4 @@ namespace vxs::store {
   return static_cast<std::uint64_t>(std::round(value));
 }
 
-}  // namespace vxs::store
+}  // namespace vxs

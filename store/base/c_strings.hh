@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-namespace vxs::process {
+namespace vxs {
 
 /// Returns a null-terminated array of pointers into `strings`. The pointers remain valid until
 /// `strings` is modified or destroyed.
@@ -16,4 +16,4 @@ namespace vxs::process {
   return pointers;
 }
 
-}  // namespace vxs::process
+}  // namespace vxs

@@ -7,7 +7,7 @@
 #include <nmmintrin.h>
 #endif
 
-namespace vxs::store {
+namespace vxs {
 namespace {
 
 using Tables = std::array<std::array<std::uint32_t, 256>, 8>;
@@ -98,4 +98,4 @@ std::uint32_t crc32c(std::uint32_t crc, const void* data, std::size_t size) noex
   return crc32c_portable(crc, data, size);
 }
 
-}  // namespace vxs::store
+}  // namespace vxs

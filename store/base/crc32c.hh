@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string_view>
 
-namespace vxs::store {
+namespace vxs {
 
 /// Extends `crc` with `size` bytes; pass 0 to start a new checksum. crc32c(crc32c(0, a), b) is the
 /// checksum of the concatenation of a and b. Uses the CPU's crc32 instruction if available.
@@ -23,4 +23,4 @@ namespace vxs::store {
 /// zlib because most entries are short, and zlib processes short inputs mostly byte by byte.
 [[nodiscard]] std::uint32_t crc32_ieee(std::string_view data) noexcept;
 
-}  // namespace vxs::store
+}  // namespace vxs

@@ -5,7 +5,7 @@
 
 #include <utility>
 
-namespace vxs::process {
+namespace vxs {
 
 /// Owns a file descriptor and closes it on destruction. Move-only. An empty Descriptor holds -1.
 class Descriptor {
@@ -33,4 +33,4 @@ class Descriptor {
   int fd_ = -1;
 };
 
-}  // namespace vxs::process
+}  // namespace vxs

@@ -3,7 +3,7 @@
 // and simulate a power failure.
 //
 // Implementations are thread-safe: the journal, checkpoint and history threads call them
-// concurrently. Failures are returned as an IoError with a host errno value. The only exception
+// concurrently. Failures are returned as an Error with a host errno value. The only exception
 // thrown is std::bad_alloc.
 #pragma once
 
@@ -15,41 +15,29 @@
 #include <string_view>
 #include <vector>
 
-#include <tl/expected.hpp>
+#include "store/base/result.hh"
 
-namespace vxs::store {
-
-/// A failed system call: its errno, and a message with the operation and path.
-struct IoError {
-  int code = 0;
-  std::string what;  ///< e.g. "fsync /var/lib/vxenstored/…: No space left on device"
-};
-
-template <typename T>
-using IoResult = tl::expected<T, IoError>;
-
-/// Returns an IoError with the message "<action> <path>: <strerror(code)>".
-[[nodiscard]] IoError make_io_error(int code, std::string_view action, std::string_view path);
+namespace vxs {
 
 /// An open file with positional reads and writes. The destructor closes it.
 class EnvFile {
  public:
   virtual ~EnvFile() = default;
   /// Writes all of `data` at `offset`, retrying after short writes and EINTR.
-  [[nodiscard]] virtual IoResult<void> write_at(std::uint64_t offset, std::string_view data) = 0;
+  [[nodiscard]] virtual Result<void> write_at(std::uint64_t offset, std::string_view data) = 0;
   /// Reads `size` bytes at `offset` into `out`, which is resized. Reads fewer bytes only at the end
   /// of the file.
-  [[nodiscard]] virtual IoResult<void> read_at(std::uint64_t offset, std::size_t size,
-                                               std::string& out) = 0;
+  [[nodiscard]] virtual Result<void> read_at(std::uint64_t offset, std::size_t size,
+                                             std::string& out) = 0;
   /// Calls fdatasync(). After a failure, the state of all previously written data is unknown
   /// ("fsyncgate").
-  [[nodiscard]] virtual IoResult<void> sync() = 0;
+  [[nodiscard]] virtual Result<void> sync() = 0;
   /// Allocates disk blocks for [0, size), extending the file if necessary (posix_fallocate), so
   /// that later writes in that range cannot fail with ENOSPC.
-  [[nodiscard]] virtual IoResult<void> preallocate(std::uint64_t size) = 0;
+  [[nodiscard]] virtual Result<void> preallocate(std::uint64_t size) = 0;
   /// Truncates the file to `size` bytes and frees the blocks beyond that.
-  [[nodiscard]] virtual IoResult<void> truncate(std::uint64_t size) = 0;
-  [[nodiscard]] virtual IoResult<std::uint64_t> size() = 0;
+  [[nodiscard]] virtual Result<void> truncate(std::uint64_t size) = 0;
+  [[nodiscard]] virtual Result<std::uint64_t> size() = 0;
 };
 
 /// Either a shared, writable mapping of a file, used for segments on tmpfs, or anonymous memory.
@@ -70,33 +58,31 @@ class Env {
  public:
   virtual ~Env() = default;
   /// Creates a new file (O_EXCL, mode 0600) for writing.
-  [[nodiscard]] virtual IoResult<std::unique_ptr<EnvFile>> create_file(const std::string& path) = 0;
+  [[nodiscard]] virtual Result<std::unique_ptr<EnvFile>> create_file(const std::string& path) = 0;
   /// Opens an existing file, read-only unless `writable` is set.
-  [[nodiscard]] virtual IoResult<std::unique_ptr<EnvFile>> open_file(const std::string& path,
-                                                                     bool writable) = 0;
+  [[nodiscard]] virtual Result<std::unique_ptr<EnvFile>> open_file(const std::string& path,
+                                                                   bool writable) = 0;
   /// Creates (O_EXCL, mode 0600), preallocates and maps a zero-filled file of `size` bytes. Leaves
   /// no file behind on failure.
-  [[nodiscard]] virtual IoResult<std::unique_ptr<EnvMapping>> create_mapping(
-      const std::string& path, std::size_t size) = 0;
+  [[nodiscard]] virtual Result<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
+                                                                           std::size_t size) = 0;
   /// Maps `size` bytes of zero-filled anonymous memory, which is lost when the process exits.
-  [[nodiscard]] virtual IoResult<std::unique_ptr<EnvMapping>> create_anonymous(
-      std::size_t size) = 0;
-  [[nodiscard]] virtual IoResult<std::string> read_file(const std::string& path) = 0;
-  [[nodiscard]] virtual IoResult<void> rename_file(const std::string& from,
-                                                   const std::string& to) = 0;
-  [[nodiscard]] virtual IoResult<void> remove_file(const std::string& path) = 0;
+  [[nodiscard]] virtual Result<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) = 0;
+  [[nodiscard]] virtual Result<std::string> read_file(const std::string& path) = 0;
+  [[nodiscard]] virtual Result<void> rename_file(const std::string& from,
+                                                 const std::string& to) = 0;
+  [[nodiscard]] virtual Result<void> remove_file(const std::string& path) = 0;
   /// Returns the names in a directory, excluding "." and "..", in unspecified order.
-  [[nodiscard]] virtual IoResult<std::vector<std::string>> list_directory(
+  [[nodiscard]] virtual Result<std::vector<std::string>> list_directory(
       const std::string& path) = 0;
   /// Creates `path` as a symbolic link to `target`, which need not exist yet.
-  [[nodiscard]] virtual IoResult<void> link_file(const std::string& target,
-                                                 const std::string& path);
+  [[nodiscard]] virtual Result<void> link_file(const std::string& target, const std::string& path);
   /// Returns the target of a symbolic link, or an empty string if `path` is not a link.
   [[nodiscard]] virtual std::string link_target(const std::string& /*path*/) { return {}; }
   /// Like mkdir -p, with mode 0700. Syncs the parent of each directory that it creates.
-  [[nodiscard]] virtual IoResult<void> make_directories(const std::string& path) = 0;
+  [[nodiscard]] virtual Result<void> make_directories(const std::string& path) = 0;
   /// Calls fsync() on a directory. Use it after creating, renaming or removing entries.
-  [[nodiscard]] virtual IoResult<void> sync_directory(const std::string& path) = 0;
+  [[nodiscard]] virtual Result<void> sync_directory(const std::string& path) = 0;
   [[nodiscard]] virtual bool exists(const std::string& path) = 0;
   /// Returns true for tmpfs, ramfs and hugetlbfs, where writes to a mapping never block on
   /// writeback.
@@ -110,9 +96,9 @@ class Env {
 
 /// Writes and syncs a file, first removing any file left at `path` by an earlier failure. Removes
 /// the new file if it cannot be written completely.
-[[nodiscard]] IoResult<void> write_file(Env& env, const std::string& path, std::string_view bytes);
+[[nodiscard]] Result<void> write_file(Env& env, const std::string& path, std::string_view bytes);
 
 /// Returns the production Env. It is stateless, so one instance per process is enough.
 [[nodiscard]] std::unique_ptr<Env> make_posix_env();
 
-}  // namespace vxs::store
+}  // namespace vxs

@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <string_view>
 
-namespace vxs::store {
+namespace vxs {
 
 [[nodiscard]] inline std::uint64_t hash_combine(std::uint64_t a, std::uint64_t b) noexcept {
   std::uint64_t h = (a ^ 0x9E3779B97F4A7C15U) + b * 0xBF58476D1CE4E5B9U;
@@ -29,4 +29,4 @@ namespace vxs::store {
   return hash_combine(hash_combine(h, word), text.size());
 }
 
-}  // namespace vxs::store
+}  // namespace vxs

@@ -3,7 +3,9 @@
 #include <cerrno>
 #include <utility>
 
-namespace vxs::store {
+#include "store/base/result.hh"
+
+namespace vxs {
 namespace {
 
 class KeepFreeFile final : public EnvFile {
@@ -11,20 +13,20 @@ class KeepFreeFile final : public EnvFile {
   KeepFreeFile(KeepFreeEnv& env, std::string path, std::unique_ptr<EnvFile> file)
       : env_(env), path_(std::move(path)), file_(std::move(file)) {}
 
-  IoResult<void> write_at(std::uint64_t offset, std::string_view data) override {
-    if (auto checked = env_.check(path_, data.size()); !checked) return checked;
+  Result<void> write_at(std::uint64_t offset, std::string_view data) override {
+    VXS_TRY(env_.check(path_, data.size()));
     return file_->write_at(offset, data);
   }
-  IoResult<void> preallocate(std::uint64_t size) override {
-    if (auto checked = env_.check(path_, size); !checked) return checked;
+  Result<void> preallocate(std::uint64_t size) override {
+    VXS_TRY(env_.check(path_, size));
     return file_->preallocate(size);
   }
-  IoResult<void> read_at(std::uint64_t offset, std::size_t size, std::string& out) override {
+  Result<void> read_at(std::uint64_t offset, std::size_t size, std::string& out) override {
     return file_->read_at(offset, size, out);
   }
-  IoResult<void> sync() override { return file_->sync(); }
-  IoResult<void> truncate(std::uint64_t size) override { return file_->truncate(size); }
-  IoResult<std::uint64_t> size() override { return file_->size(); }
+  Result<void> sync() override { return file_->sync(); }
+  Result<void> truncate(std::uint64_t size) override { return file_->truncate(size); }
+  Result<std::uint64_t> size() override { return file_->size(); }
 
  private:
   KeepFreeEnv& env_;
@@ -40,30 +42,28 @@ DiskSpace KeepFreeEnv::space(const std::string& path) {
   return space;
 }
 
-IoResult<void> KeepFreeEnv::check(const std::string& path, std::uint64_t bytes) {
+Result<void> KeepFreeEnv::check(const std::string& path, std::uint64_t bytes) {
   if (space(path).free >= bytes) return {};
   last_rejected_bytes_ = bytes;
-  return tl::unexpected(make_io_error(ENOSPC, "reserve free space for", path));
+  return os_error("reserve free space for", path, ENOSPC);
 }
 
-IoResult<std::unique_ptr<EnvFile>> KeepFreeEnv::create_file(const std::string& path) {
+Result<std::unique_ptr<EnvFile>> KeepFreeEnv::create_file(const std::string& path) {
   auto file = env_.create_file(path);
   if (!file) return file;
   return std::make_unique<KeepFreeFile>(*this, path, *std::move(file));
 }
 
-IoResult<std::unique_ptr<EnvFile>> KeepFreeEnv::open_file(const std::string& path, bool writable) {
+Result<std::unique_ptr<EnvFile>> KeepFreeEnv::open_file(const std::string& path, bool writable) {
   auto file = env_.open_file(path, writable);
   if (!file || !writable) return file;
   return std::make_unique<KeepFreeFile>(*this, path, *std::move(file));
 }
 
-IoResult<std::unique_ptr<EnvMapping>> KeepFreeEnv::create_mapping(const std::string& path,
-                                                                  std::size_t size) {
-  if (const auto checked = check(path.substr(0, path.rfind('/')), size); !checked) {
-    return tl::unexpected(checked.error());
-  }
+Result<std::unique_ptr<EnvMapping>> KeepFreeEnv::create_mapping(const std::string& path,
+                                                                std::size_t size) {
+  VXS_TRY(check(path.substr(0, path.rfind('/')), size));
   return env_.create_mapping(path, size);
 }
 
-}  // namespace vxs::store
+}  // namespace vxs

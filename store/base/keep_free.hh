@@ -12,8 +12,9 @@
 #include <vector>
 
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 
-namespace vxs::store {
+namespace vxs {
 
 /// The amount of space to keep free: `percent` of the file system or `mib` MiB, whichever is
 /// smaller.
@@ -46,34 +47,34 @@ class KeepFreeEnv final : public Env {
   }
 
   /// Fails with ENOSPC if writing `bytes` more bytes at `path` would cross the limit.
-  [[nodiscard]] IoResult<void> check(const std::string& path, std::uint64_t bytes);
+  [[nodiscard]] Result<void> check(const std::string& path, std::uint64_t bytes);
   /// Returns the size of the last write that check() rejected, or 0 if there was none. Writer
   /// thread only.
   [[nodiscard]] std::uint64_t last_rejected_bytes() const noexcept { return last_rejected_bytes_; }
 
-  IoResult<std::unique_ptr<EnvFile>> create_file(const std::string& path) override;
-  IoResult<std::unique_ptr<EnvFile>> open_file(const std::string& path, bool writable) override;
-  IoResult<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
-                                                       std::size_t size) override;
-  IoResult<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override {
+  Result<std::unique_ptr<EnvFile>> create_file(const std::string& path) override;
+  Result<std::unique_ptr<EnvFile>> open_file(const std::string& path, bool writable) override;
+  Result<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
+                                                     std::size_t size) override;
+  Result<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override {
     return env_.create_anonymous(size);
   }
-  IoResult<std::string> read_file(const std::string& path) override { return env_.read_file(path); }
-  IoResult<void> rename_file(const std::string& from, const std::string& to) override {
+  Result<std::string> read_file(const std::string& path) override { return env_.read_file(path); }
+  Result<void> rename_file(const std::string& from, const std::string& to) override {
     return env_.rename_file(from, to);
   }
-  IoResult<void> remove_file(const std::string& path) override { return env_.remove_file(path); }
-  IoResult<void> link_file(const std::string& target, const std::string& path) override {
+  Result<void> remove_file(const std::string& path) override { return env_.remove_file(path); }
+  Result<void> link_file(const std::string& target, const std::string& path) override {
     return env_.link_file(target, path);
   }
   std::string link_target(const std::string& path) override { return env_.link_target(path); }
-  IoResult<std::vector<std::string>> list_directory(const std::string& path) override {
+  Result<std::vector<std::string>> list_directory(const std::string& path) override {
     return env_.list_directory(path);
   }
-  IoResult<void> make_directories(const std::string& path) override {
+  Result<void> make_directories(const std::string& path) override {
     return env_.make_directories(path);
   }
-  IoResult<void> sync_directory(const std::string& path) override {
+  Result<void> sync_directory(const std::string& path) override {
     return env_.sync_directory(path);
   }
   bool exists(const std::string& path) override { return env_.exists(path); }
@@ -91,4 +92,4 @@ class KeepFreeEnv final : public Env {
   std::uint64_t last_rejected_bytes_ = 0;
 };
 
-}  // namespace vxs::store
+}  // namespace vxs

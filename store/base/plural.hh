@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-namespace vxs::store {
+namespace vxs {
 
 /// Returns "1 node" or "2 nodes". `plural_noun` defaults to `noun` + "s".
 [[nodiscard]] inline std::string plural(std::uint64_t count, std::string_view noun,
@@ -15,4 +15,4 @@ namespace vxs::store {
   return text + (plural_noun.empty() ? std::string(noun) + 's' : std::string(plural_noun));
 }
 
-}  // namespace vxs::store
+}  // namespace vxs

@@ -15,12 +15,13 @@
 #include <utility>
 
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 
-namespace vxs::store {
+namespace vxs {
 namespace {
 
-tl::unexpected<IoError> io_failure(int code, std::string_view action, std::string_view path) {
-  return tl::unexpected(make_io_error(code, action, path));
+tl::unexpected<Error> io_failure(int code, std::string_view action, std::string_view path) {
+  return os_error(action, path, code);
 }
 
 /// RAII wrapper for a file descriptor.
@@ -57,8 +58,8 @@ int fallocate_retrying(int fd, std::uint64_t size) {
   return code;
 }
 
-IoResult<void> read_some(int fd, const std::string& path, std::uint64_t offset, std::size_t size,
-                         std::string& out) {
+Result<void> read_some(int fd, const std::string& path, std::uint64_t offset, std::size_t size,
+                       std::string& out) {
   out.resize(size);
   std::size_t done = 0;
   while (done < size) {
@@ -77,7 +78,7 @@ class PosixFile final : public EnvFile {
  public:
   PosixFile(Fd fd, std::string path) : fd_(std::move(fd)), path_(std::move(path)) {}
 
-  IoResult<void> write_at(std::uint64_t offset, std::string_view data) override {
+  Result<void> write_at(std::uint64_t offset, std::string_view data) override {
     while (!data.empty()) {
       const ssize_t n = ::pwrite(fd_.get(), data.data(), data.size(), static_cast<off_t>(offset));
       if (n < 0 && errno == EINTR) continue;
@@ -89,11 +90,11 @@ class PosixFile final : public EnvFile {
     return {};
   }
 
-  IoResult<void> read_at(std::uint64_t offset, std::size_t size, std::string& out) override {
+  Result<void> read_at(std::uint64_t offset, std::size_t size, std::string& out) override {
     return read_some(fd_.get(), path_, offset, size, out);
   }
 
-  IoResult<void> sync() override {
+  Result<void> sync() override {
     int rc = 0;
     do {
       rc = ::fdatasync(fd_.get());
@@ -102,14 +103,14 @@ class PosixFile final : public EnvFile {
     return {};
   }
 
-  IoResult<void> preallocate(std::uint64_t size) override {
+  Result<void> preallocate(std::uint64_t size) override {
     if (const int code = fallocate_retrying(fd_.get(), size); code != 0) {
       return io_failure(code, "preallocate", path_);
     }
     return {};
   }
 
-  IoResult<void> truncate(std::uint64_t size) override {
+  Result<void> truncate(std::uint64_t size) override {
     int rc = 0;
     do {
       rc = ::ftruncate(fd_.get(), static_cast<off_t>(size));
@@ -118,7 +119,7 @@ class PosixFile final : public EnvFile {
     return {};
   }
 
-  IoResult<std::uint64_t> size() override {
+  Result<std::uint64_t> size() override {
     struct stat info {};
     if (::fstat(fd_.get(), &info) < 0) return io_failure(errno, "stat", path_);
     return static_cast<std::uint64_t>(info.st_size);
@@ -144,20 +145,20 @@ class PosixMapping final : public EnvMapping {
 
 class PosixEnv final : public Env {
  public:
-  IoResult<std::unique_ptr<EnvFile>> create_file(const std::string& path) override {
+  Result<std::unique_ptr<EnvFile>> create_file(const std::string& path) override {
     Fd fd(open_retrying(path, O_RDWR | O_CREAT | O_EXCL));
     if (!fd) return io_failure(errno, "create", path);
     return std::make_unique<PosixFile>(std::move(fd), path);
   }
 
-  IoResult<std::unique_ptr<EnvFile>> open_file(const std::string& path, bool writable) override {
+  Result<std::unique_ptr<EnvFile>> open_file(const std::string& path, bool writable) override {
     Fd fd(open_retrying(path, writable ? O_RDWR : O_RDONLY));
     if (!fd) return io_failure(errno, "open", path);
     return std::make_unique<PosixFile>(std::move(fd), path);
   }
 
-  IoResult<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
-                                                       std::size_t size) override {
+  Result<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
+                                                     std::size_t size) override {
     const Fd fd(open_retrying(path, O_RDWR | O_CREAT | O_EXCL));
     if (!fd) return io_failure(errno, "create", path);
     if (const int code = fallocate_retrying(fd.get(), size); code != 0) {
@@ -175,37 +176,34 @@ class PosixEnv final : public Env {
     return std::make_unique<PosixMapping>(base, size);
   }
 
-  IoResult<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override {
+  Result<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override {
     void* base = ::mmap(nullptr, size, PROT_READ | PROT_WRITE,
                         MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
     if (base == MAP_FAILED) return io_failure(errno, "map", "anonymous memory");
     return std::make_unique<PosixMapping>(base, size);
   }
 
-  IoResult<std::string> read_file(const std::string& path) override {
+  Result<std::string> read_file(const std::string& path) override {
     const Fd fd(open_retrying(path, O_RDONLY));
     if (!fd) return io_failure(errno, "open", path);
     struct stat info {};
     if (::fstat(fd.get(), &info) < 0) return io_failure(errno, "stat", path);
     std::string out;
-    if (auto read = read_some(fd.get(), path, 0, static_cast<std::size_t>(info.st_size), out);
-        !read) {
-      return tl::unexpected(read.error());
-    }
+    VXS_TRY(read_some(fd.get(), path, 0, static_cast<std::size_t>(info.st_size), out));
     return out;
   }
 
-  IoResult<void> rename_file(const std::string& from, const std::string& to) override {
+  Result<void> rename_file(const std::string& from, const std::string& to) override {
     if (::rename(from.c_str(), to.c_str()) < 0) return io_failure(errno, "rename", from);
     return {};
   }
 
-  IoResult<void> remove_file(const std::string& path) override {
+  Result<void> remove_file(const std::string& path) override {
     if (::unlink(path.c_str()) < 0) return io_failure(errno, "remove", path);
     return {};
   }
 
-  IoResult<void> link_file(const std::string& target, const std::string& path) override {
+  Result<void> link_file(const std::string& target, const std::string& path) override {
     if (::symlink(target.c_str(), path.c_str()) < 0) return io_failure(errno, "link", path);
     return {};
   }
@@ -217,7 +215,7 @@ class PosixEnv final : public Env {
     return target;
   }
 
-  IoResult<std::vector<std::string>> list_directory(const std::string& path) override {
+  Result<std::vector<std::string>> list_directory(const std::string& path) override {
     const std::unique_ptr<DIR, int (*)(DIR*)> dir(::opendir(path.c_str()), &::closedir);
     if (!dir) return io_failure(errno, "list", path);
     std::vector<std::string> names;
@@ -232,11 +230,11 @@ class PosixEnv final : public Env {
     return names;
   }
 
-  IoResult<void> make_directories(const std::string& path) override {
+  Result<void> make_directories(const std::string& path) override {
     for (std::size_t end = path.find('/', 1);; end = path.find('/', end + 1)) {
       const std::string prefix = path.substr(0, end);
       if (::mkdir(prefix.c_str(), 0700) == 0) {
-        if (auto synced = sync_directory(prefix + "/.."); !synced) return synced;
+        VXS_TRY(sync_directory(prefix + "/.."));
       } else if (errno != EEXIST) {
         const int code = errno;
         // EROFS or EACCES from mkdir() is harmless if the directory already exists.
@@ -249,7 +247,7 @@ class PosixEnv final : public Env {
     }
   }
 
-  IoResult<void> sync_directory(const std::string& path) override {
+  Result<void> sync_directory(const std::string& path) override {
     const Fd fd(open_retrying(path, O_RDONLY | O_DIRECTORY));
     if (!fd) return io_failure(errno, "open", path);
     if (::fsync(fd.get()) < 0) return io_failure(errno, "fsync", path);
@@ -297,4 +295,4 @@ class PosixEnv final : public Env {
 
 std::unique_ptr<Env> make_posix_env() { return std::make_unique<PosixEnv>(); }
 
-}  // namespace vxs::store
+}  // namespace vxs

@@ -9,9 +9,9 @@
 
 #include "store/base/descriptor.hh"
 
-namespace vxs::process {
+namespace vxs {
 
-tl::expected<void, int> replace_file(const std::string& path, std::string_view text) {
+Result<void, int> replace_file(const std::string& path, std::string_view text) {
   const std::string temporary = path + ".tmp";
   (void)::unlink(temporary.c_str());
   const Descriptor file(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
@@ -27,4 +27,4 @@ tl::expected<void, int> replace_file(const std::string& path, std::string_view t
   return tl::unexpected(error);
 }
 
-}  // namespace vxs::process
+}  // namespace vxs

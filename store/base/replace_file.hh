@@ -4,12 +4,12 @@
 #include <string>
 #include <string_view>
 
-#include <tl/expected.hpp>
+#include "store/base/result.hh"
 
-namespace vxs::process {
+namespace vxs {
 
 /// Replaces `path` with a world-readable file that contains `text`. Does not sync, so the file
 /// survives a crash of the process but not of the host. Returns an errno value on failure.
-[[nodiscard]] tl::expected<void, int> replace_file(const std::string& path, std::string_view text);
+[[nodiscard]] Result<void, int> replace_file(const std::string& path, std::string_view text);
 
-}  // namespace vxs::process
+}  // namespace vxs

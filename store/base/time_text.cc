@@ -5,7 +5,7 @@
 #include <charconv>
 #include <chrono>
 
-namespace vxs::store {
+namespace vxs {
 namespace {
 
 constexpr std::size_t kFractionDigits = 6;
@@ -104,4 +104,4 @@ std::optional<std::int64_t> parse_utc_time(std::string_view text) noexcept {
   return seconds * kSecondUs + *fraction;
 }
 
-}  // namespace vxs::store
+}  // namespace vxs

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-namespace vxs::store {
+namespace vxs {
 
 inline constexpr std::int64_t kSecondUs = 1'000'000;
 
@@ -21,4 +21,4 @@ void append_seconds(std::string& out, std::int64_t time_us);
 [[nodiscard]] std::optional<std::int64_t> parse_utc_time(std::string_view text) noexcept;
 [[nodiscard]] std::optional<std::int64_t> parse_seconds(std::string_view text) noexcept;
 
-}  // namespace vxs::store
+}  // namespace vxs

@@ -1,62 +1,7 @@
-vxs_library(vxs_history
-  SOURCES
-    commit_keys.cc
-    commit_message.cc
-    commit_object.cc
-    commit_window.cc
-    conflict_ring.cc
-    change_description.cc
-    device_name.cc
-    domain_file.cc
-    squash_policy.cc
-    history_domain_events.cc
-    history_over_quota.cc
-    history_snapshot.cc
-    history_writer.cc
-    git_path.cc
-    git_processes.cc
-    history_quota.cc
-    indexer.cc
-    index_part.cc
-    layout_version.cc
-    meta_file.cc
-    newest_seq.cc
-    object_id.cc
-    object_store.cc
-    pending_squash.cc
-    pack_builder.cc
-    pack_file.cc
-    pack_compactor.cc
-    pack_merger.cc
-    pack_stream.cc
-    redaction.cc repository_files.cc
-    shadow_apply.cc
-    shadow_dir.cc
-    shadow_tree.cc
-    snapshot_builder.cc
-    subject.cc
-    pending_aggregate.cc
-    time_text.cc
-    tree_object.cc
-    vm_names.cc
-    xen_path.cc
-    epoch_copy.cc
-    history_conflicts.cc
-    history_open.cc
-    history_pins.cc
-    history_redact.cc
-    history_rewrite.cc
-    history_truncate.cc
-    history_size.cc
-    write_coalescer.cc
-    rollup_trimmer.cc
-    chain_writer.cc
-    rollup_branch.cc
-    rollup_message.cc
-    pack_group_times.cc
-    pin_names.cc
-    redacted_message.cc
-    tree_redactor.cc
-    pack_group_finder.cc
-    tree_copy.cc
-  LINK vxs_protocol vxs_store vxs_journal PkgConfig::libgit2 vxs_hashes PkgConfig::zlib)
+add_subdirectory(format)
+add_subdirectory(git)
+add_subdirectory(index)
+add_subdirectory(reader)
+add_subdirectory(redact)
+add_subdirectory(retention)
+add_subdirectory(writer)

@@ -1,12 +1,32 @@
 # The journal (write-ahead log): Env, records, segments, checkpoints and recovery.
 vxs_library(vxs_journal
   SOURCES
-    ../posix_env.cc ../record.cc
-    batch_writer.cc checkpoint_format.cc checkpoint_location.cc checkpoint_reader.cc checkpoint_writer.cc crc32c.cc
-    disk_journal.cc format.cc journal.cc journal_core.cc load_state.cc mapped_journal.cc record_decoder.cc
-    record_encoder.cc recovery.cc recovery_report.cc segment_scan.cc segment_preparer.cc segment_store.cc state_decoder.cc
-    state_encoder.cc journal_scan.cc system_codec.cc tail.cc unreadable.cc file_journal.cc
-  LINK vxs_store Threads::Threads)
+    batch_writer.cc
+    checkpoint_format.cc
+    checkpoint_location.cc
+    checkpoint_reader.cc
+    checkpoint_writer.cc
+    disk_journal.cc
+    file_journal.cc
+    format.cc
+    journal.cc
+    journal_core.cc
+    journal_scan.cc
+    load_state.cc
+    mapped_journal.cc
+    record_decoder.cc
+    record_encoder.cc
+    recovery.cc
+    recovery_report.cc
+    segment_preparer.cc
+    segment_scan.cc
+    segment_store.cc
+    state_decoder.cc
+    state_encoder.cc
+    system_codec.cc
+    tail.cc
+    unreadable.cc
+  LINK vxs_base vxs_protocol vxs_state vxs_tree)
 
 # protoc-generated classes for the record format, for tests and for tools that print records.
 protobuf_generate_cpp(record_pb_sources record_pb_headers record.proto)

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "store/base/crash_point.hh"
+#include "store/base/result.hh"
 
 namespace vxs::store {
 namespace {
@@ -29,19 +30,18 @@ bool BatchWriter::wants_preparation() const noexcept {
   return current_ && !next_ && write_offset_ >= current_->identity.bytes / 2;
 }
 
-IoResult<void> BatchWriter::prepare(std::size_t frame_bytes) {
+Result<void> BatchWriter::prepare(std::size_t frame_bytes) {
   if (next_ && next_->identity.bytes < kSegmentHeaderBytes + kBatchOverhead + frame_bytes) {
     store_->discard(std::move(next_));
   }
   if (next_) return {};
-  auto created = store_->create(frame_bytes);
-  if (!created) return tl::unexpected(created.error());
-  next_ = std::move(*created);
+  auto created = VXS_TRY(store_->create(frame_bytes));
+  next_ = std::move(created);
   return {};
 }
 
-IoResult<void> BatchWriter::switch_to(std::shared_ptr<Segment> segment,
-                                      const SegmentOpening& opening, std::uint64_t write_offset) {
+Result<void> BatchWriter::switch_to(std::shared_ptr<Segment> segment, const SegmentOpening& opening,
+                                    std::uint64_t write_offset) {
   if (auto activated = store_->activate(segment, opening); !activated) {
     // The opening block may have reached the disk despite the error, and removing the file may fail
     // too. Recovery would then ignore any further records in the current segment, so stop writing
@@ -55,9 +55,9 @@ IoResult<void> BatchWriter::switch_to(std::shared_ptr<Segment> segment,
   return {};
 }
 
-IoResult<void> BatchWriter::open(const SegmentOpening& opening) {
+Result<void> BatchWriter::open(const SegmentOpening& opening) {
   first_opening_ = opening;
-  if (auto created = prepare(carried_over_.size()); !created) return created;
+  VXS_TRY(prepare(carried_over_.size()));
   std::uint64_t write_offset = kSegmentHeaderBytes;
   if (!carried_over_.empty()) {
     // Write the carried-over frames first. Once the opening block exists, recovery ignores the
@@ -69,8 +69,7 @@ IoResult<void> BatchWriter::open(const SegmentOpening& opening) {
     VXS_CRASH_POINT("start-batch-copied");
     write_offset += kBatchOverhead + carried_over_.size();
   }
-  if (auto switched = switch_to(std::exchange(next_, nullptr), opening, write_offset); !switched)
-    return switched;
+  VXS_TRY(switch_to(std::exchange(next_, nullptr), opening, write_offset));
   auto synced = current_->file->sync();
   if (synced) synced = store_->sync_directory();
   if (!synced) {
@@ -85,7 +84,7 @@ IoResult<void> BatchWriter::open(const SegmentOpening& opening) {
   return {};
 }
 
-IoResult<void> BatchWriter::write_carried_over() {
+Result<void> BatchWriter::write_carried_over() {
   std::uint32_t records = 0;
   for (std::size_t offset = 0; offset < carried_over_.size();
        offset += stored_frame_bytes(carried_over_.data() + offset)) {
@@ -95,7 +94,7 @@ IoResult<void> BatchWriter::write_carried_over() {
   return write_batch(*next_, kSegmentHeaderBytes, carried_over_, records, first - 1);
 }
 
-IoResult<void> BatchWriter::repair() {
+Result<void> BatchWriter::repair() {
   if (current_) return prepare();
   if (!opened_once_) return open(first_opening_);
   // The opening block records the last durable record, so recovery ignores the abandoned tail.
@@ -103,14 +102,14 @@ IoResult<void> BatchWriter::repair() {
                first_opening_.starts_empty && durable_seq() < first_opening_.first_seq});
 }
 
-IoResult<void> BatchWriter::reopen() {
+Result<void> BatchWriter::reopen() {
   store_->discard(std::exchange(next_, nullptr));  // It may belong to the removed directory.
   abandon();
   return repair();
 }
 
-IoResult<void> BatchWriter::next_segment(std::size_t frame_bytes) {
-  if (auto created = prepare(frame_bytes); !created) return created;
+Result<void> BatchWriter::next_segment(std::size_t frame_bytes) {
+  VXS_TRY(prepare(frame_bytes));
   return switch_to(std::exchange(next_, nullptr), {durable_seq() + 1, durable_seq(), false});
 }
 
@@ -121,9 +120,9 @@ void BatchWriter::abandon() {
   current_ = nullptr;
 }
 
-IoResult<void> BatchWriter::write_batch(Segment& segment, std::uint64_t offset,
-                                        std::span<const char> frames, std::uint32_t records,
-                                        Seq durable_up_to) {
+Result<void> BatchWriter::write_batch(Segment& segment, std::uint64_t offset,
+                                      std::span<const char> frames, std::uint32_t records,
+                                      Seq durable_up_to) {
   const std::uint32_t seed = segment.seed;
   const std::size_t size = frames.size();
   batch_.resize(kBatchOverhead + size);
@@ -140,27 +139,24 @@ IoResult<void> BatchWriter::write_batch(Segment& segment, std::uint64_t offset,
     seal_frame(frame, seed);
   }
   put_batch_trailer(out + kBatchHeaderBytes + size, out);
-  if (auto written = segment.file->write_at(offset, batch_); !written) return written;
+  VXS_TRY(segment.file->write_at(offset, batch_));
   VXS_CRASH_POINT("journal-batch-written");
   if (sync_) {
-    if (auto synced = segment.file->sync(); !synced) return synced;
+    VXS_TRY(segment.file->sync());
     VXS_CRASH_POINT("journal-batch-synced");
   }
   return {};
 }
 
-IoResult<void> BatchWriter::append_batch(std::span<const char> frames, std::uint32_t records) {
-  if (auto written = write_batch(*current_, write_offset_, frames, records, durable_seq());
-      !written) {
-    return written;
-  }
+Result<void> BatchWriter::append_batch(std::span<const char> frames, std::uint32_t records) {
+  VXS_TRY(write_batch(*current_, write_offset_, frames, records, durable_seq()));
   write_offset_ += batch_.size();
   const Seq last = load_le<std::uint64_t>(frames.data() + 8) + records - 1;
   store_->durable_seq.store(last, std::memory_order_release);
   return {};
 }
 
-IoResult<void> BatchWriter::write_remaining(std::span<char> frames, std::size_t& bytes_written) {
+Result<void> BatchWriter::write_remaining(std::span<char> frames, std::size_t& bytes_written) {
   while (bytes_written < frames.size()) {
     char* const begin = frames.data() + bytes_written;
     const std::size_t remaining = frames.size() - bytes_written;
@@ -172,7 +168,7 @@ IoResult<void> BatchWriter::write_remaining(std::span<char> frames, std::size_t&
       ++records;
     }
     if (records == 0) {
-      if (auto opened = next_segment(stored_frame_bytes(begin)); !opened) return opened;
+      VXS_TRY(next_segment(stored_frame_bytes(begin)));
       continue;
     }
     if (auto written = append_batch({begin, size}, records); !written) {
@@ -184,11 +180,11 @@ IoResult<void> BatchWriter::write_remaining(std::span<char> frames, std::size_t&
   return {};
 }
 
-IoResult<void> BatchWriter::write(std::span<char> frames) {
+Result<void> BatchWriter::write(std::span<char> frames) {
   if (frames.empty()) return {};
   std::size_t bytes_written = 0;
   if (!current_ && opened_once_) {
-    if (auto repaired = repair(); !repaired) return repaired;
+    VXS_TRY(repair());
   }
   auto written = write_remaining(frames, bytes_written);
   if (written || current_) return written;

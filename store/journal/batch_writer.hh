@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "store/base/result.hh"
 #include "store/journal/segment_store.hh"
 
 namespace vxs::store {
@@ -23,23 +24,23 @@ class BatchWriter {
 
   /// Creates a segment, then writes and syncs its opening block, which continues the log after
   /// opening.continues_from. On error, the new segment is removed.
-  [[nodiscard]] IoResult<void> open(const SegmentOpening& opening);
+  [[nodiscard]] Result<void> open(const SegmentOpening& opening);
   /// Defers open() until the first call to repair().
   void defer_open(const SegmentOpening& opening) { first_opening_ = opening; }
   /// Checksums and writes `frames`, and advances the store's durable_seq. `frames` must consist of
   /// complete, consecutive frames, starting with record durable_seq + 1. If a write fails, the
   /// segment is abandoned and the remaining frames are retried once in a new segment. If the retry
   /// also fails, returns an error, and the records above durable_seq are lost.
-  [[nodiscard]] IoResult<void> write(std::span<char> frames);
+  [[nodiscard]] Result<void> write(std::span<char> frames);
   /// Ensures that the next segment exists and can hold a frame of `frame_bytes`.
-  [[nodiscard]] IoResult<void> prepare(std::size_t frame_bytes = 0);
+  [[nodiscard]] Result<void> prepare(std::size_t frame_bytes = 0);
   /// Returns true if the current segment is at least half full and the next one does not exist yet.
   [[nodiscard]] bool wants_preparation() const noexcept;
   /// Tries to make the log writable again after an error. On success, the log continues after
   /// durable_seq.
-  [[nodiscard]] IoResult<void> repair();
+  [[nodiscard]] Result<void> repair();
   /// Implements Journal::reopen(). If it fails, the caller must call repair().
-  [[nodiscard]] IoResult<void> reopen();
+  [[nodiscard]] Result<void> reopen();
 
   /// Returns the number of frame bytes that fit in the current and the next segment, allowing for
   /// the overhead of one batch in each.
@@ -48,16 +49,16 @@ class BatchWriter {
   [[nodiscard]] bool has_next() const noexcept { return next_ != nullptr; }
 
  private:
-  [[nodiscard]] IoResult<void> write_remaining(std::span<char> frames, std::size_t& bytes_written);
-  [[nodiscard]] IoResult<void> append_batch(std::span<const char> frames, std::uint32_t records);
-  [[nodiscard]] IoResult<void> write_batch(Segment& segment, std::uint64_t offset,
-                                           std::span<const char> frames, std::uint32_t records,
-                                           Seq durable_up_to);
-  [[nodiscard]] IoResult<void> write_carried_over();
-  [[nodiscard]] IoResult<void> next_segment(std::size_t frame_bytes);
-  [[nodiscard]] IoResult<void> switch_to(std::shared_ptr<Segment> segment,
-                                         const SegmentOpening& opening,
-                                         std::uint64_t write_offset = kSegmentHeaderBytes);
+  [[nodiscard]] Result<void> write_remaining(std::span<char> frames, std::size_t& bytes_written);
+  [[nodiscard]] Result<void> append_batch(std::span<const char> frames, std::uint32_t records);
+  [[nodiscard]] Result<void> write_batch(Segment& segment, std::uint64_t offset,
+                                         std::span<const char> frames, std::uint32_t records,
+                                         Seq durable_up_to);
+  [[nodiscard]] Result<void> write_carried_over();
+  [[nodiscard]] Result<void> next_segment(std::size_t frame_bytes);
+  [[nodiscard]] Result<void> switch_to(std::shared_ptr<Segment> segment,
+                                       const SegmentOpening& opening,
+                                       std::uint64_t write_offset = kSegmentHeaderBytes);
   [[nodiscard]] std::size_t current_capacity() const noexcept;
   /// Stops writing to the current segment and closes it at the last durable record.
   void abandon();

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/journal/checkpoint_location.hh"
 #include "store/journal/journal.hh"
 #include "store/state/system_state.hh"
@@ -33,24 +34,24 @@ inline constexpr std::size_t kMaxRingsBytes = std::size_t{32} << 20;
 /// recovery never loads. If that directory is short of space, the name is a symbolic link to a file
 /// in `location.overflow_directory`. `snapshot` and `system` must both be the state immediately
 /// after record meta.seq. May be called from any thread. Leaves no file behind on error.
-[[nodiscard]] IoResult<void> prepare_checkpoint(Env& env, const CheckpointLocation& location,
-                                                const CheckpointMeta& meta, const Tree& snapshot,
-                                                const SystemState& system);
+[[nodiscard]] Result<void> prepare_checkpoint(Env& env, const CheckpointLocation& location,
+                                              const CheckpointMeta& meta, const Tree& snapshot,
+                                              const SystemState& system);
 /// Second phase: renames the file to its final name and removes all older checkpoints except the
 /// previous one. May be called from any thread. On error, the prepared file is removed, unless only
 /// the directory sync failed, in which case it may already have its final name.
 ///
 /// REQUIRES: record `seq` is durable (Journal::durable_seq()), because a checkpoint must never be
 /// ahead of the journal.
-[[nodiscard]] IoResult<void> publish_checkpoint(Env& env, const CheckpointLocation& location,
-                                                Seq seq);
+[[nodiscard]] Result<void> publish_checkpoint(Env& env, const CheckpointLocation& location,
+                                              Seq seq);
 /// Removes the prepared file instead of publishing it.
 void discard_checkpoint(Env& env, const CheckpointLocation& location, Seq seq);
 
 /// Prepares and publishes a checkpoint. REQUIRES: the state is already durable.
-[[nodiscard]] IoResult<void> write_checkpoint(Env& env, const CheckpointLocation& location,
-                                              const CheckpointMeta& meta, const Tree& snapshot,
-                                              const SystemState& system = {});
+[[nodiscard]] Result<void> write_checkpoint(Env& env, const CheckpointLocation& location,
+                                            const CheckpointMeta& meta, const Tree& snapshot,
+                                            const SystemState& system = {});
 
 /// Replaces the contents of `tree` and `system` with the checkpoint at `path`. Uses bulk loading:
 /// 600,000 nodes take well under a second. Verifies the CRC32C and the structure of every block. If
@@ -58,12 +59,11 @@ void discard_checkpoint(Env& env, const CheckpointLocation& location, Seq seq);
 ///
 /// Returns kDamaged for a corrupt file, and kUnsupportedVersion for an unknown format version or an
 /// unknown section that must not be skipped. On error, `tree` and `system` are unchanged.
-[[nodiscard]] tl::expected<CheckpointMeta, JournalError> load_checkpoint(
-    Env& env, const std::string& path, PermTable& perms, Tree& tree, SystemState& system);
+[[nodiscard]] Result<CheckpointMeta> load_checkpoint(Env& env, const std::string& path,
+                                                     PermTable& perms, Tree& tree,
+                                                     SystemState& system);
 /// Loads only the tree, but still verifies the whole file.
-[[nodiscard]] tl::expected<CheckpointMeta, JournalError> load_checkpoint(Env& env,
-                                                                         const std::string& path,
-                                                                         PermTable& perms,
-                                                                         Tree& tree);
+[[nodiscard]] Result<CheckpointMeta> load_checkpoint(Env& env, const std::string& path,
+                                                     PermTable& perms, Tree& tree);
 
 }  // namespace vxs::store

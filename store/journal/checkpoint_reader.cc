@@ -11,19 +11,19 @@
 namespace vxs::store {
 namespace {
 
-tl::unexpected<JournalError> damaged(const std::string& path, std::uint64_t offset,
-                                     std::string_view reason) {
-  JournalError error;
-  error.kind = JournalError::Kind::kDamaged;
+tl::unexpected<Error> damaged(const std::string& path, std::uint64_t offset,
+                              std::string_view reason) {
+  Error error;
+  error.kind = Error::Kind::kDamaged;
   error.message.append(path).append(" at byte ").append(std::to_string(offset)).append(": ");
   error.message.append(reason);
   return tl::unexpected(std::move(error));
 }
 
-tl::unexpected<JournalError> io_error(const std::string& path, std::uint64_t offset,
-                                      const IoError& error) {
-  if (is_unreadable(error)) return damaged(path, offset, error.what);
-  return io_error(error);
+tl::unexpected<Error> read_error(const std::string& path, std::uint64_t offset,
+                                 const Error& error) {
+  if (is_unreadable(error)) return damaged(path, offset, error.message);
+  return tl::unexpected(error);
 }
 
 /// Rebuilds a tree from the node blocks of a checkpoint.
@@ -151,18 +151,18 @@ bool end_block_matches(std::string_view payload, std::uint64_t node_count, std::
 
 }  // namespace
 
-tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env, const std::string& path,
-                                                           const BlockVisitor& visit) {
+Result<CheckpointMeta> scan_checkpoint(Env& env, const std::string& path,
+                                       const BlockVisitor& visit) {
   auto file = env.open_file(path, false);
   if (!file && file.error().code == ENOENT && !env.link_target(path).empty()) {
     return damaged(path, 0, "the target of the symbolic link does not exist");
   }
-  if (!file) return io_error(path, 0, file.error());
+  if (!file) return read_error(path, 0, file.error());
   auto size = (*file)->size();
-  if (!size) return io_error(path, 0, size.error());
+  if (!size) return read_error(path, 0, size.error());
   std::string file_header;
   if (auto read = (*file)->read_at(0, kCheckpointHeaderBytes, file_header); !read) {
-    return io_error(path, 0, read.error());
+    return read_error(path, 0, read.error());
   }
   CheckpointMeta meta;
   switch (decode_checkpoint_header(file_header, meta)) {
@@ -179,7 +179,7 @@ tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env, const std::
   std::string payload;
   for (std::uint32_t index = 0;; ++index) {
     if (auto read = (*file)->read_at(offset, kBlockHeaderBytes, header_bytes); !read) {
-      return io_error(path, offset, read.error());
+      return read_error(path, offset, read.error());
     }
     if (header_bytes.size() < kBlockHeaderBytes)
       return damaged(path, offset, "unexpected end of file");
@@ -188,7 +188,7 @@ tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env, const std::
       return damaged(path, offset, "invalid block length");
     }
     if (auto read = (*file)->read_at(offset + kBlockHeaderBytes, header.bytes, payload); !read) {
-      return io_error(path, offset, read.error());
+      return read_error(path, offset, read.error());
     }
     if (payload.size() != header.bytes || header.index != index ||
         !verify_block_checksum(header, header_bytes, payload, seed)) {
@@ -213,15 +213,14 @@ tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env, const std::
   }
 }
 
-tl::expected<CheckpointMeta, JournalError> load_checkpoint(Env& env, const std::string& path,
-                                                           PermTable& perms, Tree& tree) {
+Result<CheckpointMeta> load_checkpoint(Env& env, const std::string& path, PermTable& perms,
+                                       Tree& tree) {
   SystemState system;
   return load_checkpoint(env, path, perms, tree, system);
 }
 
-tl::expected<CheckpointMeta, JournalError> load_checkpoint(Env& env, const std::string& path,
-                                                           PermTable& perms, Tree& tree,
-                                                           SystemState& system) {
+Result<CheckpointMeta> load_checkpoint(Env& env, const std::string& path, PermTable& perms,
+                                       Tree& tree, SystemState& system) {
   Tree loaded_tree = tree;
   clear(loaded_tree);
   TreeLoader loader(perms, loaded_tree);

@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 
+#include "store/base/result.hh"
 #include "store/journal/checkpoint_format.hh"
 
 namespace vxs::store {
@@ -20,8 +21,7 @@ using BlockVisitor =
 
 /// Calls `visit` for every block in file order, finishing with the end block. The payload is valid
 /// only during the call. Errors: kIo, kDamaged, kUnsupportedVersion.
-[[nodiscard]] tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env,
-                                                                         const std::string& path,
-                                                                         const BlockVisitor& visit);
+[[nodiscard]] Result<CheckpointMeta> scan_checkpoint(Env& env, const std::string& path,
+                                                     const BlockVisitor& visit);
 
 }  // namespace vxs::store

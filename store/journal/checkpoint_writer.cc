@@ -6,6 +6,7 @@
 
 #include "store/base/crash_point.hh"
 #include "store/base/crc32c.hh"
+#include "store/base/result.hh"
 #include "store/journal/checkpoint_format.hh"
 #include "store/journal/system_codec.hh"
 
@@ -68,7 +69,7 @@ class BlockWriter {
     if (block_.size() > kBlockHeaderBytes) close_block(section);
   }
 
-  IoResult<void> finish() {
+  Result<void> finish() {
     append_varint(block_, node_count_);
     append_varint(block_, lists_.size());
     append_varint(block_, index_);
@@ -146,14 +147,13 @@ class BlockWriter {
   std::unordered_map<const PermSet*, std::size_t> lists_;
   const PermSet* last_set_ = nullptr;
   std::size_t last_number_ = 0;
-  IoResult<void> result_;
+  Result<void> result_;
 };
 
-IoResult<void> write_file(Env& env, const std::string& path, const CheckpointMeta& meta,
-                          const Tree& snapshot, const SystemState& system) {
-  auto file = env.create_file(path);
-  if (!file) return tl::unexpected(file.error());
-  BlockWriter writer(**file, meta);
+Result<void> write_file(Env& env, const std::string& path, const CheckpointMeta& meta,
+                        const Tree& snapshot, const SystemState& system) {
+  auto file = VXS_TRY(env.create_file(path));
+  BlockWriter writer(*file, meta);
   for (const std::string_view name : {"@introduceDomain", "@releaseDomain"}) {
     if (const Node* node = snapshot.find(name)) writer.add_special_node(name, *node);
   }
@@ -169,8 +169,8 @@ IoResult<void> write_file(Env& env, const std::string& path, const CheckpointMet
   });
   writer.end_entries();
   writer.add_rings(meta.rings);
-  if (auto written = writer.finish(); !written) return written;
-  return (*file)->sync();
+  VXS_TRY(writer.finish());
+  return file->sync();
 }
 
 void remove_superseded(Env& env, const std::string& directory, Seq newest) {
@@ -192,30 +192,30 @@ std::string temporary_name(const std::string& directory, Seq seq) {
 
 /// Writes the checkpoint to the overflow directory. The link is created first, so that the next
 /// start can detect an unfinished checkpoint.
-IoResult<void> write_to_overflow(Env& env, const CheckpointLocation& location,
-                                 const std::string& link, const CheckpointMeta& meta,
-                                 const Tree& snapshot, const SystemState& system) {
-  if (auto created = env.make_directories(location.overflow_directory); !created) return created;
+Result<void> write_to_overflow(Env& env, const CheckpointLocation& location,
+                               const std::string& link, const CheckpointMeta& meta,
+                               const Tree& snapshot, const SystemState& system) {
+  VXS_TRY(env.make_directories(location.overflow_directory));
   // Use a unique name, because a valid checkpoint with the same sequence number may exist.
   const std::string file = location.overflow_directory + "/" + checkpoint_name(meta.seq) + "-" +
                            std::to_string(env.random_bits());
-  if (auto linked = env.link_file(file, link); !linked) return linked;
-  if (auto written = write_file(env, file, meta, snapshot, system); !written) return written;
+  VXS_TRY(env.link_file(file, link));
+  VXS_TRY(write_file(env, file, meta, snapshot, system));
   return env.sync_directory(location.overflow_directory);
 }
 
 }  // namespace
 
-IoResult<void> prepare_checkpoint(Env& env, const CheckpointLocation& location,
-                                  const CheckpointMeta& meta, const Tree& snapshot,
-                                  const SystemState& system) {
+Result<void> prepare_checkpoint(Env& env, const CheckpointLocation& location,
+                                const CheckpointMeta& meta, const Tree& snapshot,
+                                const SystemState& system) {
   const std::string temporary = temporary_name(location.directory, meta.seq);
   if (env.exists(temporary)) (void)env.remove_file(temporary);  // Left behind by a crash.
   // The tree's size in memory is an upper bound for its size in the file.
   const bool has_overflow = !location.overflow_directory.empty();
   const bool use_journal_directory =
       !has_overflow || has_space_for_checkpoints(env, location, snapshot.bytes());
-  IoResult<void> written;
+  Result<void> written;
   if (use_journal_directory) written = write_file(env, temporary, meta, snapshot, system);
   // The write can run out of space despite the check above, because other processes may have filled
   // the filesystem in the meantime.
@@ -234,7 +234,7 @@ void discard_checkpoint(Env& env, const CheckpointLocation& location, Seq seq) {
   remove_unreferenced_checkpoints(env, location);
 }
 
-IoResult<void> publish_checkpoint(Env& env, const CheckpointLocation& location, Seq seq) {
+Result<void> publish_checkpoint(Env& env, const CheckpointLocation& location, Seq seq) {
   const std::string path = location.directory + "/" + checkpoint_name(seq);
   const std::string temporary = temporary_name(location.directory, seq);
   if (auto renamed = env.rename_file(temporary, path); !renamed) {
@@ -242,15 +242,15 @@ IoResult<void> publish_checkpoint(Env& env, const CheckpointLocation& location, 
     return renamed;
   }
   VXS_CRASH_POINT("checkpoint-renamed");
-  if (auto synced = env.sync_directory(location.directory); !synced) return synced;
+  VXS_TRY(env.sync_directory(location.directory));
   remove_superseded(env, location.directory, seq);
   remove_unreferenced_checkpoints(env, location);
   return {};
 }
 
-IoResult<void> write_checkpoint(Env& env, const CheckpointLocation& location,
-                                const CheckpointMeta& meta, const Tree& snapshot,
-                                const SystemState& system) {
+Result<void> write_checkpoint(Env& env, const CheckpointLocation& location,
+                              const CheckpointMeta& meta, const Tree& snapshot,
+                              const SystemState& system) {
   auto prepared = prepare_checkpoint(env, location, meta, snapshot, system);
   if (!prepared) return prepared;
   return publish_checkpoint(env, location, meta.seq);

@@ -5,6 +5,7 @@
 #include <memory>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/journal/journal_core.hh"
 
 namespace vxs::store {
@@ -12,13 +13,13 @@ namespace vxs::store {
 class DamagedJournal final : public JournalCore {
  public:
   /// Every append() returns `failure`.
-  DamagedJournal(std::shared_ptr<SegmentStore> store, Seq last_seq, IoError failure)
+  DamagedJournal(std::shared_ptr<SegmentStore> store, Seq last_seq, Error failure)
       : JournalCore(std::move(store), last_seq, /*may_remove_segments=*/false),
         failure_(std::move(failure)) {}
 
   [[nodiscard]] bool append_is_durable() const noexcept override { return true; }
-  [[nodiscard]] IoResult<void> append(const Record&) override { return tl::unexpected(failure_); }
-  [[nodiscard]] IoResult<void> flush() override { return {}; }
+  [[nodiscard]] Result<void> append(const Record&) override { return tl::unexpected(failure_); }
+  [[nodiscard]] Result<void> flush() override { return {}; }
   [[nodiscard]] bool failing() const noexcept override { return true; }
   [[nodiscard]] bool damaged() const noexcept override { return true; }
   [[nodiscard]] bool probe() override { return false; }
@@ -27,7 +28,7 @@ class DamagedJournal final : public JournalCore {
   void start(const SegmentOpening&, StartMode) override {}
 
  private:
-  IoError failure_;
+  Error failure_;
 };
 
 }  // namespace vxs::store

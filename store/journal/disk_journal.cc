@@ -6,6 +6,8 @@
 #include <span>
 #include <utility>
 
+#include "store/base/result.hh"
+
 namespace vxs::store {
 namespace {
 
@@ -43,12 +45,12 @@ void DiskJournal::start(const SegmentOpening& opening, StartMode mode) {
   thread_ = std::thread([this] { run(); });
 }
 
-void DiskJournal::fail(const IoError& error) {
+void DiskJournal::fail(const Error& error) {
   failure_ = error;
   failed_.store(true, std::memory_order_release);
 }
 
-IoError DiskJournal::current_failure() const {
+Error DiskJournal::current_failure() const {
   const std::scoped_lock lock(mutex_);
   return failure_;
 }
@@ -59,13 +61,13 @@ void DiskJournal::publish_limit() {
 
 bool DiskJournal::failing() const noexcept { return failed_.load(std::memory_order_acquire); }
 
-IoResult<void> DiskJournal::append(const Record& record) {
+Result<void> DiskJournal::append(const Record& record) {
   if (failing()) return tl::unexpected(current_failure());
   std::size_t payload_size = 0;
   std::size_t frame_size = 0;
-  if (auto measured = measure(record, payload_size, frame_size); !measured) return measured;
+  VXS_TRY(measure(record, payload_size, frame_size));
   if (bytes_appended_ + frame_size > limit_.load(std::memory_order_acquire)) {
-    if (auto reserved = wait_for_space(frame_size); !reserved) return reserved;
+    VXS_TRY(wait_for_space(frame_size));
   }
   const std::size_t offset = pending_.size();
   pending_.resize(offset + frame_size);
@@ -77,21 +79,21 @@ IoResult<void> DiskJournal::append(const Record& record) {
 
 // Called when the existing segments are full. Blocks until the sync thread has written the queued
 // frames and created another segment.
-IoResult<void> DiskJournal::wait_for_space(std::size_t frame_size) {
+Result<void> DiskJournal::wait_for_space(std::size_t frame_size) {
   enqueue_pending();
   std::unique_lock lock(mutex_);
   space_requested_ = frame_size;
   work_cv_.notify_one();
   done_cv_.wait(lock, [this] { return space_requested_ == 0 || failing(); });
   space_requested_ = 0;
-  return failing() ? IoResult<void>(tl::unexpected(failure_)) : IoResult<void>();
+  return failing() ? Result<void>(tl::unexpected(failure_)) : Result<void>();
 }
 
-IoResult<void> DiskJournal::flush() {
+Result<void> DiskJournal::flush() {
   if (!pending_.empty()) enqueue_pending();
   if (!failing()) return {};
   const std::scoped_lock lock(mutex_);
-  return records_lost_ ? IoResult<void>(tl::unexpected(failure_)) : IoResult<void>();
+  return records_lost_ ? Result<void>(tl::unexpected(failure_)) : Result<void>();
 }
 
 void DiskJournal::enqueue_pending() {
@@ -117,7 +119,7 @@ bool DiskJournal::probe() {
   return !failing();
 }
 
-IoResult<void> DiskJournal::reopen() {
+Result<void> DiskJournal::reopen() {
   assert(durable_seq() == last_seq());
   std::unique_lock lock(mutex_);
   if (records_lost_) return tl::unexpected(failure_);
@@ -125,9 +127,8 @@ IoResult<void> DiskJournal::reopen() {
   work_cv_.notify_one();
   const bool done = done_cv_.wait_for(lock, kReopenTimeout, [this] { return !repair_requested_; });
   if (!done)
-    return tl::unexpected(
-        IoError{ETIMEDOUT, "cannot create a journal segment: timed out waiting for the disk"});
-  return failing() ? IoResult<void>(tl::unexpected(failure_)) : IoResult<void>();
+    return io_error("cannot create a journal segment: timed out waiting for the disk", ETIMEDOUT);
+  return failing() ? Result<void>(tl::unexpected(failure_)) : Result<void>();
 }
 
 void DiskJournal::run() {

@@ -13,6 +13,7 @@
 #include <string>
 #include <thread>
 
+#include "store/base/result.hh"
 #include "store/journal/batch_writer.hh"
 #include "store/journal/journal_core.hh"
 
@@ -27,26 +28,26 @@ class DiskJournal final : public JournalCore {
   ~DiskJournal() override;
 
   [[nodiscard]] bool append_is_durable() const noexcept override { return false; }
-  [[nodiscard]] IoResult<void> append(const Record& record) override;
-  [[nodiscard]] IoResult<void> flush() override;
+  [[nodiscard]] Result<void> append(const Record& record) override;
+  [[nodiscard]] Result<void> flush() override;
   [[nodiscard]] bool failing() const noexcept override;
   [[nodiscard]] bool probe() override;
   /// Always false, because the sync thread prepares the segments.
   [[nodiscard]] bool wants_preparation() const noexcept override { return false; }
   void prepare() override {}
   void start(const SegmentOpening& opening, StartMode mode) override;
-  [[nodiscard]] IoResult<void> reopen() override;
+  [[nodiscard]] Result<void> reopen() override;
 
  private:
   void run();
   void enqueue_pending();
   void write_queued(std::unique_lock<std::mutex>& lock);
   void handle_repair_request(std::unique_lock<std::mutex>& lock);
-  [[nodiscard]] IoResult<void> wait_for_space(std::size_t frame_size);
+  [[nodiscard]] Result<void> wait_for_space(std::size_t frame_size);
   /// Updates `limit_` from the remaining capacity of the segments.
   void publish_limit();
-  void fail(const IoError& error);
-  [[nodiscard]] IoError current_failure() const;
+  void fail(const Error& error);
+  [[nodiscard]] Error current_failure() const;
 
   BatchWriter writer_;
   const std::function<void()> on_durable_;
@@ -63,7 +64,7 @@ class DiskJournal final : public JournalCore {
   std::condition_variable work_cv_;  ///< Wakes the sync thread.
   std::condition_variable done_cv_;  ///< Wakes the main thread.
   std::string queue_;
-  IoError failure_;            ///< The error that set failed_.
+  Error failure_;              ///< The error that set failed_.
   bool records_lost_ = false;  ///< Records were lost, so no more are accepted.
   bool repair_requested_ = false;
   bool reopen_requested_ = false;    ///< The requested repair is a reopen().

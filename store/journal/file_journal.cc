@@ -3,6 +3,8 @@
 #include <cassert>
 #include <utility>
 
+#include "store/base/result.hh"
+
 namespace vxs::store {
 
 FileJournal::FileJournal(std::shared_ptr<SegmentStore> store, Seq last_seq)
@@ -17,23 +19,23 @@ void FileJournal::start(const SegmentOpening& opening, StartMode mode) {
   if (auto opened = writer_.open(opening); !opened) failure_ = opened.error();
 }
 
-IoResult<void> FileJournal::reopen() {
+Result<void> FileJournal::reopen() {
   assert(durable_seq() == last_seq());
   auto reopened = writer_.reopen();
-  failure_ = reopened ? IoError{} : reopened.error();
+  failure_ = reopened ? Error{} : reopened.error();
   return reopened;
 }
 
-IoResult<void> FileJournal::append(const Record& record) {
+Result<void> FileJournal::append(const Record& record) {
   if (failure_.code != 0) return tl::unexpected(failure_);
   std::size_t payload_size = 0;
   std::size_t frame_size = 0;
-  if (auto measured = measure(record, payload_size, frame_size); !measured) return measured;
+  VXS_TRY(measure(record, payload_size, frame_size));
   // Reserve space before accepting the record. If the disk is full, only this request then fails; a
   // failure in flush() would lose records that were already accepted.
   if (writer_.capacity() < pending_.size() + frame_size) {
     if (writer_.has_next()) {
-      if (auto written = write_pending(); !written) return written;
+      VXS_TRY(write_pending());
     }
     if (auto prepared = writer_.prepare(frame_size); !prepared) {
       failure_ = prepared.error();
@@ -47,12 +49,12 @@ IoResult<void> FileJournal::append(const Record& record) {
   return {};
 }
 
-IoResult<void> FileJournal::flush() {
+Result<void> FileJournal::flush() {
   // The write may already have failed in an append() that needed more space.
   return records_lost_ ? tl::unexpected(failure_) : write_pending();
 }
 
-IoResult<void> FileJournal::write_pending() {
+Result<void> FileJournal::write_pending() {
   if (pending_.empty()) return {};
   auto written = writer_.write(pending_);
   pending_.clear();

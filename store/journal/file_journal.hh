@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "store/base/result.hh"
 #include "store/journal/batch_writer.hh"
 #include "store/journal/journal_core.hh"
 
@@ -15,23 +16,23 @@ class FileJournal final : public JournalCore {
   FileJournal(std::shared_ptr<SegmentStore> store, Seq last_seq);
 
   [[nodiscard]] bool append_is_durable() const noexcept override { return false; }
-  [[nodiscard]] IoResult<void> append(const Record& record) override;
-  [[nodiscard]] IoResult<void> flush() override;
+  [[nodiscard]] Result<void> append(const Record& record) override;
+  [[nodiscard]] Result<void> flush() override;
   [[nodiscard]] bool failing() const noexcept override { return failure_.code != 0; }
   [[nodiscard]] bool probe() override;
   [[nodiscard]] bool wants_preparation() const noexcept override;
   void prepare() override;
   void start(const SegmentOpening& opening, StartMode mode) override;
-  [[nodiscard]] IoResult<void> reopen() override;
+  [[nodiscard]] Result<void> reopen() override;
 
  private:
-  [[nodiscard]] IoResult<void> write_pending();
+  [[nodiscard]] Result<void> write_pending();
 
   BatchWriter writer_;
   std::string pending_;  ///< Frames appended since the last flush, without checksums.
   /// After a failed prepare(), the next attempt waits until the free capacity drops to this value.
   std::uint64_t retry_preparation_below_ = ~std::uint64_t{0};
-  IoError failure_;            ///< The code is 0 unless failing().
+  Error failure_;              ///< The code is 0 unless failing().
   bool records_lost_ = false;  ///< Records were lost, so no more are accepted.
 };
 

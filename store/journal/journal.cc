@@ -5,6 +5,7 @@
 #include <cerrno>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/journal/damaged_journal.hh"
 #include "store/journal/disk_journal.hh"
 #include "store/journal/file_journal.hh"
@@ -61,25 +62,25 @@ void remove_old_checkpoints(Env& env, const JournalOptions& options, const Journ
 
 }  // namespace
 
-tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
-    Env& env, const JournalOptions& options, PermTable& perms, Tree& tree, RecoveryReport& report,
-    std::function<void()> on_durable, const ReplayHook& replay) {
+Result<std::unique_ptr<Journal>> open_journal(Env& env, const JournalOptions& options,
+                                              PermTable& perms, Tree& tree, RecoveryReport& report,
+                                              std::function<void()> on_durable,
+                                              const ReplayHook& replay) {
   report = {};
   if (auto created = env.make_directories(options.directory); !created)
-    return io_error(created.error());
+    return tl::unexpected(created.error());
   const bool in_memory = env.is_memory_file_system(options.directory);
   if (options.durability == Durability::kQuorum && !in_memory) {
-    return tl::unexpected(JournalError{JournalError::Kind::kIo, EINVAL,
-                                       "cannot open the journal in " + options.directory +
-                                           ": durability quorum requires a tmpfs, such as /run"});
+    return tl::unexpected(Error{Error::Kind::kIo, EINVAL,
+                                "cannot open the journal in " + options.directory +
+                                    ": durability quorum requires a tmpfs, such as /run"});
   }
   Recovery recovery(env, options, perms, tree, report, replay);
-  if (auto recovered = recovery.run(); !recovered) return tl::unexpected(recovered.error());
+  VXS_TRY(recovery.run());
   if (recovery.damage() && !options.accept_damage) return tl::unexpected(*recovery.damage());
   if (replay.confirm) {
     if (auto confirmed = replay.confirm(tree, report); !confirmed) {
-      return tl::unexpected(
-          JournalError{JournalError::Kind::kIo, ECANCELED, std::move(confirmed).error()});
+      return tl::unexpected(Error{Error::Kind::kIo, ECANCELED, std::move(confirmed).error()});
     }
   }
 
@@ -97,7 +98,7 @@ tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
   if (recovery.damage()) {
     report.damage = recovery.damage()->message;
     return std::make_unique<DamagedJournal>(std::move(store), recovery.last_seq(),
-                                            IoError{EIO, report.damage});
+                                            Error{Error::Kind::kIo, EIO, report.damage});
   }
   report.interrupted_checkpoint = !scan.temporary_files.empty();
   for (const std::string& path : scan.temporary_files) (void)env.remove_file(path);
@@ -137,7 +138,7 @@ tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
 }
 
 std::unique_ptr<Journal> make_read_only_journal(Env& env, const JournalOptions& options,
-                                                Seq last_seq, IoError failure) {
+                                                Seq last_seq, Error failure) {
   auto store = std::make_shared<SegmentStore>(env, options, SegmentKind::kBatched, 0, 1);
   return std::make_unique<DamagedJournal>(std::move(store), last_seq, std::move(failure));
 }

@@ -18,11 +18,10 @@
 
 #include "protocol/ids.hh"
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/state/record.hh"
 #include "store/state/system_state.hh"
 #include "store/tree/tree.hh"
-
-#include <tl/expected.hpp>
 
 namespace vxs::store {
 
@@ -90,7 +89,7 @@ struct ReplayHook {
   std::function<void(const ReplayedRecord&)> on_record{};
   /// Optional. Called once, after the replay and before the directory is modified. If it returns an
   /// error, open_journal() fails with that message (kIo, ECANCELED).
-  std::function<tl::expected<void, std::string>(const Tree& tree, const RecoveryReport& report)>
+  std::function<Result<void, std::string>(const Tree& tree, const RecoveryReport& report)>
       confirm{};
 };
 
@@ -129,25 +128,14 @@ struct RecoveryReport {
   std::string damage;
 };
 
-/// Error from opening a journal or loading a checkpoint. kDamaged means that durable data is
-/// corrupt or missing.
-struct JournalError {
-  enum class Kind : std::uint8_t { kIo, kDamaged, kUnsupportedVersion } kind = Kind::kIo;
-  int code = 0;         ///< The errno value, for kIo.
-  std::string message;  ///< Gives the file, offset, cause and remedy.
-};
 /// Returns the error for a journal or checkpoint file written by an incompatible vxenstored.
-[[nodiscard]] inline tl::unexpected<JournalError> unsupported_format(const std::string& path,
-                                                                     const std::string& cause) {
-  return tl::unexpected(JournalError{
-      JournalError::Kind::kUnsupportedVersion, 0,
+[[nodiscard]] inline tl::unexpected<Error> unsupported_format(const std::string& path,
+                                                              const std::string& cause) {
+  return rejected(
       "cannot read " + path + ": " + cause +
-          ". The file is unchanged. Run the vxenstored version that wrote it, or save the state "
-          "with that version's 'vxs export', move the journal directory and history.git aside, and "
-          "run 'vxs import'"});
-}
-[[nodiscard]] inline tl::unexpected<JournalError> io_error(const IoError& error) {
-  return tl::unexpected(JournalError{JournalError::Kind::kIo, error.code, error.what});
+      ". The file is unchanged. Run the vxenstored version that wrote it, or save the state "
+      "with that version's 'vxs export', move the journal directory and history.git aside, and "
+      "run 'vxs import'");
 }
 
 /// The writing side of an open journal. Create one with open_journal().
@@ -175,7 +163,7 @@ class Journal {
   ///
   /// On error (such as EIO, EROFS, or ENOSPC for a full disk or an exhausted budget), nothing was
   /// appended and the caller must not apply the change.
-  [[nodiscard]] virtual IoResult<void> append(const Record& record) = 0;
+  [[nodiscard]] virtual Result<void> append(const Record& record) = 0;
 
   /// Writes all buffered records. Call it at the end of each loop iteration. With kProcess the
   /// records are durable on return; with kDisk, when `on_durable` is called.
@@ -183,7 +171,7 @@ class Journal {
   /// An error, which may come from an earlier call, means that the records could not be written to
   /// their segment or to a new one. The records after durable_seq() are lost and the journal
   /// accepts no more. The process must exit, and its successor must set JournalOptions::lost.
-  [[nodiscard]] virtual IoResult<void> flush() = 0;
+  [[nodiscard]] virtual Result<void> flush() = 0;
   /// Returns true while append() rejects all records without attempting any I/O. A successful
   /// probe() ends this state.
   [[nodiscard]] virtual bool failing() const noexcept = 0;
@@ -206,7 +194,7 @@ class Journal {
   /// fails, records are still written to the deleted file.
   ///
   /// REQUIRES: record last_seq() is durable, and the directory contains a checkpoint at it.
-  [[nodiscard]] virtual IoResult<void> reopen() { return {}; }
+  [[nodiscard]] virtual Result<void> reopen() { return {}; }
 
   /// Returns the total size of all segments. Thread-safe.
   [[nodiscard]] virtual std::uint64_t bytes() const noexcept = 0;
@@ -238,14 +226,16 @@ class Journal {
 /// - With kQuorum, the directory must be on a tmpfs; otherwise an error is returned.
 /// - The caller must hold the lock on the directory. This is not checked.
 /// - `env`, `perms` and the objects that `tree` refers to must outlive the journal.
-[[nodiscard]] tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
-    Env& env, const JournalOptions& options, PermTable& perms, Tree& tree, RecoveryReport& report,
-    std::function<void()> on_durable, const ReplayHook& replay = {});
+[[nodiscard]] Result<std::unique_ptr<Journal>> open_journal(Env& env, const JournalOptions& options,
+                                                            PermTable& perms, Tree& tree,
+                                                            RecoveryReport& report,
+                                                            std::function<void()> on_durable,
+                                                            const ReplayHook& replay = {});
 
 /// Returns a journal that rejects every record with `failure`, for serving a state that could not
 /// be written to the directory. The journal is damaged(), reports `last_seq`, and performs no I/O.
 [[nodiscard]] std::unique_ptr<Journal> make_read_only_journal(Env& env,
                                                               const JournalOptions& options,
-                                                              Seq last_seq, IoError failure);
+                                                              Seq last_seq, Error failure);
 
 }  // namespace vxs::store

@@ -18,8 +18,9 @@ void JournalCore::set_checkpoint(Seq seq, Seq previous, std::uint64_t bytes_sinc
   bytes_since_checkpoint_ = bytes_since;
 }
 
-IoError JournalCore::previous_failure_error() {
-  return {EIO, "cannot write to the journal: the disk failed just before the daemon restarted"};
+Error JournalCore::previous_failure_error() {
+  return {Error::Kind::kIo, EIO,
+          "cannot write to the journal: the disk failed just before the daemon restarted"};
 }
 
 void JournalCore::checkpoint_done(Seq seq) {
@@ -58,20 +59,18 @@ void JournalCore::remove_fallback_segments() {
   has_fallback_segments_ = false;
 }
 
-IoResult<void> JournalCore::measure(const Record& record, std::size_t& payload_size,
-                                    std::size_t& frame_size) {
+Result<void> JournalCore::measure(const Record& record, std::size_t& payload_size,
+                                  std::size_t& frame_size) {
   if (record_seq(record) != last_seq_ + 1) {
-    return tl::unexpected(
-        IoError{EINVAL, "cannot append to the journal: the record is out of sequence"});
+    return io_error("cannot append to the journal: the record is out of sequence", EINVAL);
   }
   if (!encoder_.measure(record, payload_size)) {
-    return tl::unexpected(
-        IoError{EINVAL, "cannot append to the journal: the record lacks a path or permissions"});
+    return io_error("cannot append to the journal: the record lacks a path or permissions", EINVAL);
   }
   frame_size = frame_bytes(payload_size);
   if (has_fallback_segments_ && store_->is_under_pressure(frame_size)) remove_fallback_segments();
   if (payload_size > kMaxPayloadBytes || store_->exceeds_budget(frame_size)) {
-    return tl::unexpected(IoError{ENOSPC, "cannot append to the journal: the record is too large"});
+    return io_error("cannot append to the journal: the record is too large", ENOSPC);
   }
   return {};
 }

@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "store/base/result.hh"
 #include "store/journal/journal.hh"
 #include "store/journal/record_codec.hh"
 #include "store/journal/segment_store.hh"
@@ -42,8 +43,8 @@ class JournalCore : public Journal {
 
  protected:
   /// Validates a record and computes the sizes of its payload and its frame, in bytes.
-  [[nodiscard]] IoResult<void> measure(const Record& record, std::size_t& payload_size,
-                                       std::size_t& frame_size);
+  [[nodiscard]] Result<void> measure(const Record& record, std::size_t& payload_size,
+                                     std::size_t& frame_size);
   /// Encodes the record last passed to measure() as a frame, without the checksum.
   void put_frame(const Record& record, std::size_t payload_size, char* out) const;
   void count_append(Seq seq, std::size_t frame_size) noexcept {
@@ -51,7 +52,7 @@ class JournalCore : public Journal {
     bytes_since_checkpoint_ += frame_size;
   }
   /// Returns the error that append() reports between StartMode::kFailing and the first probe().
-  [[nodiscard]] static IoError previous_failure_error();
+  [[nodiscard]] static Error previous_failure_error();
 
   const std::shared_ptr<SegmentStore> store_;
 

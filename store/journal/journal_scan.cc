@@ -4,6 +4,7 @@
 #include <cerrno>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/journal/segment_scan.hh"
 #include "store/journal/unreadable.hh"
 
@@ -13,10 +14,9 @@ namespace {
 using State = FoundSegment::State;
 
 // Returns true if the file has any non-zero byte after the header page.
-IoResult<bool> has_data(Env& env, const FoundSegment& segment) {
-  auto file = read_tolerating_errors(env, segment.path);
-  if (!file) return tl::unexpected(file.error());
-  const std::string_view contents = *file;
+Result<bool> has_data(Env& env, const FoundSegment& segment) {
+  auto file = VXS_TRY(read_tolerating_errors(env, segment.path));
+  const std::string_view contents = file;
   return contents.size() > kSegmentHeaderBytes && !all_zero(contents.substr(kSegmentHeaderBytes));
 }
 
@@ -30,14 +30,13 @@ bool was_activated(std::string_view file, const SegmentIdentity& identity) {
 
 // Reconstructs an unreadable opening block from the segment's first record. `is_block_zero` is true
 // if the block is all zeros.
-IoResult<void> infer_opening(Env& env, FoundSegment& segment, bool is_block_zero) {
-  auto file = read_tolerating_errors(env, segment.path);
-  if (!file) return tl::unexpected(file.error());
-  if (is_block_zero && !was_activated(*file, segment.identity)) {
+Result<void> infer_opening(Env& env, FoundSegment& segment, bool is_block_zero) {
+  auto file = VXS_TRY(read_tolerating_errors(env, segment.path));
+  if (is_block_zero && !was_activated(file, segment.identity)) {
     segment.state = State::kUnused;
     return {};
   }
-  SegmentScan scan(*file, segment.identity, 0, true);
+  SegmentScan scan(file, segment.identity, 0, true);
   segment.opening_inferred = true;
   switch (scan.next()) {
     case SegmentScan::Step::kRecord:
@@ -52,31 +51,27 @@ IoResult<void> infer_opening(Env& env, FoundSegment& segment, bool is_block_zero
   }
 }
 
-IoResult<void> read_header(Env& env, FoundSegment& segment) {
-  auto file = env.open_file(segment.path, false);
-  if (!file) return tl::unexpected(file.error());
-  auto size = (*file)->size();
-  if (!size) return tl::unexpected(size.error());
-  segment.file_bytes = *size;
-  const auto page = read_tolerating_errors(env, segment.path, kSegmentHeaderBytes);
-  if (!page) return tl::unexpected(page.error());
-  segment.published_length = decode_published_length(*page);
+Result<void> read_header(Env& env, FoundSegment& segment) {
+  auto file = VXS_TRY(env.open_file(segment.path, false));
+  auto size = VXS_TRY(file->size());
+  segment.file_bytes = size;
+  const auto page = VXS_TRY(read_tolerating_errors(env, segment.path, kSegmentHeaderBytes));
+  segment.published_length = decode_published_length(page);
 
-  switch (decode_identity(*page, segment.identity)) {
+  switch (decode_identity(page, segment.identity)) {
     case HeaderState::kUnsupportedVersion:
       segment.state = State::kUnsupportedVersion;
       return {};
     case HeaderState::kZero:
     case HeaderState::kBad: {
-      auto data = has_data(env, segment);
-      if (!data) return tl::unexpected(data.error());
-      segment.state = *data ? State::kBad : State::kUnused;
+      auto data = VXS_TRY(has_data(env, segment));
+      segment.state = data ? State::kBad : State::kUnused;
       return {};
     }
     case HeaderState::kGood:
       break;
   }
-  const HeaderState opening = decode_opening(*page, segment.identity.seed(), segment.opening);
+  const HeaderState opening = decode_opening(page, segment.identity.seed(), segment.opening);
   if (opening == HeaderState::kGood) return {};
   if (opening == HeaderState::kZero && segment.identity.kind == SegmentKind::kMapped &&
       segment.published_length == 0) {
@@ -88,7 +83,7 @@ IoResult<void> read_header(Env& env, FoundSegment& segment) {
 
 }  // namespace
 
-IoResult<JournalScan> scan_journal_directory(Env& env, const std::string& directory) {
+Result<JournalScan> scan_journal_directory(Env& env, const std::string& directory) {
   JournalScan scan;
   auto names = env.list_directory(directory);
   if (!names) {

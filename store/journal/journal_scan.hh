@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/journal/format.hh"
 
 namespace vxs::store {
@@ -35,6 +36,6 @@ struct JournalScan {
 };
 
 /// Scans a journal directory. A directory that does not exist is treated as empty.
-[[nodiscard]] IoResult<JournalScan> scan_journal_directory(Env& env, const std::string& directory);
+[[nodiscard]] Result<JournalScan> scan_journal_directory(Env& env, const std::string& directory);
 
 }  // namespace vxs::store

@@ -1,12 +1,12 @@
 #include "store/journal/load_state.hh"
 
+#include "store/base/result.hh"
 #include "store/journal/recovery.hh"
 
 namespace vxs::store {
 
-tl::expected<void, JournalError> load_state(Env& env, const std::string& directory,
-                                            const std::string& boot_id, PermTable& perms,
-                                            Tree& tree, RecoveryReport& report) {
+Result<void> load_state(Env& env, const std::string& directory, const std::string& boot_id,
+                        PermTable& perms, Tree& tree, RecoveryReport& report) {
   JournalOptions options;
   options.directory = directory;
   options.boot_id = boot_id;
@@ -14,7 +14,7 @@ tl::expected<void, JournalError> load_state(Env& env, const std::string& directo
   report = {};
   const ReplayHook no_hook;
   Recovery recovery(env, options, perms, tree, report, no_hook);
-  if (auto recovered = recovery.run(); !recovered) return recovered;
+  VXS_TRY(recovery.run());
   if (recovery.damage()) return tl::unexpected(*recovery.damage());
   return {};
 }

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/journal/journal.hh"
 #include "store/tree/perm_set.hh"
 #include "store/tree/tree.hh"
@@ -18,9 +19,8 @@ namespace vxs::store {
 /// Records that a running daemon appends during the call may or may not be included. If the daemon
 /// removes a file during the call, the call can fail and should be retried. Errors are those of
 /// open_journal(). Damage is always an error, and the message gives its location.
-[[nodiscard]] tl::expected<void, JournalError> load_state(Env& env, const std::string& directory,
-                                                          const std::string& boot_id,
-                                                          PermTable& perms, Tree& tree,
-                                                          RecoveryReport& report);
+[[nodiscard]] Result<void> load_state(Env& env, const std::string& directory,
+                                      const std::string& boot_id, PermTable& perms, Tree& tree,
+                                      RecoveryReport& report);
 
 }  // namespace vxs::store

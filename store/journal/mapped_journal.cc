@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "store/base/crash_point.hh"
+#include "store/base/result.hh"
 
 namespace vxs::store {
 namespace {
@@ -52,19 +53,18 @@ void MappedJournal::start(const SegmentOpening& opening, StartMode /*mode*/) {
   switch_to(std::move(*created), opening);
 }
 
-IoResult<void> MappedJournal::reopen() {
+Result<void> MappedJournal::reopen() {
   assert(durable_seq() == last_seq());
   if (preparer_.started()) collect_prepared();
   store_->discard(std::move(next_));  // It may belong to the removed directory.
-  auto created = store_->create(0, kFirstSegmentBytes);
-  if (!created) return tl::unexpected(created.error());
+  auto created = VXS_TRY(store_->create(0, kFirstSegmentBytes));
   failure_ = {};
-  switch_to(std::move(*created),
+  switch_to(std::move(created),
             current_ ? SegmentOpening{last_seq() + 1, last_seq(), false} : first_opening_);
   return {};
 }
 
-IoResult<void> MappedJournal::next_segment(std::size_t frame_size) {
+Result<void> MappedJournal::next_segment(std::size_t frame_size) {
   if (preparer_.started()) collect_prepared();
   if (next_ && next_->bytes < kSegmentHeaderBytes + frame_size) store_->discard(std::move(next_));
   if (!next_) {
@@ -79,13 +79,13 @@ IoResult<void> MappedJournal::next_segment(std::size_t frame_size) {
   return {};
 }
 
-IoResult<void> MappedJournal::append(const Record& record) {
+Result<void> MappedJournal::append(const Record& record) {
   if (failure_.code != 0) return tl::unexpected(failure_);
   std::size_t payload_size = 0;
   std::size_t frame_size = 0;
-  if (auto measured = measure(record, payload_size, frame_size); !measured) return measured;
+  VXS_TRY(measure(record, payload_size, frame_size));
   if (size_ - write_offset_ < frame_size) {
-    if (auto opened = next_segment(frame_size); !opened) return opened;
+    VXS_TRY(next_segment(frame_size));
   }
   char* out = base_ + write_offset_;
   put_frame(record, payload_size, out);

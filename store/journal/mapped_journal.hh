@@ -5,6 +5,7 @@
 #include <memory>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/journal/journal_core.hh"
 #include "store/journal/segment_preparer.hh"
 
@@ -18,17 +19,17 @@ class MappedJournal final : public JournalCore {
 
   [[nodiscard]] bool append_is_durable() const noexcept override { return append_is_durable_; }
   void set_replicated_seq(Seq seq) override;
-  [[nodiscard]] IoResult<void> append(const Record& record) override;
-  [[nodiscard]] IoResult<void> flush() override { return {}; }
+  [[nodiscard]] Result<void> append(const Record& record) override;
+  [[nodiscard]] Result<void> flush() override { return {}; }
   [[nodiscard]] bool failing() const noexcept override { return failure_.code != 0; }
   [[nodiscard]] bool probe() override;
   [[nodiscard]] bool wants_preparation() const noexcept override;
   void prepare() override;
   void start(const SegmentOpening& opening, StartMode mode = StartMode::kImmediate) override;
-  [[nodiscard]] IoResult<void> reopen() override;
+  [[nodiscard]] Result<void> reopen() override;
 
  private:
-  [[nodiscard]] IoResult<void> next_segment(std::size_t frame_size);
+  [[nodiscard]] Result<void> next_segment(std::size_t frame_size);
   void switch_to(std::shared_ptr<Segment> segment, const SegmentOpening& opening);
 
   void collect_prepared();
@@ -42,7 +43,7 @@ class MappedJournal final : public JournalCore {
   std::size_t size_ = 0;
   std::size_t prepare_at_ = 0;    ///< Write offset at which to prepare the next segment.
   SegmentOpening first_opening_;  ///< Opening block of the first segment, kept for retries.
-  IoError failure_;               ///< The code is 0 unless failing().
+  Error failure_;                 ///< The code is 0 unless failing().
 };
 
 }  // namespace vxs::store

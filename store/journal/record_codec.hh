@@ -12,10 +12,9 @@
 #include <utility>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/state/record.hh"
 #include "store/tree/perm_set.hh"
-
-#include <tl/expected.hpp>
 
 namespace vxs::store {
 
@@ -88,8 +87,8 @@ class RecordDecoder {
     kUnknownType,  ///< Written by a newer version. Skippable if the frame has kFrameMaySkip.
     kMalformed,    ///< Invalid in every version.
   };
-  [[nodiscard]] tl::expected<const Record*, Failure> decode(Seq seq, std::uint16_t type,
-                                                            std::string_view payload);
+  [[nodiscard]] Result<const Record*, Failure> decode(Seq seq, std::uint16_t type,
+                                                      std::string_view payload);
 
  private:
   class Parser;

@@ -249,8 +249,8 @@ class RecordDecoder::Parser {
   RecordDecoder& decoder_;
 };
 
-tl::expected<const Record*, RecordDecoder::Failure> RecordDecoder::decode(
-    Seq seq, std::uint16_t type, std::string_view payload) {
+Result<const Record*, RecordDecoder::Failure> RecordDecoder::decode(Seq seq, std::uint16_t type,
+                                                                    std::string_view payload) {
   Parser parser(*this);
   bool ok = false;
   switch (static_cast<RecordType>(type)) {

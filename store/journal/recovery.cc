@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/journal/checkpoint.hh"
 #include "store/journal/segment_scan.hh"
 #include "store/journal/unreadable.hh"
@@ -36,17 +37,17 @@ std::string Recovery::checkpoint_path(Seq checkpoint) const {
 void Recovery::set_damage(const std::string& path, std::uint64_t offset,
                           const std::string& problem) {
   if (damage_) return;
-  JournalError error;
-  error.kind = JournalError::Kind::kDamaged;
+  Error error;
+  error.kind = Error::Kind::kDamaged;
   error.message = path + " at byte " + std::to_string(offset) + ": " + problem +
                   "; the state can only be recovered up to #" + std::to_string(next_seq_ - 1) +
                   " (no files were modified). Run 'vxs fsck' for details";
   damage_ = std::move(error);
 }
 
-tl::expected<void, JournalError> Recovery::run() {
+Result<void> Recovery::run() {
   auto scanned = scan_journal_directory(env_, options_.directory);
-  if (!scanned) return io_error(scanned.error());
+  if (!scanned) return tl::unexpected(scanned.error());
   journal_scan_ = std::move(*scanned);
   plans_.resize(journal_scan_.segments.size());
   for (std::size_t i = 0; i < journal_scan_.segments.size(); ++i) {
@@ -64,7 +65,7 @@ tl::expected<void, JournalError> Recovery::run() {
     }
   }
   compute_seq_limits();
-  if (auto loaded = load_newest_checkpoint(); !loaded) return loaded;
+  VXS_TRY(load_newest_checkpoint());
   detect_other_boot();
   if (options_.reset_above != 0 || (report_.from_other_boot && !options_.restore_on_reboot)) {
     tree_ = initial_tree_;
@@ -79,7 +80,7 @@ tl::expected<void, JournalError> Recovery::run() {
     tree_ = initial_tree_;
     report_.system = {};
     report_.records_replayed = 0;
-    if (auto loaded = load_newest_checkpoint(); !loaded) return loaded;
+    VXS_TRY(load_newest_checkpoint());
     replayed = replay();
   }
   if (!replayed) return replayed;
@@ -118,7 +119,7 @@ void Recovery::compute_seq_limits() {
   }
 }
 
-tl::expected<void, JournalError> Recovery::load_newest_checkpoint() {
+Result<void> Recovery::load_newest_checkpoint() {
   next_seq_ = base_seq_;
   for (std::size_t i = journal_scan_.checkpoints.size(); i-- > 0;) {
     const Seq seq = journal_scan_.checkpoints[i];
@@ -135,7 +136,7 @@ tl::expected<void, JournalError> Recovery::load_newest_checkpoint() {
       report_.from_other_boot = meta->boot_id != options_.boot_id;
       return {};
     }
-    if (meta.error().kind != JournalError::Kind::kDamaged) return tl::unexpected(meta.error());
+    if (meta.error().kind != Error::Kind::kDamaged) return tl::unexpected(meta.error());
     bad_checkpoints_.insert(seq);
     report_.notes.push_back(meta.error().message +
                             "; replaying the journal from an older state instead");
@@ -195,7 +196,7 @@ void Recovery::find_highest_seq() {
       std::to_string(last_seq_));
 }
 
-tl::expected<void, JournalError> Recovery::replay() {
+Result<void> Recovery::replay() {
   replayed_bytes_ = 0;
   report_.segments_replayed = 0;
   bool has_base_state = report_.checkpoint_seq != 0;
@@ -215,9 +216,8 @@ tl::expected<void, JournalError> Recovery::replay() {
     }
     has_base_state = true;
     ++report_.segments_replayed;  // Excludes segments that are kept only for the history.
-    auto should_continue = replay_segment(i);
-    if (!should_continue) return tl::unexpected(should_continue.error());
-    if (!*should_continue) return {};
+    auto should_continue = VXS_TRY(replay_segment(i));
+    if (!should_continue) return {};
   }
   return {};
 }
@@ -290,7 +290,7 @@ void Recovery::drop_segments_from(std::size_t index) {
 
 // For a mapped segment of this boot, reads only up to the published length. The remainder, up to 16
 // MiB, is unused.
-IoResult<std::string> Recovery::read_segment(const FoundSegment& segment) const {
+Result<std::string> Recovery::read_segment(const FoundSegment& segment) const {
   const bool bounded = segment.identity.kind == SegmentKind::kMapped &&
                        same_boot(segment.identity) &&
                        segment.published_length >= kSegmentHeaderBytes &&
@@ -299,10 +299,10 @@ IoResult<std::string> Recovery::read_segment(const FoundSegment& segment) const 
                                 bounded ? segment.published_length : segment.file_bytes);
 }
 
-tl::expected<bool, JournalError> Recovery::replay_segment(std::size_t index) {
+Result<bool> Recovery::replay_segment(std::size_t index) {
   const FoundSegment& segment = journal_scan_.segments[index];
   auto file = read_segment(segment);
-  if (!file) return io_error(file.error());
+  if (!file) return tl::unexpected(file.error());
   if (segment.opening_inferred) {
     report_.notes.push_back(
         segment.path + ": the opening block is unreadable; reconstructed it from the first record");
@@ -315,9 +315,8 @@ tl::expected<bool, JournalError> Recovery::replay_segment(std::size_t index) {
     const std::uint64_t frame_offset = scan.offset();
     const SegmentScan::Step step = scan.next();
     if (step == SegmentScan::Step::kRecord && scan.frame().seq <= seq_limits_[index]) {
-      auto replayed = replay_frame(segment, scan.frame(), frame_offset);
-      if (!replayed) return tl::unexpected(replayed.error());
-      if (!*replayed) return false;
+      auto replayed = VXS_TRY(replay_frame(segment, scan.frame(), frame_offset));
+      if (!replayed) return false;
       last_read = scan.frame().seq;
       plans_[index].valid_bytes = scan.offset();
       if (has_batches) batch = scan.batch_frames();
@@ -387,8 +386,8 @@ bool Recovery::handle_segment_end(std::size_t index, Seq last_read, bool torn, b
   return false;
 }
 
-tl::expected<bool, JournalError> Recovery::replay_frame(const FoundSegment& segment,
-                                                        const Frame& frame, std::uint64_t offset) {
+Result<bool> Recovery::replay_frame(const FoundSegment& segment, const Frame& frame,
+                                    std::uint64_t offset) {
   if (frame.seq < next_seq_) return true;  // Covered by the checkpoint.
   if (frame.seq >= stop_before_) {
     set_damage(segment.path, offset, "the record is inconsistent with the state");

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/journal/journal.hh"
 #include "store/journal/journal_scan.hh"
 #include "store/journal/record_codec.hh"
@@ -24,11 +25,11 @@ class Recovery {
 
   /// Runs the recovery. After an error (kIo or kUnsupportedVersion), the recovered state must not
   /// be used. Damage is not an error here; see damage().
-  [[nodiscard]] tl::expected<void, JournalError> run();
+  [[nodiscard]] Result<void> run();
 
   /// Set if durable records after last_seq() cannot be read. The tree then holds the state at
   /// last_seq().
-  [[nodiscard]] const std::optional<JournalError>& damage() const noexcept { return damage_; }
+  [[nodiscard]] const std::optional<Error>& damage() const noexcept { return damage_; }
   [[nodiscard]] Seq last_seq() const noexcept { return last_seq_; }
   [[nodiscard]] Seq checkpoint_seq() const noexcept { return report_.checkpoint_seq; }
   /// Returns the checkpoint before checkpoint_seq(), or 0. Its file has not been verified.
@@ -59,14 +60,13 @@ class Recovery {
   void compute_seq_limits();
   void detect_other_boot();
   void find_highest_seq();
-  [[nodiscard]] tl::expected<void, JournalError> load_newest_checkpoint();
-  [[nodiscard]] tl::expected<void, JournalError> replay();
-  [[nodiscard]] IoResult<std::string> read_segment(const FoundSegment& segment) const;
+  [[nodiscard]] Result<void> load_newest_checkpoint();
+  [[nodiscard]] Result<void> replay();
+  [[nodiscard]] Result<std::string> read_segment(const FoundSegment& segment) const;
   /// Returns false if the valid log ends in this segment.
-  [[nodiscard]] tl::expected<bool, JournalError> replay_segment(std::size_t index);
-  [[nodiscard]] tl::expected<bool, JournalError> replay_frame(const FoundSegment& segment,
-                                                              const Frame& frame,
-                                                              std::uint64_t offset);
+  [[nodiscard]] Result<bool> replay_segment(std::size_t index);
+  [[nodiscard]] Result<bool> replay_frame(const FoundSegment& segment, const Frame& frame,
+                                          std::uint64_t offset);
   [[nodiscard]] bool apply(const Record& record);
   void update_report(const Record& record);
   void update_report(const StateRecord& record);
@@ -107,7 +107,7 @@ class Recovery {
   std::string rings_;  ///< CheckpointMeta::rings of the loaded checkpoint.
   std::string last_batch_;
   std::uint64_t replayed_bytes_ = 0;
-  std::optional<JournalError> damage_;
+  std::optional<Error> damage_;
 };
 
 }  // namespace vxs::store

@@ -17,7 +17,7 @@ void SegmentPreparer::create_segment() noexcept {
   try {
     result_ = store_.create();
   } catch (const std::exception&) {  // std::bad_alloc
-    result_ = tl::unexpected(IoError{ENOMEM, {}});
+    result_ = io_error({}, ENOMEM);
   }
   done_.store(true, std::memory_order_release);
 }
@@ -33,7 +33,7 @@ void SegmentPreparer::start() {
   }
 }
 
-IoResult<std::shared_ptr<Segment>> SegmentPreparer::take() {
+Result<std::shared_ptr<Segment>> SegmentPreparer::take() {
   assert(started());
   if (thread_.joinable()) thread_.join();
   started_ = false;

@@ -6,6 +6,7 @@
 #include <memory>
 #include <thread>
 
+#include "store/base/result.hh"
 #include "store/journal/segment_store.hh"
 
 namespace vxs::store {
@@ -26,7 +27,7 @@ class SegmentPreparer {
   /// Returns true if take() would not block.
   [[nodiscard]] bool done() const noexcept { return done_.load(std::memory_order_acquire); }
   /// Waits for the thread and returns the segment or the error. REQUIRES: started().
-  [[nodiscard]] IoResult<std::shared_ptr<Segment>> take();
+  [[nodiscard]] Result<std::shared_ptr<Segment>> take();
 
  private:
   void create_segment() noexcept;
@@ -35,7 +36,7 @@ class SegmentPreparer {
   std::thread thread_;
   std::atomic<bool> done_{false};
   bool started_ = false;
-  IoResult<std::shared_ptr<Segment>> result_;
+  Result<std::shared_ptr<Segment>> result_;
 };
 
 }  // namespace vxs::store

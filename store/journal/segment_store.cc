@@ -6,6 +6,8 @@
 #include <system_error>
 #include <utility>
 
+#include "store/base/result.hh"
+
 namespace vxs::store {
 namespace {
 
@@ -49,16 +51,15 @@ bool SegmentStore::is_under_pressure(std::size_t frame_bytes) const noexcept {
   return bytes() + segment_size_for(options_.segment_bytes, frame_bytes) > budget() / 2;
 }
 
-IoResult<std::shared_ptr<Segment>> SegmentStore::create(std::size_t frame_bytes,
-                                                        std::uint64_t max_bytes) {
+Result<std::shared_ptr<Segment>> SegmentStore::create(std::size_t frame_bytes,
+                                                      std::uint64_t max_bytes) {
   const std::uint64_t default_size = std::min(options_.segment_bytes, max_bytes);
   const std::uint64_t size = segment_size_for(default_size, frame_bytes);
   std::uint64_t number = 0;
   {
     const std::scoped_lock lock(mutex_);
     if (bytes_.load(std::memory_order_relaxed) + size > budget()) {
-      return tl::unexpected(
-          make_io_error(ENOSPC, "journal-max-size reached in", options_.directory));
+      return os_error("journal-max-size reached in", options_.directory, ENOSPC);
     }
     bytes_.fetch_add(size, std::memory_order_relaxed);
     number = next_number_++;
@@ -76,8 +77,8 @@ void SegmentStore::release_bytes(std::uint64_t size) noexcept {
   bytes_.fetch_sub(size, std::memory_order_relaxed);
 }
 
-IoResult<std::shared_ptr<Segment>> SegmentStore::allocate_segment(std::uint64_t number,
-                                                                  std::uint64_t size) {
+Result<std::shared_ptr<Segment>> SegmentStore::allocate_segment(std::uint64_t number,
+                                                                std::uint64_t size) {
   auto segment = std::make_shared<Segment>();
   segment->bytes = size;
   segment->identity = {.number = number,
@@ -93,11 +94,10 @@ IoResult<std::shared_ptr<Segment>> SegmentStore::allocate_segment(std::uint64_t 
     segment->path = options_.directory + "/" + segment_name(number);
   }
   if (kind_ == SegmentKind::kMapped) {
-    auto mapping = segment->path.empty()
-                       ? env_.create_anonymous(static_cast<std::size_t>(size))
-                       : env_.create_mapping(segment->path, static_cast<std::size_t>(size));
-    if (!mapping) return tl::unexpected(mapping.error());
-    segment->mapping = std::move(*mapping);
+    auto mapping = VXS_TRY(
+        segment->path.empty() ? env_.create_anonymous(static_cast<std::size_t>(size))
+                              : env_.create_mapping(segment->path, static_cast<std::size_t>(size)));
+    segment->mapping = std::move(mapping);
     std::memcpy(segment->mapping->bytes().data(), identity.data(), identity.size());
     return segment;
   }
@@ -109,21 +109,20 @@ IoResult<std::shared_ptr<Segment>> SegmentStore::allocate_segment(std::uint64_t 
   return segment;
 }
 
-IoResult<void> SegmentStore::create_segment_file(Segment& segment, const std::string& identity) {
-  auto file = env_.create_file(segment.path);
-  if (!file) return tl::unexpected(file.error());
-  segment.file = std::move(*file);
-  if (auto result = segment.file->preallocate(segment.bytes); !result) return result;
-  if (auto result = segment.file->write_at(0, identity); !result) return result;
+Result<void> SegmentStore::create_segment_file(Segment& segment, const std::string& identity) {
+  auto file = VXS_TRY(env_.create_file(segment.path));
+  segment.file = std::move(file);
+  VXS_TRY(segment.file->preallocate(segment.bytes));
+  VXS_TRY(segment.file->write_at(0, identity));
   if (options_.durability != Durability::kDisk) return {};
   // Sync before the first record is written, so that an unreadable header always indicates damage
   // and never a torn write.
-  if (auto result = segment.file->sync(); !result) return result;
+  VXS_TRY(segment.file->sync());
   return env_.sync_directory(options_.directory);
 }
 
-IoResult<void> SegmentStore::activate(const std::shared_ptr<Segment>& segment,
-                                      const SegmentOpening& opening) {
+Result<void> SegmentStore::activate(const std::shared_ptr<Segment>& segment,
+                                    const SegmentOpening& opening) {
   const std::string block = encode_opening(opening, segment->seed);
   if (segment->mapping) {
     std::memcpy(segment->mapping->bytes().data() + kOpeningOffset, block.data(), block.size());
@@ -142,7 +141,7 @@ IoResult<void> SegmentStore::activate(const std::shared_ptr<Segment>& segment,
   return {};
 }
 
-IoResult<void> SegmentStore::sync_directory() { return env_.sync_directory(options_.directory); }
+Result<void> SegmentStore::sync_directory() { return env_.sync_directory(options_.directory); }
 
 void SegmentStore::close_open(Seq last_seq) {
   const std::scoped_lock lock(mutex_);

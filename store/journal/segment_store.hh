@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/journal/format.hh"
 #include "store/journal/journal.hh"
 
@@ -45,9 +46,9 @@ class SegmentStore {
   /// of options.segment_bytes and `max_bytes`, increased if necessary to hold a frame of
   /// `frame_bytes`. Thread-safe. Returns ENOSPC if the budget would be exceeded, or an error from
   /// the Env. Leaves no file behind on error.
-  [[nodiscard]] IoResult<std::shared_ptr<Segment>> create(std::size_t frame_bytes = 0,
-                                                          std::uint64_t max_bytes = ~std::uint64_t{
-                                                              0});
+  [[nodiscard]] Result<std::shared_ptr<Segment>> create(std::size_t frame_bytes = 0,
+                                                        std::uint64_t max_bytes = ~std::uint64_t{
+                                                            0});
   /// Returns true if a frame of this size would exceed the budget even in an empty journal.
   [[nodiscard]] bool exceeds_budget(std::size_t frame_bytes) const noexcept;
   /// Returns true if another segment for a frame of this size would bring usage above half of the
@@ -57,10 +58,10 @@ class SegmentStore {
 
   /// Writes the opening block of `segment` without syncing it, closes the currently open segment at
   /// opening.continues_from, and makes `segment` the open one. On error, the store is unchanged.
-  [[nodiscard]] IoResult<void> activate(const std::shared_ptr<Segment>& segment,
-                                        const SegmentOpening& opening);
+  [[nodiscard]] Result<void> activate(const std::shared_ptr<Segment>& segment,
+                                      const SegmentOpening& opening);
   /// Syncs the journal directory, making the segments' directory entries durable.
-  [[nodiscard]] IoResult<void> sync_directory();
+  [[nodiscard]] Result<void> sync_directory();
   /// Closes the open segment at `last_seq` without opening another.
   void close_open(Seq last_seq);
   /// Truncates a closed kBatched segment to `bytes` and returns the space to the budget. Best
@@ -103,9 +104,9 @@ class SegmentStore {
   std::atomic<Seq> durable_seq{0};
 
  private:
-  [[nodiscard]] IoResult<std::shared_ptr<Segment>> allocate_segment(std::uint64_t number,
-                                                                    std::uint64_t size);
-  [[nodiscard]] IoResult<void> create_segment_file(Segment& segment, const std::string& identity);
+  [[nodiscard]] Result<std::shared_ptr<Segment>> allocate_segment(std::uint64_t number,
+                                                                  std::uint64_t size);
+  [[nodiscard]] Result<void> create_segment_file(Segment& segment, const std::string& identity);
   [[nodiscard]] bool remove(const Segment& segment);
   void unmap_in_background(std::vector<std::shared_ptr<Segment>> removed_segments);
   void release_bytes(std::uint64_t size) noexcept;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "store/base/result.hh"
+
 namespace vxs::store {
 namespace {
 
@@ -10,26 +12,24 @@ constexpr std::uint64_t kReadBytes = 4096;  // The smallest unit that the kernel
 
 }  // namespace
 
-bool is_unreadable(const IoError& error) noexcept {
+bool is_unreadable(const Error& error) noexcept {
   return error.code == EIO || error.code == EBADMSG || error.code == EUCLEAN;
 }
 
-IoResult<std::string> read_tolerating_errors(Env& env, const std::string& path,
-                                             std::uint64_t max_bytes) {
-  auto file = env.open_file(path, false);
-  if (!file) return tl::unexpected(file.error());
-  const auto size = (*file)->size();
-  if (!size) return tl::unexpected(size.error());
-  const std::uint64_t length = std::min(*size, max_bytes);
+Result<std::string> read_tolerating_errors(Env& env, const std::string& path,
+                                           std::uint64_t max_bytes) {
+  auto file = VXS_TRY(env.open_file(path, false));
+  const auto size = VXS_TRY(file->size());
+  const std::uint64_t length = std::min(size, max_bytes);
   std::string bytes;
-  auto read = (*file)->read_at(0, static_cast<std::size_t>(length), bytes);
+  auto read = file->read_at(0, static_cast<std::size_t>(length), bytes);
   if (read) return bytes;
   if (!is_unreadable(read.error())) return tl::unexpected(read.error());
   bytes.assign(static_cast<std::size_t>(length), '\xFF');
   std::string page;
   for (std::uint64_t offset = 0; offset < length; offset += kReadBytes) {
     const auto chunk_size = static_cast<std::size_t>(std::min(kReadBytes, length - offset));
-    read = (*file)->read_at(offset, chunk_size, page);
+    read = file->read_at(offset, chunk_size, page);
     if (read) {
       bytes.replace(static_cast<std::size_t>(offset), page.size(), page);
     } else if (!is_unreadable(read.error())) {

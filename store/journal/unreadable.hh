@@ -7,16 +7,17 @@
 #include <string>
 
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 
 namespace vxs::store {
 
 /// Returns true if a read failed because the data is lost (EIO, EBADMSG or EUCLEAN), as opposed to
 /// an error that prevented the attempt.
-[[nodiscard]] bool is_unreadable(const IoError& error) noexcept;
+[[nodiscard]] bool is_unreadable(const Error& error) noexcept;
 
 /// Reads up to `max_bytes` from the start of a file. Unreadable pages are filled with 0xFF, so that
 /// they fail checksum verification and are not mistaken for unwritten space.
-[[nodiscard]] IoResult<std::string> read_tolerating_errors(
+[[nodiscard]] Result<std::string> read_tolerating_errors(
     Env& env, const std::string& path,
     std::uint64_t max_bytes = std::numeric_limits<std::uint64_t>::max());
 

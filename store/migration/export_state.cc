@@ -19,8 +19,8 @@ class Exporter {
   Exporter(const SystemState& system, const ExportOptions& options)
       : system_(system), options_(options), writer_(out_.stream, options.version) {}
 
-  tl::expected<ExportResult, std::string> run(const Tree& tree,
-                                              std::span<const LiveConnection> connections) {
+  Result<ExportResult, std::string> run(const Tree& tree,
+                                        std::span<const LiveConnection> connections) {
     put(options_.descriptors, "the global data");
     put_global_quotas();
     const auto is_store_ring = [this](const LiveConnection& connection) {
@@ -203,9 +203,9 @@ class Exporter {
 
 }  // namespace
 
-tl::expected<ExportResult, std::string> export_state(const Tree& tree, const SystemState& system,
-                                                     std::span<const LiveConnection> connections,
-                                                     const ExportOptions& options) {
+Result<ExportResult, std::string> export_state(const Tree& tree, const SystemState& system,
+                                               std::span<const LiveConnection> connections,
+                                               const ExportOptions& options) {
   return Exporter(system, options).run(tree, connections);
 }
 

@@ -8,13 +8,12 @@
 #include <string_view>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/migration/live_connection.hh"
 #include "store/migration/loss.hh"
 #include "store/migration/stream/records.hh"
 #include "store/state/system_state.hh"
 #include "store/tree/tree.hh"
-
-#include <tl/expected.hpp>
 
 namespace vxs::store::migration {
 
@@ -55,7 +54,7 @@ struct ExportResult {
 ///
 /// Returns an error message if a node or connection does not fit in a record, such as a value
 /// longer than 65535 bytes. Client-supplied strings in the message are escaped.
-[[nodiscard]] tl::expected<ExportResult, std::string> export_state(
+[[nodiscard]] Result<ExportResult, std::string> export_state(
     const Tree& tree, const SystemState& system, std::span<const LiveConnection> connections,
     const ExportOptions& options);
 

@@ -8,6 +8,7 @@
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
 #include "store/base/plural.hh"
+#include "store/base/result.hh"
 #include "store/migration/stream/dump_reader.hh"
 
 namespace vxs::store::migration {
@@ -24,14 +25,14 @@ std::string format_position(const wire::DumpReader& reader) {
 
 /// Result of importing one record. The error explains why a well-formed record is inconsistent with
 /// the others.
-using RecordResult = tl::expected<void, std::string>;
+using RecordResult = Result<void, std::string>;
 
 class Importer {
  public:
   Importer(const ImportOptions& options, PermTable& perms, const Tree& initial)
       : options_(options), perms_(perms), tree_(initial), known_domains_(options.live_domains) {}
 
-  tl::expected<void, ImportError> run(std::string_view stream) {
+  Result<void, ImportError> run(std::string_view stream) {
     if (wire::DumpReader::is_dump(stream)) {
       out_.from_oxenstored = true;
       wire::DumpReader reader(stream);
@@ -76,7 +77,7 @@ class Importer {
   }
 
   template <class Reader>
-  tl::expected<void, ImportError> import_records(Reader& reader) {
+  Result<void, ImportError> import_records(Reader& reader) {
     collect_known_domains(reader);
     // Mark "/" as written. Otherwise the daemon would create its initial tree at start-up.
     const PermRef root_perms = tree_.root().perms();
@@ -144,7 +145,7 @@ class Importer {
     live.partial = connection.partial;
     Client client{.id = live.id, .domid = options_.store_domid};
     if (const auto* ring = std::get_if<wire::RingSpec>(&connection.spec)) {
-      if (auto result = introduce(*ring, connection.unique_id, live); !result) return result;
+      VXS_TRY(introduce(*ring, connection.unique_id, live));
       client.domid = ring->domid;
     } else {
       live.fd = std::get<wire::SocketSpec>(connection.spec).fd;
@@ -337,11 +338,11 @@ class Importer {
 
 }  // namespace
 
-tl::expected<ImportResult, ImportError> import_state(std::string_view stream,
-                                                     const ImportOptions& options, PermTable& perms,
-                                                     Tree& tree) {
+Result<ImportResult, ImportError> import_state(std::string_view stream,
+                                               const ImportOptions& options, PermTable& perms,
+                                               Tree& tree) {
   Importer importer(options, perms, tree);
-  if (auto result = importer.run(stream); !result) return tl::unexpected(std::move(result.error()));
+  VXS_TRY(importer.run(stream));
   tree = importer.tree();
   return std::move(importer.out_);
 }

@@ -8,14 +8,13 @@
 #include <string_view>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/migration/live_connection.hh"
 #include "store/migration/stream/records.hh"
 #include "store/migration/stream/stream_reader.hh"
 #include "store/state/system_state.hh"
 #include "store/tree/perm_set.hh"
 #include "store/tree/tree.hh"
-
-#include <tl/expected.hpp>
 
 namespace vxs::store::migration {
 
@@ -83,8 +82,8 @@ struct ImportError {
 /// - a duplicate connection ID, ring, node or domain record
 /// - a ring with an invalid domid
 /// - input that exceeds the limits above
-[[nodiscard]] tl::expected<ImportResult, ImportError> import_state(std::string_view stream,
-                                                                   const ImportOptions& options,
-                                                                   PermTable& perms, Tree& tree);
+[[nodiscard]] Result<ImportResult, ImportError> import_state(std::string_view stream,
+                                                             const ImportOptions& options,
+                                                             PermTable& perms, Tree& tree);
 
 }  // namespace vxs::store::migration

@@ -28,7 +28,6 @@ vxs_executable(instructions
   SOURCES instructions.cc
   LINK vxs_bench fmt::fmt CLI11::CLI11)
 
-vxs_runs_seldom(instructions loadgen recovery restart update)
 
 vxs_test(bench_test SOURCES bench_test.cc LINK vxs_bench)
 

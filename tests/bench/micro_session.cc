@@ -61,7 +61,7 @@ class Host {
       int fds[2];
       if (::socketpair(AF_UNIX, SOCK_STREAM, 0, fds) != 0) fail("socketpair");
       clients_.emplace_back(fds[0]);
-      sockets_->on_accepted(i + 1, process::Descriptor(fds[1]));
+      sockets_->on_accepted(i + 1, Descriptor(fds[1]));
     }
   }
 
@@ -106,10 +106,10 @@ class Host {
   daemon::EventLoop loop_;
   daemon::Server server_;
   /// Placeholder for the listening socket; no client connects to it.
-  process::Descriptor listener_{::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0)};
+  Descriptor listener_{::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0)};
   std::unique_ptr<daemon::Sessions> sessions_ = open_sessions();
   std::unique_ptr<daemon::SocketServer> sockets_;
-  std::vector<process::Descriptor> clients_;
+  std::vector<Descriptor> clients_;
 };
 
 std::string request(std::uint32_t type, std::string_view payload) {

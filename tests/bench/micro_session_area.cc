@@ -33,8 +33,8 @@ struct SocketPair {
   static void check(ssize_t count) {
     if (count != kMessageSize) std::abort();
   }
-  vxs::process::Descriptor server;
-  vxs::process::Descriptor client;
+  vxs::Descriptor server;
+  vxs::Descriptor client;
   const std::string request = std::string(kMessageSize, 'x');
 };
 
@@ -118,10 +118,10 @@ void adopt(benchmark::State& state) {
   for (std::int64_t id = 1; id <= state.range(0); ++id) {
     if (!open(*area, static_cast<vxs::ConnectionId>(id)).output().append("x")) std::abort();
   }
-  const vxs::process::Descriptor fd(::dup(area->fd()));
+  const vxs::Descriptor fd(::dup(area->fd()));
   area.reset();
   for (auto _ : state) {
-    auto adopted = SessionArea::adopt(vxs::process::Descriptor(::dup(fd.get())));
+    auto adopted = SessionArea::adopt(vxs::Descriptor(::dup(fd.get())));
     if (!adopted || (*adopted)->open_count() != state.range(0)) std::abort();
   }
 }

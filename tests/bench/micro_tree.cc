@@ -59,7 +59,7 @@ const std::vector<std::string>& domain_paths() {
 
 class Store {
  public:
-  explicit Store(std::size_t domains) : domains_(domains) {
+  explicit Store(std::size_t domains) {
     create("/local");
     create("/local/domain");
     for (std::size_t i = 0; i < domains; ++i) {
@@ -90,7 +90,6 @@ class Store {
   std::vector<std::string> deep;     ///< Paths with seven components.
 
  private:
-  std::size_t domains_;
 };
 
 Store& cached_store(std::size_t domains) {

@@ -22,11 +22,11 @@ class NullJournal final : public store::Journal {
   [[nodiscard]] Seq last_seq() const noexcept override { return last_; }
   [[nodiscard]] Seq durable_seq() const noexcept override { return last_; }
   [[nodiscard]] bool append_is_durable() const noexcept override { return true; }
-  [[nodiscard]] store::IoResult<void> append(const store::Record&) override {
+  [[nodiscard]] Result<void> append(const store::Record&) override {
     ++last_;
     return {};
   }
-  [[nodiscard]] store::IoResult<void> flush() override { return {}; }
+  [[nodiscard]] Result<void> flush() override { return {}; }
   [[nodiscard]] bool failing() const noexcept override { return false; }
   [[nodiscard]] bool probe() override { return true; }
   [[nodiscard]] bool wants_preparation() const noexcept override { return false; }

@@ -47,9 +47,9 @@ class PrivateDevMount {
  public:
   PrivateDevMount() {
     test::unshare_mount_namespace();
-    std::map<std::string, process::Descriptor> devices;
+    std::map<std::string, Descriptor> devices;
     for (const std::string name : {"null", "zero", "random", "urandom"}) {
-      devices[name] = process::Descriptor(::open(("/dev/" + name).c_str(), O_PATH | O_CLOEXEC));
+      devices[name] = Descriptor(::open(("/dev/" + name).c_str(), O_PATH | O_CLOEXEC));
     }
     mount("vxs-test", "/dev", "tmpfs", 0);
     for (const auto& [name, device] : devices) {

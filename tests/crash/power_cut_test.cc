@@ -86,7 +86,7 @@ TEST_F(PowerCut, Bug_HistoryStaysValidAndKeepsPublishedCommits) {
                                    fs::path(daemon.dir()).filename().string() +
                                    "/state/history.git";
     EXPECT_EQ(fsck(repository), "");
-    const auto env = store::make_posix_env();
+    const auto env = make_posix_env();
     const auto newest = store::newest_history_seq(*env, repository);
     ASSERT_TRUE(newest) << newest.error().message;
     EXPECT_GE(*newest, seq);

@@ -57,13 +57,13 @@ class DamagedSession : public testing::Test {
   /// Kills the daemon and applies `change` to the session area held by the supervisor.
   void damage(const std::function<void(const RawArea&)>& change) {
     supervised_.kill_and_hold();
-    const process::Descriptor fd = area();
+    const Descriptor fd = area();
     ASSERT_TRUE(fd) << "the supervisor has no session area";
     change(RawArea(fd.get()));
   }
-  [[nodiscard]] process::Descriptor area() const {
+  [[nodiscard]] Descriptor area() const {
     const std::string file = support::session_area_path(supervised_.pid());
-    return process::Descriptor(::open(file.c_str(), O_RDWR | O_CLOEXEC));
+    return Descriptor(::open(file.c_str(), O_RDWR | O_CLOEXEC));
   }
   /// Returns the slot of the most recently connected client.
   static Control& newest_slot(const RawArea& area) {

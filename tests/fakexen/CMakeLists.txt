@@ -2,7 +2,6 @@
 # without sanitizers.
 add_library(fakexen SHARED dom0.cc domains.cc evtchn.cc gnttab.cc limits.cc machine.cc machine_ports.cc
   paths.cc current_machine.cc xencall.cc xenctrl.cc)
-vxs_unite(fakexen)
 target_link_libraries(fakexen PRIVATE vxs_flags)
 target_compile_options(fakexen PRIVATE -fno-sanitize=all -O2)
 # Link the C++ runtime statically and hide its symbols, so that they cannot clash with those of the

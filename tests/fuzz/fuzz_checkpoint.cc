@@ -67,7 +67,8 @@ std::string build_file(std::string_view input, bool add_end) {
     seal_block(block, section, index++, seed);
     if (flags != 0) {  // seal_block() never sets flags, so simulate a newer format version
       store_le<std::uint16_t>(block.data() + kFlagsOffset, flags);
-      store_le(block.data(), crc32c(seed, std::string_view(block).substr(sizeof(std::uint32_t))));
+      store_le(block.data(),
+               vxs::crc32c(seed, std::string_view(block).substr(sizeof(std::uint32_t))));
     }
     file += block;
   };
@@ -124,7 +125,7 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   const auto meta = load_checkpoint(env, kPath, fixture.perms, fixture.tree, system);
   vxs::fuzz::check_tree(fixture.tree);
   if (!meta) {
-    check(meta.error().kind != JournalError::Kind::kIo,
+    check(meta.error().kind != vxs::Error::Kind::kIo,
           "corruption must not be reported as an I/O error");
     check(!meta.error().message.empty(), "an error must have a message");
     check(fixture.tree.state_hash() == before, "a failed load must not modify the tree");

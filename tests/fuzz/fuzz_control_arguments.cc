@@ -21,7 +21,7 @@ void check_control(std::string_view payload) {
       strings >= 1 && strings <= kMaxControlArguments + 1 && payload.front() != '\0';
   check(control.has_value() == expected, "exactly the valid payloads must be accepted");
   if (!control) {
-    check(control.error() == Error::kInval, "the error must be EINVAL");
+    check(control.error() == ErrorCode::kInval, "the error must be EINVAL");
     return;
   }
   check(control->arguments().size() + 1 == strings,

@@ -53,7 +53,7 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   check(path.has_value() == reference_is_valid_path(raw, context),
         "the result must match the reference implementation");
   if (!path) {
-    check(path.error() == Error::kInval, "the error must be EINVAL");
+    check(path.error() == ErrorCode::kInval, "the error must be EINVAL");
     return 0;
   }
   const bool is_relative = raw.front() != '/' && raw.front() != '@';

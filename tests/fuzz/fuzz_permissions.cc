@@ -31,7 +31,7 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   const std::string_view text(reinterpret_cast<const char*>(data), size);
   const auto entries = parse_perm_entries(text);
   if (!entries) {
-    check(entries.error() == Error::kInval, "the error must be EINVAL");
+    check(entries.error() == ErrorCode::kInval, "the error must be EINVAL");
     return 0;
   }
   check(!entries->empty(), "the list must have an owner");

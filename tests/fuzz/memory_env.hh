@@ -13,26 +13,25 @@
 
 namespace vxs::fuzz {
 
-class MemoryEnv final : public store::Env {
+class MemoryEnv final : public Env {
  public:
   /// Creates or replaces the file at `path`.
   void put(const std::string& path, std::string content);
 
-  store::IoResult<std::unique_ptr<store::EnvFile>> create_file(const std::string& path) override;
-  store::IoResult<std::unique_ptr<store::EnvFile>> open_file(const std::string& path,
-                                                             bool writable) override;
-  store::IoResult<std::unique_ptr<store::EnvMapping>> create_mapping(const std::string& path,
-                                                                     std::size_t size) override;
-  store::IoResult<std::unique_ptr<store::EnvMapping>> create_anonymous(std::size_t size) override;
-  store::IoResult<std::string> read_file(const std::string& path) override;
-  store::IoResult<void> rename_file(const std::string& from, const std::string& to) override;
-  store::IoResult<void> remove_file(const std::string& path) override;
-  store::IoResult<std::vector<std::string>> list_directory(const std::string& path) override;
-  store::IoResult<void> make_directories(const std::string& path) override;
-  store::IoResult<void> sync_directory(const std::string& path) override;
+  Result<std::unique_ptr<EnvFile>> create_file(const std::string& path) override;
+  Result<std::unique_ptr<EnvFile>> open_file(const std::string& path, bool writable) override;
+  Result<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
+                                                     std::size_t size) override;
+  Result<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override;
+  Result<std::string> read_file(const std::string& path) override;
+  Result<void> rename_file(const std::string& from, const std::string& to) override;
+  Result<void> remove_file(const std::string& path) override;
+  Result<std::vector<std::string>> list_directory(const std::string& path) override;
+  Result<void> make_directories(const std::string& path) override;
+  Result<void> sync_directory(const std::string& path) override;
   bool exists(const std::string& path) override;
   bool is_memory_file_system(const std::string& path) override;
-  store::DiskSpace space(const std::string&) override { return {}; }
+  DiskSpace space(const std::string&) override { return {}; }
   std::uint64_t random_bits() override { return ++random_; }
 
  private:

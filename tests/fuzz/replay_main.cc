@@ -15,7 +15,7 @@ namespace {
 void run_file(const std::filesystem::path& file) {
   // Print the name first, so that the last line of output identifies an input that crashes.
   std::fprintf(stderr, "%s\n", file.filename().c_str());
-  const std::string input = vxs::store::read_text(file).value();  // throws on a read error
+  const std::string input = vxs::read_text(file).value();  // throws on a read error
   LLVMFuzzerTestOneInput(reinterpret_cast<const unsigned char*>(input.data()), input.size());
 }
 

@@ -25,7 +25,7 @@ TEST(Arguments, B0_7_OneArgumentRejectsMissingOrExtraNul) {
        {bytes(""), bytes("/x"), bytes("/x\0\0"), bytes("\0\0"), bytes("/x\0y"), bytes("/x\0y\0")}) {
     const auto result = one_argument(bad);
     ASSERT_FALSE(result.has_value());
-    EXPECT_EQ(result.error(), Error::kInval);
+    EXPECT_EQ(result.error(), ErrorCode::kInval);
   }
 }
 
@@ -35,8 +35,8 @@ TEST(Arguments, B2_WriteSplitsAtFirstNulAndPreservesValue) {
   EXPECT_EQ(split->first, "/x");
   EXPECT_EQ(split->rest, bytes("a\0b\0\0"));
   EXPECT_EQ(split_first(bytes("/x\0"))->rest, "");
-  EXPECT_EQ(split_first(bytes("/x")).error(), Error::kInval);
-  EXPECT_EQ(split_first("").error(), Error::kInval);
+  EXPECT_EQ(split_first(bytes("/x")).error(), ErrorCode::kInval);
+  EXPECT_EQ(split_first("").error(), ErrorCode::kInval);
 }
 
 TEST(Arguments, B8_1_CountsNulTerminatedStrings) {
@@ -107,8 +107,8 @@ TEST(Arguments, B14_DomIdIsDecimalUpTo65535) {
   EXPECT_EQ(parse_domid("65535", EmptyDomId::kReject), 65535);
   for (const std::string_view bad : {"65536", "99999999999999999999999", "18446744073709551616",
                                      "-1", "+1", " 1", "1 ", "0x1", "1a", "a", "-", "1.0"}) {
-    EXPECT_EQ(parse_domid(bad, EmptyDomId::kReject), tl::unexpected(Error::kInval)) << bad;
-    EXPECT_EQ(parse_domid(bad, EmptyDomId::kIsZero), tl::unexpected(Error::kInval)) << bad;
+    EXPECT_EQ(parse_domid(bad, EmptyDomId::kReject), tl::unexpected(ErrorCode::kInval)) << bad;
+    EXPECT_EQ(parse_domid(bad, EmptyDomId::kIsZero), tl::unexpected(ErrorCode::kInval)) << bad;
   }
 }
 
@@ -118,7 +118,7 @@ TEST(Arguments, B14_DomIdRejectsEmbeddedNul) {
 
 TEST(Arguments, B18_EmptyDomIdIsZeroOnlyIfRequested) {
   EXPECT_EQ(parse_domid("", EmptyDomId::kIsZero), 0);
-  EXPECT_EQ(parse_domid("", EmptyDomId::kReject).error(), Error::kInval);
+  EXPECT_EQ(parse_domid("", EmptyDomId::kReject).error(), ErrorCode::kInval);
 }
 
 TEST(Arguments, B18_IgnoresLeadingZeros) {
@@ -172,8 +172,8 @@ TEST(Arguments, B9_DepthIsLenientAndNegativeIsEinval) {
   EXPECT_EQ(parse_watch_depth(" 3x"), 3U);
   EXPECT_EQ(parse_watch_depth("x"), 0U);
   EXPECT_EQ(parse_watch_depth("99999999999999"), kMaxWatchDepth);
-  EXPECT_EQ(parse_watch_depth("-1"), tl::unexpected(Error::kInval));
-  EXPECT_EQ(parse_watch_depth("-99999999999999999999"), tl::unexpected(Error::kInval));
+  EXPECT_EQ(parse_watch_depth("-1"), tl::unexpected(ErrorCode::kInval));
+  EXPECT_EQ(parse_watch_depth("-99999999999999999999"), tl::unexpected(ErrorCode::kInval));
   EXPECT_EQ(parse_watch_depth("-0"), 0U);
 }
 

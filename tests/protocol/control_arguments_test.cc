@@ -16,7 +16,7 @@ namespace {
 void expect_invalid(std::string_view payload) {
   const auto result = ControlArguments::parse(payload);
   ASSERT_FALSE(result.has_value());
-  EXPECT_EQ(result.error(), Error::kInval);
+  EXPECT_EQ(result.error(), ErrorCode::kInval);
 }
 
 TEST(ControlArguments, H1_ParsesCommandWithoutArguments) {

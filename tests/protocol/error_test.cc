@@ -14,37 +14,38 @@
 namespace vxs::protocol {
 namespace {
 
-constexpr Error kAllErrors[] = {Error::kInval,    Error::kAcces,  Error::kExist, Error::kIsdir,
-                                Error::kNoent,    Error::kNomem,  Error::kNospc, Error::kIo,
-                                Error::kNotempty, Error::kNosys,  Error::kRofs,  Error::kBusy,
-                                Error::kAgain,    Error::kIsconn, Error::k2big,  Error::kPerm};
+constexpr ErrorCode kAllErrors[] = {
+    ErrorCode::kInval,    ErrorCode::kAcces,  ErrorCode::kExist, ErrorCode::kIsdir,
+    ErrorCode::kNoent,    ErrorCode::kNomem,  ErrorCode::kNospc, ErrorCode::kIo,
+    ErrorCode::kNotempty, ErrorCode::kNosys,  ErrorCode::kRofs,  ErrorCode::kBusy,
+    ErrorCode::kAgain,    ErrorCode::kIsconn, ErrorCode::k2big,  ErrorCode::kPerm};
 
-TEST(Error, B0_4_NamesMatchXsWireHeader) {
+TEST(ErrorCode, B0_4_NamesMatchXsWireHeader) {
   const std::set<std::string_view> expected{
       "EINVAL", "EACCES",    "EEXIST", "EISDIR", "ENOENT", "ENOMEM", "ENOSPC",  "EIO",
       "EAGAIN", "ENOTEMPTY", "ENOSYS", "EROFS",  "EBUSY",  "E2BIG",  "EISCONN", "EPERM"};
   std::set<std::string_view> names;
-  for (const Error error : kAllErrors) names.insert(error_name(error));
+  for (const ErrorCode error : kAllErrors) names.insert(error_name(error));
   EXPECT_EQ(names, expected);
 }
 
-TEST(Error, B0_4_MapsErrnoToErrorWithSameName) {
-  const std::pair<int, Error> rows[] = {
-      {EINVAL, Error::kInval},       {EACCES, Error::kAcces}, {EEXIST, Error::kExist},
-      {EISDIR, Error::kIsdir},       {ENOENT, Error::kNoent}, {ENOMEM, Error::kNomem},
-      {ENOSPC, Error::kNospc},       {EIO, Error::kIo},       {EAGAIN, Error::kAgain},
-      {ENOTEMPTY, Error::kNotempty}, {ENOSYS, Error::kNosys}, {EROFS, Error::kRofs},
-      {EBUSY, Error::kBusy},         {E2BIG, Error::k2big},   {EISCONN, Error::kIsconn},
-      {EPERM, Error::kPerm}};
+TEST(ErrorCode, B0_4_MapsErrnoToErrorWithSameName) {
+  const std::pair<int, ErrorCode> rows[] = {
+      {EINVAL, ErrorCode::kInval},       {EACCES, ErrorCode::kAcces}, {EEXIST, ErrorCode::kExist},
+      {EISDIR, ErrorCode::kIsdir},       {ENOENT, ErrorCode::kNoent}, {ENOMEM, ErrorCode::kNomem},
+      {ENOSPC, ErrorCode::kNospc},       {EIO, ErrorCode::kIo},       {EAGAIN, ErrorCode::kAgain},
+      {ENOTEMPTY, ErrorCode::kNotempty}, {ENOSYS, ErrorCode::kNosys}, {EROFS, ErrorCode::kRofs},
+      {EBUSY, ErrorCode::kBusy},         {E2BIG, ErrorCode::k2big},   {EISCONN, ErrorCode::kIsconn},
+      {EPERM, ErrorCode::kPerm}};
   for (const auto& [errno_value, error] : rows) {
     EXPECT_EQ(error_from_errno(errno_value), error) << std::strerror(errno_value);
     EXPECT_EQ(error_name(error), strerrorname_np(errno_value));
   }
 }
 
-TEST(Error, B0_4_OtherErrnosBecomeEinval) {
+TEST(ErrorCode, B0_4_OtherErrnosBecomeEinval) {
   for (const int errno_value : {EBADF, ESRCH, EDQUOT, ENOTSUP, 0, -1, 100000}) {
-    EXPECT_EQ(error_from_errno(errno_value), Error::kInval) << errno_value;
+    EXPECT_EQ(error_from_errno(errno_value), ErrorCode::kInval) << errno_value;
   }
 }
 

@@ -159,7 +159,7 @@ TEST(Path, J23_LocalDomainWithTrailingSlashReturnsEinval) {
   std::string scratch;
   const auto path = canonicalize_path("/local/domain/", kDom0, scratch);
   ASSERT_FALSE(path.has_value());
-  EXPECT_EQ(path.error(), Error::kInval);
+  EXPECT_EQ(path.error(), ErrorCode::kInval);
 }
 
 TEST(Path, B18_DomainPathUsesUnpaddedDecimal) {

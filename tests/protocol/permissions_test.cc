@@ -18,7 +18,7 @@ using Entries = std::vector<PermEntry>;
 void expect_invalid_permissions(std::string_view text) {
   const auto result = parse_perm_entries(text);
   ASSERT_FALSE(result.has_value()) << text;
-  EXPECT_EQ(result.error(), Error::kInval);
+  EXPECT_EQ(result.error(), ErrorCode::kInval);
 }
 
 TEST(Permissions, B7_AccessLettersRoundTrip) {

@@ -126,7 +126,7 @@ RC_GTEST_PROP(PathProperty, C4_CanonicalisationIsIdempotent, ()) {
   const auto canonical = canonicalize_path(raw, context, scratch);
   RC_CLASSIFY(canonical.has_value());
   if (!canonical) {
-    RC_ASSERT(canonical.error() == Error::kInval);
+    RC_ASSERT(canonical.error() == ErrorCode::kInval);
     return;
   }
   const std::string first(*canonical);

@@ -4,7 +4,7 @@ vxs_test(replication_test
   SOURCES journal_mirror_test.cc leader_test.cc
   LINK vxs_replication fuzz_support)
 
-vxs_library(vxs_simulation OPTIMISED SOURCES simulation.cc ../fuzz/memory_env.cc LINK vxs_replication)
+vxs_library(vxs_simulation SOURCES simulation.cc ../fuzz/memory_env.cc LINK vxs_replication)
 vxs_test(replication_simulation_test SOURCES simulation_test.cc LINK vxs_simulation PARTS 5)
 
 vxs_test(replication_vms_test

@@ -1,5 +1,5 @@
 // Tests the etcd client against real etcd servers.
-#include "replication/etcd/client.hh"
+#include "replication/grpc/client.hh"
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>

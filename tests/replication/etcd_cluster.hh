@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "replication/etcd/client.hh"
+#include "replication/grpc/client.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/temp_dir.hh"
 

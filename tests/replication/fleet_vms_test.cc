@@ -9,9 +9,9 @@
 #include <filesystem>
 #include <fstream>
 
-#include "daemon/host/version.hh"
 #include "replication/leader/leader_key.hh"
 #include "replication/vms/vm_entry.hh"
+#include "store/base/version.hh"
 #include "tests/replication/etcd_cluster.hh"
 #include "tests/replication/fake_toolstack.hh"
 #include "tests/replication/replicate.hh"
@@ -191,7 +191,7 @@ TEST_F(FleetVms, ShowsXenstoreVersionAndReachability) {
   const StockDaemon host_b = StockDaemon::start_c(dir_.path());
   const auto mirror_a = start_mirror("host-a", host_a.socket_path());
   const auto mirror_b = start_mirror("host-b", host_b.socket_path());
-  const std::string version{daemon::kVersion};
+  const std::string version{vxs::version()};
   const auto wait_for_output = [&](const std::string& text) {
     return eventually([&] { return fleet({}).out.find(text) != std::string::npos; });
   };

@@ -13,8 +13,7 @@ namespace vxs::test {
 
 class JournalBuilder {
  public:
-  JournalBuilder(store::Env& env, std::string directory)
-      : env_(env), directory_(std::move(directory)) {}
+  JournalBuilder(Env& env, std::string directory) : env_(env), directory_(std::move(directory)) {}
 
   // Starts the segment that receives subsequent records. `first_seq` is the sequence number of its
   // first record, and `nonce` must be unique among segments.
@@ -59,7 +58,7 @@ class JournalBuilder {
     (void)(*file)->write_at(offset, bytes);
   }
 
-  store::Env& env_;
+  Env& env_;
   const std::string directory_;
   std::string path_;
   std::uint64_t end_ = 0;

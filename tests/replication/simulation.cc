@@ -32,7 +32,7 @@ struct Simulator;
 // A simulated daemon that stores two registers and writes a journal with the real file layout.
 class SimulatedDaemon {
  public:
-  SimulatedDaemon(Simulator& simulator, store::Env& env)
+  SimulatedDaemon(Simulator& simulator, Env& env)
       : simulator_(simulator), env_(env), journal_(env, "/d") {
     recover();
   }
@@ -53,7 +53,7 @@ class SimulatedDaemon {
   void checkpoint();
 
   Simulator& simulator_;
-  store::Env& env_;
+  Env& env_;
   JournalBuilder journal_;
   std::array<std::uint64_t, kKeys> values_{};
   Seq seq_ = 0, checkpoint_seq_ = 0;
@@ -148,7 +148,7 @@ std::string encode(int key, std::uint64_t value) {
   return bytes;
 }
 
-std::vector<std::string> list_sorted(store::Env& env, const std::string& directory) {
+std::vector<std::string> list_sorted(Env& env, const std::string& directory) {
   auto names = *env.list_directory(directory);
   std::sort(names.begin(), names.end());
   return names;

@@ -8,11 +8,10 @@ vxs_test(store_tree_model_test
 
 # The same tree with 3-bit name hashes, to force hash collisions.
 set(tree_sources child_index child_order child_set perm_set tree tree_load tree_node tree_walk)
-list(TRANSFORM tree_sources PREPEND ${CMAKE_SOURCE_DIR}/store/)
+list(TRANSFORM tree_sources PREPEND ${CMAKE_SOURCE_DIR}/store/tree/)
 list(TRANSFORM tree_sources APPEND .cc)
 add_library(vxs_store_colliding STATIC ${tree_sources})
 target_link_libraries(vxs_store_colliding PUBLIC vxs_flags)
-vxs_compile_as(PRODUCT vxs_store_colliding)
 target_compile_definitions(vxs_store_colliding PUBLIC VXS_TREE_HASH_BITS=3)
 vxs_test(store_tree_collision_test
   SOURCES tree_model_test.cc tree_large_test.cc tree_model.cc

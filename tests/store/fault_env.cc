@@ -106,8 +106,8 @@ struct FaultEnv::State {
 
 namespace {
 
-tl::unexpected<IoError> io_failure(int code, const char* action, const std::string& path) {
-  return tl::unexpected(make_io_error(code, action, path));
+tl::unexpected<Error> io_failure(int code, const char* action, const std::string& path) {
+  return os_error(action, path, code);
 }
 
 class MemoryFile final : public EnvFile {
@@ -120,7 +120,7 @@ class MemoryFile final : public EnvFile {
         boot_count_(state_->boot_count),
         writable_(writable) {}
 
-  IoResult<void> write_at(std::uint64_t offset, std::string_view data) override {
+  Result<void> write_at(std::uint64_t offset, std::string_view data) override {
     const std::scoped_lock lock(state_->mutex);
     if (!writable_) return io_failure(EBADF, "write", path_);
     if (const int code = check_fault(kWrite); code != 0) {
@@ -136,7 +136,7 @@ class MemoryFile final : public EnvFile {
     return {};
   }
 
-  IoResult<void> read_at(std::uint64_t offset, std::size_t size, std::string& out) override {
+  Result<void> read_at(std::uint64_t offset, std::size_t size, std::string& out) override {
     const std::scoped_lock lock(state_->mutex);
     if (const int code = check_fault(kRead); code != 0) return io_failure(code, "read", path_);
     if (!inode_->can_read(offset, size)) return io_failure(EIO, "read", path_);
@@ -146,7 +146,7 @@ class MemoryFile final : public EnvFile {
     return {};
   }
 
-  IoResult<void> sync() override {
+  Result<void> sync() override {
     const std::scoped_lock lock(state_->mutex);
     if (const int code = check_fault(kSync); code != 0) {
       // Like the kernel, mark the pages clean even though they were not written.
@@ -157,7 +157,7 @@ class MemoryFile final : public EnvFile {
     return {};
   }
 
-  IoResult<void> preallocate(std::uint64_t size) override {
+  Result<void> preallocate(std::uint64_t size) override {
     const std::scoped_lock lock(state_->mutex);
     if (const int code = check_fault(kPreallocate); code != 0)
       return io_failure(code, "preallocate", path_);
@@ -166,7 +166,7 @@ class MemoryFile final : public EnvFile {
     return {};
   }
 
-  IoResult<void> truncate(std::uint64_t size) override {
+  Result<void> truncate(std::uint64_t size) override {
     const std::scoped_lock lock(state_->mutex);
     if (const int code = check_fault(kTruncate); code != 0)
       return io_failure(code, "truncate", path_);
@@ -175,7 +175,7 @@ class MemoryFile final : public EnvFile {
     return {};
   }
 
-  IoResult<std::uint64_t> size() override {
+  Result<std::uint64_t> size() override {
     const std::scoped_lock lock(state_->mutex);
     return inode_->data.size();
   }
@@ -334,7 +334,7 @@ std::vector<std::string> FaultEnv::names() const {
   return out;
 }
 
-IoResult<std::unique_ptr<EnvFile>> FaultEnv::create_file(const std::string& path) {
+Result<std::unique_ptr<EnvFile>> FaultEnv::create_file(const std::string& path) {
   const std::scoped_lock lock(state_->mutex);
   if (const int code = state_->check_fault(kCreate); code != 0)
     return io_failure(code, "create", path);
@@ -344,7 +344,7 @@ IoResult<std::unique_ptr<EnvFile>> FaultEnv::create_file(const std::string& path
   return std::make_unique<MemoryFile>(state_, std::move(inode), path, true);
 }
 
-IoResult<std::unique_ptr<EnvFile>> FaultEnv::open_file(const std::string& path, bool writable) {
+Result<std::unique_ptr<EnvFile>> FaultEnv::open_file(const std::string& path, bool writable) {
   const std::scoped_lock lock(state_->mutex);
   if (const int code = state_->check_fault(kRead); code != 0) return io_failure(code, "open", path);
   auto inode = state_->find(path);
@@ -352,8 +352,8 @@ IoResult<std::unique_ptr<EnvFile>> FaultEnv::open_file(const std::string& path, 
   return std::make_unique<MemoryFile>(state_, std::move(inode), path, writable);
 }
 
-IoResult<std::unique_ptr<EnvMapping>> FaultEnv::create_mapping(const std::string& path,
-                                                               std::size_t size) {
+Result<std::unique_ptr<EnvMapping>> FaultEnv::create_mapping(const std::string& path,
+                                                             std::size_t size) {
   const std::scoped_lock lock(state_->mutex);
   for (const Op op : {kCreate, kPreallocate, kMap}) {
     if (const int code = state_->check_fault(op); code != 0) return io_failure(code, "map", path);
@@ -367,7 +367,7 @@ IoResult<std::unique_ptr<EnvMapping>> FaultEnv::create_mapping(const std::string
   return std::make_unique<MemoryMapping>(std::move(inode));
 }
 
-IoResult<std::unique_ptr<EnvMapping>> FaultEnv::create_anonymous(std::size_t size) {
+Result<std::unique_ptr<EnvMapping>> FaultEnv::create_anonymous(std::size_t size) {
   const std::scoped_lock lock(state_->mutex);
   if (const int code = state_->check_fault(kMap); code != 0)
     return io_failure(code, "map", "memory");
@@ -376,7 +376,7 @@ IoResult<std::unique_ptr<EnvMapping>> FaultEnv::create_anonymous(std::size_t siz
   return std::make_unique<MemoryMapping>(std::move(inode));
 }
 
-IoResult<std::string> FaultEnv::read_file(const std::string& path) {
+Result<std::string> FaultEnv::read_file(const std::string& path) {
   const std::scoped_lock lock(state_->mutex);
   if (const int code = state_->check_fault(kRead); code != 0) return io_failure(code, "read", path);
   const auto inode = state_->find(path);
@@ -385,7 +385,7 @@ IoResult<std::string> FaultEnv::read_file(const std::string& path) {
   return inode->data;
 }
 
-IoResult<void> FaultEnv::rename_file(const std::string& from, const std::string& to) {
+Result<void> FaultEnv::rename_file(const std::string& from, const std::string& to) {
   const std::scoped_lock lock(state_->mutex);
   if (const int code = state_->check_fault(kRename); code != 0)
     return io_failure(code, "rename", from);
@@ -396,7 +396,7 @@ IoResult<void> FaultEnv::rename_file(const std::string& from, const std::string&
   return {};
 }
 
-IoResult<void> FaultEnv::remove_file(const std::string& path) {
+Result<void> FaultEnv::remove_file(const std::string& path) {
   const std::scoped_lock lock(state_->mutex);
   if (const int code = state_->check_fault(kRemove); code != 0)
     return io_failure(code, "remove", path);
@@ -404,7 +404,7 @@ IoResult<void> FaultEnv::remove_file(const std::string& path) {
   return {};
 }
 
-IoResult<std::vector<std::string>> FaultEnv::list_directory(const std::string& path) {
+Result<std::vector<std::string>> FaultEnv::list_directory(const std::string& path) {
   const std::scoped_lock lock(state_->mutex);
   if (const int code = state_->check_fault(kRead); code != 0) return io_failure(code, "list", path);
   std::vector<std::string> out;
@@ -415,9 +415,9 @@ IoResult<std::vector<std::string>> FaultEnv::list_directory(const std::string& p
   return out;
 }
 
-IoResult<void> FaultEnv::make_directories(const std::string&) { return {}; }
+Result<void> FaultEnv::make_directories(const std::string&) { return {}; }
 
-IoResult<void> FaultEnv::sync_directory(const std::string& path) {
+Result<void> FaultEnv::sync_directory(const std::string& path) {
   const std::scoped_lock lock(state_->mutex);
   if (const int code = state_->check_fault(kSyncDirectory); code != 0) {
     return io_failure(code, "fsync", path);

@@ -70,17 +70,17 @@ class FaultEnv final : public Env {
   [[nodiscard]] std::size_t largest_read() const;
   [[nodiscard]] std::vector<std::string> names() const;  ///< full paths of all files, sorted
 
-  IoResult<std::unique_ptr<EnvFile>> create_file(const std::string& path) override;
-  IoResult<std::unique_ptr<EnvFile>> open_file(const std::string& path, bool writable) override;
-  IoResult<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
-                                                       std::size_t size) override;
-  IoResult<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override;
-  IoResult<std::string> read_file(const std::string& path) override;
-  IoResult<void> rename_file(const std::string& from, const std::string& to) override;
-  IoResult<void> remove_file(const std::string& path) override;
-  IoResult<std::vector<std::string>> list_directory(const std::string& path) override;
-  IoResult<void> make_directories(const std::string& path) override;
-  IoResult<void> sync_directory(const std::string& path) override;
+  Result<std::unique_ptr<EnvFile>> create_file(const std::string& path) override;
+  Result<std::unique_ptr<EnvFile>> open_file(const std::string& path, bool writable) override;
+  Result<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
+                                                     std::size_t size) override;
+  Result<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override;
+  Result<std::string> read_file(const std::string& path) override;
+  Result<void> rename_file(const std::string& from, const std::string& to) override;
+  Result<void> remove_file(const std::string& path) override;
+  Result<std::vector<std::string>> list_directory(const std::string& path) override;
+  Result<void> make_directories(const std::string& path) override;
+  Result<void> sync_directory(const std::string& path) override;
   bool exists(const std::string& path) override;
   bool is_memory_file_system(const std::string& path) override;
   /// Returns the free space within the limit given to set_capacity().

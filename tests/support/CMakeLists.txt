@@ -1,6 +1,3 @@
-add_library(vxs_strings OBJECT strings.cc)
-target_compile_options(vxs_strings PRIVATE ${VXS_PRODUCT_CODE_OPTIONS})
-target_link_libraries(vxs_strings PRIVATE vxs_flags)
 
 add_library(vxs_default_paths_object OBJECT default_paths.c)
 target_compile_definitions(vxs_default_paths_object PRIVATE BUILD_DIR="${CMAKE_BINARY_DIR}" SOURCE_DIR="${CMAKE_SOURCE_DIR}")

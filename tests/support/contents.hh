@@ -8,6 +8,6 @@
 namespace vxs::support {
 
 // Returns the contents of a file, or "" if it is missing or unreadable.
-inline std::string contents(const std::string& path) { return store::read_text(path).value_or(""); }
+inline std::string contents(const std::string& path) { return read_text(path).value_or(""); }
 
 }  // namespace vxs::support

@@ -93,7 +93,7 @@ TEST_F(RevisionTest, InvalidInputIsUsageErrorListingValidForms) {
                               "2023-11-14.5"}) {
     const auto revision = parse_simple_revision(invalid, kNow);
     ASSERT_FALSE(revision) << invalid;
-    EXPECT_EQ(revision.error().kind, ReadError::Kind::kUsage);
+    EXPECT_EQ(revision.error().kind, Error::Kind::kInvalid);
     EXPECT_NE(revision.error().message.find("1h"), std::string::npos);
   }
 }

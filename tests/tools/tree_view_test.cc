@@ -176,8 +176,8 @@ TEST_F(TreeViewTest, CorruptMetaReturnsError) {
   const TreeView tree(*repository_, root);
   const auto node = tree.find("/a");
   ASSERT_TRUE(node && *node);
-  EXPECT_EQ(tree.meta(**node).error().kind, ReadError::Kind::kUnreadable);
-  EXPECT_EQ(tree.value(**node).error().kind, ReadError::Kind::kUnreadable);
+  EXPECT_EQ(tree.meta(**node).error().kind, Error::Kind::kIo);
+  EXPECT_EQ(tree.value(**node).error().kind, Error::Kind::kIo);
 }
 
 }  // namespace

@@ -168,7 +168,7 @@ TEST_F(WriterRoundTripTest, Bug_RevisionInsideGapIsNotFound) {
   EXPECT_TRUE(resolve_seq(after));
   const auto inside_gap = resolve_seq(before + 1);
   ASSERT_FALSE(inside_gap);
-  EXPECT_EQ(inside_gap.error().kind, reader::ReadError::Kind::kNotFound);
+  EXPECT_EQ(inside_gap.error().kind, Error::Kind::kNotFound);
   EXPECT_NE(inside_gap.error().message.find("vxs show " + std::to_string(after)), std::string::npos)
       << inside_gap.error().message;
 }

@@ -116,10 +116,11 @@ TEST(ReplyHash, DistinguishesRepliesButIgnoresDirectoryPartGeneration) {
   };
   const auto read = OperationKind::kRead;
   const OperationReply value{.ok = true, .data = "ENOENT"};
-  const OperationReply failure{.ok = false, .error = protocol::Error::kNoent, .data = {}};
+  const OperationReply failure{.ok = false, .error = protocol::ErrorCode::kNoent, .data = {}};
   EXPECT_NE(hash(read, value), hash(read, failure));
-  EXPECT_NE(hash(read, failure),
-            hash(read, OperationReply{.ok = false, .error = protocol::Error::kAcces, .data = {}}));
+  EXPECT_NE(
+      hash(read, failure),
+      hash(read, OperationReply{.ok = false, .error = protocol::ErrorCode::kAcces, .data = {}}));
   EXPECT_NE(hash(read, value),
             hash(read, OperationReply{.ok = true, .data = std::string_view("ENOENT\0", 7)}));
   EXPECT_NE(hash(read, value), hash_reply(HashKey{1, 3}, read, value));

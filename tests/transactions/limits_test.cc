@@ -15,7 +15,7 @@ namespace vxs::transactions {
 namespace {
 
 using protocol::Access;
-using protocol::Error;
+using protocol::ErrorCode;
 using protocol::PermEntry;
 
 constexpr Owner kGuest{5, 7};
@@ -56,8 +56,8 @@ class LimitsTest : public testing::Test {
 
   /// Runs a guest request outside a transaction. Returns the quota error if there is one; otherwise
   /// commits the request and returns nullopt.
-  std::optional<Error> as_guest(OperationKind kind, std::string_view path,
-                                std::string_view value = {}, store::PermRef perms = {}) {
+  std::optional<ErrorCode> as_guest(OperationKind kind, std::string_view path,
+                                    std::string_view value = {}, store::PermRef perms = {}) {
     limits_.owned_nodes = static_cast<std::uint64_t>(usage_.totals_for(kGuest).nodes);
     std::vector<store::Change> changes;
     const OperationReply reply =
@@ -105,10 +105,10 @@ TEST_F(LimitsTest, Nodes_G2_LimitIsInclusiveAndExcessIsEnospc) {
   limits_.max_nodes = 3;  // including /g
   EXPECT_EQ(as_guest(kWrite, "/g/a"), std::nullopt);
   EXPECT_EQ(as_guest(kWrite, "/g/b"), std::nullopt);
-  EXPECT_EQ(as_guest(kWrite, "/g/c"), Error::kNospc);
+  EXPECT_EQ(as_guest(kWrite, "/g/c"), ErrorCode::kNospc);
   EXPECT_EQ(as_guest(kWrite, "/g/b", "rewritten"), std::nullopt);  // G4
   EXPECT_EQ(as_guest(kRm, "/g/a"), std::nullopt);
-  EXPECT_EQ(as_guest(kWrite, "/g/c/d"), Error::kNospc);  // would create two nodes
+  EXPECT_EQ(as_guest(kWrite, "/g/c/d"), ErrorCode::kNospc);  // would create two nodes
   EXPECT_EQ(as_guest(kWrite, "/g/c"), std::nullopt);
   expect_usage_matches_recount();
 }
@@ -120,7 +120,7 @@ TEST_F(LimitsTest, Nodes_G4_TransferredNodesCountButBlockOnlyCreation) {
   set_owner("/node1", kGuest);
   set_owner("/node2", kGuest);
   EXPECT_EQ(usage_.totals_for(kGuest).nodes, 3);
-  EXPECT_EQ(as_guest(kWrite, "/g/a"), Error::kNospc);
+  EXPECT_EQ(as_guest(kWrite, "/g/a"), ErrorCode::kNospc);
   EXPECT_EQ(as_guest(kWrite, "/node1", "v"), std::nullopt);
   EXPECT_EQ(as_guest(kRm, "/node1"), std::nullopt);
   EXPECT_EQ(as_guest(kRm, "/node2"), std::nullopt);
@@ -131,8 +131,8 @@ TEST_F(LimitsTest, Nodes_G4_TransferredNodesCountButBlockOnlyCreation) {
 TEST_F(LimitsTest, NodeSize_G2_G3_LimitIsInclusive) {
   limits_.max_node_size = 2048;
   EXPECT_EQ(as_guest(kWrite, "/g/a", std::string(2048 - 16 - 8, 'x')), std::nullopt);
-  EXPECT_EQ(as_guest(kWrite, "/g/a", std::string(2048 - 16 - 8 + 1, 'x')), Error::kNospc);
-  EXPECT_EQ(as_guest(kWrite, "/g/b", std::string(2048 - 16 - 8 + 1, 'x')), Error::kNospc);
+  EXPECT_EQ(as_guest(kWrite, "/g/a", std::string(2048 - 16 - 8 + 1, 'x')), ErrorCode::kNospc);
+  EXPECT_EQ(as_guest(kWrite, "/g/b", std::string(2048 - 16 - 8 + 1, 'x')), ErrorCode::kNospc);
 }
 
 TEST_F(LimitsTest, NodeSize_G3_ChildNamesCountTowardsParent) {
@@ -140,11 +140,11 @@ TEST_F(LimitsTest, NodeSize_G3_ChildNamesCountTowardsParent) {
   for (char name = 'a'; name < 'a' + 20; ++name) {
     EXPECT_EQ(as_guest(kWrite, "/g/" + std::string(1, name)), std::nullopt);
   }
-  EXPECT_EQ(as_guest(kWrite, "/g/z"), Error::kNospc);
-  EXPECT_EQ(as_guest(kWrite, "/g", "v"), Error::kNospc);  // the parent's value counts too
+  EXPECT_EQ(as_guest(kWrite, "/g/z"), ErrorCode::kNospc);
+  EXPECT_EQ(as_guest(kWrite, "/g", "v"), ErrorCode::kNospc);  // the parent's value counts too
   EXPECT_EQ(as_guest(OperationKind::kSetPerms, "/g", {},
                      intern_perms({{.domid = 5, .incarnation = 7}, {.domid = 1}})),
-            Error::kNospc);
+            ErrorCode::kNospc);
   EXPECT_EQ(as_guest(kRm, "/g/a"), std::nullopt);
   EXPECT_EQ(as_guest(kWrite, "/g/z"), std::nullopt);
   expect_usage_matches_recount();
@@ -162,13 +162,13 @@ TEST_F(LimitsTest, Memory_G6_G7_LimitIsInclusiveAndExcessIsEnomem) {
   const std::uint64_t node_bytes = 16 + 8 + 10 + 4 + 2;
   limits_.used_memory = 1000;
   limits_.max_memory = 1000 + node_bytes - 1;
-  EXPECT_EQ(as_guest(kWrite, "/g/a", std::string(10, 'x')), Error::kNomem);
+  EXPECT_EQ(as_guest(kWrite, "/g/a", std::string(10, 'x')), ErrorCode::kNomem);
   limits_.max_memory = 1000 + node_bytes;
   EXPECT_EQ(as_guest(kWrite, "/g/a", std::string(10, 'x')), std::nullopt);
   EXPECT_EQ(usage_.totals_for(kGuest).bytes, 16 + 8 + 2 + 2 + 16 + 8 + 10 + 4);
   limits_.max_memory = 1;  // the guest is now over quota
   EXPECT_EQ(as_guest(kWrite, "/g/a", std::string(10, 'y')), std::nullopt);
-  EXPECT_EQ(as_guest(kWrite, "/g/a", std::string(11, 'y')), Error::kNomem);
+  EXPECT_EQ(as_guest(kWrite, "/g/a", std::string(11, 'y')), ErrorCode::kNomem);
   EXPECT_EQ(as_guest(kRm, "/g/a"), std::nullopt);
   expect_usage_matches_recount();
 }
@@ -183,12 +183,12 @@ TEST_F(LimitsTest, Transaction_E10_AccessingTooManyNodesIsEnospcAndPoisons) {
   EXPECT_EQ(branch.touched_nodes(), 4U);
   EXPECT_FALSE(branch.poisoned());
   const OperationReply over_limit = run_in(branch, kWrite, "/g/d");
-  EXPECT_EQ(over_limit.error, Error::kNospc);
+  EXPECT_EQ(over_limit.error, ErrorCode::kNospc);
   EXPECT_TRUE(branch.poisoned());
   EXPECT_TRUE(run_in(branch, kRead, "/g/a").ok);
   const Decision decision = decide(branch);
   EXPECT_EQ(decision.kind, Decision::Kind::kRefused);
-  EXPECT_EQ(decision.error, Error::kNomem);  // B13
+  EXPECT_EQ(decision.error, ErrorCode::kNomem);  // B13
 }
 
 TEST_F(LimitsTest, Transaction_E10_CountsRemovedNodesUnlessRemovalIsDenied) {
@@ -206,11 +206,11 @@ TEST_F(LimitsTest, Transaction_E10_CountsRemovedNodesUnlessRemovalIsDenied) {
   limits_.max_transaction_nodes = 3;
   {
     Branch branch(2, head_, guest_);
-    EXPECT_EQ(run_in(branch, kRm, "/dom0").error, Error::kAcces);
+    EXPECT_EQ(run_in(branch, kRm, "/dom0").error, ErrorCode::kAcces);
     EXPECT_FALSE(branch.poisoned());
   }
   Branch branch(3, head_, guest_);
-  EXPECT_EQ(run_in(branch, kRm, "/g/t").error, Error::kNospc);
+  EXPECT_EQ(run_in(branch, kRm, "/g/t").error, ErrorCode::kNospc);
   EXPECT_TRUE(branch.poisoned());
 }
 
@@ -220,7 +220,7 @@ TEST_F(LimitsTest, Transaction_E9_NodeQuotaIncludesCommittedAndPendingNodes) {
   Branch branch(1, head_, guest_);
   EXPECT_TRUE(run_in(branch, kWrite, "/g/b").ok);
   EXPECT_TRUE(run_in(branch, kWrite, "/g/c").ok);
-  EXPECT_EQ(run_in(branch, kWrite, "/g/d").error, Error::kNospc);
+  EXPECT_EQ(run_in(branch, kWrite, "/g/d").error, ErrorCode::kNospc);
   EXPECT_FALSE(branch.poisoned());
   EXPECT_TRUE(run_in(branch, kRm, "/g/b").ok);
   EXPECT_TRUE(run_in(branch, kWrite, "/g/d").ok);
@@ -241,7 +241,7 @@ TEST_F(LimitsTest, Transaction_B13_ExceedingNodeQuotaAtCommitIsEnospcNotEagain) 
   ASSERT_TRUE(head_.commit(decision.changes, head_.seq() + 1, 5));
   const Decision denied = decide(second);
   EXPECT_EQ(denied.kind, Decision::Kind::kRefused);
-  EXPECT_EQ(denied.error, Error::kNospc);
+  EXPECT_EQ(denied.error, ErrorCode::kNospc);
   expect_usage_matches_recount();
 }
 
@@ -265,7 +265,7 @@ TEST_F(LimitsTest, Transaction_B13_MergeExceedingNodeSizeIsEnospc) {
   EXPECT_EQ(as_guest(kWrite, "/g/" + std::string(19, 'y')), std::nullopt);
   const Decision denied = decide(branch);
   EXPECT_EQ(denied.kind, Decision::Kind::kRefused);
-  EXPECT_EQ(denied.error, Error::kNospc);
+  EXPECT_EQ(denied.error, ErrorCode::kNospc);
 }
 
 TEST_F(LimitsTest, Transaction_B13_MergeChecksAndCountsEachImplicitNodeOnce) {
@@ -287,16 +287,16 @@ TEST_F(LimitsTest, Transaction_B13_MergeChecksAndCountsEachImplicitNodeOnce) {
   expect_usage_matches_recount();
   const Decision denied = decide(too_many);
   EXPECT_EQ(denied.kind, Decision::Kind::kRefused);
-  EXPECT_EQ(denied.error, Error::kNospc);
+  EXPECT_EQ(denied.error, ErrorCode::kNospc);
   limits_.max_node_size = 16 + 8 + 10;  // /g/d needs 16 + 8 + 11
-  EXPECT_EQ(decide(parent_too_large).error, Error::kNospc);
+  EXPECT_EQ(decide(parent_too_large).error, ErrorCode::kNospc);
 }
 
 TEST_F(LimitsTest, Transaction_DeniedRequestHasNoEffectAndCausesNoConflict) {
   limits_.max_nodes = 2;
   Branch branch(1, head_, guest_);
   EXPECT_TRUE(run_in(branch, kWrite, "/g/a").ok);
-  EXPECT_EQ(run_in(branch, kWrite, "/g/b").error, Error::kNospc);
+  EXPECT_EQ(run_in(branch, kWrite, "/g/b").error, ErrorCode::kNospc);
   limits_.max_nodes = 100;  // the denied write would now succeed on replay
   as_dom0(kWrite, "/g/other");
   set_owner("/g", kGuest);  // changing the permissions of /g forces a replay
@@ -326,14 +326,15 @@ TEST_F(LimitsTest, Transaction_G6_LogCountsTowardsMemoryQuota) {
   EXPECT_GE(charged, 1000U + 16 + 8 + 4 + 2);
   limits_.used_memory = charged;
   limits_.max_memory = charged + 50;
-  EXPECT_EQ(run_in(branch, kRead, "/g/a").error, Error::kNomem);  // reads are logged too
+  EXPECT_EQ(run_in(branch, kRead, "/g/a").error, ErrorCode::kNomem);  // reads are logged too
   EXPECT_EQ(branch.log_bytes(), charged);
   limits_.max_memory = charged + sizeof(LoggedOperation) + 4;
   EXPECT_TRUE(run_in(branch, kRead, "/g/a").ok);
   EXPECT_EQ(branch.log_bytes(), limits_.max_memory);
   limits_.used_memory = branch.log_bytes();
   limits_.max_memory = limits_.used_memory + sizeof(LoggedOperation) + 4;
-  EXPECT_EQ(run_in(branch, kWrite, "/g/b").error, Error::kNomem);  // no memory left for the node
+  EXPECT_EQ(run_in(branch, kWrite, "/g/b").error,
+            ErrorCode::kNomem);  // no memory left for the node
   EXPECT_EQ(decide(branch).changes.size(), 1U);
 }
 
@@ -345,7 +346,7 @@ TEST_F(LimitsTest, Transaction_RebasePreservesPendingNodeCount) {
   as_dom0(kWrite, "/elsewhere");
   branch.rebase(head_);
   EXPECT_TRUE(run_in(branch, kWrite, "/g/c").ok);
-  EXPECT_EQ(run_in(branch, kWrite, "/g/d").error, Error::kNospc);
+  EXPECT_EQ(run_in(branch, kWrite, "/g/d").error, ErrorCode::kNospc);
 }
 
 // Regression test: transactions did not check the memory quota of a node's owner if the owner was
@@ -358,7 +359,7 @@ TEST_F(LimitsTest, Bug_G6_CommitChecksMemoryQuotaOfOtherOwners) {
               intern_perms({PermEntry{6, Access::kNone, 1}, PermEntry{5, Access::kBoth, 7}}))
           .ok);
   limits_.exhausted_owner = Owner{6, 1};
-  EXPECT_EQ(as_guest(kWrite, "/shared", value), Error::kNomem);
+  EXPECT_EQ(as_guest(kWrite, "/shared", value), ErrorCode::kNomem);
   const int before = limits_.exceeded_count;
   Branch direct(1, head_, guest_);
   Branch merged(2, head_, guest_);
@@ -370,11 +371,11 @@ TEST_F(LimitsTest, Bug_G6_CommitChecksMemoryQuotaOfOtherOwners) {
   EXPECT_EQ(decide(shrinking).kind, Decision::Kind::kCommit)
       << "shrinking a value is always allowed (G4)";
   EXPECT_EQ(decide(direct).kind, Decision::Kind::kRefused);
-  EXPECT_EQ(decide(direct).error, Error::kNomem);
+  EXPECT_EQ(decide(direct).error, ErrorCode::kNomem);
   as_dom0(kWrite, "/elsewhere");
   EXPECT_EQ(decide(shrinking).kind, Decision::Kind::kCommit);
   EXPECT_EQ(decide(merged).kind, Decision::Kind::kRefused);
-  EXPECT_EQ(decide(merged).error, Error::kNomem);
+  EXPECT_EQ(decide(merged).error, ErrorCode::kNomem);
   EXPECT_GT(limits_.exceeded_count, before);
   limits_.exhausted_owner.reset();
   EXPECT_EQ(decide(merged).kind, Decision::Kind::kCommit);

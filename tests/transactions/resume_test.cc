@@ -20,7 +20,7 @@
 namespace vxs::transactions::test {
 namespace {
 
-using protocol::Error;
+using protocol::ErrorCode;
 using protocol::PermEntry;
 
 /// Provides a head, a branch and its log. After a simulated restart, the branch is rebuilt from the
@@ -299,7 +299,7 @@ TEST_F(ResumeLimitsTest, E10_AccessedNodeCountAndPoisonSurviveRestart) {
   EXPECT_TRUE(run_in(kRead, "/g").ok) << "/g was already accessed";
   const Decision decision = end_transaction();
   EXPECT_EQ(decision.kind, Decision::Kind::kRefused);
-  EXPECT_EQ(decision.error, Error::kNomem);
+  EXPECT_EQ(decision.error, ErrorCode::kNomem);
 }
 
 TEST_F(ResumeLimitsTest, E10_PoisonFromOversizedRemovalSurvivesRestart) {

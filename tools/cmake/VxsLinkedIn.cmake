@@ -10,8 +10,6 @@ find_path(VXS_SPDLOG_HEADERS spdlog/spdlog-inl.h REQUIRED)
 add_library(vxs_fmt STATIC ${CMAKE_CURRENT_LIST_DIR}/linked_in/fmt.cc)
 target_compile_definitions(vxs_fmt PUBLIC FMT_SHARED)
 add_library(vxs_spdlog STATIC ${CMAKE_CURRENT_LIST_DIR}/linked_in/spdlog.cc)
-# not performance-critical, so minimise the compile time
-target_compile_options(vxs_spdlog PRIVATE -Og -g0)
 target_compile_definitions(vxs_spdlog PUBLIC SPDLOG_SHARED_LIB SPDLOG_COMPILED_LIB SPDLOG_FMT_EXTERNAL)
 target_link_libraries(vxs_spdlog PUBLIC vxs_fmt Threads::Threads)
 # These are also linked into fakexen, a shared library that is preloaded into uninstrumented

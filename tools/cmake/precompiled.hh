@@ -1,5 +1,5 @@
 // Commonly used headers, precompiled by VxsTargets.cmake. Each source file must still include what
-// it uses, because tools/tidy runs without this header.
+// it uses, because the dev preset builds without this header.
 #pragma once
 
 #include <fmt/format.h>

@@ -2,6 +2,7 @@
 #include <vector>
 
 #include "protocol/escape.hh"
+#include "store/base/result.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
@@ -14,21 +15,20 @@ class NodePrinter {
   NodePrinter(Context& context, const AtOptions& options, const reader::TreeView& tree)
       : context_(context), options_(options), tree_(tree) {}
 
-  reader::ReadResult<void> print_value(const std::string& path, const reader::HistoryNode& node) {
+  Result<void> print_value(const std::string& path, const reader::HistoryNode& node) {
     if (context_.json()) return print_json(path, node);
-    const auto value = tree_.value(node);
-    if (!value) return tl::make_unexpected(value.error());
+    const auto value = VXS_TRY(tree_.value(node));
     if (options_.raw) {
-      context_.out.write_raw(*value);
+      context_.out.write_raw(value);
     } else {
-      context_.out.write(protocol::escaped(*value) + "\n");
+      context_.out.write(protocol::escaped(value) + "\n");
     }
     return {};
   }
 
   /// Prints the descendants of `path`, indented in the style of xenstore-ls.
-  reader::ReadResult<void> print_subtree(const std::string& path, const reader::HistoryNode& node) {
-    if (const auto result = push_children(path, node, 0); !result) return result;
+  Result<void> print_subtree(const std::string& path, const reader::HistoryNode& node) {
+    VXS_TRY(push_children(path, node, 0));
     while (!stack_.empty() && context_.out.is_open()) {
       const Item item = std::move(stack_.back());
       stack_.pop_back();
@@ -37,9 +37,7 @@ class NodePrinter {
       if (!printed) return printed;
       context_.out.end_of_item();
       if (item.depth + 1 == options_.depth) continue;
-      if (const auto result = push_children(item.path, item.child.node, item.depth + 1); !result) {
-        return result;
-      }
+      VXS_TRY(push_children(item.path, item.child.node, item.depth + 1));
     }
     return {};
   }
@@ -51,44 +49,38 @@ class NodePrinter {
     std::size_t depth = 0;
   };
 
-  reader::ReadResult<void> push_children(const std::string& path, const reader::HistoryNode& node,
-                                         std::size_t depth) {
-    auto children = tree_.children_in_order(node);
-    if (!children) return tl::make_unexpected(children.error());
+  Result<void> push_children(const std::string& path, const reader::HistoryNode& node,
+                             std::size_t depth) {
+    auto children = VXS_TRY(tree_.children_in_order(node));
     const std::string prefix = path == "/" ? path : path + "/";
-    for (auto child = children->rbegin(); child != children->rend(); ++child) {
+    for (auto child = children.rbegin(); child != children.rend(); ++child) {
       std::string child_path = prefix + child->name;
       stack_.push_back({std::move(child_path), std::move(*child), depth});
     }
     return {};
   }
 
-  reader::ReadResult<void> print_line(const Item& item) {
-    const auto value = tree_.value(item.child.node);
-    if (!value) return tl::make_unexpected(value.error());
+  Result<void> print_line(const Item& item) {
+    const auto value = VXS_TRY(tree_.value(item.child.node));
     context_.out.write(std::string(item.depth, ' '));
     context_.out.write(Colour::kCyan, item.child.name);
-    context_.out.write(" = \"" + protocol::escaped(*value) + "\"");
+    context_.out.write(" = \"" + protocol::escaped(value) + "\"");
     if (options_.permissions) {
-      const auto meta = tree_.meta(item.child.node);
-      if (!meta) return tl::make_unexpected(meta.error());
-      context_.out.write(Colour::kDim, "   (" + store::format_permissions(meta->perms) + ")");
+      const auto meta = VXS_TRY(tree_.meta(item.child.node));
+      context_.out.write(Colour::kDim, "   (" + store::format_permissions(meta.perms) + ")");
     }
     context_.out.write("\n");
     return {};
   }
 
-  reader::ReadResult<void> print_json(const std::string& path, const reader::HistoryNode& node) {
-    const auto value = tree_.value(node);
-    if (!value) return tl::make_unexpected(value.error());
-    const auto meta = tree_.meta(node);
-    if (!meta) return tl::make_unexpected(meta.error());
+  Result<void> print_json(const std::string& path, const reader::HistoryNode& node) {
+    const auto value = VXS_TRY(tree_.value(node));
+    const auto meta = VXS_TRY(tree_.meta(node));
     Json json{{"path", path}};
-    add_bytes(json, "value", *value);
-    json["permissions"] = store::format_permissions(meta->perms);
-    const auto children = tree_.children(node);
-    if (!children) return tl::make_unexpected(children.error());
-    json["child_count"] = children->size();
+    add_bytes(json, "value", value);
+    json["permissions"] = store::format_permissions(meta.perms);
+    const auto children = VXS_TRY(tree_.children(node));
+    json["child_count"] = children.size();
     context_.out.write(json_line("node", std::move(json)));
     return {};
   }
@@ -117,7 +109,7 @@ int run(Context& context, const AtOptions& options) {
   const auto node = tree->find(path);
   if (!node) return report(context, node.error());
   if (!*node) {
-    return report(context, {reader::ReadError::Kind::kNotFound,
+    return report(context, {Error::Kind::kNotFound, 0,
                             options.path + " does not exist at revision " + options.revision});
   }
   NodePrinter printer(context, options, *tree);

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "store/base/result.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
@@ -16,12 +17,11 @@ namespace vxs::tools {
 namespace {
 
 /// Returns the failed transactions in the history, newest first. Errors: kUnreadable.
-reader::ReadResult<std::vector<reader::HistoryCommit>> failed_transactions(
+Result<std::vector<reader::HistoryCommit>> failed_transactions(
     const reader::Repository& repository) {
-  const auto refs = repository.refs("refs/conflicts/");
-  if (!refs) return tl::make_unexpected(refs.error());
+  const auto refs = VXS_TRY(repository.refs("refs/conflicts/"));
   std::vector<reader::HistoryCommit> failed;
-  for (const auto& ref : *refs) {
+  for (const auto& ref : refs) {
     auto commit = reader::read_commit(repository, ref.target);
     if (!commit) return tl::make_unexpected(commit.error());
     failed.push_back(*std::move(commit));
@@ -44,15 +44,15 @@ bool matches(const reader::HistoryCommit& commit, const Since& since,
 
 /// Returns the subject of the conflicting change, or "" if the change is unknown or no longer in
 /// the history.
-reader::ReadResult<std::string> conflicting_subject(const reader::Repository& repository,
-                                                    const reader::ConflictCause& cause) {
+Result<std::string> conflicting_subject(const reader::Repository& repository,
+                                        const reader::ConflictCause& cause) {
   if (!cause.seq) return std::string();
   const auto id = reader::find_seq(repository, *cause.seq);
-  if (!id && id.error().kind == reader::ReadError::Kind::kNotFound) return std::string();
-  const auto commit = id ? reader::read_commit(repository, *id) : tl::make_unexpected(id.error());
-  if (!commit) return tl::make_unexpected(commit.error());
-  const auto record = reader::find_record(*commit, *cause.seq);
-  return record ? record->subject : commit->subject;
+  if (!id && id.error().kind == Error::Kind::kNotFound) return std::string();
+  const auto commit =
+      VXS_TRY(id ? reader::read_commit(repository, *id) : tl::make_unexpected(id.error()));
+  const auto record = reader::find_record(commit, *cause.seq);
+  return record ? record->subject : commit.subject;
 }
 
 void write_conflict(Output& out, const reader::HistoryCommit& commit, const std::string& subject,

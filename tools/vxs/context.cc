@@ -14,6 +14,7 @@
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/history_sync.hh"
@@ -21,7 +22,7 @@
 
 namespace vxs::tools {
 
-reader::ReadResult<Location> resolve_location(const CommonOptions& common) {
+Result<Location> resolve_location(const CommonOptions& common) {
   const auto apply_overrides = [&](config::Config& config) {
     if (!common.state_dir.empty()) config.state_dir = common.state_dir;
   };
@@ -29,14 +30,14 @@ reader::ReadResult<Location> resolve_location(const CommonOptions& common) {
   if (!common.config.empty()) file = common.config;
   const auto config = config::resolve(apply_overrides, file, config::process_environment());
   if (!config) {
-    const std::string& text = config.error().text;
-    return is_permission_error(text) ? reader::unreadable(text) : reader::bad_request(text);
+    const std::string& text = config.error().message;
+    return is_permission_error(text) ? io_error(text) : invalid(text);
   }
   Location location;
   location.state_dir = config->state_dir;
   location.history_dir = common.repository.empty() ? config->history_dir() : common.repository;
   location.history_max_bytes =
-      config->history_max_bytes(store::make_posix_env()->space(location.history_dir));
+      config->history_max_bytes(make_posix_env()->space(location.history_dir));
   location.journal_dir = config->journal_dir;
   location.run_dir = config->run_dir;
   location.socket = config->socket_path;
@@ -45,10 +46,9 @@ reader::ReadResult<Location> resolve_location(const CommonOptions& common) {
   return location;
 }
 
-reader::ReadResult<reader::Repository> open_history(const Context& context) {
-  const auto location = resolve_location(context.common);
-  if (!location) return tl::make_unexpected(location.error());
-  if (const auto result = sync_history(location->history_dir); !result) {
+Result<reader::Repository> open_history(const Context& context) {
+  const auto location = VXS_TRY(resolve_location(context.common));
+  if (const auto result = sync_history(location.history_dir); !result) {
     print_error("warning: recent changes may be missing: " + result.error());
   }
   // Rehashing every object is too slow for a walk over 100,000 commits. `vxs fsck` verifies the
@@ -61,7 +61,7 @@ reader::ReadResult<reader::Repository> open_history(const Context& context) {
   git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_BLOB, kMaxCachedObjectBytes);
   git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_TREE, kMaxCachedObjectBytes);
   git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes);
-  return reader::Repository::open(location->history_dir);
+  return reader::Repository::open(location.history_dir);
 }
 
 std::int64_t history_as_of_us(const CommonOptions& common, const reader::CommitHead& head) {
@@ -71,40 +71,36 @@ std::int64_t history_as_of_us(const CommonOptions& common, const reader::CommitH
                                 std::chrono::duration_cast<std::chrono::microseconds>(now).count());
 }
 
-reader::ReadResult<store::ObjectId> find_revision(const reader::Repository& repository,
-                                                  std::string_view revision) {
-  const auto parsed = reader::parse_revision(repository, revision);
-  if (!parsed) return tl::make_unexpected(parsed.error());
-  return reader::resolve_revision(repository, *parsed);
+Result<store::ObjectId> find_revision(const reader::Repository& repository,
+                                      std::string_view revision) {
+  const auto parsed = VXS_TRY(reader::parse_revision(repository, revision));
+  return reader::resolve_revision(repository, parsed);
 }
 
-reader::ReadResult<void> warn_if_squashed(const reader::Repository& repository,
-                                          const store::ObjectId& commit, std::string_view text) {
+Result<void> warn_if_squashed(const reader::Repository& repository, const store::ObjectId& commit,
+                              std::string_view text) {
   const auto revision = reader::parse_simple_revision(text);
   if (!revision || revision->kind != reader::Revision::Kind::kSeq) return {};
-  const auto head = reader::read_commit_head(repository, commit);
-  if (!head) return tl::make_unexpected(head.error());
-  if (head->is_squashed && revision->seq < head->seq) {
+  const auto head = VXS_TRY(reader::read_commit_head(repository, commit));
+  if (head.is_squashed && revision->seq < head.seq) {
     print_error(
         fmt::format("note: #{} to #{} are squashed into one commit, so this is the tree at #{}; "
                     "run 'vxs show {}' to see the individual change",
-                    head->first_seq, head->seq, head->seq, revision->seq));
+                    head.first_seq, head.seq, head.seq, revision->seq));
   }
   return {};
 }
 
-reader::ReadResult<reader::TreeView> tree_at(const reader::Repository& repository,
-                                             const store::ObjectId& commit,
-                                             const ResolvedPath& resolved) {
-  const auto head = reader::read_commit_head(repository, commit);
-  if (!head) return tl::make_unexpected(head.error());
-  const reader::TreeView tree(repository, head->tree);
+Result<reader::TreeView> tree_at(const reader::Repository& repository,
+                                 const store::ObjectId& commit, const ResolvedPath& resolved) {
+  const auto head = VXS_TRY(reader::read_commit_head(repository, commit));
+  const reader::TreeView tree(repository, head.tree);
   return reader::instance_exists(tree, resolved.vm).map([&](bool exists) {
     return exists ? tree : reader::TreeView(repository, {});
   });
 }
 
-reader::ReadResult<std::string> canonical_path(std::string_view path) {
+Result<std::string> canonical_path(std::string_view path) {
   if (path.size() > 1 && path.ends_with('/')) path.remove_suffix(1);
   protocol::PathContext rules;
   rules.is_privileged = true;
@@ -112,22 +108,21 @@ reader::ReadResult<std::string> canonical_path(std::string_view path) {
   std::string scratch;
   const auto canonical = protocol::canonicalize_path(path, rules, scratch);
   if (!canonical) {
-    return reader::bad_request(fmt::format(
+    return invalid(fmt::format(
         "invalid path '{}': expected a Xenstore path such as /local/domain/0/name or web1:name",
         protocol::escaped(path)));
   }
   return std::string(*canonical);
 }
 
-reader::ReadResult<reader::DomainInstance> find_vm(const reader::Repository& repository,
-                                                   std::string_view text, bool search_history) {
-  const auto head = repository.main_head();
-  if (!head) return tl::make_unexpected(head.error());
-  return reader::find_vm(repository, *head, text, search_history);
+Result<reader::DomainInstance> find_vm(const reader::Repository& repository, std::string_view text,
+                                       bool search_history) {
+  const auto head = VXS_TRY(repository.main_head());
+  return reader::find_vm(repository, head, text, search_history);
 }
 
-reader::ReadResult<ResolvedPath> resolve_path(const reader::Repository& repository,
-                                              const store::ObjectId& head, std::string_view text) {
+Result<ResolvedPath> resolve_path(const reader::Repository& repository, const store::ObjectId& head,
+                                  std::string_view text) {
   std::size_t colon = text.rfind(':');
   if (colon == std::string_view::npos) {
     auto path = canonical_path(text);
@@ -139,14 +134,13 @@ reader::ReadResult<ResolvedPath> resolve_path(const reader::Repository& reposito
   const bool is_time = !rest.empty() && text.find('@') < colon &&
                        rest.find_first_not_of("0123456789.") == std::string_view::npos;
   if (is_time) colon = text.size();
-  const auto vm = reader::find_vm(repository, head, text.substr(0, colon));
-  if (!vm) return tl::make_unexpected(vm.error());
-  std::string full_path = fmt::format("/local/domain/{}", vm->domid);
+  const auto vm = VXS_TRY(reader::find_vm(repository, head, text.substr(0, colon)));
+  std::string full_path = fmt::format("/local/domain/{}", vm.domid);
   if (!is_time && !rest.empty())
     full_path += (rest.starts_with('/') ? "" : "/") + std::string(rest);
   auto path = canonical_path(full_path);
   if (!path) return tl::make_unexpected(path.error());
-  return ResolvedPath{.path = *std::move(path), .vm = *vm};
+  return ResolvedPath{.path = *std::move(path), .vm = vm};
 }
 
 std::string vm_path_hint(const reader::Repository& repository, std::string_view text) {
@@ -155,33 +149,32 @@ std::string vm_path_hint(const reader::Repository& repository, std::string_view 
   return is_vm ? fmt::format("; did you mean '{}:'?", text) : "";
 }
 
-reader::ReadResult<void> check_replaceable(const std::string& path) {
+Result<void> check_replaceable(const std::string& path) {
   std::error_code ignored;  // Writing the file reports any error.
   const auto status = std::filesystem::symlink_status(path, ignored);
   if (!std::filesystem::exists(status) || std::filesystem::is_regular_file(status)) return {};
-  return reader::unreadable("cannot write " + path +
-                            ": not a regular file; use - for standard output");
+  return io_error("cannot write " + path + ": not a regular file; use - for standard output");
 }
 
-reader::ReadError write_error(const std::string& path, int error) {
-  return {reader::ReadError::Kind::kUnreadable,
-          fmt::format("cannot write {}: {}", path, std::strerror(error))};
+Error write_error(const std::string& path, int error) {
+  return {Error::Kind::kIo, 0, fmt::format("cannot write {}: {}", path, std::strerror(error))};
 }
 
 void print_error(const std::string& message) {
   std::cerr << "vxs: " << printable(with_permission_hint(message)) << '\n';
 }
 
-int report(Context& context, const reader::ReadError& error) {
+int report(Context& context, const Error& error) {
   context.out.flush();
   print_error(error.message);
   switch (error.kind) {
-    case reader::ReadError::Kind::kNotFound:
-    case reader::ReadError::Kind::kRefused:
+    case Error::Kind::kNotFound:
+    case Error::Kind::kRejected:
       return kExitFailure;
-    case reader::ReadError::Kind::kUsage:
+    case Error::Kind::kInvalid:
       return kExitUsage;
-    case reader::ReadError::Kind::kUnreadable:
+    case Error::Kind::kIo:
+    case Error::Kind::kDamaged:
       break;
   }
   return kExitUnavailable;

@@ -27,14 +27,13 @@ store::Tree make_initial_tree(store::TreeStats& stats, store::PermTable& perms,
 StateTree::StateTree(DomId control_domid)
     : tree_(make_initial_tree(stats_, perms_, control_domid)) {}
 
-reader::ReadResult<store::RecoveryReport> load_state(const std::string& directory,
-                                                     StateTree& state) {
+Result<store::RecoveryReport> load_state(const std::string& directory, StateTree& state) {
   // Check the permissions first, so that an inaccessible journal is not mistaken for an absent one.
-  if (const auto denied = read_permission_error(directory)) return reader::unreadable(*denied);
+  if (const auto denied = read_permission_error(directory)) return io_error(*denied);
   // Retry, because a running daemon deletes old files when it writes a checkpoint, so a file can
   // disappear while the state is being loaded.
   constexpr int kMaxAttempts = 5;
-  const auto env = store::make_posix_env();
+  const auto env = make_posix_env();
   const store::Tree empty = state.tree();
   for (int attempt = 1;; ++attempt) {
     store::RecoveryReport report;
@@ -42,7 +41,7 @@ reader::ReadResult<store::RecoveryReport> load_state(const std::string& director
     const auto loaded =
         store::load_state(*env, directory, current_boot_id(), state.perms(), state.tree(), report);
     if (loaded) return report;
-    if (attempt == kMaxAttempts) return reader::unreadable(loaded.error().message);
+    if (attempt == kMaxAttempts) return io_error(loaded.error().message);
   }
 }
 

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "store/base/result.hh"
 #include "store/journal/journal.hh"
 #include "store/tree/perm_set.hh"
 #include "store/tree/tree.hh"
@@ -34,8 +35,8 @@ class StateTree {
 /// Loads the state that a daemon would recover from the journal in `directory` if it started now.
 /// Safe to call while a daemon is running. Fails with kUnreadable if the journal is inaccessible or
 /// corrupt; the message then gives the position of the corruption.
-[[nodiscard]] reader::ReadResult<store::RecoveryReport> load_state(const std::string& directory,
-                                                                   StateTree& state);
+[[nodiscard]] Result<store::RecoveryReport> load_state(const std::string& directory,
+                                                       StateTree& state);
 
 /// Returns the journal directory for `location`. `daemon` is null if no daemon responds.
 ///

@@ -19,12 +19,14 @@
 
 extern "C" {  // xenstore.h has no C++ linkage guard.
 #include <xenstore.h>
+
+#include "store/base/result.hh"
 }
 
 namespace vxs::tools {
 namespace {
 
-using QueryResult = tl::expected<std::string, std::string>;
+using QueryResult = Result<std::string, std::string>;
 
 DaemonStatus parse_status(std::string_view text) {
   DaemonStatus status;
@@ -133,7 +135,7 @@ std::optional<DaemonStatus> read_replicator_status(const std::string& socket) {
   namespace fs = std::filesystem;
   constexpr std::chrono::seconds kStaleAfter{10};  // The replicator writes it every second.
   const fs::path path = fs::path(socket).replace_filename(kReplicatorStatusName);
-  const auto text = store::read_text(path);
+  const auto text = read_text(path);
   std::error_code error;
   const auto modified = fs::last_write_time(path, error);
   if (!text || error) return std::nullopt;
@@ -145,11 +147,10 @@ std::optional<DaemonStatus> read_replicator_status(const std::string& socket) {
                                             age.count())}};
 }
 
-tl::expected<DaemonStatus, std::string> query_daemon_status(const std::string& socket,
-                                                            std::chrono::milliseconds timeout) {
-  const auto text = send_control_command(socket, "vxs-status", {}, timeout);
-  if (!text) return tl::make_unexpected(text.error());
-  DaemonStatus status = parse_status(*text);
+Result<DaemonStatus, std::string> query_daemon_status(const std::string& socket,
+                                                      std::chrono::milliseconds timeout) {
+  const auto text = VXS_TRY(send_control_command(socket, "vxs-status", {}, timeout));
+  DaemonStatus status = parse_status(text);
   if (std::ranges::none_of(status, [](const auto& line) { return line.first == "version"; })) {
     return tl::make_unexpected(not_vxenstored_error(socket));
   }

@@ -11,8 +11,7 @@
 #include <vector>
 
 #include "protocol/ids.hh"
-
-#include <tl/expected.hpp>
+#include "store/base/result.hh"
 
 struct xs_handle;
 
@@ -44,12 +43,12 @@ inline constexpr std::chrono::milliseconds kReplyTimeout{5000};
 
 /// Sends CONTROL vxs-status to the daemon at `socket` and waits up to `timeout` for the reply. On
 /// failure, returns a message for the user.
-[[nodiscard]] tl::expected<DaemonStatus, std::string> query_daemon_status(
+[[nodiscard]] Result<DaemonStatus, std::string> query_daemon_status(
     const std::string& socket, std::chrono::milliseconds timeout = kReplyTimeout);
 
 /// Sends a vxenstored-specific CONTROL command and returns the text of the reply. Each argument in
 /// `arguments` must be NUL-terminated. Timeouts and errors are as for query_daemon_status().
-[[nodiscard]] tl::expected<std::string, std::string> send_control_command(
+[[nodiscard]] Result<std::string, std::string> send_control_command(
     const std::string& socket, const std::string& command, const std::string& arguments,
     std::chrono::milliseconds timeout = kReplyTimeout);
 

@@ -13,18 +13,18 @@
 namespace vxs::tools {
 namespace {
 
-reader::ReadResult<store::ObjectId> commit_at(const reader::Repository& repository,
-                                              const std::string& revision) {
+Result<store::ObjectId> commit_at(const reader::Repository& repository,
+                                  const std::string& revision) {
   const auto commit = find_revision(repository, revision);
   if (!commit) return commit;
   return warn_if_squashed(repository, *commit, revision).map([&] { return *commit; });
 }
 
 /// Like commit_at(), but a time before the start of the history selects the oldest commit.
-reader::ReadResult<store::ObjectId> commit_at_or_oldest(const reader::Repository& repository,
-                                                        const std::string& revision) {
+Result<store::ObjectId> commit_at_or_oldest(const reader::Repository& repository,
+                                            const std::string& revision) {
   const auto commit = commit_at(repository, revision);
-  if (commit || commit.error().kind != reader::ReadError::Kind::kNotFound) return commit;
+  if (commit || commit.error().kind != Error::Kind::kNotFound) return commit;
   const auto parsed = reader::parse_simple_revision(revision);
   if (!parsed || parsed->kind != reader::Revision::Kind::kTime) return commit;
   return reader::oldest_commit(repository).map([&](const reader::CommitHead& oldest) {
@@ -37,12 +37,11 @@ reader::ReadResult<store::ObjectId> commit_at_or_oldest(const reader::Repository
 
 /// Rewrites the operands "A", "A PATH", "A..B" and "A..B PATH" as "A B PATH". An omitted revision
 /// is HEAD.
-reader::ReadResult<DiffOptions> expand_operands(const reader::Repository& repository,
-                                                DiffOptions options) {
+Result<DiffOptions> expand_operands(const reader::Repository& repository, DiffOptions options) {
   if (const auto range = reader::split_range(options.from)) {
     if (!options.path.empty()) {
-      return reader::bad_request("unexpected argument '" + options.path +
-                                 "': expected at most one path after a range");
+      return invalid("unexpected argument '" + options.path +
+                     "': expected at most one path after a range");
     }
     options.path = options.to;
     options.from = range->from;
@@ -50,7 +49,7 @@ reader::ReadResult<DiffOptions> expand_operands(const reader::Repository& reposi
   } else if (options.path.empty() && options.to.find_first_of("/:@") != std::string::npos) {
     // A bare word is never taken as a path, so that a mistyped revision is reported as such.
     const auto revision = reader::parse_revision(repository, options.to);
-    if (!revision && revision.error().kind == reader::ReadError::Kind::kUsage) {
+    if (!revision && revision.error().kind == Error::Kind::kInvalid) {
       std::swap(options.to, options.path);
     }
   }
@@ -85,7 +84,7 @@ int run(Context& context, const DiffOptions& raw_options) {
   const auto to_node = to->find(path);
   if (!to_node) return report(context, to_node.error());
   if (!*from_node && !*to_node) {
-    return report(context, {reader::ReadError::Kind::kNotFound,
+    return report(context, {Error::Kind::kNotFound, 0,
                             options.path + " does not exist at either revision" +
                                 vm_path_hint(*repository, options.path)});
   }

@@ -9,6 +9,7 @@
 #include "daemon/host/config/quota.hh"
 #include "protocol/escape.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/result.hh"
 #include "store/history/reader/revision.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/daemon_status.hh"
@@ -66,17 +67,16 @@ std::optional<std::string> parse_reply(std::string_view text, std::vector<Domain
 
 }  // namespace
 
-tl::expected<std::vector<DomainUsage>, std::string> query_domain_usage(const std::string& socket,
-                                                                       std::optional<DomId> domid) {
+Result<std::vector<DomainUsage>, std::string> query_domain_usage(const std::string& socket,
+                                                                 std::optional<DomId> domid) {
   std::vector<DomainUsage> domains;
   std::optional<std::string> cursor = std::to_string(domid.value_or(0));
   while (cursor) {
     std::string argument = *cursor;
     argument.push_back('\0');
-    const auto text = send_control_command(socket, "vxs-quota", argument);
-    if (!text) return tl::make_unexpected(text.error());
+    const auto text = VXS_TRY(send_control_command(socket, "vxs-quota", argument));
     const std::size_t previous_size = domains.size();
-    cursor = parse_reply(*text, domains);
+    cursor = parse_reply(text, domains);
     if (domid || domains.size() == previous_size) break;
   }
   if (domid) {
@@ -104,7 +104,7 @@ std::string format_amount(const ResourceUsage& resource, std::uint64_t amount) {
   const auto quota = config::quota_from_name(resource.name);
   const bool is_size = quota == Quota::kMemory || quota == Quota::kSoftMemory ||
                        quota == Quota::kNodeSize || quota == Quota::kPathMax;
-  return is_size ? store::format_size(amount) : std::to_string(amount);
+  return is_size ? format_size(amount) : std::to_string(amount);
 }
 
 }  // namespace vxs::tools

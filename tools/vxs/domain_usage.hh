@@ -8,8 +8,7 @@
 #include <vector>
 
 #include "protocol/ids.hh"
-
-#include <tl/expected.hpp>
+#include "store/base/result.hh"
 
 namespace vxs::tools {
 
@@ -31,7 +30,7 @@ struct DomainUsage {
 
 /// Returns the usage of `domid`, or of all domains in domid order. A domid can appear more than
 /// once if an earlier instance left orphaned nodes. On failure, returns a message for the user.
-[[nodiscard]] tl::expected<std::vector<DomainUsage>, std::string> query_domain_usage(
+[[nodiscard]] Result<std::vector<DomainUsage>, std::string> query_domain_usage(
     const std::string& socket, std::optional<DomId> domid);
 
 /// Returns "web1 (dom7)", or "dom7" if `name` is empty. The name is escaped.

@@ -4,6 +4,7 @@
 
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
+#include "store/base/result.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
@@ -25,7 +26,7 @@ void add_side(Json& json, const std::string& prefix, const std::optional<std::st
 Json process_json(std::string_view process) {
   if (process.empty()) return {};
   const auto number = [&](std::string_view key) {
-    return or_null(reader::parse_integer<std::uint64_t>(store::process_field(process, key)));
+    return or_null(parse_integer<std::uint64_t>(store::process_field(process, key)));
   };
   return {{"pid", number("pid")},
           {"uid", number("uid")},
@@ -143,22 +144,20 @@ Json change_json(const reader::NodeChange& change) {
   return json;
 }
 
-reader::ReadResult<void> for_each_change(
-    const reader::Repository& repository, const reader::HistoryCommit& commit,
-    std::string_view path, const std::function<bool(const reader::NodeChange&)>& visit) {
+Result<void> for_each_change(const reader::Repository& repository,
+                             const reader::HistoryCommit& commit, std::string_view path,
+                             const std::function<bool(const reader::NodeChange&)>& visit) {
   store::ObjectId parent_tree;  // A null ID stands for the empty tree.
   if (!commit.parents.empty()) {
-    const auto parent = reader::read_commit_head(repository, commit.parents.front());
-    if (!parent) return tl::make_unexpected(parent.error());
-    parent_tree = parent->tree;
+    const auto parent = VXS_TRY(reader::read_commit_head(repository, commit.parents.front()));
+    parent_tree = parent.tree;
   }
   return reader::diff_trees(reader::TreeView(repository, parent_tree),
                             reader::TreeView(repository, commit.tree), path, visit);
 }
 
-reader::ReadResult<Json> entry_json(const reader::Repository& repository,
-                                    const reader::LogEntry& entry, reader::VmLabels& labels,
-                                    bool with_changes) {
+Result<Json> entry_json(const reader::Repository& repository, const reader::LogEntry& entry,
+                        reader::VmLabels& labels, bool with_changes) {
   const reader::HistoryCommit& commit = entry.commit;
   reader::CommitRequests requests = reader::parse_requests(commit);
   const bool is_split_or_squashed =

@@ -138,7 +138,7 @@ void list_keys(const reader::HistoryCommit& commit, const store::MessageParts& p
     summary.heading = first.names.front() + (first.is_frontend ? " frontend" : " backend");
     summary.description = summary.heading + ' ' + summary.description;
   } else {
-    summary.heading = store::plural(actions.size(), "node");
+    summary.heading = plural(actions.size(), "node");
   }
 }
 

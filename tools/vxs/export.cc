@@ -6,6 +6,7 @@
 
 #include "daemon/server/connection.hh"
 #include "store/base/plural.hh"
+#include "store/base/result.hh"
 #include "store/migration/export_state.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_state.hh"
@@ -27,11 +28,11 @@ Seq parse_durable_seq(const DaemonStatus& daemon) {
 }
 
 /// Replaces `path` atomically by writing a temporary file and renaming it.
-reader::ReadResult<void> write_stream(const std::string& path, std::string_view stream) {
-  if (auto replaceable = check_replaceable(path); !replaceable) return replaceable;
-  const auto env = store::make_posix_env();
+Result<void> write_stream(const std::string& path, std::string_view stream) {
+  VXS_TRY(check_replaceable(path));
+  const auto env = make_posix_env();
   const std::string temp_path = path + ".tmp";
-  if (const auto written = store::write_file(*env, temp_path, stream); !written) {
+  if (const auto written = write_file(*env, temp_path, stream); !written) {
     return tl::make_unexpected(write_error(path, written.error().code));
   }
   if (const auto renamed = env->rename_file(temp_path, path); !renamed) {
@@ -78,11 +79,10 @@ void print(Context& context, const ExportOptions& options, Seq seq,
   }
   context.out.write(fmt::format(
       "Exported {}, {}, {} and {} at #{} to {} (stream version {}){}\n",
-      store::plural(exported.nodes, "node"), store::plural(exported.connections, "ring"),
-      store::plural(exported.watches, "watch", "watches"),
-      store::plural(exported.domains, "domain"), seq,
+      plural(exported.nodes, "node"), plural(exported.connections, "ring"),
+      plural(exported.watches, "watch", "watches"), plural(exported.domains, "domain"), seq,
       options.file == "-" ? "standard output" : options.file, options.version,
-      exported.losses.empty() ? "" : "; skipped " + store::plural(exported.losses.size(), "item")));
+      exported.losses.empty() ? "" : "; skipped " + plural(exported.losses.size(), "item")));
 }
 
 }  // namespace
@@ -92,7 +92,7 @@ int run(Context& context, const ExportOptions& options) {
   if (to_stdout && context.out.is_terminal()) {
     return report(
         context,
-        {reader::ReadError::Kind::kUsage,
+        {Error::Kind::kInvalid, 0,
          "cannot write a binary stream to a terminal: redirect standard output or name a file"});
   }
   const auto location = resolve_location(context.common);
@@ -111,14 +111,14 @@ int run(Context& context, const ExportOptions& options) {
   if (loaded->last_seq < daemon_seq) {
     return report(
         context,
-        {reader::ReadError::Kind::kUnreadable,
+        {Error::Kind::kIo, 0,
          fmt::format(
              "cannot export: the running daemon is at #{}, but the journal in {} ends at #{} "
              "(--durability memory?); stop the daemon first, so that it saves its state",
              daemon_seq, directory, loaded->last_seq)});
   }
   if (loaded->is_fresh) {
-    return report(context, {reader::ReadError::Kind::kNotFound,
+    return report(context, {Error::Kind::kNotFound, 0,
                             fmt::format("cannot export: no journal in {}", directory)});
   }
   migration::ExportOptions export_options;
@@ -128,12 +128,12 @@ int run(Context& context, const ExportOptions& options) {
   export_options.offered_features = daemon::kOfferedFeatures;
   const auto exported = migration::export_state(
       state.tree(), loaded->system, migration::rings_from_state(loaded->system), export_options);
-  if (!exported) return report(context, {reader::ReadError::Kind::kUnreadable, exported.error()});
+  if (!exported) return report(context, {Error::Kind::kIo, 0, exported.error()});
   if (to_stdout) {
     context.out.write_raw(exported->stream);
     context.out.flush();
     if (!context.out.is_open()) {
-      return report(context, {reader::ReadError::Kind::kUnreadable,
+      return report(context, {Error::Kind::kIo, 0,
                               fmt::format("cannot write to standard output: {}",
                                           std::strerror(context.out.error()))});
     }

@@ -51,11 +51,11 @@ class ProblemReporter {
     } else {
       if (problem_count_ > kMaxPrinted)
         print_note(fmt::format("... and {} more", problem_count_ - kMaxPrinted));
-      print_note(fmt::format(
-          "history: {}, {}, {}, {}: {} found", store::plural(counts.commits, "commit"),
-          store::plural(counts.conflicts, "failed transaction"),
-          store::plural(counts.trees, "tree"), store::plural(counts.blobs, "value"),
-          problem_count_ == 0 ? "no problems" : store::plural(problem_count_, "problem")));
+      print_note(
+          fmt::format("history: {}, {}, {}, {}: {} found", plural(counts.commits, "commit"),
+                      plural(counts.conflicts, "failed transaction"), plural(counts.trees, "tree"),
+                      plural(counts.blobs, "value"),
+                      problem_count_ == 0 ? "no problems" : plural(problem_count_, "problem")));
     }
     return problem_count_ == 0 ? kExitOk : kExitFailure;
   }
@@ -74,8 +74,8 @@ std::string select_journal_dir(const CommonOptions& common, const Location& loca
 
 /// Loads the journal as the daemon would at start-up, and returns whether a journal exists. A
 /// permission error is returned as an error, because it is not evidence of damage.
-reader::ReadResult<bool> check_journal(const std::string& directory, const Location& location,
-                                       ProblemReporter& reporter) {
+Result<bool> check_journal(const std::string& directory, const Location& location,
+                           ProblemReporter& reporter) {
   StateTree state(location.control_domid);
   const auto loaded = load_state(directory, state);
   if (!loaded) {
@@ -90,10 +90,10 @@ reader::ReadResult<bool> check_journal(const std::string& directory, const Locat
   }
   for (const std::string& note : loaded->notes) reporter.print_note("journal: " + note);
   reporter.print_note(fmt::format("journal: {} and {} at #{} (checkpoint at #{} plus {}) in {}",
-                                  store::plural(state.tree().node_count(), "node"),
-                                  store::plural(loaded->system.domains.size(), "domain"),
-                                  loaded->last_seq, loaded->checkpoint_seq,
-                                  store::plural(loaded->records_replayed, "record"), directory));
+                                  plural(state.tree().node_count(), "node"),
+                                  plural(loaded->system.domains.size(), "domain"), loaded->last_seq,
+                                  loaded->checkpoint_seq,
+                                  plural(loaded->records_replayed, "record"), directory));
   return true;
 }
 

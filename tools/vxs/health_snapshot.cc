@@ -7,6 +7,7 @@
 #include <memory>
 
 #include "daemon/host/config/quota.hh"
+#include "store/base/result.hh"
 #include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/permission.hh"
 
@@ -68,30 +69,29 @@ std::uint64_t history_disk_usage(const std::string& repository) {
   return count_files(repository + "/objects/pack", "", "").bytes;
 }
 
-reader::ReadResult<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
-  const auto location = resolve_location(common);
-  if (!location) return tl::make_unexpected(location.error());
+Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
+  const auto location = VXS_TRY(resolve_location(common));
   HealthSnapshot health;
-  health.location = *location;
+  health.location = location;
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   health.time_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
-  health.daemon = query_daemon_status(location->socket);
+  health.daemon = query_daemon_status(location.socket);
   if (!health.daemon && is_permission_error(health.daemon.error())) {
-    return reader::unreadable(health.daemon.error());
+    return io_error(health.daemon.error());
   }
   const DaemonStatus* const daemon = health.daemon ? &*health.daemon : nullptr;
-  health.replicator = query_replicator(location->socket, daemon);
+  health.replicator = query_replicator(location.socket, daemon);
   if (daemon != nullptr)
-    health.over_quota_domains = find_over_quota_domains(location->socket, *daemon);
-  health.journal_dir = journal_directory(common, *location, daemon);
-  const std::string crash_file = process::crash_record_path(location->socket);
+    health.over_quota_domains = find_over_quota_domains(location.socket, *daemon);
+  health.journal_dir = journal_directory(common, location, daemon);
+  const std::string crash_file = process::crash_record_path(location.socket);
   health.crashes = process::read_crash_record(crash_file).value_or(process::CrashRecord());
-  for (const std::string& path : {location->history_dir, health.journal_dir, crash_file}) {
+  for (const std::string& path : {location.history_dir, health.journal_dir, crash_file}) {
     if (auto denied = read_permission_error(path))
       health.permission_errors.push_back(*std::move(denied));
   }
-  const auto env = store::make_posix_env();
-  health.history_space = env->space(location->history_dir);
+  const auto env = make_posix_env();
+  health.history_space = env->space(location.history_dir);
   health.journal_space = env->space(health.journal_dir);
   return health;
 }

@@ -10,7 +10,7 @@
 
 #include "daemon/host/process/crash_record.hh"
 #include "store/base/env.hh"
-#include "store/history/reader/error.hh"
+#include "store/base/result.hh"
 #include "tools/vxs/context.hh"
 #include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/domain_usage.hh"
@@ -39,12 +39,12 @@ struct FileTotals {
 struct HealthSnapshot {
   Location location;
   std::int64_t time_us = 0;                         ///< when the snapshot was taken
-  tl::expected<DaemonStatus, std::string> daemon;   ///< the status, or why the query failed
+  Result<DaemonStatus, std::string> daemon;         ///< the status, or why the query failed
   std::optional<DaemonStatus> replicator;           ///< nullopt if no replicator is running
   std::vector<OverQuotaDomain> over_quota_domains;  ///< most recent first, at most 20
   process::CrashRecord crashes;
   std::string journal_dir;
-  store::DiskSpace history_space, journal_space;  ///< `total_crashes` is 0 if unknown
+  DiskSpace history_space, journal_space;  ///< `total_crashes` is 0 if unknown
   /// An error message for each file or directory that this user may not read. The snapshot is
   /// incomplete if there are any.
   std::vector<std::string> permission_errors;
@@ -52,6 +52,6 @@ struct HealthSnapshot {
 /// Takes a snapshot. If the daemon is unresponsive, blocks until the query times out. Errors:
 /// kUsage if the configuration file is invalid; kUnreadable if this user may not query the daemon,
 /// so that its state is unknown.
-[[nodiscard]] reader::ReadResult<HealthSnapshot> take_health_snapshot(const CommonOptions& common);
+[[nodiscard]] Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common);
 
 }  // namespace vxs::tools

@@ -6,6 +6,7 @@
 #include <sstream>
 #include <thread>
 
+#include "store/base/result.hh"
 #include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/permission.hh"
 
@@ -19,8 +20,8 @@ using Clock = std::chrono::steady_clock;
 constexpr std::chrono::seconds kProgressTimeout{30};
 constexpr std::chrono::milliseconds kPollInterval{100};
 
-tl::expected<std::string, std::string> send_history_request(const Location& location,
-                                                            const std::vector<std::string>& args) {
+Result<std::string, std::string> send_history_request(const Location& location,
+                                                      const std::vector<std::string>& args) {
   std::string arguments;
   for (const std::string& arg : args) arguments.append(arg).push_back('\0');
   auto reply = send_control_command(location.socket, "vxs-history", arguments);
@@ -31,16 +32,14 @@ tl::expected<std::string, std::string> send_history_request(const Location& loca
 
 }  // namespace
 
-tl::expected<void, std::string> run_history_command(
+Result<void, std::string> run_history_command(
     const Location& location, const std::vector<std::string>& args,
     const std::function<void(std::uint64_t done, std::uint64_t total)>& on_progress) {
-  const auto command_id = send_history_request(location, args);
-  if (!command_id) return tl::make_unexpected(command_id.error());
-  std::string reply = *command_id;
+  const auto command_id = VXS_TRY(send_history_request(location, args));
+  std::string reply = command_id;
   for (auto last_progress = Clock::now(); !reply.starts_with("error ");) {
-    const auto next = send_history_request(location, {"status", *command_id});
-    if (!next) return tl::make_unexpected(next.error());
-    reply = *next;
+    const auto next = VXS_TRY(send_history_request(location, {"status", command_id}));
+    reply = next;
     if (reply == "done") return {};
     std::istringstream text(reply);
     std::string state;

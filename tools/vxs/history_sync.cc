@@ -14,6 +14,7 @@
 #include <thread>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/daemon_status.hh"
 
@@ -45,19 +46,18 @@ std::string find_daemon_socket(const std::string& repository) {
 
 }  // namespace
 
-tl::expected<void, std::string> sync_history(const std::string& repository) {
+Result<void, std::string> sync_history(const std::string& repository) {
   const std::string socket = find_daemon_socket(repository);
   if (socket.empty()) return {};
   const auto deadline = Clock::now() + kSyncTimeout;
   for (std::optional<Seq> target_seq;;) {
     // A status query also makes the daemon publish its history.
-    const auto status = query_daemon_status(socket, kSyncTimeout);
-    if (!status) return tl::make_unexpected(status.error());
-    if (!is_same_directory(status_value(*status, "history-repository"), repository)) return {};
-    if (!target_seq) target_seq = status_number(*status, "durable-seq");
-    const Seq history_seq = status_number(*status, "history-seq");
+    const auto status = VXS_TRY(query_daemon_status(socket, kSyncTimeout));
+    if (!is_same_directory(status_value(status, "history-repository"), repository)) return {};
+    if (!target_seq) target_seq = status_number(status, "durable-seq");
+    const Seq history_seq = status_number(status, "history-seq");
     if (history_seq >= *target_seq) return {};
-    const std::string_view state = status_value(*status, "history");
+    const std::string_view state = status_value(status, "history");
     if (state != "ok") {
       return tl::make_unexpected(
           fmt::format("the history is {} at #{}, but the store is at #{}; see the daemon's log",

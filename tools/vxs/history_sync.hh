@@ -4,9 +4,8 @@
 #include <chrono>
 #include <string>
 
-#include <tl/expected.hpp>
-
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::tools {
 
@@ -18,7 +17,7 @@ namespace vxs::tools {
 /// there is no such record, returns immediately. Waits up to two seconds for the history, and up to
 /// two seconds for each reply. On failure, returns a message that states which changes are missing,
 /// or why some may be.
-[[nodiscard]] tl::expected<void, std::string> sync_history(const std::string& repository);
+[[nodiscard]] Result<void, std::string> sync_history(const std::string& repository);
 
 /// Waits for new commits in a history repository, using inotify to stay idle in between. Not
 /// thread-safe.
@@ -35,7 +34,7 @@ class HistoryWatcher {
   bool watch_directories();
 
   std::string repository_;
-  process::Descriptor inotify_fd_;
+  Descriptor inotify_fd_;
   std::chrono::steady_clock::time_point next_query_time_;
 };
 

@@ -16,6 +16,7 @@
 #include "daemon/host/process/instance.hh"
 #include "daemon/server/connection.hh"
 #include "store/base/plural.hh"
+#include "store/base/result.hh"
 #include "store/journal/checkpoint.hh"
 #include "store/migration/finalise_import.hh"
 #include "store/migration/import_state.hh"
@@ -42,12 +43,11 @@ bool has_contents(const std::string& directory) {
 
 /// Fails unless both directories are empty or missing. Otherwise the daemon could mistake the old
 /// journal or history for a newer state than the imported one.
-reader::ReadResult<void> check_directories_empty(const std::string& journal,
-                                                 const std::string& history) {
+Result<void> check_directories_empty(const std::string& journal, const std::string& history) {
   for (const std::string& directory : {journal, history}) {
-    if (const auto denied = read_permission_error(directory)) return reader::unreadable(*denied);
+    if (const auto denied = read_permission_error(directory)) return io_error(*denied);
     if (!has_contents(directory)) continue;
-    return reader::refused(
+    return rejected(
         fmt::format("cannot import: {} is not empty; stop the daemon and move the directory away, "
                     "or use --journal-dir and --state-dir to import elsewhere",
                     directory));
@@ -57,25 +57,24 @@ reader::ReadResult<void> check_directories_empty(const std::string& journal,
 
 /// Acquires the journal directory's lock if the lock file exists. A daemon may be running even
 /// though it has not yet written anything to the directory.
-reader::ReadResult<std::optional<process::FileLock>> lock_journal_directory(
-    const std::string& directory) {
+Result<std::optional<process::FileLock>> lock_journal_directory(const std::string& directory) {
   const std::string path = directory + "/" + process::kLockName;
   std::error_code ignored;  // If the directory is inaccessible, writing to it reports the error.
   if (!std::filesystem::exists(path, ignored)) return std::nullopt;
   auto lock = process::FileLock::acquire(path, "journal directory lock");
-  if (!lock) return reader::refused(lock.error().text);
+  if (!lock) return rejected(lock.error().message);
   return std::optional(*std::move(lock));
 }
 
 /// Reads a whole file, or standard input if `path` is "-".
-reader::ReadResult<std::string> read_import_input(const std::string& path) {
+Result<std::string> read_import_input(const std::string& path) {
   if (path != "-") {
-    auto bytes = store::make_posix_env()->read_file(path);
-    if (!bytes) return reader::unreadable(bytes.error().what);
+    auto bytes = make_posix_env()->read_file(path);
+    if (!bytes) return io_error(bytes.error().message);
     return *std::move(bytes);
   }
   if (::isatty(STDIN_FILENO) == 1) {
-    return reader::bad_request(
+    return invalid(
         "cannot read a binary stream from a terminal: redirect standard input or name a file");
   }
   std::string bytes;
@@ -86,32 +85,29 @@ reader::ReadResult<std::string> read_import_input(const std::string& path) {
     if (count > 0) {
       bytes.append(chunk.data(), static_cast<std::size_t>(count));
     } else if (errno != EINTR) {
-      return reader::unreadable(
-          fmt::format("cannot read standard input: {}", std::strerror(errno)));
+      return io_error(fmt::format("cannot read standard input: {}", std::strerror(errno)));
     }
   }
 }
 
-reader::ReadResult<migration::ImportResult> read_stream(const std::string& path, StateTree& state,
-                                                        const migration::ImportOptions& options) {
-  const auto bytes = read_import_input(path);
-  if (!bytes) return tl::make_unexpected(bytes.error());
-  auto imported = migration::import_state(*bytes, options, state.perms(), state.tree());
+Result<migration::ImportResult> read_stream(const std::string& path, StateTree& state,
+                                            const migration::ImportOptions& options) {
+  const auto bytes = VXS_TRY(read_import_input(path));
+  auto imported = migration::import_state(bytes, options, state.perms(), state.tree());
   if (!imported) {
-    return reader::unreadable(fmt::format(
-        "cannot import {}: {}", path == "-" ? "standard input" : path, imported.error().message));
+    return io_error(fmt::format("cannot import {}: {}", path == "-" ? "standard input" : path,
+                                imported.error().message));
   }
   migration::finalise_offline_import(state.tree(), options, *imported);
   return std::move(*imported);
 }
 
-reader::ReadResult<void> write_state(const std::string& directory, StateTree& state,
-                                     const migration::ImportOptions& options,
-                                     const migration::ImportResult& imported,
-                                     ConnectionId last_connection) {
-  const auto env = store::make_posix_env();
+Result<void> write_state(const std::string& directory, StateTree& state,
+                         const migration::ImportOptions& options,
+                         const migration::ImportResult& imported, ConnectionId last_connection) {
+  const auto env = make_posix_env();
   if (const auto created = env->make_directories(directory); !created) {
-    return reader::unreadable(created.error().what);
+    return io_error(created.error().message);
   }
   store::CheckpointMeta meta;
   meta.seq = options.seq;
@@ -121,7 +117,7 @@ reader::ReadResult<void> write_state(const std::string& directory, StateTree& st
   meta.clean_shutdown = true;
   const auto written =
       store::write_checkpoint(*env, directory, meta, state.tree(), imported.system);
-  if (!written) return reader::unreadable(written.error().what);
+  if (!written) return io_error(written.error().message);
   return {};
 }
 
@@ -143,10 +139,9 @@ void print(Context& context, const std::string& directory,
     context.out.write(note + "\n");
   }
   context.out.write(fmt::format(
-      "Imported {}, {}, {} and {} into {} (stream version {})\n",
-      store::plural(imported.nodes, "node"), store::plural(imported.connections.size(), "ring"),
-      store::plural(imported.watches, "watch", "watches"),
-      store::plural(imported.system.domains.size(), "domain"), directory, version));
+      "Imported {}, {}, {} and {} into {} (stream version {})\n", plural(imported.nodes, "node"),
+      plural(imported.connections.size(), "ring"), plural(imported.watches, "watch", "watches"),
+      plural(imported.system.domains.size(), "domain"), directory, version));
 }
 
 }  // namespace

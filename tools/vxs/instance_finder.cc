@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "store/base/numbers.hh"
+#include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/xen_path.hh"
@@ -23,19 +24,15 @@ namespace {
 
 namespace reader = store::reader;
 using Kind = store::CommitKey::Kind;
-using reader::ReadResult;
 
 /// Returns the children of `directory` whose names are non-zero domids.
-ReadResult<std::set<DomId>> list_domids(const reader::TreeView& tree,
-                                        const std::string& directory) {
+Result<std::set<DomId>> list_domids(const reader::TreeView& tree, const std::string& directory) {
   std::set<DomId> domids;
-  const auto node = tree.find(directory);
-  if (!node) return tl::make_unexpected(node.error());
-  if (!*node) return domids;
-  const auto children = tree.children(**node);
-  if (!children) return tl::make_unexpected(children.error());
-  for (const reader::HistoryChild& child : *children) {
-    const auto domid = reader::parse_integer<DomId>(child.name);
+  const auto node = VXS_TRY(tree.find(directory));
+  if (!node) return domids;
+  const auto children = VXS_TRY(tree.children(*node));
+  for (const reader::HistoryChild& child : children) {
+    const auto domid = parse_integer<DomId>(child.name);
     if (domid && *domid != 0) domids.insert(*domid);
   }
   return domids;
@@ -44,7 +41,7 @@ ReadResult<std::set<DomId>> list_domids(const reader::TreeView& tree,
 /// Extracts the domid from a VM argument such as "7", "dom7" or "web1/7".
 std::optional<DomId> parse_domid(std::string_view vm) {
   if (const auto label = reader::parse_vm_label(vm)) return label->domid;
-  return reader::parse_integer<DomId>(vm.starts_with("dom") ? vm.substr(3) : vm);
+  return parse_integer<DomId>(vm.starts_with("dom") ? vm.substr(3) : vm);
 }
 
 /// Scans the index from the newest commit to the oldest, tracking the creation and removal of
@@ -61,9 +58,9 @@ class InstanceFinder {
         domid_(parse_domid(query.vm)),
         name_(store::format_value(query.vm)) {}
 
-  ReadResult<void> run() {
-    if (const auto result = find_existing_domids(); !result) return result;
-    if (const auto result = find_candidates(); !result) return result;
+  Result<void> run() {
+    VXS_TRY(find_existing_domids());
+    VXS_TRY(find_candidates());
     // The orphan filter depends on how many instances each domid has had, which is known only at
     // the end of the scan.
     const bool can_stream = !query_.orphans_only;
@@ -74,8 +71,7 @@ class InstanceFinder {
       should_continue = !can_stream || flush();
       return has_more && should_continue;
     };
-    if (const auto result = reader::walk_index_parts(repository_, newest_.id, visit_part); !result)
-      return result;
+    VXS_TRY(reader::walk_index_parts(repository_, newest_.id, visit_part));
     if (!should_continue) return {};
     // The remaining instances were created before the scanned range.
     std::vector<std::pair<Seq, DomId>> remaining;
@@ -89,7 +85,7 @@ class InstanceFinder {
  private:
   /// Finds the VMs that exist in the newest commit and, if required, the domids that have orphaned
   /// nodes.
-  ReadResult<void> find_existing_domids() {
+  Result<void> find_existing_domids() {
     const reader::TreeView tree(repository_, newest_.tree);
     auto existing_domids = list_domids(tree, "/local/domain");
     if (!existing_domids) return tl::make_unexpected(existing_domids.error());
@@ -98,18 +94,15 @@ class InstanceFinder {
     if (!query_.orphans_only) return {};
     std::vector<std::string> directories{"/libxl"};
     const std::string backend_dir = "/local/domain/0/backend";
-    const auto node = tree.find(backend_dir);
-    if (!node) return tl::make_unexpected(node.error());
-    if (*node) {
-      const auto device_classes = tree.children(**node);
-      if (!device_classes) return tl::make_unexpected(device_classes.error());
-      for (const auto& device_class : *device_classes)
+    const auto node = VXS_TRY(tree.find(backend_dir));
+    if (node) {
+      const auto device_classes = VXS_TRY(tree.children(*node));
+      for (const auto& device_class : device_classes)
         directories.push_back(backend_dir + '/' + device_class.name);
     }
     for (const std::string& directory : directories) {
-      const auto domids = list_domids(tree, directory);
-      if (!domids) return tl::make_unexpected(domids.error());
-      std::ranges::set_difference(*domids, existing_domids_,
+      const auto domids = VXS_TRY(list_domids(tree, directory));
+      std::ranges::set_difference(domids, existing_domids_,
                                   std::inserter(orphaned_domids_, orphaned_domids_.end()));
     }
     return {};
@@ -117,7 +110,7 @@ class InstanceFinder {
 
   /// Records which domids were ever given a name, and which of them were given the requested name,
   /// so that the main scan can skip the keys of all other VMs.
-  ReadResult<void> find_candidates() {
+  Result<void> find_candidates() {
     if (query_.vm.empty()) return {};
     const auto is_name_key = [this](const store::CommitKey& key) {
       return key.kind == Kind::kVmName ? key.text == name_
@@ -254,9 +247,9 @@ class InstanceFinder {
 
 }  // namespace
 
-ReadResult<void> find_instances(const reader::Repository& repository,
-                                const reader::CommitHead& newest, const InstanceQuery& query,
-                                const std::function<bool(const InstanceLocation&)>& visit) {
+Result<void> find_instances(const reader::Repository& repository, const reader::CommitHead& newest,
+                            const InstanceQuery& query,
+                            const std::function<bool(const InstanceLocation&)>& visit) {
   return InstanceFinder(repository, newest, query, visit).run();
 }
 

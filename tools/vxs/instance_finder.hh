@@ -6,6 +6,7 @@
 #include <string>
 
 #include "protocol/ids.hh"
+#include "store/base/result.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/repository.hh"
@@ -28,7 +29,7 @@ struct InstanceQuery {
 /// Calls `visit`, newest first and until it returns false, for each instance that exists in
 /// `newest` or existed during the query's range. The results are candidates: they may include
 /// duplicates and instances that do not match the query. Errors: kUnreadable.
-[[nodiscard]] store::reader::ReadResult<void> find_instances(
+[[nodiscard]] Result<void> find_instances(
     const store::reader::Repository& repository, const store::reader::CommitHead& newest,
     const InstanceQuery& query, const std::function<bool(const InstanceLocation&)>& visit);
 

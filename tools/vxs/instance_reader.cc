@@ -13,6 +13,7 @@
 
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
+#include "store/base/result.hh"
 #include "store/history/format/meta_file.hh"
 #include "store/history/format/xen_path.hh"
 #include "store/history/reader/change_log.hh"
@@ -34,7 +35,6 @@ using diagnosis::InstanceHistory;
 using diagnosis::NodeChange;
 using diagnosis::Stamp;
 using reader::HistoryCommit;
-using reader::ReadResult;
 using store::ObjectId;
 
 /// Number of commits sampled for the baseline latencies of device setup steps.
@@ -69,16 +69,14 @@ bool is_device_step(const store::CommitKey& key) {
 
 /// Returns the directories that can contain the VM's nodes: its domain path, its toolstack
 /// directory and its directory in each class of dom0 backend.
-ReadResult<std::vector<std::string>> vm_directories(const reader::TreeView& tree, DomId domid) {
+Result<std::vector<std::string>> vm_directories(const reader::TreeView& tree, DomId domid) {
   std::vector<std::string> directories{fmt::format("/local/domain/{}", domid),
                                        fmt::format("/libxl/{}", domid)};
   const std::string backend_dir = "/local/domain/0/backend";
-  const auto node = tree.find(backend_dir);
-  if (!node) return tl::make_unexpected(node.error());
-  if (!*node) return directories;
-  const auto device_classes = tree.children(**node);
-  if (!device_classes) return tl::make_unexpected(device_classes.error());
-  for (const reader::HistoryChild& device_class : *device_classes) {
+  const auto node = VXS_TRY(tree.find(backend_dir));
+  if (!node) return directories;
+  const auto device_classes = VXS_TRY(tree.children(*node));
+  for (const reader::HistoryChild& device_class : device_classes) {
     directories.push_back(fmt::format("{}/{}/{}", backend_dir, device_class.name, domid));
   }
   return directories;
@@ -113,7 +111,7 @@ class InstanceReader {
         domid_component_('/' + std::to_string(domid)),
         domain_path_("/local/domain" + domid_component_) {}
 
-  ReadResult<InstanceHistory> run(const ObjectId& newest, Seq seq, std::int64_t now_us) {
+  Result<InstanceHistory> run(const ObjectId& newest, Seq seq, std::int64_t now_us) {
     newest_ = newest;
     if (baseline_ != nullptr) sample_baseline();
     std::int64_t until_us = now_us;
@@ -122,7 +120,7 @@ class InstanceReader {
     while (true) {  // Each iteration reads one instance, from newest to oldest.
       Position position = Position::kWithin;
       reader::CommitHead last;
-      ReadResult<Position> scanned = position;
+      Result<Position> scanned = position;
       const auto result = reader::walk_chain(
           repository_, newest, query, [&](const reader::CommitHead& head, const auto& bytes) {
             if (query.up_to_seq && head.seq > *query.up_to_seq) return true;
@@ -153,8 +151,8 @@ class InstanceReader {
   /// Position of a commit relative to the instance being read.
   enum class Position : std::uint8_t { kWithin, kAtStart, kBefore };
 
-  [[nodiscard]] tl::unexpected<reader::ReadError> domain_not_found() const {
-    return reader::not_found(fmt::format(
+  [[nodiscard]] tl::unexpected<Error> domain_not_found() const {
+    return not_found(fmt::format(
         "cannot find dom{0} in the history; for a VM named {0}, write {0}/DOMID", domid_));
   }
 
@@ -189,14 +187,13 @@ class InstanceReader {
     return covers(domain_path_) || covers("/libxl" + domid_component_);
   }
 
-  ReadResult<Position> scan_commit(const reader::CommitHead& head, const std::string& bytes) {
+  Result<Position> scan_commit(const reader::CommitHead& head, const std::string& bytes) {
     if (head.is_structural) return Position::kWithin;
-    const auto commit = head.second_parent.is_null()
-                            ? reader::parse_commit(head.id, bytes)
-                            : reader::read_commit(repository_, head.second_parent);
-    if (!commit) return tl::make_unexpected(commit.error());
+    const auto commit = VXS_TRY(head.second_parent.is_null()
+                                    ? reader::parse_commit(head.id, bytes)
+                                    : reader::read_commit(repository_, head.second_parent));
     Position position = Position::kWithin;
-    for (const HistoryCommit& record : reader::expand_records(*commit)) {
+    for (const HistoryCommit& record : reader::expand_records(commit)) {
       position = std::max(position, scan_record(record));
     }
     return position;
@@ -278,7 +275,7 @@ class InstanceReader {
 
   /// Builds the instance from the collected commits. `before` is the tree just before the instance
   /// started; if it is null, the tree of the first commit's parent is used.
-  ReadResult<InstanceHistory> build_instance(const ObjectId& before, std::int64_t until_us) {
+  Result<InstanceHistory> build_instance(const ObjectId& before, std::int64_t until_us) {
     InstanceHistory instance;
     instance.domid = domid_;
     instance.until_us = until_us;
@@ -287,12 +284,11 @@ class InstanceReader {
     std::ranges::reverse(commits_);
     ObjectId tree = before;
     if (tree.is_null() && !commits_.empty() && !commits_.front().parents.empty()) {
-      const auto parent = reader::read_commit_head(repository_, commits_.front().parents.front());
-      if (!parent) return tl::make_unexpected(parent.error());
-      tree = parent->tree;
+      const auto parent =
+          VXS_TRY(reader::read_commit_head(repository_, commits_.front().parents.front()));
+      tree = parent.tree;
     }
-    if (const auto result = add_orphaned_nodes(instance, tree); !result)
-      return tl::make_unexpected(result.error());
+    VXS_TRY(add_orphaned_nodes(instance, tree));
     for (const HistoryCommit& commit : commits_) {
       const Stamp stamp = make_stamp(commit, started_by_cache_);
       instance.until_us = std::max(instance.until_us, stamp.time_us);
@@ -339,7 +335,7 @@ class InstanceReader {
     }
   }
 
-  ReadResult<void> add_orphaned_nodes(InstanceHistory& instance, const ObjectId& tree) {
+  Result<void> add_orphaned_nodes(InstanceHistory& instance, const ObjectId& tree) {
     auto nodes = collect_vm_nodes(reader::TreeView(repository_, tree), domid_);
     if (!nodes) return tl::make_unexpected(nodes.error());
     for (const NodeChange& node : *nodes) current_nodes_.insert_or_assign(node.path, node);
@@ -347,17 +343,16 @@ class InstanceReader {
     return {};
   }
 
-  ReadResult<void> add_changes(InstanceHistory& instance, const HistoryCommit& commit,
-                               const Stamp& stamp) {
+  Result<void> add_changes(InstanceHistory& instance, const HistoryCommit& commit,
+                           const Stamp& stamp) {
     if (commit.enclosing_range) {
       add_requests(instance, commit, stamp);
       return {};
     }
     ObjectId before;
     if (!commit.parents.empty()) {
-      const auto parent = reader::read_commit_head(repository_, commit.parents.front());
-      if (!parent) return tl::make_unexpected(parent.error());
-      before = parent->tree;
+      const auto parent = VXS_TRY(reader::read_commit_head(repository_, commit.parents.front()));
+      before = parent.tree;
     }
     return reader::diff_trees(
         reader::TreeView(repository_, before), reader::TreeView(repository_, commit.tree), "/",
@@ -449,8 +444,7 @@ class InstanceReader {
 }  // namespace
 
 std::optional<DomId> relevant_domid(const store::CommitKey& key) {
-  if (key.kind == store::CommitKey::Kind::kDomainEvent)
-    return reader::parse_integer<DomId>(key.text);
+  if (key.kind == store::CommitKey::Kind::kDomainEvent) return parse_integer<DomId>(key.text);
   if (!key.is_node()) return std::nullopt;
   const store::XenPath node = store::parse_xen_path(key.text);
   return node.domid.value_or(0) != 0 && is_relevant_to_start(node, *node.domid) ? node.domid
@@ -467,12 +461,11 @@ bool belongs_to_vm(std::string_view path, DomId domid) {
   return device.substr(domid_pos).starts_with(std::to_string(domid) + '/');
 }
 
-ReadResult<std::vector<NodeChange>> collect_vm_nodes(const reader::TreeView& tree, DomId domid) {
-  const auto directories = vm_directories(tree, domid);
-  if (!directories) return tl::make_unexpected(directories.error());
+Result<std::vector<NodeChange>> collect_vm_nodes(const reader::TreeView& tree, DomId domid) {
+  const auto directories = VXS_TRY(vm_directories(tree, domid));
   std::vector<NodeChange> nodes;
   const reader::TreeView empty_tree(tree.repository(), {});
-  for (const std::string& directory : *directories) {
+  for (const std::string& directory : directories) {
     const auto result =
         reader::diff_trees(empty_tree, tree, directory, [&](const reader::NodeChange& node) {
           if (belongs_to_vm(node.path, domid)) {
@@ -485,26 +478,22 @@ ReadResult<std::vector<NodeChange>> collect_vm_nodes(const reader::TreeView& tre
   return nodes;
 }
 
-ReadResult<InstanceHistory> read_instance(const reader::Repository& repository,
-                                          const ObjectId& head, DomId domid, Seq seq,
-                                          std::int64_t now_us, BaselineLatency* baseline) {
+Result<InstanceHistory> read_instance(const reader::Repository& repository, const ObjectId& head,
+                                      DomId domid, Seq seq, std::int64_t now_us,
+                                      BaselineLatency* baseline) {
   return InstanceReader(repository, domid, baseline).run(head, seq, now_us);
 }
 
-ReadResult<InstanceHistory> load_instance(const CommonOptions& common,
-                                          const reader::Repository& repository,
-                                          const std::string& vm,
-                                          std::optional<BaselineLatency>* baseline) {
-  const auto id = repository.main_head();
-  if (!id) return tl::make_unexpected(id.error());
-  const auto head = reader::read_commit_head(repository, *id);
-  if (!head) return tl::make_unexpected(head.error());
-  const auto found = reader::find_vm(repository, *id, vm);
-  if (!found) return tl::make_unexpected(found.error());
-  if (baseline != nullptr) baseline->emplace(found->domid);
-  return read_instance(
-      repository, *id, found->domid, found->from_seq == 0 ? found->to_seq : found->from_seq,
-      history_as_of_us(common, *head), baseline == nullptr ? nullptr : &**baseline);
+Result<InstanceHistory> load_instance(const CommonOptions& common,
+                                      const reader::Repository& repository, const std::string& vm,
+                                      std::optional<BaselineLatency>* baseline) {
+  const auto id = VXS_TRY(repository.main_head());
+  const auto head = VXS_TRY(reader::read_commit_head(repository, id));
+  const auto found = VXS_TRY(reader::find_vm(repository, id, vm));
+  if (baseline != nullptr) baseline->emplace(found.domid);
+  return read_instance(repository, id, found.domid,
+                       found.from_seq == 0 ? found.to_seq : found.from_seq,
+                       history_as_of_us(common, head), baseline == nullptr ? nullptr : &**baseline);
 }
 
 }  // namespace vxs::tools

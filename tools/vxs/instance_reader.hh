@@ -7,9 +7,9 @@
 #include <string_view>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/diagnosis/instance_history.hh"
 #include "store/history/index/commit_keys.hh"
-#include "store/history/reader/error.hh"
 #include "store/history/reader/repository.hh"
 #include "store/history/reader/tree_view.hh"
 #include "tools/vxs/baseline_latency.hh"
@@ -24,14 +24,14 @@ namespace vxs::tools {
 ///
 /// Reads every commit that affects the instance. If `baseline` is not null, a few hundred other
 /// commits are read to fill it in. Errors: kNotFound (no such domain at that point), kUnreadable.
-[[nodiscard]] store::reader::ReadResult<diagnosis::InstanceHistory> read_instance(
+[[nodiscard]] Result<diagnosis::InstanceHistory> read_instance(
     const store::reader::Repository& repository, const store::ObjectId& head, DomId domid, Seq seq,
     std::int64_t now_us, BaselineLatency* baseline);
 
 /// Resolves a VM argument with find_vm() and reads that instance. If `baseline` is not null, it
 /// receives the typical device latencies of the other VMs. Returns the errors of find_vm() and
 /// read_instance().
-[[nodiscard]] store::reader::ReadResult<diagnosis::InstanceHistory> load_instance(
+[[nodiscard]] Result<diagnosis::InstanceHistory> load_instance(
     const CommonOptions& common, const store::reader::Repository& repository, const std::string& vm,
     std::optional<BaselineLatency>* baseline = nullptr);
 
@@ -45,7 +45,7 @@ namespace vxs::tools {
 
 /// Returns the nodes under the VM's domain path, toolstack directory and dom0 backends. Errors:
 /// kUnreadable.
-[[nodiscard]] store::reader::ReadResult<std::vector<diagnosis::NodeChange>> collect_vm_nodes(
+[[nodiscard]] Result<std::vector<diagnosis::NodeChange>> collect_vm_nodes(
     const store::reader::TreeView& tree, DomId domid);
 
 }  // namespace vxs::tools

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/entry.hh"
@@ -24,15 +25,15 @@ namespace vxs::tools {
 /// the earliest author, and refuses to overwrite those of any other author.
 class LaterWriters {
  public:
-  static reader::ReadResult<LaterWriters> read(const reader::Repository& repository,
-                                               const store::ObjectId& head, const std::string& path,
-                                               Seq after_seq) {
+  static Result<LaterWriters> read(const reader::Repository& repository,
+                                   const store::ObjectId& head, const std::string& path,
+                                   Seq after_seq) {
     LaterWriters writers;
     reader::VmLabels labels(repository);
     reader::LogFilter filter;
     filter.path = path;
     filter.after_seq = after_seq;
-    reader::ReadResult<void> diff_result;
+    Result<void> diff_result;
     const auto result = reader::walk_log(repository, head, filter, [&](const auto& entry) {
       const std::size_t index = writers.add(entry.commit, labels);
       const reader::CommitRequests parsed = reader::parse_requests(entry.commit);

@@ -14,7 +14,7 @@ extern "C" {  // xenstore.h has no C++ linkage guard.
 
 namespace vxs::tools {
 
-reader::ReadResult<LivePath> parse_live_path(std::string_view text) {
+Result<LivePath> parse_live_path(std::string_view text) {
   const std::size_t colon = text.rfind(':');
   if (colon == std::string_view::npos) {
     return canonical_path(text).map(
@@ -22,8 +22,7 @@ reader::ReadResult<LivePath> parse_live_path(std::string_view text) {
   }
   const std::string vm(text.substr(0, colon));
   if (vm.empty() || vm.find_first_of("@#") != std::string::npos) {
-    return reader::bad_request("invalid VM '" + vm +
-                               "': expected the name, UUID or domid of a running VM");
+    return invalid("invalid VM '" + vm + "': expected the name, UUID or domid of a running VM");
   }
   constexpr std::string_view kPlaceholderDomainPath = "/local/domain/0";
   const std::string_view rest = text.substr(colon + 1);

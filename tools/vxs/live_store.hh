@@ -5,10 +5,8 @@
 #include <string>
 #include <string_view>
 
-#include "store/history/reader/error.hh"
+#include "store/base/result.hh"
 #include "tools/vxs/open_store.hh"
-
-#include <tl/expected.hpp>
 
 namespace vxs::tools {
 
@@ -22,7 +20,7 @@ struct LivePath {
   std::string path;
 };
 /// Parses a PATH argument without looking up the VM. Errors: kUsage.
-[[nodiscard]] store::reader::ReadResult<LivePath> parse_live_path(std::string_view text);
+[[nodiscard]] Result<LivePath> parse_live_path(std::string_view text);
 /// Returns the domain path of `vm` (see LivePath::vm), or "" if no such VM exists.
 [[nodiscard]] std::string find_domain_path(xs_handle* store, const std::string& vm);
 

@@ -8,6 +8,7 @@
 
 #include "protocol/path_glob.hh"
 #include "store/base/numbers.hh"
+#include "store/base/result.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/revision_lookup.hh"
@@ -56,7 +57,7 @@ class LogPrinter {
     HistoryWatcher watcher(repository_.path());
     while (should_continue()) {
       const auto head = repository_.main_head();
-      if (!head && head.error().kind != reader::ReadError::Kind::kNotFound) {
+      if (!head && head.error().kind != Error::Kind::kNotFound) {
         return report(context_, head.error());
       }
       if (head && *head != last_head) {
@@ -73,9 +74,9 @@ class LogPrinter {
   [[nodiscard]] bool should_continue() const { return context_.out.is_open() && !error_; }
 
   /// Visits the entries that satisfy both `filter` and the matcher.
-  reader::ReadResult<void> walk(const store::ObjectId& head, const reader::LogFilter& filter,
-                                const std::function<bool(const reader::LogEntry&)>& visit) {
-    reader::ReadResult<bool> matches;
+  Result<void> walk(const store::ObjectId& head, const reader::LogFilter& filter,
+                    const std::function<bool(const reader::LogEntry&)>& visit) {
+    Result<bool> matches;
     const auto result = reader::walk_log(repository_, head, filter, [&](const auto& entry) {
       matches = matcher_.matches(entry.commit);
       if (!matches) return false;
@@ -86,7 +87,7 @@ class LogPrinter {
   }
 
   /// Returns the number of entries printed.
-  reader::ReadResult<std::uint64_t> print_newest_first(const store::ObjectId& head) {
+  Result<std::uint64_t> print_newest_first(const store::ObjectId& head) {
     std::uint64_t printed = 0;
     const auto result = walk(head, filter_, [&](const auto& entry) {
       print(entry);
@@ -97,9 +98,8 @@ class LogPrinter {
   }
 
   /// Prints the newest `limit` entries (0: all) in chronological order and returns their number.
-  reader::ReadResult<std::uint64_t> print_oldest_first(const store::ObjectId& head,
-                                                       const reader::LogFilter& filter,
-                                                       std::uint64_t limit) {
+  Result<std::uint64_t> print_oldest_first(const store::ObjectId& head,
+                                           const reader::LogFilter& filter, std::uint64_t limit) {
     // There may be millions of matches, so store only the IDs of ordinary commits and read them
     // again for printing.
     struct Match {
@@ -117,7 +117,7 @@ class LogPrinter {
     });
     if (!result) return tl::make_unexpected(result.error());
     for (auto it = matches.rbegin(); it != matches.rend() && should_continue(); ++it) {
-      auto commit = it->record ? reader::ReadResult<reader::HistoryCommit>(*it->record)
+      auto commit = it->record ? Result<reader::HistoryCommit>(*it->record)
                                : reader::read_commit(repository_, it->id);
       if (!commit) return tl::make_unexpected(commit.error());
       print({*std::move(commit), it->merge});
@@ -183,7 +183,7 @@ class LogPrinter {
     const bool is_bare_word = options_.paths.size() == 1 &&
                               options_.paths.front().find_first_of("/:@") == std::string::npos;
     if (is_bare_word) text += ", and no VM or pin is named '" + options_.paths.front() + "'";
-    return report(context_, {reader::ReadError::Kind::kNotFound, text});
+    return report(context_, {Error::Kind::kNotFound, 0, text});
   }
 
   Context& context_;
@@ -193,13 +193,12 @@ class LogPrinter {
   const LogMatcher& matcher_;
   TerminalLog terminal_;
   reader::VmLabels labels_;
-  std::optional<reader::ReadError> error_;
+  std::optional<Error> error_;
 };
 
 /// Resolves a glob pattern, which may be relative to a VM's domain path: "web1:device/*/0/state".
-reader::ReadResult<ResolvedPath> resolve_glob(const reader::Repository& repository,
-                                              const store::ObjectId& head,
-                                              const std::string& text) {
+Result<ResolvedPath> resolve_glob(const reader::Repository& repository, const store::ObjectId& head,
+                                  const std::string& text) {
   const std::size_t colon = text.rfind(':');
   ResolvedPath resolved;
   resolved.path = text;
@@ -210,20 +209,19 @@ reader::ReadResult<ResolvedPath> resolve_glob(const reader::Repository& reposito
     resolved.path += '/' + text.substr(colon + 1);
   }
   if (protocol::is_path_glob(resolved.path)) return resolved;
-  return reader::bad_request("invalid pattern '" + text +
-                             "': expected /PATH or VM:PATH, where * matches within one path "
-                             "component and ** matches any number of components");
+  return invalid("invalid pattern '" + text +
+                 "': expected /PATH or VM:PATH, where * matches within one path "
+                 "component and ** matches any number of components");
 }
 
-reader::ReadResult<std::vector<ResolvedPath>> resolve_paths(
-    const reader::Repository& repository, const std::vector<std::string>& arguments) {
+Result<std::vector<ResolvedPath>> resolve_paths(const reader::Repository& repository,
+                                                const std::vector<std::string>& arguments) {
   std::vector<ResolvedPath> resolved_paths;
   if (arguments.empty()) return resolved_paths;
-  const auto head = repository.main_head();
-  if (!head) return tl::make_unexpected(head.error());
+  const auto head = VXS_TRY(repository.main_head());
   for (const std::string& text : arguments) {
-    auto resolved = text.find('*') == std::string::npos ? resolve_path(repository, *head, text)
-                                                        : resolve_glob(repository, *head, text);
+    auto resolved = text.find('*') == std::string::npos ? resolve_path(repository, head, text)
+                                                        : resolve_glob(repository, head, text);
     if (!resolved) return tl::make_unexpected(resolved.error());
     resolved_paths.push_back(*std::move(resolved));
   }
@@ -232,26 +230,25 @@ reader::ReadResult<std::vector<ResolvedPath>> resolve_paths(
 
 /// With --pin, limits the log to the ten minutes before the pin. Otherwise a pin that has no
 /// commits of its own yet would show the entire earlier history.
-reader::ReadResult<void> limit_to_pin_window(const reader::Repository& repository,
-                                             const std::string& pin, reader::LogFilter& filter) {
+Result<void> limit_to_pin_window(const reader::Repository& repository, const std::string& pin,
+                                 reader::LogFilter& filter) {
   constexpr std::int64_t kPinWindowUs = 600'000'000;
   if (pin.empty()) return {};
   const auto commit = repository.ref(store::pin_ref(pin));
   if (!commit)
-    return reader::not_found("cannot find pin '" + pin + "'; run 'vxs pin list' to see all pins");
-  const auto pinned = reader::read_commit(repository, *commit);
-  if (!pinned) return tl::make_unexpected(pinned.error());
-  filter.since_us = std::max(filter.since_us.value_or(0), pinned->time_us - kPinWindowUs);
+    return not_found("cannot find pin '" + pin + "'; run 'vxs pin list' to see all pins");
+  const auto pinned = VXS_TRY(reader::read_commit(repository, *commit));
+  filter.since_us = std::max(filter.since_us.value_or(0), pinned.time_us - kPinWindowUs);
   return {};
 }
 
 /// Sets `option` from an operand, unless an option or another operand has already set it.
-reader::ReadResult<void> set_once(std::string& option, const std::string& value,
-                                  std::string_view description, const std::string& operand) {
+Result<void> set_once(std::string& option, const std::string& value, std::string_view description,
+                      const std::string& operand) {
   if (value.empty()) return {};
   if (!option.empty()) {
-    return reader::bad_request(fmt::format("unexpected argument '{}': the {} is already '{}'",
-                                           operand, description, option));
+    return invalid(fmt::format("unexpected argument '{}': the {} is already '{}'", operand,
+                               description, option));
   }
   option = value;
   return {};
@@ -274,11 +271,11 @@ bool is_punctuated_vm_name(const reader::Repository& repository, const std::stri
 /// Applies one operand to `options`. The interpretations are tried in this order: -COUNT; a range;
 /// a sequence number; a VM; any other revision; a path. A VM name that is also a revision is an
 /// error.
-reader::ReadResult<void> apply_operand(const reader::Repository& repository,
-                                       const std::string& text, LogOptions& options) {
-  using Kind = reader::ReadError::Kind;
+Result<void> apply_operand(const reader::Repository& repository, const std::string& text,
+                           LogOptions& options) {
+  using Kind = Error::Kind;
   if (text.starts_with('-')) {
-    if (const auto count = reader::parse_integer<std::uint64_t>(std::string_view(text).substr(1))) {
+    if (const auto count = parse_integer<std::uint64_t>(std::string_view(text).substr(1))) {
       options.limit = *count;
       return {};
     }
@@ -301,18 +298,17 @@ reader::ReadResult<void> apply_operand(const reader::Repository& repository,
     const auto vm = find_vm(repository, text);
     const bool is_time = simple_revision && simple_revision->kind == reader::Revision::Kind::kTime;
     if (vm && (is_time || find_revision(repository, text))) {
-      return reader::bad_request(fmt::format(
+      return invalid(fmt::format(
           "ambiguous argument '{0}': both a VM and a revision; use '--vm {0}' or '--until {0}'",
           text));
     }
     if (vm) return set_once(options.vm, text, "VM", text);
     const bool is_vm_syntax = text.find_first_of("#(") != std::string::npos;
-    if (is_vm_syntax || vm.error().kind == Kind::kUnreadable)
-      return tl::make_unexpected(vm.error());
+    if (is_vm_syntax || vm.error().kind == Kind::kIo) return tl::make_unexpected(vm.error());
   }
   const auto revision = reader::parse_revision(repository, text);
   if (revision) return set_end(text);
-  if (revision.error().kind != Kind::kUsage ||
+  if (revision.error().kind != Kind::kInvalid ||
       (has_ancestry && text.find_first_of("/:") == std::string::npos)) {
     return tl::make_unexpected(revision.error());
   }

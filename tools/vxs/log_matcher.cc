@@ -9,6 +9,7 @@
 
 #include "protocol/escape.hh"
 #include "protocol/path_glob.hh"
+#include "store/base/result.hh"
 #include "store/history/format/xen_path.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/vm.hh"
@@ -87,17 +88,16 @@ std::string check_complexity(std::string_view pattern) {
 }
 
 /// Uses POSIX regular expressions because std::regex can overflow the stack on long values.
-reader::ReadResult<std::shared_ptr<regex_t>> compile_grep(const LogOptions& options) {
+Result<std::shared_ptr<regex_t>> compile_grep(const LogOptions& options) {
   if (const std::string reason = check_complexity(options.grep); !reason.empty()) {
-    return reader::bad_request("invalid regular expression for --grep: " + reason);
+    return invalid("invalid regular expression for --grep: " + reason);
   }
   auto regex = std::make_unique<regex_t>();
   const int flags = REG_EXTENDED | REG_NOSUB | (options.ignore_case ? REG_ICASE : 0);
   if (const int error = regcomp(regex.get(), options.grep.c_str(), flags); error != 0) {
     std::array<char, 128> cause{};
     regerror(error, regex.get(), cause.data(), cause.size());
-    return reader::bad_request(
-        fmt::format("invalid regular expression '{}': {}", options.grep, cause.data()));
+    return invalid(fmt::format("invalid regular expression '{}': {}", options.grep, cause.data()));
   }
   return std::shared_ptr<regex_t>(regex.release(), [](regex_t* compiled) {
     regfree(compiled);
@@ -107,7 +107,7 @@ reader::ReadResult<std::shared_ptr<regex_t>> compile_grep(const LogOptions& opti
 
 }  // namespace
 
-reader::ReadResult<void> check_op(std::string_view op) {
+Result<void> check_op(std::string_view op) {
   // Each valid value, and the words that users are likely to try instead.
   constexpr std::array<std::pair<std::string_view, std::string_view>, 12> kOps{{
       {"create", " add new mkdir created "},
@@ -133,13 +133,12 @@ reader::ReadResult<void> check_op(std::string_view op) {
       hint = fmt::format("; did you mean '{}'?", name);
     }
   }
-  return reader::bad_request(fmt::format("invalid operation '{}': expected one of {}{}", op,
-                                         fmt::join(names, ", "), hint));
+  return invalid(fmt::format("invalid operation '{}': expected one of {}{}", op,
+                             fmt::join(names, ", "), hint));
 }
 
-reader::ReadResult<LogMatcher> LogMatcher::create(const reader::Repository& repository,
-                                                  const LogOptions& options,
-                                                  std::vector<ResolvedPath> paths) {
+Result<LogMatcher> LogMatcher::create(const reader::Repository& repository,
+                                      const LogOptions& options, std::vector<ResolvedPath> paths) {
   LogMatcher matcher(repository);
   matcher.paths_ = std::move(paths);
   matcher.op_ = options.op;
@@ -151,9 +150,8 @@ reader::ReadResult<LogMatcher> LogMatcher::create(const reader::Repository& repo
     matcher.grep_ = *std::move(grep);
   }
   if (!options.vm.empty()) {
-    const auto vm = find_vm(repository, options.vm);
-    if (!vm) return tl::make_unexpected(vm.error());
-    matcher.selected_vm_ = *vm;
+    const auto vm = VXS_TRY(find_vm(repository, options.vm));
+    matcher.selected_vm_ = vm;
   }
   if (options.by.empty() || is_number(options.by)) return matcher;
   // A bare name such as "xl" is not looked up among past VMs. To select a past VM, the user must
@@ -161,7 +159,7 @@ reader::ReadResult<LogMatcher> LogMatcher::create(const reader::Repository& repo
   const auto vm = find_vm(repository, options.by, reader::parse_vm_label(options.by).has_value());
   if (vm) {
     matcher.by_vm_ = *vm;
-  } else if (vm.error().kind == reader::ReadError::Kind::kUnreadable) {
+  } else if (vm.error().kind == Error::Kind::kIo) {
     return tl::make_unexpected(vm.error());
   }
   return matcher;  // Without a matching VM, --by is only a command name.
@@ -181,7 +179,7 @@ bool LogMatcher::matches_author(const reader::HistoryCommit& commit) const {
          commit.seq() >= by_vm_->from_seq && commit.seq() <= by_vm_->to_seq;
 }
 
-reader::ReadResult<bool> LogMatcher::matches_vm(const reader::HistoryCommit& commit) const {
+Result<bool> LogMatcher::matches_vm(const reader::HistoryCommit& commit) const {
   if (!selected_vm_) return true;
   const DomId domid = selected_vm_->domid;
   if (!commit.trailer("Domain-Event").empty()) return reader::domain_of(commit) == domid;
@@ -198,7 +196,7 @@ reader::ReadResult<bool> LogMatcher::matches_vm(const reader::HistoryCommit& com
   return found;
 }
 
-reader::ReadResult<bool> LogMatcher::matches_grep(const reader::HistoryCommit& commit) const {
+Result<bool> LogMatcher::matches_grep(const reader::HistoryCommit& commit) const {
   if (!grep_) return true;
   const auto search = [this](const std::string& text) {
     return regexec(grep_.get(), text.c_str(), 0, nullptr, 0) == 0;
@@ -296,7 +294,7 @@ std::vector<store::KeyPredicate> LogMatcher::index_predicates() const {
   return predicates;
 }
 
-reader::ReadResult<bool> LogMatcher::matches(const reader::HistoryCommit& commit) const {
+Result<bool> LogMatcher::matches(const reader::HistoryCommit& commit) const {
   if (!matches_author(commit)) return false;
   if (const auto affects_vm = matches_vm(commit); !affects_vm || !*affects_vm) return affects_vm;
   if (const auto found = matches_grep(commit); !found || !*found) return found;

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/context.hh"
@@ -18,16 +19,16 @@
 namespace vxs::tools {
 
 /// Validates the value of --op; "" is valid. Errors: kUsage, listing the valid values.
-[[nodiscard]] reader::ReadResult<void> check_op(std::string_view op);
+[[nodiscard]] Result<void> check_op(std::string_view op);
 
 class LogMatcher {
  public:
   /// Creates a matcher. A commit must touch at least one of `paths`, which may be glob patterns
   /// (protocol/path_glob.hh); an empty list matches all commits. `repository` must outlive the
   /// matcher. Errors: those of find_vm(), and kUsage for an invalid --grep.
-  [[nodiscard]] static reader::ReadResult<LogMatcher> create(const reader::Repository& repository,
-                                                             const LogOptions& options,
-                                                             std::vector<ResolvedPath> paths);
+  [[nodiscard]] static Result<LogMatcher> create(const reader::Repository& repository,
+                                                 const LogOptions& options,
+                                                 std::vector<ResolvedPath> paths);
 
   /// Returns index predicates that preselect candidate commits (see LogFilter::key_filters). The
   /// predicates refer to this object, which must outlive them.
@@ -35,7 +36,7 @@ class LogMatcher {
 
   /// Whether the commit passes all filters. Trees are read only if the commit message does not list
   /// every change in full. Errors: kUnreadable.
-  [[nodiscard]] reader::ReadResult<bool> matches(const reader::HistoryCommit& commit) const;
+  [[nodiscard]] Result<bool> matches(const reader::HistoryCommit& commit) const;
 
   /// Returns the instance selected by --vm, or nullopt without that option.
   [[nodiscard]] const std::optional<reader::DomainInstance>& selected_vm() const noexcept {
@@ -49,9 +50,9 @@ class LogMatcher {
   [[nodiscard]] bool key_may_match_op(const store::CommitKey& key) const;
   [[nodiscard]] bool key_may_match_vm(const store::CommitKey& key) const;
   /// Whether the commit affects the VM selected by --vm. Always true without that option.
-  [[nodiscard]] reader::ReadResult<bool> matches_vm(const reader::HistoryCommit& commit) const;
+  [[nodiscard]] Result<bool> matches_vm(const reader::HistoryCommit& commit) const;
   /// Whether --grep matches the subject, or the path or new value of a changed node.
-  [[nodiscard]] reader::ReadResult<bool> matches_grep(const reader::HistoryCommit& commit) const;
+  [[nodiscard]] Result<bool> matches_grep(const reader::HistoryCommit& commit) const;
   [[nodiscard]] bool matches_path(std::string_view path, Seq seq) const;
 
   const reader::Repository* repository_;

@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/health_snapshot.hh"
@@ -17,20 +18,18 @@ namespace {
 
 /// Atomically replaces `path` with a world-readable file that contains `text`. node_exporter
 /// ignores the temporary file because its name does not end in ".prom".
-store::IoResult<void> replace_file(const std::string& path, std::string_view text) {
+Result<void> replace_file(const std::string& path, std::string_view text) {
   using std::filesystem::perms;
-  const auto env = store::make_posix_env();
+  const auto env = make_posix_env();
   const std::string temp_path = path + ".tmp";
   if (env->exists(temp_path)) (void)env->remove_file(temp_path);
-  const auto file = env->create_file(temp_path);
-  if (!file) return tl::unexpected(file.error());
-  auto result = (*file)->write_at(0, text);
+  const auto file = VXS_TRY(env->create_file(temp_path));
+  auto result = file->write_at(0, text);
   std::error_code error;
   std::filesystem::permissions(
       temp_path, perms::owner_read | perms::owner_write | perms::group_read | perms::others_read,
       error);
-  if (result && error)
-    result = tl::unexpected(store::make_io_error(error.value(), "chmod", temp_path));
+  if (result && error) result = os_error("chmod", temp_path, error.value());
   if (result) result = env->rename_file(temp_path, path);
   if (!result) (void)env->remove_file(temp_path);
   return result;
@@ -44,7 +43,7 @@ int run(Context& context, const MetricsOptions& options) {
     const auto location = resolve_location(context.common);
     if (!location) return report(context, location.error());
     if (const auto denied = connect_permission_error(location->socket)) {
-      return report(context, {reader::ReadError::Kind::kUnreadable, *denied});
+      return report(context, {Error::Kind::kIo, 0, *denied});
     }
     const auto render = [&context] {
       const auto health = take_health_snapshot(context.common);

@@ -40,7 +40,7 @@ struct Address {
 std::optional<Address> parse_address(std::string_view text) {
   const std::size_t colon = text.rfind(':');
   if (colon == std::string_view::npos) return std::nullopt;
-  const auto port = reader::parse_integer<std::uint16_t>(text.substr(colon + 1));
+  const auto port = parse_integer<std::uint16_t>(text.substr(colon + 1));
   std::string_view host = text.substr(0, colon);
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
   if (!port || *port == 0 || host.empty()) return std::nullopt;
@@ -65,8 +65,8 @@ std::optional<Address> parse_address(std::string_view text) {
 std::string render_in_child(const std::function<std::string()>& render) {
   std::array<int, 2> pipe_fds{};
   if (::pipe(pipe_fds.data()) != 0) return {};
-  const process::Descriptor read_end(pipe_fds[0]);
-  process::Descriptor write_end(pipe_fds[1]);
+  const Descriptor read_end(pipe_fds[0]);
+  Descriptor write_end(pipe_fds[1]);
   const pid_t child = ::fork();
   if (child < 0) return {};
   if (child == 0) render_and_exit(write_end.get(), render);
@@ -96,11 +96,10 @@ void handle_request(evhttp_request* request, void* argument) {
 
 }  // namespace
 
-reader::ReadResult<void> serve_metrics(const std::string& address,
-                                       const std::function<std::string()>& render) {
+Result<void> serve_metrics(const std::string& address, const std::function<std::string()>& render) {
   const auto endpoint = parse_address(address);
   if (!endpoint) {
-    return reader::bad_request(
+    return invalid(
         fmt::format("invalid listen address '{}': expected PORT or ADDRESS:PORT, such as "
                     "127.0.0.1:9817 or [::]:9817",
                     address));
@@ -108,8 +107,7 @@ reader::ReadResult<void> serve_metrics(const std::string& address,
   const std::unique_ptr<event_base, LibeventDeleter> base(event_base_new());
   const std::unique_ptr<evhttp, LibeventDeleter> http(base ? evhttp_new(base.get()) : nullptr);
   if (!http || evhttp_bind_socket(http.get(), endpoint->host.c_str(), endpoint->port) != 0) {
-    return reader::unreadable(
-        fmt::format("cannot listen on {}: {}", address, std::strerror(errno)));
+    return io_error(fmt::format("cannot listen on {}: {}", address, std::strerror(errno)));
   }
   evhttp_set_allowed_methods(http.get(), EVHTTP_REQ_GET | EVHTTP_REQ_HEAD);
   evhttp_set_timeout(http.get(), kClientTimeoutSeconds);
@@ -119,7 +117,7 @@ reader::ReadResult<void> serve_metrics(const std::string& address,
   evhttp_set_cb(http.get(), "/metrics", handle_request,
                 const_cast<std::function<std::string()>*>(&render));
   event_base_dispatch(base.get());
-  return reader::unreadable("the metrics server stopped unexpectedly");
+  return io_error("the metrics server stopped unexpectedly");
 }
 
 }  // namespace vxs::tools

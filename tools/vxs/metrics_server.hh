@@ -4,7 +4,7 @@
 #include <functional>
 #include <string>
 
-#include "store/history/reader/error.hh"
+#include "store/base/result.hh"
 
 namespace vxs::tools {
 
@@ -14,7 +14,7 @@ namespace vxs::tools {
 /// process must be single-threaded because this function forks.
 ///
 /// Errors: kUsage if `address` is invalid; kUnreadable if the server cannot listen on it.
-[[nodiscard]] store::reader::ReadResult<void> serve_metrics(
-    const std::string& address, const std::function<std::string()>& render);
+[[nodiscard]] Result<void> serve_metrics(const std::string& address,
+                                         const std::function<std::string()>& render);
 
 }  // namespace vxs::tools

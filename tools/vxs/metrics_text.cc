@@ -105,7 +105,7 @@ class MetricsWriter {
 void add_process(MetricsWriter& writer, std::string_view pid) {
   // The format is "pid (comm) state ...", where comm may contain any character. Fields 14 and 15
   // are the user and system CPU time.
-  const std::string stat = store::read_text(fmt::format("/proc/{}/stat", pid)).value_or("");
+  const std::string stat = read_text(fmt::format("/proc/{}/stat", pid)).value_or("");
   std::istringstream fields(stat.substr(stat.rfind(')') + 1));
   std::string skipped;
   for (int field = 3; field < 14; ++field) fields >> skipped;
@@ -205,7 +205,7 @@ void add_quota_exceeded(MetricsWriter& writer, const HealthSnapshot& health) {
 }
 
 void add_free_space(MetricsWriter& writer, const HealthSnapshot& health) {
-  const std::array<std::pair<std::string_view, const store::DiskSpace*>, 2> volumes{
+  const std::array<std::pair<std::string_view, const DiskSpace*>, 2> volumes{
       {{"history", &health.history_space}, {"journal", &health.journal_space}}};
   writer.begin("filesystem_free_bytes", "gauge",
                "Free space in bytes on the filesystem of the history or journal.");

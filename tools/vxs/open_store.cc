@@ -49,7 +49,7 @@ int probe_socket(const std::string& socket) {
   address.sun_family = AF_UNIX;
   if (socket.size() >= sizeof address.sun_path) return ENAMETOOLONG;
   socket.copy(address.sun_path, socket.size());
-  const process::Descriptor probe(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  const Descriptor probe(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   const auto* const name = reinterpret_cast<const sockaddr*>(&address);
   return probe && ::connect(probe.get(), name, sizeof address) == 0 ? 0 : errno;
 }
@@ -65,7 +65,7 @@ std::optional<std::string> connect_permission_error(const std::string& socket) {
 
 void StoreCloser::operator()(xs_handle* handle) const noexcept { xs_close(handle); }
 
-tl::expected<StoreHandle, std::string> open_store(const std::string& socket) {
+Result<StoreHandle, std::string> open_store(const std::string& socket) {
   if (auto denied = connect_permission_error(socket))
     return tl::make_unexpected(*std::move(denied));
   const ScopedSocketPath environment(socket);
@@ -80,8 +80,8 @@ tl::expected<StoreHandle, std::string> open_store(const std::string& socket) {
   return tl::make_unexpected(connect_error(socket, error != 0 ? error : fallback_error));
 }
 
-tl::expected<std::optional<std::string>, std::string> read_node(xs_handle* store,
-                                                                const std::string& path) {
+Result<std::optional<std::string>, std::string> read_node(xs_handle* store,
+                                                          const std::string& path) {
   unsigned int size = 0;
   const MallocPtr<void> value(xs_read(store, XBT_NULL, path.c_str(), &size));
   if (value) return std::string(static_cast<const char*>(value.get()), size);

@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include <tl/expected.hpp>
+#include "store/base/result.hh"
 
 struct xs_handle;
 
@@ -29,10 +29,10 @@ using MallocPtr = std::unique_ptr<T, FreeDeleter>;
 
 /// Connects to the daemon at `socket`, or returns an error message. Not thread-safe: it temporarily
 /// sets XENSTORED_PATH in the environment.
-[[nodiscard]] tl::expected<StoreHandle, std::string> open_store(const std::string& socket);
+[[nodiscard]] Result<StoreHandle, std::string> open_store(const std::string& socket);
 
 /// Returns the value of a node, nullopt if the node does not exist, or an error message.
-[[nodiscard]] tl::expected<std::optional<std::string>, std::string> read_node(
-    xs_handle* store, const std::string& path);
+[[nodiscard]] Result<std::optional<std::string>, std::string> read_node(xs_handle* store,
+                                                                        const std::string& path);
 
 }  // namespace vxs::tools

@@ -6,8 +6,8 @@
 
 #include <CLI/CLI.hpp>
 
-#include "daemon/host/version.hh"
 #include "store/base/numbers.hh"
+#include "store/base/version.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/help.hh"
 
@@ -18,8 +18,7 @@ namespace {
 std::string with_loopback_host(std::string address) {
   const std::size_t port = address.rfind(':') + 1;  // 0 if there is no colon
   const std::string host = address.substr(0, port);
-  const bool has_port =
-      store::reader::parse_integer<std::uint16_t>(address.substr(port)).has_value();
+  const bool has_port = parse_integer<std::uint16_t>(address.substr(port)).has_value();
   if (has_port && (host.empty() || host == ":" || host == "localhost:")) {
     address.replace(0, port, "127.0.0.1:");
   }
@@ -662,7 +661,7 @@ CommandOptions selected_options(const CLI::App& app, const ParsedArguments& pars
 
 std::optional<Options> parse_command_line(int argc, const char* const* argv, int& exit_code) {
   CLI::App app("Inspect and manage vxenstored and its history", "vxs");
-  const std::string version = "vxs " + std::string(daemon::kVersion);
+  const std::string version = "vxs " + std::string(vxs::version());
   app.set_help_flag("-h,--help", "Show help");
   app.require_subcommand(1);
   app.fallthrough();

@@ -92,8 +92,8 @@ Pager::Pager() {
   const std::string command = pager_command();
   std::array<int, 2> pipe_fds{};
   if (command.empty() || ::pipe2(pipe_fds.data(), O_CLOEXEC) != 0) return;
-  const process::Descriptor read_end(pipe_fds[0]);
-  const process::Descriptor write_end(pipe_fds[1]);
+  const Descriptor read_end(pipe_fds[0]);
+  const Descriptor write_end(pipe_fds[1]);
   // F: exit if the output fits on one screen. R: show colours. X: do not clear the screen.
   ::setenv("LESS", "FRX", /*overwrite=*/0);
   pager_pid = spawn_pager(command, read_end.get());

@@ -21,7 +21,7 @@ int run(Context& context, const PathOptions& options) {
   if (!tree) return report(context, tree.error());
   if (tree->root().is_null()) {
     return report(context,
-                  {reader::ReadError::Kind::kNotFound,
+                  {Error::Kind::kNotFound, 0,
                    "cannot locate " + options.path + ": the VM does not exist at this revision"});
   }
   const auto trace = reader::trace_path(*repository, reader::TracedPath(path), tree->root());

@@ -49,7 +49,7 @@ int run(Context& context, const PinOptions& options) {
   if (!location) return report(context, location.error());
   if (options.remove) return execute_in_daemon(*location, {"unpin", options.name});
   if (reader::parse_simple_revision(options.name)) {
-    return report(context, {reader::ReadError::Kind::kUsage,
+    return report(context, {Error::Kind::kInvalid, 0,
                             "invalid pin name '" + options.name +
                                 "': expected a name that is not itself a revision"});
   }

@@ -13,8 +13,6 @@
 namespace vxs::tools {
 namespace {
 
-using store::format_size;
-
 constexpr double kMaxReplicationLagSeconds = 60;
 
 /// An entry of kProblemKinds, selected by name. An unknown name does not compile.
@@ -132,9 +130,9 @@ class ProblemFinder {
     const std::int64_t since_us = status_time(daemon, "unserved-rings-time-us");
     add("guest-rings-unserved",
         fmt::format("{} ({}) {} been unable to use Xenstore since {}: {}.",
-                    store::plural(count, "running guest"),
-                    status_value(daemon, "unserved-rings-domains"), count == 1 ? "has" : "have",
-                    format_time_to_second(since_us), status_value(daemon, "unserved-rings-cause")),
+                    plural(count, "running guest"), status_value(daemon, "unserved-rings-domains"),
+                    count == 1 ? "has" : "have", format_time_to_second(since_us),
+                    status_value(daemon, "unserved-rings-cause")),
         "The daemon could not attach the ring after a restart, and retries every second. See "
         "'journalctl -t xenstored'. A guest can cause this by revoking the grant of its ring page. "
         "If the error persists, restart the guest.",
@@ -148,9 +146,8 @@ class ProblemFinder {
     const std::uint64_t rings = status_number(daemon, "rings");
     add("ring-slots-low",
         fmt::format("{} can be started: rings use {} of {} connection slots{}.",
-                    free == 0 ? "No more domains" : "Only " + store::plural(free, "more domain"),
-                    rings, limit,
-                    rings + free < limit ? ", and socket clients occupy further slots" : ""),
+                    free == 0 ? "No more domains" : "Only " + plural(free, "more domain"), rings,
+                    limit, rings + free < limit ? ", and socket clients occupy further slots" : ""),
         "Without a free connection slot, INTRODUCE fails with ENOSPC. Shut down or migrate "
         "domains, or close idle clients. An address space limit (LimitAS) on the daemon reduces "
         "the number of slots.");
@@ -181,7 +178,7 @@ class ProblemFinder {
     }
     add("events-missed",
         fmt::format("{} could not be delivered, most recently at {} to {}.",
-                    store::plural(count, "watch event"), format_time_to_second(time_us), watcher),
+                    plural(count, "watch event"), format_time_to_second(time_us), watcher),
         std::move(advice), time_us);
     problems_.back().labels = {{"watchers", watchers}};
   }
@@ -194,7 +191,7 @@ class ProblemFinder {
         fmt::format("dom{} flooded {} with watch events at {} ({} in total).",
                     status_number(daemon, "event-flood-domid"),
                     status_value(daemon, "event-flood-watcher"), format_time_to_second(time_us),
-                    store::plural(count, "flood")),
+                    plural(count, "flood")),
         "Only the events that this guest caused were coalesced. Run 'vxs top' to see what it "
         "writes, and inspect the guest.",
         time_us);
@@ -203,7 +200,7 @@ class ProblemFinder {
   void check_journal(const DaemonStatus& daemon) {
     const std::uint64_t bytes = status_number(daemon, "journal-bytes");
     const std::uint64_t limit = status_number(daemon, "journal-limit-bytes");
-    const store::DiskSpace& space = health_.journal_space;
+    const DiskSpace& space = health_.journal_space;
     if (status_value(daemon, "journal") == "failing") {
       add("journal-failing",
           fmt::format("All writes are rejected: cannot write the journal in {}.",
@@ -232,7 +229,7 @@ class ProblemFinder {
   void check_history(const DaemonStatus& daemon) {
     const std::string_view state = status_value(daemon, "history");
     const std::string& directory = health_.location.history_dir;
-    const store::DiskSpace& space = health_.history_space;
+    const DiskSpace& space = health_.history_space;
     const std::uint64_t min_free = status_number(daemon, "history-min-free-bytes");
     if (state == "suspended") {
       add("history-not-written",
@@ -277,7 +274,7 @@ class ProblemFinder {
     if (const auto count = status_number(daemon, "poison-requests"); count != 0) {
       add("poison-requests",
           fmt::format("{} repeatedly crashed the daemon and had to be rejected.",
-                      store::plural(count, "request")),
+                      plural(count, "request")),
           fmt::format("Each request is saved in a file; the latest is {}. Attach the files to a "
                       "bug report, then delete them.",
                       status_value(daemon, "poison-request-file")));

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/domain_usage.hh"
@@ -89,21 +90,16 @@ void write_table(Output& out, const DomainUsage& domain, const std::string& name
 
 /// Resolves a VM argument to a domid. Names are looked up in the history; a numeric domid works
 /// without a history.
-reader::ReadResult<DomId> find_domid(const Context& context, const std::string& text) {
+Result<DomId> find_domid(const Context& context, const std::string& text) {
   DomId domid = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), domid);
   if (error == std::errc{} && end == text.data() + text.size()) return domid;
-  const auto repository = open_history(context);
-  if (!repository) return tl::make_unexpected(repository.error());
-  const auto vm = find_vm(*repository, text);
-  if (!vm) return tl::make_unexpected(vm.error());
-  const auto head = repository->main_head();
-  if (!head) return tl::make_unexpected(head.error());
-  const auto tree = tree_at(*repository, *head, ResolvedPath{.path = "/", .vm = *vm});
-  if (!tree) return tl::make_unexpected(tree.error());
-  if (!tree->root().is_null()) return vm->domid;
-  return reader::not_found(
-      fmt::format("cannot show the quotas of {}: the VM no longer exists", text));
+  const auto repository = VXS_TRY(open_history(context));
+  const auto vm = VXS_TRY(find_vm(repository, text));
+  const auto head = VXS_TRY(repository.main_head());
+  const auto tree = VXS_TRY(tree_at(repository, head, ResolvedPath{.path = "/", .vm = vm}));
+  if (!tree.root().is_null()) return vm.domid;
+  return not_found(fmt::format("cannot show the quotas of {}: the VM no longer exists", text));
 }
 
 }  // namespace
@@ -118,7 +114,7 @@ int run(Context& context, const QuotaOptions& options) {
     domid = *found;
   }
   const auto domains = query_domain_usage(location->socket, domid);
-  if (!domains) return report(context, {reader::ReadError::Kind::kUnreadable, domains.error()});
+  if (!domains) return report(context, {Error::Kind::kIo, 0, domains.error()});
   if (domains->empty()) {
     print_error(fmt::format("no quota usage for dom{}: it owns no nodes and is not connected",
                             domid.value_or(0)));

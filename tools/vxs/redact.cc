@@ -8,6 +8,7 @@
 
 #include "daemon/host/config/config.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/result.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/history_command.hh"
@@ -25,14 +26,12 @@ constexpr const char* kCompletionMessage =
 
 /// Converts the argument to a redaction pattern. A glob is passed on unchanged, and the daemon
 /// validates it.
-reader::ReadResult<std::string> resolve_pattern(const Context& context, const std::string& text) {
+Result<std::string> resolve_pattern(const Context& context, const std::string& text) {
   if (text.find('*') != std::string::npos) return text;
   if (text.find(':') == std::string::npos) return canonical_path(text);
-  const auto repository = open_history(context);
-  if (!repository) return tl::make_unexpected(repository.error());
-  const auto head = repository->main_head();
-  if (!head) return tl::make_unexpected(head.error());
-  return resolve_path(*repository, *head, text).map([](const ResolvedPath& target) {
+  const auto repository = VXS_TRY(open_history(context));
+  const auto head = VXS_TRY(repository.main_head());
+  return resolve_path(repository, head, text).map([](const ResolvedPath& target) {
     return target.path;
   });
 }
@@ -41,8 +40,8 @@ reader::ReadResult<std::string> resolve_pattern(const Context& context, const st
 void show_progress(std::uint64_t done, std::uint64_t total, std::uint64_t& last_tenths) {
   const std::uint64_t tenths = 10 * done / std::max<std::uint64_t>(1, total);
   if (std::exchange(last_tenths, tenths) == tenths) return;
-  std::cerr << fmt::format("rewriting the history: {} of about {}\n", store::format_size(done),
-                           store::format_size(total));
+  std::cerr << fmt::format("rewriting the history: {} of about {}\n", format_size(done),
+                           format_size(total));
 }
 
 }  // namespace

@@ -13,7 +13,8 @@
 #include <vector>
 
 #include "daemon/host/config/config.hh"
-#include "daemon/host/version.hh"
+#include "store/base/result.hh"
+#include "store/base/version.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision.hh"
@@ -63,7 +64,7 @@ std::vector<std::pair<std::string, std::string>> host_details() {
   const std::string xen = "/sys/hypervisor/version/";
   std::string version = first_line(xen + "major");
   if (!version.empty()) version += '.' + first_line(xen + "minor") + first_line(xen + "extra");
-  return {{"vxs", std::string(daemon::kVersion)},
+  return {{"vxs", std::string(vxs::version())},
           {"time", reader::format_utc_time(
                        std::chrono::duration_cast<std::chrono::microseconds>(now).count())},
           {"system", os_name()},
@@ -135,17 +136,14 @@ class Report {
     }
   }
 
-  reader::ReadResult<void> write_log() {
-    const auto repository = open_history(context_);
-    if (!repository) return tl::make_unexpected(repository.error());
-    const auto head = repository->main_head();
-    if (!head) return tl::make_unexpected(head.error());
+  Result<void> write_log() {
+    const auto repository = VXS_TRY(open_history(context_));
+    const auto head = VXS_TRY(repository.main_head());
     reader::LogFilter filter;
-    if (const auto result = set_range(*repository, options_.since, "", filter); !result)
-      return result;
-    reader::VmLabels labels(*repository);
+    VXS_TRY(set_range(repository, options_.since, "", filter));
+    reader::VmLabels labels(repository);
     std::uint64_t commits = 0;
-    return reader::walk_log(*repository, *head, filter, [&](const auto& entry) {
+    return reader::walk_log(repository, head, filter, [&](const auto& entry) {
       write_commit(entry.commit, labels);
       return !options_.since.empty() || ++commits < kDefaultMaxCommits;
     });

@@ -31,6 +31,8 @@
 
 extern "C" {  // xenstore.h does not declare C linkage
 #include <xenstore.h>
+
+#include "store/base/result.hh"
 }
 
 namespace vxs::tools {
@@ -62,7 +64,7 @@ Perms without_incarnations(Perms perms) {
 std::optional<Incarnation> read_incarnation(const reader::Repository& repository,
                                             const store::ObjectId& root, DomId domid) {
   const std::string text = reader::domain_file(repository, root, domid);
-  return reader::parse_integer<Incarnation>(store::domain_file_value(text, "incarnation"));
+  return parse_integer<Incarnation>(store::domain_file_value(text, "incarnation"));
 }
 
 /// Reads a subtree at a past revision and determines which values and permissions can be restored.
@@ -72,26 +74,21 @@ class OldTreeReader {
                 const reader::TreeView& tree)
       : repository_(repository), head_tree_(repository, head_root), tree_(tree) {}
 
-  reader::ReadResult<std::vector<OldNode>> read(const std::string& path) {
+  Result<std::vector<OldNode>> read(const std::string& path) {
     // Read the ancestors too. They are restored only if they no longer exist.
     for (std::size_t slash = path.find('/', 1); slash != std::string::npos;
          slash = path.find('/', slash + 1)) {
-      if (const auto result = add(path.substr(0, slash)); !result) {
-        return tl::make_unexpected(result.error());
-      }
+      VXS_TRY(add(path.substr(0, slash)));
     }
     ancestor_count_ = nodes_.size();
-    const auto subtree_root = add(path);
-    if (!subtree_root) return tl::make_unexpected(subtree_root.error());
-    for (std::vector<Item> stack{{path, *subtree_root}}; !stack.empty();) {
+    const auto subtree_root = VXS_TRY(add(path));
+    for (std::vector<Item> stack{{path, subtree_root}}; !stack.empty();) {
       const Item item = std::move(stack.back());
       stack.pop_back();
-      const auto children = tree_.children_in_order(item.node);
-      if (!children) return tl::make_unexpected(children.error());
+      const auto children = VXS_TRY(tree_.children_in_order(item.node));
       const std::string prefix = item.path == "/" ? item.path : item.path + '/';
-      for (const reader::HistoryChild& child : *children) {
-        const auto result = add(prefix + child.name, child.node);
-        if (!result) return tl::make_unexpected(result.error());
+      for (const reader::HistoryChild& child : children) {
+        VXS_TRY(add(prefix + child.name, child.node));
         stack.push_back({prefix + child.name, child.node});
       }
     }
@@ -106,27 +103,23 @@ class OldTreeReader {
     reader::HistoryNode node;
   };
 
-  reader::ReadResult<reader::HistoryNode> add(const std::string& path) {
-    const auto node = tree_.find(path);
-    if (!node) return tl::make_unexpected(node.error());
-    if (!*node)
-      return reader::not_found("cannot restore " + path +
-                               ": the path did not exist at that revision");
-    return add(path, **node).map([&] { return **node; });
+  Result<reader::HistoryNode> add(const std::string& path) {
+    const auto node = VXS_TRY(tree_.find(path));
+    if (!node)
+      return not_found("cannot restore " + path + ": the path did not exist at that revision");
+    return add(path, *node).map([&] { return *node; });
   }
 
-  reader::ReadResult<void> add(const std::string& path, const reader::HistoryNode& node) {
+  Result<void> add(const std::string& path, const reader::HistoryNode& node) {
     OldNode old;
     old.path = path;
     bool is_omitted = false;
-    const auto value = tree_.value(node, &is_omitted);
-    if (!value) return tl::make_unexpected(value.error());
-    const auto meta = tree_.meta(node);
-    if (!meta) return tl::make_unexpected(meta.error());
+    const auto value = VXS_TRY(tree_.value(node, &is_omitted));
+    const auto meta = VXS_TRY(tree_.meta(node));
     old.has_value = !is_omitted;
-    if (old.has_value) old.value = *value;
-    old.perms = without_destroyed_domains(meta->perms);
-    old.wire_perms = without_incarnations(meta->perms);
+    if (old.has_value) old.value = value;
+    old.perms = without_destroyed_domains(meta.perms);
+    old.wire_perms = without_incarnations(meta.perms);
     auto at_head = read_at_head(path);
     if (!at_head) return tl::make_unexpected(at_head.error());
     old.at_head = *std::move(at_head);
@@ -134,16 +127,14 @@ class OldTreeReader {
     return {};
   }
 
-  reader::ReadResult<std::optional<CurrentNode>> read_at_head(const std::string& path) {
-    const auto node = head_tree_.find(path);
-    if (!node) return tl::make_unexpected(node.error());
-    if (!*node) return std::nullopt;
+  Result<std::optional<CurrentNode>> read_at_head(const std::string& path) {
+    const auto node = VXS_TRY(head_tree_.find(path));
+    if (!node) return std::nullopt;
     bool is_omitted = false;
-    auto value = head_tree_.value(**node, &is_omitted);
+    auto value = head_tree_.value(*node, &is_omitted);
     if (!value) return tl::make_unexpected(value.error());
-    const auto meta = head_tree_.meta(**node);
-    if (!meta) return tl::make_unexpected(meta.error());
-    CurrentNode at_head{.value = {}, .perms = without_incarnations(meta->perms)};
+    const auto meta = VXS_TRY(head_tree_.meta(*node));
+    CurrentNode at_head{.value = {}, .perms = without_incarnations(meta.perms)};
     if (!is_omitted) at_head.value = *std::move(value);
     return at_head;
   }
@@ -194,15 +185,15 @@ class Transaction {
   [[nodiscard]] bool is_open() const noexcept { return id_ != 0; }
 
   /// Returns nullopt if the node does not exist.
-  reader::ReadResult<std::optional<CurrentNode>> read(const std::string& path) {
+  Result<std::optional<CurrentNode>> read(const std::string& path) {
     unsigned int size = 0;
     const MallocPtr<void> value(xs_read(store_, id_, path.c_str(), &size));
     if (!value && errno == ENOENT) return std::nullopt;
-    if (!value) return reader::unreadable(errno_message("read", path));
+    if (!value) return io_error(errno_message("read", path));
     CurrentNode node{.value = std::string(static_cast<const char*>(value.get()), size),
                      .perms = {}};
     const MallocPtr<xs_permissions> perms(xs_get_permissions(store_, id_, path.c_str(), &size));
-    if (!perms) return reader::unreadable(errno_message("read", path));
+    if (!perms) return io_error(errno_message("read", path));
     for (unsigned int i = 0; i < size; ++i) {
       const xs_permissions& entry = perms.get()[i];
       node.perms.push_back({.domid = static_cast<DomId>(entry.id),
@@ -212,12 +203,12 @@ class Transaction {
     return node;
   }
 
-  reader::ReadResult<void> write(const reader::NodeChange& change) {
+  Result<void> write(const reader::NodeChange& change) {
     const std::string& path = change.path;
     const std::string& value = *change.new_value;
     if (change.value_changed() && !xs_write(store_, id_, path.c_str(), value.data(),
                                             static_cast<unsigned int>(value.size()))) {
-      return reader::unreadable(errno_message("write", path));
+      return io_error(errno_message("write", path));
     }
     if (!change.perms_changed()) return {};
     std::vector<xs_permissions> perms;
@@ -228,15 +219,15 @@ class Transaction {
                            static_cast<unsigned int>(perms.size()))) {
       return {};
     }
-    return reader::unreadable(errno_message("set the permissions of", path));
+    return io_error(errno_message("set the permissions of", path));
   }
 
   /// Returns false if the transaction conflicted with another change and must be retried.
-  reader::ReadResult<bool> commit() {
+  Result<bool> commit() {
     if (xs_transaction_end(store_, std::exchange(id_, 0), false)) return true;
     if (errno == EAGAIN) return false;
-    return reader::unreadable(fmt::format("cannot commit the transaction: {}; nothing was changed",
-                                          std::strerror(errno)));
+    return io_error(fmt::format("cannot commit the transaction: {}; nothing was changed",
+                                std::strerror(errno)));
   }
 
  private:
@@ -278,37 +269,36 @@ std::string refusal_reason(const reader::NodeChange& change, const OldNode& old,
 
 /// Compares `nodes` with the running store and returns the changes that restore them. Adds one
 /// message to `skipped` for each value that cannot be restored.
-reader::ReadResult<std::vector<RestoreStep>> plan_restore(Transaction& transaction,
-                                                          const std::vector<OldNode>& nodes,
-                                                          std::size_t ancestor_count,
-                                                          const LaterWriters& writers,
-                                                          std::vector<std::string>& skipped) {
+Result<std::vector<RestoreStep>> plan_restore(Transaction& transaction,
+                                              const std::vector<OldNode>& nodes,
+                                              std::size_t ancestor_count,
+                                              const LaterWriters& writers,
+                                              std::vector<std::string>& skipped) {
   std::vector<RestoreStep> steps;
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     const OldNode& old = nodes[i];
-    const auto current = transaction.read(old.path);
-    if (!current) return tl::make_unexpected(current.error());
-    if (*current && i < ancestor_count) continue;
+    const auto current = VXS_TRY(transaction.read(old.path));
+    if (current && i < ancestor_count) continue;
     if (!old.has_value) {
       skipped.push_back(fmt::format(
           "skipped the value of {}: it is masked or omitted in the history; {}", old.path,
-          *current ? "the node keeps its current value"
-                   : "--force creates the node with an empty value"));
+          current ? "the node keeps its current value"
+                  : "--force creates the node with an empty value"));
     }
     RestoreStep step;
     reader::NodeChange& change = step.change;
     change.path = old.path;
     change.new_value = old.value;
     change.new_perms = old.perms;
-    change.created = !*current;
-    if (*current) {
-      change.old_value = (*current)->value;
-      change.old_perms = (*current)->perms;
+    change.created = !current;
+    if (current) {
+      change.old_value = current->value;
+      change.old_perms = current->perms;
       if (!old.has_value) change.new_value = change.old_value;
       if (change.old_perms == old.wire_perms) change.new_perms = old.wire_perms;
       if (!change.value_changed() && !change.perms_changed()) continue;
     }
-    step.refusal = is_up_to_date(old.at_head, *current)
+    step.refusal = is_up_to_date(old.at_head, current)
                        ? refusal_reason(change, old, writers)
                        : "the node has a recent change that is not in the history yet";
     steps.push_back(std::move(step));
@@ -363,80 +353,68 @@ struct RestoreSource {
   LaterWriters writers;
 };
 
-reader::ReadResult<RestoreSource> read_source(const Context& context, const RestoreOptions& options,
-                                              bool is_first_attempt) {
-  const auto repository = open_history(context);
-  if (!repository) return tl::make_unexpected(repository.error());
-  const auto head = repository->main_head();
-  if (!head) return tl::make_unexpected(head.error());
-  const auto head_commit = reader::read_commit_head(*repository, *head);
-  if (!head_commit) return tl::make_unexpected(head_commit.error());
-  const auto target = resolve_path(*repository, *head, options.path);
-  if (!target) return tl::make_unexpected(target.error());
-  const auto commit = find_revision(*repository, options.revision);
-  if (!commit) return tl::make_unexpected(commit.error());
+Result<RestoreSource> read_source(const Context& context, const RestoreOptions& options,
+                                  bool is_first_attempt) {
+  const auto repository = VXS_TRY(open_history(context));
+  const auto head = VXS_TRY(repository.main_head());
+  const auto head_commit = VXS_TRY(reader::read_commit_head(repository, head));
+  const auto target = VXS_TRY(resolve_path(repository, head, options.path));
+  const auto commit = VXS_TRY(find_revision(repository, options.revision));
   if (is_first_attempt) {
-    const auto warn_result = warn_if_squashed(*repository, *commit, options.revision);
-    if (!warn_result) return tl::make_unexpected(warn_result.error());
+    VXS_TRY(warn_if_squashed(repository, commit, options.revision));
   }
-  const auto old_commit = reader::read_commit_head(*repository, *commit);
-  if (!old_commit) return tl::make_unexpected(old_commit.error());
-  const auto tree = tree_at(*repository, *commit, *target);
-  if (!tree) return tl::make_unexpected(tree.error());
-  if (target->path.starts_with('@')) {
-    return reader::bad_request(
-        "cannot restore " + target->path +
+  const auto old_commit = VXS_TRY(reader::read_commit_head(repository, commit));
+  const auto tree = VXS_TRY(tree_at(repository, commit, target));
+  if (target.path.starts_with('@')) {
+    return invalid(
+        "cannot restore " + target.path +
         ": special nodes have no value; use xenstore-chmod to set their watch permissions");
   }
-  OldTreeReader old_reader(*repository, head_commit->tree, *tree);
-  auto nodes = old_reader.read(target->path);
+  OldTreeReader old_reader(repository, head_commit.tree, tree);
+  auto nodes = old_reader.read(target.path);
   if (!nodes) {
-    return reader::read_error(nodes.error().kind,
-                              nodes.error().message + vm_path_hint(*repository, options.path));
+    return tl::unexpected(Error{nodes.error().kind, 0,
+                                nodes.error().message + vm_path_hint(repository, options.path)});
   }
-  auto writers = LaterWriters::read(*repository, *head, target->path, old_commit->seq);
+  auto writers = LaterWriters::read(repository, head, target.path, old_commit.seq);
   if (!writers) return tl::make_unexpected(writers.error());
   return RestoreSource{*std::move(nodes), old_reader.ancestor_count(), *std::move(writers)};
 }
 
 /// Makes one attempt to restore the nodes. Returns the exit code, or nullopt after a conflict.
-reader::ReadResult<std::optional<int>> try_restore(Context& context, const RestoreOptions& options,
-                                                   const RestoreSource& source, xs_handle* store) {
+Result<std::optional<int>> try_restore(Context& context, const RestoreOptions& options,
+                                       const RestoreSource& source, xs_handle* store) {
   Transaction transaction(store);
   if (!transaction.is_open()) {
-    return reader::unreadable(fmt::format("cannot start a transaction: {}", std::strerror(errno)));
+    return io_error(fmt::format("cannot start a transaction: {}", std::strerror(errno)));
   }
   std::vector<std::string> skipped;
-  const auto steps =
-      plan_restore(transaction, source.nodes, source.ancestor_count, source.writers, skipped);
-  if (!steps) return tl::make_unexpected(steps.error());
+  const auto steps = VXS_TRY(
+      plan_restore(transaction, source.nodes, source.ancestor_count, source.writers, skipped));
   const auto refused_count =
-      std::ranges::count_if(*steps, [](const RestoreStep& step) { return !step.refusal.empty(); });
+      std::ranges::count_if(steps, [](const RestoreStep& step) { return !step.refusal.empty(); });
   const bool should_apply = options.apply && (refused_count == 0 || options.force);
   if (should_apply) {
-    for (const RestoreStep& step : *steps) {
-      if (const auto result = transaction.write(step.change); !result) {
-        return tl::make_unexpected(result.error());
-      }
+    for (const RestoreStep& step : steps) {
+      VXS_TRY(transaction.write(step.change));
     }
-    const auto result = transaction.commit();
-    if (!result) return tl::make_unexpected(result.error());
-    if (!*result) return std::nullopt;
+    const auto result = VXS_TRY(transaction.commit());
+    if (!result) return std::nullopt;
   }
-  print_steps(context, *steps, should_apply);
+  print_steps(context, steps, should_apply);
   for (const std::string& message : skipped) std::cerr << "vxs: " << printable(message) << '\n';
-  if (steps->empty()) {
+  if (steps.empty()) {
     std::cerr << (skipped.empty() ? "nothing to restore: the nodes already match that revision\n"
                                   : "nothing else to restore\n");
   } else if (refused_count != 0 && !options.force) {
     std::cerr << "vxs: nothing was changed because "
-              << store::plural(static_cast<std::uint64_t>(refused_count), "node was", "nodes were")
+              << plural(static_cast<std::uint64_t>(refused_count), "node was", "nodes were")
               << " refused; restore a narrower path or use --force\n";
     return kExitFailure;
   } else if (!options.apply) {
     std::cerr << "dry run, nothing was changed; use --apply to restore\n";
   } else if (!context.json()) {
-    std::cerr << "restored " << store::plural(steps->size(), "node") << '\n';
+    std::cerr << "restored " << plural(steps.size(), "node") << '\n';
   }
   return kExitOk;
 }
@@ -463,7 +441,7 @@ int run(Context& context, const RestoreOptions& options) {
   if (!location) return report(context, location.error());
   if (const std::string message = foreign_history_error(*location);
       !message.empty() && !options.force) {
-    return report(context, {reader::ReadError::Kind::kRefused, message});
+    return report(context, {Error::Kind::kRejected, 0, message});
   }
   constexpr int kMaxAttempts = 20;
   for (int i = 0; i < kMaxAttempts; ++i) {
@@ -472,13 +450,13 @@ int run(Context& context, const RestoreOptions& options) {
     const auto source = read_source(context, options, i == 0);
     if (!source) return report(context, source.error());
     const auto store = open_store(location->socket);
-    if (!store) return report(context, {reader::ReadError::Kind::kUnreadable, store.error()});
+    if (!store) return report(context, {Error::Kind::kIo, 0, store.error()});
     const auto exit_code = try_restore(context, options, *source, store->get());
     if (!exit_code) return report(context, exit_code.error());
     if (*exit_code) return **exit_code;
   }
   return report(context,
-                {reader::ReadError::Kind::kUnreadable,
+                {Error::Kind::kIo, 0,
                  fmt::format("cannot restore {0}: the transaction conflicted {1} times and nothing "
                              "was changed; run 'vxs log --follow {0}' to see the other writers",
                              options.path, kMaxAttempts)});

@@ -52,12 +52,11 @@ std::string format_days(double days) {
 Json row_json(const RetentionRow& row, std::uint64_t max_size) {
   const double days = row.projected_days(max_size);
   const auto null_if_zero = [](double number) { return number == 0 ? Json() : Json(number); };
-  return {
-      {"since",
-       row.tier.since ? Json(reader::format_utc_time(*row.tier.since * store::kSecondUs)) : Json()},
-      {"size_bytes", row.tier.bytes},
-      {"growth_bytes_per_day", null_if_zero(row.tier.bytes_per_day)},
-      {"projected_days", null_if_zero(days)}};
+  return {{"since",
+           row.tier.since ? Json(reader::format_utc_time(*row.tier.since * kSecondUs)) : Json()},
+          {"size_bytes", row.tier.bytes},
+          {"growth_bytes_per_day", null_if_zero(row.tier.bytes_per_day)},
+          {"projected_days", null_if_zero(days)}};
 }
 
 void write_rows(Output& out, const std::array<RetentionRow, 3>& rows, std::uint64_t max_size) {
@@ -65,13 +64,12 @@ void write_rows(Output& out, const std::array<RetentionRow, 3>& rows, std::uint6
                                        "SIZE", "GROWTH/DAY", "MIN RETENTION"));
   for (const RetentionRow& row : rows) {
     const std::string since =
-        row.tier.since ? reader::format_local_time(*row.tier.since * store::kSecondUs) : "-";
-    const std::string rate =
-        row.tier.bytes_per_day == 0
-            ? "-"
-            : store::format_size(static_cast<std::uint64_t>(row.tier.bytes_per_day));
+        row.tier.since ? reader::format_local_time(*row.tier.since * kSecondUs) : "-";
+    const std::string rate = row.tier.bytes_per_day == 0
+                                 ? "-"
+                                 : format_size(static_cast<std::uint64_t>(row.tier.bytes_per_day));
     out.write(fmt::format("{:<18} {:<20} {:>10} {:>10}  {}\n", row.name, since,
-                          store::format_size(row.tier.bytes), rate,
+                          format_size(row.tier.bytes), rate,
                           max_size == 0 ? "unlimited" : format_days(row.projected_days(max_size))));
   }
 }
@@ -100,7 +98,7 @@ int run(Context& context, const RetentionOptions&) {
                         ? std::string("The history has no size limit and grows indefinitely.\n")
                         : fmt::format("The history is limited to {} (max-size in "
                                       "[history]).\n",
-                                      store::format_size(max_size)));
+                                      format_size(max_size)));
   return kExitOk;
 }
 

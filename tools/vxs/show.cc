@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 
+#include "store/base/result.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
@@ -21,20 +22,17 @@ struct Selection {
   Seq seq = 0;  // selects one record of the commit; 0 selects the whole commit
 };
 
-reader::ReadResult<Selection> find_commit(const reader::Repository& repository,
-                                          const std::string& text) {
-  const auto revision = reader::parse_revision(repository, text);
-  if (!revision) return tl::make_unexpected(revision.error());
-  const bool by_seq = revision->kind == reader::Revision::Kind::kSeq;
-  const auto id = by_seq ? reader::find_seq(repository, revision->seq)
-                         : reader::resolve_revision(repository, *revision);
-  if (!id) return tl::make_unexpected(id.error());
-  return Selection{*id, by_seq ? revision->seq : 0};
+Result<Selection> find_commit(const reader::Repository& repository, const std::string& text) {
+  const auto revision = VXS_TRY(reader::parse_revision(repository, text));
+  const bool by_seq = revision.kind == reader::Revision::Kind::kSeq;
+  const auto id = VXS_TRY(by_seq ? reader::find_seq(repository, revision.seq)
+                                 : reader::resolve_revision(repository, revision));
+  return Selection{id, by_seq ? revision.seq : 0};
 }
 
 /// Reads the entry to show. For a merge commit, this is the transaction that was merged.
-reader::ReadResult<reader::LogEntry> read_entry(const reader::Repository& repository,
-                                                const Selection& selection) {
+Result<reader::LogEntry> read_entry(const reader::Repository& repository,
+                                    const Selection& selection) {
   const store::ObjectId& id = selection.commit;
   auto commit = reader::read_commit(repository, id);
   if (!commit) return tl::make_unexpected(commit.error());
@@ -51,16 +49,14 @@ reader::ReadResult<reader::LogEntry> read_entry(const reader::Repository& reposi
 
 /// Copies the Started-By trailer into `commit`. Only the first commit of a connection records which
 /// process started the client.
-reader::ReadResult<void> add_started_by(const reader::Repository& repository,
-                                        reader::HistoryCommit& commit) {
+Result<void> add_started_by(const reader::Repository& repository, reader::HistoryCommit& commit) {
   const Seq first_seq = reader::parse_connection_trailer(commit).first_seq;
   if (first_seq == 0) return {};
   const auto id = reader::find_seq(repository, first_seq);
-  if (!id && id.error().kind == reader::ReadError::Kind::kNotFound) return {};
+  if (!id && id.error().kind == Error::Kind::kNotFound) return {};
   if (!id) return tl::make_unexpected(id.error());
-  auto first_entry = read_entry(repository, {*id, first_seq});
-  if (!first_entry) return tl::make_unexpected(first_entry.error());
-  const std::string_view started_by = first_entry->commit.trailer("Started-By");
+  auto first_entry = VXS_TRY(read_entry(repository, {*id, first_seq}));
+  const std::string_view started_by = first_entry.commit.trailer("Started-By");
   const auto connection =
       std::ranges::find(commit.trailers, "Connection", &std::pair<std::string, std::string>::first);
   if (!started_by.empty()) commit.trailers.emplace(connection + 1, "Started-By", started_by);

@@ -2,46 +2,40 @@
 
 #include <algorithm>
 
+#include "store/base/result.hh"
 #include "store/history/reader/revision_lookup.hh"
 
 namespace vxs::tools {
 
-reader::ReadResult<Since> parse_since(const reader::Repository& repository,
-                                      const std::string& text) {
+Result<Since> parse_since(const reader::Repository& repository, const std::string& text) {
   Since since;
   if (text.empty()) return since;
-  const auto revision = reader::parse_revision(repository, text);
-  if (!revision) return tl::make_unexpected(revision.error());
-  if (revision->kind == reader::Revision::Kind::kTime) {
-    since.time_us = revision->from_us;
-  } else if (revision->kind == reader::Revision::Kind::kSeq) {
-    since.seq = revision->seq;
+  const auto revision = VXS_TRY(reader::parse_revision(repository, text));
+  if (revision.kind == reader::Revision::Kind::kTime) {
+    since.time_us = revision.from_us;
+  } else if (revision.kind == reader::Revision::Kind::kSeq) {
+    since.seq = revision.seq;
   } else {
-    const auto commit = reader::resolve_revision(repository, *revision);
-    if (!commit) return tl::make_unexpected(commit.error());
-    const auto head = reader::read_commit_head(repository, *commit);
-    if (!head) return tl::make_unexpected(head.error());
-    since.seq = head->seq;
+    const auto commit = VXS_TRY(reader::resolve_revision(repository, revision));
+    const auto head = VXS_TRY(reader::read_commit_head(repository, commit));
+    since.seq = head.seq;
   }
   return since;
 }
 
-reader::ReadResult<void> set_range(const reader::Repository& repository, const std::string& since,
-                                   const std::string& until, reader::LogFilter& filter) {
-  const auto begin = parse_since(repository, since);
-  if (!begin) return tl::make_unexpected(begin.error());
-  filter.since_us = begin->time_us;
-  filter.after_seq = begin->seq;
+Result<void> set_range(const reader::Repository& repository, const std::string& since,
+                       const std::string& until, reader::LogFilter& filter) {
+  const auto begin = VXS_TRY(parse_since(repository, since));
+  filter.since_us = begin.time_us;
+  filter.after_seq = begin.seq;
   if (until.empty()) return {};
-  const auto revision = reader::parse_revision(repository, until);
-  if (!revision) return tl::make_unexpected(revision.error());
-  if (revision->kind == reader::Revision::Kind::kTime) {
-    filter.until_us = revision->to_us;
+  const auto revision = VXS_TRY(reader::parse_revision(repository, until));
+  if (revision.kind == reader::Revision::Kind::kTime) {
+    filter.until_us = revision.to_us;
     return {};
   }
-  const auto end = parse_since(repository, until);
-  if (!end) return tl::make_unexpected(end.error());
-  filter.up_to_seq = end->seq;
+  const auto end = VXS_TRY(parse_since(repository, until));
+  filter.up_to_seq = end.seq;
   return {};
 }
 

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "store/base/result.hh"
 #include "store/history/reader/change_log.hh"
 #include "tools/vxs/context.hh"
 
@@ -17,14 +18,13 @@ struct Since {
 };
 /// Parses the argument of --since. An empty `text` selects all changes. Fails with the same errors
 /// as find_revision().
-[[nodiscard]] reader::ReadResult<Since> parse_since(const reader::Repository& repository,
-                                                    const std::string& text);
+[[nodiscard]] Result<Since> parse_since(const reader::Repository& repository,
+                                        const std::string& text);
 
 /// Sets the bounds of `filter` from --since and --until. Fails with the same errors as
 /// parse_since().
-[[nodiscard]] reader::ReadResult<void> set_range(const reader::Repository& repository,
-                                                 const std::string& since, const std::string& until,
-                                                 reader::LogFilter& filter);
+[[nodiscard]] Result<void> set_range(const reader::Repository& repository, const std::string& since,
+                                     const std::string& until, reader::LogFilter& filter);
 /// Restricts `filter` to the sequence numbers `from` to `to` inclusive, such as the lifetime of a
 /// domain instance. A `from` of 0 or a `to` of ~0 leaves that bound unchanged.
 void restrict_range(reader::LogFilter& filter, Seq from, Seq to);

@@ -9,6 +9,7 @@
 #include "store/base/byte_size.hh"
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
+#include "store/base/result.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_state.hh"
@@ -24,26 +25,23 @@ namespace {
 
 using Lines = std::vector<std::pair<std::string, std::string>>;
 
-reader::ReadResult<Lines> history_lines(const Location& location) {
-  const auto repository = reader::Repository::open(location.history_dir);
-  if (!repository) return tl::make_unexpected(repository.error());
+Result<Lines> history_lines(const Location& location) {
+  const auto repository = VXS_TRY(reader::Repository::open(location.history_dir));
   Lines lines{{"repository", location.history_dir}};
-  const auto head = repository->main_head();
+  const auto head = repository.main_head();
   if (head) {
-    const auto commit = reader::read_commit(*repository, *head);
-    if (!commit) return tl::make_unexpected(commit.error());
-    const Seq seq = commit->number("Seq").value_or(commit->number("After-Seq").value_or(0));
+    const auto commit = VXS_TRY(reader::read_commit(repository, *head));
+    const Seq seq = commit.number("Seq").value_or(commit.number("After-Seq").value_or(0));
     lines.emplace_back("seq", std::to_string(seq));
-    lines.emplace_back("commit", commit->id.hex());
-    lines.emplace_back("time-us", std::to_string(commit->time_us));
-  } else if (head.error().kind == reader::ReadError::Kind::kNotFound) {
+    lines.emplace_back("commit", commit.id.hex());
+    lines.emplace_back("time-us", std::to_string(commit.time_us));
+  } else if (head.error().kind == Error::Kind::kNotFound) {
     lines.emplace_back("seq", "0");
   } else {
     return tl::make_unexpected(head.error());
   }
-  const auto failed = repository->refs("refs/conflicts/");
-  if (!failed) return tl::make_unexpected(failed.error());
-  lines.emplace_back("failed-transactions", std::to_string(failed->size()));
+  const auto failed = VXS_TRY(repository.refs("refs/conflicts/"));
+  lines.emplace_back("failed-transactions", std::to_string(failed.size()));
   const std::string pack_directory = location.history_dir + "/objects/pack";
   const FileTotals packs = count_files(pack_directory, "pack-", ".pack");
   lines.emplace_back("packs", std::to_string(packs.count));
@@ -62,9 +60,9 @@ Lines journal_lines(const std::string& directory) {
 
 /// Returns a size or timestamp in human-readable form, or "" for any other value.
 std::string format_value(std::string_view key, std::string_view value) {
-  const auto number = reader::parse_integer<std::int64_t>(value);
+  const auto number = parse_integer<std::int64_t>(value);
   if (!number || *number < 1024) return {};
-  if (key.ends_with("bytes")) return store::format_size(static_cast<std::uint64_t>(*number));
+  if (key.ends_with("bytes")) return format_size(static_cast<std::uint64_t>(*number));
   return key.ends_with("time-us") ? reader::format_local_time(*number) : "";
 }
 
@@ -119,7 +117,7 @@ void write_problems(Output& out, const std::vector<Problem>& problems, bool comp
     const std::size_t needed = message.size() + advice.size();
     if (needed + (i + 1 < problems.size() ? 1 : 0) > rows) {
       out.write(fmt::format("! {} not shown; run 'vxs status --all'.\n",
-                            store::plural(problems.size() - i, "more problem")));
+                            plural(problems.size() - i, "more problem")));
       break;
     }
     rows -= needed;
@@ -137,13 +135,13 @@ class SummaryWriter {
  public:
   SummaryWriter(Output& out, const HealthSnapshot& health) : out_(out), health_(health) {}
 
-  void write(const reader::ReadResult<Lines>& history) {
+  void write(const Result<Lines>& history) {
     if (health_.daemon) {
       write_daemon(*health_.daemon);
     } else {
       const FileTotals segments = count_files(health_.journal_dir, "segment-", "");
-      row("journal", fmt::format("{}, {} in {}", store::plural(segments.count, "segment"),
-                                 store::format_size(segments.bytes), health_.journal_dir));
+      row("journal", fmt::format("{}, {} in {}", plural(segments.count, "segment"),
+                                 format_size(segments.bytes), health_.journal_dir));
       row("history", history ? describe_history(*history) : history.error().message);
     }
     if (health_.replicator) write_replicator(*health_.replicator);
@@ -168,30 +166,27 @@ class SummaryWriter {
 
   void write_daemon(const DaemonStatus& daemon) {
     const auto text = [&](std::string_view key) { return status_value(daemon, key); };
-    const auto size = [&](std::string_view key) {
-      return store::format_size(status_number(daemon, key));
-    };
+    const auto size = [&](std::string_view key) { return format_size(status_number(daemon, key)); };
     const auto count = [&](std::string_view key, std::string_view noun) {
-      return store::plural(status_number(daemon, key), noun);
+      return plural(status_number(daemon, key), noun);
     };
     const std::uint64_t watches = status_number(daemon, "watches");
     row("store", fmt::format("{}, {}, last change #{}", count("nodes", "node"), size("tree-bytes"),
                              text("seq")));
     row("clients", fmt::format("{}, {}, {}", count("connections", "connection"),
-                               store::plural(watches, "watch", "watches"),
+                               plural(watches, "watch", "watches"),
                                count("transactions", "open transaction")));
     row("since start",
         fmt::format("{}, {}, {}, {}", count("requests", "request"), count("commits", "change"),
                     count("conflicts", "conflict"), count("rejected-writes", "rejected write")));
     row("journal", fmt::format("{} of {} in {}", size("journal-bytes"), size("journal-limit-bytes"),
                                health_.journal_dir));
-    row("history",
-        text("history-repository").empty()
-            ? std::string(text("history"))
-            : fmt::format("{}, {} behind, {} in {}", text("history"),
-                          count("history-lag", "change"),
-                          store::format_size(history_disk_usage(health_.location.history_dir)),
-                          text("history-repository")));
+    row("history", text("history-repository").empty()
+                       ? std::string(text("history"))
+                       : fmt::format("{}, {} behind, {} in {}", text("history"),
+                                     count("history-lag", "change"),
+                                     format_size(history_disk_usage(health_.location.history_dir)),
+                                     text("history-repository")));
     row("daemon", fmt::format("version {}, pid {}, supervisor {}, {}", text("version"), text("pid"),
                               text("supervisor"), count("restarts", "restart")));
   }
@@ -229,7 +224,7 @@ int run(Context& context, const StatusOptions& options) {
   const auto health = take_health_snapshot(context.common);
   if (!health) return report(context, health.error());
   const auto& daemon = health->daemon;
-  const auto history = history_lines(health->location).map_error([](reader::ReadError error) {
+  const auto history = history_lines(health->location).map_error([](Error error) {
     error.message = with_permission_hint(std::move(error.message));
     return error;
   });

@@ -137,14 +137,14 @@ Json typed_value(const Field& field, std::string_view text) {
   if (text.empty() || text == field.null_value) return nullptr;
   switch (field.type) {
     case Type::kInteger:
-      return or_null(store::reader::parse_integer<std::uint64_t>(text));
+      return or_null(parse_integer<std::uint64_t>(text));
     case Type::kDecimal: {
       double value = 0;
       const auto parsed = std::from_chars(text.data(), text.data() + text.size(), value);
       return parsed.ec == std::errc() ? Json(value) : Json();
     }
     case Type::kTime: {
-      const auto time_us = store::reader::parse_integer<std::int64_t>(text);
+      const auto time_us = parse_integer<std::int64_t>(text);
       return time_us ? Json(store::reader::format_utc_time(*time_us)) : Json();
     }
     case Type::kDomains:

@@ -11,6 +11,7 @@
 
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
+#include "store/base/result.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
@@ -47,7 +48,7 @@ std::uint64_t repeat_count(const reader::CommitRequest& request) {
   if (pos == std::string::npos) return 1;
   const std::string_view count =
       std::string_view(request.new_value).substr(pos + kMultiplicationSign.size());
-  return reader::parse_integer<std::uint64_t>(count).value_or(1);
+  return parse_integer<std::uint64_t>(count).value_or(1);
 }
 
 /// Returns the number of requests that a commit counts but does not list ("… and 12 more").
@@ -57,7 +58,7 @@ std::uint64_t count_unlisted_requests(const reader::HistoryCommit& commit) {
   for (const auto& [key, value] : commit.trailers) {
     if (key != "Request" || !value.starts_with(kPrefix)) continue;
     const std::string_view rest = std::string_view(value).substr(kPrefix.size());
-    count += reader::parse_integer<std::uint64_t>(rest.substr(0, rest.find(' '))).value_or(0);
+    count += parse_integer<std::uint64_t>(rest.substr(0, rest.find(' '))).value_or(0);
   }
   return count;
 }
@@ -98,21 +99,17 @@ class Top {
         labels_(repository),
         by_path_(options.by == "path") {}
 
-  reader::ReadResult<void> count() {
-    const auto head = repository_.main_head();
-    if (!head) return tl::make_unexpected(head.error());
+  Result<void> count() {
+    const auto head = VXS_TRY(repository_.main_head());
     reader::LogFilter filter;
-    if (const auto result = set_range(repository_, options_.since, options_.until, filter);
-        !result) {
-      return result;
-    }
+    VXS_TRY(set_range(repository_, options_.since, options_.until, filter));
     std::uint64_t remaining = options_.since.empty() ? kDefaultCommitCount : ~std::uint64_t{0};
     filter.index_visitor = [&](const reader::IndexedRecord& record) {
       const bool is_added = remaining > 1 && try_add_from_index(record);
       if (is_added) --remaining;
       return is_added;
     };
-    return reader::walk_log(repository_, *head, filter, [&](const auto& entry) {
+    return reader::walk_log(repository_, head, filter, [&](const auto& entry) {
       add(entry.commit);
       return --remaining > 0;
     });
@@ -120,7 +117,7 @@ class Top {
 
   [[nodiscard]] bool empty() const noexcept { return tallies_.empty(); }
 
-  reader::ReadResult<void> print() {
+  Result<void> print() {
     std::vector<const Tallies::value_type*> rows;
     for (const auto& tally : tallies_) {
       if (!tally.second.breakdown.empty()) rows.push_back(&tally);
@@ -151,7 +148,7 @@ class Top {
     const auto& keys = record.keys;
     if (keys.size() != 2 || keys[0].kind != Kind::kDomain || keys[1].kind != Kind::kNodeWritten)
       return false;
-    const auto guest = guests_.find(reader::parse_integer<DomId>(keys[0].text).value_or(0));
+    const auto guest = guests_.find(parse_integer<DomId>(keys[0].text).value_or(0));
     if (guest == guests_.end()) return false;
     add(record.id, record.time_us, guest->second, keys[1].text, 1);
     return true;
@@ -188,7 +185,7 @@ class Top {
   }
 
   void print_header() {
-    context_.out.write(fmt::format("{} from {} to {}\n", store::plural(changes_, "change"),
+    context_.out.write(fmt::format("{} from {} to {}\n", plural(changes_, "change"),
                                    format_timestamp_ms(first_us_), format_timestamp_ms(last_us_)));
     TerminalLine(context_.out)
         .write(Colour::kBold,
@@ -202,7 +199,7 @@ class Top {
   std::string display_name(const reader::HistoryCommit& commit, const std::string& key) {
     if (key.starts_with('.')) return key.substr(1);
     if (key.starts_with('/') || key.starts_with('@')) return labels_.path(commit, key);
-    const auto domid = reader::parse_integer<DomId>(key.substr(0, key.find('#')));
+    const auto domid = parse_integer<DomId>(key.substr(0, key.find('#')));
     return labels_.label(commit, domid.value_or(0));
   }
 
@@ -249,7 +246,7 @@ int run(Context& context, const TopOptions& options) {
   Top top(context, options, *repository);
   if (const auto result = top.count(); !result) return report(context, result.error());
   if (top.empty()) {
-    return report(context, {reader::ReadError::Kind::kNotFound, "no writes found in this range"});
+    return report(context, {Error::Kind::kNotFound, 0, "no writes found in this range"});
   }
   const auto result = top.print();
   return result ? kExitOk : report(context, result.error());

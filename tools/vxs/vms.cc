@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "store/base/plural.hh"
+#include "store/base/result.hh"
 #include "store/diagnosis/diagnosis.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/xen_path.hh"
@@ -111,23 +112,18 @@ class VmLister {
   VmLister(Context& context, const VmsOptions& options, const reader::Repository& repository)
       : context_(context), options_(options), repository_(repository) {}
 
-  reader::ReadResult<void> run() {
-    const auto head = repository_.main_head();
-    if (!head) return tl::make_unexpected(head.error());
-    const auto newest = reader::read_commit_head(repository_, *head);
-    if (!newest) return tl::make_unexpected(newest.error());
-    newest_ = *newest;
+  Result<void> run() {
+    const auto head = VXS_TRY(repository_.main_head());
+    const auto newest = VXS_TRY(reader::read_commit_head(repository_, head));
+    newest_ = newest;
     InstanceQuery query{.vm = options_.vm, .orphans_only = options_.orphans};
     if (reader::looks_like_uuid(options_.vm)) {
-      const auto vm = reader::find_vm(repository_, newest_.id, options_.vm);
-      if (!vm) return tl::make_unexpected(vm.error());
-      by_uuid_ = *vm;
-      query.vm = std::to_string(vm->domid);
+      const auto vm = VXS_TRY(reader::find_vm(repository_, newest_.id, options_.vm));
+      by_uuid_ = vm;
+      query.vm = std::to_string(vm.domid);
     }
-    if (const auto result = set_range(repository_, options_.since, "", query.range); !result) {
-      return result;
-    }
-    reader::ReadResult<void> instance_result;
+    VXS_TRY(set_range(repository_, options_.since, "", query.range));
+    Result<void> instance_result;
     const auto result =
         find_instances(repository_, newest_, query, [&](const InstanceLocation& location) {
           instance_result = process_instance(location);
@@ -143,21 +139,21 @@ class VmLister {
   }
 
   /// Reads and prints an instance, unless it was already processed or does not match the options.
-  reader::ReadResult<void> process_instance(const InstanceLocation& location) {
+  Result<void> process_instance(const InstanceLocation& location) {
     const auto successor = successors_.find(location.domid);
     if (successor != successors_.end() && location.seq >= successor->second.first_seq) return {};
     auto instance = read_instance(repository_, location.last_commit, location.domid, location.seq,
                                   history_as_of_us(context_.common, newest_), nullptr);
     if (!instance) {
-      const bool is_not_found = instance.error().kind == reader::ReadError::Kind::kNotFound;
-      return is_not_found ? reader::ReadResult<void>() : tl::make_unexpected(instance.error());
+      const bool is_not_found = instance.error().kind == Error::Kind::kNotFound;
+      return is_not_found ? Result<void>() : tl::make_unexpected(instance.error());
     }
     Row row{.instance = *std::move(instance),
             .diagnosis = {},
             .has_ended = false,
             .orphaned_paths = {}};
     row.diagnosis = diagnosis::diagnose(row.instance);
-    if (const auto result = fill_end_state(row); !result) return result;
+    VXS_TRY(fill_end_state(row));
     const bool matches_uuid =
         !by_uuid_ || (location.domid == by_uuid_->domid && location.seq >= by_uuid_->from_seq &&
                       location.seq <= by_uuid_->to_seq);
@@ -171,7 +167,7 @@ class VmLister {
   /// Determines whether the instance has ended and which nodes it orphaned. These are the nodes
   /// that the next instance with the same domid inherited or, if there is no such instance, the
   /// nodes that still exist.
-  reader::ReadResult<void> fill_end_state(Row& row) {
+  Result<void> fill_end_state(Row& row) {
     const InstanceHistory& instance = row.instance;
     const auto successor = successors_.find(instance.domid);
     row.has_ended = instance_end_us(instance).has_value() || successor != successors_.end();
@@ -179,9 +175,8 @@ class VmLister {
       row.orphaned_paths = std::move(successor->second.inherited_paths);
     } else if (row.has_ended) {
       const auto nodes =
-          collect_vm_nodes(reader::TreeView(repository_, newest_.tree), instance.domid);
-      if (!nodes) return tl::make_unexpected(nodes.error());
-      for (const diagnosis::NodeChange& node : *nodes) row.orphaned_paths.push_back(node.path);
+          VXS_TRY(collect_vm_nodes(reader::TreeView(repository_, newest_.tree), instance.domid));
+      for (const diagnosis::NodeChange& node : nodes) row.orphaned_paths.push_back(node.path);
     }
     drop_empty_directories(row.orphaned_paths);
     Successor& next = successors_[instance.domid];
@@ -258,7 +253,7 @@ class VmLister {
     std::string state = describe_state(row.instance, row.has_ended);
     if (state.empty()) state = "running";
     if (!row.orphaned_paths.empty()) {
-      state += ", " + store::plural(row.orphaned_paths.size(), "orphaned node");
+      state += ", " + plural(row.orphaned_paths.size(), "orphaned node");
     }
     TerminalLine line(context_.out);
     line.write(Colour::kGreen, fmt::format("{:<18} ", instance_label(row.instance)));
@@ -270,7 +265,7 @@ class VmLister {
     context_.out.write("\n");
     if (!options_.orphans) return;
     for (const auto& [path, nodes] : group_by_subtree(row.orphaned_paths)) {
-      context_.out.write(fmt::format("    {}  {}\n", path, store::plural(nodes, "node")));
+      context_.out.write(fmt::format("    {}  {}\n", path, plural(nodes, "node")));
     }
   }
 
@@ -299,7 +294,7 @@ int run(Context& context, const VmsOptions& options) {
   if (const auto result = lister.run(); !result) return report(context, result.error());
   if (lister.count() != 0) return kExitOk;
   return report(context,
-                {reader::ReadError::Kind::kNotFound,
+                {Error::Kind::kNotFound, 0,
                  options.vm.empty() ? "no matching VMs in the history"
                                     : "no VM matching '" + options.vm + "' in the history"});
 }

@@ -56,7 +56,7 @@ std::string_view trim(std::string_view text) {
   return text;
 }
 
-reader::ReadResult<Condition> parse_condition(std::string_view text) {
+Result<Condition> parse_condition(std::string_view text) {
   Condition condition;
   std::string_view target = trim(text);
   if (const std::size_t equals = target.find('='); equals != std::string_view::npos) {
@@ -93,7 +93,7 @@ class Waiter {
 
   /// Blocks until the condition holds. Returns an error message if a request fails or the
   /// connection is closed.
-  tl::expected<void, std::string> run() {
+  Result<void, std::string> run() {
     while (!check_condition()) {
       if (!error_.empty()) return tl::make_unexpected(error_);
       while (true) {
@@ -164,7 +164,7 @@ class Waiter {
   std::string error_;
 };
 
-using WaitResult = tl::expected<void, std::string>;
+using WaitResult = Result<void, std::string>;
 
 void print_result(Context& context, const WaitOptions& options, Observation& observation,
                   bool satisfied) {
@@ -198,7 +198,7 @@ int run(Context& context, const WaitOptions& options) {
   if (!condition) return report(context, condition.error());
   const auto timeout = reader::parse_duration(options.timeout);
   if (!timeout && !options.timeout.empty()) {
-    return report(context, {reader::ReadError::Kind::kUsage,
+    return report(context, {Error::Kind::kInvalid, 0,
                             "invalid timeout '" + options.timeout +
                                 "': expected a duration such as 10s or 2m30s"});
   }
@@ -219,7 +219,7 @@ int run(Context& context, const WaitOptions& options) {
     return kExitFailure;
   }
   const WaitResult result = future.get();
-  if (!result) return report(context, {reader::ReadError::Kind::kUnreadable, result.error()});
+  if (!result) return report(context, {Error::Kind::kIo, 0, result.error()});
   print_result(context, options, *observation, true);
   return kExitOk;
 }

@@ -10,6 +10,7 @@
 
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
+#include "store/base/result.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_status.hh"
@@ -32,7 +33,7 @@ struct Watcher {
 };
 
 std::uint64_t parse_number(std::string_view field) {
-  return reader::parse_integer<std::uint64_t>(field).value_or(0);
+  return parse_integer<std::uint64_t>(field).value_or(0);
 }
 
 std::vector<std::string_view> split(std::string_view text, char separator) {
@@ -56,7 +57,7 @@ Watcher parse_watcher(const std::vector<std::string_view>& fields) {
           .coalesced = parse_number(text(11)),
           .dropped = parse_number(text(5)),
           .unread = parse_number(text(6)),
-          .domid = reader::parse_integer<DomId>(text(1)).value_or(0),
+          .domid = parse_integer<DomId>(text(1)).value_or(0),
           .is_descendant = text(7) == "below",
           .path = text(8),
           .token = protocol::unescape(text(9)).value_or(text(9)),
@@ -64,15 +65,14 @@ Watcher parse_watcher(const std::vector<std::string_view>& fields) {
 }
 
 /// Returns all watches that a change to `path` can trigger. Fetches them page by page.
-tl::expected<std::vector<Watcher>, std::string> query_watchers(const std::string& socket,
-                                                               const std::string& path) {
+Result<std::vector<Watcher>, std::string> query_watchers(const std::string& socket,
+                                                         const std::string& path) {
   std::vector<Watcher> watchers;
   for (std::optional<std::uint64_t> next = 0; next;) {
     const std::uint64_t first = *std::exchange(next, std::nullopt);
     const std::string arguments = path + '\0' + std::to_string(first) + '\0';
-    const auto text = send_control_command(socket, "vxs-watches", arguments);
-    if (!text) return tl::make_unexpected(text.error());
-    for (const std::string_view line : split(*text, '\n')) {
+    const auto text = VXS_TRY(send_control_command(socket, "vxs-watches", arguments));
+    for (const std::string_view line : split(text, '\n')) {
       constexpr std::string_view kMore = "more ";
       if (line.starts_with(kMore)) {
         // If a line does not fit into a reply, the daemon returns the same index again. Skip that
@@ -143,7 +143,7 @@ int run(Context& context, const WatchesOptions& options) {
   const auto target = parse_live_path(options.path);
   if (!target) return report(context, target.error());
   const auto fail = [&](const std::string& message) {
-    return report(context, {reader::ReadError::Kind::kUnreadable, message});
+    return report(context, {Error::Kind::kIo, 0, message});
   };
   const auto store = open_store(location->socket);
   if (!store) return fail(store.error());
@@ -151,7 +151,7 @@ int run(Context& context, const WatchesOptions& options) {
   if (!target->vm.empty()) {
     const std::string domain_path = find_domain_path(store->get(), target->vm);
     if (domain_path.empty()) {
-      return report(context, {reader::ReadError::Kind::kNotFound,
+      return report(context, {Error::Kind::kNotFound, 0,
                               fmt::format("no running VM matches '{}'", target->vm)});
     }
     path = domain_path + target->path;
@@ -159,7 +159,7 @@ int run(Context& context, const WatchesOptions& options) {
   auto watchers = query_watchers(location->socket, path);
   if (!watchers) return fail(watchers.error());
   if (watchers->empty()) {
-    return report(context, {reader::ReadError::Kind::kNotFound, "no watches match " + path});
+    return report(context, {Error::Kind::kNotFound, 0, "no watches match " + path});
   }
   add_client_names(*watchers, store->get());
   if (!context.json()) {

@@ -30,6 +30,17 @@ ${rows}  };
 }  // namespace vxs::web
 ")
 set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/assets.cc PROPERTIES OBJECT_DEPENDS "${files}")
-vxs_library(vxs_web_assets SOURCES ${CMAKE_CURRENT_BINARY_DIR}/assets.cc)
+add_library(vxs_web_assets STATIC ${CMAKE_CURRENT_BINARY_DIR}/assets.cc)
+target_link_libraries(vxs_web_assets PRIVATE vxs_flags)
 # Bypass ccache, which does not track files included with .incbin.
 set_target_properties(vxs_web_assets PROPERTIES CXX_COMPILER_LAUNCHER "")
+
+vxs_library(vxs_tool_web
+  SOURCES
+    access.cc
+    command_response.cc
+    listen.cc
+    query.cc
+    server.cc
+  LINK vxs_base PkgConfig::libevent nlohmann_json::nlohmann_json vxs_http)
+target_link_libraries(vxs_tool_web PRIVATE vxs_web_assets)

@@ -26,14 +26,14 @@ constexpr int kStreamTimeoutSeconds = 86'400;
 constexpr int kIdleTimeoutSeconds = 50;
 
 struct Pipe {
-  process::Descriptor read, write;
+  Descriptor read, write;
 };
 Pipe make_pipe() {
   std::array<int, 2> fds{};
   if (::pipe2(fds.data(), O_CLOEXEC) != 0) {
     throw std::system_error(errno, std::generic_category(), "pipe");
   }
-  return {process::Descriptor(fds[0]), process::Descriptor(fds[1])};
+  return {Descriptor(fds[0]), Descriptor(fds[1])};
 }
 
 /// Spawns another vxs process. /proc/self/exe refers to the running binary even after a package

@@ -46,7 +46,7 @@ class CommandResponse {
   evhttp_request* request_;  ///< Null once the response is complete or the client has disconnected.
   std::function<void()> on_done_;
   pid_t child_ = 0;
-  process::Descriptor stdout_pipe_, stderr_pipe_;
+  Descriptor stdout_pipe_, stderr_pipe_;
   Event stdout_ready_, stderr_ready_, keepalive_timer_;
   std::string stderr_text_;
   bool headers_sent_ = false;

@@ -35,7 +35,7 @@ Result listen_on_path(const std::string& path) {
   path.copy(addr.sun_path, path.size());
   const auto* const address = reinterpret_cast<const sockaddr*>(&addr);
   constexpr int kType = SOCK_STREAM | SOCK_CLOEXEC;
-  const process::Descriptor probe(::socket(AF_UNIX, kType, 0));
+  const Descriptor probe(::socket(AF_UNIX, kType, 0));
   if (::connect(probe.get(), address, sizeof addr) == 0) {
     return tl::make_unexpected("cannot listen on " + path +
                                ": another 'vxs web' is using this socket; use that server, or "
@@ -43,7 +43,7 @@ Result listen_on_path(const std::string& path) {
   }
   struct stat file {};
   if (::lstat(path.c_str(), &file) == 0 && S_ISSOCK(file.st_mode)) ::unlink(path.c_str());
-  process::Descriptor socket(::socket(AF_UNIX, kType, 0));
+  Descriptor socket(::socket(AF_UNIX, kType, 0));
   const mode_t old_umask = ::umask(0177);
   const bool is_bound = ::bind(socket.get(), address, sizeof addr) == 0;
   const int error = errno;
@@ -58,7 +58,7 @@ Result listen_on_port(const std::string& address, std::uint16_t port) {
   addr.sin_family = AF_INET;
   addr.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
   addr.sin_port = htons(port);
-  process::Descriptor socket(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  Descriptor socket(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   const int enable = 1;
   ::setsockopt(socket.get(), SOL_SOCKET, SO_REUSEADDR, &enable, sizeof enable);
   // Accepted connections inherit TCP_NODELAY. Without it, the end of each response waits 40 ms for
@@ -79,8 +79,7 @@ Result listen_on(const std::string& address) {
   if (address.starts_with('/')) return listen_on_path(address);
   for (const std::string_view host : {"127.0.0.1:", "localhost:"}) {
     if (!address.starts_with(host)) continue;
-    const auto port =
-        store::reader::parse_integer<std::uint16_t>(std::string_view(address).substr(host.size()));
+    const auto port = parse_integer<std::uint16_t>(std::string_view(address).substr(host.size()));
     if (port) return listen_on_port(address, *port);
   }
   return tl::make_unexpected(fmt::format(

@@ -4,14 +4,13 @@
 
 #include <string>
 
-#include <tl/expected.hpp>
-
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::web {
 
 struct Listener {
-  process::Descriptor socket;
+  Descriptor socket;
   std::string path;  ///< Path of the Unix socket; empty for TCP.
   int port = 0;      ///< TCP port; 0 for a Unix socket.
 };
@@ -19,6 +18,6 @@ struct Listener {
 /// Listens on `address`, which is an absolute socket path, "127.0.0.1:PORT" or "localhost:PORT".
 /// Port 0 selects any free port. A stale socket left by a previous server is replaced. On failure,
 /// returns a message for the user.
-[[nodiscard]] tl::expected<Listener, std::string> listen_on(const std::string& address);
+[[nodiscard]] Result<Listener, std::string> listen_on(const std::string& address);
 
 }  // namespace vxs::web

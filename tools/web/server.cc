@@ -96,7 +96,7 @@ QueryParams parse_query_params(evhttp_request* request) {
 
 }  // namespace
 
-Server::Server(process::Descriptor listener, std::string token, std::vector<std::string> base_args)
+Server::Server(Descriptor listener, std::string token, std::vector<std::string> base_args)
     : token_(std::move(token)), base_args_(std::move(base_args)), base_(event_base_new()) {
   if (base_) http_.reset(evhttp_new(base_.get()));
   if (!http_)

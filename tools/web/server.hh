@@ -17,7 +17,7 @@ class Server {
   /// Takes ownership of the listening socket `listener`. API requests must present `token` (see
   /// access.hh). `base_args` is the start of each child's command line: the program name and the
   /// global options. Throws std::runtime_error if libevent cannot be set up.
-  Server(process::Descriptor listener, std::string token, std::vector<std::string> base_args);
+  Server(Descriptor listener, std::string token, std::vector<std::string> base_args);
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;
 

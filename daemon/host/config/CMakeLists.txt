@@ -1,4 +1,10 @@
 # Parses the command line, the TOML file and the environment into a Config.
-vxs_library(vxs_config
-  SOURCES config.cc file.cc options.cc quota.cc settings.cc values.cc
-  LINK vxs_protocol CLI11::CLI11)
+vxs_library(vxs_host_config
+  SOURCES
+    config.cc
+    file.cc
+    options.cc
+    quota.cc
+    settings.cc
+    values.cc
+  LINK vxs_base vxs_journal vxs_protocol CLI11::CLI11)

@@ -85,10 +85,10 @@ struct Config {
   /// Record changes in the Git history.
   bool history_enabled = true;
   /// Space that the history must leave free on its file system.
-  store::KeepFree keep_free;
+  KeepFree keep_free;
   /// Maximum size of the history: the smaller of a percentage of its file system and an absolute
   /// size. 0 MiB means unlimited.
-  store::KeepFree history_max_size{.percent = 10, .mib = 8192};
+  KeepFree history_max_size{.percent = 10, .mib = 8192};
   /// Patterns (protocol/path_glob.hh) for paths whose values are not written to the history. At
   /// most kMaxRedactPatterns.
   std::vector<std::string> redact;
@@ -136,7 +136,7 @@ struct Config {
   [[nodiscard]] std::string history_dir() const { return state_dir + "/history.git"; }
   /// Returns `history_max_size` in bytes for a file system of the given size, or 0 if unlimited.
   /// The minimum is 64 MiB, which is about one day of history on a quiet host.
-  [[nodiscard]] std::uint64_t history_max_bytes(const store::DiskSpace& space) const noexcept {
+  [[nodiscard]] std::uint64_t history_max_bytes(const DiskSpace& space) const noexcept {
     const std::uint64_t bytes = history_max_size.bytes(space);
     return bytes == 0 ? 0 : std::max(bytes, std::uint64_t{64} << 20U);
   }

@@ -147,10 +147,10 @@ class ConfigReader {
   }
 
   void read_size(const toml::node& node, std::uint64_t min, std::uint64_t& target) {
-    const auto bytes = store::parse_size(scalar_text(node).value_or(""));
+    const auto bytes = parse_size(scalar_text(node).value_or(""));
     if (!bytes || *bytes < min || *bytes > kMaxConfiguredSize) {
-      return report_invalid_value(node, "a size from " + store::format_size(min) + " to " +
-                                            store::format_size(kMaxConfiguredSize) +
+      return report_invalid_value(node, "a size from " + format_size(min) + " to " +
+                                            format_size(kMaxConfiguredSize) +
                                             " with a unit, such as \"64M\"");
     }
     target = *bytes;
@@ -272,8 +272,8 @@ class ConfigReader {
 
 }  // namespace
 
-tl::expected<void, ConfigError> parse_text(const std::string& path, std::string_view text,
-                                           Config& config) {
+Result<void, ConfigError> parse_text(const std::string& path, std::string_view text,
+                                     Config& config) {
   if (has_too_many_dots(text))
     return tl::make_unexpected(ConfigError{path + ": " + std::string(kTooManyDots)});
   const toml::parse_result result = toml::parse(text, path);

@@ -16,7 +16,8 @@
 #include <vector>
 
 #include "daemon/host/config/values.hh"
-#include "daemon/host/version.hh"
+#include "store/base/result.hh"
+#include "store/base/version.hh"
 
 namespace vxs::config {
 namespace {
@@ -333,7 +334,7 @@ class CommandLine {
   CommandLine(int argc, const char* const* argv) : argc_(argc), argv_(argv) {
     app_.set_help_flag("-H,--help", "Print this help and exit");
     app_.footer("See vxenstored(8) and vxenstored.toml(5) for details.");
-    app_.set_version_flag("--version", std::string(kProgram) + " " + std::string(daemon::kVersion),
+    app_.set_version_flag("--version", std::string(kProgram) + " " + std::string(vxs::version()),
                           "Print the version and exit");
     add_general_options(app_, config_file_, config_);
     add_trace_options(app_, config_);
@@ -341,7 +342,7 @@ class CommandLine {
     add_obsolete_options(app_, config_.warnings);
   }
 
-  tl::expected<void, EarlyExit> parse() {
+  Result<void, EarlyExit> parse() {
     try {
       app_.parse(argc_, argv_);
     } catch (const CLI::CallForHelp&) {
@@ -368,8 +369,8 @@ class CommandLine {
   }
 
   /// Builds the Config. A non-empty `file` overrides --config. REQUIRES: parse() has succeeded.
-  tl::expected<Config, ConfigError> build_config(const Environment& environment,
-                                                 const std::string& file = {}) {
+  Result<Config, ConfigError> build_config(const Environment& environment,
+                                           const std::string& file = {}) {
     assert(app_.parsed());
     const auto apply_options = [this](Config& config) {
       config_ = std::move(config);
@@ -407,12 +408,12 @@ Environment process_environment() {
   return environment;
 }
 
-tl::expected<Config, EarlyExit> parse_config(int argc, const char* const* argv,
-                                             const Environment& environment) {
+Result<Config, EarlyExit> parse_config(int argc, const char* const* argv,
+                                       const Environment& environment) {
   CommandLine command_line(argc, argv);
-  if (auto result = command_line.parse(); !result) return tl::make_unexpected(result.error());
+  VXS_TRY(command_line.parse());
   auto config = command_line.build_config(environment);
-  if (!config) return tl::make_unexpected(config_error(config.error().text));
+  if (!config) return tl::make_unexpected(config_error(config.error().message));
   return *std::move(config);
 }
 
@@ -439,12 +440,12 @@ std::optional<EarlyExit> check_config(int argc, const char* const* argv,
   return EarlyExit{text, 0};
 }
 
-tl::expected<Config, ConfigError> reparse_config(int argc, const char* const* argv,
-                                                 const Environment& environment,
-                                                 const std::string& config_file) {
+Result<Config, ConfigError> reparse_config(int argc, const char* const* argv,
+                                           const Environment& environment,
+                                           const std::string& config_file) {
   CommandLine command_line(argc, argv);
   if (auto result = command_line.parse(); !result) {
-    return tl::make_unexpected(ConfigError{std::move(result.error().text)});
+    return tl::make_unexpected(ConfigError{std::move(result.error().message)});
   }
   std::error_code ignored;
   if (!environment.config_text && std::filesystem::is_fifo(config_file, ignored)) {

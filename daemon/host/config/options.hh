@@ -4,10 +4,9 @@
 #include <optional>
 #include <string>
 
-#include <tl/expected.hpp>
-
 #include "daemon/host/config/config.hh"
 #include "daemon/host/config/settings.hh"
+#include "store/base/result.hh"
 
 namespace vxs::config {
 
@@ -15,7 +14,7 @@ namespace vxs::config {
 /// configuration file. The text belongs on standard output if exit_code is 0, otherwise on standard
 /// error.
 struct EarlyExit {
-  std::string text;  ///< ends with a newline
+  std::string message;  ///< ends with a newline
   int exit_code = 0;
 };
 
@@ -29,8 +28,8 @@ inline constexpr const char* kWorkingDirectoryVariable = "VXENSTORED_WORKING_DIR
 /// Builds a Config from the command line, environment, configuration file and defaults. Invalid
 /// values, unknown options and positional arguments result in exit code 1. Reads the configuration
 /// file and has no side effects.
-[[nodiscard]] tl::expected<Config, EarlyExit> parse_config(int argc, const char* const* argv,
-                                                           const Environment& environment);
+[[nodiscard]] Result<Config, EarlyExit> parse_config(int argc, const char* const* argv,
+                                                     const Environment& environment);
 
 /// Implements --check-config. Returns the result to print, or nullopt if the option is absent. Only
 /// reads the configuration file; does not contact a running daemon.
@@ -41,8 +40,8 @@ inline constexpr const char* kWorkingDirectoryVariable = "VXENSTORED_WORKING_DIR
 /// was read before (Config::config_file), and it must still exist. If it is empty, the default file
 /// is read if that exists now. The command line was already validated, so only the errors of
 /// resolve() are expected.
-[[nodiscard]] tl::expected<Config, ConfigError> reparse_config(int argc, const char* const* argv,
-                                                               const Environment& environment,
-                                                               const std::string& config_file);
+[[nodiscard]] Result<Config, ConfigError> reparse_config(int argc, const char* const* argv,
+                                                         const Environment& environment,
+                                                         const std::string& config_file);
 
 }  // namespace vxs::config

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "store/base/read_text.hh"
+#include "store/base/result.hh"
 
 namespace vxs::config {
 namespace {
@@ -63,7 +64,7 @@ std::uint64_t default_journal_max_bytes(const Environment& environment,
 
 /// Validates and adjusts the settings for durability quorum. An HA store has no guests, and its
 /// state is independent of this host, so a reboot must not reset it.
-tl::expected<void, ConfigError> apply_quorum_constraints(Config& config) {
+Result<void, ConfigError> apply_quorum_constraints(Config& config) {
   if (config.xen == XenMode::kOn) {
     return tl::make_unexpected(
         ConfigError{"cannot combine durability 'quorum' with xen 'on': an HA store cannot serve "
@@ -108,9 +109,9 @@ Config merge_after_crash(Config current, const Config& startup) {
   return current;
 }
 
-tl::expected<Config, ConfigError> resolve(const Options& options,
-                                          const std::optional<std::string>& config_file,
-                                          const Environment& environment) {
+Result<Config, ConfigError> resolve(const Options& options,
+                                    const std::optional<std::string>& config_file,
+                                    const Environment& environment) {
   Config config;
   config.journal_max_bytes = 0;  // 0 means not set; the default is computed below
   std::error_code ignored;
@@ -120,14 +121,13 @@ tl::expected<Config, ConfigError> resolve(const Options& options,
     config.config_file = environment.default_config_file;
   }
   if (!config.config_file.empty()) {
-    auto text = environment.config_text ? tl::expected<std::string, int>(*environment.config_text)
-                                        : store::read_text(config.config_file);
+    auto text = environment.config_text ? Result<std::string, int>(*environment.config_text)
+                                        : read_text(config.config_file);
     if (!text) {
       return tl::make_unexpected(
           ConfigError{"cannot read " + config.config_file + ": " + std::strerror(text.error())});
     }
-    const auto parsed = parse_text(config.config_file, *text, config);
-    if (!parsed) return tl::make_unexpected(parsed.error());
+    VXS_TRY(parse_text(config.config_file, *text, config));
     config.config_text = *std::move(text);
     config.startup_config_file = config.config_file;
     config.startup_config_text = config.config_text;
@@ -157,8 +157,7 @@ tl::expected<Config, ConfigError> resolve(const Options& options,
                                            config.state_dir + "; they must differ"});
   }
   if (config.durability == store::Durability::kQuorum) {
-    if (auto result = apply_quorum_constraints(config); !result)
-      return tl::make_unexpected(result.error());
+    VXS_TRY(apply_quorum_constraints(config));
   }
   return config;
 }

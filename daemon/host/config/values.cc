@@ -73,9 +73,9 @@ std::optional<bool> parse_on_off(std::string_view text) noexcept {
   return find_value(kOnOff, text);
 }
 
-std::optional<store::KeepFree> parse_space_limit(std::string_view spec) {
+std::optional<KeepFree> parse_space_limit(std::string_view spec) {
   constexpr std::uint32_t kMaxPercent = 50;  // history resumes when twice keep-free is available
-  store::KeepFree limit{.percent = kNoPercentLimit, .mib = kNoSizeLimit};
+  KeepFree limit{.percent = kNoPercentLimit, .mib = kNoSizeLimit};
   // The size may contain a space, so split off the percentage, which is first or last.
   std::string_view size = spec;
   if (spec.find('%') != std::string_view::npos) {
@@ -92,7 +92,7 @@ std::optional<store::KeepFree> parse_space_limit(std::string_view spec) {
     limit.percent = *percent;
     if (space == std::string_view::npos) return limit;
   }
-  const auto bytes = store::parse_size(size);
+  const auto bytes = parse_size(size);
   const auto mib = bytes ? round_up_to_mib(*bytes) : std::nullopt;
   if (!mib) return std::nullopt;
   limit.mib = *mib;
@@ -105,7 +105,7 @@ std::optional<std::uint32_t> round_up_to_mib(std::uint64_t bytes) noexcept {
   return static_cast<std::uint32_t>(mib);
 }
 
-std::string format_space_limit(store::KeepFree limit) {
+std::string format_space_limit(KeepFree limit) {
   std::string text;
   if (limit.percent != kNoPercentLimit) text = std::to_string(limit.percent) + "%";
   if (limit.mib == kNoSizeLimit) return text;
@@ -119,14 +119,14 @@ std::optional<std::uint64_t> parse_daily_rate(std::string_view text) {
   if (slash == std::string_view::npos) return std::nullopt;
   constexpr NameTable<std::uint64_t, 2> kPeriodsPerDay{{{"day", 1}, {"hour", 24}}};
   const auto periods = find_value(kPeriodsPerDay, text.substr(slash + 1));
-  const auto bytes = store::parse_size(text.substr(0, slash));
+  const auto bytes = parse_size(text.substr(0, slash));
   if (!periods || !bytes || *bytes > kMaxConfiguredSize / *periods) return std::nullopt;
   return *bytes * *periods;
 }
 
 std::string format_exact_size(std::uint64_t bytes) {
-  std::string text = store::format_size(bytes);
-  if (store::parse_size(text) != bytes) text += " (" + std::to_string(bytes) + " bytes)";
+  std::string text = format_size(bytes);
+  if (parse_size(text) != bytes) text += " (" + std::to_string(bytes) + " bytes)";
   return text;
 }
 

@@ -23,13 +23,13 @@ inline constexpr std::uint64_t kMaxConfiguredSize = std::uint64_t{1} << 40U;
 
 /// Parses a percentage ("5%"), a size ("500M", "2 GiB") or both, in either order. The size is
 /// rounded up to whole MiB.
-[[nodiscard]] std::optional<store::KeepFree> parse_space_limit(std::string_view spec);
+[[nodiscard]] std::optional<KeepFree> parse_space_limit(std::string_view spec);
 
 /// Converts bytes to MiB, rounding up. Returns nullopt if the result does not fit.
 [[nodiscard]] std::optional<std::uint32_t> round_up_to_mib(std::uint64_t bytes) noexcept;
 /// Parses "SIZE/day", "SIZE/hour" or "0". Returns bytes per day, at most kMaxConfiguredSize.
 [[nodiscard]] std::optional<std::uint64_t> parse_daily_rate(std::string_view text);
-/// Like store::format_size(), but adds the byte count if rounding would hide a difference.
+/// Like format_size(), but adds the byte count if rounding would hide a difference.
 [[nodiscard]] std::string format_exact_size(std::uint64_t bytes);
 [[nodiscard]] std::string_view to_string(LogLevel level) noexcept;
 
@@ -37,7 +37,7 @@ inline constexpr std::uint64_t kMaxConfiguredSize = std::uint64_t{1} << 40U;
 [[nodiscard]] std::string_view durability_name(store::Durability durability) noexcept;
 [[nodiscard]] std::string_view on_reboot_name(OnReboot on_reboot) noexcept;
 [[nodiscard]] std::string_view xen_mode_name(XenMode xen) noexcept;
-[[nodiscard]] std::string format_space_limit(store::KeepFree limit);
+[[nodiscard]] std::string format_space_limit(KeepFree limit);
 
 /// Descriptions of the valid values, for error messages.
 inline constexpr std::string_view kDurabilityNames = "memory, process, disk or quorum";

@@ -31,7 +31,7 @@ std::optional<std::string> RateLimiter::filter(std::uint64_t key, Clock::time_po
   const auto suppressed = admit(key, now);
   if (!suppressed) return std::nullopt;
   if (*suppressed == 0) return std::string(message);
-  return fmt::format("{} ({} suppressed)", message, store::plural(*suppressed, "similar message"));
+  return fmt::format("{} ({} suppressed)", message, plural(*suppressed, "similar message"));
 }
 
 void RateLimiter::remove(std::uint64_t key) { budgets_.erase(key); }

@@ -106,9 +106,9 @@ void TraceFile::text(TraceSwitch which, std::string_view text) {
   if (wants(which)) write(trace_text_line(which, text));
 }
 
-tl::expected<void, protocol::Error> TraceFile::set_file(std::string_view name, TraceLimits limits) {
+Result<void, protocol::ErrorCode> TraceFile::set_file(std::string_view name, TraceLimits limits) {
   if (name.empty() || name.find('\0') != std::string_view::npos) {
-    return tl::make_unexpected(protocol::Error::kInval);
+    return tl::make_unexpected(protocol::ErrorCode::kInval);
   }
   file_ = (std::filesystem::path(log_dir_) / name).string();
   is_pcapng_ = name.ends_with(".pcapng");
@@ -117,17 +117,17 @@ tl::expected<void, protocol::Error> TraceFile::set_file(std::string_view name, T
   return control("on");
 }
 
-tl::expected<void, protocol::Error> TraceFile::control(std::string_view argument) {
+Result<void, protocol::ErrorCode> TraceFile::control(std::string_view argument) {
   if (argument == "off") {
     close();
     return {};
   }
   if (argument == "on") return open();
   if (argument.empty() || (argument.front() != '+' && argument.front() != '-')) {
-    return tl::make_unexpected(protocol::Error::kInval);
+    return tl::make_unexpected(protocol::ErrorCode::kInval);
   }
   const auto which = trace_switch_from_name(argument.substr(1));
-  if (!which) return tl::make_unexpected(protocol::Error::kInval);
+  if (!which) return tl::make_unexpected(protocol::ErrorCode::kInval);
   const auto bit = static_cast<unsigned>(*which);
   const unsigned new_switches = argument.front() == '+' ? switches_ | bit : switches_ & ~bit;
   switches_ = static_cast<std::uint8_t>(new_switches);
@@ -135,9 +135,9 @@ tl::expected<void, protocol::Error> TraceFile::control(std::string_view argument
   return {};
 }
 
-tl::expected<void, protocol::Error> TraceFile::open() {
+Result<void, protocol::ErrorCode> TraceFile::open() {
   close();
-  if (file_.empty()) return tl::make_unexpected(protocol::Error::kInval);
+  if (file_.empty()) return tl::make_unexpected(protocol::ErrorCode::kInval);
   if (needs_rotation() && std::rename(file_.c_str(), (file_ + ".old").c_str()) != 0) {
     return tl::make_unexpected(protocol::error_from_errno(errno));
   }
@@ -181,20 +181,20 @@ std::string TraceFile::settings_text() const {
   return text;
 }
 
-tl::expected<void, protocol::Error> TraceFile::reopen() {
+Result<void, protocol::ErrorCode> TraceFile::reopen() {
   if (!is_open()) return {};
   return control("on");
 }
 
-tl::expected<void, protocol::Error> TraceFile::append(std::string_view text) {
-  if (!is_open() || is_pcapng_) return tl::make_unexpected(protocol::Error::kInval);
+Result<void, protocol::ErrorCode> TraceFile::append(std::string_view text) {
+  if (!is_open() || is_pcapng_) return tl::make_unexpected(protocol::ErrorCode::kInval);
   write(text);
   return {};
 }
 
 bool TraceFile::reserve_space(std::size_t bytes) noexcept {
   if (bytes > bytes_until_space_check_) {
-    store::DiskSpace space;
+    DiskSpace space;
     struct stat file {};
     struct statvfs disk {};
     if (::fstat(fd_, &file) == 0 && S_ISREG(file.st_mode) && ::fstatvfs(fd_, &disk) == 0 &&
@@ -202,7 +202,7 @@ bool TraceFile::reserve_space(std::size_t bytes) noexcept {
       space = {.free = std::uint64_t{disk.f_bavail} * disk.f_frsize,
                .total = std::uint64_t{disk.f_blocks} * disk.f_frsize};
     }
-    const std::uint64_t reserved = store::KeepFree{}.bytes(space);
+    const std::uint64_t reserved = KeepFree{}.bytes(space);
     const std::uint64_t available = space.free - std::min(space.free, reserved);
     if (bytes > available) return false;
     bytes_until_space_check_ = std::min(available, bytes + kSpaceCheckInterval);

@@ -9,11 +9,10 @@
 #include <string>
 #include <string_view>
 
-#include <tl/expected.hpp>
-
 #include "daemon/host/logging/trace_format.hh"
 #include "protocol/error.hh"
 #include "protocol/wire.hh"
+#include "store/base/result.hh"
 
 namespace vxs::logging {
 
@@ -43,7 +42,7 @@ struct TraceMessage {
 ///
 /// Main thread only. While tracing is off, each call site costs a single byte test. Failed writes
 /// are counted and otherwise ignored, so tracing never stops the daemon. Because guests control the
-/// volume of the trace, a write that would use up the free space reserved by store::KeepFree is
+/// volume of the trace, a write that would use up the free space reserved by KeepFree is
 /// dropped and counted as failed.
 class TraceFile {
  public:
@@ -72,8 +71,8 @@ class TraceFile {
   /// (-T, CONTROL logfile). If the file cannot be opened, tracing is turned off but the name is
   /// retained for control("on"). Returns kInval if the name is empty or contains a NUL, or else any
   /// error from open().
-  [[nodiscard]] tl::expected<void, protocol::Error> set_file(std::string_view name,
-                                                             TraceLimits limits = {});
+  [[nodiscard]] Result<void, protocol::ErrorCode> set_file(std::string_view name,
+                                                           TraceLimits limits = {});
 
   /// Sets the directory against which later relative names are resolved.
   void set_log_dir(std::string log_dir) { log_dir_ = std::move(log_dir); }
@@ -81,7 +80,7 @@ class TraceFile {
   /// Executes the argument of CONTROL log: "on" reopens the file, "off" closes it, and "+SWITCH" or
   /// "-SWITCH" sets a switch. Returns kInval for any other argument, and for "on" if no file name
   /// has been set.
-  [[nodiscard]] tl::expected<void, protocol::Error> control(std::string_view argument);
+  [[nodiscard]] Result<void, protocol::ErrorCode> control(std::string_view argument);
 
   /// Returns the reply to CONTROL log without an argument: "Log switch settings:\n", followed by
   /// one line such as "obj: on\n" per switch.
@@ -89,11 +88,11 @@ class TraceFile {
 
   /// Reopens the file, if one is open, for log rotation (SIGHUP). On failure, turns tracing off and
   /// returns the error.
-  [[nodiscard]] tl::expected<void, protocol::Error> reopen();
+  [[nodiscard]] Result<void, protocol::ErrorCode> reopen();
 
   /// Appends arbitrary text, for CONTROL memreport without a file name (H2). Returns kInval unless
   /// a text trace is open.
-  [[nodiscard]] tl::expected<void, protocol::Error> append(std::string_view text);
+  [[nodiscard]] Result<void, protocol::ErrorCode> append(std::string_view text);
 
   [[nodiscard]] bool is_open() const noexcept { return fd_ >= 0; }
   /// The absolute path of the file, or an empty string if no name has been set.
@@ -103,7 +102,7 @@ class TraceFile {
   [[nodiscard]] std::uint64_t lost_lines() const noexcept { return lost_lines_; }
 
  private:
-  [[nodiscard]] tl::expected<void, protocol::Error> open();
+  [[nodiscard]] Result<void, protocol::ErrorCode> open();
   /// Size in bytes at which the file is rotated, or 0 if there is no limit.
   [[nodiscard]] std::uint64_t size_limit() const noexcept;
   /// Returns true if the existing file has reached the size limit or ends with a partial pcapng

@@ -13,8 +13,8 @@ namespace vxs::process {
 std::string crash_record_path(const std::string& socket) { return socket + ".crashes"; }
 
 // The file is one line: TOTAL SERIES FIRST_US LAST_US CAUSE.
-tl::expected<CrashRecord, int> read_crash_record(const std::string& path) {
-  const auto text = store::read_text(path);
+Result<CrashRecord, int> read_crash_record(const std::string& path) {
+  const auto text = read_text(path);
   if (!text && text.error() != ENOENT) return tl::unexpected(text.error());
   CrashRecord record;
   std::istringstream line(text.value_or(""));
@@ -23,8 +23,8 @@ tl::expected<CrashRecord, int> read_crash_record(const std::string& path) {
   return std::getline(line, record.cause) ? record : CrashRecord();
 }
 
-tl::expected<void, int> record_crash(const std::string& path, std::int64_t time_us,
-                                     std::string_view cause) {
+Result<void, int> record_crash(const std::string& path, std::int64_t time_us,
+                               std::string_view cause) {
   CrashRecord record = read_crash_record(path).value_or(CrashRecord());
   if (record.crashes_in_series == 0 || record.last_crash_us <= time_us - kCrashSeriesGapUs) {
     record.crashes_in_series = 0;

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include <tl/expected.hpp>
+#include "store/base/result.hh"
 
 namespace vxs::process {
 
@@ -26,11 +26,11 @@ struct CrashRecord {
 
 /// Returns an empty record if the file is missing or malformed, and an errno value for other
 /// errors.
-[[nodiscard]] tl::expected<CrashRecord, int> read_crash_record(const std::string& path);
+[[nodiscard]] Result<CrashRecord, int> read_crash_record(const std::string& path);
 
 /// Adds a crash to the record and replaces the file atomically. `cause` must be a single line.
 /// Returns an errno value on failure.
-[[nodiscard]] tl::expected<void, int> record_crash(const std::string& path, std::int64_t time_us,
-                                                   std::string_view cause);
+[[nodiscard]] Result<void, int> record_crash(const std::string& path, std::int64_t time_us,
+                                             std::string_view cause);
 
 }  // namespace vxs::process

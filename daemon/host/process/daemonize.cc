@@ -89,16 +89,16 @@ void redirect_stdio_to_null() noexcept {
 
 Startup Startup::in_foreground() { return Startup(); }
 
-StartResult<Startup> Startup::in_background() {
+Result<Startup> Startup::in_background() {
   int pipe_fds[2];
-  if (::pipe2(pipe_fds, O_CLOEXEC) != 0) return start_error("cannot create a pipe", errno);
+  if (::pipe2(pipe_fds, O_CLOEXEC) != 0) return os_error("cannot create a pipe", errno);
   const Descriptor read_end(pipe_fds[0]);
   Descriptor write_end(pipe_fds[1]);
   // Become a subreaper, so that the daemon is reparented to this process when the first child exits
   // and its exit status can be collected.
   (void)::prctl(PR_SET_CHILD_SUBREAPER, 1);
   const pid_t first = ::fork();
-  if (first < 0) return start_error("cannot fork", errno);
+  if (first < 0) return os_error("cannot fork", errno);
   if (first > 0) {
     write_end.reset();
     wait_as_parent(read_end.get(), first);
@@ -115,7 +115,7 @@ StartResult<Startup> Startup::in_background() {
   }
   if (second > 0) ::_exit(EXIT_SUCCESS);
   (void)::prctl(PR_SET_CHILD_SUBREAPER, 0);
-  if (::chdir("/") != 0) return start_error("cannot change directory to /", errno);
+  if (::chdir("/") != 0) return os_error("cannot change directory to /", errno);
   set_daemon_mode();
   Startup startup;
   startup.to_parent_ = std::move(write_end);

@@ -4,8 +4,8 @@
 
 #include <string_view>
 
-#include "daemon/host/process/start_error.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::process {
 
@@ -21,7 +21,7 @@ class Startup {
   /// daemon. The original process waits and exits with status 0 after succeed(). It prints an error
   /// and exits with status 1 after fail(), or if the daemon terminates first. Call this before
   /// starting any thread. Returns an error in the original process if pipe2() or fork() fails.
-  [[nodiscard]] static StartResult<Startup> in_background();
+  [[nodiscard]] static Result<Startup> in_background();
 
   /// Reports that the socket and pid file are ready. In daemon mode, redirects standard input,
   /// output and error to /dev/null and then releases the parent. Call this only once.

@@ -8,6 +8,7 @@
 #include <filesystem>
 
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::process {
 namespace {
@@ -33,7 +34,7 @@ void sync_parent(const std::string& directory) {
 
 }  // namespace
 
-StartResult<void> make_directory(const std::string& path, mode_t mode) {
+Result<void> make_directory(const std::string& path, mode_t mode) {
   std::filesystem::path prefix;
   for (const auto& component : std::filesystem::path(path)) {
     prefix /= component;
@@ -42,20 +43,18 @@ StartResult<void> make_directory(const std::string& path, mode_t mode) {
     if (::mkdir(name.c_str(), mode) == 0) {
       // mkdir() applies the umask, but the run directory must be accessible to all users.
       if (::chmod(name.c_str(), mode) != 0)
-        return start_error("cannot set the permissions of " + name, errno);
+        return os_error("cannot set the permissions of " + name, errno);
       sync_parent(name);
     } else if (const int error = errno; error != EEXIST || !is_directory(name)) {
-      return start_error("cannot create directory " + name, error == EEXIST ? ENOTDIR : error);
+      return os_error("cannot create directory " + name, error == EEXIST ? ENOTDIR : error);
     }
   }
   return {};
 }
 
-StartResult<void> prepare_directories(const config::Config& config) {
-  if (auto created = make_directory(config.run_dir, kPublicDirectoryMode); !created) return created;
-  if (auto created = make_directory(parent_directory(config.socket_path), kPublicDirectoryMode);
-      !created)
-    return created;
+Result<void> prepare_directories(const config::Config& config) {
+  VXS_TRY(make_directory(config.run_dir, kPublicDirectoryMode));
+  VXS_TRY(make_directory(parent_directory(config.socket_path), kPublicDirectoryMode));
   if (config.pid_file.empty()) return {};
   return make_directory(parent_directory(config.pid_file), kPublicDirectoryMode);
 }

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "daemon/host/config/config.hh"
-#include "daemon/host/process/start_error.hh"
+#include "store/base/result.hh"
 
 namespace vxs::process {
 
@@ -16,11 +16,11 @@ inline constexpr mode_t kPrivateDirectoryMode = 0700;
 /// Like mkdir -p. New directories get exactly `mode`, regardless of the umask; existing ones are
 /// not modified. Fails if a directory cannot be created or a component exists but is not a
 /// directory.
-[[nodiscard]] StartResult<void> make_directory(const std::string& path, mode_t mode);
+[[nodiscard]] Result<void> make_directory(const std::string& path, mode_t mode);
 
 /// Creates the run directory and the parent directories of the socket and pid file with mode 0755
 /// (A3). The state and journal directories are created when they are locked (instance.hh), and the
 /// log directory when the trace file is opened. Fails as make_directory() does.
-[[nodiscard]] StartResult<void> prepare_directories(const config::Config& config);
+[[nodiscard]] Result<void> prepare_directories(const config::Config& config);
 
 }  // namespace vxs::process

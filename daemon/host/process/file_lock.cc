@@ -52,36 +52,36 @@ bool FileLock::is_at(const std::string& path) const noexcept {
   return is_same_file(file_.get(), path);
 }
 
-StartResult<FileLock> FileLock::acquire(const std::string& path, const std::string& resource,
-                                        Descriptor inherited) {
+Result<FileLock> FileLock::acquire(const std::string& path, const std::string& resource,
+                                   Descriptor inherited) {
   HolderWaiter waiter;
   return acquire(path, resource, std::move(inherited), &waiter);
 }
 
-StartResult<FileLock> FileLock::try_acquire(const std::string& path, const std::string& resource) {
+Result<FileLock> FileLock::try_acquire(const std::string& path, const std::string& resource) {
   return acquire(path, resource, {}, nullptr);
 }
 
-StartResult<FileLock> FileLock::acquire(const std::string& path, const std::string& resource,
-                                        Descriptor inherited, HolderWaiter* waiter) {
+Result<FileLock> FileLock::acquire(const std::string& path, const std::string& resource,
+                                   Descriptor inherited, HolderWaiter* waiter) {
   for (;;) {
     Descriptor file =
         inherited && is_same_file(inherited.get(), path) ? std::move(inherited) : open_file(path);
-    if (!file) return start_error("cannot open " + resource + " " + path, errno);
+    if (!file) return os_error("cannot open " + resource + " " + path, errno);
     struct flock lock = whole_file_lock(file.get());
     if (::fcntl(file.get(), F_OFD_SETLK, &lock) == 0) {
       if (is_same_file(file.get(), path)) return FileLock(std::move(file));
     } else if (errno != EACCES && errno != EAGAIN) {
-      return start_error("cannot lock " + resource + " " + path, errno);
+      return os_error("cannot lock " + resource + " " + path, errno);
     }
     // Either the lock is held or the file was replaced. If there is no holder any more,
     // lock_holder() returns 0, which is treated as an unknown holder.
     if (waiter == nullptr) {  // identifying the holder would be too slow
-      return start_error(resource + " " + path + " is in use by another process");
+      return rejected(resource + " " + path + " is in use by another process");
     }
     const pid_t holder = lock_holder(path);
     if (!waiter->wait_for(holder)) {
-      return start_error(resource + " " + path + " is in use by " + describe_process(holder));
+      return rejected(resource + " " + path + " is in use by " + describe_process(holder));
     }
   }
 }

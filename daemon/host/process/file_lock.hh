@@ -3,8 +3,8 @@
 
 #include <string>
 
-#include "daemon/host/process/start_error.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::process {
 
@@ -20,14 +20,14 @@ class FileLock {
   /// descriptor received from the supervisor; it is reused if `path` still refers to the same file.
   /// Waits if the current holder is exiting (lock_holder.hh).
   ///
-  /// If a system call fails, StartError::code is its errno. If another process holds the lock, the
+  /// If a system call fails, Error::code is its errno. If another process holds the lock, the
   /// code is 0 and the message is "<resource> <path> is in use by pid …".
-  [[nodiscard]] static StartResult<FileLock> acquire(const std::string& path,
-                                                     const std::string& resource,
-                                                     Descriptor inherited = {});
+  [[nodiscard]] static Result<FileLock> acquire(const std::string& path,
+                                                const std::string& resource,
+                                                Descriptor inherited = {});
   /// Like acquire(), but never waits.
-  [[nodiscard]] static StartResult<FileLock> try_acquire(const std::string& path,
-                                                         const std::string& resource);
+  [[nodiscard]] static Result<FileLock> try_acquire(const std::string& path,
+                                                    const std::string& resource);
 
   /// Returns true if `path` still refers to the locked file. The file may have been deleted, and
   /// another daemon may have created and locked a new one at the same path.
@@ -39,9 +39,9 @@ class FileLock {
   static void release(int fd) noexcept;
 
  private:
-  [[nodiscard]] static StartResult<FileLock> acquire(const std::string& path,
-                                                     const std::string& resource,
-                                                     Descriptor inherited, HolderWaiter* waiter);
+  [[nodiscard]] static Result<FileLock> acquire(const std::string& path,
+                                                const std::string& resource, Descriptor inherited,
+                                                HolderWaiter* waiter);
   explicit FileLock(Descriptor file) : file_(std::move(file)) {}
   Descriptor file_;
 };

@@ -3,22 +3,21 @@
 #include <utility>
 
 #include "daemon/host/process/directories.hh"
+#include "store/base/result.hh"
 
 namespace vxs::process {
 namespace {
 
-StartResult<FileLock> lock_directory(const std::string& directory, const std::string& resource,
-                                     Descriptor inherited) {
-  if (auto created = make_directory(directory, kPrivateDirectoryMode); !created) {
-    return tl::make_unexpected(std::move(created).error());
-  }
+Result<FileLock> lock_directory(const std::string& directory, const std::string& resource,
+                                Descriptor inherited) {
+  VXS_TRY(make_directory(directory, kPrivateDirectoryMode));
   return FileLock::acquire(directory + "/" + kLockName, resource + " lock", std::move(inherited));
 }
 
 }  // namespace
 
-StartResult<DirectoryLocks> DirectoryLocks::acquire(const config::Config& config,
-                                                    InheritedLocks& inherited) {
+Result<DirectoryLocks> DirectoryLocks::acquire(const config::Config& config,
+                                               InheritedLocks& inherited) {
   const bool restarted = static_cast<bool>(inherited[kJournalLock]);
   auto state =
       lock_directory(config.state_dir, "state directory", std::move(inherited[kStateLock]));
@@ -32,11 +31,9 @@ StartResult<DirectoryLocks> DirectoryLocks::acquire(const config::Config& config
   return DirectoryLocks{.state = std::move(state), .journal = *std::move(journal)};
 }
 
-StartResult<Instance> Instance::acquire(const config::Config& config, BoundSocket inherited,
-                                        InheritedLocks locks) {
-  if (auto created = prepare_directories(config); !created) {
-    return tl::make_unexpected(std::move(created).error());
-  }
+Result<Instance> Instance::acquire(const config::Config& config, BoundSocket inherited,
+                                   InheritedLocks locks) {
+  VXS_TRY(prepare_directories(config));
   auto directories = DirectoryLocks::acquire(config, locks);
   if (!directories) return tl::make_unexpected(std::move(directories).error());
   const bool restarted = static_cast<bool>(inherited.fd);
@@ -45,7 +42,7 @@ StartResult<Instance> Instance::acquire(const config::Config& config, BoundSocke
   if (!config.pid_file.empty()) {
     auto opened = PidFile::open(config.pid_file, std::move(locks[kPidFileLock]));
     if (!opened && !restarted) return tl::make_unexpected(std::move(opened).error());
-    opened ? void(pid_file = *std::move(opened)) : lock_errors.push_back(opened.error().text);
+    opened ? void(pid_file = *std::move(opened)) : lock_errors.push_back(opened.error().message);
   }
   auto socket = restarted ? ListenSocket::adopt(config.socket_path, std::move(inherited),
                                                 std::move(locks[kSocketLock]))
@@ -57,11 +54,9 @@ StartResult<Instance> Instance::acquire(const config::Config& config, BoundSocke
   // After a crash the pid file contains the supervisor's pid. Preserve it, so that an administrator
   // can still stop the supervisor.
   if (pid_file && !restarted) {
-    if (auto cleared = pid_file->clear(); !cleared) {
-      return tl::make_unexpected(std::move(cleared).error());
-    }
+    VXS_TRY(pid_file->clear());
   }
-  if (!socket->lock()) lock_errors.push_back(socket->lock().error().text);
+  if (!socket->lock()) lock_errors.push_back(socket->lock().error().message);
   return Instance(*std::move(directories), std::move(pid_file), *std::move(socket),
                   std::move(lock_errors));
 }
@@ -73,8 +68,8 @@ std::map<std::string, int> Instance::locks() const {
           {kSocketLock, socket_.lock() ? socket_.lock()->fd() : -1}};
 }
 
-StartResult<void> Instance::publish_pid(pid_t pid) {
-  return pid_file_ ? pid_file_->publish(pid) : StartResult<void>{};
+Result<void> Instance::publish_pid(pid_t pid) {
+  return pid_file_ ? pid_file_->publish(pid) : Result<void>{};
 }
 
 void Instance::abort_start() noexcept {

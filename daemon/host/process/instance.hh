@@ -11,7 +11,7 @@
 #include "daemon/host/process/file_lock.hh"
 #include "daemon/host/process/listen_socket.hh"
 #include "daemon/host/process/pid_file.hh"
-#include "daemon/host/process/start_error.hh"
+#include "store/base/result.hh"
 
 namespace vxs::process {
 
@@ -30,15 +30,15 @@ using InheritedLocks = std::map<std::string, Descriptor>;
 
 /// Locks on the state and journal directories.
 struct DirectoryLocks {
-  StartResult<FileLock> state;  ///< holds an error if the state directory is unusable
+  Result<FileLock> state;  ///< holds an error if the state directory is unusable
   FileLock journal;
 
   /// Creates and locks both directories. Fails if another process has locked either of them, or if
   /// the journal directory cannot be created or written. After a crash, when `inherited` contains
   /// the journal lock, a state directory locked by another process is not fatal and the daemon
   /// continues without it.
-  [[nodiscard]] static StartResult<DirectoryLocks> acquire(const config::Config& config,
-                                                           InheritedLocks& inherited);
+  [[nodiscard]] static Result<DirectoryLocks> acquire(const config::Config& config,
+                                                      InheritedLocks& inherited);
 };
 
 /// Owns the daemon's exclusive resources. Acquire it before opening the journal. Clients can
@@ -51,9 +51,9 @@ class Instance {
   ///
   /// If the socket is inherited, clients are already waiting, so only a problem with the journal
   /// directory is fatal. Other problems are reported by state_lock() and lock_errors().
-  [[nodiscard]] static StartResult<Instance> acquire(const config::Config& config,
-                                                     BoundSocket inherited = {},
-                                                     InheritedLocks locks = {});
+  [[nodiscard]] static Result<Instance> acquire(const config::Config& config,
+                                                BoundSocket inherited = {},
+                                                InheritedLocks locks = {});
 
   /// The listening socket. It is non-blocking and remains owned by this object.
   [[nodiscard]] int listen_fd() const noexcept { return socket_.fd(); }
@@ -64,9 +64,7 @@ class Instance {
   [[nodiscard]] std::map<std::string, int> locks() const;
 
   /// Holds an error if the state directory cannot be written.
-  [[nodiscard]] const StartResult<FileLock>& state_lock() const noexcept {
-    return directories_.state;
-  }
+  [[nodiscard]] const Result<FileLock>& state_lock() const noexcept { return directories_.state; }
 
   /// Error messages for the pid file and socket locks that could not be reacquired after a crash.
   /// This happens if the file was deleted and another process created and locked a new one.
@@ -76,7 +74,7 @@ class Instance {
 
   /// Writes `pid`, the process that should receive signals, to the pid file if one is configured.
   /// Call this once the daemon is ready to serve requests.
-  [[nodiscard]] StartResult<void> publish_pid(pid_t pid);
+  [[nodiscard]] Result<void> publish_pid(pid_t pid);
 
   /// Cleans up after a failed start: removes the pid file unless it contains the pid of another
   /// process.

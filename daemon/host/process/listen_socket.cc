@@ -12,6 +12,7 @@
 
 #include "daemon/host/process/directories.hh"
 #include "daemon/host/process/lock_holder.hh"
+#include "store/base/result.hh"
 
 namespace vxs::process {
 namespace {
@@ -26,11 +27,11 @@ struct Address {
   }
 };
 
-StartResult<Address> make_address(const std::string& path) {
+Result<Address> make_address(const std::string& path) {
   Address address;
   if (path.empty() || path.size() >= sizeof(address.un.sun_path)) {
-    return start_error("invalid socket path '" + path + "': expected at most " +
-                       std::to_string(sizeof(address.un.sun_path) - 1) + " bytes");
+    return rejected("invalid socket path '" + path + "': expected at most " +
+                    std::to_string(sizeof(address.un.sun_path) - 1) + " bytes");
   }
   address.un.sun_family = AF_UNIX;
   std::memcpy(address.un.sun_path, path.data(), path.size());
@@ -56,16 +57,16 @@ bool hung_up(int fd) {
 /// Connects repeatedly until connect() fails, and returns its errno. Returns an error if a process
 /// is listening and does not exit in time. If `waiter` is null, does not wait for the process to
 /// exit.
-StartResult<int> connect_until_refused(const std::string& path, const Address& address,
-                                       HolderWaiter* waiter) {
+Result<int> connect_until_refused(const std::string& path, const Address& address,
+                                  HolderWaiter* waiter) {
   for (;;) {
     const Descriptor probe = stream_socket();
-    if (!probe) return start_error("cannot create a socket", errno);
+    if (!probe) return os_error("cannot create a socket", errno);
     if (::connect(probe.get(), address.get(), sizeof(address.un)) != 0) return errno;
     const pid_t peer = peer_pid(probe.get());
     do {
       if (waiter == nullptr || !waiter->wait_for(peer)) {
-        return start_error("socket " + path + " is in use by " + describe_process(peer));
+        return rejected("socket " + path + " is in use by " + describe_process(peer));
       }
     } while (!hung_up(probe.get()));
   }
@@ -73,28 +74,27 @@ StartResult<int> connect_until_refused(const std::string& path, const Address& a
 
 /// Removes a stale socket file. Fails if a process is listening, if the file is not a socket, or if
 /// it cannot be removed.
-StartResult<void> remove_stale_socket(const std::string& path, const Address& address,
-                                      HolderWaiter* waiter) {
+Result<void> remove_stale_socket(const std::string& path, const Address& address,
+                                 HolderWaiter* waiter) {
   struct stat status {};
   if (::lstat(path.c_str(), &status) != 0) {
     if (errno == ENOENT) return {};
-    return start_error("cannot stat " + path, errno);
+    return os_error("cannot stat " + path, errno);
   }
   if (!S_ISSOCK(status.st_mode)) {
-    return start_error("cannot listen on " + path + ": the file exists and is not a socket");
+    return rejected("cannot listen on " + path + ": the file exists and is not a socket");
   }
-  const auto connect_errno = connect_until_refused(path, address, waiter);
-  if (!connect_errno) return tl::make_unexpected(connect_errno.error());
+  const auto connect_errno = VXS_TRY(connect_until_refused(path, address, waiter));
   // EAGAIN means that the listen queue is full, so there is a listener.
-  if (*connect_errno == EAGAIN)
-    return start_error("socket " + path + " is in use by a process whose listen queue is full");
-  if (*connect_errno == EPROTOTYPE)
-    return start_error("cannot listen on " + path + ": the existing socket has a different type");
-  if (*connect_errno != ECONNREFUSED && *connect_errno != ENOENT) {
-    return start_error("cannot determine whether " + path + " is in use", *connect_errno);
+  if (connect_errno == EAGAIN)
+    return rejected("socket " + path + " is in use by a process whose listen queue is full");
+  if (connect_errno == EPROTOTYPE)
+    return rejected("cannot listen on " + path + ": the existing socket has a different type");
+  if (connect_errno != ECONNREFUSED && connect_errno != ENOENT) {
+    return os_error("cannot determine whether " + path + " is in use", connect_errno);
   }
   if (::unlink(path.c_str()) != 0 && errno != ENOENT) {
-    return start_error("cannot remove the stale socket " + path, errno);
+    return os_error("cannot remove the stale socket " + path, errno);
   }
   return {};
 }
@@ -112,20 +112,17 @@ int bind_private(int fd, const std::string& path, const Address& address) {
 
 /// Creates a socket that listens at `path`, provided that no other process does. If a concurrently
 /// starting daemon wins the race, bind() fails, so the path is never taken from a live listener.
-StartResult<BoundSocket> listen_at(const std::string& path, HolderWaiter* waiter) {
-  const auto address = make_address(path);
-  if (!address) return tl::make_unexpected(address.error());
-  if (auto removed = remove_stale_socket(path, *address, waiter); !removed) {
-    return tl::make_unexpected(std::move(removed).error());
-  }
+Result<BoundSocket> listen_at(const std::string& path, HolderWaiter* waiter) {
+  const auto address = VXS_TRY(make_address(path));
+  VXS_TRY(remove_stale_socket(path, address, waiter));
   Descriptor socket = stream_socket();
-  if (!socket) return start_error("cannot create a socket", errno);
-  if (const int error = bind_private(socket.get(), path, *address); error != 0) {
-    return start_error("cannot bind " + path, error);
+  if (!socket) return os_error("cannot create a socket", errno);
+  if (const int error = bind_private(socket.get(), path, address); error != 0) {
+    return os_error("cannot bind " + path, error);
   }
   const SocketFile file = SocketFile::at(path);
   if (::listen(socket.get(), kListenBacklog) != 0) {
-    return start_error("cannot listen on " + path, errno);
+    return os_error("cannot listen on " + path, errno);
   }
   return BoundSocket{.fd = std::move(socket), .file = file};
 }
@@ -145,7 +142,7 @@ bool is_reachable_at(const std::string& path, int fd) {
          peer_pid(probe.get()) == peer_pid(fd);
 }
 
-StartResult<ListenSocket> ListenSocket::open(const std::string& path) {
+Result<ListenSocket> ListenSocket::open(const std::string& path) {
   auto lock = FileLock::acquire(path + ".lock", "socket lock");
   if (!lock) return tl::make_unexpected(std::move(lock).error());
   HolderWaiter waiter;
@@ -159,13 +156,11 @@ ListenSocket ListenSocket::adopt(const std::string& path, BoundSocket inherited,
                       std::move(inherited));
 }
 
-StartResult<Descriptor> ListenSocket::rebind_if_needed() {
+Result<Descriptor> ListenSocket::rebind_if_needed() {
   const SocketFile current = SocketFile::at(path_);
   if (current == socket_.file && current.inode != 0) return Descriptor();
   const auto directory = std::filesystem::path(path_).parent_path().string();
-  if (auto created = make_directory(directory, kDirectoryMode); !created) {
-    return tl::make_unexpected(std::move(created).error());
-  }
+  VXS_TRY(make_directory(directory, kDirectoryMode));
   auto next = listen_at(path_, nullptr);
   if (!next) return tl::make_unexpected(std::move(next).error());
   return std::exchange(socket_, *std::move(next)).fd;

@@ -5,8 +5,8 @@
 #include <string>
 
 #include "daemon/host/process/file_lock.hh"
-#include "daemon/host/process/start_error.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/result.hh"
 
 namespace vxs::process {
 
@@ -45,7 +45,7 @@ class ListenSocket {
   /// shows that it is stale; otherwise the error identifies the listener (SO_PEERCRED). Files that
   /// are not sockets are never removed. Fails if the socket is in use, the path is longer than 107
   /// bytes or is not a socket, or a system call fails.
-  [[nodiscard]] static StartResult<ListenSocket> open(const std::string& path);
+  [[nodiscard]] static Result<ListenSocket> open(const std::string& path);
 
   /// Adopts the socket that a previous daemon bound at `path`, and its lock, both received from the
   /// supervisor. Clients are already waiting, so the socket is used even if the lock cannot be
@@ -56,7 +56,7 @@ class ListenSocket {
   [[nodiscard]] int fd() const noexcept { return socket_.fd.get(); }
   [[nodiscard]] const SocketFile& file() const noexcept { return socket_.file; }
   /// Holds an error if adopt() could not acquire the lock.
-  [[nodiscard]] const StartResult<FileLock>& lock() const noexcept { return lock_; }
+  [[nodiscard]] const Result<FileLock>& lock() const noexcept { return lock_; }
 
   /// Checks that the path still refers to this socket, and returns an empty Descriptor if it does.
   /// If the file was deleted or replaced and no other process listens there, binds a new socket,
@@ -65,13 +65,13 @@ class ListenSocket {
   ///
   /// Never blocks, and makes one system call in the common case. Fails as open() does, in which
   /// case new clients cannot reach the daemon.
-  [[nodiscard]] StartResult<Descriptor> rebind_if_needed();
+  [[nodiscard]] Result<Descriptor> rebind_if_needed();
 
  private:
-  ListenSocket(std::string path, StartResult<FileLock> lock, BoundSocket socket)
+  ListenSocket(std::string path, Result<FileLock> lock, BoundSocket socket)
       : path_(std::move(path)), lock_(std::move(lock)), socket_(std::move(socket)) {}
   std::string path_;
-  StartResult<FileLock> lock_;  ///< lock on "<path>.lock", which is never removed
+  Result<FileLock> lock_;  ///< lock on "<path>.lock", which is never removed
   BoundSocket socket_;
 };
 

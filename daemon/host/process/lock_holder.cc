@@ -39,7 +39,7 @@ std::string command_line(pid_t pid) {
 }
 
 std::string read_proc_entry(pid_t pid, const char* name) {
-  return store::read_text("/proc/" + std::to_string(pid) + "/" + name).value_or("");
+  return read_text("/proc/" + std::to_string(pid) + "/" + name).value_or("");
 }
 
 /// Parses a hexadecimal mask from /proc/<pid>/status. Returns 0 if the field is missing.

@@ -6,6 +6,7 @@
 
 #include "daemon/host/process/directories.hh"
 #include "daemon/host/process/instance.hh"
+#include "store/base/result.hh"
 
 namespace vxs::process {
 
@@ -24,8 +25,8 @@ bool LockedDirectory::is_owned() const {
   return current == file_id_;
 }
 
-StartResult<void> LockedDirectory::reacquire() {
-  if (auto created = make_directory(path_, kPrivateDirectoryMode); !created) return created;
+Result<void> LockedDirectory::reacquire() {
+  VXS_TRY(make_directory(path_, kPrivateDirectoryMode));
   auto lock = FileLock::try_acquire(lock_path_, "directory lock");
   if (!lock) return tl::make_unexpected(std::move(lock).error());
   lock_ = *std::move(lock);

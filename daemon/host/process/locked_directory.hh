@@ -8,7 +8,7 @@
 #include <string>
 
 #include "daemon/host/process/file_lock.hh"
-#include "daemon/host/process/start_error.hh"
+#include "store/base/result.hh"
 
 namespace vxs::process {
 
@@ -24,7 +24,7 @@ class LockedDirectory {
   [[nodiscard]] bool is_owned() const;
   /// Creates the directory if it is missing and locks it. The contents of the removed directory are
   /// not restored. Never blocks. Fails if another process holds the lock or a system call fails.
-  [[nodiscard]] StartResult<void> reacquire();
+  [[nodiscard]] Result<void> reacquire();
   /// The descriptor of the lock taken by reacquire(), to be stored by the supervisor, or -1 if
   /// reacquire() has not taken one.
   [[nodiscard]] int lock_fd() const noexcept { return lock_ ? lock_->fd() : -1; }

@@ -6,6 +6,8 @@
 #include <cerrno>
 #include <string_view>
 
+#include "store/base/result.hh"
+
 namespace vxs::process {
 namespace {
 
@@ -17,18 +19,18 @@ bool content_equals(int fd, std::string_view text) {
 
 }  // namespace
 
-StartResult<PidFile> PidFile::open(const std::string& path, Descriptor inherited) {
+Result<PidFile> PidFile::open(const std::string& path, Descriptor inherited) {
   auto lock = FileLock::acquire(path, "pid file", std::move(inherited));
   if (!lock) return tl::make_unexpected(std::move(lock).error());
   return PidFile(path, *std::move(lock));
 }
 
-StartResult<void> PidFile::clear() {
+Result<void> PidFile::clear() {
   if (::ftruncate(lock_.fd(), 0) == 0) return {};
-  return start_error("cannot truncate pid file " + path_, errno);
+  return os_error("cannot truncate pid file " + path_, errno);
 }
 
-StartResult<void> PidFile::publish(pid_t pid) {
+Result<void> PidFile::publish(pid_t pid) {
   if (!lock_.is_at(path_)) {
     auto lock = FileLock::try_acquire(path_, "pid file");
     if (!lock) return {};  // another daemon owns the file, or its directory was removed
@@ -36,10 +38,10 @@ StartResult<void> PidFile::publish(pid_t pid) {
   }
   const std::string text = std::to_string(pid) + "\n";
   if (content_equals(lock_.fd(), text)) return {};
-  if (auto cleared = clear(); !cleared) return cleared;
+  VXS_TRY(clear());
   const ssize_t written = ::pwrite(lock_.fd(), text.data(), text.size(), 0);
   if (written != static_cast<ssize_t>(text.size())) {
-    return start_error("cannot write pid file " + path_, written < 0 ? errno : ENOSPC);
+    return os_error("cannot write pid file " + path_, written < 0 ? errno : ENOSPC);
   }
   return {};
 }

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "daemon/host/process/file_lock.hh"
-#include "daemon/host/process/start_error.hh"
+#include "store/base/result.hh"
 
 namespace vxs::process {
 
@@ -17,19 +17,18 @@ class PidFile {
   /// preserved because they may be the pid of a running daemon that does not hold the lock, such as
   /// a stock daemon. See FileLock::acquire() for `inherited`. Fails if another process holds the
   /// lock or a system call fails.
-  [[nodiscard]] static StartResult<PidFile> open(const std::string& path,
-                                                 Descriptor inherited = {});
+  [[nodiscard]] static Result<PidFile> open(const std::string& path, Descriptor inherited = {});
 
   /// Truncates the file, which stays empty until publish(). Call this once it is certain that no
   /// other daemon is running.
-  [[nodiscard]] StartResult<void> clear();
+  [[nodiscard]] Result<void> clear();
 
   /// Undoes open() by removing the file if it is empty. Call this if another daemon is running.
   void remove_if_empty() noexcept;
 
   /// Writes `pid` in decimal, followed by a newline. Uses a single write, so that Xen's
   /// launch-xenstore script never reads a partial pid. Call this once the socket is listening.
-  [[nodiscard]] StartResult<void> publish(pid_t pid);
+  [[nodiscard]] Result<void> publish(pid_t pid);
 
   [[nodiscard]] int fd() const noexcept { return lock_.fd(); }
 

@@ -118,9 +118,8 @@ std::string already_served_message(const std::string& socket_path, pid_t pid) {
 
 /// Waits until `holder` replies or exits. Returns the "already served" message, or an empty string
 /// if it has exited. Fails if the deadline passes or a different process replies.
-StartResult<std::string> wait_for_reply(const config::Config& config, pid_t holder,
-                                        Clock::time_point deadline,
-                                        const std::string& acquire_error) {
+Result<std::string> wait_for_reply(const config::Config& config, pid_t holder,
+                                   Clock::time_point deadline, const std::string& acquire_error) {
   const std::string& path = config.socket_path;
   Probe probe;
   bool signalled = false;
@@ -129,8 +128,8 @@ StartResult<std::string> wait_for_reply(const config::Config& config, pid_t hold
     if (poll_probe(probe)) {
       if (matches_config(probe.listener, config))
         return already_served_message(path, probe.listener);
-      return start_error(acquire_error + "; socket " + path + " is in use by " +
-                         describe_process(probe.listener));
+      return rejected(acquire_error + "; socket " + path + " is in use by " +
+                      describe_process(probe.listener));
     }
     // Never signal the service manager (pid 1), which only stores descriptors on behalf of
     // services.
@@ -138,7 +137,7 @@ StartResult<std::string> wait_for_reply(const config::Config& config, pid_t hold
       signalled = handles_signal(holder, SIGHUP) && ::kill(holder, SIGHUP) == 0;
     }
     if (Clock::now() >= deadline) {
-      return start_error(acquire_error + "; no reply on socket " + path);
+      return rejected(acquire_error + "; no reply on socket " + path);
     }
   }
   return std::string();
@@ -146,14 +145,14 @@ StartResult<std::string> wait_for_reply(const config::Config& config, pid_t hold
 
 }  // namespace
 
-StartResult<InstanceOrMessage> resolve_start_conflict(const config::Config& config,
-                                                      StartError acquire_error) {
+Result<InstanceOrMessage> resolve_start_conflict(const config::Config& config,
+                                                 Error acquire_error) {
   const auto deadline = Clock::now() + kTimeout;
   bool retried = false;
   for (;;) {
     const pid_t holder = find_holder(config);
     if (matches_config(holder, config)) {
-      auto message = wait_for_reply(config, holder, deadline, acquire_error.text);
+      auto message = wait_for_reply(config, holder, deadline, acquire_error.message);
       if (!message) return tl::make_unexpected(std::move(message).error());
       if (!message->empty()) return InstanceOrMessage(*std::move(message));
     } else if (std::exchange(retried, true)) {

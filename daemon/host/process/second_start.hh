@@ -7,7 +7,7 @@
 
 #include "daemon/host/config/config.hh"
 #include "daemon/host/process/instance.hh"
-#include "daemon/host/process/start_error.hh"
+#include "store/base/result.hh"
 
 namespace vxs::process {
 
@@ -27,8 +27,8 @@ using InstanceOrMessage = std::variant<Instance, std::string>;
 ///
 /// Otherwise returns `acquire_error`. If a matching daemon holds all the locks, the error also
 /// identifies the process that replies on the socket instead.
-[[nodiscard]] StartResult<InstanceOrMessage> resolve_start_conflict(const config::Config& config,
-                                                                    StartError acquire_error);
+[[nodiscard]] Result<InstanceOrMessage> resolve_start_conflict(const config::Config& config,
+                                                               Error acquire_error);
 
 /// Returns the "already served" message if a vxenstored replies at `socket_path`. Used when the
 /// configuration file is invalid, so that only the socket path is known.

@@ -21,14 +21,14 @@ std::string find_usable_device(const std::vector<std::string>& devices) {
 /// Returns true in dom0 or another control domain. The hypervisor type is not sufficient, because
 /// it is also "xen" in guests.
 bool is_control_domain(const XenFiles& files) {
-  const auto type = store::read_text(files.hypervisor + "/type");
+  const auto type = read_text(files.hypervisor + "/type");
   if (!type || !type->starts_with("xen")) return false;
-  if (const auto capabilities = store::read_text(files.capabilities)) {
+  if (const auto capabilities = read_text(files.capabilities)) {
     return capabilities->find("control_d") != std::string::npos;
   }
   // Without xenfs, identify dom0 by its all-zero UUID. Only a toolstack changes that UUID, and a
   // toolstack requires xenfs, so the UUID is still zero here.
-  return store::read_text(files.hypervisor + "/uuid").value_or("").find_first_not_of("0-\n") ==
+  return read_text(files.hypervisor + "/uuid").value_or("").find_first_not_of("0-\n") ==
          std::string::npos;
 }
 

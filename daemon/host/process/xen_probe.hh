@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "daemon/host/config/config.hh"
-#include "daemon/host/process/start_error.hh"
+#include "store/base/result.hh"
 
 namespace vxs::process {
 

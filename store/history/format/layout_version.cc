@@ -1,6 +1,7 @@
 #include "store/history/format/layout_version.hh"
 
 #include "protocol/escape.hh"
+#include "store/base/result.hh"
 #include "store/history/format/meta_file.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/git/object_store.hh"
@@ -23,8 +24,8 @@ std::string read_version(const ObjectId& head, const ObjectReader& read) {
 
 }  // namespace
 
-HistoryResult<void> check_layout_version(const std::string& repository, const ObjectId& head,
-                                         const ObjectReader& read) {
+Result<void> check_layout_version(const std::string& repository, const ObjectId& head,
+                                  const ObjectReader& read) {
   const std::string version = read_version(head, read);
   if (version.empty() || version == kLayoutVersion) return {};
   return rejected("unsupported history layout version " + protocol::escaped(version) + " in " +
@@ -33,16 +34,15 @@ HistoryResult<void> check_layout_version(const std::string& repository, const Ob
                   "and restart vxenstored to start a new history");
 }
 
-HistoryResult<void> check_layout_version(Env& env, const std::string& repository) {
+Result<void> check_layout_version(Env& env, const std::string& repository) {
   if (!env.exists(repository + "/HEAD")) return {};
-  const auto head = RepositoryFiles(env, repository, false).read_ref(RepositoryFiles::kMain);
-  if (!head) return tl::unexpected(head.error());
-  if (head->is_null()) return {};
-  auto objects = ObjectStore::open(repository);
-  if (!objects) return tl::unexpected(objects.error());
-  return check_layout_version(repository, *head, [&](const ObjectId& id, ObjectType type) {
+  const auto head =
+      VXS_TRY(RepositoryFiles(env, repository, false).read_ref(RepositoryFiles::kMain));
+  if (head.is_null()) return {};
+  auto objects = VXS_TRY(ObjectStore::open(repository));
+  return check_layout_version(repository, head, [&](const ObjectId& id, ObjectType type) {
     std::string bytes;
-    return objects->read(id, type, bytes) ? std::optional(std::move(bytes)) : std::nullopt;
+    return objects.read(id, type, bytes) ? std::optional(std::move(bytes)) : std::nullopt;
   });
 }
 

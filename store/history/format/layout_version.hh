@@ -7,8 +7,8 @@
 #include <string>
 #include <string_view>
 
+#include "store/base/result.hh"
 #include "store/history/git/pack_builder.hh"
-#include "store/history/result.hh"
 
 namespace vxs::store {
 
@@ -21,12 +21,11 @@ using ObjectReader = std::function<std::optional<std::string>(const ObjectId&, O
 /// Fails with kRejected if the commit `head` has another layout version. Succeeds if the version
 /// cannot be read: callers report corruption themselves, and `vxs fsck` must be able to open a
 /// corrupt repository. `repository` is the path to show in the error message.
-[[nodiscard]] HistoryResult<void> check_layout_version(const std::string& repository,
-                                                       const ObjectId& head,
-                                                       const ObjectReader& read);
+[[nodiscard]] Result<void> check_layout_version(const std::string& repository, const ObjectId& head,
+                                                const ObjectReader& read);
 
 /// As above, for the head of `main`. Never modifies the repository, and succeeds if the repository
 /// does not exist or has no commits. Other errors: kIo, kDamaged.
-[[nodiscard]] HistoryResult<void> check_layout_version(Env& env, const std::string& repository);
+[[nodiscard]] Result<void> check_layout_version(Env& env, const std::string& repository);
 
 }  // namespace vxs::store

@@ -1,5 +1,7 @@
 #include "store/history/git/object_store.hh"
 
+#include "store/base/result.hh"
+
 namespace vxs::store {
 
 namespace {
@@ -12,17 +14,17 @@ constexpr std::size_t kMappedLimit = 32U << 20U;
 
 }  // namespace
 
-HistoryResult<ObjectStore> ObjectStore::open(const std::string& path) {
+Result<ObjectStore> ObjectStore::open(const std::string& path) {
   ObjectStore store(path);
   // The shadow tree caches the objects that it reads, so libgit2's cache (256 MB) is redundant.
   git_libgit2_opts(GIT_OPT_ENABLE_CACHING, 0);
   git_libgit2_opts(GIT_OPT_SET_MWINDOW_SIZE, kMapWindow);
   git_libgit2_opts(GIT_OPT_SET_MWINDOW_MAPPED_LIMIT, kMappedLimit);
-  if (const auto opened = store.reopen(); !opened) return tl::unexpected(opened.error());
+  VXS_TRY(store.reopen());
   return store;
 }
 
-HistoryResult<void> ObjectStore::reopen() {
+Result<void> ObjectStore::reopen() {
   git_odb* handle = nullptr;
   reads_ = 0;
   database_.reset();
@@ -33,23 +35,22 @@ HistoryResult<void> ObjectStore::reopen() {
   return {};
 }
 
-HistoryResult<void> ObjectStore::read(const ObjectId& id, ObjectType type, std::string& out,
-                                      PackLocation* location) {
+Result<void> ObjectStore::read(const ObjectId& id, ObjectType type, std::string& out,
+                               PackLocation* location) {
   const auto in_open_pack = pack_->find(id);
   if (location != nullptr) *location = in_open_pack.value_or(PackLocation{});
   if (in_open_pack) {
     if (pack_->read(id, out) == type) return {};
     return damaged("cannot read object " + id.hex() + ": unexpected object type");
   }
-  const auto found = read_any(id, out);
-  if (!found) return tl::unexpected(found.error());
-  if (*found == type) return {};
+  const auto found = VXS_TRY(read_any(id, out));
+  if (found == type) return {};
   return damaged("cannot read object " + id.hex() + ": unexpected object type");
 }
 
-HistoryResult<ObjectType> ObjectStore::read_any(const ObjectId& id, std::string& out) {
+Result<ObjectType> ObjectStore::read_any(const ObjectId& id, std::string& out) {
   if (!database_ || ++reads_ > kReadsBeforeReopen) {
-    if (const auto opened = reopen(); !opened) return tl::unexpected(opened.error());
+    VXS_TRY(reopen());
   }
   const git_oid oid = to_git(id);
   git_odb_object* raw = nullptr;

@@ -5,10 +5,10 @@
 #include <string>
 #include <string_view>
 
+#include "store/base/result.hh"
 #include "store/history/git/git_handles.hh"
 #include "store/history/git/object_id.hh"
 #include "store/history/git/pack_builder.hh"
-#include "store/history/result.hh"
 
 namespace vxs::store {
 
@@ -16,7 +16,7 @@ class ObjectStore {
  public:
   /// Opens the object database of the repository at `path`. Also sets libgit2's memory limits,
   /// which apply to the whole process. Error: kDamaged.
-  [[nodiscard]] static HistoryResult<ObjectStore> open(const std::string& path);
+  [[nodiscard]] static Result<ObjectStore> open(const std::string& path);
 
   [[nodiscard]] PackBuilder& pack() noexcept { return *pack_; }
   [[nodiscard]] const PackBuilder& pack() const noexcept { return *pack_; }
@@ -25,12 +25,12 @@ class ObjectStore {
   /// Reads an object. If `location` is not null, it receives the object's location in the open
   /// pack, or serial 0 if the object is elsewhere. Error: kDamaged if the object is missing, is
   /// corrupt or has another type.
-  [[nodiscard]] HistoryResult<void> read(const ObjectId& id, ObjectType type, std::string& out,
-                                         PackLocation* location = nullptr);
+  [[nodiscard]] Result<void> read(const ObjectId& id, ObjectType type, std::string& out,
+                                  PackLocation* location = nullptr);
   /// Reads an object of any type from the repository, ignoring the open pack. Error: kDamaged.
-  [[nodiscard]] HistoryResult<ObjectType> read_any(const ObjectId& id, std::string& out);
+  [[nodiscard]] Result<ObjectType> read_any(const ObjectId& id, std::string& out);
   /// Rescans the pack directory and closes deleted packs. Error: kDamaged.
-  [[nodiscard]] HistoryResult<void> reopen();
+  [[nodiscard]] Result<void> reopen();
   /// Frees all caches and mappings. The next read reopens the database.
   void close() noexcept { database_.reset(); }
 

@@ -370,7 +370,7 @@ std::optional<ObjectType> PackBuilder::read(const ObjectId& id, std::string& out
   }
 }
 
-HistoryResult<FinishedPack> PackBuilder::finish(ObjectHasher& hasher) {
+Result<FinishedPack> PackBuilder::finish(ObjectHasher& hasher) {
   auto pack = stream_.finish(static_cast<std::uint32_t>(table_.size()), hasher);
   if (!pack) return tl::unexpected(pack.error());
   FinishedPack finished{*std::move(pack), {}, table_.size()};

@@ -10,9 +10,9 @@
 #include <string_view>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/history/git/object_id.hh"
 #include "store/history/git/pack_stream.hh"
-#include "store/history/result.hh"
 
 namespace vxs::store {
 
@@ -98,7 +98,7 @@ class PackBuilder {
   }
   /// The error from writing the spool file, if any. Callers that add many objects should check it
   /// periodically and stop.
-  [[nodiscard]] const std::optional<IoError>& failure() const noexcept { return stream_.failure(); }
+  [[nodiscard]] const std::optional<Error>& failure() const noexcept { return stream_.failure(); }
 
   /// Enables compression of commits, for packs with long commit messages. Trees consist mostly of
   /// IDs and would not shrink. read() must not be used afterwards.
@@ -120,7 +120,7 @@ class PackBuilder {
 
   /// Returns the pack and its index. The pack's bytes are valid until add() or reset(). The builder
   /// keeps its contents, so a failed write can be retried. Error: kIo.
-  [[nodiscard]] HistoryResult<FinishedPack> finish(ObjectHasher& hasher);
+  [[nodiscard]] Result<FinishedPack> finish(ObjectHasher& hasher);
   /// Starts a new, empty pack.
   void reset();
   /// Frees the buffers left over from earlier packs. Does nothing unless the open pack is empty.

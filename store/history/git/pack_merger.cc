@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "store/base/crc32c.hh"
+#include "store/base/result.hh"
 #include "store/history/git/pack_file.hh"
 
 namespace vxs::store {
@@ -17,34 +18,30 @@ constexpr std::size_t kWindowSize = 256U << 10U;
 PackMerger::PackMerger(ObjectStore& objects, PackSpool spool)
     : objects_(objects), out_(std::move(spool)) {}
 
-HistoryResult<std::string_view> PackMerger::read(std::uint64_t offset, std::uint64_t size) {
+Result<std::string_view> PackMerger::read(std::uint64_t offset, std::uint64_t size) {
   if (offset < window_offset_ || offset + size > window_offset_ + window_.size()) {
     const auto read_size = static_cast<std::size_t>(std::max<std::uint64_t>(size, kWindowSize));
     window_offset_ = offset;
-    if (const auto result = source_.pack->read_at(offset, read_size, window_); !result) {
-      return io_failed(result.error());
-    }
+    VXS_TRY(source_.pack->read_at(offset, read_size, window_));
   }
   return std::string_view(window_).substr(offset - window_offset_, size);
 }
 
-HistoryResult<void> PackMerger::begin(std::string name, std::unique_ptr<EnvFile> pack,
-                                      std::string_view index) {
+Result<void> PackMerger::begin(std::string name, std::unique_ptr<EnvFile> pack,
+                               std::string_view index) {
   window_.clear();
-  const auto length = pack->size();
-  if (!length) return io_failed(length.error());
+  const auto length = VXS_TRY(pack->size());
   auto entries = parse_pack_index(index);
-  if (!entries || *length < kHeaderSize + kTrailerSize) {
+  if (!entries || length < kHeaderSize + kTrailerSize) {
     return damaged("cannot compact " + name + ": corrupt pack or unknown format");
   }
-  source_ = {std::move(name), std::move(pack), *std::move(entries), 0, *length - kTrailerSize};
-  const auto head = read(0, kHeaderSize);
-  if (!head) return tl::unexpected(head.error());
-  if (head->starts_with("PACK")) return {};
+  source_ = {std::move(name), std::move(pack), *std::move(entries), 0, length - kTrailerSize};
+  const auto head = VXS_TRY(read(0, kHeaderSize));
+  if (head.starts_with("PACK")) return {};
   return damaged("cannot compact " + source_.name + ": corrupt pack or unknown format");
 }
 
-HistoryResult<bool> PackMerger::copy(std::uint64_t& budget) {
+Result<bool> PackMerger::copy(std::uint64_t& budget) {
   const std::vector<PackEntry>& entries = source_.entries;
   for (; source_.next < entries.size(); ++source_.next) {
     if (budget == 0) return false;
@@ -54,17 +51,14 @@ HistoryResult<bool> PackMerger::copy(std::uint64_t& budget) {
     if (end > source_.end || entry.offset >= end) {
       return damaged("cannot compact " + source_.name + ": corrupt pack index");
     }
-    const auto bytes = read(entry.offset, end - entry.offset);
-    if (!bytes) return tl::unexpected(bytes.error());
-    if (const auto copied = copy_entry(entry, *bytes); !copied) {
-      return tl::unexpected(copied.error());
-    }
-    budget -= std::min<std::uint64_t>(budget, bytes->size());
+    const auto bytes = VXS_TRY(read(entry.offset, end - entry.offset));
+    VXS_TRY(copy_entry(entry, bytes));
+    budget -= std::min<std::uint64_t>(budget, bytes.size());
   }
   return true;
 }
 
-HistoryResult<void> PackMerger::copy_entry(const PackEntry& entry, std::string_view bytes) {
+Result<void> PackMerger::copy_entry(const PackEntry& entry, std::string_view bytes) {
   const auto header = parse_entry_header(bytes);
   if (!header || crc32_ieee(bytes) != entry.crc) {
     return damaged("cannot compact " + source_.name + ": object " + entry.id.hex() +
@@ -88,24 +82,23 @@ HistoryResult<void> PackMerger::copy_entry(const PackEntry& entry, std::string_v
     if (base == nullptr)
       return damaged("cannot compact " + source_.name + ": a delta precedes its base");
     const auto copied =
-        base->depth >= kMaxMergedDepth
-            ? write_full_object(entry)
-            : copy_delta(entry, bytes, header->distance, header->length, header->size, *base);
-    if (!copied) return tl::unexpected(copied.error());
-    table_.insert(*copied);
+        VXS_TRY(base->depth >= kMaxMergedDepth ? write_full_object(entry)
+                                               : copy_delta(entry, bytes, header->distance,
+                                                            header->length, header->size, *base));
+    table_.insert(copied);
   }
   out_.spill_if_large();
-  return out_.failure() ? io_failed(*out_.failure()) : HistoryResult<void>{};
+  return out_.failure() ? tl::unexpected(*out_.failure()) : Result<void>{};
 }
 
-HistoryResult<void> PackMerger::sync() {
-  if (const auto result = out_.sync(); !result) return io_failed(result.error());
+Result<void> PackMerger::sync() {
+  VXS_TRY(out_.sync());
   return {};
 }
 
-HistoryResult<PackEntry> PackMerger::copy_delta(const PackEntry& entry, std::string_view bytes,
-                                                std::uint64_t distance, std::size_t header_length,
-                                                std::uint64_t size, const PackEntry& base) {
+Result<PackEntry> PackMerger::copy_delta(const PackEntry& entry, std::string_view bytes,
+                                         std::uint64_t distance, std::size_t header_length,
+                                         std::uint64_t size, const PackEntry& base) {
   PackEntry copied{entry.id, out_.size(), entry.crc, base.depth + 1};
   if (copied.offset - base.offset == distance) {
     out_.tail() += bytes;
@@ -120,20 +113,19 @@ HistoryResult<PackEntry> PackMerger::copy_delta(const PackEntry& entry, std::str
   return copied;
 }
 
-HistoryResult<PackEntry> PackMerger::write_full_object(const PackEntry& entry) {
+Result<PackEntry> PackMerger::write_full_object(const PackEntry& entry) {
   std::string data;
-  const auto type = objects_.read_any(entry.id, data);
-  if (!type) return tl::unexpected(type.error());
+  const auto type = VXS_TRY(objects_.read_any(entry.id, data));
   PackEntry copied{entry.id, out_.size(), 0, 0};
   std::string& out = out_.tail();
   const std::size_t begin = out.size();
-  append_entry_header(out, static_cast<unsigned>(*type), data.size());
+  append_entry_header(out, static_cast<unsigned>(type), data.size());
   append_stored(out, data);
   copied.crc = crc32_ieee(std::string_view(out).substr(begin));
   return copied;
 }
 
-HistoryResult<FinishedPack> PackMerger::finish() {
+Result<FinishedPack> PackMerger::finish() {
   source_ = {};
   auto pack = out_.finish(static_cast<std::uint32_t>(table_.size()), objects_.hasher());
   if (!pack) return tl::unexpected(pack.error());

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/history/git/object_store.hh"
 
 namespace vxs::store {
@@ -26,20 +27,20 @@ class PackMerger {
   /// Starts on the next input pack; `index` is the contents of its index file. Errors: kIo, or
   /// kDamaged if the pack is corrupt or was not written by vxenstored. After an error the merge
   /// must be discarded.
-  [[nodiscard]] HistoryResult<void> begin(std::string name, std::unique_ptr<EnvFile> pack,
-                                          std::string_view index);
+  [[nodiscard]] Result<void> begin(std::string name, std::unique_ptr<EnvFile> pack,
+                                   std::string_view index);
   /// Copies entries, verifying their CRCs and subtracting their sizes from `budget`, until the
   /// budget is 0 or the input ends. Returns true at the end of the input. Errors: same as begin().
-  [[nodiscard]] HistoryResult<bool> copy(std::uint64_t& budget);
+  [[nodiscard]] Result<bool> copy(std::uint64_t& budget);
   /// Syncs the data spilled so far, which shortens the sync in finish(). Error: kIo.
-  [[nodiscard]] HistoryResult<void> sync();
-  [[nodiscard]] HistoryResult<FinishedPack> finish();
+  [[nodiscard]] Result<void> sync();
+  [[nodiscard]] Result<FinishedPack> finish();
 
  private:
-  HistoryResult<PackEntry> copy_delta(const PackEntry& entry, std::string_view bytes,
-                                      std::uint64_t distance, std::size_t header_length,
-                                      std::uint64_t size, const PackEntry& base);
-  HistoryResult<PackEntry> write_full_object(const PackEntry& entry);
+  Result<PackEntry> copy_delta(const PackEntry& entry, std::string_view bytes,
+                               std::uint64_t distance, std::size_t header_length,
+                               std::uint64_t size, const PackEntry& base);
+  Result<PackEntry> write_full_object(const PackEntry& entry);
 
   // The current input pack.
   struct Source {
@@ -49,8 +50,8 @@ class PackMerger {
     std::size_t next = 0;            // index of the next entry to copy
     std::uint64_t end = 0;           // end offset of the last entry
   };
-  HistoryResult<std::string_view> read(std::uint64_t offset, std::uint64_t size);
-  HistoryResult<void> copy_entry(const PackEntry& entry, std::string_view bytes);
+  Result<std::string_view> read(std::uint64_t offset, std::uint64_t size);
+  Result<void> copy_entry(const PackEntry& entry, std::string_view bytes);
 
   ObjectStore& objects_;
   PackStream out_;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "store/base/bytes.hh"
+#include "store/base/result.hh"
 
 namespace vxs::store {
 namespace {
@@ -42,16 +43,16 @@ void PackStream::shrink() noexcept {
   tail_.shrink_to_fit();
 }
 
-IoResult<void> PackStream::spill() {
+Result<void> PackStream::spill() {
   if (file_ == nullptr) {
     if (spool_.env->exists(spool_.path)) {
-      if (auto result = spool_.env->remove_file(spool_.path); !result) return result;
+      VXS_TRY(spool_.env->remove_file(spool_.path));
     }
     auto file = spool_.env->create_file(spool_.path);
     if (!file) return tl::unexpected(file.error());
     file_ = *std::move(file);
   }
-  if (auto result = file_->write_at(tail_offset_, tail_); !result) return result;
+  VXS_TRY(file_->write_at(tail_offset_, tail_));
   tail_offset_ += tail_.size();
   tail_.clear();
   return {};
@@ -62,8 +63,8 @@ void PackStream::spill_if_large() {
   if (auto result = spill(); !result) failure_ = result.error();
 }
 
-IoResult<void> PackStream::sync() {
-  return file_ != nullptr && spool_.sync ? file_->sync() : IoResult<void>{};
+Result<void> PackStream::sync() {
+  return file_ != nullptr && spool_.sync ? file_->sync() : Result<void>{};
 }
 
 std::optional<std::string_view> PackStream::read(std::uint64_t offset, std::size_t size,
@@ -74,8 +75,7 @@ std::optional<std::string_view> PackStream::read(std::uint64_t offset, std::size
   return buffer;
 }
 
-HistoryResult<PackStream::Finished> PackStream::finish(std::uint32_t objects,
-                                                       ObjectHasher& hasher) {
+Result<PackStream::Finished> PackStream::finish(std::uint32_t objects, ObjectHasher& hasher) {
   std::string count;
   append_be32(count, objects);
   Finished finished;
@@ -86,26 +86,23 @@ HistoryResult<PackStream::Finished> PackStream::finish(std::uint32_t objects,
     return finished;
   }
   failure_.reset();
-  const auto complete = [&]() -> IoResult<void> {
-    if (auto written = spill(); !written) return written;
-    if (auto written = file_->write_at(kCountOffset, count); !written) {
-      return written;
-    }
+  const auto complete = [&]() -> Result<void> {
+    VXS_TRY(spill());
+    VXS_TRY(file_->write_at(kCountOffset, count));
     hasher.begin_digest();
     std::string chunk;
     for (std::uint64_t offset = 0; offset < tail_offset_; offset += chunk.size()) {
       const auto size =
           static_cast<std::size_t>(std::min<std::uint64_t>(kReadChunkSize, tail_offset_ - offset));
-      if (auto read = file_->read_at(offset, size, chunk); !read) return read;
-      if (chunk.empty()) return tl::unexpected(make_io_error(EIO, "read", spool_.path));
+      VXS_TRY(file_->read_at(offset, size, chunk));
+      if (chunk.empty()) return os_error("read", spool_.path, EIO);
       hasher.add_to_digest(chunk);
     }
     finished.checksum = hasher.end_digest();
-    if (auto written = file_->write_at(tail_offset_, finished.checksum.raw()); !written)
-      return written;
-    return spool_.sync ? file_->sync() : IoResult<void>{};
+    VXS_TRY(file_->write_at(tail_offset_, finished.checksum.raw()));
+    return spool_.sync ? file_->sync() : Result<void>{};
   };
-  if (auto completed = complete(); !completed) return io_failed(completed.error());
+  VXS_TRY(complete());
   finished.spool_path = spool_.path;
   finished.size = tail_offset_ + finished.checksum.raw().size();
   return finished;

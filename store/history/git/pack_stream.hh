@@ -9,8 +9,8 @@
 #include <string_view>
 
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/history/git/object_id.hh"
-#include "store/history/result.hh"
 
 namespace vxs::store {
 
@@ -38,9 +38,9 @@ class PackStream {
   /// data stays in memory until finish() retries.
   void spill_if_large();
   /// The error from the last spill, if any. finish() retries the write.
-  [[nodiscard]] const std::optional<IoError>& failure() const noexcept { return failure_; }
+  [[nodiscard]] const std::optional<Error>& failure() const noexcept { return failure_; }
   /// Syncs the spool file if PackSpool::sync is set. After an error the stream must be discarded.
-  [[nodiscard]] IoResult<void> sync();
+  [[nodiscard]] Result<void> sync();
   /// Returns at least `size` bytes starting at `offset`, or nullopt if the spool file cannot be
   /// read. The result may point into `buffer`. REQUIRES: an entry of at least `size` bytes starts
   /// at `offset`.
@@ -61,20 +61,20 @@ class PackStream {
   };
   /// Completes the header and checksum for the current contents. The stream remains usable. Error:
   /// kIo.
-  [[nodiscard]] HistoryResult<Finished> finish(std::uint32_t objects, ObjectHasher& hasher);
+  [[nodiscard]] Result<Finished> finish(std::uint32_t objects, ObjectHasher& hasher);
   /// Starts a new, empty pack. Deletes the spool file unless the caller has renamed it.
   void reset();
   /// Frees the buffer left over from earlier packs. REQUIRES: nothing was appended since reset().
   void shrink() noexcept;
 
  private:
-  IoResult<void> spill();
+  Result<void> spill();
 
   PackSpool spool_;
   std::string tail_;
   std::uint64_t tail_offset_ = 0;
   std::unique_ptr<EnvFile> file_;
-  std::optional<IoError> failure_;
+  std::optional<Error> failure_;
 };
 
 }  // namespace vxs::store

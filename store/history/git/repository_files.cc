@@ -6,6 +6,7 @@
 #include <charconv>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/history/format/layout_version.hh"
 
 namespace vxs::store {
@@ -23,8 +24,8 @@ constexpr std::string_view kConfig =
     "[vxenstored]\n"
     "\tlayout = ";
 
-std::string readme(const HistoryOptions& options) {
-  return "Xenstore history of host " + options.host + ", written by vxenstored " + options.version +
+std::string readme(const std::string& host, const std::string& version) {
+  return "Xenstore history of host " + host + ", written by vxenstored " + version +
          ".\n\n"
          "Every change is a commit on the branch main. A transaction that ran concurrently with\n"
          "other changes is a merge; a failed transaction is a commit under refs/conflicts. The\n"
@@ -47,9 +48,9 @@ std::string flat_name(std::string name) {
 
 }  // namespace
 
-HistoryResult<void> RepositoryFiles::sync_directory(const std::string& path) {
+Result<void> RepositoryFiles::sync_directory(const std::string& path) {
   if (!sync_) return {};
-  if (const auto result = env_.sync_directory(path); !result) return io_failed(result.error());
+  VXS_TRY(env_.sync_directory(path));
   return {};
 }
 
@@ -57,100 +58,91 @@ void RepositoryFiles::discard(const std::string& path) {
   if (env_.exists(path) && !env_.remove_file(path)) pending_removals_.push_back(path);
 }
 
-HistoryResult<void> RepositoryFiles::retry_removals() {
+Result<void> RepositoryFiles::retry_removals() {
   while (!pending_removals_.empty()) {
     if (env_.exists(pending_removals_.back())) {
-      const auto result = env_.remove_file(pending_removals_.back());
-      if (!result) return io_failed(result.error());
+      VXS_TRY(env_.remove_file(pending_removals_.back()));
     }
     pending_removals_.pop_back();
   }
   return {};
 }
 
-HistoryResult<void> RepositoryFiles::write_new(const std::string& path,
-                                               const ContentWriter& write_contents, bool durable) {
+Result<void> RepositoryFiles::write_new(const std::string& path,
+                                        const ContentWriter& write_contents, bool durable) {
   // Close the file before it is renamed or removed, and remove it if it is incomplete.
-  const auto create = [&]() -> IoResult<void> {
-    auto file = env_.create_file(path);
-    if (!file) return tl::unexpected(file.error());
-    if (auto result = write_contents(**file); !result) return result;
-    return sync_ && durable ? (*file)->sync() : IoResult<void>{};
+  const auto create = [&]() -> Result<void> {
+    auto file = VXS_TRY(env_.create_file(path));
+    VXS_TRY(write_contents(*file));
+    return sync_ && durable ? file->sync() : Result<void>{};
   };
   const auto result = create();
   if (result) return {};
   if (result.error().code != EEXIST) discard(path);
-  return io_failed(result.error());
+  return tl::unexpected(result.error());
 }
 
-HistoryResult<void> RepositoryFiles::replace_file(const std::string& name, std::string_view text,
-                                                  bool durable) {
-  if (const auto result = retry_removals(); !result) return result;
+Result<void> RepositoryFiles::replace_file(const std::string& name, std::string_view text,
+                                           bool durable) {
+  VXS_TRY(retry_removals());
   const std::string temporary = path_ + "/vxenstored/tmp/" + flat_name(name);
   const auto write_contents = [text](EnvFile& file) { return file.write_at(0, text); };
-  if (const auto result = write_new(temporary, write_contents, durable); !result) return result;
+  VXS_TRY(write_new(temporary, write_contents, durable));
   const std::string target = path_ + "/" + name;
   if (const auto result = env_.rename_file(temporary, target); !result) {
     discard(temporary);
-    return io_failed(result.error());
+    return tl::unexpected(result.error());
   }
-  return durable ? sync_directory(target.substr(0, target.rfind('/'))) : HistoryResult<void>{};
+  return durable ? sync_directory(target.substr(0, target.rfind('/'))) : Result<void>{};
 }
 
-HistoryResult<void> RepositoryFiles::write_locked(const std::string& name,
-                                                  const ContentWriter& write_contents,
-                                                  const BeforeSync& before_sync) {
-  if (const auto result = retry_removals(); !result) return result;
+Result<void> RepositoryFiles::write_locked(const std::string& name,
+                                           const ContentWriter& write_contents,
+                                           const BeforeSync& before_sync) {
+  VXS_TRY(retry_removals());
   const std::string target = path_ + "/" + name;
   const std::string lock = target + ".lock";
-  if (const auto result = write_new(lock, write_contents); !result) return result;
+  VXS_TRY(write_new(lock, write_contents));
   if (const auto result = env_.rename_file(lock, target); !result) {
     discard(lock);
-    return io_failed(result.error());
+    return tl::unexpected(result.error());
   }
-  if (auto result = before_sync ? before_sync() : HistoryResult<void>{}; !result) return result;
+  VXS_TRY(before_sync ? before_sync() : Result<void>{});
   return sync_directory(target.substr(0, target.rfind('/')));
 }
 
-HistoryResult<void> RepositoryFiles::create_repository(const HistoryOptions& options) {
+Result<void> RepositoryFiles::create_repository(const std::string& host,
+                                                const std::string& version) {
   for (const char* directory : {"/vxenstored/tmp", "/objects/pack", "/objects/info", "/refs/heads",
                                 "/refs/tags", "/info"}) {
-    if (const auto result = env_.make_directories(path_ + directory); !result) {
-      return io_failed(result.error());
-    }
+    VXS_TRY(env_.make_directories(path_ + directory));
   }
   const std::array<std::pair<const char*, std::string>, 5> files{{
       {"config", std::string(kConfig).append(kLayoutVersion) + '\n'},
-      {"description", "Xenstore history of " + options.host + "\n"},
-      {"README", readme(options)},
+      {"description", "Xenstore history of " + host + "\n"},
+      {"README", readme(host, version)},
       {"info/exclude", ""},
       {"HEAD", "ref: refs/heads/main\n"},
   }};
   for (const auto& [name, text] : files) {
     // Remove any temporary file left by an earlier attempt.
-    if (const auto result = remove("vxenstored/tmp/" + flat_name(name)); !result) return result;
-    if (const auto result = replace_file(name, text); !result) return result;
+    VXS_TRY(remove("vxenstored/tmp/" + flat_name(name)));
+    VXS_TRY(replace_file(name, text));
   }
   return {};
 }
 
-HistoryResult<void> RepositoryFiles::clean_up() {
-  if (const auto result = env_.make_directories(path_ + "/vxenstored/tmp"); !result) {
-    return io_failed(result.error());
-  }
-  const auto remove_in = [this](const std::string& directory,
-                                auto&& is_stale) -> HistoryResult<void> {
-    const auto names = env_.list_directory(path_ + directory);
-    if (!names) return io_failed(names.error());
-    for (const std::string& name : *names) {
+Result<void> RepositoryFiles::clean_up() {
+  VXS_TRY(env_.make_directories(path_ + "/vxenstored/tmp"));
+  const auto remove_in = [this](const std::string& directory, auto&& is_stale) -> Result<void> {
+    const auto names = VXS_TRY(env_.list_directory(path_ + directory));
+    for (const std::string& name : names) {
       if (!is_stale(name)) continue;
-      const auto result = env_.remove_file(path_ + directory + name);
-      if (!result) return io_failed(result.error());
+      VXS_TRY(env_.remove_file(path_ + directory + name));
     }
     return {};
   };
-  const auto names = pack_names();
-  if (!names) return tl::unexpected(names.error());
+  const auto names = VXS_TRY(pack_names());
   // A power failure while a pack was being added or deleted can leave any subset of its three
   // files.
   const auto is_leftover = [&](const std::string& name) {
@@ -158,7 +150,7 @@ HistoryResult<void> RepositoryFiles::clean_up() {
     const std::string_view suffix = std::string_view(name).substr(std::min(dot, name.size()));
     if (suffix != ".pack" && suffix != ".idx" && suffix != ".keep") return suffix == ".lock";
     const auto has = [&](const char* other) {
-      return std::ranges::find(*names, name.substr(0, dot) + other) != names->end();
+      return std::ranges::find(names, name.substr(0, dot) + other) != names.end();
     };
     return !has(".pack") || !has(".idx");
   };
@@ -166,34 +158,30 @@ HistoryResult<void> RepositoryFiles::clean_up() {
     return name == "main.lock" || name == "packed-refs.lock";
   };
   const auto any = [](const std::string&) { return true; };
-  if (const auto result = remove_in("/vxenstored/tmp/", any); !result) return result;
+  VXS_TRY(remove_in("/vxenstored/tmp/", any));
   // While a rewritten history is being installed, a pack may be only partly moved. Leave it for
   // finish_rewrite().
   const bool rewrite_in_progress = env_.exists(path_ + "/vxenstored/rewrite-state");
-  if (const auto result =
-          rewrite_in_progress ? HistoryResult<void>{} : remove_in("/objects/pack/", is_leftover);
-      !result) {
-    return result;
-  }
-  if (const auto result = remove_in("/refs/heads/", is_lock); !result) return result;
+  VXS_TRY(rewrite_in_progress ? Result<void>{} : remove_in("/objects/pack/", is_leftover));
+  VXS_TRY(remove_in("/refs/heads/", is_lock));
   const auto is_any_lock = [](const std::string& name) { return name.ends_with(".lock"); };
   for (const std::string directory : {"/refs/heads/rollup/", "/refs/epochs/", "/refs/pinned/"}) {
     if (!env_.exists(path_ + directory)) continue;
-    if (const auto result = remove_in(directory, is_any_lock); !result) return result;
+    VXS_TRY(remove_in(directory, is_any_lock));
   }
   return remove_in("/", is_lock);
 }
 
-HistoryResult<void> RepositoryFiles::prepare(const HistoryOptions& options) {
+Result<void> RepositoryFiles::prepare(const std::string& host, const std::string& version) {
   if (!env_.exists(path_ + "/HEAD")) {
-    if (const auto result = create_repository(options); !result) return result;
+    VXS_TRY(create_repository(host, version));
   }
   return clean_up();
 }
 
-HistoryResult<std::vector<std::string>> RepositoryFiles::pack_names() {
+Result<std::vector<std::string>> RepositoryFiles::pack_names() {
   auto names = env_.list_directory(path_ + "/objects/pack");
-  if (!names) return io_failed(names.error());
+  if (!names) return tl::unexpected(names.error());
   return *std::move(names);
 }
 
@@ -206,59 +194,54 @@ PackSpool RepositoryFiles::spool(std::string_view name, std::size_t memory) {
 
 // Git treats a pack as garbage until a ref points into it, so `git gc` or `git repack -ad` could
 // delete it. A .keep file prevents that.
-HistoryResult<void> RepositoryFiles::write_keep_file(const std::string& name,
-                                                     std::string_view pack_group) {
+Result<void> RepositoryFiles::write_keep_file(const std::string& name,
+                                              std::string_view pack_group) {
   const std::string path = path_ + "/objects/pack/" + name + ".keep";
   if (!pack_group.empty()) return set_pack_group(name, pack_group);
   if (env_.exists(path)) return {};
   const auto created = env_.create_file(path);
-  return created ? HistoryResult<void>{} : io_failed(created.error());
+  return created ? Result<void>{} : tl::unexpected(created.error());
 }
 
-HistoryResult<void> RepositoryFiles::set_pack_group(const std::string& name,
-                                                    std::string_view pack_group) {
+Result<void> RepositoryFiles::set_pack_group(const std::string& name, std::string_view pack_group) {
   return replace_file("objects/pack/" + name + ".keep", std::string(pack_group) + '\n');
 }
 
-HistoryResult<std::string> RepositoryFiles::read_pack_group(const std::string& name) {
+Result<std::string> RepositoryFiles::read_pack_group(const std::string& name) {
   const std::string path = path_ + "/objects/pack/" + name + ".keep";
   if (!env_.exists(path)) return std::string();
-  const auto text = env_.read_file(path);
-  if (!text) return io_failed(text.error());
-  return text->substr(0, text->find('\n'));
+  const auto text = VXS_TRY(env_.read_file(path));
+  return text.substr(0, text.find('\n'));
 }
 
 // Allocates the index's disk blocks before syncing the pack. The file system then journals both
 // allocations in one transaction, which saves 16 KB of writes per pack.
-HistoryResult<void> RepositoryFiles::write_pack(const FinishedPack& pack, const std::string& path,
-                                                const std::string& index_path) {
-  const auto write_and_sync = [&](EnvFile& index) -> IoResult<void> {
-    if (auto result = index.preallocate(pack.index.size()); !result) return result;
-    if (auto result = index.write_at(0, pack.index); !result) return result;
+Result<void> RepositoryFiles::write_pack(const FinishedPack& pack, const std::string& path,
+                                         const std::string& index_path) {
+  const auto write_and_sync = [&](EnvFile& index) -> Result<void> {
+    VXS_TRY(index.preallocate(pack.index.size()));
+    VXS_TRY(index.write_at(0, pack.index));
     if (pack.pack.spool_path.empty()) {  // a spooled pack is already written and synced
-      auto file = env_.create_file(path);
-      if (!file) return tl::unexpected(file.error());
+      auto file = VXS_TRY(env_.create_file(path));
       const std::string_view bytes = pack.pack.bytes;
-      if (auto result = (*file)->write_at(0, bytes); !result) return result;
-      if (auto result = (*file)->write_at(bytes.size(), pack.pack.checksum.raw()); !result)
-        return result;
-      if (auto result = sync_ ? (*file)->sync() : IoResult<void>{}; !result) return result;
+      VXS_TRY(file->write_at(0, bytes));
+      VXS_TRY(file->write_at(bytes.size(), pack.pack.checksum.raw()));
+      VXS_TRY(sync_ ? file->sync() : Result<void>{});
     }
     return {};
   };
   return write_new(index_path, write_and_sync);
 }
 
-HistoryResult<void> RepositoryFiles::publish_pack(const FinishedPack& pack,
-                                                  std::string_view pack_group) {
-  if (const auto result = retry_removals(); !result) return result;
+Result<void> RepositoryFiles::publish_pack(const FinishedPack& pack, std::string_view pack_group) {
+  VXS_TRY(retry_removals());
   const bool spooled = !pack.pack.spool_path.empty();
   const std::string name = "pack-" + pack.pack.checksum.hex();
   const std::string temporary = path_ + "/vxenstored/tmp/" + name;
   const std::string target = path_ + "/objects/pack/" + name;
   // The pack may already have been published by an attempt that later failed or crashed.
   if (env_.exists(target + ".idx") && env_.exists(target + ".pack")) {
-    if (const auto result = write_keep_file(name, pack_group); !result) return result;
+    VXS_TRY(write_keep_file(name, pack_group));
     return sync_directory(path_ + "/objects/pack");
   }
   const std::string source = spooled ? pack.pack.spool_path : temporary + ".pack";
@@ -279,26 +262,24 @@ HistoryResult<void> RepositoryFiles::publish_pack(const FinishedPack& pack,
   if (!spooled) discard(source);
   for (const std::string& file : {temporary + ".idx", target + ".pack", target + ".keep"})
     discard(file);
-  return io_failed(moved.error());
+  return tl::unexpected(moved.error());
 }
 
-HistoryResult<void> RepositoryFiles::write_ref(const std::string& name, const ObjectId& id,
-                                               const BeforeSync& before_sync) {
+Result<void> RepositoryFiles::write_ref(const std::string& name, const ObjectId& id,
+                                        const BeforeSync& before_sync) {
   const std::string directory = path_ + '/' + name.substr(0, name.rfind('/'));
   if (!env_.exists(directory)) {
-    if (const auto created = env_.make_directories(directory); !created)
-      return io_failed(created.error());
+    VXS_TRY(env_.make_directories(directory));
   }
   const auto write_contents = [&](EnvFile& file) { return file.write_at(0, id.hex() + '\n'); };
   return write_locked(name, write_contents, before_sync);
 }
 
-HistoryResult<void> RepositoryFiles::remove_ref(const std::string& name) {
-  const auto packed = read_packed_refs();
-  if (!packed) return tl::unexpected(packed.error());
+Result<void> RepositoryFiles::remove_ref(const std::string& name) {
+  const auto packed = VXS_TRY(read_packed_refs());
   // Remove the packed ref first. Otherwise it would reappear when the loose ref is removed.
   const std::string suffix = ' ' + name + '\n';
-  if (packed->find(suffix) != std::string::npos) {
+  if (packed.find(suffix) != std::string::npos) {
     const auto result = change_packed_refs([&](std::string_view text) {
       std::string updated(text);
       const std::size_t pos = updated.find(suffix);
@@ -310,40 +291,38 @@ HistoryResult<void> RepositoryFiles::remove_ref(const std::string& name) {
   return remove(name);
 }
 
-HistoryResult<void> RepositoryFiles::change_packed_refs(
+Result<void> RepositoryFiles::change_packed_refs(
     const std::function<std::string(std::string_view)>& change) {
   const std::string path = path_ + "/packed-refs";
-  return write_locked("packed-refs", [&](EnvFile& file) -> IoResult<void> {
-    const auto text = env_.exists(path) ? env_.read_file(path) : IoResult<std::string>();
-    if (!text) return tl::unexpected(text.error());
-    return file.write_at(0, change(*text));
+  return write_locked("packed-refs", [&](EnvFile& file) -> Result<void> {
+    const auto text = VXS_TRY(env_.exists(path) ? env_.read_file(path) : Result<std::string>());
+    return file.write_at(0, change(text));
   });
 }
 
-HistoryResult<std::string> RepositoryFiles::read_packed_refs() {
+Result<std::string> RepositoryFiles::read_packed_refs() {
   if (!env_.exists(path_ + "/packed-refs")) return std::string();
   auto text = env_.read_file(path_ + "/packed-refs");
-  if (!text) return io_failed(text.error());
+  if (!text) return tl::unexpected(text.error());
   return *std::move(text);
 }
 
-HistoryResult<ObjectId> RepositoryFiles::read_ref(const std::string& name) {
+Result<ObjectId> RepositoryFiles::read_ref(const std::string& name) {
   const std::string loose = path_ + '/' + name;
   std::string text;
   bool is_loose = env_.exists(loose);
   if (is_loose) {
     auto read = env_.read_file(loose);
-    if (!read && read.error().code != ENOENT) return io_failed(read.error());
+    if (!read && read.error().code != ENOENT) return tl::unexpected(read.error());
     is_loose = read.has_value();  // another process may have just removed it
     text = read.value_or("");
   }
   if (!is_loose) {
     // The ref may have been packed by `git pack-refs --all`.
-    const auto packed = read_packed_refs();
-    if (!packed) return tl::unexpected(packed.error());
-    const std::size_t pos = packed->find(' ' + name + '\n');
+    const auto packed = VXS_TRY(read_packed_refs());
+    const std::size_t pos = packed.find(' ' + name + '\n');
     if (pos == std::string::npos || pos < 40) return ObjectId{};
-    text = packed->substr(pos - 40, 40);
+    text = packed.substr(pos - 40, 40);
   }
   if (text.ends_with('\n')) text.pop_back();
   const auto id = ObjectId::from_hex(text);
@@ -351,7 +330,7 @@ HistoryResult<ObjectId> RepositoryFiles::read_ref(const std::string& name) {
   return *id;
 }
 
-HistoryResult<std::vector<std::string>> RepositoryFiles::ref_names(const std::string& prefix) {
+Result<std::vector<std::string>> RepositoryFiles::ref_names(const std::string& prefix) {
   std::vector<std::string> names;
   std::vector<std::string> directories{""};
   while (!directories.empty()) {
@@ -361,7 +340,7 @@ HistoryResult<std::vector<std::string>> RepositoryFiles::ref_names(const std::st
     if (!env_.exists(path)) continue;
     const auto files = env_.list_directory(path);
     if (!files && files.error().code == ENOENT) continue;
-    if (!files && files.error().code != ENOTDIR) return io_failed(files.error());
+    if (!files && files.error().code != ENOTDIR) return tl::unexpected(files.error());
     if (!files) {
       if (!directory.ends_with(".lock")) names.push_back(directory);
       continue;
@@ -370,12 +349,11 @@ HistoryResult<std::vector<std::string>> RepositoryFiles::ref_names(const std::st
       directories.push_back(directory.empty() ? file : directory + '/' + file);
     }
   }
-  const auto packed = read_packed_refs();
-  if (!packed) return tl::unexpected(packed.error());
+  const auto packed = VXS_TRY(read_packed_refs());
   const std::string needle = ' ' + prefix;
-  for (std::size_t pos = packed->find(needle); pos != std::string::npos;
-       pos = packed->find(needle, pos + 1)) {
-    const std::string_view name = std::string_view(*packed).substr(pos + needle.size());
+  for (std::size_t pos = packed.find(needle); pos != std::string::npos;
+       pos = packed.find(needle, pos + 1)) {
+    const std::string_view name = std::string_view(packed).substr(pos + needle.size());
     names.emplace_back(name.substr(0, name.find('\n')));
   }
   std::ranges::sort(names);
@@ -383,11 +361,10 @@ HistoryResult<std::vector<std::string>> RepositoryFiles::ref_names(const std::st
   return names;
 }
 
-HistoryResult<std::vector<Seq>> RepositoryFiles::numbered_refs(const std::string& prefix) {
-  const auto names = ref_names(prefix);
-  if (!names) return tl::unexpected(names.error());
+Result<std::vector<Seq>> RepositoryFiles::numbered_refs(const std::string& prefix) {
+  const auto names = VXS_TRY(ref_names(prefix));
   std::vector<Seq> numbers;
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     Seq number = 0;
     const auto parsed = std::from_chars(name.data(), name.data() + name.size(), number);
     if (parsed.ec == std::errc{} && parsed.ptr == name.data() + name.size())
@@ -397,35 +374,34 @@ HistoryResult<std::vector<Seq>> RepositoryFiles::numbered_refs(const std::string
   return numbers;
 }
 
-HistoryResult<void> RepositoryFiles::remove_commit_graph() {
+Result<void> RepositoryFiles::remove_commit_graph() {
   const std::string chain = "objects/info/commit-graphs";
   if (env_.exists(path_ + '/' + chain)) {
-    const auto names = env_.list_directory(path_ + '/' + chain);
-    if (!names) return io_failed(names.error());
-    for (const std::string& name : *names) {
-      if (auto result = remove(chain + '/' + name); !result) return result;
+    const auto names = VXS_TRY(env_.list_directory(path_ + '/' + chain));
+    for (const std::string& name : names) {
+      VXS_TRY(remove(chain + '/' + name));
     }
   }
   return remove("objects/info/commit-graph");
 }
 
-HistoryResult<std::string> RepositoryFiles::read_state(std::string_view name) {
+Result<std::string> RepositoryFiles::read_state(std::string_view name) {
   const std::string path = path_ + "/vxenstored/" + std::string(name);
   if (!env_.exists(path)) return std::string();
   auto text = env_.read_file(path);
-  if (!text) return io_failed(text.error());
+  if (!text) return tl::unexpected(text.error());
   return text->ends_with('\n') ? *std::move(text) : std::string();
 }
 
-HistoryResult<void> RepositoryFiles::write_state(std::string_view name, std::string_view text,
-                                                 bool durable) {
+Result<void> RepositoryFiles::write_state(std::string_view name, std::string_view text,
+                                          bool durable) {
   return replace_file("vxenstored/" + std::string(name), text, durable);
 }
 
-HistoryResult<void> RepositoryFiles::remove(const std::string& name) {
+Result<void> RepositoryFiles::remove(const std::string& name) {
   const std::string path = path_ + "/" + name;
   if (!env_.exists(path)) return {};
-  if (const auto result = env_.remove_file(path); !result) return io_failed(result.error());
+  VXS_TRY(env_.remove_file(path));
   return {};
 }
 

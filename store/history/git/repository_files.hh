@@ -6,9 +6,11 @@
 #include <string>
 #include <string_view>
 
+#include "protocol/ids.hh"
+#include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/history/git/object_id.hh"
 #include "store/history/git/pack_builder.hh"
-#include "store/history/result.hh"
 
 namespace vxs::store {
 
@@ -25,82 +27,81 @@ class RepositoryFiles {
   /// Creates the repository if it does not exist. HEAD is written last, so an interrupted creation
   /// is repeated. Then removes stale locks, temporary files, and packs or indexes that lack their
   /// counterpart.
-  [[nodiscard]] HistoryResult<void> prepare(const HistoryOptions& options);
+  [[nodiscard]] Result<void> prepare(const std::string& host, const std::string& version);
 
   /// Publishes a pack: writes and syncs the pack and its index, creates the .keep file, renames the
   /// pack and then the index, and syncs the directory. A spooled pack's file is moved into place.
   /// After an error the pack is not visible and the call can be retried. For `pack_group`, see
   /// set_pack_group().
-  [[nodiscard]] HistoryResult<void> publish_pack(const FinishedPack& pack,
-                                                 std::string_view pack_group = {});
+  [[nodiscard]] Result<void> publish_pack(const FinishedPack& pack,
+                                          std::string_view pack_group = {});
   /// Records the pack group in the .keep file of the pack `name` ("pack-<hex>"). An empty
   /// `pack_group` means the current group of `main`.
-  [[nodiscard]] HistoryResult<void> set_pack_group(const std::string& name,
-                                                   std::string_view pack_group);
-  [[nodiscard]] HistoryResult<std::string> read_pack_group(const std::string& name);
-  using BeforeSync = std::function<HistoryResult<void>()>;
+  [[nodiscard]] Result<void> set_pack_group(const std::string& name, std::string_view pack_group);
+  [[nodiscard]] Result<std::string> read_pack_group(const std::string& name);
+  using BeforeSync = std::function<Result<void>()>;
   /// Updates a ref such as "refs/heads/main" under its lock file. `before_sync` can write related
   /// files before the directory is synced; a journaling file system then commits both in one
   /// transaction, which saves 28 KB of writes. Errors: kIo (EEXIST if another process holds the
   /// lock), or the error from `before_sync`.
-  [[nodiscard]] HistoryResult<void> write_ref(const std::string& name, const ObjectId& id,
-                                              const BeforeSync& before_sync = {});
-  [[nodiscard]] HistoryResult<void> remove_ref(const std::string& name);
+  [[nodiscard]] Result<void> write_ref(const std::string& name, const ObjectId& id,
+                                       const BeforeSync& before_sync = {});
+  [[nodiscard]] Result<void> remove_ref(const std::string& name);
   /// Returns the target of a ref, or a null ID if the ref does not exist. Errors: kIo, kDamaged.
-  [[nodiscard]] HistoryResult<ObjectId> read_ref(const std::string& name);
+  [[nodiscard]] Result<ObjectId> read_ref(const std::string& name);
   /// Returns the sorted names of all refs under `prefix`, including nested ones, with the prefix
   /// removed. `prefix` must end with a slash.
-  [[nodiscard]] HistoryResult<std::vector<std::string>> ref_names(const std::string& prefix);
+  [[nodiscard]] Result<std::vector<std::string>> ref_names(const std::string& prefix);
   /// Returns each number N for which the ref `<prefix>N` exists, in ascending order. `prefix` must
   /// end with a slash.
-  [[nodiscard]] HistoryResult<std::vector<Seq>> numbered_refs(const std::string& prefix);
+  [[nodiscard]] Result<std::vector<Seq>> numbered_refs(const std::string& prefix);
   /// Replaces the contents of packed-refs with the result of `change`. The file is read under its
   /// lock, because `git pack-refs` may have just moved `main` into it.
-  [[nodiscard]] HistoryResult<void> change_packed_refs(
+  [[nodiscard]] Result<void> change_packed_refs(
       const std::function<std::string(std::string_view)>& change);
   /// Returns the contents of packed-refs, or "" if the file does not exist.
-  [[nodiscard]] HistoryResult<std::string> read_packed_refs();
+  [[nodiscard]] Result<std::string> read_packed_refs();
 
   /// Removes the files written by `git commit-graph`.
-  [[nodiscard]] HistoryResult<void> remove_commit_graph();
+  [[nodiscard]] Result<void> remove_commit_graph();
 
   /// Reads a state file in vxenstored/. Returns "" if it is missing or truncated.
-  [[nodiscard]] HistoryResult<std::string> read_state(std::string_view name);
+  [[nodiscard]] Result<std::string> read_state(std::string_view name);
   /// Replaces a state file in vxenstored/. `text` must be empty or end with a newline. Setting
   /// `durable` to false saves two syncs, but a power failure may then revert or lose the file.
-  [[nodiscard]] HistoryResult<void> write_state(std::string_view name, std::string_view text,
-                                                bool durable = true);
+  [[nodiscard]] Result<void> write_state(std::string_view name, std::string_view text,
+                                         bool durable = true);
 
   /// Atomically replaces `<repository>/<name>`, using a temporary file in vxenstored/tmp. For
   /// `durable`, see write_state().
-  [[nodiscard]] HistoryResult<void> replace_file(const std::string& name, std::string_view text,
-                                                 bool durable = true);
-  [[nodiscard]] HistoryResult<void> remove(const std::string& name);
-  [[nodiscard]] HistoryResult<void> sync_directory(const std::string& path);
+  [[nodiscard]] Result<void> replace_file(const std::string& name, std::string_view text,
+                                          bool durable = true);
+  [[nodiscard]] Result<void> remove(const std::string& name);
+  [[nodiscard]] Result<void> sync_directory(const std::string& path);
   /// Returns the settings for spilling a large pack to "<repository>/vxenstored/tmp/<name>".
   [[nodiscard]] PackSpool spool(std::string_view name, std::size_t memory);
   /// Returns the names of all files in objects/pack.
-  [[nodiscard]] HistoryResult<std::vector<std::string>> pack_names();
+  [[nodiscard]] Result<std::vector<std::string>> pack_names();
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
   [[nodiscard]] Env& env() noexcept { return env_; }
   [[nodiscard]] bool syncs() const noexcept { return sync_; }
 
  private:
   /// Writes the contents of a newly created file.
-  using ContentWriter = std::function<IoResult<void>(EnvFile&)>;
+  using ContentWriter = std::function<Result<void>(EnvFile&)>;
   /// Removes a file left behind by a failed operation. If that fails, the removal is retried before
   /// the next write.
   void discard(const std::string& path);
-  HistoryResult<void> retry_removals();
-  HistoryResult<void> write_new(const std::string& path, const ContentWriter& write_contents,
-                                bool durable = true);
-  HistoryResult<void> write_locked(const std::string& name, const ContentWriter& write_contents,
-                                   const BeforeSync& before_sync = {});
-  HistoryResult<void> write_keep_file(const std::string& name, std::string_view pack_group);
-  HistoryResult<void> create_repository(const HistoryOptions& options);
-  HistoryResult<void> clean_up();
-  HistoryResult<void> write_pack(const FinishedPack& pack, const std::string& path,
-                                 const std::string& index_path);
+  Result<void> retry_removals();
+  Result<void> write_new(const std::string& path, const ContentWriter& write_contents,
+                         bool durable = true);
+  Result<void> write_locked(const std::string& name, const ContentWriter& write_contents,
+                            const BeforeSync& before_sync = {});
+  Result<void> write_keep_file(const std::string& name, std::string_view pack_group);
+  Result<void> create_repository(const std::string& host, const std::string& version);
+  Result<void> clean_up();
+  Result<void> write_pack(const FinishedPack& pack, const std::string& path,
+                          const std::string& index_path);
 
   Env& env_;
   std::string path_;

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/history/git/tree_object.hh"
 
 namespace vxs::store {
@@ -49,8 +50,8 @@ DeltaBase delta_base(const PackLocation& location, std::string_view current,
   return base;
 }
 
-HistoryResult<void> copy_tree(ObjectStore& objects, PackBuilder& pack, const ObjectId& tree,
-                              const ObjectId& previous) {
+Result<void> copy_tree(ObjectStore& objects, PackBuilder& pack, const ObjectId& tree,
+                       const ObjectId& previous) {
   if (tree == previous) return {};
   std::vector<CopyItem> pending{{tree, previous, true}};
   std::string current;
@@ -61,15 +62,15 @@ HistoryResult<void> copy_tree(ObjectStore& objects, PackBuilder& pack, const Obj
     // If the object is already in the pack, its descendants need no copying either.
     if (pack.find(item.id)) continue;
     const ObjectType type = item.is_tree ? ObjectType::kTree : ObjectType::kBlob;
-    if (auto read = objects.read(item.id, type, current); !read) return read;
+    VXS_TRY(objects.read(item.id, type, current));
     const auto location = pack.find(item.previous);
     old.clear();
     if (!item.previous.is_null() && (item.is_tree || location)) {
-      if (auto read = objects.read(item.previous, type, old); !read) return read;
+      VXS_TRY(objects.read(item.previous, type, old));
     }
     const DeltaBase base = location ? delta_base(*location, current, old) : DeltaBase{};
     pack.add(item.id, type, current, location ? &base : nullptr);
-    if (pack.failure()) return io_failed(*pack.failure());
+    if (pack.failure()) return tl::unexpected(*pack.failure());
     if (item.is_tree) diff_trees(current, old, pending);
   }
   return {};

@@ -1,6 +1,7 @@
 // Copies a Git tree into another pack, so that it no longer depends on its original packs.
 #pragma once
 
+#include "store/base/result.hh"
 #include "store/history/git/object_store.hh"
 
 namespace vxs::store {
@@ -13,7 +14,7 @@ namespace vxs::store {
 /// Adds to `pack` every object of `tree` that the tree `previous` does not have at the same path.
 /// If `previous` is null, adds all objects. Copying a series of trees, each against its
 /// predecessor, makes the output self-contained. Errors: kDamaged, or kIo from `pack`.
-[[nodiscard]] HistoryResult<void> copy_tree(ObjectStore& objects, PackBuilder& pack,
-                                            const ObjectId& tree, const ObjectId& previous);
+[[nodiscard]] Result<void> copy_tree(ObjectStore& objects, PackBuilder& pack, const ObjectId& tree,
+                                     const ObjectId& previous);
 
 }  // namespace vxs::store

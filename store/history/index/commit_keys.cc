@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/change_description.hh"
 #include "store/history/format/commit_message.hh"
@@ -44,15 +45,15 @@ class TreeDiffer {
   TreeDiffer(const ReadObject& read, const std::function<void(const CommitKey&)>& on_key)
       : read_(read), on_key_(on_key) {}
 
-  HistoryResult<void> compare(const ObjectId& before, const ObjectId& after) {
+  Result<void> compare(const ObjectId& before, const ObjectId& after) {
     pending_.push_back({"", before, after});
     while (!pending_.empty()) {
       const DirectoryPair pair = std::move(pending_.back());
       pending_.pop_back();
       std::string old_tree, new_tree;
-      if (auto result = read(pair.before, ObjectType::kTree, old_tree); !result) return result;
-      if (auto result = read(pair.after, ObjectType::kTree, new_tree); !result) return result;
-      if (auto result = compare_entries(pair.path, old_tree, new_tree); !result) return result;
+      VXS_TRY(read(pair.before, ObjectType::kTree, old_tree));
+      VXS_TRY(read(pair.after, ObjectType::kTree, new_tree));
+      VXS_TRY(compare_entries(pair.path, old_tree, new_tree));
     }
     return {};
   }
@@ -63,16 +64,16 @@ class TreeDiffer {
     ObjectId before, after;
   };
 
-  HistoryResult<void> read(const ObjectId& id, ObjectType type, std::string& out) {
+  Result<void> read(const ObjectId& id, ObjectType type, std::string& out) {
     out.clear();
-    return id.is_null() ? HistoryResult<void>{} : read_(id, type, out);
+    return id.is_null() ? Result<void>{} : read_(id, type, out);
   }
 
   void emit(Kind kind, const std::string& path) { on_key_({kind, path.empty() ? "/" : path}); }
 
   /// Compares two tree objects, whose entries are in Git's sort order.
-  HistoryResult<void> compare_entries(const std::string& path, std::string_view before,
-                                      std::string_view after) {
+  Result<void> compare_entries(const std::string& path, std::string_view before,
+                               std::string_view after) {
     const auto is_tree = [](const TreeEntry& entry) { return entry.mode == EntryMode::kDirectory; };
     const auto next = [](std::string_view tree, std::optional<TreeEntry>& entry) {
       entry = entry_at(tree, entry->offset + entry->size);
@@ -91,13 +92,13 @@ class TreeDiffer {
       if (only_in_old || in_both) next(before, old_entry);
       if (!only_in_old) next(after, new_entry);
       if (old_id == new_id) continue;
-      if (auto result = compare_entry(path, entry, old_id, new_id); !result) return result;
+      VXS_TRY(compare_entry(path, entry, old_id, new_id));
     }
     return {};
   }
 
-  HistoryResult<void> compare_entry(const std::string& path, const TreeEntry& entry,
-                                    const ObjectId& old_id, const ObjectId& new_id) {
+  Result<void> compare_entry(const std::string& path, const TreeEntry& entry,
+                             const ObjectId& old_id, const ObjectId& new_id) {
     const bool in_both = !old_id.is_null() && !new_id.is_null();
     if (entry.name == ".special") {
       on_key_({Kind::kNodeCreated, "@introduceDomain"});
@@ -119,11 +120,11 @@ class TreeDiffer {
   }
 
   /// Compares two `.meta` blobs. Each line describes the directory itself or one of its leaves.
-  HistoryResult<void> compare_meta(const std::string& path, const ObjectId& old_id,
-                                   const ObjectId& new_id) {
+  Result<void> compare_meta(const std::string& path, const ObjectId& old_id,
+                            const ObjectId& new_id) {
     std::string before, after;
-    if (auto result = read(old_id, ObjectType::kBlob, before); !result) return result;
-    if (auto result = read(new_id, ObjectType::kBlob, after); !result) return result;
+    VXS_TRY(read(old_id, ObjectType::kBlob, before));
+    VXS_TRY(read(new_id, ObjectType::kBlob, after));
     std::unordered_set<std::string_view> old_lines;
     for (std::string_view rest = before; !rest.empty();)
       old_lines.insert(consume_until(rest, '\n'));
@@ -249,16 +250,16 @@ class TrailerParser {
   std::string_view domain_;  // Domain of the record being parsed.
 };
 
-tl::unexpected<HistoryError> parse_error(const ObjectId& id) {
+tl::unexpected<Error> parse_error(const ObjectId& id) {
   return damaged("cannot parse commit " + id.hex());
 }
 
-HistoryResult<void> compare_with_parent(const ReadObject& read, const ParsedCommit& commit,
-                                        const std::function<void(const CommitKey&)>& on_key) {
+Result<void> compare_with_parent(const ReadObject& read, const ParsedCommit& commit,
+                                 const std::function<void(const CommitKey&)>& on_key) {
   ObjectId parent_tree;
   std::string text;
   if (!commit.parents.empty()) {
-    if (auto result = read(commit.parents[0], ObjectType::kCommit, text); !result) return result;
+    VXS_TRY(read(commit.parents[0], ObjectType::kCommit, text));
     const auto parent = parse_commit(text);
     if (!parent) return parse_error(commit.parents[0]);
     parent_tree = parent->tree;
@@ -287,9 +288,9 @@ bool may_touch(const CommitKey& key, std::string_view path) noexcept {
   }
 }
 
-HistoryResult<ChainCommit> read_commit_keys(const ReadObject& read, const ObjectId& id,
-                                            std::string_view text,
-                                            const std::function<void(const CommitKey&)>& on_key) {
+Result<ChainCommit> read_commit_keys(const ReadObject& read, const ObjectId& id,
+                                     std::string_view text,
+                                     const std::function<void(const CommitKey&)>& on_key) {
   const auto commit = parse_commit(text);
   if (!commit) return parse_error(id);
   TrailerParser trailers(on_key);
@@ -304,9 +305,7 @@ HistoryResult<ChainCommit> read_commit_keys(const ReadObject& read, const Object
   std::string branch_text;
   std::optional<ParsedCommit> branch;
   if (commit->parents.size() > 1) {
-    if (auto result = read(commit->parents[1], ObjectType::kCommit, branch_text); !result) {
-      return tl::unexpected(result.error());
-    }
+    VXS_TRY(read(commit->parents[1], ObjectType::kCommit, branch_text));
     branch = parse_commit(branch_text);
     if (!branch) return parse_error(commit->parents[1]);
     trailers.parse(branch->message);
@@ -318,11 +317,8 @@ HistoryResult<ChainCommit> read_commit_keys(const ReadObject& read, const Object
   if (!trailers.describes_changes || (trailers.is_squashed && !trailers.is_complete)) {
     on_key({Kind::kSubtree, "/"});
   } else if (!trailers.is_complete) {
-    if (auto result = compare_with_parent(read, *commit, on_key); !result) {
-      return tl::unexpected(result.error());
-    }
-    auto result = branch ? compare_with_parent(read, *branch, on_key) : HistoryResult<void>{};
-    if (!result) return tl::unexpected(result.error());
+    VXS_TRY(compare_with_parent(read, *commit, on_key));
+    VXS_TRY(branch ? compare_with_parent(read, *branch, on_key) : Result<void>{});
   }
   return info;
 }

@@ -9,8 +9,8 @@
 #include <string_view>
 
 #include "protocol/ids.hh"
+#include "store/base/result.hh"
 #include "store/history/git/object_id.hh"
-#include "store/history/result.hh"
 
 namespace vxs::store {
 
@@ -60,13 +60,13 @@ struct ChainCommit {
 
 /// Reads an object from the repository into `out`.
 using ReadObject =
-    std::function<HistoryResult<void>(const ObjectId& id, ObjectType type, std::string& out)>;
+    std::function<Result<void>(const ObjectId& id, ObjectType type, std::string& out)>;
 
 /// Parses the commit object `text` and calls `on_key` for each of its keys, possibly more than once
 /// per key. CommitKey::text is valid only during the call. The changes of a merged transaction are
 /// attributed to the merge commit. Trees are read only if the message does not list every change.
 /// Errors: kDamaged, or any error from `read`.
-[[nodiscard]] HistoryResult<ChainCommit> read_commit_keys(
+[[nodiscard]] Result<ChainCommit> read_commit_keys(
     const ReadObject& read, const ObjectId& id, std::string_view text,
     const std::function<void(const CommitKey&)>& on_key);
 

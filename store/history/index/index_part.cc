@@ -143,7 +143,7 @@ bool IndexPart::has_aggregates() const {
   return false;
 }
 
-HistoryResult<ChainCommit> IndexBuilder::add(const ObjectId& id, std::string_view text) {
+Result<ChainCommit> IndexBuilder::add(const ObjectId& id, std::string_view text) {
   constexpr std::size_t kKeyOverhead = 100;  // per-key memory use, excluding the text
   const auto number = static_cast<std::uint32_t>(commits_.size());
   const auto info = read_commit_keys(read_, id, text, [&](const CommitKey& key) {

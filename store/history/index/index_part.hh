@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/history/index/commit_keys.hh"
 
 namespace vxs::store {
@@ -96,7 +97,7 @@ class IndexBuilder {
 
   /// Adds the next commit; `text` is the raw commit object. Fails with the errors of
   /// read_commit_keys(), in which case the commit is not added.
-  [[nodiscard]] HistoryResult<ChainCommit> add(const ObjectId& id, std::string_view text);
+  [[nodiscard]] Result<ChainCommit> add(const ObjectId& id, std::string_view text);
   [[nodiscard]] std::size_t size() const noexcept { return commits_.size(); }
   /// Approximate memory usage.
   [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }

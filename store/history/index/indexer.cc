@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/epochs.hh"
 
@@ -36,7 +37,7 @@ Indexer::Indexer(RepositoryFiles& files, ObjectStore& objects)
       current_part_(make_reader(objects)),
       backfill_(make_reader(objects)) {}
 
-tl::unexpected<HistoryError> Indexer::disable(HistoryError error) {
+tl::unexpected<Error> Indexer::disable(Error error) {
   disabled_ = true;
   queue_.clear();
   current_part_.clear();
@@ -45,7 +46,7 @@ tl::unexpected<HistoryError> Indexer::disable(HistoryError error) {
   return tl::unexpected(std::move(error));
 }
 
-HistoryResult<void> Indexer::start_at(const ObjectId& head) {
+Result<void> Indexer::start_at(const ObjectId& head) {
   if (disabled_) return {};
   if (current_part_.size() > written_commit_count_) {
     if (const auto result = write_current(); !result) return disable(result.error());
@@ -58,7 +59,7 @@ HistoryResult<void> Indexer::start_at(const ObjectId& head) {
   return {};
 }
 
-HistoryResult<void> Indexer::process_queue() {
+Result<void> Indexer::process_queue() {
   for (const ObjectId& id : queue_) {
     const auto read = objects_.read(id, ObjectType::kCommit, scratch_);
     if (!read) return disable(read.error());
@@ -68,7 +69,7 @@ HistoryResult<void> Indexer::process_queue() {
   return {};
 }
 
-HistoryResult<void> Indexer::publish() {
+Result<void> Indexer::publish() {
   if (disabled_ || (current_part_.size() < written_commit_count_ + kMaxUnindexedCommits &&
                     !is_full(current_part_)))
     return {};
@@ -80,30 +81,29 @@ HistoryResult<void> Indexer::publish() {
   return {};
 }
 
-HistoryResult<void> Indexer::write_current() {
-  if (auto result = write(current_part_); !result) return result;
+Result<void> Indexer::write_current() {
+  VXS_TRY(write(current_part_));
   const ObjectId previous = std::exchange(last_written_commit_, current_part_.newest().id);
   written_commit_count_ = current_part_.size();
   // The new file contains everything that the previous file did.
-  return previous.is_null() ? HistoryResult<void>{} : remove(previous);
+  return previous.is_null() ? Result<void>{} : remove(previous);
 }
 
-HistoryResult<void> Indexer::write(const IndexBuilder& builder) {
+Result<void> Indexer::write(const IndexBuilder& builder) {
   const std::string directory = files_.path() + '/' + std::string(kIndexDirectory);
   if (!files_.env().exists(directory)) {
-    const auto created = files_.env().make_directories(directory);
-    if (!created) return io_failed(created.error());
+    VXS_TRY(files_.env().make_directories(directory));
   }
   const ObjectId newest = builder.newest().id;
   const std::string bytes = builder.encode();
-  if (auto result = files_.replace_file(part_path(newest), bytes); !result) return result;
+  VXS_TRY(files_.replace_file(part_path(newest), bytes));
   Part& part = parts_[newest];
   bytes_ += bytes.size() - part.bytes;
   part = {builder.oldest().parent, bytes.size(), scan_id_};
   return {};
 }
 
-HistoryResult<void> Indexer::remove(const ObjectId& newest) {
+Result<void> Indexer::remove(const ObjectId& newest) {
   if (const auto it = parts_.find(newest); it != parts_.end()) {
     bytes_ -= it->second.bytes;
     parts_.erase(it);
@@ -117,14 +117,14 @@ void Indexer::schedule_scan() noexcept {
   cursor_ = {};
 }
 
-HistoryResult<bool> Indexer::step(std::size_t budget) {
+Result<bool> Indexer::step(std::size_t budget) {
   if (disabled_ || state_ == ScanState::kIdle) return false;
-  const auto scan = [&]() -> HistoryResult<void> {
+  const auto scan = [&]() -> Result<void> {
     if (state_ == ScanState::kScheduled) {
-      if (auto result = start_scan(); !result) return result;
+      VXS_TRY(start_scan());
     }
     while (budget > 0 && state_ == ScanState::kRunning) {
-      if (auto result = scan_next(budget); !result) return result;
+      VXS_TRY(scan_next(budget));
     }
     return {};
   };
@@ -132,14 +132,12 @@ HistoryResult<bool> Indexer::step(std::size_t budget) {
   return true;
 }
 
-HistoryResult<void> Indexer::start_scan() {
-  if (auto result = write_backfill(); !result) return result;  // left over from an interrupted scan
-  const auto epochs = files_.numbered_refs(std::string(kEpochRefPrefix));
-  if (!epochs) return tl::unexpected(epochs.error());
-  for (const Seq epoch : *epochs) {
-    const auto end = files_.read_ref(epoch_ref(epoch));
-    if (!end) return tl::unexpected(end.error());
-    chain_tips_.push_back(*end);
+Result<void> Indexer::start_scan() {
+  VXS_TRY(write_backfill());  // left over from an interrupted scan
+  const auto epochs = VXS_TRY(files_.numbered_refs(std::string(kEpochRefPrefix)));
+  for (const Seq epoch : epochs) {
+    const auto end = VXS_TRY(files_.read_ref(epoch_ref(epoch)));
+    chain_tips_.push_back(end);
   }
   chain_tips_.push_back(current_parent_);
   ++scan_id_;
@@ -147,57 +145,54 @@ HistoryResult<void> Indexer::start_scan() {
   return {};
 }
 
-HistoryResult<void> Indexer::scan_next(std::size_t& budget) {
+Result<void> Indexer::scan_next(std::size_t& budget) {
   if (cursor_.is_null()) {
-    if (auto result = write_backfill(); !result) return result;
+    VXS_TRY(write_backfill());
     if (chain_tips_.empty()) return finish_scan();
     cursor_ = chain_tips_.back();
     chain_tips_.pop_back();
     return {};
   }
-  const auto part = find(cursor_, budget);
-  if (!part) return tl::unexpected(part.error());
-  if (*part == nullptr) {
+  const auto part = VXS_TRY(find(cursor_, budget));
+  if (part == nullptr) {
     budget -= std::min<std::size_t>(budget, 1);
     return backfill_commit(cursor_);
   }
-  const bool already_scanned = std::exchange((*part)->scan_id, scan_id_) == scan_id_;
-  cursor_ = already_scanned ? ObjectId{} : (*part)->parent;
+  const bool already_scanned = std::exchange(part->scan_id, scan_id_) == scan_id_;
+  cursor_ = already_scanned ? ObjectId{} : part->parent;
   return write_backfill();
 }
 
-HistoryResult<void> Indexer::backfill_commit(const ObjectId& id) {
-  if (auto read = objects_.read(id, ObjectType::kCommit, scratch_); !read) return read;
+Result<void> Indexer::backfill_commit(const ObjectId& id) {
+  VXS_TRY(objects_.read(id, ObjectType::kCommit, scratch_));
   // `main` continues from this commit after an epoch ends, so readers expect a part to end here.
   if (number_trailer(scratch_, "Previous-Epoch") != 0) {
-    if (auto result = write_backfill(); !result) return result;
+    VXS_TRY(write_backfill());
   }
-  const auto added = backfill_.add(id, scratch_);
-  if (!added) return tl::unexpected(added.error());
-  cursor_ = added->parent;
-  return is_full(backfill_) ? write_backfill() : HistoryResult<void>{};
+  const auto added = VXS_TRY(backfill_.add(id, scratch_));
+  cursor_ = added.parent;
+  return is_full(backfill_) ? write_backfill() : Result<void>{};
 }
 
-HistoryResult<void> Indexer::write_backfill() {
+Result<void> Indexer::write_backfill() {
   if (backfill_.size() == 0) return {};
   auto result = write(backfill_);
   backfill_.clear();
   return result;
 }
 
-HistoryResult<void> Indexer::finish_scan() {
+Result<void> Indexer::finish_scan() {
   state_ = ScanState::kIdle;
   const std::string directory = files_.path() + '/' + std::string(kIndexDirectory);
   if (!files_.env().exists(directory)) return {};
-  const auto names = files_.env().list_directory(directory);
-  if (!names) return io_failed(names.error());
-  for (const std::string& name : *names) {
+  const auto names = VXS_TRY(files_.env().list_directory(directory));
+  for (const std::string& name : names) {
     const auto id = ObjectId::from_hex(name);
     const auto part = id ? parts_.find(*id) : parts_.end();
     if (part != parts_.end() && (part->second.scan_id == scan_id_ || *id == last_written_commit_))
       continue;
     if (id) {
-      if (auto result = remove(*id); !result) return result;
+      VXS_TRY(remove(*id));
     } else if (auto result = files_.remove(std::string(kIndexDirectory) + '/' + name); !result) {
       return result;
     }
@@ -205,18 +200,18 @@ HistoryResult<void> Indexer::finish_scan() {
   return {};
 }
 
-HistoryResult<Indexer::Part*> Indexer::find(const ObjectId& newest, std::size_t& budget) {
+Result<Indexer::Part*> Indexer::find(const ObjectId& newest, std::size_t& budget) {
   const auto it = parts_.find(newest);
   if (it != parts_.end()) return &it->second;
   const std::string file = files_.path() + '/' + part_path(newest);
   if (!files_.env().exists(file)) return nullptr;
   budget -= std::min(budget, kPartReadCost);
   auto bytes = files_.env().read_file(file);
-  if (!bytes) return io_failed(bytes.error());
+  if (!bytes) return tl::unexpected(bytes.error());
   const std::uint64_t size = bytes->size();
   const auto part = IndexPart::parse(*std::move(bytes));
   if (!part || !part->verify_ids() || part->id(0) != newest) {
-    if (auto result = remove(newest); !result) return tl::unexpected(result.error());
+    VXS_TRY(remove(newest));
     return nullptr;
   }
   bytes_ += size;

@@ -7,6 +7,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/index/index_part.hh"
@@ -27,7 +28,7 @@ class Indexer {
 
   /// Starts a new part after `head`, the head of `main` (null if `main` has no commits), and
   /// schedules a scan of the existing commits.
-  [[nodiscard]] HistoryResult<void> start_at(const ObjectId& head);
+  [[nodiscard]] Result<void> start_at(const ObjectId& head);
   /// Schedules another scan. Call it after an epoch has expired or has been rewritten.
   void schedule_scan() noexcept;
   /// Queues the next commit of `main` for indexing.
@@ -35,13 +36,13 @@ class Indexer {
     if (!disabled_) queue_.push_back(commit);
   }
   /// Reads the queued commits. This is cheap while they are still in the open pack.
-  [[nodiscard]] HistoryResult<void> process_queue();
+  [[nodiscard]] Result<void> process_queue();
   /// Writes the current part if it is full or has enough new commits. All commits read so far must
   /// already be published.
-  [[nodiscard]] HistoryResult<void> publish();
+  [[nodiscard]] Result<void> publish();
   /// Continues the scan, indexing up to `budget` existing commits. Returns false if there was no
   /// work.
-  [[nodiscard]] HistoryResult<bool> step(std::size_t budget);
+  [[nodiscard]] Result<bool> step(std::size_t budget);
   /// Frees unused buffers. Call it when the writer is idle.
   void release_memory() {
     current_part_.shrink();
@@ -58,20 +59,20 @@ class Indexer {
     std::uint64_t scan_id = 0;  // the last scan that reached this part
   };
 
-  tl::unexpected<HistoryError> disable(HistoryError error);
-  HistoryResult<void> write(const IndexBuilder& builder);
-  HistoryResult<void> remove(const ObjectId& newest);
-  HistoryResult<void> write_current();
+  tl::unexpected<Error> disable(Error error);
+  Result<void> write(const IndexBuilder& builder);
+  Result<void> remove(const ObjectId& newest);
+  Result<void> write_current();
   // A scan walks each commit chain backwards from its tip and indexes the commits that have no
   // part.
-  HistoryResult<void> start_scan();
-  HistoryResult<void> scan_next(std::size_t& budget);
-  HistoryResult<void> backfill_commit(const ObjectId& id);
-  HistoryResult<void> write_backfill();
-  HistoryResult<void> finish_scan();
+  Result<void> start_scan();
+  Result<void> scan_next(std::size_t& budget);
+  Result<void> backfill_commit(const ObjectId& id);
+  Result<void> write_backfill();
+  Result<void> finish_scan();
   /// Returns the part whose newest commit is `newest`, or nullptr if it is missing or corrupt. A
   /// corrupt file is deleted. The cost of reading the file is subtracted from `budget`.
-  HistoryResult<Part*> find(const ObjectId& newest, std::size_t& budget);
+  Result<Part*> find(const ObjectId& newest, std::size_t& budget);
 
   RepositoryFiles& files_;
   ObjectStore& objects_;

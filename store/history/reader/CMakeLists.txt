@@ -5,16 +5,17 @@ vxs_library(vxs_history_reader
     change_log.cc
     check.cc
     commit.cc
-    commit_records.cc
     commit_chain.cc
+    commit_records.cc
+    disk_usage.cc
     load_tree.cc
-    revision_lookup.cc
-    revision.cc
     path_trace.cc
     repository.cc
     requests.cc
-    disk_usage.cc
+    revision.cc
+    revision_lookup.cc
     tree_diff.cc
     tree_view.cc
     vm.cc
-  LINK vxs_history vxs_protocol PkgConfig::libgit2 fmt::fmt)
+  LINK vxs_base vxs_history_format vxs_history_git vxs_history_index vxs_history_redact
+    vxs_history_retention vxs_history_writer vxs_protocol vxs_tree)

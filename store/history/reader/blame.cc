@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
@@ -21,32 +22,29 @@ class Blamer {
       : repository_(repository), path_(std::move(path)) {}
 
   /// Collects the nodes to blame.
-  ReadResult<void> collect_nodes(const TreeView& tree) {
-    const auto top = tree.find(path_);
-    if (!top) return tl::make_unexpected(top.error());
-    if (!*top) return {};
-    std::vector<std::pair<std::string, HistoryNode>> stack{{path_, **top}};
+  Result<void> collect_nodes(const TreeView& tree) {
+    const auto top = VXS_TRY(tree.find(path_));
+    if (!top) return {};
+    std::vector<std::pair<std::string, HistoryNode>> stack{{path_, *top}};
     while (!stack.empty()) {
       const auto [path, node] = std::move(stack.back());
       stack.pop_back();
       auto value = tree.value(node);
       if (!value) return tl::make_unexpected(value.error());
-      auto meta = tree.meta(node);
-      if (!meta) return tl::make_unexpected(meta.error());
+      auto meta = VXS_TRY(tree.meta(node));
       pending_.emplace(path, PendingNode{nodes_.size()});
-      nodes_.push_back({path, *std::move(value), std::move(meta->perms), {}, {}});
-      auto children = tree.children_in_order(node);
-      if (!children) return tl::make_unexpected(children.error());
+      nodes_.push_back({path, *std::move(value), std::move(meta.perms), {}, {}});
+      auto children = VXS_TRY(tree.children_in_order(node));
       const std::string prefix = path == "/" ? path : path + "/";
-      for (auto child = children->rbegin(); child != children->rend(); ++child) {
+      for (auto child = children.rbegin(); child != children.rend(); ++child) {
         stack.emplace_back(prefix + child->name, std::move(child->node));
       }
     }
     return {};
   }
 
-  ReadResult<void> walk_history(const ObjectId& newest) {
-    ReadResult<void> status;
+  Result<void> walk_history(const ObjectId& newest) {
+    Result<void> status;
     const auto key_filter = [this](const CommitKey& key) { return may_affect_pending(key); };
     const auto done = walk_chain(repository_, newest, {.key_filters = {key_filter}},
                                  [&](const CommitHead& head, const std::string&) {
@@ -81,17 +79,15 @@ class Blamer {
     return node != pending_.end() && (is_creation || node->second.needs_value);
   }
 
-  ReadResult<void> visit_commit(const CommitHead& head) {
+  Result<void> visit_commit(const CommitHead& head) {
     CommitHead parent;  // The root commit is compared with the empty tree.
     if (!head.first_parent.is_null()) {
-      const auto read = read_commit_head(repository_, head.first_parent);
-      if (!read) return tl::make_unexpected(read.error());
-      parent = *read;
+      const auto read = VXS_TRY(read_commit_head(repository_, head.first_parent));
+      parent = read;
     }
     const bool is_merge = !head.second_parent.is_null();
-    const auto source = read_commit(repository_, is_merge ? head.second_parent : head.id);
-    if (!source) return tl::make_unexpected(source.error());
-    const std::vector<HistoryCommit> records = expand_records(*source);  // Newest first.
+    const auto source = VXS_TRY(read_commit(repository_, is_merge ? head.second_parent : head.id));
+    const std::vector<HistoryCommit> records = expand_records(source);  // Newest first.
     return diff_trees(TreeView(repository_, parent.tree), TreeView(repository_, head.tree), path_,
                       [&](const NodeChange& change) {
                         attribute(change, records, is_merge ? head.id : ObjectId{});
@@ -151,15 +147,12 @@ class Blamer {
 
 }  // namespace
 
-ReadResult<std::vector<BlamedNode>> blame(const Repository& repository, const ObjectId& head,
-                                          const std::string& path) {
-  const auto commit = read_commit_head(repository, head);
-  if (!commit) return tl::make_unexpected(commit.error());
+Result<std::vector<BlamedNode>> blame(const Repository& repository, const ObjectId& head,
+                                      const std::string& path) {
+  const auto commit = VXS_TRY(read_commit_head(repository, head));
   Blamer blamer(repository, path);
-  if (auto done = blamer.collect_nodes(TreeView(repository, commit->tree)); !done) {
-    return tl::make_unexpected(done.error());
-  }
-  if (auto done = blamer.walk_history(head); !done) return tl::make_unexpected(done.error());
+  VXS_TRY(blamer.collect_nodes(TreeView(repository, commit.tree)));
+  VXS_TRY(blamer.walk_history(head));
   return blamer.take_nodes();
 }
 

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "protocol/permissions.hh"
+#include "store/base/result.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/repository.hh"
 
@@ -21,8 +22,7 @@ struct BlamedNode {
 /// Blames the nodes at and below `path` as of `head`, which must be a commit on `main`. Parents
 /// precede their children, and siblings are in creation order. The result is empty if `path` does
 /// not exist. Walks back through the history until every node is attributed. Errors: kUnreadable.
-[[nodiscard]] ReadResult<std::vector<BlamedNode>> blame(const Repository& repository,
-                                                        const ObjectId& head,
-                                                        const std::string& path);
+[[nodiscard]] Result<std::vector<BlamedNode>> blame(const Repository& repository,
+                                                    const ObjectId& head, const std::string& path);
 
 }  // namespace vxs::store::reader

@@ -1,5 +1,6 @@
 #include "store/history/reader/change_log.hh"
 
+#include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
@@ -18,8 +19,8 @@ class LogWalker {
         visit_(visit),
         path_(filter.path.empty() ? "/" : filter.path) {}
 
-  ReadResult<void> run(const ObjectId& newest) {
-    ReadResult<void> status;
+  Result<void> run(const ObjectId& newest) {
+    Result<void> status;
     const auto done =
         walk_chain(repository_, newest, query(), [&](const auto& head, const std::string& bytes) {
           status = visit_commit(head, bytes);
@@ -63,7 +64,7 @@ class LogWalker {
 
   /// Looks up the filter path in `tree`. Reuses the previous lookup, because consecutive trees are
   /// mostly identical.
-  ReadResult<std::optional<HistoryNode>> find_node(const ObjectId& tree) {
+  Result<std::optional<HistoryNode>> find_node(const ObjectId& tree) {
     auto trace = trace_path(repository_, path_, tree, &trace_);
     if (!trace) return tl::make_unexpected(trace.error());
     trace_ = *std::move(trace);
@@ -71,41 +72,36 @@ class LogWalker {
   }
 
   /// Returns true if the node at the filter path differs from that in the commit's first parent.
-  ReadResult<bool> touches(const CommitHead& head) {
+  Result<bool> touches(const CommitHead& head) {
     if (matches_all_paths()) return true;
-    const auto node = find_node(head.tree);
-    if (!node) return tl::make_unexpected(node.error());
+    const auto node = VXS_TRY(find_node(head.tree));
     CommitHead parent;  // The root commit is compared with the empty tree.
     if (!head.first_parent.is_null()) {
-      const auto read = read_commit_head(repository_, head.first_parent);
-      if (!read) return tl::make_unexpected(read.error());
-      parent = *read;
+      const auto read = VXS_TRY(read_commit_head(repository_, head.first_parent));
+      parent = read;
     }
-    return find_node(parent.tree).map([&](const auto& before) { return before != *node; });
+    return find_node(parent.tree).map([&](const auto& before) { return before != node; });
   }
 
-  ReadResult<void> visit_commit(const CommitHead& head, const std::string& bytes) {
+  Result<void> visit_commit(const CommitHead& head, const std::string& bytes) {
     if (head.is_squashed) return visit_records(head, bytes);
-    const auto is_touched = touches(head);
-    if (!is_touched) return tl::make_unexpected(is_touched.error());
-    if (head.aggregated && *is_touched) return visit_records(head, bytes);
+    const auto is_touched = VXS_TRY(touches(head));
+    if (head.aggregated && is_touched) return visit_records(head, bytes);
     if (!head.second_parent.is_null()) {
       const auto branch = read_commit_head(repository_, head.second_parent);
       const auto is_branch_touched =
-          branch ? touches(*branch) : tl::make_unexpected(branch.error());
-      if (!is_branch_touched) return tl::make_unexpected(is_branch_touched.error());
-      if (*is_branch_touched) return report(read_commit(repository_, head.second_parent), head.id);
+          VXS_TRY(branch ? touches(*branch) : tl::make_unexpected(branch.error()));
+      if (is_branch_touched) return report(read_commit(repository_, head.second_parent), head.id);
     }
-    if (!*is_touched || (head.is_structural && !matches_all_paths())) return {};
+    if (!is_touched || (head.is_structural && !matches_all_paths())) return {};
     return report(parse_commit(head.id, bytes), ObjectId{});
   }
 
   /// Visits the matching records of a squashed or aggregate commit. This uses the listed requests
   /// instead of comparing trees, because one record may have undone another.
-  ReadResult<void> visit_records(const CommitHead& head, const std::string& bytes) {
-    const auto commit = parse_commit(head.id, bytes);
-    if (!commit) return tl::make_unexpected(commit.error());
-    for (HistoryCommit& record : expand_records(*commit)) {
+  Result<void> visit_records(const CommitHead& head, const std::string& bytes) {
+    const auto commit = VXS_TRY(parse_commit(head.id, bytes));
+    for (HistoryCommit& record : expand_records(commit)) {
       // The records of an aggregate commit only become visible with that commit, so report them
       // even if their own sequence numbers are older.
       if (!head.aggregated && record.seq() <= filter_.after_seq) break;
@@ -117,7 +113,7 @@ class LogWalker {
     return {};
   }
 
-  ReadResult<void> report(ReadResult<HistoryCommit> commit, const ObjectId& merge) {
+  Result<void> report(Result<HistoryCommit> commit, const ObjectId& merge) {
     if (!commit) return tl::make_unexpected(commit.error());
     if (!matches(*commit)) return {};
     should_continue_ = visit_({*std::move(commit), merge});
@@ -134,9 +130,8 @@ class LogWalker {
 
 }  // namespace
 
-ReadResult<void> walk_log(const Repository& repository, const ObjectId& head,
-                          const LogFilter& filter,
-                          const std::function<bool(const LogEntry&)>& visit) {
+Result<void> walk_log(const Repository& repository, const ObjectId& head, const LogFilter& filter,
+                      const std::function<bool(const LogEntry&)>& visit) {
   return LogWalker(repository, filter, visit).run(head);
 }
 

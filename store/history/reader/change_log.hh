@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "protocol/ids.hh"
+#include "store/base/result.hh"
 #include "store/history/index/commit_keys.hh"
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/commit_chain.hh"
@@ -38,9 +39,9 @@ struct LogEntry {
 /// false. The records of a squashed commit are visited individually (see expand_records()). A path
 /// filter follows the node when it changes from a file to a directory or moves into a bucket.
 /// Errors: kUnreadable.
-[[nodiscard]] ReadResult<void> walk_log(const Repository& repository, const ObjectId& head,
-                                        const LogFilter& filter,
-                                        const std::function<bool(const LogEntry&)>& visit);
+[[nodiscard]] Result<void> walk_log(const Repository& repository, const ObjectId& head,
+                                    const LogFilter& filter,
+                                    const std::function<bool(const LogEntry&)>& visit);
 
 /// Returns the domid in the `Domain:` trailer, or nullopt for the daemon's own changes and for
 /// bookkeeping commits.

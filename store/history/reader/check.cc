@@ -32,7 +32,7 @@ class Checker {
     const auto head = repository_.main_head();
     if (head) {
       check_main(*head);
-    } else if (head.error().kind != ReadError::Kind::kNotFound) {
+    } else if (head.error().kind != Error::Kind::kNotFound) {
       add_finding(head.error().message, kCorruptAdvice);
     }
     check_conflicts();

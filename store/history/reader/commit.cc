@@ -83,8 +83,8 @@ std::int64_t commit_time_us(const ParsedCommit& commit) {
       .value_or(commit.author_time * kSecondUs);
 }
 
-tl::unexpected<ReadError> malformed_commit(const ObjectId& id) {
-  return unreadable(fmt::format("cannot parse commit {}", id.hex()));
+tl::unexpected<Error> malformed_commit(const ObjectId& id) {
+  return io_error(fmt::format("cannot parse commit {}", id.hex()));
 }
 
 }  // namespace
@@ -104,7 +104,7 @@ std::optional<std::uint64_t> HistoryCommit::number(std::string_view key) const {
   return leading_number(trailer(key));
 }
 
-ReadResult<HistoryCommit> parse_commit(const ObjectId& id, std::string_view bytes) {
+Result<HistoryCommit> parse_commit(const ObjectId& id, std::string_view bytes) {
   auto parsed = store::parse_commit(bytes);
   if (!parsed) return malformed_commit(id);
   HistoryCommit commit;
@@ -117,7 +117,7 @@ ReadResult<HistoryCommit> parse_commit(const ObjectId& id, std::string_view byte
   return commit;
 }
 
-ReadResult<CommitHead> parse_commit_head(const ObjectId& id, std::string_view bytes) {
+Result<CommitHead> parse_commit_head(const ObjectId& id, std::string_view bytes) {
   const auto parsed = store::parse_commit(bytes);
   if (!parsed) return malformed_commit(id);
   const std::string_view message = parsed->message;

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "protocol/ids.hh"
+#include "store/base/result.hh"
 #include "store/history/git/object_id.hh"
-#include "store/history/reader/error.hh"
 
 namespace vxs::store::reader {
 
@@ -50,7 +50,7 @@ struct HistoryCommit {
 };
 
 /// Parses a raw commit object. Errors: kUnreadable if it is malformed.
-[[nodiscard]] ReadResult<HistoryCommit> parse_commit(const ObjectId& id, std::string_view bytes);
+[[nodiscard]] Result<HistoryCommit> parse_commit(const ObjectId& id, std::string_view bytes);
 
 /// The fields of a commit that are needed to walk the history. Cheaper to parse than HistoryCommit.
 struct CommitHead {
@@ -75,6 +75,6 @@ struct CommitHead {
   std::optional<RecordRange> aggregated;
   std::optional<RecordRange> gap;  ///< Records that are missing between the parent and this commit.
 };
-[[nodiscard]] ReadResult<CommitHead> parse_commit_head(const ObjectId& id, std::string_view bytes);
+[[nodiscard]] Result<CommitHead> parse_commit_head(const ObjectId& id, std::string_view bytes);
 
 }  // namespace vxs::store::reader

@@ -10,6 +10,7 @@
 #include <unordered_set>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/epochs.hh"
@@ -65,16 +66,16 @@ Part find_part(const Repository& repository, const ObjectId& newest) {
 ReadObject object_reader(const Repository& repository) {
   return [&repository](const ObjectId& id, ObjectType type, std::string& out) {
     auto object = repository.object(id, static_cast<git_object_t>(type));
-    if (!object) return HistoryResult<void>(store::damaged(object.error().message));
+    if (!object) return Result<void>(damaged(object.error().message));
     out = *std::move(object);
-    return HistoryResult<void>{};
+    return Result<void>{};
   };
 }
 
 /// Builds and caches an index part of at most `max_commits` commits, the newest of which is
 /// `newest`.
-ReadResult<Part> build_part(const Repository& repository, const ObjectId& newest,
-                            std::size_t max_commits) {
+Result<Part> build_part(const Repository& repository, const ObjectId& newest,
+                        std::size_t max_commits) {
   IndexBuilder builder(object_reader(repository));
   ObjectId id = newest;
   while (builder.size() < max_commits && !id.is_null()) {
@@ -85,7 +86,7 @@ ReadResult<Part> build_part(const Repository& repository, const ObjectId& newest
     if (builder.size() > 0 && number_trailer(*text, "Previous-Epoch") != 0) break;
     const auto added = builder.add(id, *text);
     if (!added && builder.size() > 0) break;
-    if (!added) return unreadable(added.error().message);
+    if (!added) return io_error(added.error().message);
     id = added->parent;
     if (find_part(repository, id)) break;
   }
@@ -128,29 +129,27 @@ struct ChainPosition {
 
 /// Locates a commit in the index parts reachable from `main`. The result has a null `part` if the
 /// commit is not found.
-ReadResult<ChainPosition> find_position(const Repository& repository, const ObjectId& id) {
+Result<ChainPosition> find_position(const Repository& repository, const ObjectId& id) {
   ChainPosition position;
   const auto main = repository.main_head();
   if (!main || *main == id || ::access(index_directory(repository).c_str(), F_OK) != 0)
     return position;
-  const auto commit = read_commit_head(repository, id);
-  if (!commit) return tl::make_unexpected(commit.error());
+  const auto commit = VXS_TRY(read_commit_head(repository, id));
   const auto visit_part = [&](const IndexPart& part, std::size_t, const CommitIdLookup& id_of) {
-    if (part.oldest_seq() > commit->seq) return true;
+    if (part.oldest_seq() > commit.seq) return true;
     // Most commits contain one record, so estimate the position from the sequence number and search
     // outwards from there.
-    const Seq distance = part.newest_seq() - std::min(part.newest_seq(), commit->seq);
+    const Seq distance = part.newest_seq() - std::min(part.newest_seq(), commit.seq);
     const std::size_t guess = std::min<Seq>(distance, part.size() - 1);
     for (std::size_t step = 0; step < 2 * part.size(); ++step) {
       const std::size_t i = step % 2 == 0 ? guess + step / 2 : guess - 1 - step / 2;  // May wrap.
-      if (i >= part.size() || id_of(i) != commit->id) continue;
+      if (i >= part.size() || id_of(i) != commit.id) continue;
       position = {repository.parts().at(id_of(0)), id_of(0), i};
       return false;
     }
-    return part.newest_seq() >= commit->seq;
+    return part.newest_seq() >= commit.seq;
   };
-  const auto done = walk_index_parts(repository, *main, visit_part);
-  if (!done) return tl::make_unexpected(done.error());
+  VXS_TRY(walk_index_parts(repository, *main, visit_part));
   return position;
 }
 
@@ -250,21 +249,20 @@ class CommitSelector {
 
 }  // namespace
 
-ReadResult<void> walk_index_parts(const Repository& repository, const ObjectId& newest,
-                                  const std::function<bool(const IndexPart& part, std::size_t first,
-                                                           const CommitIdLookup& id_of)>& visit) {
+Result<void> walk_index_parts(const Repository& repository, const ObjectId& newest,
+                              const std::function<bool(const IndexPart& part, std::size_t first,
+                                                       const CommitIdLookup& id_of)>& visit) {
   std::unordered_set<ObjectId, ObjectIdHash> seen;  // Detects cycles in a corrupt index.
   std::size_t max_commits = kInitialPartSize;
   for (ObjectId id = newest; !id.is_null();) {
     if (!seen.insert(id).second)
-      return unreadable("cannot read the history index: it contains a cycle; remove " +
-                        index_directory(repository));
+      return io_error("cannot read the history index: it contains a cycle; remove " +
+                      index_directory(repository));
     ChainPosition position{find_part(repository, id), id, 0};
     Seq epoch = position.part ? position.part->epoch() : 0;
     if (!position.part) {
-      const auto text = repository.object(id, GIT_OBJECT_COMMIT);
-      if (!text) return tl::make_unexpected(text.error());
-      epoch = number_trailer(*text, "Previous-Epoch");
+      const auto text = VXS_TRY(repository.object(id, GIT_OBJECT_COMMIT));
+      epoch = number_trailer(text, "Previous-Epoch");
     }
     if (epoch != 0) {
       const auto end = repository.ref(epoch_ref(epoch));
@@ -292,7 +290,7 @@ ReadResult<void> walk_index_parts(const Repository& repository, const ObjectId& 
   return {};
 }
 
-ReadResult<void> walk_chain(
+Result<void> walk_chain(
     const Repository& repository, const ObjectId& newest, const ChainQuery& query,
     const std::function<bool(const CommitHead& commit, const std::string& bytes)>& visit) {
   // Committer times never decrease, so the walk can stop at the first commit that is too old.
@@ -300,7 +298,7 @@ ReadResult<void> walk_chain(
     return (query.after_seq != 0 && seq <= query.after_seq) ||
            (query.since_us && committer_time < *query.since_us / kSecondUs);
   };
-  ReadResult<void> status;
+  Result<void> status;
   const auto visit_commit = [&](const ObjectId& id) {
     const auto bytes = repository.object(id, GIT_OBJECT_COMMIT);
     const auto head = bytes ? parse_commit_head(id, *bytes) : tl::make_unexpected(bytes.error());

@@ -1,9 +1,9 @@
 // Walks the commit chain: the first parents of a commit, newest first. Where an epoch has not yet
 // expired, the walk follows its individual commits instead of the rollup that covers them.
 //
-// The index (store/history/index/index_part.hh) lets the walk skip commits that cannot match a query.
-// Missing index parts are built in memory on demand, so results are the same with or without an
-// index on disk.
+// The index (store/history/index/index_part.hh) lets the walk skip commits that cannot match a
+// query. Missing index parts are built in memory on demand, so results are the same with or without
+// an index on disk.
 #pragma once
 
 #include <cstddef>
@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/history/index/index_part.hh"
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/repository.hh"
@@ -50,7 +51,7 @@ struct ChainQuery {
 
 /// Calls `visit` with each selected commit and its raw bytes, starting at `newest`, until it
 /// returns false. Errors: kUnreadable.
-[[nodiscard]] ReadResult<void> walk_chain(
+[[nodiscard]] Result<void> walk_chain(
     const Repository& repository, const ObjectId& newest, const ChainQuery& query,
     const std::function<bool(const CommitHead& commit, const std::string& bytes)>& visit);
 
@@ -61,7 +62,7 @@ using CommitIdLookup = std::function<ObjectId(std::size_t commit)>;
 /// Calls `visit` for each index part, newest first, until it returns false. Only the commits from
 /// position `first` onwards belong to the chain. Get commit IDs from `id_of`, which verifies them,
 /// rather than from the part. Errors: kUnreadable.
-[[nodiscard]] ReadResult<void> walk_index_parts(
+[[nodiscard]] Result<void> walk_index_parts(
     const Repository& repository, const ObjectId& newest,
     const std::function<bool(const IndexPart& part, std::size_t first,
                              const CommitIdLookup& id_of)>& visit);

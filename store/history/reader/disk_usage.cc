@@ -8,6 +8,7 @@
 #include <string>
 
 #include "store/base/read_text.hh"
+#include "store/base/result.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/retention/pack_group_times.hh"
@@ -82,11 +83,10 @@ TierSize measure_changes(const std::map<std::string, std::uint64_t>& groups,
 }
 
 /// Returns the end time of the oldest epoch, or nullopt if no epoch has ended.
-ReadResult<std::optional<std::int64_t>> end_of_oldest_epoch(const Repository& repository) {
-  const auto refs = repository.refs(kEpochRefPrefix);
-  if (!refs) return tl::make_unexpected(refs.error());
+Result<std::optional<std::int64_t>> end_of_oldest_epoch(const Repository& repository) {
+  const auto refs = VXS_TRY(repository.refs(kEpochRefPrefix));
   std::optional<std::int64_t> end;
-  for (const GitRefName& ref : *refs) {
+  for (const GitRefName& ref : refs) {
     const auto commit = read_commit(repository, ref.target);
     if (!commit) continue;  // The epoch has just expired.
     end = earlier(end, commit->committer_time);
@@ -96,7 +96,7 @@ ReadResult<std::optional<std::int64_t>> end_of_oldest_epoch(const Repository& re
 
 }  // namespace
 
-ReadResult<HistorySize> measure_history(const Repository& repository, std::int64_t now) {
+Result<HistorySize> measure_history(const Repository& repository, std::int64_t now) {
   const std::string& path = repository.path();
   if (!std::filesystem::exists(path + "/vxenstored")) {
     return not_found(
@@ -111,9 +111,8 @@ ReadResult<HistorySize> measure_history(const Repository& repository, std::int64
                    .minutes = measure_rollup(groups, times, std::string(kMinuteRollup), now),
                    .hours = measure_rollup(groups, times, std::string(kHourRollup), now)};
   if (!size.changes.since) {
-    const auto end = end_of_oldest_epoch(repository);
-    if (!end) return tl::make_unexpected(end.error());
-    size.changes.since = *end ? *end : size.minutes.since;
+    const auto end = VXS_TRY(end_of_oldest_epoch(repository));
+    size.changes.since = end ? end : size.minutes.since;
   }
   const auto estimate_rate = [now](TierSize& tier) {
     if (tier.since && tier.bytes_per_day == 0)

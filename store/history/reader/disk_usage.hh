@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "store/base/result.hh"
 #include "store/history/reader/repository.hh"
 
 namespace vxs::store::reader {
@@ -23,7 +24,6 @@ struct HistorySize {
 /// Measures the history from pack sizes and state files that only the daemon's own repository has,
 /// without walking the commits. `now` is in seconds since 1970. Errors: kNotFound (the repository
 /// is a clone), kUnreadable.
-[[nodiscard]] ReadResult<HistorySize> measure_history(const Repository& repository,
-                                                      std::int64_t now);
+[[nodiscard]] Result<HistorySize> measure_history(const Repository& repository, std::int64_t now);
 
 }  // namespace vxs::store::reader

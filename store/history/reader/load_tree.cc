@@ -4,6 +4,7 @@
 
 #include "protocol/credentials.hh"
 #include "protocol/escape.hh"
+#include "store/base/result.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_view.hh"
 #include "store/history/redact/redaction.hh"
@@ -14,7 +15,6 @@ namespace {
 
 using reader::HistoryChild;
 using reader::HistoryNode;
-using reader::ReadResult;
 
 class TreeLoader {
  public:
@@ -22,48 +22,44 @@ class TreeLoader {
              std::vector<std::string>& missing, const OlderState* older)
       : view_(view), perms_(perms), tree_(tree), seq_(seq), missing_(missing), older_(older) {}
 
-  ReadResult<void> load() {
+  Result<void> load() {
     std::vector<std::string> old_paths;
     for (NodeCursor child(tree_.root()); child; child.next()) {
       old_paths.push_back('/' + std::string(child->name()));
     }
     for (const std::string& path : old_paths) (void)apply(ChangeKind::kRemove, path);
     for (const char* path : {"@releaseDomain", "@introduceDomain", "/"}) {
-      const auto node = view_.find(path);
-      if (!node) return tl::make_unexpected(node.error());
-      if (!*node)
-        return reader::unreadable(
-            std::string("cannot load the tree from the history: missing node ") + path);
-      if (auto done = load_node(path, **node); !done) return done;
+      const auto node = VXS_TRY(view_.find(path));
+      if (!node)
+        return io_error(std::string("cannot load the tree from the history: missing node ") + path);
+      VXS_TRY(load_node(path, *node));
     }
     // Load depth first, so that parents precede their children and siblings keep their creation
     // order.
     while (!pending_.empty()) {
       const HistoryChild next = std::move(pending_.back());
       pending_.pop_back();
-      if (auto done = load_node(next.name, next.node); !done) return done;
+      VXS_TRY(load_node(next.name, next.node));
     }
     return {};
   }
 
  private:
-  ReadResult<void> load_node(const std::string& path, const HistoryNode& node) {
-    const auto meta = view_.meta(node);
-    if (!meta) return tl::make_unexpected(meta.error());
-    const std::string value = load_value(path, node, meta->created.seq);
-    const PermRef perms = perms_.intern(meta->perms);
+  Result<void> load_node(const std::string& path, const HistoryNode& node) {
+    const auto meta = VXS_TRY(view_.meta(node));
+    const std::string value = load_value(path, node, meta.created.seq);
+    const PermRef perms = perms_.intern(meta.perms);
     const bool already_exists = path == "/" || node.kind == HistoryNode::Kind::kSpecial;
     const bool loaded = already_exists ? (path != "/" || apply(ChangeKind::kWrite, path, value)) &&
                                              apply(ChangeKind::kSetPerms, path, {}, perms)
                                        : tree_.load(path, value, perms, seq_);
     if (!loaded) {
-      return reader::unreadable("cannot load the tree from the history: invalid node " +
-                                protocol::escaped(path));
+      return io_error("cannot load the tree from the history: invalid node " +
+                      protocol::escaped(path));
     }
-    auto children = view_.children_in_order(node);
-    if (!children) return tl::make_unexpected(children.error());
+    auto children = VXS_TRY(view_.children_in_order(node));
     const std::string prefix = path == "/" ? path : path + '/';
-    for (auto child = children->rbegin(); child != children->rend(); ++child) {
+    for (auto child = children.rbegin(); child != children.rend(); ++child) {
       pending_.push_back({prefix + child->name, std::move(child->node)});
     }
     return {};
@@ -102,21 +98,17 @@ class TreeLoader {
 
 }  // namespace
 
-ReadResult<Seq> load_tree_from_history(const std::string& repository, PermTable& perms, Tree& tree,
-                                       std::vector<std::string>& missing, const OlderState* older) {
-  const auto opened = reader::Repository::open(repository);
-  if (!opened) return tl::make_unexpected(opened.error());
-  const auto main = opened->main_head();
-  if (!main) return tl::make_unexpected(main.error());
-  const auto head = reader::read_commit_head(*opened, *main);
-  if (!head) return tl::make_unexpected(head.error());
-  if (head->seq == 0)
-    return reader::unreadable(
+Result<Seq> load_tree_from_history(const std::string& repository, PermTable& perms, Tree& tree,
+                                   std::vector<std::string>& missing, const OlderState* older) {
+  const auto opened = VXS_TRY(reader::Repository::open(repository));
+  const auto main = VXS_TRY(opened.main_head());
+  const auto head = VXS_TRY(reader::read_commit_head(opened, main));
+  if (head.seq == 0)
+    return io_error(
         "cannot load the tree from the history: the head of main has no sequence number");
-  const reader::TreeView view(*opened, head->tree);
-  const Seq seq = head->seq + kSeqJump;
-  const auto done = TreeLoader(view, perms, tree, seq, missing, older).load();
-  if (!done) return tl::make_unexpected(done.error());
+  const reader::TreeView view(opened, head.tree);
+  const Seq seq = head.seq + kSeqJump;
+  VXS_TRY(TreeLoader(view, perms, tree, seq, missing, older).load());
   return seq;
 }
 

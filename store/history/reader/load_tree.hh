@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "store/history/reader/error.hh"
+#include "store/base/result.hh"
 #include "store/tree/tree.hh"
 
 namespace vxs::store {
@@ -23,9 +23,8 @@ struct OlderState {
 /// Paths whose values are not in the history (including redacted values) are appended to `missing`.
 /// Such a node takes its value from the same node in `older` if possible, and is otherwise empty. A
 /// partly masked value is taken from `older` only if the masked forms are equal.
-[[nodiscard]] reader::ReadResult<Seq> load_tree_from_history(const std::string& repository,
-                                                             PermTable& perms, Tree& tree,
-                                                             std::vector<std::string>& missing,
-                                                             const OlderState* older = nullptr);
+[[nodiscard]] Result<Seq> load_tree_from_history(const std::string& repository, PermTable& perms,
+                                                 Tree& tree, std::vector<std::string>& missing,
+                                                 const OlderState* older = nullptr);
 
 }  // namespace vxs::store

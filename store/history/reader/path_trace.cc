@@ -1,6 +1,7 @@
 #include "store/history/reader/path_trace.hh"
 
 #include "protocol/path.hh"
+#include "store/base/result.hh"
 #include "store/history/format/git_path.hh"
 #include "store/history/format/meta_file.hh"
 
@@ -39,8 +40,8 @@ void append_missing(const TracedPath& path, std::size_t from, bool parent_has_bu
 }
 
 /// Stores the leaf `entry` of the tree `container` in `trace`.
-ReadResult<void> read_leaf(const Repository& repository, std::string_view container,
-                           const TreeEntry& entry, const PathTrace* previous, PathTrace& trace) {
+Result<void> read_leaf(const Repository& repository, std::string_view container,
+                       const TreeEntry& entry, const PathTrace* previous, PathTrace& trace) {
   HistoryNode node;
   node.id = entry.id;
   node.escaped = entry.mode == EntryMode::kEscaped;
@@ -49,10 +50,9 @@ ReadResult<void> read_leaf(const Repository& repository, std::string_view contai
       !trace.meta.is_null()) {
     node.meta_line = previous->node->meta_line;
   } else if (!trace.meta.is_null()) {
-    const auto file = repository.blob(trace.meta);
-    if (!file) return tl::make_unexpected(file.error());
-    if (const auto line = find_meta_line(*file, entry.name)) {
-      node.meta_line = file->substr(line->offset, line->size);
+    const auto file = VXS_TRY(repository.blob(trace.meta));
+    if (const auto line = find_meta_line(file, entry.name)) {
+      node.meta_line = file.substr(line->offset, line->size);
     }
   }
   trace.node = std::move(node);
@@ -71,8 +71,8 @@ TracedPath::TracedPath(std::string_view path) : special_(protocol::is_special(pa
   }
 }
 
-ReadResult<PathTrace> trace_path(const Repository& repository, const TracedPath& path,
-                                 const ObjectId& root, const PathTrace* previous) {
+Result<PathTrace> trace_path(const Repository& repository, const TracedPath& path,
+                             const ObjectId& root, const PathTrace* previous) {
   PathTrace trace;
   if (root.is_null()) return trace;  // The empty tree before the first commit.
   const auto& components = path.components();
@@ -87,10 +87,9 @@ ReadResult<PathTrace> trace_path(const Repository& repository, const TracedPath&
       trace.node = HistoryNode{HistoryNode::Kind::kDirectory, step.tree, false, ""};
       return trace;
     }
-    const auto tree = repository.tree(step.tree);
-    if (!tree) return tl::make_unexpected(tree.error());
+    const auto tree = VXS_TRY(repository.tree(step.tree));
     const TracedPath::Component& component = components[step.component];
-    const auto entry = find_entry(*tree, component.git_name);
+    const auto entry = find_entry(tree, component.git_name);
     if (entry && entry->mode == EntryMode::kDirectory) {
       append_name(trace.git_path, component.git_name);
       step = {entry->id, step.component + 1, false};
@@ -102,17 +101,16 @@ ReadResult<PathTrace> trace_path(const Repository& repository, const TracedPath&
         trace.node = HistoryNode{HistoryNode::Kind::kSpecial, entry->id, false, ""};
         return trace;
       }
-      const auto done = read_leaf(repository, *tree, *entry, previous, trace);
-      if (!done) return tl::make_unexpected(done.error());
+      VXS_TRY(read_leaf(repository, tree, *entry, previous, trace));
       return trace;
     }
-    const auto bucket = step.in_bucket ? std::nullopt : find_entry(*tree, component.bucket);
+    const auto bucket = step.in_bucket ? std::nullopt : find_entry(tree, component.bucket);
     if (bucket && bucket->mode == EntryMode::kDirectory) {
       append_name(trace.git_path, component.bucket);
       step = {bucket->id, step.component, true};
       continue;
     }
-    const bool parent_has_buckets = !step.in_bucket && is_fanned_out(repository, *tree);
+    const bool parent_has_buckets = !step.in_bucket && is_fanned_out(repository, tree);
     append_missing(path, step.component, parent_has_buckets, trace.git_path);
     return trace;
   }

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/history/reader/repository.hh"
 
 namespace vxs::store::reader {
@@ -56,8 +57,8 @@ struct PathTrace {
 
 /// Looks up `path` in the tree `root`. `previous` may point to the trace of the same path in
 /// another tree, which speeds up the lookup. Errors: kUnreadable.
-[[nodiscard]] ReadResult<PathTrace> trace_path(const Repository& repository, const TracedPath& path,
-                                               const ObjectId& root,
-                                               const PathTrace* previous = nullptr);
+[[nodiscard]] Result<PathTrace> trace_path(const Repository& repository, const TracedPath& path,
+                                           const ObjectId& root,
+                                           const PathTrace* previous = nullptr);
 
 }  // namespace vxs::store::reader

@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/history/git/git_handles.hh"
 #include "store/history/index/index_part.hh"
-#include "store/history/reader/error.hh"
 
 namespace vxs::store::reader {
 
@@ -28,27 +28,27 @@ class Repository {
   /// Opens the bare repository at `path`. Its `config` file is never read, because the repository
   /// may be an untrusted copy and a Git configuration can name programs to run. Errors: kUnreadable
   /// (missing, not a repository, permission denied, or an unsupported layout version).
-  [[nodiscard]] static ReadResult<Repository> open(const std::string& path);
+  [[nodiscard]] static Result<Repository> open(const std::string& path);
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
   /// Returns the commit that refs/heads/main points to. Errors: kNotFound (no commits yet),
   /// kUnreadable.
-  [[nodiscard]] ReadResult<ObjectId> main_head() const;
+  [[nodiscard]] Result<ObjectId> main_head() const;
   /// Returns all direct refs under `prefix`, sorted by name. `prefix` must end with a slash.
-  [[nodiscard]] ReadResult<std::vector<GitRefName>> refs(std::string_view prefix) const;
+  [[nodiscard]] Result<std::vector<GitRefName>> refs(std::string_view prefix) const;
   /// Returns the target of a ref. Errors: kNotFound, kUnreadable.
-  [[nodiscard]] ReadResult<ObjectId> ref(const std::string& name) const;
+  [[nodiscard]] Result<ObjectId> ref(const std::string& name) const;
   /// Expands an abbreviated object ID (7 to 40 digits). Errors: kNotFound, kUsage (ambiguous).
-  [[nodiscard]] ReadResult<ObjectId> expand(const std::string& hex) const;
+  [[nodiscard]] Result<ObjectId> expand(const std::string& hex) const;
 
   /// Returns the raw bytes of a commit, tree or blob. Errors: kUnreadable (missing, wrong type or
   /// corrupt).
-  [[nodiscard]] ReadResult<std::string> object(const ObjectId& id, git_object_t type) const;
+  [[nodiscard]] Result<std::string> object(const ObjectId& id, git_object_t type) const;
   /// Returns the raw bytes of a tree. The null ID stands for the empty tree.
-  [[nodiscard]] ReadResult<std::string> tree(const ObjectId& id) const {
+  [[nodiscard]] Result<std::string> tree(const ObjectId& id) const {
     return id.is_null() ? std::string() : object(id, GIT_OBJECT_TREE);
   }
-  [[nodiscard]] ReadResult<std::string> blob(const ObjectId& id) const {
+  [[nodiscard]] Result<std::string> blob(const ObjectId& id) const {
     return object(id, GIT_OBJECT_BLOB);
   }
 

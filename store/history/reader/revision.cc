@@ -193,7 +193,7 @@ std::optional<std::int64_t> parse_duration(std::string_view text) {
   return seconds;
 }
 
-ReadResult<Revision> parse_simple_revision(std::string_view text, std::time_t now) {
+Result<Revision> parse_simple_revision(std::string_view text, std::time_t now) {
   if (is_head(text)) return Revision{};
   const std::string_view number = text.substr(text.starts_with('#') ? 1 : 0);
   if (const auto seq = parse_integer<Seq>(number); seq && text.size() < kCommitDigits) {
@@ -216,7 +216,7 @@ ReadResult<Revision> parse_simple_revision(std::string_view text, std::time_t no
     time = text.substr(brace + 2, text.size() - brace - 3);
   }
   if (auto revision = parse_time_or_age(time, now)) return *std::move(revision);
-  return bad_request(fmt::format(
+  return invalid(fmt::format(
       "invalid revision '{}': expected a sequence number (83), commit ID, HEAD, pin, age (1h, "
       "'2 days ago') or time (07:24, yesterday, 2026-11-22T07:24:05Z, @1700000000)",
       text));

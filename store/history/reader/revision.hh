@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "protocol/ids.hh"
-#include "store/history/reader/error.hh"
+#include "store/base/result.hh"
 
 namespace vxs::store::reader {
 
@@ -36,8 +36,8 @@ struct Revision {
 /// The default date formats of systemctl, journalctl and git log are accepted too. Seconds may have
 /// a fraction (07:24:05.324). Times are local unless followed by Z, " UTC" or an offset (+01:00).
 /// Errors: kUsage, with the accepted forms in the message.
-[[nodiscard]] ReadResult<Revision> parse_simple_revision(std::string_view text,
-                                                         std::time_t now = std::time(nullptr));
+[[nodiscard]] Result<Revision> parse_simple_revision(std::string_view text,
+                                                     std::time_t now = std::time(nullptr));
 
 /// The two ends of "A..B". An omitted end is empty.
 struct RevisionRange {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "store/base/numbers.hh"
+#include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/format/pin_names.hh"
@@ -28,18 +29,17 @@ Seq read_last_seq(const Repository& repository, const ObjectId& head) {
 }
 
 /// Fails if `seq` is beyond the end of the history.
-ReadResult<void> check_recorded(const Repository& repository, const ObjectId& head, Seq seq) {
-  const auto newest = read_commit_head(repository, head);
-  if (!newest) return tl::make_unexpected(newest.error());
-  const Seq last = std::max(newest->seq, read_last_seq(repository, head));
+Result<void> check_recorded(const Repository& repository, const ObjectId& head, Seq seq) {
+  const auto newest = VXS_TRY(read_commit_head(repository, head));
+  const Seq last = std::max(newest.seq, read_last_seq(repository, head));
   if (seq <= last) return {};
   return not_found(fmt::format("cannot find #{}: the history ends at #{}", seq, last));
 }
 
 /// Returns the commit with the latest timestamp at or before `time_us`, or the null ID if there is
 /// none.
-ReadResult<ObjectId> find_time(const Repository& repository, const ObjectId& newest,
-                               std::int64_t time_us) {
+Result<ObjectId> find_time(const Repository& repository, const ObjectId& newest,
+                           std::int64_t time_us) {
   ObjectId found;
   std::int64_t found_us = 0;
   const auto visit_part = [&](const IndexPart& part, std::size_t first,
@@ -62,19 +62,18 @@ ReadResult<ObjectId> find_time(const Repository& repository, const ObjectId& new
 }
 
 /// Returns the oldest commit in the chain.
-ReadResult<CommitHead> find_oldest(const Repository& repository, const ObjectId& newest) {
+Result<CommitHead> find_oldest(const Repository& repository, const ObjectId& newest) {
   ObjectId oldest;
   const auto visit_part = [&](const IndexPart& part, std::size_t, const CommitIdLookup& id_of) {
     if (part.parent().is_null()) oldest = id_of(part.size() - 1);
     return true;
   };
-  const auto done = walk_index_parts(repository, newest, visit_part);
-  if (!done) return tl::make_unexpected(done.error());
+  VXS_TRY(walk_index_parts(repository, newest, visit_part));
   return read_commit_head(repository, oldest);
 }
 
 /// Returns the newest non-structural commit whose first record is at or before `seq`.
-ReadResult<ObjectId> find_state(const Repository& repository, const ObjectId& newest, Seq seq) {
+Result<ObjectId> find_state(const Repository& repository, const ObjectId& newest, Seq seq) {
   ObjectId found;
   std::optional<CommitHead> after_gap;  // The commit after the gap that contains `seq`.
   const auto done = walk_chain(
@@ -106,14 +105,14 @@ Revision revision_of_commit(const ObjectId& id) {
 }
 
 /// Parses a revision without ancestry suffixes.
-ReadResult<Revision> parse_base_revision(const Repository& repository, std::string_view text) {
+Result<Revision> parse_base_revision(const Repository& repository, std::string_view text) {
   // vxs abbreviates commit IDs to this length. About one in 110 abbreviated IDs consists only of
   // digits and looks like a sequence number.
   constexpr std::size_t kPrintedIdDigits = 10;
   auto revision = parse_simple_revision(text);
   if (!revision && is_pin_name(text)) {
     const auto pin = repository.ref(pin_ref(text));
-    if (pin || pin.error().kind != ReadError::Kind::kNotFound) return pin.map(revision_of_commit);
+    if (pin || pin.error().kind != Error::Kind::kNotFound) return pin.map(revision_of_commit);
   }
   if (revision && revision->kind == Revision::Kind::kSeq && !text.starts_with('#') &&
       text.size() >= kPrintedIdDigits) {
@@ -146,10 +145,9 @@ std::optional<std::vector<AncestryStep>> parse_ancestry(std::string_view text) {
 
 }  // namespace
 
-ReadResult<HistoryCommit> read_commit(const Repository& repository, const ObjectId& id) {
-  const auto object = repository.object(id, GIT_OBJECT_COMMIT);
-  if (!object) return tl::make_unexpected(object.error());
-  return parse_commit(id, *object);
+Result<HistoryCommit> read_commit(const Repository& repository, const ObjectId& id) {
+  const auto object = VXS_TRY(repository.object(id, GIT_OBJECT_COMMIT));
+  return parse_commit(id, object);
 }
 
 std::optional<ObjectId> epoch_end(const Repository& repository, Seq epoch) {
@@ -159,15 +157,14 @@ std::optional<ObjectId> epoch_end(const Repository& repository, Seq epoch) {
   return end && repository.object(*end, GIT_OBJECT_COMMIT) ? std::optional(*end) : std::nullopt;
 }
 
-ReadResult<CommitHead> read_commit_head(const Repository& repository, const ObjectId& id) {
-  const auto object = repository.object(id, GIT_OBJECT_COMMIT);
-  if (!object) return tl::make_unexpected(object.error());
-  auto head = parse_commit_head(id, *object);
+Result<CommitHead> read_commit_head(const Repository& repository, const ObjectId& id) {
+  const auto object = VXS_TRY(repository.object(id, GIT_OBJECT_COMMIT));
+  auto head = parse_commit_head(id, object);
   const auto end = head ? epoch_end(repository, head->previous_epoch) : std::nullopt;
   return end ? read_commit_head(repository, *end) : head;
 }
 
-ReadResult<ObjectId> resolve_revision(const Repository& repository, const Revision& revision) {
+Result<ObjectId> resolve_revision(const Repository& repository, const Revision& revision) {
   if (revision.kind == Revision::Kind::kCommit) {
     const auto id = repository.expand(revision.commit);
     // An age in days that is too large to parse is also a valid hexadecimal number.
@@ -175,8 +172,8 @@ ReadResult<ObjectId> resolve_revision(const Repository& repository, const Revisi
         revision.commit.ends_with('d') &&
         revision.commit.find_first_not_of("0123456789") == revision.commit.size() - 1;
     if (!id && looks_like_age)
-      return read_error(id.error().kind,
-                        id.error().message + ", and it is too large for an age in days");
+      return tl::unexpected(Error{id.error().kind, 0,
+                                  id.error().message + ", and it is too large for an age in days"});
     if (!id) return id;
     const auto commit = repository.object(*id, GIT_OBJECT_COMMIT);
     if (!commit) return not_found(fmt::format("object {} is not a commit", revision.commit));
@@ -185,41 +182,39 @@ ReadResult<ObjectId> resolve_revision(const Repository& repository, const Revisi
   const auto head = repository.main_head();
   if (!head || revision.kind == Revision::Kind::kHead) return head;
   if (revision.kind == Revision::Kind::kSeq) {
-    if (const auto recorded = check_recorded(repository, *head, revision.seq); !recorded)
-      return tl::make_unexpected(recorded.error());
+    VXS_TRY(check_recorded(repository, *head, revision.seq));
   }
   auto found = revision.kind == Revision::Kind::kTime ? find_time(repository, *head, revision.to_us)
                                                       : find_state(repository, *head, revision.seq);
   if (!found || !found->is_null()) return found;
-  const auto oldest = find_oldest(repository, *head);
-  if (!oldest) return tl::make_unexpected(oldest.error());
+  const auto oldest = VXS_TRY(find_oldest(repository, *head));
   const std::string name = revision.kind == Revision::Kind::kTime
                                ? format_local_time(revision.from_us)
                                : fmt::format("#{}", revision.seq);
   return not_found(
       fmt::format("cannot find {0}: revision is older than the history, which starts with #{1} at "
                   "{2}; use {1} or a later revision",
-                  name, oldest->seq, format_local_time(oldest->time_us)));
+                  name, oldest.seq, format_local_time(oldest.time_us)));
 }
 
-ReadResult<CommitHead> oldest_commit(const Repository& repository) {
+Result<CommitHead> oldest_commit(const Repository& repository) {
   return repository.main_head().and_then(
       [&](const ObjectId& head) { return find_oldest(repository, head); });
 }
 
-ReadResult<Revision> parse_revision(const Repository& repository, std::string_view text) {
+Result<Revision> parse_revision(const Repository& repository, std::string_view text) {
   const std::size_t suffix = text.find_first_of("^~", 1);
   auto base = parse_base_revision(repository, text.substr(0, suffix));
   if (!base || suffix == std::string_view::npos) return base;
   const auto steps = parse_ancestry(text.substr(suffix));
   if (!steps) {
-    return bad_request(fmt::format(
+    return invalid(fmt::format(
         "invalid revision '{}': expected a number after ^ or ~, up to 4294967295", text));
   }
-  const auto start = base->kind == Revision::Kind::kSeq ? find_seq(repository, base->seq)
-                                                        : resolve_revision(repository, *base);
-  if (!start) return tl::make_unexpected(start.error());
-  auto commit = read_commit_head(repository, *start);
+  const auto start =
+      VXS_TRY(base->kind == Revision::Kind::kSeq ? find_seq(repository, base->seq)
+                                                 : resolve_revision(repository, *base));
+  auto commit = read_commit_head(repository, start);
   for (const auto& [parent, count] : *steps) {
     for (std::uint32_t i = 0; commit && i < count; ++i) {
       const ObjectId next = parent == 1 ? commit->first_parent : commit->second_parent;
@@ -233,9 +228,9 @@ ReadResult<Revision> parse_revision(const Repository& repository, std::string_vi
   return commit.map([](const CommitHead& head) { return revision_of_commit(head.id); });
 }
 
-ReadResult<ObjectId> find_seq(const Repository& repository, Seq seq) {
+Result<ObjectId> find_seq(const Repository& repository, Seq seq) {
   const auto conflict = repository.ref(fmt::format("refs/conflicts/{}", seq));
-  if (conflict || conflict.error().kind != ReadError::Kind::kNotFound) return conflict;
+  if (conflict || conflict.error().kind != Error::Kind::kNotFound) return conflict;
   const auto head = repository.main_head();
   if (!head) return head;
   ObjectId found;
@@ -264,8 +259,7 @@ ReadResult<ObjectId> find_seq(const Repository& repository, Seq seq) {
   }
   if (!done) return tl::make_unexpected(done.error());
   if (found.is_null()) {
-    if (const auto recorded = check_recorded(repository, *head, seq); !recorded)
-      return tl::make_unexpected(recorded.error());
+    VXS_TRY(check_recorded(repository, *head, seq));
     return not_found(fmt::format(
         "cannot find a commit for #{}: it has expired or did not change any node", seq));
   }

@@ -4,6 +4,8 @@
 #include <array>
 #include <map>
 
+#include "store/base/result.hh"
+
 namespace vxs::store::reader {
 namespace {
 
@@ -22,23 +24,22 @@ class Differ {
  public:
   Differ(const TreeView& from, const TreeView& to) : from_(from), to_(to) {}
 
-  ReadResult<void> start(std::string_view path) {
+  Result<void> start(std::string_view path) {
     if (path == "/") {
-      if (const auto done = push("@releaseDomain"); !done) return done;
-      if (const auto done = push("@introduceDomain"); !done) return done;
+      VXS_TRY(push("@releaseDomain"));
+      VXS_TRY(push("@introduceDomain"));
     }
     return push(path);
   }
 
-  ReadResult<void> run(const std::function<bool(const NodeChange&)>& visit) {
+  Result<void> run(const std::function<bool(const NodeChange&)>& visit) {
     while (!stack_.empty()) {
       const NodePair pair = std::move(stack_.back());
       stack_.pop_back();
       if (pair.from == pair.to) continue;
-      auto change = compare(pair);
-      if (!change) return tl::make_unexpected(change.error());
-      if (differs(*change) && !visit(*change)) return {};
-      if (const auto done = push_children(pair); !done) return done;
+      auto change = VXS_TRY(compare(pair));
+      if (differs(change) && !visit(change)) return {};
+      VXS_TRY(push_children(pair));
     }
     return {};
   }
@@ -48,7 +49,7 @@ class Differ {
     return change.created || change.removed || change.value_changed() || change.perms_changed();
   }
 
-  ReadResult<void> push(std::string_view path) {
+  Result<void> push(std::string_view path) {
     auto from = from_.find(path);
     if (!from) return tl::make_unexpected(from.error());
     auto to = to_.find(path);
@@ -58,54 +59,50 @@ class Differ {
   }
 
   /// Reads a node's value and permissions, and returns its creation key.
-  static ReadResult<CreationKey> read_side(const TreeView& view, const HistoryNode& node,
-                                           std::optional<std::string>& value,
-                                           std::vector<protocol::PermEntry>& perms) {
+  static Result<CreationKey> read_side(const TreeView& view, const HistoryNode& node,
+                                       std::optional<std::string>& value,
+                                       std::vector<protocol::PermEntry>& perms) {
     auto bytes = view.value(node);
     if (!bytes) return tl::make_unexpected(bytes.error());
-    auto meta = view.meta(node);
-    if (!meta) return tl::make_unexpected(meta.error());
+    auto meta = VXS_TRY(view.meta(node));
     value = *std::move(bytes);
-    perms = std::move(meta->perms);
-    return meta->created;
+    perms = std::move(meta.perms);
+    return meta.created;
   }
 
   /// Returns true if both nodes are directories with identical `.value` and `.meta` files, so that
   /// only their children can differ.
-  [[nodiscard]] ReadResult<bool> only_children_differ(const NodePair& pair) const {
+  [[nodiscard]] Result<bool> only_children_differ(const NodePair& pair) const {
     const auto is_directory = [](const MaybeNode& node) {
       return node && node->kind == HistoryNode::Kind::kDirectory;
     };
     if (!is_directory(pair.from) || !is_directory(pair.to)) return false;
-    const auto from = from_.repository().tree(pair.from->id);
-    if (!from) return tl::make_unexpected(from.error());
-    const auto to = to_.repository().tree(pair.to->id);
-    if (!to) return tl::make_unexpected(to.error());
+    const auto from = VXS_TRY(from_.repository().tree(pair.from->id));
+    const auto to = VXS_TRY(to_.repository().tree(pair.to->id));
     return std::ranges::all_of(std::array{".value", ".meta"}, [&](const char* name) {
-      const auto before = find_entry(*from, name);
-      const auto after = find_entry(*to, name);
+      const auto before = find_entry(from, name);
+      const auto after = find_entry(to, name);
       if (!before || !after) return !before && !after;
       return before->id == after->id && before->mode == after->mode;
     });
   }
 
-  ReadResult<NodeChange> compare(const NodePair& pair) const {
+  Result<NodeChange> compare(const NodePair& pair) const {
     NodeChange change;
     change.path = pair.path;
-    const auto is_same = only_children_differ(pair);
-    if (!is_same) return tl::make_unexpected(is_same.error());
-    if (*is_same) return change;
+    const auto is_same = VXS_TRY(only_children_differ(pair));
+    if (is_same) return change;
     CreationKey old_creation_key;
     CreationKey new_creation_key;
     if (pair.from) {
-      const auto creation_key = read_side(from_, *pair.from, change.old_value, change.old_perms);
-      if (!creation_key) return tl::make_unexpected(creation_key.error());
-      old_creation_key = *creation_key;
+      const auto creation_key =
+          VXS_TRY(read_side(from_, *pair.from, change.old_value, change.old_perms));
+      old_creation_key = creation_key;
     }
     if (pair.to) {
-      const auto creation_key = read_side(to_, *pair.to, change.new_value, change.new_perms);
-      if (!creation_key) return tl::make_unexpected(creation_key.error());
-      new_creation_key = *creation_key;
+      const auto creation_key =
+          VXS_TRY(read_side(to_, *pair.to, change.new_value, change.new_perms));
+      new_creation_key = creation_key;
     }
     const bool recreated = pair.from && pair.to && old_creation_key != new_creation_key;
     change.created = !pair.from || recreated;
@@ -116,10 +113,10 @@ class Differ {
 
   /// Adds the old children (if `is_from`) or the new children to `child_pairs`, skipping those
   /// known to be identical in both trees.
-  static ReadResult<void> add_side(const Repository& repository,
-                                   const std::vector<ChildContainer>& containers,
-                                   const std::vector<ChildContainer>& others, bool is_from,
-                                   ChildPairs& child_pairs) {
+  static Result<void> add_side(const Repository& repository,
+                               const std::vector<ChildContainer>& containers,
+                               const std::vector<ChildContainer>& others, bool is_from,
+                               ChildPairs& child_pairs) {
     for (const ChildContainer& container : containers) {
       const auto other = std::ranges::find(others, container.bucket, &ChildContainer::bucket);
       const ObjectId other_tree = other == others.end() ? ObjectId{} : other->tree;
@@ -135,20 +132,18 @@ class Differ {
     return {};
   }
 
-  static ReadResult<std::vector<ChildContainer>> containers(const Repository& repository,
-                                                            const MaybeNode& node) {
+  static Result<std::vector<ChildContainer>> containers(const Repository& repository,
+                                                        const MaybeNode& node) {
     if (!node || node->kind != HistoryNode::Kind::kDirectory) return std::vector<ChildContainer>{};
     return child_containers(repository, node->id);
   }
 
-  ReadResult<void> push_children(const NodePair& pair) {
-    const auto from = containers(from_.repository(), pair.from);
-    if (!from) return tl::make_unexpected(from.error());
-    const auto to = containers(to_.repository(), pair.to);
-    if (!to) return tl::make_unexpected(to.error());
+  Result<void> push_children(const NodePair& pair) {
+    const auto from = VXS_TRY(containers(from_.repository(), pair.from));
+    const auto to = VXS_TRY(containers(to_.repository(), pair.to));
     ChildPairs child_pairs;
-    if (auto done = add_side(from_.repository(), *from, *to, true, child_pairs); !done) return done;
-    if (auto done = add_side(to_.repository(), *to, *from, false, child_pairs); !done) return done;
+    VXS_TRY(add_side(from_.repository(), from, to, true, child_pairs));
+    VXS_TRY(add_side(to_.repository(), to, from, false, child_pairs));
     const std::string prefix = pair.path == "/" ? "/" : pair.path + "/";
     // Push in reverse, so that the children are popped in name order.
     for (auto side = child_pairs.rbegin(); side != child_pairs.rend(); ++side) {
@@ -166,10 +161,10 @@ class Differ {
 
 }  // namespace
 
-ReadResult<void> diff_trees(const TreeView& from, const TreeView& to, std::string_view path,
-                            const std::function<bool(const NodeChange&)>& visit) {
+Result<void> diff_trees(const TreeView& from, const TreeView& to, std::string_view path,
+                        const std::function<bool(const NodeChange&)>& visit) {
   Differ differ(from, to);
-  if (const auto done = differ.start(path); !done) return done;
+  VXS_TRY(differ.start(path));
   return differ.run(visit);
 }
 

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "protocol/permissions.hh"
+#include "store/base/result.hh"
 #include "store/history/reader/tree_view.hh"
 
 namespace vxs::store::reader {
@@ -31,8 +32,8 @@ struct NodeChange {
 /// includes the special nodes. Parents precede their children, and siblings are sorted by name. The
 /// cost depends on the size of the difference, not of the trees. Errors: kUnreadable; differences
 /// reported before the error are valid.
-[[nodiscard]] ReadResult<void> diff_trees(const TreeView& from, const TreeView& to,
-                                          std::string_view path,
-                                          const std::function<bool(const NodeChange&)>& visit);
+[[nodiscard]] Result<void> diff_trees(const TreeView& from, const TreeView& to,
+                                      std::string_view path,
+                                      const std::function<bool(const NodeChange&)>& visit);
 
 }  // namespace vxs::store::reader

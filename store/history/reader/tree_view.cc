@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "protocol/escape.hh"
+#include "store/base/result.hh"
 #include "store/history/format/git_path.hh"
 #include "store/history/redact/redaction.hh"
 
@@ -12,22 +13,20 @@ namespace vxs::store::reader {
 namespace {
 
 /// Returns the contents of a tree's `.meta` file, or "" if it has none.
-ReadResult<std::string> meta_file(const Repository& repository, std::string_view tree) {
+Result<std::string> meta_file(const Repository& repository, std::string_view tree) {
   const auto entry = find_entry(tree, ".meta");
   return entry ? repository.blob(entry->id) : std::string();
 }
 
-tl::unexpected<ReadError> bad_meta(const ObjectId& id) {
-  return unreadable(fmt::format("cannot parse the .meta file for object {}", id.hex()));
+tl::unexpected<Error> bad_meta(const ObjectId& id) {
+  return io_error(fmt::format("cannot parse the .meta file for object {}", id.hex()));
 }
 
 /// Reads the full name of a directory with a hashed name (`~h…`) from its `.meta` file.
-ReadResult<std::string> hashed_directory_name(const Repository& repository, const ObjectId& id) {
-  const auto tree = repository.tree(id);
-  if (!tree) return tl::make_unexpected(tree.error());
-  const auto file = meta_file(repository, *tree);
-  if (!file) return tl::make_unexpected(file.error());
-  const auto line = find_meta_line(*file, ".");
+Result<std::string> hashed_directory_name(const Repository& repository, const ObjectId& id) {
+  const auto tree = VXS_TRY(repository.tree(id));
+  const auto file = VXS_TRY(meta_file(repository, tree));
+  const auto line = find_meta_line(file, ".");
   if (!line || line->full_name.empty()) return bad_meta(id);
   return std::string(line->full_name);
 }
@@ -45,27 +44,26 @@ bool advance_to(std::string_view tree, std::optional<TreeEntry>& cursor, const T
 
 }  // namespace
 
-ReadResult<std::string> read_value(const Repository& repository, const ObjectId& blob,
-                                   bool is_escaped) {
+Result<std::string> read_value(const Repository& repository, const ObjectId& blob,
+                               bool is_escaped) {
   auto bytes = repository.blob(blob);
   if (!bytes) return bytes;
   if (!bytes->ends_with('\n')) {
-    return unreadable(fmt::format("blob {} does not end with a newline", blob.hex()));
+    return io_error(fmt::format("blob {} does not end with a newline", blob.hex()));
   }
   bytes->pop_back();
   if (!is_escaped) return bytes;
   auto plain = protocol::unescape(*bytes);
   if (!plain)
-    return unreadable(fmt::format("blob {} contains an invalid escape sequence", blob.hex()));
+    return io_error(fmt::format("blob {} contains an invalid escape sequence", blob.hex()));
   return *std::move(plain);
 }
 
-ReadResult<std::vector<ChildContainer>> child_containers(const Repository& repository,
-                                                         const ObjectId& directory) {
-  const auto tree = repository.tree(directory);
-  if (!tree) return tl::make_unexpected(tree.error());
+Result<std::vector<ChildContainer>> child_containers(const Repository& repository,
+                                                     const ObjectId& directory) {
+  const auto tree = VXS_TRY(repository.tree(directory));
   std::vector<ChildContainer> containers{{"", directory}};
-  (void)for_each_entry(*tree, [&](const TreeEntry& entry) {
+  (void)for_each_entry(tree, [&](const TreeEntry& entry) {
     if (entry.mode == EntryMode::kDirectory && is_bucket_name(entry.name)) {
       containers.push_back({std::string(entry.name), entry.id});
     }
@@ -73,24 +71,21 @@ ReadResult<std::vector<ChildContainer>> child_containers(const Repository& repos
   return containers;
 }
 
-ReadResult<void> append_children(const Repository& repository, const ObjectId& container,
-                                 std::vector<HistoryChild>& out, const ObjectId& baseline) {
-  const auto tree = repository.tree(container);
-  if (!tree) return tl::make_unexpected(tree.error());
-  const auto file = meta_file(repository, *tree);
-  if (!file) return tl::make_unexpected(file.error());
-  const auto other = repository.tree(baseline);
-  if (!other) return tl::make_unexpected(other.error());
-  const auto other_meta = meta_file(repository, *other);  // Holds the permissions of the leaves.
-  const bool has_same_meta = other_meta && *other_meta == *file;
-  auto other_entry = entry_at(*other, 0);
-  for (std::size_t offset = 0; offset < tree->size();) {
-    const auto entry = entry_at(*tree, offset);
+Result<void> append_children(const Repository& repository, const ObjectId& container,
+                             std::vector<HistoryChild>& out, const ObjectId& baseline) {
+  const auto tree = VXS_TRY(repository.tree(container));
+  const auto file = VXS_TRY(meta_file(repository, tree));
+  const auto other = VXS_TRY(repository.tree(baseline));
+  const auto other_meta = meta_file(repository, other);  // Holds the permissions of the leaves.
+  const bool has_same_meta = other_meta && *other_meta == file;
+  auto other_entry = entry_at(other, 0);
+  for (std::size_t offset = 0; offset < tree.size();) {
+    const auto entry = entry_at(tree, offset);
     if (!entry) break;
     offset += entry->size;
     const bool is_tree = entry->mode == EntryMode::kDirectory;
     if (entry->name.starts_with('.') || (is_tree && is_bucket_name(entry->name))) continue;
-    if ((is_tree || has_same_meta) && advance_to(*other, other_entry, *entry)) continue;
+    if ((is_tree || has_same_meta) && advance_to(other, other_entry, *entry)) continue;
     HistoryChild child;
     child.name = entry->name;
     child.node.id = entry->id;
@@ -104,8 +99,8 @@ ReadResult<void> append_children(const Repository& repository, const ObjectId& c
       }
     } else {
       child.node.escaped = entry->mode == EntryMode::kEscaped;
-      const auto line = find_meta_line(*file, entry->name);
-      if (line) child.node.meta_line = file->substr(line->offset, line->size);
+      const auto line = find_meta_line(file, entry->name);
+      if (line) child.node.meta_line = file.substr(line->offset, line->size);
       if (hashed) {
         if (!line || line->full_name.empty()) return bad_meta(entry->id);
         child.name = line->full_name;
@@ -116,20 +111,18 @@ ReadResult<void> append_children(const Repository& repository, const ObjectId& c
   return {};
 }
 
-ReadResult<std::optional<HistoryNode>> TreeView::find(std::string_view path) const {
-  auto trace = trace_path(*repository_, TracedPath(path), root_);
-  if (!trace) return tl::make_unexpected(trace.error());
-  return std::move(trace->node);
+Result<std::optional<HistoryNode>> TreeView::find(std::string_view path) const {
+  auto trace = VXS_TRY(trace_path(*repository_, TracedPath(path), root_));
+  return std::move(trace.node);
 }
 
-ReadResult<std::string> TreeView::value(const HistoryNode& node, bool* is_omitted) const {
+Result<std::string> TreeView::value(const HistoryNode& node, bool* is_omitted) const {
   if (node.kind == HistoryNode::Kind::kSpecial) return std::string();
   ObjectId blob = node.id;
   bool escaped = node.escaped;
   if (node.kind == HistoryNode::Kind::kDirectory) {
-    const auto tree = repository_->tree(node.id);
-    if (!tree) return tl::make_unexpected(tree.error());
-    const auto entry = find_entry(*tree, ".value");
+    const auto tree = VXS_TRY(repository_->tree(node.id));
+    const auto entry = find_entry(tree, ".value");
     if (!entry) return std::string();
     blob = entry->id;
     escaped = entry->mode == EntryMode::kEscaped;
@@ -144,15 +137,14 @@ ReadResult<std::string> TreeView::value(const HistoryNode& node, bool* is_omitte
   return value;
 }
 
-ReadResult<NodeMeta> TreeView::meta(const HistoryNode& node) const {
-  ReadResult<std::string> text = node.meta_line;
+Result<NodeMeta> TreeView::meta(const HistoryNode& node) const {
+  Result<std::string> text = node.meta_line;
   if (node.kind == HistoryNode::Kind::kSpecial) {
     text =
         repository_->blob(node.id).map([](const std::string& perms) { return ". 0.0 " + perms; });
   } else if (node.kind == HistoryNode::Kind::kDirectory) {
-    const auto tree = repository_->tree(node.id);
-    if (!tree) return tl::make_unexpected(tree.error());
-    text = meta_file(*repository_, *tree);
+    const auto tree = VXS_TRY(repository_->tree(node.id));
+    text = meta_file(*repository_, tree);
   }
   if (!text) return tl::make_unexpected(text.error());
   const auto line =
@@ -162,26 +154,23 @@ ReadResult<NodeMeta> TreeView::meta(const HistoryNode& node) const {
   return NodeMeta{line->created, *std::move(perms)};
 }
 
-ReadResult<std::vector<HistoryChild>> TreeView::children(const HistoryNode& node) const {
+Result<std::vector<HistoryChild>> TreeView::children(const HistoryNode& node) const {
   std::vector<HistoryChild> all;
   if (node.kind != HistoryNode::Kind::kDirectory) return all;
-  const auto containers = child_containers(*repository_, node.id);
-  if (!containers) return tl::make_unexpected(containers.error());
-  for (const ChildContainer& container : *containers) {
-    const auto done = append_children(*repository_, container.tree, all);
-    if (!done) return tl::make_unexpected(done.error());
+  const auto containers = VXS_TRY(child_containers(*repository_, node.id));
+  for (const ChildContainer& container : containers) {
+    VXS_TRY(append_children(*repository_, container.tree, all));
   }
   return all;
 }
 
-ReadResult<std::vector<HistoryChild>> TreeView::children_in_order(const HistoryNode& node) const {
+Result<std::vector<HistoryChild>> TreeView::children_in_order(const HistoryNode& node) const {
   auto all = children(node);
   if (!all) return all;
   std::vector<std::pair<CreationKey, std::size_t>> order;
   for (std::size_t i = 0; i < all->size(); ++i) {
-    const auto line = meta((*all)[i].node);
-    if (!line) return tl::make_unexpected(line.error());
-    order.emplace_back(line->created, i);
+    const auto line = VXS_TRY(meta((*all)[i].node));
+    order.emplace_back(line.created, i);
   }
   std::sort(order.begin(), order.end());
   std::vector<HistoryChild> sorted;

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/history/format/meta_file.hh"
 #include "store/history/reader/path_trace.hh"
 #include "store/history/reader/repository.hh"
@@ -34,21 +35,20 @@ class TreeView {
 
   /// Returns the node at a canonical absolute path or special path ("@name"), or nullopt if it does
   /// not exist.
-  [[nodiscard]] ReadResult<std::optional<HistoryNode>> find(std::string_view path) const;
+  [[nodiscard]] Result<std::optional<HistoryNode>> find(std::string_view path) const;
 
   /// Returns the node's value, which may contain arbitrary bytes and is empty for special nodes.
   /// Sets `*is_omitted` if the history lacks the real value and holds at most a placeholder
   /// (docs/reference/git-format.md, "The tree").
-  [[nodiscard]] ReadResult<std::string> value(const HistoryNode& node,
-                                              bool* is_omitted = nullptr) const;
+  [[nodiscard]] Result<std::string> value(const HistoryNode& node,
+                                          bool* is_omitted = nullptr) const;
   /// Returns the node's metadata. Errors: kUnreadable if `.meta` is missing or malformed.
-  [[nodiscard]] ReadResult<NodeMeta> meta(const HistoryNode& node) const;
+  [[nodiscard]] Result<NodeMeta> meta(const HistoryNode& node) const;
   /// Returns the children in Git's order.
-  [[nodiscard]] ReadResult<std::vector<HistoryChild>> children(const HistoryNode& node) const;
+  [[nodiscard]] Result<std::vector<HistoryChild>> children(const HistoryNode& node) const;
   /// Returns the children in creation order, as DIRECTORY lists them. Reads two more objects for
   /// each child that is a directory.
-  [[nodiscard]] ReadResult<std::vector<HistoryChild>> children_in_order(
-      const HistoryNode& node) const;
+  [[nodiscard]] Result<std::vector<HistoryChild>> children_in_order(const HistoryNode& node) const;
 
  private:
   const Repository* repository_;
@@ -56,8 +56,8 @@ class TreeView {
 };
 
 /// Reads the value stored in a blob, removing the final newline and unescaping it if `is_escaped`.
-[[nodiscard]] ReadResult<std::string> read_value(const Repository& repository, const ObjectId& blob,
-                                                 bool is_escaped);
+[[nodiscard]] Result<std::string> read_value(const Repository& repository, const ObjectId& blob,
+                                             bool is_escaped);
 
 /// A tree that holds children of one directory: the directory itself or one of its buckets.
 struct ChildContainer {
@@ -65,14 +65,13 @@ struct ChildContainer {
   ObjectId tree;
 };
 /// Returns the containers of a directory: the directory itself, then its buckets in order.
-[[nodiscard]] ReadResult<std::vector<ChildContainer>> child_containers(const Repository& repository,
-                                                                       const ObjectId& directory);
+[[nodiscard]] Result<std::vector<ChildContainer>> child_containers(const Repository& repository,
+                                                                   const ObjectId& directory);
 /// Appends the children in `container` to `out`. Children that are identical in the container
 /// `baseline` may be skipped. The skipping is symmetric: swapping the two containers skips the same
 /// children.
-[[nodiscard]] ReadResult<void> append_children(const Repository& repository,
-                                               const ObjectId& container,
-                                               std::vector<HistoryChild>& out,
-                                               const ObjectId& baseline = {});
+[[nodiscard]] Result<void> append_children(const Repository& repository, const ObjectId& container,
+                                           std::vector<HistoryChild>& out,
+                                           const ObjectId& baseline = {});
 
 }  // namespace vxs::store::reader

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "store/base/numbers.hh"
+#include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/xen_path.hh"
@@ -24,13 +25,11 @@ std::string domain_path_of(DomId domid) { return fmt::format("/local/domain/{}",
 
 /// Returns the sequence number of the record that created the VM's domain path, or 0 if the path
 /// does not exist.
-ReadResult<Seq> creation_seq(const TreeView& tree, DomId domid) {
-  const auto domain_path = tree.find(domain_path_of(domid));
-  if (!domain_path) return tl::make_unexpected(domain_path.error());
-  if (!*domain_path) return Seq{0};
-  const auto meta = tree.meta(**domain_path);
-  if (!meta) return tl::make_unexpected(meta.error());
-  return meta->created.seq;
+Result<Seq> creation_seq(const TreeView& tree, DomId domid) {
+  const auto domain_path = VXS_TRY(tree.find(domain_path_of(domid)));
+  if (!domain_path) return Seq{0};
+  const auto meta = VXS_TRY(tree.meta(*domain_path));
+  return meta.created.seq;
 }
 
 /// Returns the untruncated value of a name node, or "" if it is missing or not stored.
@@ -100,10 +99,10 @@ std::optional<VmSpec> parse_vm_spec(std::string_view text, bool allow_revision) 
 
 /// Calls `visit` for each record selected by `query`, newest first. A merge is replaced by its
 /// transaction's commit, and a squashed commit is expanded into its records.
-ReadResult<void> walk_records(const Repository& repository, const ObjectId& newest,
-                              const ChainQuery& query,
-                              const std::function<bool(const HistoryCommit&)>& visit) {
-  ReadResult<void> status;
+Result<void> walk_records(const Repository& repository, const ObjectId& newest,
+                          const ChainQuery& query,
+                          const std::function<bool(const HistoryCommit&)>& visit) {
+  Result<void> status;
   const auto done =
       walk_chain(repository, newest, query, [&](const CommitHead& head, const std::string& bytes) {
         auto commit = head.second_parent.is_null() ? parse_commit(head.id, bytes)
@@ -145,27 +144,24 @@ class InstanceFinder {
       : repository_(repository), as_of_(as_of), spec_(spec) {}
 
   /// Returns the matching instance in the tree of `commit`, or nullopt if there is none.
-  ReadResult<std::optional<DomainInstance>> find_in_commit(const ObjectId& commit) {
-    const auto head = read_commit_head(repository_, commit);
-    if (!head) return tl::make_unexpected(head.error());
-    const TreeView tree(repository_, head->tree);
+  Result<std::optional<DomainInstance>> find_in_commit(const ObjectId& commit) {
+    const auto head = VXS_TRY(read_commit_head(repository_, commit));
+    const TreeView tree(repository_, head.tree);
     auto domid = spec_.domid;
     if (!spec_.name.empty()) {
-      const auto named = find_named(head->tree);
-      if (!named) return tl::make_unexpected(named.error());
-      domid = *named;
+      const auto named = VXS_TRY(find_named(head.tree));
+      domid = named;
     }
     if (!domid) return std::nullopt;
-    const auto from = creation_seq(tree, *domid);
-    if (!from) return tl::make_unexpected(from.error());
-    if (*from == 0) return std::nullopt;
-    return DomainInstance{.domid = *domid, .from_seq = *from};
+    const auto from = VXS_TRY(creation_seq(tree, *domid));
+    if (from == 0) return std::nullopt;
+    return DomainInstance{.domid = *domid, .from_seq = from};
   }
 
   /// Searches backwards from `as_of_` for the most recent matching instance.
-  ReadResult<std::optional<DomainInstance>> find_in_history() {
+  Result<std::optional<DomainInstance>> find_in_history() {
     std::optional<DomainInstance> found;
-    ReadResult<Seq> from = Seq{0};
+    Result<Seq> from = Seq{0};
     const auto done = walk_records(
         repository_, as_of_,
         {.key_filters = {[this](const CommitKey& key) { return may_start_instance(key); }}},
@@ -196,7 +192,7 @@ class InstanceFinder {
   }
 
   /// Returns `instance` with the sequence number of its removal filled in, if it was removed.
-  ReadResult<DomainInstance> with_end_seq(DomainInstance instance) {
+  Result<DomainInstance> with_end_seq(DomainInstance instance) {
     const std::string domain_path = domain_path_of(instance.domid);
     ChainQuery query{.after_seq = instance.from_seq};
     query.key_filters.emplace_back([&](const CommitKey& key) {
@@ -231,17 +227,15 @@ class InstanceFinder {
     return key.kind == CommitKey::Kind::kDomainEvent && key.text == std::to_string(*spec_.domid);
   }
 
-  ReadResult<std::optional<DomId>> find_named(const ObjectId& root) {
+  Result<std::optional<DomId>> find_named(const ObjectId& root) {
     const TreeView tree(repository_, root);
     if (spec_.domid) {
       return spec_.matches_name_in(tree, *spec_.domid) ? spec_.domid : std::nullopt;
     }
-    const auto domains = tree.find("/local/domain");
-    if (!domains) return tl::make_unexpected(domains.error());
-    if (!*domains) return std::nullopt;
-    const auto children = tree.children(**domains);
-    if (!children) return tl::make_unexpected(children.error());
-    for (const HistoryChild& child : *children) {
+    const auto domains = VXS_TRY(tree.find("/local/domain"));
+    if (!domains) return std::nullopt;
+    const auto children = VXS_TRY(tree.children(*domains));
+    for (const HistoryChild& child : children) {
       const auto domid = parse_integer<DomId>(child.name);
       const TreeView domain_path(repository_, child.node.id);  // Avoids a lookup from the root.
       if (domid && child.node.kind == HistoryNode::Kind::kDirectory &&
@@ -302,18 +296,18 @@ std::string vm_name_in(const TreeView& tree, DomId domid) {
   return format_vm_name(full_name_in(tree, domid));
 }
 
-ReadResult<bool> instance_exists(const TreeView& tree, const DomainInstance& vm) {
+Result<bool> instance_exists(const TreeView& tree, const DomainInstance& vm) {
   if (vm.from_seq == 0) return true;
   return creation_seq(tree, vm.domid).map([&](Seq created) { return created == vm.from_seq; });
 }
 
 namespace {
 
-ReadResult<DomainInstance> find_by_spec(const Repository& repository, const ObjectId& as_of,
-                                        std::string_view text, const std::optional<VmSpec>& spec,
-                                        bool search_history) {
+Result<DomainInstance> find_by_spec(const Repository& repository, const ObjectId& as_of,
+                                    std::string_view text, const std::optional<VmSpec>& spec,
+                                    bool search_history) {
   if (!spec) {
-    return bad_request(fmt::format(
+    return invalid(fmt::format(
         "invalid VM '{}': expected a name (web1), a domid (7, dom7), both ('web1 (dom7)', web1/7), "
         "a UUID or a domain instance (dom7#161), optionally followed by @REV (web1@22:35)",
         text));
@@ -325,38 +319,33 @@ ReadResult<DomainInstance> find_by_spec(const Repository& repository, const Obje
   }
   InstanceFinder finder(repository, as_of, *spec);
   if (!spec->revision.empty()) {
-    const auto revision = parse_revision(repository, spec->revision);
-    if (!revision) return tl::make_unexpected(revision.error());
-    const auto commit = resolve_revision(repository, *revision);
-    if (!commit) return tl::make_unexpected(commit.error());
-    const auto instance = finder.find_in_commit(*commit);
-    if (!instance) return tl::make_unexpected(instance.error());
-    if (!*instance)
+    const auto revision = VXS_TRY(parse_revision(repository, spec->revision));
+    const auto commit = VXS_TRY(resolve_revision(repository, revision));
+    const auto instance = VXS_TRY(finder.find_in_commit(commit));
+    if (!instance)
       return not_found(fmt::format("cannot find VM '{}': it did not exist at that revision", text));
-    return finder.with_end_seq(**instance);
+    return finder.with_end_seq(*instance);
   }
   if (!spec->incarnation) {
-    const auto instance = finder.find_in_commit(as_of);
-    if (!instance) return tl::make_unexpected(instance.error());
-    if (*instance) return **instance;
+    const auto instance = VXS_TRY(finder.find_in_commit(as_of));
+    if (instance) return *instance;
   }
-  const auto instance = search_history || spec->incarnation
-                            ? finder.find_in_history()
-                            : ReadResult<std::optional<DomainInstance>>();
-  if (!instance) return tl::make_unexpected(instance.error());
-  if (!*instance) {
+  const auto instance =
+      VXS_TRY(search_history || spec->incarnation ? finder.find_in_history()
+                                                  : Result<std::optional<DomainInstance>>());
+  if (!instance) {
     return not_found(
         fmt::format("cannot find VM '{}' in the history; run 'vxs vms' to list VMs (names come "
                     "from /local/domain/N/name)",
                     text));
   }
-  return finder.with_end_seq(**instance);
+  return finder.with_end_seq(*instance);
 }
 
 }  // namespace
 
-ReadResult<DomainInstance> find_vm(const Repository& repository, const ObjectId& as_of,
-                                   std::string_view text, bool search_history) {
+Result<DomainInstance> find_vm(const Repository& repository, const ObjectId& as_of,
+                               std::string_view text, bool search_history) {
   const auto vm = find_by_spec(repository, as_of, text, parse_vm_spec(text, true), search_history);
   if (vm || text.find('@', 1) == std::string_view::npos) return vm;
   const auto named =

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "protocol/ids.hh"
+#include "store/base/result.hh"
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/repository.hh"
 #include "store/history/reader/tree_view.hh"
@@ -32,9 +33,8 @@ struct DomainInstance {
 /// `as_of` is the commit that determines which VMs exist. Finding a name that no longer exists
 /// requires a search of all earlier commits; if `search_history` is false, the lookup fails
 /// instead. Errors: kNotFound, kUsage, kUnreadable.
-[[nodiscard]] ReadResult<DomainInstance> find_vm(const Repository& repository,
-                                                 const ObjectId& as_of, std::string_view text,
-                                                 bool search_history = true);
+[[nodiscard]] Result<DomainInstance> find_vm(const Repository& repository, const ObjectId& as_of,
+                                             std::string_view text, bool search_history = true);
 
 /// Returns "web1 (dom1)", or "dom1" if `name` is empty. `name` must already be escaped.
 [[nodiscard]] std::string vm_label(std::string_view name, DomId domid);
@@ -56,7 +56,7 @@ struct NameAndDomid {
 
 /// Returns true if `tree` contains the nodes of this instance, rather than those of another VM with
 /// the same domid. Always true if `vm` selects all instances of a domid.
-[[nodiscard]] ReadResult<bool> instance_exists(const TreeView& tree, const DomainInstance& vm);
+[[nodiscard]] Result<bool> instance_exists(const TreeView& tree, const DomainInstance& vm);
 
 /// Returns a VM's name in `tree`, formatted as in commit messages, or "" if it has none.
 [[nodiscard]] std::string vm_name_in(const TreeView& tree, DomId domid);

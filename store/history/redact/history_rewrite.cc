@@ -5,6 +5,7 @@
 #include <map>
 #include <sstream>
 
+#include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/git/commit_object.hh"
@@ -28,20 +29,19 @@ constexpr std::uint64_t kMaxNewPackBytes = 256U << 20U;
 /// Large enough that PackCompactor treats the pack as full and does not compact it again.
 constexpr std::size_t kMaxNewPackObjects = PackCompactor::kMaxObjects / 2 + 1;
 
-HistoryResult<void> clear_directory(RepositoryFiles& files, const std::string& directory) {
+Result<void> clear_directory(RepositoryFiles& files, const std::string& directory) {
   const std::string path = files.path() + '/' + directory;
   if (!files.env().exists(path)) return {};
-  const auto names = files.env().list_directory(path);
-  if (!names) return io_failed(names.error());
-  for (const std::string& name : *names) {
-    if (auto result = files.remove(directory + '/' + name); !result) return result;
+  const auto names = VXS_TRY(files.env().list_directory(path));
+  for (const std::string& name : names) {
+    VXS_TRY(files.remove(directory + '/' + name));
   }
   return {};
 }
 
-HistoryResult<void> clear_staging_directory(RepositoryFiles& files) {
+Result<void> clear_staging_directory(RepositoryFiles& files) {
   for (const char* directory : {"vxenstored/new/objects/pack", "vxenstored/new/vxenstored/tmp"}) {
-    if (auto result = clear_directory(files, directory); !result) return result;
+    VXS_TRY(clear_directory(files, directory));
   }
   return {};
 }
@@ -60,23 +60,21 @@ HistoryRewrite::HistoryRewrite(RepositoryFiles& files, ObjectStore& objects,
   pack_.compress_commits();
 }
 
-HistoryResult<void> HistoryRewrite::open() {
-  if (auto result = clear_staging_directory(files_); !result) return result;
+Result<void> HistoryRewrite::open() {
+  VXS_TRY(clear_staging_directory(files_));
   for (const char* directory : {"/objects/pack", "/vxenstored/tmp"}) {
-    const auto created = files_.env().make_directories(staging_files_.path() + directory);
-    if (!created) return io_failed(created.error());
+    VXS_TRY(files_.env().make_directories(staging_files_.path() + directory));
   }
   return {};
 }
 
-HistoryResult<bool> HistoryRewrite::scan_refs() {
+Result<bool> HistoryRewrite::scan_refs() {
   refs_.clear();
-  auto names = files_.ref_names("refs/");
-  if (!names) return tl::unexpected(names.error());
+  auto names = VXS_TRY(files_.ref_names("refs/"));
   // Sorting by length puts numbered refs in numeric order, so that the conflicts of one epoch are
   // adjacent and end up in the same pack.
-  std::ranges::stable_sort(*names, {}, &std::string::size);
-  for (const std::string& name : *names) {
+  std::ranges::stable_sort(names, {}, &std::string::size);
+  for (const std::string& name : names) {
     const auto commit = files_.read_ref("refs/" + name);
     // A ref that was created manually may not point to a readable commit. Such refs are dropped.
     if (!commit || !read_commit(objects_, *commit, scratch_)) continue;
@@ -90,9 +88,9 @@ HistoryResult<bool> HistoryRewrite::scan_refs() {
   return !tips_.empty();
 }
 
-HistoryResult<bool> HistoryRewrite::step(std::size_t max_commits) {
+Result<bool> HistoryRewrite::step(std::size_t max_commits) {
   for (; max_commits > 0; --max_commits) {
-    HistoryResult<void> result;
+    Result<void> result;
     if (!cursor_.is_null()) {
       result = walk_back();
     } else if (!pending_.empty()) {
@@ -112,37 +110,34 @@ HistoryResult<bool> HistoryRewrite::step(std::size_t max_commits) {
   return false;
 }
 
-HistoryResult<void> HistoryRewrite::walk_back() {
+Result<void> HistoryRewrite::walk_back() {
   if (rewritten_.contains(cursor_)) {
     cursor_ = {};
     return {};
   }
-  const auto commit = read_commit(objects_, cursor_, scratch_);
-  if (!commit) return tl::unexpected(commit.error());
+  const auto commit = VXS_TRY(read_commit(objects_, cursor_, scratch_));
   pending_.push_front(cursor_);
-  cursor_ = commit->parents.empty() ? ObjectId{} : commit->parents.front();
+  cursor_ = commit.parents.empty() ? ObjectId{} : commit.parents.front();
   return {};
 }
 
-HistoryResult<void> HistoryRewrite::write(const ObjectId& id) {
+Result<void> HistoryRewrite::write(const ObjectId& id) {
   std::string text;
-  const auto commit = read_commit(objects_, id, text);
-  if (!commit) return tl::unexpected(commit.error());
-  if (commit->parents.size() < 2) return write_commit(id, text, *commit, {});
-  const ObjectId second_parent = commit->parents[1];
-  const auto branch = read_commit(objects_, second_parent, branch_);
-  if (!branch) return tl::unexpected(branch.error());
-  const bool has_base = branch->parents.empty() || rewritten_.contains(branch->parents.front());
+  const auto commit = VXS_TRY(read_commit(objects_, id, text));
+  if (commit.parents.size() < 2) return write_commit(id, text, commit, {});
+  const ObjectId second_parent = commit.parents[1];
+  const auto branch = VXS_TRY(read_commit(objects_, second_parent, branch_));
+  const bool has_base = branch.parents.empty() || rewritten_.contains(branch.parents.front());
   if (has_base && !rewritten_.contains(second_parent)) {
-    if (auto result = write_commit(second_parent, branch_, *branch, {}); !result) return result;
+    VXS_TRY(write_commit(second_parent, branch_, branch, {}));
   }
-  return write_commit(id, text, *commit, branch->message);
+  return write_commit(id, text, commit, branch.message);
 }
 
-HistoryResult<void> HistoryRewrite::write_commit(const ObjectId& id, const std::string& text,
-                                                 const ParsedCommit& commit,
-                                                 std::string_view branch_message) {
-  if (auto result = choose_pack(id); !result) return result;
+Result<void> HistoryRewrite::write_commit(const ObjectId& id, const std::string& text,
+                                          const ParsedCommit& commit,
+                                          std::string_view branch_message) {
+  VXS_TRY(choose_pack(id));
   // Write only the objects that differ from the parent's tree. The parent's objects are kept for at
   // least as long as this commit.
   const auto parent =
@@ -150,13 +145,10 @@ HistoryResult<void> HistoryRewrite::write_commit(const ObjectId& id, const std::
   if (parent == rewritten_.end()) {
     tree_redactor_.reset();
   } else if (tree_redactor_.last() != parent->second.tree) {
-    if (const auto result = tree_redactor_.redact(parent->second.tree, nullptr); !result) {
-      return tl::unexpected(result.error());
-    }
+    VXS_TRY(tree_redactor_.redact(parent->second.tree, nullptr));
   }
-  const auto tree = tree_redactor_.redact(commit.tree, &pack_);
-  if (!tree) return tl::unexpected(tree.error());
-  std::string out = "tree " + tree->hex() + '\n';
+  const auto tree = VXS_TRY(tree_redactor_.redact(commit.tree, &pack_));
+  std::string out = "tree " + tree.hex() + '\n';
   for (const ObjectId& old_parent : commit.parents) {
     // If a transaction's base has been evicted, its branch commit is dropped and only the merge
     // remains.
@@ -170,19 +162,18 @@ HistoryResult<void> HistoryRewrite::write_commit(const ObjectId& id, const std::
   out += redacted_message(commit.message, redaction_, branch_message);
   const ObjectId rewritten = objects_.hasher().hash(ObjectType::kCommit, out);
   pack_.add(rewritten, ObjectType::kCommit, out);
-  if (pack_.failure()) return io_failed(*pack_.failure());
+  if (pack_.failure()) return tl::unexpected(*pack_.failure());
   record_rewritten(id, {rewritten, commit.tree});
   return {};
 }
 
-HistoryResult<void> HistoryRewrite::choose_pack(const ObjectId& id) {
-  auto group = finder_.find(id);
-  if (!group) return tl::unexpected(group.error());
-  std::string name = group->value_or("");
+Result<void> HistoryRewrite::choose_pack(const ObjectId& id) {
+  auto group = VXS_TRY(finder_.find(id));
+  std::string name = group.value_or("");
   const bool is_full =
       pack_.bytes() >= kMaxNewPackBytes || pack_.object_count() >= kMaxNewPackObjects;
   if (name == pack_group_ && !is_full) return {};
-  if (auto result = flush(); !result) return result;
+  VXS_TRY(flush());
   pack_group_ = std::move(name);
   return {};
 }
@@ -198,33 +189,31 @@ void HistoryRewrite::record_rewritten(const ObjectId& id, const RewrittenCommit&
   eviction_order_.pop_front();
 }
 
-HistoryResult<void> HistoryRewrite::flush() {
+Result<void> HistoryRewrite::flush() {
   if (pack_.object_count() == 0) return {};
-  const auto finished = pack_.finish(objects_.hasher());
-  if (!finished) return tl::unexpected(finished.error());
-  if (auto result = staging_files_.publish_pack(*finished, pack_group_); !result) return result;
-  packs_.push_back("pack-" + finished->pack.checksum.hex());
-  bytes_ += finished->pack.size;
+  const auto finished = VXS_TRY(pack_.finish(objects_.hasher()));
+  VXS_TRY(staging_files_.publish_pack(finished, pack_group_));
+  packs_.push_back("pack-" + finished.pack.checksum.hex());
+  bytes_ += finished.pack.size;
   pack_.reset();
   return {};
 }
 
-HistoryResult<void> HistoryRewrite::finish() {
-  if (auto result = flush(); !result) return result;
+Result<void> HistoryRewrite::finish() {
+  VXS_TRY(flush());
   std::string text = "complete\n";
   for (const std::string& pack : packs_) text += "pack " + pack + '\n';
   for (const Ref& ref : refs_) {
     text += "ref " + rewritten_.at(ref.commit).commit.hex() + ' ' + ref.name + '\n';
   }
   // The first line describes the head of `main`: "<head> <seq> <boot>".
-  const auto last_seq_text = files_.read_state("last-seq");
-  if (!last_seq_text) return tl::unexpected(last_seq_text.error());
-  const auto head = ObjectId::from_hex(last_seq_text->substr(0, last_seq_text->find(' ')));
+  const auto last_seq_text = VXS_TRY(files_.read_state("last-seq"));
+  const auto head = ObjectId::from_hex(last_seq_text.substr(0, last_seq_text.find(' ')));
   if (const auto rewritten = head ? rewritten_.find(*head) : rewritten_.end();
       rewritten != rewritten_.end()) {
-    const std::size_t space = last_seq_text->find(' ');
+    const std::size_t space = last_seq_text.find(' ');
     text += "last-seq " + rewritten->second.commit.hex() +
-            last_seq_text->substr(space, last_seq_text->find('\n', space) + 1 - space);
+            last_seq_text.substr(space, last_seq_text.find('\n', space) + 1 - space);
   }
   return files_.write_state(kRewriteStateFile, text);
 }
@@ -263,15 +252,14 @@ bool all_packs_exist(RepositoryFiles& files, const std::vector<std::string>& pac
   });
 }
 
-HistoryResult<void> move_packs(RepositoryFiles& files, const std::vector<std::string>& packs) {
+Result<void> move_packs(RepositoryFiles& files, const std::vector<std::string>& packs) {
   for (const std::string& pack : packs) {
     // Move the .idx file last, because git sees a pack as soon as its index exists.
     for (const char* suffix : kPackSuffixes) {
       const std::string name = std::string(kPackDirectory) + pack + suffix;
       const std::string from = files.path() + std::string(kStagingDirectory) + name;
       if (!files.env().exists(from)) continue;
-      const auto moved = files.env().rename_file(from, files.path() + name);
-      if (!moved) return io_failed(moved.error());
+      VXS_TRY(files.env().rename_file(from, files.path() + name));
     }
   }
   return files.sync_directory(files.path() + "/objects/pack");
@@ -279,11 +267,10 @@ HistoryResult<void> move_packs(RepositoryFiles& files, const std::vector<std::st
 
 /// Replaces all refs with `refs`. They are written as loose refs, except for the numerous
 /// refs/conflicts entries, which are written to packed-refs.
-HistoryResult<void> move_refs(RepositoryFiles& files,
-                              const std::vector<std::pair<std::string, ObjectId>>& refs) {
+Result<void> move_refs(RepositoryFiles& files,
+                       const std::vector<std::pair<std::string, ObjectId>>& refs) {
   constexpr std::string_view kConflictRefs = "refs/conflicts/";
-  const auto names = files.ref_names("refs/");
-  if (!names) return tl::unexpected(names.error());
+  const auto names = VXS_TRY(files.ref_names("refs/"));
   std::map<std::string, ObjectId> conflicts;  // Sorted by name, as the "sorted" header requires.
   for (const auto& [name, id] : refs) {
     if (name.starts_with(kConflictRefs)) {
@@ -292,14 +279,14 @@ HistoryResult<void> move_refs(RepositoryFiles& files,
       return result;
     }
   }
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     const std::string full_name = "refs/" + name;
     const bool is_loose = files.env().exists(files.path() + '/' + full_name);
     const bool keep =
         !full_name.starts_with(kConflictRefs) &&
         std::ranges::find(refs, full_name, &std::pair<std::string, ObjectId>::first) != refs.end();
     if (!is_loose || keep) continue;
-    if (auto result = files.remove(full_name); !result) return result;
+    VXS_TRY(files.remove(full_name));
   }
   std::string packed = "# pack-refs with: peeled fully-peeled sorted \n";
   for (const auto& [name, id] : conflicts) packed += id.hex() + ' ' + name + '\n';
@@ -308,66 +295,58 @@ HistoryResult<void> move_refs(RepositoryFiles& files,
 
 /// Deletes all object data except `packs`: old packs, the auxiliary files that git created for
 /// them, and loose objects.
-HistoryResult<void> remove_old_objects(RepositoryFiles& files,
-                                       const std::vector<std::string>& packs) {
-  if (auto result = files.remove_commit_graph(); !result) return result;
+Result<void> remove_old_objects(RepositoryFiles& files, const std::vector<std::string>& packs) {
+  VXS_TRY(files.remove_commit_graph());
   // Delete the commit index, because it may contain the values that were redacted. The next writer
   // rebuilds it.
-  if (auto result = clear_directory(files, std::string(kIndexDirectory)); !result) return result;
-  const auto names = files.pack_names();
-  if (!names) return tl::unexpected(names.error());
-  const auto remove = [&](bool indexes) -> HistoryResult<void> {
-    for (const std::string& name : *names) {
+  VXS_TRY(clear_directory(files, std::string(kIndexDirectory)));
+  const auto names = VXS_TRY(files.pack_names());
+  const auto remove = [&](bool indexes) -> Result<void> {
+    for (const std::string& name : names) {
       const bool is_new = std::ranges::find(packs, name.substr(0, name.rfind('.'))) != packs.end();
       if (is_new || name.ends_with(".idx") != indexes) continue;
-      if (auto result = files.remove(std::string(kPackDirectory).substr(1) + name); !result)
-        return result;
+      VXS_TRY(files.remove(std::string(kPackDirectory).substr(1) + name));
     }
     return {};
   };
   // Delete the multi-pack index, then the pack indexes, then the packs. Git ignores a pack that has
   // no index.
-  if (auto result = files.remove("objects/pack/multi-pack-index"); !result) return result;
-  if (auto result = remove(true); !result) return result;
-  if (auto result = remove(false); !result) return result;
-  const auto directories = files.env().list_directory(files.path() + "/objects");
-  if (!directories) return io_failed(directories.error());
-  for (const std::string& directory : *directories) {
+  VXS_TRY(files.remove("objects/pack/multi-pack-index"));
+  VXS_TRY(remove(true));
+  VXS_TRY(remove(false));
+  const auto directories = VXS_TRY(files.env().list_directory(files.path() + "/objects"));
+  for (const std::string& directory : directories) {
     if (directory.size() != 2) continue;
-    if (auto result = clear_directory(files, "objects/" + directory); !result) return result;
+    VXS_TRY(clear_directory(files, "objects/" + directory));
   }
   return files.sync_directory(files.path() + "/objects/pack");
 }
 
 }  // namespace
 
-HistoryResult<bool> finish_rewrite(RepositoryFiles& files) {
-  const auto text = files.read_state(kRewriteStateFile);
-  if (!text) return tl::unexpected(text.error());
-  if (text->empty()) {
-    if (auto result = clear_staging_directory(files); !result)
-      return tl::unexpected(result.error());
+Result<bool> finish_rewrite(RepositoryFiles& files) {
+  const auto text = VXS_TRY(files.read_state(kRewriteStateFile));
+  if (text.empty()) {
+    VXS_TRY(clear_staging_directory(files));
     return false;
   }
-  const NewHistory history = parse_new_history(*text);
+  const NewHistory history = parse_new_history(text);
   // If part of the new history has been deleted, discard the rewrite and keep the old history.
   if (!all_packs_exist(files, history.packs)) {
-    if (auto result = files.remove("vxenstored/rewrite-state"); !result) {
-      return tl::unexpected(result.error());
-    }
+    VXS_TRY(files.remove("vxenstored/rewrite-state"));
     return finish_rewrite(files);
   }
-  const auto install = [&]() -> HistoryResult<void> {
-    if (auto result = move_packs(files, history.packs); !result) return result;
-    if (auto result = move_refs(files, history.refs); !result) return result;
-    if (auto result = files.write_state("last-seq", history.last_seq_text); !result) return result;
-    if (auto result = remove_old_objects(files, history.packs); !result) return result;
+  const auto install = [&]() -> Result<void> {
+    VXS_TRY(move_packs(files, history.packs));
+    VXS_TRY(move_refs(files, history.refs));
+    VXS_TRY(files.write_state("last-seq", history.last_seq_text));
+    VXS_TRY(remove_old_objects(files, history.packs));
     for (const char* name : {"vxenstored/obsolete", "vxenstored/repack-state"}) {
-      if (auto result = files.remove(name); !result) return result;
+      VXS_TRY(files.remove(name));
     }
     return {};
   };
-  if (auto result = install(); !result) return tl::unexpected(result.error());
+  VXS_TRY(install());
   return true;
 }
 

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/redact/redaction.hh"
 #include "store/history/redact/tree_redactor.hh"
@@ -28,10 +29,10 @@ class HistoryRewrite {
                  Redaction redaction);
 
   /// Creates the staging directory for the new packs. Errors: kIo.
-  [[nodiscard]] HistoryResult<void> open();
+  [[nodiscard]] Result<void> open();
   /// Reads or writes up to `max_commits` commits. Returns true once the new history contains all
   /// published commits and is ready for finish_rewrite(). Errors: kDamaged, kIo.
-  [[nodiscard]] HistoryResult<bool> step(std::size_t max_commits);
+  [[nodiscard]] Result<bool> step(std::size_t max_commits);
   /// Given the writer's total commit count, returns the number of commits added since the previous
   /// call.
   [[nodiscard]] std::uint64_t commits_since_last_call(std::uint64_t total_commits) noexcept {
@@ -50,15 +51,15 @@ class HistoryRewrite {
   };
 
   /// Rescans the refs and queues those that have not been rewritten. Returns true if there are any.
-  HistoryResult<bool> scan_refs();
-  HistoryResult<void> walk_back();
-  HistoryResult<void> write(const ObjectId& id);
-  HistoryResult<void> write_commit(const ObjectId& id, const std::string& text,
-                                   const ParsedCommit& commit, std::string_view branch_message);
-  HistoryResult<void> choose_pack(const ObjectId& id);
+  Result<bool> scan_refs();
+  Result<void> walk_back();
+  Result<void> write(const ObjectId& id);
+  Result<void> write_commit(const ObjectId& id, const std::string& text, const ParsedCommit& commit,
+                            std::string_view branch_message);
+  Result<void> choose_pack(const ObjectId& id);
   void record_rewritten(const ObjectId& id, const RewrittenCommit& rewritten);
-  HistoryResult<void> flush();
-  HistoryResult<void> finish();
+  Result<void> flush();
+  Result<void> finish();
 
   RepositoryFiles& files_;
   RepositoryFiles staging_files_;
@@ -87,6 +88,6 @@ class HistoryRewrite {
 /// called before any other access to the repository. If it is interrupted by an error or a crash,
 /// the next call resumes the work. Returns true if a rewrite was installed. Otherwise removes the
 /// remains of any incomplete rewrite and returns false. Errors: kIo, kDamaged.
-[[nodiscard]] HistoryResult<bool> finish_rewrite(RepositoryFiles& files);
+[[nodiscard]] Result<bool> finish_rewrite(RepositoryFiles& files);
 
 }  // namespace vxs::store

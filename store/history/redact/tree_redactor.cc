@@ -1,6 +1,7 @@
 #include "store/history/redact/tree_redactor.hh"
 
 #include "protocol/escape.hh"
+#include "store/base/result.hh"
 #include "store/history/format/git_path.hh"
 #include "store/history/format/meta_file.hh"
 #include "store/history/git/tree_copy.hh"
@@ -53,17 +54,16 @@ TreeRedactor::TreeRedactor(ObjectStore& objects, const Redaction& redaction)
       redacted_blob_(objects.hasher().hash(ObjectType::kBlob, redacted_text_)),
       empty_blob_(objects.hasher().hash(ObjectType::kBlob, "\n")) {}
 
-HistoryResult<ObjectId> TreeRedactor::redact(const ObjectId& tree, PackBuilder* pack) {
-  if (auto result = redact_directory(root_, tree, "/", pack); !result)
-    return tl::unexpected(result.error());
+Result<ObjectId> TreeRedactor::redact(const ObjectId& tree, PackBuilder* pack) {
+  VXS_TRY(redact_directory(root_, tree, "/", pack));
   return root_.redacted;
 }
 
-HistoryResult<void> TreeRedactor::redact_directory(Directory& directory, const ObjectId& tree,
-                                                   const std::string& path, PackBuilder* pack) {
+Result<void> TreeRedactor::redact_directory(Directory& directory, const ObjectId& tree,
+                                            const std::string& path, PackBuilder* pack) {
   if (directory.original == tree) return {};
   std::string current;
-  if (auto read = objects_.read(tree, ObjectType::kTree, current); !read) return read;
+  VXS_TRY(objects_.read(tree, ObjectType::kTree, current));
   const std::string previous = std::move(directory.original_text);
   const std::string previous_redacted = std::move(directory.redacted_text);
   std::string text;
@@ -86,10 +86,9 @@ HistoryResult<void> TreeRedactor::redact_directory(Directory& directory, const O
       continue;
     }
     if (is_directory(*entry)) {
-      const auto id = redact_subdirectory(directory, *entry, old_entry ? old_entry->id : ObjectId{},
-                                          path, pack);
-      if (!id) return tl::unexpected(id.error());
-      entry->id = *id;
+      const auto id = VXS_TRY(redact_subdirectory(
+          directory, *entry, old_entry ? old_entry->id : ObjectId{}, path, pack));
+      entry->id = id;
     } else if (auto result = redact_file(*entry, current, path, pack); !result) {
       return result;
     }
@@ -101,7 +100,7 @@ HistoryResult<void> TreeRedactor::redact_directory(Directory& directory, const O
     const auto location = pack->find(directory.redacted);
     const DeltaBase base = location ? delta_base(*location, text, previous_redacted) : DeltaBase{};
     pack->add(id, ObjectType::kTree, text, location ? &base : nullptr);
-    if (pack->failure()) return io_failed(*pack->failure());
+    if (pack->failure()) return tl::unexpected(*pack->failure());
   }
   directory.original = tree;
   directory.redacted = id;
@@ -110,53 +109,42 @@ HistoryResult<void> TreeRedactor::redact_directory(Directory& directory, const O
   return {};
 }
 
-HistoryResult<ObjectId> TreeRedactor::redact_subdirectory(Directory& parent, const TreeEntry& entry,
-                                                          const ObjectId& previous,
-                                                          const std::string& path,
-                                                          PackBuilder* pack) {
+Result<ObjectId> TreeRedactor::redact_subdirectory(Directory& parent, const TreeEntry& entry,
+                                                   const ObjectId& previous,
+                                                   const std::string& path, PackBuilder* pack) {
   const auto child_path =
-      is_bucket_name(entry.name) ? HistoryResult<std::string>(path) : node_path(entry, {}, path);
-  if (!child_path) return tl::unexpected(child_path.error());
-  if (entry.name == ".special" || !redaction_.affects_subtree(*child_path)) {
+      VXS_TRY(is_bucket_name(entry.name) ? Result<std::string>(path) : node_path(entry, {}, path));
+  if (entry.name == ".special" || !redaction_.affects_subtree(child_path)) {
     if (pack != nullptr) {
-      if (auto result = copy_tree(objects_, *pack, entry.id, previous); !result) {
-        return tl::unexpected(result.error());
-      }
+      VXS_TRY(copy_tree(objects_, *pack, entry.id, previous));
     }
     return entry.id;
   }
   Directory& directory = parent.children[std::string(entry.name)];
-  if (auto result = redact_directory(directory, entry.id, *child_path, pack); !result) {
-    return tl::unexpected(result.error());
-  }
+  VXS_TRY(redact_directory(directory, entry.id, child_path, pack));
   return directory.redacted;
 }
 
-HistoryResult<void> TreeRedactor::redact_file(TreeEntry& entry, std::string_view directory,
-                                              const std::string& path, PackBuilder* pack) {
+Result<void> TreeRedactor::redact_file(TreeEntry& entry, std::string_view directory,
+                                       const std::string& path, PackBuilder* pack) {
   if (entry.name != kMetaFile && entry.id != empty_blob_) {
-    const auto node = entry.name == ".value" ? path : node_path(entry, directory, path);
-    if (!node) return tl::unexpected(node.error());
-    if (redaction_.hides(*node, "any")) {
+    const auto node = VXS_TRY(entry.name == ".value" ? path : node_path(entry, directory, path));
+    if (redaction_.hides(node, "any")) {
       entry.mode = EntryMode::kEscaped;
       entry.id = redacted_blob_;
       if (pack != nullptr) pack->add(redacted_blob_, ObjectType::kBlob, redacted_text_);
       return {};
     }
-    const auto is_masked = mask_file(entry, *node, pack);
-    if (!is_masked) return tl::unexpected(is_masked.error());
-    if (*is_masked) return {};
+    const auto is_masked = VXS_TRY(mask_file(entry, node, pack));
+    if (is_masked) return {};
   }
   return copy_blob(entry.id, pack);
 }
 
-HistoryResult<bool> TreeRedactor::mask_file(TreeEntry& entry, std::string_view path,
-                                            PackBuilder* pack) {
+Result<bool> TreeRedactor::mask_file(TreeEntry& entry, std::string_view path, PackBuilder* pack) {
   if (!redaction_.masks(path)) return false;
   std::string text;
-  if (auto read = objects_.read(entry.id, ObjectType::kBlob, text); !read) {
-    return tl::unexpected(read.error());
-  }
+  VXS_TRY(objects_.read(entry.id, ObjectType::kBlob, text));
   if (text.ends_with('\n')) text.pop_back();
   if (entry.mode == EntryMode::kEscaped) text = protocol::unescape(text).value_or(text);
   const auto masked = protocol::mask_credentials(text);
@@ -168,9 +156,8 @@ HistoryResult<bool> TreeRedactor::mask_file(TreeEntry& entry, std::string_view p
   return true;
 }
 
-HistoryResult<std::string> TreeRedactor::node_path(const TreeEntry& entry,
-                                                   std::string_view directory,
-                                                   const std::string& path) {
+Result<std::string> TreeRedactor::node_path(const TreeEntry& entry, std::string_view directory,
+                                            const std::string& path) {
   const std::string prefix = path == "/" ? path : path + '/';
   if (!is_hashed_name(entry.name)) return prefix + std::string(entry.name);
   // A directory's full name is in its own `.meta` file. A file's full name is in the `.meta` file
@@ -178,27 +165,23 @@ HistoryResult<std::string> TreeRedactor::node_path(const TreeEntry& entry,
   std::string subtree;
   std::string text;
   if (is_directory(entry)) {
-    if (auto read = objects_.read(entry.id, ObjectType::kTree, subtree); !read) {
-      return tl::unexpected(read.error());
-    }
+    VXS_TRY(objects_.read(entry.id, ObjectType::kTree, subtree));
     directory = subtree;
   }
   const auto meta = find_entry(directory, kMetaFile);
   if (!meta) return damaged("corrupt tree: missing .meta file for " + std::string(entry.name));
-  if (auto read = objects_.read(meta->id, ObjectType::kBlob, text); !read) {
-    return tl::unexpected(read.error());
-  }
+  VXS_TRY(objects_.read(meta->id, ObjectType::kBlob, text));
   const auto line = find_meta_line(text, is_directory(entry) ? "." : entry.name);
   if (!line) return damaged("corrupt tree: missing .meta entry for " + std::string(entry.name));
   return prefix + std::string(line->full_name);
 }
 
-HistoryResult<void> TreeRedactor::copy_blob(const ObjectId& id, PackBuilder* pack) {
+Result<void> TreeRedactor::copy_blob(const ObjectId& id, PackBuilder* pack) {
   if (pack == nullptr || pack->find(id)) return {};
   std::string text;
-  if (auto read = objects_.read(id, ObjectType::kBlob, text); !read) return read;
+  VXS_TRY(objects_.read(id, ObjectType::kBlob, text));
   pack->add(id, ObjectType::kBlob, text);
-  return pack->failure() ? io_failed(*pack->failure()) : HistoryResult<void>{};
+  return pack->failure() ? tl::unexpected(*pack->failure()) : Result<void>{};
 }
 
 }  // namespace vxs::store

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "store/base/result.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/tree_object.hh"
 #include "store/history/redact/redaction.hh"
@@ -22,7 +23,7 @@ class TreeRedactor {
   /// Returns the ID of a copy of `tree` in which each hidden value is replaced by `<redacted>`.
   /// Adds to `pack` every object that the previous tree did not have at the same path. Pass nullptr
   /// if all objects are already in the repository. Errors: kDamaged, or kIo from `pack`.
-  [[nodiscard]] HistoryResult<ObjectId> redact(const ObjectId& tree, PackBuilder* pack);
+  [[nodiscard]] Result<ObjectId> redact(const ObjectId& tree, PackBuilder* pack);
   /// Discards the cached state, so that the next tree is compared with the empty tree.
   void reset() { root_ = {}; }
   /// The original ID of the last tree processed.
@@ -36,21 +37,21 @@ class TreeRedactor {
     std::map<std::string, Directory, std::less<>> children;
   };
 
-  HistoryResult<void> redact_directory(Directory& directory, const ObjectId& tree,
-                                       const std::string& path, PackBuilder* pack);
-  HistoryResult<ObjectId> redact_subdirectory(Directory& parent, const TreeEntry& entry,
-                                              const ObjectId& previous, const std::string& path,
-                                              PackBuilder* pack);
+  Result<void> redact_directory(Directory& directory, const ObjectId& tree, const std::string& path,
+                                PackBuilder* pack);
+  Result<ObjectId> redact_subdirectory(Directory& parent, const TreeEntry& entry,
+                                       const ObjectId& previous, const std::string& path,
+                                       PackBuilder* pack);
   /// Updates `entry` if its value must be hidden or masked, and adds its blob to `pack`.
-  HistoryResult<void> redact_file(TreeEntry& entry, std::string_view directory,
-                                  const std::string& path, PackBuilder* pack);
+  Result<void> redact_file(TreeEntry& entry, std::string_view directory, const std::string& path,
+                           PackBuilder* pack);
   /// Masks credentials in the value of the node `path`. Returns true if it changed `entry`.
-  HistoryResult<bool> mask_file(TreeEntry& entry, std::string_view path, PackBuilder* pack);
+  Result<bool> mask_file(TreeEntry& entry, std::string_view path, PackBuilder* pack);
   /// Returns the Xenstore path of an entry in the directory `path`. Reads hashed names from
   /// `.meta`.
-  HistoryResult<std::string> node_path(const TreeEntry& entry, std::string_view directory,
-                                       const std::string& path);
-  HistoryResult<void> copy_blob(const ObjectId& id, PackBuilder* pack);
+  Result<std::string> node_path(const TreeEntry& entry, std::string_view directory,
+                                const std::string& path);
+  Result<void> copy_blob(const ObjectId& id, PackBuilder* pack);
 
   ObjectStore& objects_;
   const Redaction& redaction_;

@@ -3,6 +3,7 @@
 #include <array>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/git/tree_copy.hh"
 
@@ -46,9 +47,9 @@ ObjectId ChainWriter::add(const ParsedCommit& prototype, std::string_view messag
   return id;
 }
 
-HistoryResult<void> ChainWriter::write(const ParsedCommit& prototype, const std::string& message,
-                                       const ObjectId& second_parent) {
-  if (auto result = copy_tree(objects_, pack_, prototype.tree, tip_.tree); !result) return result;
+Result<void> ChainWriter::write(const ParsedCommit& prototype, const std::string& message,
+                                const ObjectId& second_parent) {
+  VXS_TRY(copy_tree(objects_, pack_, prototype.tree, tip_.tree));
   const std::array parents{tip_.commit, second_parent};
   const std::size_t count = second_parent.is_null() ? 1 : 2;
   const ObjectId id =
@@ -57,32 +58,24 @@ HistoryResult<void> ChainWriter::write(const ParsedCommit& prototype, const std:
   return {};
 }
 
-HistoryResult<ObjectId> ChainWriter::write_side_commit(const ParsedCommit& prototype,
-                                                       const ObjectId& parent,
-                                                       const ObjectId& parent_tree) {
-  if (auto result = copy_tree(objects_, pack_, prototype.tree, parent_tree); !result) {
-    return tl::unexpected(result.error());
-  }
+Result<ObjectId> ChainWriter::write_side_commit(const ParsedCommit& prototype,
+                                                const ObjectId& parent,
+                                                const ObjectId& parent_tree) {
+  VXS_TRY(copy_tree(objects_, pack_, prototype.tree, parent_tree));
   return add(prototype, prototype.message, {&parent, 1});
 }
 
-HistoryResult<std::vector<ObjectId>> ChainWriter::flush() {
+Result<std::vector<ObjectId>> ChainWriter::flush() {
   if (commits_.empty()) return std::vector<ObjectId>();
-  const auto finished = pack_.finish(objects_.hasher());
-  if (!finished) return tl::unexpected(finished.error());
-  if (auto result = files_.publish_pack(*finished, pack_group_); !result) {
-    return tl::unexpected(result.error());
-  }
-  compactor_.add_pack(*finished, first_commit_time_, pack_group_);
+  const auto finished = VXS_TRY(pack_.finish(objects_.hasher()));
+  VXS_TRY(files_.publish_pack(finished, pack_group_));
+  compactor_.add_pack(finished, first_commit_time_, pack_group_);
   pack_.reset();
   return std::exchange(commits_, {});
 }
 
-HistoryResult<ParsedCommit> read_commit(ObjectStore& objects, const ObjectId& id,
-                                        std::string& text) {
-  if (auto read = objects.read(id, ObjectType::kCommit, text); !read) {
-    return tl::unexpected(read.error());
-  }
+Result<ParsedCommit> read_commit(ObjectStore& objects, const ObjectId& id, std::string& text) {
+  VXS_TRY(objects.read(id, ObjectType::kCommit, text));
   auto commit = parse_commit(text);
   if (!commit) return damaged("cannot parse commit " + id.hex());
   return *std::move(commit);

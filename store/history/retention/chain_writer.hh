@@ -8,6 +8,9 @@
 #include <string_view>
 #include <vector>
 
+#include "protocol/ids.hh"
+#include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
@@ -37,16 +40,16 @@ class ChainWriter {
   /// Appends a commit with `message`. The tree, author, committer and times are taken from
   /// `prototype`, so every host produces the same commit ID. `second_parent` is optional. Errors:
   /// kDamaged, kIo.
-  [[nodiscard]] HistoryResult<void> write(const ParsedCommit& prototype, const std::string& message,
-                                          const ObjectId& second_parent = {});
+  [[nodiscard]] Result<void> write(const ParsedCommit& prototype, const std::string& message,
+                                   const ObjectId& second_parent = {});
   /// Copies a commit without advancing the tip, and returns the ID of the copy. Its parent is
   /// `parent`, whose tree is `parent_tree`. Errors: same as write().
-  [[nodiscard]] HistoryResult<ObjectId> write_side_commit(const ParsedCommit& prototype,
-                                                          const ObjectId& parent,
-                                                          const ObjectId& parent_tree);
+  [[nodiscard]] Result<ObjectId> write_side_commit(const ParsedCommit& prototype,
+                                                   const ObjectId& parent,
+                                                   const ObjectId& parent_tree);
   /// Publishes the commits written so far as a pack and returns their IDs. Does not update any ref.
   /// Error: kIo, after which the call can be retried.
-  [[nodiscard]] HistoryResult<std::vector<ObjectId>> flush();
+  [[nodiscard]] Result<std::vector<ObjectId>> flush();
   /// The last commit written.
   [[nodiscard]] const Tip& tip() const noexcept { return tip_; }
   /// The number of commits and bytes that have not been flushed yet.
@@ -73,7 +76,7 @@ class ChainWriter {
 };
 
 /// Reads and parses a commit. The result contains views into `text`. Error: kDamaged.
-[[nodiscard]] HistoryResult<ParsedCommit> read_commit(ObjectStore& objects, const ObjectId& id,
-                                                      std::string& text);
+[[nodiscard]] Result<ParsedCommit> read_commit(ObjectStore& objects, const ObjectId& id,
+                                               std::string& text);
 
 }  // namespace vxs::store

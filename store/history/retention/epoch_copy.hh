@@ -8,6 +8,7 @@
 #include <string>
 #include <unordered_map>
 
+#include "store/base/result.hh"
 #include "store/history/retention/chain_writer.hh"
 
 namespace vxs::store {
@@ -25,7 +26,7 @@ struct CopyRange {
   std::int64_t since = 0;  ///< Earliest committer time, in seconds since the Unix epoch.
   /// Returns the last commit of an epoch, or null if it has expired. Lets the copy extend across an
   /// epoch boundary into the previous epoch.
-  std::function<HistoryResult<ObjectId>(Seq epoch)> find_epoch_end{};
+  std::function<Result<ObjectId>(Seq epoch)> find_epoch_end{};
 };
 
 /// An incremental copy. The copied commits get new IDs but keep their trees, messages and sequence
@@ -42,7 +43,7 @@ class EpochCopy {
 
   /// Reads or copies up to `max_commits` commits. Returns true once the copy is complete and
   /// written to packs. After an error, the object must be discarded.
-  [[nodiscard]] HistoryResult<bool> step(std::size_t max_commits);
+  [[nodiscard]] Result<bool> step(std::size_t max_commits);
   /// Returns true if there was nothing to copy.
   [[nodiscard]] bool is_empty() const noexcept { return copies_.empty(); }
   /// Returns the last commit of the finished copy.
@@ -54,12 +55,12 @@ class EpochCopy {
     ObjectId commit, tree;
   };
 
-  HistoryResult<void> walk_back();
-  HistoryResult<ObjectId> cross_epoch_boundary(const ParsedCommit& commit, Seq epoch);
-  HistoryResult<void> select_commits();
-  HistoryResult<void> find_base();
-  HistoryResult<void> write_initial_snapshot();
-  HistoryResult<void> copy(const ObjectId& id);
+  Result<void> walk_back();
+  Result<ObjectId> cross_epoch_boundary(const ParsedCommit& commit, Seq epoch);
+  Result<void> select_commits();
+  Result<void> find_base();
+  Result<void> write_initial_snapshot();
+  Result<void> copy(const ObjectId& id);
 
   ObjectStore& objects_;
   std::unique_ptr<ChainWriter> writer_;

@@ -12,6 +12,7 @@
 #include <set>
 #include <string_view>
 
+#include "store/base/result.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/git/git_processes.hh"
 #include "store/history/git/pack_merger.hh"
@@ -102,28 +103,25 @@ PackCompactor::PackCompactor(RepositoryFiles& files, ObjectStore& objects, std::
       max_objects_(max_objects) {}
 PackCompactor::~PackCompactor() = default;
 
-HistoryResult<void> PackCompactor::open() {
+Result<void> PackCompactor::open() {
   compaction_.reset();
   packs_.clear();
   obsolete_.clear();
-  if (auto result = times_.open(); !result) return result;
-  auto names = files_.pack_names();
-  if (!names) return tl::unexpected(names.error());
-  std::ranges::sort(*names);  // makes a merge repeated after a crash produce the same pack
-  const auto obsolete_list = files_.read_state("obsolete");
-  if (!obsolete_list) return tl::unexpected(obsolete_list.error());
-  const auto repack_state = files_.read_state("repack-state");
-  if (!repack_state) return tl::unexpected(repack_state.error());
-  const std::string merged_name = repack_state->substr(0, repack_state->find('\n'));
-  const bool is_published = std::ranges::binary_search(*names, merged_name + ".idx");
-  for (const std::string& file : *names) {
+  VXS_TRY(times_.open());
+  auto names = VXS_TRY(files_.pack_names());
+  std::ranges::sort(names);  // makes a merge repeated after a crash produce the same pack
+  const auto obsolete_list = VXS_TRY(files_.read_state("obsolete"));
+  const auto repack_state = VXS_TRY(files_.read_state("repack-state"));
+  const std::string merged_name = repack_state.substr(0, repack_state.find('\n'));
+  const bool is_published = std::ranges::binary_search(names, merged_name + ".idx");
+  for (const std::string& file : names) {
     if (!file.ends_with(".idx")) continue;
     std::string name = file.substr(0, file.size() - 4);
     const bool has_pack_file = files_.env().exists(pack_path(name, ".pack"));
-    const auto bytes = has_pack_file ? file_size(name, ".pack") : HistoryResult<std::uint64_t>();
-    auto deadline = find_deadline(*obsolete_list, name);
+    const auto bytes = has_pack_file ? file_size(name, ".pack") : Result<std::uint64_t>();
+    auto deadline = find_deadline(obsolete_list, name);
     if (!deadline && is_published && name != merged_name)
-      deadline = find_deadline(*repack_state, name);
+      deadline = find_deadline(repack_state, name);
     if (deadline) {
       // Restore the remaining grace period or, if negative, the time already spent waiting for
       // readers. Clamp it in case the system clock was changed.
@@ -145,12 +143,10 @@ HistoryResult<void> PackCompactor::open() {
   return {};
 }
 
-HistoryResult<std::uint64_t> PackCompactor::file_size(const std::string& name,
-                                                      std::string_view suffix) {
+Result<std::uint64_t> PackCompactor::file_size(const std::string& name, std::string_view suffix) {
   const auto file = files_.env().open_file(pack_path(name, suffix), false);
-  const auto bytes = file ? (*file)->size() : tl::unexpected(file.error());
-  if (!bytes) return io_failed(bytes.error());
-  return *bytes;
+  const auto bytes = VXS_TRY(file ? (*file)->size() : tl::unexpected(file.error()));
+  return bytes;
 }
 
 void PackCompactor::add_pack(const FinishedPack& pack, std::int64_t first_commit_time,
@@ -164,16 +160,16 @@ void PackCompactor::add_pack(const FinishedPack& pack, std::int64_t first_commit
   packs_.push_back({std::move(name), pack.pack.size, pack.objects, false, std::string(pack_group)});
 }
 
-HistoryResult<void> PackCompactor::seal_group(const std::string& name) {
+Result<void> PackCompactor::seal_group(const std::string& name) {
   for (Pack& pack : packs_) {
     if (!pack.pack_group.empty()) continue;
-    if (auto result = files_.set_pack_group(pack.name, name); !result) return result;
+    VXS_TRY(files_.set_pack_group(pack.name, name));
     pack.pack_group = name;
   }
   return times_.rename({}, name);
 }
 
-HistoryResult<void> PackCompactor::drop_group(std::string_view name, Clock::time_point now) {
+Result<void> PackCompactor::drop_group(std::string_view name, Clock::time_point now) {
   const auto in_group = [name](const Pack& pack) { return pack.pack_group == name; };
   if (compaction_ && std::ranges::any_of(packs_, [&](const Pack& pack) {
         return in_group(pack) && pack.name == compaction_->names.front();
@@ -186,7 +182,7 @@ HistoryResult<void> PackCompactor::drop_group(std::string_view name, Clock::time
                          pack.bytes + index_bytes(pack.objects)});
   }
   std::erase_if(packs_, in_group);
-  if (auto result = write_obsolete(); !result) return result;
+  VXS_TRY(write_obsolete());
   return times_.remove(name);
 }
 
@@ -229,22 +225,19 @@ std::uint64_t PackCompactor::full_pack_bytes() const noexcept {
                           : std::min(kFullPackBytes, size_limit_ / kFullPackDivisor);
 }
 
-HistoryResult<bool> PackCompactor::step(Clock::time_point now) {
+Result<bool> PackCompactor::step(Clock::time_point now) {
   const auto removed = remove_expired(now);
   if (!removed || *removed) return removed;
   return compact_next(now);
 }
 
-HistoryResult<bool> PackCompactor::compact_next(Clock::time_point now) {
+Result<bool> PackCompactor::compact_next(Clock::time_point now) {
   if (!compaction_) {
     std::vector<std::string> names = pick_compaction();
     if (names.empty()) return false;
-    if (const auto started = start_compaction(std::move(names)); !started) {
-      return tl::unexpected(started.error());
-    }
+    VXS_TRY(start_compaction(std::move(names)));
   }
-  if (const auto progress = continue_compaction(now); !progress)
-    return tl::unexpected(progress.error());
+  VXS_TRY(continue_compaction(now));
   return true;
 }
 
@@ -257,7 +250,7 @@ void PackCompactor::shorten_grace(Clock::time_point now) noexcept {
   }
 }
 
-HistoryResult<bool> PackCompactor::remove_expired(Clock::time_point now) {
+Result<bool> PackCompactor::remove_expired(Clock::time_point now) {
   shorten_grace(now);
   const auto any_expired = [this](Clock::time_point time) {
     return std::ranges::any_of(obsolete_,
@@ -268,9 +261,7 @@ HistoryResult<bool> PackCompactor::remove_expired(Clock::time_point now) {
   if (!any_expired(cutoff)) return false;
   // Remove any multi-pack-index that an administrator has created, because it would refer to the
   // deleted packs.
-  if (const auto removed = files_.remove("objects/pack/multi-pack-index"); !removed) {
-    return tl::unexpected(removed.error());
-  }
+  VXS_TRY(files_.remove("objects/pack/multi-pack-index"));
   for (std::size_t i = 0; i < obsolete_.size();) {
     if (obsolete_[i].expiry > cutoff) {
       ++i;
@@ -279,13 +270,12 @@ HistoryResult<bool> PackCompactor::remove_expired(Clock::time_point now) {
     // Delete the index first. If a crash follows, git ignores the pack that has no index, and the
     // next start-up removes that pack.
     for (const char* suffix : {".idx", ".pack", ".keep"}) {
-      const auto result = files_.remove("objects/pack/" + obsolete_[i].name + suffix);
-      if (!result) return tl::unexpected(result.error());
+      VXS_TRY(files_.remove("objects/pack/" + obsolete_[i].name + suffix));
     }
     obsolete_.erase(obsolete_.begin() + static_cast<std::ptrdiff_t>(i));
   }
-  if (const auto result = objects_.reopen(); !result) return tl::unexpected(result.error());
-  if (const auto result = write_obsolete(); !result) return tl::unexpected(result.error());
+  VXS_TRY(objects_.reopen());
+  VXS_TRY(write_obsolete());
   return true;
 }
 
@@ -365,7 +355,7 @@ std::vector<std::string> PackCompactor::pick_compaction() const {
   return is_due ? std::move(largest.names) : std::vector<std::string>();
 }
 
-HistoryResult<void> PackCompactor::start_compaction(std::vector<std::string> names) {
+Result<void> PackCompactor::start_compaction(std::vector<std::string> names) {
   std::size_t objects = 0;
   for (const std::string& name : names) {
     objects += std::ranges::find(packs_, name, &Pack::name)->objects;
@@ -376,71 +366,63 @@ HistoryResult<void> PackCompactor::start_compaction(std::vector<std::string> nam
   return {};
 }
 
-HistoryResult<bool> PackCompactor::continue_compaction(Clock::time_point now) {
+Result<bool> PackCompactor::continue_compaction(Clock::time_point now) {
   assert(compaction_ != nullptr);
   auto result = run_compaction_step(now);
   if (!result || *result) compaction_.reset();
   return result;
 }
 
-HistoryResult<bool> PackCompactor::run_compaction_step(Clock::time_point now) {
+Result<bool> PackCompactor::run_compaction_step(Clock::time_point now) {
   Compaction& compaction = *compaction_;
   std::uint64_t budget = kBytesPerStep;
   for (; compaction.next < compaction.names.size();
        ++compaction.next, compaction.input_open = false) {
-    const auto copied = copy(compaction.names[compaction.next], budget);
-    if (!copied) return tl::unexpected(copied.error());
-    if (!*copied) break;
+    const auto copied = VXS_TRY(copy(compaction.names[compaction.next], budget));
+    if (!copied) break;
   }
   if (budget == 0) {
-    if (const auto synced = compaction.merge.sync(); !synced) return tl::unexpected(synced.error());
+    VXS_TRY(compaction.merge.sync());
     return false;
   }
-  const auto merged = compaction.merge.finish();
-  if (!merged) return tl::unexpected(merged.error());
+  const auto merged = VXS_TRY(compaction.merge.finish());
   // Persist any entries that open() recovered from repack-state before that file is overwritten.
-  if (auto result = write_obsolete(); !result) return tl::unexpected(result.error());
+  VXS_TRY(write_obsolete());
   // Record the merge, in case of a crash between publishing the new pack and superseding its
   // inputs. Merging the inputs again in another order would create a duplicate pack, which would
   // remain indefinitely if it is full.
-  std::string state = "pack-" + merged->pack.checksum.hex() + '\n';
+  std::string state = "pack-" + merged.pack.checksum.hex() + '\n';
   for (const std::string& name : compaction.names) {
     state += name + ' ' + std::to_string(unix_seconds() + kGraceSeconds) + '\n';
   }
-  if (auto result = files_.write_state("repack-state", state, false); !result) {
-    return tl::unexpected(result.error());
-  }
+  VXS_TRY(files_.write_state("repack-state", state, false));
   // Look up the group now, because it may have been sealed during the merge.
   const std::string pack_group =
       std::ranges::find(packs_, compaction.names[0], &Pack::name)->pack_group;
-  if (auto result = files_.publish_pack(*merged, pack_group); !result) {
-    return tl::unexpected(result.error());
-  }
-  if (auto result = replace(compaction.names, *merged, now); !result)
-    return tl::unexpected(result.error());
-  if (auto result = files_.remove("vxenstored/repack-state"); !result)
-    return tl::unexpected(result.error());
+  VXS_TRY(files_.publish_pack(merged, pack_group));
+  VXS_TRY(replace(compaction.names, merged, now));
+  VXS_TRY(files_.remove("vxenstored/repack-state"));
   return true;
 }
 
-HistoryResult<bool> PackCompactor::copy(const std::string& name, std::uint64_t& budget) {
+Result<bool> PackCompactor::copy(const std::string& name, std::uint64_t& budget) {
   PackMerger& merge = compaction_->merge;
-  const auto open_input = [&]() -> HistoryResult<void> {
+  const auto open_input = [&]() -> Result<void> {
     auto pack = files_.env().open_file(pack_path(name, ".pack"), false);
     if (!pack) return read_error(name, pack.error());
     const auto index = files_.env().read_file(pack_path(name, ".idx"));
     if (!index) return read_error(name, index.error());
     return merge.begin(name, *std::move(pack), *index);
   };
-  const auto started = compaction_->input_open ? HistoryResult<void>{} : open_input();
+  const auto started = compaction_->input_open ? Result<void>{} : open_input();
   compaction_->input_open = true;
   auto copied = started ? merge.copy(budget) : tl::unexpected(started.error());
-  if (!copied && copied.error().kind == HistoryError::Kind::kDamaged) exclude(name);
+  if (!copied && copied.error().kind == Error::Kind::kDamaged) exclude(name);
   return copied;
 }
 
-HistoryResult<void> PackCompactor::replace(const std::vector<std::string>& names,
-                                           const FinishedPack& merged, Clock::time_point now) {
+Result<void> PackCompactor::replace(const std::vector<std::string>& names,
+                                    const FinishedPack& merged, Clock::time_point now) {
   const std::string merged_name = "pack-" + merged.pack.checksum.hex();
   std::string pack_group;
   for (const std::string& name : names) {
@@ -468,20 +450,19 @@ void PackCompactor::exclude(const std::string& name) {
   std::ranges::find(packs_, name, &Pack::name)->excluded = true;
 }
 
-tl::unexpected<HistoryError> PackCompactor::read_error(const std::string& name,
-                                                       const IoError& error) {
-  if (error.code != ENOENT) return io_failed(error);
+tl::unexpected<Error> PackCompactor::read_error(const std::string& name, const Error& error) {
+  if (error.code != ENOENT) return tl::unexpected(error);
   exclude(name);
-  return damaged("cannot compact incomplete pack " + name + ": " + error.what);
+  return damaged("cannot compact incomplete pack " + name + ": " + error.message);
 }
 
-HistoryResult<bool> PackCompactor::reduce_backlog(Clock::time_point now) {
+Result<bool> PackCompactor::reduce_backlog(Clock::time_point now) {
   if (!compaction_ && backlog_size() <= kBacklogThreshold) return false;
   const auto progress = compact_next(now);
   return progress && *progress ? backlog_size() >= kMaxPacks : progress;
 }
 
-HistoryResult<void> PackCompactor::write_obsolete() {
+Result<void> PackCompactor::write_obsolete() {
   std::string text;
   for (const ObsoletePack& old : obsolete_) {
     text += old.name + ' ' + std::to_string(old.deadline) + '\n';

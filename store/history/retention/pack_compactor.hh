@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/retention/pack_group_times.hh"
@@ -46,16 +47,16 @@ class PackCompactor {
   PackCompactor& operator=(const PackCompactor&) = delete;
 
   /// Loads the list of packs from the repository. Error: kIo.
-  [[nodiscard]] HistoryResult<void> open();
+  [[nodiscard]] Result<void> open();
   /// Registers a newly published pack. `first_commit_time` is in seconds since the Unix epoch. An
   /// empty `pack_group` means the current group of `main`.
   void add_pack(const FinishedPack& pack, std::int64_t first_commit_time,
                 std::string_view pack_group = {});
   /// Names the current pack group of `main`, so that later packs start a new group. Error: kIo.
-  [[nodiscard]] HistoryResult<void> seal_group(const std::string& name);
+  [[nodiscard]] Result<void> seal_group(const std::string& name);
   /// Marks all packs of a group as superseded. Error: kIo.
-  [[nodiscard]] HistoryResult<void> drop_group(std::string_view name,
-                                               Clock::time_point now = Clock::now());
+  [[nodiscard]] Result<void> drop_group(std::string_view name,
+                                        Clock::time_point now = Clock::now());
   /// Returns the name and pack group of each live (not superseded) pack.
   [[nodiscard]] std::vector<std::pair<std::string, std::string>> packs() const;
   /// Returns the sorted names of all named pack groups that have packs.
@@ -74,14 +75,14 @@ class PackCompactor {
   /// Call this after publishing each pack if step() is not being called. Does some compaction when
   /// nearly kMaxPacks packs are waiting for it. Returns true if the backlog is still too large;
   /// call it again before publishing the next pack. Errors: same as step().
-  [[nodiscard]] HistoryResult<bool> reduce_backlog(Clock::time_point now = Clock::now());
+  [[nodiscard]] Result<bool> reduce_backlog(Clock::time_point now = Clock::now());
   /// Does a bounded amount of work: deletes expired packs or advances a merge. Returns false if
   /// there was nothing to do. Errors: kIo; kDamaged once per corrupt pack, which is then excluded
   /// from compaction.
-  [[nodiscard]] HistoryResult<bool> step(Clock::time_point now = Clock::now());
+  [[nodiscard]] Result<bool> step(Clock::time_point now = Clock::now());
   /// Deletes superseded packs whose grace period is over. This is the part of step() that frees
   /// disk space without needing any. Returns true if a pack was deleted. Errors: same as step().
-  [[nodiscard]] HistoryResult<bool> remove_expired(Clock::time_point now = Clock::now());
+  [[nodiscard]] Result<bool> remove_expired(Clock::time_point now = Clock::now());
   /// The number of live packs, excluding superseded ones.
   [[nodiscard]] std::size_t pack_count() const noexcept { return packs_.size(); }
 
@@ -110,28 +111,28 @@ class PackCompactor {
   /// A pack above this size is not merged again, because a copy doubles its disk usage until the
   /// grace period ends.
   [[nodiscard]] std::uint64_t full_pack_bytes() const noexcept;
-  HistoryResult<std::uint64_t> file_size(const std::string& name, std::string_view suffix);
+  Result<std::uint64_t> file_size(const std::string& name, std::string_view suffix);
   struct Compaction;
-  HistoryResult<void> start_compaction(std::vector<std::string> names);
+  Result<void> start_compaction(std::vector<std::string> names);
   /// Advances the current merge, or starts the next one. Returns false if there is nothing to
   /// merge.
-  HistoryResult<bool> compact_next(Clock::time_point now);
+  Result<bool> compact_next(Clock::time_point now);
   /// Returns true when the merge is complete. Resets compaction_ on completion or error. REQUIRES:
   /// compaction_ is set.
-  HistoryResult<bool> continue_compaction(Clock::time_point now);
-  HistoryResult<bool> run_compaction_step(Clock::time_point now);
+  Result<bool> continue_compaction(Clock::time_point now);
+  Result<bool> run_compaction_step(Clock::time_point now);
   /// Copies up to `budget` bytes and subtracts them from it. Returns true at the end of the pack.
-  HistoryResult<bool> copy(const std::string& name, std::uint64_t& budget);
-  HistoryResult<void> replace(const std::vector<std::string>& names, const FinishedPack& merged,
-                              Clock::time_point now);
+  Result<bool> copy(const std::string& name, std::uint64_t& budget);
+  Result<void> replace(const std::vector<std::string>& names, const FinishedPack& merged,
+                       Clock::time_point now);
   [[nodiscard]] std::string pack_path(const std::string& name, std::string_view suffix) const;
   void exclude(const std::string& name);
-  tl::unexpected<HistoryError> read_error(const std::string& name, const IoError& error);
+  tl::unexpected<Error> read_error(const std::string& name, const Error& error);
   /// Ends the grace period of the oldest packs if the total exceeds kMaxSupersededBytes.
   void shorten_grace(Clock::time_point now) noexcept;
   /// Returns true if a git process is reading the repository, or was within the last second.
   bool is_being_read(Clock::time_point now);
-  HistoryResult<void> write_obsolete();
+  Result<void> write_obsolete();
 
   RepositoryFiles& files_;
   ObjectStore& objects_;

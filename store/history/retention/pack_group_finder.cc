@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "store/base/result.hh"
 #include "store/history/format/epochs.hh"
 
 namespace vxs::store {
@@ -23,7 +24,7 @@ std::size_t group_rank(std::string_view group) noexcept {
 
 }  // namespace
 
-HistoryResult<void> PackGroupFinder::reload() {
+Result<void> PackGroupFinder::reload() {
   groups_.clear();
   for (const auto& [pack, name] : compactor_.packs()) {
     auto group = std::ranges::find(groups_, name, &Group::name);
@@ -45,14 +46,14 @@ HistoryResult<void> PackGroupFinder::reload() {
   return {};
 }
 
-HistoryResult<std::optional<std::string>> PackGroupFinder::find(const ObjectId& commit) {
+Result<std::optional<std::string>> PackGroupFinder::find(const ObjectId& commit) {
   const git_oid oid = to_git(commit);
   const auto has_commit = [&oid](const Group& group) {
     return git_odb_exists(group.objects.get(), &oid) == 1;
   };
   auto found = std::ranges::find_if(groups_, has_commit);
   if (found == groups_.end()) {  // packs may have been added or merged since the last reload
-    if (auto result = reload(); !result) return tl::unexpected(result.error());
+    VXS_TRY(reload());
     found = std::ranges::find_if(groups_, has_commit);
   }
   if (found == groups_.end()) return std::optional<std::string>();
@@ -62,10 +63,8 @@ HistoryResult<std::optional<std::string>> PackGroupFinder::find(const ObjectId& 
   return std::optional(first->name);
 }
 
-HistoryResult<bool> PackGroupFinder::contains(std::string_view pack_group, const ObjectId& commit) {
-  if (auto result = groups_.empty() ? reload() : HistoryResult<void>{}; !result) {
-    return tl::unexpected(result.error());
-  }
+Result<bool> PackGroupFinder::contains(std::string_view pack_group, const ObjectId& commit) {
+  VXS_TRY(groups_.empty() ? reload() : Result<void>{});
   const auto found = std::ranges::find(groups_, pack_group, &Group::name);
   const git_oid oid = to_git(commit);
   return found != groups_.end() && git_odb_exists(found->objects.get(), &oid) == 1;

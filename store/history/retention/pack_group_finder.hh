@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/history/git/git_handles.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/retention/pack_compactor.hh"
@@ -25,10 +26,10 @@ class PackGroupFinder {
   /// no live pack because it has expired or is not published yet. If the commit is in several
   /// groups, returns the first group in this order: `rollup/1h`, `rollup/1m`, epoch, `main`, pin.
   /// Later groups in that order may depend on objects in earlier groups. Error: kDamaged.
-  [[nodiscard]] HistoryResult<std::optional<std::string>> find(const ObjectId& commit);
+  [[nodiscard]] Result<std::optional<std::string>> find(const ObjectId& commit);
   /// Returns true if the commit is in `pack_group`, whether or not it is also in others. Error:
   /// kDamaged.
-  [[nodiscard]] HistoryResult<bool> contains(std::string_view pack_group, const ObjectId& commit);
+  [[nodiscard]] Result<bool> contains(std::string_view pack_group, const ObjectId& commit);
 
  private:
   struct Group {
@@ -36,7 +37,7 @@ class PackGroupFinder {
     GitOdb objects;
   };
 
-  HistoryResult<void> reload();
+  Result<void> reload();
 
   const RepositoryFiles& files_;
   const PackCompactor& compactor_;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <charconv>
 
+#include "store/base/result.hh"
+
 namespace vxs::store {
 
 std::map<std::string, std::int64_t, std::less<>> parse_pack_group_times(std::string_view text) {
@@ -19,20 +21,18 @@ std::map<std::string, std::int64_t, std::less<>> parse_pack_group_times(std::str
   return times;
 }
 
-HistoryResult<void> PackGroupTimes::open() {
-  const auto text = files_.read_state(kFile);
-  if (!text) return tl::unexpected(text.error());
-  start_times_ = parse_pack_group_times(*text);
+Result<void> PackGroupTimes::open() {
+  const auto text = VXS_TRY(files_.read_state(kFile));
+  start_times_ = parse_pack_group_times(text);
   return {};
 }
 
-HistoryResult<void> PackGroupTimes::set_start_time(std::string_view pack_group,
-                                                   std::int64_t start_time) {
+Result<void> PackGroupTimes::set_start_time(std::string_view pack_group, std::int64_t start_time) {
   start_times_.insert_or_assign(std::string(pack_group), start_time);
   return write();
 }
 
-HistoryResult<void> PackGroupTimes::rename(std::string_view pack_group, std::string_view new_name) {
+Result<void> PackGroupTimes::rename(std::string_view pack_group, std::string_view new_name) {
   const auto it = start_times_.find(pack_group);
   if (it == start_times_.end()) return {};
   const std::int64_t start_time = it->second;
@@ -40,14 +40,14 @@ HistoryResult<void> PackGroupTimes::rename(std::string_view pack_group, std::str
   return set_start_time(new_name, start_time);
 }
 
-HistoryResult<void> PackGroupTimes::remove(std::string_view pack_group) {
+Result<void> PackGroupTimes::remove(std::string_view pack_group) {
   const auto it = start_times_.find(pack_group);
   if (it == start_times_.end()) return {};
   start_times_.erase(it);
   return write();
 }
 
-HistoryResult<void> PackGroupTimes::write() {
+Result<void> PackGroupTimes::write() {
   std::string text;
   for (const auto& [pack_group, start_time] : start_times_) {
     text += std::to_string(start_time) + ' ' + pack_group + '\n';

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "store/base/result.hh"
 #include "store/history/git/repository_files.hh"
 
 namespace vxs::store {
@@ -18,15 +19,14 @@ class PackGroupTimes {
 
   explicit PackGroupTimes(RepositoryFiles& files) : files_(files) {}
 
-  [[nodiscard]] HistoryResult<void> open();
+  [[nodiscard]] Result<void> open();
   /// Records the time of the group's first commit, in seconds since the Unix epoch.
-  [[nodiscard]] HistoryResult<void> set_start_time(std::string_view pack_group,
-                                                   std::int64_t start_time);
-  [[nodiscard]] HistoryResult<void> rename(std::string_view pack_group, std::string_view new_name);
-  [[nodiscard]] HistoryResult<void> remove(std::string_view pack_group);
+  [[nodiscard]] Result<void> set_start_time(std::string_view pack_group, std::int64_t start_time);
+  [[nodiscard]] Result<void> rename(std::string_view pack_group, std::string_view new_name);
+  [[nodiscard]] Result<void> remove(std::string_view pack_group);
 
  private:
-  HistoryResult<void> write();
+  Result<void> write();
 
   RepositoryFiles& files_;
   std::map<std::string, std::int64_t, std::less<>> start_times_;

@@ -6,6 +6,7 @@
 #include <sstream>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
 
@@ -55,29 +56,26 @@ std::optional<Seq> RollupBranch::group_number(std::string_view pack_group) const
   return number;
 }
 
-HistoryResult<void> RollupBranch::open(const ObjectId& source_head) {
-  const auto ref = files_.read_ref(ref_);
-  if (!ref) return tl::unexpected(ref.error());
+Result<void> RollupBranch::open(const ObjectId& source_head) {
+  const auto ref = VXS_TRY(files_.read_ref(ref_));
   cursor_ = source_head;
-  if (auto result = load_group_state(*ref); !result) return result;
-  if (!ref->is_null()) {
-    const auto commit = read_commit(objects_, *ref, scratch_);
-    if (!commit) return tl::unexpected(commit.error());
-    host_ = commit->host;
-    ended_epoch_ = number_trailer(commit->message, kPreviousEpoch);
-    writer_ = make_writer(group_.number, {*ref, commit->tree, newest_seq_trailer(commit->message),
-                                          commit->committer_time});
+  VXS_TRY(load_group_state(ref));
+  if (!ref.is_null()) {
+    const auto commit = VXS_TRY(read_commit(objects_, ref, scratch_));
+    host_ = commit.host;
+    ended_epoch_ = number_trailer(commit.message, kPreviousEpoch);
+    writer_ = make_writer(group_.number, {ref, commit.tree, newest_seq_trailer(commit.message),
+                                          commit.committer_time});
   }
-  return coarser_ ? coarser_->open(*ref) : HistoryResult<void>{};
+  return coarser_ ? coarser_->open(ref) : Result<void>{};
 }
 
 /// The state file in vxenstored/ contains "NUMBER SWITCH_SEQ". During a switch to another pack
 /// group it also holds the ID of the new tip and the previous two values, which still apply if the
 /// ref was not updated.
-HistoryResult<void> RollupBranch::load_group_state(const ObjectId& tip) {
-  const auto text = files_.read_state(state_file(options_.name));
-  if (!text) return tl::unexpected(text.error());
-  std::istringstream fields(*text);
+Result<void> RollupBranch::load_group_state(const ObjectId& tip) {
+  const auto text = VXS_TRY(files_.read_state(state_file(options_.name)));
+  std::istringstream fields(text);
   GroupState previous;
   std::string new_tip;
   fields >> group_.number >> group_.switch_seq;
@@ -86,7 +84,7 @@ HistoryResult<void> RollupBranch::load_group_state(const ObjectId& tip) {
   // Drop the packs of a trim that was never completed.
   for (const std::string& pack_group : compactor_.pack_groups()) {
     if (group_number(pack_group).value_or(0) <= group_.number) continue;
-    if (auto result = compactor_.drop_group(pack_group); !result) return result;
+    VXS_TRY(compactor_.drop_group(pack_group));
   }
   if (new_tip.empty()) return {};
   return files_.write_state(
@@ -94,15 +92,15 @@ HistoryResult<void> RollupBranch::load_group_state(const ObjectId& tip) {
       std::to_string(group_.number) + ' ' + std::to_string(group_.switch_seq) + '\n');
 }
 
-HistoryResult<void> RollupBranch::skip_if_corrupt(const HistoryError& error) {
-  if (error.kind != HistoryError::Kind::kDamaged) return tl::unexpected(error);
+Result<void> RollupBranch::skip_if_corrupt(const Error& error) {
+  if (error.kind != Error::Kind::kDamaged) return tl::unexpected(error);
   corruption_error_ = error;
   corruption_error_->message =
       "skipped a corrupt commit while updating " + options_.name + ": " + error.message;
   return {};
 }
 
-HistoryResult<void> RollupBranch::walk_back() {
+Result<void> RollupBranch::walk_back() {
   const auto commit = read_commit(objects_, cursor_, scratch_);
   if (!commit) {
     cursor_ = {};  // its ancestors are unreachable
@@ -122,9 +120,9 @@ HistoryResult<void> RollupBranch::walk_back() {
   return {};
 }
 
-HistoryResult<void> RollupBranch::process_queue(std::size_t budget) {
+Result<void> RollupBranch::process_queue(std::size_t budget) {
   for (; budget > 0 && !cursor_.is_null(); --budget) {
-    if (auto result = walk_back(); !result) return result;
+    VXS_TRY(walk_back());
   }
   for (; budget > 0 && !queue_.empty(); --budget) {
     const bool is_rollup = queued_rollups_ != 0;
@@ -134,10 +132,10 @@ HistoryResult<void> RollupBranch::process_queue(std::size_t budget) {
     if (!result) return result;
     queue_.pop_front();
   }
-  return coarser_ ? coarser_->process_queue(kCoarserCommitsPerStep) : HistoryResult<void>{};
+  return coarser_ ? coarser_->process_queue(kCoarserCommitsPerStep) : Result<void>{};
 }
 
-HistoryResult<void> RollupBranch::process_commit(const ObjectId& id, bool is_rollup) {
+Result<void> RollupBranch::process_commit(const ObjectId& id, bool is_rollup) {
   auto commit = read_commit(objects_, id, scratch_);
   if (!commit) return tl::unexpected(commit.error());
   std::string_view message = commit->message;
@@ -156,17 +154,16 @@ HistoryResult<void> RollupBranch::process_commit(const ObjectId& id, bool is_rol
                                 message_.accepts(message, time_us) &&
                                 !text_trailer(message, "Aggregated").empty();
   if (RollupMessage::is_standalone(message) && !absorb_aggregate) {
-    if (auto result = close_interval(); !result) return result;
+    VXS_TRY(close_interval());
     host_ = commit->host;
     return writer_->write(*commit, std::string(message));
   }
   if (commit->parents.size() > 1) {  // a merge: the transaction's commit lists the changes
-    const auto branch = read_commit(objects_, commit->parents[1], branch_scratch_);
-    if (!branch) return tl::unexpected(branch.error());
-    message = branch->message;
+    const auto branch = VXS_TRY(read_commit(objects_, commit->parents[1], branch_scratch_));
+    message = branch.message;
   }
   if (!message_.empty() && !message_.accepts(message, time_us)) {
-    if (auto result = close_interval(); !result) return result;
+    VXS_TRY(close_interval());
   }
   message_.add(message, time_us);
   author_ = commit->author;
@@ -175,7 +172,7 @@ HistoryResult<void> RollupBranch::process_commit(const ObjectId& id, bool is_rol
   return {};
 }
 
-HistoryResult<void> RollupBranch::close_interval() {
+Result<void> RollupBranch::close_interval() {
   if (message_.empty()) return {};
   const std::string daemon = daemon_identity();
   last_commit_.author = message_.domain() == "multiple" ? daemon : author_;
@@ -185,17 +182,17 @@ HistoryResult<void> RollupBranch::close_interval() {
   return result;
 }
 
-HistoryResult<void> RollupBranch::publish_if_due() {
+Result<void> RollupBranch::publish_if_due() {
   const bool is_due =
       writer_->pending_commits() >= options_.batch_size || writer_->bytes() >= kFlushBytes;
-  if (auto result = is_due ? publish() : HistoryResult<void>{}; !result) return result;
-  if (auto result = continue_trim(); !result) return result;
-  return coarser_ ? coarser_->publish_if_due() : HistoryResult<void>{};
+  VXS_TRY(is_due ? publish() : Result<void>{});
+  VXS_TRY(continue_trim());
+  return coarser_ ? coarser_->publish_if_due() : Result<void>{};
 }
 
-HistoryResult<void> RollupBranch::continue_trim() {
-  const auto result = trimmer_ ? trimmer_->step(kTrimCommitsPerStep) : HistoryResult<void>{};
-  if (result || result.error().kind != HistoryError::Kind::kDamaged) return result;
+Result<void> RollupBranch::continue_trim() {
+  const auto result = trimmer_ ? trimmer_->step(kTrimCommitsPerStep) : Result<void>{};
+  if (result || result.error().kind != Error::Kind::kDamaged) return result;
   // The branch continues untrimmed. The next HistoryWriter tries again.
   corruption_error_ = result.error();
   corruption_error_->message =
@@ -215,14 +212,14 @@ void RollupBranch::release_memory() noexcept {
   if (coarser_) coarser_->release_memory();
 }
 
-std::optional<HistoryError> RollupBranch::take_corruption_error() {
+std::optional<Error> RollupBranch::take_corruption_error() {
   if (corruption_error_ || !coarser_) return std::exchange(corruption_error_, std::nullopt);
   return coarser_->take_corruption_error();
 }
 
-HistoryResult<void> RollupBranch::end_epoch(Seq seq, std::string_view boot_id) {
+Result<void> RollupBranch::end_epoch(Seq seq, std::string_view boot_id) {
   assert(!is_behind());
-  if (auto result = close_interval(); !result) return result;
+  VXS_TRY(close_interval());
   if (seq != ended_epoch_) {  // already written if the previous writer crashed after this step
     const std::string author = daemon_identity();
     ParsedCommit last;
@@ -231,28 +228,27 @@ HistoryResult<void> RollupBranch::end_epoch(Seq seq, std::string_view boot_id) {
     last.host = host_;
     last.author_time = last.committer_time = tip().time;
     const std::string message = make_epoch_message(seq, tip().time * kSecondUs, boot_id);
-    if (auto result = writer_->write(last, message); !result) return result;
+    VXS_TRY(writer_->write(last, message));
     ended_epoch_ = seq;
   }
   return publish();
 }
 
-HistoryResult<void> RollupBranch::publish() {
-  const auto written = writer_->flush();
-  if (!written) return tl::unexpected(written.error());
-  if (written->empty()) return {};
-  if (auto result = files_.write_ref(ref_, tip().commit); !result) return result;
-  for (const ObjectId& commit : *written) {
+Result<void> RollupBranch::publish() {
+  const auto written = VXS_TRY(writer_->flush());
+  if (written.empty()) return {};
+  VXS_TRY(files_.write_ref(ref_, tip().commit));
+  for (const ObjectId& commit : written) {
     if (coarser_) coarser_->enqueue(commit);
     if (trimmer_) trimmer_->enqueue(commit);
   }
   if (coarser_) {
-    if (auto result = coarser_->process_queue(kCoarserCommitsPerStep); !result) return result;
+    VXS_TRY(coarser_->process_queue(kCoarserCommitsPerStep));
   }
-  return trimmer_ ? HistoryResult<void>{} : maybe_start_trim();
+  return trimmer_ ? Result<void>{} : maybe_start_trim();
 }
 
-HistoryResult<void> RollupBranch::maybe_start_trim() {
+Result<void> RollupBranch::maybe_start_trim() {
   if (options_.max_bytes == 0 || compactor_.group_bytes(writer_->pack_group()) < options_.max_bytes)
     return {};
   // Do not trim history that the coarser rollup has not processed yet.
@@ -270,7 +266,7 @@ HistoryResult<void> RollupBranch::maybe_start_trim() {
   }
   ObjectId base;
   if (coarser_) {
-    if (auto result = coarser_->publish(); !result) return result;
+    VXS_TRY(coarser_->publish());
     base = coarser_->tip().commit;
     if (base.is_null()) return {};
   }
@@ -279,14 +275,14 @@ HistoryResult<void> RollupBranch::maybe_start_trim() {
   return {};
 }
 
-HistoryResult<void> RollupBranch::switch_to_trimmed(Seq seq) {
+Result<void> RollupBranch::switch_to_trimmed(Seq seq) {
   if (coarser_) {
-    if (auto result = coarser_->switch_to_trimmed(seq); !result) return result;
+    VXS_TRY(coarser_->switch_to_trimmed(seq));
   }
   if (!trimmer_ || !trimmer_->finishes_within(kTrimCommitsPerStep)) return {};
   if (auto result = continue_trim(); !result || !trimmer_) return result;
   std::unique_ptr<ChainWriter> next = std::exchange(trimmer_, nullptr)->take_writer();
-  if (const auto result = next->flush(); !result) return tl::unexpected(result.error());
+  VXS_TRY(next->flush());
   const auto format_state = [](const GroupState& state) {
     return std::to_string(state.number) + ' ' + std::to_string(state.switch_seq);
   };
@@ -295,14 +291,13 @@ HistoryResult<void> RollupBranch::switch_to_trimmed(Seq seq) {
   const ObjectId tip = next->tip().commit;
   const std::string transition =
       format_state(group_) + ' ' + tip.hex() + ' ' + format_state(previous) + '\n';
-  if (auto result = files_.write_state(state_file(options_.name), transition); !result)
-    return result;
-  if (auto result = files_.write_ref(ref_, tip); !result) return result;
+  VXS_TRY(files_.write_state(state_file(options_.name), transition));
+  VXS_TRY(files_.write_ref(ref_, tip));
   writer_ = std::move(next);
   return files_.write_state(state_file(options_.name), format_state(group_) + '\n');
 }
 
-HistoryResult<void> RollupBranch::drop_unused(std::optional<Seq> oldest) {
+Result<void> RollupBranch::drop_unused(std::optional<Seq> oldest) {
   std::optional<Seq> first;
   for (const std::string& pack_group : compactor_.pack_groups()) {
     const auto number = group_number(pack_group);
@@ -316,7 +311,7 @@ HistoryResult<void> RollupBranch::drop_unused(std::optional<Seq> oldest) {
       return result;
     }
   }
-  return coarser_ ? coarser_->drop_unused(first) : HistoryResult<void>{};
+  return coarser_ ? coarser_->drop_unused(first) : Result<void>{};
 }
 
 }  // namespace vxs::store

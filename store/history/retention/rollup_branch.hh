@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 
+#include "store/base/result.hh"
 #include "store/history/format/rollup_message.hh"
 #include "store/history/retention/chain_writer.hh"
 #include "store/history/retention/rollup_trimmer.hh"
@@ -35,12 +36,12 @@ class RollupBranch {
 
   /// Reads the tip of this branch and arranges to catch up with `source_head`, the newest commit of
   /// the source branch. Errors: kIo, kDamaged.
-  [[nodiscard]] HistoryResult<void> open(const ObjectId& source_head);
+  [[nodiscard]] Result<void> open(const ObjectId& source_head);
   /// Queues the next commit of the source branch.
   void enqueue(const ObjectId& commit) { queue_.push_back(commit); }
   /// Processes up to `budget` pending source commits, then a bounded number for the coarser
   /// rollups.
-  [[nodiscard]] HistoryResult<void> process_queue(std::size_t budget);
+  [[nodiscard]] Result<void> process_queue(std::size_t budget);
   [[nodiscard]] bool is_behind() const noexcept { return !cursor_.is_null() || !queue_.empty(); }
   /// Returns true if this rollup or a coarser one is behind.
   [[nodiscard]] bool has_pending_work() const noexcept {
@@ -48,21 +49,21 @@ class RollupBranch {
   }
   /// Publishes the pending commits if a batch is complete, and advances trimming. All source
   /// commits processed so far must already be published.
-  [[nodiscard]] HistoryResult<void> publish_if_due();
+  [[nodiscard]] Result<void> publish_if_due();
   /// Closes the current interval, writes a commit that ends the epoch at record `seq`, and
   /// publishes the branch. Afterwards tip() has the same tree as the head of `main`. REQUIRES:
   /// !is_behind().
-  [[nodiscard]] HistoryResult<void> end_epoch(Seq seq, std::string_view boot_id);
+  [[nodiscard]] Result<void> end_epoch(Seq seq, std::string_view boot_id);
   /// If trimming is complete or nearly so, switches the branch to the rewritten commits. Also
   /// applies to the coarser rollups. Call it after creating the ref of epoch `seq` and before
   /// `main` continues from tip().
-  [[nodiscard]] HistoryResult<void> switch_to_trimmed(Seq seq);
+  [[nodiscard]] Result<void> switch_to_trimmed(Seq seq);
   /// Drops the pack group that trimming replaced, unless other history still depends on it.
   /// `oldest` identifies the oldest epoch or finer rollup pack group that is based on this branch.
   /// Also applies to the coarser rollups.
-  [[nodiscard]] HistoryResult<void> drop_unused(std::optional<Seq> oldest);
+  [[nodiscard]] Result<void> drop_unused(std::optional<Seq> oldest);
   /// Returns and clears a pending report about a corrupt commit in this rollup or a coarser one.
-  [[nodiscard]] std::optional<HistoryError> take_corruption_error();
+  [[nodiscard]] std::optional<Error> take_corruption_error();
   /// The Git identity of the daemon that wrote the most recently processed commit.
   [[nodiscard]] std::string daemon_identity() const { return format_daemon_identity(host_); }
   /// The last commit written, whether or not it has been published.
@@ -81,18 +82,18 @@ class RollupBranch {
   /// Returns the number in a pack group name such as "rollup/1m 1234", or nullopt if the group does
   /// not belong to this branch.
   [[nodiscard]] std::optional<Seq> group_number(std::string_view pack_group) const;
-  HistoryResult<void> load_group_state(const ObjectId& tip);
-  HistoryResult<void> walk_back();
+  Result<void> load_group_state(const ObjectId& tip);
+  Result<void> walk_back();
   /// If `is_rollup` is true, the commit is already a commit of this rollup and is copied unchanged.
-  HistoryResult<void> process_commit(const ObjectId& id, bool is_rollup);
+  Result<void> process_commit(const ObjectId& id, bool is_rollup);
   /// Records a kDamaged error and succeeds, because corruption must not block new records. Returns
   /// any other error.
-  HistoryResult<void> skip_if_corrupt(const HistoryError& error);
-  HistoryResult<void> close_interval();
-  HistoryResult<void> publish();
-  HistoryResult<void> maybe_start_trim();
+  Result<void> skip_if_corrupt(const Error& error);
+  Result<void> close_interval();
+  Result<void> publish();
+  Result<void> maybe_start_trim();
   /// Advances trimming, if it is in progress. Abandons it if an object is corrupt.
-  HistoryResult<void> continue_trim();
+  Result<void> continue_trim();
 
   RepositoryFiles& files_;
   ObjectStore& objects_;
@@ -103,8 +104,8 @@ class RollupBranch {
   std::string author_, host_;  // from the most recently processed commit
   GroupState group_;
   std::unique_ptr<ChainWriter> writer_;
-  std::unique_ptr<RollupTrimmer> trimmer_;        // set while the branch is being trimmed
-  std::optional<HistoryError> corruption_error_;  // not reported yet
+  std::unique_ptr<RollupTrimmer> trimmer_;  // set while the branch is being trimmed
+  std::optional<Error> corruption_error_;   // not reported yet
   ObjectId cursor_;  // the next source commit of the backward walk; null when the walk is complete
   std::deque<ObjectId> queue_;
   // Number of commits at the front of queue_ that are already commits of this rollup. This happens

@@ -1,5 +1,6 @@
 #include "store/history/retention/rollup_trimmer.hh"
 
+#include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
 
@@ -10,9 +11,9 @@ constexpr std::size_t kTrimFlushBytes = 4U << 20U;
 
 }  // namespace
 
-HistoryResult<void> RollupTrimmer::step(std::size_t budget) {
+Result<void> RollupTrimmer::step(std::size_t budget) {
   for (; budget > 0; --budget) {
-    HistoryResult<void> result;
+    Result<void> result;
     if (!cursor_.is_null()) {
       result = walk_back();
     } else if (!coarser_.is_null()) {
@@ -28,10 +29,10 @@ HistoryResult<void> RollupTrimmer::step(std::size_t budget) {
   return {};
 }
 
-HistoryResult<void> RollupTrimmer::walk_back() {
+Result<void> RollupTrimmer::walk_back() {
   const auto commit = read_commit(objects_, cursor_, scratch_);
   // Stop at a corrupt commit. Its descendants are readable, and they are the part to keep.
-  const bool is_damaged = !commit && commit.error().kind == HistoryError::Kind::kDamaged;
+  const bool is_damaged = !commit && commit.error().kind == Error::Kind::kDamaged;
   if (!commit && (!is_damaged || queue_.empty())) return tl::unexpected(commit.error());
   const bool is_start = is_damaged || number_trailer(commit->message, kRollupStart) != 0;
   if (!is_start) queue_.push_front(cursor_);
@@ -42,9 +43,8 @@ HistoryResult<void> RollupTrimmer::walk_back() {
     drop_older_half();
     return {};
   }
-  const auto middle = read_commit(objects_, queue_[older_count_], scratch_);
-  if (!middle) return tl::unexpected(middle.error());
-  middle_seq_ = newest_seq_trailer(middle->message);
+  const auto middle = VXS_TRY(read_commit(objects_, queue_[older_count_], scratch_));
+  middle_seq_ = newest_seq_trailer(middle.message);
   return {};
 }
 
@@ -52,21 +52,19 @@ void RollupTrimmer::drop_older_half() {
   queue_.erase(queue_.begin(), queue_.begin() + static_cast<std::ptrdiff_t>(older_count_));
 }
 
-HistoryResult<void> RollupTrimmer::find_base() {
-  const auto commit = read_commit(objects_, coarser_, scratch_);
-  if (!commit) return tl::unexpected(commit.error());
-  if (!commit->parents.empty()) {
-    const auto parent = read_commit(objects_, commit->parents.front(), parent_scratch_);
-    if (!parent) return tl::unexpected(parent.error());
-    if (newest_seq_trailer(parent->message) >= middle_seq_) {
-      coarser_ = commit->parents.front();
+Result<void> RollupTrimmer::find_base() {
+  const auto commit = VXS_TRY(read_commit(objects_, coarser_, scratch_));
+  if (!commit.parents.empty()) {
+    const auto parent = VXS_TRY(read_commit(objects_, commit.parents.front(), parent_scratch_));
+    if (newest_seq_trailer(parent.message) >= middle_seq_) {
+      coarser_ = commit.parents.front();
       return {};
     }
   }
-  return start_from(*commit);
+  return start_from(commit);
 }
 
-HistoryResult<void> RollupTrimmer::start_from(const ParsedCommit& base) {
+Result<void> RollupTrimmer::start_from(const ParsedCommit& base) {
   const Seq seq = newest_seq_trailer(base.message);
   // If the coarser rollup has not reached the middle yet, also copy the commits that it lacks.
   if (seq >= middle_seq_) drop_older_half();
@@ -80,28 +78,27 @@ HistoryResult<void> RollupTrimmer::start_from(const ParsedCommit& base) {
                                                              text_trailer(base.message, "Boot")));
 }
 
-HistoryResult<void> RollupTrimmer::copy(const ObjectId& id) {
-  const auto commit = read_commit(objects_, id, scratch_);
-  if (!commit) return tl::unexpected(commit.error());
-  const Seq seq = newest_seq_trailer(commit->message);
+Result<void> RollupTrimmer::copy(const ObjectId& id) {
+  const auto commit = VXS_TRY(read_commit(objects_, id, scratch_));
+  const Seq seq = newest_seq_trailer(commit.message);
   const Seq base = writer_->tip().seq;
   // Skip commits that the base already covers, except for an epoch boundary at the base, because
   // `main` may continue from it.
-  if (!copy_started_ && (seq < base || (seq == base && !is_boundary_commit(commit->message))))
+  if (!copy_started_ && (seq < base || (seq == base && !is_boundary_commit(commit.message))))
     return {};
   copy_started_ = true;
-  std::string message(commit->message);
+  std::string message(commit.message);
   if (writer_->tip().commit.is_null()) {
     message = make_snapshot_message({.seq = seq,
                                      .has_commit = true,
-                                     .time_us = commit->author_time * kSecondUs,
+                                     .time_us = commit.author_time * kSecondUs,
                                      .reason = "earlier history expired (size limit)",
-                                     .boot_id = text_trailer(commit->message, "Boot")});
+                                     .boot_id = text_trailer(commit.message, "Boot")});
   }
-  if (auto result = writer_->write(*commit, message); !result) return result;
+  VXS_TRY(writer_->write(commit, message));
   if (writer_->bytes() < kTrimFlushBytes) return {};
   const auto flushed = writer_->flush();
-  return flushed ? HistoryResult<void>{} : tl::unexpected(flushed.error());
+  return flushed ? Result<void>{} : tl::unexpected(flushed.error());
 }
 
 }  // namespace vxs::store

@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/history/retention/chain_writer.hh"
 
 namespace vxs::store {
@@ -26,7 +27,7 @@ class RollupTrimmer {
   void enqueue(const ObjectId& commit) { queue_.push_back(commit); }
   /// Reads or writes up to `budget` commits. Errors: kIo, kDamaged. After an error the trimmer must
   /// be discarded.
-  [[nodiscard]] HistoryResult<void> step(std::size_t budget);
+  [[nodiscard]] Result<void> step(std::size_t budget);
   /// Returns true if step(budget) would write all remaining commits.
   [[nodiscard]] bool finishes_within(std::size_t budget) const noexcept {
     return cursor_.is_null() && coarser_.is_null() && queue_.size() <= budget;
@@ -36,10 +37,10 @@ class RollupTrimmer {
   [[nodiscard]] std::unique_ptr<ChainWriter> take_writer() { return std::move(writer_); }
 
  private:
-  HistoryResult<void> walk_back();
-  HistoryResult<void> find_base();
-  HistoryResult<void> start_from(const ParsedCommit& base);
-  HistoryResult<void> copy(const ObjectId& id);
+  Result<void> walk_back();
+  Result<void> find_base();
+  Result<void> start_from(const ParsedCommit& base);
+  Result<void> copy(const ObjectId& id);
   void drop_older_half();
 
   ObjectStore& objects_;

@@ -5,6 +5,7 @@
 #include <ranges>
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/git/commit_object.hh"
 
@@ -37,7 +38,7 @@ void CommitWindow::grow_if_full() {
 }
 
 // Extends the window by one older commit. Returns false if that is not possible.
-HistoryResult<bool> CommitWindow::extend() {
+Result<bool> CommitWindow::extend() {
   if (reached_end_ || count_ >= kCapacity) return false;
   // Follow first parents from the oldest entry, skipping commits with the same sequence number (the
   // predecessors of a split commit).
@@ -46,7 +47,7 @@ HistoryResult<bool> CommitWindow::extend() {
   std::string text;
   for (;;) {
     const auto read = objects_.read(id, ObjectType::kCommit, text);
-    if (!read && read.error().kind != HistoryError::Kind::kDamaged) {
+    if (!read && read.error().kind != Error::Kind::kDamaged) {
       return tl::unexpected(read.error());
     }
     const auto commit = read ? parse_commit(text) : std::nullopt;
@@ -72,12 +73,11 @@ HistoryResult<bool> CommitWindow::extend() {
   }
 }
 
-HistoryResult<CommitWindow::Match> CommitWindow::find(Seq seq) {
+Result<CommitWindow::Match> CommitWindow::find(Seq seq) {
   assert(!empty());
   while (at(0).seq > seq) {
-    const auto extended = extend();
-    if (!extended) return tl::unexpected(extended.error());
-    if (!*extended) return Match{at(0), false};
+    const auto extended = VXS_TRY(extend());
+    if (!extended) return Match{at(0), false};
   }
   const auto seq_at = [this](std::size_t index) { return at(index).seq; };
   const auto indices = std::views::iota(std::size_t{0}, count_);

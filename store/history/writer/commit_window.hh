@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "protocol/ids.hh"
+#include "store/base/result.hh"
 #include "store/history/git/object_store.hh"
 
 namespace vxs::store {
@@ -35,11 +36,11 @@ class CommitWindow {
   };
   /// Returns the newest commit whose sequence number is at most `seq`, or the oldest commit in the
   /// window if all are newer. The window ends at a damaged commit. REQUIRES: !empty(). Error: kIo.
-  [[nodiscard]] HistoryResult<Match> find(Seq seq);
+  [[nodiscard]] Result<Match> find(Seq seq);
   [[nodiscard]] bool empty() const noexcept { return count_ == 0; }
 
  private:
-  HistoryResult<bool> extend();
+  Result<bool> extend();
   /// Returns the commit at `index`, in ascending order of sequence number.
   [[nodiscard]] MainCommit& at(std::size_t index) noexcept {
     return slots_[(first_ + index) & (slots_.size() - 1)];

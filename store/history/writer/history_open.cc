@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/layout_version.hh"
 #include "store/history/git/commit_object.hh"
@@ -12,11 +13,11 @@
 
 namespace vxs::store {
 
-HistoryResult<void> HistoryWriter::open() {
+Result<void> HistoryWriter::open() {
   // Check the version first, because prepare() deletes files.
-  if (auto result = check_layout_version(files_.env(), options_.repository); !result) return result;
-  if (auto result = files_.prepare(options_); !result) return result;
-  if (auto result = read_rules(); !result) return result;
+  VXS_TRY(check_layout_version(files_.env(), options_.repository));
+  VXS_TRY(files_.prepare(options_.host, options_.version));
+  VXS_TRY(read_rules());
   write_socket_file();
   auto objects = ObjectStore::open(options_.repository);
   if (!objects) return tl::unexpected(objects.error());
@@ -28,9 +29,9 @@ HistoryResult<void> HistoryWriter::open() {
   window_ = std::make_unique<CommitWindow>(*objects_);
   compactor_ = std::make_unique<PackCompactor>(files_, *objects_);
   set_boot_id(options_.boot_id);
-  if (auto result = read_head(); !result) return result;
-  if (auto result = load_quota_state(); !result) return result;
-  if (auto result = compactor_->open(); !result) return result;
+  VXS_TRY(read_head());
+  VXS_TRY(load_quota_state());
+  VXS_TRY(compactor_->open());
   // Delete superseded packs now. When the disk is full, the writer is reopened repeatedly and never
   // reaches maintain().
   defer_error(compactor_->remove_expired());
@@ -53,28 +54,25 @@ void HistoryWriter::remove_socket_file() {
   if (!options_.socket.empty()) (void)files_.remove("vxenstored/socket");
 }
 
-HistoryResult<void> HistoryWriter::read_head() {
-  const auto main = files_.read_ref(RepositoryFiles::kMain);
-  if (!main) return tl::unexpected(main.error());
-  const auto saved = files_.read_state("last-seq");
-  if (!saved) return tl::unexpected(saved.error());
+Result<void> HistoryWriter::read_head() {
+  const auto main = VXS_TRY(files_.read_ref(RepositoryFiles::kMain));
+  const auto saved = VXS_TRY(files_.read_state("last-seq"));
   std::string_view rest;
   const auto next_word = [&rest] {
     const std::string_view text = rest.substr(0, rest.find_first_of(" \n"));
     rest.remove_prefix(std::min(rest.size(), text.size() + 1));
     return text;
   };
-  if (!main->is_null()) {
-    const auto boot = load_head(*main);
-    if (!boot) return tl::unexpected(boot.error());
+  if (!main.is_null()) {
+    const auto boot = VXS_TRY(load_head(main));
     host_ = parse_commit(scratch_)->host;
-    set_boot_id(boot->empty() ? options_.boot_id : *boot);
+    set_boot_id(boot.empty() ? options_.boot_id : boot);
   }
   last_added_seq_ = head_.seq;
   // The line "<head> <seq> <boot>" also covers records after the head that produced no commit.
-  const std::size_t pos = main->is_null() ? std::string::npos : saved->find(main->hex() + ' ');
+  const std::size_t pos = main.is_null() ? std::string::npos : saved.find(main.hex() + ' ');
   if (pos != std::string::npos) {
-    last_seq_line_ = saved->substr(pos, saved->find('\n', pos) + 1 - pos);
+    last_seq_line_ = saved.substr(pos, saved.find('\n', pos) + 1 - pos);
     rest = last_seq_line_;
     (void)next_word();
     const std::string_view number = next_word();
@@ -87,10 +85,8 @@ HistoryResult<void> HistoryWriter::read_head() {
   return {};
 }
 
-HistoryResult<std::string> HistoryWriter::load_head(const ObjectId& id) {
-  if (auto read = objects_->read(id, ObjectType::kCommit, scratch_); !read) {
-    return tl::unexpected(read.error());
-  }
+Result<std::string> HistoryWriter::load_head(const ObjectId& id) {
+  VXS_TRY(objects_->read(id, ObjectType::kCommit, scratch_));
   const auto commit = parse_commit(scratch_);
   const Seq seq = commit ? newest_seq_trailer(commit->message) : 0;
   if (seq == 0)
@@ -101,7 +97,7 @@ HistoryResult<std::string> HistoryWriter::load_head(const ObjectId& id) {
   return std::string(text_trailer(commit->message, "Boot"));
 }
 
-HistoryResult<void> HistoryWriter::save_last_seq() {
+Result<void> HistoryWriter::save_last_seq() {
   std::string line =
       head_.commit.hex() + ' ' + std::to_string(last_added_seq_) + ' ' + boot_id_ + '\n';
   // Sync only if the file covers records that are newer than the head commit; otherwise the file

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/state/record.hh"
 
 namespace vxs::store {
@@ -53,18 +54,6 @@ struct HistoryOptions {
   std::vector<std::string> redact{};
 };
 
-struct HistoryError {
-  enum class Kind : std::uint8_t {
-    kIo,       ///< A file operation failed.
-    kDamaged,  ///< The repository is corrupt.
-    /// The operation is invalid or not possible in the current state: for example, a pin does not
-    /// exist, a change is inconsistent with the tree, or a rewrite would not fit on the disk.
-    kRejected,
-  } kind = Kind::kIo;
-  int code = 0;  ///< For kIo: an errno value or HistoryWriter::kRewritten.
-  std::string message;
-};
-
 struct HistoryStats {
   std::uint64_t commits = 0, conflicts = 0, objects = 0, bytes = 0;
   std::uint64_t squashed = 0;               ///< Records that share a commit with other records.
@@ -81,7 +70,6 @@ struct HistoryStats {
 /// This is the HistoryWriter::durable_seq() that a new writer would report. Returns 0 if the
 /// repository is missing or empty. Does not modify the repository, and reads no objects if the
 /// previous writer shut down cleanly. Errors: kIo, kDamaged.
-[[nodiscard]] tl::expected<Seq, HistoryError> newest_history_seq(Env& env,
-                                                                 const std::string& repository);
+[[nodiscard]] Result<Seq> newest_history_seq(Env& env, const std::string& repository);
 
 }  // namespace vxs::store

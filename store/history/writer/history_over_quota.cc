@@ -4,6 +4,7 @@
 #include <bit>
 #include <charconv>
 
+#include "store/base/result.hh"
 #include "store/history/writer/history_writer.hh"
 
 namespace vxs::store {
@@ -44,11 +45,10 @@ std::optional<HistoryQuota::Guest> parse_guest(std::string_view line) {
 
 }  // namespace
 
-HistoryResult<void> HistoryWriter::load_quota_state() {
-  const auto text = files_.read_state("over-quota");
-  if (!text) return tl::unexpected(text.error());
-  saved_quota_state_ = *text;
-  for (std::string_view rest = *text; !rest.empty();) {
+Result<void> HistoryWriter::load_quota_state() {
+  const auto text = VXS_TRY(files_.read_state("over-quota"));
+  saved_quota_state_ = text;
+  for (std::string_view rest = text; !rest.empty();) {
     const std::string_view line = rest.substr(0, rest.find('\n'));
     rest.remove_prefix(std::min(rest.size(), line.size() + 1));
     if (line == kAggregatePending) has_lost_aggregate_ = !head_.commit.is_null();
@@ -57,12 +57,12 @@ HistoryResult<void> HistoryWriter::load_quota_state() {
   return {};
 }
 
-HistoryResult<void> HistoryWriter::save_quota_state() {
+Result<void> HistoryWriter::save_quota_state() {
   std::string text;
   if (has_lost_aggregate_ || !aggregate_.empty()) text = std::string(kAggregatePending) + '\n';
   for (const auto& guest : quota_.over_quota_guests()) text += format_guest(guest);
   if (text == saved_quota_state_) return {};
-  if (auto result = files_.write_state("over-quota", text); !result) return result;
+  VXS_TRY(files_.write_state("over-quota", text));
   saved_quota_state_ = std::move(text);
   return {};
 }
@@ -79,14 +79,13 @@ std::string HistoryWriter::format_omitted_value(std::string_view path, std::stri
          objects_->hasher().hash(ObjectType::kBlob, blob).hex().substr(0, kHashDigits);
 }
 
-HistoryResult<void> HistoryWriter::add_to_aggregate(const CommitRecord& record) {
+Result<void> HistoryWriter::add_to_aggregate(const CommitRecord& record) {
   aggregate_.count_record(record);
   for (const Change& change : record.changes) {
     const bool has_value = change.kind == ChangeKind::kCreate || change.kind == ChangeKind::kWrite;
     if (change.kind == ChangeKind::kWrite && !aggregate_.contains(change.path)) {
-      const auto unchanged = shadow_->is_already_omitted(change.path, change.value);
-      if (!unchanged) return tl::unexpected(unchanged.error());
-      if (*unchanged) continue;
+      const auto unchanged = VXS_TRY(shadow_->is_already_omitted(change.path, change.value));
+      if (unchanged) continue;
     }
     aggregate_.add(record, change,
                    has_value ? format_omitted_value(change.path, change.value) : std::string());
@@ -94,23 +93,20 @@ HistoryResult<void> HistoryWriter::add_to_aggregate(const CommitRecord& record) 
   return {};
 }
 
-HistoryResult<bool> HistoryWriter::flush_aggregate(std::int64_t time_us) {
+Result<bool> HistoryWriter::flush_aggregate(std::int64_t time_us) {
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   const bool at_shutdown = time_us == kShutdownTime;
   if (at_shutdown ? aggregate_.empty() : !aggregate_.is_due(time_us)) return false;
   const ObjectId previous_head = head_.commit;
-  if (auto result = write_aggregate(aggregate_, at_shutdown ? 0 : time_us); !result) {
-    return tl::unexpected(result.error());
-  }
+  VXS_TRY(write_aggregate(aggregate_, at_shutdown ? 0 : time_us));
   return head_.commit != previous_head;
 }
 
-HistoryResult<void> HistoryWriter::write_aggregate(PendingAggregate& aggregate,
-                                                   std::int64_t time_us) {
-  if (auto result = flush_squash(); !result) return result;
-  if (auto ready = prepare_shadow(); !ready) return ready;
+Result<void> HistoryWriter::write_aggregate(PendingAggregate& aggregate, std::int64_t time_us) {
+  VXS_TRY(flush_squash());
+  VXS_TRY(prepare_shadow());
   const std::uint64_t bytes_before = objects_->pack().bytes();
-  HistoryResult<ObjectId> root;
+  Result<ObjectId> root;
   vm_names_->clear();
   shadow_->set_omit_values(true);
   for (const PendingAggregate::NetChange& step : aggregate.net_changes()) {
@@ -127,7 +123,7 @@ HistoryResult<void> HistoryWriter::write_aggregate(PendingAggregate& aggregate,
     return tl::unexpected(root.error());
   }
   if (*root != head_.tree) commit_aggregate(aggregate, *root);
-  if (auto result = add_splits(head_.seq, aggregate.last_us()); !result) return result;
+  VXS_TRY(add_splits(head_.seq, aggregate.last_us()));
   const auto bytes = static_cast<double>(objects_->pack().bytes() - bytes_before);
   std::size_t guests = 0;
   aggregate.for_each_guest([&](DomId domid, std::size_t nodes) {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "protocol/escape.hh"
+#include "store/base/result.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/format/pin_names.hh"
 #include "store/history/retention/epoch_copy.hh"
@@ -24,7 +25,7 @@ constexpr std::uint64_t kBytesPerCommit = 2048;
 
 }  // namespace
 
-HistoryResult<void> HistoryWriter::pin(const std::string& name, const ObjectId& commit) {
+Result<void> HistoryWriter::pin(const std::string& name, const ObjectId& commit) {
   // If a rewrite has completed, the new history would replace this one and lose the pin.
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (!is_pin_name(name) || name.starts_with(kCrashPinPrefix)) {
@@ -33,49 +34,46 @@ HistoryResult<void> HistoryWriter::pin(const std::string& name, const ObjectId& 
         "': expected up to 100 letters, digits, '-', '_' or '.', starting with a letter; it must "
         "not start with 'crash-', contain '..' or end with '.' or '.lock'");
   }
-  const auto names = files_.ref_names(std::string(kPinRefPrefix));
-  if (!names) return tl::unexpected(names.error());
-  if (std::ranges::binary_search(*names, name)) {
+  const auto names = VXS_TRY(files_.ref_names(std::string(kPinRefPrefix)));
+  if (std::ranges::binary_search(names, name)) {
     return rejected("pin '" + name + "' already exists; remove it first or choose another name");
   }
   if (const auto manual_pins = std::ranges::count_if(
-          *names,
+          names,
           [](const std::string& existing) { return !existing.starts_with(kCrashPinPrefix); });
       manual_pins >= kMaxPins) {
     return rejected("cannot create pin '" + name + "': the limit of " + std::to_string(kMaxPins) +
                     " pins is reached; remove a pin first");
   }
-  const auto group = PackGroupFinder(files_, *compactor_).find(commit);
-  if (!group) return tl::unexpected(group.error());
+  const auto group = VXS_TRY(PackGroupFinder(files_, *compactor_).find(commit));
   const auto parsed = read_commit(*objects_, commit, scratch_);
-  if (!*group || !parsed || newest_seq_trailer(parsed->message) == 0) {
+  if (!group || !parsed || newest_seq_trailer(parsed->message) == 0) {
     return rejected("cannot pin commit " + commit.hex() +
                     ": it is not in the history or has expired");
   }
   // The epoch is being truncated, and the copy that will replace it does not account for this pin.
-  if (copy_ && copying_pin_.empty() && *group == epoch_pack_group(truncating_epoch_)) {
+  if (copy_ && copying_pin_.empty() && group == epoch_pack_group(truncating_epoch_)) {
     return rejected("cannot pin commit " + commit.hex() +
                     ": its epoch is being rewritten with new commit IDs; try again in a minute");
   }
   return files_.write_ref(pin_ref(name), commit);
 }
 
-HistoryResult<void> HistoryWriter::unpin(const std::string& name) {
+Result<void> HistoryWriter::unpin(const std::string& name) {
   if (fatal_error_) return tl::unexpected(*fatal_error_);
-  const auto commit = is_pin_name(name) ? files_.read_ref(pin_ref(name)) : ObjectId{};
-  if (!commit) return tl::unexpected(commit.error());
-  if (commit->is_null()) return rejected("pin '" + protocol::escaped(name) + "' does not exist");
+  const auto commit = VXS_TRY(is_pin_name(name) ? files_.read_ref(pin_ref(name)) : ObjectId{});
+  if (commit.is_null()) return rejected("pin '" + protocol::escaped(name) + "' does not exist");
   return remove_pin(name);
 }
 
-HistoryResult<void> HistoryWriter::remove_pin(const std::string& name) {
+Result<void> HistoryWriter::remove_pin(const std::string& name) {
   if (copying_pin_ == name) {
     copy_.reset();
     copying_pin_.clear();
   }
-  if (auto result = files_.remove_ref(pin_ref(name)); !result) return result;
+  VXS_TRY(files_.remove_ref(pin_ref(name)));
   if (compactor_->group_bytes(pin_pack_group(name)) == 0) return {};
-  if (auto result = files_.remove_commit_graph(); !result) return result;
+  VXS_TRY(files_.remove_commit_graph());
   return compactor_->drop_group(pin_pack_group(name));
 }
 
@@ -84,27 +82,24 @@ void HistoryWriter::pin_crash(DomId domid, Seq seq) {
       {crash_pin_name(vm_names_->lookup(domid), domid, seq), head_.commit});
 }
 
-HistoryResult<void> HistoryWriter::publish_crash_pins() {
+Result<void> HistoryWriter::publish_crash_pins() {
   if (pending_crash_pins_.empty()) return {};
   for (const auto& [name, commit] : pending_crash_pins_) {
-    if (auto result = files_.write_ref(pin_ref(name), commit); !result) return result;
+    VXS_TRY(files_.write_ref(pin_ref(name), commit));
   }
-  const auto names = files_.ref_names(std::string(kPinRefPrefix));
-  if (!names) return tl::unexpected(names.error());
-  for (const std::string& name : excess_crash_pins(*names)) {
-    if (auto result = remove_pin(name); !result) return result;
+  const auto names = VXS_TRY(files_.ref_names(std::string(kPinRefPrefix)));
+  for (const std::string& name : excess_crash_pins(names)) {
+    VXS_TRY(remove_pin(name));
   }
   pending_crash_pins_.clear();
   return {};
 }
 
-HistoryResult<void> HistoryWriter::start_pin_copy(Seq epoch) {
+Result<void> HistoryWriter::start_pin_copy(Seq epoch) {
   const auto names = files_.ref_names(std::string(kPinRefPrefix));
-  if (!names || names->empty())
-    return names ? HistoryResult<void>{} : tl::unexpected(names.error());
-  const auto end = files_.read_ref(epoch_ref(epoch));
-  if (!end) return tl::unexpected(end.error());
-  const auto last = read_commit(*objects_, *end, scratch_);
+  if (!names || names->empty()) return names ? Result<void>{} : tl::unexpected(names.error());
+  const auto end = VXS_TRY(files_.read_ref(epoch_ref(epoch)));
+  const auto last = read_commit(*objects_, end, scratch_);
   const std::int64_t epoch_end_time =
       last ? last->committer_time : std::numeric_limits<std::int64_t>::max();
   PackGroupFinder finder(files_, *compactor_);
@@ -117,21 +112,18 @@ HistoryResult<void> HistoryWriter::start_pin_copy(Seq epoch) {
     std::pair<bool, std::int64_t> rank{};
   } next;
   for (const std::string& name : *names) {
-    const auto commit = files_.read_ref(pin_ref(name));
-    if (!commit) return tl::unexpected(commit.error());
-    const auto is_copied = finder.contains(pin_pack_group(name), *commit);
-    if (!is_copied) return tl::unexpected(is_copied.error());
-    if (*is_copied) continue;
-    const auto group = finder.find(*commit);
-    if (!group) return tl::unexpected(group.error());
-    const auto parsed = read_commit(*objects_, *commit, text);
-    if (!*group || !parsed) {  // The ref is invalid, for example after a manual `git update-ref`.
-      if (auto result = remove_pin(name); !result) return result;
+    const auto commit = VXS_TRY(files_.read_ref(pin_ref(name)));
+    const auto is_copied = VXS_TRY(finder.contains(pin_pack_group(name), commit));
+    if (is_copied) continue;
+    const auto group = VXS_TRY(finder.find(commit));
+    const auto parsed = read_commit(*objects_, commit, text);
+    if (!group || !parsed) {  // The ref is invalid, for example after a manual `git update-ref`.
+      VXS_TRY(remove_pin(name));
       continue;
     }
     if (parsed->committer_time - kPinWindowSeconds > epoch_end_time) continue;
     const std::pair rank(!name.starts_with(kCrashPinPrefix), parsed->committer_time);
-    if (next.name.empty() || rank > next.rank) next = {name, *commit, rank};
+    if (next.name.empty() || rank > next.rank) next = {name, commit, rank};
   }
   if (next.name.empty()) return {};
   auto writer = std::make_unique<ChainWriter>(files_, *objects_, *compactor_,
@@ -153,22 +145,21 @@ HistoryResult<void> HistoryWriter::start_pin_copy(Seq epoch) {
   return {};
 }
 
-HistoryResult<void> HistoryWriter::abandon_pin(const HistoryError& error) {
-  if (error.kind != HistoryError::Kind::kDamaged) return tl::unexpected(error);
-  deferred_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,
-                                 "cannot copy the commits of pin '" + copying_pin_ +
-                                     "', so the pin was removed: " + error.message};
+Result<void> HistoryWriter::abandon_pin(const Error& error) {
+  if (error.kind != Error::Kind::kDamaged) return tl::unexpected(error);
+  deferred_error_ = Error{Error::Kind::kDamaged, 0,
+                          "cannot copy the commits of pin '" + copying_pin_ +
+                              "', so the pin was removed: " + error.message};
   return remove_pin(std::string(copying_pin_));
 }
 
-HistoryResult<void> HistoryWriter::finish_pin_copy(const ObjectId& end) {
+Result<void> HistoryWriter::finish_pin_copy(const ObjectId& end) {
   const std::string name = std::exchange(copying_pin_, {});
-  if (auto result = files_.write_ref(pin_ref(name), end); !result) return result;
-  const auto names = files_.ref_names(std::string(kPinRefPrefix));
-  if (!names) return tl::unexpected(names.error());
-  for (const std::string& crash : crash_pins_by_age(*names)) {
+  VXS_TRY(files_.write_ref(pin_ref(name), end));
+  const auto names = VXS_TRY(files_.ref_names(std::string(kPinRefPrefix)));
+  for (const std::string& crash : crash_pins_by_age(names)) {
     if (pinned_bytes(true) <= options_.max_size / kPinSizeDivisor) break;
-    if (auto result = remove_pin(crash); !result) return result;
+    VXS_TRY(remove_pin(crash));
   }
   return {};
 }
@@ -183,16 +174,14 @@ std::uint64_t HistoryWriter::pinned_bytes(bool include_crash_pins) const {
   return bytes;
 }
 
-HistoryResult<void> HistoryWriter::drop_incomplete_pin_copies() {
+Result<void> HistoryWriter::drop_incomplete_pin_copies() {
   PackGroupFinder finder(files_, *compactor_);
   for (const std::string& group : compactor_->pack_groups()) {
     if (!group.starts_with(kPinGroupPrefix)) continue;
-    const auto commit = files_.read_ref(pin_ref(group.substr(kPinGroupPrefix.size())));
-    if (!commit) return tl::unexpected(commit.error());
-    const auto is_copied = finder.contains(group, *commit);
-    if (!is_copied) return tl::unexpected(is_copied.error());
-    if (*is_copied) continue;
-    if (auto result = compactor_->drop_group(group); !result) return result;
+    const auto commit = VXS_TRY(files_.read_ref(pin_ref(group.substr(kPinGroupPrefix.size()))));
+    const auto is_copied = VXS_TRY(finder.contains(group, commit));
+    if (is_copied) continue;
+    VXS_TRY(compactor_->drop_group(group));
   }
   return {};
 }

@@ -4,6 +4,7 @@
 
 #include "protocol/path_glob.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/result.hh"
 #include "store/history/redact/history_rewrite.hh"
 #include "store/history/writer/history_writer.hh"
 
@@ -22,25 +23,23 @@ constexpr std::uint64_t kMaxCommitsPerStep = 5000;
 
 }  // namespace
 
-HistoryResult<void> HistoryWriter::read_rules() {
-  const auto is_rewritten = finish_rewrite(files_);
-  if (!is_rewritten) return tl::unexpected(is_rewritten.error());
-  const auto text = files_.read_state(kRulesFile);
-  if (!text) return tl::unexpected(text.error());
-  std::istringstream lines(*text);
+Result<void> HistoryWriter::read_rules() {
+  const auto is_rewritten = VXS_TRY(finish_rewrite(files_));
+  const auto text = VXS_TRY(files_.read_state(kRulesFile));
+  std::istringstream lines(text);
   for (std::string state, glob; lines >> state >> glob;) {
-    rules_.push_back({glob, state == kPending && !*is_rewritten});
+    rules_.push_back({glob, state == kPending && !is_rewritten});
   }
   redact(options_.redact);
-  if (!*is_rewritten) return {};
-  if (auto result = write_rules(); !result) return result;
-  if (auto result = files_.remove("vxenstored/rewrite-state"); !result) return result;
+  if (!is_rewritten) return {};
+  VXS_TRY(write_rules());
+  VXS_TRY(files_.remove("vxenstored/rewrite-state"));
   // Make the removal durable. If the file reappeared after a power failure, the rewrite would be
   // installed again and later commits would be lost.
   return files_.sync_directory(files_.path() + "/vxenstored");
 }
 
-HistoryResult<void> HistoryWriter::write_rules() {
+Result<void> HistoryWriter::write_rules() {
   std::string text;
   for (const Rule& rule : rules_) text += (rule.pending ? "pending " : "done ") + rule.glob + '\n';
   return files_.write_state(kRulesFile, text);
@@ -52,7 +51,7 @@ void HistoryWriter::redact(std::vector<std::string> globs) {
   redaction_ = Redaction(std::move(globs));
 }
 
-HistoryResult<void> HistoryWriter::redact_history(const std::string& glob) {
+Result<void> HistoryWriter::redact_history(const std::string& glob) {
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (glob != protocol::kCredentialsRule && !protocol::is_path_glob(glob)) {
     return rejected("invalid path pattern '" + glob +
@@ -78,8 +77,8 @@ bool HistoryWriter::is_redacting() const noexcept {
          std::ranges::any_of(rules_, [](const Rule& rule) { return rule.pending; });
 }
 
-HistoryResult<void> HistoryWriter::run_redaction_step() {
-  const auto run_step = [this]() -> HistoryResult<bool> {
+Result<void> HistoryWriter::run_redaction_step() {
+  const auto run_step = [this]() -> Result<bool> {
     if (!rewrite_) {
       std::vector<std::string> globs;
       for (const Rule& rule : rules_) {
@@ -87,7 +86,7 @@ HistoryResult<void> HistoryWriter::run_redaction_step() {
       }
       rewrite_ = std::make_unique<HistoryRewrite>(files_, *objects_, *compactor_,
                                                   Redaction(std::move(globs)));
-      if (auto result = rewrite_->open(); !result) return tl::unexpected(result.error());
+      VXS_TRY(rewrite_->open());
       (void)rewrite_->commits_since_last_call(stats_.commits);
     }
     const std::uint64_t new_commits = rewrite_->commits_since_last_call(stats_.commits);
@@ -98,19 +97,18 @@ HistoryResult<void> HistoryWriter::run_redaction_step() {
     // Abandon the rewrite so that it does not block new records. The next writer retries it.
     rewrite_.reset();
     redact_error_ = result.error().message;
-    deferred_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,
-                                   "cannot redact existing commits: " + redact_error_};
+    deferred_error_ =
+        Error{Error::Kind::kDamaged, 0, "cannot redact existing commits: " + redact_error_};
     // The last step may have failed after the rewrite was marked complete.
-    const auto is_complete = finish_rewrite(files_);
-    if (!is_complete) return tl::unexpected(is_complete.error());
-    if (!*is_complete) return {};
+    const auto is_complete = VXS_TRY(finish_rewrite(files_));
+    if (!is_complete) return {};
   } else if (!*result) {
     return {};
   }
   rewrite_.reset();
   // Records added since the last publish() are replayed from the journal.
-  fatal_error_ = HistoryError{HistoryError::Kind::kIo, kRewritten,
-                              "the history was rewritten and must be reopened"};
+  fatal_error_ =
+      Error{Error::Kind::kIo, kRewritten, "the history was rewritten and must be reopened"};
   return {};
 }
 

@@ -4,6 +4,7 @@
 #include <bit>
 #include <optional>
 
+#include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/retention/epoch_copy.hh"
@@ -33,7 +34,7 @@ Seq records_per_epoch(std::uint64_t size) {
 
 }  // namespace
 
-HistoryResult<void> HistoryWriter::open_rollups() {
+Result<void> HistoryWriter::open_rollups() {
   constexpr std::int64_t kMinuteUs = 60 * kSecondUs;
   RollupBranch::Options hours{std::string(kHourRollup), 60 * kMinuteUs, true, 8,
                               options_.max_size / kHourRollupDivisor};
@@ -43,35 +44,33 @@ HistoryResult<void> HistoryWriter::open_rollups() {
       files_, *objects_, *compactor_, std::move(minutes),
       std::make_unique<RollupBranch>(files_, *objects_, *compactor_, std::move(hours)));
   compactor_->set_size_limit(options_.max_size);
-  if (auto result = minute_rollup_->open(head_.commit); !result) return result;
-  if (auto result = finish_truncation(); !result) return result;
-  if (auto result = drop_incomplete_pin_copies(); !result) return result;
-  const auto epochs = files_.numbered_refs(std::string(kEpochRefPrefix));
-  if (!epochs) return tl::unexpected(epochs.error());
+  VXS_TRY(minute_rollup_->open(head_.commit));
+  VXS_TRY(finish_truncation());
+  VXS_TRY(drop_incomplete_pin_copies());
+  const auto epochs = VXS_TRY(files_.numbered_refs(std::string(kEpochRefPrefix)));
   // Finish deleting any epoch that the previous writer was deleting when it crashed.
   for (const std::string& group : compactor_->pack_groups()) {
     const auto owns_group = [&](Seq seq) {
       return group == epoch_pack_group(seq) || group == copy_pack_group(seq);
     };
-    if (!group.starts_with(kEpochGroupPrefix) || std::ranges::any_of(*epochs, owns_group)) continue;
-    if (auto result = compactor_->drop_group(group); !result) return result;
+    if (!group.starts_with(kEpochGroupPrefix) || std::ranges::any_of(epochs, owns_group)) continue;
+    VXS_TRY(compactor_->drop_group(group));
   }
-  if (auto result = drop_unused_rollups(); !result) return result;
-  if (epochs->empty()) return {};
-  const auto end = files_.read_ref(epoch_ref(epochs->back()));
-  if (!end) return tl::unexpected(end.error());
-  const bool was_interrupted = *end == head_.commit && minute_rollup_->tip().tree == head_.tree &&
-                               minute_rollup_->tip().seq == epochs->back();
-  return was_interrupted ? start_epoch(epochs->back()) : HistoryResult<void>{};
+  VXS_TRY(drop_unused_rollups());
+  if (epochs.empty()) return {};
+  const auto end = VXS_TRY(files_.read_ref(epoch_ref(epochs.back())));
+  const bool was_interrupted = end == head_.commit && minute_rollup_->tip().tree == head_.tree &&
+                               minute_rollup_->tip().seq == epochs.back();
+  return was_interrupted ? start_epoch(epochs.back()) : Result<void>{};
 }
 
-HistoryResult<void> HistoryWriter::enforce_size_limit() {
+Result<void> HistoryWriter::enforce_size_limit() {
   if (options_.max_size == 0 || minute_rollup_->is_behind() || has_unpublished_commits_) return {};
   compactor_->set_size_limit(options_.max_size - std::min(options_.max_size, indexer_->bytes()));
-  const auto enforce = [this]() -> HistoryResult<void> {
-    if (auto result = minute_rollup_->publish_if_due(); !result) return result;
+  const auto enforce = [this]() -> Result<void> {
+    VXS_TRY(minute_rollup_->publish_if_due());
     if (compactor_->group_bytes({}) >= options_.max_size / kMaxEpochDivisor) {
-      if (auto result = end_epoch(); !result) return result;
+      VXS_TRY(end_epoch());
     }
     return copy_ ? run_copy_step() : expire_epochs();
   };
@@ -82,18 +81,18 @@ HistoryResult<void> HistoryWriter::enforce_size_limit() {
   return result;
 }
 
-HistoryResult<void> HistoryWriter::end_epoch_before(Seq seq) {
+Result<void> HistoryWriter::end_epoch_before(Seq seq) {
   const Seq records = records_per_epoch(options_.max_size);
   if (options_.max_size == 0 || seq / records == last_added_seq_ / records) return {};
   // A rewrite keeps each commit in the pack group where it found it, so commits must not change
   // groups while it runs. Ending the epoch would move them to a new group, so let this epoch
   // continue into the next one.
   if (is_redacting()) return {};
-  if (auto result = publish(); !result) return result;
+  VXS_TRY(publish());
   // publish() may have completed a rewrite. Further changes here would not match the new history.
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (minute_rollup_->is_behind()) {
-    if (auto result = update_rollups(kMaxCatchUpCommits); !result) return result;
+    VXS_TRY(update_rollups(kMaxCatchUpCommits));
   }
   // If the rollup still has a large backlog, end the epoch later.
   if (options_.max_size == 0 || minute_rollup_->is_behind()) return {};
@@ -102,47 +101,43 @@ HistoryResult<void> HistoryWriter::end_epoch_before(Seq seq) {
   return result;
 }
 
-HistoryResult<void> HistoryWriter::end_epoch() {
+Result<void> HistoryWriter::end_epoch() {
   // Do nothing if there are no commits since the last epoch ended.
   if (head_.commit == minute_rollup_->tip().commit) return {};
   // Conflicts recorded after `main`'s last commit also belong to this epoch.
   const Seq last = last_added_seq_;
-  const auto existing = files_.read_ref(epoch_ref(last));
-  if (!existing) return tl::unexpected(existing.error());
-  if (!existing->is_null()) return {};  // No records since the last epoch ended.
-  if (auto result = minute_rollup_->end_epoch(last, boot_id_); !result) return result;
+  const auto existing = VXS_TRY(files_.read_ref(epoch_ref(last)));
+  if (!existing.is_null()) return {};  // No records since the last epoch ended.
+  VXS_TRY(minute_rollup_->end_epoch(last, boot_id_));
   // Once this ref exists, a new writer completes the remaining steps after a crash.
-  if (auto result = files_.write_ref(epoch_ref(last), head_.commit); !result) return result;
-  if (auto result = minute_rollup_->switch_to_trimmed(last); !result) return result;
+  VXS_TRY(files_.write_ref(epoch_ref(last), head_.commit));
+  VXS_TRY(minute_rollup_->switch_to_trimmed(last));
   return start_epoch(last);
 }
 
-HistoryResult<void> HistoryWriter::start_epoch(Seq epoch) {
-  if (auto result = compactor_->seal_group(epoch_pack_group(epoch)); !result) return result;
+Result<void> HistoryWriter::start_epoch(Seq epoch) {
+  VXS_TRY(compactor_->seal_group(epoch_pack_group(epoch)));
   const ObjectId tip = minute_rollup_->tip().commit;
-  if (auto result = files_.write_ref(RepositoryFiles::kMain, tip); !result) return result;
+  VXS_TRY(files_.write_ref(RepositoryFiles::kMain, tip));
   // Transactions that started earlier now use a `rollup/1m` commit as their base, because the
   // epoch's commits will eventually be deleted.
   window_ = std::make_unique<CommitWindow>(*objects_);
-  if (const auto loaded = load_head(tip); !loaded) return tl::unexpected(loaded.error());
+  VXS_TRY(load_head(tip));
   defer_error(indexer_->start_at(tip));
   return save_last_seq();
 }
 
-HistoryResult<void> HistoryWriter::expire_epochs() {
+Result<void> HistoryWriter::expire_epochs() {
   const std::uint64_t target_bytes = options_.max_size - options_.max_size / kReserveDivisor;
   const std::uint64_t max_epoch_bytes = options_.max_size / kMaxEpochDivisor;
   if (compactor_->bytes() > target_bytes) {
-    if (const auto removed = compactor_->remove_expired(); !removed) {
-      return tl::unexpected(removed.error());
-    }
+    VXS_TRY(compactor_->remove_expired());
   }
   for (std::uint64_t total = compactor_->bytes_in_use(); total > target_bytes;
        total = compactor_->bytes_in_use()) {
-    const auto epochs = files_.numbered_refs(std::string(kEpochRefPrefix));
-    if (!epochs) return tl::unexpected(epochs.error());
-    if (epochs->empty()) return {};
-    const Seq oldest = epochs->front();
+    const auto epochs = VXS_TRY(files_.numbered_refs(std::string(kEpochRefPrefix)));
+    if (epochs.empty()) return {};
+    const Seq oldest = epochs.front();
     if (auto result = start_pin_copy(oldest); !result || copy_) return result;
     const std::uint64_t bytes = compactor_->group_bytes(epoch_pack_group(oldest));
     const std::uint64_t other_bytes =
@@ -153,48 +148,46 @@ HistoryResult<void> HistoryWriter::expire_epochs() {
           static_cast<double>(target_bytes - other_bytes) / static_cast<double>(bytes);
       return start_truncation(oldest, std::min(fraction, 0.5));
     }
-    if (auto result = drop_epoch(oldest); !result) return result;
+    VXS_TRY(drop_epoch(oldest));
   }
   return {};
 }
 
-HistoryResult<void> HistoryWriter::drop_epoch(Seq epoch) {
-  if (auto result = remove_conflicts(epoch); !result) return result;
-  if (auto result = files_.remove_ref(epoch_ref(epoch)); !result) return result;
+Result<void> HistoryWriter::drop_epoch(Seq epoch) {
+  VXS_TRY(remove_conflicts(epoch));
+  VXS_TRY(files_.remove_ref(epoch_ref(epoch)));
   // The commit graph refers to the deleted commits. vxenstored-commit-graph.timer rebuilds it.
-  if (auto result = files_.remove_commit_graph(); !result) return result;
+  VXS_TRY(files_.remove_commit_graph());
   for (const std::string& group : {epoch_pack_group(epoch), copy_pack_group(epoch)}) {
-    if (auto result = compactor_->drop_group(group); !result) return result;
+    VXS_TRY(compactor_->drop_group(group));
   }
   indexer_->schedule_scan();
-  if (auto result = drop_unused_rollups(); !result) return result;
+  VXS_TRY(drop_unused_rollups());
   const auto removed = compactor_->remove_expired();
-  return removed ? HistoryResult<void>{} : tl::unexpected(removed.error());
+  return removed ? Result<void>{} : tl::unexpected(removed.error());
 }
 
-HistoryResult<void> HistoryWriter::drop_unused_rollups() {
-  const auto epochs = files_.numbered_refs(std::string(kEpochRefPrefix));
-  if (!epochs) return tl::unexpected(epochs.error());
-  return minute_rollup_->drop_unused(epochs->empty() ? std::nullopt
-                                                     : std::optional(epochs->front()));
+Result<void> HistoryWriter::drop_unused_rollups() {
+  const auto epochs = VXS_TRY(files_.numbered_refs(std::string(kEpochRefPrefix)));
+  return minute_rollup_->drop_unused(epochs.empty() ? std::nullopt : std::optional(epochs.front()));
 }
 
 void HistoryWriter::queue_for_rollup(const ObjectId& commit) {
   if (options_.max_size != 0) minute_rollup_->enqueue(commit);
 }
 
-HistoryResult<bool> HistoryWriter::run_retention_step() {
+Result<bool> HistoryWriter::run_retention_step() {
   if (options_.max_size == 0 || (!minute_rollup_->has_pending_work() && !copy_)) return false;
-  if (auto result = update_rollups(kCommitsPerStep); !result) return tl::unexpected(result.error());
-  if (auto result = enforce_size_limit(); !result) return tl::unexpected(result.error());
+  VXS_TRY(update_rollups(kCommitsPerStep));
+  VXS_TRY(enforce_size_limit());
   return true;
 }
 
-HistoryResult<void> HistoryWriter::update_rollups(std::size_t max_commits) {
+Result<void> HistoryWriter::update_rollups(std::size_t max_commits) {
   if (options_.max_size == 0) return {};
   const auto result = minute_rollup_->process_queue(max_commits);
   if (result) return {};
-  if (result.error().kind != HistoryError::Kind::kDamaged) {
+  if (result.error().kind != Error::Kind::kDamaged) {
     fatal_error_ = result.error();
     return result;
   }
@@ -202,8 +195,8 @@ HistoryResult<void> HistoryWriter::update_rollups(std::size_t max_commits) {
   // the next writer is opened.
   options_.max_size = 0;
   compactor_->set_size_limit(0);
-  deferred_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,
-                                 "cannot enforce the size limit: " + result.error().message};
+  deferred_error_ =
+      Error{Error::Kind::kDamaged, 0, "cannot enforce the size limit: " + result.error().message};
   return {};
 }
 

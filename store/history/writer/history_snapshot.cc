@@ -2,18 +2,18 @@
 // records are unavailable.
 #include <utility>
 
+#include "store/base/result.hh"
 #include "store/history/writer/history_writer.hh"
 #include "store/history/writer/snapshot_builder.hh"
 
 namespace vxs::store {
 
-HistoryResult<ObjectId> HistoryWriter::import_tree(const Tree& tree, Seq seq,
-                                                   std::span<const DomainSnapshot> domains) {
+Result<ObjectId> HistoryWriter::import_tree(const Tree& tree, Seq seq,
+                                            std::span<const DomainSnapshot> domains) {
   std::vector<std::string> domain_files;
   for (const DomainSnapshot& domain : domains) {
-    const auto previous = shadow_->read_file(domain_file_path(domain.domid));
-    if (!previous) return tl::unexpected(previous.error());
-    domain_files.push_back(snapshot_domain_file(*previous, domain));
+    const auto previous = VXS_TRY(shadow_->read_file(domain_file_path(domain.domid)));
+    domain_files.push_back(snapshot_domain_file(previous, domain));
   }
   const auto should_omit_values = [this](DomId owner) { return quota_.is_over_quota(owner); };
   auto root =
@@ -21,10 +21,9 @@ HistoryResult<ObjectId> HistoryWriter::import_tree(const Tree& tree, Seq seq,
   if (!root) return root;
   shadow_ready_ = false;
   vm_names_->clear();
-  if (auto result = shadow_->open(*root); !result) return tl::unexpected(result.error());
+  VXS_TRY(shadow_->open(*root));
   for (std::size_t i = 0; i < domains.size(); ++i) {
-    const auto result = shadow_->write_file(domain_file_path(domains[i].domid), domain_files[i]);
-    if (!result) return tl::unexpected(result.error());
+    VXS_TRY(shadow_->write_file(domain_file_path(domains[i].domid), domain_files[i]));
   }
   root = shadow_->flush();
   if (!root) return root;
@@ -34,17 +33,15 @@ HistoryResult<ObjectId> HistoryWriter::import_tree(const Tree& tree, Seq seq,
   return root;
 }
 
-HistoryResult<void> HistoryWriter::recover_aggregate(const Tree& tree, Seq seq,
-                                                     std::int64_t time_us,
-                                                     std::span<const DomainSnapshot> domains) {
+Result<void> HistoryWriter::recover_aggregate(const Tree& tree, Seq seq, std::int64_t time_us,
+                                              std::span<const DomainSnapshot> domains) {
   if (fatal_error_) return tl::unexpected(*fatal_error_);
-  if (auto ready = prepare_shadow(); !ready) return ready;
-  if (auto result = flush_squash(); !result) return result;
-  const auto root = import_tree(tree, seq, domains);
-  if (!root) return tl::unexpected(root.error());
-  if (*root == head_.tree) return {};
+  VXS_TRY(prepare_shadow());
+  VXS_TRY(flush_squash());
+  const auto root = VXS_TRY(import_tree(tree, seq, domains));
+  if (root == head_.tree) return {};
   add_daemon_commit(
-      *root, last_added_seq_, time_us,
+      root, last_added_seq_, time_us,
       make_snapshot_message({.seq = last_added_seq_,
                              .has_commit = true,
                              .time_us = time_us,
@@ -53,19 +50,18 @@ HistoryResult<void> HistoryWriter::recover_aggregate(const Tree& tree, Seq seq,
   return {};
 }
 
-HistoryResult<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t time_us,
-                                                Seq gap_from, Seq gap_to, std::uint64_t changes,
-                                                std::string_view reason,
-                                                std::span<const DomainSnapshot> domains) {
+Result<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t time_us,
+                                         Seq gap_from, Seq gap_to, std::uint64_t changes,
+                                         std::string_view reason,
+                                         std::span<const DomainSnapshot> domains) {
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (seq <= last_added_seq_ && !head_.commit.is_null()) return {};
-  if (auto ready = prepare_shadow(); !ready) return ready;
-  if (auto result = flush_squash(); !result) return result;
+  VXS_TRY(prepare_shadow());
+  VXS_TRY(flush_squash());
   // This boot's start record, which normally sets the boot ID, may have been skipped.
   set_boot_id(options_.boot_id);
-  const auto root = import_tree(tree, seq, domains);
-  if (!root) return tl::unexpected(root.error());
-  add_daemon_commit(*root, seq, time_us,
+  const auto root = VXS_TRY(import_tree(tree, seq, domains));
+  add_daemon_commit(root, seq, time_us,
                     make_snapshot_message({.seq = seq,
                                            .time_us = time_us,
                                            .gap_from = gap_from,
@@ -88,21 +84,17 @@ void HistoryWriter::add_daemon_commit(const ObjectId& tree, Seq seq, std::int64_
   last_added_seq_ = seq;
 }
 
-HistoryResult<void> HistoryWriter::add_reset(const StartRecord& start, Seq from) {
+Result<void> HistoryWriter::add_reset(const StartRecord& start, Seq from) {
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (start.seq <= last_added_seq_) return {};
-  if (auto result =
-          aggregate_.empty() ? flush_squash() : write_aggregate(aggregate_, start.time_us);
-      !result)
-    return result;
+  VXS_TRY(aggregate_.empty() ? flush_squash() : write_aggregate(aggregate_, start.time_us));
   const std::string previous_boot_id = boot_id_;
   set_boot_id(sanitise_name(start.boot_id));
   shadow_ready_ = has_lost_aggregate_ = false;
   aggregate_.clear();
   vm_names_->clear();
   shadow_->start_empty();
-  const auto root = shadow_->flush();
-  if (!root) return tl::unexpected(root.error());
+  const auto root = VXS_TRY(shadow_->flush());
   const std::uint64_t lost_records = (start.seq - from) % kSeqJump;
   std::string_view reason = "host rebooted";
   if (head_.commit.is_null()) {
@@ -110,7 +102,7 @@ HistoryResult<void> HistoryWriter::add_reset(const StartRecord& start, Seq from)
   } else if (previous_boot_id == boot_id_) {
     reason = "journal and checkpoints were lost";
   }
-  add_daemon_commit(*root, start.seq, start.time_us,
+  add_daemon_commit(root, start.seq, start.time_us,
                     make_reset_message({.seq = start.seq,
                                         .time_us = start.time_us,
                                         .gap_from = lost_records == 0 ? 0 : from,

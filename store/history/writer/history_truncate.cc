@@ -2,6 +2,7 @@
 // are copied, and the copy replaces the epoch.
 #include <sstream>
 
+#include "store/base/result.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/retention/epoch_copy.hh"
 #include "store/history/retention/rollup_branch.hh"
@@ -17,56 +18,48 @@ constexpr std::size_t kCommitsCopiedPerStep = 1000;
 
 }  // namespace
 
-HistoryResult<void> HistoryWriter::finish_truncation() {
-  const auto text = files_.read_state(kTruncateStateFile);
-  if (!text) return tl::unexpected(text.error());
-  std::istringstream fields(*text);
+Result<void> HistoryWriter::finish_truncation() {
+  const auto text = VXS_TRY(files_.read_state(kTruncateStateFile));
+  std::istringstream fields(text);
   Seq epoch = 0;
   std::string end;
   if (fields >> epoch >> end) {
-    const auto ref = files_.read_ref(epoch_ref(epoch));
-    if (!ref) return tl::unexpected(ref.error());
-    const bool ref_updated = ref->hex() == end;
-    if (auto result =
-            compactor_->drop_group(ref_updated ? epoch_pack_group(epoch) : copy_pack_group(epoch));
-        !result) {
-      return result;
-    }
+    const auto ref = VXS_TRY(files_.read_ref(epoch_ref(epoch)));
+    const bool ref_updated = ref.hex() == end;
+    VXS_TRY(compactor_->drop_group(ref_updated ? epoch_pack_group(epoch) : copy_pack_group(epoch)));
     return files_.remove("vxenstored/" + std::string(kTruncateStateFile));
   }
   const std::vector<std::string> groups = compactor_->pack_groups();
   for (const std::string& group : groups) {  // Delete any incomplete copy.
     if (std::ranges::find(groups, group + std::string(kCopyGroupSuffix)) == groups.end()) continue;
-    if (auto result = compactor_->drop_group(group + std::string(kCopyGroupSuffix)); !result)
-      return result;
+    VXS_TRY(compactor_->drop_group(group + std::string(kCopyGroupSuffix)));
   }
   return {};
 }
 
-HistoryResult<void> HistoryWriter::start_truncation(Seq epoch, double fraction) {
-  const auto end = files_.read_ref(epoch_ref(epoch));
-  if (!end) return tl::unexpected(end.error());
+Result<void> HistoryWriter::start_truncation(Seq epoch, double fraction) {
+  const auto end = VXS_TRY(files_.read_ref(epoch_ref(epoch)));
   auto writer = std::make_unique<ChainWriter>(files_, *objects_, *compactor_,
                                               minute_rollup_->daemon_identity(),
                                               copy_pack_group(epoch), ChainWriter::Tip{});
   copy_ = std::make_unique<EpochCopy>(
       *objects_, std::move(writer),
-      CopyRange{.end = *end, .rollup_tip = minute_rollup_->tip().commit, .fraction = fraction});
+      CopyRange{.end = end, .rollup_tip = minute_rollup_->tip().commit, .fraction = fraction});
   truncating_epoch_ = epoch;
   return {};
 }
 
-HistoryResult<void> HistoryWriter::abandon_truncation(const HistoryError& error) {
-  if (error.kind != HistoryError::Kind::kDamaged) return tl::unexpected(error);
+Result<void> HistoryWriter::abandon_truncation(const Error& error) {
+  if (error.kind != Error::Kind::kDamaged) return tl::unexpected(error);
   deferred_error_ =
-      HistoryError{HistoryError::Kind::kDamaged, 0,
-                   "cannot truncate the epoch that ends at #" + std::to_string(truncating_epoch_) +
-                       ", so all of its individual commits were deleted: " + error.message};
+      Error{Error::Kind::kDamaged, 0,
+            "cannot truncate the epoch that ends at #" + std::to_string(truncating_epoch_) +
+                ", so all of its individual commits were deleted: " + error.message};
   copy_.reset();
   return drop_epoch(truncating_epoch_);
 }
 
-HistoryResult<void> HistoryWriter::run_copy_step() {
+Result<void> HistoryWriter::run_copy_step() {
   const auto is_done = copy_->step(kCommitsCopiedPerStep);
   if (!is_done && !copying_pin_.empty()) return abandon_pin(is_done.error());
   if (!is_done) return abandon_truncation(is_done.error());
@@ -76,11 +69,11 @@ HistoryResult<void> HistoryWriter::run_copy_step() {
   copy_.reset();
   if (!copying_pin_.empty()) return finish_pin_copy(end);
   if (is_empty) return drop_epoch(truncating_epoch_);
-  if (auto result = remove_conflicts(truncating_epoch_); !result) return result;
+  VXS_TRY(remove_conflicts(truncating_epoch_));
   const std::string state = std::to_string(truncating_epoch_) + ' ' + end.hex() + '\n';
-  if (auto result = files_.write_state(kTruncateStateFile, state); !result) return result;
-  if (auto result = files_.write_ref(epoch_ref(truncating_epoch_), end); !result) return result;
-  if (auto result = files_.remove_commit_graph(); !result) return result;
+  VXS_TRY(files_.write_state(kTruncateStateFile, state));
+  VXS_TRY(files_.write_ref(epoch_ref(truncating_epoch_), end));
+  VXS_TRY(files_.remove_commit_graph());
   indexer_->schedule_scan();
   // The remaining steps are the same as recovery after a crash at this point.
   return finish_truncation();

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "protocol/escape.hh"
+#include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/git/commit_object.hh"
@@ -47,7 +48,7 @@ HistoryWriter::HistoryWriter(Env& env, const HistoryOptions& options)
 
 HistoryWriter::~HistoryWriter() = default;
 
-HistoryResult<void> HistoryWriter::prepare_shadow() {
+Result<void> HistoryWriter::prepare_shadow() {
   if (shadow_ready_) return {};
   vm_names_->clear();
   if (head_.commit.is_null()) {
@@ -59,14 +60,14 @@ HistoryResult<void> HistoryWriter::prepare_shadow() {
   return {};
 }
 
-HistoryResult<void> HistoryWriter::add(const Record& record) {
+Result<void> HistoryWriter::add(const Record& record) {
   const auto [seq, time_us] = std::visit(
       [](const auto& typed_record) { return std::pair(typed_record.seq, typed_record.time_us); },
       record);
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (seq <= last_added_seq_) return {};
-  if (auto result = end_epoch_before(seq); !result) return result;
-  if (const auto result = flush_aggregate(time_us); !result) return tl::unexpected(result.error());
+  VXS_TRY(end_epoch_before(seq));
+  VXS_TRY(flush_aggregate(time_us));
   if (squash_.empty()) charged_pack_bytes_ = objects_->pack().bytes();
   auto result = add_record(record);
   if (!result) {
@@ -80,16 +81,16 @@ HistoryResult<void> HistoryWriter::add(const Record& record) {
   return {};
 }
 
-HistoryResult<void> HistoryWriter::add_record(const Record& record) {
+Result<void> HistoryWriter::add_record(const Record& record) {
   if (const auto* state = std::get_if<StateRecord>(&record)) return add_state(*state);
-  if (auto ready = prepare_shadow(); !ready) return ready;
+  VXS_TRY(prepare_shadow());
   if (const auto* commit = std::get_if<CommitRecord>(&record)) return add_commit(*commit);
   if (const auto* conflict = std::get_if<ConflictRecord>(&record)) return add_conflict(*conflict);
   return add_start(std::get<StartRecord>(record));
 }
 
-HistoryResult<void> HistoryWriter::add_start(const StartRecord& record) {
-  if (auto result = flush_squash(); !result) return result;
+Result<void> HistoryWriter::add_start(const StartRecord& record) {
+  VXS_TRY(flush_squash());
   set_boot_id(sanitise_name(record.boot_id));
   return {};
 }
@@ -140,8 +141,8 @@ void HistoryWriter::cache_formatted_value(const StoredValue& stored, std::string
   formatted_values_.try_emplace(stored.id, format_value(value));
 }
 
-HistoryResult<std::string> HistoryWriter::format_stored_value(std::string_view path,
-                                                              const StoredValue& stored) {
+Result<std::string> HistoryWriter::format_stored_value(std::string_view path,
+                                                       const StoredValue& stored) {
   if (stored.id.is_null()) return format_value({});
   const bool is_escaped = stored.mode == EntryMode::kEscaped;
   const auto it = is_escaped ? formatted_values_.end() : formatted_values_.find(stored.id);
@@ -153,9 +154,7 @@ HistoryResult<std::string> HistoryWriter::format_stored_value(std::string_view p
     if (is_plain || !redaction_.masks(path)) return cached;
   }
   std::string text;
-  if (const auto read = objects_->read(stored.id, ObjectType::kBlob, text); !read) {
-    return tl::unexpected(read.error());
-  }
+  VXS_TRY(objects_->read(stored.id, ObjectType::kBlob, text));
   if (text.ends_with('\n')) text.pop_back();
   if (is_escaped) {
     if (text == kRedacted || text == kOmitted) return text;
@@ -167,18 +166,19 @@ HistoryResult<std::string> HistoryWriter::format_stored_value(std::string_view p
   return format_value(redaction_.mask(path, text).value_or(text));
 }
 
-HistoryResult<std::vector<FormattedChange>> HistoryWriter::apply_all(
-    ShadowTree& tree, std::span<const Change> changes, Seq seq, bool best_effort,
-    bool with_values) {
+Result<std::vector<FormattedChange>> HistoryWriter::apply_all(ShadowTree& tree,
+                                                              std::span<const Change> changes,
+                                                              Seq seq, bool best_effort,
+                                                              bool with_values) {
   std::vector<FormattedChange> formatted;
   formatted.reserve(changes.size());
   for (const Change& change : changes) {
-    const auto applied = best_effort ? tree.apply_leniently(change, seq) : tree.apply(change, seq);
-    if (!applied) return tl::unexpected(applied.error());
+    const auto applied =
+        VXS_TRY(best_effort ? tree.apply_leniently(change, seq) : tree.apply(change, seq));
     FormattedChange& entry = formatted.emplace_back();
     entry.kind = change.kind;
     entry.implicit = change.implicit;
-    entry.parent_became_directory = applied->parent_became_directory;
+    entry.parent_became_directory = applied.parent_became_directory;
     entry.path = change.path;
     if (!with_values) continue;
     if (change.kind == ChangeKind::kSetPerms) {
@@ -191,9 +191,9 @@ HistoryResult<std::vector<FormattedChange>> HistoryWriter::apply_all(
       continue;
     }
     const auto masked = redaction_.mask(change.path, change.value);
-    if (!masked) cache_formatted_value(applied->new_value, change.value);
+    if (!masked) cache_formatted_value(applied.new_value, change.value);
     if (change.kind == ChangeKind::kWrite) {
-      auto old_value = format_stored_value(change.path, applied->old_value);
+      auto old_value = format_stored_value(change.path, applied.old_value);
       if (!old_value) return tl::unexpected(old_value.error());
       // An empty value is never hidden, but the value that it replaces must be.
       if (change.value.empty() && *old_value != format_value({}) &&
@@ -207,25 +207,23 @@ HistoryResult<std::vector<FormattedChange>> HistoryWriter::apply_all(
   return formatted;
 }
 
-HistoryResult<HistoryWriter::Branch> HistoryWriter::write_branch(const CommitWindow::Match& base,
-                                                                 std::span<const Change> changes,
-                                                                 MessageParts parts) {
+Result<HistoryWriter::Branch> HistoryWriter::write_branch(const CommitWindow::Match& base,
+                                                          std::span<const Change> changes,
+                                                          MessageParts parts) {
   ShadowTree tree(*objects_, shadow_.get());
-  if (const auto opened = tree.open(base.tree); !opened) return tl::unexpected(opened.error());
-  const auto formatted = apply_all(tree, changes, parts.seq, true, true);
-  if (!formatted) return tl::unexpected(formatted.error());
-  const auto root = tree.flush();
-  if (!root) return tl::unexpected(root.error());
-  parts.changes = *formatted;
+  VXS_TRY(tree.open(base.tree));
+  const auto formatted = VXS_TRY(apply_all(tree, changes, parts.seq, true, true));
+  const auto root = VXS_TRY(tree.flush());
+  parts.changes = formatted;
   // Record which base was used if the transaction's real base is outside the commit window or was
   // squashed with later records.
   if (base.seq > parts.base_seq || base.predates_seq) parts.base_used = base.seq;
   const std::string message = make_message(parts);
-  return Branch{
-      write_commit(*root, {&base.commit, 1}, format_author(parts), parts.time_us, message), base};
+  return Branch{write_commit(root, {&base.commit, 1}, format_author(parts), parts.time_us, message),
+                base};
 }
 
-HistoryResult<void> HistoryWriter::add_commit(const CommitRecord& record) {
+Result<void> HistoryWriter::add_commit(const CommitRecord& record) {
   MessageParts parts;
   parts.seq = record.seq;
   parts.time_us = record.time_us;
@@ -248,39 +246,36 @@ HistoryResult<void> HistoryWriter::add_commit(const CommitRecord& record) {
   const bool best_effort =
       aggregate_.extract_overlapping(record.changes, partial_aggregate_) || has_lost_aggregate_;
   if (!partial_aggregate_.empty()) {
-    if (auto result = write_aggregate(partial_aggregate_, record.time_us); !result) return result;
+    VXS_TRY(write_aggregate(partial_aggregate_, record.time_us));
   }
   if (by_guest) {
     const unsigned max_records = squash_policy_.admit(record.origin.domid, record.time_us, lag_us_);
     if (max_records > 1) return add_to_squash(record, parts, max_records, best_effort);
   }
-  if (auto result = flush_squash(); !result) return result;
+  VXS_TRY(flush_squash());
   // This must follow flush_squash(), whose commit message may look up VM names.
   vm_names_->begin_record(record.changes);
   std::array<ObjectId, 2> parents{head_.commit, ObjectId{}};
   std::size_t parent_count = head_.commit.is_null() ? 0 : 1;
   if (record.kind == CommitKind::kMerge && parent_count == 1) {
-    const auto base = window_->find(record.base_seq);
-    if (!base) return tl::unexpected(base.error());
-    if (base->commit != head_.commit) {
+    const auto base = VXS_TRY(window_->find(record.base_seq));
+    if (base.commit != head_.commit) {
       parts.kind = MessageKind::kBranch;
-      const auto branch = write_branch(*base, record.changes, parts);
-      if (!branch) return tl::unexpected(branch.error());
-      parents[parent_count++] = branch->commit;
+      const auto branch = VXS_TRY(write_branch(base, record.changes, parts));
+      parents[parent_count++] = branch.commit;
       parts.kind = MessageKind::kMerge;
     }
   }
 
   const bool with_values = parts.kind == MessageKind::kOrdinary;
-  const auto formatted = apply_all(*shadow_, record.changes, record.seq, best_effort, with_values);
-  if (!formatted) return tl::unexpected(formatted.error());
-  const auto root = shadow_->flush();
-  if (!root) return tl::unexpected(root.error());
-  parts.changes = *formatted;
-  const ObjectId commit = write_commit(*root, std::span(parents).first(parent_count),
+  const auto formatted =
+      VXS_TRY(apply_all(*shadow_, record.changes, record.seq, best_effort, with_values));
+  const auto root = VXS_TRY(shadow_->flush());
+  parts.changes = formatted;
+  const ObjectId commit = write_commit(root, std::span(parents).first(parent_count),
                                        format_author(parts), record.time_us, make_message(parts));
   vm_names_->end_record();
-  advance_head(commit, *root, record.seq, record.time_us);
+  advance_head(commit, root, record.seq, record.time_us);
   const auto result = add_splits(record.seq, record.time_us);
   if (!parts.by_daemon) charge(record.origin.domid);
   return result;
@@ -302,25 +297,23 @@ void HistoryWriter::charge(DomId domid) {
   charge({&domid, 1}, {&kFullCost, 1});
 }
 
-HistoryResult<void> HistoryWriter::add_to_squash(const CommitRecord& record,
-                                                 const MessageParts& parts, unsigned max_records,
-                                                 bool best_effort) {
+Result<void> HistoryWriter::add_to_squash(const CommitRecord& record, const MessageParts& parts,
+                                          unsigned max_records, bool best_effort) {
   const std::size_t directories = shadow_->changed_directories();
   const std::uint64_t bytes = objects_->pack().bytes();
   vm_names_->begin_record(record.changes);
-  const auto formatted = apply_all(*shadow_, record.changes, record.seq, best_effort, true);
-  if (!formatted) return tl::unexpected(formatted.error());
+  const auto formatted =
+      VXS_TRY(apply_all(*shadow_, record.changes, record.seq, best_effort, true));
   // The changed directories are not written until the flush, so estimate their size.
   const std::uint64_t cost =
       objects_->pack().bytes() - bytes +
       kBytesPerDirectory * (1 + shadow_->changed_directories() - directories);
-  squash_.add(parts, *formatted, cost);
+  squash_.add(parts, formatted, cost);
   vm_names_->end_record();
-  return squash_.count() >= max_records || squash_.is_full() ? flush_squash()
-                                                             : HistoryResult<void>{};
+  return squash_.count() >= max_records || squash_.is_full() ? flush_squash() : Result<void>{};
 }
 
-HistoryResult<void> HistoryWriter::flush_squash() {
+Result<void> HistoryWriter::flush_squash() {
   if (squash_.empty()) return {};
   const auto root = shadow_->flush();
   if (!root) {
@@ -343,19 +336,17 @@ HistoryResult<void> HistoryWriter::flush_squash() {
   return result;
 }
 
-HistoryResult<void> HistoryWriter::add_splits(Seq seq, std::int64_t time_us) {
+Result<void> HistoryWriter::add_splits(Seq seq, std::int64_t time_us) {
   for (const std::string& path : shadow_->take_pending_splits()) {
-    const auto split = shadow_->split(path);
-    if (!split) return tl::unexpected(split.error());
-    if (!*split) continue;
-    const auto root = shadow_->flush();
-    if (!root) return tl::unexpected(root.error());
+    const auto split = VXS_TRY(shadow_->split(path));
+    if (!split) continue;
+    const auto root = VXS_TRY(shadow_->flush());
     MessageParts daemon;
     daemon.by_daemon = true;
     const ObjectId parent = head_.commit;
-    const ObjectId commit = write_commit(*root, {&parent, 1}, format_author(daemon), time_us,
+    const ObjectId commit = write_commit(root, {&parent, 1}, format_author(daemon), time_us,
                                          make_split_message(path, seq, time_us, boot_id_));
-    advance_head(commit, *root, seq, time_us);
+    advance_head(commit, root, seq, time_us);
   }
   return {};
 }
@@ -364,7 +355,7 @@ bool HistoryWriter::pack_is_full() const noexcept {
   return open_pack_commits_ >= kMaxPackCommits || objects_->pack().bytes() >= kMaxPackBytes;
 }
 
-HistoryResult<void> HistoryWriter::publish() {
+Result<void> HistoryWriter::publish() {
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (auto result = flush_squash(); !result) {
     fatal_error_ = result.error();
@@ -373,44 +364,41 @@ HistoryResult<void> HistoryWriter::publish() {
   // Save the pending flag before updating `main`. Otherwise a crash in between would hide the fact
   // that an aggregate commit is missing.
   const bool aggregate_pending = has_lost_aggregate_ || !aggregate_.empty();
-  if (auto result = aggregate_pending ? save_quota_state() : HistoryResult<void>{}; !result)
-    return result;
+  VXS_TRY(aggregate_pending ? save_quota_state() : Result<void>{});
   // Index the new commits while they are still in memory.
   defer_error(indexer_->process_queue());
   if (!is_stopping()) {
-    if (auto result = update_rollups(kCommitsPerStep); !result) return result;
+    VXS_TRY(update_rollups(kCommitsPerStep));
   }
   PackBuilder& pack = objects_->pack();
   if (pack.object_count() > 0) {
-    const auto finished = pack.finish(objects_->hasher());
-    if (!finished) return tl::unexpected(finished.error());
-    if (auto result = files_.publish_pack(*finished); !result) return result;
+    const auto finished = VXS_TRY(pack.finish(objects_->hasher()));
+    VXS_TRY(files_.publish_pack(finished));
     open_pack_commits_ = 0;
-    stats_.objects += finished->objects;
-    stats_.bytes += finished->pack.size + finished->index.size();
-    compactor_->add_pack(*finished, open_pack_start_time_);
+    stats_.objects += finished.objects;
+    stats_.bytes += finished.pack.size + finished.index.size();
+    compactor_->add_pack(finished, open_pack_start_time_);
     pack.reset();
     stats_.packs = compactor_->pack_count();
   }
-  if (auto result = publish_conflicts(); !result) return result;
-  if (auto result = publish_crash_pins(); !result) return result;
+  VXS_TRY(publish_conflicts());
+  VXS_TRY(publish_crash_pins());
   // Save the last sequence number, so that the next start can read it without opening the
   // repository.
   const auto save_position = [this] {
-    return last_added_seq_ > durable_seq_ ? save_last_seq() : HistoryResult<void>{};
+    return last_added_seq_ > durable_seq_ ? save_last_seq() : Result<void>{};
   };
   const auto updated = has_unpublished_commits_
                            ? files_.write_ref(RepositoryFiles::kMain, head_.commit, save_position)
                            : save_position();
   if (!updated) return updated;
   has_unpublished_commits_ = false;
-  if (auto result = save_quota_state(); !result) return result;
+  VXS_TRY(save_quota_state());
   durable_seq_ = last_added_seq_;
   if (is_stopping()) return {};
   if (shadow_ready_) shadow_->trim(options_.cache_bytes);
   defer_error(indexer_->publish());
-  if (auto result = is_redacting() ? run_redaction_step() : enforce_size_limit(); !result)
-    return result;
+  VXS_TRY(is_redacting() ? run_redaction_step() : enforce_size_limit());
   if (fatal_error_) return {};  // A rewrite has completed and includes all published commits.
   // Everything is published at this point, so compaction errors can be deferred.
   auto needs_compaction = compactor_->reduce_backlog();
@@ -422,12 +410,12 @@ HistoryResult<void> HistoryWriter::publish() {
   return {};
 }
 
-HistoryResult<bool> HistoryWriter::maintain() {
+Result<bool> HistoryWriter::maintain() {
   if (fatal_error_) return tl::unexpected(*fatal_error_);
   if (deferred_error_) return tl::unexpected(*std::exchange(deferred_error_, std::nullopt));
   if (is_redacting()) {
-    if (const auto result = run_redaction_step(); !result) return tl::unexpected(result.error());
-    return !fatal_error_ ? HistoryResult<bool>(true) : tl::unexpected(*fatal_error_);
+    VXS_TRY(run_redaction_step());
+    return !fatal_error_ ? Result<bool>(true) : tl::unexpected(*fatal_error_);
   }
   if (const auto result = run_retention_step(); !result || *result) return result;
   if (const auto result = indexer_->step(kCommitsIndexedPerStep); !result || *result) return result;
@@ -458,10 +446,10 @@ HistoryStats HistoryWriter::stats() const {
   return stats;
 }
 
-HistoryResult<std::unique_ptr<HistoryWriter>> open_history_writer(Env& env,
-                                                                  const HistoryOptions& options) {
+Result<std::unique_ptr<HistoryWriter>> open_history_writer(Env& env,
+                                                           const HistoryOptions& options) {
   auto writer = std::make_unique<HistoryWriter>(env, options);
-  if (const auto opened = writer->open(); !opened) return tl::unexpected(opened.error());
+  VXS_TRY(writer->open());
   return writer;
 }
 

@@ -1,6 +1,7 @@
 // Finds the newest sequence number in a history repository, for use during recovery.
 #include <charconv>
 
+#include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/layout_version.hh"
 #include "store/history/git/commit_object.hh"
@@ -9,37 +10,32 @@
 
 namespace vxs::store {
 
-HistoryResult<Seq> newest_history_seq(Env& env, const std::string& repository) {
+Result<Seq> newest_history_seq(Env& env, const std::string& repository) {
   if (!env.exists(repository + "/HEAD")) return Seq{0};
   RepositoryFiles files(env, repository, false);
-  const auto main = files.read_ref(RepositoryFiles::kMain);
-  if (!main) return tl::unexpected(main.error());
-  if (main->is_null()) return Seq{0};
-  const auto last_seq_file = files.read_state("last-seq");
-  if (!last_seq_file) return tl::unexpected(last_seq_file.error());
+  const auto main = VXS_TRY(files.read_ref(RepositoryFiles::kMain));
+  if (main.is_null()) return Seq{0};
+  const auto last_seq_file = VXS_TRY(files.read_state("last-seq"));
   // Try the last-seq file first. Clients are waiting for the daemon to start, and opening the
   // object database gets slower as the repository grows.
-  const std::string prefix = main->hex() + ' ';
+  const std::string prefix = main.hex() + ' ';
   Seq seq = 0;
-  if (const std::size_t pos = last_seq_file->find(prefix); pos != std::string::npos) {
-    std::from_chars(last_seq_file->data() + pos + prefix.size(),
-                    last_seq_file->data() + last_seq_file->size(), seq);
+  if (const std::size_t pos = last_seq_file.find(prefix); pos != std::string::npos) {
+    std::from_chars(last_seq_file.data() + pos + prefix.size(),
+                    last_seq_file.data() + last_seq_file.size(), seq);
   }
   if (seq != 0) return seq;
   // Layout version 1 has no last-seq file, so a repository of that version always reaches this
   // check.
-  if (auto result = check_layout_version(env, repository); !result)
-    return tl::unexpected(result.error());
+  VXS_TRY(check_layout_version(env, repository));
   // The writer crashed after updating `main` but before updating last-seq, so read the commit.
-  auto objects = ObjectStore::open(repository);
-  if (!objects) return tl::unexpected(objects.error());
+  auto objects = VXS_TRY(ObjectStore::open(repository));
   std::string text;
-  const auto read = objects->read(*main, ObjectType::kCommit, text);
-  if (!read) return tl::unexpected(read.error());
+  VXS_TRY(objects.read(main, ObjectType::kCommit, text));
   const auto commit = parse_commit(text);
   if (commit) seq = newest_seq_trailer(commit->message);
   if (seq == 0)
-    return damaged("invalid commit " + main->hex() +
+    return damaged("invalid commit " + main.hex() +
                    " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
   return seq;
 }

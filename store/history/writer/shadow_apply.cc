@@ -4,6 +4,7 @@
 
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
+#include "store/base/result.hh"
 #include "store/history/format/git_path.hh"
 #include "store/history/writer/shadow_tree.hh"
 
@@ -34,20 +35,18 @@ std::string_view ShadowTree::placeholder(std::string_view path, std::string_view
   return omit && !value.empty() ? kOmitted : std::string_view{};
 }
 
-HistoryResult<bool> ShadowTree::is_already_omitted(std::string_view path, std::string_view value) {
+Result<bool> ShadowTree::is_already_omitted(std::string_view path, std::string_view value) {
   std::optional<TreeEntry> entry;
   bool is_directory = path == "/";
   if (!is_directory) {
-    const auto found = locate(path);
-    if (!found) return tl::unexpected(found.error());
-    if (!found->entry) return false;
-    entry = found->entry;
+    const auto found = VXS_TRY(locate(path));
+    if (!found.entry) return false;
+    entry = found.entry;
     is_directory = entry->mode == EntryMode::kDirectory;
   }
   if (is_directory) {
-    const auto directory = find_directory(path);
-    if (!directory) return tl::unexpected(directory.error());
-    entry = find_entry((*directory)->tree.bytes(), ".value");
+    const auto directory = VXS_TRY(find_directory(path));
+    entry = find_entry(directory->tree.bytes(), ".value");
     if (!entry || value.empty()) return !entry && value.empty();
   }
   const EntryMode mode = value.empty() ? EntryMode::kFile : EntryMode::kEscaped;
@@ -82,7 +81,7 @@ StoredValue ShadowTree::put_value(std::string_view path, std::string_view value,
   return {id, EntryMode::kEscaped};
 }
 
-HistoryResult<ChangeInfo> ShadowTree::apply(const Change& change, Seq seq) {
+Result<ChangeInfo> ShadowTree::apply(const Change& change, Seq seq) {
   switch (change.kind) {
     case ChangeKind::kCreate:
       return create(change, seq);
@@ -96,23 +95,21 @@ HistoryResult<ChangeInfo> ShadowTree::apply(const Change& change, Seq seq) {
   return rejected(apply_error(change, "unknown change type"));
 }
 
-HistoryResult<bool> ShadowTree::exists(std::string_view path) {
+Result<bool> ShadowTree::exists(std::string_view path) {
   if (path == "/") return true;
-  const auto found = locate(path);
-  if (!found) return tl::unexpected(found.error());
-  return found->entry.has_value();
+  const auto found = VXS_TRY(locate(path));
+  return found.entry.has_value();
 }
 
-HistoryResult<ChangeInfo> ShadowTree::apply_leniently(const Change& change, Seq seq) {
+Result<ChangeInfo> ShadowTree::apply_leniently(const Change& change, Seq seq) {
   const bool special = protocol::is_special(change.path);
-  const auto node_exists = special ? HistoryResult<bool>(true) : exists(change.path);
-  if (!node_exists) return tl::unexpected(node_exists.error());
-  if (change.kind == ChangeKind::kRemove && !*node_exists) return ChangeInfo{};
-  if (*node_exists) {
+  const auto node_exists = VXS_TRY(special ? Result<bool>(true) : exists(change.path));
+  if (change.kind == ChangeKind::kRemove && !node_exists) return ChangeInfo{};
+  if (node_exists) {
     if (change.kind != ChangeKind::kCreate) return apply(change, seq);
     Change step = change;
     step.kind = ChangeKind::kSetPerms;
-    if (const auto result = apply(step, seq); !result) return result;
+    VXS_TRY(apply(step, seq));
     step.kind = ChangeKind::kWrite;
     return apply(step, seq);
   }
@@ -120,9 +117,8 @@ HistoryResult<ChangeInfo> ShadowTree::apply_leniently(const Change& change, Seq 
   // nearest existing ancestor, because more than one is rarely missing.
   std::string_view ancestor = protocol::parent_path(change.path);
   for (;; ancestor = protocol::parent_path(ancestor)) {
-    const auto ancestor_exists = exists(ancestor);
-    if (!ancestor_exists) return tl::unexpected(ancestor_exists.error());
-    if (*ancestor_exists) break;
+    const auto ancestor_exists = VXS_TRY(exists(ancestor));
+    if (ancestor_exists) break;
   }
   Change step = change;
   step.kind = ChangeKind::kCreate;
@@ -130,27 +126,26 @@ HistoryResult<ChangeInfo> ShadowTree::apply_leniently(const Change& change, Seq 
   for (std::size_t end = change.path.find('/', ancestor.size() + (ancestor == "/" ? 0 : 1));
        end != std::string_view::npos; end = change.path.find('/', end + 1)) {
     step.path = change.path.substr(0, end);
-    if (const auto result = apply(step, seq); !result) return result;
+    VXS_TRY(apply(step, seq));
   }
   step.path = change.path;
   step.value = change.value;
   return apply(step, seq);
 }
 
-HistoryResult<ShadowDir*> ShadowTree::directory_for_child(std::string_view path, Seq seq,
-                                                          ChangeInfo& info) {
+Result<ShadowDir*> ShadowTree::directory_for_child(std::string_view path, Seq seq,
+                                                   ChangeInfo& info) {
   if (path == "/") return root_.get();
-  auto found = locate(path);
-  if (!found) return tl::unexpected(found.error());
-  if (!found->entry) return nullptr;
-  if (found->entry->mode == EntryMode::kDirectory) return child(*found->container, found->name);
-  return convert_to_directory(*found, path, seq, info);
+  auto found = VXS_TRY(locate(path));
+  if (!found.entry) return nullptr;
+  if (found.entry->mode == EntryMode::kDirectory) return child(*found.container, found.name);
+  return convert_to_directory(found, path, seq, info);
 }
 
-HistoryResult<ShadowDir*> ShadowTree::convert_to_directory(Lookup& found, std::string_view path,
-                                                           Seq seq, ChangeInfo& info) {
+Result<ShadowDir*> ShadowTree::convert_to_directory(Lookup& found, std::string_view path, Seq seq,
+                                                    ChangeInfo& info) {
   ShadowDir& container = *found.container;
-  if (const auto loaded = load_meta(container); !loaded) return tl::unexpected(loaded.error());
+  VXS_TRY(load_meta(container));
   const auto line = find_meta_line(container.meta.bytes(), found.name);
   if (!line) return damaged("corrupt tree: missing .meta entry for " + found.name);
   info.parent_became_directory = line->created.seq != seq;
@@ -177,32 +172,30 @@ HistoryResult<ShadowDir*> ShadowTree::convert_to_directory(Lookup& found, std::s
   return &dir;
 }
 
-HistoryResult<ChangeInfo> ShadowTree::create(const Change& change, Seq seq) {
+Result<ChangeInfo> ShadowTree::create(const Change& change, Seq seq) {
   if (change.path == "/" || protocol::is_special(change.path)) {
     return rejected(apply_error(change, "the root and special nodes cannot be created"));
   }
   ChangeInfo info;
   const std::string_view parent = protocol::parent_path(change.path);
-  const auto directory = directory_for_child(parent, seq, info);
-  if (!directory) return tl::unexpected(directory.error());
-  if (*directory == nullptr) return rejected(apply_error(change, "parent node does not exist"));
+  const auto directory = VXS_TRY(directory_for_child(parent, seq, info));
+  if (directory == nullptr) return rejected(apply_error(change, "parent node does not exist"));
   const std::string_view name = protocol::base_name(change.path);
-  auto found = locate_in(**directory, name);
-  if (!found) return tl::unexpected(found.error());
-  if (found->entry) return rejected(apply_error(change, "node already exists"));
-  if (found->container == nullptr) found->container = &make_child(**directory, bucket_name(name));
+  auto found = VXS_TRY(locate_in(*directory, name));
+  if (found.entry) return rejected(apply_error(change, "node already exists"));
+  if (found.container == nullptr) found.container = &make_child(*directory, bucket_name(name));
 
-  ShadowDir& container = *found->container;
-  if (const auto loaded = load_meta(container); !loaded) return tl::unexpected(loaded.error());
+  ShadowDir& container = *found.container;
+  VXS_TRY(load_meta(container));
   if (numbering_seq_ != seq) {
     numbering_seq_ = seq;
     next_number_ = 0;
   }
   const StoredValue value = put_value(change.path, change.value);
   info.new_value = value;
-  insert_entry(container.tree, value.mode, found->name, value.id);
+  insert_entry(container.tree, value.mode, found.name, value.id);
   std::string line;
-  append_meta_line(line, {.name = found->name,
+  append_meta_line(line, {.name = found.name,
                           .created = {seq, next_number_++},
                           .permissions = permissions_text(change.perms),
                           .with_layout = false,
@@ -221,26 +214,24 @@ HistoryResult<ChangeInfo> ShadowTree::create(const Change& change, Seq seq) {
   return info;
 }
 
-HistoryResult<ChangeInfo> ShadowTree::write(const Change& change) {
+Result<ChangeInfo> ShadowTree::write(const Change& change) {
   ChangeInfo info;
   ShadowDir* dir = nullptr;
   if (change.path == "/") {
     dir = root_.get();
   } else {
-    auto found = locate(change.path);
-    if (!found) return tl::unexpected(found.error());
-    if (!found->entry) return rejected(apply_error(change, "node does not exist"));
-    if (found->entry->mode != EntryMode::kDirectory) {
-      const StoredValue value = put_value(change.path, change.value, found->entry->id);
-      info.old_value = {found->entry->id, found->entry->mode};
+    auto found = VXS_TRY(locate(change.path));
+    if (!found.entry) return rejected(apply_error(change, "node does not exist"));
+    if (found.entry->mode != EntryMode::kDirectory) {
+      const StoredValue value = put_value(change.path, change.value, found.entry->id);
+      info.old_value = {found.entry->id, found.entry->mode};
       info.new_value = value;
-      patch_entry(found->container->tree, *found->entry, value.mode, value.id);
-      mark_dirty(*found->container);
+      patch_entry(found.container->tree, *found.entry, value.mode, value.id);
+      mark_dirty(*found.container);
       return info;
     }
-    const auto subdir = child(*found->container, found->name);
-    if (!subdir) return tl::unexpected(subdir.error());
-    dir = *subdir;
+    const auto subdir = VXS_TRY(child(*found.container, found.name));
+    dir = subdir;
   }
   const auto entry = find_entry(dir->tree.bytes(), ".value");
   if (entry) info.old_value = {entry->id, entry->mode};
@@ -259,28 +250,27 @@ HistoryResult<ChangeInfo> ShadowTree::write(const Change& change) {
   return info;
 }
 
-HistoryResult<ChangeInfo> ShadowTree::remove(const Change& change) {
+Result<ChangeInfo> ShadowTree::remove(const Change& change) {
   if (change.path == "/" || protocol::is_special(change.path)) {
     return rejected(apply_error(change, "the root and special nodes cannot be removed"));
   }
-  auto found = locate(change.path);
-  if (!found) return tl::unexpected(found.error());
-  if (!found->entry) return rejected(apply_error(change, "node does not exist"));
-  ShadowDir& container = *found->container;
-  if (found->entry->mode == EntryMode::kDirectory) {
-    drop_child(container, found->name);
+  auto found = VXS_TRY(locate(change.path));
+  if (!found.entry) return rejected(apply_error(change, "node does not exist"));
+  ShadowDir& container = *found.container;
+  if (found.entry->mode == EntryMode::kDirectory) {
+    drop_child(container, found.name);
   } else {
-    if (const auto loaded = load_meta(container); !loaded) return tl::unexpected(loaded.error());
-    const auto line = find_meta_line(container.meta.bytes(), found->name);
-    if (!line) return damaged("corrupt tree: missing .meta entry for " + found->name);
+    VXS_TRY(load_meta(container));
+    const auto line = find_meta_line(container.meta.bytes(), found.name);
+    if (!line) return damaged("corrupt tree: missing .meta entry for " + found.name);
     container.meta.replace(line->offset, line->size, {});
     container.meta_dirty = true;
   }
-  erase_entry(container.tree, *found->entry);
+  erase_entry(container.tree, *found.entry);
   --container.child_count;
   mark_dirty(container);
   if (container.is_bucket && container.child_count == 0) {
-    ShadowDir& directory = *found->directory;
+    ShadowDir& directory = *found.directory;
     const std::string bucket = container.name;
     if (const auto entry = find_entry(directory.tree.bytes(), bucket)) {
       erase_entry(directory.tree, *entry);
@@ -292,9 +282,9 @@ HistoryResult<ChangeInfo> ShadowTree::remove(const Change& change) {
   return ChangeInfo{};
 }
 
-HistoryResult<void> ShadowTree::replace_permissions(ShadowDir& dir, std::string_view name,
-                                                    std::string_view text) {
-  if (const auto loaded = load_meta(dir); !loaded) return loaded;
+Result<void> ShadowTree::replace_permissions(ShadowDir& dir, std::string_view name,
+                                             std::string_view text) {
+  VXS_TRY(load_meta(dir));
   const auto line = find_meta_line(dir.meta.bytes(), name);
   if (!line) return damaged("corrupt tree: missing .meta entry for " + std::string(name));
   const auto offset = static_cast<std::size_t>(line->permissions.data() - dir.meta.bytes().data());
@@ -304,22 +294,21 @@ HistoryResult<void> ShadowTree::replace_permissions(ShadowDir& dir, std::string_
   return {};
 }
 
-HistoryResult<void> ShadowTree::set_special(const Change& change) {
-  const auto special = child(*root_, ".special");
-  if (!special) return tl::unexpected(special.error());
-  if (*special == nullptr) return damaged("corrupt tree: missing .special directory");
-  const auto entry = find_entry((*special)->tree.bytes(), change.path.substr(1));
+Result<void> ShadowTree::set_special(const Change& change) {
+  const auto special = VXS_TRY(child(*root_, ".special"));
+  if (special == nullptr) return damaged("corrupt tree: missing .special directory");
+  const auto entry = find_entry(special->tree.bytes(), change.path.substr(1));
   if (!entry) return rejected(apply_error(change, "unknown special node"));
   const std::string text = permissions_text(change.perms) + '\n';
   const ObjectId id = objects_.hasher().hash(ObjectType::kBlob, text);
   objects_.pack().add(id, ObjectType::kBlob, text);
-  patch_entry((*special)->tree, *entry, EntryMode::kFile, id);
-  mark_dirty(**special);
+  patch_entry(special->tree, *entry, EntryMode::kFile, id);
+  mark_dirty(*special);
   return {};
 }
 
-HistoryResult<ShadowDir*> ShadowTree::containing_directory(std::string_view git_path,
-                                                           bool create_missing) {
+Result<ShadowDir*> ShadowTree::containing_directory(std::string_view git_path,
+                                                    bool create_missing) {
   ShadowDir* dir = root_.get();
   for (std::size_t slash = git_path.find('/'); slash != std::string_view::npos;
        slash = git_path.find('/')) {
@@ -333,23 +322,19 @@ HistoryResult<ShadowDir*> ShadowTree::containing_directory(std::string_view git_
   return dir;
 }
 
-HistoryResult<std::string> ShadowTree::read_file(std::string_view git_path) {
-  const auto dir = containing_directory(git_path, false);
-  if (!dir) return tl::unexpected(dir.error());
-  if (*dir == nullptr) return std::string();
-  const auto entry = find_entry((*dir)->tree.bytes(), git_path.substr(git_path.rfind('/') + 1));
+Result<std::string> ShadowTree::read_file(std::string_view git_path) {
+  const auto dir = VXS_TRY(containing_directory(git_path, false));
+  if (dir == nullptr) return std::string();
+  const auto entry = find_entry(dir->tree.bytes(), git_path.substr(git_path.rfind('/') + 1));
   std::string text;
   if (!entry) return text;
-  if (auto read = objects_.read(entry->id, ObjectType::kBlob, text); !read) {
-    return tl::unexpected(read.error());
-  }
+  VXS_TRY(objects_.read(entry->id, ObjectType::kBlob, text));
   return text;
 }
 
-HistoryResult<void> ShadowTree::write_file(std::string_view git_path, std::string_view text) {
-  const auto found = containing_directory(git_path, !text.empty());
-  if (!found) return tl::unexpected(found.error());
-  ShadowDir* dir = *found;
+Result<void> ShadowTree::write_file(std::string_view git_path, std::string_view text) {
+  const auto found = VXS_TRY(containing_directory(git_path, !text.empty()));
+  ShadowDir* dir = found;
   if (dir == nullptr) return {};
   std::string name(git_path.substr(git_path.rfind('/') + 1));
   const auto entry = find_entry(dir->tree.bytes(), name);
@@ -377,23 +362,21 @@ HistoryResult<void> ShadowTree::write_file(std::string_view git_path, std::strin
   return {};
 }
 
-HistoryResult<ChangeInfo> ShadowTree::set_permissions(const Change& change) {
-  HistoryResult<void> result;
+Result<ChangeInfo> ShadowTree::set_permissions(const Change& change) {
+  Result<void> result;
   const std::string text = permissions_text(change.perms);
   if (protocol::is_special(change.path)) {
     result = set_special(change);
   } else if (change.path == "/") {
     result = replace_permissions(*root_, ".", text);
   } else {
-    auto found = locate(change.path);
-    if (!found) return tl::unexpected(found.error());
-    if (!found->entry) return rejected(apply_error(change, "node does not exist"));
-    if (found->entry->mode == EntryMode::kDirectory) {
-      const auto subdir = child(*found->container, found->name);
-      if (!subdir) return tl::unexpected(subdir.error());
-      result = replace_permissions(**subdir, ".", text);
+    auto found = VXS_TRY(locate(change.path));
+    if (!found.entry) return rejected(apply_error(change, "node does not exist"));
+    if (found.entry->mode == EntryMode::kDirectory) {
+      const auto subdir = VXS_TRY(child(*found.container, found.name));
+      result = replace_permissions(*subdir, ".", text);
     } else {
-      result = replace_permissions(*found->container, found->name, text);
+      result = replace_permissions(*found.container, found.name, text);
     }
   }
   if (!result) return tl::unexpected(result.error());

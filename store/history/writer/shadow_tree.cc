@@ -5,6 +5,7 @@
 #include <map>
 
 #include "protocol/path.hh"
+#include "store/base/result.hh"
 #include "store/history/format/git_path.hh"
 
 namespace vxs::store {
@@ -69,7 +70,7 @@ void ShadowTree::start_empty() {
   adopt(std::move(root));
 }
 
-HistoryResult<void> ShadowTree::open(const ObjectId& root) {
+Result<void> ShadowTree::open(const ObjectId& root) {
   dirty_.clear();
   splits_.clear();
   memory_ = 0;
@@ -100,7 +101,7 @@ bool ShadowTree::copy_from_reference(ShadowDir& dir, const ObjectId& id) {
   return true;
 }
 
-HistoryResult<void> ShadowTree::load(ShadowDir& dir, const ObjectId& id) {
+Result<void> ShadowTree::load(ShadowDir& dir, const ObjectId& id) {
   dir.last_used = tick_;
   if (copy_from_reference(dir, id)) {
     update_memory_usage(dir);
@@ -108,7 +109,7 @@ HistoryResult<void> ShadowTree::load(ShadowDir& dir, const ObjectId& id) {
   }
   std::string bytes;
   PackLocation location;
-  if (const auto read = objects_.read(id, ObjectType::kTree, bytes, &location); !read) return read;
+  VXS_TRY(objects_.read(id, ObjectType::kTree, bytes, &location));
   dir.tree.load(std::move(bytes), id, location);
   const std::string_view text = dir.tree.bytes();
   std::string_view last_name;
@@ -123,13 +124,13 @@ HistoryResult<void> ShadowTree::load(ShadowDir& dir, const ObjectId& id) {
   update_memory_usage(dir);
   dir.is_fanned_out = is_bucket_name(last_name);
   if (dir.child_count != 0 || dir.is_bucket) return {};
-  if (const auto loaded = load_meta(dir); !loaded) return loaded;
+  VXS_TRY(load_meta(dir));
   const auto dir_line = find_meta_line(dir.meta.bytes(), ".");
   dir.is_fanned_out = dir_line && dir_line->fanned_out;
   return {};
 }
 
-HistoryResult<void> ShadowTree::load_meta(ShadowDir& dir) {
+Result<void> ShadowTree::load_meta(ShadowDir& dir) {
   if (dir.meta_loaded) return {};
   if (const auto entry = find_entry(dir.tree.bytes(), ".meta")) {
     std::string bytes;
@@ -143,7 +144,7 @@ HistoryResult<void> ShadowTree::load_meta(ShadowDir& dir) {
   return {};
 }
 
-HistoryResult<ShadowDir*> ShadowTree::child(ShadowDir& dir, std::string_view git_name) {
+Result<ShadowDir*> ShadowTree::child(ShadowDir& dir, std::string_view git_name) {
   if (ShadowDir* found = dir.find_child(git_name)) {
     found->last_used = tick_;
     return found;
@@ -160,26 +161,23 @@ HistoryResult<ShadowDir*> ShadowTree::child(ShadowDir& dir, std::string_view git
   return &added;
 }
 
-HistoryResult<ShadowTree::Lookup> ShadowTree::locate_in(ShadowDir& directory,
-                                                        std::string_view name) {
+Result<ShadowTree::Lookup> ShadowTree::locate_in(ShadowDir& directory, std::string_view name) {
   Lookup found;
   found.directory = found.container = &directory;
   append_git_name(found.name, name);
   if (directory.is_fanned_out) {
-    const auto bucket = child(directory, bucket_name(name));
-    if (!bucket) return tl::unexpected(bucket.error());
-    found.container = *bucket;
+    const auto bucket = VXS_TRY(child(directory, bucket_name(name)));
+    found.container = bucket;
   }
   if (found.container != nullptr)
     found.entry = find_entry(found.container->tree.bytes(), found.name);
   return found;
 }
 
-HistoryResult<ShadowTree::Lookup> ShadowTree::locate(std::string_view path) {
-  const auto parent = find_directory(protocol::parent_path(path));
-  if (!parent) return tl::unexpected(parent.error());
-  if (*parent == nullptr) return Lookup{};
-  return locate_in(**parent, protocol::base_name(path));
+Result<ShadowTree::Lookup> ShadowTree::locate(std::string_view path) {
+  const auto parent = VXS_TRY(find_directory(protocol::parent_path(path)));
+  if (parent == nullptr) return Lookup{};
+  return locate_in(*parent, protocol::base_name(path));
 }
 
 void ShadowTree::rewind_cursor(std::string_view path) {
@@ -198,7 +196,7 @@ void ShadowTree::rewind_cursor(std::string_view path) {
   }
 }
 
-HistoryResult<ShadowDir*> ShadowTree::find_directory(std::string_view path) {
+Result<ShadowDir*> ShadowTree::find_directory(std::string_view path) {
   rewind_cursor(path);
   std::string long_name;
   for (const std::string_view name : protocol::PathComponents(path.substr(cursor_path_.size()))) {
@@ -257,7 +255,7 @@ void ShadowTree::mark_dirty(ShadowDir& dir) {
   }
 }
 
-HistoryResult<ObjectId> ShadowTree::flush() {
+Result<ObjectId> ShadowTree::flush() {
   std::ranges::sort(dirty_,
                     [](const ShadowDir* a, const ShadowDir* b) { return a->depth > b->depth; });
   PackBuilder& pack = objects_.pack();
@@ -272,14 +270,13 @@ HistoryResult<ObjectId> ShadowTree::flush() {
 
 std::vector<std::string> ShadowTree::take_pending_splits() { return std::exchange(splits_, {}); }
 
-HistoryResult<bool> ShadowTree::split(std::string_view path) {
+Result<bool> ShadowTree::split(std::string_view path) {
   assert(dirty_.empty());
-  const auto found = find_directory(path);
-  if (!found) return tl::unexpected(found.error());
-  ShadowDir* dir = *found;
+  const auto found = VXS_TRY(find_directory(path));
+  ShadowDir* dir = found;
   if (dir == nullptr || !std::exchange(dir->split_pending, false)) return false;
   if (dir->child_count <= kMaxFlatChildren) return false;
-  if (const auto loaded = load_meta(*dir); !loaded) return tl::unexpected(loaded.error());
+  VXS_TRY(load_meta(*dir));
 
   struct Bucket {
     std::string tree, meta;

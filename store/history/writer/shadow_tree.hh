@@ -13,6 +13,7 @@
 #include <string_view>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/history/format/meta_file.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/redact/redaction.hh"
@@ -50,19 +51,19 @@ class ShadowTree {
   /// by conformance items C7 and C8.
   void start_empty();
   /// Resets the tree to the Git tree `root`. Subdirectories are loaded on demand. Error: kDamaged.
-  [[nodiscard]] HistoryResult<void> open(const ObjectId& root);
+  [[nodiscard]] Result<void> open(const ObjectId& root);
 
   /// Applies a change from record `seq`. Fails with kRejected if the change is inconsistent with
   /// the tree, which must then be reopened. The views in `change` need not outlive the call.
-  [[nodiscard]] HistoryResult<ChangeInfo> apply(const Change& change, Seq seq);
+  [[nodiscard]] Result<ChangeInfo> apply(const Change& change, Seq seq);
   /// Applies a change to a tree that it was not computed for, such as a transaction's base. Creates
   /// missing ancestors, overwrites existing nodes and ignores the removal of missing nodes.
-  [[nodiscard]] HistoryResult<ChangeInfo> apply_leniently(const Change& change, Seq seq);
+  [[nodiscard]] Result<ChangeInfo> apply_leniently(const Change& change, Seq seq);
 
   /// Reads a file that does not represent a Xenstore node. Returns "" if it does not exist.
-  [[nodiscard]] HistoryResult<std::string> read_file(std::string_view git_path);
+  [[nodiscard]] Result<std::string> read_file(std::string_view git_path);
   /// Writes such a file. Empty `text` removes the file and any directories that become empty.
-  [[nodiscard]] HistoryResult<void> write_file(std::string_view git_path, std::string_view text);
+  [[nodiscard]] Result<void> write_file(std::string_view git_path, std::string_view text);
 
   /// Sets the creation number of the next node that record `seq` creates. By default, a record's
   /// nodes are numbered consecutively from 0.
@@ -72,7 +73,7 @@ class ShadowTree {
   }
 
   /// Writes all modified directories to the open pack and returns the ID of the root.
-  [[nodiscard]] HistoryResult<ObjectId> flush();
+  [[nodiscard]] Result<ObjectId> flush();
   /// The number of directories that flush() would write.
   [[nodiscard]] std::size_t changed_directories() const noexcept { return dirty_.size(); }
 
@@ -81,7 +82,7 @@ class ShadowTree {
   [[nodiscard]] std::vector<std::string> take_pending_splits();
   /// Splits a directory into buckets. Returns false if that is no longer necessary. REQUIRES: no
   /// changes since flush().
-  [[nodiscard]] HistoryResult<bool> split(std::string_view path);
+  [[nodiscard]] Result<bool> split(std::string_view path);
 
   /// If memory() exceeds `budget` bytes, evicts the directories not used since the last call and,
   /// if that is not enough, all but the root. Evicted directories are reloaded on demand. Modified
@@ -91,16 +92,15 @@ class ShadowTree {
 
   /// Returns the directory of a node that has or once had children, or nullptr for any other path.
   /// Used for building snapshots. The pointer is valid until the next change.
-  [[nodiscard]] HistoryResult<ShadowDir*> find_directory(std::string_view path);
-  [[nodiscard]] HistoryResult<void> load_meta(ShadowDir& dir);
+  [[nodiscard]] Result<ShadowDir*> find_directory(std::string_view path);
+  [[nodiscard]] Result<void> load_meta(ShadowDir& dir);
   /// Adds a node's value, or its placeholder, to the open pack as a blob. Skips the write if the
   /// blob's ID equals `existing_blob`.
   [[nodiscard]] StoredValue put_value(std::string_view path, std::string_view value,
                                       const ObjectId& existing_blob = {});
 
   /// Returns true if the node exists and storing `value` as `<omitted>` would not change the tree.
-  [[nodiscard]] HistoryResult<bool> is_already_omitted(std::string_view path,
-                                                       std::string_view value);
+  [[nodiscard]] Result<bool> is_already_omitted(std::string_view path, std::string_view value);
 
   /// The position of a node's tree entry, whether or not it exists. Valid until the next change.
   struct Lookup {
@@ -111,14 +111,14 @@ class ShadowTree {
     std::optional<TreeEntry> entry;
   };
   /// REQUIRES: `path` is not "/".
-  [[nodiscard]] HistoryResult<Lookup> locate(std::string_view path);
+  [[nodiscard]] Result<Lookup> locate(std::string_view path);
 
  private:
   /// Moves cursor_ up to the deepest directory that is also on `path`.
   void rewind_cursor(std::string_view path);
-  HistoryResult<Lookup> locate_in(ShadowDir& directory, std::string_view name);
-  HistoryResult<ShadowDir*> child(ShadowDir& dir, std::string_view git_name);
-  HistoryResult<void> load(ShadowDir& dir, const ObjectId& id);
+  Result<Lookup> locate_in(ShadowDir& directory, std::string_view name);
+  Result<ShadowDir*> child(ShadowDir& dir, std::string_view git_name);
+  Result<void> load(ShadowDir& dir, const ObjectId& id);
   void adopt(std::unique_ptr<ShadowDir> root);  // marks all its directories dirty
   bool copy_from_reference(ShadowDir& dir, const ObjectId& id);
   ShadowDir& make_child(ShadowDir& dir, std::string name);
@@ -126,20 +126,19 @@ class ShadowTree {
   void mark_dirty(ShadowDir& dir);
   void update_memory_usage(ShadowDir& dir) noexcept;
 
-  HistoryResult<ChangeInfo> create(const Change& change, Seq seq);
-  HistoryResult<ChangeInfo> write(const Change& change);
-  HistoryResult<ChangeInfo> remove(const Change& change);
-  HistoryResult<ChangeInfo> set_permissions(const Change& change);
-  HistoryResult<void> set_special(const Change& change);
+  Result<ChangeInfo> create(const Change& change, Seq seq);
+  Result<ChangeInfo> write(const Change& change);
+  Result<ChangeInfo> remove(const Change& change);
+  Result<ChangeInfo> set_permissions(const Change& change);
+  Result<void> set_special(const Change& change);
   /// Returns the directory that contains `git_path`, or nullptr if it is missing and
   /// `create_missing` is false.
-  HistoryResult<ShadowDir*> containing_directory(std::string_view git_path, bool create_missing);
-  HistoryResult<ShadowDir*> directory_for_child(std::string_view path, Seq seq, ChangeInfo& info);
-  HistoryResult<ShadowDir*> convert_to_directory(Lookup& found, std::string_view path, Seq seq,
-                                                 ChangeInfo& info);
-  HistoryResult<void> replace_permissions(ShadowDir& dir, std::string_view name,
-                                          std::string_view text);
-  HistoryResult<bool> exists(std::string_view path);
+  Result<ShadowDir*> containing_directory(std::string_view git_path, bool create_missing);
+  Result<ShadowDir*> directory_for_child(std::string_view path, Seq seq, ChangeInfo& info);
+  Result<ShadowDir*> convert_to_directory(Lookup& found, std::string_view path, Seq seq,
+                                          ChangeInfo& info);
+  Result<void> replace_permissions(ShadowDir& dir, std::string_view name, std::string_view text);
+  Result<bool> exists(std::string_view path);
   /// Returns the placeholder to store instead of the value, or "" to store the value itself.
   [[nodiscard]] std::string_view placeholder(std::string_view path, std::string_view value,
                                              bool omit) const noexcept;

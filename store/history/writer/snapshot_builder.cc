@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "protocol/path.hh"
+#include "store/base/result.hh"
 #include "store/history/format/git_path.hh"
 
 namespace vxs::store {
@@ -21,12 +22,12 @@ class SnapshotBuilder {
         cache_bytes_(cache_bytes),
         should_omit_(should_omit) {}
 
-  HistoryResult<ObjectId> build(const Tree& tree) {
-    HistoryResult<void> result;
+  Result<ObjectId> build(const Tree& tree) {
+    Result<void> result;
     tree.walk([&](std::string_view path, const Node& node) {
       result = path == "/" ? add_root(node) : add_node(path, node);
       if (old_.memory() > cache_bytes_) old_.trim(cache_bytes_);
-      if (result && objects_.pack().failure()) result = io_failed(*objects_.pack().failure());
+      if (result && objects_.pack().failure()) result = tl::unexpected(*objects_.pack().failure());
       return result.has_value();
     });
     while (result && open_.size() > 1) result = close();
@@ -52,7 +53,7 @@ class SnapshotBuilder {
     ObjectId value;
   };
 
-  HistoryResult<OldNode> look_up(std::string_view path) {
+  Result<OldNode> look_up(std::string_view path) {
     OldNode old_node;
     ShadowDir* meta_dir = nullptr;
     std::string_view meta_name = ".";
@@ -66,16 +67,13 @@ class SnapshotBuilder {
       meta_name = old_node.found.name;
     }
     if (path == "/" || old_node.found.entry->mode == EntryMode::kDirectory) {
-      const auto directory = old_.find_directory(path);
-      if (!directory) return tl::unexpected(directory.error());
-      old_node.directory = meta_dir = *directory;
+      const auto directory = VXS_TRY(old_.find_directory(path));
+      old_node.directory = meta_dir = directory;
       meta_name = ".";
       const auto value = find_entry(meta_dir->tree.bytes(), ".value");
       old_node.value = value ? value->id : ObjectId{};
     }
-    if (const auto loaded = old_.load_meta(*meta_dir); !loaded) {
-      return tl::unexpected(loaded.error());
-    }
+    VXS_TRY(old_.load_meta(*meta_dir));
     const auto line = find_meta_line(meta_dir->meta.bytes(), meta_name);
     if (!line) return damaged("corrupt tree: missing .meta entry for " + std::string(meta_name));
     old_node.key = line->created;
@@ -132,16 +130,16 @@ class SnapshotBuilder {
   }
 
   // Writes the innermost open directory, which is now complete, and frees it.
-  HistoryResult<void> close() {
+  Result<void> close() {
     ShadowDir& dir = *open_.back().dir;
     open_.pop_back();
     while (!dir.children.empty()) {  // only buckets and .special are still unwritten
-      if (auto result = write(*dir.children.back()); !result) return result;
+      VXS_TRY(write(*dir.children.back()));
     }
     return write(dir);
   }
 
-  HistoryResult<void> write(ShadowDir& dir) {
+  Result<void> write(ShadowDir& dir) {
     dir.meta_dirty = true;
     if (!dir.write(objects_.pack(), objects_.hasher())) {
       return damaged("corrupt tree: missing entry in directory '" + dir.name + "'");
@@ -172,33 +170,30 @@ class SnapshotBuilder {
     return created;
   }
 
-  HistoryResult<void> add_root(const Node& node) {
-    const auto old_node = look_up("/");
-    if (!old_node) return tl::unexpected(old_node.error());
+  Result<void> add_root(const Node& node) {
+    const auto old_node = VXS_TRY(look_up("/"));
     root_ = std::make_unique<ShadowDir>("", nullptr);
-    fill_directory(*root_, "/", node, *old_node, old_node->key);
+    fill_directory(*root_, "/", node, old_node, old_node.key);
     return {};
   }
 
-  HistoryResult<void> add_node(std::string_view path, const Node& node) {
+  Result<void> add_node(std::string_view path, const Node& node) {
     const std::string_view name = node.name();
     const std::string_view parent_path = path.substr(0, path.size() - name.size());
     while (open_.back().path != parent_path) {
-      if (auto result = close(); !result) return result;
+      VXS_TRY(close());
     }
     OpenDirectory& parent = open_.back();
-    const auto old_node = look_up(path);
-    if (!old_node) return tl::unexpected(old_node.error());
-    const CreationKey key = next_key(*old_node, parent.last_key);
-    ShadowDir& container = container_for(*parent.dir, name, *old_node);
-    if (node.child_count() > 0 || old_node->directory != nullptr) {
+    const auto old_node = VXS_TRY(look_up(path));
+    const CreationKey key = next_key(old_node, parent.last_key);
+    ShadowDir& container = container_for(*parent.dir, name, old_node);
+    if (node.child_count() > 0 || old_node.directory != nullptr) {
       const ObjectId expected =
-          old_node->directory == nullptr ? ObjectId{} : old_node->directory->tree.id();
-      fill_directory(add_directory(container, git_name(name), expected), path, node, *old_node,
-                     key);
+          old_node.directory == nullptr ? ObjectId{} : old_node.directory->tree.id();
+      fill_directory(add_directory(container, git_name(name), expected), path, node, old_node, key);
       return {};
     }
-    const StoredValue value = put_value(path, node, *old_node);
+    const StoredValue value = put_value(path, node, old_node);
     const std::string stored_name = git_name(name);
     insert_entry(container.tree, value.mode, stored_name, value.id);
     ++container.child_count;
@@ -213,7 +208,7 @@ class SnapshotBuilder {
     return {};
   }
 
-  HistoryResult<void> add_special(const Tree& tree) {
+  Result<void> add_special(const Tree& tree) {
     ShadowDir& special = add_directory(*root_, ".special", {});
     for (const std::string_view name : {"@introduceDomain", "@releaseDomain"}) {
       const Node* node = tree.find(name);
@@ -239,9 +234,9 @@ class SnapshotBuilder {
 
 }  // namespace
 
-HistoryResult<ObjectId> build_snapshot(const Tree& tree, Seq seq, ShadowTree& old,
-                                       ObjectStore& objects, std::size_t cache_bytes,
-                                       const std::function<bool(DomId owner)>& should_omit) {
+Result<ObjectId> build_snapshot(const Tree& tree, Seq seq, ShadowTree& old, ObjectStore& objects,
+                                std::size_t cache_bytes,
+                                const std::function<bool(DomId owner)>& should_omit) {
   return SnapshotBuilder(seq, old, objects, cache_bytes, should_omit).build(tree);
 }
 

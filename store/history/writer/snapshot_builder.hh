@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <functional>
 
+#include "store/base/result.hh"
 #include "store/history/writer/shadow_tree.hh"
 #include "store/tree/tree.hh"
 
@@ -19,8 +20,8 @@ namespace vxs::store {
 ///
 /// New nodes get creation keys with the sequence number `seq`. `should_omit` returns true if new
 /// values of an owner's nodes must be stored as `<omitted>`. Errors: kDamaged, kIo.
-[[nodiscard]] HistoryResult<ObjectId> build_snapshot(
-    const Tree& tree, Seq seq, ShadowTree& old, ObjectStore& objects, std::size_t cache_bytes,
-    const std::function<bool(DomId owner)>& should_omit);
+[[nodiscard]] Result<ObjectId> build_snapshot(const Tree& tree, Seq seq, ShadowTree& old,
+                                              ObjectStore& objects, std::size_t cache_bytes,
+                                              const std::function<bool(DomId owner)>& should_omit);
 
 }  // namespace vxs::store

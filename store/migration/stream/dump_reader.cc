@@ -85,7 +85,7 @@ bool DumpReader::read_line() {
   }
 }
 
-tl::expected<Record, DumpError> DumpReader::next() {
+Result<Record, DumpError> DumpReader::next() {
   if (failed_) return tl::unexpected(error_);
   while (read_line()) {
     if (pos_ > text_.size()) return fail("unexpected end of file");
@@ -93,7 +93,7 @@ tl::expected<Record, DumpError> DumpReader::next() {
     if (kind == "global") return parse_global();
     if (kind == "dom") return parse_domain();
     if (kind == "socket") return parse_socket();
-    tl::expected<bool, DumpError> parsed = false;
+    Result<bool, DumpError> parsed = false;
     Record record;
     if (kind == "watch") {
       parsed = parse_watch(record.emplace<Watch>());
@@ -110,7 +110,7 @@ tl::expected<Record, DumpError> DumpReader::next() {
 
 /// Also consumes the "evtchn-dev" line, which follows if event channels are in use. Its last field,
 /// the VIRQ_DOM_EXC port, is not stored because the daemon queries Xen for the bound ports.
-tl::expected<Record, DumpError> DumpReader::parse_global() {
+Result<Record, DumpError> DumpReader::parse_global() {
   Global global;
   if (!read_number(fields_, 1, global.socket_fd)) return fail(kInvalidNumber);
   if (text_.substr(std::min(pos_, text_.size())).starts_with("evtchn-dev,")) {
@@ -119,7 +119,7 @@ tl::expected<Record, DumpError> DumpReader::parse_global() {
   return Record(global);
 }
 
-tl::expected<Record, DumpError> DumpReader::parse_domain() {
+Result<Record, DumpError> DumpReader::parse_domain() {
   RingSpec ring;
   std::int64_t frame = 0;  // oxenstored writes the frame number as a signed integer
   if (!read_number(fields_, 1, ring.domid) || !read_number(fields_, 2, frame) ||
@@ -134,7 +134,7 @@ tl::expected<Record, DumpError> DumpReader::parse_domain() {
   return Record(Connection{.id = ++connections_, .spec = ring});
 }
 
-tl::expected<Record, DumpError> DumpReader::parse_socket() {
+Result<Record, DumpError> DumpReader::parse_socket() {
   SocketSpec socket;
   if (!read_number(fields_, 1, socket.fd) || socket.fd < 0) return fail(kInvalidNumber);
   connection_ = std::to_string(-socket.fd);
@@ -142,7 +142,7 @@ tl::expected<Record, DumpError> DumpReader::parse_socket() {
   return Record(Connection{.id = ++connections_, .spec = socket});
 }
 
-tl::expected<bool, DumpError> DumpReader::parse_watch(Watch& out) {
+Result<bool, DumpError> DumpReader::parse_watch(Watch& out) {
   if (connections_ == 0 || fields_.size() < 2 || fields_[1] != connection_) {
     return fail("watch does not belong to the preceding connection");
   }
@@ -169,7 +169,7 @@ tl::expected<bool, DumpError> DumpReader::parse_watch(Watch& out) {
   return true;
 }
 
-tl::expected<bool, DumpError> DumpReader::parse_node(Node& out) {
+Result<bool, DumpError> DumpReader::parse_node(Node& out) {
   if (!read_bytes(fields_, 1, path_) || !read_bytes(fields_, 2, permissions_text_) ||
       !read_bytes(fields_, 3, value_)) {
     return fail(kInvalidHex);

@@ -13,9 +13,8 @@
 #include <string_view>
 #include <vector>
 
+#include "store/base/result.hh"
 #include "store/migration/stream/records.hh"
-
-#include <tl/expected.hpp>
 
 namespace vxs::protocol::migration {
 
@@ -44,7 +43,7 @@ class DumpReader {
   /// Fails on a truncated line, a missing or malformed field, a watch that does not belong to the
   /// preceding connection, an invalid permission or an invalid node path. After a failure, every
   /// call returns the same error.
-  [[nodiscard]] tl::expected<Record, DumpError> next();
+  [[nodiscard]] Result<Record, DumpError> next();
 
   /// The number and the byte offset of the line that next() read last.
   [[nodiscard]] std::uint64_t record() const noexcept { return line_; }
@@ -60,12 +59,12 @@ class DumpReader {
   [[nodiscard]] bool read_line();
   [[nodiscard]] tl::unexpected<DumpError> fail(std::string_view reason);
   void warn(const std::string& message);
-  [[nodiscard]] tl::expected<Record, DumpError> parse_global();
-  [[nodiscard]] tl::expected<Record, DumpError> parse_domain();
-  [[nodiscard]] tl::expected<Record, DumpError> parse_socket();
+  [[nodiscard]] Result<Record, DumpError> parse_global();
+  [[nodiscard]] Result<Record, DumpError> parse_domain();
+  [[nodiscard]] Result<Record, DumpError> parse_socket();
   /// These two functions return false if the entry was skipped.
-  [[nodiscard]] tl::expected<bool, DumpError> parse_watch(Watch& out);
-  [[nodiscard]] tl::expected<bool, DumpError> parse_node(Node& out);
+  [[nodiscard]] Result<bool, DumpError> parse_watch(Watch& out);
+  [[nodiscard]] Result<bool, DumpError> parse_node(Node& out);
   [[nodiscard]] bool parse_permissions(std::string_view text);
 
   std::string_view text_;

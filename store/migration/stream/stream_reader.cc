@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "protocol/path.hh"
+#include "store/base/result.hh"
 #include "store/migration/stream/layout.hh"
 #include "store/migration/stream/watch_layout.hh"
 
@@ -104,7 +105,7 @@ class StreamReader::Body {
   std::size_t pos_ = 0;
 };
 
-tl::expected<StreamReader, StreamError> StreamReader::open(std::string_view stream) {
+Result<StreamReader, StreamError> StreamReader::open(std::string_view stream) {
   const auto fail = [](Fault fault, std::uint64_t offset) {
     return tl::unexpected(StreamError{.fault = fault, .offset = offset});
   };
@@ -125,7 +126,7 @@ tl::unexpected<StreamError> StreamReader::fail(Fault fault, std::uint64_t offset
   return tl::unexpected(*error_);
 }
 
-tl::expected<Record, StreamError> StreamReader::next() {
+Result<Record, StreamError> StreamReader::next() {
   if (error_) return tl::unexpected(*error_);
   if (ended_) return Record(End{});
   begin_ = pos_;
@@ -312,7 +313,7 @@ StreamReader::Result StreamReader::decode_node(Body& body) {
   return Record(node);
 }
 
-tl::expected<void, Fault> StreamReader::read_quotas(Body& body, std::size_t count) {
+Result<void, Fault> StreamReader::read_quotas(Body& body, std::size_t count) {
   constexpr std::size_t kMinQuotaBytes =
       sizeof(std::uint32_t) + 2;  // value, one-character name, NUL
   if (count > body.remaining() / kMinQuotaBytes) return tl::unexpected(Fault::kRecordTooShort);
@@ -331,9 +332,7 @@ StreamReader::Result StreamReader::decode_global_quota(Body& body) {
   std::uint16_t domain = 0;
   std::uint16_t global = 0;
   if (!body.read(domain, global)) return tl::unexpected(Fault::kRecordTooShort);
-  if (const auto status = read_quotas(body, std::size_t{domain} + global); !status) {
-    return tl::unexpected(status.error());
-  }
+  VXS_TRY(read_quotas(body, std::size_t{domain} + global));
   const std::span<const QuotaValue> all = quotas_;
   return Record(GlobalQuota{.domain = all.first(domain), .global = all.subspan(domain)});
 }
@@ -344,7 +343,7 @@ StreamReader::Result StreamReader::decode_domain(Body& body) {
   std::uint32_t features = 0;
   if (!body.read(domain.domid, count, features)) return tl::unexpected(Fault::kRecordTooShort);
   if (version_ != Version::k1) domain.features = features;
-  if (const auto status = read_quotas(body, count); !status) return tl::unexpected(status.error());
+  VXS_TRY(read_quotas(body, count));
   domain.quotas = quotas_;
   return Record(domain);
 }

@@ -89,7 +89,7 @@ class CheckpointerTest : public ::testing::Test {
   std::mutex mutex;
   std::condition_variable task_posted;
   std::vector<std::function<void()>> tasks;
-  std::optional<store::IoResult<void>> result;
+  std::optional<Result<void>> result;
   Checkpointer checkpointer;
 };
 

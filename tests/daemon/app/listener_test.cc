@@ -221,7 +221,7 @@ TEST(Listener, SelectsInheritedSocketBoundToPath) {
   config::Config config;
   config.socket_path = dir.path() + "/socket";
   const auto make_descriptor = [&](const std::string& name) {
-    return supervisor::KeptDescriptor{name, process::Descriptor(::dup(0))};
+    return supervisor::KeptDescriptor{name, Descriptor(::dup(0))};
   };
   auto socket = process::ListenSocket::open(config.socket_path);
   ASSERT_TRUE(socket);
@@ -253,11 +253,11 @@ TEST(Listener, Bug_UnidentifiedSocketIsReachableOnlyIfListeningAtPath) {
   ASSERT_TRUE(socket);
   const auto select_socket = [&] {
     supervisor::InheritedState inherited;
-    inherited.descriptors.push_back({"listen", process::Descriptor(::dup(socket->fd()))});
+    inherited.descriptors.push_back({"listen", Descriptor(::dup(socket->fd()))});
     return daemon::Listener(config, nullptr).take_inherited(inherited);
   };
   EXPECT_EQ(select_socket().file, socket->file());
-  const process::Descriptor other(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  const Descriptor other(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   config.socket_path.copy(address.sun_path, sizeof(address.sun_path) - 1);

@@ -34,13 +34,13 @@ class PoisonReportsTest : public testing::Test {
  protected:
   support::TempDir dir_;
   std::string report_dir_ = dir_.path() + "/poison";
-  std::unique_ptr<store::Env> env_ = store::make_posix_env();
+  std::unique_ptr<Env> env_ = make_posix_env();
   PoisonReports reports_{*env_, report_dir_};
 };
 
 TEST_F(PoisonReportsTest, ReportContainsClientRequestAndCrashCause) {
   const auto path = reports_.write(request());
-  ASSERT_TRUE(path.has_value()) << path.error().what;
+  ASSERT_TRUE(path.has_value()) << path.error().message;
   EXPECT_EQ(*path, report_dir_ + "/20251122T172000Z-17-4");
   const std::string text = support::contents(*path);
   for (const char* part :
@@ -54,7 +54,7 @@ TEST_F(PoisonReportsTest, ReportContainsClientRequestAndCrashCause) {
 
 TEST_F(PoisonReportsTest, ReportsAreReadableOnlyByOwner) {
   const auto path = reports_.write(request());
-  ASSERT_TRUE(path.has_value()) << path.error().what;
+  ASSERT_TRUE(path.has_value()) << path.error().message;
   struct stat status {};
   ASSERT_EQ(::stat(path->c_str(), &status), 0);
   EXPECT_EQ(status.st_mode & 0777, 0600U);
@@ -80,7 +80,7 @@ TEST_F(PoisonReportsTest, ReturnsErrorIfDirectoryIsUnusable) {
   { std::ofstream file(report_dir_); }
   const auto path = reports_.write(request());
   ASSERT_FALSE(path.has_value());
-  EXPECT_THAT(path.error().what, HasSubstr(report_dir_));
+  EXPECT_THAT(path.error().message, HasSubstr(report_dir_));
   EXPECT_TRUE(reports_.list().empty());
 }
 

@@ -36,7 +36,7 @@ class Reconfigure : public QuotaTest {
     const std::string file = dir_.path() + "/file.toml";
     std::ofstream(file) << text;
     const auto config = config::resolve({}, file, {});
-    if (!config) ADD_FAILURE() << config.error().text;
+    if (!config) ADD_FAILURE() << config.error().message;
     return config.value_or(Config());
   }
   void reload(const std::string& text) {

@@ -46,7 +46,7 @@ class CollectingObserver final : public daemon::Observer {
   void rate_limited(DomId domid, std::string_view message) override {
     traced.push_back(fmt::format("{} {}", domid, message));
   }
-  void records_lost(const store::IoError& cause) override { lost_errnos.push_back(cause.code); }
+  void records_lost(const Error& cause) override { lost_errnos.push_back(cause.code); }
   void warn(std::string_view message) override { warnings.emplace_back(message); }
   void info(std::string_view message) override { infos.emplace_back(message); }
   void error(std::string_view message) override { errors.emplace_back(message); }

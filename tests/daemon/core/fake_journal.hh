@@ -45,10 +45,10 @@ class FakeJournal final : public store::Journal {
     return previous;
   }
   bool append_is_durable() const noexcept override { return mode_ == Mode::kImmediate; }
-  store::IoResult<void> append(const store::Record& record) override {
+  Result<void> append(const store::Record& record) override {
     if (append_errno != 0 || store::record_seq(record) != last_ + 1) {
       failing_ = true;
-      return tl::unexpected(store::make_io_error(append_errno, "append to", "the fake journal"));
+      return os_error("append to", "the fake journal", append_errno);
     }
     failing_ = false;
     if (std::size_t size = 0; encoder_.measure(record, size)) {
@@ -61,9 +61,9 @@ class FakeJournal final : public store::Journal {
     if (append_is_durable()) durable_ = last_;
     return {};
   }
-  store::IoResult<void> flush() override {
+  Result<void> flush() override {
     if (flush_errno != 0) {
-      return tl::unexpected(store::make_io_error(flush_errno, "write", "the fake journal"));
+      return os_error("write", "the fake journal", flush_errno);
     }
     if (mode_ != Mode::kDeferred) durable_ = last_;
     return {};

@@ -59,7 +59,7 @@ TEST_F(Introduce, B14_MissingDomainPageOrPortReturnsEinvalWithoutSideEffects) {
   EXPECT_EQ(introduce(5), "EINVAL");
 }
 
-TEST_F(Introduce, JournalErrorLeavesDomainUnintroduced) {
+TEST_F(Introduce, ErrorLeavesDomainUnintroduced) {
   hypervisor.create_domain(5, 1);
   journal.append_errno = ENOSPC;
   EXPECT_EQ(introduce(5), "ENOSPC");

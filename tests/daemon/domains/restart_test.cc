@@ -67,7 +67,7 @@ class Restart : public LifecycleTest {
   }
   daemon::Connection& ring(DomId domid) { return *rings.rings.at(domid).connection; }
 
-  std::unique_ptr<store::Env> env_ = store::make_posix_env();
+  std::unique_ptr<Env> env_ = make_posix_env();
   std::string directory_;
   std::unique_ptr<store::Journal> real_journal_;
   store::RecoveryReport report_;

@@ -82,7 +82,7 @@ class BootsTest : public ::testing::Test {
 
   support::TempDir dir_{"/dev/shm"};
   std::string repository_ = dir_.path() + "/history.git";
-  std::unique_ptr<store::Env> env_ = store::make_posix_env();
+  std::unique_ptr<Env> env_ = make_posix_env();
   store::PermTable perms_;
   store::PermRef default_perms_ = perms_.intern(std::vector<protocol::PermEntry>{{}});
   store::TreeStats stats_;

@@ -143,7 +143,7 @@ class HistoryThreadTest : public testing::Test {
   }
 
   support::TempDir dir_{"/dev/shm"};
-  std::unique_ptr<store::Env> env_ = store::make_posix_env();
+  std::unique_ptr<Env> env_ = make_posix_env();
   store::PermTable perms_;
   store::TreeStats stats_;
   store::PermRef default_perms_ = perms_.intern(std::vector<protocol::PermEntry>{{}});
@@ -367,7 +367,7 @@ TEST_F(HistoryThreadTest, Bug_LogsFullDiskOnceAndResumeOnlyAfterSuccessfulWrite)
 // retain records that may never be written.
 TEST_F(HistoryThreadTest, SuspendsBelowKeepFreeAndResumesAtTwiceThatSpace) {
   constexpr std::uint64_t kMib = 1U << 20;
-  const store::DiskSpace nearly_full{.free = 500 * kMib, .total = 10'000 * kMib};
+  const DiskSpace nearly_full{.free = 500 * kMib, .total = 10'000 * kMib};
   errors_expected_ = true;
   failing_env_.set_space(nearly_full);
   commit(5);

@@ -32,7 +32,7 @@ class XenHypervisorTest : public testing::Test {
   static void SetUpTestSuite() { ::setenv("FAKEXEN_DIR", machine().dir().c_str(), 1); }
 
   void SetUp() override { open({}); }
-  void open(XenHypervisor::Paths paths, process::Descriptor events = {}) {
+  void open(XenHypervisor::Paths paths, Descriptor events = {}) {
     xen.reset();
     auto opened = XenHypervisor::open(std::move(paths), std::move(events));
     ASSERT_TRUE(opened) << opened.error();
@@ -51,7 +51,7 @@ class XenHypervisorTest : public testing::Test {
   // Simulates a daemon restart in which the supervisor keeps the event-channel descriptor open and
   // passes it to the new daemon.
   void restart_with_inherited_fd() {
-    process::Descriptor inherited(::fcntl(xen->event_fd(), F_DUPFD_CLOEXEC, 0));
+    Descriptor inherited(::fcntl(xen->event_fd(), F_DUPFD_CLOEXEC, 0));
     open({}, std::move(inherited));
   }
 
@@ -238,8 +238,8 @@ TEST_F(XenHypervisorTest, H8_DistinguishesEventChannelDeviceFromOtherDescriptors
   EXPECT_EQ(xen->next_pending(), *ring) << "the check must not unbind ports";
   int pipe[2] = {-1, -1};
   ASSERT_EQ(::pipe2(pipe, O_CLOEXEC), 0);
-  const process::Descriptor in(pipe[0]);
-  const process::Descriptor out(pipe[1]);
+  const Descriptor in(pipe[0]);
+  const Descriptor out(pipe[1]);
   EXPECT_EQ(check_event_device(in.get()), tl::unexpected("descriptor " + std::to_string(in.get()) +
                                                          " is not an event-channel device"));
   EXPECT_EQ(check_event_device(-1),

@@ -50,7 +50,7 @@ TEST(UpdateMarker, RecordsFailureReasonOnlyBeforeTakeover) {
 
 TEST(UpdateMarker, RejectsInvalidFiles) {
   EXPECT_FALSE(UpdateMarker::read(-1).has_value());
-  const process::Descriptor empty(::memfd_create("empty", MFD_CLOEXEC));
+  const Descriptor empty(::memfd_create("empty", MFD_CLOEXEC));
   EXPECT_FALSE(UpdateMarker::read(empty.get()).has_value());
   const auto fd = sample().write();
   const std::uint32_t stage = 9;

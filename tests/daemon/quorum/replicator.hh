@@ -63,8 +63,8 @@ class Replicator {
 
   RemoteStore& remote_;
   const std::string journal_;
-  process::Descriptor listener_;
-  process::Descriptor daemon_;
+  Descriptor listener_;
+  Descriptor daemon_;
   std::atomic<bool> connected_{true};
   std::atomic<bool> copying_{true};
   std::atomic<bool> bogus_seq_{false};

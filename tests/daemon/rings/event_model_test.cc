@@ -54,7 +54,7 @@ struct Client {
   std::string name;
   DomId domid = 0;
   RingGuest* ring = nullptr;
-  process::Descriptor socket{};
+  Descriptor socket{};
   std::vector<Watch> watches{};
 
   std::deque<Request> requests{};

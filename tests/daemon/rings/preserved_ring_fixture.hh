@@ -107,7 +107,7 @@ class CrashingJournal final : public store::Journal {
   Seq last_seq() const noexcept override { return real_->last_seq(); }
   Seq durable_seq() const noexcept override { return real_->durable_seq(); }
   bool append_is_durable() const noexcept override { return real_->append_is_durable(); }
-  store::IoResult<void> append(const store::Record& record) override {
+  Result<void> append(const store::Record& record) override {
     injector_.crash_point();
     auto appended = real_->append(record);
     if (const auto* commit = std::get_if<store::CommitRecord>(&record)) {
@@ -118,7 +118,7 @@ class CrashingJournal final : public store::Journal {
     injector_.crash_point();
     return appended;
   }
-  store::IoResult<void> flush() override { return real_->flush(); }
+  Result<void> flush() override { return real_->flush(); }
   bool failing() const noexcept override { return real_->failing(); }
   bool probe() override { return real_->probe(); }
   bool wants_preparation() const noexcept override { return real_->wants_preparation(); }
@@ -172,7 +172,7 @@ class PreservedRingTest : public testing::Test {
     xen.host_port = kDom0Port;
     guests_[0] = std::make_unique<support::RingGuest>(dom0_page());
     auto area = daemon::test::make_area(area_options);
-    area_fd_ = process::Descriptor(::dup(area->fd()));
+    area_fd_ = Descriptor(::dup(area->fd()));
     open(std::move(area));
   }
   ~PreservedRingTest() override {
@@ -251,8 +251,8 @@ class PreservedRingTest : public testing::Test {
   void start() {
     if (sockets_.empty()) return open(daemon::test::adopt(area_fd_.get()));
     supervisor::InheritedState inherited;
-    const auto inherit = [&](const std::string& name, const process::Descriptor& fd) {
-      inherited.descriptors.push_back({.name = name, .fd = process::Descriptor(::dup(fd.get()))});
+    const auto inherit = [&](const std::string& name, const Descriptor& fd) {
+      inherited.descriptors.push_back({.name = name, .fd = Descriptor(::dup(fd.get()))});
     };
     inherit(daemon::kSessionAreaName, area_fd_);
     for (std::size_t i = 0; i < sockets_.size(); ++i)
@@ -261,14 +261,14 @@ class PreservedRingTest : public testing::Test {
   }
   // Returns the non-blocking client end of a new socket connection, which survives restart(). Its
   // buffer is small, so that unread output stays in the daemon.
-  process::Descriptor connect_socket() {
+  Descriptor connect_socket() {
     int fds[2] = {-1, -1};
     EXPECT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
     const int buffer_bytes = 4096;
     EXPECT_EQ(::setsockopt(fds[0], SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes), 0);
     sockets_.emplace_back(fds[0]);
-    run->sockets->on_accepted(sockets_.size(), process::Descriptor(::dup(fds[0])));
-    return process::Descriptor(fds[1]);
+    run->sockets->on_accepted(sockets_.size(), Descriptor(::dup(fds[0])));
+    return Descriptor(fds[1]);
   }
   // Simulates a clean shutdown, which saves at most `max_bytes` of ring state. The session area is
   // lost, because the supervisor exits too.
@@ -280,7 +280,7 @@ class PreservedRingTest : public testing::Test {
   // Starts a daemon with an empty session area, as a new supervisor does.
   void cold_start() {
     auto area = daemon::test::make_area(kArea);
-    area_fd_ = process::Descriptor(::dup(area->fd()));
+    area_fd_ = Descriptor(::dup(area->fd()));
     open(std::move(area));
   }
 
@@ -402,7 +402,7 @@ class PreservedRingTest : public testing::Test {
     }
     crash();
     directory_ = copy;
-    area_fd_ = process::Descriptor(::dup(area->fd()));
+    area_fd_ = Descriptor(::dup(area->fd()));
     start();
     // Clean up now, because the child exits without running destructors.
     std::filesystem::remove_all(copy);
@@ -436,12 +436,12 @@ class PreservedRingTest : public testing::Test {
   std::unique_ptr<DaemonRun> run;
 
  private:
-  std::unique_ptr<store::Env> env_ = store::make_posix_env();
+  std::unique_ptr<Env> env_ = make_posix_env();
   const std::size_t max_event_bytes_;
-  const process::Descriptor listener_{::eventfd(0, 0)};  // never readable
-  std::vector<process::Descriptor> sockets_;  // the daemon's ends, as the supervisor keeps them
+  const Descriptor listener_{::eventfd(0, 0)};  // never readable
+  std::vector<Descriptor> sockets_;             // the daemon's ends, as the supervisor keeps them
   std::string directory_;
-  process::Descriptor area_fd_;
+  Descriptor area_fd_;
   std::map<DomId, std::unique_ptr<support::RingGuest>> guests_;
   std::map<DomId, std::shared_ptr<MemoryHypervisor::Page>> pages_;
   std::uint32_t last_id_ = 0;

@@ -22,7 +22,7 @@ class Slots : public PreservedRingTest {
   void expect_refused() {
     const auto refused = run->server.lifecycle().introduce(kExtraDomid, 0, store_port(kExtraDomid));
     ASSERT_FALSE(refused);
-    EXPECT_EQ(refused.error(), protocol::Error::kNospc);
+    EXPECT_EQ(refused.error(), protocol::ErrorCode::kNospc);
     EXPECT_FALSE(run->domains.is_introduced(kExtraDomid));
     EXPECT_THAT(run->observer.messages,
                 Contains(AllOf(HasSubstr("dom6: cannot attach its ring"),

@@ -194,20 +194,20 @@ TEST_F(SessionPoison, HandlesOrdinalsBeyondFortyBits) {
 // --- Invalid areas -----------------------------------------------------------------
 
 std::string adopt_error(int fd) {
-  const auto area = SessionArea::adopt(process::Descriptor(::dup(fd)));
+  const auto area = SessionArea::adopt(Descriptor(::dup(fd)));
   return area ? "" : area.error();
 }
 
 TEST(SessionAreaAdopt, RejectsUnsealedFile) {
-  const process::Descriptor file(::open("/dev/zero", O_RDWR | O_CLOEXEC));
+  const Descriptor file(::open("/dev/zero", O_RDWR | O_CLOEXEC));
   EXPECT_THAT(adopt_error(file.get()), HasSubstr("not a sealed memfd"));
-  const process::Descriptor unsealed(::memfd_create("test", MFD_CLOEXEC | MFD_ALLOW_SEALING));
+  const Descriptor unsealed(::memfd_create("test", MFD_CLOEXEC | MFD_ALLOW_SEALING));
   EXPECT_THAT(adopt_error(unsealed.get()), HasSubstr("not a sealed memfd"));
   EXPECT_THAT(adopt_error(-1), HasSubstr("not a sealed memfd"));
 }
 
 TEST(SessionAreaAdopt, RejectsUnrelatedMemfd) {
-  const process::Descriptor other(::memfd_create("test", MFD_CLOEXEC | MFD_ALLOW_SEALING));
+  const Descriptor other(::memfd_create("test", MFD_CLOEXEC | MFD_ALLOW_SEALING));
   ASSERT_EQ(::fcntl(other.get(), F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW), 0);
   EXPECT_NE(adopt_error(other.get()), "");
 }

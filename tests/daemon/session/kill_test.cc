@@ -93,8 +93,8 @@ class SessionKill : public testing::Test {
     }
   }
 
-  process::Descriptor area_;
-  std::vector<process::Descriptor> server_sockets_;
+  Descriptor area_;
+  std::vector<Descriptor> server_sockets_;
   std::vector<int> sockets_;
   std::vector<Peer> peers_;
   std::mt19937_64 random_{20261122};

@@ -13,7 +13,7 @@ namespace vxs::daemon::test {
 
 class Peer {
  public:
-  Peer(process::Descriptor fd, std::uint64_t connection) : fd_(std::move(fd)), id_(connection) {}
+  Peer(Descriptor fd, std::uint64_t connection) : fd_(std::move(fd)), id_(connection) {}
 
   /// Writes and reads a random amount of data, generating new requests only if `send_requests` is
   /// set. Returns false on an error; see error().
@@ -29,7 +29,7 @@ class Peer {
   bool read(std::mt19937_64& random);
   bool accept_frame(const Frame& frame);
 
-  process::Descriptor fd_;
+  Descriptor fd_;
   std::uint64_t id_;
   std::string outgoing_;
   std::string incoming_;

@@ -53,7 +53,7 @@ struct Fixture {
 };
 using Step = std::function<void(const Fixture&)>;
 
-int queued_bytes(const process::Descriptor& socket) {
+int queued_bytes(const Descriptor& socket) {
   int count = 0;
   EXPECT_EQ(::ioctl(socket.get(), FIONREAD, &count), 0);
   return count;

@@ -121,8 +121,8 @@ TEST_F(SessionStreamTest, RewritesFullStreamAtAnyOffset) {
 // Replacing the memfd with /dev/null makes fallocate() fail, which simulates running out of memory.
 TEST_F(SessionStreamTest, OutOfMemoryFailsWithoutSideEffects) {
   append_published("one");
-  const process::Descriptor saved_fd(::dup(area_->fd()));
-  const process::Descriptor null_fd(::open("/dev/null", O_RDWR | O_CLOEXEC));
+  const Descriptor saved_fd(::dup(area_->fd()));
+  const Descriptor null_fd(::open("/dev/null", O_RDWR | O_CLOEXEC));
   ASSERT_GE(::dup2(null_fd.get(), area_->fd()), 0);
   const std::string large = pattern(1, 100'000);
   EXPECT_FALSE(output().append(large));

@@ -26,13 +26,13 @@ std::unique_ptr<SessionArea> make_area(const SessionArea::Options& options) {
 }
 
 std::unique_ptr<SessionArea> adopt(int fd) {
-  auto area = SessionArea::adopt(process::Descriptor(::dup(fd)));
+  auto area = SessionArea::adopt(Descriptor(::dup(fd)));
   if (!area) fatal(area.error());
   return std::move(*area);
 }
 
 std::unique_ptr<SessionArea> restart(std::unique_ptr<SessionArea> area) {
-  const process::Descriptor saved_fd(::dup(area->fd()));
+  const Descriptor saved_fd(::dup(area->fd()));
   area.reset();
   return adopt(saved_fd.get());
 }
@@ -93,7 +93,7 @@ SocketPair make_socket_pair() {
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds) != 0) {
     fatal("socketpair failed");
   }
-  return {.local = process::Descriptor(fds[0]), .peer = process::Descriptor(fds[1])};
+  return {.local = Descriptor(fds[0]), .peer = Descriptor(fds[1])};
 }
 
 void write_all(int fd, std::string_view bytes) {

@@ -51,8 +51,8 @@ std::uint64_t allocated_pages(int fd);
 
 /// A connected pair of non-blocking stream sockets.
 struct SocketPair {
-  process::Descriptor local;
-  process::Descriptor peer;
+  Descriptor local;
+  Descriptor peer;
 };
 SocketPair make_socket_pair();
 /// Writes all of `bytes` to a socket, which must have enough buffer space.

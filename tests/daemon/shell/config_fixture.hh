@@ -40,7 +40,7 @@ class ConfigTest : public ::testing::Test {
   Config parse_valid(const std::vector<std::string>& arguments) {
     auto config = parse(arguments);
     if (!config) {
-      ADD_FAILURE() << config.error().text;
+      ADD_FAILURE() << config.error().message;
       return {};
     }
     return *config;
@@ -55,7 +55,7 @@ class ConfigTest : public ::testing::Test {
       return "";
     }
     EXPECT_EQ(config.error().exit_code, 1);
-    return config.error().text;
+    return config.error().message;
   }
 
   std::string write_file(const std::string& text, const std::string& name = "test.toml") {

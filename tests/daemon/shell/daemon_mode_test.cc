@@ -25,7 +25,7 @@ bool can_connect(const std::string& path) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   std::memcpy(address.sun_path, path.data(), path.size());
-  const process::Descriptor fd(::socket(AF_UNIX, SOCK_STREAM, 0));
+  const Descriptor fd(::socket(AF_UNIX, SOCK_STREAM, 0));
   return ::connect(fd.get(), reinterpret_cast<sockaddr*>(&address), sizeof(address)) == 0;
 }
 
@@ -149,7 +149,7 @@ class NotifySocket {
   }
 
  private:
-  process::Descriptor socket_;
+  Descriptor socket_;
 };
 
 TEST_F(DaemonMode, I6_SendsReadyAndUnsetsNotifySocket) {

@@ -31,8 +31,8 @@ class File : public ConfigTest {
       ADD_FAILURE() << "invalid file was accepted: " << text;
       return "";
     }
-    EXPECT_EQ(result.error().text.rfind(path, 0), 0U) << result.error().text;
-    return result.error().text.substr(path.size());
+    EXPECT_EQ(result.error().message.rfind(path, 0), 0U) << result.error().message;
+    return result.error().message.substr(path.size());
   }
 
   static std::string source_file(const std::string& name) {
@@ -88,7 +88,7 @@ TEST_F(File, HistoryAcceptsBooleanOrTable) {
   EXPECT_EQ(quota_config.guest_bytes_per_day, 7U << 20);
   EXPECT_THAT(file_error("[history]\nguest-burst = -1\n"),
               HasSubstr(":2: invalid value '-1' for 'history.guest-burst'"));
-  const store::KeepFree size =
+  const KeepFree size =
       parse_valid({"--config", write_file("[history]\nmax-size = '2G'\n")}).history_max_size;
   EXPECT_EQ(size.bytes({.free = 0, .total = 1ULL << 40}), 2ULL << 30);
   EXPECT_EQ(Config().history_max_size.bytes({.free = 0, .total = 50'000'000}), 5'000'000U);
@@ -141,7 +141,7 @@ TEST_F(File, KeepFreeAcceptsPercentageSizeOrBoth) {
   EXPECT_EQ(reserved_mib("1G 5%", 100'000), 1024U);
   EXPECT_EQ(reserved_mib("1G 5%", 1'000), 50U);
   EXPECT_EQ(reserved_mib("0%", 1'000), 0U);
-  EXPECT_EQ(parse_valid({}).keep_free, store::KeepFree());
+  EXPECT_EQ(parse_valid({}).keep_free, KeepFree());
   for (const std::string invalid :
        {"", "5", "51%", "1% 2%", "1M 1G", "-1%", "1X", "1% 1G 2%", "1G 5% 1G", "5 %", "5% ", "%"}) {
     EXPECT_THAT(file_error("[history]\nkeep-free = '" + invalid + "'\n"),
@@ -154,7 +154,7 @@ TEST_F(File, SizesAcceptUnits) {
   const auto history = [this](const std::string& line) {
     return parse_valid({"--config", write_file("[history]\n" + line + "\n")});
   };
-  const store::KeepFree both{.percent = 10, .mib = 8192};
+  const KeepFree both{.percent = 10, .mib = 8192};
   for (const std::string text : {"10% 8G", "10% 8 GiB", "8 GiB 10%"}) {
     EXPECT_EQ(history("max-size = '" + text + "'").history_max_size, both) << text;
   }
@@ -199,7 +199,7 @@ TEST_F(File, IgnoresReplicatorTables) {
                  "[replication]\netcd = ['http://[::1]:2379']\njournal = true\n[ha-store]\na = 1\n"
                  "[fleet]\nb = 1\n",
                  config);
-  ASSERT_TRUE(result) << result.error().text;
+  ASSERT_TRUE(result) << result.error().message;
   EXPECT_TRUE(config.replicate_journal);
   EXPECT_EQ(
       file_error("[replication]\njournal = 1\n"),
@@ -247,14 +247,14 @@ TEST_F(File, ReloadKeepsCommandLineOverrides) {
   const Config before = parse_valid(line);
   (void)write_file("[quota]\nnodes = 2\nwatches = 2\n");
   const auto after = reload(line, before);
-  ASSERT_TRUE(after) << after.error().text;
+  ASSERT_TRUE(after) << after.error().message;
   EXPECT_EQ(after->quotas[Quota::kNodes], 50U);
   EXPECT_EQ(after->quotas[Quota::kWatches], 2U);
   (void)write_file("[quota]\n\nnodes = -2\n");
   const auto invalid = reload(line, before);
   ASSERT_FALSE(invalid);
-  EXPECT_TRUE(invalid.error().text.starts_with(before.config_file + ":3: "))
-      << invalid.error().text;
+  EXPECT_TRUE(invalid.error().message.starts_with(before.config_file + ":3: "))
+      << invalid.error().message;
 }
 
 TEST_F(File, ReloadAcceptsNewDefaultFileButRejectsRemovedOne) {
@@ -262,13 +262,13 @@ TEST_F(File, ReloadAcceptsNewDefaultFileButRejectsRemovedOne) {
   EXPECT_EQ(initial.config_file, "");
   environment_.default_config_file = write_file("[quota]\nnodes = 2\n");
   const auto created = reload({}, initial);
-  ASSERT_TRUE(created) << created.error().text;
+  ASSERT_TRUE(created) << created.error().message;
   EXPECT_EQ(created->config_file, environment_.default_config_file);
   EXPECT_EQ(created->quotas[Quota::kNodes], 2U);
   std::filesystem::remove(environment_.default_config_file);
   const auto removed = reload({}, *created);
   ASSERT_FALSE(removed);
-  EXPECT_THAT(removed.error().text, HasSubstr("cannot read "));
+  EXPECT_THAT(removed.error().message, HasSubstr("cannot read "));
 }
 
 // Opening a FIFO blocks until there is a writer, which would stop the daemon from serving clients.
@@ -278,7 +278,7 @@ TEST_F(File, ReloadRejectsPipe) {
   ASSERT_EQ(::mkfifo(before.config_file.c_str(), 0600), 0);
   const auto after = reload({"--config", before.config_file}, before);
   ASSERT_FALSE(after);
-  EXPECT_THAT(after.error().text, HasSubstr("is a pipe"));
+  EXPECT_THAT(after.error().message, HasSubstr("is a pipe"));
 }
 
 TEST_F(File, AcceptsEmptyFile) {

@@ -27,7 +27,7 @@ class SecondInstance : public TinyDaemonTest {
  protected:
   /// Starts a second instance with `arguments` and `rundir`, checks that it fails, and returns its
   /// output.
-  std::string start_error(const std::vector<std::string>& arguments, const std::string& rundir) {
+  std::string os_error(const std::vector<std::string>& arguments, const std::string& rundir) {
     auto all_arguments = arguments;
     all_arguments.insert(all_arguments.begin(), "-N");
     support::ChildProcess second =
@@ -56,20 +56,20 @@ TEST_F(SecondInstance, SharedSocketErrorNamesHolder) {
 
 TEST_F(SecondInstance, SharedStateDirectoryErrorNamesHolder) {
   support::ChildProcess first = start_ready({"--state-dir", temp_path("s")});
-  EXPECT_THAT(start_error({"--state-dir", temp_path("s")}, "other"),
+  EXPECT_THAT(os_error({"--state-dir", temp_path("s")}, "other"),
               AllOf(HasSubstr("state directory"), HasSubstr(temp_path("s")), names_process(first)));
 }
 
 TEST_F(SecondInstance, SharedJournalDirectoryErrorNamesHolder) {
   support::ChildProcess first = start_ready({"--journal-dir", temp_path("j")});
   EXPECT_THAT(
-      start_error({"--journal-dir", temp_path("j")}, "other"),
+      os_error({"--journal-dir", temp_path("j")}, "other"),
       AllOf(HasSubstr("journal directory"), HasSubstr(temp_path("j")), names_process(first)));
 }
 
 TEST_F(SecondInstance, I8_SharedPidFileErrorNamesHolderAndKeepsFile) {
   support::ChildProcess first = start_ready({"-F", temp_path("pid")});
-  EXPECT_THAT(start_error({"-F", temp_path("pid")}, "other"),
+  EXPECT_THAT(os_error({"-F", temp_path("pid")}, "other"),
               AllOf(HasSubstr("pid file"), HasSubstr(temp_path("pid")), names_process(first)));
   EXPECT_EQ(support::contents(temp_path("pid")), std::to_string(first.pid()) + "\n");
 }
@@ -161,7 +161,7 @@ TEST(FileLock, Bug_ReleaseUnlocksDespiteDuplicateDescriptor) {
   const std::string path = dir.path() + "/lock";
   const auto lock = process::FileLock::acquire(path, "lock");
   ASSERT_TRUE(lock);
-  const process::Descriptor duplicate(::dup(lock->fd()));
+  const Descriptor duplicate(::dup(lock->fd()));
   EXPECT_FALSE(process::FileLock::acquire(path, "lock"));
   process::FileLock::release(lock->fd());
   EXPECT_TRUE(process::FileLock::acquire(path, "lock"));

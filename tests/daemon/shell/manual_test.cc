@@ -30,7 +30,7 @@ class Manual : public ConfigTest {};
 
 // In mdoc, an option's entry has the form ".It Fl F Ar file , Fl -pid-file Ar file".
 TEST_F(Manual, OptionsMatchHelp) {
-  const std::string help = parse({"--help"}).error().text;
+  const std::string help = parse({"--help"}).error().message;
   const std::string page = source_file("tools/man/vxenstored.8");
   std::string entries;
   std::istringstream lines(page);

@@ -241,7 +241,7 @@ TEST_F(Options, Bug_HelpWithUnknownOptionsFails) {
   const auto help = parse({"--live", "--restart", "--help"});
   ASSERT_FALSE(help.has_value());
   EXPECT_EQ(help.error().exit_code, 1);
-  EXPECT_THAT(help.error().text, HasSubstr("--live"));
+  EXPECT_THAT(help.error().message, HasSubstr("--live"));
   EXPECT_EQ(parse({"-N", "--help"}).error().exit_code, 0);
 }
 
@@ -262,21 +262,22 @@ TEST_F(Options, CheckConfigReportsResult) {
   };
   EXPECT_EQ(check({"-N"}).exit_code, -1);
   EXPECT_EQ(check({"--check-config"}).exit_code, 0);
-  EXPECT_THAT(check({"--check-config", "-V"}).text, HasSubstr("warning: option -V,--verbose"));
+  EXPECT_THAT(check({"--check-config", "-V"}).message, HasSubstr("warning: option -V,--verbose"));
   EXPECT_EQ(check({"--frobnicate", "--check-config"}).exit_code, 1);
   EXPECT_EQ(check({"--check-config", "--durability=quorum"}).exit_code, 1);
-  EXPECT_THAT(check({"--check-config", "--state-dir=/etc/passwd"}).text,
+  EXPECT_THAT(check({"--check-config", "--state-dir=/etc/passwd"}).message,
               HasSubstr("not a directory"));
-  EXPECT_THAT(check({"--check-config", "-M", "9999"}).text, HasSubstr("warning: quota path-max"));
+  EXPECT_THAT(check({"--check-config", "-M", "9999"}).message,
+              HasSubstr("warning: quota path-max"));
   EXPECT_THAT(check({"--check-config", "--config",
                      write_file("[replication]\nbogus = 1\n", "other.toml").c_str()})
-                  .text,
+                  .message,
               HasSubstr("[replication] was not checked"));
   EXPECT_EQ(check({"--check-config", "--durability=quorum", "--xen=on"}).exit_code, 1);
   environment_.default_config_file = write_file("\nxen = 'maybe'\n");
   const EarlyExit invalid = check({"--check-config"});
   EXPECT_EQ(invalid.exit_code, 1);
-  EXPECT_THAT(invalid.text, HasSubstr(environment_.default_config_file + ":2: invalid value"));
+  EXPECT_THAT(invalid.message, HasSubstr(environment_.default_config_file + ":2: invalid value"));
 }
 
 TEST_F(Options, HelpAndVersionExitSuccessfully) {
@@ -284,12 +285,12 @@ TEST_F(Options, HelpAndVersionExitSuccessfully) {
     const auto help = parse({option});
     ASSERT_FALSE(help.has_value());
     EXPECT_EQ(help.error().exit_code, 0);
-    EXPECT_THAT(help.error().text, HasSubstr("--pid-file"));
+    EXPECT_THAT(help.error().message, HasSubstr("--pid-file"));
   }
   const auto version = parse({"--version"});
   ASSERT_FALSE(version.has_value());
   EXPECT_EQ(version.error().exit_code, 0);
-  EXPECT_THAT(version.error().text, ::testing::MatchesRegex("vxenstored [0-9.]+\n"));
+  EXPECT_THAT(version.error().message, ::testing::MatchesRegex("vxenstored [0-9.]+\n"));
 }
 
 TEST_F(Options, ParserErrorsAreReworded) {

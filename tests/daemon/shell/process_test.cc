@@ -58,7 +58,7 @@ TEST_F(Listen, A3_SocketIsPrivateListeningAndNonBlocking) {
   const mode_t before = ::umask(0);
   const auto socket = ListenSocket::open(path_);
   EXPECT_EQ(::umask(before), 0U);  // the umask is unchanged
-  ASSERT_TRUE(socket.has_value()) << socket.error().text;
+  ASSERT_TRUE(socket.has_value()) << socket.error().message;
   struct stat status {};
   ASSERT_EQ(::stat(path_.c_str(), &status), 0);
   EXPECT_TRUE(S_ISSOCK(status.st_mode));
@@ -95,7 +95,7 @@ TEST_F(Listen, KeepsActiveSocketAndNamesItsHolder) {
   ASSERT_EQ(::listen(other.get(), 1), 0);
   const auto socket = ListenSocket::open(path_);
   ASSERT_FALSE(socket.has_value());
-  EXPECT_THAT(socket.error().text, HasSubstr("pid " + std::to_string(::getpid()) + " ("));
+  EXPECT_THAT(socket.error().message, HasSubstr("pid " + std::to_string(::getpid()) + " ("));
   EXPECT_EQ(::access(path_.c_str(), F_OK), 0);
 }
 
@@ -113,23 +113,23 @@ TEST_F(Listen, TreatsSocketWithFullBacklogAsInUse) {
   ASSERT_EQ(errno, EAGAIN);
   const auto socket = ListenSocket::open(path_);
   ASSERT_FALSE(socket.has_value());
-  EXPECT_THAT(socket.error().text, HasSubstr("in use"));
+  EXPECT_THAT(socket.error().message, HasSubstr("in use"));
 }
 
 TEST_F(Listen, KeepsFileThatIsNotAStreamSocket) {
   { std::ofstream(path_) << "contents"; }
-  EXPECT_THAT(ListenSocket::open(path_).error().text, HasSubstr("not a socket"));
+  EXPECT_THAT(ListenSocket::open(path_).error().message, HasSubstr("not a socket"));
   EXPECT_EQ(::access(path_.c_str(), F_OK), 0);
   ASSERT_EQ(::unlink(path_.c_str()), 0);
   const Descriptor datagram = bind_socket(path_, SOCK_DGRAM);
-  EXPECT_THAT(ListenSocket::open(path_).error().text, HasSubstr("different type"));
+  EXPECT_THAT(ListenSocket::open(path_).error().message, HasSubstr("different type"));
   EXPECT_EQ(::access(path_.c_str(), F_OK), 0);
 }
 
 TEST_F(Listen, RejectsOverlongPath) {
   const auto socket = ListenSocket::open("/" + std::string(120, 'x'));
   ASSERT_FALSE(socket.has_value());
-  EXPECT_THAT(socket.error().text, HasSubstr("at most 107 bytes"));
+  EXPECT_THAT(socket.error().message, HasSubstr("at most 107 bytes"));
 }
 
 TEST(MakeDirectory, IgnoresUmaskAndKeepsExistingModes) {
@@ -208,7 +208,7 @@ TEST(Holder, Bug_WaitsForLastThreadOfExitingProcess) {
   }
   EXPECT_TRUE(support::eventually([&] { return is_exiting(child); }));
   const auto lock = FileLock::acquire(file, "the file");
-  EXPECT_TRUE(lock) << lock.error().text;
+  EXPECT_TRUE(lock) << lock.error().message;
   ::waitpid(child, nullptr, 0);
 }
 

@@ -67,18 +67,18 @@ void write_report() {
 
 /// Blocks SIGTERM and returns a signalfd for it. Call this before announcing readiness, because
 /// SIGTERM may follow immediately.
-process::Descriptor open_sigterm_fd() {
+Descriptor open_sigterm_fd() {
   sigset_t stop;
   ::sigemptyset(&stop);
   ::sigaddset(&stop, SIGTERM);
   ::sigprocmask(SIG_BLOCK, &stop, nullptr);
-  return process::Descriptor(::signalfd(-1, &stop, SFD_CLOEXEC));
+  return Descriptor(::signalfd(-1, &stop, SFD_CLOEXEC));
 }
 
-int serve(const process::Instance& instance, const process::Descriptor& sigterm_fd) {
+int serve(const process::Instance& instance, const Descriptor& sigterm_fd) {
   pollfd fds[2] = {{sigterm_fd.get(), POLLIN, 0}, {instance.listen_fd(), POLLIN, 0}};
   while (::poll(fds, 2, -1) >= 0 && (fds[0].revents & POLLIN) == 0) {
-    const process::Descriptor client(::accept(instance.listen_fd(), nullptr, nullptr));
+    const Descriptor client(::accept(instance.listen_fd(), nullptr, nullptr));
   }
   return EXIT_SUCCESS;
 }
@@ -90,29 +90,28 @@ int main(int argc, char** argv) {
   process::normalise_process();
   const auto config = config::parse_config(argc, argv, config::process_environment());
   if (!config) {
-    std::fputs(config.error().text.c_str(), config.error().exit_code == 0 ? stdout : stderr);
+    std::fputs(config.error().message.c_str(), config.error().exit_code == 0 ? stdout : stderr);
     return config.error().exit_code;
   }
   std::vector<supervisor::KeptDescriptor> unused;
   auto manager = supervisor::ServiceManager::from_environment(unused);
-  auto started = config->daemonize
-                     ? process::Startup::in_background()
-                     : process::StartResult<process::Startup>(process::Startup::in_foreground());
+  auto started = config->daemonize ? process::Startup::in_background()
+                                   : Result<process::Startup>(process::Startup::in_foreground());
   if (!started) {
-    std::fputs(started.error().text.c_str(), stderr);
+    std::fputs(started.error().message.c_str(), stderr);
     return EXIT_FAILURE;
   }
   process::Startup startup = *std::move(started);
   logging::start(startup.background() ? logging::Target::kSyslog : logging::Target::kStandardError);
   auto instance = process::Instance::acquire(*config);
   if (!instance) {
-    startup.fail(instance.error().text);
+    startup.fail(instance.error().message);
     return EXIT_FAILURE;
   }
   inject_faults(startup);
-  const process::Descriptor sigterm_fd = open_sigterm_fd();
+  const Descriptor sigterm_fd = open_sigterm_fd();
   if (auto published = instance->publish_pid(::getpid()); !published) {
-    startup.fail(published.error().text);
+    startup.fail(published.error().message);
     return EXIT_FAILURE;
   }
   if (!manager.notify_sync("READY=1")) spdlog::warn("cannot notify the service manager");

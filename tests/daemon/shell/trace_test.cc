@@ -17,7 +17,7 @@
 namespace vxs::logging {
 namespace {
 
-using protocol::Error;
+using protocol::ErrorCode;
 using ::testing::HasSubstr;
 
 const void* pointer(std::uintptr_t value) { return reinterpret_cast<const void*>(value); }
@@ -147,9 +147,9 @@ TEST_F(Trace, H2_LogTurnsSwitchesOnAndOff) {
 
 TEST_F(Trace, H2_BadSwitchesAreInvalid) {
   for (const char* invalid : {"", "io", "+", "+bad", "-bad", "On", "+io "}) {
-    EXPECT_EQ(trace_.control(invalid), tl::make_unexpected(Error::kInval)) << invalid;
+    EXPECT_EQ(trace_.control(invalid), tl::make_unexpected(ErrorCode::kInval)) << invalid;
   }
-  EXPECT_EQ(trace_.control("on"), tl::make_unexpected(Error::kInval));  // no file has been set
+  EXPECT_EQ(trace_.control("on"), tl::make_unexpected(ErrorCode::kInval));  // no file has been set
 }
 
 TEST_F(Trace, H2_LogOffClosesAndOnReopens) {
@@ -183,11 +183,11 @@ TEST_F(Trace, I9_ReopenLeavesAClosedTraceClosed) {
 
 TEST_F(Trace, H2_OpenFailureDisablesTracingAndReturnsError) {
   ASSERT_TRUE(trace_.set_file(temp_path("t")).has_value());
-  EXPECT_EQ(trace_.set_file(temp_path("nowhere/t")), tl::make_unexpected(Error::kNoent));
+  EXPECT_EQ(trace_.set_file(temp_path("nowhere/t")), tl::make_unexpected(ErrorCode::kNoent));
   EXPECT_FALSE(trace_.is_open());
   EXPECT_FALSE(trace_.wants(TraceSwitch::kIo));
-  EXPECT_EQ(trace_.set_file(""), tl::make_unexpected(Error::kInval));
-  EXPECT_EQ(trace_.set_file(std::string_view("a\0b", 3)), tl::make_unexpected(Error::kInval));
+  EXPECT_EQ(trace_.set_file(""), tl::make_unexpected(ErrorCode::kInval));
+  EXPECT_EQ(trace_.set_file(std::string_view("a\0b", 3)), tl::make_unexpected(ErrorCode::kInval));
 }
 
 TEST_F(Trace, WriteErrorsAreCountedAndOtherwiseIgnored) {
@@ -204,7 +204,7 @@ TEST_F(Trace, FifoWithoutAReaderDoesNotBlock) {
 }
 
 TEST_F(Trace, H2_MemreportRequiresOpenTrace) {
-  EXPECT_EQ(trace_.append("report\n"), tl::make_unexpected(Error::kInval));
+  EXPECT_EQ(trace_.append("report\n"), tl::make_unexpected(ErrorCode::kInval));
   ASSERT_TRUE(trace_.set_file(temp_path("t")).has_value());
   ASSERT_TRUE(trace_.append("report\n").has_value());
   EXPECT_EQ(content("t"), "\n***\nreport\n");
@@ -237,7 +237,7 @@ TEST_F(Trace, PcapngContainsOnlyMessages) {
   ASSERT_TRUE(trace_.set_file(temp_path("t.pcapng")).has_value());
   EXPECT_TRUE(trace_.wants(TraceSwitch::kIo));
   EXPECT_FALSE(trace_.wants(TraceSwitch::kObj));
-  EXPECT_EQ(trace_.append("report\n"), tl::make_unexpected(Error::kInval));
+  EXPECT_EQ(trace_.append("report\n"), tl::make_unexpected(ErrorCode::kInval));
   const std::size_t empty = content("t.pcapng").size();
   trace_read("/a");
   const std::size_t first = content("t.pcapng").size() - empty;

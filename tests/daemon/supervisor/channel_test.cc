@@ -26,7 +26,7 @@ class ChannelTest : public ::testing::Test {
 };
 
 TEST_F(ChannelTest, RoundTripsAllMessageFields) {
-  const process::Descriptor file(::memfd_create("file", MFD_CLOEXEC));
+  const Descriptor file(::memfd_create("file", MFD_CLOEXEC));
   ASSERT_EQ(::write(file.get(), "x", 1), 1);
   local_.queue(Message{.type = MessageType::kKeep,
                        .flags = 3,
@@ -85,7 +85,7 @@ TEST_F(ChannelTest, ReceivesPendingMessagesAfterConnectionReset) {
 }
 
 TEST_F(ChannelTest, DeliversMessageWithoutDescriptorAtFdLimit) {
-  const process::Descriptor file(::memfd_create("file", MFD_CLOEXEC));
+  const Descriptor file(::memfd_create("file", MFD_CLOEXEC));
   local_.queue(Message{.type = MessageType::kAccepted, .name = "client-1"});
   (void)local_.send_pending([&](const std::string&) { return file.get(); });
   rlimit before{};

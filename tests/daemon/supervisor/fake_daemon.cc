@@ -44,9 +44,8 @@ namespace {
 
 using daemon::EventHandle;
 using daemon::EventLoop;
-using process::Descriptor;
 
-process::Descriptor listen_at(const std::string& path) {
+Descriptor listen_at(const std::string& path) {
   Descriptor fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
@@ -314,8 +313,9 @@ int run(const char* path) {
   supervisor::InheritedState state;
   auto supervisor = supervisor::Client::adopt(state);
   if (!supervisor || !*supervisor) {
-    std::fprintf(stderr, "fake_daemon: %s\n",
-                 supervisor ? "must be started by a supervisor" : supervisor.error().text.c_str());
+    std::fprintf(
+        stderr, "fake_daemon: %s\n",
+        supervisor ? "must be started by a supervisor" : supervisor.error().message.c_str());
     return EXIT_FAILURE;
   }
   inject_startup_faults(state.starts);

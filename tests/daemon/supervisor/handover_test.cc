@@ -62,7 +62,7 @@ class HandoverExec : public testing::Test {
       plan.arguments = {"sh", "-c", script};
       const auto error = exec_handover(
           plan, [&](const std::string& name) { return name == "fd" ? passed_fd : -1; });
-      ::_exit(error.text.empty() ? 98 : 99);
+      ::_exit(error.message.empty() ? 98 : 99);
     }
     int status = 0;
     ::waitpid(pid, &status, 0);
@@ -104,7 +104,7 @@ TEST_F(HandoverExec, FailureRestoresFilesAndDescriptorFlags) {
                                     .descriptors = {"fd"},
                                     .renames = {{from, dir_.path() + "/to"}}},
                                    [&](const std::string&) { return passed_fd; });
-  EXPECT_THAT(error.text, testing::HasSubstr("cannot run"));
+  EXPECT_THAT(error.message, testing::HasSubstr("cannot run"));
   EXPECT_TRUE(std::filesystem::exists(from));
   EXPECT_EQ(::fcntl(passed_fd, F_GETFD), FD_CLOEXEC);
   EXPECT_NE(::fcntl(passed_fd, F_GETFL) & O_NONBLOCK, 0);
@@ -125,14 +125,14 @@ TEST_F(HandoverExec, RejectsFileReplacedAfterValidation) {
   std::filesystem::rename(file + ".new", file);
   const auto error = exec_handover({.file = file, .identity = validated, .arguments = {"program"}},
                                    [](const std::string&) { return -1; });
-  EXPECT_THAT(error.text, testing::HasSubstr("has changed since it was validated"));
+  EXPECT_THAT(error.message, testing::HasSubstr("has changed since it was validated"));
 }
 
 TEST_F(HandoverExec, FailsOnUnknownDescriptor) {
   const auto error =
       exec_handover({.file = "/bin/true", .arguments = {"true"}, .descriptors = {"fd"}},
                     [](const std::string&) { return -1; });
-  EXPECT_THAT(error.text, testing::HasSubstr("cannot hand over descriptor"));
+  EXPECT_THAT(error.message, testing::HasSubstr("cannot hand over descriptor"));
 }
 
 }  // namespace

@@ -40,7 +40,7 @@ TEST(SuperviseOptions, ReportsUsageErrors) {
   const auto error_text = [](std::vector<std::string> args) {
     const auto line = parse(std::move(args));
     EXPECT_TRUE(!line && line.error().exit_code == 2);
-    return line ? std::string() : line.error().text;
+    return line ? std::string() : line.error().message;
   };
   EXPECT_THAT(error_text({}), HasSubstr("COMMAND is required"));
   EXPECT_THAT(error_text({"--unknown", "x"}), HasSubstr("--unknown"));
@@ -59,7 +59,7 @@ std::set<std::string> matches(const std::string& text, const std::string& patter
 }
 
 TEST(SuperviseManual, ListsSameOptionsAsHelp) {
-  const std::string help = parse({"--help"}).error().text;
+  const std::string help = parse({"--help"}).error().message;
   const char* source = std::getenv("VXS_SOURCE_DIR");
   std::ifstream stream(std::string(source ? source : ".") + "/tools/man/vxenstored-supervise.8");
   std::string entries;

@@ -26,8 +26,9 @@ TEST(ProtocolVersion, DaemonRefusesOlderSupervisor) {
   InheritedState inherited;
   const auto client = Client::adopt(inherited);
   ASSERT_FALSE(client);
-  EXPECT_THAT(client.error().text, testing::HasSubstr("unsupported supervisor protocol version 1"));
-  EXPECT_THAT(client.error().text, testing::HasSubstr("stop the daemon and its supervisor"));
+  EXPECT_THAT(client.error().message,
+              testing::HasSubstr("unsupported supervisor protocol version 1"));
+  EXPECT_THAT(client.error().message, testing::HasSubstr("stop the daemon and its supervisor"));
 }
 
 }  // namespace

@@ -289,12 +289,12 @@ std::size_t FakeSystemd::read(std::size_t max) {
     if (const cmsghdr* rights = CMSG_FIRSTHDR(&message)) {
       std::memcpy(&fd, CMSG_DATA(rights), sizeof(fd));
     }
-    handle(std::string(text.data(), static_cast<std::size_t>(received)), process::Descriptor(fd));
+    handle(std::string(text.data(), static_cast<std::size_t>(received)), Descriptor(fd));
   }
   return max;
 }
 
-void FakeSystemd::handle(const std::string& text, process::Descriptor fd) {
+void FakeSystemd::handle(const std::string& text, Descriptor fd) {
   std::map<std::string, std::string> fields;
   std::istringstream lines(text);
   for (std::string line; std::getline(lines, line);) {

@@ -96,7 +96,7 @@ class Client {
   [[nodiscard]] int fd() const { return fd_.get(); }
 
  private:
-  process::Descriptor fd_;
+  Descriptor fd_;
   std::uint32_t sequence_ = 0;
 };
 
@@ -114,7 +114,7 @@ class FakeSystemd {
   /// Notifications in order of arrival, excluding those for the descriptor store.
   std::vector<std::string> states;
   /// The descriptor store, by name. An attempt to store a name twice increments `collisions`.
-  std::map<std::string, process::Descriptor> store;
+  std::map<std::string, Descriptor> store;
   std::size_t collisions = 0;
   std::size_t polled_fd_count = 0;   ///< Number of descriptors stored without FDPOLL=0.
   std::size_t unknown_removals = 0;  ///< Number of removals of names that were not in the store.
@@ -125,9 +125,9 @@ class FakeSystemd {
   [[nodiscard]] std::map<std::string, int> listen_fds() const;
 
  private:
-  void handle(const std::string& text, process::Descriptor fd);
+  void handle(const std::string& text, Descriptor fd);
   std::string address_;
-  process::Descriptor socket_;
+  Descriptor socket_;
 };
 
 }  // namespace vxs::supervisor_test

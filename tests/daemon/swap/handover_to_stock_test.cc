@@ -49,7 +49,7 @@ TEST(StockCommand, H4_ExplicitCommandLineOverridesConfig) {
 TEST(SupportsStreamV2, H8_SearchesBinaryForMarkerString) {
   const std::string marker = "Migration stream version not supported.";
   const auto supports_v2 = [](const std::string& content) {
-    const process::Descriptor file(::memfd_create("program", MFD_CLOEXEC));
+    const Descriptor file(::memfd_create("program", MFD_CLOEXEC));
     EXPECT_EQ(::write(file.get(), content.data(), content.size()),
               static_cast<ssize_t>(content.size()));
     return supports_stream_v2(file.get());
@@ -61,7 +61,7 @@ TEST(SupportsStreamV2, H8_SearchesBinaryForMarkerString) {
   EXPECT_FALSE(supports_v2(marker.substr(1)));
   EXPECT_FALSE(supports_v2(""));
   EXPECT_FALSE(supports_stream_v2(-1));
-  const process::Descriptor packaged(
+  const Descriptor packaged(
       ::open(support::xen_program("xenstored").c_str(), O_RDONLY | O_CLOEXEC));
   ASSERT_TRUE(packaged);
   EXPECT_FALSE(supports_stream_v2(packaged.get()));
@@ -69,7 +69,7 @@ TEST(SupportsStreamV2, H8_SearchesBinaryForMarkerString) {
 
 TEST(AcceptsStateStream, H4_RequiresBinaryThatMentionsStateDump) {
   const auto accepts_stream = [](const std::string& file) {
-    const process::Descriptor program(::open(file.c_str(), O_RDONLY | O_CLOEXEC));
+    const Descriptor program(::open(file.c_str(), O_RDONLY | O_CLOEXEC));
     return accepts_state_stream(program.get());
   };
   EXPECT_TRUE(accepts_stream(support::xen_program("xenstored")));

@@ -32,7 +32,7 @@ class SlotStream : public testing::Test {
   }
   // Reopens the session area as a restarted daemon would, and returns the first open slot.
   SessionSlot& reopen() {
-    process::Descriptor fd(::dup(area_->fd()));
+    Descriptor fd(::dup(area_->fd()));
     area_.reset();
     area_ = std::move(*SessionArea::adopt(std::move(fd)));
     return *area_->open_slots().front();

@@ -56,9 +56,9 @@ class SyntheticStream : public testing::Test {
   void kill_daemon();
 
   support::FakeMachine machine_;
-  process::Descriptor events_;
+  Descriptor events_;
   support::TempDir dir_{"/dev/shm"};
-  process::Descriptor listener_;
+  Descriptor listener_;
   std::optional<support::ChildProcess> process_;
 
  private:

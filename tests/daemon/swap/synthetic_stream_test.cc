@@ -29,8 +29,8 @@ TEST_F(SyntheticStream, H8_WrongEvtchnDescriptorIsLoggedAndPortsAreRebound) {
   FakeGuest dom3(machine_.machine(), 3);
   int pipe_fds[2] = {-1, -1};
   ASSERT_EQ(::pipe(pipe_fds), 0);
-  const process::Descriptor in(pipe_fds[0]);
-  const process::Descriptor out(pipe_fds[1]);
+  const Descriptor in(pipe_fds[0]);
+  const Descriptor out(pipe_fds[1]);
   const std::string request = support::encode(
       {.type = support::kWrite, .req_id = 9, .tx_id = 0, .payload = zstrings({"half"}) + "whole"});
   // The old daemon has consumed ten bytes.

@@ -58,7 +58,7 @@ class FromVersion2 : public SyntheticStream {
     dom3_.emplace(machine_.machine(), 3);
     dom4_.emplace(machine_.machine(), 4);
     client_.emplace(socket_path());
-    const process::Descriptor accepted(::accept(listener_.get(), nullptr, nullptr));
+    const Descriptor accepted(::accept(listener_.get(), nullptr, nullptr));
     ASSERT_TRUE(accepted);
     dom3_->page().set(GuestPage::kFeatures, kStockFeatures);
     dom4_->page().set(GuestPage::kFeatures, 2);

@@ -1,4 +1,4 @@
-vxs_library(vxs_history_test_support OPTIMISED
+vxs_library(vxs_history_test_support
   SOURCES busy_history.cc git_readers.cc git_tool.cc scenario.cc tree_image.cc
   LINK vxs_history vxs_history_reader vxs_journal vxs_store vxs_test_support)
 

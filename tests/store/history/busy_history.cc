@@ -24,7 +24,7 @@ auto value_or_throw(Result result) {
   if (!result) throw std::runtime_error(result.error().message);
   return *std::move(result);
 }
-void check(const store::HistoryResult<void>& result) {
+void check(const Result<void>& result) {
   if (!result) throw std::runtime_error(result.error().message);
 }
 
@@ -155,7 +155,7 @@ class SimulatedHost {
   }
 
   BusyHistoryOptions params_;
-  std::unique_ptr<store::Env> env_ = store::make_posix_env();
+  std::unique_ptr<Env> env_ = make_posix_env();
   Scenario scenario_;
   std::unique_ptr<store::HistoryWriter> writer_;
   std::uint32_t incarnation_ = 0;

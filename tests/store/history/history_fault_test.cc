@@ -29,7 +29,7 @@ store::HistoryOptions options_for(const std::string& repository, bool sync) {
 // Fails each file operation of publish() in turn, then either continues with the same writer or
 // reopens it.
 TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
-  const auto real = store::make_posix_env();
+  const auto real = make_posix_env();
   for (const bool reopen_writer : {false, true}) {
     bool reached_end = false;
     for (int fail_index = 0; !reached_end && fail_index < 100; ++fail_index) {
@@ -55,7 +55,7 @@ TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
         EXPECT_EQ(fsck_errors(repository), "") << fail_index;
       }
       if (!publish_result) {
-        EXPECT_EQ(publish_result.error().kind, store::HistoryError::Kind::kIo);
+        EXPECT_EQ(publish_result.error().kind, Error::Kind::kIo);
         EXPECT_EQ(publish_result.error().code, ENOSPC);
         EXPECT_EQ((*writer)->durable_seq(), 1U);
       }
@@ -83,7 +83,7 @@ TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
 // Runs git maintenance commands concurrently with the writer at the two most dangerous points: when
 // a new pack is not yet reachable from any ref, and just before packed-refs is replaced.
 TEST(HistoryFaults, Bug_ConcurrentGitMaintenanceLosesNoData) {
-  const auto real = store::make_posix_env();
+  const auto real = make_posix_env();
   for (const std::string command :
        {"gc --quiet --prune=now", "repack -adq", "repack -Adq", "repack -dq --geometric=2",
         "prune --expire=now", "pack-refs --all --prune"}) {
@@ -118,7 +118,7 @@ TEST(HistoryFaults, Bug_ConcurrentGitMaintenanceLosesNoData) {
 }
 
 TEST(HistoryFaults, RecreatesPartiallyCreatedRepository) {
-  const auto real = store::make_posix_env();
+  const auto real = make_posix_env();
   bool created = false;
   for (int fail_index = 0; !created && fail_index < 100; ++fail_index) {
     const support::TempDir scratch("/dev/shm");
@@ -139,7 +139,7 @@ TEST(HistoryFaults, RecreatesPartiallyCreatedRepository) {
 // publishing and compacting periodically, and then exits.
 [[noreturn]] void run_writer_and_exit(const std::string& repository,
                                       const std::deque<OwnedRecord>& records) {
-  const auto env = store::make_posix_env();
+  const auto env = make_posix_env();
   auto writer = store::open_history_writer(*env, options_for(repository, false));
   if (!writer) _exit(3);
   std::vector<store::Change> changes;

@@ -56,7 +56,7 @@ class HistoryFixture : public ::testing::Test {
 
   support::TempDir scratch{"/dev/shm"};
   std::string repository;
-  std::unique_ptr<store::Env> env = store::make_posix_env();
+  std::unique_ptr<Env> env = make_posix_env();
   Scenario scenario;
   /// Number of scenario records that flush() has already added.
   std::size_t added_records = 0;

@@ -192,7 +192,7 @@ TEST_F(HistoryMemoryTest, ReleasesRollupMemoryWhenIdle) {
 // Fails each file operation in turn while publishing a streamed pack, then continues with a new
 // writer, as the daemon does.
 TEST(HistoryMemory, RecoversFromAnyWriteErrorInStreamedPack) {
-  const auto real = store::make_posix_env();
+  const auto real = make_posix_env();
   bool reached_end = false;
   for (int fail_index = 0; !reached_end && fail_index < 100; ++fail_index) {
     const support::TempDir scratch("/dev/shm");

@@ -160,7 +160,7 @@ TEST_F(HistoryPinsTest, RejectsInvalidPins) {
   flush();
   const auto rejected = [&](const std::string& name, const store::ObjectId& commit) {
     const auto result = writer->pin(name, commit);
-    return !result && result.error().kind == store::HistoryError::Kind::kRejected;
+    return !result && result.error().kind == Error::Kind::kRejected;
   };
   const store::ObjectId head = resolve_id("main");
   for (const std::string name :

@@ -76,9 +76,7 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
     }
   }
 
-  void expect_cut(const store::HistoryError& error) const {
-    EXPECT_TRUE(env_.is_cut()) << error.message;
-  }
+  void expect_cut(const Error& error) const { EXPECT_TRUE(env_.is_cut()) << error.message; }
 
   // Makes the next run delete superseded packs at start-up instead of five minutes later.
   void expire_grace_period() {

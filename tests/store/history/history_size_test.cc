@@ -140,7 +140,7 @@ class HistorySizeTest : public HistoryFixture {
   }
 
   [[nodiscard]] std::unique_ptr<store::HistoryWriter> open_writer(
-      store::Env& file_env, const std::string& path, const std::string& host = "testhost",
+      Env& file_env, const std::string& path, const std::string& host = "testhost",
       const std::string& boot = "boot-0") const {
     store::HistoryOptions options;
     options.repository = path;
@@ -167,8 +167,7 @@ class HistorySizeTest : public HistoryFixture {
     const auto result = try_add_records(target, from, end);
     ASSERT_TRUE(result) << result.error().message;
   }
-  tl::expected<void, store::HistoryError> try_add_records(store::HistoryWriter& target,
-                                                          std::size_t from, std::size_t end) {
+  Result<void> try_add_records(store::HistoryWriter& target, std::size_t from, std::size_t end) {
     std::vector<store::Change> changes;
     for (; from < end; ++from) {
       if (auto result = target.add(scenario.records()[from].view(changes)); !result) return result;

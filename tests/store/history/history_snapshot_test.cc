@@ -53,7 +53,7 @@ TEST_F(HistorySnapshotTest, LoadingEmptyRepositoryFails) {
   std::vector<std::string> missing;
   const auto seq = store::load_tree_from_history(repository, perms, tree, missing);
   ASSERT_FALSE(seq);
-  EXPECT_EQ(seq.error().kind, store::reader::ReadError::Kind::kNotFound);
+  EXPECT_EQ(seq.error().kind, Error::Kind::kNotFound);
 }
 
 TEST_F(HistorySnapshotTest, SnapshotBecomesRootOfNewRepository) {
@@ -137,7 +137,7 @@ TEST(HistoryShadowTree, EscapesValueThatResemblesSha1Collision) {
 
 TEST(HistoryShadowTree, EvictsAndReloadsColdDirectories) {
   const support::TempDir scratch;
-  auto env = store::make_posix_env();
+  auto env = make_posix_env();
   store::HistoryOptions options{.repository = scratch.path() + "/h.git",
                                 .host = "host",
                                 .boot_id = "boot",

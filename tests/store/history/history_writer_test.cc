@@ -271,7 +271,7 @@ TEST_F(HistoryWriterTest, RejectsInconsistentRecordWithoutSideEffects) {
   std::vector<store::Change> changes;
   const auto result = writer->add(bad.view(changes));
   ASSERT_FALSE(result);
-  EXPECT_EQ(result.error().kind, store::HistoryError::Kind::kRejected);
+  EXPECT_EQ(result.error().kind, Error::Kind::kRejected);
   scenario.write("/a", "2");
   flush();
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));

@@ -185,7 +185,7 @@ TEST_F(PackCompactionTest, DamagedPackIsReportedOnceAndSkipped) {
   ASSERT_TRUE(compactor.open());
   const auto step = compactor.step();
   ASSERT_FALSE(step);
-  EXPECT_EQ(step.error().kind, store::HistoryError::Kind::kDamaged);
+  EXPECT_EQ(step.error().kind, Error::Kind::kDamaged);
   const auto next = compactor.step();
   ASSERT_TRUE(next);
   EXPECT_FALSE(*next);
@@ -327,7 +327,7 @@ TEST_F(PackCompactionTest, Bug_PackWithMissingFileIsReportedOnceAndSkipped) {
     std::filesystem::rename(path, path + ".away");
     const auto step = compactor.step();
     ASSERT_FALSE(step) << suffix;
-    EXPECT_EQ(step.error().kind, store::HistoryError::Kind::kDamaged) << suffix;
+    EXPECT_EQ(step.error().kind, Error::Kind::kDamaged) << suffix;
     const auto next = compactor.step();
     ASSERT_TRUE(next) << suffix;
     EXPECT_FALSE(*next) << suffix;
@@ -354,7 +354,7 @@ TEST_F(PackCompactionTest, Bug_MergeFailsImmediatelyOnWriteError) {
   std::uint64_t budget = 100'000;
   const auto result = merge.copy(budget);
   ASSERT_FALSE(result);
-  EXPECT_EQ(result.error().kind, store::HistoryError::Kind::kIo);
+  EXPECT_EQ(result.error().kind, Error::Kind::kIo);
 }
 
 }  // namespace

@@ -51,7 +51,7 @@ inline std::size_t packs_on_disk(const std::string& repository) {
 
 /// A pack compactor and its dependencies, opened without a history writer.
 struct StandaloneCompactor {
-  StandaloneCompactor(store::Env& env, const std::string& repository)
+  StandaloneCompactor(Env& env, const std::string& repository)
       : files(env, repository, false), objects(store::ObjectStore::open(repository).value()) {
     EXPECT_TRUE(compactor.open());
   }

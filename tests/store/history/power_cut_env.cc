@@ -31,8 +31,6 @@ namespace vxs::history_test {
 namespace {
 
 namespace fs = std::filesystem;
-using store::EnvFile;
-using store::IoResult;
 
 std::string parent_of(const std::string& path) { return path.substr(0, path.rfind('/')); }
 
@@ -43,23 +41,23 @@ class MirroredFile final : public EnvFile {
   MirroredFile(std::unique_ptr<EnvFile> disk, std::unique_ptr<EnvFile> real)
       : disk_(std::move(disk)), real_(std::move(real)) {}
 
-  IoResult<void> write_at(std::uint64_t offset, std::string_view data) override {
+  Result<void> write_at(std::uint64_t offset, std::string_view data) override {
     if (auto result = disk_->write_at(offset, data); !result) return result;
     return real_->write_at(offset, data);
   }
-  IoResult<void> read_at(std::uint64_t offset, std::size_t size, std::string& out) override {
+  Result<void> read_at(std::uint64_t offset, std::size_t size, std::string& out) override {
     return real_->read_at(offset, size, out);
   }
-  IoResult<void> sync() override { return disk_->sync(); }
-  IoResult<void> preallocate(std::uint64_t size) override {
+  Result<void> sync() override { return disk_->sync(); }
+  Result<void> preallocate(std::uint64_t size) override {
     if (auto result = disk_->preallocate(size); !result) return result;
     return real_->preallocate(size);
   }
-  IoResult<void> truncate(std::uint64_t size) override {
+  Result<void> truncate(std::uint64_t size) override {
     if (auto result = disk_->truncate(size); !result) return result;
     return real_->truncate(size);
   }
-  IoResult<std::uint64_t> size() override { return real_->size(); }
+  Result<std::uint64_t> size() override { return real_->size(); }
 
  private:
   std::unique_ptr<EnvFile> disk_;
@@ -105,7 +103,7 @@ void PowerCutEnv::put_file(const std::string& path, const std::string& text) {
   std::ofstream(path, std::ios::binary | std::ios::trunc) << text;
 }
 
-IoResult<std::unique_ptr<EnvFile>> PowerCutEnv::create_file(const std::string& path) {
+Result<std::unique_ptr<EnvFile>> PowerCutEnv::create_file(const std::string& path) {
   auto disk = disk_.create_file(path);
   if (!disk) return disk;
   auto real = real_->create_file(path);
@@ -113,7 +111,7 @@ IoResult<std::unique_ptr<EnvFile>> PowerCutEnv::create_file(const std::string& p
   return std::make_unique<MirroredFile>(*std::move(disk), *std::move(real));
 }
 
-IoResult<std::unique_ptr<EnvFile>> PowerCutEnv::open_file(const std::string& path, bool writable) {
+Result<std::unique_ptr<EnvFile>> PowerCutEnv::open_file(const std::string& path, bool writable) {
   auto real = real_->open_file(path, writable);
   if (!real || !writable) return real;
   auto disk = disk_.open_file(path, writable);
@@ -121,32 +119,32 @@ IoResult<std::unique_ptr<EnvFile>> PowerCutEnv::open_file(const std::string& pat
   return std::make_unique<MirroredFile>(*std::move(disk), *std::move(real));
 }
 
-IoResult<std::unique_ptr<store::EnvMapping>> PowerCutEnv::create_mapping(const std::string& path,
-                                                                         std::size_t /*size*/) {
-  return tl::unexpected(store::make_io_error(ENOTSUP, "map", path));
+Result<std::unique_ptr<EnvMapping>> PowerCutEnv::create_mapping(const std::string& path,
+                                                                std::size_t /*size*/) {
+  return os_error("map", path, ENOTSUP);
 }
-IoResult<std::unique_ptr<store::EnvMapping>> PowerCutEnv::create_anonymous(std::size_t size) {
+Result<std::unique_ptr<EnvMapping>> PowerCutEnv::create_anonymous(std::size_t size) {
   return real_->create_anonymous(size);
 }
-IoResult<std::string> PowerCutEnv::read_file(const std::string& path) {
+Result<std::string> PowerCutEnv::read_file(const std::string& path) {
   return real_->read_file(path);
 }
 
-IoResult<void> PowerCutEnv::rename_file(const std::string& from, const std::string& to) {
+Result<void> PowerCutEnv::rename_file(const std::string& from, const std::string& to) {
   if (auto result = disk_.rename_file(from, to); !result) return result;
   if (to.ends_with("/refs/heads/main")) heads_.push_back(disk_.contents(to).substr(0, 40));
   return real_->rename_file(from, to);
 }
-IoResult<void> PowerCutEnv::remove_file(const std::string& path) {
+Result<void> PowerCutEnv::remove_file(const std::string& path) {
   if (auto result = disk_.remove_file(path); !result) return result;
   return real_->remove_file(path);
 }
-IoResult<std::vector<std::string>> PowerCutEnv::list_directory(const std::string& path) {
+Result<std::vector<std::string>> PowerCutEnv::list_directory(const std::string& path) {
   return real_->list_directory(path);
 }
 
-IoResult<void> PowerCutEnv::make_directories(const std::string& path) {
-  if (is_cut()) return tl::unexpected(store::make_io_error(EIO, "make directory", path));
+Result<void> PowerCutEnv::make_directories(const std::string& path) {
+  if (is_cut()) return os_error("make directory", path, EIO);
   std::vector<std::string> created;
   for (std::string name = path; !real_->exists(name); name = parent_of(name))
     created.push_back(name);
@@ -158,7 +156,7 @@ IoResult<void> PowerCutEnv::make_directories(const std::string& path) {
   return {};
 }
 
-IoResult<void> PowerCutEnv::sync_directory(const std::string& path) {
+Result<void> PowerCutEnv::sync_directory(const std::string& path) {
   if (auto result = disk_.sync_directory(path); !result) return result;
   for (auto& [name, synced] : directories_) synced = synced || parent_of(name) == path;
   return {};

@@ -15,7 +15,7 @@ namespace vxs::history_test {
 /// Writes go both to real files under `root` and to a FaultEnv, which tracks what is durable. At a
 /// power cut, unsynced data, unsynced directory entries and unsynced directories are each lost or
 /// kept independently. This is more pessimistic than any real file system.
-class PowerCutEnv final : public store::Env {
+class PowerCutEnv final : public Env {
  public:
   PowerCutEnv(std::string root, std::uint64_t seed);
 
@@ -32,27 +32,26 @@ class PowerCutEnv final : public store::Env {
   /// Replaces a file, both on the simulated disk and in the real directory.
   void put_file(const std::string& path, const std::string& text);
 
-  store::IoResult<std::unique_ptr<store::EnvFile>> create_file(const std::string& path) override;
-  store::IoResult<std::unique_ptr<store::EnvFile>> open_file(const std::string& path,
-                                                             bool writable) override;
-  store::IoResult<std::unique_ptr<store::EnvMapping>> create_mapping(const std::string& path,
-                                                                     std::size_t size) override;
-  store::IoResult<std::unique_ptr<store::EnvMapping>> create_anonymous(std::size_t size) override;
-  store::IoResult<std::string> read_file(const std::string& path) override;
-  store::IoResult<void> rename_file(const std::string& from, const std::string& to) override;
-  store::IoResult<void> remove_file(const std::string& path) override;
-  store::IoResult<std::vector<std::string>> list_directory(const std::string& path) override;
-  store::IoResult<void> make_directories(const std::string& path) override;
-  store::IoResult<void> sync_directory(const std::string& path) override;
+  Result<std::unique_ptr<EnvFile>> create_file(const std::string& path) override;
+  Result<std::unique_ptr<EnvFile>> open_file(const std::string& path, bool writable) override;
+  Result<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
+                                                     std::size_t size) override;
+  Result<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override;
+  Result<std::string> read_file(const std::string& path) override;
+  Result<void> rename_file(const std::string& from, const std::string& to) override;
+  Result<void> remove_file(const std::string& path) override;
+  Result<std::vector<std::string>> list_directory(const std::string& path) override;
+  Result<void> make_directories(const std::string& path) override;
+  Result<void> sync_directory(const std::string& path) override;
   bool exists(const std::string& path) override;
   bool is_memory_file_system(const std::string& path) override;
-  store::DiskSpace space(const std::string& path) override { return real_->space(path); }
+  DiskSpace space(const std::string& path) override { return real_->space(path); }
   std::uint64_t random_bits() override;
 
  private:
   [[nodiscard]] bool is_lost(const std::string& directory, bool all_lost);
 
-  std::unique_ptr<store::Env> real_ = store::make_posix_env();
+  std::unique_ptr<Env> real_ = make_posix_env();
   std::string root_;
   std::mt19937_64 random_;
   store::test::FaultEnv disk_;

@@ -1,5 +1,5 @@
 # Test support for the journal, including a fault-injecting Env.
-vxs_library(vxs_journal_test_support OPTIMISED
+vxs_library(vxs_journal_test_support
   SOURCES ../fault_env.cc ../state_changes.cc workload.cc
   LINK vxs_journal)
 

@@ -196,7 +196,7 @@ TEST(Checkpoint, DetectsCorruptionAndTruncationWithoutModifyingTree) {
     env.put_file(kPath, bad);
     const auto flipped = load_checkpoint(env, kPath, loaded.perms, loaded.tree);
     ASSERT_FALSE(flipped.has_value()) << "byte " << i;
-    EXPECT_EQ(flipped.error().kind, JournalError::Kind::kDamaged);
+    EXPECT_EQ(flipped.error().kind, Error::Kind::kDamaged);
     env.put_file(kPath, good.substr(0, i));
     ASSERT_FALSE(load_checkpoint(env, kPath, loaded.perms, loaded.tree).has_value()) << i;
   }
@@ -254,7 +254,7 @@ TEST(Checkpoint, RejectsOtherFormatVersions) {
     TestStore loaded;
     const auto meta = load_checkpoint(env, kPath, loaded.perms, loaded.tree);
     ASSERT_FALSE(meta.has_value());
-    EXPECT_EQ(meta.error().kind, JournalError::Kind::kUnsupportedVersion);
+    EXPECT_EQ(meta.error().kind, Error::Kind::kRejected);
   }
 }
 
@@ -278,8 +278,7 @@ TEST(Checkpoint, SkipsUnknownSectionOnlyIfMarkedSkippable) {
     ASSERT_FALSE(meta.has_value());
     // Skipping the block also skips the permission lists that it defines, so the counts in the end
     // block no longer match.
-    EXPECT_EQ(meta.error().kind,
-              skip ? JournalError::Kind::kDamaged : JournalError::Kind::kUnsupportedVersion);
+    EXPECT_EQ(meta.error().kind, skip ? Error::Kind::kDamaged : Error::Kind::kRejected);
   }
 }
 

@@ -27,7 +27,7 @@ class EarlierBoot : public RecoveryTest {
   void expect_damage(Workload& w) {
     const auto before = segments();
     ASSERT_FALSE(w.open());
-    EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
+    EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
     EXPECT_EQ(segments(), before) << "segments with records acknowledged in this boot must be kept";
     w.options.boot_id = "boot-03";
     ASSERT_TRUE(w.open()) << w.error.message;

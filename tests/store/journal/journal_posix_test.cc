@@ -98,7 +98,7 @@ TEST_P(PosixJournal, G4_CheckpointsOverflowToDiskWhenSpaceIsLow) {
     // number.
     for (int attempt = 0; attempt < 2; ++attempt) {
       const auto written = write_checkpoint(*env, location, meta, w.store->tree, w.system);
-      ASSERT_TRUE(written) << written.error().what;
+      ASSERT_TRUE(written) << written.error().message;
     }
     w.journal->checkpoint_done(meta.seq);
   }
@@ -211,7 +211,7 @@ TEST(PosixEnv, ReportsErrnoAndPath) {
   const auto missing = env->read_file("/nonexistent/vxs");
   ASSERT_FALSE(missing.has_value());
   EXPECT_EQ(missing.error().code, ENOENT);
-  EXPECT_EQ(missing.error().what, "open /nonexistent/vxs: No such file or directory");
+  EXPECT_EQ(missing.error().message, "open /nonexistent/vxs: No such file or directory");
   EXPECT_TRUE(env->is_memory_file_system("/dev/shm"));
   EXPECT_FALSE(env->is_memory_file_system("/nonexistent"));
   EXPECT_NE(env->random_bits(), env->random_bits());

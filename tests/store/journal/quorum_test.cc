@@ -92,7 +92,7 @@ TEST_F(QuorumTest, DamagedRecordIsNeverTruncatedInAnyBoot) {
     env.damage(file, find_seq(file, 21) + 30);
     w.options.boot_id = boot;
     ASSERT_FALSE(w.open()) << boot;
-    EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
+    EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
     EXPECT_NE(w.error.message.find("#20 "), std::string::npos) << w.error.message;
   }
 }

@@ -21,7 +21,7 @@ TEST_F(RecoveryTest, ReportsDamageWithinPublishedLengthOfMappedSegment) {
   env.damage(file, offset + 30);
   const std::string before = env.contents(file);
   ASSERT_FALSE(w.open());
-  EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
+  EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
   EXPECT_NE(w.error.message.find(file), std::string::npos) << w.error.message;
   EXPECT_NE(w.error.message.find("byte " + std::to_string(offset)), std::string::npos);
   EXPECT_NE(w.error.message.find("#20 "), std::string::npos) << w.error.message;
@@ -147,7 +147,7 @@ TEST_F(RecoveryTest, DiskModeRejectsDurableDamageAndTruncatesTornBatch) {
   // Damage in the middle is an error, because later batch headers show that the record was durable.
   env.damage(file, find_seq(file, 12) + 25);
   ASSERT_FALSE(w.open());
-  EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
+  EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
   EXPECT_NE(w.error.message.find("#11 "), std::string::npos) << w.error.message;
   // The same applies to a damaged batch header in the middle.
   env.put_file(file, good);
@@ -170,7 +170,7 @@ TEST_F(RecoveryTest, ProcessModeRejectsDamageInCompleteBatchOfCurrentBoot) {
   const std::uint64_t offset = find_seq(file, 38) + 10;
   env.damage(file, offset + 15);
   ASSERT_FALSE(w.open());
-  EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
+  EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
   // A batch whose write was interrupted by the kill consists of a valid prefix followed by zeros.
   std::string torn = good;
   std::fill(torn.begin() + static_cast<std::ptrdiff_t>(offset), torn.end(), '\0');
@@ -189,7 +189,7 @@ TEST_F(RecoveryTest, MissingMiddleSegmentIsDamage) {
     ASSERT_GT(files.size(), 3U);
     ASSERT_TRUE(env.remove_file(files[1]));
     ASSERT_FALSE(w.open());
-    EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
+    EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
     EXPECT_NE(w.error.message.find(files[0]), std::string::npos) << w.error.message;
     EXPECT_NE(w.error.message.find("a later segment continues"), std::string::npos);
   }
@@ -236,7 +236,7 @@ TEST_F(RecoveryTest, DamagedCheckpointFallsBackToOlderCheckpointAndRecords) {
   // Recovery fails if no records remain to bring the older checkpoint up to date.
   for (const auto& name : segments()) ASSERT_TRUE(env.remove_file(name));
   ASSERT_FALSE(w.open());
-  EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
+  EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
 }
 
 TEST_F(RecoveryTest, InapplicableRecordIsDamageAndIsNotPartiallyApplied) {
@@ -291,7 +291,7 @@ TEST_F(RecoveryTest, OtherSegmentVersionsAreRejectedAndLeftUnchanged) {
     store_le(bytes.data() + kIdentityBytes - 4, crc32c(0, bytes.data(), kIdentityBytes - 4));
     env.put_file(files.front(), bytes);
     ASSERT_FALSE(w.open());
-    EXPECT_EQ(w.error.kind, JournalError::Kind::kUnsupportedVersion);
+    EXPECT_EQ(w.error.kind, Error::Kind::kRejected);
     EXPECT_NE(w.error.message.find("format version " + std::to_string(version)), std::string::npos);
     EXPECT_NE(w.error.message.find("vxs export"), std::string::npos);
     EXPECT_EQ(segments(), files);
@@ -328,7 +328,7 @@ TEST_F(RecoveryTest, SkipsUnknownRecordTypeOnlyIfMarkedSkippable) {
       }
     } else {
       ASSERT_FALSE(w.open());
-      EXPECT_EQ(w.error.kind, JournalError::Kind::kUnsupportedVersion);
+      EXPECT_EQ(w.error.kind, Error::Kind::kRejected);
     }
   }
 }
@@ -371,7 +371,7 @@ TEST_F(RecoveryTest, InapplicableStateRecordIsDamageAndEarlierStateIsServed) {
   ASSERT_TRUE(w.journal->append(StateRecord{31, 0, DomainRemoved{4000}}));  // unknown domain
   kill(w);
   ASSERT_FALSE(w.open());
-  EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
+  EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
   w.options.accept_damage = true;
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.journal->last_seq(), 30U);

@@ -89,7 +89,7 @@ class Workload {
   SystemState system;
   std::unique_ptr<Journal> journal;
   RecoveryReport report;
-  JournalError error;
+  Error error;
   ReplayHook replay;  ///< passed to open_journal()
   int losses = 0;     ///< number of times that flush() returned false
 

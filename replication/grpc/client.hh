@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "replication/etcd/etcd.hh"
+#include "store/base/result.hh"
 
 namespace vxs::replication {
 
@@ -23,7 +24,6 @@ struct ClientOptions {
 /// because they may have been committed. The client is not thread-safe.
 ///
 /// Fails if a URL or a PEM file is invalid; the message includes advice.
-[[nodiscard]] tl::expected<std::unique_ptr<Etcd>, std::string> connect(
-    const ClientOptions& options);
+[[nodiscard]] Result<std::unique_ptr<Etcd>, std::string> connect(const ClientOptions& options);
 
 }  // namespace vxs::replication

@@ -1,4 +1,4 @@
-#include "replication/etcd/client.hh"
+#include "replication/grpc/client.hh"
 
 #include <fmt/format.h>
 #include <grpcpp/grpcpp.h>
@@ -8,6 +8,7 @@
 
 #include "etcd.grpc.pb.h"
 #include "store/base/read_text.hh"
+#include "store/base/result.hh"
 
 namespace vxs::replication {
 namespace {
@@ -41,7 +42,7 @@ bool is_loopback(const std::string& target) {
          target.starts_with("[::1]:");
 }
 
-tl::expected<Address, std::string> parse_address(const std::string& url, bool insecure) {
+Result<Address, std::string> parse_address(const std::string& url, bool insecure) {
   const bool tls = url.starts_with("https://");
   if (!tls && !url.starts_with("http://")) {
     return tl::unexpected(
@@ -63,9 +64,9 @@ tl::expected<Address, std::string> parse_address(const std::string& url, bool in
   return Address{std::move(target), tls};
 }
 
-tl::expected<std::string, std::string> read_pem(const std::string& path) {
+Result<std::string, std::string> read_pem(const std::string& path) {
   if (path.empty()) return std::string();
-  auto text = store::read_text(path);
+  auto text = read_text(path);
   if (!text) {
     return tl::unexpected(fmt::format("cannot read {}: {}", path, std::strerror(text.error())));
   }
@@ -76,8 +77,7 @@ tl::expected<std::string, std::string> read_pem(const std::string& path) {
   return *std::move(text);
 }
 
-tl::expected<grpc::SslCredentialsOptions, std::string> load_tls_options(
-    const ClientOptions& options) {
+Result<grpc::SslCredentialsOptions, std::string> load_tls_options(const ClientOptions& options) {
   if (options.cert.empty() != options.key.empty()) {
     return tl::unexpected(std::string("cert and key must be set together"));
   }
@@ -131,7 +131,7 @@ class Client final : public Etcd {
     members_.push_back({address.target, std::move(channel), std::move(stub)});
   }
 
-  tl::expected<Page, std::string> read(const ReadRequest& query) override {
+  Result<Page, std::string> read(const ReadRequest& query) override {
     pb::RangeRequest request;
     request.set_key(query.from);
     request.set_range_end(query.to);
@@ -157,7 +157,7 @@ class Client final : public Etcd {
     return result;
   }
 
-  tl::expected<void, std::string> compact(std::int64_t revision) override {
+  Result<void, std::string> compact(std::int64_t revision) override {
     pb::CompactionRequest request;
     request.set_revision(revision);
     pb::CompactionResponse response;
@@ -250,15 +250,13 @@ class Client final : public Etcd {
 
 }  // namespace
 
-tl::expected<std::unique_ptr<Etcd>, std::string> connect(const ClientOptions& options) {
+Result<std::unique_ptr<Etcd>, std::string> connect(const ClientOptions& options) {
   if (options.members.empty()) return tl::unexpected(std::string("no etcd endpoint is configured"));
-  const auto tls_options = load_tls_options(options);
-  if (!tls_options) return tl::unexpected(tls_options.error());
+  const auto tls_options = VXS_TRY(load_tls_options(options));
   auto client = std::make_unique<Client>();
   for (const std::string& url : options.members) {
-    const auto address = parse_address(url, options.insecure);
-    if (!address) return tl::unexpected(address.error());
-    client->add_member(*address, *tls_options);
+    const auto address = VXS_TRY(parse_address(url, options.insecure));
+    client->add_member(address, tls_options);
   }
   return client;
 }

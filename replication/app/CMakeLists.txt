@@ -1,0 +1,26 @@
+vxs_library(vxs_replication_app
+  SOURCES
+    config_file.cc
+    driver.cc
+    fleet_bootstrap.cc
+    fleet_list.cc
+    fleet_open.cc
+    fleet_vms.cc
+    ha_directories.cc
+    leader_marker.cc
+    lease_socket.cc
+    mirror_command.cc
+    options.cc
+    os.cc
+    pools.cc
+    serve_command.cc
+    status_file.cc
+    stores.cc
+    vm_publisher.cc
+  LINK vxs_base vxs_host_config vxs_host_logging vxs_host_process vxs_protocol vxs_replication_etcd
+    vxs_replication_grpc vxs_replication_leader vxs_replication_mirror vxs_replication_vms vxs_tool
+    vxs_transport CLI11::CLI11)
+
+vxs_executable(vxenstored-replicate SOURCES main.cc LINK vxs_replication_app)
+set_target_properties(vxenstored-replicate PROPERTIES
+  RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/replication)

@@ -1,0 +1,2 @@
+vxs_library(vxs_replication_etcd
+  LINK vxs_base)

@@ -1,0 +1,6 @@
+vxs_library(vxs_replication_mirror
+  SOURCES
+    journal_chunks.cc
+    journal_mirror.cc
+    journal_restorer.cc
+  LINK vxs_base vxs_journal vxs_protocol vxs_replication_etcd)

@@ -1,0 +1,8 @@
+vxs_library(vxs_replication_vms
+  SOURCES
+    domain_monitor.cc
+    fleet_vms.cc
+    vm_entry.cc
+    vm_list.cc
+  LINK vxs_base vxs_replication_etcd vxs_replication_mirror PkgConfig::xenstore
+    nlohmann_json::nlohmann_json)

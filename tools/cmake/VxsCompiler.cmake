@@ -1,0 +1,25 @@
+# Settings that apply to every target: ccache and the sanitizers.
+
+find_program(VXS_CCACHE ccache)
+if(VXS_CCACHE AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
+  # ccache needs these settings to cache files that use a precompiled header.
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_SLOPPINESS=pch_defines,time_macros ${VXS_CCACHE})
+  add_compile_options("$<$<COMPILE_LANG_AND_ID:CXX,Clang>:SHELL:-Xclang -fno-pch-timestamp>")
+endif()
+
+if(VXS_SANITIZE STREQUAL "address")
+  # The vptr check opens a pipe to probe an address. In tests that exhaust the file descriptors, it
+  # reports every object as invalid.
+  add_compile_options(-fsanitize=address,undefined -fno-sanitize=vptr -fno-sanitize-recover=all)
+  add_link_options(-fsanitize=address,undefined)
+  add_compile_definitions(VXS_ASAN=1)
+elseif(VXS_SANITIZE STREQUAL "thread")
+  add_compile_options(-fsanitize=thread)
+  add_link_options(-fsanitize=thread)
+  add_compile_definitions(VXS_TSAN=1)
+elseif(VXS_SANITIZE)
+  message(FATAL_ERROR "invalid VXS_SANITIZE '${VXS_SANITIZE}': expected 'address', 'thread' or empty")
+endif()
+if(VXS_FUZZ)
+  add_compile_options(-fsanitize=fuzzer-no-link)
+endif()
