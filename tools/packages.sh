@@ -16,19 +16,21 @@ build_packages=(
   libxen-dev libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev
   xenstore-utils python3 python3-pyxs)
 
-# For the full test suite: fuzzers, the stock daemons for comparison, manual page checks, packet
-# traces and shell completion.
-check_packages=(
+# For tools/check: the stock daemons for comparison, manual page checks, packet traces and shell
+# completion.
+check_packages=("xen-utils-$xen" e2fsprogs mold mandoc tshark fish zsh python3-jsonschema curl)
+
+# For the sanitizers, the fuzzers, tools/lint and the instruction counts.
+analysis_packages=(
   "clang-$clang" "clang-tidy-$clang" "clang-format-$clang" "libclang-rt-$clang-dev"
-  "lld-$clang" "llvm-$clang" "xen-utils-$xen" e2fsprogs mold mandoc tshark fish zsh
-  python3-jsonschema)
+  "lld-$clang" "llvm-$clang" valgrind)
 
 # For replication/ and its tests with real etcd servers. Without these, vxenstored-replicate is not
 # built.
 replication_packages=(libgrpc++-dev protobuf-compiler-grpc etcd-server etcd-client openssl)
 
 # For the web UI tests: a browser and its driver. Node.js builds from other sources include npm.
-web_packages=(chromium fonts-dejavu-core curl)
+web_packages=(chromium fonts-dejavu-core)
 command -v npm >/dev/null || web_packages+=(nodejs npm)
 
 # For tests/xen: the emulator and the contents of the emulated system.

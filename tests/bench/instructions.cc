@@ -252,6 +252,23 @@ void print_costs(const Costs& costs) {
   }
 }
 
+/// Reads a table that print_costs() wrote.
+Costs read_costs(const std::string& path) {
+  std::ifstream file(path);
+  std::string heading;
+  std::getline(file, heading);
+  Costs costs;
+  for (std::size_t i = 0; i < costs.size(); ++i) {
+    std::string name;
+    file >> name >> costs[i].instructions >> costs[i].system_calls;
+    if (!file || name != kOperations[i].name) {
+      throw BenchError(
+          fmt::format("invalid baseline '{}': expected a row for {}", path, kOperations[i].name));
+    }
+  }
+  return costs;
+}
+
 void print_files(const Costs& costs) {
   for (std::size_t i = 0; i < costs.size(); ++i) {
     const auto& files = costs[i].files;
@@ -275,8 +292,9 @@ int main(int argc, char** argv) {
   app.add_option("BUILD", build, "Build directory to measure")
       ->required()
       ->check(CLI::ExistingDirectory);
-  app.add_option("BASELINE", baseline, "Build directory to compare with")
-      ->check(CLI::ExistingDirectory);
+  app.add_option("BASELINE", baseline,
+                 "Build directory, or saved output of this program, to compare with")
+      ->check(CLI::ExistingPath);
   app.add_option("--operations", operations, "Run this many operations of each type")
       ->check(CLI::Range(10, 1'000'000));
   bool files = false;
@@ -293,9 +311,14 @@ int main(int argc, char** argv) {
     app.parse(argc, argv);
     const Costs costs = measure(build, operations, extra);
     if (files) print_files(costs);
-    if (!baseline.empty()) return compare(measure(baseline, operations, {}), costs, limit) ? 0 : 1;
-    print_costs(costs);
-    return 0;
+    if (baseline.empty()) {
+      print_costs(costs);
+      return 0;
+    }
+    const Costs expected = std::filesystem::is_directory(baseline)
+                               ? measure(baseline, operations, {})
+                               : read_costs(baseline);
+    return compare(expected, costs, limit) ? 0 : 1;
   } catch (const CLI::ParseError& error) {
     return app.exit(error) == 0 ? 0 : 2;
   } catch (const std::exception& error) {

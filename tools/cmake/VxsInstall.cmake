@@ -3,37 +3,44 @@
 if(CMAKE_INSTALL_PREFIX_INITIALIZED_TO_DEFAULT)
   set_property(CACHE CMAKE_INSTALL_PREFIX PROPERTY VALUE /usr)
 endif()
+include(GNUInstallDirs)
 
-install(TARGETS vxenstored vxenstored-supervise DESTINATION sbin)
-install(TARGETS vxs DESTINATION bin)
-install(PROGRAMS systemd/vxenstored-archive tools/packaging/vxenstored-enable tools/packaging/vxenstored-disable
-  DESTINATION sbin)
-# Optional static replacements for the binaries above.
-if(TARGET static_programs)
-  install(TARGETS vxenstored-static vxenstored-supervise-static DESTINATION sbin COMPONENT static EXCLUDE_FROM_ALL)
-  install(TARGETS vxs-static DESTINATION bin COMPONENT static EXCLUDE_FROM_ALL)
-endif()
+install(TARGETS vxenstored vxenstored-supervise DESTINATION ${CMAKE_INSTALL_SBINDIR})
+install(TARGETS vxs DESTINATION ${CMAKE_INSTALL_BINDIR})
+install(PROGRAMS systemd/vxenstored-archive tools/packaging/vxenstored-enable
+  tools/packaging/vxenstored-disable TYPE SBIN)
 if(TARGET vxenstored-replicate)
-  install(TARGETS vxenstored-replicate DESTINATION sbin)
+  install(TARGETS vxenstored-replicate DESTINATION ${CMAKE_INSTALL_SBINDIR})
+endif()
+# Optional static replacements for the programs above.
+if(TARGET static_programs)
+  install(TARGETS vxenstored-static vxenstored-supervise-static
+    DESTINATION ${CMAKE_INSTALL_SBINDIR} COMPONENT static EXCLUDE_FROM_ALL)
+  install(TARGETS vxs-static DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT static EXCLUDE_FROM_ALL)
 endif()
 
-install(DIRECTORY tools/man/ DESTINATION share/man/man1 FILES_MATCHING PATTERN "*.1")
-install(DIRECTORY tools/man/ DESTINATION share/man/man5 FILES_MATCHING PATTERN "*.5")
-install(DIRECTORY tools/man/ DESTINATION share/man/man8 FILES_MATCHING PATTERN "*.8")
-install(FILES tools/completion/vxs DESTINATION share/bash-completion/completions)
-install(FILES tools/completion/vxs.fish DESTINATION share/fish/vendor_completions.d)
+foreach(section 1 5 8)
+  install(DIRECTORY tools/man/ DESTINATION ${CMAKE_INSTALL_MANDIR}/man${section}
+    FILES_MATCHING PATTERN "*.${section}")
+endforeach()
+
+install(FILES tools/completion/vxs DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
+install(FILES tools/completion/vxs.fish
+  DESTINATION ${CMAKE_INSTALL_DATADIR}/fish/vendor_completions.d)
 if(EXISTS /etc/debian_version)
-  install(FILES tools/completion/_vxs DESTINATION share/zsh/vendor-completions)
+  install(FILES tools/completion/_vxs DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/vendor-completions)
 else()
-  install(FILES tools/completion/_vxs DESTINATION share/zsh/site-functions)
+  install(FILES tools/completion/_vxs DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/site-functions)
 endif()
+
+# systemd searches lib on every architecture, so these do not use CMAKE_INSTALL_LIBDIR.
 install(DIRECTORY systemd/ DESTINATION lib/systemd/system
   FILES_MATCHING PATTERN "*.service" PATTERN "*.timer")
 install(FILES systemd/vxenstored.tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME vxenstored.conf)
-install(FILES docs/vxenstored.toml.example DESTINATION share/doc/vxenstored/examples)
-install(FILES docs/README.md docs/tutorial.md DESTINATION share/doc/vxenstored)
-install(DIRECTORY docs/how-to docs/reference docs/explanation docs/internals
-  DESTINATION share/doc/vxenstored)
-install(FILES tools/schema/vxs.schema.json DESTINATION share/vxenstored)
-install(DIRECTORY tools/monitoring DESTINATION share/doc/vxenstored)
-install(FILES tools/wireshark/xenstore.lua DESTINATION lib/${CMAKE_LIBRARY_ARCHITECTURE}/wireshark/plugins)
+
+install(FILES docs/README.md docs/tutorial.md TYPE DOC)
+install(DIRECTORY docs/how-to docs/reference docs/explanation docs/internals tools/monitoring
+  TYPE DOC)
+install(FILES docs/vxenstored.toml.example DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
+install(FILES tools/schema/vxs.schema.json DESTINATION ${CMAKE_INSTALL_DATADIR}/vxenstored)
+install(FILES tools/wireshark/xenstore.lua DESTINATION ${CMAKE_INSTALL_LIBDIR}/wireshark/plugins)
