@@ -7,7 +7,10 @@ vxs_library(vxs_history_format
     git_path.cc
     layout_version.cc
     meta_file.cc
+    newest_seq.cc
+    pack_group_times.cc
     pin_names.cc
+    redaction.cc
     rollup_message.cc
     subject.cc
     write_coalescer.cc

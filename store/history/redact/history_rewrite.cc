@@ -11,8 +11,8 @@
 #include "store/history/git/commit_object.hh"
 #include "store/history/index/index_part.hh"
 #include "store/history/redact/redacted_message.hh"
+#include "store/history/refs/commit_window.hh"
 #include "store/history/retention/chain_writer.hh"
-#include "store/history/writer/commit_window.hh"
 
 namespace vxs::store {
 namespace {

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "store/base/result.hh"
+#include "store/history/format/redaction.hh"
 #include "store/history/git/commit_object.hh"
-#include "store/history/redact/redaction.hh"
 #include "store/history/redact/tree_redactor.hh"
 #include "store/history/retention/pack_group_finder.hh"
 

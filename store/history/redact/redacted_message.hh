@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "store/history/redact/redaction.hh"
+#include "store/history/format/redaction.hh"
 
 namespace vxs::store {
 

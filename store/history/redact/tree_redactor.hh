@@ -7,9 +7,9 @@
 #include <string_view>
 
 #include "store/base/result.hh"
+#include "store/history/format/redaction.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/tree_object.hh"
-#include "store/history/redact/redaction.hh"
 
 namespace vxs::store {
 

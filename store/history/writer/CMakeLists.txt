@@ -1,7 +1,5 @@
 vxs_library(vxs_history_writer
   SOURCES
-    commit_window.cc
-    conflict_ring.cc
     history_conflicts.cc
     history_domain_events.cc
     history_open.cc
@@ -13,14 +11,8 @@ vxs_library(vxs_history_writer
     history_snapshot.cc
     history_truncate.cc
     history_writer.cc
-    newest_seq.cc
     pending_aggregate.cc
     pending_squash.cc
-    shadow_apply.cc
-    shadow_dir.cc
-    shadow_tree.cc
-    snapshot_builder.cc
     squash_policy.cc
-    vm_names.cc
   LINK vxs_base vxs_history_format vxs_history_git vxs_history_index vxs_history_redact
-    vxs_history_retention vxs_protocol vxs_state vxs_tree)
+    vxs_history_refs vxs_history_retention vxs_history_shadow vxs_protocol vxs_state vxs_tree)

@@ -8,8 +8,8 @@
 #include "store/history/format/layout_version.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/index/indexer.hh"
+#include "store/history/shadow/vm_names.hh"
 #include "store/history/writer/history_writer.hh"
-#include "store/history/writer/vm_names.hh"
 
 namespace vxs::store {
 

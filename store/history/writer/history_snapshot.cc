@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "store/base/result.hh"
+#include "store/history/shadow/snapshot_builder.hh"
 #include "store/history/writer/history_writer.hh"
-#include "store/history/writer/snapshot_builder.hh"
 
 namespace vxs::store {
 

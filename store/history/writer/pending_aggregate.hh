@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "store/history/format/commit_message.hh"
-#include "store/history/redact/redaction.hh"
+#include "store/history/format/redaction.hh"
 #include "store/state/record.hh"
 
 namespace vxs::store {

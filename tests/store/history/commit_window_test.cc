@@ -1,6 +1,6 @@
 // Tests for CommitWindow: lookup of recent commits by sequence number, eviction, and reloading from
 // the repository.
-#include "store/history/writer/commit_window.hh"
+#include "store/history/refs/commit_window.hh"
 
 #include <malloc.h>
 

@@ -3,7 +3,7 @@
 
 #include "store/history/git/object_store.hh"
 #include "store/history/reader/load_tree.hh"
-#include "store/history/writer/shadow_tree.hh"
+#include "store/history/shadow/shadow_tree.hh"
 #include "tests/store/history/history_fixture.hh"
 
 namespace vxs::history_test {

@@ -1,5 +1,5 @@
 // Checks that redacted secrets do not appear in any object in the repository.
-#include "store/history/redact/redaction.hh"
+#include "store/history/format/redaction.hh"
 
 #include <array>
 

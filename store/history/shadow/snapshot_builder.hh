@@ -6,7 +6,7 @@
 #include <functional>
 
 #include "store/base/result.hh"
-#include "store/history/writer/shadow_tree.hh"
+#include "store/history/shadow/shadow_tree.hh"
 #include "store/tree/tree.hh"
 
 namespace vxs::store {

@@ -1,4 +1,4 @@
-#include "store/history/writer/vm_names.hh"
+#include "store/history/shadow/vm_names.hh"
 
 #include <algorithm>
 

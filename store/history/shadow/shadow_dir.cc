@@ -1,4 +1,4 @@
-#include "store/history/writer/shadow_dir.hh"
+#include "store/history/shadow/shadow_dir.hh"
 
 #include <algorithm>
 #include <cassert>

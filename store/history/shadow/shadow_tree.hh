@@ -15,9 +15,9 @@
 
 #include "store/base/result.hh"
 #include "store/history/format/meta_file.hh"
+#include "store/history/format/redaction.hh"
 #include "store/history/git/object_store.hh"
-#include "store/history/redact/redaction.hh"
-#include "store/history/writer/shadow_dir.hh"
+#include "store/history/shadow/shadow_dir.hh"
 #include "store/tree/change.hh"
 
 namespace vxs::store {

@@ -1,4 +1,4 @@
-#include "store/history/writer/shadow_tree.hh"
+#include "store/history/shadow/shadow_tree.hh"
 
 #include <algorithm>
 #include <cassert>

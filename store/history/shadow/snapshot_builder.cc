@@ -1,4 +1,4 @@
-#include "store/history/writer/snapshot_builder.hh"
+#include "store/history/shadow/snapshot_builder.hh"
 
 #include <algorithm>
 #include <memory>

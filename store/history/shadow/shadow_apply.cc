@@ -6,7 +6,7 @@
 #include "protocol/path.hh"
 #include "store/base/result.hh"
 #include "store/history/format/git_path.hh"
-#include "store/history/writer/shadow_tree.hh"
+#include "store/history/shadow/shadow_tree.hh"
 
 namespace vxs::store {
 namespace {

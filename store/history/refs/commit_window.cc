@@ -1,4 +1,4 @@
-#include "store/history/writer/commit_window.hh"
+#include "store/history/refs/commit_window.hh"
 
 #include <algorithm>
 #include <cassert>

@@ -1,4 +1,4 @@
-#include "store/history/redact/redaction.hh"
+#include "store/history/format/redaction.hh"
 
 #include <algorithm>
 #include <array>

@@ -1,4 +1,4 @@
-#include "store/history/writer/conflict_ring.hh"
+#include "store/history/refs/conflict_ring.hh"
 
 #include <algorithm>
 #include <charconv>

@@ -7,7 +7,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "store/history/writer/shadow_tree.hh"
+#include "store/history/shadow/shadow_tree.hh"
 #include "store/tree/change.hh"
 
 namespace vxs::store {
