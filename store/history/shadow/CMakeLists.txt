@@ -1,6 +1,5 @@
 vxs_library(vxs_history_shadow
   SOURCES
-    shadow_apply.cc
     shadow_dir.cc
     shadow_tree.cc
     snapshot_builder.cc

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <cassert>
+#include <cstddef>
 #include <map>
 
+#include "protocol/escape.hh"
 #include "protocol/path.hh"
 #include "store/base/result.hh"
 #include "store/history/format/git_path.hh"
@@ -20,6 +22,22 @@ std::string bucket_for_git_name(std::string_view git_name) {
 
 std::string missing_entry_error(std::string_view what, const ShadowDir& dir) {
   return "corrupt tree: missing " + std::string(what) + " in directory '" + dir.name + "'";
+}
+
+std::string apply_error(const Change& change, std::string_view problem) {
+  std::string text = "cannot apply the change to ";
+  protocol::append_escaped(text, change.path);
+  text += " in the history: ";
+  text += problem;
+  return text;
+}
+
+std::string permissions_text(const PermRef& perms) {
+  return perms ? format_permissions(perms->entries()) : "n0";
+}
+
+std::string_view full_name_if_hashed(std::string_view xenstore_name) {
+  return xenstore_name.size() > kMaxPlainName ? xenstore_name : std::string_view{};
 }
 
 }  // namespace
@@ -354,6 +372,360 @@ void ShadowTree::trim(std::size_t budget) {
     }
   }
   ++tick_;
+}
+
+std::string_view ShadowTree::placeholder(std::string_view path, std::string_view value,
+                                         bool omit) const noexcept {
+  if (redaction_ != nullptr && redaction_->hides(path, value)) return kRedacted;
+  return omit && !value.empty() ? kOmitted : std::string_view{};
+}
+
+Result<bool> ShadowTree::is_already_omitted(std::string_view path, std::string_view value) {
+  std::optional<TreeEntry> entry;
+  bool is_directory = path == "/";
+  if (!is_directory) {
+    const auto found = VXS_TRY(locate(path));
+    if (!found.entry) return false;
+    entry = found.entry;
+    is_directory = entry->mode == EntryMode::kDirectory;
+  }
+  if (is_directory) {
+    const auto directory = VXS_TRY(find_directory(path));
+    entry = find_entry(directory->tree.bytes(), ".value");
+    if (!entry || value.empty()) return !entry && value.empty();
+  }
+  const EntryMode mode = value.empty() ? EntryMode::kFile : EntryMode::kEscaped;
+  const std::string text = std::string(placeholder(path, value, true)) + '\n';
+  return entry->mode == mode && entry->id == objects_.hasher().hash(ObjectType::kBlob, text);
+}
+
+StoredValue ShadowTree::put_value(std::string_view path, std::string_view value,
+                                  const ObjectId& existing_blob) {
+  PackBuilder& pack = objects_.pack();
+  std::string replacement(placeholder(path, value, omit_values_));
+  if (replacement.empty() && redaction_ != nullptr) {
+    if (const auto masked = redaction_->mask(path, value)) replacement = protocol::escaped(*masked);
+  }
+  if (!replacement.empty()) {
+    const std::string text = replacement + '\n';
+    const ObjectId id = objects_.hasher().hash(ObjectType::kBlob, text);
+    if (id != existing_blob) pack.add(id, ObjectType::kBlob, text);
+    return {id, EntryMode::kEscaped};
+  }
+  std::string text(value);
+  text += '\n';
+  if (const auto id = objects_.hasher().hash_guest_blob(text)) {
+    if (*id != existing_blob) pack.add(*id, ObjectType::kBlob, text);
+    return {*id, EntryMode::kFile};
+  }
+  // The value looks like one half of a SHA-1 collision, which stock git would reject too. Escaping
+  // makes it harmless.
+  text = escape_complete_value(value) + '\n';
+  const ObjectId id = objects_.hasher().hash(ObjectType::kBlob, text);
+  pack.add(id, ObjectType::kBlob, text);
+  return {id, EntryMode::kEscaped};
+}
+
+Result<ChangeInfo> ShadowTree::apply(const Change& change, Seq seq) {
+  switch (change.kind) {
+    case ChangeKind::kCreate:
+      return create(change, seq);
+    case ChangeKind::kWrite:
+      return write(change);
+    case ChangeKind::kRemove:
+      return remove(change);
+    case ChangeKind::kSetPerms:
+      return set_permissions(change);
+  }
+  return rejected(apply_error(change, "unknown change type"));
+}
+
+Result<bool> ShadowTree::exists(std::string_view path) {
+  if (path == "/") return true;
+  const auto found = VXS_TRY(locate(path));
+  return found.entry.has_value();
+}
+
+Result<ChangeInfo> ShadowTree::apply_leniently(const Change& change, Seq seq) {
+  const bool special = protocol::is_special(change.path);
+  const auto node_exists = VXS_TRY(special ? Result<bool>(true) : exists(change.path));
+  if (change.kind == ChangeKind::kRemove && !node_exists) return ChangeInfo{};
+  if (node_exists) {
+    if (change.kind != ChangeKind::kCreate) return apply(change, seq);
+    Change step = change;
+    step.kind = ChangeKind::kSetPerms;
+    VXS_TRY(apply(step, seq));
+    step.kind = ChangeKind::kWrite;
+    return apply(step, seq);
+  }
+  // The node is missing: create its missing ancestors and then the node. Search upwards for the
+  // nearest existing ancestor, because more than one is rarely missing.
+  std::string_view ancestor = protocol::parent_path(change.path);
+  for (;; ancestor = protocol::parent_path(ancestor)) {
+    const auto ancestor_exists = VXS_TRY(exists(ancestor));
+    if (ancestor_exists) break;
+  }
+  Change step = change;
+  step.kind = ChangeKind::kCreate;
+  step.value = {};
+  for (std::size_t end = change.path.find('/', ancestor.size() + (ancestor == "/" ? 0 : 1));
+       end != std::string_view::npos; end = change.path.find('/', end + 1)) {
+    step.path = change.path.substr(0, end);
+    VXS_TRY(apply(step, seq));
+  }
+  step.path = change.path;
+  step.value = change.value;
+  return apply(step, seq);
+}
+
+Result<ShadowDir*> ShadowTree::directory_for_child(std::string_view path, Seq seq,
+                                                   ChangeInfo& info) {
+  if (path == "/") return root_.get();
+  auto found = VXS_TRY(locate(path));
+  if (!found.entry) return nullptr;
+  if (found.entry->mode == EntryMode::kDirectory) return child(*found.container, found.name);
+  return convert_to_directory(found, path, seq, info);
+}
+
+Result<ShadowDir*> ShadowTree::convert_to_directory(Lookup& found, std::string_view path, Seq seq,
+                                                    ChangeInfo& info) {
+  ShadowDir& container = *found.container;
+  VXS_TRY(load_meta(container));
+  const auto line = find_meta_line(container.meta.bytes(), found.name);
+  if (!line) return damaged("corrupt tree: missing .meta entry for " + found.name);
+  info.parent_became_directory = line->created.seq != seq;
+  const bool fanned_out = is_always_fanned_out(path);
+  std::string dir_meta;
+  append_meta_line(dir_meta, {.name = ".",
+                              .created = line->created,
+                              .permissions = line->permissions,
+                              .with_layout = false,
+                              .fanned_out = fanned_out,
+                              .full_name = full_name_if_hashed(protocol::base_name(path))});
+  const StoredValue value{found.entry->id, found.entry->mode};
+  erase_entry(container.tree, *found.entry);
+  container.meta.replace(line->offset, line->size, {});
+  container.meta_dirty = true;
+  --container.child_count;  // make_child() increments it again
+  ShadowDir& dir = make_child(container, found.name);
+  dir.meta.replace(0, 0, dir_meta);
+  dir.meta_dirty = true;
+  dir.is_fanned_out = fanned_out;
+  if (value.id != objects_.hasher().hash(ObjectType::kBlob, "\n")) {
+    insert_entry(dir.tree, value.mode, ".value", value.id);
+  }
+  return &dir;
+}
+
+Result<ChangeInfo> ShadowTree::create(const Change& change, Seq seq) {
+  if (change.path == "/" || protocol::is_special(change.path)) {
+    return rejected(apply_error(change, "the root and special nodes cannot be created"));
+  }
+  ChangeInfo info;
+  const std::string_view parent = protocol::parent_path(change.path);
+  const auto directory = VXS_TRY(directory_for_child(parent, seq, info));
+  if (directory == nullptr) return rejected(apply_error(change, "parent node does not exist"));
+  const std::string_view name = protocol::base_name(change.path);
+  auto found = VXS_TRY(locate_in(*directory, name));
+  if (found.entry) return rejected(apply_error(change, "node already exists"));
+  if (found.container == nullptr) found.container = &make_child(*directory, bucket_name(name));
+
+  ShadowDir& container = *found.container;
+  VXS_TRY(load_meta(container));
+  if (numbering_seq_ != seq) {
+    numbering_seq_ = seq;
+    next_number_ = 0;
+  }
+  const StoredValue value = put_value(change.path, change.value);
+  info.new_value = value;
+  insert_entry(container.tree, value.mode, found.name, value.id);
+  std::string line;
+  append_meta_line(line, {.name = found.name,
+                          .created = {seq, next_number_++},
+                          .permissions = permissions_text(change.perms),
+                          .with_layout = false,
+                          .fanned_out = false,
+                          .full_name = full_name_if_hashed(name)});
+  container.meta.replace(container.meta.bytes().size(), 0, line);
+  container.meta_dirty = true;
+  ++container.child_count;
+  mark_dirty(container);
+  if (container.child_count > kMaxFlatChildren && !container.is_fanned_out &&
+      !container.is_bucket && !container.split_pending &&
+      container.bucket_bytes <= kMaxBucketBytes) {
+    container.split_pending = true;
+    splits_.emplace_back(parent);
+  }
+  return info;
+}
+
+Result<ChangeInfo> ShadowTree::write(const Change& change) {
+  ChangeInfo info;
+  ShadowDir* dir = nullptr;
+  if (change.path == "/") {
+    dir = root_.get();
+  } else {
+    auto found = VXS_TRY(locate(change.path));
+    if (!found.entry) return rejected(apply_error(change, "node does not exist"));
+    if (found.entry->mode != EntryMode::kDirectory) {
+      const StoredValue value = put_value(change.path, change.value, found.entry->id);
+      info.old_value = {found.entry->id, found.entry->mode};
+      info.new_value = value;
+      patch_entry(found.container->tree, *found.entry, value.mode, value.id);
+      mark_dirty(*found.container);
+      return info;
+    }
+    const auto subdir = VXS_TRY(child(*found.container, found.name));
+    dir = subdir;
+  }
+  const auto entry = find_entry(dir->tree.bytes(), ".value");
+  if (entry) info.old_value = {entry->id, entry->mode};
+  if (change.value.empty()) {
+    if (entry) erase_entry(dir->tree, *entry);
+  } else {
+    const StoredValue value = put_value(change.path, change.value);
+    info.new_value = value;
+    if (entry) {
+      patch_entry(dir->tree, *entry, value.mode, value.id);
+    } else {
+      insert_entry(dir->tree, value.mode, ".value", value.id);
+    }
+  }
+  mark_dirty(*dir);
+  return info;
+}
+
+Result<ChangeInfo> ShadowTree::remove(const Change& change) {
+  if (change.path == "/" || protocol::is_special(change.path)) {
+    return rejected(apply_error(change, "the root and special nodes cannot be removed"));
+  }
+  auto found = VXS_TRY(locate(change.path));
+  if (!found.entry) return rejected(apply_error(change, "node does not exist"));
+  ShadowDir& container = *found.container;
+  if (found.entry->mode == EntryMode::kDirectory) {
+    drop_child(container, found.name);
+  } else {
+    VXS_TRY(load_meta(container));
+    const auto line = find_meta_line(container.meta.bytes(), found.name);
+    if (!line) return damaged("corrupt tree: missing .meta entry for " + found.name);
+    container.meta.replace(line->offset, line->size, {});
+    container.meta_dirty = true;
+  }
+  erase_entry(container.tree, *found.entry);
+  --container.child_count;
+  mark_dirty(container);
+  if (container.is_bucket && container.child_count == 0) {
+    ShadowDir& directory = *found.directory;
+    const std::string bucket = container.name;
+    if (const auto entry = find_entry(directory.tree.bytes(), bucket)) {
+      erase_entry(directory.tree, *entry);
+      --directory.child_count;
+    }
+    mark_dirty(directory);
+    drop_child(directory, bucket);
+  }
+  return ChangeInfo{};
+}
+
+Result<void> ShadowTree::replace_permissions(ShadowDir& dir, std::string_view name,
+                                             std::string_view text) {
+  VXS_TRY(load_meta(dir));
+  const auto line = find_meta_line(dir.meta.bytes(), name);
+  if (!line) return damaged("corrupt tree: missing .meta entry for " + std::string(name));
+  const auto offset = static_cast<std::size_t>(line->permissions.data() - dir.meta.bytes().data());
+  dir.meta.replace(offset, line->permissions.size(), text);
+  dir.meta_dirty = true;
+  mark_dirty(dir);
+  return {};
+}
+
+Result<void> ShadowTree::set_special(const Change& change) {
+  const auto special = VXS_TRY(child(*root_, ".special"));
+  if (special == nullptr) return damaged("corrupt tree: missing .special directory");
+  const auto entry = find_entry(special->tree.bytes(), change.path.substr(1));
+  if (!entry) return rejected(apply_error(change, "unknown special node"));
+  const std::string text = permissions_text(change.perms) + '\n';
+  const ObjectId id = objects_.hasher().hash(ObjectType::kBlob, text);
+  objects_.pack().add(id, ObjectType::kBlob, text);
+  patch_entry(special->tree, *entry, EntryMode::kFile, id);
+  mark_dirty(*special);
+  return {};
+}
+
+Result<ShadowDir*> ShadowTree::containing_directory(std::string_view git_path,
+                                                    bool create_missing) {
+  ShadowDir* dir = root_.get();
+  for (std::size_t slash = git_path.find('/'); slash != std::string_view::npos;
+       slash = git_path.find('/')) {
+    const std::string_view name = git_path.substr(0, slash);
+    git_path.remove_prefix(slash + 1);
+    const auto subdir = child(*dir, name);
+    if (!subdir) return subdir;
+    if (*subdir == nullptr && !create_missing) return nullptr;
+    dir = *subdir == nullptr ? &make_child(*dir, std::string(name)) : *subdir;
+  }
+  return dir;
+}
+
+Result<std::string> ShadowTree::read_file(std::string_view git_path) {
+  const auto dir = VXS_TRY(containing_directory(git_path, false));
+  if (dir == nullptr) return std::string();
+  const auto entry = find_entry(dir->tree.bytes(), git_path.substr(git_path.rfind('/') + 1));
+  std::string text;
+  if (!entry) return text;
+  VXS_TRY(objects_.read(entry->id, ObjectType::kBlob, text));
+  return text;
+}
+
+Result<void> ShadowTree::write_file(std::string_view git_path, std::string_view text) {
+  const auto found = VXS_TRY(containing_directory(git_path, !text.empty()));
+  ShadowDir* dir = found;
+  if (dir == nullptr) return {};
+  std::string name(git_path.substr(git_path.rfind('/') + 1));
+  const auto entry = find_entry(dir->tree.bytes(), name);
+  if (!text.empty()) {
+    const ObjectId id = objects_.hasher().hash(ObjectType::kBlob, text);
+    objects_.pack().add(id, ObjectType::kBlob, text);
+    if (entry) {
+      patch_entry(dir->tree, *entry, EntryMode::kFile, id);
+    } else {
+      insert_entry(dir->tree, EntryMode::kFile, name, id);
+      ++dir->child_count;
+    }
+    mark_dirty(*dir);
+    return {};
+  }
+  for (auto removed = entry; removed; removed = find_entry(dir->tree.bytes(), name)) {
+    erase_entry(dir->tree, *removed);
+    --dir->child_count;
+    mark_dirty(*dir);
+    if (!dir->tree.bytes().empty() || dir->parent == nullptr) break;
+    name = dir->name;
+    dir = dir->parent;
+    drop_child(*dir, name);
+  }
+  return {};
+}
+
+Result<ChangeInfo> ShadowTree::set_permissions(const Change& change) {
+  Result<void> result;
+  const std::string text = permissions_text(change.perms);
+  if (protocol::is_special(change.path)) {
+    result = set_special(change);
+  } else if (change.path == "/") {
+    result = replace_permissions(*root_, ".", text);
+  } else {
+    auto found = VXS_TRY(locate(change.path));
+    if (!found.entry) return rejected(apply_error(change, "node does not exist"));
+    if (found.entry->mode == EntryMode::kDirectory) {
+      const auto subdir = VXS_TRY(child(*found.container, found.name));
+      result = replace_permissions(*subdir, ".", text);
+    } else {
+      result = replace_permissions(*found.container, found.name, text);
+    }
+  }
+  if (!result) return tl::unexpected(result.error());
+  return ChangeInfo{};
 }
 
 }  // namespace vxs::store
