@@ -12,7 +12,6 @@
 #include "store/history/index/index_part.hh"
 #include "store/history/redact/redacted_message.hh"
 #include "store/history/refs/commit_window.hh"
-#include "store/history/retention/chain_writer.hh"
 
 namespace vxs::store {
 namespace {
@@ -55,7 +54,8 @@ HistoryRewrite::HistoryRewrite(RepositoryFiles& files, ObjectStore& objects,
       objects_(objects),
       finder_(files, compactor),
       redaction_(std::move(redaction)),
-      tree_redactor_(objects, redaction_) {
+      tree_redactor_(objects, redaction_),
+      copier_(objects) {
   pack_.spool_to(staging_files_.spool("pack", kNewPackMemory));
   pack_.compress_commits();
 }
@@ -89,39 +89,29 @@ Result<bool> HistoryRewrite::scan_refs() {
 }
 
 Result<bool> HistoryRewrite::step(std::size_t max_commits) {
-  for (; max_commits > 0; --max_commits) {
-    Result<void> result;
-    if (!cursor_.is_null()) {
-      result = walk_back();
-    } else if (!pending_.empty()) {
-      result = write(pending_.front());
-      pending_.pop_front();
-    } else if (!tips_.empty()) {
-      cursor_ = tips_.back();
+  for (;; --max_commits) {
+    max_commits = VXS_TRY(copier_.step(*this, max_commits));
+    if (max_commits == 0) return false;
+    if (!tips_.empty()) {
+      copier_.start({.end = tips_.back()});
       tips_.pop_back();
-    } else {
-      const auto has_new_refs = scan_refs();
-      if (!has_new_refs) return has_new_refs;
-      if (*has_new_refs) continue;
-      if (result = finish(); result) return true;
+      continue;
     }
-    if (!result) return tl::unexpected(result.error());
+    const bool has_new_refs = VXS_TRY(scan_refs());
+    if (!has_new_refs) break;
   }
-  return false;
+  VXS_TRY(finish());
+  return true;
 }
 
-Result<void> HistoryRewrite::walk_back() {
-  if (rewritten_.contains(cursor_)) {
-    cursor_ = {};
-    return {};
-  }
-  const auto commit = VXS_TRY(read_commit(objects_, cursor_, scratch_));
-  pending_.push_front(cursor_);
-  cursor_ = commit.parents.empty() ? ObjectId{} : commit.parents.front();
-  return {};
+Result<CommitCopier::Selection> HistoryRewrite::select(const ObjectId& id,
+                                                       const Result<ParsedCommit>& commit) {
+  if (rewritten_.contains(id)) return CommitCopier::Selection{};
+  if (!commit) return tl::unexpected(commit.error());
+  return CommitCopier::Selection{.is_selected = true, .next = first_parent_of(*commit)};
 }
 
-Result<void> HistoryRewrite::write(const ObjectId& id) {
+Result<void> HistoryRewrite::copy(const ObjectId& id) {
   std::string text;
   const auto commit = VXS_TRY(read_commit(objects_, id, text));
   if (commit.parents.size() < 2) return write_commit(id, text, commit, {});
@@ -275,8 +265,8 @@ Result<void> move_refs(RepositoryFiles& files,
   for (const auto& [name, id] : refs) {
     if (name.starts_with(kConflictRefs)) {
       conflicts[name] = id;
-    } else if (auto result = files.write_ref(name, id); !result) {
-      return result;
+    } else {
+      VXS_TRY(files.write_ref(name, id));
     }
   }
   for (const std::string& name : names) {
@@ -336,17 +326,13 @@ Result<bool> finish_rewrite(RepositoryFiles& files) {
     VXS_TRY(files.remove("vxenstored/rewrite-state"));
     return finish_rewrite(files);
   }
-  const auto install = [&]() -> Result<void> {
-    VXS_TRY(move_packs(files, history.packs));
-    VXS_TRY(move_refs(files, history.refs));
-    VXS_TRY(files.write_state("last-seq", history.last_seq_text));
-    VXS_TRY(remove_old_objects(files, history.packs));
-    for (const char* name : {"vxenstored/obsolete", "vxenstored/repack-state"}) {
-      VXS_TRY(files.remove(name));
-    }
-    return {};
-  };
-  VXS_TRY(install());
+  VXS_TRY(move_packs(files, history.packs));
+  VXS_TRY(move_refs(files, history.refs));
+  VXS_TRY(files.write_state("last-seq", history.last_seq_text));
+  VXS_TRY(remove_old_objects(files, history.packs));
+  for (const char* name : {"vxenstored/obsolete", "vxenstored/repack-state"}) {
+    VXS_TRY(files.remove(name));
+  }
   return true;
 }
 

@@ -14,6 +14,7 @@
 #include "store/history/format/redaction.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/redact/tree_redactor.hh"
+#include "store/history/retention/commit_copier.hh"
 #include "store/history/retention/pack_group_finder.hh"
 
 namespace vxs::store {
@@ -22,7 +23,7 @@ namespace vxs::store {
 /// stays in its pack group; a commit that is in several groups is written to the one that expires
 /// last. The old history is not modified until finish_rewrite(). After an error, the object must be
 /// discarded.
-class HistoryRewrite {
+class HistoryRewrite final : private CommitCopier::Handler {
  public:
   /// `files`, `objects` and `compactor` must outlive this object.
   HistoryRewrite(RepositoryFiles& files, ObjectStore& objects, const PackCompactor& compactor,
@@ -33,11 +34,6 @@ class HistoryRewrite {
   /// Reads or writes up to `max_commits` commits. Returns true once the new history contains all
   /// published commits and is ready for finish_rewrite(). Errors: kDamaged, kIo.
   [[nodiscard]] Result<bool> step(std::size_t max_commits);
-  /// Given the writer's total commit count, returns the number of commits added since the previous
-  /// call.
-  [[nodiscard]] std::uint64_t commits_since_last_call(std::uint64_t total_commits) noexcept {
-    return total_commits - std::exchange(last_commit_count_, total_commits);
-  }
   /// Returns the number of bytes written so far.
   [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_ + pack_.bytes(); }
 
@@ -52,8 +48,9 @@ class HistoryRewrite {
 
   /// Rescans the refs and queues those that have not been rewritten. Returns true if there are any.
   Result<bool> scan_refs();
-  Result<void> walk_back();
-  Result<void> write(const ObjectId& id);
+  Result<CommitCopier::Selection> select(const ObjectId& id,
+                                         const Result<ParsedCommit>& commit) override;
+  Result<void> copy(const ObjectId& id) override;
   Result<void> write_commit(const ObjectId& id, const std::string& text, const ParsedCommit& commit,
                             std::string_view branch_message);
   Result<void> choose_pack(const ObjectId& id);
@@ -71,11 +68,9 @@ class HistoryRewrite {
   std::string pack_group_;  // Pack group of pack_.
   std::vector<std::string> packs_;
   std::uint64_t bytes_ = 0;  // Total size of packs_.
-  std::uint64_t last_commit_count_ = 0;
   std::vector<Ref> refs_;
   std::vector<ObjectId> tips_;  // Stack of ref tips that have not been walked yet.
-  ObjectId cursor_;             // Next commit of the backward walk; null if no walk is in progress.
-  std::deque<ObjectId> pending_;
+  CommitCopier copier_;
   // Rewritten commits by original ID. An individual commit is evicted once it is too old to be the
   // base of a transaction, unless a ref needs it.
   std::unordered_map<ObjectId, RewrittenCommit, ObjectIdHash> rewritten_;

@@ -1,6 +1,7 @@
 vxs_library(vxs_history_retention
   SOURCES
     chain_writer.cc
+    commit_copier.cc
     epoch_copy.cc
     pack_compactor.cc
     pack_group_finder.cc

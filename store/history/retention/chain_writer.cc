@@ -74,11 +74,9 @@ Result<std::vector<ObjectId>> ChainWriter::flush() {
   return std::exchange(commits_, {});
 }
 
-Result<ParsedCommit> read_commit(ObjectStore& objects, const ObjectId& id, std::string& text) {
-  VXS_TRY(objects.read(id, ObjectType::kCommit, text));
-  auto commit = parse_commit(text);
-  if (!commit) return damaged("cannot parse commit " + id.hex());
-  return *std::move(commit);
+Result<void> ChainWriter::flush_at(std::uint64_t max_bytes) {
+  if (bytes() >= max_bytes) VXS_TRY(flush());
+  return {};
 }
 
 }  // namespace vxs::store

@@ -50,6 +50,8 @@ class ChainWriter {
   /// Publishes the commits written so far as a pack and returns their IDs. Does not update any ref.
   /// Error: kIo, after which the call can be retried.
   [[nodiscard]] Result<std::vector<ObjectId>> flush();
+  /// Calls flush() if the open pack has reached `max_bytes`.
+  [[nodiscard]] Result<void> flush_at(std::uint64_t max_bytes);
   /// The last commit written.
   [[nodiscard]] const Tip& tip() const noexcept { return tip_; }
   /// The number of commits and bytes that have not been flushed yet.
@@ -74,9 +76,5 @@ class ChainWriter {
   std::vector<ObjectId> commits_;       // commits in the open pack
   std::int64_t first_commit_time_ = 0;  // committer time of the first commit in commits_
 };
-
-/// Reads and parses a commit. The result contains views into `text`. Error: kDamaged.
-[[nodiscard]] Result<ParsedCommit> read_commit(ObjectStore& objects, const ObjectId& id,
-                                               std::string& text);
 
 }  // namespace vxs::store

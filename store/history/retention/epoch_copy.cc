@@ -14,50 +14,37 @@ constexpr std::size_t kMaxCopiedPackBytes = 32U << 20U;
 }  // namespace
 
 EpochCopy::EpochCopy(ObjectStore& objects, std::unique_ptr<ChainWriter> writer, CopyRange range)
-    : objects_(objects),
-      writer_(std::move(writer)),
-      range_(std::move(range)),
-      cursor_(range_.end) {}
+    : objects_(objects), writer_(std::move(writer)), range_(std::move(range)), copier_(objects) {
+  copier_.start({.end = range_.end, .fraction = range_.fraction, .rollup_tip = range_.rollup_tip});
+}
 
-Result<void> EpochCopy::walk_back() {
-  const auto commit = VXS_TRY(read_commit(objects_, cursor_, scratch_));
+Result<CommitCopier::Selection> EpochCopy::select(const ObjectId& /*id*/,
+                                                  const Result<ParsedCommit>& read) {
+  if (!read) return tl::unexpected(read.error());
+  const ParsedCommit& commit = *read;
   const bool is_self_contained = range_.rollup_tip.is_null();
   const Seq epoch = number_trailer(commit.message, "Previous-Epoch");
-  if (is_self_contained && (commit.parents.empty() || pending_.size() >= range_.max_commits ||
-                            (!pending_.empty() && commit.committer_time < range_.since))) {
-    snapshot_ = std::exchange(cursor_, {});
-    return {};
+  const std::size_t selected = copier_.queued_commits();
+  if (is_self_contained && (commit.parents.empty() || selected >= range_.max_commits ||
+                            (selected != 0 && commit.committer_time < range_.since))) {
+    return CommitCopier::Selection{.is_selected = true};  // It becomes the initial snapshot.
   }
-  if (epoch != 0 && is_self_contained) {
-    const auto previous = VXS_TRY(cross_epoch_boundary(commit, epoch));
-    cursor_ = previous;
-    return {};
-  }
-  if (epoch == 0) pending_.push_front(cursor_);
-  cursor_ = epoch != 0 || commit.parents.empty() ? ObjectId{} : commit.parents.front();
-  return cursor_.is_null() && !is_self_contained ? select_commits() : Result<void>{};
+  if (epoch == 0)
+    return CommitCopier::Selection{.is_selected = true, .next = first_parent_of(commit)};
+  if (!is_self_contained) return CommitCopier::Selection{};
+  const ObjectId previous = VXS_TRY(cross_epoch_boundary(commit, epoch));
+  return CommitCopier::Selection{.next = previous};
 }
 
 /// Returns the commit at which the walk continues after an end-of-epoch commit, which changes no
 /// nodes. That is the epoch's last individual commit or, if the epoch has expired, the rollup
 /// parent.
 Result<ObjectId> EpochCopy::cross_epoch_boundary(const ParsedCommit& commit, Seq epoch) {
-  const ObjectId parent = commit.parents.empty() ? ObjectId{} : commit.parents.front();
-  const auto end = range_.find_epoch_end(epoch);
-  return !end || !end->is_null() ? end : parent;
+  const ObjectId end = VXS_TRY(range_.find_epoch_end(epoch));
+  return end.is_null() ? first_parent_of(commit) : end;
 }
 
-Result<void> EpochCopy::select_commits() {
-  const auto skip_count = static_cast<double>(pending_.size()) * (1 - range_.fraction);
-  pending_.erase(pending_.begin(), pending_.begin() + static_cast<std::ptrdiff_t>(skip_count));
-  if (pending_.empty()) return {};
-  const auto first = VXS_TRY(read_commit(objects_, pending_.front(), scratch_));
-  base_seq_ = newest_seq_trailer(first.message);
-  return {};
-}
-
-Result<void> EpochCopy::write_initial_snapshot() {
-  const auto commit = VXS_TRY(read_commit(objects_, snapshot_, scratch_));
+Result<void> EpochCopy::write_initial_snapshot(const ObjectId& id, const ParsedCommit& commit) {
   const std::string message =
       make_snapshot_message({.seq = newest_seq_trailer(commit.message),
                              .has_commit = true,
@@ -67,51 +54,26 @@ Result<void> EpochCopy::write_initial_snapshot() {
                              .reason = writer_->pack_group() + ": earlier history expired",
                              .boot_id = text_trailer(commit.message, "Boot")});
   VXS_TRY(writer_->write(commit, message));
-  copies_[snapshot_] = {writer_->tip().commit, commit.tree};
-  snapshot_ = {};
+  copies_[id] = {writer_->tip().commit, commit.tree};
   return {};
 }
 
-Result<void> EpochCopy::find_base() {
-  const auto commit = VXS_TRY(read_commit(objects_, range_.rollup_tip, scratch_));
-  if (!commit.parents.empty()) {
-    const auto parent = VXS_TRY(read_commit(objects_, commit.parents.front(), branch_));
-    // Base the copy on the rollup commit that includes the first selected commit, and start copying
-    // after it.
-    if (newest_seq_trailer(parent.message) >= base_seq_) {
-      range_.rollup_tip = commit.parents.front();
-      return {};
-    }
-  }
-  base_seq_ = newest_seq_trailer(commit.message);
-  writer_->start_at({range_.rollup_tip, commit.tree, base_seq_, commit.committer_time});
-  range_.rollup_tip = {};
+Result<void> EpochCopy::start_from(const ObjectId& id, const ParsedCommit& base) {
+  base_seq_ = newest_seq_trailer(base.message);
+  writer_->start_at({id, base.tree, base_seq_, base.committer_time});
   return {};
 }
 
 Result<bool> EpochCopy::step(std::size_t max_commits) {
-  for (; max_commits > 0; --max_commits) {
-    Result<void> result;
-    if (!cursor_.is_null()) {
-      result = walk_back();
-    } else if (!snapshot_.is_null()) {
-      result = write_initial_snapshot();
-    } else if (pending_.empty()) {
-      VXS_TRY(writer_->flush());
-      return true;
-    } else if (!range_.rollup_tip.is_null()) {
-      result = find_base();
-    } else {
-      result = copy(pending_.front());
-      pending_.pop_front();
-    }
-    if (!result) return tl::unexpected(result.error());
-  }
-  return false;
+  const std::size_t unused = VXS_TRY(copier_.step(*this, max_commits));
+  if (unused == 0) return false;
+  VXS_TRY(writer_->flush());
+  return true;
 }
 
 Result<void> EpochCopy::copy(const ObjectId& id) {
   const auto commit = VXS_TRY(read_commit(objects_, id, scratch_));
+  if (writer_->tip().commit.is_null()) return write_initial_snapshot(id, commit);
   // Skip commits that the base rollup commit already covers.
   if (copies_.empty() && newest_seq_trailer(commit.message) <= base_seq_) return {};
   std::string_view message = commit.message;
@@ -124,9 +86,8 @@ Result<void> EpochCopy::copy(const ObjectId& id) {
       // which lists the changes.
       message = branch.message;
     } else {
-      const auto written =
+      second_parent =
           VXS_TRY(writer_->write_side_commit(branch, base->second.commit, base->second.tree));
-      second_parent = written;
     }
   }
   VXS_TRY(writer_->write(commit, std::string(message), second_parent));
@@ -136,9 +97,7 @@ Result<void> EpochCopy::copy(const ObjectId& id) {
     copies_.erase(eviction_order_.front());
     eviction_order_.pop_front();
   }
-  if (writer_->bytes() < kMaxCopiedPackBytes) return {};
-  const auto flushed = writer_->flush();
-  return flushed ? Result<void>{} : tl::unexpected(flushed.error());
+  return writer_->flush_at(kMaxCopiedPackBytes);
 }
 
 }  // namespace vxs::store

@@ -5,11 +5,13 @@
 #include <deque>
 #include <functional>
 #include <limits>
+#include <memory>
 #include <string>
 #include <unordered_map>
 
 #include "store/base/result.hh"
 #include "store/history/retention/chain_writer.hh"
+#include "store/history/retention/commit_copier.hh"
 
 namespace vxs::store {
 
@@ -31,7 +33,7 @@ struct CopyRange {
 
 /// An incremental copy. The copied commits get new IDs but keep their trees, messages and sequence
 /// numbers.
-class EpochCopy {
+class EpochCopy final : private CommitCopier::Handler {
  public:
   /// A transaction whose base is more than this many commits before its merge loses its branch
   /// commit in the copy.
@@ -55,22 +57,18 @@ class EpochCopy {
     ObjectId commit, tree;
   };
 
-  Result<void> walk_back();
+  Result<CommitCopier::Selection> select(const ObjectId& id,
+                                         const Result<ParsedCommit>& read) override;
+  Result<void> start_from(const ObjectId& id, const ParsedCommit& base) override;
+  Result<void> copy(const ObjectId& id) override;
   Result<ObjectId> cross_epoch_boundary(const ParsedCommit& commit, Seq epoch);
-  Result<void> select_commits();
-  Result<void> find_base();
-  Result<void> write_initial_snapshot();
-  Result<void> copy(const ObjectId& id);
+  Result<void> write_initial_snapshot(const ObjectId& id, const ParsedCommit& commit);
 
   ObjectStore& objects_;
   std::unique_ptr<ChainWriter> writer_;
-  // `rollup_tip` walks back towards the base, and becomes null once the base is found.
   CopyRange range_;
-  ObjectId cursor_;  // Next commit of the backward walk; null when the walk is done.
-  // Commit whose tree must still be written as the initial snapshot; null if none.
-  ObjectId snapshot_;
-  Seq base_seq_ = 0;
-  std::deque<ObjectId> pending_;  // Oldest first.
+  CommitCopier copier_;
+  Seq base_seq_ = 0;  // The last record that the base rollup commit covers.
   // The copies of the last kMaxBaseDistance commits, by original ID.
   std::unordered_map<ObjectId, CopiedCommit, ObjectIdHash> copies_;
   std::deque<ObjectId> eviction_order_;  // Insertion order of copies_.

@@ -2,11 +2,12 @@
 
 #include <algorithm>
 #include <cassert>
-#include <charconv>
 #include <sstream>
 #include <utility>
 
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
 
@@ -41,6 +42,7 @@ RollupBranch::RollupBranch(RepositoryFiles& files, ObjectStore& objects, PackCom
       ref_("refs/heads/" + options_.name),
       coarser_(std::move(coarser)),
       writer_(make_writer(0, {})),
+      copier_(objects),
       message_(options_.interval_us, options_.coalesces_writes) {}
 
 std::unique_ptr<ChainWriter> RollupBranch::make_writer(Seq number, ChainWriter::Tip tip) {
@@ -49,16 +51,13 @@ std::unique_ptr<ChainWriter> RollupBranch::make_writer(Seq number, ChainWriter::
 }
 
 std::optional<Seq> RollupBranch::group_number(std::string_view pack_group) const {
-  if (!pack_group.starts_with(options_.name + ' ')) return std::nullopt;
-  Seq number = 0;
-  std::from_chars(pack_group.data() + options_.name.size() + 1,
-                  pack_group.data() + pack_group.size(), number);
-  return number;
+  if (!consume_prefix(pack_group, options_.name + ' ')) return std::nullopt;
+  return consume_integer<Seq>(pack_group).value_or(0);
 }
 
 Result<void> RollupBranch::open(const ObjectId& source_head) {
   const auto ref = VXS_TRY(files_.read_ref(ref_));
-  cursor_ = source_head;
+  copier_.start({.end = source_head});
   VXS_TRY(load_group_state(ref));
   if (!ref.is_null()) {
     const auto commit = VXS_TRY(read_commit(objects_, ref, scratch_));
@@ -100,38 +99,32 @@ Result<void> RollupBranch::skip_if_corrupt(const Error& error) {
   return {};
 }
 
-Result<void> RollupBranch::walk_back() {
-  const auto commit = read_commit(objects_, cursor_, scratch_);
+Result<CommitCopier::Selection> RollupBranch::select(const ObjectId& /*id*/,
+                                                     const Result<ParsedCommit>& commit) {
   if (!commit) {
-    cursor_ = {};  // its ancestors are unreachable
-    return skip_if_corrupt(commit.error());
+    VXS_TRY(skip_if_corrupt(commit.error()));
+    return CommitCopier::Selection{};  // its ancestors are unreachable
   }
   const Seq seq = newest_seq_trailer(commit->message);
   const bool is_covered = seq < tip().seq || (seq == tip().seq && commit->tree == tip().tree);
-  if (!is_covered) {
-    queue_.push_front(cursor_);
-    // A clone that fetched only `main` has no rollup refs. From an epoch boundary backwards, `main`
-    // is identical to `rollup/1m`, so those commits are copied unchanged. `rollup/1h` is then
-    // rebuilt from them.
-    const bool is_epoch_end = coarser_ && number_trailer(commit->message, kPreviousEpoch) != 0;
-    if (queued_rollups_ != 0 || is_epoch_end) ++queued_rollups_;
-  }
-  cursor_ = is_covered || commit->parents.empty() ? ObjectId{} : commit->parents.front();
-  return {};
+  if (is_covered) return CommitCopier::Selection{};
+  // A clone that fetched only `main` has no rollup refs. From an epoch boundary backwards, `main`
+  // is identical to `rollup/1m`, so those commits are copied unchanged. `rollup/1h` is then
+  // rebuilt from them.
+  const bool is_epoch_end = coarser_ && number_trailer(commit->message, kPreviousEpoch) != 0;
+  if (queued_rollups_ != 0 || is_epoch_end) ++queued_rollups_;
+  return CommitCopier::Selection{.is_selected = true, .next = first_parent_of(*commit)};
+}
+
+Result<void> RollupBranch::copy(const ObjectId& id) {
+  const bool is_rollup = queued_rollups_ != 0;
+  if (is_rollup) --queued_rollups_;
+  const auto result = process_commit(id, is_rollup);
+  return result ? result : skip_if_corrupt(result.error());
 }
 
 Result<void> RollupBranch::process_queue(std::size_t budget) {
-  for (; budget > 0 && !cursor_.is_null(); --budget) {
-    VXS_TRY(walk_back());
-  }
-  for (; budget > 0 && !queue_.empty(); --budget) {
-    const bool is_rollup = queued_rollups_ != 0;
-    if (is_rollup) --queued_rollups_;
-    auto result = process_commit(queue_.front(), is_rollup);
-    if (!result) result = skip_if_corrupt(result.error());
-    if (!result) return result;
-    queue_.pop_front();
-  }
+  VXS_TRY(copier_.step(*this, budget));
   return coarser_ ? coarser_->process_queue(kCoarserCommitsPerStep) : Result<void>{};
 }
 
@@ -185,7 +178,7 @@ Result<void> RollupBranch::close_interval() {
 Result<void> RollupBranch::publish_if_due() {
   const bool is_due =
       writer_->pending_commits() >= options_.batch_size || writer_->bytes() >= kFlushBytes;
-  VXS_TRY(is_due ? publish() : Result<void>{});
+  if (is_due) VXS_TRY(publish());
   VXS_TRY(continue_trim());
   return coarser_ ? coarser_->publish_if_due() : Result<void>{};
 }
@@ -207,6 +200,7 @@ void RollupBranch::release_memory() noexcept {
   last_commit_.message = last_commit_.author = last_commit_.host = {};  // these point into scratch_
   std::string().swap(scratch_);
   std::string().swap(branch_scratch_);
+  copier_.release_memory();
   message_.release_memory();
   writer_->release_memory();
   if (coarser_) coarser_->release_memory();
@@ -280,7 +274,8 @@ Result<void> RollupBranch::switch_to_trimmed(Seq seq) {
     VXS_TRY(coarser_->switch_to_trimmed(seq));
   }
   if (!trimmer_ || !trimmer_->finishes_within(kTrimCommitsPerStep)) return {};
-  if (auto result = continue_trim(); !result || !trimmer_) return result;
+  VXS_TRY(continue_trim());
+  if (!trimmer_) return {};
   std::unique_ptr<ChainWriter> next = std::exchange(trimmer_, nullptr)->take_writer();
   VXS_TRY(next->flush());
   const auto format_state = [](const GroupState& state) {
@@ -307,8 +302,8 @@ Result<void> RollupBranch::drop_unused(std::optional<Seq> oldest) {
                            (trimmer_ && pack_group == trimmer_->pack_group());
     if (is_needed) {
       first = std::min(*number, first.value_or(*number));
-    } else if (auto result = compactor_.drop_group(pack_group); !result) {
-      return result;
+    } else {
+      VXS_TRY(compactor_.drop_group(pack_group));
     }
   }
   return coarser_ ? coarser_->drop_unused(first) : Result<void>{};

@@ -4,7 +4,6 @@
 // expire.
 #pragma once
 
-#include <deque>
 #include <memory>
 #include <optional>
 #include <string>
@@ -12,6 +11,7 @@
 #include "store/base/result.hh"
 #include "store/history/format/rollup_message.hh"
 #include "store/history/retention/chain_writer.hh"
+#include "store/history/retention/commit_copier.hh"
 #include "store/history/retention/rollup_trimmer.hh"
 
 namespace vxs::store {
@@ -19,7 +19,7 @@ namespace vxs::store {
 /// Builds one rollup branch using only the commits of its source branch, so after a crash it simply
 /// rereads the commits that it lacks. After an error, discard the object and open a new one. Not
 /// thread-safe.
-class RollupBranch {
+class RollupBranch final : private CommitCopier::Handler {
  public:
   struct Options {
     std::string name;               ///< the branch name
@@ -38,11 +38,11 @@ class RollupBranch {
   /// the source branch. Errors: kIo, kDamaged.
   [[nodiscard]] Result<void> open(const ObjectId& source_head);
   /// Queues the next commit of the source branch.
-  void enqueue(const ObjectId& commit) { queue_.push_back(commit); }
+  void enqueue(const ObjectId& commit) { copier_.enqueue(commit); }
   /// Processes up to `budget` pending source commits, then a bounded number for the coarser
   /// rollups.
   [[nodiscard]] Result<void> process_queue(std::size_t budget);
-  [[nodiscard]] bool is_behind() const noexcept { return !cursor_.is_null() || !queue_.empty(); }
+  [[nodiscard]] bool is_behind() const noexcept { return !copier_.is_idle(); }
   /// Returns true if this rollup or a coarser one is behind.
   [[nodiscard]] bool has_pending_work() const noexcept {
     return is_behind() || (coarser_ && coarser_->has_pending_work());
@@ -83,7 +83,9 @@ class RollupBranch {
   /// not belong to this branch.
   [[nodiscard]] std::optional<Seq> group_number(std::string_view pack_group) const;
   Result<void> load_group_state(const ObjectId& tip);
-  Result<void> walk_back();
+  Result<CommitCopier::Selection> select(const ObjectId& id,
+                                         const Result<ParsedCommit>& commit) override;
+  Result<void> copy(const ObjectId& id) override;
   /// If `is_rollup` is true, the commit is already a commit of this rollup and is copied unchanged.
   Result<void> process_commit(const ObjectId& id, bool is_rollup);
   /// Records a kDamaged error and succeeds, because corruption must not block new records. Returns
@@ -106,10 +108,9 @@ class RollupBranch {
   std::unique_ptr<ChainWriter> writer_;
   std::unique_ptr<RollupTrimmer> trimmer_;  // set while the branch is being trimmed
   std::optional<Error> corruption_error_;   // not reported yet
-  ObjectId cursor_;  // the next source commit of the backward walk; null when the walk is complete
-  std::deque<ObjectId> queue_;
-  // Number of commits at the front of queue_ that are already commits of this rollup. This happens
-  // in a clone that fetched only `main`.
+  CommitCopier copier_;                     // supplies the commits of the source branch
+  // Number of commits at the front of the queue that are already commits of this rollup. This
+  // happens in a clone that fetched only `main`.
   std::size_t queued_rollups_ = 0;
   RollupMessage message_;
   ParsedCommit last_commit_;  // the last source commit in the current interval

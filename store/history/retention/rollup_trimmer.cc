@@ -12,64 +12,24 @@ constexpr std::size_t kTrimFlushBytes = 4U << 20U;
 }  // namespace
 
 Result<void> RollupTrimmer::step(std::size_t budget) {
-  for (; budget > 0; --budget) {
-    Result<void> result;
-    if (!cursor_.is_null()) {
-      result = walk_back();
-    } else if (!coarser_.is_null()) {
-      result = find_base();
-    } else if (!queue_.empty()) {
-      result = copy(queue_.front());
-      queue_.pop_front();
-    } else {
-      break;
-    }
-    if (!result) return result;
-  }
+  VXS_TRY(copier_.step(*this, budget));
   return {};
 }
 
-Result<void> RollupTrimmer::walk_back() {
-  const auto commit = read_commit(objects_, cursor_, scratch_);
+Result<CommitCopier::Selection> RollupTrimmer::select(const ObjectId& /*id*/,
+                                                      const Result<ParsedCommit>& commit) {
   // Stop at a corrupt commit. Its descendants are readable, and they are the part to keep.
   const bool is_damaged = !commit && commit.error().kind == Error::Kind::kDamaged;
-  if (!commit && (!is_damaged || queue_.empty())) return tl::unexpected(commit.error());
+  if (!commit && (!is_damaged || copier_.queued_commits() == 0))
+    return tl::unexpected(commit.error());
   const bool is_start = is_damaged || number_trailer(commit->message, kRollupStart) != 0;
-  if (!is_start) queue_.push_front(cursor_);
-  cursor_ = is_start || commit->parents.empty() ? ObjectId{} : commit->parents.front();
-  if (!cursor_.is_null()) return {};
-  older_count_ = queue_.size() / 2;
-  if (coarser_.is_null()) {
-    drop_older_half();
-    return {};
-  }
-  const auto middle = VXS_TRY(read_commit(objects_, queue_[older_count_], scratch_));
-  middle_seq_ = newest_seq_trailer(middle.message);
-  return {};
+  if (is_start) return CommitCopier::Selection{};
+  return CommitCopier::Selection{.is_selected = true, .next = first_parent_of(*commit)};
 }
 
-void RollupTrimmer::drop_older_half() {
-  queue_.erase(queue_.begin(), queue_.begin() + static_cast<std::ptrdiff_t>(older_count_));
-}
-
-Result<void> RollupTrimmer::find_base() {
-  const auto commit = VXS_TRY(read_commit(objects_, coarser_, scratch_));
-  if (!commit.parents.empty()) {
-    const auto parent = VXS_TRY(read_commit(objects_, commit.parents.front(), parent_scratch_));
-    if (newest_seq_trailer(parent.message) >= middle_seq_) {
-      coarser_ = commit.parents.front();
-      return {};
-    }
-  }
-  return start_from(commit);
-}
-
-Result<void> RollupTrimmer::start_from(const ParsedCommit& base) {
+Result<void> RollupTrimmer::start_from(const ObjectId& id, const ParsedCommit& base) {
   const Seq seq = newest_seq_trailer(base.message);
-  // If the coarser rollup has not reached the middle yet, also copy the commits that it lacks.
-  if (seq >= middle_seq_) drop_older_half();
-  writer_->start_at({coarser_, base.tree, seq, base.committer_time});
-  coarser_ = {};
+  writer_->start_at({id, base.tree, seq, base.committer_time});
   const std::string author = format_daemon_identity(base.host);
   ParsedCommit prototype = base;
   prototype.author = author;
@@ -96,9 +56,7 @@ Result<void> RollupTrimmer::copy(const ObjectId& id) {
                                      .boot_id = text_trailer(commit.message, "Boot")});
   }
   VXS_TRY(writer_->write(commit, message));
-  if (writer_->bytes() < kTrimFlushBytes) return {};
-  const auto flushed = writer_->flush();
-  return flushed ? Result<void>{} : tl::unexpected(flushed.error());
+  return writer_->flush_at(kTrimFlushBytes);
 }
 
 }  // namespace vxs::store
