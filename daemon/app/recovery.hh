@@ -17,6 +17,7 @@
 #include "daemon/update/update_start.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
+#include "store/history/format/newest_seq.hh"
 #include "store/history/reader/load_tree.hh"
 #include "store/journal/journal.hh"
 #include "transactions/head.hh"

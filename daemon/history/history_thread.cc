@@ -12,6 +12,7 @@
 #include "daemon/history/publish_scheduler.hh"
 #include "daemon/host/process/signals.hh"
 #include "store/base/byte_size.hh"
+#include "store/history/format/newest_seq.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -25,7 +25,7 @@
 #include "store/base/byte_size.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/result.hh"
-#include "store/history/writer/history_options.hh"
+#include "store/history/format/newest_seq.hh"
 #include "store/journal/checkpoint.hh"
 #include "store/journal/load_state.hh"
 #include "store/migration/finalise_import.hh"

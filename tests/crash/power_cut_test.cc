@@ -11,6 +11,7 @@
 #include <string>
 #include <thread>
 
+#include "store/history/format/newest_seq.hh"
 #include "store/history/writer/history_options.hh"
 #include "store/history/writer/history_writer.hh"
 #include "tests/crash/repository.hh"

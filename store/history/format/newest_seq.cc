@@ -1,6 +1,6 @@
-// Finds the newest sequence number in a history repository, for use during recovery.
-#include <charconv>
+#include "store/history/format/newest_seq.hh"
 
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/layout_version.hh"
@@ -21,8 +21,8 @@ Result<Seq> newest_history_seq(Env& env, const std::string& repository) {
   const std::string prefix = main.hex() + ' ';
   Seq seq = 0;
   if (const std::size_t pos = last_seq_file.find(prefix); pos != std::string::npos) {
-    std::from_chars(last_seq_file.data() + pos + prefix.size(),
-                    last_seq_file.data() + last_seq_file.size(), seq);
+    std::string_view rest = std::string_view(last_seq_file).substr(pos + prefix.size());
+    seq = consume_integer<Seq>(rest).value_or(0);
   }
   if (seq != 0) return seq;
   // Layout version 1 has no last-seq file, so a repository of that version always reaches this

@@ -1,9 +1,9 @@
 #include "store/history/refs/conflict_ring.hh"
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 
+#include "store/base/numbers.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/git/commit_object.hh"
 
@@ -35,24 +35,27 @@ void for_each_line(std::string_view text, Visit&& visit) {
 
 }  // namespace
 
-void ConflictRing::load(std::string_view packed_refs, ObjectStore& objects) {
-  conflicts_.clear();
+Result<void> ConflictRing::load() {
+  if (is_loaded_) return {};
+  const std::string packed_refs = VXS_TRY(files_.read_packed_refs());
   std::string text;
   for_each_line(packed_refs, [&](std::string_view line, std::string_view name) {
     if (!name.starts_with(kPrefix) || line.starts_with('^')) return;
-    const std::string_view number = name.substr(kPrefix.size());
-    Seq seq = 0;
-    std::from_chars(number.data(), number.data() + number.size(), seq);
+    std::string_view number = name.substr(kPrefix.size());
+    const Seq seq = consume_integer<Seq>(number).value_or(0);
     const auto id = ObjectId::from_hex(line.substr(0, 40));
-    if (seq == 0 || !id || !objects.read(*id, ObjectType::kCommit, text)) return;
+    if (seq == 0 || !id || !objects_.read(*id, ObjectType::kCommit, text)) return;
     const auto commit = parse_commit(text);
     if (!commit) return;
     conflicts_.push_back({seq, static_cast<DomId>(number_trailer(commit->message, "Domain")), *id});
   });
   std::ranges::sort(conflicts_, {}, &Conflict::seq);
+  is_loaded_ = true;
+  return {};
 }
 
 void ConflictRing::add(Seq seq, DomId domid, const ObjectId& commit) {
+  has_changed_ = true;
   // The conflict may already be in the list: after a crash between updating packed-refs and
   // updating `main`, its record is replayed.
   const auto it = std::ranges::lower_bound(conflicts_, seq, {}, &Conflict::seq);
@@ -69,9 +72,19 @@ void ConflictRing::add(Seq seq, DomId domid, const ObjectId& commit) {
   if (conflicts_.size() > kMaxConflicts) conflicts_.pop_front();
 }
 
-bool ConflictRing::remove_up_to(Seq up_to) {
-  return std::erase_if(conflicts_,
-                       [up_to](const Conflict& conflict) { return conflict.seq <= up_to; }) > 0;
+Result<void> ConflictRing::publish() {
+  if (!has_changed_) return {};
+  const auto merged = [this](std::string_view packed) { return merged_into(packed); };
+  VXS_TRY(files_.change_packed_refs(merged));
+  has_changed_ = false;
+  return {};
+}
+
+Result<void> ConflictRing::remove_up_to(Seq up_to) {
+  VXS_TRY(load());
+  const auto is_old = [up_to](const Conflict& conflict) { return conflict.seq <= up_to; };
+  has_changed_ |= std::erase_if(conflicts_, is_old) > 0;
+  return publish();
 }
 
 std::string ConflictRing::merged_into(std::string_view packed_refs) const {

@@ -5,6 +5,8 @@ vxs_library(vxs_history_retention
     epoch_copy.cc
     pack_compactor.cc
     pack_group_finder.cc
+    pins.cc
+    retention.cc
     rollup_branch.cc
     rollup_trimmer.cc
-  LINK vxs_base vxs_history_format vxs_history_git vxs_protocol)
+  LINK vxs_base vxs_history_format vxs_history_git vxs_history_index vxs_history_refs vxs_protocol)

@@ -4,7 +4,6 @@
 #include <array>
 #include <cassert>
 #include <cerrno>
-#include <charconv>
 #include <map>
 #include <numeric>
 #include <optional>
@@ -12,7 +11,9 @@
 #include <set>
 #include <string_view>
 
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/git/git_processes.hh"
 #include "store/history/git/pack_merger.hh"
@@ -67,14 +68,11 @@ std::int64_t unix_seconds() {
 
 /// Looks up a pack's deadline in a list of superseded packs, which has "<name> <deadline>" lines.
 std::optional<std::int64_t> find_deadline(std::string_view list, std::string_view name) {
-  for (std::string_view rest = list; !rest.empty();) {
-    const std::string_view line = rest.substr(0, rest.find('\n'));
-    rest.remove_prefix(std::min(rest.size(), line.size() + 1));
-    if (!line.starts_with(name)) continue;
-    const std::string_view number = line.substr(std::min(line.size(), name.size() + 1));
-    std::int64_t deadline = 0;
-    std::from_chars(number.data(), number.data() + number.size(), deadline);
-    return deadline;
+  while (!list.empty()) {
+    std::string_view line = consume_until(list, '\n');
+    if (!consume_prefix(line, name)) continue;
+    consume_prefix(line, " ");
+    return consume_integer<std::int64_t>(line).value_or(0);
   }
   return std::nullopt;
 }

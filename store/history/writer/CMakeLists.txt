@@ -1,18 +1,12 @@
 vxs_library(vxs_history_writer
   SOURCES
-    history_conflicts.cc
-    history_domain_events.cc
-    history_open.cc
-    history_over_quota.cc
-    history_pins.cc
+    change_formatter.cc
+    commit_writer.cc
     history_quota.cc
-    history_redact.cc
-    history_size.cc
-    history_snapshot.cc
-    history_truncate.cc
     history_writer.cc
     pending_aggregate.cc
     pending_squash.cc
+    quota_file.cc
     squash_policy.cc
   LINK vxs_base vxs_history_format vxs_history_git vxs_history_index vxs_history_redact
     vxs_history_refs vxs_history_retention vxs_history_shadow vxs_protocol vxs_state vxs_tree)

@@ -1,4 +1,4 @@
-// Options, errors and statistics of HistoryWriter (history_writer.hh).
+// Options and statistics of HistoryWriter (history_writer.hh).
 #pragma once
 
 #include <atomic>
@@ -6,15 +6,9 @@
 #include <string>
 #include <vector>
 
-#include "store/base/env.hh"
-#include "store/base/result.hh"
-#include "store/state/record.hh"
+#include "protocol/ids.hh"
 
 namespace vxs::store {
-
-/// The number of sequence numbers to skip past the end of the history when later records may have
-/// been lost, so that their numbers are not reused.
-inline constexpr Seq kSeqJump = Seq{1} << 32U;
 
 struct HistoryOptions {
   std::string repository;  ///< Path of the bare repository. Created with mode 0700 if missing.
@@ -65,11 +59,5 @@ struct HistoryStats {
   std::uint64_t redact_total_bytes = 0;    ///< Size of the old history; 0 if no rewrite is pending.
   std::string redact_error{};  ///< If not empty, why the rewrite is halted until the next start.
 };
-
-/// Returns the newest sequence number in the repository, including records that produced no commit.
-/// This is the HistoryWriter::durable_seq() that a new writer would report. Returns 0 if the
-/// repository is missing or empty. Does not modify the repository, and reads no objects if the
-/// previous writer shut down cleanly. Errors: kIo, kDamaged.
-[[nodiscard]] Result<Seq> newest_history_seq(Env& env, const std::string& repository);
 
 }  // namespace vxs::store

@@ -8,6 +8,7 @@
 #include <filesystem>
 #include <random>
 
+#include "store/history/format/newest_seq.hh"
 #include "tests/store/history/failing_env.hh"
 #include "tests/store/history/git_readers.hh"
 #include "tests/store/history/history_fixture.hh"

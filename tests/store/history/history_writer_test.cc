@@ -3,6 +3,7 @@
 #include <fstream>
 #include <random>
 
+#include "store/history/format/newest_seq.hh"
 #include "tests/store/history/history_fixture.hh"
 
 namespace vxs::history_test {

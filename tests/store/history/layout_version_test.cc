@@ -1,5 +1,6 @@
 #include <gmock/gmock.h>
 
+#include "store/history/format/newest_seq.hh"
 #include "store/history/reader/repository.hh"
 #include "tests/store/history/history_fixture.hh"
 #include "tests/store/history/layout1_repository.hh"

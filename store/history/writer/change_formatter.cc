@@ -1,0 +1,102 @@
+#include "store/history/writer/change_formatter.hh"
+
+#include <utility>
+
+#include "protocol/credentials.hh"
+#include "protocol/escape.hh"
+#include "store/history/format/meta_file.hh"
+#include "store/history/format/subject.hh"
+
+namespace vxs::store {
+namespace {
+
+constexpr std::size_t kMaxCachedValues = 32768;
+constexpr std::size_t kHashDigits = 12;
+
+}  // namespace
+
+void ChangeFormatter::cache_formatted_value(const StoredValue& stored, std::string_view value) {
+  if (stored.id.is_null()) return;
+  if (formatted_values_.size() >= kMaxCachedValues) formatted_values_.clear();
+  formatted_values_.try_emplace(stored.id, format_value(value));
+}
+
+Result<std::string> ChangeFormatter::format_stored_value(std::string_view path,
+                                                         const StoredValue& stored) {
+  if (stored.id.is_null()) return format_value({});
+  const bool is_escaped = stored.mode == EntryMode::kEscaped;
+  const auto it = is_escaped ? formatted_values_.end() : formatted_values_.find(stored.id);
+  if (it != formatted_values_.end()) {
+    // Cached text is not masked, and masking needs the complete value.
+    const std::string& cached = it->second;
+    const bool is_plain =
+        !cached.ends_with(kEllipsis) && !protocol::may_contain_credentials(cached);
+    if (is_plain || !redaction_.masks(path)) return cached;
+  }
+  std::string text;
+  VXS_TRY(objects_.read(stored.id, ObjectType::kBlob, text));
+  if (text.ends_with('\n')) text.pop_back();
+  if (is_escaped) {
+    if (text == kRedacted || text == kOmitted) return text;
+    text = protocol::unescape(text).value_or(text);
+  } else {
+    cache_formatted_value(stored, text);
+  }
+  // The value may have been stored before masking was enabled.
+  return format_value(redaction_.mask(path, text).value_or(text));
+}
+
+Result<std::vector<FormattedChange>> ChangeFormatter::apply_all(ShadowTree& tree,
+                                                                std::span<const Change> changes,
+                                                                Seq seq, bool best_effort,
+                                                                bool with_values) {
+  std::vector<FormattedChange> formatted;
+  formatted.reserve(changes.size());
+  for (const Change& change : changes) {
+    const auto applied =
+        VXS_TRY(best_effort ? tree.apply_leniently(change, seq) : tree.apply(change, seq));
+    FormattedChange& entry = formatted.emplace_back();
+    entry.kind = change.kind;
+    entry.implicit = change.implicit;
+    entry.parent_became_directory = applied.parent_became_directory;
+    entry.path = change.path;
+    if (!with_values) continue;
+    if (change.kind == ChangeKind::kSetPerms) {
+      if (change.perms) entry.value = format_permissions(change.perms->entries());
+      continue;
+    }
+    if (change.kind == ChangeKind::kRemove) continue;
+    if (redaction_.hides(change.path, change.value)) {
+      entry.value = kRedacted;
+      continue;
+    }
+    const auto masked = redaction_.mask(change.path, change.value);
+    if (!masked) cache_formatted_value(applied.new_value, change.value);
+    if (change.kind == ChangeKind::kWrite) {
+      auto old_value = format_stored_value(change.path, applied.old_value);
+      if (!old_value) return tl::unexpected(old_value.error());
+      // An empty value is never hidden, but the value that it replaces must be.
+      if (change.value.empty() && *old_value != format_value({}) &&
+          redaction_.hides(change.path, *old_value)) {
+        *old_value = kRedacted;
+      }
+      entry.value = *std::move(old_value) + "→";
+    }
+    entry.value += format_value(masked ? *masked : change.value);
+  }
+  return formatted;
+}
+
+std::string ChangeFormatter::format_omitted_value(std::string_view path, std::string_view value) {
+  if (value.empty()) return format_value(value);
+  if (redaction_.hides(path, value)) return std::string(kRedacted);
+  // Mask credentials before hashing. A hash of the unmasked value would allow a password to be
+  // guessed offline.
+  const auto masked = redaction_.mask(path, value);
+  if (masked) value = *masked;
+  const std::string blob = std::string(value) + '\n';
+  return std::string(kOmitted) + ' ' + std::to_string(value.size()) + " bytes " +
+         objects_.hasher().hash(ObjectType::kBlob, blob).hex().substr(0, kHashDigits);
+}
+
+}  // namespace vxs::store

@@ -1,0 +1,46 @@
+// Formats changes and their values for commit messages, without revealing redacted values.
+#pragma once
+
+#include <span>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+#include "store/base/result.hh"
+#include "store/history/format/commit_message.hh"
+#include "store/history/format/redaction.hh"
+#include "store/history/git/object_store.hh"
+#include "store/history/shadow/shadow_tree.hh"
+#include "store/tree/change.hh"
+
+namespace vxs::store {
+
+/// Caches the text of recent values, so that showing an old value rarely needs its blob. Not
+/// thread-safe.
+class ChangeFormatter {
+ public:
+  /// `objects` and `redaction` must outlive this object.
+  ChangeFormatter(ObjectStore& objects, const Redaction& redaction)
+      : objects_(objects), redaction_(redaction) {}
+
+  /// Applies the changes of record `seq` to `tree` and returns them formatted for the commit
+  /// message. `best_effort` selects ShadowTree::apply_leniently(). Errors: kRejected, kDamaged.
+  [[nodiscard]] Result<std::vector<FormattedChange>> apply_all(ShadowTree& tree,
+                                                               std::span<const Change> changes,
+                                                               Seq seq, bool best_effort,
+                                                               bool with_values);
+  /// Returns the text that stands for the value of an over-quota guest: its size and a hash.
+  [[nodiscard]] std::string format_omitted_value(std::string_view path, std::string_view value);
+  void release_memory() noexcept { decltype(formatted_values_)().swap(formatted_values_); }
+
+ private:
+  Result<std::string> format_stored_value(std::string_view path, const StoredValue& stored);
+  void cache_formatted_value(const StoredValue& stored, std::string_view value);
+
+  ObjectStore& objects_;
+  const Redaction& redaction_;
+  std::unordered_map<ObjectId, std::string, ObjectIdHash> formatted_values_;  // By blob ID.
+};
+
+}  // namespace vxs::store

@@ -1,0 +1,493 @@
+#include "store/history/writer/commit_writer.hh"
+
+#include <array>
+#include <numeric>
+#include <utility>
+#include <variant>
+
+#include "store/history/format/newest_seq.hh"
+#include "store/history/format/pin_names.hh"
+#include "store/history/format/subject.hh"
+#include "store/history/shadow/snapshot_builder.hh"
+
+namespace vxs::store {
+namespace {
+
+/// Approximate size of a directory that is stored as a delta.
+constexpr std::uint64_t kBytesPerDirectory = 112;
+
+}  // namespace
+
+CommitWriter::CommitWriter(RepositoryFiles& files, ObjectStore& objects, MainBranch& main,
+                           ConflictRing& conflicts, Pins& pins, const Redaction& redaction,
+                           const HistoryOptions& options)
+    : objects_(objects),
+      main_(main),
+      conflicts_(conflicts),
+      pins_(pins),
+      cache_bytes_(options.cache_bytes),
+      formatter_(objects, redaction),
+      shadow_(objects),
+      vm_names_(shadow_, objects),
+      squash_policy_(options.squash_rate, options.exempt_domains),
+      quota_(options.guest_burst_bytes, options.guest_bytes_per_day, options.exempt_domains),
+      quota_file_(files) {
+  shadow_.set_redaction(&redaction);
+}
+
+Result<void> CommitWriter::open() {
+  const auto saved = VXS_TRY(quota_file_.load());
+  has_lost_aggregate_ = saved.aggregate_pending && !main_.head().commit.is_null();
+  for (const auto& guest : saved.guests) quota_.restore(guest);
+  return {};
+}
+
+Result<void> CommitWriter::prepare_shadow() {
+  if (shadow_ready_) return {};
+  vm_names_.clear();
+  if (main_.head().commit.is_null()) {
+    shadow_.start_empty();
+  } else {
+    VXS_TRY(shadow_.open(main_.head().tree));
+  }
+  shadow_ready_ = true;
+  return {};
+}
+
+Result<void> CommitWriter::add(const Record& record) {
+  const auto [seq, time_us] = std::visit(
+      [](const auto& typed_record) { return std::pair(typed_record.seq, typed_record.time_us); },
+      record);
+  VXS_TRY(flush_aggregate(time_us));
+  if (squash_.empty()) charged_pack_bytes_ = objects_.pack().bytes();
+  auto result = add_record(record);
+  if (!result) {
+    shadow_ready_ = false;  // The record may have been partially applied.
+    if (!squash_.empty()) fatal_error_ = result.error();
+    return result;
+  }
+  main_.set_last_seq(seq);
+  if (!squash_.empty()) return {};  // The shadow tree has unflushed changes and cannot be trimmed.
+  if (shadow_.memory() > cache_bytes_ / 4 * 5) shadow_.trim(cache_bytes_);
+  return {};
+}
+
+Result<void> CommitWriter::add_record(const Record& record) {
+  if (const auto* state = std::get_if<StateRecord>(&record)) return add_state(*state);
+  VXS_TRY(prepare_shadow());
+  if (const auto* commit = std::get_if<CommitRecord>(&record)) return add_commit(*commit);
+  if (const auto* conflict = std::get_if<ConflictRecord>(&record)) return add_conflict(*conflict);
+  return add_start(std::get<StartRecord>(record));
+}
+
+Result<void> CommitWriter::add_commit(const CommitRecord& record) {
+  MessageParts parts;
+  parts.seq = record.seq;
+  parts.time_us = record.time_us;
+  parts.origin = record.origin;
+  parts.by_daemon = record.kind == CommitKind::kDaemon;
+  parts.in_transaction =
+      record.kind == CommitKind::kTransaction || record.kind == CommitKind::kMerge;
+  parts.tx_id = record.tx_id;
+  parts.base_seq = record.base_seq;
+  parts.note = record.note;
+  parts.boot_id = main_.boot_id();
+  parts.lookup_vm_name = &lookup_vm_name_;
+
+  const bool by_guest = !parts.by_daemon && !main_.head().commit.is_null();
+  if (by_guest &&
+      quota_.is_over_quota(record.origin.domid, record.origin.incarnation, record.time_us)) {
+    squash_policy_.charge_omitted(record.origin.domid, record.time_us);
+    return add_to_aggregate(record);
+  }
+  const bool best_effort =
+      aggregate_.extract_overlapping(record.changes, partial_aggregate_) || has_lost_aggregate_;
+  if (!partial_aggregate_.empty()) {
+    VXS_TRY(write_aggregate(partial_aggregate_, record.time_us));
+  }
+  if (by_guest) {
+    const unsigned max_records = squash_policy_.admit(record.origin.domid, record.time_us, lag_us_);
+    if (max_records > 1) return add_to_squash(record, parts, max_records, best_effort);
+  }
+  VXS_TRY(flush_squash());
+  // This must follow flush_squash(), whose commit message may look up VM names.
+  vm_names_.begin_record(record.changes);
+  std::array<ObjectId, 2> parents{main_.head().commit, ObjectId{}};
+  std::size_t parent_count = main_.head().commit.is_null() ? 0 : 1;
+  if (record.kind == CommitKind::kMerge && parent_count == 1) {
+    const auto base = VXS_TRY(main_.find_base(record.base_seq));
+    if (base.commit != main_.head().commit) {
+      parts.kind = MessageKind::kBranch;
+      const auto branch = VXS_TRY(write_branch(base, record.changes, parts));
+      parents[parent_count++] = branch.commit;
+      parts.kind = MessageKind::kMerge;
+    }
+  }
+
+  const bool with_values = parts.kind == MessageKind::kOrdinary;
+  const auto formatted =
+      VXS_TRY(formatter_.apply_all(shadow_, record.changes, record.seq, best_effort, with_values));
+  const auto root = VXS_TRY(shadow_.flush());
+  parts.changes = formatted;
+  const ObjectId commit =
+      main_.write_commit(root, std::span(parents).first(parent_count), format_author(parts),
+                         record.time_us, make_message(parts));
+  vm_names_.end_record();
+  main_.advance(commit, root, record.seq, record.time_us);
+  const auto result = add_splits(record.seq, record.time_us);
+  if (!parts.by_daemon) charge(record.origin.domid);
+  return result;
+}
+
+Result<CommitWriter::Branch> CommitWriter::write_branch(const CommitWindow::Match& base,
+                                                        std::span<const Change> changes,
+                                                        MessageParts parts) {
+  ShadowTree tree(objects_, &shadow_);
+  VXS_TRY(tree.open(base.tree));
+  const auto formatted = VXS_TRY(formatter_.apply_all(tree, changes, parts.seq, true, true));
+  const auto root = VXS_TRY(tree.flush());
+  parts.changes = formatted;
+  // Record which base was used if the transaction's real base is outside the commit window or was
+  // squashed with later records.
+  if (base.seq > parts.base_seq || base.predates_seq) parts.base_used = base.seq;
+  const std::string message = make_message(parts);
+  return Branch{
+      main_.write_commit(root, {&base.commit, 1}, format_author(parts), parts.time_us, message),
+      base};
+}
+
+Result<void> CommitWriter::add_conflict(const ConflictRecord& record) {
+  if (main_.head().commit.is_null()) return {};  // There is no commit to use as the base.
+  if (quota_.is_over_quota(record.origin.domid, record.origin.incarnation, record.time_us))
+    return {};
+  // Skip the conflicts of a domain that exceeds its commit rate, because each one would end the
+  // current squashed commit.
+  if (squash_policy_.admit(record.origin.domid, record.time_us, 0) > 1) return {};
+  VXS_TRY(flush_squash());
+  VXS_TRY(conflicts_.load());
+  const auto base = VXS_TRY(main_.find_base(record.base_seq));
+  MessageParts parts;
+  parts.kind = MessageKind::kConflict;
+  parts.seq = record.seq;
+  parts.time_us = record.time_us;
+  parts.origin = record.origin;
+  parts.in_transaction = true;
+  parts.tx_id = record.tx_id;
+  parts.base_seq = record.base_seq;
+  parts.conflict = &record;
+  parts.boot_id = main_.boot_id();
+  parts.lookup_vm_name = &lookup_vm_name_;
+  const auto branch = VXS_TRY(write_branch(base, record.changes, parts));
+  conflicts_.add(record.seq, record.origin.domid, branch.commit);
+  charge(record.origin.domid);
+  ++stats_.conflicts;
+  return {};
+}
+
+Result<void> CommitWriter::add_start(const StartRecord& record) {
+  VXS_TRY(flush_squash());
+  main_.set_boot_id(sanitise_name(record.boot_id));
+  return {};
+}
+
+Result<void> CommitWriter::add_state(const StateRecord& record) {
+  quota_.track_lifecycle(record);
+  const auto domid = affected_domain(record.change);
+  if (!domid) return {};
+  VXS_TRY(prepare_shadow());
+  const std::string path = domain_file_path(*domid);
+  const auto text = VXS_TRY(shadow_.read_file(path));
+  const auto update = update_domain_file(text, record.change, record.time_us);
+  if (!update) return {};
+  VXS_TRY(flush_squash());
+  VXS_TRY(shadow_.write_file(path, update->text));
+  const auto root = VXS_TRY(shadow_.flush());
+  const std::string_view contents = update->text.empty() ? text : update->text;
+  const std::string name = *domid == 0 ? std::string() : vm_names_.lookup(*domid);
+  add_daemon_commit(
+      root, record.seq, record.time_us,
+      make_domain_event_message({.seq = record.seq,
+                                 .time_us = record.time_us,
+                                 .domid = *domid,
+                                 .name = name,
+                                 .incarnation = domain_file_value(contents, "incarnation"),
+                                 .connection = record.request.connection,
+                                 .event = update->event,
+                                 .boot_id = main_.boot_id()}));
+  if (update->event == "shutdown crash" || update->event == "shutdown watchdog") {
+    pins_.queue_crash_pin(crash_pin_name(vm_names_.lookup(*domid), *domid, record.seq),
+                          main_.head().commit);
+  }
+  return {};
+}
+
+Result<void> CommitWriter::add_to_squash(const CommitRecord& record, const MessageParts& parts,
+                                         unsigned max_records, bool best_effort) {
+  const std::size_t directories = shadow_.changed_directories();
+  const std::uint64_t bytes = objects_.pack().bytes();
+  vm_names_.begin_record(record.changes);
+  const auto formatted =
+      VXS_TRY(formatter_.apply_all(shadow_, record.changes, record.seq, best_effort, true));
+  // The changed directories are not written until the flush, so estimate their size.
+  const std::uint64_t cost = objects_.pack().bytes() - bytes +
+                             kBytesPerDirectory * (1 + shadow_.changed_directories() - directories);
+  squash_.add(parts, formatted, cost);
+  vm_names_.end_record();
+  return squash_.count() >= max_records || squash_.is_full() ? flush_squash() : Result<void>{};
+}
+
+Result<void> CommitWriter::flush_squash() {
+  if (squash_.empty()) return {};
+  const auto root = shadow_.flush();
+  if (!root) {
+    fatal_error_ = root.error();
+    return tl::unexpected(root.error());
+  }
+  const ObjectId parent = main_.head().commit;
+  MessageParts author = squash_.parts();
+  author.by_daemon = !squash_.single_domain();
+  const Seq seq = squash_.seq();
+  const Seq first_seq = squash_.parts().seq;
+  const std::int64_t time_us = squash_.time_us();
+  const ObjectId commit =
+      main_.write_commit(*root, {&parent, 1}, format_author(author), time_us, squash_.message());
+  if (squash_.count() > 1) stats_.squashed += squash_.count();
+  main_.advance(commit, *root, seq, time_us, first_seq);
+  const auto result = add_splits(seq, time_us);
+  charge(squash_.domains(), squash_.costs());
+  squash_.clear();
+  return result;
+}
+
+Result<void> CommitWriter::add_to_aggregate(const CommitRecord& record) {
+  aggregate_.count_record(record);
+  for (const Change& change : record.changes) {
+    const bool has_value = change.kind == ChangeKind::kCreate || change.kind == ChangeKind::kWrite;
+    if (change.kind == ChangeKind::kWrite && !aggregate_.contains(change.path)) {
+      const auto unchanged = VXS_TRY(shadow_.is_already_omitted(change.path, change.value));
+      if (unchanged) continue;
+    }
+    aggregate_.add(
+        record, change,
+        has_value ? formatter_.format_omitted_value(change.path, change.value) : std::string());
+  }
+  return {};
+}
+
+Result<bool> CommitWriter::flush_aggregate(std::int64_t time_us) {
+  const bool at_shutdown = time_us == kShutdownTime;
+  if (at_shutdown ? aggregate_.empty() : !aggregate_.is_due(time_us)) return false;
+  const ObjectId previous_head = main_.head().commit;
+  VXS_TRY(write_aggregate(aggregate_, at_shutdown ? 0 : time_us));
+  return main_.head().commit != previous_head;
+}
+
+Result<void> CommitWriter::write_aggregate(PendingAggregate& aggregate, std::int64_t time_us) {
+  VXS_TRY(flush_squash());
+  VXS_TRY(prepare_shadow());
+  const std::uint64_t bytes_before = objects_.pack().bytes();
+  Result<ObjectId> root;
+  vm_names_.clear();
+  shadow_.set_omit_values(true);
+  for (const PendingAggregate::NetChange& step : aggregate.net_changes()) {
+    shadow_.set_next_creation_number(step.seq, step.number);
+    if (const auto result = shadow_.apply_leniently(step.change, step.seq); !result) {
+      root = tl::unexpected(result.error());
+      break;
+    }
+  }
+  shadow_.set_omit_values(false);
+  if (root) root = shadow_.flush();
+  if (!root) {
+    fatal_error_ = root.error();
+    return tl::unexpected(root.error());
+  }
+  if (*root != main_.head().tree) commit_aggregate(aggregate, *root);
+  VXS_TRY(add_splits(main_.head().seq, aggregate.last_us()));
+  const auto bytes = static_cast<double>(objects_.pack().bytes() - bytes_before);
+  std::size_t guests = 0;
+  aggregate.for_each_guest([&](DomId domid, std::size_t nodes) {
+    ++guests;
+    quota_.charge(domid,
+                  bytes * static_cast<double>(nodes) / static_cast<double>(aggregate.size()));
+  });
+  aggregate_.postpone(time_us, quota_.refill_time_us(bytes, guests));
+  aggregate.clear();
+  charged_pack_bytes_ = objects_.pack().bytes();  // These bytes have been charged above.
+  return {};
+}
+
+void CommitWriter::commit_aggregate(const PendingAggregate& aggregate, const ObjectId& tree) {
+  DomId domid = 0;
+  std::size_t guests = 0;
+  aggregate.for_each_guest([&](DomId guest, std::size_t) {
+    domid = guest;
+    ++guests;
+  });
+  MessageParts author;
+  author.origin.domid = domid;
+  author.by_daemon = guests > 1;
+  const ObjectId parent = main_.head().commit;
+  const std::int64_t time_us = aggregate.last_us();
+  const ObjectId commit = main_.write_commit(tree, {&parent, 1}, format_author(author), time_us,
+                                             aggregate.message(main_.last_seq(), main_.boot_id()));
+  main_.advance(commit, tree, main_.last_seq(), time_us);
+}
+
+Result<void> CommitWriter::recover_aggregate(const Tree& tree, Seq seq, std::int64_t time_us,
+                                             std::span<const DomainSnapshot> domains) {
+  VXS_TRY(prepare_shadow());
+  VXS_TRY(flush_squash());
+  const auto root = VXS_TRY(import_tree(tree, seq, domains));
+  if (root == main_.head().tree) return {};
+  add_daemon_commit(
+      root, main_.last_seq(), time_us,
+      make_snapshot_message({.seq = main_.last_seq(),
+                             .has_commit = true,
+                             .time_us = time_us,
+                             .reason = "a pending aggregate commit of over-quota guests was lost",
+                             .boot_id = main_.boot_id()}));
+  return {};
+}
+
+Result<void> CommitWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t time_us,
+                                        Seq gap_from, Seq gap_to, std::uint64_t changes,
+                                        std::string_view reason,
+                                        std::span<const DomainSnapshot> domains) {
+  if (seq <= main_.last_seq() && !main_.head().commit.is_null()) return {};
+  VXS_TRY(prepare_shadow());
+  VXS_TRY(flush_squash());
+  // This boot's start record, which normally sets the boot ID, may have been skipped.
+  main_.use_own_boot_id();
+  const auto root = VXS_TRY(import_tree(tree, seq, domains));
+  add_daemon_commit(root, seq, time_us,
+                    make_snapshot_message({.seq = seq,
+                                           .time_us = time_us,
+                                           .gap_from = gap_from,
+                                           .gap_to = gap_to,
+                                           .changes = changes,
+                                           .reason = reason,
+                                           .boot_id = main_.boot_id()}));
+  return {};
+}
+
+Result<void> CommitWriter::add_reset(const StartRecord& start, Seq from) {
+  if (start.seq <= main_.last_seq()) return {};
+  VXS_TRY(aggregate_.empty() ? flush_squash() : write_aggregate(aggregate_, start.time_us));
+  const std::string previous_boot_id = main_.boot_id();
+  main_.set_boot_id(sanitise_name(start.boot_id));
+  shadow_ready_ = has_lost_aggregate_ = false;
+  aggregate_.clear();
+  vm_names_.clear();
+  shadow_.start_empty();
+  const auto root = VXS_TRY(shadow_.flush());
+  const std::uint64_t lost_records = (start.seq - from) % kSeqJump;
+  std::string_view reason = "host rebooted";
+  if (main_.head().commit.is_null()) {
+    reason = "earlier history is unavailable";
+  } else if (previous_boot_id == main_.boot_id()) {
+    reason = "journal and checkpoints were lost";
+  }
+  add_daemon_commit(root, start.seq, start.time_us,
+                    make_reset_message({.seq = start.seq,
+                                        .time_us = start.time_us,
+                                        .gap_from = lost_records == 0 ? 0 : from,
+                                        .gap_to = start.seq - 1,
+                                        .changes = lost_records,
+                                        .reason = reason,
+                                        .boot_id = main_.boot_id()}));
+  shadow_ready_ = true;
+  return {};
+}
+
+Result<ObjectId> CommitWriter::import_tree(const Tree& tree, Seq seq,
+                                           std::span<const DomainSnapshot> domains) {
+  std::vector<std::string> domain_files;
+  for (const DomainSnapshot& domain : domains) {
+    const auto previous = VXS_TRY(shadow_.read_file(domain_file_path(domain.domid)));
+    domain_files.push_back(snapshot_domain_file(previous, domain));
+  }
+  const auto should_omit_values = [this](DomId owner) { return quota_.is_over_quota(owner); };
+  const ObjectId nodes =
+      VXS_TRY(build_snapshot(tree, seq, shadow_, objects_, cache_bytes_, should_omit_values));
+  shadow_ready_ = false;
+  vm_names_.clear();
+  VXS_TRY(shadow_.open(nodes));
+  for (std::size_t i = 0; i < domains.size(); ++i) {
+    VXS_TRY(shadow_.write_file(domain_file_path(domains[i].domid), domain_files[i]));
+  }
+  const ObjectId root = VXS_TRY(shadow_.flush());
+  shadow_ready_ = true;
+  has_lost_aggregate_ = false;
+  aggregate_.clear();
+  return root;
+}
+
+Result<void> CommitWriter::add_splits(Seq seq, std::int64_t time_us) {
+  for (const std::string& path : shadow_.take_pending_splits()) {
+    const auto split = VXS_TRY(shadow_.split(path));
+    if (!split) continue;
+    const auto root = VXS_TRY(shadow_.flush());
+    MessageParts daemon;
+    daemon.by_daemon = true;
+    const ObjectId parent = main_.head().commit;
+    const ObjectId commit =
+        main_.write_commit(root, {&parent, 1}, format_author(daemon), time_us,
+                           make_split_message(path, seq, time_us, main_.boot_id()));
+    main_.advance(commit, root, seq, time_us);
+  }
+  return {};
+}
+
+void CommitWriter::add_daemon_commit(const ObjectId& tree, Seq seq, std::int64_t time_us,
+                                     const std::string& message) {
+  MessageParts daemon;
+  daemon.by_daemon = true;
+  const ObjectId parent = main_.head().commit;
+  const std::size_t parents = parent.is_null() ? 0 : 1;
+  const ObjectId commit = main_.write_commit(tree, std::span(&parent, 1).first(parents),
+                                             format_author(daemon), time_us, message);
+  main_.advance(commit, tree, seq, time_us);
+  main_.set_last_seq(seq);
+}
+
+std::string CommitWriter::format_author(const MessageParts& parts) const {
+  const std::string name =
+      parts.by_daemon ? "vxenstored" : "dom" + std::to_string(parts.origin.domid);
+  return name + " <" + name + '@' + main_.host() + '>';
+}
+
+void CommitWriter::charge(std::span<const DomId> domains, std::span<const std::uint64_t> costs) {
+  const std::uint64_t pack_size = objects_.pack().bytes();
+  const std::uint64_t bytes = pack_size - std::exchange(charged_pack_bytes_, pack_size);
+  squash_policy_.charge(domains, bytes);
+  const double total_cost = std::accumulate(costs.begin(), costs.end(), 0.0);
+  for (std::size_t i = 0; i < domains.size(); ++i) {
+    quota_.charge(domains[i],
+                  static_cast<double>(bytes) * static_cast<double>(costs[i]) / total_cost);
+  }
+}
+
+void CommitWriter::charge(DomId domid) {
+  constexpr std::uint64_t kFullCost = 1;
+  charge({&domid, 1}, {&kFullCost, 1});
+}
+
+Result<void> CommitWriter::save_quota_state() {
+  return quota_file_.save({has_pending_aggregate(), quota_.over_quota_guests()});
+}
+
+void CommitWriter::trim_cache() {
+  if (shadow_ready_) shadow_.trim(cache_bytes_);
+}
+
+HistoryStats CommitWriter::stats() const {
+  HistoryStats stats = stats_;
+  stats.cache_bytes = shadow_.memory();
+  for (const auto& guest : quota_.over_quota_guests()) {
+    stats.over_quota_domains.push_back(guest.domid);
+  }
+  return stats;
+}
+
+}  // namespace vxs::store

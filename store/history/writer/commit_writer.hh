@@ -1,0 +1,156 @@
+// Converts records into commits in the open pack. It decides whether a record gets its own commit,
+// is squashed with others or joins the aggregate commit of over-quota guests.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <limits>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "store/base/result.hh"
+#include "store/history/format/commit_message.hh"
+#include "store/history/format/domain_file.hh"
+#include "store/history/format/redaction.hh"
+#include "store/history/git/object_store.hh"
+#include "store/history/git/repository_files.hh"
+#include "store/history/refs/conflict_ring.hh"
+#include "store/history/refs/main_branch.hh"
+#include "store/history/retention/pins.hh"
+#include "store/history/shadow/shadow_tree.hh"
+#include "store/history/shadow/vm_names.hh"
+#include "store/history/writer/change_formatter.hh"
+#include "store/history/writer/history_options.hh"
+#include "store/history/writer/history_quota.hh"
+#include "store/history/writer/pending_aggregate.hh"
+#include "store/history/writer/pending_squash.hh"
+#include "store/history/writer/quota_file.hh"
+#include "store/history/writer/squash_policy.hh"
+#include "store/state/record.hh"
+#include "store/tree/tree.hh"
+
+namespace vxs::store {
+
+/// Publishes nothing; that is the task of HistoryWriter, which also documents the methods that
+/// have the same name in both classes. Not thread-safe.
+class CommitWriter {
+ public:
+  static constexpr std::int64_t kShutdownTime = std::numeric_limits<std::int64_t>::max();
+
+  /// The references, apart from `options`, must outlive this object.
+  CommitWriter(RepositoryFiles& files, ObjectStore& objects, MainBranch& main,
+               ConflictRing& conflicts, Pins& pins, const Redaction& redaction,
+               const HistoryOptions& options);
+  CommitWriter(const CommitWriter&) = delete;
+  CommitWriter& operator=(const CommitWriter&) = delete;
+
+  /// Restores the over-quota guests. REQUIRES: `main` is open. Error: kIo.
+  [[nodiscard]] Result<void> open();
+  /// Set if an error has lost changes that were already accepted. No more records may be added.
+  [[nodiscard]] const std::optional<Error>& fatal_error() const noexcept { return fatal_error_; }
+
+  /// REQUIRES: the record is newer than MainBranch::last_seq().
+  [[nodiscard]] Result<void> add(const Record& record);
+  [[nodiscard]] Result<void> add_snapshot(const Tree& tree, Seq seq, std::int64_t time_us,
+                                          Seq gap_from, Seq gap_to, std::uint64_t changes,
+                                          std::string_view reason,
+                                          std::span<const DomainSnapshot> domains = {});
+  [[nodiscard]] Result<void> add_reset(const StartRecord& start, Seq from);
+
+  void set_lag(std::int64_t lag_us) noexcept { lag_us_ = lag_us; }
+  /// Writes the open squashed commit, if there is one.
+  [[nodiscard]] Result<void> flush_squash();
+
+  [[nodiscard]] std::vector<DomId> take_newly_over_quota() {
+    return quota_.take_newly_over_quota();
+  }
+  [[nodiscard]] Result<bool> flush_aggregate(std::int64_t time_us);
+  [[nodiscard]] bool has_lost_aggregate() const noexcept { return has_lost_aggregate_; }
+  /// Returns true if the head's tree lacks changes of over-quota guests.
+  [[nodiscard]] bool has_pending_aggregate() const noexcept {
+    return has_lost_aggregate_ || !aggregate_.empty();
+  }
+  [[nodiscard]] Result<void> recover_aggregate(const Tree& tree, Seq seq, std::int64_t time_us,
+                                               std::span<const DomainSnapshot> domains = {});
+  /// Saves the over-quota guests and has_pending_aggregate() for the next writer. Error: kIo.
+  [[nodiscard]] Result<void> save_quota_state();
+
+  /// Reduces the directory cache to its limit. REQUIRES: no squashed commit is open.
+  void trim_cache();
+  void release_memory() noexcept { formatter_.release_memory(); }
+  /// Returns statistics in which only the fields about records, guests and the cache are set.
+  [[nodiscard]] HistoryStats stats() const;
+
+ private:
+  /// A transaction's branch commit (T in docs/reference/git-format.md) and the base that it was
+  /// written on.
+  struct Branch {
+    ObjectId commit;
+    CommitWindow::Match base;
+  };
+
+  /// Loads the head's tree into the shadow tree, unless the shadow tree is already up to date.
+  Result<void> prepare_shadow();
+  Result<void> add_record(const Record& record);
+  Result<void> add_commit(const CommitRecord& record);
+  Result<void> add_conflict(const ConflictRecord& record);
+  Result<void> add_start(const StartRecord& record);
+  /// Updates the domain's file and writes a commit if the record is a domain event.
+  Result<void> add_state(const StateRecord& record);
+  Result<void> add_to_squash(const CommitRecord& record, const MessageParts& parts,
+                             unsigned max_records, bool best_effort);
+  Result<void> add_to_aggregate(const CommitRecord& record);
+  /// Commits `aggregate`, which holds either all pending changes or a subset of them.
+  Result<void> write_aggregate(PendingAggregate& aggregate, std::int64_t time_us);
+  void commit_aggregate(const PendingAggregate& aggregate, const ObjectId& tree);
+  /// Writes the full tree to the open pack and makes it the shadow tree. Returns the root tree's
+  /// ID.
+  Result<ObjectId> import_tree(const Tree& tree, Seq seq, std::span<const DomainSnapshot> domains);
+  /// Splits each directory that has grown too large into buckets, with one commit per directory.
+  Result<void> add_splits(Seq seq, std::int64_t time_us);
+  /// Appends a commit with the given message to `main`, with the daemon as its author.
+  void add_daemon_commit(const ObjectId& tree, Seq seq, std::int64_t time_us,
+                         const std::string& message);
+  Result<Branch> write_branch(const CommitWindow::Match& base, std::span<const Change> changes,
+                              MessageParts parts);
+  /// Charges the bytes written since the last call to `domains`, which has one entry per record.
+  /// The history quota is charged in proportion to `costs`.
+  void charge(std::span<const DomId> domains, std::span<const std::uint64_t> costs);
+  void charge(DomId domid);
+  [[nodiscard]] std::string format_author(const MessageParts& parts) const;
+
+  ObjectStore& objects_;
+  MainBranch& main_;
+  ConflictRing& conflicts_;
+  Pins& pins_;
+  const std::size_t cache_bytes_;
+  ChangeFormatter formatter_;
+  ShadowTree shadow_;
+  bool shadow_ready_ = false;  // False if shadow_ must be reloaded from the head's tree.
+  VmNames vm_names_;
+  const std::function<std::string(DomId)> lookup_vm_name_ = [this](DomId id) {
+    return vm_names_.lookup(id);
+  };
+
+  SquashPolicy squash_policy_;
+  PendingSquash squash_;
+  std::int64_t lag_us_ = 0;
+
+  HistoryQuota quota_;
+  QuotaFile quota_file_;
+  PendingAggregate aggregate_;
+  // The part of aggregate_ that the current record depends on.
+  PendingAggregate partial_aggregate_;
+  bool has_lost_aggregate_ = false;
+  // Size of the open pack before the current record or the open squashed commit. Later bytes have
+  // not been charged to a domain yet.
+  std::uint64_t charged_pack_bytes_ = 0;
+
+  std::optional<Error> fatal_error_;
+  HistoryStats stats_;
+};
+
+}  // namespace vxs::store
