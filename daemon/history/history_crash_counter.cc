@@ -1,14 +1,12 @@
 #include "daemon/history/history_crash_counter.hh"
 
 #include <fcntl.h>
-#include <fmt/format.h>
 #include <pthread.h>
 #include <signal.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <cstdint>
-#include <cstring>
 #include <functional>
 #include <iterator>
 #include <utility>
@@ -83,22 +81,20 @@ void unblock_crash_signals() {
 
 }  // namespace
 
-Result<std::unique_ptr<HistoryCrashCounter>, std::string> HistoryCrashCounter::open(
-    const std::string& file, const std::string& version) {
-  const auto errno_error = [&] {
-    return tl::unexpected(fmt::format("{}: {}", file, std::strerror(errno)));
-  };
+Result<std::unique_ptr<HistoryCrashCounter>> HistoryCrashCounter::open(const std::string& file,
+                                                                       const std::string& version) {
   auto state = std::make_unique<State>();
   state->file.reset(::open(file.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
-  if (!state->file) return errno_error();
+  if (!state->file) return os_error(file, errno);
   FileData& data = state->data;
   const ssize_t size = ::pread(state->file.get(), &data, sizeof data, 0);
-  if (size < 0) return errno_error();
+  if (size < 0) return os_error(file, errno);
   const std::uint64_t version_hash = std::hash<std::string>{}(version);
   if (size != sizeof data || data.magic != kMagic || data.version != version_hash) {
     data = {kMagic, version_hash, 0, 0};
     // Allocate the file's disk block now, so that the signal handler cannot hit a full disk.
-    if (::pwrite(state->file.get(), &data, sizeof data, 0) != sizeof data) return errno_error();
+    if (::pwrite(state->file.get(), &data, sizeof data, 0) != sizeof data)
+      return os_error(file, errno);
   }
   return std::unique_ptr<HistoryCrashCounter>(new HistoryCrashCounter(std::move(state)));
 }

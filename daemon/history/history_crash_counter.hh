@@ -26,9 +26,9 @@ class HistoryCrashCounter {
   static constexpr Seq kOpening = ~Seq{0};
 
   /// Opens the counter file and installs the signal handlers. The count is reset if the file is
-  /// invalid or was written by another program version, which may have fixed the bug. On failure,
-  /// returns an error message and crashes are not counted.
-  [[nodiscard]] static Result<std::unique_ptr<HistoryCrashCounter>, std::string> open(
+  /// invalid or was written by another program version, which may have fixed the bug. All of
+  /// `version` counts, including the commit. Error: kIo, in which case crashes are not counted.
+  [[nodiscard]] static Result<std::unique_ptr<HistoryCrashCounter>> open(
       const std::string& file, const std::string& version);
   ~HistoryCrashCounter();
   HistoryCrashCounter(const HistoryCrashCounter&) = delete;

@@ -218,7 +218,7 @@ void HistoryThread::open_crash_counter() {
   auto counter = HistoryCrashCounter::open(crash_count_file_, options_.version);
   if (!counter) {
     hooks_.log(true, fmt::format("history: crash loop protection is disabled: cannot update {}",
-                                 counter.error()));
+                                 counter.error().message));
     return;
   }
   crash_counter_ = std::move(*counter);

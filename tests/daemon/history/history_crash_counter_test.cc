@@ -27,10 +27,11 @@ class HistoryCrashCounterTest : public testing::Test {
   }
   // Forks a child that truncates the file to `bytes` and then aborts at `seq`. Returns its wait
   // status.
-  [[nodiscard]] int crash_at(Seq seq, std::uintmax_t bytes = kFileBytes) const {
+  [[nodiscard]] int crash_at(Seq seq, std::uintmax_t bytes = kFileBytes,
+                             const std::string& version = "1") const {
     const pid_t child = fork();
     if (child == 0) {
-      const auto counter = HistoryCrashCounter::open(file_, "1");
+      const auto counter = HistoryCrashCounter::open(file_, version);
       (*counter)->set_position(1);
       fs::resize_file(file_, bytes);
       (*counter)->set_position(seq);
@@ -53,6 +54,15 @@ TEST_F(HistoryCrashCounterTest, CountsConsecutiveCrashesAtSameSeq) {
   EXPECT_EQ(crash_count(5), 0U);
   EXPECT_EQ(crash_count(6), 1U);
   EXPECT_EQ(crash_count(6, "2"), 0U) << "a different version may have fixed the crash";
+}
+
+TEST_F(HistoryCrashCounterTest, AnotherBuildOfTheSameReleaseResetsCount) {
+  const std::string crashing = "0.1.0+g931cefc3a1b2";
+  for (const char* upgrade : {"0.1.0+g931cefc3a1b3", "0.1.0+g931cefc3a1b2.dirty", "0.1.0"}) {
+    EXPECT_EQ(WTERMSIG(crash_at(5, kFileBytes, crashing)), SIGABRT);
+    EXPECT_EQ(crash_count(5, crashing), 1U);
+    EXPECT_EQ(crash_count(5, upgrade), 0U) << upgrade;
+  }
 }
 
 // Regression test: the file was memory-mapped, so the first write after a truncation raised SIGBUS.
