@@ -19,7 +19,7 @@ int execute_in_daemon(const Location& location, const std::vector<std::string>& 
   const auto result = run_history_command(location, args, [](auto, auto) {});
   if (result) return kExitOk;
   print_error(result.error());
-  // The daemon reports errors only as text. These messages are from HistoryWriter::pin() and
+  // The daemon reports errors only as text. These messages are from store::Pins::add() and
   // unpin().
   if (result.error().starts_with("invalid pin name")) return kExitUsage;
   if (result.error().find("' already exists") != std::string::npos ||
