@@ -12,6 +12,7 @@
 #include "daemon/history/publish_scheduler.hh"
 #include "daemon/host/process/signals.hh"
 #include "store/base/byte_size.hh"
+#include "store/history/format/newest_seq.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -217,7 +218,7 @@ void HistoryThread::open_crash_counter() {
   auto counter = HistoryCrashCounter::open(crash_count_file_, options_.version);
   if (!counter) {
     hooks_.log(true, fmt::format("history: crash loop protection is disabled: cannot update {}",
-                                 counter.error()));
+                                 counter.error().message));
     return;
   }
   crash_counter_ = std::move(*counter);
