@@ -7,6 +7,7 @@ vxs_library(vxs_history_format
     git_path.cc
     layout_version.cc
     meta_file.cc
+    pack_group_times.cc
     pin_names.cc
     rollup_message.cc
     subject.cc

@@ -10,8 +10,8 @@
 #include "store/base/read_text.hh"
 #include "store/base/result.hh"
 #include "store/history/format/epochs.hh"
+#include "store/history/format/pack_group_times.hh"
 #include "store/history/reader/revision_lookup.hh"
-#include "store/history/retention/pack_group_times.hh"
 
 namespace vxs::store::reader {
 namespace {

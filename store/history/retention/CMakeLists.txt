@@ -4,7 +4,6 @@ vxs_library(vxs_history_retention
     epoch_copy.cc
     pack_compactor.cc
     pack_group_finder.cc
-    pack_group_times.cc
     rollup_branch.cc
     rollup_trimmer.cc
   LINK vxs_base vxs_history_format vxs_history_git vxs_protocol)

@@ -13,9 +13,9 @@
 #include <vector>
 
 #include "store/base/result.hh"
+#include "store/history/format/pack_group_times.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
-#include "store/history/retention/pack_group_times.hh"
 
 namespace vxs::store {
 

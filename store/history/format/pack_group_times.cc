@@ -1,4 +1,4 @@
-#include "store/history/retention/pack_group_times.hh"
+#include "store/history/format/pack_group_times.hh"
 
 #include <algorithm>
 #include <charconv>
