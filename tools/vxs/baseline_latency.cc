@@ -30,30 +30,20 @@ std::string describe_step(const store::XenPath& path, std::string_view value) {
 
 void BaselineLatency::record_commit(std::string_view commit, std::int64_t time_us) {
   // Skip squashed commits: `time_us` does not apply to their individual records.
-  if (commit.find("\nSquashed: ") != std::string_view::npos) return;
-  for (const std::string_view key : {"/state ", "/hotplug-status "}) {
-    for (std::size_t pos = commit.find(key); pos != std::string_view::npos;
-         pos = commit.find(key, pos + 1)) {
-      const std::size_t begin = commit.rfind('\n', pos) + 1;
-      record_line(commit.substr(begin, commit.find('\n', pos) - begin), time_us);
-    }
+  if (store::is_squashed_commit(commit)) return;
+  for (const std::string_view key : {"/state", "/hotplug-status"}) {
+    store::for_each_request(commit, [&](const store::RequestTrailer& request) {
+      if (request.path.ends_with(key) && !request.value.empty()) record_request(request, time_us);
+    });
   }
 }
 
-/// Parses a line such as "Request: write /local/domain/5/device/vif/0/state 1→4".
-void BaselineLatency::record_line(std::string_view line, std::int64_t time_us) {
-  constexpr std::string_view kArrow = "→";
-  const std::size_t slash = line.find('/');
-  const std::size_t space = line.find(' ', std::min(slash, line.size()));
-  if (!line.starts_with("Request: ") || space == std::string_view::npos) return;
-  std::string_view value = line.substr(space + 1);
-  const std::size_t arrow = value.find(kArrow);
-  if (arrow != std::string_view::npos) value.remove_prefix(arrow + kArrow.size());
-  const store::XenPath path = store::parse_xen_path(line.substr(slash, space - slash));
+void BaselineLatency::record_request(const store::RequestTrailer& request, std::int64_t time_us) {
+  const store::XenPath path = store::parse_xen_path(request.path);
   const bool is_device =
       path.side == store::XenPath::Side::kFrontend || path.side == store::XenPath::Side::kBackend;
   if (!is_device || !path.domid || path.domid == excluded_domid_) return;
-  const std::string step = describe_step(path, value);
+  const std::string step = describe_step(path, request.new_value());
   if (step.empty()) return;
   const std::string_view kind = path.device_class == "qdisk" ? "vbd" : path.device_class;
   NextStep& next = next_steps_[fmt::format("{} {} {}", *path.domid, kind, path.device)];

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "protocol/ids.hh"
+#include "store/history/format/commit_message.hh"
 
 namespace vxs::tools {
 
@@ -27,7 +28,7 @@ class BaselineLatency {
                                                       std::string_view description) const;
 
  private:
-  void record_line(std::string_view line, std::int64_t time_us);
+  void record_request(const store::RequestTrailer& request, std::int64_t time_us);
 
   struct NextStep {
     std::int64_t time_us = 0;

@@ -38,14 +38,14 @@ bool matches(const reader::HistoryCommit& commit, const Since& since,
   if (!vm) return true;
   if (commit.seq() < vm->from_seq || commit.seq() > vm->to_seq) return false;
   if (reader::domain_of(commit) == vm->domid) return true;
-  const auto cause = reader::conflict_cause(commit);
+  const auto cause = commit.message.conflict;
   return cause && cause->domid == vm->domid;
 }
 
 /// Returns the subject of the conflicting change, or "" if the change is unknown or no longer in
 /// the history.
 Result<std::string> conflicting_subject(const reader::Repository& repository,
-                                        const reader::ConflictCause& cause) {
+                                        const store::ConflictTrailer& cause) {
   if (!cause.seq) return std::string();
   const auto id = reader::find_seq(repository, *cause.seq);
   if (!id && id.error().kind == Error::Kind::kNotFound) return std::string();
@@ -59,13 +59,14 @@ void write_conflict(Output& out, const reader::HistoryCommit& commit, const std:
                     reader::VmLabels& labels) {
   write_entry_line(out, commit, labels);
   out.write("\n");
-  const auto cause = reader::conflict_cause(commit);
+  const auto cause = commit.message.conflict;
   if (!cause) return;
   out.write("          ");
   out.write(Colour::kRed, describe_cause(commit, *cause, labels));
   if (!subject.empty()) out.write(": " + subject);
-  const reader::CommitConnection connection = reader::parse_connection_trailer(commit);
-  out.write(fmt::format("\n          transaction started at #{}", commit.trailer("Base-Seq")));
+  const reader::CommitConnection connection = reader::connection_of(commit);
+  out.write(
+      fmt::format("\n          transaction started at #{}", commit.message.base_seq.value_or(0)));
   if (connection.id) out.write(fmt::format(", connection {}", *connection.id));
   if (!connection.peer.empty()) out.write(" (" + connection.peer + ")");
   out.write("\n");
@@ -94,9 +95,9 @@ int run(Context& context, const ConflictsOptions& options) {
       if (!json) return report(context, json.error());
       context.out.write(json_line("commit", *json));
     } else {
-      const auto cause = reader::conflict_cause(commit);
+      const auto cause = commit.message.conflict;
       const auto subject =
-          conflicting_subject(*repository, cause.value_or(reader::ConflictCause{}));
+          conflicting_subject(*repository, cause.value_or(store::ConflictTrailer{}));
       if (!subject) return report(context, subject.error());
       write_conflict(context.out, commit, *subject, labels);
     }

@@ -36,7 +36,7 @@ Json process_json(std::string_view process) {
 }
 
 Json conflict_json(const reader::HistoryCommit& commit) {
-  const auto cause = reader::conflict_cause(commit);
+  const auto cause = commit.message.conflict;
   if (!cause) return {};
   return {{"seq", or_null(cause->seq)},
           {"domid", or_null(cause->domid)},
@@ -46,7 +46,7 @@ Json conflict_json(const reader::HistoryCommit& commit) {
 
 }  // namespace
 
-std::string describe_cause(const reader::HistoryCommit& failed, const reader::ConflictCause& cause,
+std::string describe_cause(const reader::HistoryCommit& failed, const store::ConflictTrailer& cause,
                            reader::VmLabels& labels) {
   const std::string text = fmt::format("{} {} conflicts with ", cause.request, cause.path);
   if (!cause.seq) return text + "an unknown change from before a daemon restart";
@@ -97,9 +97,7 @@ void write_entry_line(Output& out, const reader::HistoryCommit& commit, reader::
 }
 
 void write_requests(Output& out, const reader::HistoryCommit& commit) {
-  for (const auto& [key, value] : commit.trailers) {
-    if (key == "Request") out.write("    " + value + "\n");
-  }
+  for (const auto& request : commit.message.requests) out.write("    " + request.format() + "\n");
 }
 
 std::string change_op(const reader::NodeChange& change) {
@@ -176,11 +174,11 @@ Result<Json> entry_json(const reader::Repository& repository, const reader::LogE
         });
     if (!result) return tl::make_unexpected(result.error());
   }
-  const reader::CommitConnection connection = reader::parse_connection_trailer(commit);
+  const reader::CommitConnection connection = reader::connection_of(commit);
   Json paths = Json::array();
   for (const auto& request : requests.requests) paths.push_back(request.path);
   const EntrySummary summary = summarise_entry(commit, labels);
-  Json json{{"seq", or_null(commit.number("Seq"))},
+  Json json{{"seq", or_null(commit.message.seq)},
             {"commit", commit.id.hex()},
             {"time", reader::format_utc_time(commit.time_us)},
             {"author", or_null(summary.author)},
@@ -190,12 +188,12 @@ Result<Json> entry_json(const reader::Repository& repository, const reader::LogE
             {"connection", or_null(connection.id)},
             {"op", or_null(snake_case(requests.category))},
             {"paths", std::move(paths)},
-            {"transaction", or_null(commit.number("Transaction"))},
+            {"transaction", or_null(commit.message.transaction)},
             {"conflicts_with", conflict_json(commit)},
-            {"base_seq", or_null(commit.number("Base-Seq"))},
+            {"base_seq", or_null(commit.message.base_seq)},
             {"subject", commit.subject},
             {"process", process_json(connection.peer)},
-            {"started_by", process_json(commit.trailer("Started-By"))},
+            {"started_by", process_json(commit.started_by())},
             {"merge_commit", entry.merge.is_null() ? Json() : Json(entry.merge.hex())},
             {"squashed", nullptr},
             {"aggregated", nullptr},
@@ -206,9 +204,8 @@ Result<Json> entry_json(const reader::Repository& repository, const reader::LogE
     json[commit.enclosing_range->is_aggregate ? "aggregated" : "squashed"] = {
         {"first_seq", commit.enclosing_range->first}, {"last_seq", commit.enclosing_range->last}};
     json["requests"] = Json::array();
-    for (const auto& [key, value] : commit.trailers) {
-      if (key == "Request") json["requests"].push_back(value);
-    }
+    for (const auto& request : commit.message.requests)
+      json["requests"].push_back(request.format());
   } else if (with_changes) {
     json["changes"] = std::move(changes);
   }

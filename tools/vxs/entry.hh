@@ -33,7 +33,7 @@ void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmL
 
 /// Returns a description such as "READ /a conflicts with #8 by dom3".
 [[nodiscard]] std::string describe_cause(const reader::HistoryCommit& failed,
-                                         const reader::ConflictCause& cause,
+                                         const store::ConflictTrailer& cause,
                                          reader::VmLabels& labels);
 
 /// Writes a change as an indented line with a marker: "+" created, "-" removed, "~" value changed,

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <ranges>
 #include <span>
 
 #include "store/base/plural.hh"
@@ -145,7 +144,7 @@ void list_keys(const reader::HistoryCommit& commit, const store::MessageParts& p
 }  // namespace
 
 bool lists_keys(const reader::HistoryCommit& commit) {
-  if (!commit.trailer("Conflicts-With").empty()) return false;
+  if (commit.is_failed_transaction()) return false;
   const reader::CommitView view(commit);
   const store::MessageParts& parts = view.parts();
   return should_list_keys(view, store::describe_changes(parts.changes, parts.origin.domid));
@@ -157,8 +156,9 @@ std::string list_errors(const reader::Repository& repository, const reader::Hist
     return text.find("error") != std::string_view::npos ||
            text.find("busy") != std::string_view::npos;
   };
-  if (!may_be_error(commit.body) &&
-      std::ranges::none_of(commit.trailers | std::views::values, may_be_error))
+  if (std::ranges::none_of(commit.message.requests, [&](const store::RequestTrailer& request) {
+        return may_be_error(request.path) || may_be_error(request.value);
+      }))
     return {};
   const reader::CommitView view(commit);
   std::vector<std::string> errors;
@@ -176,22 +176,21 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
     return labels.label(commit, domid);
   };
   const auto domid = reader::domain_of(commit);
-  if (const std::string_view event = commit.trailer("Domain-Event"); !event.empty() && domid) {
+  if (const std::string_view event = commit.domain_event(); !event.empty() && domid) {
     return {.author = "", .vm = label(*domid), .description = std::string(event)};
   }
   const reader::CommitView view(commit);
   const store::MessageParts& parts = view.parts();
   if (parts.by_daemon || parts.changes.empty()) {
-    const std::size_t colon = commit.subject.find(": ");
-    const bool is_daemon = commit.subject.starts_with("daemon: ");
-    return {.author = is_daemon ? "daemon" : "",
+    const auto action = store::daemon_action(commit.subject);
+    return {.author = action ? "daemon" : "",
             .vm = "",
-            .description = is_daemon ? commit.subject.substr(colon + 2) : commit.subject};
+            .description = std::string(action.value_or(commit.subject))};
   }
   EntrySummary summary;
   summary.author = commit_author(commit, labels);
   const ChangeDescription action = store::describe_changes(parts.changes, parts.origin.domid);
-  if (commit.trailer("Conflicts-With").empty() && should_list_keys(view, action)) {
+  if (!commit.is_failed_transaction() && should_list_keys(view, action)) {
     list_keys(commit, parts, labels, summary);
     return summary;
   }
@@ -220,8 +219,7 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
     case ChangeDescription::Kind::kNone:
       summary.description = store::summarise_nodes(parts) + (view.complete() ? "" : " and more");
   }
-  if (!commit.trailer("Conflicts-With").empty())
-    summary.description = "FAILED " + summary.description;
+  if (commit.is_failed_transaction()) summary.description = "FAILED " + summary.description;
   return summary;
 }
 

@@ -12,7 +12,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/base/time_text.hh"
-#include "store/history/format/commit_message.hh"
+#include "store/history/format/message_parts.hh"
 #include "store/history/format/xen_path.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/tree_view.hh"

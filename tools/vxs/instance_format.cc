@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "protocol/escape.hh"
-#include "store/history/format/commit_message.hh"
+#include "store/history/format/message_parts.hh"
 #include "store/history/reader/revision.hh"
 #include "store/history/reader/vm.hh"
 

@@ -85,18 +85,18 @@ Result<std::vector<std::string>> vm_directories(const reader::TreeView& tree, Do
 Stamp make_stamp(const HistoryCommit& commit, std::map<Seq, std::string>& started_by_cache) {
   Stamp stamp;
   stamp.time_us = commit.time_us;
-  stamp.seq = commit.number("Seq").value_or(commit.number("After-Seq").value_or(0));
+  stamp.seq = commit.message.newest_seq();
   const auto domid = reader::domain_of(commit);
   if (!domid) {
     stamp.actor = {0, "vxenstored"};
     return stamp;
   }
-  const reader::CommitConnection connection = reader::parse_connection_trailer(commit);
+  const reader::CommitConnection connection = reader::connection_of(commit);
   stamp.actor = {*domid, *domid == 0 ? "dom0 kernel" : fmt::format("dom{}", *domid)};
   if (connection.command.empty()) return stamp;
   std::string& started_by =
       started_by_cache[connection.first_seq == 0 ? stamp.seq : connection.first_seq];
-  if (const auto trailer_value = commit.trailer("Started-By"); !trailer_value.empty())
+  if (const auto trailer_value = commit.started_by(); !trailer_value.empty())
     started_by = trailer_value;
   stamp.actor.name = format_process(connection, started_by);
   return stamp;
@@ -228,7 +228,7 @@ class InstanceReader {
   }
 
   Position scan_record(const HistoryCommit& commit) {
-    const std::string_view event = commit.trailer("Domain-Event");
+    const std::string_view event = commit.domain_event();
     if (!event.empty()) {
       if (reader::domain_of(commit) != domid_) return Position::kWithin;
       if (event == "released" && seen_introduction_) return Position::kBefore;
@@ -292,7 +292,7 @@ class InstanceReader {
     for (const HistoryCommit& commit : commits_) {
       const Stamp stamp = make_stamp(commit, started_by_cache_);
       instance.until_us = std::max(instance.until_us, stamp.time_us);
-      if (const auto event = commit.trailer("Domain-Event"); !event.empty()) {
+      if (const auto event = commit.domain_event(); !event.empty()) {
         apply_domain_event(instance, commit, event, stamp);
       } else if (const auto result = add_changes(instance, commit, stamp); !result) {
         return tl::make_unexpected(result.error());
@@ -320,7 +320,7 @@ class InstanceReader {
                                  std::string_view event, const Stamp& stamp) {
     if (event == "introduced") {
       instance.introduced_at = stamp;
-      instance.incarnation = commit.number("Incarnation").value_or(0);
+      instance.incarnation = commit.message.incarnation.value_or(0);
     } else if (event == "released") {
       instance.released_at = stamp;
     } else if (event == "resumed") {

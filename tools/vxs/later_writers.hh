@@ -83,9 +83,9 @@ class LaterWriters {
 
   std::size_t add(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
     writers_.push_back(
-        {commit.seq(), commit_author(commit, labels), reader::parse_connection_trailer(commit)});
+        {commit.seq(), commit_author(commit, labels), reader::connection_of(commit)});
     const Seq first_seq = writers_.back().connection.first_seq;
-    const std::string_view started_by = commit.trailer("Started-By");
+    const std::string_view started_by = commit.started_by();
     if (!started_by.empty())
       started_by_.emplace(first_seq == 0 ? commit.seq() : first_seq, started_by);
     return writers_.size() - 1;

@@ -167,9 +167,8 @@ Result<LogMatcher> LogMatcher::create(const reader::Repository& repository,
 
 bool LogMatcher::matches_author(const reader::HistoryCommit& commit) const {
   if (by_.empty()) return true;
-  const reader::CommitConnection connection = reader::parse_connection_trailer(commit);
-  const std::string_view caller =
-      store::tool_caller(connection.command, commit.trailer("Started-By"));
+  const reader::CommitConnection connection = reader::connection_of(commit);
+  const std::string_view caller = store::tool_caller(connection.command, commit.started_by());
   const std::string_view key = is_number(by_) ? "pid" : "command";
   for (const std::string_view process : {std::string_view(connection.peer), caller}) {
     if (store::process_field(process, key) == by_) return true;
@@ -182,7 +181,7 @@ bool LogMatcher::matches_author(const reader::HistoryCommit& commit) const {
 Result<bool> LogMatcher::matches_vm(const reader::HistoryCommit& commit) const {
   if (!selected_vm_) return true;
   const DomId domid = selected_vm_->domid;
-  if (!commit.trailer("Domain-Event").empty()) return reader::domain_of(commit) == domid;
+  if (!commit.domain_event().empty()) return reader::domain_of(commit) == domid;
   const reader::CommitRequests commit_requests = reader::parse_requests(commit);
   bool found = std::ranges::any_of(commit_requests.requests, [&](const auto& request) {
     return belongs_to_vm(request.path, domid);

@@ -30,9 +30,7 @@ int execute_in_daemon(const Location& location, const std::vector<std::string>& 
   return is_missing_pin ? kExitFailure : kExitUnavailable;
 }
 
-Seq pinned_seq(const reader::HistoryCommit& commit) {
-  return commit.number("Seq").value_or(commit.number("After-Seq").value_or(0));
-}
+Seq pinned_seq(const reader::HistoryCommit& commit) { return commit.message.newest_seq(); }
 
 std::string pin_json_line(const std::string& name, const reader::HistoryCommit& commit) {
   return json_line("pin", {{"name", name},

@@ -151,9 +151,10 @@ class Report {
 
   void write_commit(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
     Json requests = Json::array();
-    for (const auto& [key, value] : commit.trailers) {
-      if (key == "Request") requests.push_back(hide_value(value));
-      if (key == "Domain-Event" || key == "Conflicts-With") requests.push_back(key + ": " + value);
+    for (const auto& [key, name, text] : commit.trailers()) {
+      using enum store::TrailerKey;
+      if (key == kRequest) requests.push_back(hide_value(text));
+      if (key == kDomainEvent || key == kConflictsWith) requests.push_back(name + ": " + text);
     }
     const std::string author = commit_author(commit, labels);
     if (context_.json()) {
@@ -174,12 +175,13 @@ class Report {
   /// Returns a Request trailer with its value replaced by "(hidden)", unless the value may be
   /// shown.
   [[nodiscard]] std::string hide_value(const std::string& request) const {
-    std::string_view rest = request;
-    const std::string_view op = reader::take_word(rest);
-    const std::string_view path = reader::take_word(rest);
-    if (rest.empty() || op == "perms" || !path.starts_with('/')) return request;
-    if ((options_.values || is_safe_to_show(path)) && !secrets_.hides(path, rest)) return request;
-    return fmt::format("{} {} (hidden)", op, path);
+    auto fields = store::RequestTrailer::parse(request);
+    const std::string_view path = fields.path;
+    if (fields.value.empty() || fields.op == "perms" || !path.starts_with('/')) return request;
+    if ((options_.values || is_safe_to_show(path)) && !secrets_.hides(path, fields.value))
+      return request;
+    fields.value = "(hidden)";
+    return fields.format();
   }
 
   void write_daemon_log() {

@@ -15,8 +15,6 @@
 namespace vxs::tools {
 namespace {
 
-using namespace std::string_view_literals;
-
 struct Selection {
   store::ObjectId commit;
   Seq seq = 0;  // selects one record of the commit; 0 selects the whole commit
@@ -50,16 +48,13 @@ Result<reader::LogEntry> read_entry(const reader::Repository& repository,
 /// Copies the Started-By trailer into `commit`. Only the first commit of a connection records which
 /// process started the client.
 Result<void> add_started_by(const reader::Repository& repository, reader::HistoryCommit& commit) {
-  const Seq first_seq = reader::parse_connection_trailer(commit).first_seq;
+  const Seq first_seq = reader::connection_of(commit).first_seq;
   if (first_seq == 0) return {};
   const auto id = reader::find_seq(repository, first_seq);
   if (!id && id.error().kind == Error::Kind::kNotFound) return {};
   if (!id) return tl::make_unexpected(id.error());
   auto first_entry = VXS_TRY(read_entry(repository, {*id, first_seq}));
-  const std::string_view started_by = first_entry.commit.trailer("Started-By");
-  const auto connection =
-      std::ranges::find(commit.trailers, "Connection", &std::pair<std::string, std::string>::first);
-  if (!started_by.empty()) commit.trailers.emplace(connection + 1, "Started-By", started_by);
+  commit.inherited_started_by = first_entry.commit.started_by();
   return {};
 }
 
@@ -84,14 +79,15 @@ void write_header(Output& out, const reader::LogEntry& entry, reader::VmLabels& 
   }
   field("Time", reader::format_local_time(commit.time_us));
   if (!entry.merge.is_null()) field("Merged-By", entry.merge.hex());
-  for (const auto& [key, value] : commit.trailers) {
-    constexpr std::array kShownSeparately{"Request"sv, "Became-Directory"sv, "Record"sv, "Time"sv};
-    if (std::ranges::find(kShownSeparately, key) == kShownSeparately.end()) field(key, value);
+  for (const auto& [key, name, text] : commit.trailers()) {
+    using enum store::TrailerKey;
+    constexpr std::array kShownSeparately{kRequest, kBecameDirectory, kRecord, kTime};
+    if (std::ranges::find(kShownSeparately, key) == kShownSeparately.end()) field(name, text);
   }
   out.write("\n    ");
   out.write(Colour::kBold, commit.subject);
   out.write("\n\n");
-  if (const auto cause = reader::conflict_cause(commit)) {
+  if (const auto cause = commit.message.conflict) {
     out.write(fmt::format("    transaction failed: {}\n    discarded changes:\n",
                           describe_cause(commit, *cause, labels)));
   }

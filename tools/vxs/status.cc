@@ -31,7 +31,7 @@ Result<Lines> history_lines(const Location& location) {
   const auto head = repository.main_head();
   if (head) {
     const auto commit = VXS_TRY(reader::read_commit(repository, *head));
-    const Seq seq = commit.number("Seq").value_or(commit.number("After-Seq").value_or(0));
+    const Seq seq = commit.message.newest_seq();
     lines.emplace_back("seq", std::to_string(seq));
     lines.emplace_back("commit", commit.id.hex());
     lines.emplace_back("time-us", std::to_string(commit.time_us));

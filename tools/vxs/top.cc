@@ -33,33 +33,19 @@ constexpr std::uint64_t kDefaultCommitCount = 10'000;
 std::string writer_key(const reader::HistoryCommit& commit) {
   const auto domid = reader::domain_of(commit);
   if (!domid) return ".daemon";
-  const reader::CommitConnection connection = reader::parse_connection_trailer(commit);
+  const reader::CommitConnection connection = reader::connection_of(commit);
   if (!connection.command.empty()) {
-    return '.' + escape_line_breaks(format_process(connection, commit.trailer("Started-By")));
+    return '.' + escape_line_breaks(format_process(connection, commit.started_by()));
   }
   if (*domid == 0) return ".dom0 kernel";
-  return fmt::format("{}#{}", *domid, commit.trailer("Incarnation"));
-}
-
-/// Returns the number of requests that a coalesced entry represents: 118 for "… ×118", otherwise 1.
-std::uint64_t repeat_count(const reader::CommitRequest& request) {
-  constexpr std::string_view kMultiplicationSign = "×";
-  const std::size_t pos = request.new_value.rfind(kMultiplicationSign);
-  if (pos == std::string::npos) return 1;
-  const std::string_view count =
-      std::string_view(request.new_value).substr(pos + kMultiplicationSign.size());
-  return parse_integer<std::uint64_t>(count).value_or(1);
+  const auto incarnation = commit.message.incarnation;
+  return fmt::format("{}#{}", *domid, incarnation ? std::to_string(*incarnation) : "");
 }
 
 /// Returns the number of requests that a commit counts but does not list ("… and 12 more").
 std::uint64_t count_unlisted_requests(const reader::HistoryCommit& commit) {
-  constexpr std::string_view kPrefix = "… and ";
   std::uint64_t count = 0;
-  for (const auto& [key, value] : commit.trailers) {
-    if (key != "Request" || !value.starts_with(kPrefix)) continue;
-    const std::string_view rest = std::string_view(value).substr(kPrefix.size());
-    count += parse_integer<std::uint64_t>(rest.substr(0, rest.find(' '))).value_or(0);
-  }
+  for (const auto& request : commit.message.requests) count += request.unlisted_count();
   return count;
 }
 
@@ -158,7 +144,7 @@ class Top {
     const reader::CommitRequests parsed = reader::parse_requests(commit);
     const DomId domid = reader::domain_of(commit).value_or(0);
     if (parsed.category == "gap" || parsed.category == "snapshot") guests_.clear();
-    if (!commit.trailer("Domain-Event").empty()) guests_.erase(domid);
+    if (!commit.domain_event().empty()) guests_.erase(domid);
     if (parsed.requests.empty()) return;
     const std::string writer = writer_key(commit);
     // Do not cache the author of a squashed or aggregate commit: the author may be an earlier
@@ -168,8 +154,7 @@ class Top {
     if (!by_path_ && unlisted_count != 0) tallies_[writer].add(commit.time_us, unlisted_count);
     changes_ += unlisted_count;
     for (const reader::CommitRequest& request : parsed.requests) {
-      if (!request.implicit)
-        add(commit.id, commit.time_us, writer, request.path, repeat_count(request));
+      if (!request.implicit) add(commit.id, commit.time_us, writer, request.path, 1);
     }
   }
 

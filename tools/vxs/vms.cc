@@ -11,7 +11,7 @@
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/diagnosis/diagnosis.hh"
-#include "store/history/format/commit_message.hh"
+#include "store/history/format/message_parts.hh"
 #include "store/history/format/xen_path.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/revision_lookup.hh"

@@ -6,11 +6,16 @@ vxs_library(vxs_history_format
     domain_file.cc
     git_path.cc
     layout_version.cc
+    message_builder.cc
+    message_parts.cc
     meta_file.cc
     pack_group_times.cc
     pin_names.cc
+    placeholders.cc
+    repository_setup.cc
     rollup_message.cc
     subject.cc
+    trailer.cc
     write_coalescer.cc
     xen_path.cc
   LINK vxs_base vxs_history_git vxs_protocol vxs_state vxs_tree vxs_hashes)

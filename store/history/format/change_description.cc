@@ -5,7 +5,6 @@
 
 #include "protocol/escape.hh"
 #include "store/history/format/device_name.hh"
-#include "store/history/format/subject.hh"
 #include "store/history/format/xen_path.hh"
 
 namespace vxs::store {
@@ -106,10 +105,7 @@ std::string escaped_device_name(std::string_view device_class, std::string_view 
 }
 
 std::string_view new_value(const FormattedChange& change) noexcept {
-  constexpr std::string_view kArrow = "→";
-  const std::string_view value = change.value;
-  const std::size_t arrow = value.rfind(kArrow);
-  return arrow == std::string_view::npos ? value : value.substr(arrow + kArrow.size());
+  return after_arrow(change.value);
 }
 
 ChangeDescription describe_changes(std::span<const FormattedChange> changes,

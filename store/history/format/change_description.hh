@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "store/history/format/commit_message.hh"
+#include "store/history/format/message_parts.hh"
 
 namespace vxs::store {
 

@@ -1,335 +1,434 @@
 #include "store/history/format/commit_message.hh"
 
 #include <algorithm>
-#include <charconv>
 
-#include "protocol/escape.hh"
-#include "store/base/plural.hh"
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
 #include "store/base/time_text.hh"
-#include "store/history/format/subject.hh"
+#include "store/history/format/message_parts.hh"
 
 namespace vxs::store {
 namespace {
 
-constexpr std::size_t kMaxBecameDirectoryLines = 16;
-constexpr std::string_view kUnknown = "unknown";
+constexpr std::string_view kRepeatMarker = " ×";
+constexpr std::string_view kUnknownField = "unknown";
+constexpr std::string_view kDaemonDomain = "daemon";
+constexpr std::string_view kMultipleDomains = "multiple";
 
-bool is_plain(char c) noexcept {
-  constexpr std::string_view kPunctuation = "_./:@%+,=-";
-  return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-         kPunctuation.find(c) != std::string_view::npos;
+// Parsing of fields.
+
+/// Parses the first word of `text` as a number.
+std::optional<std::uint64_t> parse_first_word(std::string_view text) noexcept {
+  const auto number = consume_integer<std::uint64_t>(text);
+  return text.empty() || text.front() == ' ' ? number : std::nullopt;
 }
 
-void append_trailer(std::string& out, std::string_view name, std::string_view text) {
-  out += name;
-  out += ": ";
-  out += text;
-  out += '\n';
+ConnectionTrailer parse_connection(std::string_view text) noexcept {
+  const auto id = parse_integer<ConnectionId>(consume_until(text, ' '));
+  return {id, text};
 }
 
-void append_trailer(std::string& out, std::string_view name, std::uint64_t number) {
-  append_trailer(out, name, std::to_string(number));
+/// Parses "800..812" or "1235..1250 16".
+std::optional<RecordRange> parse_range(std::string_view text, bool is_aggregate = false) noexcept {
+  const auto first = consume_integer<Seq>(text);
+  if (!first || !consume_prefix(text, "..")) return std::nullopt;
+  const auto last = parse_integer<Seq>(consume_until(text, ' '));
+  if (!last) return std::nullopt;
+  return RecordRange{*first, *last, is_aggregate, parse_integer<std::uint64_t>(text)};
 }
 
-/// Appends the sequence number and time trailers, which come first in every commit.
-void append_seq_and_time(std::string& out, std::string_view name, Seq seq, std::int64_t time_us) {
-  append_trailer(out, name, seq);
-  out += "Time: ";
-  append_utc_time(out, time_us);
-  out += '\n';
+/// Parses "seq=1230 domain=0 request=READ path=/a/b".
+std::optional<ConflictTrailer> parse_conflict(std::string_view text) noexcept {
+  if (text.empty()) return std::nullopt;
+  ConflictTrailer conflict;
+  while (!text.empty()) {
+    std::string_view value = consume_until(text, ' ');
+    const std::string_view key = consume_until(value, '=');
+    if (key == "seq" && value != kUnknownField) {
+      conflict.seq = parse_integer<Seq>(value);
+      if (!conflict.seq) return std::nullopt;
+    } else if (key == "domain" && value != kUnknownField) {
+      conflict.domid = parse_integer<DomId>(value);
+      if (!conflict.domid) return std::nullopt;
+    } else if (key == "request") {
+      conflict.request = value;
+    } else if (key == "path") {
+      conflict.path = value;
+    }
+  }
+  if (!conflict.seq) conflict.domid.reset();
+  return conflict;
 }
 
-void append_escaped_trailer(std::string& out, std::string_view name, std::string_view text) {
-  out += name;
-  out += ": ";
-  protocol::append_escaped(out, text);
-  out += '\n';
+/// Parses "1234 time=1700000000.5 domain=5 connection=17 pid=812 uid=0 command=xl create". Unknown
+/// and malformed fields are ignored.
+RecordTrailer parse_record_trailer(std::string_view text) noexcept {
+  RecordTrailer record;
+  record.seq = parse_integer<Seq>(consume_until(text, ' '));
+  while (!text.empty()) {
+    if (consume_prefix(text, "connection=")) {  // extends to the end of the line
+      record.connection = parse_connection(text);
+      break;
+    }
+    std::string_view value = consume_until(text, ' ');
+    const std::string_view key = consume_until(value, '=');
+    if (key == "time") {
+      record.time_us = parse_seconds(value);
+    } else if (key == "domain") {
+      record.domain = DomainTrailer::parse(value);
+    } else if (key == "incarnation") {
+      record.incarnation = parse_integer<Incarnation>(value);
+    } else if (key == "since") {
+      record.since_us = parse_seconds(value);
+    } else if (key == "transaction") {
+      record.transaction = parse_integer<std::uint64_t>(value);
+    } else if (key == "base") {
+      record.base_seq = parse_integer<Seq>(value);
+    }
+  }
+  return record;
 }
 
-std::string_view verb(const FormattedChange& change) {
-  switch (change.kind) {
-    case ChangeKind::kCreate:
-      return change.implicit ? "create+" : "create";
-    case ChangeKind::kWrite:
-      return "write";
-    case ChangeKind::kRemove:
-      return "rm";
-    case ChangeKind::kSetPerms:
+/// Sets a field that is still absent. Returns false if it is not, or if `value` is absent.
+template <typename Field>
+bool set_once(Field& field, const Field& value) noexcept {
+  if (field != Field{} || value == Field{}) return false;
+  field = value;
+  return true;
+}
+
+/// Stores one trailer in `message`. Returns false if it is unknown, malformed or repeated.
+bool store_trailer(CommitMessage& message, const Trailer& trailer) {
+  const std::string_view text = trailer.text;
+  RecordTrailer* const record = message.records.empty() ? nullptr : &message.records.back();
+  switch (trailer.key) {
+    case TrailerKey::kSeq:
+      return set_once(message.seq, parse_first_word(text));
+    case TrailerKey::kAfterSeq:
+      return set_once(message.after_seq, parse_first_word(text));
+    case TrailerKey::kTime:
+      return set_once(message.time_us, parse_utc_time(text));
+    case TrailerKey::kDomain:
+      return set_once(message.domain, DomainTrailer::parse(text));
+    case TrailerKey::kIncarnation:
+      return set_once(message.incarnation, parse_first_word(text));
+    case TrailerKey::kConnection:
+      return set_once(message.connection, parse_connection(text));
+    case TrailerKey::kStartedBy:
+      return set_once(record != nullptr ? record->started_by : message.started_by, text);
+    case TrailerKey::kTransaction:
+      return set_once(message.transaction, parse_first_word(text));
+    case TrailerKey::kBaseSeq:
+      return set_once(message.base_seq, parse_first_word(text));
+    case TrailerKey::kBaseUsed:
+      return set_once(message.base_used, parse_first_word(text));
+    case TrailerKey::kSquashed:
+    case TrailerKey::kAggregated:
+      return set_once(message.range, parse_range(text, trailer.key == TrailerKey::kAggregated));
+    case TrailerKey::kRecord:
+      message.records.push_back(parse_record_trailer(text));
+      message.records.back().first_request = message.requests.size();
+      return true;
+    case TrailerKey::kRequest:
+      message.requests.push_back(RequestTrailer::parse(text));
+      return true;
+    case TrailerKey::kBecameDirectory:
+      message.became_directories.push_back(text);
+      return true;
+    case TrailerKey::kConflictsWith:
+      return set_once(message.conflict, parse_conflict(text));
+    case TrailerKey::kDomainEvent:
+      return set_once(record != nullptr ? record->domain_event : message.domain_event, text);
+    case TrailerKey::kSplit:
+      return set_once(message.split, text);
+    case TrailerKey::kPreviousEpoch:
+      return set_once(message.previous_epoch, parse_first_word(text));
+    case TrailerKey::kRollupStart:
+      return set_once(message.rollup_start, parse_first_word(text));
+    case TrailerKey::kGap:
+      return set_once(message.gap, parse_range(text));
+    case TrailerKey::kMissingChanges:
+      return set_once(message.missing_changes, parse_first_word(text));
+    case TrailerKey::kReason:
+      return set_once(message.reason, text);
+    case TrailerKey::kBoot:
+      return set_once(message.boot_id, text);
+    case TrailerKey::kUnknown:
       break;
   }
-  return "perms";
+  return false;
 }
 
-// Appends a request in the form "write PATH OLD→NEW".
-void append_request(std::string& out, const FormattedChange& change, std::string_view path) {
-  out += verb(change);
+CommitMessage parse_message(std::string_view text, std::string_view lines) {
+  CommitMessage message;
+  message.subject = consume_until(text, '\n');
+  for (std::size_t position = 0; !lines.empty(); ++position) {
+    const Trailer trailer = consume_trailer(lines);
+    if (!store_trailer(message, trailer)) message.other_lines.push_back({position, trailer.line});
+  }
+  return message;
+}
+
+/// Returns the number at the start of a trailer, such as 1235 for "1235..1250 16", or 0.
+std::uint64_t find_number(std::string_view message, TrailerKey key) noexcept {
+  std::string_view text = find_trailer(message, key);
+  return consume_integer<std::uint64_t>(text).value_or(0);
+}
+
+// Formatting of fields.
+
+void append_field(std::string& out, std::uint64_t number) { out += std::to_string(number); }
+
+void append_field(std::string& out, const DomainTrailer& domain) {
+  if (domain.kind == DomainTrailer::Kind::kDomain) return append_field(out, domain.domid);
+  out += domain.kind == DomainTrailer::Kind::kDaemon ? kDaemonDomain : kMultipleDomains;
+}
+
+void append_field(std::string& out, const ConnectionTrailer& connection) {
+  if (connection.id) append_field(out, *connection.id);
+  if (connection.peer.empty()) return;
   out += ' ';
-  protocol::append_escaped(out, path);
-  if (change.kind == ChangeKind::kRemove) return;
-  out += ' ';
-  out += change.value;
+  out += connection.peer;
 }
 
-void append_more(std::string& out, std::string_view trailer, std::size_t count) {
-  if (count == 0) return;
-  append_trailer(out, trailer, std::string(kEllipsis) + " and " + std::to_string(count) + " more");
+bool has_path_field(const RequestTrailer& request) noexcept {
+  return !request.path.empty() || !request.value.empty();
 }
 
-void append_requests(std::string& out, std::span<const FormattedChange> changes) {
-  const std::size_t begin = out.size();
-  std::size_t listed = 0;
-  for (const FormattedChange& change : changes) {
-    if (listed == kMaxRequests || out.size() - begin + change.path.size() > kMaxRequestBytes) break;
-    out += "Request: ";
-    append_request(out, change, change.path);
-    out += '\n';
-    ++listed;
+bool has_value_field(const RequestTrailer& request) noexcept {
+  return !request.value.empty() || (request.is_listed() && request.op != "rm");
+}
+
+void append_field(std::string& out, const RequestTrailer& request) {
+  out += request.op;
+  if (request.implicit) out += '+';
+  if (has_path_field(request)) (out += ' ') += request.path;
+  if (has_value_field(request)) (out += ' ') += request.value;
+}
+
+void append_field(std::string& out, const RecordRange& range) {
+  append_field(out, range.first);
+  out += "..";
+  append_field(out, range.last);
+  if (range.count) append_field(out += ' ', *range.count);
+}
+
+void append_field(std::string& out, const ConflictTrailer& conflict) {
+  const auto or_unknown = [](const auto& number) {
+    return number ? std::to_string(*number) : std::string(kUnknownField);
+  };
+  out.append("seq=").append(or_unknown(conflict.seq));
+  out.append(" domain=").append(or_unknown(conflict.domid));
+  out.append(" request=").append(conflict.request);
+  out.append(" path=").append(conflict.path);
+}
+
+template <typename Field>
+void append_field_line(std::string& out, TrailerKey key, const Field& field) {
+  begin_trailer(out, key);
+  append_field(out, field);
+  out += '\n';
+}
+
+template <typename Field>
+void append_if_present(std::string& out, TrailerKey key, const std::optional<Field>& field) {
+  if (field) append_field_line(out, key, *field);
+}
+
+void append_if_present(std::string& out, TrailerKey key, std::string_view text) {
+  if (!text.empty()) append_trailer(out, key, text);
+}
+
+void append_request_lines(std::string& out, std::span<const RequestTrailer> requests) {
+  for (const RequestTrailer& request : requests)
+    append_field_line(out, TrailerKey::kRequest, request);
+}
+
+/// Inserts `other_lines` among the trailers in `out`, which start at offset `begin`.
+void insert_other_lines(std::string& out, std::size_t begin,
+                        std::span<const CommitMessage::OtherLine> other_lines) {
+  const std::string trailers = out.substr(begin);
+  out.resize(begin);
+  std::string_view rest = trailers;
+  std::size_t position = 0;
+  for (const CommitMessage::OtherLine& other : other_lines) {
+    for (; position < other.position && !rest.empty(); ++position) {
+      out.append(consume_until(rest, '\n')) += '\n';
+    }
+    out.append(other.text) += '\n';
+    ++position;
   }
-  append_more(out, "Request", changes.size() - listed);
-}
-
-void append_became_directory(std::string& out, std::span<const FormattedChange> changes) {
-  std::size_t count = 0;
-  for (const FormattedChange& change : changes) {
-    if (!change.parent_became_directory || ++count > kMaxBecameDirectoryLines) continue;
-    const std::size_t slash = change.path.rfind('/');
-    append_escaped_trailer(out, "Became-Directory", change.path.substr(0, slash));
-  }
-  append_more(out, "Became-Directory", count - std::min(count, kMaxBecameDirectoryLines));
-}
-
-std::string format_connection(const Origin& origin) {
-  std::string text = std::to_string(origin.connection);
-  if (origin.pid == 0) return text;
-  text += " pid=" + std::to_string(origin.pid) + " uid=" + std::to_string(origin.uid);
-  if (origin.first_seq != 0) text += " first=" + std::to_string(origin.first_seq);
-  text += " command=";
-  protocol::append_escaped(text, origin.command);
-  return text;
-}
-
-void append_started_by(std::string& out, const Origin& origin) {
-  const std::string_view started_by = validated_started_by(origin);
-  if (!started_by.empty()) append_trailer(out, "Started-By", started_by);
-}
-
-std::string format_conflict(const ConflictRecord& conflict) {
-  const bool seq_known = conflict.blocking_seq != 0;
-  const bool domain_known = seq_known && conflict.blocking_domid != kDomIdInvalid;
-  std::string text = "seq=";
-  text += seq_known ? std::to_string(conflict.blocking_seq) : std::string(kUnknown);
-  text += " domain=";
-  text += domain_known ? std::to_string(conflict.blocking_domid) : std::string(kUnknown);
-  text += " request=";
-  protocol::append_escaped(text, conflict.request);
-  text += " path=";
-  protocol::append_escaped(text, conflict.path);
-  return text;
-}
-
-std::string format_gap(const SnapshotParts& parts) {
-  return std::to_string(parts.gap_from) + ".." + std::to_string(parts.gap_to);
-}
-
-void append_snapshot_trailers(std::string& out, const SnapshotParts& parts) {
-  append_seq_and_time(out, parts.has_commit ? "After-Seq" : "Seq", parts.seq, parts.time_us);
-  if (parts.gap_from != 0) {
-    append_trailer(out, "Gap", format_gap(parts));
-    append_trailer(out, "Missing-Changes", parts.changes);
-  }
-  if (!parts.reason.empty()) append_escaped_trailer(out, "Reason", parts.reason);
-  if (!parts.boot_id.empty()) append_trailer(out, "Boot", parts.boot_id);
+  out += rest;
 }
 
 }  // namespace
 
-std::string make_message(const MessageParts& parts) {
-  std::string out = make_subject(parts);
-  out += "\n\n";
-  append_seq_and_time(out, "Seq", parts.seq, parts.time_us);
-  if (parts.by_daemon) {
-    append_trailer(out, "Domain", "daemon");
-  } else {
-    append_trailer(out, "Domain", parts.origin.domid);
-    if (parts.origin.incarnation != 0) append_trailer(out, "Incarnation", parts.origin.incarnation);
-    append_trailer(out, "Connection", format_connection(parts.origin));
-    append_started_by(out, parts.origin);
-  }
-  if (parts.in_transaction) {
-    append_trailer(out, "Transaction", parts.tx_id);
-    append_trailer(out, "Base-Seq", parts.base_seq);
-  }
-  if (parts.base_used != 0) append_trailer(out, "Base-Used", parts.base_used);
-  if (parts.kind != MessageKind::kMerge) append_requests(out, parts.changes);
-  if (parts.kind == MessageKind::kOrdinary || parts.kind == MessageKind::kMerge) {
-    append_became_directory(out, parts.changes);
-  }
-  if (parts.conflict != nullptr)
-    append_trailer(out, "Conflicts-With", format_conflict(*parts.conflict));
-  if (!parts.boot_id.empty()) append_trailer(out, "Boot", parts.boot_id);
-  return out;
+std::optional<DomainTrailer> DomainTrailer::parse(std::string_view text) noexcept {
+  if (text == kDaemonDomain) return DomainTrailer{.kind = DomainTrailer::Kind::kDaemon};
+  if (text == kMultipleDomains) return DomainTrailer{.kind = DomainTrailer::Kind::kMultiple};
+  const auto domid = parse_integer<DomId>(consume_until(text, ' '));
+  return domid ? std::optional(DomainTrailer{.domid = *domid}) : std::nullopt;
 }
 
-void append_record_lines(std::string& out, const MessageParts& parts) {
-  out += "Record: " + std::to_string(parts.seq) + " time=";
-  append_seconds(out, parts.time_us);
-  out += " domain=" + std::to_string(parts.origin.domid);
-  const auto append_field = [&](std::string_view name, std::uint64_t value) {
-    if (value == 0) return;
-    out += ' ';
-    out += name;
-    out += '=' + std::to_string(value);
-  };
-  append_field("incarnation", parts.origin.incarnation);
-  if (parts.since_us != 0) {
-    out += " since=";
-    append_seconds(out, parts.since_us);
-  }
-  if (parts.in_transaction) {
-    append_field("transaction", parts.tx_id);
-    append_field("base", parts.base_seq);
-  }
-  out += " connection=" + format_connection(parts.origin) + '\n';
-  append_started_by(out, parts.origin);
-  append_requests(out, parts.changes);
+std::string_view ConnectionTrailer::command() const noexcept {
+  return process_field(peer, "command");
 }
 
-std::string make_squash_message(const SquashParts& parts) {
-  const MessageParts& first = parts.first;
-  const std::string range = std::to_string(first.seq) + ".." + std::to_string(parts.last_seq);
-  const std::string actor =
-      parts.single_domain ? vm_label(first, first.origin.domid) : "multiple domains";
-  std::string out = squashed_subject(actor, parts.count, parts.last_seq, first) + "\n\n";
-  append_seq_and_time(out, "Seq", parts.last_seq, parts.last_us);
-  append_trailer(
-      out, "Domain",
-      parts.single_domain ? std::to_string(first.origin.domid) : std::string("multiple"));
-  append_trailer(out, "Squashed", range + ' ' + std::to_string(parts.count));
-  out += parts.lines;
-  append_became_directory(out, first.changes);
-  if (!first.boot_id.empty()) append_trailer(out, "Boot", first.boot_id);
-  return out;
+Seq ConnectionTrailer::first_seq() const noexcept {
+  return parse_integer<Seq>(process_field(peer, "first")).value_or(0);
 }
 
-void append_more_requests(std::string& out, std::size_t count) {
-  append_more(out, "Request", count);
+RequestTrailer RequestTrailer::parse(std::string_view text) noexcept {
+  RequestTrailer request;
+  request.op = consume_until(text, ' ');
+  request.implicit = request.op.ends_with('+');
+  if (request.implicit) request.op.remove_suffix(1);
+  request.path = consume_until(text, ' ');
+  request.value = text;
+  return request;
 }
 
-std::string make_aggregate_message(const AggregateParts& parts) {
-  const MessageParts& first = parts.first;
-  std::string out = parts.single_domain ? vm_label(first, first.origin.domid) : "multiple domains";
-  out += ": aggregate " + plural(parts.count, "request") + " (over history quota), " +
-         summarise_nodes(first) + "\n\n";
-  append_seq_and_time(out, "After-Seq", parts.after_seq, parts.last_us);
-  append_trailer(
-      out, "Domain",
-      parts.single_domain ? std::to_string(first.origin.domid) : std::string("multiple"));
-  append_trailer(out, "Aggregated",
-                 std::to_string(parts.first_seq) + ".." + std::to_string(parts.last_seq) + ' ' +
-                     std::to_string(parts.count));
-  out += parts.lines;
-  if (!first.boot_id.empty()) append_trailer(out, "Boot", first.boot_id);
-  return out;
-}
-
-std::string make_domain_event_message(const DomainEventParts& parts) {
-  std::string out = vm_label(parts.name, parts.domid) + ": ";
-  out += parts.event;
-  out += "\n\n";
-  append_seq_and_time(out, "Seq", parts.seq, parts.time_us);
-  append_trailer(out, "Domain", parts.domid);
-  if (!parts.incarnation.empty() && parts.incarnation != "0") {
-    append_trailer(out, "Incarnation", parts.incarnation);
-  }
-  if (parts.connection != 0) append_trailer(out, "Connection", parts.connection);
-  append_trailer(out, "Domain-Event", parts.event);
-  if (!parts.boot_id.empty()) append_trailer(out, "Boot", parts.boot_id);
-  return out;
-}
-
-std::string make_split_message(std::string_view path, Seq after_seq, std::int64_t time_us,
-                               std::string_view boot_id) {
-  std::string out = "history: split ";
-  const bool truncated = path.size() > kMaxSubjectPath;
-  if (truncated) out += kEllipsis;
-  protocol::append_escaped(out, truncated ? path.substr(path.size() - kMaxSubjectPath) : path);
-  out += " into buckets\n\n";
-  append_seq_and_time(out, "After-Seq", after_seq, time_us);
-  append_escaped_trailer(out, "Split", path);
-  if (!boot_id.empty()) append_trailer(out, "Boot", boot_id);
-  return out;
-}
-
-std::string make_epoch_message(Seq after_seq, std::int64_t time_us, std::string_view boot_id) {
-  const std::string seq = std::to_string(after_seq);
-  std::string out = "history: end epoch at #" + seq + " (individual commits in refs/epochs/" + seq +
-                    " until it expires)\n\n";
-  append_seq_and_time(out, "After-Seq", after_seq, time_us);
-  append_trailer(out, kPreviousEpoch, after_seq);
-  if (!boot_id.empty()) append_trailer(out, "Boot", boot_id);
-  return out;
-}
-
-std::string make_rollup_start_message(Seq after_seq, std::int64_t time_us,
-                                      std::string_view boot_id) {
-  std::string out = "history: start rollup/1m after #" + std::to_string(after_seq) +
-                    " (older commits are hourly)\n\n";
-  append_seq_and_time(out, "After-Seq", after_seq, time_us);
-  append_trailer(out, kRollupStart, after_seq);
-  if (!boot_id.empty()) append_trailer(out, "Boot", boot_id);
-  return out;
-}
-
-bool is_boundary_commit(std::string_view message) noexcept {
-  return number_trailer(message, kPreviousEpoch) != 0 || number_trailer(message, kRollupStart) != 0;
-}
-
-std::string make_snapshot_message(const SnapshotParts& parts) {
-  std::string out;
-  if (parts.gap_from != 0) {
-    out = "gap: " + plural(parts.changes, "change") + " missing (" +
-          format_seq_range(parts.gap_from, parts.gap_to) + ')';
-    if (!parts.reason.empty()) out += ": " + protocol::escaped(parts.reason);
-  } else {
-    out = "snapshot: full tree at #" + std::to_string(parts.seq);
-  }
-  out += "\n\n";
-  append_snapshot_trailers(out, parts);
-  return out;
-}
-
-std::string make_reset_message(const SnapshotParts& parts) {
-  std::string out = "reset: empty tree at #" + std::to_string(parts.seq) + ": ";
-  out += protocol::escaped(parts.reason) + "\n\n";
-  append_snapshot_trailers(out, parts);
-  return out;
-}
-
-std::string format_value(std::string_view value) {
-  const std::string_view head = value.substr(0, kMaxFormattedValueBytes);
+std::string RequestTrailer::format() const {
   std::string text;
-  if (!value.empty() && std::ranges::all_of(head, is_plain)) {
-    text = head;
-  } else {
-    text = '"' + protocol::escaped(head) + '"';
-  }
-  if (value.size() > kMaxFormattedValueBytes) text += kEllipsis;
+  append_field(text, *this);
   return text;
 }
 
-std::string format_vm_name(std::string_view name, bool is_formatted) {
-  const std::size_t first_non_digit = name.find_first_not_of("0123456789", 3);
-  const bool is_id =
-      name.starts_with("dom") && name.size() > 3 && first_non_digit == std::string_view::npos;
-  if (name.empty() || name == "\"\"" || is_id || name == "daemon" || name.starts_with('<'))
-    return {};
-  return is_formatted ? std::string(name) : format_value(name);
+std::size_t RequestTrailer::line_size() const noexcept {
+  return trailer_name(TrailerKey::kRequest).size() + std::string_view(": \n").size() + op.size() +
+         (implicit ? 1 : 0) + (has_path_field(*this) ? 1 + path.size() : 0) +
+         (has_value_field(*this) ? 1 + value.size() : 0);
 }
 
-std::string_view validated_started_by(const Origin& origin) noexcept {
-  const auto is_printable = [](char c) { return c >= ' ' && c <= '~'; };
-  return std::ranges::all_of(origin.started_by, is_printable) ? origin.started_by
-                                                              : std::string_view();
+std::uint64_t RequestTrailer::unlisted_count() const noexcept {
+  return op == kEllipsis && path == "and" ? parse_first_word(value).value_or(0) : 0;
+}
+
+ChangeKind RequestTrailer::kind() const noexcept {
+  if (op.starts_with("create")) return ChangeKind::kCreate;
+  if (op == "write") return ChangeKind::kWrite;
+  return op == "rm" ? ChangeKind::kRemove : ChangeKind::kSetPerms;
+}
+
+std::string_view RequestTrailer::values() const noexcept {
+  std::string_view text = value;
+  (void)strip_repeat_count(text);
+  return text;
+}
+
+std::string_view RequestTrailer::new_value() const noexcept { return after_arrow(values()); }
+
+std::uint64_t RequestTrailer::repeat_count() const noexcept {
+  std::string_view text = value;
+  return strip_repeat_count(text);
+}
+
+CommitMessage CommitMessage::parse(std::string_view text) {
+  return parse_message(text, trailer_lines(text));
+}
+
+CommitMessage CommitMessage::parse_strict(std::string_view text) {
+  return parse_message(text, strict_trailer_lines(text));
+}
+
+std::string CommitMessage::format(std::string_view record_lines) const {
+  constexpr std::size_t kTypicalTrailerBytes = 384;
+  std::string out;
+  out.reserve(subject.size() + record_lines.size() + kTypicalTrailerBytes);
+  out.append(subject).append("\n\n");
+  const std::size_t begin = out.size();
+  append_if_present(out, TrailerKey::kSeq, seq);
+  append_if_present(out, TrailerKey::kAfterSeq, after_seq);
+  if (time_us) {
+    begin_trailer(out, TrailerKey::kTime);
+    append_utc_time(out, *time_us);
+    out += '\n';
+  }
+  append_if_present(out, TrailerKey::kDomain, domain);
+  append_if_present(out, TrailerKey::kIncarnation, incarnation);
+  if (connection != ConnectionTrailer{})
+    append_field_line(out, TrailerKey::kConnection, connection);
+  append_if_present(out, TrailerKey::kStartedBy, started_by);
+  append_if_present(out, TrailerKey::kTransaction, transaction);
+  append_if_present(out, TrailerKey::kBaseSeq, base_seq);
+  append_if_present(out, TrailerKey::kBaseUsed, base_used);
+  if (range) {
+    append_field_line(out, range->is_aggregate ? TrailerKey::kAggregated : TrailerKey::kSquashed,
+                      *range);
+  }
+  append_request_lines(
+      out, std::span(requests).first(records.empty() ? requests.size() : records[0].first_request));
+  for (std::size_t i = 0; i < records.size(); ++i) append_record(out, records[i], requests_of(i));
+  out += record_lines;
+  for (const std::string_view path : became_directories) {
+    append_trailer(out, TrailerKey::kBecameDirectory, path);
+  }
+  append_if_present(out, TrailerKey::kConflictsWith, conflict);
+  append_if_present(out, TrailerKey::kDomainEvent, domain_event);
+  append_if_present(out, TrailerKey::kSplit, split);
+  append_if_present(out, TrailerKey::kPreviousEpoch, previous_epoch);
+  append_if_present(out, TrailerKey::kRollupStart, rollup_start);
+  append_if_present(out, TrailerKey::kGap, gap);
+  append_if_present(out, TrailerKey::kMissingChanges, missing_changes);
+  append_if_present(out, TrailerKey::kReason, reason);
+  append_if_present(out, TrailerKey::kBoot, boot_id);
+  if (!other_lines.empty()) insert_other_lines(out, begin, other_lines);
+  return out;
+}
+
+std::optional<DomId> CommitMessage::domid() const noexcept {
+  if (!domain || domain->kind != DomainTrailer::Kind::kDomain) return std::nullopt;
+  return domain->domid;
+}
+
+std::span<const RequestTrailer> CommitMessage::requests_of(std::size_t record) const noexcept {
+  const std::size_t end =
+      record + 1 < records.size() ? records[record + 1].first_request : requests.size();
+  return std::span(requests).first(end).subspan(records[record].first_request);
+}
+
+bool CommitMessage::has_malformed(TrailerKey key) const noexcept {
+  return std::ranges::any_of(other_lines, [key](OtherLine line) {
+    const Trailer trailer = consume_trailer(line.text);
+    return trailer.key == key && !trailer.text.empty();
+  });
+}
+
+void append_record(std::string& out, const RecordTrailer& record,
+                   std::span<const RequestTrailer> requests) {
+  begin_trailer(out, TrailerKey::kRecord);
+  if (record.seq) append_field(out, *record.seq);
+  if (record.time_us) append_seconds(out += " time=", *record.time_us);
+  if (record.domain) append_field(out += " domain=", *record.domain);
+  if (record.incarnation) append_field(out += " incarnation=", *record.incarnation);
+  if (record.since_us) append_seconds(out += " since=", *record.since_us);
+  if (record.transaction) append_field(out += " transaction=", *record.transaction);
+  if (record.base_seq) append_field(out += " base=", *record.base_seq);
+  if (record.connection != ConnectionTrailer{}) {
+    append_field(out += " connection=", record.connection);
+  }
+  out += '\n';
+  append_if_present(out, TrailerKey::kStartedBy, record.started_by);
+  append_if_present(out, TrailerKey::kDomainEvent, record.domain_event);
+  append_request_lines(out, requests);
+}
+
+std::string format_unlisted(std::uint64_t count) {
+  return std::string(kEllipsis) + " and " + std::to_string(count) + " more";
+}
+
+void append_repeat_count(std::string& value, std::uint64_t count) {
+  if (count > 1) append_field(value += kRepeatMarker, count);
+}
+
+std::uint64_t strip_repeat_count(std::string_view& text) noexcept {
+  // A " ×" inside a value is followed by the value's closing quote, not only by digits.
+  std::string_view rest = text;
+  while (!rest.empty() && rest.back() >= '0' && rest.back() <= '9') rest.remove_suffix(1);
+  if (!rest.ends_with(kRepeatMarker)) return 1;
+  const auto count = parse_integer<std::uint64_t>(text.substr(rest.size()));
+  if (count) text = rest.substr(0, rest.size() - kRepeatMarker.size());
+  return count.value_or(1);
 }
 
 std::string_view process_field(std::string_view process, std::string_view key) noexcept {
@@ -352,43 +451,86 @@ std::string_view tool_caller(std::string_view command, std::string_view started_
   return command.starts_with("xenstore") && is_known ? started_by : std::string_view();
 }
 
-std::string sanitise_name(std::string_view text) {
-  std::string out;
-  for (const char c : text.substr(0, 255)) {
-    const bool allowed =
-        is_plain(c) && std::string_view("/:@%+,=").find(c) == std::string_view::npos;
-    if (allowed) out += c;
+void for_each_request(std::string_view message,
+                      const std::function<void(const RequestTrailer&)>& visit) {
+  consume_until(message, '\n');
+  while (!message.empty()) {
+    const Trailer trailer = consume_trailer(message);
+    if (trailer.key == TrailerKey::kRequest) visit(RequestTrailer::parse(trailer.text));
   }
-  return out;
 }
 
-std::string_view text_trailer(std::string_view message, std::string_view name) noexcept {
-  // Trailers start after the first empty line, so skip the subject.
-  for (std::size_t pos = message.find("\n\n"); pos != std::string_view::npos;
-       pos = message.find('\n', pos + 1)) {
-    const std::string_view line = message.substr(pos + 1);
-    if (!line.starts_with(name) || !line.substr(name.size()).starts_with(": ")) continue;
-    const std::string_view text = line.substr(name.size() + 2);
-    return text.substr(0, text.find('\n'));
-  }
-  return {};
+std::string replace_request_values(
+    std::string_view message,
+    const std::function<std::optional<std::string>(const RequestTrailer&)>& replace) {
+  std::string out;
+  const char* copied = message.data();
+  for_each_request(message, [&](const RequestTrailer& request) {
+    const std::optional<std::string> value = replace(request);
+    if (!value) return;
+    // The fields refer to `message`. An absent value is an empty view at the end of its line.
+    out.append(copied, request.path.data() + request.path.size()).append(" ").append(*value);
+    copied = request.value.data() + request.value.size();
+  });
+  return out.append(copied, message.data() + message.size());
 }
 
 Seq newest_seq_trailer(std::string_view message) noexcept {
-  const Seq seq = number_trailer(message, "Seq");
-  return seq != 0 ? seq : number_trailer(message, "After-Seq");
+  const Seq seq = find_number(message, TrailerKey::kSeq);
+  return seq != 0 ? seq : find_number(message, TrailerKey::kAfterSeq);
 }
 
 Seq first_seq_trailer(std::string_view message, Seq seq) noexcept {
-  const std::uint64_t first = number_trailer(message, "Squashed");  // For example, "1235..1250 16".
+  const Seq first = find_number(message, TrailerKey::kSquashed);
   return first == 0 ? seq : first;
 }
 
-std::uint64_t number_trailer(std::string_view message, std::string_view name) noexcept {
-  const std::string_view text = text_trailer(message, name);
-  std::uint64_t value = 0;
-  std::from_chars(text.data(), text.data() + text.size(), value);
-  return value;
+std::optional<std::int64_t> time_trailer(std::string_view message) noexcept {
+  return parse_utc_time(find_trailer(message, TrailerKey::kTime));
+}
+
+DomId domid_trailer(std::string_view message) noexcept {
+  return static_cast<DomId>(find_number(message, TrailerKey::kDomain));
+}
+
+Seq previous_epoch_trailer(std::string_view message) noexcept {
+  return find_number(message, TrailerKey::kPreviousEpoch);
+}
+
+std::optional<RecordRange> aggregated_trailer(std::string_view message) noexcept {
+  return parse_range(find_trailer(message, TrailerKey::kAggregated), true);
+}
+
+std::optional<RecordRange> gap_trailer(std::string_view message) noexcept {
+  return parse_range(find_trailer(message, TrailerKey::kGap));
+}
+
+std::string_view boot_id_trailer(std::string_view message) noexcept {
+  return find_trailer(message, TrailerKey::kBoot);
+}
+
+bool is_record_commit(std::string_view message) noexcept {
+  return find_number(message, TrailerKey::kSeq) != 0;
+}
+
+bool is_squashed_commit(std::string_view message) noexcept {
+  return !find_trailer(message, TrailerKey::kSquashed).empty();
+}
+
+bool is_aggregate_commit(std::string_view message) noexcept {
+  return !find_trailer(message, TrailerKey::kAggregated).empty();
+}
+
+bool is_split_commit(std::string_view message) noexcept {
+  return !find_trailer(message, TrailerKey::kSplit).empty();
+}
+
+bool is_rollup_start_commit(std::string_view message) noexcept {
+  return find_number(message, TrailerKey::kRollupStart) != 0;
+}
+
+bool is_boundary_commit(std::string_view message) noexcept {
+  return previous_epoch_trailer(message) != 0 || is_rollup_start_commit(message);
 }
 
 }  // namespace vxs::store

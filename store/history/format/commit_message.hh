@@ -1,160 +1,203 @@
-// Builds and parses commit messages, which consist of a subject and trailers
-// (docs/reference/git-format.md, "Commits"). All guest-controlled text is escaped.
+// The commit message as a type (docs/reference/git-format.md, "Commits"). message_builder.hh
+// creates the message of each kind of commit.
 //
-// The structs in this file only refer to their strings and spans, which the caller must keep alive.
-// Times are in microseconds since the Unix epoch.
+// These structs refer to text that the caller must keep alive, normally the parsed message. That
+// text is as it appears in the message: paths and commands are escaped, and values have been
+// through format_value(). Empty text means that a field is absent. Times are in microseconds since
+// the Unix epoch.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "protocol/ids.hh"
+#include "store/history/format/trailer.hh"
 #include "store/state/record.hh"
 
 namespace vxs::store {
 
-/// One change, formatted for a commit message.
-struct FormattedChange {
-  ChangeKind kind = ChangeKind::kWrite;
-  bool implicit = false;
-  bool parent_became_directory = false;  ///< For kCreate: the parent was a leaf before this change.
-  std::string_view path;
-  std::string value;  ///< Printable text: "3", "3→4" or a permission list.
+/// The author of the changes, or the subject of a domain event.
+struct DomainTrailer {
+  enum class Kind : std::uint8_t { kDomain, kDaemon, kMultiple } kind = Kind::kDomain;
+  DomId domid = 0;  ///< For kDomain.
+
+  /// Parses a domid, "daemon" or "multiple".
+  [[nodiscard]] static std::optional<DomainTrailer> parse(std::string_view text) noexcept;
+
+  friend bool operator==(const DomainTrailer&, const DomainTrailer&) = default;
 };
 
-/// The role of a commit. kBranch is a transaction committed on its base, kMerge merges that commit
-/// into `main`, and kConflict is a failed transaction.
-enum class MessageKind : std::uint8_t { kOrdinary, kBranch, kMerge, kConflict };
+/// A client's connection, such as "17 pid=812 uid=0 first=1234 command=xl".
+struct ConnectionTrailer {
+  std::optional<ConnectionId> id{};
+  std::string_view peer{};  ///< The text after the ID (see process_field()). Empty for a ring.
 
-struct MessageParts {
-  MessageKind kind = MessageKind::kOrdinary;
-  Seq seq = 0;
-  Origin origin;
-  bool by_daemon = false;
-  bool in_transaction = false;
-  TxId tx_id = 0;
-  Seq base_seq = 0;
-  /// For kBranch and kConflict: the commit used instead of the transaction's base, or 0 if the base
-  /// itself was used.
-  Seq base_used = 0;
-  std::string_view note;
-  std::span<const FormattedChange> changes;
-  const ConflictRecord* conflict = nullptr;
-  std::string_view boot_id;
-  /// Returns a VM's formatted name, or "" if it is unknown. May be null if no names are available.
-  const std::function<std::string(DomId)>* lookup_vm_name = nullptr;
-  std::int64_t time_us = 0;   ///< Time of the record.
-  std::int64_t since_us = 0;  ///< In an aggregate commit, the time of the node's first change.
+  [[nodiscard]] std::string_view command() const noexcept;
+  /// The record whose message has this connection's `started_by`. 0 if that is this record or none.
+  [[nodiscard]] Seq first_seq() const noexcept;
+
+  friend bool operator==(const ConnectionTrailer&, const ConnectionTrailer&) = default;
 };
 
-/// Limits on the number and total size of the `Request:` lines for one record.
-inline constexpr std::size_t kMaxRequests = 64;
-inline constexpr std::size_t kMaxRequestBytes = 8192;
+/// One change to a node, such as "write /a 1→9 ×118", or the "… and 12 more" that ends a truncated
+/// list. Any text can be parsed, so check is_listed() before using the fields.
+struct RequestTrailer {
+  std::string_view op{};  ///< "create", "write", "rm" or "perms".
+  bool implicit = false;  ///< An ancestor that was created implicitly.
+  std::string_view path{};
+  std::string_view value{};  ///< Everything after the path: "3", "1→9 ×118" or permissions.
 
-[[nodiscard]] std::string make_message(const MessageParts& parts);
+  [[nodiscard]] static RequestTrailer parse(std::string_view text) noexcept;
+  /// Returns the trailer's text, without its name.
+  [[nodiscard]] std::string format() const;
+  /// Returns the size of the whole line in a message, including its newline.
+  [[nodiscard]] std::size_t line_size() const noexcept;
 
-/// Appends the lines that describe one record in a squashed commit: "Record: SEQ …" followed by its
-/// "Request:" lines.
-void append_record_lines(std::string& out, const MessageParts& parts);
+  /// Returns false if this line does not name a node, which means that the list is incomplete.
+  [[nodiscard]] bool is_listed() const noexcept {
+    return path.starts_with('/') || path.starts_with('@');
+  }
+  /// Returns N for "… and N more", and otherwise 0.
+  [[nodiscard]] std::uint64_t unlisted_count() const noexcept;
+  /// An unknown `op` counts as kSetPerms.
+  [[nodiscard]] ChangeKind kind() const noexcept;
+  /// Returns `value` without its repeat count: "1→9".
+  [[nodiscard]] std::string_view values() const noexcept;
+  /// Returns the value or permissions that the request set: "9".
+  [[nodiscard]] std::string_view new_value() const noexcept;
+  /// Returns the number of writes that this line stands for: 118.
+  [[nodiscard]] std::uint64_t repeat_count() const noexcept;
 
-struct SquashParts {
-  const MessageParts& first;  ///< Describes the first record, but holds the changes of all records.
-  Seq last_seq = 0;
-  std::int64_t last_us = 0;
-  std::size_t count = 0;      ///< Number of records.
-  bool single_domain = true;  ///< True if all records are from first.origin.domid.
-  std::string_view lines;     ///< Output of append_record_lines() for each record.
+  friend bool operator==(const RequestTrailer&, const RequestTrailer&) = default;
 };
-[[nodiscard]] std::string make_squash_message(const SquashParts& parts);
 
-/// Appends "Request: … and 12 more". Does nothing if `count` is 0.
-void append_more_requests(std::string& out, std::size_t count);
+/// One record of a squashed, rollup or aggregate commit.
+struct RecordTrailer {
+  std::optional<Seq> seq{};
+  std::optional<std::int64_t> time_us{};
+  std::optional<DomainTrailer> domain{};
+  std::optional<Incarnation> incarnation{};
+  /// In an aggregate commit, the time of the node's first change.
+  std::optional<std::int64_t> since_us{};
+  std::optional<std::uint64_t> transaction{};
+  std::optional<Seq> base_seq{};
+  ConnectionTrailer connection{};
+  std::string_view started_by{};
+  std::string_view domain_event{};
+  /// The position of this record's first request in CommitMessage::requests. Its requests end where
+  /// those of the next record start.
+  std::size_t first_request = 0;
 
-/// Input for the message of an aggregate commit, which holds the changes of over-quota guests
-/// (pending_aggregate.hh).
-struct AggregateParts {
-  const MessageParts& first;  ///< The first guest's domid, the boot ID and the changed paths.
-  Seq after_seq = 0;          ///< Newest record included in the tree.
-  Seq first_seq = 0;          ///< First aggregated record.
-  Seq last_seq = 0;
-  std::int64_t last_us = 0;
-  std::uint64_t count = 0;
-  bool single_domain = true;
-  /// Output of append_record_lines() for each listed node, followed by the counts of unlisted
-  /// nodes.
-  std::string_view lines;
+  friend bool operator==(const RecordTrailer&, const RecordTrailer&) = default;
 };
-[[nodiscard]] std::string make_aggregate_message(const AggregateParts& parts);
 
-/// Input for the message of a domain event commit (domain_file.hh).
-struct DomainEventParts {
-  Seq seq = 0;
-  std::int64_t time_us = 0;
-  DomId domid = 0;
-  std::string_view name{};       ///< From format_vm_name(); empty if unknown.
-  std::string_view incarnation;  ///< Empty if unknown.
-  ConnectionId connection = 0;   ///< Connection that caused the event; 0 if none.
-  std::string_view event;        ///< For example, "shutdown crash".
-  std::string_view boot_id;
+/// An inclusive range of sequence numbers. A commit need not contain every number in its range.
+struct RecordRange {
+  Seq first = 0, last = 0;
+  bool is_aggregate = false;  ///< If set, other records in the range may have their own commits.
+  std::optional<std::uint64_t> count{};  ///< The number of records. Not set for a gap.
+
+  friend bool operator==(const RecordRange&, const RecordRange&) = default;
 };
-[[nodiscard]] std::string make_domain_event_message(const DomainEventParts& parts);
 
-/// Returns the message of a commit that splits the directory `path` into buckets.
-[[nodiscard]] std::string make_split_message(std::string_view path, Seq after_seq,
-                                             std::int64_t time_us, std::string_view boot_id);
+/// The reason why a transaction failed.
+struct ConflictTrailer {
+  std::optional<Seq> seq{};            ///< The record that changed `path`, if known.
+  std::optional<DomId> domid{};        ///< The domain that changed `path`, if known.
+  std::string_view request{}, path{};  ///< The request whose reply was invalidated.
 
-/// Returns the message of the `rollup/1m` commit that ends an epoch and from which `main`
-/// continues. The epoch's individual commits remain in refs/epochs/SEQ.
-[[nodiscard]] std::string make_epoch_message(Seq after_seq, std::int64_t time_us,
-                                             std::string_view boot_id);
-/// The trailer that identifies an end-of-epoch commit.
-inline constexpr std::string_view kPreviousEpoch = "Previous-Epoch";
-
-/// Returns the message of the commit that attaches `rollup/1m` to `rollup/1h` after the older half
-/// of `rollup/1m` has been trimmed.
-[[nodiscard]] std::string make_rollup_start_message(Seq after_seq, std::int64_t time_us,
-                                                    std::string_view boot_id);
-/// The trailer that identifies a rollup start commit.
-inline constexpr std::string_view kRollupStart = "Rollup-Start";
-/// Returns true for an end-of-epoch or rollup start commit. Both have the same tree as their
-/// parent.
-[[nodiscard]] bool is_boundary_commit(std::string_view message) noexcept;
-
-struct SnapshotParts {
-  Seq seq = 0;
-  bool has_commit = false;  ///< Record `seq` already has a commit, so use `After-Seq:`.
-  std::int64_t time_us = 0;
-  Seq gap_from = 0;  ///< First missing record; 0 if there is no gap.
-  Seq gap_to = 0;
-  std::uint64_t changes = 0;
-  std::string_view reason;
-  std::string_view boot_id;
+  friend bool operator==(const ConflictTrailer&, const ConflictTrailer&) = default;
 };
-[[nodiscard]] std::string make_snapshot_message(const SnapshotParts& parts);
-/// Returns the message of a commit that resets the state to the empty tree. `gap_from` is 0 if no
-/// earlier records are missing.
-[[nodiscard]] std::string make_reset_message(const SnapshotParts& parts);
 
-/// Formats a value for a subject or `Request:` line. The value is quoted and escaped if necessary
-/// and truncated to 48 bytes, which is enough for the paths that link a device's frontend and
-/// backend.
-[[nodiscard]] std::string format_value(std::string_view value);
-/// The number of bytes of a value that format_value() includes.
-inline constexpr std::size_t kMaxFormattedValueBytes = 48;
+/// The message of any kind of commit. For every message that vxenstored writes,
+/// `parse(text).format() == text`.
+struct CommitMessage {
+  /// A line that is not a trailer, or a trailer that is unknown, malformed or repeated.
+  struct OtherLine {
+    std::size_t position = 0;  ///< The number of trailer lines before it.
+    std::string_view text{};
 
-/// Formats a VM name for a commit message. `is_formatted` means that `name` has already been
-/// through format_value(). Returns "" for a name that could impersonate another actor ("dom7",
-/// "daemon") and for placeholders such as <redacted>.
-[[nodiscard]] std::string format_vm_name(std::string_view name, bool is_formatted = false);
-/// Returns Origin::started_by, which should already be escaped. Returns "" if it contains
-/// unprintable characters, because the journal may come from an untrusted source.
-[[nodiscard]] std::string_view validated_started_by(const Origin& origin) noexcept;
-/// Extracts a field from a `Connection:` or `Started-By:` trailer, or returns "" if it is absent.
-/// For example, "pid" in "unit=ssh.service pid=790 command=vif-bridge" gives "790". The `command`
-/// field is always last and may contain spaces.
+    friend bool operator==(const OtherLine&, const OtherLine&) = default;
+  };
+
+  std::string_view subject{};
+  std::optional<Seq> seq{};
+  /// Replaces `seq` if the commit follows that record but is not its result.
+  std::optional<Seq> after_seq{};
+  std::optional<std::int64_t> time_us{};
+
+  // The origin of the change.
+  std::optional<DomainTrailer> domain{};
+  std::optional<Incarnation> incarnation{};
+  ConnectionTrailer connection{};
+  std::string_view started_by{};  ///< See process_field().
+  std::optional<std::uint64_t> transaction{};
+  std::optional<Seq> base_seq{};
+  std::optional<Seq> base_used{};
+
+  // The changes.
+  std::optional<RecordRange> range{};  ///< Set for a squashed, rollup or aggregate commit.
+  std::vector<RecordTrailer> records{};
+  std::vector<RequestTrailer> requests{};  ///< Includes the requests of all `records`.
+  /// The leaves that became directories. The last item may be "… and 3 more".
+  std::vector<std::string_view> became_directories{};
+
+  // Each of these identifies a kind of commit.
+  std::optional<ConflictTrailer> conflict{};
+  std::string_view domain_event{};  ///< For example, "shutdown crash".
+  std::string_view split{};         ///< The directory that was split into buckets.
+  std::optional<Seq> previous_epoch{};
+  std::optional<Seq> rollup_start{};
+  std::optional<RecordRange> gap{};
+
+  std::optional<std::uint64_t> missing_changes{};
+  std::string_view reason{};
+  std::string_view boot_id{};
+  std::vector<OtherLine> other_lines{};  ///< In order of position.
+
+  /// Never fails: lines that cannot be interpreted are kept in `other_lines`. If a trailer is
+  /// repeated, the first valid one counts.
+  [[nodiscard]] static CommitMessage parse(std::string_view text);
+  /// Like parse(), but ignores everything except the subject and strict_trailer_lines().
+  [[nodiscard]] static CommitMessage parse_strict(std::string_view text);
+
+  /// `record_lines`, which is output of append_record(), is inserted after `records`. It lets a
+  /// writer format each record as it arrives.
+  [[nodiscard]] std::string format(std::string_view record_lines = {}) const;
+
+  /// Returns `seq` or `after_seq`, or 0 if both are absent.
+  [[nodiscard]] Seq newest_seq() const noexcept { return seq.value_or(after_seq.value_or(0)); }
+  /// Returns the domid in `domain`, if it names a single domain.
+  [[nodiscard]] std::optional<DomId> domid() const noexcept;
+  /// Returns the requests of `records[record]`.
+  [[nodiscard]] std::span<const RequestTrailer> requests_of(std::size_t record) const noexcept;
+  /// Returns true if `other_lines` has a non-empty trailer with this key.
+  [[nodiscard]] bool has_malformed(TrailerKey key) const noexcept;
+
+  friend bool operator==(const CommitMessage&, const CommitMessage&) = default;
+};
+
+/// Appends the lines of one record of a squashed, rollup or aggregate commit.
+void append_record(std::string& out, const RecordTrailer& record,
+                   std::span<const RequestTrailer> requests);
+
+/// Returns "… and 12 more", the last item of a truncated list.
+[[nodiscard]] std::string format_unlisted(std::uint64_t count);
+/// Appends " ×118" to the value of a request. Does nothing unless `count` is greater than 1.
+void append_repeat_count(std::string& value, std::uint64_t count);
+/// Removes the repeat count from the end of text such as "write /a 1→9 ×118" and returns it.
+/// Returns 1 if there is no count.
+[[nodiscard]] std::uint64_t strip_repeat_count(std::string_view& text) noexcept;
+
+/// Extracts a field from the description of a process, or returns "" if it is absent. For example,
+/// "pid" in "unit=ssh.service pid=790 command=vif-bridge" gives "790". The `command` field is
+/// always last and may contain spaces.
 [[nodiscard]] std::string_view process_field(std::string_view process,
                                              std::string_view key) noexcept;
 /// Tools such as xenstore-write act on behalf of their parent process. Returns `started_by` if
@@ -162,19 +205,41 @@ inline constexpr std::size_t kMaxFormattedValueBytes = 48;
 [[nodiscard]] std::string_view tool_caller(std::string_view command,
                                            std::string_view started_by) noexcept;
 
-/// Sanitises an untrusted host name or ID, keeping only letters, digits, `-`, `.` and `_`.
-[[nodiscard]] std::string sanitise_name(std::string_view text);
+// These two treat every line after the first as a possible request, however malformed the rest of
+// the message is.
 
-/// Returns the value of a numeric trailer such as "Seq", or 0 if it is absent.
-[[nodiscard]] std::uint64_t number_trailer(std::string_view message,
-                                           std::string_view name) noexcept;
-/// Returns the newest record included in a commit on `main`, from its "Seq" or "After-Seq" trailer.
-/// Returns 0 if vxenstored did not write the commit.
+void for_each_request(std::string_view message,
+                      const std::function<void(const RequestTrailer&)>& visit);
+/// Returns `message` with new values for its requests, and every other byte unchanged. `replace`
+/// returns a new RequestTrailer::value, or nullopt to keep the line.
+[[nodiscard]] std::string replace_request_values(
+    std::string_view message,
+    const std::function<std::optional<std::string>(const RequestTrailer&)>& replace);
+
+// The remaining functions read single fields without parsing the whole message or allocating. They
+// also accept a complete commit object. Numbers are 0 if the trailer is absent.
+
+/// Returns the newest record included in a commit on `main`. Returns 0 if vxenstored did not write
+/// the commit.
 [[nodiscard]] Seq newest_seq_trailer(std::string_view message) noexcept;
 /// Returns the first record of a squashed commit, or `seq` for any other commit.
 [[nodiscard]] Seq first_seq_trailer(std::string_view message, Seq seq) noexcept;
-/// Returns the value of a trailer as a view into `message`, or "" if it is absent.
-[[nodiscard]] std::string_view text_trailer(std::string_view message,
-                                            std::string_view name) noexcept;
+[[nodiscard]] std::optional<std::int64_t> time_trailer(std::string_view message) noexcept;
+/// Returns 0 if the commit does not name a single domain.
+[[nodiscard]] DomId domid_trailer(std::string_view message) noexcept;
+[[nodiscard]] Seq previous_epoch_trailer(std::string_view message) noexcept;
+[[nodiscard]] std::optional<RecordRange> aggregated_trailer(std::string_view message) noexcept;
+[[nodiscard]] std::optional<RecordRange> gap_trailer(std::string_view message) noexcept;
+[[nodiscard]] std::string_view boot_id_trailer(std::string_view message) noexcept;
+
+/// Returns true if the commit is the result of a record, so that it has CommitMessage::seq.
+[[nodiscard]] bool is_record_commit(std::string_view message) noexcept;
+[[nodiscard]] bool is_squashed_commit(std::string_view message) noexcept;
+[[nodiscard]] bool is_aggregate_commit(std::string_view message) noexcept;
+[[nodiscard]] bool is_split_commit(std::string_view message) noexcept;
+[[nodiscard]] bool is_rollup_start_commit(std::string_view message) noexcept;
+/// Returns true for an end-of-epoch or rollup start commit. Both have the same tree as their
+/// parent.
+[[nodiscard]] bool is_boundary_commit(std::string_view message) noexcept;
 
 }  // namespace vxs::store

@@ -1,6 +1,6 @@
 #include "store/history/format/device_name.hh"
+#include "store/base/numbers.hh"
 
-#include <charconv>
 #include <optional>
 
 namespace vxs::store {
@@ -22,11 +22,7 @@ bool is_disk_type(std::string_view type) {
 /// Parses a decimal number without leading zeros.
 std::optional<std::uint32_t> parse_decimal(std::string_view text) {
   if (text.empty() || (text.size() > 1 && text.front() == '0')) return std::nullopt;
-  std::uint32_t number = 0;
-  const char* const end = text.data() + text.size();
-  const auto result = std::from_chars(text.data(), end, number);
-  if (result.ec != std::errc() || result.ptr != end) return std::nullopt;
-  return number;
+  return parse_integer<std::uint32_t>(text);
 }
 
 /// Decodes a virtual device number. Returns nullopt for other device types and reserved numbers.

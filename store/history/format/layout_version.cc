@@ -2,7 +2,6 @@
 
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
-#include "store/history/format/meta_file.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"

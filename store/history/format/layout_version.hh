@@ -7,20 +7,19 @@
 #include <string>
 #include <string_view>
 
+#include "store/base/env.hh"
 #include "store/base/result.hh"
+#include "store/history/format/meta_file.hh"
 #include "store/history/git/pack_builder.hh"
 
 namespace vxs::store {
 
-/// The only version that this build reads and writes.
-inline constexpr std::string_view kLayoutVersion = "2";
-
 /// Returns the contents of an object, or nullopt if it is missing or corrupt.
 using ObjectReader = std::function<std::optional<std::string>(const ObjectId&, ObjectType)>;
 
-/// Fails with kRejected if the commit `head` has another layout version. Succeeds if the version
-/// cannot be read: callers report corruption themselves, and `vxs fsck` must be able to open a
-/// corrupt repository. `repository` is the path to show in the error message.
+/// Fails with kRejected if the commit `head` has a version other than kLayoutVersion. Succeeds if
+/// the version cannot be read: callers report corruption themselves, and `vxs fsck` must be able to
+/// open a corrupt repository. `repository` is the path to show in the error message.
 [[nodiscard]] Result<void> check_layout_version(const std::string& repository, const ObjectId& head,
                                                 const ObjectReader& read);
 

@@ -1,36 +1,18 @@
 #include "store/history/format/meta_file.hh"
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
 
-#include <charconv>
 #include <limits>
-
-#include "store/history/format/layout_version.hh"
 
 namespace vxs::store {
 namespace {
-
-template <typename T>
-std::optional<T> parse_number(std::string_view text) noexcept {
-  T value = 0;
-  const char* end = text.data() + text.size();
-  const auto [parsed_end, error] = std::from_chars(text.data(), end, value);
-  if (error != std::errc{} || parsed_end != end) return std::nullopt;
-  return value;
-}
-
-// Removes and returns the text before the first `separator`, or all of `rest` if there is none.
-std::string_view next_field(std::string_view& rest, char separator) noexcept {
-  const std::size_t end = rest.find(separator);
-  const std::string_view part = rest.substr(0, end);
-  rest = end == std::string_view::npos ? std::string_view{} : rest.substr(end + 1);
-  return part;
-}
 
 std::optional<protocol::PermEntry> parse_entry(std::string_view text) {
   if (text.size() < 2) return std::nullopt;
   const auto access = protocol::access_from_letter(text.front());
   text.remove_prefix(1);
   const bool has_incarnation = text.find('#') != std::string_view::npos;
-  const auto domid = parse_number<DomId>(next_field(text, '#'));
+  const auto domid = parse_integer<DomId>(consume_until(text, '#'));
   if (!access || !domid) return std::nullopt;
   protocol::PermEntry entry{*domid, *access, 0};
   if (!has_incarnation) return entry;
@@ -38,7 +20,7 @@ std::optional<protocol::PermEntry> parse_entry(std::string_view text) {
     entry.incarnation = kIncarnationStale;
     return entry;
   }
-  const auto incarnation = parse_number<Incarnation>(text);
+  const auto incarnation = parse_integer<Incarnation>(text);
   if (!incarnation) return std::nullopt;
   entry.incarnation = *incarnation;
   return entry;
@@ -54,17 +36,17 @@ std::optional<MetaLine> meta_line_at(std::string_view text, std::size_t offset) 
   MetaLine line;
   line.offset = offset;
   line.size = end + 1 - offset;
-  line.name = next_field(rest, ' ');
-  std::string_view created = next_field(rest, ' ');
-  const auto seq = parse_number<Seq>(next_field(created, '.'));
-  const auto number = parse_number<std::uint64_t>(created);
-  line.permissions = next_field(rest, ' ');
+  line.name = consume_until(rest, ' ');
+  std::string_view created = consume_until(rest, ' ');
+  const auto seq = parse_integer<Seq>(consume_until(created, '.'));
+  const auto number = parse_integer<std::uint64_t>(created);
+  line.permissions = consume_until(rest, ' ');
   if (line.name.empty() || !seq || !number || line.permissions.empty()) return std::nullopt;
   line.created = {*seq, *number};
   while (!rest.empty()) {
     constexpr std::string_view kName = "name=";
     constexpr std::string_view kLayout = "layout=";
-    const std::string_view attribute = next_field(rest, ' ');
+    const std::string_view attribute = consume_until(rest, ' ');
     if (attribute == "fan") line.fanned_out = true;
     if (attribute.starts_with(kName)) line.full_name = attribute.substr(kName.size());
     if (attribute.starts_with(kLayout)) line.layout = attribute.substr(kLayout.size());
@@ -122,7 +104,7 @@ std::optional<std::vector<protocol::PermEntry>> parse_permissions(std::string_vi
   std::vector<protocol::PermEntry> entries;
   if (text.ends_with(',')) return std::nullopt;
   while (!text.empty()) {
-    const auto entry = parse_entry(next_field(text, ','));
+    const auto entry = parse_entry(consume_until(text, ','));
     if (!entry) return std::nullopt;
     entries.push_back(*entry);
   }

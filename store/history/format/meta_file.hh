@@ -15,6 +15,9 @@
 
 namespace vxs::store {
 
+/// The only layout version that this build reads and writes (layout_version.hh).
+inline constexpr std::string_view kLayoutVersion = "2";
+
 /// Identifies when a node was created: the record's sequence number and the node's position among
 /// the nodes that this record created. Sorting siblings by this key gives their creation order.
 struct CreationKey {

@@ -1,22 +1,17 @@
 #include "store/history/format/pack_group_times.hh"
 
-#include <algorithm>
-#include <charconv>
-
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 
 namespace vxs::store {
 
 std::map<std::string, std::int64_t, std::less<>> parse_pack_group_times(std::string_view text) {
   std::map<std::string, std::int64_t, std::less<>> times;
   while (!text.empty()) {
-    const std::string_view line = text.substr(0, text.find('\n'));
-    text.remove_prefix(std::min(line.size() + 1, text.size()));
-    std::int64_t start_time = 0;
-    const auto parsed = std::from_chars(line.data(), line.data() + line.size(), start_time);
-    const std::size_t name_offset = static_cast<std::size_t>(parsed.ptr - line.data()) + 1;
-    if (parsed.ec == std::errc{} && name_offset <= line.size())
-      times[std::string(line.substr(name_offset))] = start_time;
+    std::string_view line = consume_until(text, '\n');
+    const auto start_time = consume_integer<std::int64_t>(line);
+    if (start_time && !line.empty()) times[std::string(line.substr(1))] = *start_time;
   }
   return times;
 }

@@ -1,10 +1,10 @@
 #include "store/history/format/pin_names.hh"
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 #include <ranges>
 
+#include "store/base/numbers.hh"
 #include "store/history/format/epochs.hh"
 
 namespace vxs::store {
@@ -21,10 +21,8 @@ bool is_pin_name_char(char c) noexcept {
 
 /// Returns the sequence number at the end of a crash pin's name.
 Seq crash_pin_seq(std::string_view name) noexcept {
-  Seq seq = 0;
-  const std::size_t dash = name.rfind('-');
-  std::from_chars(name.data() + dash + 1, name.data() + name.size(), seq);
-  return seq;
+  name.remove_prefix(name.rfind('-') + 1);
+  return consume_integer<Seq>(name).value_or(0);
 }
 
 }  // namespace

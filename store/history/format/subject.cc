@@ -6,25 +6,16 @@
 
 #include "protocol/escape.hh"
 #include "store/base/plural.hh"
+#include "store/base/text.hh"
 #include "store/history/format/change_description.hh"
+#include "store/history/format/commit_message.hh"
 #include "store/history/format/xen_path.hh"
 
 namespace vxs::store {
 namespace {
 
-std::string_view change_verb(const FormattedChange& change) {
-  switch (change.kind) {
-    case ChangeKind::kCreate:
-      return "create";
-    case ChangeKind::kWrite:
-      return "write";
-    case ChangeKind::kRemove:
-      return "rm";
-    case ChangeKind::kSetPerms:
-      break;
-  }
-  return "perms";
-}
+constexpr std::string_view kMergePrefix = "merge transaction ";
+constexpr std::string_view kConflictPrefix = "conflict in transaction ";
 
 std::string subject_path(std::string_view path, const MessageParts& parts) {
   const std::string domain_path = "/local/domain/" + std::to_string(parts.origin.domid) + "/";
@@ -69,7 +60,7 @@ std::string describe_devices(const MessageParts& parts, const ChangeDescription&
 }
 
 std::string describe_node(const MessageParts& parts, const FormattedChange& change) {
-  std::string text = std::string(change_verb(change)) + ' ' + subject_path(change.path, parts);
+  std::string text = std::string(change_verb(change.kind)) + ' ' + subject_path(change.path, parts);
   if (change.kind != ChangeKind::kRemove && !change.value.empty()) text += ' ' + change.value;
   return text;
 }
@@ -245,8 +236,22 @@ std::string summarise_nodes(const MessageParts& parts, bool follows_actor) {
 std::string make_subject(const MessageParts& parts) {
   std::string subject = format_actor(parts) + ": " + describe_action(parts);
   if (parts.kind != MessageKind::kMerge && parts.kind != MessageKind::kConflict) return subject;
-  return (parts.kind == MessageKind::kMerge ? "merge transaction " : "conflict in transaction ") +
+  return std::string(parts.kind == MessageKind::kMerge ? kMergePrefix : kConflictPrefix) +
          std::to_string(parts.tx_id) + ": " + subject;
+}
+
+std::string_view transaction_prefix(std::string_view subject) noexcept {
+  if (!subject.starts_with(kMergePrefix) && !subject.starts_with(kConflictPrefix)) return {};
+  const std::size_t colon = subject.find(": ");
+  return colon == std::string_view::npos ? std::string_view() : subject.substr(0, colon + 2);
+}
+
+std::optional<std::string_view> daemon_action(std::string_view subject) noexcept {
+  return consume_prefix(subject, "daemon: ") ? std::optional(subject) : std::nullopt;
+}
+
+std::string domain_event_subject(std::string_view name, DomId domid, std::string_view event) {
+  return vm_label(name, domid).append(": ").append(event);
 }
 
 std::string squashed_subject(std::string_view actor, std::size_t count, Seq last,

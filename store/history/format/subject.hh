@@ -4,17 +4,16 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
-#include "store/history/format/commit_message.hh"
+#include "store/history/format/message_parts.hh"
 
 namespace vxs::store {
 
 /// Maximum number of bytes of a path that a subject shows.
 inline constexpr std::size_t kMaxSubjectPath = 120;
-/// Marks truncated text.
-inline constexpr std::string_view kEllipsis = "…";
 
 /// Returns a name such as "dom5".
 [[nodiscard]] std::string domain_name(DomId domid);
@@ -35,6 +34,16 @@ inline constexpr std::string_view kEllipsis = "…";
 /// "xl: add vif0 to web2 (dom3)" or "xl: write /tool/x 1→2". Merges and failed transactions have
 /// the prefix "merge transaction 7: " or "conflict in transaction 7: ".
 [[nodiscard]] std::string make_subject(const MessageParts& parts);
+
+/// Returns the "merge transaction 7: " or "conflict in transaction 7: " at the start of a subject,
+/// or "" if there is none.
+[[nodiscard]] std::string_view transaction_prefix(std::string_view subject) noexcept;
+/// Returns the text after "daemon: ", or nullopt if the subject does not start with that actor.
+[[nodiscard]] std::optional<std::string_view> daemon_action(std::string_view subject) noexcept;
+
+/// Returns "web1 (dom5): shutdown crash". For `name`, see vm_label().
+[[nodiscard]] std::string domain_event_subject(std::string_view name, DomId domid,
+                                               std::string_view event);
 
 /// Returns "dom5: squash 16 commits (#1235..#1250), 3 nodes under /tool". `first` describes the
 /// first record but holds the changes of all of them.

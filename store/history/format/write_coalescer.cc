@@ -1,7 +1,6 @@
 #include "store/history/format/write_coalescer.hh"
 
 #include <algorithm>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -9,15 +8,12 @@
 #include <vector>
 
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/message_parts.hh"
+#include "store/history/format/trailer.hh"
 
 namespace vxs::store {
 namespace {
 
-constexpr std::string_view kRecordLine = "Record: ";
-constexpr std::string_view kRequestLine = "Request: ";
-constexpr std::string_view kStartedByLine = "Started-By: ";
-constexpr std::string_view kArrow = "→";
-constexpr std::string_view kRepeatMarker = " ×";
 /// Runs of up to this many writes are not coalesced. Adding and removing a device takes fewer
 /// writes to its state node, so each of those writes stays visible.
 constexpr std::uint64_t kMaxUncoalescedWrites = 8;
@@ -32,7 +28,7 @@ struct ParsedRequest {
 
 struct ParsedRecord {
   std::string_view line;                                 // the Record line, without the newline
-  std::string_view started_by;                           // the Started-By line, without the newline
+  std::string_view started_by;                           // the text of its Started-By line
   std::string_view domain_event;                         // the Domain-Event line, if any
   std::vector<std::optional<ParsedRequest>> requests{};  // nullopt: moved into a later record
 };
@@ -45,12 +41,6 @@ struct Run {
   std::vector<Position> positions;
   std::uint64_t count = 0;
 };
-
-std::string_view next_line(std::string_view& rest) {
-  const std::string_view line = rest.substr(0, rest.find('\n'));
-  rest.remove_prefix(std::min(line.size() + 1, rest.size()));
-  return line;
-}
 
 /// Returns the text after `key`, up to the next space. `command=` is always the last field and may
 /// contain spaces.
@@ -65,9 +55,7 @@ std::string_view record_field(std::string_view record, std::string_view key) {
 /// `xenstore-write` is a separate process, so its caller is compared as well.
 bool has_same_actor(const ParsedRecord& a, const ParsedRecord& b) {
   const auto caller = [](const ParsedRecord& record) {
-    const std::string_view started_by =
-        record.started_by.substr(std::min(kStartedByLine.size(), record.started_by.size()));
-    return process_field(tool_caller(record_field(record.line, " command="), started_by),
+    return process_field(tool_caller(record_field(record.line, " command="), record.started_by),
                          "command");
   };
   const auto field_matches = [&](std::string_view key) {
@@ -81,18 +69,18 @@ class WriteCoalescer {
  public:
   explicit WriteCoalescer(std::string_view lines) {
     while (!lines.empty()) {
-      const std::string_view line = next_line(lines);
-      if (line.starts_with(kRecordLine)) {
-        records_.emplace_back().line = line;
+      Trailer trailer = consume_trailer(lines);
+      if (trailer.key == TrailerKey::kRecord) {
+        records_.emplace_back().line = trailer.line;
       } else if (records_.empty()) {
         continue;  // ignore lines before the first record
-      } else if (line.starts_with(kRequestLine)) {
-        std::string_view text = line.substr(kRequestLine.size());
-        const std::uint64_t count = strip_repeat_count(text);
-        add({.text = text, .first = {}, .count = count});
+      } else if (trailer.key == TrailerKey::kRequest) {
+        const std::uint64_t count = strip_repeat_count(trailer.text);
+        add({.text = trailer.text, .first = {}, .count = count});
+      } else if (trailer.key == TrailerKey::kStartedBy) {
+        records_.back().started_by = trailer.text;
       } else {
-        (line.starts_with(kStartedByLine) ? records_.back().started_by
-                                          : records_.back().domain_event) = line;
+        records_.back().domain_event = trailer.line;
       }
     }
   }
@@ -105,9 +93,10 @@ class WriteCoalescer {
                                    return request.has_value();
                                  });
       if (all_coalesced) continue;
-      for (const std::string_view line : {record.line, record.started_by, record.domain_event}) {
-        if (!line.empty()) out.append(line).append("\n");
-      }
+      out.append(record.line).append("\n");
+      if (!record.started_by.empty())
+        append_trailer(out, TrailerKey::kStartedBy, record.started_by);
+      if (!record.domain_event.empty()) out.append(record.domain_event).append("\n");
       for (const auto& request : record.requests) {
         if (request) append(out, *request);
       }
@@ -117,30 +106,27 @@ class WriteCoalescer {
 
  private:
   static void append(std::string& out, const ParsedRequest& request) {
-    out += kRequestLine;
-    const std::size_t arrow = request.text.find(kArrow);
+    begin_trailer(out, TrailerKey::kRequest);
+    const std::size_t arrow = request.text.find(kValueArrow);
     if (request.first.empty() || arrow == std::string_view::npos) {
       out += request.text;
     } else {
-      out.append(request.first).append(request.text.substr(arrow + kArrow.size()));
+      out.append(request.first).append(request.text.substr(arrow + kValueArrow.size()));
     }
-    if (request.count > 1) out.append(kRepeatMarker).append(std::to_string(request.count));
+    append_repeat_count(out, request.count);
     out += '\n';
   }
 
   void add(ParsedRequest request) {
     ParsedRecord& record = records_.back();
-    std::string_view rest = request.text;
-    const std::string_view verb = rest.substr(0, rest.find(' '));
-    rest.remove_prefix(std::min(verb.size() + 1, rest.size()));
-    const std::string_view path = rest.substr(0, rest.find(' '));
-    if (verb == "rm") end_runs_under(path);
-    if (verb != "write") {
-      if (verb != "perms") runs_.erase(path);
+    const RequestTrailer fields = RequestTrailer::parse(request.text);
+    if (fields.op == "rm") end_runs_under(fields.path);
+    if (fields.op != "write") {
+      if (fields.op != "perms") runs_.erase(fields.path);
       record.requests.emplace_back(request);
       return;
     }
-    Run& run = runs_[path];
+    Run& run = runs_[fields.path];
     if (!run.positions.empty() && !has_same_actor(records_[run.positions.back().record], record))
       run = {};
     run.count += request.count;
@@ -158,10 +144,10 @@ class WriteCoalescer {
     ParsedRequest& request = *last_record.requests[last.request];
     const ParsedRequest& first =
         *records_[run.positions[0].record].requests[run.positions[0].request];
-    const std::size_t arrow = first.text.find(kArrow);
+    const std::size_t arrow = first.text.find(kValueArrow);
     request.first = first.first;
     if (first.first.empty() && arrow != std::string_view::npos) {
-      request.first = first.text.substr(0, arrow + kArrow.size());
+      request.first = first.text.substr(0, arrow + kValueArrow.size());
     }
     request.count = run.count;
     for (const Run::Position& position : run.positions) {
@@ -187,19 +173,6 @@ class WriteCoalescer {
 };
 
 }  // namespace
-
-std::uint64_t strip_repeat_count(std::string_view& request) noexcept {
-  const std::size_t pos = request.rfind(kRepeatMarker);
-  if (pos == std::string_view::npos) return 1;
-  const std::string_view digits = request.substr(pos + kRepeatMarker.size());
-  std::uint64_t count = 0;
-  const auto parsed = std::from_chars(digits.data(), digits.data() + digits.size(), count);
-  // A " ×" inside a value is followed by the value's closing quote, not only by digits, so this
-  // check rejects it.
-  if (parsed.ec != std::errc{} || parsed.ptr != digits.data() + digits.size()) return 1;
-  request = request.substr(0, pos);
-  return count;
-}
 
 std::string coalesce_writes(std::string_view lines) { return WriteCoalescer(lines).text(); }
 

@@ -1,7 +1,7 @@
 #include "store/history/git/commit_object.hh"
+#include "store/base/numbers.hh"
 
 #include <algorithm>
-#include <charconv>
 
 namespace vxs::store {
 namespace {
@@ -17,12 +17,10 @@ void append_signature(std::string& out, std::string_view role, std::string_view 
 
 /// Extracts the timestamp from "author name <mail> 1700000000 +0000".
 std::int64_t parse_signature_time(std::string_view line) {
-  std::int64_t time = 0;
   const std::size_t mail = line.rfind("> ");
-  if (mail != std::string_view::npos) {
-    std::from_chars(line.data() + mail + 2, line.data() + line.size(), time);
-  }
-  return time;
+  if (mail == std::string_view::npos) return 0;
+  line.remove_prefix(mail + 2);
+  return consume_integer<std::int64_t>(line).value_or(0);
 }
 
 /// Extracts the host from "committer name <mail@host> 1700000000 +0000".
@@ -45,10 +43,6 @@ void append_commit(std::string& out, const CommitFields& commit) {
   append_signature(out, "committer ", commit.committer, commit.committer_time);
   out += '\n';
   out += commit.message;
-}
-
-std::string format_daemon_identity(std::string_view host) {
-  return "vxenstored <vxenstored@" + std::string(host) + '>';
 }
 
 std::optional<ParsedCommit> parse_commit(std::string_view text) {

@@ -23,9 +23,6 @@ struct CommitFields {
 };
 void append_commit(std::string& out, const CommitFields& commit);
 
-/// Returns the daemon's author and committer identity on `host`: "vxenstored <vxenstored@host>".
-[[nodiscard]] std::string format_daemon_identity(std::string_view host);
-
 /// The string views point into the text passed to parse_commit().
 struct ParsedCommit {
   ObjectId tree;

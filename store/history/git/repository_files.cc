@@ -3,11 +3,10 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <utility>
 
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
-#include "store/history/format/layout_version.hh"
 
 namespace vxs::store {
 namespace {
@@ -20,26 +19,7 @@ constexpr std::string_view kConfig =
     "\tlogAllRefUpdates = false\n"
     "\tsharedRepository = 0600\n"
     "[gc]\n"
-    "\tauto = 0\n"
-    "[vxenstored]\n"
-    "\tlayout = ";
-
-std::string readme(const std::string& host, const std::string& version) {
-  return "Xenstore history of host " + host + ", written by vxenstored " + version +
-         ".\n\n"
-         "Every change is a commit on the branch main. A transaction that ran concurrently with\n"
-         "other changes is a merge; a failed transaction is a commit under refs/conflicts. The\n"
-         "branches rollup/1m and rollup/1h keep older history at one commit per minute or hour.\n\n"
-         "A leaf node is a file that contains its value and one newline. A node with children is\n"
-         "a directory with the files .value and .meta (creation order and permissions). Large\n"
-         "directories are split into buckets (~12xx/1234). Values are untrusted guest data: do\n"
-         "not print them unescaped on a terminal.\n\n"
-         "    git log --oneline --graph main\n"
-         "    git log --full-history -p -- PATH\n"
-         "    git for-each-ref refs/conflicts\n\n"
-         "Use vxs(1) to query the history. The vxenstored documentation describes the format.\n"
-         "Only vxenstored may write to this repository; make any other changes in a clone.\n";
-}
+    "\tauto = 0\n";
 
 std::string flat_name(std::string name) {
   std::ranges::replace(name, '/', '-');
@@ -50,8 +30,7 @@ std::string flat_name(std::string name) {
 
 Result<void> RepositoryFiles::sync_directory(const std::string& path) {
   if (!sync_) return {};
-  VXS_TRY(env_.sync_directory(path));
-  return {};
+  return env_.sync_directory(path);
 }
 
 void RepositoryFiles::discard(const std::string& path) {
@@ -111,16 +90,15 @@ Result<void> RepositoryFiles::write_locked(const std::string& name,
   return sync_directory(target.substr(0, target.rfind('/')));
 }
 
-Result<void> RepositoryFiles::create_repository(const std::string& host,
-                                                const std::string& version) {
+Result<void> RepositoryFiles::create_repository(const RepositorySetup& setup) {
   for (const char* directory : {"/vxenstored/tmp", "/objects/pack", "/objects/info", "/refs/heads",
                                 "/refs/tags", "/info"}) {
     VXS_TRY(env_.make_directories(path_ + directory));
   }
   const std::array<std::pair<const char*, std::string>, 5> files{{
-      {"config", std::string(kConfig).append(kLayoutVersion) + '\n'},
-      {"description", "Xenstore history of " + host + "\n"},
-      {"README", readme(host, version)},
+      {"config", std::string(kConfig) + setup.config},
+      {"description", setup.description},
+      {"README", setup.readme},
       {"info/exclude", ""},
       {"HEAD", "ref: refs/heads/main\n"},
   }};
@@ -132,7 +110,7 @@ Result<void> RepositoryFiles::create_repository(const std::string& host,
   return {};
 }
 
-Result<void> RepositoryFiles::clean_up() {
+Result<void> RepositoryFiles::clean_up(const RepositorySetup& setup) {
   VXS_TRY(env_.make_directories(path_ + "/vxenstored/tmp"));
   const auto remove_in = [this](const std::string& directory, auto&& is_stale) -> Result<void> {
     const auto names = VXS_TRY(env_.list_directory(path_ + directory));
@@ -165,24 +143,21 @@ Result<void> RepositoryFiles::clean_up() {
   VXS_TRY(rewrite_in_progress ? Result<void>{} : remove_in("/objects/pack/", is_leftover));
   VXS_TRY(remove_in("/refs/heads/", is_lock));
   const auto is_any_lock = [](const std::string& name) { return name.ends_with(".lock"); };
-  for (const std::string directory : {"/refs/heads/rollup/", "/refs/epochs/", "/refs/pinned/"}) {
+  for (const std::string& prefix : setup.ref_prefixes) {
+    const std::string directory = '/' + prefix;
     if (!env_.exists(path_ + directory)) continue;
     VXS_TRY(remove_in(directory, is_any_lock));
   }
   return remove_in("/", is_lock);
 }
 
-Result<void> RepositoryFiles::prepare(const std::string& host, const std::string& version) {
-  if (!env_.exists(path_ + "/HEAD")) {
-    VXS_TRY(create_repository(host, version));
-  }
-  return clean_up();
+Result<void> RepositoryFiles::prepare(const RepositorySetup& setup) {
+  if (!env_.exists(path_ + "/HEAD")) VXS_TRY(create_repository(setup));
+  return clean_up(setup);
 }
 
 Result<std::vector<std::string>> RepositoryFiles::pack_names() {
-  auto names = env_.list_directory(path_ + "/objects/pack");
-  if (!names) return tl::unexpected(names.error());
-  return *std::move(names);
+  return env_.list_directory(path_ + "/objects/pack");
 }
 
 PackSpool RepositoryFiles::spool(std::string_view name, std::size_t memory) {
@@ -302,9 +277,7 @@ Result<void> RepositoryFiles::change_packed_refs(
 
 Result<std::string> RepositoryFiles::read_packed_refs() {
   if (!env_.exists(path_ + "/packed-refs")) return std::string();
-  auto text = env_.read_file(path_ + "/packed-refs");
-  if (!text) return tl::unexpected(text.error());
-  return *std::move(text);
+  return env_.read_file(path_ + "/packed-refs");
 }
 
 Result<ObjectId> RepositoryFiles::read_ref(const std::string& name) {
@@ -361,14 +334,11 @@ Result<std::vector<std::string>> RepositoryFiles::ref_names(const std::string& p
   return names;
 }
 
-Result<std::vector<Seq>> RepositoryFiles::numbered_refs(const std::string& prefix) {
+Result<std::vector<std::uint64_t>> RepositoryFiles::numbered_refs(const std::string& prefix) {
   const auto names = VXS_TRY(ref_names(prefix));
-  std::vector<Seq> numbers;
+  std::vector<std::uint64_t> numbers;
   for (const std::string& name : names) {
-    Seq number = 0;
-    const auto parsed = std::from_chars(name.data(), name.data() + name.size(), number);
-    if (parsed.ec == std::errc{} && parsed.ptr == name.data() + name.size())
-      numbers.push_back(number);
+    if (const auto number = parse_integer<std::uint64_t>(name)) numbers.push_back(*number);
   }
   std::ranges::sort(numbers);
   return numbers;
@@ -388,9 +358,9 @@ Result<void> RepositoryFiles::remove_commit_graph() {
 Result<std::string> RepositoryFiles::read_state(std::string_view name) {
   const std::string path = path_ + "/vxenstored/" + std::string(name);
   if (!env_.exists(path)) return std::string();
-  auto text = env_.read_file(path);
-  if (!text) return tl::unexpected(text.error());
-  return text->ends_with('\n') ? *std::move(text) : std::string();
+  auto text = VXS_TRY(env_.read_file(path));
+  if (!text.ends_with('\n')) text.clear();
+  return text;
 }
 
 Result<void> RepositoryFiles::write_state(std::string_view name, std::string_view text,
@@ -401,8 +371,7 @@ Result<void> RepositoryFiles::write_state(std::string_view name, std::string_vie
 Result<void> RepositoryFiles::remove(const std::string& name) {
   const std::string path = path_ + "/" + name;
   if (!env_.exists(path)) return {};
-  VXS_TRY(env_.remove_file(path));
-  return {};
+  return env_.remove_file(path);
 }
 
 }  // namespace vxs::store

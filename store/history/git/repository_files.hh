@@ -2,17 +2,29 @@
 // packs and refs in a crash-safe order.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
-#include "protocol/ids.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
 #include "store/history/git/object_id.hh"
 #include "store/history/git/pack_builder.hh"
 
 namespace vxs::store {
+
+/// The parts of a repository that depend on the application.
+struct RepositorySetup {
+  std::string config;  ///< Sections to append to the file `config`.
+  std::string description;
+  std::string readme;
+  /// The directories from which to remove stale ref locks, such as "refs/tags/". The locks of
+  /// `main` and packed-refs are always removed.
+  std::vector<std::string> ref_prefixes;
+};
 
 /// Not thread-safe. File and ref names are relative to the repository. Methods fail with kIo unless
 /// stated otherwise.
@@ -27,7 +39,7 @@ class RepositoryFiles {
   /// Creates the repository if it does not exist. HEAD is written last, so an interrupted creation
   /// is repeated. Then removes stale locks, temporary files, and packs or indexes that lack their
   /// counterpart.
-  [[nodiscard]] Result<void> prepare(const std::string& host, const std::string& version);
+  [[nodiscard]] Result<void> prepare(const RepositorySetup& setup);
 
   /// Publishes a pack: writes and syncs the pack and its index, creates the .keep file, renames the
   /// pack and then the index, and syncs the directory. A spooled pack's file is moved into place.
@@ -54,7 +66,7 @@ class RepositoryFiles {
   [[nodiscard]] Result<std::vector<std::string>> ref_names(const std::string& prefix);
   /// Returns each number N for which the ref `<prefix>N` exists, in ascending order. `prefix` must
   /// end with a slash.
-  [[nodiscard]] Result<std::vector<Seq>> numbered_refs(const std::string& prefix);
+  [[nodiscard]] Result<std::vector<std::uint64_t>> numbered_refs(const std::string& prefix);
   /// Replaces the contents of packed-refs with the result of `change`. The file is read under its
   /// lock, because `git pack-refs` may have just moved `main` into it.
   [[nodiscard]] Result<void> change_packed_refs(
@@ -98,8 +110,8 @@ class RepositoryFiles {
   Result<void> write_locked(const std::string& name, const ContentWriter& write_contents,
                             const BeforeSync& before_sync = {});
   Result<void> write_keep_file(const std::string& name, std::string_view pack_group);
-  Result<void> create_repository(const std::string& host, const std::string& version);
-  Result<void> clean_up();
+  Result<void> create_repository(const RepositorySetup& setup);
+  Result<void> clean_up(const RepositorySetup& setup);
   Result<void> write_pack(const FinishedPack& pack, const std::string& path,
                           const std::string& index_path);
 

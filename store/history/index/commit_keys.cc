@@ -1,18 +1,19 @@
 #include "store/history/index/commit_keys.hh"
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <unordered_set>
 #include <utility>
 #include <vector>
 
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 #include "store/base/time_text.hh"
-#include "store/history/format/change_description.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/git_path.hh"
-#include "store/history/format/subject.hh"
+#include "store/history/format/message_parts.hh"
+#include "store/history/format/trailer.hh"
 #include "store/history/format/xen_path.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/git/tree_object.hh"
@@ -21,18 +22,6 @@ namespace vxs::store {
 namespace {
 
 using Kind = CommitKey::Kind;
-
-std::string_view consume_until(std::string_view& rest, char end) noexcept {
-  const std::string_view field = rest.substr(0, rest.find(end));
-  rest.remove_prefix(std::min(rest.size(), field.size() + 1));
-  return field;
-}
-
-std::uint64_t parse_uint(std::string_view text) noexcept {
-  std::uint64_t value = 0;
-  std::from_chars(text.data(), text.data() + text.size(), value);
-  return value;
-}
 
 bool is_descendant(std::string_view path, std::string_view directory) noexcept {
   return directory == "/" || (path.size() > directory.size() && path.starts_with(directory) &&
@@ -150,18 +139,15 @@ class TreeDiffer {
   std::vector<DirectoryPair> pending_;
 };
 
-/// Parses the trailers of a commit message in a single pass and emits their keys.
-class TrailerParser {
+/// Emits the keys for the trailers of a commit message. This runs for every commit, so it reads
+/// them in a single pass without building a CommitMessage.
+class MessageKeys {
  public:
-  explicit TrailerParser(const std::function<void(const CommitKey&)>& on_key) : on_key_(on_key) {}
+  explicit MessageKeys(const std::function<void(const CommitKey&)>& on_key) : on_key_(on_key) {}
 
-  void parse(std::string_view message) {
-    const std::size_t begin = message.find("\n\n");
-    if (begin == std::string_view::npos) return;
-    for (std::string_view rest = message.substr(begin + 2); !rest.empty();) {
-      const std::string_view line = consume_until(rest, '\n');
-      const std::size_t colon = line.find(": ");
-      if (colon != std::string_view::npos) parse(line.substr(0, colon), line.substr(colon + 2));
+  void add_message(std::string_view message) {
+    for (std::string_view lines = trailer_lines(message); !lines.empty();) {
+      add(consume_trailer(lines));
     }
   }
 
@@ -173,42 +159,58 @@ class TrailerParser {
   bool describes_changes = false;
 
  private:
-  void parse(std::string_view name, std::string_view text) {
-    if (name == "Request") {
-      parse_request(text);
-    } else if (name == "Seq" || name == "After-Seq") {
-      seq = parse_uint(text);
-    } else if (name == "Time") {
-      time_us = parse_utc_time(text);
-    } else if (name == "Domain") {
-      parse_domain(text);
-    } else if (name == "Record") {
-      parse_domain(process_field(text, "domain"));
-      parse_process(text);
-    } else if (name == "Connection" || name == "Started-By") {
-      parse_process(text);
-    } else if (name == "Domain-Event") {
-      on_key_({Kind::kDomainEvent, domain_});
-      describes_changes = true;
-    } else if (name == "Squashed") {
-      is_squashed = true;
-    } else if (name == "Aggregated") {
-      on_key_({Kind::kAggregate, {}});
-    } else if (name == "Previous-Epoch") {
-      epoch = parse_uint(text);
-      describes_changes = true;
-    } else if (name == "Split") {
-      describes_changes = true;
+  void add(Trailer trailer) {
+    switch (trailer.key) {
+      case TrailerKey::kRequest:
+        add_request(RequestTrailer::parse(trailer.text));
+        break;
+      case TrailerKey::kSeq:
+      case TrailerKey::kAfterSeq:
+        seq = consume_integer<Seq>(trailer.text).value_or(0);
+        break;
+      case TrailerKey::kTime:
+        time_us = parse_utc_time(trailer.text);
+        break;
+      case TrailerKey::kDomain:
+        add_domain(trailer.text);
+        break;
+      case TrailerKey::kRecord:
+        add_domain(process_field(trailer.text, "domain"));
+        add_process(trailer.text);
+        break;
+      case TrailerKey::kConnection:
+      case TrailerKey::kStartedBy:
+        add_process(trailer.text);
+        break;
+      case TrailerKey::kDomainEvent:
+        on_key_({Kind::kDomainEvent, domain_});
+        describes_changes = true;
+        break;
+      case TrailerKey::kSquashed:
+        is_squashed = true;
+        break;
+      case TrailerKey::kAggregated:
+        on_key_({Kind::kAggregate, {}});
+        break;
+      case TrailerKey::kPreviousEpoch:
+        epoch = consume_integer<Seq>(trailer.text).value_or(0);
+        describes_changes = true;
+        break;
+      case TrailerKey::kSplit:
+        describes_changes = true;
+        break;
+      default:
+        break;
     }
   }
 
-  void parse_domain(std::string_view text) {
+  void add_domain(std::string_view text) {
     domain_ = text;
     if (!text.empty() && text[0] >= '0' && text[0] <= '9') on_key_({Kind::kDomain, text});
   }
 
   /// Example input: "17 pid=812 uid=0 command=xl create"
-  void parse_process(std::string_view text) {
+  void add_process(std::string_view text) {
     for (const std::string_view key : {"pid", "command"}) {
       const std::string_view value = process_field(text, key);
       if (value.empty()) continue;
@@ -217,11 +219,10 @@ class TrailerParser {
     }
   }
 
-  /// Example input: "write /a/b 3→4"
-  void parse_request(std::string_view text) {
-    const std::string_view op = consume_until(text, ' ');
-    const std::string_view path = consume_until(text, ' ');
-    if (!path.starts_with('/') && !path.starts_with('@')) {
+  void add_request(const RequestTrailer& request) {
+    const std::string_view op = request.op;
+    const std::string_view path = request.path;
+    if (!request.is_listed()) {
       is_complete = false;
       return;
     }
@@ -232,9 +233,7 @@ class TrailerParser {
       on_key_({op == "rm" ? Kind::kSubtree : Kind::kNodeCreated, path});
     }
     if (op == "rm" || op == "perms") return;
-    FormattedChange change;
-    change.value = text;
-    const std::string_view value = new_value(change);
+    const std::string_view value = after_arrow(request.value);
     if (is_indexed_value(value))
       on_key_({Kind::kValue, value.ends_with(kEllipsis) ? kEllipsis : value});
     if (!path.ends_with("/name")) return;
@@ -243,7 +242,7 @@ class TrailerParser {
         node.subpath != "name") {
       return;
     }
-    on_key_({Kind::kVmName, new_value(change)});
+    on_key_({Kind::kVmName, value});
   }
 
   const std::function<void(const CommitKey&)>& on_key_;
@@ -293,8 +292,8 @@ Result<ChainCommit> read_commit_keys(const ReadObject& read, const ObjectId& id,
                                      const std::function<void(const CommitKey&)>& on_key) {
   const auto commit = parse_commit(text);
   if (!commit) return parse_error(id);
-  TrailerParser trailers(on_key);
-  trailers.parse(commit->message);
+  MessageKeys trailers(on_key);
+  trailers.add_message(commit->message);
   ChainCommit info;
   info.id = id;
   if (!commit->parents.empty()) info.parent = commit->parents[0];
@@ -308,7 +307,7 @@ Result<ChainCommit> read_commit_keys(const ReadObject& read, const ObjectId& id,
     VXS_TRY(read(commit->parents[1], ObjectType::kCommit, branch_text));
     branch = parse_commit(branch_text);
     if (!branch) return parse_error(commit->parents[1]);
-    trailers.parse(branch->message);
+    trailers.add_message(branch->message);
   }
   if (!trailers.is_complete) on_key({Kind::kValue, kEllipsis});
   // A change that a squashed commit does not list may have been reverted within that commit, so a

@@ -9,7 +9,7 @@
 #include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
 #include "store/history/format/subject.hh"
-#include "store/journal/checkpoint_format.hh"
+#include "store/history/git/varint.hh"
 
 namespace vxs::store {
 namespace {
@@ -34,7 +34,7 @@ std::uint64_t encode_delta(std::uint64_t from, std::uint64_t to) noexcept {
 }
 
 void append_field(std::string& out, std::string_view bytes) {
-  append_varint(out, bytes.size());
+  put_varint(out, bytes.size());
   out += bytes;
 }
 
@@ -47,7 +47,7 @@ std::optional<IndexPart> IndexPart::parse(std::string_view bytes,
   part.owner_ = std::move(owner);
   part.parent_ = ObjectId::from_raw(bytes.substr(kParentOffset, ObjectId::kSize));
   part.ids_checksum_ = be32(bytes, kIdsChecksumOffset);
-  EntryReader fields(bytes.substr(kFieldsOffset));
+  VarintReader fields(bytes.substr(kFieldsOffset));
   std::uint64_t time = 0, count = 0, earliest = 0;
   const bool parsed = fields.varint(part.epoch_) && fields.varint(time) && fields.varint(count) &&
                       fields.varint(part.newest_seq_) && fields.varint(part.oldest_seq_) &&
@@ -75,7 +75,7 @@ ObjectId IndexPart::id(std::size_t commit) const noexcept {
 
 std::vector<IndexPart::Stamp> IndexPart::stamps() const {
   std::vector<Stamp> stamps(count_);
-  EntryReader numbers(stamps_);
+  VarintReader numbers(stamps_);
   Stamp newer;
   for (Stamp& stamp : stamps) {
     std::uint64_t seq = 0, time = 0;
@@ -92,7 +92,7 @@ IndexPart::SearchResult IndexPart::find(
     const std::function<bool(const CommitKey&)>& predicate) const {
   SearchResult found;
   std::string key;
-  EntryReader entries(keys_);
+  VarintReader entries(keys_);
   while (!entries.done()) {
     std::uint64_t shared = 0;
     std::string_view suffix, commits;
@@ -104,7 +104,7 @@ IndexPart::SearchResult IndexPart::find(
       continue;
     const auto number = static_cast<std::uint32_t>(found.keys.size());
     found.keys.push_back(key);
-    EntryReader numbers(commits);
+    VarintReader numbers(commits);
     std::uint64_t commit = 0;
     for (std::uint64_t delta = 0; numbers.varint(delta) && delta < count_ - commit;) {
       commit += delta;
@@ -130,7 +130,7 @@ bool IndexPart::has_aggregates() const {
   // Keys are sorted by kind, and only two kinds precede the aggregate key, so the scan can stop
   // early. The first key of each kind shares no prefix with the previous key, so only keys without
   // a shared prefix need to be checked.
-  EntryReader entries(keys_);
+  VarintReader entries(keys_);
   while (!entries.done()) {
     std::uint64_t shared = 0;
     std::string_view suffix, commits;
@@ -188,9 +188,9 @@ std::string IndexBuilder::encode() const {
   Commit newer;
   for (std::size_t i = 0; i < count; ++i) {
     const Commit& commit = commits_[position(i)];
-    append_varint(stamps, encode_delta(newer.seq, commit.seq));
-    append_varint(stamps, encode_delta(static_cast<std::uint64_t>(newer.time_us),
-                                       static_cast<std::uint64_t>(commit.time_us)));
+    put_varint(stamps, encode_delta(newer.seq, commit.seq));
+    put_varint(stamps, encode_delta(static_cast<std::uint64_t>(newer.time_us),
+                                    static_cast<std::uint64_t>(commit.time_us)));
     ids += commit.id.raw();
     newer = commit;
   }
@@ -218,7 +218,7 @@ std::string IndexBuilder::encode() const {
   for (const auto& [key, key_commits] : sorted) {
     const auto shared =
         static_cast<std::size_t>(std::ranges::mismatch(key, previous_key).in1 - key.begin());
-    append_varint(keys, shared);
+    put_varint(keys, shared);
     append_field(keys, key.substr(shared));
     previous_key = key;
     commits.clear();
@@ -226,7 +226,7 @@ std::string IndexBuilder::encode() const {
     for (std::size_t i = 0; i < key_commits.size(); ++i) {
       const std::size_t commit =
           position(key_commits[is_reversed ? key_commits.size() - 1 - i : i]);
-      append_varint(commits, commit - std::exchange(last, commit));
+      put_varint(commits, commit - std::exchange(last, commit));
     }
     append_field(keys, commits);
   }
@@ -235,12 +235,12 @@ std::string IndexBuilder::encode() const {
   out.reserve(stamps.size() + keys.size() + ids.size() + 200);
   out += oldest().parent.raw();
   append_be32(out, crc32c(0, ids));
-  append_varint(out, newest().epoch);
-  append_varint(out, zigzag_encode(newest().committer_time));
-  append_varint(out, count);
-  append_varint(out, newest().seq);
-  append_varint(out, oldest().seq);
-  append_varint(out, zigzag_encode(std::ranges::min(commits_, {}, &Commit::time_us).time_us));
+  put_varint(out, newest().epoch);
+  put_varint(out, zigzag_encode(newest().committer_time));
+  put_varint(out, count);
+  put_varint(out, newest().seq);
+  put_varint(out, oldest().seq);
+  put_varint(out, zigzag_encode(std::ranges::min(commits_, {}, &Commit::time_us).time_us));
   for (const std::string* const field : {&stamps, &keys, &ids}) append_field(out, *field);
   const std::string_view without_ids = std::string_view(out).substr(0, out.size() - ids.size());
   std::string checksum;

@@ -166,7 +166,7 @@ Result<void> Indexer::scan_next(std::size_t& budget) {
 Result<void> Indexer::backfill_commit(const ObjectId& id) {
   VXS_TRY(objects_.read(id, ObjectType::kCommit, scratch_));
   // `main` continues from this commit after an epoch ends, so readers expect a part to end here.
-  if (number_trailer(scratch_, "Previous-Epoch") != 0) {
+  if (previous_epoch_trailer(scratch_) != 0) {
     VXS_TRY(write_backfill());
   }
   const auto added = VXS_TRY(backfill_.add(id, scratch_));

@@ -17,5 +17,4 @@ vxs_library(vxs_history_reader
     tree_diff.cc
     tree_view.cc
     vm.cc
-  LINK vxs_base vxs_history_format vxs_history_git vxs_history_index vxs_history_redact
-    vxs_history_writer vxs_protocol vxs_tree)
+  LINK vxs_base vxs_history_format vxs_history_git vxs_history_index vxs_protocol vxs_tree)

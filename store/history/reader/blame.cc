@@ -4,14 +4,14 @@
 #include <map>
 
 #include "store/base/result.hh"
-#include "store/history/format/commit_message.hh"
+#include "store/history/format/message_parts.hh"
+#include "store/history/format/placeholders.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/tree_view.hh"
-#include "store/history/redact/redaction.hh"
 
 namespace vxs::store::reader {
 namespace {

@@ -135,10 +135,6 @@ Result<void> walk_log(const Repository& repository, const ObjectId& head, const 
   return LogWalker(repository, filter, visit).run(head);
 }
 
-std::optional<DomId> domain_of(const HistoryCommit& commit) {
-  const auto number = commit.number("Domain");
-  if (!number || *number > 0xFFFF) return std::nullopt;
-  return static_cast<DomId>(*number);
-}
+std::optional<DomId> domain_of(const HistoryCommit& commit) { return commit.message.domid(); }
 
 }  // namespace vxs::store::reader

@@ -38,7 +38,7 @@ struct LogEntry {
 /// Calls `visit` for each matching commit reachable from `head`, newest first, until it returns
 /// false. The records of a squashed commit are visited individually (see expand_records()). A path
 /// filter follows the node when it changes from a file to a directory or moves into a bucket.
-/// Errors: kUnreadable.
+/// Errors: kIo.
 [[nodiscard]] Result<void> walk_log(const Repository& repository, const ObjectId& head,
                                     const LogFilter& filter,
                                     const std::function<bool(const LogEntry&)>& visit);

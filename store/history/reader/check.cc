@@ -65,12 +65,8 @@ class Checker {
     }
   }
 
-  static Seq seq_or_after_seq(const HistoryCommit& commit) {
-    return commit.number("Seq").value_or(commit.number("After-Seq").value_or(0));
-  }
-
   void check_commit(const HistoryCommit& commit) {
-    if (seq_or_after_seq(commit) == 0) {
+    if (commit.message.newest_seq() == 0) {
       add_finding(fmt::format("commit {} has no sequence number", commit.id.hex()),
                   kModifiedAdvice);
     }
@@ -81,12 +77,12 @@ class Checker {
   }
 
   void check_order(const HistoryCommit& parent, const HistoryCommit& child) {
-    const bool is_after_seq = !child.number("Seq");
-    if (seq_or_after_seq(parent) > seq_or_after_seq(child) ||
-        (!is_after_seq && seq_or_after_seq(parent) == seq_or_after_seq(child))) {
+    const bool is_after_seq = !child.message.seq;
+    if (parent.message.newest_seq() > child.message.newest_seq() ||
+        (!is_after_seq && parent.message.newest_seq() == child.message.newest_seq())) {
       add_finding(
           fmt::format("commit {} (#{}) is out of order with its parent {} (#{})", child.id.hex(),
-                      seq_or_after_seq(child), parent.id.hex(), seq_or_after_seq(parent)),
+                      child.message.newest_seq(), parent.id.hex(), parent.message.newest_seq()),
           kModifiedAdvice);
     }
     if (parent.committer_time > child.committer_time) {

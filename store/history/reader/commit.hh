@@ -1,25 +1,26 @@
-// Parses history commits: the header, the message and the trailers listed in
-// docs/reference/git-format.md.
+// Reads and parses history commits.
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
+#include "store/history/format/commit_message.hh"
+#include "store/history/format/trailer.hh"
 #include "store/history/git/object_id.hh"
+#include "store/history/reader/repository.hh"
 
 namespace vxs::store::reader {
 
-/// The inclusive range of sequence numbers in a `Squashed:`, `Aggregated:` or `Gap:` trailer. A
-/// commit need not contain every number in its range.
-struct RecordRange {
-  Seq first = 0, last = 0;
-  bool is_aggregate = false;  ///< If set, other records in the range may have their own commits.
+/// A trailer as text, for display.
+struct DisplayedTrailer {
+  TrailerKey key = TrailerKey::kUnknown;
+  std::string name, text;
 };
 
 struct HistoryCommit {
@@ -28,28 +29,35 @@ struct HistoryCommit {
   std::vector<ObjectId> parents;
   std::int64_t time_us = 0;         ///< Time of the change, in microseconds since 1970.
   std::int64_t committer_time = 0;  ///< Seconds since 1970; never decreases along `main`.
-  std::string subject;              ///< First line of the message.
-  std::string body;                 ///< Text between the subject and the trailers.
-  /// Key and value, such as {"Seq", "17"}, in message order.
-  std::vector<std::pair<std::string, std::string>> trailers;
-
-  /// Returns the value of the first trailer named `key`, or "" if there is none.
-  [[nodiscard]] std::string_view trailer(std::string_view key) const;
-  /// Parses a trailer as an unsigned integer, ignoring any text after a space. Returns nullopt if
-  /// the trailer is missing or not a number.
-  [[nodiscard]] std::optional<std::uint64_t> number(std::string_view key) const;
+  std::string subject;              ///< First line of the message; generated for a single record.
+  CommitMessage message;            ///< Refers to `text`.
+  /// The text of the message. Shared by copies of this object and by the commit's records.
+  std::shared_ptr<const std::string> text;
   /// Set if this object is a single record of a squashed or aggregate commit (see
-  /// expand_records()). `id`, `tree` and `parents` are then those of the enclosing commit.
+  /// expand_records()). `id`, `tree`, `parents` and `text` are then those of the enclosing commit.
   std::optional<RecordRange> enclosing_range;
+  /// Only the first commit of a connection describes the client's parent process. A caller that has
+  /// looked up that commit may store the description here, for started_by() and trailers().
+  std::string inherited_started_by;
 
-  /// Returns the range in the `Squashed:` or `Aggregated:` trailer, if there is one.
-  [[nodiscard]] std::optional<RecordRange> record_range() const;
+  /// Returns the range of a squashed or aggregate commit.
+  [[nodiscard]] std::optional<RecordRange> record_range() const { return message.range; }
   [[nodiscard]] bool is_merge() const noexcept { return parents.size() > 1; }
-  /// Returns the value of `Seq:`, or 0 if the trailer is missing.
-  [[nodiscard]] Seq seq() const { return number("Seq").value_or(0); }
+  [[nodiscard]] bool is_failed_transaction() const noexcept {
+    return message.conflict || message.has_malformed(TrailerKey::kConflictsWith);
+  }
+  /// Returns the record's sequence number, or 0 if the commit is not the result of a record.
+  [[nodiscard]] Seq seq() const noexcept { return message.seq.value_or(0); }
+
+  // For a squashed commit, these two return the first such field of any of its records.
+  [[nodiscard]] std::string_view domain_event() const noexcept;
+  [[nodiscard]] std::string_view started_by() const noexcept;
+
+  /// Returns all trailers in message order, including unknown ones.
+  [[nodiscard]] std::vector<DisplayedTrailer> trailers() const;
 };
 
-/// Parses a raw commit object. Errors: kUnreadable if it is malformed.
+/// Parses a raw commit object. Errors: kIo if it is malformed.
 [[nodiscard]] Result<HistoryCommit> parse_commit(const ObjectId& id, std::string_view bytes);
 
 /// The fields of a commit that are needed to walk the history. Cheaper to parse than HistoryCommit.
@@ -76,5 +84,15 @@ struct CommitHead {
   std::optional<RecordRange> gap;  ///< Records that are missing between the parent and this commit.
 };
 [[nodiscard]] Result<CommitHead> parse_commit_head(const ObjectId& id, std::string_view bytes);
+
+/// Reads and parses a commit. Errors: kIo.
+[[nodiscard]] Result<HistoryCommit> read_commit(const Repository& repository, const ObjectId& id);
+/// Returns the last commit of an epoch. Returns nullopt if `epoch` is 0, or if the epoch has
+/// expired or was not cloned.
+[[nodiscard]] std::optional<ObjectId> epoch_end(const Repository& repository, Seq epoch);
+/// Reads the CommitHead of `id`. If that commit joins `main` to `rollup/1m` and the previous epoch
+/// still exists, reads the epoch's last commit instead, which has the same tree. Following first
+/// parents with this function therefore visits every individual commit that is still available.
+[[nodiscard]] Result<CommitHead> read_commit_head(const Repository& repository, const ObjectId& id);
 
 }  // namespace vxs::store::reader

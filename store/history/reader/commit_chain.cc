@@ -14,7 +14,6 @@
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/epochs.hh"
-#include "store/history/reader/revision_lookup.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -83,7 +82,7 @@ Result<Part> build_part(const Repository& repository, const ObjectId& newest,
     // Return the readable commits first. The error is reported when the next part is built.
     if (!text && builder.size() > 0) break;
     if (!text) return tl::make_unexpected(text.error());
-    if (builder.size() > 0 && number_trailer(*text, "Previous-Epoch") != 0) break;
+    if (builder.size() > 0 && previous_epoch_trailer(*text) != 0) break;
     const auto added = builder.add(id, *text);
     if (!added && builder.size() > 0) break;
     if (!added) return io_error(added.error().message);
@@ -262,7 +261,7 @@ Result<void> walk_index_parts(const Repository& repository, const ObjectId& newe
     Seq epoch = position.part ? position.part->epoch() : 0;
     if (!position.part) {
       const auto text = VXS_TRY(repository.object(id, GIT_OBJECT_COMMIT));
-      epoch = number_trailer(text, "Previous-Epoch");
+      epoch = previous_epoch_trailer(text);
     }
     if (epoch != 0) {
       const auto end = repository.ref(epoch_ref(epoch));

@@ -50,7 +50,7 @@ struct ChainQuery {
 };
 
 /// Calls `visit` with each selected commit and its raw bytes, starting at `newest`, until it
-/// returns false. Errors: kUnreadable.
+/// returns false. Errors: kIo.
 [[nodiscard]] Result<void> walk_chain(
     const Repository& repository, const ObjectId& newest, const ChainQuery& query,
     const std::function<bool(const CommitHead& commit, const std::string& bytes)>& visit);
@@ -61,7 +61,7 @@ using CommitIdLookup = std::function<ObjectId(std::size_t commit)>;
 
 /// Calls `visit` for each index part, newest first, until it returns false. Only the commits from
 /// position `first` onwards belong to the chain. Get commit IDs from `id_of`, which verifies them,
-/// rather than from the part. Errors: kUnreadable.
+/// rather than from the part. Errors: kIo.
 [[nodiscard]] Result<void> walk_index_parts(
     const Repository& repository, const ObjectId& newest,
     const std::function<bool(const IndexPart& part, std::size_t first,

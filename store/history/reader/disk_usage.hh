@@ -23,7 +23,7 @@ struct HistorySize {
 
 /// Measures the history from pack sizes and state files that only the daemon's own repository has,
 /// without walking the commits. `now` is in seconds since 1970. Errors: kNotFound (the repository
-/// is a clone), kUnreadable.
+/// is a clone), kIo.
 [[nodiscard]] Result<HistorySize> measure_history(const Repository& repository, std::int64_t now);
 
 }  // namespace vxs::store::reader

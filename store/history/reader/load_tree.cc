@@ -5,10 +5,10 @@
 #include "protocol/credentials.hh"
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
+#include "store/history/format/placeholders.hh"
+#include "store/history/format/seq_jump.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_view.hh"
-#include "store/history/redact/redaction.hh"
-#include "store/history/writer/history_options.hh"
 
 namespace vxs::store {
 namespace {

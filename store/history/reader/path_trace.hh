@@ -56,7 +56,7 @@ struct PathTrace {
 };
 
 /// Looks up `path` in the tree `root`. `previous` may point to the trace of the same path in
-/// another tree, which speeds up the lookup. Errors: kUnreadable.
+/// another tree, which speeds up the lookup. Errors: kIo.
 [[nodiscard]] Result<PathTrace> trace_path(const Repository& repository, const TracedPath& path,
                                            const ObjectId& root,
                                            const PathTrace* previous = nullptr);

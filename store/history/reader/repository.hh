@@ -26,22 +26,22 @@ struct GitRefName {
 class Repository {
  public:
   /// Opens the bare repository at `path`. Its `config` file is never read, because the repository
-  /// may be an untrusted copy and a Git configuration can name programs to run. Errors: kUnreadable
+  /// may be an untrusted copy and a Git configuration can name programs to run. Errors: kIo
   /// (missing, not a repository, permission denied, or an unsupported layout version).
   [[nodiscard]] static Result<Repository> open(const std::string& path);
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
   /// Returns the commit that refs/heads/main points to. Errors: kNotFound (no commits yet),
-  /// kUnreadable.
+  /// kIo.
   [[nodiscard]] Result<ObjectId> main_head() const;
   /// Returns all direct refs under `prefix`, sorted by name. `prefix` must end with a slash.
   [[nodiscard]] Result<std::vector<GitRefName>> refs(std::string_view prefix) const;
-  /// Returns the target of a ref. Errors: kNotFound, kUnreadable.
+  /// Returns the target of a ref. Errors: kNotFound, kIo.
   [[nodiscard]] Result<ObjectId> ref(const std::string& name) const;
-  /// Expands an abbreviated object ID (7 to 40 digits). Errors: kNotFound, kUsage (ambiguous).
+  /// Expands an abbreviated object ID (7 to 40 digits). Errors: kNotFound, kInvalid (ambiguous).
   [[nodiscard]] Result<ObjectId> expand(const std::string& hex) const;
 
-  /// Returns the raw bytes of a commit, tree or blob. Errors: kUnreadable (missing, wrong type or
+  /// Returns the raw bytes of a commit, tree or blob. Errors: kIo (missing, wrong type or
   /// corrupt).
   [[nodiscard]] Result<std::string> object(const ObjectId& id, git_object_t type) const;
   /// Returns the raw bytes of a tree. The null ID stands for the empty tree.

@@ -1,6 +1,8 @@
-// Parses the `Request:`, `Conflicts-With:` and `Connection:` trailers of a commit.
+// Summarises the requests and the client of a commit. Unlike the fields of HistoryCommit::message,
+// CommitRequests and CommitConnection own their text, so they may outlive the commit.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -8,11 +10,12 @@
 
 #include "protocol/ids.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/message_parts.hh"
 #include "store/history/reader/commit.hh"
 
 namespace vxs::store::reader {
 
-/// One `Request:` trailer.
+/// A copy of a RequestTrailer.
 struct CommitRequest {
   std::string op;         ///< "create", "write", "rm" or "perms".
   bool implicit = false;  ///< An implicitly created ancestor ("create+").
@@ -58,16 +61,7 @@ class CommitView {
   bool complete_ = true;
 };
 
-/// The cause of a transaction conflict, from the `Conflicts-With:` trailer.
-struct ConflictCause {
-  std::optional<Seq> seq;      ///< The record that changed `path`, if known.
-  std::optional<DomId> domid;  ///< The domain that changed `path`, if known.
-  std::string request, path;   ///< The request whose reply was invalidated.
-};
-/// Returns nullopt if the trailer is missing or malformed.
-[[nodiscard]] std::optional<ConflictCause> conflict_cause(const HistoryCommit& commit);
-
-/// The contents of the `Connection:` trailer.
+/// A copy of a ConnectionTrailer.
 struct CommitConnection {
   std::optional<std::uint64_t> id;
   std::string peer;     ///< For example "pid=812 uid=0 command=xenstore-write"; empty for a ring.
@@ -76,9 +70,6 @@ struct CommitConnection {
   /// commit has the trailer, or if no record does.
   Seq first_seq = 0;
 };
-[[nodiscard]] CommitConnection parse_connection_trailer(const HistoryCommit& commit);
-
-/// Removes the first word and the following space from `rest`, and returns the word.
-[[nodiscard]] std::string_view take_word(std::string_view& rest);
+[[nodiscard]] CommitConnection connection_of(const HistoryCommit& commit);
 
 }  // namespace vxs::store::reader

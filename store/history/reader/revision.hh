@@ -35,7 +35,7 @@ struct Revision {
 ///   HEAD@{TIME}           the same as TIME
 /// The default date formats of systemctl, journalctl and git log are accepted too. Seconds may have
 /// a fraction (07:24:05.324). Times are local unless followed by Z, " UTC" or an offset (+01:00).
-/// Errors: kUsage, with the accepted forms in the message.
+/// Errors: kInvalid, with the accepted forms in the message.
 [[nodiscard]] Result<Revision> parse_simple_revision(std::string_view text,
                                                      std::time_t now = std::time(nullptr));
 

@@ -3,12 +3,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <fstream>
 #include <string>
 #include <vector>
 
 #include "store/base/numbers.hh"
+#include "store/base/read_text.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/format/pin_names.hh"
@@ -22,10 +23,11 @@ namespace {
 /// records since then needed no commit. The daemon stores it in a file that clones do not have.
 /// Returns 0 if it is unknown.
 Seq read_last_seq(const Repository& repository, const ObjectId& head) {
-  std::ifstream file(repository.path() + "/vxenstored/last-seq");
-  std::string commit;
-  Seq seq = 0;
-  return file >> commit >> seq && commit == head.hex() ? seq : 0;
+  const auto contents = read_text(repository.path() + "/vxenstored/last-seq");
+  if (!contents) return 0;
+  std::string_view text = *contents;  // "COMMIT SEQ"
+  if (consume_until(text, ' ') != head.hex()) return 0;
+  return consume_integer<Seq>(text).value_or(0);
 }
 
 /// Fails if `seq` is beyond the end of the history.
@@ -116,7 +118,7 @@ Result<Revision> parse_base_revision(const Repository& repository, std::string_v
   }
   if (revision && revision->kind == Revision::Kind::kSeq && !text.starts_with('#') &&
       text.size() >= kPrintedIdDigits) {
-    const auto id = repository.expand(std::string(text));
+    auto id = repository.expand(std::string(text));
     if (id && repository.object(*id, GIT_OBJECT_COMMIT)) return revision_of_commit(*id);
   }
   return revision;
@@ -145,35 +147,14 @@ std::optional<std::vector<AncestryStep>> parse_ancestry(std::string_view text) {
 
 }  // namespace
 
-Result<HistoryCommit> read_commit(const Repository& repository, const ObjectId& id) {
-  const auto object = VXS_TRY(repository.object(id, GIT_OBJECT_COMMIT));
-  return parse_commit(id, object);
-}
-
-std::optional<ObjectId> epoch_end(const Repository& repository, Seq epoch) {
-  if (epoch == 0) return std::nullopt;
-  const auto end = repository.ref(fmt::format("refs/epochs/{}", epoch));
-  // The epoch may have expired since the ref was read.
-  return end && repository.object(*end, GIT_OBJECT_COMMIT) ? std::optional(*end) : std::nullopt;
-}
-
-Result<CommitHead> read_commit_head(const Repository& repository, const ObjectId& id) {
-  const auto object = VXS_TRY(repository.object(id, GIT_OBJECT_COMMIT));
-  auto head = parse_commit_head(id, object);
-  const auto end = head ? epoch_end(repository, head->previous_epoch) : std::nullopt;
-  return end ? read_commit_head(repository, *end) : head;
-}
-
 Result<ObjectId> resolve_revision(const Repository& repository, const Revision& revision) {
   if (revision.kind == Revision::Kind::kCommit) {
-    const auto id = repository.expand(revision.commit);
+    auto id = repository.expand(revision.commit);
     // An age in days that is too large to parse is also a valid hexadecimal number.
     const bool looks_like_age =
         revision.commit.ends_with('d') &&
         revision.commit.find_first_not_of("0123456789") == revision.commit.size() - 1;
-    if (!id && looks_like_age)
-      return tl::unexpected(Error{id.error().kind, 0,
-                                  id.error().message + ", and it is too large for an age in days"});
+    if (!id && looks_like_age) id.error().message += ", and it is too large for an age in days";
     if (!id) return id;
     const auto commit = repository.object(*id, GIT_OBJECT_COMMIT);
     if (!commit) return not_found(fmt::format("object {} is not a commit", revision.commit));

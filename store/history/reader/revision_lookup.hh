@@ -1,4 +1,4 @@
-// Reads commits and resolves revisions to commits.
+// Resolves revisions to commits.
 #pragma once
 
 #include <optional>
@@ -11,16 +11,6 @@
 
 namespace vxs::store::reader {
 
-/// Reads and parses a commit. Errors: kUnreadable.
-[[nodiscard]] Result<HistoryCommit> read_commit(const Repository& repository, const ObjectId& id);
-/// Returns the last commit of an epoch. Returns nullopt if `epoch` is 0, or if the epoch has
-/// expired or was not cloned.
-[[nodiscard]] std::optional<ObjectId> epoch_end(const Repository& repository, Seq epoch);
-/// Reads the CommitHead of `id`. If that commit joins `main` to `rollup/1m` and the previous epoch
-/// still exists, reads the epoch's last commit instead, which has the same tree. Following first
-/// parents with this function therefore visits every individual commit that is still available.
-[[nodiscard]] Result<CommitHead> read_commit_head(const Repository& repository, const ObjectId& id);
-
 /// Returns the commit that holds the tree at `revision`:
 /// - For a sequence number, the newest non-structural commit on `main` that is not after it. If the
 ///   number is inside a squashed commit, that commit is returned, and its tree also includes the
@@ -30,22 +20,22 @@ namespace vxs::store::reader {
 /// - For a commit ID, that commit.
 ///
 /// Errors: kNotFound (before the first commit, after the last, inside a gap, or an unknown commit),
-/// kUsage (ambiguous ID), kUnreadable.
+/// kInvalid (ambiguous ID), kIo.
 [[nodiscard]] Result<ObjectId> resolve_revision(const Repository& repository,
                                                 const Revision& revision);
 
 /// Parses any revision: the forms of parse_simple_revision() or the name of a pin, followed by any
 /// number of Git's ancestry suffixes (^, ^N, ~, ~N). Pins and ancestors are returned as commit IDs.
-/// Errors: kUsage (invalid syntax or unknown pin), kNotFound (no such ancestor), kUnreadable.
+/// Errors: kInvalid (invalid syntax or unknown pin), kNotFound (no such ancestor), kIo.
 [[nodiscard]] Result<Revision> parse_revision(const Repository& repository, std::string_view text);
 
 /// Returns the commit for exactly the record `seq`, either on `main` or, for a failed transaction,
 /// under refs/conflicts. For a merged transaction this is the merge commit. For a squashed or
 /// aggregated record it is the enclosing commit (see find_record()). Errors: kNotFound,
-/// kUnreadable.
+/// kIo.
 [[nodiscard]] Result<ObjectId> find_seq(const Repository& repository, Seq seq);
 
-/// Returns the oldest commit of the history. Errors: kNotFound (empty history), kUnreadable.
+/// Returns the oldest commit of the history. Errors: kNotFound (empty history), kIo.
 [[nodiscard]] Result<CommitHead> oldest_commit(const Repository& repository);
 
 }  // namespace vxs::store::reader

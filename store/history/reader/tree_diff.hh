@@ -30,7 +30,7 @@ struct NodeChange {
 
 /// Calls `visit` for each difference at and below `path` until it returns false. The path "/"
 /// includes the special nodes. Parents precede their children, and siblings are sorted by name. The
-/// cost depends on the size of the difference, not of the trees. Errors: kUnreadable; differences
+/// cost depends on the size of the difference, not of the trees. Errors: kIo; differences
 /// reported before the error are valid.
 [[nodiscard]] Result<void> diff_trees(const TreeView& from, const TreeView& to,
                                       std::string_view path,

@@ -7,7 +7,7 @@
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
 #include "store/history/format/git_path.hh"
-#include "store/history/redact/redaction.hh"
+#include "store/history/format/placeholders.hh"
 
 namespace vxs::store::reader {
 namespace {

@@ -42,7 +42,7 @@ class TreeView {
   /// (docs/reference/git-format.md, "The tree").
   [[nodiscard]] Result<std::string> value(const HistoryNode& node,
                                           bool* is_omitted = nullptr) const;
-  /// Returns the node's metadata. Errors: kUnreadable if `.meta` is missing or malformed.
+  /// Returns the node's metadata. Errors: kIo if `.meta` is missing or malformed.
   [[nodiscard]] Result<NodeMeta> meta(const HistoryNode& node) const;
   /// Returns the children in Git's order.
   [[nodiscard]] Result<std::vector<HistoryChild>> children(const HistoryNode& node) const;

@@ -9,8 +9,8 @@
 
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
-#include "store/history/format/commit_message.hh"
 #include "store/history/format/domain_file.hh"
+#include "store/history/format/message_parts.hh"
 #include "store/history/format/xen_path.hh"
 #include "store/history/git/tree_object.hh"
 #include "store/history/reader/commit_chain.hh"
@@ -134,8 +134,8 @@ std::vector<DomId> domids_named_by(const HistoryCommit& commit, const VmSpec& sp
 
 /// Returns true if `commit` records the introduction of the requested domid and incarnation.
 bool introduces(const HistoryCommit& commit, const VmSpec& spec) {
-  return commit.trailer("Domain-Event") == "introduced" && commit.number("Domain") == *spec.domid &&
-         commit.number("Incarnation") == *spec.incarnation;
+  return commit.domain_event() == "introduced" && commit.message.domid() == *spec.domid &&
+         commit.message.incarnation == *spec.incarnation;
 }
 
 class InstanceFinder {
@@ -170,8 +170,8 @@ class InstanceFinder {
           std::optional<DomId> domid;
           if (spec_.name.empty()) {
             if (introduces(commit, spec_)) domid = spec_.domid;
-          } else if (!commit.trailer("Domain-Event").empty()) {
-            const auto event_domid = static_cast<DomId>(commit.number("Domain").value_or(0));
+          } else if (!commit.domain_event().empty()) {
+            const auto event_domid = commit.message.domid().value_or(0);
             if (has_uuid(commit.tree, event_domid)) domid = event_domid;
           } else {
             const std::vector<DomId> named = domids_named_by(commit, spec_);

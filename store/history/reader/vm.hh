@@ -32,7 +32,7 @@ struct DomainInstance {
 ///
 /// `as_of` is the commit that determines which VMs exist. Finding a name that no longer exists
 /// requires a search of all earlier commits; if `search_history` is false, the lookup fails
-/// instead. Errors: kNotFound, kUsage, kUnreadable.
+/// instead. Errors: kNotFound, kInvalid, kIo.
 [[nodiscard]] Result<DomainInstance> find_vm(const Repository& repository, const ObjectId& as_of,
                                              std::string_view text, bool search_history = true);
 

@@ -4,7 +4,6 @@
 #include <array>
 #include <utility>
 
-#include "protocol/escape.hh"
 #include "protocol/path_glob.hh"
 
 namespace vxs::store {
@@ -23,18 +22,6 @@ constexpr std::array<std::string_view, 8> kCredentialPaths{
     "/xapi/**"};                   // xenopsd's private copies
 
 }  // namespace
-
-std::string escape_complete_value(std::string_view value) {
-  std::string text;
-  for (const char c : protocol::escaped(value)) {
-    text += c == '<' ? std::string_view("\\x3c") : std::string_view(&c, 1);
-  }
-  return text;
-}
-
-bool is_incomplete_value(std::string_view blob) noexcept {
-  return blob.find(kRedacted) != std::string_view::npos || blob.starts_with(kOmitted);
-}
 
 Redaction::Redaction(std::vector<std::string> rules) : globs_(std::move(rules)) {
   masks_credentials_ = std::erase(globs_, protocol::kCredentialsRule) > 0;

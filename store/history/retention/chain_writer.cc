@@ -5,6 +5,7 @@
 
 #include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/message_builder.hh"
 #include "store/history/git/tree_copy.hh"
 
 namespace vxs::store {

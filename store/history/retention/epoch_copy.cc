@@ -5,6 +5,7 @@
 #include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/message_builder.hh"
 
 namespace vxs::store {
 namespace {
@@ -22,7 +23,7 @@ EpochCopy::EpochCopy(ObjectStore& objects, std::unique_ptr<ChainWriter> writer, 
 Result<void> EpochCopy::walk_back() {
   const auto commit = VXS_TRY(read_commit(objects_, cursor_, scratch_));
   const bool is_self_contained = range_.rollup_tip.is_null();
-  const Seq epoch = number_trailer(commit.message, "Previous-Epoch");
+  const Seq epoch = previous_epoch_trailer(commit.message);
   if (is_self_contained && (commit.parents.empty() || pending_.size() >= range_.max_commits ||
                             (!pending_.empty() && commit.committer_time < range_.since))) {
     snapshot_ = std::exchange(cursor_, {});
@@ -65,7 +66,7 @@ Result<void> EpochCopy::write_initial_snapshot() {
                              // The pack group name ("pinned NAME") makes this commit unique, so no
                              // two pins share a commit or depend on each other's packs.
                              .reason = writer_->pack_group() + ": earlier history expired",
-                             .boot_id = text_trailer(commit.message, "Boot")});
+                             .boot_id = boot_id_trailer(commit.message)});
   VXS_TRY(writer_->write(commit, message));
   copies_[snapshot_] = {writer_->tip().commit, commit.tree};
   snapshot_ = {};

@@ -63,7 +63,7 @@ Result<void> RollupBranch::open(const ObjectId& source_head) {
   if (!ref.is_null()) {
     const auto commit = VXS_TRY(read_commit(objects_, ref, scratch_));
     host_ = commit.host;
-    ended_epoch_ = number_trailer(commit.message, kPreviousEpoch);
+    ended_epoch_ = previous_epoch_trailer(commit.message);
     writer_ = make_writer(group_.number, {ref, commit.tree, newest_seq_trailer(commit.message),
                                           commit.committer_time});
   }
@@ -113,7 +113,7 @@ Result<void> RollupBranch::walk_back() {
     // A clone that fetched only `main` has no rollup refs. From an epoch boundary backwards, `main`
     // is identical to `rollup/1m`, so those commits are copied unchanged. `rollup/1h` is then
     // rebuilt from them.
-    const bool is_epoch_end = coarser_ && number_trailer(commit->message, kPreviousEpoch) != 0;
+    const bool is_epoch_end = coarser_ && previous_epoch_trailer(commit->message) != 0;
     if (queued_rollups_ != 0 || is_epoch_end) ++queued_rollups_;
   }
   cursor_ = is_covered || commit->parents.empty() ? ObjectId{} : commit->parents.front();
@@ -141,18 +141,16 @@ Result<void> RollupBranch::process_commit(const ObjectId& id, bool is_rollup) {
   std::string_view message = commit->message;
   if (is_rollup) {
     host_ = commit->host;
-    ended_epoch_ = number_trailer(message, kPreviousEpoch);
+    ended_epoch_ = previous_epoch_trailer(message);
     return writer_->write(*commit, std::string(message));
   }
   if (is_boundary_commit(message)) return {};
   ended_epoch_ = 0;
-  const std::int64_t time_us =
-      parse_utc_time(text_trailer(message, "Time")).value_or(commit->author_time * kSecondUs);
+  const std::int64_t time_us = time_trailer(message).value_or(commit->author_time * kSecondUs);
   // Merge aggregate commits into the hourly commit. Otherwise an over-quota guest would make
   // `rollup/1h` as long as `rollup/1m`.
   const bool absorb_aggregate = options_.coalesces_writes && !message_.empty() &&
-                                message_.accepts(message, time_us) &&
-                                !text_trailer(message, "Aggregated").empty();
+                                message_.accepts(message, time_us) && is_aggregate_commit(message);
   if (RollupMessage::is_standalone(message) && !absorb_aggregate) {
     VXS_TRY(close_interval());
     host_ = commit->host;

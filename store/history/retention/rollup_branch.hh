@@ -10,6 +10,7 @@
 #include <string>
 
 #include "store/base/result.hh"
+#include "store/history/format/message_builder.hh"
 #include "store/history/format/rollup_message.hh"
 #include "store/history/retention/chain_writer.hh"
 #include "store/history/retention/rollup_trimmer.hh"

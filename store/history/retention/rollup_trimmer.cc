@@ -3,6 +3,7 @@
 #include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/message_builder.hh"
 
 namespace vxs::store {
 namespace {
@@ -34,7 +35,7 @@ Result<void> RollupTrimmer::walk_back() {
   // Stop at a corrupt commit. Its descendants are readable, and they are the part to keep.
   const bool is_damaged = !commit && commit.error().kind == Error::Kind::kDamaged;
   if (!commit && (!is_damaged || queue_.empty())) return tl::unexpected(commit.error());
-  const bool is_start = is_damaged || number_trailer(commit->message, kRollupStart) != 0;
+  const bool is_start = is_damaged || is_rollup_start_commit(commit->message);
   if (!is_start) queue_.push_front(cursor_);
   cursor_ = is_start || commit->parents.empty() ? ObjectId{} : commit->parents.front();
   if (!cursor_.is_null()) return {};
@@ -75,7 +76,7 @@ Result<void> RollupTrimmer::start_from(const ParsedCommit& base) {
   prototype.author = author;
   prototype.author_time = base.committer_time;
   return writer_->write(prototype, make_rollup_start_message(seq, base.committer_time * kSecondUs,
-                                                             text_trailer(base.message, "Boot")));
+                                                             boot_id_trailer(base.message)));
 }
 
 Result<void> RollupTrimmer::copy(const ObjectId& id) {
@@ -93,7 +94,7 @@ Result<void> RollupTrimmer::copy(const ObjectId& id) {
                                      .has_commit = true,
                                      .time_us = commit.author_time * kSecondUs,
                                      .reason = "earlier history expired (size limit)",
-                                     .boot_id = text_trailer(commit.message, "Boot")});
+                                     .boot_id = boot_id_trailer(commit.message)});
   }
   VXS_TRY(writer_->write(commit, message));
   if (writer_->bytes() < kTrimFlushBytes) return {};

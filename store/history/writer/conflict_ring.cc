@@ -47,7 +47,7 @@ void ConflictRing::load(std::string_view packed_refs, ObjectStore& objects) {
     if (seq == 0 || !id || !objects.read(*id, ObjectType::kCommit, text)) return;
     const auto commit = parse_commit(text);
     if (!commit) return;
-    conflicts_.push_back({seq, static_cast<DomId>(number_trailer(commit->message, "Domain")), *id});
+    conflicts_.push_back({seq, domid_trailer(commit->message), *id});
   });
   std::ranges::sort(conflicts_, {}, &Conflict::seq);
 }

@@ -6,6 +6,7 @@
 #include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/layout_version.hh"
+#include "store/history/format/repository_setup.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/index/indexer.hh"
 #include "store/history/writer/history_writer.hh"
@@ -16,7 +17,7 @@ namespace vxs::store {
 Result<void> HistoryWriter::open() {
   // Check the version first, because prepare() deletes files.
   VXS_TRY(check_layout_version(files_.env(), options_.repository));
-  VXS_TRY(files_.prepare(options_.host, options_.version));
+  VXS_TRY(files_.prepare(history_repository_setup(options_.host, options_.version)));
   VXS_TRY(read_rules());
   write_socket_file();
   auto objects = ObjectStore::open(options_.repository);
@@ -94,7 +95,7 @@ Result<std::string> HistoryWriter::load_head(const ObjectId& id) {
                    " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
   head_ = {id, commit->tree, seq, commit->committer_time};
   window_->push({seq, head_.commit, head_.tree, first_seq_trailer(commit->message, seq)});
-  return std::string(text_trailer(commit->message, "Boot"));
+  return std::string(boot_id_trailer(commit->message));
 }
 
 Result<void> HistoryWriter::save_last_seq() {

@@ -8,13 +8,10 @@
 
 #include "store/base/env.hh"
 #include "store/base/result.hh"
+#include "store/history/format/seq_jump.hh"
 #include "store/state/record.hh"
 
 namespace vxs::store {
-
-/// The number of sequence numbers to skip past the end of the history when later records may have
-/// been lost, so that their numbers are not reused.
-inline constexpr Seq kSeqJump = Seq{1} << 32U;
 
 struct HistoryOptions {
   std::string repository;  ///< Path of the bare repository. Created with mode 0700 if missing.

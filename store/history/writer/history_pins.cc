@@ -6,6 +6,7 @@
 
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
+#include "store/history/format/commit_message.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/format/pin_names.hh"
 #include "store/history/retention/epoch_copy.hh"

@@ -200,7 +200,8 @@ Result<std::vector<FormattedChange>> HistoryWriter::apply_all(ShadowTree& tree,
           redaction_.hides(change.path, *old_value)) {
         *old_value = kRedacted;
       }
-      entry.value = *std::move(old_value) + "→";
+      entry.value = *std::move(old_value);
+      entry.value += kValueArrow;
     }
     entry.value += format_value(masked ? *masked : change.value);
   }

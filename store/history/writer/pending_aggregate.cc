@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "store/history/format/commit_message.hh"
 #include "store/history/format/meta_file.hh"
 #include "store/history/writer/history_quota.hh"
 
@@ -211,7 +212,7 @@ void PendingAggregate::append_lines(std::string& out, std::string_view path,
     change.kind = node.created ? ChangeKind::kCreate : ChangeKind::kWrite;
     change.path = path;
     change.value = node.value;
-    if (node.writes > 1) change.value += " ×" + std::to_string(node.writes);
+    append_repeat_count(change.value, node.writes);
   }
   if (node.perms && !node.created) {
     FormattedChange& change = changes.emplace_back();

@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "store/history/format/commit_message.hh"
+#include "store/history/format/message_builder.hh"
 #include "store/history/redact/redaction.hh"
 #include "store/state/record.hh"
 

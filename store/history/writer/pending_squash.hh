@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "store/history/format/commit_message.hh"
+#include "store/history/format/message_builder.hh"
 
 namespace vxs::store {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "store/history/format/commit_message.hh"
+#include "store/history/format/message_parts.hh"
 #include "store/history/format/xen_path.hh"
 
 namespace vxs::store {

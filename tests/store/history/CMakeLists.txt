@@ -3,7 +3,8 @@ vxs_library(vxs_history_test_support
   LINK vxs_history vxs_history_reader vxs_journal vxs_store vxs_test_support)
 
 vxs_test(store_history_test
-  SOURCES commit_window_test.cc device_name_test.cc history_writer_test.cc history_message_test.cc git_path_test.cc
+  SOURCES commit_message_test.cc history_round_trip_test.cc
+          commit_window_test.cc device_name_test.cc history_writer_test.cc history_message_test.cc git_path_test.cc
           history_domain_events_test.cc history_snapshot_test.cc write_coalescer_test.cc history_memory_test.cc history_depth_test.cc meta_file_test.cc redaction_test.cc subject_test.cc
   LINK vxs_history_test_support
   LABELS history PARTS 2)

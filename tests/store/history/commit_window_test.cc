@@ -107,7 +107,7 @@ TEST_F(CommitWindowTest, LoadsOlderCommitsOnDemandWhileAppending) {
     ASSERT_TRUE(found);
     ASSERT_EQ(found->seq, seq);
     ASSERT_TRUE(store.read(found->commit, store::ObjectType::kCommit, text));
-    ASSERT_EQ(store::number_trailer(store::parse_commit(text)->message, "Seq"), seq);
+    ASSERT_EQ(store::CommitMessage::parse(store::parse_commit(text)->message).seq, seq);
     ASSERT_EQ(window.find(newest + distance)->seq, newest + distance);
     ASSERT_EQ(window.find(newest)->commit, *id);
   }

@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "store/history/format/commit_message.hh"
+#include "store/history/format/message_parts.hh"
 
 namespace vxs::store {
 namespace {

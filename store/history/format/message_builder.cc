@@ -1,0 +1,283 @@
+#include "store/history/format/message_builder.hh"
+
+#include <algorithm>
+#include <forward_list>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "protocol/escape.hh"
+#include "store/base/numbers.hh"
+#include "store/base/plural.hh"
+#include "store/history/format/commit_message.hh"
+#include "store/history/format/subject.hh"
+#include "store/history/format/trailer.hh"
+
+namespace vxs::store {
+namespace {
+
+constexpr std::size_t kMaxBecameDirectoryLines = 16;
+
+std::optional<std::uint64_t> unless_zero(std::uint64_t number) noexcept {
+  return number == 0 ? std::nullopt : std::optional(number);
+}
+
+/// Converts the parts of a record into the fields of a CommitMessage, and owns any text that this
+/// creates. The results are valid as long as this object and the arguments.
+class FieldBuilder {
+ public:
+  ConnectionTrailer connection(const Origin& origin) {
+    if (origin.pid == 0) return {.id = origin.connection};
+    constexpr std::size_t kTypicalPeerBytes = 80;
+    std::string peer;
+    peer.reserve(kTypicalPeerBytes);
+    peer.append("pid=").append(std::to_string(origin.pid));
+    peer.append(" uid=").append(std::to_string(origin.uid));
+    if (origin.first_seq != 0) peer.append(" first=").append(std::to_string(origin.first_seq));
+    protocol::append_escaped(peer += " command=", origin.command);
+    return {.id = origin.connection, .peer = keep(std::move(peer))};
+  }
+
+  std::vector<RequestTrailer> requests(std::span<const FormattedChange> changes) {
+    std::vector<RequestTrailer> requests;
+    requests.reserve(std::min(changes.size(), kMaxRequests + 1));
+    std::size_t bytes = 0;
+    for (const FormattedChange& change : changes) {
+      if (requests.size() == kMaxRequests || bytes + change.path.size() > kMaxRequestBytes) break;
+      RequestTrailer& request = requests.emplace_back();
+      request.op = change_verb(change.kind);
+      request.implicit = change.implicit && change.kind == ChangeKind::kCreate;
+      request.path = escape(change.path);
+      if (change.kind != ChangeKind::kRemove) request.value = change.value;
+      bytes += request.line_size();
+    }
+    if (const std::size_t unlisted = changes.size() - requests.size(); unlisted != 0) {
+      requests.push_back(RequestTrailer::parse(keep(format_unlisted(unlisted))));
+    }
+    return requests;
+  }
+
+  std::vector<std::string_view> became_directories(std::span<const FormattedChange> changes) {
+    std::vector<std::string_view> paths;
+    std::size_t count = 0;
+    for (const FormattedChange& change : changes) {
+      if (!change.parent_became_directory || ++count > kMaxBecameDirectoryLines) continue;
+      paths.push_back(escape(change.path.substr(0, change.path.rfind('/'))));
+    }
+    if (count > paths.size()) paths.push_back(keep(format_unlisted(count - paths.size())));
+    return paths;
+  }
+
+  ConflictTrailer conflict(const ConflictRecord& record) {
+    ConflictTrailer conflict{.seq = unless_zero(record.blocking_seq),
+                             .request = escape(record.request),
+                             .path = escape(record.path)};
+    if (conflict.seq && record.blocking_domid != kDomIdInvalid) {
+      conflict.domid = record.blocking_domid;
+    }
+    return conflict;
+  }
+
+ private:
+  std::string_view keep(std::string text) { return texts_.emplace_front(std::move(text)); }
+
+  /// Does not allocate for a valid Xenstore path, which needs no escaping.
+  std::string_view escape(std::string_view text) {
+    const auto is_literal = [](char c) { return c >= ' ' && c <= '~' && c != '\\'; };
+    return std::ranges::all_of(text, is_literal) ? text : keep(protocol::escaped(text));
+  }
+
+  std::forward_list<std::string> texts_;
+};
+
+DomainTrailer combined_domain(bool single_domain, const MessageParts& first) noexcept {
+  if (single_domain) return {.domid = first.origin.domid};
+  return {.kind = DomainTrailer::Kind::kMultiple};
+}
+
+std::string combined_actor(bool single_domain, const MessageParts& first) {
+  return single_domain ? vm_label(first, first.origin.domid) : "multiple domains";
+}
+
+std::string format_snapshot(std::string_view subject, const SnapshotParts& parts) {
+  const std::string reason = protocol::escaped(parts.reason);
+  CommitMessage message{
+      .subject = subject, .time_us = parts.time_us, .reason = reason, .boot_id = parts.boot_id};
+  (parts.has_commit ? message.after_seq : message.seq) = parts.seq;
+  if (parts.gap_from != 0) {
+    message.gap = RecordRange{.first = parts.gap_from, .last = parts.gap_to};
+    message.missing_changes = parts.changes;
+  }
+  return message.format();
+}
+
+}  // namespace
+
+std::string make_message(const MessageParts& parts) {
+  const std::string subject = make_subject(parts);
+  FieldBuilder fields;
+  CommitMessage message{.subject = subject,
+                        .seq = parts.seq,
+                        .time_us = parts.time_us,
+                        .base_used = unless_zero(parts.base_used),
+                        .boot_id = parts.boot_id};
+  if (parts.by_daemon) {
+    message.domain = DomainTrailer{.kind = DomainTrailer::Kind::kDaemon};
+  } else {
+    message.domain = DomainTrailer{.domid = parts.origin.domid};
+    message.incarnation = unless_zero(parts.origin.incarnation);
+    message.connection = fields.connection(parts.origin);
+    message.started_by = validated_started_by(parts.origin);
+  }
+  if (parts.in_transaction) {
+    message.transaction = parts.tx_id;
+    message.base_seq = parts.base_seq;
+  }
+  if (parts.kind != MessageKind::kMerge) message.requests = fields.requests(parts.changes);
+  if (parts.kind == MessageKind::kOrdinary || parts.kind == MessageKind::kMerge) {
+    message.became_directories = fields.became_directories(parts.changes);
+  }
+  if (parts.conflict != nullptr) message.conflict = fields.conflict(*parts.conflict);
+  return message.format();
+}
+
+void append_record_lines(std::string& out, const MessageParts& parts) {
+  FieldBuilder fields;
+  RecordTrailer record{.seq = parts.seq,
+                       .time_us = parts.time_us,
+                       .domain = DomainTrailer{.domid = parts.origin.domid},
+                       .incarnation = unless_zero(parts.origin.incarnation),
+                       .connection = fields.connection(parts.origin),
+                       .started_by = validated_started_by(parts.origin)};
+  if (parts.since_us != 0) record.since_us = parts.since_us;
+  if (parts.in_transaction) {
+    record.transaction = unless_zero(parts.tx_id);
+    record.base_seq = unless_zero(parts.base_seq);
+  }
+  append_record(out, record, fields.requests(parts.changes));
+}
+
+std::string make_squash_message(const SquashParts& parts) {
+  const MessageParts& first = parts.first;
+  const std::string subject = squashed_subject(combined_actor(parts.single_domain, first),
+                                               parts.count, parts.last_seq, first);
+  FieldBuilder fields;
+  const CommitMessage message{
+      .subject = subject,
+      .seq = parts.last_seq,
+      .time_us = parts.last_us,
+      .domain = combined_domain(parts.single_domain, first),
+      .range = RecordRange{.first = first.seq, .last = parts.last_seq, .count = parts.count},
+      .became_directories = fields.became_directories(first.changes),
+      .boot_id = first.boot_id};
+  return message.format(parts.lines);
+}
+
+void append_more_requests(std::string& out, std::size_t count) {
+  if (count != 0) append_trailer(out, TrailerKey::kRequest, format_unlisted(count));
+}
+
+std::string make_aggregate_message(const AggregateParts& parts) {
+  const MessageParts& first = parts.first;
+  const std::string subject = combined_actor(parts.single_domain, first) + ": aggregate " +
+                              plural(parts.count, "request") + " (over history quota), " +
+                              summarise_nodes(first);
+  const CommitMessage message{.subject = subject,
+                              .after_seq = parts.after_seq,
+                              .time_us = parts.last_us,
+                              .domain = combined_domain(parts.single_domain, first),
+                              .range = RecordRange{.first = parts.first_seq,
+                                                   .last = parts.last_seq,
+                                                   .is_aggregate = true,
+                                                   .count = parts.count},
+                              .boot_id = first.boot_id};
+  return message.format(parts.lines);
+}
+
+std::string make_domain_event_message(const DomainEventParts& parts) {
+  const std::string subject = domain_event_subject(parts.name, parts.domid, parts.event);
+  const CommitMessage message{
+      .subject = subject,
+      .seq = parts.seq,
+      .time_us = parts.time_us,
+      .domain = DomainTrailer{.domid = parts.domid},
+      .incarnation = unless_zero(parse_integer<Incarnation>(parts.incarnation).value_or(0)),
+      .connection = {.id = unless_zero(parts.connection)},
+      .domain_event = parts.event,
+      .boot_id = parts.boot_id};
+  return message.format();
+}
+
+std::string make_split_message(std::string_view path, Seq after_seq, std::int64_t time_us,
+                               std::string_view boot_id) {
+  std::string subject = "history: split ";
+  const bool truncated = path.size() > kMaxSubjectPath;
+  if (truncated) subject += kEllipsis;
+  protocol::append_escaped(subject, truncated ? path.substr(path.size() - kMaxSubjectPath) : path);
+  subject += " into buckets";
+  const std::string escaped_path = protocol::escaped(path);
+  const CommitMessage message{.subject = subject,
+                              .after_seq = after_seq,
+                              .time_us = time_us,
+                              .split = escaped_path,
+                              .boot_id = boot_id};
+  return message.format();
+}
+
+std::string make_epoch_message(Seq after_seq, std::int64_t time_us, std::string_view boot_id) {
+  const std::string seq = std::to_string(after_seq);
+  const std::string subject = "history: end epoch at #" + seq +
+                              " (individual commits in refs/epochs/" + seq + " until it expires)";
+  const CommitMessage message{.subject = subject,
+                              .after_seq = after_seq,
+                              .time_us = time_us,
+                              .previous_epoch = after_seq,
+                              .boot_id = boot_id};
+  return message.format();
+}
+
+std::string make_rollup_start_message(Seq after_seq, std::int64_t time_us,
+                                      std::string_view boot_id) {
+  const std::string subject = "history: start rollup/1m after #" + std::to_string(after_seq) +
+                              " (older commits are hourly)";
+  const CommitMessage message{.subject = subject,
+                              .after_seq = after_seq,
+                              .time_us = time_us,
+                              .rollup_start = after_seq,
+                              .boot_id = boot_id};
+  return message.format();
+}
+
+std::string make_snapshot_message(const SnapshotParts& parts) {
+  if (parts.gap_from == 0) {
+    return format_snapshot("snapshot: full tree at #" + std::to_string(parts.seq), parts);
+  }
+  std::string subject = "gap: " + plural(parts.changes, "change") + " missing (" +
+                        format_seq_range(parts.gap_from, parts.gap_to) + ')';
+  if (!parts.reason.empty()) subject += ": " + protocol::escaped(parts.reason);
+  return format_snapshot(subject, parts);
+}
+
+std::string make_reset_message(const SnapshotParts& parts) {
+  return format_snapshot(
+      "reset: empty tree at #" + std::to_string(parts.seq) + ": " + protocol::escaped(parts.reason),
+      parts);
+}
+
+std::string with_summary_subject(std::string_view message,
+                                 std::span<const FormattedChange> changes) {
+  const std::string_view subject = message.substr(0, message.find('\n'));
+  const std::string_view domain = find_trailer(message, TrailerKey::kDomain);
+  MessageParts parts;
+  parts.changes = changes;
+  std::string out(transaction_prefix(subject));
+  if (domain.find_first_not_of("0123456789") == std::string_view::npos) out += "dom";
+  out.append(domain).append(": update ").append(summarise_nodes(parts));
+  return out.append(message.substr(subject.size()));
+}
+
+std::string format_daemon_identity(std::string_view host) {
+  return "vxenstored <vxenstored@" + std::string(host) + '>';
+}
+
+}  // namespace vxs::store
