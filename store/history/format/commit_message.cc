@@ -23,11 +23,6 @@ std::optional<std::uint64_t> parse_first_word(std::string_view text) noexcept {
   return text.empty() || text.front() == ' ' ? number : std::nullopt;
 }
 
-ConnectionTrailer parse_connection(std::string_view text) noexcept {
-  const auto id = parse_integer<ConnectionId>(consume_until(text, ' '));
-  return {id, text};
-}
-
 /// Parses "800..812" or "1235..1250 16".
 std::optional<RecordRange> parse_range(std::string_view text, bool is_aggregate = false) noexcept {
   const auto first = consume_integer<Seq>(text);
@@ -67,7 +62,7 @@ RecordTrailer parse_record_trailer(std::string_view text) noexcept {
   record.seq = parse_integer<Seq>(consume_until(text, ' '));
   while (!text.empty()) {
     if (consume_prefix(text, "connection=")) {  // extends to the end of the line
-      record.connection = parse_connection(text);
+      record.connection = ConnectionTrailer::parse(text);
       break;
     }
     std::string_view value = consume_until(text, ' ');
@@ -113,7 +108,7 @@ bool store_trailer(CommitMessage& message, const Trailer& trailer) {
     case TrailerKey::kIncarnation:
       return set_once(message.incarnation, parse_first_word(text));
     case TrailerKey::kConnection:
-      return set_once(message.connection, parse_connection(text));
+      return set_once(message.connection, ConnectionTrailer::parse(text));
     case TrailerKey::kStartedBy:
       return set_once(record != nullptr ? record->started_by : message.started_by, text);
     case TrailerKey::kTransaction:
@@ -270,6 +265,11 @@ std::optional<DomainTrailer> DomainTrailer::parse(std::string_view text) noexcep
   return domid ? std::optional(DomainTrailer{.domid = *domid}) : std::nullopt;
 }
 
+ConnectionTrailer ConnectionTrailer::parse(std::string_view text) noexcept {
+  const auto id = parse_integer<ConnectionId>(consume_until(text, ' '));
+  return {id, text};
+}
+
 std::string_view ConnectionTrailer::command() const noexcept {
   return process_field(peer, "command");
 }
@@ -316,7 +316,11 @@ std::string_view RequestTrailer::values() const noexcept {
   return text;
 }
 
-std::string_view RequestTrailer::new_value() const noexcept { return after_arrow(values()); }
+std::string_view RequestTrailer::new_value() const noexcept {
+  const std::string_view text = values();
+  const auto old_and_new = split_once(text, kValueArrow);
+  return old_and_new ? old_and_new->second : text;
+}
 
 std::uint64_t RequestTrailer::repeat_count() const noexcept {
   std::string_view text = value;

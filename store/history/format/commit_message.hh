@@ -38,6 +38,8 @@ struct ConnectionTrailer {
   std::optional<ConnectionId> id{};
   std::string_view peer{};  ///< The text after the ID (see process_field()). Empty for a ring.
 
+  [[nodiscard]] static ConnectionTrailer parse(std::string_view text) noexcept;
+
   [[nodiscard]] std::string_view command() const noexcept;
   /// The record whose message has this connection's `started_by`. 0 if that is this record or none.
   [[nodiscard]] Seq first_seq() const noexcept;

@@ -28,7 +28,7 @@ std::string format_value(std::string_view value) {
 }
 
 std::string_view after_arrow(std::string_view values) noexcept {
-  const std::size_t arrow = values.find(kValueArrow);
+  const std::size_t arrow = values.rfind(kValueArrow);
   return arrow == std::string_view::npos ? values : values.substr(arrow + kValueArrow.size());
 }
 

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "store/base/numbers.hh"
+#include "store/base/text.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/message_builder.hh"
 #include "store/history/format/subject.hh"
@@ -45,15 +46,15 @@ std::string_view last_boot_id(std::string_view message) noexcept {
 }
 
 /// Returns the number of records in a squashed or aggregate commit, or 0 for any other commit.
-std::size_t record_count(std::string_view message) noexcept {
-  for (std::string_view lines = trailer_lines(message); !lines.empty();) {
-    if (consume_trailer(lines).key != TrailerKey::kDomain) continue;
-    const Trailer next = consume_trailer(lines);
-    if (next.key != TrailerKey::kSquashed && next.key != TrailerKey::kAggregated) break;
-    std::string_view count = next.text.substr(next.text.rfind(' ') + 1);  // "1235..1250 16"
-    return std::max<std::size_t>(consume_integer<std::size_t>(count).value_or(0), 1);
-  }
-  return 0;
+/// `domain` is the text of the Domain trailer within `message`; the count is on the next line.
+std::size_t record_count(std::string_view message, std::string_view domain) noexcept {
+  if (domain.empty()) return 0;
+  std::string_view lines = message.substr(static_cast<std::size_t>(domain.data() - message.data()));
+  consume_until(lines, '\n');
+  const Trailer next = consume_trailer(lines);
+  if (next.key != TrailerKey::kSquashed && next.key != TrailerKey::kAggregated) return 0;
+  std::string_view count = next.text.substr(next.text.rfind(' ') + 1);  // "1235..1250 16"
+  return std::max<std::size_t>(consume_integer<std::size_t>(count).value_or(0), 1);
 }
 
 }  // namespace
@@ -81,7 +82,7 @@ void RollupMessage::add(std::string_view message, std::int64_t time_us) {
   }
   last_seq_ = newest_seq_trailer(message);
   time_us_ = time_us;
-  const std::size_t squashed = record_count(message);
+  const std::size_t squashed = record_count(message, domain);
   const std::size_t count = std::max<std::size_t>(squashed, 1);
   count_ += count;
   if (coalesces_writes_ && lines_.size() >= kMaxBytes) lines_ = coalesce_writes(lines_);
@@ -97,19 +98,27 @@ void RollupMessage::add(std::string_view message, std::int64_t time_us) {
   }
 }
 
-void RollupMessage::add_record(std::string_view text, std::int64_t time_us) {
-  const CommitMessage message = CommitMessage::parse(text);
-  append_record(lines_,
-                {.seq = last_seq_,
-                 .time_us = time_us,
-                 .domain = message.domain,
-                 .incarnation = message.incarnation,
-                 .transaction = message.transaction,
-                 .base_seq = message.base_seq,
-                 .connection = message.connection,
-                 .started_by = message.started_by,
-                 .domain_event = message.domain_event},
-                message.requests);
+void RollupMessage::add_record(std::string_view message, std::int64_t time_us) {
+  // This runs for every commit, so parse only the fields of the record, and copy its requests.
+  RecordTrailer record{.seq = last_seq_, .time_us = time_us};
+  std::string_view lines = trailer_lines(message);
+  Trailer trailer;
+  while (!lines.empty() && trailer.key != TrailerKey::kRequest) {
+    trailer = consume_trailer(lines);
+    const std::string_view text = trailer.text;
+    if (trailer.key == TrailerKey::kDomain) record.domain = DomainTrailer::parse(text);
+    if (trailer.key == TrailerKey::kIncarnation)
+      record.incarnation = parse_integer<Incarnation>(text);
+    if (trailer.key == TrailerKey::kConnection) record.connection = ConnectionTrailer::parse(text);
+    if (trailer.key == TrailerKey::kStartedBy) record.started_by = text;
+    if (trailer.key == TrailerKey::kTransaction) record.transaction = parse_integer<TxId>(text);
+    if (trailer.key == TrailerKey::kBaseSeq) record.base_seq = parse_integer<Seq>(text);
+    if (trailer.key == TrailerKey::kDomainEvent) record.domain_event = text;
+  }
+  append_record(lines_, record, {});
+  for (; trailer.key == TrailerKey::kRequest; trailer = consume_trailer(lines)) {
+    lines_.append(trailer.line) += '\n';
+  }
 }
 
 std::string RollupMessage::message() const {

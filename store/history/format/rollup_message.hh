@@ -48,7 +48,7 @@ class RollupMessage {
   }
 
  private:
-  void add_record(std::string_view text, std::int64_t time_us);
+  void add_record(std::string_view message, std::int64_t time_us);
 
   std::int64_t interval_us_;
   bool coalesces_writes_;

@@ -11,8 +11,8 @@
 namespace vxs::store::reader {
 
 /// Returns the records of a squashed or aggregate commit, newest first. Each has its own subject,
-/// time and message fields, shares the ID, tree and parents of `commit`, and has `enclosing_range` set.
-/// For any other commit, returns just that commit.
+/// time and message fields, shares the ID, tree and parents of `commit`, and has `enclosing_range`
+/// set. For any other commit, returns just that commit.
 [[nodiscard]] std::vector<HistoryCommit> expand_records(const HistoryCommit& commit);
 
 /// Returns the record of `commit` with sequence number `seq`, or nullopt if there is none.
